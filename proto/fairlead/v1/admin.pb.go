@@ -126,7 +126,18 @@ type Tenant struct {
 	// the gateway.
 	Terms map[string]int64 `protobuf:"bytes,18,rep,name=terms,proto3" json:"terms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// What an operator has stopped of its work, the broadest first; none when it goes on.
-	Pauses        []*TenantPause `protobuf:"bytes,19,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	Pauses []*TenantPause `protobuf:"bytes,19,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	// What it may submit in an hour, a day or a month, such as jobs=100,per=day. At most 16. The keys
+	// are jobs, cost or bytes; per; and optionally operation, zone, warn, overflow and mode.
+	Quotas []string `protobuf:"bytes,20,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	// Its plan; empty for none. The fields above are the values in effect.
+	Plan string `protobuf:"bytes,21,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Where those values come from, in the form of Plan.settings: the tenant, or its plan. Without a
+	// plan all are the tenant's own, and only a weight of 0 is listed, which JSON leaves out above.
+	Overrides map[string]string `protobuf:"bytes,22,rep,name=overrides,proto3" json:"overrides,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Inherited map[string]string `protobuf:"bytes,23,rep,name=inherited,proto3" json:"inherited,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Always "tenant": it tells fairlead apply what the object is.
+	Kind          string `protobuf:"bytes,24,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +305,86 @@ func (x *Tenant) GetPauses() []*TenantPause {
 	return nil
 }
 
+func (x *Tenant) GetQuotas() []string {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *Tenant) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *Tenant) GetOverrides() map[string]string {
+	if x != nil {
+		return x.Overrides
+	}
+	return nil
+}
+
+func (x *Tenant) GetInherited() map[string]string {
+	if x != nil {
+		return x.Inherited
+	}
+	return nil
+}
+
+func (x *Tenant) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+// QuotaList is all quotas of a tenant, as in Tenant.
+type QuotaList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Quotas        []string               `protobuf:"bytes,1,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaList) Reset() {
+	*x = QuotaList{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaList) ProtoMessage() {}
+
+func (x *QuotaList) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaList.ProtoReflect.Descriptor instead.
+func (*QuotaList) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *QuotaList) GetQuotas() []string {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
 // TenantPause is a part of a tenant's work of which nothing new starts.
 type TenantPause struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -310,7 +401,7 @@ type TenantPause struct {
 
 func (x *TenantPause) Reset() {
 	*x = TenantPause{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[1]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -322,7 +413,7 @@ func (x *TenantPause) String() string {
 func (*TenantPause) ProtoMessage() {}
 
 func (x *TenantPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[1]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -335,7 +426,7 @@ func (x *TenantPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantPause.ProtoReflect.Descriptor instead.
 func (*TenantPause) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{1}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TenantPause) GetClass() Class {
@@ -383,7 +474,7 @@ type PlacementRules struct {
 
 func (x *PlacementRules) Reset() {
 	*x = PlacementRules{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[2]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -395,7 +486,7 @@ func (x *PlacementRules) String() string {
 func (*PlacementRules) ProtoMessage() {}
 
 func (x *PlacementRules) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[2]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -408,7 +499,7 @@ func (x *PlacementRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlacementRules.ProtoReflect.Descriptor instead.
 func (*PlacementRules) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PlacementRules) GetRequire() map[string]string {
@@ -453,7 +544,7 @@ type Credit struct {
 
 func (x *Credit) Reset() {
 	*x = Credit{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[3]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +556,7 @@ func (x *Credit) String() string {
 func (*Credit) ProtoMessage() {}
 
 func (x *Credit) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[3]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +569,7 @@ func (x *Credit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credit.ProtoReflect.Descriptor instead.
 func (*Credit) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Credit) GetMax() float64 {
@@ -514,7 +605,7 @@ type StartRate struct {
 
 func (x *StartRate) Reset() {
 	*x = StartRate{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[4]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -526,7 +617,7 @@ func (x *StartRate) String() string {
 func (*StartRate) ProtoMessage() {}
 
 func (x *StartRate) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[4]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -539,7 +630,7 @@ func (x *StartRate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRate.ProtoReflect.Descriptor instead.
 func (*StartRate) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StartRate) GetJobs() int64 {
@@ -575,13 +666,18 @@ type CreateTenantRequest struct {
 	Starts                 *StartRate       `protobuf:"bytes,12,opt,name=starts,proto3" json:"starts,omitempty"`
 	Placement              *PlacementRules  `protobuf:"bytes,13,opt,name=placement,proto3" json:"placement,omitempty"`
 	Terms                  map[string]int64 `protobuf:"bytes,14,rep,name=terms,proto3" json:"terms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	Quotas                 []string         `protobuf:"bytes,15,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	// Its plan; empty for none. What is set above overrides it.
+	Plan string `protobuf:"bytes,16,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Settings that override the plan even where they are 0 above, such as "limit".
+	Overrides     []string `protobuf:"bytes,17,rep,name=overrides,proto3" json:"overrides,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTenantRequest) Reset() {
 	*x = CreateTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[5]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +689,7 @@ func (x *CreateTenantRequest) String() string {
 func (*CreateTenantRequest) ProtoMessage() {}
 
 func (x *CreateTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[5]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +702,7 @@ func (x *CreateTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTenantRequest.ProtoReflect.Descriptor instead.
 func (*CreateTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateTenantRequest) GetId() string {
@@ -707,6 +803,27 @@ func (x *CreateTenantRequest) GetTerms() map[string]int64 {
 	return nil
 }
 
+func (x *CreateTenantRequest) GetQuotas() []string {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *CreateTenantRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *CreateTenantRequest) GetOverrides() []string {
+	if x != nil {
+		return x.Overrides
+	}
+	return nil
+}
+
 // CreateTenantResponse is the answer of TenantService.CreateTenant.
 type CreateTenantResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -719,7 +836,7 @@ type CreateTenantResponse struct {
 
 func (x *CreateTenantResponse) Reset() {
 	*x = CreateTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[6]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -731,7 +848,7 @@ func (x *CreateTenantResponse) String() string {
 func (*CreateTenantResponse) ProtoMessage() {}
 
 func (x *CreateTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[6]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -744,7 +861,7 @@ func (x *CreateTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTenantResponse.ProtoReflect.Descriptor instead.
 func (*CreateTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateTenantResponse) GetTenant() *Tenant {
@@ -771,7 +888,7 @@ type GetTenantRequest struct {
 
 func (x *GetTenantRequest) Reset() {
 	*x = GetTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[7]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +900,7 @@ func (x *GetTenantRequest) String() string {
 func (*GetTenantRequest) ProtoMessage() {}
 
 func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[7]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +913,7 @@ func (x *GetTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetTenantRequest) GetId() string {
@@ -816,7 +933,7 @@ type GetTenantResponse struct {
 
 func (x *GetTenantResponse) Reset() {
 	*x = GetTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[8]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +945,7 @@ func (x *GetTenantResponse) String() string {
 func (*GetTenantResponse) ProtoMessage() {}
 
 func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[8]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +958,7 @@ func (x *GetTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetTenantResponse) GetTenant() *Tenant {
@@ -858,14 +975,16 @@ type ListTenantsRequest struct {
 	PageSize  int32  `protobuf:"varint,1,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,2,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only this organization's tenants; all when empty.
-	Organization  string `protobuf:"bytes,3,opt,name=organization,proto3" json:"organization,omitempty"`
+	Organization string `protobuf:"bytes,3,opt,name=organization,proto3" json:"organization,omitempty"`
+	// Only tenants that have this plan; all when empty.
+	Plan          string `protobuf:"bytes,4,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListTenantsRequest) Reset() {
 	*x = ListTenantsRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[9]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -877,7 +996,7 @@ func (x *ListTenantsRequest) String() string {
 func (*ListTenantsRequest) ProtoMessage() {}
 
 func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[9]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -890,7 +1009,7 @@ func (x *ListTenantsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsRequest.ProtoReflect.Descriptor instead.
 func (*ListTenantsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListTenantsRequest) GetPageSize() int32 {
@@ -914,6 +1033,13 @@ func (x *ListTenantsRequest) GetOrganization() string {
 	return ""
 }
 
+func (x *ListTenantsRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
 // ListTenantsResponse is the answer of TenantService.ListTenants.
 type ListTenantsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -925,7 +1051,7 @@ type ListTenantsResponse struct {
 
 func (x *ListTenantsResponse) Reset() {
 	*x = ListTenantsResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[10]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1063,7 @@ func (x *ListTenantsResponse) String() string {
 func (*ListTenantsResponse) ProtoMessage() {}
 
 func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[10]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1076,7 @@ func (x *ListTenantsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTenantsResponse.ProtoReflect.Descriptor instead.
 func (*ListTenantsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListTenantsResponse) GetTenants() []*Tenant {
@@ -989,14 +1115,20 @@ type UpdateTenantRequest struct {
 	// Replaces all of them; they hold for decisions from now on.
 	Placement *PlacementRules `protobuf:"bytes,13,opt,name=placement,proto3" json:"placement,omitempty"`
 	// Those that are given change; 0 takes one away.
-	Terms         map[string]int64 `protobuf:"bytes,14,rep,name=terms,proto3" json:"terms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Terms map[string]int64 `protobuf:"bytes,14,rep,name=terms,proto3" json:"terms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Replaces all of them; an empty list takes them away.
+	Quotas *QuotaList `protobuf:"bytes,15,opt,name=quotas,proto3" json:"quotas,omitempty"`
+	// Its new plan; empty for none. Its overrides stay, and what is set above becomes one.
+	Plan *string `protobuf:"bytes,16,opt,name=plan,proto3,oneof" json:"plan,omitempty"`
+	// Settings whose overrides are taken back, such as "limit", or "all".
+	Inherit       []string `protobuf:"bytes,17,rep,name=inherit,proto3" json:"inherit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTenantRequest) Reset() {
 	*x = UpdateTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[11]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1140,7 @@ func (x *UpdateTenantRequest) String() string {
 func (*UpdateTenantRequest) ProtoMessage() {}
 
 func (x *UpdateTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[11]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1153,7 @@ func (x *UpdateTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTenantRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateTenantRequest) GetId() string {
@@ -1122,6 +1254,27 @@ func (x *UpdateTenantRequest) GetTerms() map[string]int64 {
 	return nil
 }
 
+func (x *UpdateTenantRequest) GetQuotas() *QuotaList {
+	if x != nil {
+		return x.Quotas
+	}
+	return nil
+}
+
+func (x *UpdateTenantRequest) GetPlan() string {
+	if x != nil && x.Plan != nil {
+		return *x.Plan
+	}
+	return ""
+}
+
+func (x *UpdateTenantRequest) GetInherit() []string {
+	if x != nil {
+		return x.Inherit
+	}
+	return nil
+}
+
 // UpdateTenantResponse is the answer of TenantService.UpdateTenant.
 type UpdateTenantResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1132,7 +1285,7 @@ type UpdateTenantResponse struct {
 
 func (x *UpdateTenantResponse) Reset() {
 	*x = UpdateTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[12]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1297,7 @@ func (x *UpdateTenantResponse) String() string {
 func (*UpdateTenantResponse) ProtoMessage() {}
 
 func (x *UpdateTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[12]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1310,7 @@ func (x *UpdateTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTenantResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateTenantResponse) GetTenant() *Tenant {
@@ -1184,7 +1337,7 @@ type PauseTenantRequest struct {
 
 func (x *PauseTenantRequest) Reset() {
 	*x = PauseTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[13]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1349,7 @@ func (x *PauseTenantRequest) String() string {
 func (*PauseTenantRequest) ProtoMessage() {}
 
 func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[13]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1362,7 @@ func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantRequest.ProtoReflect.Descriptor instead.
 func (*PauseTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseTenantRequest) GetId() string {
@@ -1252,7 +1405,7 @@ type PauseTenantResponse struct {
 
 func (x *PauseTenantResponse) Reset() {
 	*x = PauseTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1264,7 +1417,7 @@ func (x *PauseTenantResponse) String() string {
 func (*PauseTenantResponse) ProtoMessage() {}
 
 func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1277,7 +1430,7 @@ func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantResponse.ProtoReflect.Descriptor instead.
 func (*PauseTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PauseTenantResponse) GetTenant() *Tenant {
@@ -1311,7 +1464,7 @@ type ResumeTenantRequest struct {
 
 func (x *ResumeTenantRequest) Reset() {
 	*x = ResumeTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1476,7 @@ func (x *ResumeTenantRequest) String() string {
 func (*ResumeTenantRequest) ProtoMessage() {}
 
 func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1489,7 @@ func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResumeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResumeTenantRequest) GetId() string {
@@ -1386,7 +1539,7 @@ type ResumeTenantResponse struct {
 
 func (x *ResumeTenantResponse) Reset() {
 	*x = ResumeTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1551,7 @@ func (x *ResumeTenantResponse) String() string {
 func (*ResumeTenantResponse) ProtoMessage() {}
 
 func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1564,7 @@ func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResumeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResumeTenantResponse) GetTenant() *Tenant {
@@ -1438,7 +1591,7 @@ type ExplainTenantRequest struct {
 
 func (x *ExplainTenantRequest) Reset() {
 	*x = ExplainTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1450,7 +1603,7 @@ func (x *ExplainTenantRequest) String() string {
 func (*ExplainTenantRequest) ProtoMessage() {}
 
 func (x *ExplainTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1463,7 +1616,7 @@ func (x *ExplainTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenantRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ExplainTenantRequest) GetId() string {
@@ -1502,7 +1655,7 @@ type ExplainTenantResponse struct {
 
 func (x *ExplainTenantResponse) Reset() {
 	*x = ExplainTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1667,7 @@ func (x *ExplainTenantResponse) String() string {
 func (*ExplainTenantResponse) ProtoMessage() {}
 
 func (x *ExplainTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1680,7 @@ func (x *ExplainTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenantResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ExplainTenantResponse) GetTenant() *Tenant {
@@ -1651,7 +1804,7 @@ type LaneStanding struct {
 
 func (x *LaneStanding) Reset() {
 	*x = LaneStanding{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1816,7 @@ func (x *LaneStanding) String() string {
 func (*LaneStanding) ProtoMessage() {}
 
 func (x *LaneStanding) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1829,7 @@ func (x *LaneStanding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStanding.ProtoReflect.Descriptor instead.
 func (*LaneStanding) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LaneStanding) GetClass() Class {
@@ -1810,16 +1963,22 @@ type Organization struct {
 	ReservationInteractive float64 `protobuf:"fixed64,4,opt,name=reservation_interactive,json=reservationInteractive,proto3" json:"reservation_interactive,omitempty"`
 	ReservationBatch       float64 `protobuf:"fixed64,5,opt,name=reservation_batch,json=reservationBatch,proto3" json:"reservation_batch,omitempty"`
 	// What all of it may be charged a second: 0 for none, or more than the sum of its tenants' reservations.
-	Limit         float64                `protobuf:"fixed64,6,opt,name=limit,proto3" json:"limit,omitempty"`
-	CreateTime    *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
-	UpdateTime    *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=update_time,json=updateTime,proto3" json:"update_time,omitempty"`
+	Limit      float64                `protobuf:"fixed64,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	CreateTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
+	UpdateTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=update_time,json=updateTime,proto3" json:"update_time,omitempty"`
+	// As in Tenant. A plan gives an organization its weight, reservations and limit.
+	Plan      string            `protobuf:"bytes,9,opt,name=plan,proto3" json:"plan,omitempty"`
+	Overrides map[string]string `protobuf:"bytes,10,rep,name=overrides,proto3" json:"overrides,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Inherited map[string]string `protobuf:"bytes,11,rep,name=inherited,proto3" json:"inherited,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Always "organization".
+	Kind          string `protobuf:"bytes,12,opt,name=kind,proto3" json:"kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Organization) Reset() {
 	*x = Organization{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1990,7 @@ func (x *Organization) String() string {
 func (*Organization) ProtoMessage() {}
 
 func (x *Organization) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +2003,7 @@ func (x *Organization) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Organization.ProtoReflect.Descriptor instead.
 func (*Organization) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Organization) GetId() string {
@@ -1903,6 +2062,34 @@ func (x *Organization) GetUpdateTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Organization) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *Organization) GetOverrides() map[string]string {
+	if x != nil {
+		return x.Overrides
+	}
+	return nil
+}
+
+func (x *Organization) GetInherited() map[string]string {
+	if x != nil {
+		return x.Inherited
+	}
+	return nil
+}
+
+func (x *Organization) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
 // CreateOrganizationRequest is what is asked of OrganizationService.CreateOrganization.
 type CreateOrganizationRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -1913,13 +2100,17 @@ type CreateOrganizationRequest struct {
 	ReservationInteractive float64  `protobuf:"fixed64,4,opt,name=reservation_interactive,json=reservationInteractive,proto3" json:"reservation_interactive,omitempty"`
 	ReservationBatch       float64  `protobuf:"fixed64,5,opt,name=reservation_batch,json=reservationBatch,proto3" json:"reservation_batch,omitempty"`
 	Limit                  float64  `protobuf:"fixed64,6,opt,name=limit,proto3" json:"limit,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// Its plan; empty for none. What is set above overrides it.
+	Plan string `protobuf:"bytes,7,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Settings that override the plan even where they are 0 above, such as "limit".
+	Overrides     []string `protobuf:"bytes,8,rep,name=overrides,proto3" json:"overrides,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateOrganizationRequest) Reset() {
 	*x = CreateOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2122,7 @@ func (x *CreateOrganizationRequest) String() string {
 func (*CreateOrganizationRequest) ProtoMessage() {}
 
 func (x *CreateOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2135,7 @@ func (x *CreateOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*CreateOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateOrganizationRequest) GetId() string {
@@ -1989,6 +2180,20 @@ func (x *CreateOrganizationRequest) GetLimit() float64 {
 	return 0
 }
 
+func (x *CreateOrganizationRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *CreateOrganizationRequest) GetOverrides() []string {
+	if x != nil {
+		return x.Overrides
+	}
+	return nil
+}
+
 // CreateOrganizationResponse is the answer of OrganizationService.CreateOrganization.
 type CreateOrganizationResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1999,7 +2204,7 @@ type CreateOrganizationResponse struct {
 
 func (x *CreateOrganizationResponse) Reset() {
 	*x = CreateOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2216,7 @@ func (x *CreateOrganizationResponse) String() string {
 func (*CreateOrganizationResponse) ProtoMessage() {}
 
 func (x *CreateOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2229,7 @@ func (x *CreateOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*CreateOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CreateOrganizationResponse) GetOrganization() *Organization {
@@ -2044,7 +2249,7 @@ type GetOrganizationRequest struct {
 
 func (x *GetOrganizationRequest) Reset() {
 	*x = GetOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2261,7 @@ func (x *GetOrganizationRequest) String() string {
 func (*GetOrganizationRequest) ProtoMessage() {}
 
 func (x *GetOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2274,7 @@ func (x *GetOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*GetOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetOrganizationRequest) GetId() string {
@@ -2089,7 +2294,7 @@ type GetOrganizationResponse struct {
 
 func (x *GetOrganizationResponse) Reset() {
 	*x = GetOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2306,7 @@ func (x *GetOrganizationResponse) String() string {
 func (*GetOrganizationResponse) ProtoMessage() {}
 
 func (x *GetOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2319,7 @@ func (x *GetOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*GetOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetOrganizationResponse) GetOrganization() *Organization {
@@ -2136,7 +2341,7 @@ type ListOrganizationsRequest struct {
 
 func (x *ListOrganizationsRequest) Reset() {
 	*x = ListOrganizationsRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2353,7 @@ func (x *ListOrganizationsRequest) String() string {
 func (*ListOrganizationsRequest) ProtoMessage() {}
 
 func (x *ListOrganizationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2366,7 @@ func (x *ListOrganizationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOrganizationsRequest.ProtoReflect.Descriptor instead.
 func (*ListOrganizationsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListOrganizationsRequest) GetPageSize() int32 {
@@ -2189,7 +2394,7 @@ type ListOrganizationsResponse struct {
 
 func (x *ListOrganizationsResponse) Reset() {
 	*x = ListOrganizationsResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2406,7 @@ func (x *ListOrganizationsResponse) String() string {
 func (*ListOrganizationsResponse) ProtoMessage() {}
 
 func (x *ListOrganizationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2419,7 @@ func (x *ListOrganizationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOrganizationsResponse.ProtoReflect.Descriptor instead.
 func (*ListOrganizationsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListOrganizationsResponse) GetOrganizations() []*Organization {
@@ -2241,13 +2446,17 @@ type UpdateOrganizationRequest struct {
 	ReservationInteractive *float64 `protobuf:"fixed64,4,opt,name=reservation_interactive,json=reservationInteractive,proto3,oneof" json:"reservation_interactive,omitempty"`
 	ReservationBatch       *float64 `protobuf:"fixed64,5,opt,name=reservation_batch,json=reservationBatch,proto3,oneof" json:"reservation_batch,omitempty"`
 	Limit                  *float64 `protobuf:"fixed64,6,opt,name=limit,proto3,oneof" json:"limit,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// Its new plan; empty for none. Its overrides stay, and what is set above becomes one.
+	Plan *string `protobuf:"bytes,7,opt,name=plan,proto3,oneof" json:"plan,omitempty"`
+	// Settings whose overrides are taken back, such as "limit", or "all".
+	Inherit       []string `protobuf:"bytes,8,rep,name=inherit,proto3" json:"inherit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateOrganizationRequest) Reset() {
 	*x = UpdateOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2468,7 @@ func (x *UpdateOrganizationRequest) String() string {
 func (*UpdateOrganizationRequest) ProtoMessage() {}
 
 func (x *UpdateOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2481,7 @@ func (x *UpdateOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*UpdateOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpdateOrganizationRequest) GetId() string {
@@ -2317,6 +2526,20 @@ func (x *UpdateOrganizationRequest) GetLimit() float64 {
 	return 0
 }
 
+func (x *UpdateOrganizationRequest) GetPlan() string {
+	if x != nil && x.Plan != nil {
+		return *x.Plan
+	}
+	return ""
+}
+
+func (x *UpdateOrganizationRequest) GetInherit() []string {
+	if x != nil {
+		return x.Inherit
+	}
+	return nil
+}
+
 // UpdateOrganizationResponse is the answer of OrganizationService.UpdateOrganization.
 type UpdateOrganizationResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2327,7 +2550,7 @@ type UpdateOrganizationResponse struct {
 
 func (x *UpdateOrganizationResponse) Reset() {
 	*x = UpdateOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2562,7 @@ func (x *UpdateOrganizationResponse) String() string {
 func (*UpdateOrganizationResponse) ProtoMessage() {}
 
 func (x *UpdateOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2575,7 @@ func (x *UpdateOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*UpdateOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *UpdateOrganizationResponse) GetOrganization() *Organization {
@@ -2384,7 +2607,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2619,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2632,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Key) GetId() string {
@@ -2494,7 +2717,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2729,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2742,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateKeyRequest) GetTenant() string {
@@ -2576,7 +2799,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2811,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2824,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -2631,7 +2854,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2866,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2879,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListKeysRequest) GetTenant() string {
@@ -2691,7 +2914,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2926,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2939,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -2743,7 +2966,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +2978,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +2991,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RevokeKeyRequest) GetId() string {
@@ -2788,7 +3011,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +3023,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +3036,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -2827,7 +3050,7 @@ var File_fairlead_v1_admin_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/admin.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc8\x06\n" +
+	"\x17fairlead/v1/admin.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\t\n" +
 	"\x06Tenant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x16\n" +
@@ -2851,11 +3074,24 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x04cell\x18\x10 \x01(\tR\x04cell\x12\x14\n" +
 	"\x05epoch\x18\x11 \x01(\x04R\x05epoch\x124\n" +
 	"\x05terms\x18\x12 \x03(\v2\x1e.fairlead.v1.Tenant.TermsEntryR\x05terms\x120\n" +
-	"\x06pauses\x18\x13 \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\x1a8\n" +
+	"\x06pauses\x18\x13 \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\x12\x16\n" +
+	"\x06quotas\x18\x14 \x03(\tR\x06quotas\x12\x12\n" +
+	"\x04plan\x18\x15 \x01(\tR\x04plan\x12@\n" +
+	"\toverrides\x18\x16 \x03(\v2\".fairlead.v1.Tenant.OverridesEntryR\toverrides\x12@\n" +
+	"\tinherited\x18\x17 \x03(\v2\".fairlead.v1.Tenant.InheritedEntryR\tinherited\x12\x12\n" +
+	"\x04kind\x18\x18 \x01(\tR\x04kind\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa8\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a<\n" +
+	"\x0eOverridesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
+	"\x0eInheritedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"#\n" +
+	"\tQuotaList\x12\x16\n" +
+	"\x06quotas\x18\x01 \x03(\tR\x06quotas\"\xa8\x01\n" +
 	"\vTenantPause\x12(\n" +
 	"\x05class\x18\x01 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x16\n" +
@@ -2877,7 +3113,7 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x05extra\x18\x03 \x01(\x01R\x05extra\"L\n" +
 	"\tStartRate\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12+\n" +
-	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03per\"\x9c\x05\n" +
+	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03per\"\xe6\x05\n" +
 	"\x13CreateTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x1b\n" +
@@ -2894,7 +3130,10 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"runningMax\x12.\n" +
 	"\x06starts\x18\f \x01(\v2\x16.fairlead.v1.StartRateR\x06starts\x129\n" +
 	"\tplacement\x18\r \x01(\v2\x1b.fairlead.v1.PlacementRulesR\tplacement\x12A\n" +
-	"\x05terms\x18\x0e \x03(\v2+.fairlead.v1.CreateTenantRequest.TermsEntryR\x05terms\x1a8\n" +
+	"\x05terms\x18\x0e \x03(\v2+.fairlead.v1.CreateTenantRequest.TermsEntryR\x05terms\x12\x16\n" +
+	"\x06quotas\x18\x0f \x03(\tR\x06quotas\x12\x12\n" +
+	"\x04plan\x18\x10 \x01(\tR\x04plan\x12\x1c\n" +
+	"\toverrides\x18\x11 \x03(\tR\toverrides\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2906,15 +3145,16 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x10GetTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"@\n" +
 	"\x11GetTenantResponse\x12+\n" +
-	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"t\n" +
+	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"\x88\x01\n" +
 	"\x12ListTenantsRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\x12\"\n" +
-	"\forganization\x18\x03 \x01(\tR\forganization\"l\n" +
+	"\forganization\x18\x03 \x01(\tR\forganization\x12\x12\n" +
+	"\x04plan\x18\x04 \x01(\tR\x04plan\"l\n" +
 	"\x13ListTenantsResponse\x12-\n" +
 	"\atenants\x18\x01 \x03(\v2\x13.fairlead.v1.TenantR\atenants\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xdd\x06\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc9\a\n" +
 	"\x13UpdateTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\fdisplay_name\x18\x02 \x01(\tH\x00R\vdisplayName\x88\x01\x01\x12\x1b\n" +
@@ -2931,7 +3171,10 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"runningMax\x88\x01\x01\x12.\n" +
 	"\x06starts\x18\f \x01(\v2\x16.fairlead.v1.StartRateR\x06starts\x129\n" +
 	"\tplacement\x18\r \x01(\v2\x1b.fairlead.v1.PlacementRulesR\tplacement\x12A\n" +
-	"\x05terms\x18\x0e \x03(\v2+.fairlead.v1.UpdateTenantRequest.TermsEntryR\x05terms\x1a8\n" +
+	"\x05terms\x18\x0e \x03(\v2+.fairlead.v1.UpdateTenantRequest.TermsEntryR\x05terms\x12.\n" +
+	"\x06quotas\x18\x0f \x01(\v2\x16.fairlead.v1.QuotaListR\x06quotas\x12\x17\n" +
+	"\x04plan\x18\x10 \x01(\tH\tR\x04plan\x88\x01\x01\x12\x18\n" +
+	"\ainherit\x18\x11 \x03(\tR\ainherit\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -2944,7 +3187,8 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x18_reservation_interactiveB\x14\n" +
 	"\x12_reservation_batchB\b\n" +
 	"\x06_limitB\x0e\n" +
-	"\f_running_max\"C\n" +
+	"\f_running_maxB\a\n" +
+	"\x05_plan\"C\n" +
 	"\x14UpdateTenantResponse\x12+\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"\x84\x01\n" +
 	"\x12PauseTenantRequest\x12\x0e\n" +
@@ -3003,7 +3247,7 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x14organization_deficit\x18\x0f \x01(\x03R\x13organizationDeficit\x12\x1d\n" +
 	"\n" +
 	"slots_held\x18\x10 \x01(\x03R\tslotsHeld\x126\n" +
-	"\tslot_time\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\bslotTime\"\xcf\x02\n" +
+	"\tslot_time\x18\x11 \x01(\v2\x19.google.protobuf.DurationR\bslotTime\"\x83\x05\n" +
 	"\fOrganization\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x16\n" +
@@ -3014,14 +3258,27 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\vcreate_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"createTime\x12;\n" +
 	"\vupdate_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"updateTime\"\xf2\x01\n" +
+	"updateTime\x12\x12\n" +
+	"\x04plan\x18\t \x01(\tR\x04plan\x12F\n" +
+	"\toverrides\x18\n" +
+	" \x03(\v2(.fairlead.v1.Organization.OverridesEntryR\toverrides\x12F\n" +
+	"\tinherited\x18\v \x03(\v2(.fairlead.v1.Organization.InheritedEntryR\tinherited\x12\x12\n" +
+	"\x04kind\x18\f \x01(\tR\x04kind\x1a<\n" +
+	"\x0eOverridesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
+	"\x0eInheritedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x02\n" +
 	"\x19CreateOrganizationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x1b\n" +
 	"\x06weight\x18\x03 \x01(\x01H\x00R\x06weight\x88\x01\x01\x127\n" +
 	"\x17reservation_interactive\x18\x04 \x01(\x01R\x16reservationInteractive\x12+\n" +
 	"\x11reservation_batch\x18\x05 \x01(\x01R\x10reservationBatch\x12\x14\n" +
-	"\x05limit\x18\x06 \x01(\x01R\x05limitB\t\n" +
+	"\x05limit\x18\x06 \x01(\x01R\x05limit\x12\x12\n" +
+	"\x04plan\x18\a \x01(\tR\x04plan\x12\x1c\n" +
+	"\toverrides\x18\b \x03(\tR\toverridesB\t\n" +
 	"\a_weight\"[\n" +
 	"\x1aCreateOrganizationResponse\x12=\n" +
 	"\forganization\x18\x01 \x01(\v2\x19.fairlead.v1.OrganizationR\forganization\"(\n" +
@@ -3035,19 +3292,22 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"\x84\x01\n" +
 	"\x19ListOrganizationsResponse\x12?\n" +
 	"\rorganizations\x18\x01 \x03(\v2\x19.fairlead.v1.OrganizationR\rorganizations\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xd3\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x8f\x03\n" +
 	"\x19UpdateOrganizationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\fdisplay_name\x18\x02 \x01(\tH\x00R\vdisplayName\x88\x01\x01\x12\x1b\n" +
 	"\x06weight\x18\x03 \x01(\x01H\x01R\x06weight\x88\x01\x01\x12<\n" +
 	"\x17reservation_interactive\x18\x04 \x01(\x01H\x02R\x16reservationInteractive\x88\x01\x01\x120\n" +
 	"\x11reservation_batch\x18\x05 \x01(\x01H\x03R\x10reservationBatch\x88\x01\x01\x12\x19\n" +
-	"\x05limit\x18\x06 \x01(\x01H\x04R\x05limit\x88\x01\x01B\x0f\n" +
+	"\x05limit\x18\x06 \x01(\x01H\x04R\x05limit\x88\x01\x01\x12\x17\n" +
+	"\x04plan\x18\a \x01(\tH\x05R\x04plan\x88\x01\x01\x12\x18\n" +
+	"\ainherit\x18\b \x03(\tR\ainheritB\x0f\n" +
 	"\r_display_nameB\t\n" +
 	"\a_weightB\x1a\n" +
 	"\x18_reservation_interactiveB\x14\n" +
 	"\x12_reservation_batchB\b\n" +
-	"\x06_limit\"[\n" +
+	"\x06_limitB\a\n" +
+	"\x05_plan\"[\n" +
 	"\x1aUpdateOrganizationResponse\x12=\n" +
 	"\forganization\x18\x01 \x01(\v2\x19.fairlead.v1.OrganizationR\forganization\"\xf6\x02\n" +
 	"\x03Key\x12\x0e\n" +
@@ -3130,144 +3390,154 @@ func file_fairlead_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_fairlead_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_fairlead_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_fairlead_v1_admin_proto_goTypes = []any{
 	(Scope)(0),                         // 0: fairlead.v1.Scope
 	(*Tenant)(nil),                     // 1: fairlead.v1.Tenant
-	(*TenantPause)(nil),                // 2: fairlead.v1.TenantPause
-	(*PlacementRules)(nil),             // 3: fairlead.v1.PlacementRules
-	(*Credit)(nil),                     // 4: fairlead.v1.Credit
-	(*StartRate)(nil),                  // 5: fairlead.v1.StartRate
-	(*CreateTenantRequest)(nil),        // 6: fairlead.v1.CreateTenantRequest
-	(*CreateTenantResponse)(nil),       // 7: fairlead.v1.CreateTenantResponse
-	(*GetTenantRequest)(nil),           // 8: fairlead.v1.GetTenantRequest
-	(*GetTenantResponse)(nil),          // 9: fairlead.v1.GetTenantResponse
-	(*ListTenantsRequest)(nil),         // 10: fairlead.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),        // 11: fairlead.v1.ListTenantsResponse
-	(*UpdateTenantRequest)(nil),        // 12: fairlead.v1.UpdateTenantRequest
-	(*UpdateTenantResponse)(nil),       // 13: fairlead.v1.UpdateTenantResponse
-	(*PauseTenantRequest)(nil),         // 14: fairlead.v1.PauseTenantRequest
-	(*PauseTenantResponse)(nil),        // 15: fairlead.v1.PauseTenantResponse
-	(*ResumeTenantRequest)(nil),        // 16: fairlead.v1.ResumeTenantRequest
-	(*ResumeTenantResponse)(nil),       // 17: fairlead.v1.ResumeTenantResponse
-	(*ExplainTenantRequest)(nil),       // 18: fairlead.v1.ExplainTenantRequest
-	(*ExplainTenantResponse)(nil),      // 19: fairlead.v1.ExplainTenantResponse
-	(*LaneStanding)(nil),               // 20: fairlead.v1.LaneStanding
-	(*Organization)(nil),               // 21: fairlead.v1.Organization
-	(*CreateOrganizationRequest)(nil),  // 22: fairlead.v1.CreateOrganizationRequest
-	(*CreateOrganizationResponse)(nil), // 23: fairlead.v1.CreateOrganizationResponse
-	(*GetOrganizationRequest)(nil),     // 24: fairlead.v1.GetOrganizationRequest
-	(*GetOrganizationResponse)(nil),    // 25: fairlead.v1.GetOrganizationResponse
-	(*ListOrganizationsRequest)(nil),   // 26: fairlead.v1.ListOrganizationsRequest
-	(*ListOrganizationsResponse)(nil),  // 27: fairlead.v1.ListOrganizationsResponse
-	(*UpdateOrganizationRequest)(nil),  // 28: fairlead.v1.UpdateOrganizationRequest
-	(*UpdateOrganizationResponse)(nil), // 29: fairlead.v1.UpdateOrganizationResponse
-	(*Key)(nil),                        // 30: fairlead.v1.Key
-	(*CreateKeyRequest)(nil),           // 31: fairlead.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),          // 32: fairlead.v1.CreateKeyResponse
-	(*ListKeysRequest)(nil),            // 33: fairlead.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 34: fairlead.v1.ListKeysResponse
-	(*RevokeKeyRequest)(nil),           // 35: fairlead.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),          // 36: fairlead.v1.RevokeKeyResponse
-	nil,                                // 37: fairlead.v1.Tenant.TermsEntry
-	nil,                                // 38: fairlead.v1.PlacementRules.RequireEntry
-	nil,                                // 39: fairlead.v1.CreateTenantRequest.TermsEntry
-	nil,                                // 40: fairlead.v1.UpdateTenantRequest.TermsEntry
-	(*timestamppb.Timestamp)(nil),      // 41: google.protobuf.Timestamp
-	(Class)(0),                         // 42: fairlead.v1.Class
-	(*durationpb.Duration)(nil),        // 43: google.protobuf.Duration
-	(WaitReason)(0),                    // 44: fairlead.v1.WaitReason
+	(*QuotaList)(nil),                  // 2: fairlead.v1.QuotaList
+	(*TenantPause)(nil),                // 3: fairlead.v1.TenantPause
+	(*PlacementRules)(nil),             // 4: fairlead.v1.PlacementRules
+	(*Credit)(nil),                     // 5: fairlead.v1.Credit
+	(*StartRate)(nil),                  // 6: fairlead.v1.StartRate
+	(*CreateTenantRequest)(nil),        // 7: fairlead.v1.CreateTenantRequest
+	(*CreateTenantResponse)(nil),       // 8: fairlead.v1.CreateTenantResponse
+	(*GetTenantRequest)(nil),           // 9: fairlead.v1.GetTenantRequest
+	(*GetTenantResponse)(nil),          // 10: fairlead.v1.GetTenantResponse
+	(*ListTenantsRequest)(nil),         // 11: fairlead.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),        // 12: fairlead.v1.ListTenantsResponse
+	(*UpdateTenantRequest)(nil),        // 13: fairlead.v1.UpdateTenantRequest
+	(*UpdateTenantResponse)(nil),       // 14: fairlead.v1.UpdateTenantResponse
+	(*PauseTenantRequest)(nil),         // 15: fairlead.v1.PauseTenantRequest
+	(*PauseTenantResponse)(nil),        // 16: fairlead.v1.PauseTenantResponse
+	(*ResumeTenantRequest)(nil),        // 17: fairlead.v1.ResumeTenantRequest
+	(*ResumeTenantResponse)(nil),       // 18: fairlead.v1.ResumeTenantResponse
+	(*ExplainTenantRequest)(nil),       // 19: fairlead.v1.ExplainTenantRequest
+	(*ExplainTenantResponse)(nil),      // 20: fairlead.v1.ExplainTenantResponse
+	(*LaneStanding)(nil),               // 21: fairlead.v1.LaneStanding
+	(*Organization)(nil),               // 22: fairlead.v1.Organization
+	(*CreateOrganizationRequest)(nil),  // 23: fairlead.v1.CreateOrganizationRequest
+	(*CreateOrganizationResponse)(nil), // 24: fairlead.v1.CreateOrganizationResponse
+	(*GetOrganizationRequest)(nil),     // 25: fairlead.v1.GetOrganizationRequest
+	(*GetOrganizationResponse)(nil),    // 26: fairlead.v1.GetOrganizationResponse
+	(*ListOrganizationsRequest)(nil),   // 27: fairlead.v1.ListOrganizationsRequest
+	(*ListOrganizationsResponse)(nil),  // 28: fairlead.v1.ListOrganizationsResponse
+	(*UpdateOrganizationRequest)(nil),  // 29: fairlead.v1.UpdateOrganizationRequest
+	(*UpdateOrganizationResponse)(nil), // 30: fairlead.v1.UpdateOrganizationResponse
+	(*Key)(nil),                        // 31: fairlead.v1.Key
+	(*CreateKeyRequest)(nil),           // 32: fairlead.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),          // 33: fairlead.v1.CreateKeyResponse
+	(*ListKeysRequest)(nil),            // 34: fairlead.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),           // 35: fairlead.v1.ListKeysResponse
+	(*RevokeKeyRequest)(nil),           // 36: fairlead.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),          // 37: fairlead.v1.RevokeKeyResponse
+	nil,                                // 38: fairlead.v1.Tenant.TermsEntry
+	nil,                                // 39: fairlead.v1.Tenant.OverridesEntry
+	nil,                                // 40: fairlead.v1.Tenant.InheritedEntry
+	nil,                                // 41: fairlead.v1.PlacementRules.RequireEntry
+	nil,                                // 42: fairlead.v1.CreateTenantRequest.TermsEntry
+	nil,                                // 43: fairlead.v1.UpdateTenantRequest.TermsEntry
+	nil,                                // 44: fairlead.v1.Organization.OverridesEntry
+	nil,                                // 45: fairlead.v1.Organization.InheritedEntry
+	(*timestamppb.Timestamp)(nil),      // 46: google.protobuf.Timestamp
+	(Class)(0),                         // 47: fairlead.v1.Class
+	(*durationpb.Duration)(nil),        // 48: google.protobuf.Duration
+	(WaitReason)(0),                    // 49: fairlead.v1.WaitReason
 }
 var file_fairlead_v1_admin_proto_depIdxs = []int32{
-	41, // 0: fairlead.v1.Tenant.create_time:type_name -> google.protobuf.Timestamp
-	41, // 1: fairlead.v1.Tenant.update_time:type_name -> google.protobuf.Timestamp
-	4,  // 2: fairlead.v1.Tenant.credit:type_name -> fairlead.v1.Credit
-	5,  // 3: fairlead.v1.Tenant.starts:type_name -> fairlead.v1.StartRate
-	3,  // 4: fairlead.v1.Tenant.placement:type_name -> fairlead.v1.PlacementRules
-	37, // 5: fairlead.v1.Tenant.terms:type_name -> fairlead.v1.Tenant.TermsEntry
-	2,  // 6: fairlead.v1.Tenant.pauses:type_name -> fairlead.v1.TenantPause
-	42, // 7: fairlead.v1.TenantPause.class:type_name -> fairlead.v1.Class
-	41, // 8: fairlead.v1.TenantPause.pause_time:type_name -> google.protobuf.Timestamp
-	38, // 9: fairlead.v1.PlacementRules.require:type_name -> fairlead.v1.PlacementRules.RequireEntry
-	43, // 10: fairlead.v1.StartRate.per:type_name -> google.protobuf.Duration
-	4,  // 11: fairlead.v1.CreateTenantRequest.credit:type_name -> fairlead.v1.Credit
-	5,  // 12: fairlead.v1.CreateTenantRequest.starts:type_name -> fairlead.v1.StartRate
-	3,  // 13: fairlead.v1.CreateTenantRequest.placement:type_name -> fairlead.v1.PlacementRules
-	39, // 14: fairlead.v1.CreateTenantRequest.terms:type_name -> fairlead.v1.CreateTenantRequest.TermsEntry
-	1,  // 15: fairlead.v1.CreateTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	1,  // 16: fairlead.v1.GetTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	1,  // 17: fairlead.v1.ListTenantsResponse.tenants:type_name -> fairlead.v1.Tenant
-	4,  // 18: fairlead.v1.UpdateTenantRequest.credit:type_name -> fairlead.v1.Credit
-	5,  // 19: fairlead.v1.UpdateTenantRequest.starts:type_name -> fairlead.v1.StartRate
-	3,  // 20: fairlead.v1.UpdateTenantRequest.placement:type_name -> fairlead.v1.PlacementRules
-	40, // 21: fairlead.v1.UpdateTenantRequest.terms:type_name -> fairlead.v1.UpdateTenantRequest.TermsEntry
-	1,  // 22: fairlead.v1.UpdateTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	42, // 23: fairlead.v1.PauseTenantRequest.class:type_name -> fairlead.v1.Class
-	1,  // 24: fairlead.v1.PauseTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	42, // 25: fairlead.v1.ResumeTenantRequest.class:type_name -> fairlead.v1.Class
-	1,  // 26: fairlead.v1.ResumeTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	1,  // 27: fairlead.v1.ExplainTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	21, // 28: fairlead.v1.ExplainTenantResponse.organization:type_name -> fairlead.v1.Organization
-	41, // 29: fairlead.v1.ExplainTenantResponse.time:type_name -> google.protobuf.Timestamp
-	20, // 30: fairlead.v1.ExplainTenantResponse.lanes:type_name -> fairlead.v1.LaneStanding
-	41, // 31: fairlead.v1.ExplainTenantResponse.limit_until:type_name -> google.protobuf.Timestamp
-	41, // 32: fairlead.v1.ExplainTenantResponse.organization_limit_until:type_name -> google.protobuf.Timestamp
-	41, // 33: fairlead.v1.ExplainTenantResponse.next_start_time:type_name -> google.protobuf.Timestamp
-	42, // 34: fairlead.v1.LaneStanding.class:type_name -> fairlead.v1.Class
-	43, // 35: fairlead.v1.LaneStanding.oldest_wait:type_name -> google.protobuf.Duration
-	44, // 36: fairlead.v1.LaneStanding.reason:type_name -> fairlead.v1.WaitReason
-	41, // 37: fairlead.v1.LaneStanding.next_time:type_name -> google.protobuf.Timestamp
-	43, // 38: fairlead.v1.LaneStanding.reservation_ahead:type_name -> google.protobuf.Duration
-	43, // 39: fairlead.v1.LaneStanding.organization_reservation_ahead:type_name -> google.protobuf.Duration
-	43, // 40: fairlead.v1.LaneStanding.slot_time:type_name -> google.protobuf.Duration
-	41, // 41: fairlead.v1.Organization.create_time:type_name -> google.protobuf.Timestamp
-	41, // 42: fairlead.v1.Organization.update_time:type_name -> google.protobuf.Timestamp
-	21, // 43: fairlead.v1.CreateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
-	21, // 44: fairlead.v1.GetOrganizationResponse.organization:type_name -> fairlead.v1.Organization
-	21, // 45: fairlead.v1.ListOrganizationsResponse.organizations:type_name -> fairlead.v1.Organization
-	21, // 46: fairlead.v1.UpdateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
-	0,  // 47: fairlead.v1.Key.scopes:type_name -> fairlead.v1.Scope
-	41, // 48: fairlead.v1.Key.create_time:type_name -> google.protobuf.Timestamp
-	41, // 49: fairlead.v1.Key.expire_time:type_name -> google.protobuf.Timestamp
-	41, // 50: fairlead.v1.Key.revoke_time:type_name -> google.protobuf.Timestamp
-	0,  // 51: fairlead.v1.CreateKeyRequest.scopes:type_name -> fairlead.v1.Scope
-	43, // 52: fairlead.v1.CreateKeyRequest.lifetime:type_name -> google.protobuf.Duration
-	30, // 53: fairlead.v1.CreateKeyResponse.key:type_name -> fairlead.v1.Key
-	30, // 54: fairlead.v1.ListKeysResponse.keys:type_name -> fairlead.v1.Key
-	30, // 55: fairlead.v1.RevokeKeyResponse.key:type_name -> fairlead.v1.Key
-	6,  // 56: fairlead.v1.TenantService.CreateTenant:input_type -> fairlead.v1.CreateTenantRequest
-	8,  // 57: fairlead.v1.TenantService.GetTenant:input_type -> fairlead.v1.GetTenantRequest
-	10, // 58: fairlead.v1.TenantService.ListTenants:input_type -> fairlead.v1.ListTenantsRequest
-	12, // 59: fairlead.v1.TenantService.UpdateTenant:input_type -> fairlead.v1.UpdateTenantRequest
-	14, // 60: fairlead.v1.TenantService.PauseTenant:input_type -> fairlead.v1.PauseTenantRequest
-	16, // 61: fairlead.v1.TenantService.ResumeTenant:input_type -> fairlead.v1.ResumeTenantRequest
-	18, // 62: fairlead.v1.TenantService.ExplainTenant:input_type -> fairlead.v1.ExplainTenantRequest
-	22, // 63: fairlead.v1.OrganizationService.CreateOrganization:input_type -> fairlead.v1.CreateOrganizationRequest
-	24, // 64: fairlead.v1.OrganizationService.GetOrganization:input_type -> fairlead.v1.GetOrganizationRequest
-	26, // 65: fairlead.v1.OrganizationService.ListOrganizations:input_type -> fairlead.v1.ListOrganizationsRequest
-	28, // 66: fairlead.v1.OrganizationService.UpdateOrganization:input_type -> fairlead.v1.UpdateOrganizationRequest
-	31, // 67: fairlead.v1.KeyService.CreateKey:input_type -> fairlead.v1.CreateKeyRequest
-	33, // 68: fairlead.v1.KeyService.ListKeys:input_type -> fairlead.v1.ListKeysRequest
-	35, // 69: fairlead.v1.KeyService.RevokeKey:input_type -> fairlead.v1.RevokeKeyRequest
-	7,  // 70: fairlead.v1.TenantService.CreateTenant:output_type -> fairlead.v1.CreateTenantResponse
-	9,  // 71: fairlead.v1.TenantService.GetTenant:output_type -> fairlead.v1.GetTenantResponse
-	11, // 72: fairlead.v1.TenantService.ListTenants:output_type -> fairlead.v1.ListTenantsResponse
-	13, // 73: fairlead.v1.TenantService.UpdateTenant:output_type -> fairlead.v1.UpdateTenantResponse
-	15, // 74: fairlead.v1.TenantService.PauseTenant:output_type -> fairlead.v1.PauseTenantResponse
-	17, // 75: fairlead.v1.TenantService.ResumeTenant:output_type -> fairlead.v1.ResumeTenantResponse
-	19, // 76: fairlead.v1.TenantService.ExplainTenant:output_type -> fairlead.v1.ExplainTenantResponse
-	23, // 77: fairlead.v1.OrganizationService.CreateOrganization:output_type -> fairlead.v1.CreateOrganizationResponse
-	25, // 78: fairlead.v1.OrganizationService.GetOrganization:output_type -> fairlead.v1.GetOrganizationResponse
-	27, // 79: fairlead.v1.OrganizationService.ListOrganizations:output_type -> fairlead.v1.ListOrganizationsResponse
-	29, // 80: fairlead.v1.OrganizationService.UpdateOrganization:output_type -> fairlead.v1.UpdateOrganizationResponse
-	32, // 81: fairlead.v1.KeyService.CreateKey:output_type -> fairlead.v1.CreateKeyResponse
-	34, // 82: fairlead.v1.KeyService.ListKeys:output_type -> fairlead.v1.ListKeysResponse
-	36, // 83: fairlead.v1.KeyService.RevokeKey:output_type -> fairlead.v1.RevokeKeyResponse
-	70, // [70:84] is the sub-list for method output_type
-	56, // [56:70] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	46, // 0: fairlead.v1.Tenant.create_time:type_name -> google.protobuf.Timestamp
+	46, // 1: fairlead.v1.Tenant.update_time:type_name -> google.protobuf.Timestamp
+	5,  // 2: fairlead.v1.Tenant.credit:type_name -> fairlead.v1.Credit
+	6,  // 3: fairlead.v1.Tenant.starts:type_name -> fairlead.v1.StartRate
+	4,  // 4: fairlead.v1.Tenant.placement:type_name -> fairlead.v1.PlacementRules
+	38, // 5: fairlead.v1.Tenant.terms:type_name -> fairlead.v1.Tenant.TermsEntry
+	3,  // 6: fairlead.v1.Tenant.pauses:type_name -> fairlead.v1.TenantPause
+	39, // 7: fairlead.v1.Tenant.overrides:type_name -> fairlead.v1.Tenant.OverridesEntry
+	40, // 8: fairlead.v1.Tenant.inherited:type_name -> fairlead.v1.Tenant.InheritedEntry
+	47, // 9: fairlead.v1.TenantPause.class:type_name -> fairlead.v1.Class
+	46, // 10: fairlead.v1.TenantPause.pause_time:type_name -> google.protobuf.Timestamp
+	41, // 11: fairlead.v1.PlacementRules.require:type_name -> fairlead.v1.PlacementRules.RequireEntry
+	48, // 12: fairlead.v1.StartRate.per:type_name -> google.protobuf.Duration
+	5,  // 13: fairlead.v1.CreateTenantRequest.credit:type_name -> fairlead.v1.Credit
+	6,  // 14: fairlead.v1.CreateTenantRequest.starts:type_name -> fairlead.v1.StartRate
+	4,  // 15: fairlead.v1.CreateTenantRequest.placement:type_name -> fairlead.v1.PlacementRules
+	42, // 16: fairlead.v1.CreateTenantRequest.terms:type_name -> fairlead.v1.CreateTenantRequest.TermsEntry
+	1,  // 17: fairlead.v1.CreateTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	1,  // 18: fairlead.v1.GetTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	1,  // 19: fairlead.v1.ListTenantsResponse.tenants:type_name -> fairlead.v1.Tenant
+	5,  // 20: fairlead.v1.UpdateTenantRequest.credit:type_name -> fairlead.v1.Credit
+	6,  // 21: fairlead.v1.UpdateTenantRequest.starts:type_name -> fairlead.v1.StartRate
+	4,  // 22: fairlead.v1.UpdateTenantRequest.placement:type_name -> fairlead.v1.PlacementRules
+	43, // 23: fairlead.v1.UpdateTenantRequest.terms:type_name -> fairlead.v1.UpdateTenantRequest.TermsEntry
+	2,  // 24: fairlead.v1.UpdateTenantRequest.quotas:type_name -> fairlead.v1.QuotaList
+	1,  // 25: fairlead.v1.UpdateTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	47, // 26: fairlead.v1.PauseTenantRequest.class:type_name -> fairlead.v1.Class
+	1,  // 27: fairlead.v1.PauseTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	47, // 28: fairlead.v1.ResumeTenantRequest.class:type_name -> fairlead.v1.Class
+	1,  // 29: fairlead.v1.ResumeTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	1,  // 30: fairlead.v1.ExplainTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	22, // 31: fairlead.v1.ExplainTenantResponse.organization:type_name -> fairlead.v1.Organization
+	46, // 32: fairlead.v1.ExplainTenantResponse.time:type_name -> google.protobuf.Timestamp
+	21, // 33: fairlead.v1.ExplainTenantResponse.lanes:type_name -> fairlead.v1.LaneStanding
+	46, // 34: fairlead.v1.ExplainTenantResponse.limit_until:type_name -> google.protobuf.Timestamp
+	46, // 35: fairlead.v1.ExplainTenantResponse.organization_limit_until:type_name -> google.protobuf.Timestamp
+	46, // 36: fairlead.v1.ExplainTenantResponse.next_start_time:type_name -> google.protobuf.Timestamp
+	47, // 37: fairlead.v1.LaneStanding.class:type_name -> fairlead.v1.Class
+	48, // 38: fairlead.v1.LaneStanding.oldest_wait:type_name -> google.protobuf.Duration
+	49, // 39: fairlead.v1.LaneStanding.reason:type_name -> fairlead.v1.WaitReason
+	46, // 40: fairlead.v1.LaneStanding.next_time:type_name -> google.protobuf.Timestamp
+	48, // 41: fairlead.v1.LaneStanding.reservation_ahead:type_name -> google.protobuf.Duration
+	48, // 42: fairlead.v1.LaneStanding.organization_reservation_ahead:type_name -> google.protobuf.Duration
+	48, // 43: fairlead.v1.LaneStanding.slot_time:type_name -> google.protobuf.Duration
+	46, // 44: fairlead.v1.Organization.create_time:type_name -> google.protobuf.Timestamp
+	46, // 45: fairlead.v1.Organization.update_time:type_name -> google.protobuf.Timestamp
+	44, // 46: fairlead.v1.Organization.overrides:type_name -> fairlead.v1.Organization.OverridesEntry
+	45, // 47: fairlead.v1.Organization.inherited:type_name -> fairlead.v1.Organization.InheritedEntry
+	22, // 48: fairlead.v1.CreateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
+	22, // 49: fairlead.v1.GetOrganizationResponse.organization:type_name -> fairlead.v1.Organization
+	22, // 50: fairlead.v1.ListOrganizationsResponse.organizations:type_name -> fairlead.v1.Organization
+	22, // 51: fairlead.v1.UpdateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
+	0,  // 52: fairlead.v1.Key.scopes:type_name -> fairlead.v1.Scope
+	46, // 53: fairlead.v1.Key.create_time:type_name -> google.protobuf.Timestamp
+	46, // 54: fairlead.v1.Key.expire_time:type_name -> google.protobuf.Timestamp
+	46, // 55: fairlead.v1.Key.revoke_time:type_name -> google.protobuf.Timestamp
+	0,  // 56: fairlead.v1.CreateKeyRequest.scopes:type_name -> fairlead.v1.Scope
+	48, // 57: fairlead.v1.CreateKeyRequest.lifetime:type_name -> google.protobuf.Duration
+	31, // 58: fairlead.v1.CreateKeyResponse.key:type_name -> fairlead.v1.Key
+	31, // 59: fairlead.v1.ListKeysResponse.keys:type_name -> fairlead.v1.Key
+	31, // 60: fairlead.v1.RevokeKeyResponse.key:type_name -> fairlead.v1.Key
+	7,  // 61: fairlead.v1.TenantService.CreateTenant:input_type -> fairlead.v1.CreateTenantRequest
+	9,  // 62: fairlead.v1.TenantService.GetTenant:input_type -> fairlead.v1.GetTenantRequest
+	11, // 63: fairlead.v1.TenantService.ListTenants:input_type -> fairlead.v1.ListTenantsRequest
+	13, // 64: fairlead.v1.TenantService.UpdateTenant:input_type -> fairlead.v1.UpdateTenantRequest
+	15, // 65: fairlead.v1.TenantService.PauseTenant:input_type -> fairlead.v1.PauseTenantRequest
+	17, // 66: fairlead.v1.TenantService.ResumeTenant:input_type -> fairlead.v1.ResumeTenantRequest
+	19, // 67: fairlead.v1.TenantService.ExplainTenant:input_type -> fairlead.v1.ExplainTenantRequest
+	23, // 68: fairlead.v1.OrganizationService.CreateOrganization:input_type -> fairlead.v1.CreateOrganizationRequest
+	25, // 69: fairlead.v1.OrganizationService.GetOrganization:input_type -> fairlead.v1.GetOrganizationRequest
+	27, // 70: fairlead.v1.OrganizationService.ListOrganizations:input_type -> fairlead.v1.ListOrganizationsRequest
+	29, // 71: fairlead.v1.OrganizationService.UpdateOrganization:input_type -> fairlead.v1.UpdateOrganizationRequest
+	32, // 72: fairlead.v1.KeyService.CreateKey:input_type -> fairlead.v1.CreateKeyRequest
+	34, // 73: fairlead.v1.KeyService.ListKeys:input_type -> fairlead.v1.ListKeysRequest
+	36, // 74: fairlead.v1.KeyService.RevokeKey:input_type -> fairlead.v1.RevokeKeyRequest
+	8,  // 75: fairlead.v1.TenantService.CreateTenant:output_type -> fairlead.v1.CreateTenantResponse
+	10, // 76: fairlead.v1.TenantService.GetTenant:output_type -> fairlead.v1.GetTenantResponse
+	12, // 77: fairlead.v1.TenantService.ListTenants:output_type -> fairlead.v1.ListTenantsResponse
+	14, // 78: fairlead.v1.TenantService.UpdateTenant:output_type -> fairlead.v1.UpdateTenantResponse
+	16, // 79: fairlead.v1.TenantService.PauseTenant:output_type -> fairlead.v1.PauseTenantResponse
+	18, // 80: fairlead.v1.TenantService.ResumeTenant:output_type -> fairlead.v1.ResumeTenantResponse
+	20, // 81: fairlead.v1.TenantService.ExplainTenant:output_type -> fairlead.v1.ExplainTenantResponse
+	24, // 82: fairlead.v1.OrganizationService.CreateOrganization:output_type -> fairlead.v1.CreateOrganizationResponse
+	26, // 83: fairlead.v1.OrganizationService.GetOrganization:output_type -> fairlead.v1.GetOrganizationResponse
+	28, // 84: fairlead.v1.OrganizationService.ListOrganizations:output_type -> fairlead.v1.ListOrganizationsResponse
+	30, // 85: fairlead.v1.OrganizationService.UpdateOrganization:output_type -> fairlead.v1.UpdateOrganizationResponse
+	33, // 86: fairlead.v1.KeyService.CreateKey:output_type -> fairlead.v1.CreateKeyResponse
+	35, // 87: fairlead.v1.KeyService.ListKeys:output_type -> fairlead.v1.ListKeysResponse
+	37, // 88: fairlead.v1.KeyService.RevokeKey:output_type -> fairlead.v1.RevokeKeyResponse
+	75, // [75:89] is the sub-list for method output_type
+	61, // [61:75] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_admin_proto_init() }
@@ -3276,17 +3546,17 @@ func file_fairlead_v1_admin_proto_init() {
 		return
 	}
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_admin_proto_msgTypes[5].OneofWrappers = []any{}
-	file_fairlead_v1_admin_proto_msgTypes[11].OneofWrappers = []any{}
-	file_fairlead_v1_admin_proto_msgTypes[21].OneofWrappers = []any{}
-	file_fairlead_v1_admin_proto_msgTypes[27].OneofWrappers = []any{}
+	file_fairlead_v1_admin_proto_msgTypes[6].OneofWrappers = []any{}
+	file_fairlead_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
+	file_fairlead_v1_admin_proto_msgTypes[22].OneofWrappers = []any{}
+	file_fairlead_v1_admin_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_admin_proto_rawDesc), len(file_fairlead_v1_admin_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   40,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

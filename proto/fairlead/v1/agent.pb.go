@@ -3696,7 +3696,8 @@ func (x *OrganizationPromise) GetEpoch() uint64 {
 	return 0
 }
 
-// TenantPromise is what a tenant is promised, in micro-units.
+// TenantPromise is a tenant's policy (cell.TenantPolicy), in micro-units. The message keeps the
+// name that it was released with, so that generated code stays compatible.
 type TenantPromise struct {
 	state                  protoimpl.MessageState `protogen:"open.v1"`
 	Tenant                 string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -3719,7 +3720,9 @@ type TenantPromise struct {
 	// Its limits that are one number, by name. A name that the cell does not know is refused.
 	Terms map[string]int64 `protobuf:"bytes,17,rep,name=terms,proto3" json:"terms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// What an operator has stopped of its work. A class that the cell does not know is refused.
-	Pauses        []*TenantPause `protobuf:"bytes,18,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	Pauses []*TenantPause `protobuf:"bytes,18,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	// As in Tenant.
+	Quotas        []string `protobuf:"bytes,19,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3876,6 +3879,13 @@ func (x *TenantPromise) GetTerms() map[string]int64 {
 func (x *TenantPromise) GetPauses() []*TenantPause {
 	if x != nil {
 		return x.Pauses
+	}
+	return nil
+}
+
+func (x *TenantPromise) GetQuotas() []string {
+	if x != nil {
+		return x.Quotas
 	}
 	return nil
 }
@@ -4486,7 +4496,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x17reservation_interactive\x18\x03 \x01(\x03R\x16reservationInteractive\x12+\n" +
 	"\x11reservation_batch\x18\x04 \x01(\x03R\x10reservationBatch\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\x03R\x05limit\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xef\x05\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\x87\x06\n" +
 	"\rTenantPromise\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\"\n" +
 	"\forganization\x18\x02 \x01(\tR\forganization\x12\x16\n" +
@@ -4510,7 +4520,8 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x05epoch\x18\x0f \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06groups\x18\x10 \x01(\x06R\x06groups\x12;\n" +
 	"\x05terms\x18\x11 \x03(\v2%.fairlead.v1.TenantPromise.TermsEntryR\x05terms\x120\n" +
-	"\x06pauses\x18\x12 \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\x1a8\n" +
+	"\x06pauses\x18\x12 \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\x12\x16\n" +
+	"\x06quotas\x18\x13 \x03(\tR\x06quotas\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -76,6 +76,66 @@ func (Class) EnumDescriptor() ([]byte, []int) {
 	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{0}
 }
 
+// Rank says which jobs an overloaded cell refuses first. It does not change when a job runs.
+type Rank int32
+
+const (
+	// That of the job's class.
+	Rank_RANK_UNSPECIFIED Rank = 0
+	// Never shed, up to the tenant's critical_rate. Beyond that the job has the rank of its class.
+	Rank_RANK_CRITICAL Rank = 1
+	// Shed last. A job of the batch class has the rank batch all the same.
+	Rank_RANK_INTERACTIVE Rank = 2
+	Rank_RANK_BATCH       Rank = 3
+	// Shed first.
+	Rank_RANK_TEST Rank = 4
+)
+
+// Enum value maps for Rank.
+var (
+	Rank_name = map[int32]string{
+		0: "RANK_UNSPECIFIED",
+		1: "RANK_CRITICAL",
+		2: "RANK_INTERACTIVE",
+		3: "RANK_BATCH",
+		4: "RANK_TEST",
+	}
+	Rank_value = map[string]int32{
+		"RANK_UNSPECIFIED": 0,
+		"RANK_CRITICAL":    1,
+		"RANK_INTERACTIVE": 2,
+		"RANK_BATCH":       3,
+		"RANK_TEST":        4,
+	}
+)
+
+func (x Rank) Enum() *Rank {
+	p := new(Rank)
+	*p = x
+	return p
+}
+
+func (x Rank) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Rank) Descriptor() protoreflect.EnumDescriptor {
+	return file_fairlead_v1_job_proto_enumTypes[1].Descriptor()
+}
+
+func (Rank) Type() protoreflect.EnumType {
+	return &file_fairlead_v1_job_proto_enumTypes[1]
+}
+
+func (x Rank) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Rank.Descriptor instead.
+func (Rank) EnumDescriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{1}
+}
+
 // JobState is where a job stands in its life.
 type JobState int32
 
@@ -136,11 +196,11 @@ func (x JobState) String() string {
 }
 
 func (JobState) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[1].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[2].Descriptor()
 }
 
 func (JobState) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[1]
+	return &file_fairlead_v1_job_proto_enumTypes[2]
 }
 
 func (x JobState) Number() protoreflect.EnumNumber {
@@ -149,7 +209,7 @@ func (x JobState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use JobState.Descriptor instead.
 func (JobState) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{1}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
 // WaitReason is why a job is not running.
@@ -189,6 +249,8 @@ const (
 	WaitReason_WAIT_REASON_RESERVATION WaitReason = 15
 	// An operator has paused its tenant, its class or its operation.
 	WaitReason_WAIT_REASON_PAUSED WaitReason = 18
+	// It is sidelined, and waits for a slot that no other job wants.
+	WaitReason_WAIT_REASON_SIDELINED WaitReason = 19
 )
 
 // Enum value maps for WaitReason.
@@ -211,6 +273,7 @@ var (
 		14: "WAIT_REASON_HELD_BACK",
 		15: "WAIT_REASON_RESERVATION",
 		18: "WAIT_REASON_PAUSED",
+		19: "WAIT_REASON_SIDELINED",
 	}
 	WaitReason_value = map[string]int32{
 		"WAIT_REASON_UNSPECIFIED":        0,
@@ -230,6 +293,7 @@ var (
 		"WAIT_REASON_HELD_BACK":          14,
 		"WAIT_REASON_RESERVATION":        15,
 		"WAIT_REASON_PAUSED":             18,
+		"WAIT_REASON_SIDELINED":          19,
 	}
 )
 
@@ -244,11 +308,11 @@ func (x WaitReason) String() string {
 }
 
 func (WaitReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[2].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[3].Descriptor()
 }
 
 func (WaitReason) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[2]
+	return &file_fairlead_v1_job_proto_enumTypes[3]
 }
 
 func (x WaitReason) Number() protoreflect.EnumNumber {
@@ -257,7 +321,7 @@ func (x WaitReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WaitReason.Descriptor instead.
 func (WaitReason) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
 }
 
 // Payload is what a job carries in, and what its result carries out.
@@ -465,6 +529,8 @@ type JobSpec struct {
 	// A job that still waits this long from now expires, by the server's clock. When deadline is given
 	// too, this counts: clients may send both, for servers of releases that do not know this field.
 	DeadlineAfter *durationpb.Duration `protobuf:"bytes,19,opt,name=deadline_after,json=deadlineAfter,proto3" json:"deadline_after,omitempty"`
+	// Counts only at the door of an overloaded cell, and is not stored.
+	Rank          Rank `protobuf:"varint,20,opt,name=rank,proto3,enum=fairlead.v1.Rank" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -632,6 +698,13 @@ func (x *JobSpec) GetDeadlineAfter() *durationpb.Duration {
 	return nil
 }
 
+func (x *JobSpec) GetRank() Rank {
+	if x != nil {
+		return x.Rank
+	}
+	return Rank_RANK_UNSPECIFIED
+}
+
 // ConcurrencyKey bounds how many of a tenant's jobs that carry the same key are held by workers at once, in both classes together.
 type ConcurrencyKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -729,6 +802,14 @@ type Job struct {
 	// What it was expected to use, and what its attempts have said they used, by resource.
 	Resources     map[string]float64 `protobuf:"bytes,29,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	UsedResources map[string]float64 `protobuf:"bytes,30,rep,name=used_resources,json=usedResources,proto3" json:"used_resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// The wait before the last attempt. Absent when it was shorter than 100 ms, below feature level 4,
+	// and when the cell keeps no measures.
+	Wait *JobWait `protobuf:"bytes,31,opt,name=wait,proto3" json:"wait,omitempty"`
+	// It came beyond a rate or a quota, and runs only when no other job wants the slot.
+	Sidelined bool `protobuf:"varint,32,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
+	// What the running attempt last reported. It is not stored: after a restart, a change of leader
+	// or a move it is absent until the worker next extends the lease.
+	Progress      *Progress `protobuf:"bytes,40,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -973,6 +1054,202 @@ func (x *Job) GetUsedResources() map[string]float64 {
 	return nil
 }
 
+func (x *Job) GetWait() *JobWait {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+func (x *Job) GetSidelined() bool {
+	if x != nil {
+		return x.Sidelined
+	}
+	return false
+}
+
+func (x *Job) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// Progress is how far an attempt has come, as its handler reports it.
+type Progress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The part that is done, 0 to 1. Values outside count as the nearer bound.
+	Fraction float64 `protobuf:"fixed64,1,opt,name=fraction,proto3" json:"fraction,omitempty"`
+	// For people, such as "page 3 of 40". The first 256 bytes are kept.
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Progress) Reset() {
+	*x = Progress{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Progress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Progress) ProtoMessage() {}
+
+func (x *Progress) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Progress.ProtoReflect.Descriptor instead.
+func (*Progress) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Progress) GetFraction() float64 {
+	if x != nil {
+		return x.Fraction
+	}
+	return 0
+}
+
+func (x *Progress) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+// JobWait is where the time went from a job's becoming ready to its grant.
+type JobWait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Total *durationpb.Duration   `protobuf:"bytes,1,opt,name=total,proto3" json:"total,omitempty"`
+	// They add up to the total exactly. Parts that are zero are left out.
+	Parts []*JobWaitPart `protobuf:"bytes,2,rep,name=parts,proto3" json:"parts,omitempty"`
+	// The other tenants that held the most slots meanwhile, at most 3, each with its share of the
+	// parts neighbours and held_back. Only for operators, and only while the job waits.
+	Neighbours    []*JobWaitPart `protobuf:"bytes,3,rep,name=neighbours,proto3" json:"neighbours,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobWait) Reset() {
+	*x = JobWait{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobWait) ProtoMessage() {}
+
+func (x *JobWait) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
+func (*JobWait) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *JobWait) GetTotal() *durationpb.Duration {
+	if x != nil {
+		return x.Total
+	}
+	return nil
+}
+
+func (x *JobWait) GetParts() []*JobWaitPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *JobWait) GetNeighbours() []*JobWaitPart {
+	if x != nil {
+		return x.Neighbours
+	}
+	return nil
+}
+
+// JobWaitPart is some of the time of a JobWait.
+type JobWaitPart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A neighbour's tenant id, or one of unknown, stopping, suspended, paused, no_worker,
+	// concurrency_key, running_cap, start_rate, limit, organization_limit, held_back, unasked,
+	// own_jobs, reserved, neighbours. More may be added.
+	Name          string               `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Time          *durationpb.Duration `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobWaitPart) Reset() {
+	*x = JobWaitPart{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobWaitPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobWaitPart) ProtoMessage() {}
+
+func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobWaitPart.ProtoReflect.Descriptor instead.
+func (*JobWaitPart) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *JobWaitPart) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobWaitPart) GetTime() *durationpb.Duration {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 // SubmitRequest is what is asked of JobService.Submit.
 type SubmitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -983,7 +1260,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[5]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1272,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[5]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1285,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SubmitRequest) GetJob() *JobSpec {
@@ -1024,14 +1301,20 @@ type SubmitResponse struct {
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	State JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
 	// The idempotency key had been used with the same job: this is that job.
-	Duplicate     bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Duplicate bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	// It came beyond a rate or a quota, and runs only when no other job wants the slot.
+	Sidelined bool `protobuf:"varint,4,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
+	// For people: why the job, which was accepted, will probably expire before it starts.
+	DeadlineWarning string `protobuf:"bytes,5,opt,name=deadline_warning,json=deadlineWarning,proto3" json:"deadline_warning,omitempty"`
+	// For people: a quota that counts this job is nearly used up.
+	QuotaWarning  string `protobuf:"bytes,6,opt,name=quota_warning,json=quotaWarning,proto3" json:"quota_warning,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[6]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1326,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[6]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1339,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -1080,6 +1363,27 @@ func (x *SubmitResponse) GetDuplicate() bool {
 	return false
 }
 
+func (x *SubmitResponse) GetSidelined() bool {
+	if x != nil {
+		return x.Sidelined
+	}
+	return false
+}
+
+func (x *SubmitResponse) GetDeadlineWarning() string {
+	if x != nil {
+		return x.DeadlineWarning
+	}
+	return ""
+}
+
+func (x *SubmitResponse) GetQuotaWarning() string {
+	if x != nil {
+		return x.QuotaWarning
+	}
+	return ""
+}
+
 // SubmitBatchRequest is what is asked of JobService.SubmitBatch.
 type SubmitBatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1090,7 +1394,7 @@ type SubmitBatchRequest struct {
 
 func (x *SubmitBatchRequest) Reset() {
 	*x = SubmitBatchRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1406,7 @@ func (x *SubmitBatchRequest) String() string {
 func (*SubmitBatchRequest) ProtoMessage() {}
 
 func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1419,7 @@ func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchRequest.ProtoReflect.Descriptor instead.
 func (*SubmitBatchRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubmitBatchRequest) GetJobs() []*JobSpec {
@@ -1136,7 +1440,7 @@ type SubmitBatchResponse struct {
 
 func (x *SubmitBatchResponse) Reset() {
 	*x = SubmitBatchResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1452,7 @@ func (x *SubmitBatchResponse) String() string {
 func (*SubmitBatchResponse) ProtoMessage() {}
 
 func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1465,7 @@ func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchResponse.ProtoReflect.Descriptor instead.
 func (*SubmitBatchResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubmitBatchResponse) GetResults() []*SubmitResult {
@@ -1173,18 +1477,22 @@ func (x *SubmitBatchResponse) GetResults() []*SubmitResult {
 
 // SubmitResult is either an accepted job or a rejection.
 type SubmitResult struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	State         JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
-	Duplicate     bool                   `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
-	Rejection     *Rejection             `protobuf:"bytes,4,opt,name=rejection,proto3" json:"rejection,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	JobId     string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	State     JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
+	Duplicate bool                   `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Rejection *Rejection             `protobuf:"bytes,4,opt,name=rejection,proto3" json:"rejection,omitempty"`
+	// As in SubmitResponse.
+	Sidelined       bool   `protobuf:"varint,5,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
+	DeadlineWarning string `protobuf:"bytes,6,opt,name=deadline_warning,json=deadlineWarning,proto3" json:"deadline_warning,omitempty"`
+	QuotaWarning    string `protobuf:"bytes,7,opt,name=quota_warning,json=quotaWarning,proto3" json:"quota_warning,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SubmitResult) Reset() {
 	*x = SubmitResult{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1504,7 @@ func (x *SubmitResult) String() string {
 func (*SubmitResult) ProtoMessage() {}
 
 func (x *SubmitResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1517,7 @@ func (x *SubmitResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResult.ProtoReflect.Descriptor instead.
 func (*SubmitResult) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SubmitResult) GetJobId() string {
@@ -1240,6 +1548,27 @@ func (x *SubmitResult) GetRejection() *Rejection {
 	return nil
 }
 
+func (x *SubmitResult) GetSidelined() bool {
+	if x != nil {
+		return x.Sidelined
+	}
+	return false
+}
+
+func (x *SubmitResult) GetDeadlineWarning() string {
+	if x != nil {
+		return x.DeadlineWarning
+	}
+	return ""
+}
+
+func (x *SubmitResult) GetQuotaWarning() string {
+	if x != nil {
+		return x.QuotaWarning
+	}
+	return ""
+}
+
 // Rejection says why something was not done. It is the answer for an item of a batch, and a detail of every typed error.
 type Rejection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1266,7 +1595,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1607,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1620,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Rejection) GetCode() string {
@@ -1374,7 +1703,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1715,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1728,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetJobRequest) GetJobId() string {
@@ -1419,7 +1748,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1431,7 +1760,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1444,7 +1773,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetJobResponse) GetJob() *Job {
@@ -1475,7 +1804,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1816,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1829,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1571,7 +1900,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1583,7 +1912,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1596,7 +1925,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -1623,7 +1952,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1635,7 +1964,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1648,7 +1977,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -1670,7 +1999,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +2011,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +2024,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CancelJobResponse) GetJob() *Job {
@@ -1722,7 +2051,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +2063,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1747,7 +2076,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RetryJobRequest) GetJobId() string {
@@ -1767,7 +2096,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +2108,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +2121,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RetryJobResponse) GetJob() *Job {
@@ -1821,7 +2150,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +2162,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +2175,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JobFilter) GetStates() []JobState {
@@ -1903,7 +2232,7 @@ type CountJobsRequest struct {
 
 func (x *CountJobsRequest) Reset() {
 	*x = CountJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2244,7 @@ func (x *CountJobsRequest) String() string {
 func (*CountJobsRequest) ProtoMessage() {}
 
 func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2257,7 @@ func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
 func (*CountJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CountJobsRequest) GetFilter() *JobFilter {
@@ -1958,7 +2287,7 @@ type CountJobsResponse struct {
 
 func (x *CountJobsResponse) Reset() {
 	*x = CountJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2299,7 @@ func (x *CountJobsResponse) String() string {
 func (*CountJobsResponse) ProtoMessage() {}
 
 func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2312,7 @@ func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
 func (*CountJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CountJobsResponse) GetJobs() int64 {
@@ -2011,7 +2340,7 @@ type CancelJobsRequest struct {
 
 func (x *CancelJobsRequest) Reset() {
 	*x = CancelJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2023,7 +2352,7 @@ func (x *CancelJobsRequest) String() string {
 func (*CancelJobsRequest) ProtoMessage() {}
 
 func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2036,7 +2365,7 @@ func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelJobsRequest) GetFilter() *JobFilter {
@@ -2066,7 +2395,7 @@ type CancelJobsResponse struct {
 
 func (x *CancelJobsResponse) Reset() {
 	*x = CancelJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2407,7 @@ func (x *CancelJobsResponse) String() string {
 func (*CancelJobsResponse) ProtoMessage() {}
 
 func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2420,7 @@ func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CancelJobsResponse) GetCancelled() int64 {
@@ -2126,7 +2455,7 @@ type RetryJobsRequest struct {
 
 func (x *RetryJobsRequest) Reset() {
 	*x = RetryJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2467,7 @@ func (x *RetryJobsRequest) String() string {
 func (*RetryJobsRequest) ProtoMessage() {}
 
 func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2480,7 @@ func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RetryJobsRequest) GetFilter() *JobFilter {
@@ -2184,7 +2513,7 @@ type RetryJobsResponse struct {
 
 func (x *RetryJobsResponse) Reset() {
 	*x = RetryJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2525,7 @@ func (x *RetryJobsResponse) String() string {
 func (*RetryJobsResponse) ProtoMessage() {}
 
 func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2538,7 @@ func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RetryJobsResponse) GetRetried() int64 {
@@ -2261,7 +2590,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2602,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2615,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WaitJobRequest) GetJobId() string {
@@ -2322,7 +2651,7 @@ type WaitJobResponse struct {
 
 func (x *WaitJobResponse) Reset() {
 	*x = WaitJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2334,7 +2663,7 @@ func (x *WaitJobResponse) String() string {
 func (*WaitJobResponse) ProtoMessage() {}
 
 func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2347,7 +2676,7 @@ func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WaitJobResponse) GetJob() *Job {
@@ -2364,6 +2693,117 @@ func (x *WaitJobResponse) GetDone() bool {
 	return false
 }
 
+// WaitJobsRequest is what is asked of JobService.WaitJobs.
+type WaitJobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 to 1,000.
+	JobIds []string `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	// At most 60 s, which is also meant by unset.
+	Timeout       *durationpb.Duration `protobuf:"bytes,2,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitJobsRequest) Reset() {
+	*x = WaitJobsRequest{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitJobsRequest) ProtoMessage() {}
+
+func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitJobsRequest.ProtoReflect.Descriptor instead.
+func (*WaitJobsRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *WaitJobsRequest) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *WaitJobsRequest) GetTimeout() *durationpb.Duration {
+	if x != nil {
+		return x.Timeout
+	}
+	return nil
+}
+
+// WaitJobsResponse is the answer of JobService.WaitJobs. It is empty when the wait is over.
+type WaitJobsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Jobs that have ended, with results and without payloads. Those beyond 1 MiB are left for the
+	// next call.
+	Jobs []*Job `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	// The ids that are malformed or name no job of the tenant. Any of them ends the wait at once.
+	Rejections    map[string]*Rejection `protobuf:"bytes,2,rep,name=rejections,proto3" json:"rejections,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitJobsResponse) Reset() {
+	*x = WaitJobsResponse{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitJobsResponse) ProtoMessage() {}
+
+func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitJobsResponse.ProtoReflect.Descriptor instead.
+func (*WaitJobsResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *WaitJobsResponse) GetJobs() []*Job {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *WaitJobsResponse) GetRejections() map[string]*Rejection {
+	if x != nil {
+		return x.Rejections
+	}
+	return nil
+}
+
 // ExplainJobRequest is what is asked of JobService.ExplainJob.
 type ExplainJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2374,7 +2814,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2826,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2839,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -2447,14 +2887,16 @@ type ExplainJobResponse struct {
 	Slots int64 `protobuf:"varint,20,opt,name=slots,proto3" json:"slots,omitempty"`
 	// Who holds those slots, the most first, at most 10 and the rest. An operator sees every tenant, a tenant its own jobs and
 	// how many slots others hold.
-	SlotHolders   []*SlotHolder `protobuf:"bytes,21,rep,name=slot_holders,json=slotHolders,proto3" json:"slot_holders,omitempty"`
+	SlotHolders []*SlotHolder `protobuf:"bytes,21,rep,name=slot_holders,json=slotHolders,proto3" json:"slot_holders,omitempty"`
+	// The wait so far of a job that is ready; of any other, the same as Job.wait.
+	Wait          *JobWait `protobuf:"bytes,22,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2908,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2921,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ExplainJobResponse) GetJobId() string {
@@ -2629,6 +3071,13 @@ func (x *ExplainJobResponse) GetSlotHolders() []*SlotHolder {
 	return nil
 }
 
+func (x *ExplainJobResponse) GetWait() *JobWait {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
 // SlotHolder is who holds slots.
 type SlotHolder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2643,7 +3092,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +3104,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +3117,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -2712,7 +3161,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vRetryPolicy\x12!\n" +
 	"\fattempts_max\x18\x01 \x01(\x05R\vattemptsMax\x126\n" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
-	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\x90\b\n" +
+	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xb7\b\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12.\n" +
@@ -2734,7 +3183,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\tresources\x18\x10 \x03(\v2#.fairlead.v1.JobSpec.ResourcesEntryR\tresources\x12 \n" +
 	"\vpreemptible\x18\x11 \x01(\bR\vpreemptible\x12\x1b\n" +
 	"\tretry_key\x18\x12 \x01(\bR\bretryKey\x12@\n" +
-	"\x0edeadline_after\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\rdeadlineAfter\x1a9\n" +
+	"\x0edeadline_after\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\rdeadlineAfter\x12%\n" +
+	"\x04rank\x18\x14 \x01(\x0e2\x11.fairlead.v1.RankR\x04rank\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2743,7 +3193,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\x82\f\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xfd\f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -2779,7 +3229,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10concurrency_keys\x18\x1b \x03(\v2\x1b.fairlead.v1.ConcurrencyKeyR\x0fconcurrencyKeys\x12 \n" +
 	"\vpreemptible\x18\x1c \x01(\bR\vpreemptible\x12=\n" +
 	"\tresources\x18\x1d \x03(\v2\x1f.fairlead.v1.Job.ResourcesEntryR\tresources\x12J\n" +
-	"\x0eused_resources\x18\x1e \x03(\v2#.fairlead.v1.Job.UsedResourcesEntryR\rusedResources\x1a9\n" +
+	"\x0eused_resources\x18\x1e \x03(\v2#.fairlead.v1.Job.UsedResourcesEntryR\rusedResources\x12(\n" +
+	"\x04wait\x18\x1f \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\x12\x1c\n" +
+	"\tsidelined\x18  \x01(\bR\tsidelined\x121\n" +
+	"\bprogress\x18( \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2788,22 +3241,40 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a@\n" +
 	"\x12UsedResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"7\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\":\n" +
+	"\bProgress\x12\x1a\n" +
+	"\bfraction\x18\x01 \x01(\x01R\bfraction\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04text\"\xa4\x01\n" +
+	"\aJobWait\x12/\n" +
+	"\x05total\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05total\x12.\n" +
+	"\x05parts\x18\x02 \x03(\v2\x18.fairlead.v1.JobWaitPartR\x05parts\x128\n" +
+	"\n" +
+	"neighbours\x18\x03 \x03(\v2\x18.fairlead.v1.JobWaitPartR\n" +
+	"neighbours\"P\n" +
+	"\vJobWaitPart\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
+	"\x04time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04time\"7\n" +
 	"\rSubmitRequest\x12&\n" +
-	"\x03job\x18\x01 \x01(\v2\x14.fairlead.v1.JobSpecR\x03job\"r\n" +
+	"\x03job\x18\x01 \x01(\v2\x14.fairlead.v1.JobSpecR\x03job\"\xe0\x01\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12\x1c\n" +
-	"\tduplicate\x18\x03 \x01(\bR\tduplicate\">\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12\x1c\n" +
+	"\tsidelined\x18\x04 \x01(\bR\tsidelined\x12)\n" +
+	"\x10deadline_warning\x18\x05 \x01(\tR\x0fdeadlineWarning\x12#\n" +
+	"\rquota_warning\x18\x06 \x01(\tR\fquotaWarning\">\n" +
 	"\x12SubmitBatchRequest\x12(\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x14.fairlead.v1.JobSpecR\x04jobs\"J\n" +
 	"\x13SubmitBatchResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.fairlead.v1.SubmitResultR\aresults\"\xa6\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.fairlead.v1.SubmitResultR\aresults\"\x94\x02\n" +
 	"\fSubmitResult\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12\x1c\n" +
 	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x124\n" +
-	"\trejection\x18\x04 \x01(\v2\x16.fairlead.v1.RejectionR\trejection\"\xa3\x02\n" +
+	"\trejection\x18\x04 \x01(\v2\x16.fairlead.v1.RejectionR\trejection\x12\x1c\n" +
+	"\tsidelined\x18\x05 \x01(\bR\tsidelined\x12)\n" +
+	"\x10deadline_warning\x18\x06 \x01(\tR\x0fdeadlineWarning\x12#\n" +
+	"\rquota_warning\x18\a \x01(\tR\fquotaWarning\"\xa3\x02\n" +
 	"\tRejection\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -2892,9 +3363,20 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10_failed_attempts\"I\n" +
 	"\x0fWaitJobResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done\"*\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done\"_\n" +
+	"\x0fWaitJobsRequest\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x123\n" +
+	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"\xde\x01\n" +
+	"\x10WaitJobsResponse\x12$\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x10.fairlead.v1.JobR\x04jobs\x12M\n" +
+	"\n" +
+	"rejections\x18\x02 \x03(\v2-.fairlead.v1.WaitJobsResponse.RejectionsEntryR\n" +
+	"rejections\x1aU\n" +
+	"\x0fRejectionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.fairlead.v1.RejectionR\x05value:\x028\x01\"*\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xdd\x05\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x87\x06\n" +
 	"\x12ExplainJobResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12/\n" +
@@ -2921,7 +3403,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x06period\x18\x12 \x01(\v2\x19.google.protobuf.DurationR\x06period\x12-\n" +
 	"\x12position_estimated\x18\x13 \x01(\bR\x11positionEstimated\x12\x14\n" +
 	"\x05slots\x18\x14 \x01(\x03R\x05slots\x12:\n" +
-	"\fslot_holders\x18\x15 \x03(\v2\x17.fairlead.v1.SlotHolderR\vslotHolders\"\x82\x01\n" +
+	"\fslot_holders\x18\x15 \x03(\v2\x17.fairlead.v1.SlotHolderR\vslotHolders\x12(\n" +
+	"\x04wait\x18\x16 \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\"\x82\x01\n" +
 	"\n" +
 	"SlotHolder\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
@@ -2931,7 +3414,14 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05Class\x12\x15\n" +
 	"\x11CLASS_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11CLASS_INTERACTIVE\x10\x01\x12\x0f\n" +
-	"\vCLASS_BATCH\x10\x02*\xe1\x01\n" +
+	"\vCLASS_BATCH\x10\x02*d\n" +
+	"\x04Rank\x12\x14\n" +
+	"\x10RANK_UNSPECIFIED\x10\x00\x12\x11\n" +
+	"\rRANK_CRITICAL\x10\x01\x12\x14\n" +
+	"\x10RANK_INTERACTIVE\x10\x02\x12\x0e\n" +
+	"\n" +
+	"RANK_BATCH\x10\x03\x12\r\n" +
+	"\tRANK_TEST\x10\x04*\xe1\x01\n" +
 	"\bJobState\x12\x19\n" +
 	"\x15JOB_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11JOB_STATE_DELAYED\x10\x01\x12\x13\n" +
@@ -2941,7 +3431,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10JOB_STATE_FAILED\x10\x05\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x06\x12\x15\n" +
 	"\x11JOB_STATE_EXPIRED\x10\a\x12\x19\n" +
-	"\x15JOB_STATE_QUARANTINED\x10\b*\xdc\x03\n" +
+	"\x15JOB_STATE_QUARANTINED\x10\b*\xf7\x03\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -2961,7 +3451,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x1eWAIT_REASON_ORGANIZATION_LIMIT\x10\r\x12\x19\n" +
 	"\x15WAIT_REASON_HELD_BACK\x10\x0e\x12\x1b\n" +
 	"\x17WAIT_REASON_RESERVATION\x10\x0f\x12\x16\n" +
-	"\x12WAIT_REASON_PAUSED\x10\x122\xe0\x06\n" +
+	"\x12WAIT_REASON_PAUSED\x10\x12\x12\x19\n" +
+	"\x15WAIT_REASON_SIDELINED\x10\x132\xab\a\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1a.fairlead.v1.SubmitRequest\x1a\x1b.fairlead.v1.SubmitResponse\"\x00\x12R\n" +
@@ -2974,7 +3465,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"CancelJobs\x12\x1e.fairlead.v1.CancelJobsRequest\x1a\x1f.fairlead.v1.CancelJobsResponse\"\x00\x12L\n" +
 	"\tRetryJobs\x12\x1d.fairlead.v1.RetryJobsRequest\x1a\x1e.fairlead.v1.RetryJobsResponse\"\x00\x12F\n" +
-	"\aWaitJob\x12\x1b.fairlead.v1.WaitJobRequest\x1a\x1c.fairlead.v1.WaitJobResponse\"\x00\x12R\n" +
+	"\aWaitJob\x12\x1b.fairlead.v1.WaitJobRequest\x1a\x1c.fairlead.v1.WaitJobResponse\"\x00\x12I\n" +
+	"\bWaitJobs\x12\x1c.fairlead.v1.WaitJobsRequest\x1a\x1d.fairlead.v1.WaitJobsResponse\"\x00\x12R\n" +
 	"\n" +
 	"ExplainJob\x12\x1e.fairlead.v1.ExplainJobRequest\x1a\x1f.fairlead.v1.ExplainJobResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
@@ -2990,144 +3482,165 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_job_proto_rawDescData
 }
 
-var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
-	(JobState)(0),                 // 1: fairlead.v1.JobState
-	(WaitReason)(0),               // 2: fairlead.v1.WaitReason
-	(*Payload)(nil),               // 3: fairlead.v1.Payload
-	(*RetryPolicy)(nil),           // 4: fairlead.v1.RetryPolicy
-	(*JobSpec)(nil),               // 5: fairlead.v1.JobSpec
-	(*ConcurrencyKey)(nil),        // 6: fairlead.v1.ConcurrencyKey
-	(*Job)(nil),                   // 7: fairlead.v1.Job
-	(*SubmitRequest)(nil),         // 8: fairlead.v1.SubmitRequest
-	(*SubmitResponse)(nil),        // 9: fairlead.v1.SubmitResponse
-	(*SubmitBatchRequest)(nil),    // 10: fairlead.v1.SubmitBatchRequest
-	(*SubmitBatchResponse)(nil),   // 11: fairlead.v1.SubmitBatchResponse
-	(*SubmitResult)(nil),          // 12: fairlead.v1.SubmitResult
-	(*Rejection)(nil),             // 13: fairlead.v1.Rejection
-	(*GetJobRequest)(nil),         // 14: fairlead.v1.GetJobRequest
-	(*GetJobResponse)(nil),        // 15: fairlead.v1.GetJobResponse
-	(*ListJobsRequest)(nil),       // 16: fairlead.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),      // 17: fairlead.v1.ListJobsResponse
-	(*CancelJobRequest)(nil),      // 18: fairlead.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),     // 19: fairlead.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),       // 20: fairlead.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),      // 21: fairlead.v1.RetryJobResponse
-	(*JobFilter)(nil),             // 22: fairlead.v1.JobFilter
-	(*CountJobsRequest)(nil),      // 23: fairlead.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),     // 24: fairlead.v1.CountJobsResponse
-	(*CancelJobsRequest)(nil),     // 25: fairlead.v1.CancelJobsRequest
-	(*CancelJobsResponse)(nil),    // 26: fairlead.v1.CancelJobsResponse
-	(*RetryJobsRequest)(nil),      // 27: fairlead.v1.RetryJobsRequest
-	(*RetryJobsResponse)(nil),     // 28: fairlead.v1.RetryJobsResponse
-	(*WaitJobRequest)(nil),        // 29: fairlead.v1.WaitJobRequest
-	(*WaitJobResponse)(nil),       // 30: fairlead.v1.WaitJobResponse
-	(*ExplainJobRequest)(nil),     // 31: fairlead.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),    // 32: fairlead.v1.ExplainJobResponse
-	(*SlotHolder)(nil),            // 33: fairlead.v1.SlotHolder
-	nil,                           // 34: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 35: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 36: fairlead.v1.Job.LabelsEntry
-	nil,                           // 37: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 38: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 39: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 40: fairlead.v1.JobFilter.LabelsEntry
-	(*durationpb.Duration)(nil),   // 41: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 42: google.protobuf.Timestamp
+	(Rank)(0),                     // 1: fairlead.v1.Rank
+	(JobState)(0),                 // 2: fairlead.v1.JobState
+	(WaitReason)(0),               // 3: fairlead.v1.WaitReason
+	(*Payload)(nil),               // 4: fairlead.v1.Payload
+	(*RetryPolicy)(nil),           // 5: fairlead.v1.RetryPolicy
+	(*JobSpec)(nil),               // 6: fairlead.v1.JobSpec
+	(*ConcurrencyKey)(nil),        // 7: fairlead.v1.ConcurrencyKey
+	(*Job)(nil),                   // 8: fairlead.v1.Job
+	(*Progress)(nil),              // 9: fairlead.v1.Progress
+	(*JobWait)(nil),               // 10: fairlead.v1.JobWait
+	(*JobWaitPart)(nil),           // 11: fairlead.v1.JobWaitPart
+	(*SubmitRequest)(nil),         // 12: fairlead.v1.SubmitRequest
+	(*SubmitResponse)(nil),        // 13: fairlead.v1.SubmitResponse
+	(*SubmitBatchRequest)(nil),    // 14: fairlead.v1.SubmitBatchRequest
+	(*SubmitBatchResponse)(nil),   // 15: fairlead.v1.SubmitBatchResponse
+	(*SubmitResult)(nil),          // 16: fairlead.v1.SubmitResult
+	(*Rejection)(nil),             // 17: fairlead.v1.Rejection
+	(*GetJobRequest)(nil),         // 18: fairlead.v1.GetJobRequest
+	(*GetJobResponse)(nil),        // 19: fairlead.v1.GetJobResponse
+	(*ListJobsRequest)(nil),       // 20: fairlead.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),      // 21: fairlead.v1.ListJobsResponse
+	(*CancelJobRequest)(nil),      // 22: fairlead.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),     // 23: fairlead.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),       // 24: fairlead.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),      // 25: fairlead.v1.RetryJobResponse
+	(*JobFilter)(nil),             // 26: fairlead.v1.JobFilter
+	(*CountJobsRequest)(nil),      // 27: fairlead.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),     // 28: fairlead.v1.CountJobsResponse
+	(*CancelJobsRequest)(nil),     // 29: fairlead.v1.CancelJobsRequest
+	(*CancelJobsResponse)(nil),    // 30: fairlead.v1.CancelJobsResponse
+	(*RetryJobsRequest)(nil),      // 31: fairlead.v1.RetryJobsRequest
+	(*RetryJobsResponse)(nil),     // 32: fairlead.v1.RetryJobsResponse
+	(*WaitJobRequest)(nil),        // 33: fairlead.v1.WaitJobRequest
+	(*WaitJobResponse)(nil),       // 34: fairlead.v1.WaitJobResponse
+	(*WaitJobsRequest)(nil),       // 35: fairlead.v1.WaitJobsRequest
+	(*WaitJobsResponse)(nil),      // 36: fairlead.v1.WaitJobsResponse
+	(*ExplainJobRequest)(nil),     // 37: fairlead.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),    // 38: fairlead.v1.ExplainJobResponse
+	(*SlotHolder)(nil),            // 39: fairlead.v1.SlotHolder
+	nil,                           // 40: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 41: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 42: fairlead.v1.Job.LabelsEntry
+	nil,                           // 43: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 44: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 45: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 46: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 47: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 48: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 49: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	41, // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	41, // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	48, // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	48, // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,  // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
-	3,  // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	42, // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	41, // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	42, // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	41, // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
-	4,  // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	34, // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	41, // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
-	6,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	35, // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	41, // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
-	0,  // 14: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
-	1,  // 15: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
-	3,  // 16: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	42, // 17: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	42, // 18: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	41, // 19: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
-	4,  // 20: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	36, // 21: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	41, // 22: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	42, // 23: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	42, // 24: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	42, // 25: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
-	3,  // 26: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
-	6,  // 27: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	37, // 28: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	38, // 29: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
-	5,  // 30: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	1,  // 31: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	5,  // 32: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	12, // 33: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	1,  // 34: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	13, // 35: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	41, // 36: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	7,  // 37: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	1,  // 38: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,  // 39: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	39, // 40: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	41, // 41: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	41, // 42: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	7,  // 43: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	7,  // 44: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	7,  // 45: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	1,  // 46: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,  // 47: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	40, // 48: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	41, // 49: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	41, // 50: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	22, // 51: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	22, // 52: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	22, // 53: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	13, // 54: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	41, // 55: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	7,  // 56: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	1,  // 57: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	2,  // 58: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	42, // 59: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	41, // 60: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	33, // 61: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	0,  // 62: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	8,  // 63: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	10, // 64: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	14, // 65: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	16, // 66: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	18, // 67: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	20, // 68: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	23, // 69: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	25, // 70: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	27, // 71: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	29, // 72: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	31, // 73: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	9,  // 74: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	11, // 75: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	15, // 76: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	17, // 77: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	19, // 78: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	21, // 79: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	24, // 80: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	26, // 81: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	28, // 82: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	30, // 83: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	32, // 84: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	74, // [74:85] is the sub-list for method output_type
-	63, // [63:74] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	4,  // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
+	49, // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	48, // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	49, // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	48, // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	5,  // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
+	40, // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	48, // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	7,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	41, // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	48, // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	1,  // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
+	0,  // 15: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
+	2,  // 16: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
+	4,  // 17: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
+	49, // 18: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	49, // 19: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	48, // 20: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	5,  // 21: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
+	42, // 22: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	48, // 23: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	49, // 24: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	49, // 25: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	49, // 26: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	4,  // 27: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
+	7,  // 28: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	43, // 29: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	44, // 30: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	10, // 31: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
+	9,  // 32: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
+	48, // 33: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	11, // 34: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	11, // 35: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	48, // 36: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	6,  // 37: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,  // 38: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	6,  // 39: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	16, // 40: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,  // 41: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	17, // 42: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	48, // 43: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	8,  // 44: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,  // 45: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,  // 46: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	45, // 47: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	48, // 48: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	48, // 49: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	8,  // 50: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	8,  // 51: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	8,  // 52: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	2,  // 53: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,  // 54: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	46, // 55: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	48, // 56: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	48, // 57: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	26, // 58: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	26, // 59: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	26, // 60: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	17, // 61: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	48, // 62: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	8,  // 63: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	48, // 64: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	8,  // 65: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	47, // 66: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,  // 67: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	3,  // 68: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	49, // 69: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	48, // 70: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	39, // 71: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	10, // 72: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	0,  // 73: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	17, // 74: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	12, // 75: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	14, // 76: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	18, // 77: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	20, // 78: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	22, // 79: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	24, // 80: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	27, // 81: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	29, // 82: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	31, // 83: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	33, // 84: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	35, // 85: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	37, // 86: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	13, // 87: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	15, // 88: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	19, // 89: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	21, // 90: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	23, // 91: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	25, // 92: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	28, // 93: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	30, // 94: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	32, // 95: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	34, // 96: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	36, // 97: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	38, // 98: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	87, // [87:99] is the sub-list for method output_type
+	75, // [75:87] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -3139,14 +3652,14 @@ func file_fairlead_v1_job_proto_init() {
 		(*Payload_Json)(nil),
 		(*Payload_Data)(nil),
 	}
-	file_fairlead_v1_job_proto_msgTypes[26].OneofWrappers = []any{}
+	file_fairlead_v1_job_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
-			NumEnums:      3,
-			NumMessages:   38,
+			NumEnums:      4,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -110,7 +110,10 @@ type GetStatusResponse struct {
 	// by the gateway that this call came through.
 	Refusals []*RefusalCount `protobuf:"bytes,26,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	// The memory of the leader's process; empty when nobody can tell.
-	Memory        *MemoryStatus `protobuf:"bytes,27,opt,name=memory,proto3" json:"memory,omitempty"`
+	Memory   *MemoryStatus   `protobuf:"bytes,27,opt,name=memory,proto3" json:"memory,omitempty"`
+	Overload *OverloadStatus `protobuf:"bytes,35,opt,name=overload,proto3" json:"overload,omitempty"`
+	// Whom observed limits would have hit within the last 10 minutes, the worst first, at most 20.
+	Observed      []*RefusalCount `protobuf:"bytes,36,rep,name=observed,proto3" json:"observed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -302,6 +305,20 @@ func (x *GetStatusResponse) GetRefusals() []*RefusalCount {
 func (x *GetStatusResponse) GetMemory() *MemoryStatus {
 	if x != nil {
 		return x.Memory
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetOverload() *OverloadStatus {
+	if x != nil {
+		return x.Overload
+	}
+	return nil
+}
+
+func (x *GetStatusResponse) GetObserved() []*RefusalCount {
+	if x != nil {
+		return x.Observed
 	}
 	return nil
 }
@@ -834,24 +851,124 @@ func (x *ClockStatus) GetWrong() bool {
 	return false
 }
 
+// OverloadStatus is how near a cell is to shedding, and what it sheds.
+type OverloadStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// enforce, observe or off.
+	Mode string `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`
+	// By signal (log, disk, memory, queue_age), as a multiple of its threshold: 1 is overload.
+	Pressures map[string]float64 `protobuf:"bytes,2,rep,name=pressures,proto3" json:"pressures,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// 0 while nothing is shed, up to 6.
+	Level float64 `protobuf:"fixed64,3,opt,name=level,proto3" json:"level,omitempty"`
+	// While the level is above 0: since when, because of which signal, and a sentence for people.
+	Since   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	Cause   string                 `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`
+	Message string                 `protobuf:"bytes,6,opt,name=message,proto3" json:"message,omitempty"`
+	// Jobs that this leader has shed, or under observe would have, by rank.
+	ShedJobs      map[string]int64 `protobuf:"bytes,7,rep,name=shed_jobs,json=shedJobs,proto3" json:"shed_jobs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OverloadStatus) Reset() {
+	*x = OverloadStatus{}
+	mi := &file_fairlead_v1_status_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OverloadStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OverloadStatus) ProtoMessage() {}
+
+func (x *OverloadStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_status_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OverloadStatus.ProtoReflect.Descriptor instead.
+func (*OverloadStatus) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *OverloadStatus) GetMode() string {
+	if x != nil {
+		return x.Mode
+	}
+	return ""
+}
+
+func (x *OverloadStatus) GetPressures() map[string]float64 {
+	if x != nil {
+		return x.Pressures
+	}
+	return nil
+}
+
+func (x *OverloadStatus) GetLevel() float64 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
+func (x *OverloadStatus) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *OverloadStatus) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *OverloadStatus) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *OverloadStatus) GetShedJobs() map[string]int64 {
+	if x != nil {
+		return x.ShedJobs
+	}
+	return nil
+}
+
 // JobCounts counts the jobs that are not forgotten yet, by state.
 type JobCounts struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Delayed       int64                  `protobuf:"varint,1,opt,name=delayed,proto3" json:"delayed,omitempty"`
-	Ready         int64                  `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
-	Leased        int64                  `protobuf:"varint,3,opt,name=leased,proto3" json:"leased,omitempty"`
-	Succeeded     int64                  `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
-	Failed        int64                  `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
-	Cancelled     int64                  `protobuf:"varint,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
-	Expired       int64                  `protobuf:"varint,7,opt,name=expired,proto3" json:"expired,omitempty"`
-	Quarantined   int64                  `protobuf:"varint,8,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Delayed     int64                  `protobuf:"varint,1,opt,name=delayed,proto3" json:"delayed,omitempty"`
+	Ready       int64                  `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	Leased      int64                  `protobuf:"varint,3,opt,name=leased,proto3" json:"leased,omitempty"`
+	Succeeded   int64                  `protobuf:"varint,4,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	Failed      int64                  `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	Cancelled   int64                  `protobuf:"varint,6,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	Expired     int64                  `protobuf:"varint,7,opt,name=expired,proto3" json:"expired,omitempty"`
+	Quarantined int64                  `protobuf:"varint,8,opt,name=quarantined,proto3" json:"quarantined,omitempty"`
+	// Those of the ready jobs that are sidelined.
+	Sidelined     int64 `protobuf:"varint,9,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobCounts) Reset() {
 	*x = JobCounts{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[9]
+	mi := &file_fairlead_v1_status_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +980,7 @@ func (x *JobCounts) String() string {
 func (*JobCounts) ProtoMessage() {}
 
 func (x *JobCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[9]
+	mi := &file_fairlead_v1_status_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +993,7 @@ func (x *JobCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobCounts.ProtoReflect.Descriptor instead.
 func (*JobCounts) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobCounts) GetDelayed() int64 {
@@ -935,6 +1052,13 @@ func (x *JobCounts) GetQuarantined() int64 {
 	return 0
 }
 
+func (x *JobCounts) GetSidelined() int64 {
+	if x != nil {
+		return x.Sidelined
+	}
+	return 0
+}
+
 // ClassStatus is what one bulkhead holds.
 type ClassStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -957,7 +1081,7 @@ type ClassStatus struct {
 
 func (x *ClassStatus) Reset() {
 	*x = ClassStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[10]
+	mi := &file_fairlead_v1_status_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1093,7 @@ func (x *ClassStatus) String() string {
 func (*ClassStatus) ProtoMessage() {}
 
 func (x *ClassStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[10]
+	mi := &file_fairlead_v1_status_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1106,7 @@ func (x *ClassStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassStatus.ProtoReflect.Descriptor instead.
 func (*ClassStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ClassStatus) GetClass() Class {
@@ -1069,7 +1193,7 @@ type WorkerStatus struct {
 
 func (x *WorkerStatus) Reset() {
 	*x = WorkerStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[11]
+	mi := &file_fairlead_v1_status_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1205,7 @@ func (x *WorkerStatus) String() string {
 func (*WorkerStatus) ProtoMessage() {}
 
 func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[11]
+	mi := &file_fairlead_v1_status_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1218,7 @@ func (x *WorkerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerStatus.ProtoReflect.Descriptor instead.
 func (*WorkerStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WorkerStatus) GetSession() string {
@@ -1174,14 +1298,16 @@ type LaneStatus struct {
 	// What it has been charged in all, in micro-units of cost.
 	ChargedCost int64 `protobuf:"varint,8,opt,name=charged_cost,json=chargedCost,proto3" json:"charged_cost,omitempty"`
 	// What an operator has paused of it, the broadest first.
-	Pauses        []*TenantPause `protobuf:"bytes,9,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	Pauses []*TenantPause `protobuf:"bytes,9,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	// Those of its ready jobs that are sidelined. They do not count for oldest_wait.
+	Sidelined     int64 `protobuf:"varint,10,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LaneStatus) Reset() {
 	*x = LaneStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[12]
+	mi := &file_fairlead_v1_status_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1319,7 @@ func (x *LaneStatus) String() string {
 func (*LaneStatus) ProtoMessage() {}
 
 func (x *LaneStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[12]
+	mi := &file_fairlead_v1_status_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1332,7 @@ func (x *LaneStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStatus.ProtoReflect.Descriptor instead.
 func (*LaneStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LaneStatus) GetTenant() string {
@@ -1272,6 +1398,13 @@ func (x *LaneStatus) GetPauses() []*TenantPause {
 	return nil
 }
 
+func (x *LaneStatus) GetSidelined() int64 {
+	if x != nil {
+		return x.Sidelined
+	}
+	return 0
+}
+
 // LogStatus is how far the cell's log has come.
 type LogStatus struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
@@ -1284,7 +1417,7 @@ type LogStatus struct {
 
 func (x *LogStatus) Reset() {
 	*x = LogStatus{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[13]
+	mi := &file_fairlead_v1_status_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1296,7 +1429,7 @@ func (x *LogStatus) String() string {
 func (*LogStatus) ProtoMessage() {}
 
 func (x *LogStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[13]
+	mi := &file_fairlead_v1_status_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1309,7 +1442,7 @@ func (x *LogStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogStatus.ProtoReflect.Descriptor instead.
 func (*LogStatus) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LogStatus) GetIndex() uint64 {
@@ -1349,7 +1482,7 @@ type CaptureTraceRequest struct {
 
 func (x *CaptureTraceRequest) Reset() {
 	*x = CaptureTraceRequest{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[14]
+	mi := &file_fairlead_v1_status_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1494,7 @@ func (x *CaptureTraceRequest) String() string {
 func (*CaptureTraceRequest) ProtoMessage() {}
 
 func (x *CaptureTraceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[14]
+	mi := &file_fairlead_v1_status_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1507,7 @@ func (x *CaptureTraceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CaptureTraceRequest.ProtoReflect.Descriptor instead.
 func (*CaptureTraceRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CaptureTraceRequest) GetFrom() *timestamppb.Timestamp {
@@ -1418,7 +1551,7 @@ type CaptureTraceResponse struct {
 
 func (x *CaptureTraceResponse) Reset() {
 	*x = CaptureTraceResponse{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[15]
+	mi := &file_fairlead_v1_status_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1563,7 @@ func (x *CaptureTraceResponse) String() string {
 func (*CaptureTraceResponse) ProtoMessage() {}
 
 func (x *CaptureTraceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[15]
+	mi := &file_fairlead_v1_status_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1576,7 @@ func (x *CaptureTraceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CaptureTraceResponse.ProtoReflect.Descriptor instead.
 func (*CaptureTraceResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CaptureTraceResponse) GetRecords() []*TraceRecord {
@@ -1482,13 +1615,14 @@ type TraceRecord struct {
 	ConcurrencyKeys []*ConcurrencyKey      `protobuf:"bytes,14,rep,name=concurrency_keys,json=concurrencyKeys,proto3" json:"concurrency_keys,omitempty"`
 	Preemptible     bool                   `protobuf:"varint,15,opt,name=preemptible,proto3" json:"preemptible,omitempty"`
 	Deadline        *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	Sidelined       bool                   `protobuf:"varint,17,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TraceRecord) Reset() {
 	*x = TraceRecord{}
-	mi := &file_fairlead_v1_status_proto_msgTypes[16]
+	mi := &file_fairlead_v1_status_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1634,7 @@ func (x *TraceRecord) String() string {
 func (*TraceRecord) ProtoMessage() {}
 
 func (x *TraceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_status_proto_msgTypes[16]
+	mi := &file_fairlead_v1_status_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1647,7 @@ func (x *TraceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TraceRecord.ProtoReflect.Descriptor instead.
 func (*TraceRecord) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_status_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TraceRecord) GetJobId() string {
@@ -1628,13 +1762,20 @@ func (x *TraceRecord) GetDeadline() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *TraceRecord) GetSidelined() bool {
+	if x != nil {
+		return x.Sidelined
+	}
+	return false
+}
+
 var File_fairlead_v1_status_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\n" +
 	"\x18fairlead/v1/status.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
 	"\x10GetStatusRequest\x12\x1b\n" +
-	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\"\xa3\b\n" +
+	"\tlanes_max\x18\x01 \x01(\x05R\blanesMax\"\x93\t\n" +
 	"\x11GetStatusResponse\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x129\n" +
@@ -1660,7 +1801,9 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\bactivity\x18\x18 \x01(\v2\x15.fairlead.v1.ActivityR\bactivity\x125\n" +
 	"\bfailures\x18\x19 \x03(\v2\x19.fairlead.v1.FailureCountR\bfailures\x125\n" +
 	"\brefusals\x18\x1a \x03(\v2\x19.fairlead.v1.RefusalCountR\brefusals\x121\n" +
-	"\x06memory\x18\x1b \x01(\v2\x19.fairlead.v1.MemoryStatusR\x06memory\"\xfb\x01\n" +
+	"\x06memory\x18\x1b \x01(\v2\x19.fairlead.v1.MemoryStatusR\x06memory\x127\n" +
+	"\boverload\x18# \x01(\v2\x1b.fairlead.v1.OverloadStatusR\boverload\x125\n" +
+	"\bobserved\x18$ \x03(\v2\x19.fairlead.v1.RefusalCountR\bobserved\"\xfb\x01\n" +
 	"\bActivity\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\x12\x1c\n" +
 	"\tsubmitted\x18\x02 \x01(\x03R\tsubmitted\x12\x18\n" +
@@ -1702,7 +1845,21 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\vClockStatus\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12/\n" +
 	"\x05ahead\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05ahead\x12\x14\n" +
-	"\x05wrong\x18\x03 \x01(\bR\x05wrong\"\xe3\x01\n" +
+	"\x05wrong\x18\x03 \x01(\bR\x05wrong\"\xa9\x03\n" +
+	"\x0eOverloadStatus\x12\x12\n" +
+	"\x04mode\x18\x01 \x01(\tR\x04mode\x12H\n" +
+	"\tpressures\x18\x02 \x03(\v2*.fairlead.v1.OverloadStatus.PressuresEntryR\tpressures\x12\x14\n" +
+	"\x05level\x18\x03 \x01(\x01R\x05level\x120\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
+	"\x05cause\x18\x05 \x01(\tR\x05cause\x12\x18\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\x12F\n" +
+	"\tshed_jobs\x18\a \x03(\v2).fairlead.v1.OverloadStatus.ShedJobsEntryR\bshedJobs\x1a<\n" +
+	"\x0ePressuresEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a;\n" +
+	"\rShedJobsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x81\x02\n" +
 	"\tJobCounts\x12\x18\n" +
 	"\adelayed\x18\x01 \x01(\x03R\adelayed\x12\x14\n" +
 	"\x05ready\x18\x02 \x01(\x03R\x05ready\x12\x16\n" +
@@ -1711,7 +1868,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x06failed\x18\x05 \x01(\x03R\x06failed\x12\x1c\n" +
 	"\tcancelled\x18\x06 \x01(\x03R\tcancelled\x12\x18\n" +
 	"\aexpired\x18\a \x01(\x03R\aexpired\x12 \n" +
-	"\vquarantined\x18\b \x01(\x03R\vquarantined\"\xa2\x02\n" +
+	"\vquarantined\x18\b \x01(\x03R\vquarantined\x12\x1c\n" +
+	"\tsidelined\x18\t \x01(\x03R\tsidelined\"\xa2\x02\n" +
 	"\vClassStatus\x12(\n" +
 	"\x05class\x18\x01 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x18\n" +
 	"\anominal\x18\x02 \x01(\x03R\anominal\x12\x1a\n" +
@@ -1733,7 +1891,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x04held\x18\x06 \x01(\x03R\x04held\x127\n" +
 	"\tlast_seen\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\blastSeen\x12\x18\n" +
 	"\arunning\x18\b \x01(\x03R\arunning\x12\x12\n" +
-	"\x04gone\x18\t \x01(\bR\x04gone\"\xcc\x02\n" +
+	"\x04gone\x18\t \x01(\bR\x04gone\"\xea\x02\n" +
 	"\n" +
 	"LaneStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
@@ -1745,7 +1903,9 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\voldest_wait\x18\a \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"oldestWait\x12!\n" +
 	"\fcharged_cost\x18\b \x01(\x03R\vchargedCost\x120\n" +
-	"\x06pauses\x18\t \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\"z\n" +
+	"\x06pauses\x18\t \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\x12\x1c\n" +
+	"\tsidelined\x18\n" +
+	" \x01(\x03R\tsidelined\"z\n" +
 	"\tLogStatus\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12%\n" +
 	"\x0esnapshot_index\x18\x02 \x01(\x04R\rsnapshotIndex\x120\n" +
@@ -1758,7 +1918,7 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\"r\n" +
 	"\x14CaptureTraceResponse\x122\n" +
 	"\arecords\x18\x01 \x03(\v2\x18.fairlead.v1.TraceRecordR\arecords\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x95\x05\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xb3\x05\n" +
 	"\vTraceRecord\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\"\n" +
@@ -1776,7 +1936,8 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\x05state\x18\r \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12F\n" +
 	"\x10concurrency_keys\x18\x0e \x03(\v2\x1b.fairlead.v1.ConcurrencyKeyR\x0fconcurrencyKeys\x12 \n" +
 	"\vpreemptible\x18\x0f \x01(\bR\vpreemptible\x126\n" +
-	"\bdeadline\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline2\xba\x01\n" +
+	"\bdeadline\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x1c\n" +
+	"\tsidelined\x18\x11 \x01(\bR\tsidelined2\xba\x01\n" +
 	"\rStatusService\x12O\n" +
 	"\tGetStatus\x12\x1d.fairlead.v1.GetStatusRequest\x1a\x1e.fairlead.v1.GetStatusResponse\"\x03\x90\x02\x01\x12X\n" +
 	"\fCaptureTrace\x12 .fairlead.v1.CaptureTraceRequest\x1a!.fairlead.v1.CaptureTraceResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
@@ -1793,7 +1954,7 @@ func file_fairlead_v1_status_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_status_proto_rawDescData
 }
 
-var file_fairlead_v1_status_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_fairlead_v1_status_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_fairlead_v1_status_proto_goTypes = []any{
 	(*GetStatusRequest)(nil),      // 0: fairlead.v1.GetStatusRequest
 	(*GetStatusResponse)(nil),     // 1: fairlead.v1.GetStatusResponse
@@ -1804,68 +1965,76 @@ var file_fairlead_v1_status_proto_goTypes = []any{
 	(*LockHolder)(nil),            // 6: fairlead.v1.LockHolder
 	(*DiskStatus)(nil),            // 7: fairlead.v1.DiskStatus
 	(*ClockStatus)(nil),           // 8: fairlead.v1.ClockStatus
-	(*JobCounts)(nil),             // 9: fairlead.v1.JobCounts
-	(*ClassStatus)(nil),           // 10: fairlead.v1.ClassStatus
-	(*WorkerStatus)(nil),          // 11: fairlead.v1.WorkerStatus
-	(*LaneStatus)(nil),            // 12: fairlead.v1.LaneStatus
-	(*LogStatus)(nil),             // 13: fairlead.v1.LogStatus
-	(*CaptureTraceRequest)(nil),   // 14: fairlead.v1.CaptureTraceRequest
-	(*CaptureTraceResponse)(nil),  // 15: fairlead.v1.CaptureTraceResponse
-	(*TraceRecord)(nil),           // 16: fairlead.v1.TraceRecord
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
-	(Class)(0),                    // 19: fairlead.v1.Class
-	(*TenantPause)(nil),           // 20: fairlead.v1.TenantPause
-	(JobState)(0),                 // 21: fairlead.v1.JobState
-	(*ConcurrencyKey)(nil),        // 22: fairlead.v1.ConcurrencyKey
+	(*OverloadStatus)(nil),        // 9: fairlead.v1.OverloadStatus
+	(*JobCounts)(nil),             // 10: fairlead.v1.JobCounts
+	(*ClassStatus)(nil),           // 11: fairlead.v1.ClassStatus
+	(*WorkerStatus)(nil),          // 12: fairlead.v1.WorkerStatus
+	(*LaneStatus)(nil),            // 13: fairlead.v1.LaneStatus
+	(*LogStatus)(nil),             // 14: fairlead.v1.LogStatus
+	(*CaptureTraceRequest)(nil),   // 15: fairlead.v1.CaptureTraceRequest
+	(*CaptureTraceResponse)(nil),  // 16: fairlead.v1.CaptureTraceResponse
+	(*TraceRecord)(nil),           // 17: fairlead.v1.TraceRecord
+	nil,                           // 18: fairlead.v1.OverloadStatus.PressuresEntry
+	nil,                           // 19: fairlead.v1.OverloadStatus.ShedJobsEntry
+	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 21: google.protobuf.Duration
+	(Class)(0),                    // 22: fairlead.v1.Class
+	(*TenantPause)(nil),           // 23: fairlead.v1.TenantPause
+	(JobState)(0),                 // 24: fairlead.v1.JobState
+	(*ConcurrencyKey)(nil),        // 25: fairlead.v1.ConcurrencyKey
 }
 var file_fairlead_v1_status_proto_depIdxs = []int32{
-	17, // 0: fairlead.v1.GetStatusResponse.start_time:type_name -> google.protobuf.Timestamp
-	9,  // 1: fairlead.v1.GetStatusResponse.jobs:type_name -> fairlead.v1.JobCounts
-	10, // 2: fairlead.v1.GetStatusResponse.classes:type_name -> fairlead.v1.ClassStatus
-	11, // 3: fairlead.v1.GetStatusResponse.workers:type_name -> fairlead.v1.WorkerStatus
-	12, // 4: fairlead.v1.GetStatusResponse.lanes:type_name -> fairlead.v1.LaneStatus
-	13, // 5: fairlead.v1.GetStatusResponse.log:type_name -> fairlead.v1.LogStatus
-	17, // 6: fairlead.v1.GetStatusResponse.counters_since:type_name -> google.protobuf.Timestamp
+	20, // 0: fairlead.v1.GetStatusResponse.start_time:type_name -> google.protobuf.Timestamp
+	10, // 1: fairlead.v1.GetStatusResponse.jobs:type_name -> fairlead.v1.JobCounts
+	11, // 2: fairlead.v1.GetStatusResponse.classes:type_name -> fairlead.v1.ClassStatus
+	12, // 3: fairlead.v1.GetStatusResponse.workers:type_name -> fairlead.v1.WorkerStatus
+	13, // 4: fairlead.v1.GetStatusResponse.lanes:type_name -> fairlead.v1.LaneStatus
+	14, // 5: fairlead.v1.GetStatusResponse.log:type_name -> fairlead.v1.LogStatus
+	20, // 6: fairlead.v1.GetStatusResponse.counters_since:type_name -> google.protobuf.Timestamp
 	6,  // 7: fairlead.v1.GetStatusResponse.lock_holders:type_name -> fairlead.v1.LockHolder
 	7,  // 8: fairlead.v1.GetStatusResponse.disk:type_name -> fairlead.v1.DiskStatus
 	8,  // 9: fairlead.v1.GetStatusResponse.clocks:type_name -> fairlead.v1.ClockStatus
-	18, // 10: fairlead.v1.GetStatusResponse.log_ahead:type_name -> google.protobuf.Duration
+	21, // 10: fairlead.v1.GetStatusResponse.log_ahead:type_name -> google.protobuf.Duration
 	2,  // 11: fairlead.v1.GetStatusResponse.activity:type_name -> fairlead.v1.Activity
 	3,  // 12: fairlead.v1.GetStatusResponse.failures:type_name -> fairlead.v1.FailureCount
 	4,  // 13: fairlead.v1.GetStatusResponse.refusals:type_name -> fairlead.v1.RefusalCount
 	5,  // 14: fairlead.v1.GetStatusResponse.memory:type_name -> fairlead.v1.MemoryStatus
-	18, // 15: fairlead.v1.Activity.window:type_name -> google.protobuf.Duration
-	17, // 16: fairlead.v1.FailureCount.last_time:type_name -> google.protobuf.Timestamp
-	17, // 17: fairlead.v1.RefusalCount.last_time:type_name -> google.protobuf.Timestamp
-	18, // 18: fairlead.v1.LockHolder.longest:type_name -> google.protobuf.Duration
-	18, // 19: fairlead.v1.ClockStatus.ahead:type_name -> google.protobuf.Duration
-	19, // 20: fairlead.v1.ClassStatus.class:type_name -> fairlead.v1.Class
-	17, // 21: fairlead.v1.ClassStatus.held_back_until:type_name -> google.protobuf.Timestamp
-	17, // 22: fairlead.v1.WorkerStatus.last_seen:type_name -> google.protobuf.Timestamp
-	19, // 23: fairlead.v1.LaneStatus.class:type_name -> fairlead.v1.Class
-	18, // 24: fairlead.v1.LaneStatus.oldest_wait:type_name -> google.protobuf.Duration
-	20, // 25: fairlead.v1.LaneStatus.pauses:type_name -> fairlead.v1.TenantPause
-	17, // 26: fairlead.v1.CaptureTraceRequest.from:type_name -> google.protobuf.Timestamp
-	17, // 27: fairlead.v1.CaptureTraceRequest.to:type_name -> google.protobuf.Timestamp
-	16, // 28: fairlead.v1.CaptureTraceResponse.records:type_name -> fairlead.v1.TraceRecord
-	19, // 29: fairlead.v1.TraceRecord.class:type_name -> fairlead.v1.Class
-	17, // 30: fairlead.v1.TraceRecord.arrival:type_name -> google.protobuf.Timestamp
-	17, // 31: fairlead.v1.TraceRecord.start:type_name -> google.protobuf.Timestamp
-	17, // 32: fairlead.v1.TraceRecord.finish:type_name -> google.protobuf.Timestamp
-	18, // 33: fairlead.v1.TraceRecord.run:type_name -> google.protobuf.Duration
-	21, // 34: fairlead.v1.TraceRecord.state:type_name -> fairlead.v1.JobState
-	22, // 35: fairlead.v1.TraceRecord.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	17, // 36: fairlead.v1.TraceRecord.deadline:type_name -> google.protobuf.Timestamp
-	0,  // 37: fairlead.v1.StatusService.GetStatus:input_type -> fairlead.v1.GetStatusRequest
-	14, // 38: fairlead.v1.StatusService.CaptureTrace:input_type -> fairlead.v1.CaptureTraceRequest
-	1,  // 39: fairlead.v1.StatusService.GetStatus:output_type -> fairlead.v1.GetStatusResponse
-	15, // 40: fairlead.v1.StatusService.CaptureTrace:output_type -> fairlead.v1.CaptureTraceResponse
-	39, // [39:41] is the sub-list for method output_type
-	37, // [37:39] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	9,  // 15: fairlead.v1.GetStatusResponse.overload:type_name -> fairlead.v1.OverloadStatus
+	4,  // 16: fairlead.v1.GetStatusResponse.observed:type_name -> fairlead.v1.RefusalCount
+	21, // 17: fairlead.v1.Activity.window:type_name -> google.protobuf.Duration
+	20, // 18: fairlead.v1.FailureCount.last_time:type_name -> google.protobuf.Timestamp
+	20, // 19: fairlead.v1.RefusalCount.last_time:type_name -> google.protobuf.Timestamp
+	21, // 20: fairlead.v1.LockHolder.longest:type_name -> google.protobuf.Duration
+	21, // 21: fairlead.v1.ClockStatus.ahead:type_name -> google.protobuf.Duration
+	18, // 22: fairlead.v1.OverloadStatus.pressures:type_name -> fairlead.v1.OverloadStatus.PressuresEntry
+	20, // 23: fairlead.v1.OverloadStatus.since:type_name -> google.protobuf.Timestamp
+	19, // 24: fairlead.v1.OverloadStatus.shed_jobs:type_name -> fairlead.v1.OverloadStatus.ShedJobsEntry
+	22, // 25: fairlead.v1.ClassStatus.class:type_name -> fairlead.v1.Class
+	20, // 26: fairlead.v1.ClassStatus.held_back_until:type_name -> google.protobuf.Timestamp
+	20, // 27: fairlead.v1.WorkerStatus.last_seen:type_name -> google.protobuf.Timestamp
+	22, // 28: fairlead.v1.LaneStatus.class:type_name -> fairlead.v1.Class
+	21, // 29: fairlead.v1.LaneStatus.oldest_wait:type_name -> google.protobuf.Duration
+	23, // 30: fairlead.v1.LaneStatus.pauses:type_name -> fairlead.v1.TenantPause
+	20, // 31: fairlead.v1.CaptureTraceRequest.from:type_name -> google.protobuf.Timestamp
+	20, // 32: fairlead.v1.CaptureTraceRequest.to:type_name -> google.protobuf.Timestamp
+	17, // 33: fairlead.v1.CaptureTraceResponse.records:type_name -> fairlead.v1.TraceRecord
+	22, // 34: fairlead.v1.TraceRecord.class:type_name -> fairlead.v1.Class
+	20, // 35: fairlead.v1.TraceRecord.arrival:type_name -> google.protobuf.Timestamp
+	20, // 36: fairlead.v1.TraceRecord.start:type_name -> google.protobuf.Timestamp
+	20, // 37: fairlead.v1.TraceRecord.finish:type_name -> google.protobuf.Timestamp
+	21, // 38: fairlead.v1.TraceRecord.run:type_name -> google.protobuf.Duration
+	24, // 39: fairlead.v1.TraceRecord.state:type_name -> fairlead.v1.JobState
+	25, // 40: fairlead.v1.TraceRecord.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	20, // 41: fairlead.v1.TraceRecord.deadline:type_name -> google.protobuf.Timestamp
+	0,  // 42: fairlead.v1.StatusService.GetStatus:input_type -> fairlead.v1.GetStatusRequest
+	15, // 43: fairlead.v1.StatusService.CaptureTrace:input_type -> fairlead.v1.CaptureTraceRequest
+	1,  // 44: fairlead.v1.StatusService.GetStatus:output_type -> fairlead.v1.GetStatusResponse
+	16, // 45: fairlead.v1.StatusService.CaptureTrace:output_type -> fairlead.v1.CaptureTraceResponse
+	44, // [44:46] is the sub-list for method output_type
+	42, // [42:44] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_status_proto_init() }
@@ -1881,7 +2050,7 @@ func file_fairlead_v1_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_status_proto_rawDesc), len(file_fairlead_v1_status_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

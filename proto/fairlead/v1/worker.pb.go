@@ -827,9 +827,11 @@ func (x *Release) GetDelay() *durationpb.Duration {
 
 // Extension renews a lease.
 type Extension struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Token string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	// Repeat the latest in every extension: a new leader knows none. Unset keeps the one before.
+	Progress      *Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -876,6 +878,13 @@ func (x *Extension) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *Extension) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
 }
 
 // ReportResponse is the answer of WorkerService.Report.
@@ -1093,10 +1102,11 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\vretry_after\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\":\n" +
 	"\aRelease\x12/\n" +
-	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"8\n" +
+	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"k\n" +
 	"\tExtension\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"\xd7\x01\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x121\n" +
+	"\bprogress\x18\x03 \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\"\xd7\x01\n" +
 	"\x0eReportResponse\x124\n" +
 	"\aresults\x18\x01 \x03(\v2\x1a.fairlead.v1.OutcomeResultR\aresults\x12/\n" +
 	"\acancels\x18\x02 \x03(\v2\x15.fairlead.v1.LeaseRefR\acancels\x12-\n" +
@@ -1142,8 +1152,9 @@ var file_fairlead_v1_worker_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
 	(*Payload)(nil),               // 16: fairlead.v1.Payload
 	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(JobState)(0),                 // 18: fairlead.v1.JobState
-	(*Rejection)(nil),             // 19: fairlead.v1.Rejection
+	(*Progress)(nil),              // 18: fairlead.v1.Progress
+	(JobState)(0),                 // 19: fairlead.v1.JobState
+	(*Rejection)(nil),             // 20: fairlead.v1.Rejection
 }
 var file_fairlead_v1_worker_proto_depIdxs = []int32{
 	14, // 0: fairlead.v1.LeaseRequest.classes:type_name -> fairlead.v1.Class
@@ -1169,22 +1180,23 @@ var file_fairlead_v1_worker_proto_depIdxs = []int32{
 	16, // 20: fairlead.v1.Success.result:type_name -> fairlead.v1.Payload
 	15, // 21: fairlead.v1.Failure.retry_after:type_name -> google.protobuf.Duration
 	15, // 22: fairlead.v1.Release.delay:type_name -> google.protobuf.Duration
-	11, // 23: fairlead.v1.ReportResponse.results:type_name -> fairlead.v1.OutcomeResult
-	1,  // 24: fairlead.v1.ReportResponse.cancels:type_name -> fairlead.v1.LeaseRef
-	3,  // 25: fairlead.v1.ReportResponse.leases:type_name -> fairlead.v1.JobLease
-	1,  // 26: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
-	18, // 27: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
-	19, // 28: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
-	15, // 29: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
-	0,  // 30: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
-	4,  // 31: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
-	2,  // 32: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
-	10, // 33: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
-	32, // [32:34] is the sub-list for method output_type
-	30, // [30:32] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	18, // 23: fairlead.v1.Extension.progress:type_name -> fairlead.v1.Progress
+	11, // 24: fairlead.v1.ReportResponse.results:type_name -> fairlead.v1.OutcomeResult
+	1,  // 25: fairlead.v1.ReportResponse.cancels:type_name -> fairlead.v1.LeaseRef
+	3,  // 26: fairlead.v1.ReportResponse.leases:type_name -> fairlead.v1.JobLease
+	1,  // 27: fairlead.v1.ReportResponse.recalls:type_name -> fairlead.v1.LeaseRef
+	19, // 28: fairlead.v1.OutcomeResult.state:type_name -> fairlead.v1.JobState
+	20, // 29: fairlead.v1.OutcomeResult.rejection:type_name -> fairlead.v1.Rejection
+	15, // 30: fairlead.v1.OutcomeResult.retry_in:type_name -> google.protobuf.Duration
+	0,  // 31: fairlead.v1.WorkerService.Lease:input_type -> fairlead.v1.LeaseRequest
+	4,  // 32: fairlead.v1.WorkerService.Report:input_type -> fairlead.v1.ReportRequest
+	2,  // 33: fairlead.v1.WorkerService.Lease:output_type -> fairlead.v1.LeaseResponse
+	10, // 34: fairlead.v1.WorkerService.Report:output_type -> fairlead.v1.ReportResponse
+	33, // [33:35] is the sub-list for method output_type
+	31, // [31:33] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_worker_proto_init() }

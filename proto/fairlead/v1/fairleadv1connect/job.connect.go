@@ -53,6 +53,8 @@ const (
 	JobServiceRetryJobsProcedure = "/fairlead.v1.JobService/RetryJobs"
 	// JobServiceWaitJobProcedure is the fully-qualified name of the JobService's WaitJob RPC.
 	JobServiceWaitJobProcedure = "/fairlead.v1.JobService/WaitJob"
+	// JobServiceWaitJobsProcedure is the fully-qualified name of the JobService's WaitJobs RPC.
+	JobServiceWaitJobsProcedure = "/fairlead.v1.JobService/WaitJobs"
 	// JobServiceExplainJobProcedure is the fully-qualified name of the JobService's ExplainJob RPC.
 	JobServiceExplainJobProcedure = "/fairlead.v1.JobService/ExplainJob"
 )
@@ -81,6 +83,9 @@ type JobServiceClient interface {
 	RetryJobs(context.Context, *v1.RetryJobsRequest) (*v1.RetryJobsResponse, error)
 	// WaitJob answers when the job has ended or the wait is over, whichever comes first.
 	WaitJob(context.Context, *v1.WaitJobRequest) (*v1.WaitJobResponse, error)
+	// WaitJobs answers when any of up to 1,000 jobs has ended or the wait is over. To wait for all,
+	// call it again with those that the answer does not name.
+	WaitJobs(context.Context, *v1.WaitJobsRequest) (*v1.WaitJobsResponse, error)
 	// ExplainJob says why a job waits: a typed reason, its place, and when it can run next.
 	ExplainJob(context.Context, *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error)
 }
@@ -159,6 +164,12 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 			connect.WithSchema(jobServiceMethods.ByName("WaitJob")),
 			connect.WithClientOptions(opts...),
 		),
+		waitJobs: connect.NewClient[v1.WaitJobsRequest, v1.WaitJobsResponse](
+			httpClient,
+			baseURL+JobServiceWaitJobsProcedure,
+			connect.WithSchema(jobServiceMethods.ByName("WaitJobs")),
+			connect.WithClientOptions(opts...),
+		),
 		explainJob: connect.NewClient[v1.ExplainJobRequest, v1.ExplainJobResponse](
 			httpClient,
 			baseURL+JobServiceExplainJobProcedure,
@@ -181,6 +192,7 @@ type jobServiceClient struct {
 	cancelJobs  *connect.Client[v1.CancelJobsRequest, v1.CancelJobsResponse]
 	retryJobs   *connect.Client[v1.RetryJobsRequest, v1.RetryJobsResponse]
 	waitJob     *connect.Client[v1.WaitJobRequest, v1.WaitJobResponse]
+	waitJobs    *connect.Client[v1.WaitJobsRequest, v1.WaitJobsResponse]
 	explainJob  *connect.Client[v1.ExplainJobRequest, v1.ExplainJobResponse]
 }
 
@@ -274,6 +286,15 @@ func (c *jobServiceClient) WaitJob(ctx context.Context, req *v1.WaitJobRequest) 
 	return nil, err
 }
 
+// WaitJobs calls fairlead.v1.JobService.WaitJobs.
+func (c *jobServiceClient) WaitJobs(ctx context.Context, req *v1.WaitJobsRequest) (*v1.WaitJobsResponse, error) {
+	response, err := c.waitJobs.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ExplainJob calls fairlead.v1.JobService.ExplainJob.
 func (c *jobServiceClient) ExplainJob(ctx context.Context, req *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error) {
 	response, err := c.explainJob.CallUnary(ctx, connect.NewRequest(req))
@@ -307,6 +328,9 @@ type JobServiceHandler interface {
 	RetryJobs(context.Context, *v1.RetryJobsRequest) (*v1.RetryJobsResponse, error)
 	// WaitJob answers when the job has ended or the wait is over, whichever comes first.
 	WaitJob(context.Context, *v1.WaitJobRequest) (*v1.WaitJobResponse, error)
+	// WaitJobs answers when any of up to 1,000 jobs has ended or the wait is over. To wait for all,
+	// call it again with those that the answer does not name.
+	WaitJobs(context.Context, *v1.WaitJobsRequest) (*v1.WaitJobsResponse, error)
 	// ExplainJob says why a job waits: a typed reason, its place, and when it can run next.
 	ExplainJob(context.Context, *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error)
 }
@@ -381,6 +405,12 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 		connect.WithSchema(jobServiceMethods.ByName("WaitJob")),
 		connect.WithHandlerOptions(opts...),
 	)
+	jobServiceWaitJobsHandler := connect.NewUnaryHandlerSimple(
+		JobServiceWaitJobsProcedure,
+		svc.WaitJobs,
+		connect.WithSchema(jobServiceMethods.ByName("WaitJobs")),
+		connect.WithHandlerOptions(opts...),
+	)
 	jobServiceExplainJobHandler := connect.NewUnaryHandlerSimple(
 		JobServiceExplainJobProcedure,
 		svc.ExplainJob,
@@ -410,6 +440,8 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 			jobServiceRetryJobsHandler.ServeHTTP(w, r)
 		case JobServiceWaitJobProcedure:
 			jobServiceWaitJobHandler.ServeHTTP(w, r)
+		case JobServiceWaitJobsProcedure:
+			jobServiceWaitJobsHandler.ServeHTTP(w, r)
 		case JobServiceExplainJobProcedure:
 			jobServiceExplainJobHandler.ServeHTTP(w, r)
 		default:
@@ -459,6 +491,10 @@ func (UnimplementedJobServiceHandler) RetryJobs(context.Context, *v1.RetryJobsRe
 
 func (UnimplementedJobServiceHandler) WaitJob(context.Context, *v1.WaitJobRequest) (*v1.WaitJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.JobService.WaitJob is not implemented"))
+}
+
+func (UnimplementedJobServiceHandler) WaitJobs(context.Context, *v1.WaitJobsRequest) (*v1.WaitJobsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.JobService.WaitJobs is not implemented"))
 }
 
 func (UnimplementedJobServiceHandler) ExplainJob(context.Context, *v1.ExplainJobRequest) (*v1.ExplainJobResponse, error) {

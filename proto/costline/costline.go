@@ -1,0 +1,47 @@
+// Package costline adds up the lines of cost reports: tenants to organizations, and cells to a
+// cluster. It neither creates nor loses an amount.
+package costline
+
+import (
+	"cmp"
+	"slices"
+
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Merge returns one line for each tenant and organization, the most expensive first, and their sum.
+func Merge(lines []*fairleadv1.CostLine) (merged []*fairleadv1.CostLine, sum *fairleadv1.CostLine) {
+	sum = &fairleadv1.CostLine{}
+	byName := map[[2]string]*fairleadv1.CostLine{}
+	for _, l := range lines {
+		name := [2]string{l.GetTenant(), l.GetOrganization()}
+		if byName[name] == nil {
+			byName[name] = &fairleadv1.CostLine{Tenant: name[0], Organization: name[1]}
+			merged = append(merged, byName[name])
+		}
+		add(byName[name], l)
+		add(sum, l)
+	}
+	slices.SortFunc(merged, func(a, b *fairleadv1.CostLine) int {
+		return cmp.Or(cmp.Compare(b.TotalMicros, a.TotalMicros),
+			cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Organization, b.Organization))
+	})
+	return merged, sum
+}
+
+func add(to, l *fairleadv1.CostLine) {
+	to.DirectMicros += l.DirectMicros
+	to.RetriedMicros += l.RetriedMicros
+	to.ReservedMicros += l.ReservedMicros
+	to.SharedMicros += l.SharedMicros
+	to.TotalMicros += l.TotalMicros
+	to.TotalByUsageMicros += l.TotalByUsageMicros
+	to.TotalByReservationMicros += l.TotalByReservationMicros
+	to.TotalByEqualMicros += l.TotalByEqualMicros
+	to.UsedSlotHours += l.UsedSlotHours
+	to.Jobs += l.Jobs
+	to.OnTimeJobs += l.OnTimeJobs
+	if to.OnTimeJobs > 0 {
+		to.PerOnTimeJobMicros = new(float64(to.TotalMicros) / float64(to.OnTimeJobs))
+	}
+}

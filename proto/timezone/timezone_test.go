@@ -1,0 +1,47 @@
+package timezone_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/proto/timezone"
+)
+
+// The model reads a wall clock every quarter of an hour. Havana skips and repeats midnight,
+// Santiago goes back from it, and Lord Howe changes by half an hour.
+func TestPeriodsFollowTheWallClock(t *testing.T) {
+	const step, year = 15 * time.Minute, 370 * 24 * time.Hour
+	newYear := cell.InstantOf(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)) // of a leap year
+	for _, name := range []string{
+		"UTC", "Europe/Berlin", "America/Havana", "America/Santiago", "Asia/Kathmandu",
+		"Australia/Lord_Howe",
+	} {
+		zone := timezone.Find(name)
+		var ends [cell.PeriodMonth + 1]cell.Instant
+		for next := newYear.Add(year); next > newYear; next = next.Add(-step) {
+			now := next.Add(-step)
+			a, b := now.Time().In(zone), next.Time().In(zone)
+			for i, over := range []bool{
+				b.Minute() == 0 || a.Hour() != b.Hour(), a.Day() != b.Day(), a.Month() != b.Month(),
+			} {
+				per := cell.Period(i + 1)
+				if over || per == cell.PeriodHour && b.Minute() < a.Minute() {
+					ends[per] = next
+				}
+				if got := admit.PeriodEnd(now, per, zone); ends[per] != 0 && got != ends[per] {
+					t.Fatalf("the %v of %v ends at %v, want %v", per, a, got.Time(), ends[per].Time())
+				}
+			}
+		}
+	}
+}
+
+func TestUnknownZonesAreRefused(t *testing.T) {
+	for _, name := range []cell.Quotas{"Mars/Base", "Local", "Europe", "+01:00"} {
+		if timezone.Check("quotas", "jobs=1,per=day,zone="+name) == nil {
+			t.Errorf("%s is taken for a zone", name)
+		}
+	}
+}

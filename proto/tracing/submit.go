@@ -1,0 +1,81 @@
+package tracing
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/fairlead/fairlead/cell"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Submission holds the spans of jobs that are being submitted, one for each. It is nil when tracing
+// is off.
+type Submission []trace.Span
+
+// StartSubmission starts a span for each job and writes it into the job's traceparent. Its parent
+// is the traceparent that the job had, or else the span in ctx. tenant is "" when only the server
+// knows it.
+func StartSubmission(
+	ctx context.Context, tracer trace.Tracer, tenant string, jobs ...*fairleadv1.JobSpec,
+) Submission {
+	if tracer == nil {
+		return nil
+	}
+	spans := make(Submission, len(jobs))
+	for i, job := range jobs {
+		class := cmp.Or(cell.Class(job.GetClass()), cell.ClassInteractive)
+		about := []attribute.KeyValue{
+			Class.String(class.String()), Operation.String(job.GetOperation()),
+		}
+		if tenant != "" {
+			about = append(about, Tenant.String(tenant))
+		}
+		within, span := tracer.Start(WithParent(ctx, job.GetTraceparent()),
+			"submit "+job.GetOperation(),
+			trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(about...))
+		spans[i], job.Traceparent = span, cmp.Or(Traceparent(within), job.GetTraceparent())
+	}
+	return spans
+}
+
+// End ends the span of the i-th job, which was accepted under id unless there is an error.
+func (s Submission) End(i int, id string, err error) {
+	if s == nil {
+		return
+	}
+	if err != nil {
+		s[i].SetStatus(codes.Error, err.Error())
+	} else {
+		s[i].SetAttributes(Job.String(id))
+	}
+	s[i].End()
+}
+
+// Interceptor copies the traceparent of a request's first sampled job into its header, because
+// gateways read no body. The call's context would not do: a batch is shared by many callers.
+func Interceptor() connect.UnaryInterceptorFunc {
+	return func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			var jobs []*fairleadv1.JobSpec
+			switch m := req.Any().(type) {
+			case *fairleadv1.SubmitRequest:
+				jobs = append(jobs, m.GetJob())
+			case *fairleadv1.SubmitBatchRequest:
+				jobs = m.GetJobs()
+			}
+			for _, job := range jobs {
+				if text := job.GetTraceparent(); Sampled(text) {
+					// Written anew: a later version may end in bytes that no header can hold.
+					req.Header().Set(Header, Traceparent(WithParent(ctx, text)))
+					break
+				}
+			}
+			return next(ctx, req)
+		}
+	}
+}

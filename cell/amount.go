@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -87,6 +88,30 @@ func (r Rate) Float() float64 { return float64(r) / Unit }
 
 // String returns r in units of cost per second, exactly.
 func (r Rate) String() string { return FormatUnits(int64(r)) }
+
+// ParseUnits returns the micro-units in a decimal number of units, exactly. Digits may be
+// grouped by underscores.
+func ParseUnits(s string) (int64, error) {
+	digits, negative := strings.CutPrefix(strings.ReplaceAll(s, "_", ""), "-")
+	whole, part, point := strings.Cut(digits, ".")
+	if whole+part == "" || strings.Trim(whole+part, "0123456789") != "" || point && part == "" {
+		return 0, errors.New("not a number")
+	}
+	const places = 6 // of a micro-unit
+	part = strings.TrimRight(part, "0")
+	if len(part) > places {
+		return 0, errors.New("too fine")
+	}
+	part += strings.Repeat("0", places-len(part))
+	n, err := strconv.ParseInt(whole+part, 10, 64)
+	if err != nil {
+		return 0, errors.New("too large")
+	}
+	if negative {
+		n = -n
+	}
+	return n, nil
+}
 
 // FormatUnits returns n micro-units in units, exactly and no longer than it must be: 600000 is 0.6.
 func FormatUnits(n int64) string {

@@ -10,4 +10,6 @@ const (
 	// Level3 allows what came after the terms: keys of organizations, paused lanes, and the fields and
 	// facts of later records.
 	Level3 = 3
+	// Level4 allows objectives, and the fields and records that came with them.
+	Level4 = 4
 )

@@ -26,6 +26,8 @@ type TenantPolicy struct {
 	Groups uint64
 	// Terms are its limits that are one number each.
 	Terms Terms
+	// Quotas bound what it submits in an hour, a day or a month.
+	Quotas Quotas
 	// Pauses are what an operator has stopped of its work.
 	Pauses Pauses
 	// Epoch rises with every change of the record and of the assignment that makes this cell the lanes' home; at least 1.

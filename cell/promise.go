@@ -39,6 +39,7 @@ func (p TenantPolicy) Check() error {
 		checkBacklog("backlog_jobs_max", p.BacklogJobsMax),
 		checkBacklog("backlog_bytes_max", p.BacklogBytesMax),
 		p.Terms.check(),
+		p.Quotas.check(),
 		p.Pauses.check(),
 	)
 }

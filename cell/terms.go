@@ -25,6 +25,21 @@ const (
 	TermRequestRate
 	TermRequestBurst
 	TermDecodingBytesMax
+	TermInteractiveObjectivePPM
+	TermInteractiveObjectiveMillis
+	TermBatchObjectivePPM
+	TermBatchObjectiveMillis
+	TermSubmitRate
+	TermSubmitBurst
+	TermSubmitCostRate
+	TermSubmitCostBurst
+	TermCallsInFlightMax
+	TermOverflow
+	TermDeadlinePolicy
+	TermObserve
+	TermCriticalRate
+	TermSidelineJobsMax
+	TermRetention
 	termsEnd // a new one stands before it
 )
 
@@ -33,7 +48,7 @@ type TermInfo struct {
 	Term  Term
 	Name  string // as in the API and in policy files; a flag has - for _
 	Max   int64  // the most that it can be set to; 0 always leaves it to the cell or the gateway
-	Bytes bool   // it counts bytes, which people write as 64MiB
+	Form  Form   // how people write it
 	Level int    // the feature level from which on it can be set
 	Help  string // what it bounds, in a few words
 }
@@ -41,17 +56,91 @@ type TermInfo struct {
 // termCountMax is more of anything than a cell holds.
 const termCountMax = 1e12
 
+// submitJobsMax is more jobs than a cell takes in a second.
+const submitJobsMax = 1e9
+
 // AllTerms returns the table in the order of the numbers.
 func AllTerms() [termsEnd - 1]TermInfo {
+	all := [termsEnd - 1]TermInfo{
+		{TermKeysMax, "keys_max", termCountMax, FormCount, Level2, "idempotency keys that each class may hold"},
+		{TermEndedJobsMax, "ended_jobs_max", termCountMax, FormCount, Level2, "ended jobs that are kept in each class"},
+		{TermEndedBytesMax, "ended_bytes_max", termCountMax, FormBytes, Level2, "bytes of ended jobs that are kept in each class"},
+		{TermPayloadBytesMax, "payload_bytes_max", 1 << 20, FormBytes, Level2, "bytes of a job's payload, in place of the cell's bound"},
+		{TermResultBytesMax, "result_bytes_max", 1 << 20, FormBytes, Level2, "bytes of a job's result, in place of the cell's bound"},
+		{TermRequestRate, "request_rate", termCountMax, FormCount, Level2, "units that its requests may cost in a second: 1 for a simple one, 50 for a list"},
+		{TermRequestBurst, "request_burst", termCountMax, FormCount, Level2, "units that its requests may cost at once; twice its request_rate when it has one"},
+		{TermDecodingBytesMax, "decoding_bytes_max", termCountMax, FormBytes, Level2, "bytes of its requests that are decoded at a time"},
+		{
+			TermInteractiveObjectivePPM, "interactive_objective_ppm", million, FormCount, Level4,
+			"interactive jobs in a million that are to start in time",
+		},
+		{
+			TermInteractiveObjectiveMillis, "interactive_objective_ms",
+			ObjectiveWithinMax.Milliseconds(), FormCount, Level4,
+			"milliseconds within which interactive jobs are to start",
+		},
+		{
+			TermBatchObjectivePPM, "batch_objective_ppm", million, FormCount, Level4,
+			"batch jobs in a million that are to start in time",
+		},
+		{
+			TermBatchObjectiveMillis, "batch_objective_ms",
+			ObjectiveWithinMax.Milliseconds(), FormCount, Level4,
+			"milliseconds within which batch jobs are to start",
+		},
+	}
+	later := submissionTerms()
+	copy(all[TermSubmitRate-1:], later[:])
+	return all
+}
+
+// submissionTerms returns the rows from TermSubmitRate on.
+func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 	return [...]TermInfo{
-		{TermKeysMax, "keys_max", termCountMax, false, Level2, "idempotency keys that each class may hold"},
-		{TermEndedJobsMax, "ended_jobs_max", termCountMax, false, Level2, "ended jobs that are kept in each class"},
-		{TermEndedBytesMax, "ended_bytes_max", termCountMax, true, Level2, "bytes of ended jobs that are kept in each class"},
-		{TermPayloadBytesMax, "payload_bytes_max", 1 << 20, true, Level2, "bytes of a job's payload, in place of the cell's bound"},
-		{TermResultBytesMax, "result_bytes_max", 1 << 20, true, Level2, "bytes of a job's result, in place of the cell's bound"},
-		{TermRequestRate, "request_rate", termCountMax, false, Level2, "units that its requests may cost in a second: 1 for a simple one, 50 for a list"},
-		{TermRequestBurst, "request_burst", termCountMax, false, Level2, "units that its requests may cost at once; twice its request_rate when it has one"},
-		{TermDecodingBytesMax, "decoding_bytes_max", termCountMax, true, Level2, "bytes of its requests that are decoded at a time"},
+		{
+			TermSubmitRate, "submit_rate", submitJobsMax, FormCount, Level4,
+			"jobs that it may submit in a second",
+		},
+		{
+			TermSubmitBurst, "submit_burst", submitJobsMax, FormCount, Level4,
+			"jobs that it may submit at once; twice its submit_rate unless set",
+		},
+		{
+			TermSubmitCostRate, "submit_cost_rate", int64(RateMax), FormCost, Level4,
+			"units of expected cost that it may submit in a second",
+		},
+		{
+			TermSubmitCostBurst, "submit_cost_burst", int64(CreditMax), FormCost, Level4,
+			"units of expected cost that it may submit at once; twice its rate unless set",
+		},
+		{
+			TermCallsInFlightMax, "calls_in_flight_max", million, FormCount, Level4,
+			"calls that it may have in flight at a time",
+		},
+		{
+			TermOverflow, "overflow", OverflowSideline, FormOverflow, Level4,
+			"what becomes of a job beyond a rate or a quota: refuse or sideline",
+		},
+		{
+			TermDeadlinePolicy, "deadline_policy", DeadlineRefuse, FormDeadline, Level4,
+			"what becomes of a job that is unlikely to meet its deadline: accept, warn or refuse",
+		},
+		{
+			TermObserve, "observe", observeAll, FormLimits, Level4,
+			"limits that only count what they would refuse: all, none, or names such as quota",
+		},
+		{
+			TermCriticalRate, "critical_rate", submitJobsMax, FormCount, Level4,
+			"jobs in a second that may have the rank critical",
+		},
+		{
+			TermSidelineJobsMax, "sideline_jobs_max", termCountMax, FormCount, Level4,
+			"sidelined jobs that each class may hold",
+		},
+		{
+			TermRetention, "retention", 30 * secondsPerDay, FormSeconds, Level4,
+			"how long its ended jobs are kept, such as 7d; a job may ask for less",
+		},
 	}
 }
 

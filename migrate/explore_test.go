@@ -347,6 +347,7 @@ func TestExplore(t *testing.T) {
 		"two jobs":                              {Ramping, limits{classes: 1, jobs: 2}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			if c.slow && testing.Short() {
 				t.Skip("takes seconds")
 			}

@@ -73,6 +73,7 @@ func TestBalanceOfSkewedDemand(t *testing.T) {
 
 // TestTenThousandInTwoHundred bounds the time generously: what is measured is that the work for each tenant does not grow with all that there is.
 func TestTenThousandInTwoHundred(t *testing.T) {
+	t.Parallel()
 	cells, tenants := large(false)
 	var plan placement.Plan
 	took := testing.Benchmark(func(b *testing.B) {
@@ -139,6 +140,7 @@ type month struct {
 // TestMonthOfRebalancing runs the planner for thirty days, hour by hour, with moves that take hours and tenants that grow, shrink and shift: every move
 // gains what it must, nobody moves twice within the cool-down, the budget holds in any period, and the cells stay level.
 func TestMonthOfRebalancing(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 13))
 	m := &month{t: t, random: random, at: now, cool: map[cell.TenantID]cell.Instant{}}
 	m.world = &world{cfg: placement.DefaultConfig(), cells: pooled(10, placement.Load{Compute: 40 * cell.Unit, Bytes: 100 << 30})}

@@ -268,6 +268,7 @@ func (w *world) score(t placement.Tenant, c placement.Cell, settled placement.Da
 
 // TestPlaceIsBruteForce compares with a model that sums and scores everything anew. The failure reserve may reject more; nothing else may.
 func TestPlaceIsBruteForce(t *testing.T) {
+	t.Parallel()
 	reserved := 0
 	for seed := range uint64(150) {
 		w := anyWorld(rand.New(rand.NewPCG(seed, 2)))
@@ -316,6 +317,7 @@ func TestPlaceIsBruteForce(t *testing.T) {
 
 // TestManyCellsAreAsFew: what is skipped, because a bound of its score is too low, could not have been the best.
 func TestManyCellsAreAsFew(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(3, 3))
 	w := &world{cfg: placement.DefaultConfig(), cells: pooled(40, placement.Load{Compute: 20 * cell.Unit})}
 	w.cfg.FailureReserve = false
@@ -397,6 +399,7 @@ func TestOrderDoesNotMatter(t *testing.T) {
 
 // TestPlansKeepTheRules: whatever is planned is allowed, fits with all that was planned before it, and is no further than the budget goes.
 func TestPlansKeepTheRules(t *testing.T) {
+	t.Parallel()
 	placed, moved := 0, 0
 	for seed := range uint64(400) {
 		w := anyWorld(rand.New(rand.NewPCG(seed, 5)))

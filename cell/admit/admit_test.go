@@ -46,34 +46,34 @@ func labelled(n int) []engine.Label {
 type edge struct {
 	field      string
 	words      []string // that the refusal says
-	at, beyond func(*engine.Spec)
+	at, beyond func(*admit.Job)
 }
 
-func sized(n int, set func(*engine.Spec, string)) func(*engine.Spec) {
-	return func(s *engine.Spec) { set(s, strings.Repeat("x", n)) }
+func sized(n int, set func(*admit.Job, string)) func(*admit.Job) {
+	return func(s *admit.Job) { set(s, strings.Repeat("x", n)) }
 }
 
 func edges() map[string]edge {
-	operation := func(s *engine.Spec, v string) { s.Operation = cell.Operation(v) }
-	key := func(s *engine.Spec, v string) { s.Key = v }
-	payload := func(s *engine.Spec, v string) { s.Payload = engine.Payload{Kind: engine.PayloadData, Data: []byte(v)} }
-	media := func(s *engine.Spec, v string) { s.Payload.Kind, s.Payload.ContentType = engine.PayloadData, v }
-	trace := func(s *engine.Spec, v string) { s.Traceparent = v }
-	label := func(s *engine.Spec, v string) { s.Labels = []engine.Label{{Name: v}} }
-	value := func(s *engine.Spec, v string) { s.Labels = []engine.Label{{Name: "n", Value: v}} }
-	concurrency := func(s *engine.Spec, v string) { s.Keys = []cell.ConcurrencyKey{{Key: "k", Max: 1}, {Key: v, Max: 1}} }
-	bound := func(n int64) func(*engine.Spec) {
-		return func(s *engine.Spec) { s.Keys = []cell.ConcurrencyKey{{Key: "k", Max: n}} }
+	operation := func(s *admit.Job, v string) { s.Operation = cell.Operation(v) }
+	key := func(s *admit.Job, v string) { s.Key = v }
+	payload := func(s *admit.Job, v string) { s.Payload = engine.Payload{Kind: engine.PayloadData, Data: []byte(v)} }
+	media := func(s *admit.Job, v string) { s.Payload.Kind, s.Payload.ContentType = engine.PayloadData, v }
+	trace := func(s *admit.Job, v string) { s.Traceparent = v }
+	label := func(s *admit.Job, v string) { s.Labels = []engine.Label{{Name: v}} }
+	value := func(s *admit.Job, v string) { s.Labels = []engine.Label{{Name: "n", Value: v}} }
+	concurrency := func(s *admit.Job, v string) { s.Keys = []cell.ConcurrencyKey{{Key: "k", Max: 1}, {Key: v, Max: 1}} }
+	bound := func(n int64) func(*admit.Job) {
+		return func(s *admit.Job) { s.Keys = []cell.ConcurrencyKey{{Key: "k", Max: n}} }
 	}
-	keyed := func(n int) func(*engine.Spec) {
-		return func(s *engine.Spec) {
+	keyed := func(n int) func(*admit.Job) {
+		return func(s *admit.Job) {
 			for i := range n {
 				s.Keys = append(s.Keys, cell.ConcurrencyKey{Key: fmt.Sprint("k", i), Max: 1})
 			}
 		}
 	}
-	uses := func(n int64) func(*engine.Spec) {
-		return func(s *engine.Spec) { s.Resources = &cell.Resources{cell.ResourceTokens: n} }
+	uses := func(n int64) func(*admit.Job) {
+		return func(s *admit.Job) { s.Resources = &cell.Resources{cell.ResourceTokens: n} }
 	}
 	return map[string]edge{
 		"operation, long":              {"job.operation", []string{"129", "128"}, sized(128, operation), sized(129, operation)},
@@ -91,78 +91,78 @@ func edges() map[string]edge {
 		"concurrency key's bound":      {"job.concurrency_keys[0].max", []string{"100001", "1 to 100000"}, bound(100_000), bound(100_001)},
 		"concurrency key's bound, low": {"job.concurrency_keys[0].max", []string{"0", "1 to 100000"}, bound(1), bound(0)},
 		"concurrency key twice": {
-			"job.concurrency_keys[1].key", []string{"twice"}, keyed(2), func(s *engine.Spec) { keyed(1)(s); keyed(1)(s) },
+			"job.concurrency_keys[1].key", []string{"twice"}, keyed(2), func(s *admit.Job) { keyed(1)(s); keyed(1)(s) },
 		},
 		"resources":      {"job.resources.tokens", []string{"1000000000000001"}, uses(cell.ResourceMax), uses(cell.ResourceMax + 1)},
 		"resources, low": {"job.resources.tokens", []string{"-1"}, uses(0), uses(-1)},
 		"labels": {
-			"job.labels", []string{"17", "16"}, func(s *engine.Spec) { s.Labels = labelled(16) }, func(s *engine.Spec) { s.Labels = labelled(17) },
+			"job.labels", []string{"17", "16"}, func(s *admit.Job) { s.Labels = labelled(16) }, func(s *admit.Job) { s.Labels = labelled(17) },
 		},
 		"priority": {
-			"job.priority", []string{"86401", "-86400 to 86400"}, func(s *engine.Spec) { s.Priority = 86_400 }, func(s *engine.Spec) { s.Priority = 86_401 },
+			"job.priority", []string{"86401", "-86400 to 86400"}, func(s *admit.Job) { s.Priority = 86_400 }, func(s *admit.Job) { s.Priority = 86_401 },
 		},
 		"priority, low": {
-			"job.priority", []string{"-86401", "-86400 to 86400"}, func(s *engine.Spec) { s.Priority = -86_400 }, func(s *engine.Spec) { s.Priority = -86_401 },
+			"job.priority", []string{"-86401", "-86400 to 86400"}, func(s *admit.Job) { s.Priority = -86_400 }, func(s *admit.Job) { s.Priority = -86_401 },
 		},
 		"not before": {
 			"job.not_before",
 			[]string{"365 days"},
-			func(s *engine.Spec) { s.NotBefore = now.Add(admit.DelayMax) }, func(s *engine.Spec) { s.NotBefore = now.Add(admit.DelayMax + 1) },
+			func(s *admit.Job) { s.NotBefore = now.Add(admit.DelayMax) }, func(s *admit.Job) { s.NotBefore = now.Add(admit.DelayMax + 1) },
 		},
 		"deadline": {
-			"job.deadline", []string{"passed 0s ago"}, func(s *engine.Spec) { s.Deadline = now + 1 }, func(s *engine.Spec) { s.Deadline = now },
+			"job.deadline", []string{"passed 0s ago"}, func(s *admit.Job) { s.Deadline = now + 1 }, func(s *admit.Job) { s.Deadline = now },
 		},
 		"deadline and not before": {
 			"job.deadline",
 			[]string{"not_before"},
-			func(s *engine.Spec) { s.NotBefore, s.Deadline = now+5, now+6 }, func(s *engine.Spec) { s.NotBefore, s.Deadline = now+5, now+5 },
+			func(s *admit.Job) { s.NotBefore, s.Deadline = now+5, now+6 }, func(s *admit.Job) { s.NotBefore, s.Deadline = now+5, now+5 },
 		},
 		"execution, short": {
 			"job.execution_timeout",
 			[]string{"1s to 24h0m0s"},
-			func(s *engine.Spec) { s.ExecutionTimeout = time.Second }, func(s *engine.Spec) { s.ExecutionTimeout = time.Second - 1 },
+			func(s *admit.Job) { s.ExecutionTimeout = time.Second }, func(s *admit.Job) { s.ExecutionTimeout = time.Second - 1 },
 		},
 		"execution, long": {
 			"job.execution_timeout",
 			[]string{"1s to 24h0m0s"},
-			func(s *engine.Spec) { s.ExecutionTimeout = 24 * time.Hour }, func(s *engine.Spec) { s.ExecutionTimeout = 24*time.Hour + 1 },
+			func(s *admit.Job) { s.ExecutionTimeout = 24 * time.Hour }, func(s *admit.Job) { s.ExecutionTimeout = 24*time.Hour + 1 },
 		},
 		"cost": {
 			"job.cost",
 			[]string{"1000000000001", "0 to 1000000000000"},
-			func(s *engine.Spec) { s.Cost = cell.CostMax }, func(s *engine.Spec) { s.Cost = cell.CostMax + 1 },
+			func(s *admit.Job) { s.Cost = cell.CostMax }, func(s *admit.Job) { s.Cost = cell.CostMax + 1 },
 		},
-		"cost, negative": {"job.cost", []string{"-1", "0 to"}, func(s *engine.Spec) { s.Cost = 0 }, func(s *engine.Spec) { s.Cost = -1 }},
+		"cost, negative": {"job.cost", []string{"-1", "0 to"}, func(s *admit.Job) { s.Cost = 0 }, func(s *admit.Job) { s.Cost = -1 }},
 		"attempts": {
 			"job.retry.attempts_max",
 			[]string{"101", "1 to 100"},
-			func(s *engine.Spec) { s.Retry.AttemptsMax = 100 }, func(s *engine.Spec) { s.Retry.AttemptsMax = 101 },
+			func(s *admit.Job) { s.Retry.AttemptsMax = 100 }, func(s *admit.Job) { s.Retry.AttemptsMax = 101 },
 		},
 		"attempts, negative": {
 			"job.retry.attempts_max",
 			[]string{"-1", "1 to 100"},
-			func(s *engine.Spec) { s.Retry.AttemptsMax = 1 }, func(s *engine.Spec) { s.Retry.AttemptsMax = -1 },
+			func(s *admit.Job) { s.Retry.AttemptsMax = 1 }, func(s *admit.Job) { s.Retry.AttemptsMax = -1 },
 		},
 		"back-off, longest": {
 			"job.retry.delay_max",
 			[]string{"8760h"},
-			func(s *engine.Spec) { s.Retry.DelayMax = admit.DelayMax }, func(s *engine.Spec) { s.Retry.DelayMax = admit.DelayMax + 1 },
+			func(s *admit.Job) { s.Retry.DelayMax = admit.DelayMax }, func(s *admit.Job) { s.Retry.DelayMax = admit.DelayMax + 1 },
 		},
 		"back-off, first": {
 			"job.retry.delay_min",
 			[]string{"1m0s"},
-			func(s *engine.Spec) { s.Retry.DelayMin, s.Retry.DelayMax = time.Minute, time.Minute },
-			func(s *engine.Spec) { s.Retry.DelayMin, s.Retry.DelayMax = time.Minute+1, time.Minute },
+			func(s *admit.Job) { s.Retry.DelayMin, s.Retry.DelayMax = time.Minute, time.Minute },
+			func(s *admit.Job) { s.Retry.DelayMin, s.Retry.DelayMax = time.Minute+1, time.Minute },
 		},
 		"retention": {
 			"job.retention",
 			[]string{"720h"},
-			func(s *engine.Spec) { s.Retention = admit.RetentionMax }, func(s *engine.Spec) { s.Retention = admit.RetentionMax + 1 },
+			func(s *admit.Job) { s.Retention = admit.RetentionMax }, func(s *admit.Job) { s.Retention = admit.RetentionMax + 1 },
 		},
 		"retention, short": {
 			"job.retention",
 			[]string{"1s to"},
-			func(s *engine.Spec) { s.Retention = time.Second }, func(s *engine.Spec) { s.Retention = time.Second - 1 },
+			func(s *admit.Job) { s.Retention = time.Second }, func(s *admit.Job) { s.Retention = time.Second - 1 },
 		},
 	}
 }
@@ -170,15 +170,15 @@ func edges() map[string]edge {
 // At each bound a job passes; one beyond it is refused, naming the field and the bound.
 func TestSpecAtItsBounds(t *testing.T) {
 	for name, e := range edges() {
-		s := engine.Spec{Operation: "op"}
+		s := admit.Job{Spec: engine.Spec{Operation: "op"}}
 		e.at(&s)
 		if err := admit.DefaultLimits().Spec(now, "job.", &s); err != nil {
 			t.Errorf("%s, at the bound: %v", name, err)
 		}
-		s = engine.Spec{Operation: "op"}
+		s = admit.Job{Spec: engine.Spec{Operation: "op"}}
 		e.beyond(&s)
 		fault(t, name, admit.DefaultLimits().Spec(now, "job.", &s), e.field, e.words...)
-		s = engine.Spec{Operation: "op"}
+		s = admit.Job{Spec: engine.Spec{Operation: "op"}}
 		e.beyond(&s)
 		fault(t, name, admit.DefaultLimits().Spec(now, "jobs[7].", &s), "jobs[7]."+strings.TrimPrefix(e.field, "job."))
 	}
@@ -188,45 +188,49 @@ func TestSpecAtItsBounds(t *testing.T) {
 func TestSpecText(t *testing.T) {
 	for name, c := range map[string]struct {
 		field string
-		set   func(*engine.Spec, string)
+		set   func(*admit.Job, string)
 		bad   []string
 	}{
 		"operation": {
-			"operation", func(s *engine.Spec, v string) { s.Operation = cell.Operation(v) },
+			"operation", func(s *admit.Job, v string) { s.Operation = cell.Operation(v) },
 			[]string{"", "*", "a b", "a/b", ".a", "-a", "a*", "ä", "a\xff", "a\x00", "a\n", "a,b"},
 		},
 		"key": {
-			"idempotency_key", func(s *engine.Spec, v string) { s.Key = v },
+			"idempotency_key", func(s *admit.Job, v string) { s.Key = v },
 			[]string{" a", "a ", "\xff", "a\x00", "a\nb", "a\u202eb", strings.Repeat("a", 129)},
 		},
 		"content type": {
-			"payload.content_type", func(s *engine.Spec, v string) { s.Payload = engine.Payload{Kind: engine.PayloadData, ContentType: v} },
+			"payload.content_type", func(s *admit.Job, v string) { s.Payload = engine.Payload{Kind: engine.PayloadData, ContentType: v} },
 			[]string{"text/plain\r\nx: y", "\xff", "a\x00", "\x1b[2J", "\x7f"},
 		},
 		"traceparent": {
-			"traceparent", func(s *engine.Spec, v string) { s.Traceparent = v }, []string{"\xff", "a\nb", "\x1b"},
+			"traceparent", func(s *admit.Job, v string) { s.Traceparent = v }, []string{"\xff", "a\nb", "\x1b"},
 		},
 		"label's name": {
-			"labels", func(s *engine.Spec, v string) { s.Labels = []engine.Label{{Name: v}} }, []string{"", "*", "a b", "\xff", "a=b"},
+			"labels", func(s *admit.Job, v string) { s.Labels = []engine.Label{{Name: v}} }, []string{"", "*", "a b", "\xff", "a=b"},
 		},
 		"label's value": {
-			"labels.n", func(s *engine.Spec, v string) { s.Labels = []engine.Label{{Name: "n", Value: v}} }, []string{"\xff", "a\nb", "\x1b[2J", "\x7f"},
+			"labels.n", func(s *admit.Job, v string) { s.Labels = []engine.Label{{Name: "n", Value: v}} }, []string{"\xff", "a\nb", "\x1b[2J", "\x7f"},
 		},
 	} {
 		for _, v := range c.bad {
-			s := engine.Spec{Operation: "op"}
+			s := admit.Job{Spec: engine.Spec{Operation: "op"}}
 			c.set(&s, v)
 			fault(t, fmt.Sprintf("%s %q", name, v), admit.DefaultLimits().Spec(now, "", &s), c.field)
 		}
 	}
 	for _, v := range []string{"auth0|5f7c/42", "ops@acme.com", "größe", "*"} {
-		s := engine.Spec{Operation: "op", Key: v, Keys: []cell.ConcurrencyKey{{Key: v, Max: 1}}}
+		s := admit.Job{Spec: engine.Spec{
+			Operation: "op", Key: v,
+			Scheduling: cell.Scheduling{Keys: []cell.ConcurrencyKey{{Key: v, Max: 1}}},
+		}}
 		if err := admit.DefaultLimits().Spec(now, "", &s); err != nil {
 			t.Errorf("key %q: %v", v, err)
 		}
 	}
 	for _, v := range []string{"a", "0", "a.b_c:d-e", "Z9", strings.Repeat("a", 128)} {
-		s := engine.Spec{Operation: cell.Operation(v), Key: v, Labels: []engine.Label{{Name: v[:min(len(v), 64)], Value: "any text: ä ✓"}}}
+		s := admit.Job{Spec: engine.Spec{Operation: cell.Operation(v), Key: v}}
+		s.Labels = []engine.Label{{Name: v[:min(len(v), 64)], Value: "any text: ä ✓"}}
 		if err := admit.DefaultLimits().Spec(now, "", &s); err != nil {
 			t.Errorf("%q: %v", v, err)
 		}
@@ -236,7 +240,8 @@ func TestSpecText(t *testing.T) {
 // What a submission leaves out is filled in from the limits, and what it says stays.
 func TestDefaults(t *testing.T) {
 	l := admit.DefaultLimits()
-	bare := engine.Spec{Operation: "op", Labels: []engine.Label{{Name: "b"}, {Name: "a"}}}
+	bare := admit.Job{Spec: engine.Spec{Operation: "op"}}
+	bare.Labels = []engine.Label{{Name: "b"}, {Name: "a"}}
 	if err := l.Spec(now, "", &bare); err != nil {
 		t.Fatal(err)
 	}
@@ -247,10 +252,10 @@ func TestDefaults(t *testing.T) {
 	if bare.Labels[0].Name != "a" {
 		t.Errorf("labels are not in order: %v", bare.Labels)
 	}
-	said := engine.Spec{
+	said := admit.Job{Spec: engine.Spec{
 		Operation: "op", ExecutionTimeout: time.Minute, Retention: time.Hour,
 		Retry: engine.Retry{AttemptsMax: 3, DelayMin: 2 * time.Second, DelayMax: 3 * time.Second},
-	}
+	}}
 	want := said
 	if err := l.Spec(now, "", &said); err != nil || said.ExecutionTimeout != want.ExecutionTimeout || said.Retention != want.Retention || said.Retry != want.Retry {
 		t.Errorf("%+v, %v, want %+v", said, err, want)
@@ -263,7 +268,7 @@ func TestDefaults(t *testing.T) {
 			engine.Retry{DelayMax: time.Millisecond}, engine.Retry{AttemptsMax: 25, DelayMin: time.Millisecond, DelayMax: time.Millisecond},
 		},
 	} {
-		s := engine.Spec{Operation: "op", Retry: c.give}
+		s := admit.Job{Spec: engine.Spec{Operation: "op", Retry: c.give}}
 		if err := l.Spec(now, "", &s); err != nil || s.Retry != c.want {
 			t.Errorf("%s: %+v, %v, want %+v", name, s.Retry, err, c.want)
 		}
@@ -355,7 +360,7 @@ func TestLimitsAtTheirBounds(t *testing.T) {
 }
 
 // anySpec draws jobs of which each field is often at the edge of its bound, and sometimes beyond.
-func anySpec(t *rapid.T) engine.Spec {
+func anySpec(t *rapid.T) admit.Job {
 	text := func(name string, bound int) string {
 		switch rapid.IntRange(0, 5).Draw(t, name+" kind") {
 		case 0:
@@ -375,16 +380,18 @@ func anySpec(t *rapid.T) engine.Spec {
 	d := func(name string, lowest, highest time.Duration) time.Duration {
 		return time.Duration(number(name, int64(lowest), int64(highest)))
 	}
-	s := engine.Spec{
-		Operation: cell.Operation(text("operation", 128)), Key: text("key", 128), Traceparent: text("trace", 128),
-		Priority: int32(number("priority", -86_400, 86_400)), Cost: cell.Cost(number("cost", 0, 1e12)), // wraps: any will do
+	s := admit.Job{Spec: engine.Spec{
+		Operation: cell.Operation(text("operation", 128)), Key: text("key", 128),
+		Cost:      cell.Cost(number("cost", 0, 1e12)), // wraps: any will do
 		NotBefore: cell.Instant(number("not before", int64(now), int64(now.Add(admit.DelayMax)))), Deadline: cell.Instant(number("deadline", int64(now), int64(now)+100)),
 		ExecutionTimeout: d("execution", time.Second, 24*time.Hour), Retention: d("retention", time.Second, admit.RetentionMax),
 		Retry: engine.Retry{
 			AttemptsMax: int32(number("attempts", 1, 100)), DelayMin: d("first", 0, time.Hour), DelayMax: d("longest", 0, admit.DelayMax), // as above
 		},
-		Payload: engine.Payload{Data: make([]byte, max(0, rapid.SampledFrom([]int{0, 1, 99, 100, 101}).Draw(t, "payload"))), ContentType: text("media", 128)},
-	}
+		Scheduling: cell.Scheduling{Priority: int32(number("priority", -86_400, 86_400))},
+	}}
+	s.Payload.Data = make([]byte, rapid.SampledFrom([]int{0, 1, 99, 100, 101}).Draw(t, "payload"))
+	s.Payload.ContentType, s.Traceparent = text("media", 128), text("trace", 128)
 	for i := range rapid.SampledFrom([]int{0, 1, 2, 16, 17}).Draw(t, "labels") {
 		s.Labels = append(s.Labels, engine.Label{Name: text(fmt.Sprint("name", i), 64), Value: text(fmt.Sprint("value", i), 256)})
 	}
@@ -392,7 +399,7 @@ func anySpec(t *rapid.T) engine.Spec {
 }
 
 // within is the naive list of what a job that entered must be like.
-func within(s *engine.Spec, payloadMax int) error {
+func within(s *admit.Job, payloadMax int) error {
 	short := func(v string, bound int) bool { return len(v) <= bound }
 	checks := map[string]bool{
 		"operation": cell.CheckID("", string(s.Operation)) == nil, "key": s.Key == "" || cell.CheckKey("", s.Key) == nil,

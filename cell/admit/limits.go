@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Hard bounds that no configuration raises.
@@ -16,7 +18,7 @@ const (
 	// AttemptsHard bounds a job's retry policy.
 	AttemptsHard = 100
 	// PriorityMax bounds a job's head start, in seconds either way.
-	PriorityMax = 86_400
+	PriorityMax = cell.PriorityMax
 	// LabelsMax bounds a job's labels.
 	LabelsMax = 16
 	// LabelNameBytesMax bounds the name of a label.
@@ -67,6 +69,9 @@ type Limits struct {
 	ExecutionDefault time.Duration
 	// RetentionDefault is how long an ended job is kept that does not say. Default 24 h.
 	RetentionDefault time.Duration
+	// Retention is a tenant's own; 0 for none. A job that asks for more gets this and is not
+	// refused, so that a change to a smaller plan breaks no application.
+	Retention time.Duration
 }
 
 // DefaultLimits returns the limits that the fields' comments name.

@@ -1,8 +1,9 @@
 package admit
 
 import (
+	"cmp"
 	"fmt"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -11,36 +12,39 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// Spec fills in what the submission leaves to the cell, and returns a *cell.FieldError for the first thing that is out of its bounds. prefix
-// stands before the names of fields, such as "job.".
-func (l Limits) Spec(now cell.Instant, prefix string, s *engine.Spec) error {
-	l.fill(s)
-	checks := []func() error{
-		func() error { return cell.CheckID(prefix+"operation", string(s.Operation)) },
-		func() error { return l.payload(prefix+"payload", "payload_bytes_max", l.PayloadBytesMax, &s.Payload) },
-		func() error { return key(prefix+"idempotency_key", s.Key) },
-		func() error { return within(prefix+"priority", int64(s.Priority), -PriorityMax, PriorityMax, "s") },
-		func() error { return times(now, prefix, s) },
-		func() error { return span(prefix+"execution_timeout", s.ExecutionTimeout, ExecutionMin, ExecutionMax) },
-		func() error { return cell.CheckCost(prefix+"cost", int64(s.Cost)) },
-		func() error { return retry(prefix+"retry.", s.Retry) },
-		func() error { return labels(prefix+"labels", s.Labels) },
-		func() error { return span(prefix+"retention", s.Retention, time.Second, RetentionMax) },
-		func() error { return text(prefix+"traceparent", s.Traceparent, TraceparentBytesMax) },
-		func() error { return concurrencyKeys(prefix+"concurrency_keys", s.Keys) },
-		func() error { return resources(prefix+"resources", s.Resources) },
-	}
-	for _, check := range checks {
-		if err := check(); err != nil {
-			return err
-		}
-	}
-	return nil
+// Job is a submission before its content is packed.
+type Job struct {
+	engine.Spec
+	engine.Parts
 }
 
-func (l Limits) fill(s *engine.Spec) {
+// Spec fills in what the submission leaves to the cell, and returns a *cell.FieldError for the first thing that is out of its bounds. prefix
+// stands before the names of fields, such as "job.".
+func (l Limits) Spec(now cell.Instant, prefix string, s *Job) error {
+	l.fill(s)
+	return cmp.Or(
+		cell.CheckID(prefix+"operation", string(s.Operation)),
+		l.payload(prefix+"payload", "payload_bytes_max", l.PayloadBytesMax, &s.Payload),
+		key(prefix+"idempotency_key", s.Key),
+		options(prefix, &s.Scheduling),
+		times(now, prefix, s),
+		span(prefix+"execution_timeout", s.ExecutionTimeout, ExecutionMin, ExecutionMax),
+		cell.CheckCost(prefix+"cost", int64(s.Cost)),
+		retry(prefix, s.Retry),
+		labels(prefix+"labels", s.Labels),
+		span(prefix+"retention", s.Retention, time.Second, RetentionMax),
+		text(prefix+"traceparent", s.Traceparent, TraceparentBytesMax),
+		concurrencyKeys(prefix+"concurrency_keys", s.Keys),
+		resources(prefix+"resources", s.Resources),
+	)
+}
+
+func (l Limits) fill(s *Job) {
 	if s.ExecutionTimeout == 0 {
 		s.ExecutionTimeout = l.ExecutionDefault
+	}
+	if l.Retention != 0 {
+		s.Retention = min(cmp.Or(s.Retention, l.Retention), l.Retention)
 	}
 	if s.Retention == 0 {
 		s.Retention = l.RetentionDefault
@@ -54,7 +58,7 @@ func (l Limits) fill(s *engine.Spec) {
 	if s.Retry.DelayMin == 0 {
 		s.Retry.DelayMin = min(l.RetryDelayMin, s.Retry.DelayMax)
 	}
-	sort.Slice(s.Labels, func(i, j int) bool { return s.Labels[i].Name < s.Labels[j].Name })
+	slices.SortFunc(s.Labels, func(a, b engine.Label) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // Result returns a *cell.FieldError when a result is out of its bounds.
@@ -69,6 +73,9 @@ func (l Limits) payload(field, limit string, bound int, p *engine.Payload) error
 			Remedy: "keep it elsewhere and put a reference here, or have an operator raise " + limit,
 		}
 	}
+	if p.ContentType == "" {
+		return nil
+	}
 	return text(field+".content_type", p.ContentType, ContentTypeBytesMax)
 }
 
@@ -79,7 +86,7 @@ func key(field, k string) error {
 	return cell.CheckKey(field, k)
 }
 
-func times(now cell.Instant, prefix string, s *engine.Spec) error {
+func times(now cell.Instant, prefix string, s *Job) error {
 	if s.NotBefore > now.Add(DelayMax) {
 		return &cell.FieldError{
 			Field: prefix + "not_before", Problem: fmt.Sprintf("is %v ahead, of at most 365 days", s.NotBefore.Sub(now).Round(time.Hour)),
@@ -101,13 +108,11 @@ func times(now cell.Instant, prefix string, s *engine.Spec) error {
 }
 
 func retry(prefix string, r engine.Retry) error {
-	if err := within(prefix+"attempts_max", int64(r.AttemptsMax), 1, AttemptsHard, ""); err != nil {
-		return err
-	}
-	if err := span(prefix+"delay_max", r.DelayMax, 0, DelayMax); err != nil {
-		return err
-	}
-	return span(prefix+"delay_min", r.DelayMin, 0, r.DelayMax)
+	return cmp.Or(
+		within(prefix+"retry.attempts_max", int64(r.AttemptsMax), 1, AttemptsHard, ""),
+		span(prefix+"retry.delay_max", r.DelayMax, 0, DelayMax),
+		span(prefix+"retry.delay_min", r.DelayMin, 0, r.DelayMax),
+	)
 }
 
 func labels(field string, ls []engine.Label) error {
@@ -225,3 +230,13 @@ func LeaseDuration(field string, d time.Duration) (time.Duration, error) {
 
 // Room returns a *cell.FieldError unless a worker's slots or prefetch are in their bounds.
 func Room(field string, n, lowest int64) error { return within(field, n, lowest, RoomMax, "") }
+
+// options checks the scheduler's numbers against their bounds.
+func options(prefix string, s *cell.Scheduling) error {
+	for _, o := range s.Options() {
+		if o.Number != nil && (*o.Number < o.Min || *o.Number > o.Max) {
+			return within(prefix+o.Name, int64(*o.Number), int64(o.Min), int64(o.Max), o.Unit)
+		}
+	}
+	return nil
+}

@@ -109,7 +109,10 @@ type tree struct {
 }
 
 func newTree(capacity cell.Rate, claims []Claim, organizations []Organization) *tree {
-	t := &tree{capacity: int64(capacity)}
+	t := &tree{
+		capacity: int64(capacity), claims: make([]*node, 0, len(claims)),
+		top: make([]*node, 0, len(claims)+len(organizations)),
+	}
 	named := make(map[string]*node, len(organizations))
 	for _, o := range organizations {
 		n := &node{weight: int64(o.Weight), reservation: int64(o.Reservation)}
@@ -117,8 +120,10 @@ func newTree(capacity cell.Rate, claims []Claim, organizations []Organization) *
 		t.organizations = append(t.organizations, n)
 		t.top = append(t.top, n)
 	}
-	for _, c := range claims {
-		n := &node{weight: int64(c.Weight), reservation: int64(c.Reservation), demand: int64(c.Demand)}
+	nodes := make([]node, len(claims))
+	for i, c := range claims {
+		n := &nodes[i]
+		*n = node{weight: int64(c.Weight), reservation: int64(c.Reservation), demand: int64(c.Demand)}
 		if c.Demand < 0 {
 			n.demand, n.unlimited = roomMax, true
 		}
@@ -151,7 +156,7 @@ func (n *node) bound(limit cell.Rate) {
 // reserve is step 1. An organization with a reservation of its own is served as a whole, and its tenants out of that, at the factor that all
 // reservations have; the tenants of one without stand for themselves.
 func (t *tree) reserve() {
-	var level []*node
+	level := make([]*node, 0, len(t.claims)+len(t.organizations))
 	for _, n := range t.top {
 		if n.children != nil && n.reservation == 0 {
 			level = append(level, n.children...)

@@ -8,7 +8,7 @@ import (
 )
 
 // faults collects what is wrong with an input.
-type faults []error
+type faults []*cell.FieldError
 
 func (f *faults) add(field, remedy, problem string, args ...any) {
 	*f = append(*f, &cell.FieldError{Field: field, Problem: fmt.Sprintf(problem, args...), Remedy: remedy})
@@ -24,6 +24,15 @@ func (f *faults) weight(field string, w cell.Weight) {
 	if w < 0 || w > cell.WeightMax {
 		f.add(field, "1 is the usual weight, 0 takes only what nobody else wants", "is %.10g, outside 0 to %.10g", w.Float(), cell.WeightMax.Float())
 	}
+}
+
+// join returns nil when there are no faults.
+func (f *faults) join() error {
+	errs := make([]error, len(*f))
+	for i, e := range *f {
+		errs[i] = e
+	}
+	return errors.Join(errs...)
 }
 
 // name checks that a name is there and new.
@@ -43,7 +52,7 @@ func check(capacity cell.Rate, claims []Claim, organizations []Organization) err
 	f.rate("capacity", capacity)
 	if len(claims) > ClaimsMax || len(organizations) > ClaimsMax {
 		f.add("tenants", "plan a part of them", "are %d of %d organizations, of at most %d each", len(claims), len(organizations), ClaimsMax)
-		return errors.Join(f...)
+		return f.join()
 	}
 	known := make(map[string]int, len(organizations))
 	for i, o := range organizations {
@@ -53,7 +62,11 @@ func check(capacity cell.Rate, claims []Claim, organizations []Organization) err
 	seen := make(map[string]int, len(claims))
 	for i, c := range claims {
 		f.name("tenants", c.Name, seen, i)
-		f.claim("tenants["+label(c.Name, i)+"]", c)
+		before := len(f)
+		f.claim(c)
+		for _, e := range f[before:] {
+			e.Field = "tenants[" + label(c.Name, i) + "]." + e.Field
+		}
 		if c.Organization == "" {
 			continue
 		}
@@ -66,7 +79,7 @@ func check(capacity cell.Rate, claims []Claim, organizations []Organization) err
 	for i, o := range organizations {
 		f.organization("organizations["+label(o.Name, i)+"]", o, promised[i])
 	}
-	return errors.Join(f...)
+	return f.join()
 }
 
 // label is how a fault names an entry of a list.
@@ -77,15 +90,16 @@ func label(name string, i int) string {
 	return name
 }
 
-func (f *faults) claim(field string, c Claim) {
+// claim leaves it to the caller to say whose fields they are, so a valid claim allocates nothing.
+func (f *faults) claim(c Claim) {
 	if c.Demand > cell.RateMax {
-		f.add(field+".demand", "give units of cost a second within that, or no bound at all", "is %v, above %v", c.Demand, cell.RateMax)
+		f.add("demand", "give units of cost a second within that, or no bound at all", "is %v, above %v", c.Demand, cell.RateMax)
 	}
-	f.rate(field+".reservation", c.Reservation)
-	f.rate(field+".limit", c.Limit)
-	f.weight(field+".weight", c.Weight)
+	f.rate("reservation", c.Reservation)
+	f.rate("limit", c.Limit)
+	f.weight("weight", c.Weight)
 	if c.Limit > 0 && c.Limit < c.Reservation {
-		f.add(field+".limit", "raise the limit, or lower the reservation", "is %v, below the reservation of %v", c.Limit, c.Reservation)
+		f.add("limit", "raise the limit, or lower the reservation", "is %v, below the reservation of %v", c.Limit, c.Reservation)
 	}
 }
 

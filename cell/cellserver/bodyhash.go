@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -64,12 +65,16 @@ func bodyHash(job *fairleadv1.JobSpec, how hashing, buf []byte) ([16]byte, []byt
 // that the same body may have: it may have been submitted first before the feature level was raised,
 // or without retry_key. Few are, so that this costs nothing otherwise.
 func (s *Server) reconcile(ctx context.Context, call *leader.Submit, jobs []*fairleadv1.JobSpec, at []int) error {
+	if !slices.ContainsFunc(call.Results, func(r engine.Result) bool { return r.Err != nil }) {
+		return nil
+	}
 	for other := range hashings {
-		second := &leader.Submit{Epochs: call.Epochs, Again: true}
+		second := &leader.Submit{Epochs: call.Epochs, Again: true, Late: call.Late}
 		var of []int
 		for k := range call.Results {
 			job := jobs[at[k]]
-			if !errors.As(call.Results[k].Err, new(*engine.KeyTakenError)) || other == s.hashingOf(job) {
+			_, taken := errors.AsType[*engine.KeyTakenError](call.Results[k].Err)
+			if !taken || other == s.hashingOf(job) {
 				continue
 			}
 			f := call.Items[k]

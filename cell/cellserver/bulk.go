@@ -78,6 +78,8 @@ type walk struct {
 	known   leader.Epochs
 	scanned int
 	done    bool // the lane is, and there is no other
+	// total, if set, takes the number of a whole lane's matches where that is known without a walk.
+	total *int64
 }
 
 func (s *Server) newWalk(ctx context.Context, f filter, token string) (*walk, error) {
@@ -107,6 +109,13 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			return false, err
 		}
 		w.begin(l)
+		if w.total != nil && w.seq == 0 && w.byStateAlone() {
+			for _, st := range slices.Compact(slices.Sorted(slices.Values(w.states))) {
+				*w.total += l.Count(st)
+			}
+			w.turn()
+			return false, nil
+		}
 		for range listPiece {
 			j := l.After(w.seq)
 			if j == nil || j.Seq > w.last || !w.someIn(l) {
@@ -124,6 +133,12 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 		}
 		return true, nil
 	})
+}
+
+// byStateAlone reports whether, within a lane, the state decides if a job matches.
+func (f *filter) byStateAlone() bool {
+	return len(f.states) > 0 && f.operation == "" && len(f.labels) == 0 &&
+		f.older == 0 && f.newer == 0
 }
 
 // begin notes what there is of the lane when it is first looked at.
@@ -176,6 +191,7 @@ func (h Jobs) CountJobs(ctx context.Context, req *fairleadv1.CountJobsRequest) (
 			return err
 		}
 		resp = &fairleadv1.CountJobsResponse{}
+		w.total = &resp.Jobs
 		err = w.next(ctx, func(*engine.Job) bool {
 			resp.Jobs++
 			return true
@@ -244,7 +260,7 @@ func (s *Server) bulk(ctx context.Context, m *fairleadv1.JobFilter, token string
 		return nil, err
 	}
 	b := &bulk{walk: w, retry: retry}
-	reign, until, first := s.reigns.Load(), time.Now().Add(bulkTime), w.place.class
+	leadership, until, first := s.leaderships.Load(), time.Now().Add(bulkTime), w.place.class
 	for !b.full && !w.done && w.place.class == first && w.scanned < bulkScanMax && b.changed < bulkJobsMax && time.Now().Before(until) {
 		if err := b.piece(ctx); err != nil {
 			if b.changed == 0 {
@@ -253,7 +269,7 @@ func (s *Server) bulk(ctx context.Context, m *fairleadv1.JobFilter, token string
 			break // the next call finds it out, and what was done is told
 		}
 	}
-	return b, s.confirmRefusal(ctx, reign)
+	return b, s.confirmRefusal(ctx, leadership)
 }
 
 // piece changes the next jobs.

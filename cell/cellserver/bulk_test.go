@@ -44,6 +44,31 @@ func (w *world) cancelAll(who context.Context, f *fairleadv1.JobFilter, between 
 	}
 }
 
+// The lanes' counters, which answer a filter of states alone, agree with a walk.
+func TestCountByState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ready = fairleadv1.JobState_JOB_STATE_READY
+		const cancelled = fairleadv1.JobState_JOB_STATE_CANCELLED
+		w := open(t, nil)
+		for i := range 11 {
+			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Class: fairleadv1.Class(1 + i%2)})
+			if i == 3 {
+				w.cancelAll(w.acme, &fairleadv1.JobFilter{Operation: "op"}, func() {})
+			}
+		}
+		for _, states := range [][]fairleadv1.JobState{{ready}, {cancelled, ready, cancelled}} {
+			for class := range fairleadv1.Class(3) {
+				f := &fairleadv1.JobFilter{States: states, Class: class}
+				got := w.count(w.acme, f)
+				f.Operation = "op"
+				if want := w.count(w.acme, f); got != want || want == 0 {
+					t.Errorf("%v of class %v: %d, want %d", states, class, got, want)
+				}
+			}
+		}
+	})
+}
+
 // Every job that matches everything is ended, in both lanes, and nothing else: no other tenant's, and none that came after the first call.
 func TestCancelJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

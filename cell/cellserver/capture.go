@@ -1,7 +1,6 @@
 package cellserver
 
 import (
-	"container/heap"
 	"context"
 	"fmt"
 	"time"
@@ -55,13 +54,8 @@ func (s *Server) capture(ctx context.Context, req *fairleadv1.CaptureTraceReques
 		return nil, err
 	}
 	for _, step := range []func() (more bool, err error){c.find, c.take} {
-		for more := true; more; {
-			if err := ctx.Err(); err != nil {
-				return nil, err
-			}
-			if more, err = step(); err != nil {
-				return nil, err
-			}
+		if err := s.mu.inPieces(ctx, step); err != nil {
+			return nil, err
 		}
 	}
 	if c.left {
@@ -81,41 +75,28 @@ type capture struct {
 	from, to cell.Instant
 	resp     *fairleadv1.CaptureTraceResponse
 
-	tenants int      // looked at
-	heads   headHeap // the next job of each lane that is served here and has one
-	scanned int      // jobs looked at
-	last    uint64   // the number of the last one
-	left    bool     // there is more than fits in the page
+	tenants int                     // looked at
+	heads   cell.Heap[*head, bySeq] // the next job of each lane that is served here and has one
+	scanned int                     // jobs looked at
+	last    uint64                  // the number of the last one
+	left    bool                    // there is more than fits in the page
 }
 
 // head is the next job of a lane, and its number.
 type head struct {
-	seq  uint64
-	lane cell.Lane
+	seq   uint64
+	lane  cell.Lane
+	index int32
 }
 
-type headHeap []head
+type bySeq struct{}
 
-func (h headHeap) Len() int           { return len(h) }
-func (h headHeap) Less(i, j int) bool { return h[i].seq < h[j].seq }
-func (h headHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (bySeq) Index(h *head) *int32   { return &h.index }
+func (bySeq) Before(a, b *head) bool { return a.seq < b.seq }
 
-// Push is for container/heap only.
-func (h *headHeap) Push(x any) { *h = append(*h, x.(head)) } //nolint:errcheck,forcetypeassert // only heads are pushed
-
-// Pop is for container/heap only.
-func (h *headHeap) Pop() any {
-	old := *h
-	x := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return x
-}
-
-// find looks for the next jobs of some more tenants.
+// find looks for the next jobs of some more tenants. The caller holds mu.
 func (c *capture) find() (bool, error) {
 	s := c.server
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	if s.lead == nil {
 		return false, ErrNotLeading
 	}
@@ -127,22 +108,16 @@ func (c *capture) find() (bool, error) {
 				continue // it is captured there
 			}
 			if j := l.After(c.last); j != nil {
-				c.heads = append(c.heads, head{seq: j.Seq, lane: l.ID})
+				c.heads.Push(&head{seq: j.Seq, lane: l.ID})
 			}
 		}
 	}
-	if c.tenants < n {
-		return true, nil
-	}
-	heap.Init(&c.heads)
-	return false, nil
+	return c.tenants < n, nil
 }
 
-// take puts some more jobs on the page.
+// take puts some more jobs on the page. The caller holds mu.
 func (c *capture) take() (bool, error) {
 	s := c.server
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	if s.lead == nil {
 		return false, ErrNotLeading
 	}
@@ -158,7 +133,7 @@ func (c *capture) take() (bool, error) {
 		j := l.After(c.heads[0].seq - 1)
 		if j != nil && j.Seq == c.heads[0].seq {
 			if c.to != 0 && j.Created >= c.to && l.Epoch == 0 {
-				heap.Pop(&c.heads) // so are all that follow in the lane
+				c.heads.Remove(c.heads[0]) // so are all that follow in the lane
 				continue
 			}
 			c.scanned++
@@ -169,11 +144,11 @@ func (c *capture) take() (bool, error) {
 			j = l.After(j.Seq)
 		}
 		if j == nil || elsewhere(l) {
-			heap.Pop(&c.heads)
+			c.heads.Remove(c.heads[0])
 			continue
 		}
 		c.heads[0].seq = j.Seq
-		heap.Fix(&c.heads, 0)
+		c.heads.Fix(c.heads[0])
 	}
 	return true, nil
 }
@@ -183,9 +158,10 @@ func (s *Server) record(j *engine.Job) *fairleadv1.TraceRecord {
 	m := &fairleadv1.TraceRecord{
 		JobId: j.ID.String(), Tenant: string(j.Lane.ID.Tenant), Organization: string(j.Lane.Tenant.Policy.Organization),
 		Class: classTo(j.Lane.ID.Class), Operation: string(j.Spec.Operation), Arrival: timeTo(j.Created), Start: timeTo(j.LeasedAt),
-		Cost: int64(j.Charged), DeclaredCost: int64(j.Spec.Cost), Priority: j.Spec.Priority, State: stateTo(j.State),
-		ConcurrencyKeys: keysTo(j.Spec.Keys), Preemptible: j.Spec.Preemptible, Deadline: timeTo(j.Spec.Deadline),
+		Cost: int64(j.Charged), DeclaredCost: int64(j.Spec.Cost), State: stateTo(j.State),
+		Deadline: timeTo(j.Spec.Deadline),
 	}
+	captureScheduling(m, &j.Spec.Scheduling)
 	if j.State.Ended() {
 		m.Finish = timeTo(j.Finished)
 		if ran := s.ran(j); ran > 0 {

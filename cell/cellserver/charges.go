@@ -18,16 +18,6 @@ func (c charges) begin(l *engine.Lane) {
 	}
 }
 
-// beginCharges counts every lane anew. The caller holds mu.
-func (s *Server) beginCharges() {
-	clear(s.charges)
-	for i := range s.state.TenantCount() {
-		for _, c := range cell.Classes() {
-			s.charges.begin(s.state.TenantAt(i).Lane(c))
-		}
-	}
-}
-
 // of returns what counts of a lane's charges: they only rise while one server leads. It is above 0 when anything was ever charged, for that says that
 // jobs have run whose results may still be here.
 func (c charges) of(l *engine.Lane) int64 {

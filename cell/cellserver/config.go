@@ -6,9 +6,12 @@ import (
 	"log/slog"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/recorder"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -59,6 +62,11 @@ type Config struct {
 	// DiskFreeMin is how many bytes must be free there for new jobs to be taken. Below it submissions and retries are refused, and everything that
 	// lets work end goes on. Default 128 MiB.
 	DiskFreeMin int64
+	// Recorder keeps the cell's history; nil for none. Its owner closes it.
+	Recorder *recorder.Recorder
+	// ReplicateSlots sends counts of the workers' slots through the log, from feature level 4 on, so
+	// that every replica records them.
+	ReplicateSlots bool
 	// Memory tells what the process uses; nil when nobody can.
 	Memory func() Memory
 	// Refused returns what the doors that a call came through have refused lately; nil when nobody knows.
@@ -70,11 +78,14 @@ type Config struct {
 	// Clocks returns how far the clocks of the other replicas are ahead, by the replica's name. Nil: there are none.
 	Clocks func() map[string]time.Duration
 	Logger *slog.Logger
+	// Tracer records the waits, leases and ends of jobs with a sampled traceparent. Nil: off.
+	Tracer trace.Tracer
 }
 
 // Memory is what a process uses, what it may, and who said so.
 type Memory struct {
 	Used, Budget int64 // bytes
+	Live         int64 // of Used, what the last garbage collection could not free
 	Source       string
 }
 

@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -13,12 +14,6 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-)
-
-// contentTypeJSON is the media type of every JSON payload, contentTypeBytes that of bytes that do not say.
-const (
-	contentTypeJSON  = "application/json"
-	contentTypeBytes = "application/octet-stream"
 )
 
 func classOf(field string, c fairleadv1.Class) (cell.Class, error) {
@@ -42,18 +37,19 @@ func classTo(c cell.Class) fairleadv1.Class {
 // stateTo relies on the API's states and the engine's having one order, which a test checks.
 func stateTo(s engine.JobState) fairleadv1.JobState { return fairleadv1.JobState(s) }
 
-func payloadOf(field string, p *fairleadv1.Payload) (engine.Payload, error) {
+// payloadOf checks a payload. It copies the text of a JSON document into buf, which may be nil.
+func payloadOf(field string, p *fairleadv1.Payload, buf []byte) (engine.Payload, error) {
 	switch b := p.GetBody().(type) {
 	case nil:
 		return engine.Payload{}, nil
 	case *fairleadv1.Payload_Json:
-		data := []byte(b.Json)
+		data := append(buf[:0], b.Json...)
 		if !admit.JSON(data) {
 			return engine.Payload{}, &cell.FieldError{
 				Field: field + ".json", Problem: "is not a JSON document", Remedy: "send valid JSON, or data with a content type",
 			}
 		}
-		if ct := p.GetContentType(); ct != "" && ct != contentTypeJSON {
+		if ct := p.GetContentType(); ct != "" && ct != engine.PayloadJSON.ContentType() {
 			return engine.Payload{}, &cell.FieldError{
 				Field: field + ".content_type", Problem: fmt.Sprintf("is %.40q beside json", ct), Remedy: "leave it out, or send data",
 			}
@@ -61,7 +57,7 @@ func payloadOf(field string, p *fairleadv1.Payload) (engine.Payload, error) {
 		return engine.Payload{Kind: engine.PayloadJSON, Data: data}, nil
 	case *fairleadv1.Payload_Data:
 		ct := p.GetContentType()
-		if ct == contentTypeBytes {
+		if ct == engine.PayloadData.ContentType() {
 			ct = ""
 		}
 		return engine.Payload{Kind: engine.PayloadData, ContentType: ct, Data: b.Data}, nil
@@ -71,20 +67,16 @@ func payloadOf(field string, p *fairleadv1.Payload) (engine.Payload, error) {
 }
 
 func payloadTo(p *engine.Payload) *fairleadv1.Payload {
-	switch p.Kind {
-	case engine.PayloadNone:
-		return nil
-	case engine.PayloadJSON:
-		return &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: string(p.Data)}, ContentType: contentTypeJSON}
-	case engine.PayloadData:
-		ct := p.ContentType
-		if ct == "" {
-			ct = contentTypeBytes
-		}
-		return &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: p.Data}, ContentType: ct}
-	default:
+	if p.Kind == engine.PayloadNone {
 		return nil
 	}
+	m := &fairleadv1.Payload{ContentType: cmp.Or(p.ContentType, p.Kind.ContentType())}
+	if p.Kind == engine.PayloadJSON {
+		m.Body = &fairleadv1.Payload_Json{Json: string(p.Data)}
+	} else {
+		m.Body = &fairleadv1.Payload_Data{Data: p.Data}
+	}
+	return m
 }
 
 // under returns err with its field as part of what prefix names. Checks name a field from where they stand, and only the error of one gets the
@@ -134,11 +126,14 @@ func durationTo(d time.Duration) *durationpb.Duration {
 }
 
 // specOf makes s the job as it was submitted; what it leaves out is for the door to fill in. Its errors name fields as the job has them.
-func specOf(now cell.Instant, job *fairleadv1.JobSpec, s *engine.Spec) error {
-	*s = engine.Spec{
-		Operation: cell.Operation(job.GetOperation()), Key: job.GetIdempotencyKey(), Priority: job.GetPriority(),
-		Cost: cell.Cost(job.GetCost()), Traceparent: job.GetTraceparent(), Preemptible: job.GetPreemptible(),
-		Retry: engine.Retry{AttemptsMax: job.GetRetry().GetAttemptsMax()},
+// buf is for payloadOf.
+func specOf(now cell.Instant, job *fairleadv1.JobSpec, s *admit.Job, buf []byte) error {
+	s.Parts = engine.Parts{Labels: s.Labels[:0], Traceparent: job.GetTraceparent()}
+	s.Spec = engine.Spec{
+		Operation: cell.Operation(job.GetOperation()), Key: job.GetIdempotencyKey(),
+		Cost:       cell.Cost(job.GetCost()),
+		Scheduling: cell.Scheduling{Priority: job.GetPriority(), Preemptible: job.GetPreemptible()},
+		Retry:      engine.Retry{AttemptsMax: job.GetRetry().GetAttemptsMax()},
 	}
 	for name, value := range job.GetLabels() {
 		s.Labels = append(s.Labels, engine.Label{Name: name, Value: value})
@@ -150,7 +145,7 @@ func specOf(now cell.Instant, job *fairleadv1.JobSpec, s *engine.Spec) error {
 	if s.Resources, err = resourcesOf("resources", job.GetResources()); err != nil {
 		return err
 	}
-	if s.Payload, err = payloadOf("payload", job.GetPayload()); err != nil {
+	if s.Payload, err = payloadOf("payload", job.GetPayload(), buf); err != nil {
 		return err
 	}
 	if s.NotBefore, err = instantOf("not_before", job.GetNotBefore()); err != nil {
@@ -223,8 +218,15 @@ func keysTo(keys []cell.ConcurrencyKey) []*fairleadv1.ConcurrencyKey {
 	return out
 }
 
+// captureScheduling copies what a job told the scheduler into its record in a trace.
+func captureScheduling(m *fairleadv1.TraceRecord, s *cell.Scheduling) {
+	m.Priority, m.Preemptible, m.ConcurrencyKeys = s.Priority, s.Preemptible, keysTo(s.Keys)
+	m.Sidelined = s.Sidelined
+}
+
 // jobTo returns a job as the API shows it.
 func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
+	parts := j.Spec.Content.Parts()
 	m := &fairleadv1.Job{
 		Id: j.ID.String(), Operation: string(j.Spec.Operation), Class: classTo(j.Lane.ID.Class), State: stateTo(j.State),
 		IdempotencyKey: j.Spec.Key, Priority: j.Spec.Priority, Deadline: timeTo(j.Spec.Deadline),
@@ -232,11 +234,12 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 		Retry: &fairleadv1.RetryPolicy{
 			AttemptsMax: j.Spec.Retry.AttemptsMax, DelayMin: durationTo(j.Spec.Retry.DelayMin), DelayMax: durationTo(j.Spec.Retry.DelayMax),
 		},
-		Labels: labelsTo(j.Spec.Labels), Retention: durationTo(j.Spec.Retention), Traceparent: j.Spec.Traceparent,
+		Labels: labelsTo(parts.Labels), Retention: durationTo(j.Spec.Retention), Traceparent: parts.Traceparent,
 		CreateTime: timeTo(j.Created), LeaseTime: timeTo(j.LeasedAt), FinishTime: timeTo(j.Finished),
 		Attempt: j.Attempt, FailedAttempts: j.Failed, LostAttempts: j.Lost, ResultExpired: j.Dropped, Error: j.Error,
 		Worker: j.Lease.Worker, ChargedCost: int64(j.Charged), ConcurrencyKeys: keysTo(j.Spec.Keys), Preemptible: j.Spec.Preemptible,
 		Resources: resourcesTo(j.Spec.Resources), UsedResources: resourcesTo(j.Used),
+		Wait: jobWaitTo(j.Lease.Waited.Parts()), Sidelined: j.Spec.Sidelined,
 	}
 	if j.State == engine.Delayed {
 		m.NotBefore = timeTo(j.WakeAt)
@@ -247,7 +250,7 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 		m.FinishTime = nil
 	}
 	if whole && !j.Dropped {
-		m.Payload, m.Result = payloadTo(&j.Spec.Payload), payloadTo(&j.Result)
+		m.Payload, m.Result = payloadTo(&parts.Payload), payloadTo(&j.Result)
 	}
 	return m
 }

@@ -1,13 +1,13 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
-	"github.com/fairlead/fairlead/cell/leader"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -31,21 +31,13 @@ func (s *Server) export(ctx context.Context, req *fairleadv1.ExportLaneRequest) 
 		return nil, err
 	}
 	resp := &fairleadv1.ExportLaneResponse{}
-	for next, more := cursorOf(req.GetCursor()), true; more; {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if more, err = s.exportPiece(m, &next, most, resp); err != nil {
-			return nil, err
-		}
-	}
-	return resp, nil
+	next := cursorOf(req.GetCursor())
+	return resp, s.mu.inPieces(ctx, func() (bool, error) { return s.exportPiece(m, &next, most, resp) })
 }
 
 // exportPiece adds what lies behind next, as far as one look goes, and moves next on. It reports whether there is more that the answer has room for.
+// The caller holds mu.
 func (s *Server) exportPiece(m moved, next *engine.Cursor, most int, resp *fairleadv1.ExportLaneResponse) (more bool, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	if s.lead == nil {
 		return false, ErrNotLeading
 	}
@@ -117,28 +109,29 @@ func (h Lanes) ImportLane(ctx context.Context, req *fairleadv1.ImportLaneRequest
 			Field: "records", Problem: fmt.Sprintf("has %d bytes, of at most %d", n, importBytesMax), Remedy: "export fewer at a time",
 		}
 	}
-	x := &leader.Import{Fact: engine.ImportFact{
+	var r engine.Result
+	f := &engine.ImportFact{
 		Lane: m.lane, Move: m.move, Begin: cursorOf(req.GetCursor()), End: cursorOf(req.GetNext()), Records: req.GetRecords(),
-	}}
+	}
 	if err == nil {
 		err = s.roomOnDisk()
 		defer s.diskUse.take(int64(len(req.GetRecords())))()
 	}
 	if err == nil {
-		err = s.put(ctx, &leader.Call{Import: x}, &x.Result)
+		r, err = s.move(ctx, f)
 	}
 	if errors.Is(err, engine.ErrJobIDTaken) {
 		err = fmt.Errorf("%w: %w", err, engine.ErrFormat) // of an import it says that the records are not the lane's
 	}
 	switch {
 	case errors.Is(err, engine.ErrCursor):
-		return &fairleadv1.ImportLaneResponse{Cursor: cursorTo(x.Result.Cursor)}, nil
+		return &fairleadv1.ImportLaneResponse{Cursor: cursorTo(r.Cursor)}, nil
 	case err != nil:
 		return nil, s.fail(ctx, err)
 	}
 	s.survey.want(m.lane)
 	return &fairleadv1.ImportLaneResponse{
-		Cursor: cursorTo(x.Result.Cursor), Index: x.Result.Index, Applied: true, Digest: s.filledSum(m, x.Result.Cursor),
+		Cursor: cursorTo(r.Cursor), Index: r.Index, Applied: true, Digest: s.filledSum(m, r.Cursor),
 	}, nil
 }
 
@@ -154,14 +147,10 @@ func (h Lanes) DigestLane(ctx context.Context, req *fairleadv1.DigestLaneRequest
 	s := h.server
 	var resp *fairleadv1.DigestLaneResponse
 	m, err := movedOf(req)
-	if b := req.GetBucket(); err == nil && (b < 0 || b > engine.Buckets) {
-		err = &cell.FieldError{
-			Field: "bucket", Problem: fmt.Sprintf("is %d, outside 1 to %d", b, engine.Buckets), Remedy: "give one inside, or none for all digests",
-		}
-	}
-	if err == nil {
+	bucket, badBucket := within("bucket", req.GetBucket(), 0, engine.Buckets)
+	if err = cmp.Or(err, badBucket); err == nil {
 		err = s.read(ctx, func() (err error) {
-			resp, err = s.digest(ctx, m, int(req.GetBucket()))
+			resp, err = s.digest(ctx, m, bucket)
 			return err
 		})
 	}
@@ -198,34 +187,21 @@ func (s *Server) digest(ctx context.Context, m moved, bucket int) (*fairleadv1.D
 // or as it is.
 func (s *Server) bucket(ctx context.Context, m moved, bucket int) (*fairleadv1.DigestLaneResponse, error) {
 	resp := &fairleadv1.DigestLaneResponse{}
-	for from := uint64(0); from != engine.SeededAll; {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		next, err := s.bucketPiece(m, bucket, from, resp)
+	from := uint64(0)
+	return resp, s.mu.inPieces(ctx, func() (bool, error) {
+		l, err := s.laneOf(m)
 		if err != nil {
-			return nil, err
+			return false, err
 		}
-		from = next
-	}
-	return resp, nil
-}
-
-func (s *Server) bucketPiece(m moved, bucket int, from uint64, resp *fairleadv1.DigestLaneResponse) (next uint64, err error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	l, err := s.laneOf(m)
-	if err != nil {
-		return 0, err
-	}
-	records, next := s.state.BucketRecords(m.lane, bucket, from, surveySteps)
-	for _, r := range records {
-		kind := "job"
-		if r.Key {
-			kind = "key"
+		records, next := s.state.BucketRecords(m.lane, bucket, from, surveySteps)
+		for _, r := range records {
+			kind := "job"
+			if r.Key {
+				kind = "key"
+			}
+			resp.Records = append(resp.Records, &fairleadv1.LaneRecord{Kind: kind, Id: r.ID, Digest: r.Digest[:]})
 		}
-		resp.Records = append(resp.Records, &fairleadv1.LaneRecord{Kind: kind, Id: r.ID, Digest: r.Digest[:]})
-	}
-	resp.Index, resp.Change = s.state.Index(), l.Change
-	return next, nil
+		resp.Index, resp.Change, from = s.state.Index(), l.Change, next
+		return next != engine.SeededAll, nil
+	})
 }

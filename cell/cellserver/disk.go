@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/shed"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -13,8 +14,8 @@ const (
 	// diskFreeMinDefault is what must be free where the log is for new jobs to be taken, beside what
 	// the log has set aside. It is for what grows beside the log, and for a second of its writes.
 	diskFreeMinDefault = 128 << 20
-	// diskInterval is how often the free room is looked at.
-	diskInterval = time.Second
+	// diskInterval is how often the free room is looked at, and with it the load.
+	diskInterval = shed.Interval
 	// diskRetryAfter is when those who were refused may try again: a disk empties slowly.
 	diskRetryAfter = 10 * time.Second
 

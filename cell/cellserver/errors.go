@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/shed"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -35,6 +36,8 @@ const (
 	reasonPolicyStale  = "POLICY_STALE"
 	reasonBadRecords   = "BAD_RECORDS"
 	reasonPaused       = "PAUSED"
+	reasonOverloaded   = "CELL_OVERLOADED"
+	reasonUnreachable  = "DEADLINE_UNREACHABLE"
 )
 
 // laneReason returns the reason of what was refused to a mover, "" when it is something else. None of them helps to be repeated as it was.
@@ -82,6 +85,9 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 	if code, r, ok := rejection.Of(err); ok {
 		return code, r
 	}
+	if code, r := refuseForLoad(err); r != nil {
+		return code, r
+	}
 	text := err.Error()
 	r := func(reason string) *fairleadv1.Rejection { return &fairleadv1.Rejection{Reason: reason, Message: text} }
 	again := func(reason string) *fairleadv1.Rejection {
@@ -89,16 +95,11 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 		r.RetryAfter = &durationpb.Duration{Seconds: retryAfterRestart}
 		return r
 	}
-	var disk *diskError
 	var taken *engine.KeyTakenError
 	var wrong *engine.StateError
 	var lane *engine.LaneError
 	var paused *cell.PausedError
 	switch {
-	case errors.As(err, &disk):
-		x := r(reasonDiskFree)
-		x.Limit, x.Scope, x.Value, x.Bound, x.RetryAfter = limitDiskFree, string(cell.ScopeCell), disk.free, disk.min, durationpb.New(diskRetryAfter)
-		return connect.CodeUnavailable, x
 	case errors.As(err, &lane):
 		text = lane.Err.Error() // where a lane is, and at which epoch, is nothing for callers
 		switch whereaboutsOf(lane) {
@@ -123,6 +124,8 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 		return connect.CodeNotFound, r(rejection.ReasonNotFound)
 	case errors.Is(err, engine.ErrLeaseStale):
 		return connect.CodeAborted, r(reasonLeaseStale)
+	case errors.Is(err, errMeasuresOff):
+		return connect.CodeFailedPrecondition, r(reasonMeasuresOff)
 	case errors.Is(err, errNoCaller):
 		return connect.CodeUnauthenticated, r(rejection.ReasonUnauthenticated)
 	case errors.Is(err, leader.ErrPollReplaced):
@@ -144,6 +147,29 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 		x.Message = "the cell does not know whether this was applied: repeat it with the same idempotency key"
 		return connect.CodeUnavailable, x
 	}
+}
+
+// refuseForLoad is refuse for a job that the cell has no room or no time for; nil for other errors.
+func refuseForLoad(err error) (connect.Code, *fairleadv1.Rejection) {
+	if e, ok := errors.AsType[*shed.Error](err); ok {
+		return connect.CodeUnavailable, &fairleadv1.Rejection{
+			Reason: reasonOverloaded, Message: err.Error(), RetryAfter: durationpb.New(e.RetryAfter),
+			Limit: e.Limit, Scope: string(cell.ScopeCell), Value: e.Value, Bound: e.Bound,
+		}
+	}
+	if e, ok := errors.AsType[*diskError](err); ok {
+		return connect.CodeUnavailable, &fairleadv1.Rejection{
+			Reason: reasonDiskFree, Message: err.Error(), RetryAfter: durationpb.New(diskRetryAfter),
+			Limit: limitDiskFree, Scope: string(cell.ScopeCell), Value: e.free, Bound: e.min,
+		}
+	}
+	if errors.As(err, new(*leader.DeadlineError)) {
+		// Neither 429 nor 503: waiting only brings the deadline nearer.
+		return connect.CodeFailedPrecondition, &fairleadv1.Rejection{
+			Reason: reasonUnreachable, Message: err.Error(), Field: "deadline",
+		}
+	}
+	return 0, nil
 }
 
 // fail returns err as the error of the whole call that ctx is of.

@@ -48,8 +48,9 @@ func (h Jobs) explain(ctx context.Context, req *fairleadv1.ExplainJobRequest) (*
 		ClassSlots: x.Class.Limit, ClassUsed: x.Class.Used, Workers: int64(x.Workers), NextTime: timeTo(x.NextTime), TenantsWaiting: x.Tenants,
 		Limit: x.Bound.Name, Key: x.Bound.Key, Period: durationTo(x.Bound.Period), Slots: x.Slots,
 	}
+	caller, _ := s.cfg.Caller(ctx)
+	resp.Wait = explainedWaitTo(s.lead.Waited(x.Job), caller)
 	if x.Reason.OfSlots() {
-		caller, _ := s.cfg.Caller(ctx)
 		resp.SlotHolders = slotHoldersTo(s.lead.SlotHolders(x.Job), n.tenant, caller)
 	}
 	resp.Value, resp.Bound = float64(x.Bound.Value), float64(x.Bound.Most)

@@ -31,7 +31,7 @@ func (f *filter) matches(j *engine.Job) bool {
 
 func (f *filter) labelled(j *engine.Job) bool {
 	for _, l := range f.labels {
-		if !slices.Contains(j.Spec.Labels, l) {
+		if !j.Spec.Content.HasLabel(l) {
 			return false
 		}
 	}

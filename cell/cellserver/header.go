@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,7 +53,7 @@ func epochsOf(ctx context.Context) (known leader.Epochs, err error) {
 	if len(parts) == len(known) {
 		for i := range known {
 			n, bad := strconv.ParseUint(parts[i], 10, 64)
-			known[i], err = cell.Epoch(n), cmpOr(err, bad)
+			known[i], err = cell.Epoch(n), cmp.Or(err, bad)
 		}
 	}
 	if len(parts) != len(known) || err != nil {
@@ -61,14 +62,6 @@ func epochsOf(ctx context.Context) (known leader.Epochs, err error) {
 		}
 	}
 	return known, nil
-}
-
-// cmpOr returns the first error that there is.
-func cmpOr(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
 }
 
 // notice gathers what an answer says of lanes that are not to be served here. The zero value says nothing.

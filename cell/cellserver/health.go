@@ -80,7 +80,7 @@ func (s *Server) measure(entry *engine.Entry, a *engine.Applied) {
 	}
 	s.recent.close(now)
 	for id, m := range s.health { // order-free: each by itself
-		m.see(now, s.state.Lane(id).Count(engine.Ready))
+		m.see(now, readyInTurn(s.state.Lane(id)))
 	}
 }
 
@@ -137,9 +137,15 @@ func (h health) add(l *engine.Lane, now, opened cell.Instant) {
 		delete(h, oldest)
 	}
 	at := sliceOf(now)
-	m := &laneHealth{began: now, opened: opened, first: at + 1, slice: at, ready: l.Count(engine.Ready)}
+	m := &laneHealth{began: now, opened: opened, first: at + 1, slice: at, ready: readyInTurn(l)}
 	m.present().readyLeast = m.ready
 	h[l.ID] = m
+}
+
+// readyInTurn leaves out sidelined jobs: that they wait says nothing against a cell.
+func readyInTurn(l *engine.Lane) int64 {
+	_, sidelined := l.Sidelined()
+	return l.Count(engine.Ready) - sidelined
 }
 
 func sliceOf(at cell.Instant) int64 { return int64(at) / int64(healthSlice) }
@@ -170,7 +176,7 @@ func (m *laneHealth) grant(now cell.Instant, j *engine.Job) {
 	if j.Attempt == 1 {
 		since = max(j.Created, j.WakeAt)
 	}
-	if since == 0 || since < m.opened {
+	if since == 0 || since < m.opened || j.Spec.Sidelined {
 		return
 	}
 	c.known++

@@ -65,7 +65,9 @@ func (c *crowd) job(id cell.TenantID, change func(*engine.Spec)) cell.JobID {
 	f := &engine.SubmitFact{
 		Tenant: id, Class: cell.ClassBatch,
 		Spec: engine.Spec{
-			Operation: "report.render", Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)}, Retention: time.Hour,
+			Operation: "report.render", Content: engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)},
+			}.Pack(), Retention: time.Hour,
 			Retry: engine.Retry{AttemptsMax: 5, DelayMin: time.Second, DelayMax: time.Minute},
 		},
 	}
@@ -166,6 +168,9 @@ func (c *crowd) looks(last cell.JobID) []look {
 		{"status", func() error { return of(s.Status().GetStatus(ctx, &fairleadv1.GetStatusRequest{})) }},
 		{"capture", func() error { return of(s.Status().CaptureTrace(ctx, &fairleadv1.CaptureTraceRequest{})) }},
 		{"demand", func() error { return of(s.Tenancy().MeasureDemand(ctx, &fairleadv1.MeasureDemandRequest{})) }},
+		{"objectives", func() error {
+			return of(s.Measures().ListObjectives(ctx, &fairleadv1.ListObjectivesRequest{PageSize: 500}))
+		}},
 		{"snapshot", func() error {
 			n, err := s.Snapshot()
 			if err != nil {
@@ -205,7 +210,11 @@ func TestHoldsAreShort(t *testing.T) {
 	}
 	c := newCrowd(t)
 	last := c.fill(300_000, c.now.Add(time.Hour))
-	log := c.lead()
+	var log *fakeLog
+	began := time.Now()
+	if h := c.longest(func() error { log = c.lead(); return nil }); h.took > time.Since(began)/2 {
+		t.Errorf("beginning to lead holds the lock for %v at once", h.took)
+	}
 	for _, l := range c.looks(last) {
 		if l.name == "snapshot" {
 			continue // see below
@@ -305,7 +314,7 @@ func BenchmarkHolds(b *testing.B) {
 		epoch++
 		policies := make([]cell.TenantPolicy, len(tenants))
 		for i, t := range tenants {
-			policies[i] = cell.TenantPolicy{Tenant: cell.TenantID(t), Weight: cell.WeightDefault, RunningMax: 1e6 + int64(epoch), Epoch: epoch} //nolint:gosec // small
+			policies[i] = cell.TenantPolicy{Tenant: cell.TenantID(t), Weight: cell.WeightDefault, RunningMax: 1e5 + int64(epoch), Epoch: epoch} //nolint:gosec // small
 		}
 		return c.s.Configure(b.Context(), nil, policies)
 	}
@@ -316,8 +325,13 @@ func BenchmarkHolds(b *testing.B) {
 	tell("policies of 500 tenants", tries, func() error { return configure(many...) })
 	tell("policy of the flood", tries, func() error { return configure("flood") })
 	tell("digest of the flood", 1, func() error { return c.digest("flood") })
+	// The first worker that offers an operation has every lane that waits for it entered at once.
+	tell("first worker", 1, func() error { return c.lease(1, 1) })
 	tell("1000 leases granted", 1, func() error { return c.lease(4, 250) })
 	tell("1000 leases lost", 1, c.lose)
+	for _, h := range c.s.mu.long() {
+		b.Logf("%-40s %5d times, longest %v", h.name, h.times, h.longest)
+	}
 }
 
 // digest has a lane tracked, and waits for its digest.
@@ -338,7 +352,7 @@ func (c *crowd) digest(tenant string) error {
 func (c *crowd) lease(workers, slots int32) error {
 	ctx := as(c.t.Context(), platformWorker())
 	for i := range workers {
-		session := fmt.Sprint("worker-", i)
+		session := fmt.Sprint("worker-", i, "-of-", slots)
 		for held := int32(0); held < slots; {
 			resp, err := c.s.Workers().Lease(ctx, &fairleadv1.LeaseRequest{
 				Session: session, Operations: []string{"report.render"}, Slots: slots, MaxJobs: slots - held, LeaseDuration: durationpb.New(5 * time.Second),

@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -39,15 +40,21 @@ func (s *Server) tenant(ctx context.Context) (cell.TenantID, error) {
 // Submit accepts one job.
 func (h Jobs) Submit(ctx context.Context, req *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
 	s := h.server
-	results, err := s.submit(ctx, []*fairleadv1.JobSpec{req.GetJob()}, func(int) string { return "job." })
+	s.inheritTrace(ctx, req.GetJob())
+	call, jobs := &leader.Submit{}, []*fairleadv1.JobSpec{req.GetJob()}
+	results, err := s.submit(ctx, call, jobs, func(int) string { return "job." })
 	if err == nil {
 		err = results[0].Err
 	}
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, s.failSubmit(ctx, err, req.GetJob())
 	}
 	r := results[0]
-	return &fairleadv1.SubmitResponse{JobId: r.JobID.String(), State: stateTo(r.State), Duplicate: r.Duplicate}, nil
+	return &fairleadv1.SubmitResponse{
+		JobId: r.JobID.String(), State: stateTo(r.State), Duplicate: r.Duplicate,
+		Sidelined: r.Sidelined, DeadlineWarning: call.DeadlineWarning(r.JobID),
+		QuotaWarning: quotaWarning(call.Standings, req.GetJob().GetOperation()),
+	}, nil
 }
 
 // SubmitBatch accepts jobs one by one, and answers for each.
@@ -56,9 +63,10 @@ func (h Jobs) SubmitBatch(ctx context.Context, req *fairleadv1.SubmitBatchReques
 	if err := admit.Batch("jobs", len(req.GetJobs())); err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	results, err := s.submit(ctx, req.GetJobs(), func(i int) string { return fmt.Sprintf("jobs[%d].", i) })
+	call, prefix := &leader.Submit{}, func(i int) string { return fmt.Sprintf("jobs[%d].", i) }
+	results, err := s.submit(ctx, call, req.GetJobs(), prefix)
 	if err != nil {
-		return nil, s.fail(ctx, err)
+		return nil, s.failSubmit(ctx, err, req.GetJobs()...)
 	}
 	resp := &fairleadv1.SubmitBatchResponse{Results: make([]*fairleadv1.SubmitResult, len(results))}
 	items := make([]fairleadv1.SubmitResult, len(results))
@@ -70,15 +78,24 @@ func (h Jobs) SubmitBatch(ctx context.Context, req *fairleadv1.SubmitBatchReques
 			item.Rejection = s.item(ctx, r.Err)
 		} else {
 			item.JobId, item.State, item.Duplicate = r.JobID.String(), stateTo(r.State), r.Duplicate
+			item.Sidelined, item.DeadlineWarning = r.Sidelined, call.DeadlineWarning(r.JobID)
+			item.QuotaWarning = quotaWarning(call.Standings, req.GetJobs()[i].GetOperation())
 		}
 		resp.Results[i] = item
 	}
+	s.measureRefusals(ctx, req.GetJobs(), func(i int) string {
+		return items[i].GetRejection().GetReason()
+	})
+	tellRefusedItems(ctx, resp.Results)
 	away.tell(ctx)
 	return resp, nil
 }
 
-// submit returns one result for each job. prefix names an item in errors.
-func (s *Server) submit(ctx context.Context, jobs []*fairleadv1.JobSpec, prefix func(int) string) ([]engine.Result, error) {
+// submit puts the jobs to the leader in an empty call, and returns one result for each. prefix
+// names an item in errors. After an error the call may still be in the leader's hands.
+func (s *Server) submit(
+	ctx context.Context, call *leader.Submit, jobs []*fairleadv1.JobSpec, prefix func(int) string,
+) ([]engine.Result, error) {
 	tenant, err := s.tenant(ctx)
 	if err != nil {
 		return nil, err
@@ -87,31 +104,29 @@ func (s *Server) submit(ctx context.Context, jobs []*fairleadv1.JobSpec, prefix 
 	if err != nil {
 		return nil, err
 	}
-	now := s.now()
 	results := make([]engine.Result, len(jobs))
 	if room := s.roomForJobs(); room != nil {
 		return results, s.noRoom(ctx, room, tenant, known, jobs, results)
 	}
-	call, limits := &leader.Submit{Items: s.facts(len(jobs)), Epochs: known}, s.admitOf(tenant)
-	at := make([]int, 0, len(jobs)) // the job of each item
-	var buf []byte
+	in, now, limits := s.intake(), s.now(), s.admitOf(tenant)
+	call.Epochs = known
 	for i, job := range jobs {
-		call.Items = append(call.Items, engine.SubmitFact{Tenant: tenant})
-		f := &call.Items[len(call.Items)-1]
-		if err := s.admit(now, limits, job, f); err != nil {
+		f := engine.SubmitFact{ID: newJobID(now), Tenant: tenant}
+		if err := s.admit(now, limits, job, in, &f); in.late(err) {
+			if call.Late == nil {
+				call.Late = map[cell.JobID]error{}
+			}
+			call.Late[f.ID] = under(prefix(i), err)
+		} else if err != nil {
+			s.countOversize(tenant, err, len(in.job.Payload.Data) > limits.PayloadBytesMax)
 			results[i].Err = under(prefix(i), err)
-			call.Items = call.Items[:len(call.Items)-1]
 			continue
 		}
-		if f.Spec.Key != "" {
-			f.BodyHash, buf = bodyHash(job, s.hashingOf(job), buf)
-			if job.GetRetryKey() {
-				f.Spec.KeyWindow = s.cfg.Leader.RetryKeyWindow
-			}
-		}
-		f.ID = newJobID(now)
-		at = append(at, i)
+		s.pack(job, in, &f)
+		noteRank(call, f.ID, job.GetRank())
+		in.facts, in.at = append(in.facts, f), append(in.at, i)
 	}
+	call.Items = in.facts
 	if len(call.Items) == 0 {
 		return results, nil
 	}
@@ -123,25 +138,28 @@ func (s *Server) submit(ctx context.Context, jobs []*fairleadv1.JobSpec, prefix 
 		bytes += call.Items[i].Spec.Bytes()
 	}
 	defer s.diskUse.take(bytes)()
-	reign := s.reigns.Load()
+	leadership := s.leaderships.Load()
 	if err := s.do(ctx, &leader.Call{Submit: call}); err != nil {
 		return nil, err
 	}
-	if err := s.reconcile(ctx, call, jobs, at); err != nil {
+	if err := s.reconcile(ctx, call, jobs, in.at); err != nil {
 		return nil, err
 	}
 	unlogged := false
-	for k, i := range at {
+	for k, i := range in.at {
 		results[i] = call.Results[k]
 		if results[i].Err != nil {
 			results[i].Err = s.placed(results[i].Err, tenant)
 		}
 		unlogged = unlogged || results[i].Err != nil || results[i].Duplicate
 	}
-	s.release(call.Items)
+	s.release(in)
+	s.countHits(tenant, results, call.Hits)
+	s.countScreened(tenant, call)
+	tellStandings(ctx, call.Standings, jobs)
 	if unlogged {
 		s.limited.count(tenant, results)
-		return results, s.confirmRefusal(ctx, reign)
+		return results, s.confirmRefusal(ctx, leadership)
 	}
 	return results, nil
 }
@@ -185,47 +203,6 @@ func newJobID(now cell.Instant) cell.JobID {
 	return id
 }
 
-// factsKept is from how many facts on their memory is used again: that of a full batch is large enough that the time to get it anew, page by page,
-// shows.
-const factsKept = 64
-
-// facts returns an empty list with room for n facts.
-func (s *Server) facts(n int) []engine.SubmitFact {
-	if n >= factsKept {
-		if kept, ok := s.kept.Get().(*[]engine.SubmitFact); ok && cap(*kept) >= n {
-			return *kept
-		}
-	}
-	return make([]engine.SubmitFact, 0, n)
-}
-
-// release gives back the facts of a call that is done. The state has copies of its own, made from the log's bytes, and the leader does not look
-// at a call that is done; a call that was given up on may still be in its hands.
-func (s *Server) release(facts []engine.SubmitFact) {
-	if cap(facts) < factsKept {
-		return
-	}
-	clear(facts)
-	facts = facts[:0]
-	s.kept.Put(&facts)
-}
-
-// admit checks one job's size and shape. Its errors name fields as the job has them.
-func (s *Server) admit(now cell.Instant, limits admit.Limits, job *fairleadv1.JobSpec, f *engine.SubmitFact) error {
-	if job == nil {
-		return &cell.FieldError{Field: "operation", Problem: "is missing", Remedy: "give a job with an operation"}
-	}
-	var err error
-	if f.Class, err = classOf("class", job.GetClass()); err != nil {
-		return err
-	}
-	if err = specOf(now, job, &f.Spec); err != nil {
-		return err
-	}
-	s.date(job, &f.Spec)
-	return limits.Spec(now, "", &f.Spec)
-}
-
 // GetJob returns one job of the tenant.
 func (h Jobs) GetJob(ctx context.Context, req *fairleadv1.GetJobRequest) (*fairleadv1.GetJobResponse, error) {
 	job, err := h.read(ctx, req.GetJobId())
@@ -247,27 +224,11 @@ func (h Jobs) read(ctx context.Context, text string) (*fairleadv1.Job, error) {
 		defer s.mu.RUnlock()
 		j, err := s.find(n)
 		if err == nil {
-			job = jobTo(j, true)
+			job = s.jobWithProgress(j, true)
 		}
 		return err
 	})
 	return job, err
-}
-
-// peek is read without being sure that nobody else leads or has the lane by now: for what was committed just before.
-func (h Jobs) peek(ctx context.Context, text string) (*fairleadv1.Job, error) {
-	n, err := h.named(ctx, text)
-	if err != nil {
-		return nil, err
-	}
-	s := h.server
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	j := s.state.JobOf(n.tenant, n.id)
-	if j == nil {
-		return nil, s.absent(n.tenant)
-	}
-	return jobTo(j, true), nil
 }
 
 // named is the job that a request is about, and whose it is.
@@ -278,16 +239,10 @@ type named struct {
 }
 
 func (h Jobs) named(ctx context.Context, text string) (named, error) {
-	var n named
-	var err error
-	if n.tenant, err = h.server.tenant(ctx); err != nil {
-		return n, err
-	}
-	if n.known, err = epochsOf(ctx); err != nil {
-		return n, err
-	}
-	n.id, err = cell.ParseJobID("job_id", text)
-	return n, err
+	tenant, noTenant := h.server.tenant(ctx)
+	known, badEpochs := epochsOf(ctx)
+	id, badID := cell.ParseJobID("job_id", text)
+	return named{tenant, id, known}, cmp.Or(noTenant, badEpochs, badID)
 }
 
 const (
@@ -317,20 +272,11 @@ func (h Jobs) ListJobs(ctx context.Context, req *fairleadv1.ListJobsRequest) (*f
 
 func (h Jobs) list(ctx context.Context, req *fairleadv1.ListJobsRequest) (resp *fairleadv1.ListJobsResponse, away notice, err error) {
 	s := h.server
-	tenant, err := s.tenant(ctx)
-	if err != nil {
-		return nil, away, err
-	}
-	size, err := admit.Page("page_size", req.GetPageSize())
-	if err != nil {
-		return nil, away, err
-	}
-	known, err := epochsOf(ctx)
-	if err != nil {
-		return nil, away, err
-	}
-	end, err := parseListEnd(req.GetPageToken())
-	if err != nil {
+	tenant, noTenant := s.tenant(ctx)
+	size, badSize := admit.Page("page_size", req.GetPageSize())
+	known, badEpochs := epochsOf(ctx)
+	end, badToken := parseListEnd(req.GetPageToken())
+	if err := cmp.Or(noTenant, badSize, badEpochs, badToken); err != nil {
 		return nil, away, err
 	}
 	l := listing{server: s, tenant: tenant, end: end, size: size, resp: &fairleadv1.ListJobsResponse{}}
@@ -385,7 +331,7 @@ func (l *listing) step() (more bool) {
 		l.scanned++
 		l.end = listEnd{seq: j.Seq, class: j.Lane.ID.Class}
 		if j.Lane.Mode == cell.ModeOpen && l.matches(j) {
-			l.resp.Jobs = append(l.resp.Jobs, jobTo(j, false))
+			l.resp.Jobs = append(l.resp.Jobs, l.server.jobWithProgress(j, false))
 			steps += listedSteps
 		}
 		return true
@@ -400,7 +346,7 @@ func (h Jobs) CancelJob(ctx context.Context, req *fairleadv1.CancelJobRequest) (
 		return nil, h.server.fail(ctx, err)
 	}
 	x := &leader.Cancel{Tenant: n.tenant, JobID: n.id, Epochs: n.known}
-	job, err := h.change(ctx, &leader.Call{Cancel: x}, &x.Result, req.GetJobId())
+	job, err := h.change(ctx, &leader.Call{Cancel: x}, &x.Result, n)
 	if err != nil {
 		return nil, h.server.fail(ctx, err)
 	}
@@ -420,46 +366,38 @@ func (h Jobs) RetryJob(ctx context.Context, req *fairleadv1.RetryJobRequest) (*f
 		return nil, h.server.fail(ctx, err)
 	}
 	x := &leader.Retry{Tenant: n.tenant, JobID: n.id, Epochs: n.known}
-	job, err := h.change(ctx, &leader.Call{Retry: x}, &x.Result, req.GetJobId())
+	job, err := h.change(ctx, &leader.Call{Retry: x}, &x.Result, n)
 	if err != nil {
 		return nil, h.server.fail(ctx, err)
 	}
 	return &fairleadv1.RetryJobResponse{Job: job}, nil
 }
 
-// change puts a call to the leader and returns the job after it.
-func (h Jobs) change(ctx context.Context, c *leader.Call, result *engine.Result, text string) (*fairleadv1.Job, error) {
-	reign := h.server.reigns.Load()
-	if err := h.server.do(ctx, c); err != nil {
-		return nil, err
+// change puts a call to the leader and returns the job after it. That was committed just now, so it
+// is read without making sure that nobody else leads or has the lane.
+func (h Jobs) change(
+	ctx context.Context, c *leader.Call, result *engine.Result, n named,
+) (*fairleadv1.Job, error) {
+	s := h.server
+	if err := s.put(ctx, c, result); err != nil {
+		return nil, s.placed(err, n.tenant)
 	}
-	if result.Err != nil || result.Duplicate {
-		if err := h.server.confirmRefusal(ctx, reign); err != nil {
-			return nil, err
-		}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	j := s.state.JobOf(n.tenant, n.id)
+	if j == nil {
+		return nil, s.absent(n.tenant)
 	}
-	if result.Err != nil {
-		n, err := h.named(ctx, text)
-		if err != nil {
-			return nil, err
-		}
-		return nil, h.server.placed(result.Err, n.tenant)
-	}
-	return h.peek(ctx, text)
+	return jobTo(j, true), nil
 }
 
 // WaitJob answers when the job has ended, or the wait is over.
 func (h Jobs) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) (*fairleadv1.WaitJobResponse, error) {
 	s := h.server
-	n, err := h.named(ctx, req.GetJobId())
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	timeout, err := durationOf("timeout", req.GetTimeout())
-	if err != nil {
-		return nil, s.fail(ctx, err)
-	}
-	if timeout, err = admit.Wait("timeout", timeout, admit.WaitMax); err != nil {
+	n, badJob := h.named(ctx, req.GetJobId())
+	timeout, badTimeout := durationOf("timeout", req.GetTimeout())
+	timeout, tooLong := admit.Wait("timeout", timeout, admit.WaitMax)
+	if err := cmp.Or(badJob, badTimeout, tooLong); err != nil {
 		return nil, s.fail(ctx, err)
 	}
 	if err := s.await(ctx, n, req.FailedAttempts, timeout); err != nil {
@@ -475,7 +413,7 @@ func (h Jobs) WaitJob(ctx context.Context, req *fairleadv1.WaitJobRequest) (*fai
 // await returns when the job has ended or, where a number of failed attempts is given, has more than that; when the timeout is over, the cell stops or the
 // job is not, or no more, to be served here. It returns an error when ctx ends.
 func (s *Server) await(ctx context.Context, n named, failed *int32, timeout time.Duration) error {
-	w := &watcher{done: make(chan struct{}), failures: failed != nil}
+	w := newWatcher(failed != nil)
 	s.mu.Lock()
 	j, err := s.find(n)
 	if err != nil || j.State.Ended() || failed != nil && j.Failed > *failed || s.lead == nil {

@@ -33,6 +33,7 @@ func TestEnumsAreInOrder(t *testing.T) {
 		leader.ReasonNoWorker: fairleadv1.WaitReason_WAIT_REASON_NO_WORKER, leader.ReasonClassSlots: fairleadv1.WaitReason_WAIT_REASON_CLASS_SLOTS,
 		leader.ReasonOwnQueue: fairleadv1.WaitReason_WAIT_REASON_OWN_QUEUE, leader.ReasonTurn: fairleadv1.WaitReason_WAIT_REASON_TURN,
 		leader.ReasonPaused:            fairleadv1.WaitReason_WAIT_REASON_PAUSED,
+		leader.ReasonSidelined:         fairleadv1.WaitReason_WAIT_REASON_SIDELINED,
 		leader.ReasonRunningCap:        fairleadv1.WaitReason_WAIT_REASON_RUNNING_CAP,
 		leader.ReasonConcurrencyKey:    fairleadv1.WaitReason_WAIT_REASON_CONCURRENCY_KEY,
 		leader.ReasonStartRate:         fairleadv1.WaitReason_WAIT_REASON_START_RATE,

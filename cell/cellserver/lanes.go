@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,16 +135,10 @@ type laneCall interface {
 }
 
 func movedOf(req laneCall) (moved, error) {
-	m := moved{lane: cell.Lane{Tenant: cell.TenantID(req.GetTenant())}}
-	if err := cell.CheckTenantID("tenant", req.GetTenant()); err != nil {
-		return m, err
-	}
-	var err error
-	if m.lane.Class, err = laneClassOf(req.GetClass()); err != nil {
-		return m, err
-	}
-	m.move, err = moveOf(req.GetMove())
-	return m, err
+	class, badClass := laneClassOf(req.GetClass())
+	move, badMove := moveOf(req.GetMove())
+	m := moved{lane: cell.Lane{Tenant: cell.TenantID(req.GetTenant()), Class: class}, move: move}
+	return m, cmp.Or(cell.CheckTenantID("tenant", req.GetTenant()), badClass, badMove)
 }
 
 // laneClassOf is classOf for calls that say which.
@@ -200,104 +195,93 @@ func within(field string, n, otherwise, most int32) (int, error) {
 	return int(n), nil
 }
 
-// put has the log do what a mover asks for, and returns an error when it was refused. A refusal and a repetition need no entry.
+// put has the leader carry out a call with one result, and returns an error when it was refused. A refusal and a repetition need no entry.
 func (s *Server) put(ctx context.Context, c *leader.Call, result *engine.Result) error {
-	reign := s.reigns.Load()
+	leadership := s.leaderships.Load()
 	if err := s.do(ctx, c); err != nil {
 		return err
 	}
 	if result.Err != nil || result.Duplicate {
-		if err := s.confirmRefusal(ctx, reign); err != nil {
+		if err := s.confirmRefusal(ctx, leadership); err != nil {
 			return err
 		}
 	}
 	return result.Err
 }
 
+// move logs one step of a lane's move. Of errors, only engine.ErrCursor comes with a result: the
+// leader may still write that of a call that was given up.
+func (s *Server) move(ctx context.Context, f engine.Fact) (engine.Result, error) {
+	x := &leader.Move{Fact: f}
+	err := s.put(ctx, &leader.Call{Move: x}, &x.Result)
+	if err != nil && !errors.Is(err, engine.ErrCursor) {
+		return engine.Result{}, err
+	}
+	return x.Result, err
+}
+
 // StageLane makes an empty lane to be filled. What the organization is promised comes first; one that the cell has of a later epoch stays.
 func (h Lanes) StageLane(ctx context.Context, req *fairleadv1.StageLaneRequest) (*fairleadv1.StageLaneResponse, error) {
 	s := h.server
-	x := &leader.Stage{}
-	err := func() error {
-		if err := cell.CheckTenantID("tenant.tenant", req.GetTenant().GetTenant()); err != nil {
-			return err
+	badID := cell.CheckTenantID("tenant.tenant", req.GetTenant().GetTenant())
+	class, badClass := laneClassOf(req.GetClass())
+	move, badMove := moveOf(req.GetMove())
+	policy, badPolicy := tenantOf("tenant", req.GetTenant())
+	if err := cmp.Or(badID, badClass, badMove, badPolicy); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	s.learnLevel(policy)
+	if o := req.GetOrganization(); o.GetOrganization() != "" {
+		err := s.Configure(ctx, []cell.OrganizationPolicy{organizationOf(o)}, nil)
+		if err != nil && !errors.Is(err, engine.ErrPolicyStale) {
+			return nil, s.fail(ctx, err)
 		}
-		class, err := laneClassOf(req.GetClass())
-		if err != nil {
-			return err
-		}
-		move, err := moveOf(req.GetMove())
-		if err != nil {
-			return err
-		}
-		policy, err := tenantOf("tenant", req.GetTenant())
-		if err != nil {
-			return err
-		}
-		s.learnLevel(policy)
-		x.Fact = engine.StageFact{Lane: cell.Lane{Tenant: policy.Tenant, Class: class}, Policy: policy, Move: move, Epoch: cell.Epoch(req.GetEpoch())}
-		if o := req.GetOrganization(); o.GetOrganization() != "" {
-			err := s.Configure(ctx, []cell.OrganizationPolicy{organizationOf(o)}, nil)
-			if err != nil && !errors.Is(err, engine.ErrPolicyStale) {
-				return err
-			}
-		}
-		return s.put(ctx, &leader.Call{Stage: x}, &x.Result)
-	}()
+	}
+	lane, epoch := cell.Lane{Tenant: policy.Tenant, Class: class}, cell.Epoch(req.GetEpoch())
+	r, err := s.move(ctx, &engine.StageFact{Lane: lane, Policy: policy, Move: move, Epoch: epoch})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	s.noteTerms(x.Fact.Policy)
-	s.survey.want(x.Fact.Lane)
-	return &fairleadv1.StageLaneResponse{Index: x.Result.Index}, nil
+	s.noteTerms(policy)
+	s.survey.want(lane)
+	return &fairleadv1.StageLaneResponse{Index: r.Index}, nil
 }
 
 // TrackLane makes the cell number a lane's changes, or not any more.
 func (h Lanes) TrackLane(ctx context.Context, req *fairleadv1.TrackLaneRequest) (*fairleadv1.TrackLaneResponse, error) {
 	s := h.server
 	m, err := movedOf(req)
-	x := &leader.Track{Fact: engine.TrackFact{Lane: m.lane, Move: m.move, Off: req.GetOff()}}
-	if err == nil {
-		err = s.put(ctx, &leader.Call{Track: x}, &x.Result)
+	if err != nil {
+		return nil, s.fail(ctx, err)
 	}
+	r, err := s.move(ctx, &engine.TrackFact{Lane: m.lane, Move: m.move, Off: req.GetOff()})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
 	s.survey.want(m.lane)
-	return &fairleadv1.TrackLaneResponse{Index: x.Result.Index}, nil
+	return &fairleadv1.TrackLaneResponse{Index: r.Index}, nil
 }
 
 // SetLaneMode logs a lane's next mode.
 func (h Lanes) SetLaneMode(ctx context.Context, req *fairleadv1.SetLaneModeRequest) (*fairleadv1.SetLaneModeResponse, error) {
 	s := h.server
-	x := &leader.Mode{}
-	resp := &fairleadv1.SetLaneModeResponse{}
-	err := func() error {
-		m, err := movedOf(req)
-		if err != nil {
-			return err
-		}
-		mode, err := modeOf(req.GetMode())
-		if err != nil {
-			return err
-		}
-		if share := req.GetShare(); share < 0 || share > shareMax {
-			return &cell.FieldError{Field: "share", Problem: fmt.Sprintf("is %d, outside 0 to %d", share, shareMax), Remedy: "give thousandths"}
-		}
-		x.Fact = engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: cell.Epoch(req.GetEpoch()), Move: m.move, Share: req.GetShare()}
-		if err := s.put(ctx, &leader.Call{Mode: x}, &x.Result); err != nil {
-			return err
-		}
-		resp.Index = x.Result.Index
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		if l := s.state.Lane(m.lane); l != nil && s.lead != nil {
-			resp.Lane = s.view(l)
-		}
-		return nil
-	}()
+	m, badLane := movedOf(req)
+	mode, badMode := modeOf(req.GetMode())
+	_, badShare := within("share", req.GetShare(), 0, shareMax)
+	if err := cmp.Or(badLane, badMode, badShare); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	r, err := s.move(ctx, &engine.ModeFact{
+		Lane: m.lane, Mode: mode, Epoch: cell.Epoch(req.GetEpoch()), Move: m.move, Share: req.GetShare(),
+	})
 	if err != nil {
 		return nil, s.fail(ctx, err)
+	}
+	resp := &fairleadv1.SetLaneModeResponse{Index: r.Index}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if l := s.state.Lane(m.lane); l != nil && s.lead != nil {
+		resp.Lane = s.view(l)
 	}
 	return resp, nil
 }
@@ -305,39 +289,28 @@ func (h Lanes) SetLaneMode(ctx context.Context, req *fairleadv1.SetLaneModeReque
 // WipeLane removes a part of what a lane holds that is not the cell's.
 func (h Lanes) WipeLane(ctx context.Context, req *fairleadv1.WipeLaneRequest) (*fairleadv1.WipeLaneResponse, error) {
 	s := h.server
-	x := &leader.Wipe{}
-	err := func() error {
-		m, err := movedOf(req)
-		if err != nil {
-			return err
-		}
-		most, err := within("records_max", req.GetRecordsMax(), wipeDefault, wipeMax)
-		if err != nil {
-			return err
-		}
-		x.Fact = engine.WipeFact{Lane: m.lane, Move: m.move, Max: most}
-		return s.put(ctx, &leader.Call{Wipe: x}, &x.Result)
-	}()
+	m, badLane := movedOf(req)
+	most, badMax := within("records_max", req.GetRecordsMax(), wipeDefault, wipeMax)
+	if err := cmp.Or(badLane, badMax); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	r, err := s.move(ctx, &engine.WipeFact{Lane: m.lane, Move: m.move, Max: most})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	return &fairleadv1.WipeLaneResponse{Left: x.Result.Left}, nil
+	return &fairleadv1.WipeLaneResponse{Left: r.Left}, nil
 }
 
 // ProveLane logs nothing but a token, and returns it.
 func (h Lanes) ProveLane(ctx context.Context, req *fairleadv1.ProveLaneRequest) (*fairleadv1.ProveLaneResponse, error) {
-	s := h.server
-	err := cell.CheckTenantID("tenant", req.GetTenant())
-	var move cell.Move
-	if err == nil {
-		move, err = moveOf(req.GetMove())
+	s, tenant := h.server, cell.TenantID(req.GetTenant())
+	move, badMove := moveOf(req.GetMove())
+	if err := cmp.Or(cell.CheckTenantID("tenant", req.GetTenant()), badMove); err != nil {
+		return nil, s.fail(ctx, err)
 	}
-	x := &leader.Prove{Fact: engine.ProveFact{Tenant: cell.TenantID(req.GetTenant()), Move: move, Token: req.GetToken()}}
-	if err == nil {
-		err = s.put(ctx, &leader.Call{Prove: x}, &x.Result)
-	}
+	r, err := s.move(ctx, &engine.ProveFact{Tenant: tenant, Move: move, Token: req.GetToken()})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	return &fairleadv1.ProveLaneResponse{Token: req.GetToken(), Index: x.Result.Index}, nil
+	return &fairleadv1.ProveLaneResponse{Token: req.GetToken(), Index: r.Index}, nil
 }

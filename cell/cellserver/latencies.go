@@ -37,7 +37,7 @@ func (l *latencies) note(now time.Time, took time.Duration) {
 	l.noted++
 }
 
-// forget begins anew: what another reign saw says nothing of this one.
+// forget begins anew: what another leadership saw says nothing of this one.
 func (l *latencies) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,7 +45,7 @@ func (l *latencies) forget() {
 }
 
 // slow returns how many there were so far, and how many of those after the first seen of them took longer than after: of the latest latenciesKept, which is
-// all that is remembered. All of these count when fewer than seen are known: another reign has begun.
+// all that is remembered. All of these count when fewer than seen are known: another leadership has begun.
 func (l *latencies) slow(seen uint64, after time.Duration) (noted uint64, slow int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,6 +59,18 @@ func (l *latencies) slow(seen uint64, after time.Duration) (noted uint64, slow i
 		}
 	}
 	return l.noted, slow
+}
+
+// fastest returns the least that any took which ended after a time; 0 when none did.
+func (l *latencies) fastest(after time.Time) (least time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.kept[:min(l.noted, latenciesKept)] {
+		if e.at.After(after) && (least == 0 || e.took < least) {
+			least = max(1, e.took)
+		}
+	}
+	return least
 }
 
 // quantiles returns the time that half of the latest took at most, and that 99 of 100 did; 0 before the first.

@@ -24,7 +24,7 @@ func (s *Server) RaiseLevel(level int) {
 func (s *Server) learnLevel(policies ...cell.TenantPolicy) {
 	for _, p := range policies {
 		terms, _ := p.Terms.Level()
-		if level := max(terms, p.Pauses.Level()); level > cell.Level1 {
+		if level := max(terms, p.Pauses.Level(), p.Quotas.Level()); level > cell.Level1 {
 			s.RaiseLevel(level)
 		}
 	}

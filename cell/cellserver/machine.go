@@ -23,7 +23,9 @@ func (s *Server) Apply(index uint64, data []byte) any {
 	var done []*leader.Call
 	s.mu.Lock()
 	leased := s.wiped(entry)
-	a := s.state.Apply(index, entry)
+	s.spans.before(s.state, entry, own)
+	a := s.cfg.Recorder.Apply(s.state, index, entry)
+	s.spans.after(s.state, entry, &a, own)
 	s.strayed(leased)
 	s.measure(entry, &a)
 	switch {
@@ -44,6 +46,7 @@ func (s *Server) Apply(index uint64, data []byte) any {
 	turned := s.turn(a.Lanes)
 	s.mu.Unlock()
 	finish(done)
+	s.spans.record()
 	for _, l := range turned {
 		s.cfg.Logger.Info("lane mode changed", "lane", l.id.String(), "mode", l.mode.String(), "epoch", uint64(l.epoch),
 			"migration", string(l.move.Migration), "attempt", l.move.Attempt, "index", index)
@@ -100,6 +103,7 @@ func (s *Server) Restore(r io.Reader) error {
 	if err != nil {
 		return err
 	}
+	s.cfg.Recorder.Restore(state)
 	s.mu.Lock()
 	s.state = state
 	s.measureAll()
@@ -137,6 +141,7 @@ type Snapshot struct {
 
 // WriteTo writes the state as it was when it was marked, holding the cell's lock only piece by piece.
 func (n *Snapshot) WriteTo(w io.Writer) (int64, error) {
+	n.server.cfg.Recorder.Sync() // the entries before a snapshot are not replayed again
 	var written int64
 	var buf []byte
 	for {

@@ -5,8 +5,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // A key that is only for repeating the submission outlives the job by minutes, one that a user gave by a
@@ -45,4 +49,37 @@ func TestRetryKeyWindow(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A submission that is repeated after its deadline is recognised. A new one is refused.
+func TestRepeatedAfterItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		deadline := timestamppb.New(time.Now().Add(time.Minute))
+		submit := func(operation, key string) (*fairleadv1.SubmitResponse, error) {
+			job := &fairleadv1.JobSpec{Operation: operation, IdempotencyKey: key, Deadline: deadline}
+			return w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: job})
+		}
+		first, err := submit("op", "k")
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour)
+		for level := cell.Level1; level <= cell.Level4; level++ { // levels hash the body differently
+			w.RaiseLevel(level)
+			again, err := submit("op", "k")
+			if err != nil || !again.GetDuplicate() || again.GetJobId() != first.GetJobId() {
+				t.Errorf("repeated at level %d: %v, %v", level, again, err)
+			}
+		}
+		if _, err := submit("other", "k"); connect.CodeOf(err) != connect.CodeAlreadyExists {
+			t.Errorf("another job under the key: %v", err)
+		}
+		for _, key := range []string{"", "new"} {
+			if _, err := submit("op", key); rejection.From(err).GetField() != "job.deadline" {
+				t.Errorf("a new job with the key %q: %v", key, err)
+			}
+		}
+		w.sound()
+	})
 }

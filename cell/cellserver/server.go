@@ -1,7 +1,9 @@
 package cellserver
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -10,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/proto/timezone"
 )
 
 // Server is a running cell. Its methods are safe for concurrent use, except that Lead is called once, and before Close.
@@ -35,6 +38,10 @@ type Server struct {
 	passed          uint64 // of the numbers of accepted jobs, those that other cells gave
 	rejected        uint64 // by leaders before the present one
 
+	slotWatch slotWatch
+
+	late lateLanes
+
 	// inbox guards what comes in between two entries.
 	inbox struct {
 		sync.Mutex
@@ -46,22 +53,24 @@ type Server struct {
 	disk    atomic.Pointer[diskState] // nil until it was looked at
 	diskUse diskUse
 
-	kept   sync.Pool              // of *[]engine.SubmitFact, empty: see facts
+	kept   sync.Pool              // of *intake, empty
 	sealed atomic.Pointer[sealed] // the entry in flight until it is applied: see propose
 
-	wake    chan struct{} // capacity 1
-	hint    int           // how many bytes the next entry is likely to have; run's own
-	log     Log
-	reign   reign
-	reigns  atomic.Uint64 // odd while this server leads
-	limited limited
-	refused refusals
-	commits latencies // of the log's entries, from their proposal until they were applied
-	answers latencies // of submissions and reports, from when they came in
-	survey  *survey
-	roster  roster
-	drained atomic.Bool // new jobs are refused
-	level   atomic.Int64
+	wake        chan struct{} // capacity 1
+	encoded     []byte        // the buffer of encode; run's own
+	log         Log
+	leadership  leadership
+	leaderships atomic.Uint64 // odd while this server leads
+	limited     limited
+	hits        hits
+	refused     refusals
+	commits     latencies // of the log's entries, from their proposal until they were applied
+	answers     latencies // of submissions and reports, from when they came in
+	survey      *survey
+	roster      roster
+	spans       *jobTracer  // nil when tracing is off
+	drained     atomic.Bool // new jobs are refused
+	level       atomic.Int64
 }
 
 // New returns a cell with an empty state, which a log's snapshot and entries fill by Restore and Apply. It returns an error when the
@@ -74,12 +83,19 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.Memory != nil {
+		m := &cfg.Leader.Measure
+		m.DetailBytes = min(m.DetailBytes, cfg.Memory().Budget/100*measureDetailPercent)
+	}
+	cfg.Leader.Zones = timezone.Find
 	s := &Server{
 		cfg: cfg, start: time.Now(), state: state, waiters: waiters{}, own: ownPolls{}, charges: charges{}, strays: newStrays(), wake: make(chan struct{}, 1),
 		survey: newSurvey(), health: health{}, recent: newRecent(), refused: newRefusals(),
 	}
+	s.spans = newJobTracer(cfg.Tracer)
 	s.inbox.closed = ErrNotLeading
 	s.level.Store(int64(cfg.Leader.Level))
+	s.hits.reset(cell.InstantOf(s.start))
 	s.limited.of = map[cell.TenantID]int64{}
 	return s, nil
 }
@@ -168,6 +184,7 @@ func (s *Server) run(ctx context.Context) {
 		case <-disk.C:
 			s.watchDisk()
 			s.watchClock()
+			s.sampleLoad()
 		case <-done:
 			_, _, err := flying.Wait(entries)
 			flying = nil
@@ -208,6 +225,9 @@ type sealed struct {
 // propose hands an entry to the log, and reads it back from its bytes while they are written: Apply, which the next entry waits for, finds it
 // read. It is what the bytes say that is applied, here as on every replica and after a restart.
 func (s *Server) propose(entry *engine.Entry) Proposal {
+	if s.level.Load() >= cell.Level4 {
+		entry.Proposer = s.leadership.id
+	}
 	data := s.encode(entry)
 	e := &sealed{data: data, decode: sync.OnceValues(func() (*engine.Entry, error) { return engine.DecodeEntry(data) })}
 	s.sealed.Store(e)
@@ -216,10 +236,11 @@ func (s *Server) propose(entry *engine.Entry) Proposal {
 	return p
 }
 
-// decode returns the entry whose bytes are data, and whether these are the very bytes that were proposed last: what comes from the log's files or
-// from another replica never is.
+// decode returns the entry whose bytes are data, and whether it is the one in flight. The bytes
+// include the proposer's id, so no other leader's entry equals it. Below cell.Level4 there is no
+// id: an equal entry then has the same facts and the same nanosecond, and so the same effect.
 func (s *Server) decode(data []byte) (entry *engine.Entry, own bool, err error) {
-	if e := s.sealed.Load(); e != nil && len(e.data) == len(data) && len(data) > 0 && &e.data[0] == &data[0] {
+	if e := s.sealed.Load(); e != nil && bytes.Equal(e.data, data) {
 		s.sealed.CompareAndSwap(e, nil)
 		entry, err = e.decode()
 		return entry, true, err
@@ -228,11 +249,11 @@ func (s *Server) decode(data []byte) (entry *engine.Entry, own bool, err error) 
 	return entry, false, err
 }
 
-// encode returns an entry's bytes. Entries that follow each other are of about one size, and growing to it costs several times the bytes.
+// encode returns an entry's bytes, which the log keeps. They are built in a buffer and copied: small
+// and large entries alternate beside a flood, and growing to a size costs several times the bytes.
 func (s *Server) encode(entry *engine.Entry) []byte {
-	data := engine.AppendEntry(make([]byte, 0, s.hint), entry)
-	s.hint = len(data) + len(data)/4
-	return data
+	s.encoded = engine.AppendEntry(s.encoded[:0], entry)
+	return bytes.Clone(s.encoded)
 }
 
 // until returns how long to sleep when nothing comes in before at.
@@ -265,16 +286,15 @@ func (s *Server) seal() (*engine.Entry, cell.Instant) {
 	for _, c := range abandoned {
 		s.lead.Abandon(c)
 	}
-	entry, done := s.lead.Seal(s.now(), rand.Uint64())
+	now := s.now()
+	s.recordSlotsLocked(now)
+	entry, done := s.lead.Seal(now, rand.Uint64())
 	at := s.lead.Wake()
 	s.mu.Unlock()
 
 	finish(done)
 	return entry, at
 }
-
-// renewPiece is how many tenants and jobs a new leader takes in while the cell's lock is held.
-const renewPiece = 256
 
 // renew replaces a leader that can go on no more. Its calls end with the reason at once; new ones wait for the new leader, which takes seconds in a large cell.
 // What is only read is answered meanwhile.
@@ -284,24 +304,16 @@ func (s *Server) renew(ctx context.Context) {
 		s.mu.Unlock()
 		return
 	}
-	state, done := s.state, s.giveUp()
-	filling, err := leader.Begin(s.cfg.Leader, state, s.now())
+	done := s.giveUp()
 	s.mu.Unlock()
 	finish(done)
-	if err == nil {
-		err = s.mu.inPieces(ctx, func() (more bool, err error) {
-			if s.lead == nil || s.state != state { // another replica leads by now
-				return false, nil
-			}
-			lead, err := filling.Step(s.now(), renewPiece)
-			if lead != nil {
-				s.rejected += s.lead.Rejected()
-				s.lead, s.stale = lead, nil
-			}
-			return lead == nil, err
-		})
-	}
-	if err != nil {
+	err := s.makeLeader(ctx, func(*engine.Tenant) {}, func(lead *leader.Leader) {
+		if s.lead != nil { // or else another replica leads by now
+			s.rejected += s.lead.Rejected()
+			s.lead, s.stale = lead, nil
+		}
+	})
+	if err != nil && !errors.Is(err, errOvertaken) {
 		panic("cellserver: " + err.Error()) // the same configuration made the leader before
 	}
 }

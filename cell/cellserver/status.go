@@ -48,6 +48,8 @@ func (h Status) GetStatus(ctx context.Context, req *fairleadv1.GetStatusRequest)
 	}
 	resp.Disk, resp.Clocks, resp.LogAhead = s.diskStatus(), s.clockStatus(), durationTo(s.ahead())
 	resp.Memory, resp.Refusals = s.memoryStatus(), s.refusals(ctx)
+	resp.Overload = s.overloadStatus()
+	resp.Observed = s.observedStatus()
 	leader.SortSessions(sessions)
 	for i := range sessions {
 		resp.Workers = append(resp.Workers, workerTo(&sessions[i]))
@@ -150,6 +152,8 @@ func (n *census) step() (more bool, err error) {
 
 func (n *census) count(l *engine.Lane) {
 	jobs := n.jobs
+	_, sidelined := l.Sidelined()
+	jobs.Sidelined += sidelined
 	jobs.Delayed += l.Count(engine.Delayed)
 	jobs.Ready += l.Count(engine.Ready)
 	jobs.Leased += l.Count(engine.Leased)
@@ -180,6 +184,7 @@ func (n *census) keep(l *engine.Lane) {
 		Leased: l.Count(engine.Leased), BacklogBytes: bytes, ChargedCost: int64(l.Charged),
 		Pauses: pausesTo(n.server.state.Tenant(l.ID.Tenant).Policy.Pauses, l.ID.Class),
 	}
+	_, m.Sidelined = l.Sidelined()
 	if waits {
 		m.OldestWait = durationpb.New(max(0, n.now.Sub(at)))
 	}

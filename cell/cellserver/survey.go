@@ -152,17 +152,6 @@ func digested(l *engine.Lane) bool {
 	return l.Tracked || l.Mode == cell.ModeStaged || l.Mode == cell.ModeStandby
 }
 
-// wantAll asks for the digests of all lanes that are to have one. The caller holds mu.
-func (s *Server) wantAll() {
-	for i := range s.state.TenantCount() {
-		for _, c := range cell.Classes() {
-			if l := s.state.TenantAt(i).Lane(c); digested(l) {
-				s.survey.want(l.ID)
-			}
-		}
-	}
-}
-
 // needs returns the operations of a tenant's jobs that have not ended, or ended lately, as they were lately.
 func (s *Server) needs(ctx context.Context, tenant cell.TenantID) []string {
 	now := time.Now()

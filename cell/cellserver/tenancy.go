@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -71,6 +72,7 @@ func organizationOf(m *fairleadv1.OrganizationPromise) cell.OrganizationPolicy {
 func tenantOf(field string, m *fairleadv1.TenantPromise) (cell.TenantPolicy, error) {
 	terms, err := cell.ParseTerms(field+".terms", m.GetTerms())
 	pauses, bad := pausesOf(field+".pauses", m.GetPauses())
+	quotas, badQuota := cell.ParseQuotas(field+".quotas", m.GetQuotas())
 	return cell.TenantPolicy{
 		Tenant: cell.TenantID(m.GetTenant()), Organization: cell.OrganizationID(m.GetOrganization()), Weight: cell.Weight(m.GetWeight()),
 		Reservation: [2]cell.Rate{cell.Rate(m.GetReservationInteractive()), cell.Rate(m.GetReservationBatch())},
@@ -78,8 +80,8 @@ func tenantOf(field string, m *fairleadv1.TenantPromise) (cell.TenantPolicy, err
 		Credit:      cell.Credit{Max: cell.Cost(m.GetCreditMax()), Refill: cell.Rate(m.GetCreditRefill()), Extra: cell.Rate(m.GetCreditExtra())},
 		RunningMax:  m.GetRunningMax(), Starts: cell.StartRate{Jobs: m.GetStartsJobs(), Per: m.GetStartsPer().AsDuration()},
 		BacklogJobsMax: m.GetBacklogJobsMax(), BacklogBytesMax: m.GetBacklogBytesMax(), Groups: m.GetGroups(), Epoch: cell.Epoch(m.GetEpoch()),
-		Terms: terms.Onto(cell.Terms{}), Pauses: pauses,
-	}, cmpOr(err, bad)
+		Terms: terms.Onto(cell.Terms{}), Pauses: pauses, Quotas: quotas,
+	}, cmp.Or(err, bad, badQuota)
 }
 
 func pausesOf(field string, ms []*fairleadv1.TenantPause) (cell.Pauses, error) {
@@ -110,14 +112,9 @@ func (h Tenancy) MeasureDemand(ctx context.Context, req *fairleadv1.MeasureDeman
 
 func (h Tenancy) measure(ctx context.Context, req *fairleadv1.MeasureDemandRequest) (*fairleadv1.MeasureDemandResponse, error) {
 	s := h.server
-	size := int(req.GetPageSize())
-	if size == 0 {
-		size = measurePageDefault
-	}
-	if size < 1 || size > measurePageMax {
-		return nil, &cell.FieldError{
-			Field: "page_size", Problem: fmt.Sprintf("is %d, outside 1 to %d", size, measurePageMax), Remedy: "give one inside",
-		}
+	size, err := within("page_size", req.GetPageSize(), measurePageDefault, measurePageMax)
+	if err != nil {
+		return nil, err
 	}
 	if !s.Leading() {
 		return nil, ErrNotLeading

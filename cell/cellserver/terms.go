@@ -3,6 +3,7 @@ package cellserver
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
@@ -16,15 +17,9 @@ type knownTerms struct {
 	results atomic.Bool // some tenant has had a bound of its own on results
 }
 
-// refill takes the terms of every tenant from the state, which the caller guards.
-func (k *knownTerms) refill(state *engine.State) {
+func (k *knownTerms) forget() {
 	k.of.Clear()
 	k.results.Store(false)
-	for i := range state.TenantCount() {
-		if t := state.TenantAt(i); t.Policy.Terms != (cell.Terms{}) {
-			k.note(t)
-		}
-	}
 }
 
 func (k *knownTerms) note(t *engine.Tenant) {
@@ -41,12 +36,12 @@ func (k *knownTerms) note(t *engine.Tenant) {
 
 // noteTerms takes the terms of tenants whose policies may have changed.
 func (s *Server) noteTerms(policies ...cell.TenantPolicy) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
 	for _, p := range policies {
+		s.mu.RLock() // for each by itself: there may be hundreds
 		if t := s.state.Tenant(p.Tenant); t != nil {
 			s.terms.note(t)
 		}
+		s.mu.RUnlock()
 	}
 }
 
@@ -59,12 +54,12 @@ func (s *Server) Terms(tenant cell.TenantID) cell.Terms {
 
 // admitOf returns the bounds of the tenant's jobs: its own terms stand in place of the cell's.
 func (s *Server) admitOf(tenant cell.TenantID) admit.Limits {
-	l := s.cfg.Admit
-	known, _ := s.terms.of.Load(tenant)
-	if terms, ok := known.(cell.Terms); ok {
-		l.PayloadBytesMax = int(terms.Or(cell.TermPayloadBytesMax, int64(l.PayloadBytesMax)))
-		l.ResultBytesMax = int(terms.Or(cell.TermResultBytesMax, int64(l.ResultBytesMax)))
-	}
+	l, terms := s.cfg.Admit, s.Terms(tenant)
+	l.PayloadBytesMax = int(admit.Enforced(&terms, cell.LimitPayloadBytes,
+		terms.Of(cell.TermPayloadBytesMax), int64(l.PayloadBytesMax)))
+	l.ResultBytesMax = int(admit.Enforced(&terms, cell.LimitResultBytes,
+		terms.Of(cell.TermResultBytesMax), int64(l.ResultBytesMax)))
+	l.Retention = time.Duration(terms.Of(cell.TermRetention)) * time.Second
 	return l
 }
 
@@ -78,6 +73,7 @@ func (s *Server) checkResult(id cell.JobID, result *engine.Payload) error {
 		s.mu.RUnlock()
 		if j != nil {
 			limits = s.admitOf(j.Lane.ID.Tenant)
+			s.countResult(j.Lane.ID.Tenant, len(result.Data), limits.ResultBytesMax)
 		}
 	}
 	return limits.Result("success.result", result)

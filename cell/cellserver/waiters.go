@@ -8,8 +8,20 @@ import (
 
 // watcher is one who waits for the end of a job, and perhaps for its next failed attempt.
 type watcher struct {
-	done     chan struct{} // closed when it has come
+	done     chan struct{} // receives when it has come
 	failures bool
+}
+
+func newWatcher(failures bool) *watcher {
+	return &watcher{done: make(chan struct{}, 1), failures: failures}
+}
+
+// wake may be called again: one watcher can wait for many jobs.
+func (w *watcher) wake() {
+	select {
+	case w.done <- struct{}{}:
+	default:
+	}
 }
 
 // waiters is who waits for something of jobs, by the lane: what happens to a lane ends the waits of its jobs alone.
@@ -40,7 +52,7 @@ func (w waiters) end(lane cell.Lane, id cell.JobID) {
 		return
 	}
 	for _, one := range of[id] {
-		close(one.done)
+		one.wake()
 	}
 	delete(of, id)
 	w.tidy(lane, id)
@@ -54,7 +66,7 @@ func (w waiters) fail(lane cell.Lane, id cell.JobID) {
 	}
 	of[id] = slices.DeleteFunc(of[id], func(one *watcher) bool {
 		if one.failures {
-			close(one.done)
+			one.wake()
 		}
 		return one.failures
 	})

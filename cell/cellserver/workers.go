@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,8 @@ func (h Workers) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fair
 	var away notice
 	s.whereHeld(&away, p.Session.Tenant, p.Held)
 	away.tell(ctx)
-	return &fairleadv1.LeaseResponse{Leases: leasesTo(leases), Session: p.Session.Name}, nil
+	resp := &fairleadv1.LeaseResponse{Session: p.Session.Name}
+	return resp, addLeases(ctx, resp, leases)
 }
 
 // poll checks a worker's request, and returns it as the leader takes it.
@@ -73,34 +75,17 @@ func (s *Server) poll(ctx context.Context, req *fairleadv1.LeaseRequest) (*leade
 	if p.Worker == "" {
 		p.Worker = p.Session.Name
 	}
-	checks := []func() error{
-		func() error { return cell.CheckID("session", p.Session.Name) },
-		func() error { return cell.CheckID("worker", p.Worker) },
-		func() error { return admit.Room("slots", p.Slots, 1) },
-		func() error { return admit.Room("prefetch", p.Prefetch, 0) },
-		func() error { return admit.Room("max_jobs", int64(p.Want), 1) },
-	}
-	for _, check := range checks {
-		if err := check(); err != nil {
-			return nil, err
-		}
-	}
-	if err := pollOffer(p, caller, req); err != nil {
-		return nil, err
-	}
-	group, err := cell.CheckWorkerGroup("group", int64(req.GetGroup()))
-	if err != nil {
-		return nil, err
-	}
-	p.Group = group
-	if err := pollClasses(p, req); err != nil {
-		return nil, err
-	}
-	if err := s.pollTimes(p, req); err != nil {
-		return nil, err
-	}
-	p.Held, err = refsOf("held", req.GetHeld())
-	return p, err
+	group, badGroup := cell.CheckWorkerGroup("group", int64(req.GetGroup()))
+	held, badHeld := refsOf("held", req.GetHeld())
+	p.Group, p.Held = group, held
+	return p, cmp.Or(
+		cell.CheckID("session", p.Session.Name),
+		cell.CheckID("worker", p.Worker),
+		admit.Room("slots", p.Slots, 1),
+		admit.Room("prefetch", p.Prefetch, 0),
+		admit.Room("max_jobs", int64(p.Want), 1),
+		pollOffer(p, caller, req), badGroup, pollClasses(p, req), s.pollTimes(p, req), badHeld,
+	)
 }
 
 // pollOffer takes the operations that the worker offers and its key may lease.
@@ -167,7 +152,7 @@ func (h Workers) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fa
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	resp := &fairleadv1.ReportResponse{Leases: leasesTo(r.Leases), Results: make([]*fairleadv1.OutcomeResult, len(results))}
+	resp := &fairleadv1.ReportResponse{Results: make([]*fairleadv1.OutcomeResult, len(results))}
 	items := make([]fairleadv1.OutcomeResult, len(results))
 	var away notice
 	for i := range results {
@@ -184,7 +169,7 @@ func (h Workers) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fa
 	}
 	s.whereHeld(&away, r.Session.Tenant, r.Elsewhere)
 	away.tell(ctx)
-	return resp, nil
+	return resp, addLeases(ctx, resp, r.Leases)
 }
 
 // tellDelays says of the jobs that are put off how long that is.
@@ -249,14 +234,12 @@ func (s *Server) report(ctx context.Context, req *fairleadv1.ReportRequest) (*le
 	}
 	results := make([]engine.Result, n)
 	at := s.outcomes(r, req.GetOutcomes(), results)
-	for i, x := range req.GetExtensions() {
-		ref, err := refOf(x)
-		if err != nil {
-			return nil, nil, under(fmt.Sprintf("extensions[%d].", i), err)
-		}
-		r.Extensions = append(r.Extensions, ref)
+	var err error
+	if r.Extensions, err = refsOf("extensions", req.GetExtensions()); err != nil {
+		return nil, nil, err
 	}
-	reign := s.reigns.Load()
+	addProgress(r, req.GetExtensions())
+	leadership := s.leaderships.Load()
 	if err := s.do(ctx, &leader.Call{Report: r}); err != nil {
 		return nil, nil, err
 	}
@@ -273,7 +256,7 @@ func (s *Server) report(ctx context.Context, req *fairleadv1.ReportRequest) (*le
 	}
 	s.followStops(r)
 	if slices.ContainsFunc(results, func(x engine.Result) bool { return x.Err != nil }) {
-		return r, results, s.confirmRefusal(ctx, reign)
+		return r, results, s.confirmRefusal(ctx, leadership)
 	}
 	return r, results, nil
 }
@@ -300,24 +283,18 @@ func (s *Server) outcomes(r *leader.Report, all []*fairleadv1.Outcome, results [
 
 // outcome returns an outcome as the leader takes it. Its errors name fields as the outcome has them.
 func (s *Server) outcome(m *fairleadv1.Outcome) (leader.Outcome, error) {
-	var o leader.Outcome
-	var err error
-	if o.JobID, err = cell.ParseJobID("job_id", m.GetJobId()); err != nil {
-		return o, err
-	}
-	if o.Token, err = engine.ParseToken("token", m.GetToken()); err != nil {
-		return o, err
-	}
-	if o.RunTime, err = durationOf("run_time", m.GetRunTime()); err != nil {
-		return o, err
-	}
-	if o.Used, err = resourcesOf("resources", m.GetResources()); err != nil {
+	ref, badRef := refOf(m)
+	ran, badRan := durationOf("run_time", m.GetRunTime())
+	used, badUsed := resourcesOf("resources", m.GetResources())
+	o := leader.Outcome{JobID: ref.JobID, Token: ref.Token, RunTime: ran, Used: used}
+	err := cmp.Or(badRef, badRan, badUsed)
+	if err != nil {
 		return o, err
 	}
 	switch r := m.GetResult().(type) {
 	case *fairleadv1.Outcome_Success:
 		o.Kind = engine.OutcomeSuccess
-		if o.Result, err = payloadOf("success.result", r.Success.GetResult()); err != nil {
+		if o.Result, err = payloadOf("success.result", r.Success.GetResult(), nil); err != nil {
 			return o, err
 		}
 		err = s.checkResult(o.JobID, &o.Result)
@@ -355,7 +332,7 @@ func boundedDelay(field string, d time.Duration) (time.Duration, error) {
 	return d, nil
 }
 
-func refsOf(field string, refs []*fairleadv1.LeaseRef) ([]leader.LeaseRef, error) {
+func refsOf[T leaseName](field string, refs []T) ([]leader.LeaseRef, error) {
 	held := make([]leader.LeaseRef, 0, len(refs))
 	for i, x := range refs {
 		ref, err := refOf(x)
@@ -367,7 +344,7 @@ func refsOf(field string, refs []*fairleadv1.LeaseRef) ([]leader.LeaseRef, error
 	return held, nil
 }
 
-// leaseName is what both LeaseRef and Extension are.
+// leaseName is what LeaseRef, Extension and Outcome have in common.
 type leaseName interface {
 	GetJobId() string
 	GetToken() string
@@ -380,38 +357,4 @@ func refOf(x leaseName) (leader.LeaseRef, error) {
 	}
 	token, err := engine.ParseToken("token", x.GetToken())
 	return leader.LeaseRef{JobID: id, Token: token}, err
-}
-
-func leasesTo(leases []leader.Leased) []*fairleadv1.JobLease {
-	if len(leases) == 0 {
-		return nil
-	}
-	out := make([]*fairleadv1.JobLease, len(leases))
-	items := make([]fairleadv1.JobLease, len(leases))
-	var execution, duration lastDuration
-	for i := range leases {
-		le, m := &leases[i], &items[i]
-		m.JobId, m.Token, m.Attempt = le.JobID.String(), le.Token.String(), le.Attempt
-		m.Tenant, m.Class, m.Operation = string(le.Lane.Tenant), classTo(le.Lane.Class), string(le.Spec.Operation)
-		m.Payload, m.Labels, m.Traceparent = payloadTo(&le.Spec.Payload), labelsTo(le.Spec.Labels), le.Spec.Traceparent
-		m.AttemptsMax, m.AttemptsFailed = le.Spec.Retry.AttemptsMax, le.Failed
-		m.CreateTime, m.NotBefore, m.Deadline = timeTo(le.Created), timeTo(le.Spec.NotBefore), timeTo(le.Spec.Deadline)
-		m.ExecutionTimeout, m.LeaseDuration = execution.to(le.Spec.ExecutionTimeout), duration.to(le.Duration)
-		out[i] = m
-	}
-	return out
-}
-
-// lastDuration makes one message of durations that follow each other and are the same, as those of an answer mostly are. Nothing changes an
-// answer.
-type lastDuration struct {
-	of      time.Duration
-	message *durationpb.Duration
-}
-
-func (l *lastDuration) to(d time.Duration) *durationpb.Duration {
-	if l.of != d {
-		l.of, l.message = d, durationTo(d)
-	}
-	return l.message
 }

@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -84,7 +85,7 @@ func (f *fakeLog) run() {
 		f.mu.Unlock()
 		if !is.dropped {
 			f.index++
-			f.apply(f.index, p.data)
+			f.apply(f.index, bytes.Clone(p.data)) // a log may read it back from its files
 		}
 		p.err = is.err
 		close(p.done)

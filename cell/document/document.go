@@ -38,6 +38,9 @@ func (f *Fault) Error() string {
 	if f.Remedy != "" {
 		s += ": " + f.Remedy
 	}
+	if f.File == "" {
+		return s
+	}
 	if f.Line == 0 {
 		return f.File + ": " + s
 	}
@@ -108,28 +111,54 @@ func (r *Reader) Line(path string) (int, bool) {
 	return line, ok
 }
 
+// ForgetLines is called between documents, whose paths are the same.
+func (r *Reader) ForgetLines() { r.lines = make(map[string]int) }
+
 // Root returns the root of a text's only document, or nil after a fault. An empty text is an empty
 // mapping. A text of more than bytesMax bytes is refused before it is read.
 func (r *Reader) Root(text []byte, bytesMax int) *yaml.Node {
+	documents, ok := r.documents(text, bytesMax)
+	switch {
+	case !ok:
+		return nil
+	case len(documents) == 0:
+		return &yaml.Node{Kind: yaml.MappingNode, Line: 1}
+	case len(documents) > 1:
+		r.Fault(documents[1].Line, "", "there is a second document", "leave one")
+	}
+	return documents[0].Content[0]
+}
+
+// Roots is Root for a text that may have any number of documents.
+func (r *Reader) Roots(text []byte, bytesMax int) []*yaml.Node {
+	roots, _ := r.documents(text, bytesMax)
+	for i, document := range roots {
+		roots[i] = document.Content[0]
+	}
+	return roots
+}
+
+func (r *Reader) documents(text []byte, bytesMax int) (documents []*yaml.Node, ok bool) {
 	if len(text) > bytesMax {
 		r.Fault(0, "", fmt.Sprintf("has %d bytes, of at most %d", len(text), bytesMax),
 			"leave out what is as the defaults are, or use several files")
-		return nil
+		return nil, false
 	}
 	text = textfile.Decode(text)
-	var root, second yaml.Node
 	d := yaml.NewDecoder(bytes.NewReader(text))
-	if err := d.Decode(&root); err != nil && !errors.Is(err, io.EOF) {
-		r.syntax(err, text)
-		return nil
+	for {
+		var next yaml.Node
+		switch err := d.Decode(&next); {
+		case errors.Is(err, io.EOF):
+			return documents, true
+		case err != nil:
+			r.syntax(err, text)
+			return nil, false
+		// Templates often end with a separator, which begins an empty document.
+		case len(next.Content) > 0 && next.Content[0].Tag != "!!null":
+			documents = append(documents, &next)
+		}
 	}
-	if err := d.Decode(&second); !errors.Is(err, io.EOF) {
-		r.Fault(second.Line, "", "there is a second document", "leave one")
-	}
-	if len(root.Content) == 0 {
-		return &yaml.Node{Kind: yaml.MappingNode, Line: 1}
-	}
-	return root.Content[0]
 }
 
 // syntax adds what the decoder says of a text that is not YAML, which has its line in words, and
@@ -172,8 +201,9 @@ func (r *Reader) Mapping(n *yaml.Node, at string, keys ...Key) bool {
 		return false
 	}
 	seen := make(map[string]bool)
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		name, value := n.Content[i], n.Content[i+1]
+	content := r.merged(n, at)
+	for i := 0; i+1 < len(content); i += 2 {
+		name, value := content[i], content[i+1]
 		path := Under(at, name.Value)
 		known := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name.Value })
 		switch {

@@ -1,5 +1,7 @@
 package drr
 
+import "math"
+
 // rise brings an account that is not filed to the present. One in debt keeps its place. In any other, what was left of
 // the deficit has ended with its round; but what other sets have charged meanwhile first uses up the rounds that have
 // passed here, or a flow could escape it by leaving this set for an instant.
@@ -42,8 +44,22 @@ func (w *wheel[T]) debit(e *entry[T], cost int64) {
 	if e.d > 0 {
 		return
 	}
-	filed := w.lift(e)
-	e.forward(e.rho, w.now+RoundsAheadMax, f.quantum())
+	w.yield(e, w.now+RoundsAheadMax)
+}
+
+// yieldMemory is over about how many of a flow's turns entry.yielded is summed.
+const yieldMemory = 64
+
+// yield files an account that has spent its deficit further on, but not beyond the last round. It
+// counts the rounds, which bound what a refund can leave the flow to spend. The count starts anew
+// wherever debt may be forgiven: when the flow leaves, and when it is served alone.
+func (w *wheel[T]) yield(e *entry[T], last int64) {
+	filed, from := w.lift(e), e.rho
+	e.forward(from, last, e.flow.quantum())
+	if filed {
+		kept := int64(e.yielded - e.yielded/yieldMemory)
+		e.yielded = uint32(min(kept+e.rho-from, math.MaxUint32))
+	}
 	w.drop(e, filed)
 }
 
@@ -55,16 +71,17 @@ func (w *wheel[T]) credit(e *entry[T], delta int64) {
 }
 
 // back brings an account whose deficit is more than a quantum forward by whole quanta, at most to the present.
+// Of the rest it keeps only what it has paid for by waiting: debt that was forgiven is not refunded.
 func (w *wheel[T]) back(e *entry[T]) {
 	q := e.flow.quantum()
-	if e.d <= q || e.rho <= w.now {
-		return
+	if e.d > q && e.rho > w.now {
+		steps := min((e.d-1)/q, e.rho-w.now)
+		filed := w.lift(e)
+		e.rho -= steps
+		e.d -= steps * q
+		w.drop(e, filed)
 	}
-	steps := min((e.d-1)/q, e.rho-w.now)
-	filed := w.lift(e)
-	e.rho -= steps
-	e.d -= steps * q
-	w.drop(e, filed)
+	e.d = min(e.d, mul(1+int64(e.yielded), q))
 }
 
 // advance moves the flow's total and what this set has seen of it together, so that a total held at an end of its
@@ -108,9 +125,7 @@ func (w *wheel[T]) catchUp(e *entry[T]) bool {
 		w.back(e)
 		return false
 	}
-	filed := w.lift(e)
-	e.forward(e.rho, e.rho+f.foreignRoundsMax(), f.quantum())
-	w.drop(e, filed)
+	w.yield(e, e.rho+f.foreignRoundsMax())
 	return true
 }
 

@@ -26,6 +26,7 @@ func (r *Ring[T]) Deactivate(f *Flow[T], set SetID) {
 		return
 	}
 	w.unfile(e)
+	e.yielded = 0
 }
 
 // Next returns the flow that the set's servers should serve next, or false if none is active. It does not charge: the

@@ -20,7 +20,9 @@
 // which shrinks by one quantum per round: a pause does not erase what was overspent. While servers are free because
 // nobody waits, [Ring.Idle] turns the rounds of empty rings, so that nobody is punished for what harmed nobody.
 //
-// A cost that turns out different is settled on the same account by [Ring.Settle].
+// A cost that turns out different is settled on the same account by [Ring.Settle]. A refund
+// cancels debt, and makes up for rounds that the flow has lately left to others. The rest of it is
+// dropped: that debt was forgiven, and giving it back too would put the flow before everybody.
 //
 // # Offer sets
 //

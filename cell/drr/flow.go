@@ -62,6 +62,7 @@ type entry[T any] struct {
 	seen       int64     // how much of the flow's S this set has charged to d
 	pos        int32     // index in the far heap
 	life       uint32    // which life of the set the account is from: closing a set ends it
+	yielded    uint32    // rounds that its latest charges made it leave to others; see yield
 	set        SetID
 	place      place
 }

@@ -38,6 +38,7 @@ type modelFlow struct {
 
 type modelEntry struct {
 	rho, d, seen int64
+	yielded      int64
 	active       bool
 	filed        int
 }
@@ -75,6 +76,15 @@ func (m *model) forward(e *modelEntry, qw, limit int64) {
 	}
 }
 
+// yield is forward for a charge: a flow that waits remembers the rounds.
+func (m *model) yield(e *modelEntry, qw, limit int64) {
+	from := e.rho
+	m.forward(e, qw, limit)
+	if e.active {
+		e.yielded += e.rho - from - e.yielded/64
+	}
+}
+
 // entry is the flow's account, brought to the present.
 func (m *model) entry(f *modelFlow, set drr.SetID) *modelEntry {
 	now := m.now[m.ring(f, set)]
@@ -108,7 +118,7 @@ func (m *model) activate(f *modelFlow, set drr.SetID) {
 
 func (m *model) deactivate(f *modelFlow, set drr.SetID) {
 	if e := f.sets[set]; e != nil {
-		e.active = false
+		e.active, e.yielded = false, 0
 	}
 }
 
@@ -139,7 +149,7 @@ func (m *model) next(set drr.SetID) *modelFlow {
 		}
 		e := f.sets[set]
 		m.turn(r, f, e)
-		if refiles == 4 {
+		if refiles == 4 || e.seen == f.charged {
 			return f
 		}
 		e.d -= f.charged - e.seen
@@ -148,7 +158,7 @@ func (m *model) next(set drr.SetID) *modelFlow {
 			m.back(f, set, e)
 			return f
 		}
-		m.forward(e, m.qw(f.weight), e.rho+m.foreignMax(f))
+		m.yield(e, m.qw(f.weight), e.rho+m.foreignMax(f))
 		m.file(e)
 	}
 }
@@ -167,7 +177,7 @@ func (m *model) charge(f *modelFlow, set drr.SetID, cost int64) {
 	}
 	e.d -= cost
 	if e.d <= 0 {
-		m.forward(e, m.qw(f.weight), 1<<62)
+		m.yield(e, m.qw(f.weight), 1<<62)
 		m.file(e)
 	}
 }
@@ -194,6 +204,9 @@ func (m *model) waiting(r modelRing) int {
 // the head's debt is eight of its largest charges.
 func (m *model) turn(r modelRing, f *modelFlow, head *modelEntry) {
 	alone := m.waiting(r) == 1
+	if alone {
+		head.yielded = 0
+	}
 	for m.now[r] < head.rho {
 		if alone && m.due[r] <= 0 && head.rho-m.now[r] <= 8*f.largest/m.qw(f.weight) {
 			break
@@ -219,6 +232,7 @@ func (m *model) back(f *modelFlow, set drr.SetID, e *modelEntry) {
 		e.rho--
 		moved = true
 	}
+	e.d = min(e.d, (1+e.yielded)*m.qw(f.weight))
 	if moved {
 		m.file(e)
 	}

@@ -148,6 +148,7 @@ func (w *wheel[T]) turn(e *entry[T]) {
 		w.now = e.rho
 	} else {
 		w.now = min(e.rho, max(add(w.now, w.due), e.rho-e.flow.rounds(LoneDebtMax)))
+		e.yielded = 0
 	}
 	w.due = 0
 }

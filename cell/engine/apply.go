@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"container/heap"
 	"fmt"
 	"math"
 	"strings"
@@ -33,6 +32,8 @@ type Result struct {
 	State JobState
 	// Duplicate says that the fact had been applied before, and nothing changed.
 	Duplicate bool
+	// Sidelined says that the job of a submission is in its lower lane.
+	Sidelined bool
 	// Index is that of the entry that did what was asked of a lane, or had done it before.
 	Index uint64
 	// Cursor is the lane's, of an import.
@@ -45,12 +46,19 @@ type Result struct {
 
 // Apply brings the state up to an entry of the log. The index must rise from call to call. It never fails: a fact that does not fit is
 // refused in its result.
-func (s *State) Apply(index uint64, e *Entry) Applied {
+func (s *State) Apply(index uint64, e *Entry) Applied { return s.ApplyObserved(index, e, nil) }
+
+// ApplyObserved is Apply with an observer, which may be nil and must not change the state.
+func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied {
 	s.index = index
 	s.time = max(s.time, e.Time)
+	s.applyUsages(e)
 	a := Applied{Results: make([]Result, len(e.Facts))}
 	for i, f := range e.Facts {
 		a.Results[i] = s.applyFact(f, &a)
+		if r := &a.Results[i]; observe != nil && r.Err == nil && !r.Duplicate {
+			observe(f, s.observed(r, &a))
+		}
 	}
 	s.applyAccounts(e)
 	s.applyShares()
@@ -182,13 +190,10 @@ func (s *State) newTenant(id cell.TenantID, mode cell.Mode) *Tenant {
 	for _, c := range cell.Classes() {
 		l := &Lane{
 			ID: cell.Lane{Tenant: id, Class: c}, Tenant: t, Mode: mode, written: s.generation,
-			keeper: -1, timed: -1, keying: [2]int{-1, -1},
 		}
 		t.lanes[c.Index()] = l
 		s.lanes = append(s.lanes, l)
-		if l.serves() {
-			heap.Push(&s.keepers, l)
-		}
+		s.keepers.Place(l, l.serves())
 	}
 	s.tenants[id] = t
 	return t
@@ -218,7 +223,7 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	s.accepted++
 	j := &Job{
 		ID: f.ID, Seq: s.accepted, Lane: l, Spec: f.Spec, BodyHash: f.BodyHash, Created: s.time, WakeAt: f.Spec.NotBefore,
-		State: Ready, timer: -1,
+		State: Ready, packed: f.Packed, Progress: &s.noProgress,
 	}
 	if j.WakeAt > s.time {
 		j.State = Delayed
@@ -228,13 +233,13 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	if f.Spec.Key != "" {
 		s.takeKey(l, hash, j)
 	}
-	return Result{JobID: j.ID, State: j.State}
+	return Result{JobID: j.ID, State: j.State, Sidelined: j.Spec.Sidelined}
 }
 
 // insert puts a job that is new to this State into every index; accepted says that it is new to the cell, too.
 func (s *State) insert(j *Job, accepted bool) {
 	j.written = s.generation // a snapshot under way does not have it: it is not part of that state
-	j.position = len(s.all)
+	j.position = int32(len(s.all))
 	s.all = append(s.all, j)
 	s.jobs[j.ID] = j
 	j.Lane.list.put(j.Seq, j)
@@ -302,7 +307,7 @@ func (s *State) repeated(f *SubmitFact, r *keyRecord) Result {
 	}
 	res := Result{JobID: r.job, Duplicate: true}
 	if j := s.jobs[r.job]; j != nil {
-		res.State = j.State
+		res.State, res.Sidelined = j.State, j.Spec.Sidelined
 	}
 	return res
 }
@@ -334,10 +339,10 @@ func (s *State) checkBacklog(l *Lane, bytes int64, x Extra) error {
 // bounds returns what each of the tenant's lanes may hold.
 func (t *Tenant) bounds(limits Limits) (jobs, bytes int64) {
 	jobs, bytes = limits.LiveJobsMax, limits.LiveBytesMax
-	if t.Policy.BacklogJobsMax > 0 {
+	if t.Policy.BacklogJobsMax > 0 && !t.Policy.Terms.Observes(cell.LimitBacklogJobs) {
 		jobs = min(jobs, t.Policy.BacklogJobsMax)
 	}
-	if t.Policy.BacklogBytesMax > 0 {
+	if t.Policy.BacklogBytesMax > 0 && !t.Policy.Terms.Observes(cell.LimitBacklogBytes) {
 		bytes = min(bytes, t.Policy.BacklogBytesMax)
 	}
 	return jobs, bytes
@@ -358,6 +363,7 @@ func (s *State) applyGrant(f *GrantFact) Result {
 		return Result{JobID: j.ID, State: j.State, Err: &StateError{JobID: j.ID, State: j.State, Asked: eventGrant.String()}}
 	}
 	s.move(j, eventGrant, false)
+	s.ownProgress(j)
 	j.Attempt++
 	j.LeasedAt = s.time
 	j.LastOutcome = OutcomeNone
@@ -457,6 +463,7 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 	j.Used, j.Ran = addResources(j.Used, f.Used), max(f.Ran, 0)
 	if f.Kind.Teaches() && !j.Lease.Private {
 		s.learn(j.Lane.Tenant, j.Spec.Operation, f.Charged)
+		s.settleUsage(j, f.Charged)
 	}
 	if len(f.Error) > 0 {
 		j.Error = cutText(f.Error, s.limits.ErrorBytesMax)
@@ -509,14 +516,8 @@ func cutText(text string, n int) string {
 	return strings.Clone(text[:n])
 }
 
-// PrecheckOutcome returns what an outcome would come to: a refusal, a duplicate of what was applied before, or a result without either,
-// which says that the outcome would be taken.
-func (s *State) PrecheckOutcome(f *OutcomeFact) Result {
-	_, r := s.CheckOutcome(f)
-	return r
-}
-
-// CheckOutcome is PrecheckOutcome, and returns the job too, nil when there is none.
+// CheckOutcome returns an outcome's job, nil when there is none, and what the outcome would come to:
+// a refusal, a duplicate, or a result without either, which says that it would be taken.
 func (s *State) CheckOutcome(f *OutcomeFact) (*Job, Result) {
 	j := s.jobs[f.ID]
 	if j == nil {
@@ -648,6 +649,7 @@ func (s *State) moveDisarmed(j *Job, e jobEvent, waits bool) {
 func (s *State) end(j *Job, e jobEvent, a *Applied) {
 	s.touch(j)
 	s.disarm(j)
+	s.ownProgress(j)
 	s.ended++
 	j.Finished = s.time
 	s.moveDisarmed(j, e, false)
@@ -661,7 +663,7 @@ func (s *State) end(j *Job, e jobEvent, a *Applied) {
 // countState adds n, 1 or -1, to the counters of the job's state.
 func (s *State) countState(j *Job, n int64) {
 	s.counts[j.State] += n
-	j.Lane.counts[j.State] += n
+	j.Lane.addState(j, n)
 	if s.inspection != nil {
 		s.inspection.follow(j, n, true)
 	}
@@ -681,12 +683,12 @@ func (s *State) count(j *Job, n int64) {
 		b := n * j.finishedBytes()
 		l.finishedJobs += n
 		l.finishedBytes += b
-		if l.keeper < 0 {
+		if !l.serves() {
 			s.resting += b
 			return
 		}
 		s.finishedBytes += b
-		heap.Fix(&s.keepers, l.keeper)
+		s.keepers.Fix(l)
 		return
 	}
 	b := n * j.Bytes()

@@ -14,53 +14,33 @@ func (s *State) Check() error {
 	for i, j := range s.all {
 		c.job(i, j)
 	}
-	if len(s.all) != len(s.jobs) {
-		c.fault("%d jobs in the walk, %d by id", len(s.all), len(s.jobs))
-	}
-	var live, bytes, finished, resting, keys int64
+	var total laneSums
+	var finished, keys int64
 	open := 0
-	var counts [jobStates]int64
 	for _, l := range s.Lanes() {
 		c.lane(l)
-		for st, n := range l.counts {
-			counts[st] += n
-		}
-		live += l.liveJobs
-		bytes += l.liveBytes
+		total.plus(l.laneSums)
 		if l.serves() {
 			finished += l.finishedBytes
 			open++
-		} else {
-			resting += l.finishedBytes
 		}
 		keys += int64(len(l.keys))
 	}
+	c.total(&total)
 	if 2*len(s.tenants) != len(s.lanes) {
 		c.fault("%d lanes of %d tenants", len(s.lanes), len(s.tenants))
 	}
 	c.tenants()
 	c.organizations()
-	if counts != s.counts {
-		c.fault("the cell counts %d jobs by state, its lanes %d", s.counts, counts)
-	}
-	if live != s.liveJobs || bytes != s.liveBytes {
-		c.fault("the cell counts %d live jobs of %d bytes, its lanes %d of %d", s.liveJobs, s.liveBytes, live, bytes)
-	}
-	if finished != s.finishedBytes || resting != s.resting || len(s.keepers) != open {
-		c.fault("the cell counts %d bytes of ended jobs in %d open lanes, its %d open lanes %d; and %d in the others, which have %d", s.finishedBytes,
-			len(s.keepers), open, finished, s.resting, resting)
-	}
-	for i, l := range s.keepers {
-		if l.keeper != i || i > 0 && s.keepers.Less(i, (i-1)/2) {
-			c.fault("lane %v is out of place among those that keep ended jobs", l.ID)
-		}
+	if finished != s.finishedBytes || len(s.keepers) != open {
+		c.fault("the cell counts %d bytes of ended jobs in %d open lanes, its %d open lanes %d",
+			s.finishedBytes, len(s.keepers), open, finished)
 	}
 	if keys != s.keyRecords {
 		c.fault("the cell counts %d keys, its lanes have %d", s.keyRecords, keys)
 	}
 	c.keys()
 	c.lists()
-	c.timers()
 	c.moves()
 	return errors.Join(c.faults...)
 }
@@ -76,11 +56,12 @@ type checker struct {
 // keySums is what the counts of a concurrency key should be, by class.
 type keySums struct{ live, held [2]int64 }
 
-// laneSums is what a lane's counters should be.
+// laneSums are a lane's counters.
 type laneSums struct {
 	counts                      [jobStates]int64
 	liveJobs, liveBytes         int64
 	finishedJobs, finishedBytes int64
+	sidelined                   sidelined
 }
 
 func (c *checker) fault(format string, args ...any) {
@@ -90,7 +71,7 @@ func (c *checker) fault(format string, args ...any) {
 }
 
 func (c *checker) job(i int, j *Job) {
-	if j.position != i {
+	if int(j.position) != i {
 		c.fault("%v at %d: position %d", j.ID, i, j.position)
 	}
 	if !j.State.Valid() {
@@ -110,11 +91,14 @@ func (c *checker) job(i int, j *Job) {
 // record checks what is so of one job whatever becomes of others.
 func (c *checker) record(j *Job) {
 	s := c.state
-	if s.jobs[j.ID] != j || j.gone || j.position >= len(s.all) || s.all[j.position] != j {
+	if s.jobs[j.ID] != j || j.gone || int(j.position) >= len(s.all) || s.all[j.position] != j {
 		c.fault("%v is lost at position %d, gone %v", j.ID, j.position, j.gone)
 	}
-	if (j.timerAt() != 0) != (j.timer >= 0) || (j.timer >= 0 && (j.timer >= len(j.Lane.timers) || j.Lane.timers[j.timer] != j)) {
+	if j.due != j.timerAt() || !placed(j.Lane.timers, j, j.due != 0) {
 		c.fault("%v, which is %v, has timer %d and is due at %d", j.ID, j.State, j.timer, j.timerAt())
+	}
+	if j.Progress == &s.noProgress && !j.untried() {
+		c.fault("%v, which is %v, shares its progress with other jobs", j.ID, j.State)
 	}
 	if j.State == Leased && j.Lease.Token.Attempt != j.Attempt {
 		c.fault("%v is leased for attempt %d of %d", j.ID, j.Lease.Token.Attempt, j.Attempt)
@@ -235,8 +219,12 @@ func (c *checker) lane(l *Lane) {
 	if want == nil {
 		want = &laneSums{}
 	}
-	if have := l.sums(); have != *want {
-		c.fault("lane %v counts %+v, its jobs come to %+v", l.ID, have, *want)
+	c.sums(l, *want)
+	c.place(l)
+	for i, j := range l.timers {
+		if int(j.timer) != i || j.gone || j.Lane != l {
+			c.fault("timer %d of %v is that of %v, which has timer %d", i, l.ID, j.ID, j.timer)
+		}
 	}
 	var jobs int64
 	var seq uint64
@@ -266,25 +254,12 @@ func (c *checker) keys() {
 	s := c.state
 	var listed, live int64
 	for _, l := range s.lanes {
-		checkOrder(c, l, "keys", &l.window)
+		checkOrder(c, l, "keys", &l.window.order)
 		for number, r := range l.window.all {
 			listed++
 			c.key(l, number, r)
 		}
-		for _, among := range s.keysOf(l) {
-			keys, at := among.of(l), *among.at(l)
-			if in := l.serves() && keys.len() > 0; in != (at >= 0) || in && among.lanes[at] != l {
-				c.fault("lane %v has %d keys of ended jobs, and is at %d of those with such", l.ID, keys.len(), at)
-			}
-		}
 		c.brief(l)
-	}
-	for k := range s.keyed {
-		for i := range s.keyed[k].lanes {
-			if i > 0 && s.keyed[k].Less(i, (i-1)/2) {
-				c.fault("lane %d has a key that expires before those of the lane above it", i)
-			}
-		}
 	}
 	for _, j := range s.all {
 		if j.key != nil {
@@ -298,7 +273,7 @@ func (c *checker) keys() {
 
 // brief checks that the lane's brief keys are those of its keys that are.
 func (c *checker) brief(l *Lane) {
-	checkOrder(c, l, "brief keys", &l.brief)
+	checkOrder(c, l, "brief keys", &l.brief.order)
 	brief := 0
 	for _, r := range l.window.all {
 		if r.brief {
@@ -365,29 +340,6 @@ func (c *checker) lists() {
 	}
 }
 
-// timers checks that every job's is where it belongs, and that open lanes, and no others, stand by their first.
-func (c *checker) timers() {
-	s := c.state
-	for _, l := range s.lanes {
-		for i, j := range l.timers {
-			if j.timer != i || j.due != j.timerAt() || j.Lane != l {
-				c.fault("timer %d of %v is that of %v, which thinks it has timer %d", i, l.ID, j.ID, j.timer)
-			}
-			if i > 0 && l.timers.Less(i, (i-1)/2) {
-				c.fault("timer %d of %v is due before the one above it", i, l.ID)
-			}
-		}
-		if in := l.serves() && len(l.timers) > 0; in != (l.timed >= 0) || in && s.timing[l.timed] != l {
-			c.fault("lane %v has %d timers, and is at %d of those with timers", l.ID, len(l.timers), l.timed)
-		}
-	}
-	for i := range s.timing {
-		if i > 0 && s.timing.Less(i, (i-1)/2) {
-			c.fault("lane %d is due before the one above it", i)
-		}
-	}
-}
-
 // moves checks what lanes have that move: modes that may be, and changes of records that are, once each.
 func (c *checker) moves() {
 	if n := len(c.state.dirty); n > 0 {
@@ -395,9 +347,6 @@ func (c *checker) moves() {
 	}
 	tracked := 0
 	for _, l := range c.state.lanes {
-		if fault := l.contradicts(); fault != "" {
-			c.fault("lane %v %s", l.ID, fault)
-		}
 		if l.tracker != nil {
 			tracked++
 			c.tracker(l, l.tracker)

@@ -9,11 +9,15 @@ import (
 // entryVersion is the first byte of an entry. It changes only if the frame around the records does.
 const entryVersion = 1
 
-// The records of accounts, which are no Facts: they have no results.
+// The records that are no Facts: they have no results.
 const (
 	kindAccount             factKind = 100
 	kindTenantAccount       factKind = 101
 	kindOrganizationAccount factKind = 102
+	kindProposer            factKind = 103
+	kindSlots               factKind = 104
+	kindLateness            factKind = 110
+	kindUsage               factKind = 105
 )
 
 // AppendEntry appends e's bytes, as they go into the log, to dst: the version, the time, the number
@@ -23,6 +27,15 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 	signed(w, &e.Time)
 	n := uint64(e.records())
 	unsigned(w, &n)
+	if e.Proposer != 0 {
+		w.put(byte(kindProposer), (*proposer)(&e.Proposer))
+	}
+	if e.Slots != nil {
+		w.put(byte(kindSlots), e.Slots)
+	}
+	for i := range e.Lateness {
+		w.put(byte(kindLateness), &e.Lateness[i])
+	}
 	for _, f := range e.Facts {
 		w.put(byte(f.kind()), f)
 	}
@@ -34,6 +47,9 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 	}
 	for i := range e.OrganizationAccounts {
 		w.put(byte(kindOrganizationAccount), &e.OrganizationAccounts[i])
+	}
+	for i := range e.Usages {
+		w.put(byte(kindUsage), &e.Usages[i])
 	}
 	return w.b
 }
@@ -53,7 +69,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	var n uint64
 	unsigned(&r, &n)
 	r.valid(n <= uint64(len(r.b)/recordHeadBytes), "the entry is cut off")
-	body := &wire{reading: true}
+	body := &wire{reading: true, names: &names{}}
 	for range n {
 		kind, b, ok := r.next()
 		if !ok {
@@ -82,6 +98,17 @@ func DecodeEntry(b []byte) (*Entry, error) {
 // none. There will be up to n records.
 func (e *Entry) add(kind factKind, n uint64) record {
 	switch kind { //nolint:exhaustive // every other kind is a fact's
+	case kindProposer:
+		return (*proposer)(&e.Proposer)
+	case kindSlots:
+		e.Slots = &SlotCount{}
+		return e.Slots
+	case kindUsage:
+		e.Usages = append(e.Usages, UsageFact{})
+		return &e.Usages[len(e.Usages)-1]
+	case kindLateness:
+		e.Lateness = append(e.Lateness, Lateness{})
+		return &e.Lateness[len(e.Lateness)-1]
 	case kindAccount:
 		e.Accounts = append(e.Accounts, AccountFact{})
 		return &e.Accounts[len(e.Accounts)-1]
@@ -109,8 +136,8 @@ func newFact(kind factKind) Fact {
 		return &PolicyFact{}
 	case kindOrganization:
 		return &OrganizationFact{}
-	case kindSubmit:
-		return &SubmitFact{}
+	case kindSubmit, kindPackedSubmit:
+		return &SubmitFact{Packed: kind == kindPackedSubmit}
 	case kindOutcome:
 		return &OutcomeFact{}
 	case kindCancel:
@@ -135,10 +162,17 @@ func newFact(kind factKind) Fact {
 		return &WipeFact{}
 	case kindProve:
 		return &ProveFact{}
-	case kindAccount, kindTenantAccount, kindOrganizationAccount: // they are no facts: see add
+	case kindAccount, kindTenantAccount, kindOrganizationAccount, kindProposer, kindSlots, kindUsage,
+		kindLateness:
+		// see add
 	}
 	return nil
 }
+
+// proposer is Entry.Proposer as a record.
+type proposer uint64
+
+func (p *proposer) fields(w *wire) { w.fixed64((*uint64)(p)) }
 
 func (f *PolicyFact) fields(w *wire) {
 	w.policy(&f.Policy)
@@ -151,16 +185,13 @@ func (f *OrganizationFact) fields(w *wire) { w.organizationPolicy(&f.Policy) }
 
 func (f *SubmitFact) fields(w *wire) {
 	w.fixed(f.ID[:])
-	text(w, &f.Tenant)
+	name(w, &f.Tenant)
 	w.class(&f.Class)
 	w.fixed(f.BodyHash[:])
-	w.spec(&f.Spec)
+	w.spec(&f.Spec, f.Packed)
 	if w.more(!f.Spec.plain() || f.Epoch != 0) {
 		w.specMore(&f.Spec)
-		if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0) {
-			unsigned(w, &f.Epoch)
-			w.keyWindow(&f.Spec)
-		}
+		f.submitEnd(w)
 	}
 }
 
@@ -203,10 +234,11 @@ func (f *RetryFact) fields(w *wire) {
 func (f *GrantFact) fields(w *wire) {
 	w.fixed(f.ID[:])
 	w.lease(&f.Lease)
-	if w.more(f.Lease.Tier != 0 || f.Resume) {
+	if w.more(f.Lease.Tier != 0 || f.Resume || f.Lease.Waited != "") {
 		unsigned(w, &f.Lease.Tier)
-		if w.more(f.Resume) {
+		if w.more(f.Resume || f.Lease.Waited != "") {
 			w.bool(&f.Resume)
+			w.waited(&f.Lease)
 		}
 	}
 }

@@ -31,17 +31,24 @@ func goldenFacts() map[string]engine.Fact {
 	id := cell.JobID{0x01, 0x93, 14: 0xaa, 15: 0xbb}
 	token := engine.Token{Epoch: 7, Attempt: 3, Nonce: 0xdeadbeefcafe}
 	spec := engine.Spec{
-		Operation: "invoice.export", Payload: engine.Payload{Kind: engine.PayloadData, ContentType: "text/csv", Data: []byte("a,b\n")},
-		Key: "order-17", Priority: -5, NotBefore: 1_700_000_000_000_000_001, Deadline: 1_800_000_000_000_000_002,
+		Operation: "invoice.export",
+		Key:       "order-17", NotBefore: 1_700_000_000_000_000_001, Deadline: 1_800_000_000_000_000_002,
 		ExecutionTimeout: 90 * time.Second, Cost: 123_456, Retry: engine.Retry{AttemptsMax: 25, DelayMin: time.Second, DelayMax: time.Hour},
-		Labels:    []engine.Label{{Name: "team", Value: "billing"}, {Name: "zone", Value: ""}},
-		Retention: 24 * time.Hour, Traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+		Content: engine.Parts{
+			Payload:     engine.Payload{Kind: engine.PayloadData, ContentType: "text/csv", Data: []byte("a,b\n")},
+			Labels:      []engine.Label{{Name: "team", Value: "billing"}, {Name: "zone", Value: ""}},
+			Traceparent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+		}.Pack(),
+		Retention:  24 * time.Hour,
+		Scheduling: cell.Scheduling{Priority: -5},
 	}
 	whole := spec
 	whole.Keys = []cell.ConcurrencyKey{{Key: "customer-7", Max: 3}, {Key: "bank", Max: 100_000}}
 	whole.Resources, whole.Preemptible = &cell.Resources{1, 2, 3, 4, 5, 6, 7}, true
 	brief := whole
 	brief.KeyWindow = 3 * time.Minute
+	lower := brief
+	lower.Sidelined = true
 	limits := engine.Limits{
 		LiveJobsMax: 1, LiveBytesMax: 2, FinishedBytesMax: 3, FinishedJobsMax: 4, KeyRecordsMax: 5, KeyWindow: 6, CrashesMax: 7,
 		ErrorBytesMax: 8, TimersPerEntryMax: 9, FinishedCellBytesMax: 10,
@@ -54,6 +61,8 @@ func goldenFacts() map[string]engine.Fact {
 	}
 	wholeLease := lease
 	wholeLease.Tier = 3
+	waitedLease := wholeLease
+	waitedLease.Waited = engine.PackWait(&cell.WaitParts{cell.WaitKey: time.Second})
 	promised := cell.TenantPolicy{
 		Tenant: "acme", Organization: "holding", Weight: 2500, Reservation: [2]cell.Rate{1_000_000, 2_500_000}, Limit: 9_000_000,
 		Credit: cell.Credit{Max: 18_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 12,
@@ -66,17 +75,29 @@ func goldenFacts() map[string]engine.Fact {
 	limited.Terms = goldenTerms()
 	paused := limited
 	paused.Pauses = "0 0 1700000000000000001 invoice.export\n2 1 1700000000000000002 \n"
+	metered := paused
+	metered.Quotas = "jobs=100,per=day,zone=Europe/Berlin bytes=1GiB,per=month"
 	stage, ok := facts["stage"].(*engine.StageFact)
 	if !ok {
 		panic("there is no stage among the facts")
 	}
 	maps.Copy(facts, map[string]engine.Fact{
+		"policy-metered": &engine.PolicyFact{Policy: metered},
+		"stage-metered":  &engine.StageFact{Lane: stage.Lane, Policy: metered, Move: stage.Move, Epoch: 31},
 		"policy-paused":  &engine.PolicyFact{Policy: paused},
 		"stage-paused":   &engine.StageFact{Lane: stage.Lane, Policy: paused, Move: stage.Move, Epoch: 31},
 		"policy-limited": &engine.PolicyFact{Policy: limited},
 		"stage-limited":  &engine.StageFact{Lane: stage.Lane, Policy: limited, Move: stage.Move, Epoch: 31},
 		"submit-brief":   &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: brief, Epoch: 11},
-		"submit-routed":  &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: whole, Epoch: 11},
+		"submit-sidelined": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: lower,
+			Epoch: 11, Packed: true,
+		},
+		"submit-packed": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: brief,
+			Epoch: 11, Packed: true,
+		},
+		"submit-routed": &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: whole, Epoch: 11},
 		"outcome-routed": &engine.OutcomeFact{
 			ID: id, Token: token, Kind: engine.OutcomePreempt, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
 			Error: "no luck", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9 * time.Millisecond, Epoch: 12,
@@ -97,6 +118,7 @@ func goldenFacts() map[string]engine.Fact {
 		"outcome-cpu":   &engine.OutcomeFact{ID: id, Token: token, Kind: engine.OutcomeSuccess, Charged: 77, Used: &cell.Resources{600_000}},
 		"grant-whole":   &engine.GrantFact{ID: id, Lease: wholeLease},
 		"grant-resumed": &engine.GrantFact{ID: id, Lease: wholeLease, Resume: true},
+		"grant-packed":  &engine.GrantFact{ID: id, Lease: waitedLease, Resume: true},
 		"policy": &engine.PolicyFact{Policy: cell.TenantPolicy{
 			Tenant: "acme", Weight: 2500, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
 		}},
@@ -147,7 +169,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
+	for _, suffix := range []string{"-sidelined", "-packed", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}
@@ -178,9 +200,18 @@ func goldenAccounts() *engine.Entry {
 
 func goldenEntries() map[string]*engine.Entry {
 	entries := map[string]*engine.Entry{
-		"entry-empty":   {Time: 1_700_000_000_000_000_000},
-		"entry-account": {Time: 1, Accounts: []engine.AccountFact{goldenAccount()}},
-		"accounts":      goldenAccounts(),
+		"entry-empty":    {Time: 1_700_000_000_000_000_000},
+		"entry-proposer": {Time: 1, Proposer: 0xfeed},
+		"entry-account":  {Time: 1, Accounts: []engine.AccountFact{goldenAccount()}},
+		"accounts":       goldenAccounts(),
+		"entry-usage": {Time: 1, Usages: []engine.UsageFact{{Tenant: "acme", Usage: engine.Usage{
+			Jobs: engine.Bucket{Taken: 1, Burst: 2, At: 3}, Cost: engine.Bucket{Taken: 4, Burst: 5, At: 6},
+			Counts: []engine.QuotaCount{{
+				Meter: cell.Meter{Unit: cell.QuotaBytes, Per: cell.PeriodDay, Operation: "export"},
+				Until: 7, Used: [2]int64{10, 11}, Agreed: [2]int64{8, 9},
+				Since: 6, Settled: [2]int64{4, 5},
+			}},
+		}}}},
 	}
 	whole := &engine.Entry{Time: 1_700_000_000_000_000_000, Accounts: []engine.AccountFact{goldenAccount(), goldenAccount()}}
 	facts := goldenFacts()
@@ -198,7 +229,8 @@ func goldenEntries() map[string]*engine.Entry {
 func goldenAtFirst(name string) bool {
 	later := []string{
 		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import", "wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
-		"policy-paused", "stage-paused", "grant-resumed",
+		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
+		"submit-sidelined", "policy-metered", "stage-metered",
 	}
 	return !strings.HasSuffix(name, "-whole") && !strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }
@@ -251,7 +283,7 @@ func TestGoldenIsWhole(t *testing.T) {
 	}
 	for kind := range byte(100) { // 100 is an account
 		known := !errors.Is(decodeError(withRecord(kind, nil)), engine.ErrFormat)
-		if kind == 2 || kind == 3 || 10 <= kind && kind <= 14 { // whose class and kind may not be missing
+		if kind == 2 || kind == 3 || kind == 16 || 10 <= kind && kind <= 14 { // whose class and kind may not be missing
 			known = true
 		}
 		if known != seen[kind] {
@@ -336,7 +368,7 @@ func goldenState(t testing.TB) *engine.State {
 	x.id[0] = 99
 	f := x.submission()
 	f.Spec.Key, f.Spec.Retention = "key of one forgotten", time.Second
-	f.Spec.Labels = []engine.Label{{Name: "a", Value: "b"}}
+	setLabels(&f.Spec, []engine.Label{{Name: "a", Value: "b"}})
 	x.must(f)
 	x.must(x.lease())
 	x.must(x.outcome(engine.OutcomeSuccess))
@@ -509,14 +541,17 @@ func drawFact(t *rapid.T) engine.Fact {
 	case 2:
 		f := &engine.SubmitFact{ID: id, Tenant: tenant, Class: cell.Class(rapid.IntRange(1, 2).Draw(t, "class")), BodyHash: [16]byte(id), Epoch: epoch}
 		f.Spec = engine.Spec{
-			Operation: cell.Operation(text.Draw(t, "op")), Payload: payload(), Key: text.Draw(t, "key"), Priority: i32.Draw(t, "priority"),
+			Operation: cell.Operation(text.Draw(t, "op")), Key: text.Draw(t, "key"),
 			NotBefore: at, Deadline: -at, ExecutionTimeout: time.Duration(num.Draw(t, "time-out")), Cost: cost,
-			Retry:     engine.Retry{AttemptsMax: i32.Draw(t, "max"), DelayMin: time.Duration(num.Draw(t, "min")), DelayMax: time.Duration(at)},
-			Retention: time.Duration(num.Draw(t, "retention")), Traceparent: text.Draw(t, "trace"),
+			Retry:      engine.Retry{AttemptsMax: i32.Draw(t, "max"), DelayMin: time.Duration(num.Draw(t, "min")), DelayMax: time.Duration(at)},
+			Retention:  time.Duration(num.Draw(t, "retention")),
+			Scheduling: cell.Scheduling{Priority: i32.Draw(t, "priority")},
 		}
+		parts := engine.Parts{Payload: payload(), Traceparent: text.Draw(t, "trace")}
 		for range rapid.IntRange(0, 3).Draw(t, "labels") {
-			f.Spec.Labels = append(f.Spec.Labels, engine.Label{Name: text.Draw(t, "name"), Value: text.Draw(t, "value")})
+			parts.Labels = append(parts.Labels, engine.Label{Name: text.Draw(t, "name"), Value: text.Draw(t, "value")})
 		}
+		f.Spec.Content, f.Packed = parts.Pack(), rapid.Bool().Draw(t, "packed")
 		for range rapid.IntRange(0, 3).Draw(t, "keys") {
 			f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{Key: text.Draw(t, "key"), Max: num.Draw(t, "max")})
 		}
@@ -536,7 +571,7 @@ func drawFact(t *rapid.T) engine.Fact {
 		return &engine.GrantFact{ID: id, Lease: engine.Lease{
 			Token: token, Session: text.Draw(t, "session"), Worker: text.Draw(t, "worker"), Channel: engine.Channel(rapid.Byte().Draw(t, "channel")),
 			Sequence: num.Draw(t, "sequence"), Duration: time.Duration(num.Draw(t, "duration")), Charged: cost, Private: rapid.Bool().Draw(t, "private"),
-			Tier: rapid.Byte().Draw(t, "tier"),
+			Tier: rapid.Byte().Draw(t, "tier"), Waited: engine.Waited(rapid.String().Draw(t, "waited")),
 		}, Resume: rapid.Bool().Draw(t, "resume")}
 	case 7:
 		return &engine.ChargeFact{ID: id, Token: token, Charged: cost}

@@ -13,6 +13,7 @@ type inherited struct {
 	account   cell.TenantAccount
 	starts    []cell.Instant
 	estimates []operationEstimate
+	usage     *Usage // stored at the end of each record, not by fields
 }
 
 // share is what a lane's mode does to its tenant's credit. It is done after the entry's accounts were taken in, which are of before.
@@ -73,6 +74,7 @@ func (s *State) inherit(l *Lane, in *inherited, thousandths int32) {
 		t.starts = starts{}
 	}
 	t.Account = got
+	t.Usage = t.Usage.Merged(in.usage)
 	if kept := startsKept(t); kept > 0 {
 		t.starts = starts{at: union(t.starts.list(), in.starts)}
 		t.starts.keep(kept)
@@ -154,7 +156,7 @@ func scale(a, b, c int64) int64 {
 // testament returns what is told of the tenant to where one of its lanes goes.
 func (s *State) testament(l *Lane) inherited {
 	t := l.Tenant
-	in := inherited{account: filled(t, s.time), starts: t.starts.list()}
+	in := inherited{account: filled(t, s.time), starts: t.starts.list(), usage: t.Usage}
 	if l.Mode == cell.ModeFenced {
 		in.account = l.atFence
 	}

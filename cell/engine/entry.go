@@ -11,6 +11,14 @@ import (
 type Entry struct {
 	// Time is when the entry was sealed. The log's time is the greater of it and the last entry's.
 	Time cell.Instant
+	// Proposer is the id of the leadership that proposed the entry, 0 for none. It does not change
+	// the state. It needs cell.Level4.
+	Proposer uint64
+	// Slots is for the replicas' flight recorders, and nil in most entries. It does not change the
+	// state. It needs cell.Level4.
+	Slots *SlotCount
+	// Lateness is for the recorders too. It does not change the state, and needs cell.Level4.
+	Lateness []Lateness
 	// Facts are applied in their order, each on its own: one that is refused does not stop the others.
 	Facts []Fact
 	// Where lanes, tenants and organizations stand in the scheduler after the entry's grants and settlements: of those that were charged, as
@@ -18,6 +26,8 @@ type Entry struct {
 	Accounts             []AccountFact
 	TenantAccounts       []TenantAccountFact
 	OrganizationAccounts []OrganizationAccountFact
+	// Usages are those of the tenants with rates or quotas whose jobs the entry accepts.
+	Usages []UsageFact
 }
 
 // Fact is one thing that an entry says. The set is closed: see the types below.
@@ -45,6 +55,7 @@ const (
 	kindImport       factKind = 13
 	kindWipe         factKind = 14
 	kindProve        factKind = 15
+	kindPackedSubmit factKind = 16
 )
 
 // PolicyFact opens a tenant's lanes, or changes what the tenant is promised. Its organization, if it has one, must be known.
@@ -55,9 +66,11 @@ type OrganizationFact struct{ Policy cell.OrganizationPolicy }
 
 // SubmitFact accepts a job.
 type SubmitFact struct {
-	ID       cell.JobID
-	Tenant   cell.TenantID
-	Class    cell.Class
+	ID     cell.JobID
+	Tenant cell.TenantID
+	Class  cell.Class
+	// Packed has the job's Content written as it is, and not field by field. It needs cell.Level4.
+	Packed   bool
 	BodyHash [16]byte
 	Spec     Spec
 	// Epoch is that at which the caller knows the lane, 0 when it does not say; so in the facts below.
@@ -184,7 +197,6 @@ type OrganizationAccountFact struct {
 }
 
 func (*PolicyFact) kind() factKind  { return kindPolicy }
-func (*SubmitFact) kind() factKind  { return kindSubmit }
 func (*OutcomeFact) kind() factKind { return kindOutcome }
 func (*CancelFact) kind() factKind  { return kindCancel }
 func (*RetryFact) kind() factKind   { return kindRetry }
@@ -194,10 +206,22 @@ func (*LimitsFact) kind() factKind  { return kindLimits }
 
 func (*OrganizationFact) kind() factKind { return kindOrganization }
 
-// records is how many records the entry takes.
-func (e *Entry) records() int {
-	return len(e.Facts) + len(e.Accounts) + len(e.TenantAccounts) + len(e.OrganizationAccounts)
+func (f *SubmitFact) kind() factKind {
+	if f.Packed {
+		return kindPackedSubmit
+	}
+	return kindSubmit
 }
 
-// Empty reports whether applying e would do nothing but let time pass.
+// records is how many records the entry takes.
+func (e *Entry) records() int {
+	accounts := len(e.Accounts) + len(e.TenantAccounts) + len(e.OrganizationAccounts)
+	n := len(e.Facts) + len(e.Lateness) + accounts + len(e.Usages) + int(min(e.Proposer, 1))
+	if e.Slots != nil {
+		n++
+	}
+	return n
+}
+
+// Empty reports whether e has nothing but its time.
 func (e *Entry) Empty() bool { return e.records() == 0 }

@@ -6,7 +6,7 @@ import "github.com/fairlead/fairlead/cell"
 // follow: they are functions of their own, called more, which stand at the end of each record.
 
 func (w *wire) lane(l *cell.Lane) {
-	text(w, &l.Tenant)
+	name(w, &l.Tenant)
 	w.class(&l.Class)
 }
 
@@ -57,7 +57,7 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 	signed(w, &p.RunningMax)
 	signed(w, &p.Starts.Jobs)
 	signed(w, &p.Starts.Per)
-	paused := p.Pauses != ""
+	paused := p.Pauses != "" || p.Quotas != ""
 	terms := p.Terms != cell.Terms{} || paused
 	if w.more(p.Groups != 0 || terms) {
 		unsigned(w, &p.Groups)
@@ -66,6 +66,9 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 			if w.more(paused) {
 				text(w, &p.Pauses)
 				w.valid(p.Pauses.Valid(), "pauses that are none")
+				if w.more(p.Quotas != "") {
+					text(w, &p.Quotas)
+				}
 			}
 		}
 	}
@@ -127,15 +130,55 @@ func (l *Limits) fields(w *wire) {
 }
 
 func (w *wire) payload(p *Payload) {
+	if w.payloadView(p); w.reading {
+		p.Data = append([]byte(nil), p.Data...)
+	}
+}
+
+// payloadView is payload without a copy of the data that it reads.
+func (w *wire) payloadView(p *Payload) {
 	unsigned(w, &p.Kind)
 	text(w, &p.ContentType)
-	w.bytes(&p.Data)
+	if w.reading {
+		p.Data = w.view()
+	} else {
+		w.bytes(&p.Data)
+	}
 	w.valid(p.Kind <= PayloadData, "a payload of no kind")
 }
 
-func (w *wire) spec(s *Spec) {
-	text(w, &s.Operation)
-	w.payload(&s.Payload)
+// spec has the job's Content as it is where packed, and otherwise each of its parts in its place.
+func (w *wire) spec(s *Spec, packed bool) {
+	name(w, &s.Operation)
+	if packed {
+		w.bytes((*[]byte)(&s.Content))
+		if w.reading {
+			_, valid := s.Content.measure()
+			w.valid(valid, "a job's content is malformed")
+		}
+		w.settings(s)
+		signed(w, &s.Retention)
+		return
+	}
+	var p Parts
+	if !w.reading {
+		p = s.Content.Parts()
+	}
+	w.payloadView(&p.Payload)
+	w.settings(s)
+	sized(w, &p.Labels, 2)
+	for i := range p.Labels {
+		text(w, &p.Labels[i].Name)
+		text(w, &p.Labels[i].Value)
+	}
+	signed(w, &s.Retention)
+	text(w, &p.Traceparent)
+	if w.reading {
+		s.Content = p.Pack()
+	}
+}
+
+func (w *wire) settings(s *Spec) {
 	text(w, &s.Key)
 	signed(w, &s.Priority)
 	signed(w, &s.NotBefore)
@@ -145,27 +188,42 @@ func (w *wire) spec(s *Spec) {
 	signed(w, &s.Retry.AttemptsMax)
 	signed(w, &s.Retry.DelayMin)
 	signed(w, &s.Retry.DelayMax)
-	sized(w, &s.Labels, 2)
-	for i := range s.Labels {
-		text(w, &s.Labels[i].Name)
-		text(w, &s.Labels[i].Value)
-	}
-	signed(w, &s.Retention)
-	text(w, &s.Traceparent)
 }
 
-// plain reports whether a spec has none of the fields of specMore.
+// plain reports whether a spec has none of the fields of specMore, nor any that came later.
 func (sp *Spec) plain() bool {
-	return len(sp.Keys) == 0 && sp.Resources == nil && !sp.Preemptible && sp.KeyWindow == 0
+	return len(sp.Keys) == 0 && sp.Resources == nil && !sp.Preemptible && sp.KeyWindow == 0 &&
+		!sp.Sidelined
 }
 
-// keyWindow stands at the end of every record that has a spec.
-func (w *wire) keyWindow(s *Spec) {
-	if w.more(s.KeyWindow != 0) {
-		signed(w, &s.KeyWindow)
+// submitEnd ends a submission in the log. A new field of a spec goes last here and in lifeEnd, and
+// into plain and every condition that leads to it.
+func (f *SubmitFact) submitEnd(w *wire) {
+	if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0 || f.Spec.Sidelined) {
+		unsigned(w, &f.Epoch)
+		if w.more(f.Spec.KeyWindow != 0 || f.Spec.Sidelined) {
+			signed(w, &f.Spec.KeyWindow)
+			if w.more(f.Spec.Sidelined) {
+				w.bool(&f.Spec.Sidelined)
+			}
+		}
 	}
 }
 
+// lifeEnd ends a job's record in snapshots and exports.
+func (j *Job) lifeEnd(w *wire) {
+	if w.more(j.Spec.KeyWindow != 0 || j.Lease.Waited != "" || j.Spec.Sidelined) {
+		signed(w, &j.Spec.KeyWindow)
+		if w.more(j.Lease.Waited != "" || j.Spec.Sidelined) {
+			text(w, &j.Lease.Waited)
+			if w.more(j.Spec.Sidelined) {
+				w.bool(&j.Spec.Sidelined)
+			}
+		}
+	}
+}
+
+// specMore cannot take new fields: others follow it in every record.
 func (w *wire) specMore(s *Spec) {
 	w.bool(&s.Preemptible)
 	w.resources(&s.Resources)
@@ -209,8 +267,8 @@ func (w *wire) token(t *Token) {
 
 func (w *wire) lease(l *Lease) {
 	w.token(&l.Token)
-	text(w, &l.Session)
-	text(w, &l.Worker)
+	name(w, &l.Session)
+	name(w, &l.Worker)
 	unsigned(w, &l.Channel)
 	signed(w, &l.Sequence)
 	signed(w, &l.Duration)

@@ -79,46 +79,26 @@ func (l *Lane) oldestFinished() *Job {
 	return l.whole.oldest
 }
 
-// keeperHeap orders open lanes by the bytes of their ended jobs, the largest first, then by name, so that every replica trims the same one.
-type keeperHeap []*Lane
+// lanesByKept orders open lanes by the bytes of their ended jobs, the largest first, then by name, so that every replica trims the same one.
+type lanesByKept struct{}
 
-func (h keeperHeap) Len() int { return len(h) }
+func (lanesByKept) Index(l *Lane) *int32 { return &l.keeper }
 
-func (h keeperHeap) Less(i, j int) bool {
-	if a, b := h[i].finishedBytes, h[j].finishedBytes; a != b {
-		return a > b
-	}
-	return h[i].before(h[j])
-}
-
-func (h keeperHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].keeper, h[j].keeper = i, j
-}
-
-// Push is for container/heap only.
-func (h *keeperHeap) Push(x any) {
-	l := theLane(x)
-	l.keeper = len(*h)
-	*h = append(*h, l)
-}
-
-// Pop is for container/heap only.
-func (h *keeperHeap) Pop() any {
-	l := takeLast((*[]*Lane)(h))
-	l.keeper = -1
-	return l
+func (lanesByKept) Before(l, m *Lane) bool {
+	return l.finishedBytes > m.finishedBytes || l.finishedBytes == m.finishedBytes && l.before(m)
 }
 
 // droppableBytes is what an ended job would lose with its payload and result.
-func (j *Job) droppableBytes() int { return len(j.Spec.Payload.Data) + len(j.Result.Data) }
+func (j *Job) droppableBytes() int { return j.Spec.Content.PayloadBytes() + len(j.Result.Data) }
 
 // drop takes payload and result from the oldest ended job that has them; it stays known, and says what it lost.
 func (s *State) drop(j *Job) {
 	s.touch(j)
 	s.count(j, -1)
 	j.Lane.whole.remove(j)
-	j.Spec.Payload.Data, j.Result.Data = nil, nil
+	parts := j.Spec.Content.Parts()
+	parts.Payload.Data, j.Result.Data = nil, nil
+	j.Spec.Content = parts.Pack()
 	j.Dropped = true
 	s.pushFinished(j)
 	s.count(j, 1)
@@ -172,7 +152,7 @@ func (s *State) remove(j *Job) {
 func (s *State) removeFromAll(j *Job) {
 	last := s.all[len(s.all)-1]
 	if s.snapshot != nil {
-		s.snapshot.moving(last, j.position)
+		s.snapshot.moving(last, int(j.position))
 	}
 	s.all[j.position] = last
 	last.position = j.position

@@ -34,7 +34,9 @@ func (x *ends) end(tenant cell.TenantID, n int) {
 		var id cell.JobID
 		binary.BigEndian.PutUint64(id[:], x.ids)
 		x.apply(&engine.SubmitFact{ID: id, Tenant: tenant, Class: cell.ClassBatch, Spec: engine.Spec{
-			Operation: "op", Retention: time.Hour, Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 1024)},
+			Operation: "op", Retention: time.Hour, Content: engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 1024)},
+			}.Pack(),
 		}}, &engine.CancelFact{ID: id, Tenant: tenant})
 	}
 }

@@ -165,6 +165,7 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 	if j == nil {
 		j = p.job
 		j.Lane = l
+		s.shareProgress(j)
 		if j.State.Ended() {
 			j.finishSeq = s.number()
 			j.finishedList().push(j)

@@ -1,6 +1,10 @@
 package engine
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/fairlead/fairlead/cell"
+)
 
 // Inspection is [State.Check] for a running cell of any size: it walks everything a few steps at a time while Apply goes on. What is so of one record it
 // checks as it is when its turn comes; what is counted it adds up by lane, and takes part in every change of what it has passed, so that the sums are
@@ -38,7 +42,7 @@ func (n *Inspection) Step(records int, look func(*Job) error) (done bool) {
 			n.lane, n.seq, n.sums = n.state.lanes[n.lanes], 0, laneSums{}
 			n.lanes++
 		default:
-			n.sumUp()
+			n.found.total(&n.total)
 			n.Close()
 			return true
 		}
@@ -84,10 +88,8 @@ func (n *Inspection) stepJob(look func(*Job) error) {
 func (n *Inspection) sumLane() {
 	l := n.lane
 	n.found.place(l)
-	if have := l.sums(); have != n.sums {
-		n.found.fault("lane %v counts %+v, its jobs come to %+v", l.ID, have, n.sums)
-	}
-	n.total.plus(l.sums())
+	n.found.sums(l, n.sums)
+	n.total.plus(l.laneSums)
 	l.inspected = n.number
 	n.key, n.keys = 0, true
 }
@@ -103,16 +105,15 @@ func (n *Inspection) stepKey() {
 	n.found.key(l, number, r)
 }
 
-// sumUp compares what the cell counts with its lanes.
-func (n *Inspection) sumUp() {
-	s := n.state
-	t := &n.total
+// total compares what the cell counts with its lanes.
+func (c *checker) total(t *laneSums) {
+	s := c.state
 	if t.counts != s.counts || t.liveJobs != s.liveJobs || t.liveBytes != s.liveBytes || t.finishedBytes != s.finishedBytes+s.resting {
-		n.found.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, its lanes come to %+v", s.counts, s.liveJobs,
+		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, its lanes come to %+v", s.counts, s.liveJobs,
 			s.liveBytes, s.finishedBytes+s.resting, *t)
 	}
 	if len(s.all) != len(s.jobs) {
-		n.found.fault("%d jobs in the walk, %d by id", len(s.all), len(s.jobs))
+		c.fault("%d jobs in the walk, %d by id", len(s.all), len(s.jobs))
 	}
 }
 
@@ -128,16 +129,22 @@ func (n *Inspection) follow(j *Job, by int64, inState bool) {
 		return
 	}
 	if inState {
-		sums.counts[j.State] += by
+		sums.addState(j, by)
 		return
 	}
 	sums.add(j, by)
-	sums.counts[j.State] -= by // which was told apart
+	sums.addState(j, -by) // which was told apart
+}
+
+// addState counts a job's state n times.
+func (c *laneSums) addState(j *Job, n int64) {
+	c.counts[j.State] += n
+	c.sidelined.add(j, n)
 }
 
 // add counts a job n times.
 func (c *laneSums) add(j *Job, n int64) {
-	c.counts[j.State] += n
+	c.addState(j, n)
 	if j.State.Ended() {
 		c.finishedJobs += n
 		c.finishedBytes += n * j.finishedBytes()
@@ -157,10 +164,10 @@ func (c *laneSums) plus(more laneSums) {
 	c.finishedBytes += more.finishedBytes
 }
 
-// sums returns the lane's counters.
-func (l *Lane) sums() laneSums {
-	return laneSums{
-		counts: l.counts, liveJobs: l.liveJobs, liveBytes: l.liveBytes, finishedJobs: l.finishedJobs, finishedBytes: l.finishedBytes,
+// sums compares what a lane counts with its jobs.
+func (c *checker) sums(l *Lane, want laneSums) {
+	if l.laneSums != want {
+		c.fault("lane %v counts %+v, its jobs come to %+v", l.ID, l.laneSums, want)
 	}
 }
 
@@ -170,25 +177,26 @@ func (c *checker) place(l *Lane) {
 	if fault := l.contradicts(); fault != "" {
 		c.fault("lane %v %s", l.ID, fault)
 	}
-	if in := l.serves(); in != (l.keeper >= 0) || in && (s.keepers[l.keeper] != l || l.keeper > 0 && s.keepers.Less(l.keeper, (l.keeper-1)/2)) {
+	if !placed(s.keepers, l, l.serves()) {
 		c.fault("lane %v is out of place among those that keep ended jobs", l.ID)
 	}
-	if in := l.serves() && len(l.timers) > 0; in != (l.timed >= 0) || in && (s.timing[l.timed] != l || l.timed > 0 && s.timing.Less(l.timed, (l.timed-1)/2)) {
+	if !placed(s.timing, l, l.serves() && len(l.timers) > 0) {
 		c.fault("lane %v, with %d timers, is out of place among those with timers", l.ID, len(l.timers))
 	}
-	for _, among := range s.keysOf(l) {
-		keys, at := among.of(l), *among.at(l)
-		if in := l.serves() && keys.len() > 0; in != (at >= 0) || in && (among.lanes[at] != l || at > 0 && among.Less(at, (at-1)/2)) {
+	for i, keys := range l.keyQueues() {
+		if !placed(*s.keyHeap(l, i), keys, l.serves() && keys.len() > 0) {
 			c.fault("lane %v, with %d keys of ended jobs, is out of place among those with such", l.ID, keys.len())
 		}
 	}
 }
 
-// neighbour checks a job's order in its lane's timers and among the ended jobs.
+// placed reports whether x is in order in the heap where it should be in it, and absent otherwise.
+func placed[T comparable, O cell.HeapOrder[T]](h cell.Heap[T, O], x T, in bool) bool {
+	return h.Has(x) == in && (!in || h.InOrder(x))
+}
+
+// neighbour checks a job's order among the ended jobs.
 func (c *checker) neighbour(j *Job) {
-	if timers := j.Lane.timers; j.timer > 0 && j.timer < len(timers) && timers.Less(j.timer, (j.timer-1)/2) {
-		c.fault("%v is due before the timer above it", j.ID)
-	}
 	if !j.State.Ended() {
 		return
 	}

@@ -24,7 +24,7 @@ func TestInspectionFinds(t *testing.T) {
 		},
 		"ended jobs out of order": func(_ *State, _, ended *Job) { ended.newer = nil },
 		"a lane that times nobody": func(s *State, j, _ *Job) {
-			s.timing[j.Lane.timed].timed = -1
+			s.timing[j.Lane.timed].timed = 99
 		},
 	}
 	for name, breakIt := range cases {

@@ -64,6 +64,14 @@ const (
 	PayloadData PayloadKind = 2 // Data is what ContentType says
 )
 
+// ContentType returns the media type of a payload of the kind that names none.
+func (k PayloadKind) ContentType() string {
+	if k == PayloadJSON {
+		return "application/json"
+	}
+	return "application/octet-stream"
+}
+
 // Payload is what a job carries in or its result carries out. Data is never changed once it is in the state.
 type Payload struct {
 	Kind        PayloadKind
@@ -82,24 +90,20 @@ type Retry struct {
 
 // Spec is a job as it was submitted, with every default filled in and every bound checked by the door.
 type Spec struct {
+	cell.Scheduling
+
 	Operation cell.Operation
-	Payload   Payload
+	Content   Content
 	Key       string // idempotency key, empty for none
 	// KeyWindow is how long the key outlives the job's end, where its maker said that it is only for
 	// repeating the submission; 0 for Limits.KeyWindow. It needs cell.Level2.
 	KeyWindow        time.Duration
-	Priority         int32 // seconds of head start
-	Preemptible      bool  // a lease of it that borrows another class's slot may be revoked
 	NotBefore        cell.Instant
 	Deadline         cell.Instant
 	ExecutionTimeout time.Duration
 	Cost             cell.Cost // declared estimate, 0 for none
 	Retry            Retry
-	Labels           []Label // sorted by name
 	Retention        time.Duration
-	Traceparent      string
-	// Keys bound how many of the tenant's jobs that carry the same one are leased at once.
-	Keys []cell.ConcurrencyKey
 	// Resources is what it is expected to use, nil for nothing. It is never changed once it is in the state.
 	Resources *cell.Resources
 }
@@ -115,6 +119,8 @@ type Lease struct {
 	Charged  cell.Cost     // what the attempt has been charged so far
 	Private  bool          // the tenant's own worker: nothing is charged
 	Tier     uint8         // by which of its tiers the scheduler granted it, in the scheduler's numbers; 0 when nothing is charged
+	// Waited is empty for a short wait. It needs cell.Level4.
+	Waited Waited
 }
 
 // Channel is the kind of call that a lease was handed out in.
@@ -128,6 +134,8 @@ const (
 
 // Job is one job's record. Fields are changed by Apply only.
 type Job struct {
+	*Progress
+
 	ID   cell.JobID
 	Seq  uint64 // order of acceptance in the cell
 	Lane *Lane
@@ -135,21 +143,35 @@ type Job struct {
 	// BodyHash tells another body under the same key.
 	BodyHash [16]byte
 
-	State       JobState
+	State   JobState
+	gone    bool  // forgotten
+	packed  bool  // see SubmitFact.Packed: snapshots and exports write it as the log did
+	Attempt int32 // grants so far
+
+	Created cell.Instant
+	// WakeAt is when a delayed job becomes ready.
+	WakeAt cell.Instant
+
+	key      *keyRecord   // what its key stands for while it has not ended, nil without a key
+	due      cell.Instant // when its timer fires, while it has one
+	timer    int32        // index in the lane's timers, while it has one
+	position int32        // index in State.all
+	trail    *trail       // while its lane is tracked, filled or compared; see trail
+	written  uint64       // the last snapshot generation that has this job's record
+}
+
+// Progress is the part of a job's record that is empty until its first grant or its end. Jobs that
+// have had neither share one empty Progress, which nearly halves the records of a backlog.
+type Progress struct {
 	LastOutcome OutcomeKind // how the last lease ended
 	Dropped     bool        // the result was dropped for the bound on a lane's finished jobs
-	gone        bool        // forgotten
 
-	Attempt int32 // grants so far
 	Failed  int32 // attempts the handler failed
 	Lost    int32 // attempts the infrastructure lost
 	Crashes int32 // those of them that count towards quarantine
 
-	Created  cell.Instant
 	LeasedAt cell.Instant
 	Finished cell.Instant
-	// WakeAt is when a delayed job becomes ready.
-	WakeAt cell.Instant
 
 	Lease  Lease
 	Result Payload
@@ -160,14 +182,25 @@ type Job struct {
 	Used    *cell.Resources
 	Ran     time.Duration
 
-	finishSeq    uint64       // order of the end among the cell's ends, 0 while it has not ended
-	older, newer *Job         // neighbours among the lane's ended jobs
-	key          *keyRecord   // what its key stands for while it has not ended, nil without a key
-	due          cell.Instant // when its timer fires, while it has one
-	timer        int          // index in the lane's timers, -1 for none
-	trail        *trail       // while its lane is tracked, filled or compared; see trail
-	position     int          // index in State.all
-	written      uint64       // the last snapshot generation that has this job's record
+	finishSeq    uint64 // order of the end among the cell's ends, 0 while it has not ended
+	older, newer *Job   // neighbours among the lane's ended jobs
+}
+
+// untried reports whether the job has had neither a grant nor an end.
+func (j *Job) untried() bool { return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 }
+
+// shareProgress frees the Progress of a job that was read, unless the job needs it.
+func (s *State) shareProgress(j *Job) {
+	if j.untried() && !j.Dropped {
+		j.Progress = &s.noProgress
+	}
+}
+
+// ownProgress must be called at a job's grant and end, before its Progress is written.
+func (s *State) ownProgress(j *Job) {
+	if j.Progress == &s.noProgress {
+		j.Progress = &Progress{}
+	}
 }
 
 // jobOverheadBytes is what a job is counted for beside what its caller wrote: about what its record takes in memory.
@@ -178,10 +211,8 @@ const concurrencyKeyBytes = 128
 
 // Bytes is what a job submitted so counts for in its lane's backlog.
 func (sp *Spec) Bytes() int64 {
-	n := jobOverheadBytes + len(sp.Payload.Data) + len(sp.Payload.ContentType) + len(sp.Operation) + len(sp.Key) + len(sp.Traceparent)
-	for _, l := range sp.Labels {
-		n += len(l.Name) + len(l.Value)
-	}
+	n, _ := sp.Content.measure()
+	n += jobOverheadBytes + len(sp.Operation) + len(sp.Key)
 	for _, k := range sp.Keys {
 		n += concurrencyKeyBytes + len(k.Key)
 	}

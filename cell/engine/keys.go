@@ -1,11 +1,14 @@
 package engine
 
 import (
-	"container/heap"
 	"crypto/sha256"
 
 	"github.com/fairlead/fairlead/cell"
 )
+
+// KeyBytes bounds the memory of an idempotency key: its record and its places in three indexes,
+// also when the lane's map has just grown.
+const KeyBytes = 200
 
 // keyHash stands for an idempotency key: the first half of its SHA-256, so that a record's size does not depend on the key's.
 type keyHash [16]byte
@@ -37,71 +40,36 @@ type keyRecord struct {
 //
 // Keys that are only for repeating a submission expire in an order of their own, so that they need not
 // wait for older ones that last long.
-type lanesByKey struct {
-	lanes        []*Lane
-	moved, brief bool
+type lanesByKey struct{}
+
+// keyQueue is keys of one lane's ended jobs, by their ends.
+type keyQueue struct {
+	order[keyRecord]
+
+	index int32 // in its heap of State.keyed
 }
 
-// of returns the keys of a lane that the order is by.
-func (h *lanesByKey) of(l *Lane) *order[keyRecord] {
-	if h.brief {
-		return &l.brief
-	}
-	return &l.window
-}
+type keyHeap = cell.Heap[*keyQueue, lanesByKey]
 
-// at returns where a lane is noted to be.
-func (h *lanesByKey) at(l *Lane) *int {
-	if h.brief {
-		return &l.keying[1]
-	}
-	return &l.keying[0]
-}
+func (lanesByKey) Index(q *keyQueue) *int32 { return &q.index }
 
-// first returns the first key of the first lane, which there is.
-func (h *lanesByKey) first() *keyRecord { return h.of(h.lanes[0]).first() }
-
-func (h *lanesByKey) Len() int { return len(h.lanes) }
-
-func (h *lanesByKey) Less(i, j int) bool {
-	a, b := h.of(h.lanes[i]).first(), h.of(h.lanes[j]).first()
-	if h.moved && a.expires != b.expires {
+func (lanesByKey) Before(p, q *keyQueue) bool {
+	a, b := p.first(), q.first()
+	if a.lane.Epoch != 0 && a.expires != b.expires {
 		return a.expires < b.expires
 	}
 	return a.seq < b.seq
 }
 
-func (h *lanesByKey) Swap(i, j int) {
-	h.lanes[i], h.lanes[j] = h.lanes[j], h.lanes[i]
-	*h.at(h.lanes[i]), *h.at(h.lanes[j]) = i, j
-}
+func (l *Lane) keyQueues() [2]*keyQueue { return [2]*keyQueue{&l.window, &l.brief} }
 
-// Push is for container/heap only.
-func (h *lanesByKey) Push(x any) {
-	l := theLane(x)
-	*h.at(l) = len(h.lanes)
-	h.lanes = append(h.lanes, l)
-}
-
-// Pop is for container/heap only.
-func (h *lanesByKey) Pop() any {
-	l := takeLast(&h.lanes)
-	*h.at(l) = -1
-	return l
-}
-
-// keysOf returns which lanes a lane is among by its keys: by all, and by the brief ones.
-func (s *State) keysOf(l *Lane) [2]*lanesByKey {
-	if l.Epoch != 0 {
-		return [2]*lanesByKey{&s.keyed[1], &s.keyed[3]}
-	}
-	return [2]*lanesByKey{&s.keyed[0], &s.keyed[2]}
-}
+// keyHeap returns the heap for the i-th of a lane's keyQueues.
+func (s *State) keyHeap(l *Lane, i int) *keyHeap { return &s.keyed[2*i+int(min(l.Epoch, 1))] }
 
 // rekey puts the lane where its first keys want it.
 func (s *State) rekey(l *Lane) {
-	for _, h := range s.keysOf(l) {
-		placeLane(h, l, *h.at(l), l.serves() && h.of(l).len() > 0)
+	for i, q := range l.keyQueues() {
+		s.keyHeap(l, i).Place(q, l.serves() && q.len() > 0)
 	}
 }
 
@@ -124,11 +92,6 @@ func (s *State) placeKey(r *keyRecord) {
 func (s *State) pullKey(r *keyRecord) {
 	s.touchKey(r)
 	l := r.lane
-	for _, h := range s.keysOf(l) {
-		if i := *h.at(l); i >= 0 { // the order depends on what the lane has
-			heap.Remove(h, i)
-		}
-	}
 	l.window.take(r.seq)
 	if r.brief {
 		l.brief.take(r.seq)
@@ -186,8 +149,8 @@ func (s *State) keyOf(j *Job) *keyRecord {
 func (s *State) expireKeys() {
 	left := s.limits.TimersPerEntryMax
 	for i := range s.keyed {
-		for h := &s.keyed[i]; left > 0 && len(h.lanes) > 0; left-- {
-			r := h.first()
+		for h := &s.keyed[i]; left > 0 && len(*h) > 0; left-- {
+			r := h.First().first()
 			if r.expires > s.time {
 				break
 			}
@@ -221,7 +184,7 @@ func (l *Lane) setKey(r *keyRecord) {
 // KeyExpires returns when the first of the lane's keys expires; 0 while none of their jobs has ended.
 func (l *Lane) KeyExpires() cell.Instant {
 	var at cell.Instant
-	for _, keys := range [...]*order[keyRecord]{&l.window, &l.brief} {
+	for _, keys := range l.keyQueues() {
 		if keys.len() > 0 {
 			if first := keys.first().expires; at == 0 || first < at {
 				at = first

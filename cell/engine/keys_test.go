@@ -12,15 +12,13 @@ import (
 )
 
 // TestKeysAtFullRate has a cell take 20,000 submissions a second, each with a key that is only for repeating
-// it, and each job end at once. The keys that stand stay as many as one window has, and would fit into 1 GiB
-// with the window that there is. Time is virtual and the window a 60th of the real one.
+// it, and each job end at once. The keys that stand stay as many as one window has, and take no more
+// memory than they are counted for. Time is virtual and the window a 60th of the real one.
 func TestKeysAtFullRate(t *testing.T) {
 	const (
 		perSecond = 20_000
 		step      = 10 * time.Millisecond
 		window    = 3 * time.Second
-		real      = 3 * time.Minute
-		memoryMax = 1 << 30
 	)
 	s, err := engine.New(engine.DefaultLimits())
 	if err != nil {
@@ -61,8 +59,8 @@ func TestKeysAtFullRate(t *testing.T) {
 	}
 	each := (heapBytes() - before) / s.Keys()
 	t.Logf("%d keys stand, at %d bytes each", s.Keys(), each)
-	if all := each * perSecond * int64(real/time.Second); all > memoryMax {
-		t.Errorf("%d bytes for each key come to %d MiB", each, all>>20)
+	if each > engine.KeyBytes {
+		t.Errorf("a key takes %d bytes, and is counted for %d", each, engine.KeyBytes)
 	}
 	if err := s.Check(); err != nil {
 		t.Error(err)

@@ -18,3 +18,6 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(m.Run())
 }
+
+// sampled reports whether long tests run on a sample. .ci/run runs them in full.
+func sampled() bool { return os.Getenv("FAIRLEAD_FULL") == "" }

@@ -30,7 +30,7 @@ const modelCases = 100
 // while commands went on. Results are compared after every entry, everything else now and then.
 func TestModel(t *testing.T) {
 	commands := modelCommandsDefault
-	if testing.Short() || underRace {
+	if testing.Short() || sampled() {
 		commands /= 4 // and when short rapid runs a fifth of the cases
 	}
 	if v := os.Getenv("FAIRLEAD_MODEL_COMMANDS"); v != "" {
@@ -243,7 +243,8 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 		f.ID = r.pick(d)
 	}
 	f.Spec = engine.Spec{
-		Operation: cell.Operation([]string{"op", "op", "mail", "pdf", "dun"}[d.n(5)]), Preemptible: d.one(5), Retry: engine.Retry{AttemptsMax: int32(d.n(4)) - 1}, Retention: time.Duration([]int64{0, 3e9, 30e9, 1 << 62}[d.n(4)]),
+		Operation: cell.Operation([]string{"op", "op", "mail", "pdf", "dun"}[d.n(5)]), Retry: engine.Retry{AttemptsMax: int32(d.n(4)) - 1}, Retention: time.Duration([]int64{0, 3e9, 30e9, 1 << 62}[d.n(4)]),
+		Scheduling: cell.Scheduling{Preemptible: d.one(5)},
 	}
 	if k := d.n(10); k > 4 {
 		f.Spec.Key = fmt.Sprintf("key-%d", k)
@@ -252,8 +253,11 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 			f.Spec.KeyWindow = 3 * time.Second
 		}
 	}
+	f.Packed = r.index%2 == 0
 	if size := []int{0, 40, 600, 2500}[d.n(4)]; size > 0 {
-		f.Spec.Payload = engine.Payload{Kind: engine.PayloadData, ContentType: "text/plain", Data: bytes.Repeat([]byte{'p'}, size)}
+		f.Spec.Content = engine.Parts{
+			Payload: engine.Payload{Kind: engine.PayloadData, ContentType: "text/plain", Data: bytes.Repeat([]byte{'p'}, size)},
+		}.Pack()
 	}
 	if d.one(4) {
 		f.Spec.NotBefore = r.now + cell.Instant(d.n(10))*cell.Instant(time.Second)
@@ -262,7 +266,7 @@ func (r *modelRun) submit(d *dice) *engine.SubmitFact {
 		f.Spec.Deadline = r.now + cell.Instant(d.n(12))*cell.Instant(time.Second) - cell.Instant(2*time.Second)
 	}
 	if d.one(8) {
-		f.Spec.Labels = []engine.Label{{Name: "a", Value: "b"}, {Name: "c", Value: "dd"}}
+		setLabels(&f.Spec, []engine.Label{{Name: "a", Value: "b"}, {Name: "c", Value: "dd"}})
 	}
 	if d.one(3) {
 		f.Spec.Keys = append(f.Spec.Keys, cell.ConcurrencyKey{Key: []string{"x", "y", "z"}[d.n(3)], Max: int64(1 + d.n(3))})
@@ -419,7 +423,7 @@ func (r *modelRun) precheck(e *engine.Entry) {
 			early = engine.Result{JobID: f.ID}
 		}
 	case *engine.OutcomeFact:
-		early = r.a.PrecheckOutcome(f)
+		_, early = r.a.CheckOutcome(f)
 	case *engine.RetryFact:
 		early = r.a.PrecheckRetry(f, engine.Extra{})
 	default:

@@ -268,8 +268,9 @@ func (m *model) key(lane cell.Lane, key string) *modelKey {
 }
 
 func modelBytes(s *engine.Spec) int64 {
-	n := 512 + len(s.Payload.Data) + len(s.Payload.ContentType) + len(s.Operation) + len(s.Key) + len(s.Traceparent)
-	for _, l := range s.Labels {
+	p := s.Content.Parts()
+	n := 512 + len(p.Payload.Data) + len(p.Payload.ContentType) + len(s.Operation) + len(s.Key) + len(p.Traceparent)
+	for _, l := range p.Labels {
 		n += len(l.Name + l.Value)
 	}
 	for _, k := range s.Keys {
@@ -608,10 +609,11 @@ func (m *model) trim(lane cell.Lane) {
 			ended, _ = m.kept(most)
 		}
 		whole := slices.IndexFunc(ended, func(j *modelJob) bool { return !j.Dropped })
-		if !over && whole >= 0 && len(ended[whole].Spec.Payload.Data)+len(ended[whole].Result.Data) >= 512 {
+		if !over && whole >= 0 && ended[whole].Spec.Content.PayloadBytes()+len(ended[whole].Result.Data) >= 512 {
 			m.seen["dropped"]++
 			ended[whole].Dropped = true
-			ended[whole].Spec.Payload.Data, ended[whole].Result.Data = nil, nil
+			setPayloadBytes(&ended[whole].Spec, 0)
+			ended[whole].Result.Data = nil
 			continue
 		}
 		m.forget(ended[0])

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"container/heap"
-
 	"github.com/fairlead/fairlead/cell"
 )
 
@@ -140,7 +138,7 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	}
 	s.finishedBytes += l.finishedBytes
 	s.resting -= l.finishedBytes
-	heap.Push(&s.keepers, l)
+	s.keepers.Push(l)
 	s.retime(l)
 	s.rekey(l)
 }
@@ -150,11 +148,11 @@ func (s *State) closeLane(l *Lane) {
 	if !l.serves() {
 		return
 	}
-	placeLane(&s.timing, l, l.timed, false)
-	for _, h := range s.keysOf(l) {
-		placeLane(h, l, *h.at(l), false)
+	s.timing.Place(l, false)
+	for i, q := range l.keyQueues() {
+		s.keyHeap(l, i).Place(q, false)
 	}
-	placeLane(&s.keepers, l, l.keeper, false)
+	s.keepers.Remove(l)
 	s.finishedBytes -= l.finishedBytes
 	s.resting += l.finishedBytes
 }

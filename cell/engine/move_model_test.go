@@ -21,7 +21,7 @@ import (
 // are submitted, run and end. Each cell has a second replica, which is replaced by its restored snapshot now and then.
 func TestMoves(t *testing.T) {
 	commands := 1000
-	if testing.Short() || underRace {
+	if testing.Short() || sampled() {
 		commands = 400
 	}
 	seen := map[string]int{}
@@ -33,7 +33,7 @@ func TestMoves(t *testing.T) {
 			}
 		}
 	})
-	if t.Failed() || testing.Short() || underRace {
+	if t.Failed() || testing.Short() || sampled() {
 		return
 	}
 	want := []string{
@@ -304,9 +304,12 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 	r.ids++
 	f := &engine.SubmitFact{Tenant: movedTenant, Class: cell.Class(class + 1), Epoch: epoch}
 	f.ID = cell.JobID{0: byte(r.ids * 37), 13: byte(r.ids >> 16), 14: byte(r.ids >> 8), 15: byte(r.ids)}
+	f.Packed = r.ids%2 == 0
 	f.Spec = engine.Spec{
 		Operation: cell.Operation([]string{"a", "b", "c", "d"}[d.n(4)]), Retry: engine.Retry{AttemptsMax: 2}, Retention: time.Duration(1+d.n(40)) * time.Second,
-		Payload: engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{7}, int(d.n(900)))},
+		Content: engine.Parts{
+			Payload: engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{7}, int(d.n(900)))},
+		}.Pack(),
 	}
 	if d.one(2) {
 		f.Spec.Key = fmt.Sprintf("key-%d", d.n(12))
@@ -369,7 +372,10 @@ func (r *moveRun) grant(c, class int, d *dice) {
 		return
 	}
 	epoch := max(j.Lane.Epoch, j.Lane.Tenant.Policy.Epoch)
-	res := r.do(c, &engine.GrantFact{ID: j.ID, Lease: engine.Lease{Token: engine.Token{Nonce: d.n(1 << 30)}, Session: "s", Charged: cell.Cost(d.n(100))}})
+	res := r.do(c, &engine.GrantFact{ID: j.ID, Lease: engine.Lease{
+		Token: engine.Token{Nonce: d.n(1 << 30)}, Session: "s", Charged: cell.Cost(d.n(100)),
+		Waited: engine.PackWait(&cell.WaitParts{time.Duration(j.Seq % 2)}),
+	}})
 	if r.heard(c, class, 0, res) {
 		return
 	}

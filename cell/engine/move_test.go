@@ -594,8 +594,8 @@ func TestDigestTells(t *testing.T) {
 
 // TestModeCost fences and opens lanes of a thousand and of a hundred thousand jobs, with timers, keys and ended ones: it must not take longer.
 func TestModeCost(t *testing.T) {
-	if testing.Short() || underRace {
-		t.Skip("it takes seconds")
+	if sampled() {
+		t.Skip("it takes seconds: set FAIRLEAD_FULL=1")
 	}
 	cost := func(jobs int) int64 {
 		s := filledLane(t, engine.DefaultLimits(), jobs)
@@ -626,7 +626,9 @@ func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 	facts := []engine.Fact{&engine.PolicyFact{Policy: p}}
 	for i := range jobs {
 		f := &engine.SubmitFact{ID: cell.JobID{0: 1, 12: byte(i >> 24), 13: byte(i >> 16), 14: byte(i >> 8), 15: byte(i)}, Tenant: "acme", Class: cell.ClassBatch}
-		f.Spec = engine.Spec{Operation: "op", Retention: time.Hour, Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)}}
+		f.Spec = engine.Spec{Operation: "op", Retention: time.Hour, Content: engine.Parts{
+			Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"n":1}`)},
+		}.Pack()}
 		switch i % 4 {
 		case 0:
 			f.Spec.Key = fmt.Sprint(i)

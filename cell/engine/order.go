@@ -26,8 +26,8 @@ type place[T any] struct {
 }
 
 const (
-	// runMax is how many places a run has at most.
-	runMax = 256
+	// runMax is how many places a run has at most: with the allocator's header they fill 4 KiB.
+	runMax = 255
 	// runSlack is how many places of a run are never worth making it anew, however few have something.
 	runSlack = 16
 )

@@ -12,6 +12,9 @@ const (
 	portableJobGone = 3
 	portableKeyGone = 4
 	portableAccount = 5
+	// portablePackedJob is portableJob with the job's Content as it is. These bytes are not the
+	// canonical ones: a job has the same digest whichever way it was written.
+	portablePackedJob = 6
 )
 
 // What a job's idempotency key does, in canonical bytes.
@@ -23,8 +26,9 @@ const (
 
 // portable is one record of a lane.
 type portable struct {
-	kind byte
-	job  *Job // read, it is without its lane and its place in the cell
+	kind   byte
+	packed bool // a portableJob that is written as portablePackedJob
+	job    *Job // read, it is without its lane and its place in the cell
 	// What a job's key does, and until when.
 	holds   uint8
 	expires cell.Instant
@@ -45,8 +49,9 @@ type accountRecord struct {
 func newPortable(kind byte) portable {
 	p := portable{kind: kind}
 	switch kind {
-	case portableJob:
-		p.job = &Job{timer: -1}
+	case portableJob, portablePackedJob:
+		p.kind, p.packed = portableJob, kind == portablePackedJob
+		p.job = &Job{packed: p.packed, Progress: &Progress{}}
 	case portableKey, portableKeyGone:
 		p.key = &keyRecord{}
 	case portableAccount:
@@ -80,6 +85,7 @@ func (p *portable) fields(w *wire) {
 		signed(w, &p.account.charged)
 		w.laneAccount(&p.account.lane)
 		p.account.tenant.fields(w)
+		w.usage(&p.account.tenant.usage)
 	default:
 		w.fail("a record of a kind that this version does not know")
 	}
@@ -90,11 +96,11 @@ func (p *portable) canonicalJob(w *wire) {
 	j := p.job
 	w.fixed(j.ID[:])
 	unsigned(w, &j.Seq)
-	j.life(w)
+	j.life(w, p.packed)
 	j.lifeMore(w)
 	unsigned(w, &p.holds)
 	signed(w, &p.expires)
-	w.keyWindow(&j.Spec)
+	j.lifeEnd(w)
 	if w.reading {
 		w.valid(j.Seq != 0 && j.Seq < keyPlaces, "a job of no number")
 		w.valid(!j.Dropped || j.State.Ended(), "a job that has not ended and was dropped")
@@ -140,13 +146,18 @@ func (s *State) portableJob(j *Job) portable {
 }
 
 func (w *wire) putPortable(p *portable) {
-	at := w.begin(p.kind)
+	kind := p.kind
+	if p.packed {
+		kind = portablePackedJob
+	}
+	at := w.begin(kind)
 	p.fields(w)
 	w.end(at)
 }
 
 func (w *wire) putJob(s *State, j *Job) {
 	p := s.portableJob(j)
+	p.packed = j.packed
 	for _, k := range j.Spec.Keys {
 		bound := int64(0)
 		if c := j.Lane.Tenant.concurrency[k.Key]; c != nil {

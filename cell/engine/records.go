@@ -96,6 +96,9 @@ func (m *moveRecord) fields(w *wire) {
 		m.inherited.fields(w)
 	}
 	w.tenantAccount(&m.atFence)
+	if inherits {
+		w.usage(&m.inherited.usage)
+	}
 }
 
 func (l *Lane) record() laneRecord {
@@ -150,10 +153,12 @@ type operationEstimate struct {
 func (t *tenantRecord) fields(w *wire) {
 	text(w, &t.tenant)
 	t.inherited.fields(w)
+	w.usage(&t.usage)
 }
 
 func (t *Tenant) record() tenantRecord {
 	r := tenantRecord{t.Policy.Tenant, inherited{account: t.Account, starts: t.starts.list()}}
+	r.usage = t.Usage
 	if n := len(t.estimates.byOperation); n > 0 {
 		r.estimates = make([]operationEstimate, 0, n)
 	}
@@ -165,7 +170,8 @@ func (t *Tenant) record() tenantRecord {
 
 // empty reports whether there is nothing to say.
 func (t *tenantRecord) empty() bool {
-	return t.account == cell.TenantAccount{} && len(t.starts) == 0 && len(t.estimates) == 0
+	return t.account == cell.TenantAccount{} && len(t.starts) == 0 && len(t.estimates) == 0 &&
+		t.usage == nil
 }
 
 func (o *Organization) fields(w *wire) {
@@ -207,17 +213,18 @@ func (j *Job) fields(w *wire) {
 	w.fixed(j.ID[:])
 	unsigned(w, &j.Seq)
 	w.knownLane(&j.Lane)
-	j.life(w)
+	j.life(w, j.packed)
 	unsigned(w, &j.finishSeq)
-	if w.more(!j.Spec.plain() || j.Lease.Tier != 0 || j.Used != nil || j.Ran != 0) {
+	tried := j.Lease.Tier != 0 || j.Used != nil || j.Ran != 0 || j.Lease.Waited != ""
+	if w.more(!j.Spec.plain() || tried) {
 		j.lifeMore(w)
-		w.keyWindow(&j.Spec)
+		j.lifeEnd(w)
 	}
 }
 
 // life is what a job is wherever it is, as far as the first version knew it; lifeMore is the rest.
-func (j *Job) life(w *wire) {
-	w.spec(&j.Spec)
+func (j *Job) life(w *wire, packed bool) {
+	w.spec(&j.Spec, packed)
 	w.fixed(j.BodyHash[:])
 	unsigned(w, &j.State)
 	w.valid(j.State.Valid(), "a job in no state")

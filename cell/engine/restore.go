@@ -42,6 +42,7 @@ type restorer struct {
 	records uint64
 	fault   error // the first
 	buf     bytes.Buffer
+	names   names
 }
 
 // recordBytesMax bounds a record: a job came in one entry, and its result in another.
@@ -70,7 +71,7 @@ func (rs *restorer) read() error {
 		if _, err := io.CopyN(&rs.buf, rs.in, int64(n)); err != nil { // grows with what there is, whatever the length says
 			return fmt.Errorf("in record %d: %w: %w", rs.records, err, ErrSnapshot)
 		}
-		r := &wire{b: rs.buf.Bytes(), reading: true, state: rs.state}
+		r := &wire{b: rs.buf.Bytes(), reading: true, state: rs.state, names: &rs.names}
 		if kind == recordEnd {
 			return rs.end(r)
 		}
@@ -133,9 +134,10 @@ func (rs *restorer) record(kind byte, r *wire) {
 		if c.fields(r); r.err == nil {
 			rs.concurrency(&c)
 		}
-	case recordJob:
-		j := &Job{timer: -1}
+	case recordJob, recordPackedJob:
+		j := &Job{packed: kind == recordPackedJob, Progress: &Progress{}}
 		j.fields(r)
+		rs.state.shareProgress(j)
 		rs.jobs = append(rs.jobs, j)
 	case recordKey:
 		k := &keyRecord{}
@@ -232,7 +234,7 @@ func (rs *restorer) tenant(r *tenantRecord) {
 		rs.contradiction("tenant %q has %d starts of at most %d", r.tenant, len(r.starts), startsKept(t))
 		return
 	}
-	t.Account, t.starts.at = r.account, r.starts
+	t.Account, t.starts.at, t.Usage = r.account, r.starts, r.usage
 	for _, e := range r.estimates {
 		if t.estimates.byOperation[e.operation] != nil {
 			rs.contradiction("tenant %q has two estimates of %q", r.tenant, e.operation)

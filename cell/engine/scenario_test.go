@@ -330,7 +330,8 @@ func TestRetentionFreesMemory(t *testing.T) {
 		x.number(i)
 		x.now += second / 10
 		f := x.submission()
-		f.Spec.Payload.Data, f.Spec.Retention = make([]byte, 10_000), time.Second
+		setPayloadBytes(&f.Spec, 10_000)
+		f.Spec.Retention = time.Second
 		apply(f, x.lease(), &engine.OutcomeFact{ID: x.id, Token: engine.Token{Epoch: 7, Attempt: 1, Nonce: 9}, Kind: engine.OutcomeFatal})
 		for attempt := int32(2); attempt < 5; attempt++ { // tried again and again, which must not pile up either
 			apply(&engine.RetryFact{ID: x.id, Tenant: "acme"}, x.lease(),
@@ -384,7 +385,7 @@ func TestDropped(t *testing.T) {
 	var kept, dropped int
 	x.s.List("acme", 0, func(j *engine.Job) bool {
 		switch {
-		case j.Dropped && len(j.Result.Data) == 0 && len(j.Spec.Payload.Data) == 0:
+		case j.Dropped && len(j.Result.Data) == 0 && j.Spec.Content.PayloadBytes() == 0:
 			dropped++
 		case !j.Dropped && len(j.Result.Data) == 4000:
 			kept++
@@ -498,9 +499,9 @@ func TestByteAndCellBounds(t *testing.T) {
 	x := newFixture(t, limits)
 	x.must(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogBytesMax: 2000}})
 	f := x.submission()
-	f.Spec.Payload.Data = make([]byte, 2001-f.Spec.Bytes()+2) // one too many
+	setPayloadBytes(&f.Spec, 2001-f.Spec.Bytes()+2) // one too many
 	x.limited(f, "backlog_bytes_max", cell.ScopeLane, 2001, 2000)
-	f.Spec.Payload.Data = f.Spec.Payload.Data[1:]
+	setPayloadBytes(&f.Spec, int64(f.Spec.Content.PayloadBytes()-1))
 	x.must(f)
 	globex := func(i int) *engine.SubmitFact {
 		x.number(i)
@@ -509,7 +510,7 @@ func TestByteAndCellBounds(t *testing.T) {
 		return f
 	}
 	f = globex(1)
-	f.Spec.Payload.Data = make([]byte, 2001-f.Spec.Bytes()+2)
+	setPayloadBytes(&f.Spec, 2001-f.Spec.Bytes()+2)
 	x.limited(f, "backlog_bytes_max", cell.ScopeCell, 4001, 4000)
 	x.must(globex(2))
 	x.limited(globex(3), "key_records_max", cell.ScopeCell, 3, 2)
@@ -517,7 +518,7 @@ func TestByteAndCellBounds(t *testing.T) {
 	f.Spec.Key = ""
 	x.must(f)
 	f = x.submission()
-	f.ID[0], f.Spec.Key, f.Spec.Payload = 77, "", engine.Payload{}
+	f.ID[0], f.Spec.Key, f.Spec.Content = 77, "", nil
 	f.Class = cell.ClassInteractive
 	x.limited(f, "backlog_jobs_max", cell.ScopeCell, 4, 3)
 	if jobs, bytes := x.s.Live(); jobs != 3 || bytes > 4000 {

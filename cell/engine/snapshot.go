@@ -19,6 +19,7 @@ const (
 	recordConcurrency  = 8
 	recordMove         = 9  // what a lane has that has moved, or moves; it comes after the lane's own
 	recordChange       = 10 // the number of the last change of a job or key of a tracked lane
+	recordPackedJob    = 11 // see SubmitFact.Packed
 )
 
 // ErrSnapshot is wrapped by every error about a snapshot that is cut off, damaged or contradicts itself. Nothing was restored.
@@ -119,6 +120,9 @@ func (s *State) setAside(j *Job) {
 	}
 	j.written = s.generation
 	was := *j
+	if j.Progress != &s.noProgress {
+		was.Progress = new(*j.Progress)
+	}
 	s.snapshot.aside.jobs = append(s.snapshot.aside.jobs, asideJob{&was, s.snapshot.numberOf(j.trail)})
 }
 
@@ -182,7 +186,7 @@ func (s *State) touchGone(t *trail) {
 
 // moving must be called before the last job of state.all takes the place of another, which the walk may have passed.
 func (n *Snapshot) moving(last *Job, to int) {
-	if to < n.job && last.position >= n.job {
+	if to < n.job && int(last.position) >= n.job {
 		n.state.setAside(last)
 	}
 }
@@ -388,7 +392,11 @@ func (n *Snapshot) writeLane(w *wire, l laneRecord) {
 }
 
 func (n *Snapshot) writeJob(w *wire, j *Job, number uint64) {
-	n.put(w, recordJob, j)
+	kind := byte(recordJob)
+	if j.packed {
+		kind = recordPackedJob
+	}
+	n.put(w, kind, j)
 	if number != 0 {
 		n.put(w, recordChange, &changeRecord{lane: j.Lane, id: j.ID, number: number})
 	}

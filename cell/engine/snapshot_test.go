@@ -59,7 +59,9 @@ func crowdTenant(i uint64) cell.TenantID {
 
 func (c *crowd) submission(i uint64) *engine.SubmitFact {
 	f := &engine.SubmitFact{ID: crowdID(i), Tenant: crowdTenant(i), Class: cell.ClassBatch, Spec: engine.Spec{
-		Operation: "op", Key: "key-" + crowdID(i).String(), Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"invoice":4711}`)},
+		Operation: "op", Key: "key-" + crowdID(i).String(), Content: engine.Parts{
+			Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"invoice":4711}`)},
+		}.Pack(),
 		Retry: engine.Retry{AttemptsMax: 3}, Retention: time.Minute,
 	}}
 	if i%3 == 0 {
@@ -117,7 +119,7 @@ func (c *crowd) churn(round uint64) int {
 // no piece is larger than it may be.
 func TestSnapshotWhileApplying(t *testing.T) {
 	size := uint64(200_000)
-	if testing.Short() {
+	if sampled() {
 		size /= 10
 	}
 	c := newCrowd(t, size)

@@ -18,16 +18,17 @@ type State struct {
 
 	tenants map[cell.TenantID]*Tenant
 	lanes   []*Lane // every lane once, for a snapshot's walk; the order is soft
-	keepers keeperHeap
+	keepers cell.Heap[*Lane, lanesByKept]
 	// Every organization once, by its id and for a snapshot's walk, and every concurrency key with a live job.
 	organizations    map[cell.OrganizationID]*Organization
 	organizationList []*Organization
 	concurrency      []*concurrency
 	jobs             map[cell.JobID]*Job
-	all              []*Job // every job once, for walks; the order is soft
+	all              []*Job   // every job once, for walks; the order is soft
+	noProgress       Progress // stays empty: see Progress
 	// Open lanes with timers by their first one, and with keys of ended jobs by their first one: those that never moved and those that have.
-	timing     lanesByTimer
-	keyed      [4]lanesByKey
+	timing     cell.Heap[*Lane, lanesByTimer]
+	keyed      [4]keyHeap
 	keyRecords int64 // keys in all lanes, those of live jobs included
 
 	counts              [jobStates]int64
@@ -75,22 +76,19 @@ type Lane struct {
 	// Submitted and Granted count since it was opened here; only in a lane that was moved.
 	Submitted, Granted int64
 
-	counts              [jobStates]int64
-	liveJobs, liveBytes int64
+	laneSums
 
 	// The jobs in the order of their acceptance.
 	list order[Job]
 	// The ended jobs, in the order of their ends: those that have lost payload and result, and those that have not. The oldest lose
 	// theirs first, so every dropped one is older than every whole one, except in a lane that was filled.
-	dropped, whole              jobList
-	finishedJobs, finishedBytes int64
-	timers                      timerHeap
-	keys                        map[keyHash]*keyRecord
-	window                      order[keyRecord] // those of ended jobs, by the ends
-	brief                       order[keyRecord] // those of them that are only for repeating a submission
-	// Where it is among State.keepers, State.timing, and State.keyed: -1 where it is not.
-	keeper, timed int
-	keying        [2]int
+	dropped, whole jobList
+	timers         cell.Heap[*Job, jobsByTimer]
+	keys           map[keyHash]*keyRecord
+	window         keyQueue // those of ended jobs, by the ends
+	brief          keyQueue // those of them that are only for repeating a submission
+	// Where it is among State.keepers and State.timing.
+	keeper, timed int32
 	written       uint64 // the last snapshot generation that has this lane's record
 	inspected     uint64 // the last inspection that has this lane in its sums
 
@@ -132,7 +130,7 @@ func New(limits Limits) (*State, error) {
 	}
 	return &State{
 		limits: limits, tenants: map[cell.TenantID]*Tenant{}, organizations: map[cell.OrganizationID]*Organization{},
-		jobs: map[cell.JobID]*Job{}, keyed: [4]lanesByKey{{}, {moved: true}, {brief: true}, {moved: true, brief: true}}, goneMax: trackedDeletionsMax,
+		jobs: map[cell.JobID]*Job{}, goneMax: trackedDeletionsMax,
 	}, nil
 }
 
@@ -191,13 +189,7 @@ func (s *State) Lane(l cell.Lane) *Lane {
 // Lanes returns every lane, ordered by tenant and class.
 func (s *State) Lanes() []*Lane {
 	lanes := slices.Clone(s.lanes)
-	sort.Slice(lanes, func(i, j int) bool {
-		a, b := lanes[i].ID, lanes[j].ID
-		if a.Tenant != b.Tenant {
-			return a.Tenant < b.Tenant
-		}
-		return a.Class < b.Class
-	})
+	sort.Slice(lanes, func(i, j int) bool { return lanes[i].before(lanes[j]) })
 	return lanes
 }
 
@@ -269,8 +261,8 @@ func (s *State) NextTimer() cell.Instant {
 		}
 	}
 	for i := range s.keyed {
-		if len(s.keyed[i].lanes) > 0 {
-			sooner(s.keyed[i].first().expires)
+		if len(s.keyed[i]) > 0 {
+			sooner(s.keyed[i][0].first().expires)
 		}
 	}
 	if len(s.timing) > 0 {

@@ -94,7 +94,9 @@ func (x *fixture) submission() *engine.SubmitFact {
 	return &engine.SubmitFact{
 		ID: x.id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1},
 		Spec: engine.Spec{
-			Operation: "op", Key: x.key, Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{}`)},
+			Operation: "op", Key: x.key, Content: engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{}`)},
+			}.Pack(),
 			Retry: engine.Retry{AttemptsMax: 2}, Retention: time.Minute,
 		},
 	}
@@ -213,7 +215,9 @@ func endedRows() map[string]func(*fixture) {
 		},
 		"failed and dropped": func(x *fixture) {
 			f := x.submission()
-			f.Spec.Payload = engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 4000)}
+			f.Spec.Content = engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 4000)},
+			}.Pack()
 			x.must(f)
 			x.must(x.lease())
 			x.must(x.outcome(engine.OutcomeFatal))

@@ -12,6 +12,8 @@ type Tenant struct {
 	Policy cell.TenantPolicy
 	// Account is where the tenant stood with its limit and its credit when it was last charged.
 	Account cell.TenantAccount
+	// Usage is what it has used of its rates and quotas; nil when it never had any.
+	Usage *Usage
 
 	organization *Organization // its policy's, nil for none
 
@@ -24,16 +26,6 @@ type Tenant struct {
 
 // Lane returns the tenant's lane in a class.
 func (t *Tenant) Lane(c cell.Class) *Lane { return t.lanes[c.Index()] }
-
-// After returns the first of the tenant's jobs that was accepted after the one numbered seq, and nil when there is none. Where its lanes came from
-// different cells, each may have a job of one number: this returns one of them, [Lane.After] each.
-func (t *Tenant) After(seq uint64) *Job {
-	a, b := t.lanes[0].list.after(seq), t.lanes[1].list.after(seq)
-	if a == nil || b != nil && b.Seq < a.Seq {
-		return b
-	}
-	return a
-}
 
 // Held returns how many of the tenant's jobs are leased here, in both classes together.
 func (t *Tenant) Held() int64 {

@@ -1,94 +1,29 @@
 package engine
 
 import (
-	"container/heap"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
 
-// timerHeap orders a lane's jobs by their next change by time, then by acceptance, so that every replica fires them in one order. It must be fixed
-// whenever a job's state changes: see State.arm.
-type timerHeap []*Job
+// jobsByTimer orders a lane's jobs by their next change by time, then by acceptance, so that every
+// replica fires them in one order. See State.arm.
+type jobsByTimer struct{}
 
-func (h timerHeap) Len() int { return len(h) }
-
-func (h timerHeap) Less(i, j int) bool {
-	if h[i].due != h[j].due {
-		return h[i].due < h[j].due
-	}
-	return h[i].Seq < h[j].Seq
-}
-
-func (h timerHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].timer, h[j].timer = i, j
-}
-
-// Push is for container/heap only.
-func (h *timerHeap) Push(x any) {
-	j, ok := x.(*Job)
-	if !ok {
-		panic("engine: not a job")
-	}
-	j.timer = len(*h)
-	*h = append(*h, j)
-}
-
-// Pop is for container/heap only.
-func (h *timerHeap) Pop() any {
-	old := *h
-	j := old[len(old)-1]
-	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
-	j.timer = -1
-	return j
-}
+func (jobsByTimer) Index(j *Job) *int32   { return &j.timer }
+func (jobsByTimer) Before(a, b *Job) bool { return a.due < b.due || a.due == b.due && a.Seq < b.Seq }
 
 // lanesByTimer orders open lanes by their first timer, so that all timers fire in one order, and a lane comes and goes with all of its own at
 // once.
-type lanesByTimer []*Lane
+type lanesByTimer struct{}
 
-func (h lanesByTimer) Len() int { return len(h) }
+func (lanesByTimer) Index(l *Lane) *int32 { return &l.timed }
 
-func (h lanesByTimer) Less(i, j int) bool {
-	a, b := h[i].timers[0], h[j].timers[0]
-	switch {
-	case a.due != b.due:
-		return a.due < b.due
-	case a.Seq != b.Seq:
-		return a.Seq < b.Seq
-	default:
-		return h[i].before(h[j])
+func (lanesByTimer) Before(l, m *Lane) bool {
+	if a, b := l.timers[0], m.timers[0]; a.due != b.due || a.Seq != b.Seq {
+		return jobsByTimer{}.Before(a, b)
 	}
-}
-
-func (h lanesByTimer) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].timed, h[j].timed = i, j
-}
-
-// Push is for container/heap only.
-func (h *lanesByTimer) Push(x any) {
-	l := theLane(x)
-	l.timed = len(*h)
-	*h = append(*h, l)
-}
-
-// Pop is for container/heap only.
-func (h *lanesByTimer) Pop() any {
-	l := takeLast((*[]*Lane)(h))
-	l.timed = -1
-	return l
-}
-
-// theLane is what stands in a heap of lanes.
-func theLane(x any) *Lane {
-	l, ok := x.(*Lane)
-	if !ok {
-		panic("engine: not a lane")
-	}
-	return l
+	return l.before(m)
 }
 
 // before orders lanes by name.
@@ -99,39 +34,21 @@ func (l *Lane) before(m *Lane) bool {
 	return l.ID.Class < m.ID.Class
 }
 
-// place puts a lane where it belongs in a heap of lanes, at being where it is now, or takes it out.
-func placeLane(h heap.Interface, l *Lane, at int, in bool) {
-	switch {
-	case in && at < 0:
-		heap.Push(h, l)
-	case in:
-		heap.Fix(h, at)
-	case at >= 0:
-		heap.Remove(h, at)
-	}
-}
-
 // retime puts the lane where its first timer wants it.
-func (s *State) retime(l *Lane) { placeLane(&s.timing, l, l.timed, l.serves() && len(l.timers) > 0) }
+func (s *State) retime(l *Lane) { s.timing.Place(l, l.serves() && len(l.timers) > 0) }
 
 // disarm takes the job out before its state changes, since the order depends on it.
 func (s *State) disarm(j *Job) {
-	if l := j.Lane; j.timer >= 0 {
-		last := len(l.timers) == 1
-		if last && l.timed >= 0 {
-			heap.Remove(&s.timing, l.timed)
-		}
-		heap.Remove(&l.timers, j.timer)
-		if !last {
-			s.retime(l)
-		}
+	if l := j.Lane; l.timers.Has(j) {
+		l.timers.Remove(j)
+		s.retime(l)
 	}
 }
 
 // arm puts the job where its state wants it.
 func (s *State) arm(j *Job) {
 	if j.due = j.timerAt(); j.due != 0 {
-		heap.Push(&j.Lane.timers, j)
+		j.Lane.timers.Push(j)
 		s.retime(j.Lane)
 	}
 }

@@ -43,6 +43,7 @@ type wire struct {
 	reading bool
 	err     error
 	state   *State // while reading a snapshot: has the lanes and tenants that records name
+	names   *names // while reading; may be nil
 	part    []byte // while writing: room for what b gets with its length before it
 }
 
@@ -113,6 +114,30 @@ func text[T ~string](w *wire, v *T) {
 	}
 	w.putUvarint(uint64(len(*v)))
 	w.b = append(w.b, *v...)
+}
+
+// names are texts that were read lately.
+type names struct {
+	seen [8]string
+	next int
+}
+
+// name is text for what many records repeat, such as an operation: they share one string.
+func name[T ~string](w *wire, v *T) {
+	n := w.names
+	if n == nil {
+		text(w, v)
+		return
+	}
+	b := w.view()
+	for _, s := range &n.seen {
+		if s == string(b) {
+			*v = T(s)
+			return
+		}
+	}
+	*v = T(b)
+	n.seen[n.next], n.next = string(*v), (n.next+1)%len(n.seen)
 }
 
 // sized has the length of a list, whose items follow. Reading makes room for them, unless the

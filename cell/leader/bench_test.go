@@ -67,7 +67,9 @@ func (c *benchCell) item(tenant int, keyed bool) engine.SubmitFact {
 	f := engine.SubmitFact{
 		Tenant: tenantName(tenant), Class: cell.ClassBatch,
 		Spec: engine.Spec{
-			Operation: "report.render", Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"order":123456789}`)},
+			Operation: "report.render", Content: engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte(`{"order":123456789}`)},
+			}.Pack(),
 			Retry: engine.Retry{AttemptsMax: 5, DelayMin: time.Second, DelayMax: time.Minute}, Retention: time.Hour,
 		},
 	}
@@ -234,8 +236,8 @@ func BenchmarkFence(b *testing.B) {
 			for b.Loop() {
 				for _, f.Mode = range []cell.Mode{cell.ModeFenced, cell.ModeStandby, cell.ModeOpen} {
 					f.Epoch++
-					m := &Mode{Fact: f}
-					c.lead.Enqueue(&Call{Mode: m})
+					m := &Move{Fact: &f}
+					c.lead.Enqueue(&Call{Move: m})
 					c.drive()
 					if m.Result.Err != nil {
 						b.Fatal(m.Result.Err)

@@ -14,9 +14,13 @@ type book struct {
 	mode    cell.Mode
 	// slotTime is for how long its jobs that have ended held slots of the cell's workers, since the leader began.
 	slotTime time.Duration
+	use      slotUse
+
+	allowance *allowance // see allowanceOf
 
 	// Of the entry being sealed: what it adds to the lane, whether it charges the lane, and whether it lists it.
 	growth
+	sidelined       int32 // of those jobs
 	charged, listed bool
 }
 

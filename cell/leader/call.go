@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/shed"
 )
 
 // ErrPollReplaced is returned to a poll when its session polls again: the worker has given the earlier call up.
@@ -25,12 +27,7 @@ type Call struct {
 	Retry  *Retry
 	Bulk   *Bulk
 	Policy *Policy
-	Stage  *Stage
-	Track  *Track
-	Mode   *Mode
-	Import *Import
-	Wipe   *Wipe
-	Prove  *Prove
+	Move   *Move
 
 	// Err is set when the call as a whole came to nothing, and no result of its items counts.
 	Err error
@@ -63,10 +60,23 @@ func (e Epochs) of(c cell.Class) cell.Epoch {
 // Submit asks for jobs to be accepted. Results has one for each item.
 type Submit struct {
 	// Again says that refusals were counted before: it repeats what was refused, in other words.
-	Again   bool
-	Items   []engine.SubmitFact
+	Again bool
+	Items []engine.SubmitFact
+	// Late has the items whose deadline rules them out as new jobs. Such an item is recognised where
+	// it repeats a submission, and otherwise refused with its error.
+	Late    map[cell.JobID]error
 	Epochs  Epochs
 	Results []engine.Result
+	// Ranks has the items that name a rank.
+	Ranks map[cell.JobID]shed.Rank
+	// DeadlinesObserved counts the items that an observed deadline policy would have refused.
+	DeadlinesObserved int64
+
+	warnings map[cell.JobID]*DeadlineError
+	// Hits are the limits that accepted jobs went beyond, and Standings the tenant's rates and
+	// quotas after the last item.
+	Hits      []admit.Hit
+	Standings []admit.Standing
 
 	next  int
 	since uint64 // the first entry in which its next job, a large one, gave way; 0 for none
@@ -134,6 +144,7 @@ type Report struct {
 	Epochs     Epochs
 	Outcomes   []Outcome
 	Extensions []LeaseRef
+	Progress   map[LeaseRef]*cell.Progress // of the extensions that report any
 	Want       int
 
 	Results []engine.Result // one for each outcome

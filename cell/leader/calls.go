@@ -182,6 +182,9 @@ func (l *Leader) finishIdle(c *Call) verdict {
 const (
 	// factBytes is about what a fact takes in the log beside its payload.
 	factBytes = 160
+	// policyBytes is what a policy counts for. The edit of a plan brings one for each tenant.
+	// An entry holds about 170: fewer mean more waits for the disk, and more a longer lock.
+	policyBytes = 192
 	// refusalBytes is what a submission counts for that the log does not get. It takes time, too.
 	refusalBytes = 40
 )
@@ -198,7 +201,7 @@ func (l *Leader) sealSubmit(c *Call, s *Submit, part int) verdict {
 		}
 		s.since = 0
 		f := &s.Items[s.next]
-		f.Epoch = s.Epochs.of(f.Class)
+		f.Epoch, f.Packed = s.Epochs.of(f.Class), l.Level() >= cell.Level4
 		if l.Level() < cell.Level2 {
 			f.Spec.KeyWindow = 0 // the first release would skip it, and let the key stand longer
 		}
@@ -208,11 +211,22 @@ func (l *Leader) sealSubmit(c *Call, s *Submit, part int) verdict {
 		}
 		more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
 		r, done := l.state.Precheck(f, d.extra(b))
+		if late := s.Late[f.ID]; late != nil && (!done || errors.As(r.Err, new(*cell.LimitError))) {
+			r, done = engine.Result{Err: late}, true
+		}
 		if !done {
 			r.Err = l.refusePaused(f)
 			done = r.Err != nil
 		}
-		if done = l.share(b, more, &r, done); done {
+		if !done {
+			r.Err = l.checkAllowance(b, f)
+			done = r.Err != nil
+		}
+		if done = l.share(b, more, &r, done); !done {
+			r.Err = l.screen(s, b, f)
+			done = r.Err != nil
+		}
+		if done {
 			if _, opening := d.tenants[f.Tenant]; opening && errors.Is(r.Err, engine.ErrTenantUnknown) {
 				return deferred
 			}
@@ -224,6 +238,7 @@ func (l *Leader) sealSubmit(c *Call, s *Submit, part int) verdict {
 			s.Results[s.next] = l.refusal(s, b, engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken})
 		}
 	}
+	s.Standings = l.standingsOf(c.tenant())
 	return l.finishIdle(c)
 }
 
@@ -235,7 +250,8 @@ func (l *Leader) refusal(s *Submit, b *book, r engine.Result) engine.Result {
 	if !s.Again {
 		l.rejected++
 	}
-	if limit := (*cell.LimitError)(nil); errors.As(r.Err, &limit) {
+	// Room comes back as jobs end. The tenant's rates and quotas know their own time.
+	if limit, ok := errors.AsType[*cell.LimitError](r.Err); ok && limit.Scope != cell.ScopeTenant {
 		jobs, _ := l.state.Live()
 		told := *limit
 		if lane := l.state.Lane(b.lane); lane != nil && limit.Scope == cell.ScopeLane {
@@ -264,10 +280,14 @@ func (l *Leader) accept(c *Call, item int, b *book, f *engine.SubmitFact, more g
 			return false
 		}
 	}
-	d.add(f, factBytes+len(f.Spec.Payload.Data)+len(f.Spec.Key), ref{call: c, item: item})
+	d.add(f, factBytes+len(f.Spec.Content)+len(f.Spec.Key), ref{call: c, item: item})
 	d.accepted++
+	if f.Spec.Sidelined {
+		b.sidelined++
+	}
 	d.grow(b, l.organizationOf(f.Tenant), more)
 	d.takeKey(b, f.Spec.Key)
+	l.spendAllowance(c.Submit, b, f)
 	b.retries = min(retriesMax, b.retries+l.cfg.RetryShare)
 	return true
 }
@@ -311,10 +331,11 @@ func (l *Leader) cancel(x *Cancel, to ref) verdict {
 	}
 	f := &engine.CancelFact{ID: x.JobID, Tenant: x.Tenant, Epoch: x.Epochs.of(j.Lane.ID.Class)}
 	if le := l.leases.get(x.JobID); le != nil && !le.revoked {
-		f.Charged = l.settle(le, le.elapsed(d.now), nil, false)
+		f.Charged = l.settle(le, le.ran(d.now), nil, false)
 		l.revoke(le)
 	}
 	l.sched.Remove(x.JobID)
+	l.measureCancel(j)
 	d.add(f, factBytes, to)
 	return sealed
 }
@@ -395,7 +416,7 @@ func (l *Leader) sealPolicy(c *Call, p *Policy, part int) verdict {
 			return deferred
 		}
 		if f != nil {
-			d.add(f, factBytes, ref{call: c, item: p.next})
+			d.add(f, policyBytes, ref{call: c, item: p.next})
 		}
 	}
 	return l.finishIdle(c)
@@ -539,6 +560,9 @@ func (l *Leader) mustAdd(it sched.Item) bool {
 	added, err := l.sched.Add(it)
 	if err != nil {
 		panic("leader: " + err.Error())
+	}
+	if added {
+		l.measureReady(&it)
 	}
 	return added
 }

@@ -253,7 +253,10 @@ func (c *chaosRun) job() job {
 			tenant: []cell.TenantID{"a", "b", "c", "d"}[rng.IntN(4)], class: cell.Classes()[rng.IntN(2)],
 			run: time.Duration(rng.IntN(3000)) * time.Millisecond, crashes: rng.IntN(40) == 0 && !c.gentle,
 		},
-		spec: engine.Spec{Operation: c.ops[rng.IntN(3)], Priority: int32(rng.IntN(100)), Cost: cell.Cost(rng.IntN(100_000))},
+		spec: engine.Spec{
+			Operation: c.ops[rng.IntN(3)], Cost: cell.Cost(rng.IntN(100_000)),
+			Scheduling: cell.Scheduling{Priority: int32(rng.IntN(100))},
+		},
 	}
 	if rng.IntN(5) == 0 {
 		j.failures = rng.IntN(4)
@@ -266,6 +269,7 @@ func (c *chaosRun) job() job {
 		j.spec.Deadline = now.Add(time.Duration(rng.IntN(20_000)) * time.Millisecond)
 	}
 	j.spec.Preemptible = rng.IntN(2) == 0
+	j.spec.Sidelined = j.spec.Priority < 12
 	for rng.IntN(3) == 0 && len(j.spec.Keys) < 2 {
 		key := cell.ConcurrencyKey{Key: fmt.Sprint("k", len(j.spec.Keys), rng.IntN(3)), Max: 1 + rng.Int64N(3)}
 		j.spec.Keys = append(j.spec.Keys, key)

@@ -33,8 +33,8 @@ func (l *Leader) check() error {
 	l.checkHeld(&f)
 	l.checkPolls(&f)
 	l.checkLanes(&f)
-	for i, le := range l.leases.heap {
-		if le.index != i || i > 0 && le.expires < l.leases.heap[(i-1)/2].expires {
+	for _, le := range l.leases.heap {
+		if !l.leases.heap.InOrder(le) {
 			f.add("the lease of %v is out of order", le.job)
 		}
 	}

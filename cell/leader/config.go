@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/shed"
 )
 
 // Config is what a Leader is made with.
@@ -15,9 +18,17 @@ type Config struct {
 	// Level is the feature level, which [Leader.RaiseLevel] raises later: what came with a level is sealed from that level on only. Default 1.
 	Level int
 	Sched sched.Config
+	// Measure says what the leader measures.
+	Measure measure.Config
+	// Shed says when the cell is overloaded.
+	Shed shed.Config
+	// SidelineJobsMax bounds each lower lane of a tenant without a bound of its own. Default 100,000.
+	SidelineJobsMax int64
 	// Costing turns what attempts took into what they are charged. Default slot time. Where cost is of a resource, how long an attempt runs says
 	// nothing of what it will have cost: give Sched.OverrunMin as 0 then, as cell/policy does.
 	Costing cell.Costing
+	// Zones finds the time zones of quotas. Without it all are UTC.
+	Zones admit.Zones
 	// Limits are logged when the state has others, so that every replica bounds by the same. Default engine.DefaultLimits.
 	Limits engine.Limits
 	// JobOverheadBytes is what a waiting job takes in memory beyond what it is counted for: its records in the state, the scheduler and their
@@ -58,6 +69,9 @@ func DefaultConfig() Config {
 	return Config{
 		Level:            cell.Level1,
 		Sched:            sched.DefaultConfig(),
+		Measure:          measure.DefaultConfig(),
+		Shed:             shed.DefaultConfig(),
+		SidelineJobsMax:  100_000,
 		Limits:           engine.DefaultLimits(),
 		JobOverheadBytes: 1000,
 		EntryBytesMax:    32 << 10, CallBytesPerEntry: 8 << 10, GrantsPerEntryMax: 64, AnswerBytesMax: 2 << 20,
@@ -94,5 +108,7 @@ func (c Config) Validate() error {
 	if c.RetryShare < 0 || c.RetryShare > 1 {
 		errs = append(errs, fmt.Errorf("retry_share is %v: give 0 to 1", c.RetryShare))
 	}
+	positive("sideline_jobs_max", c.SidelineJobsMax)
+	errs = append(errs, c.Measure.Validate(), c.Shed.Validate())
 	return errors.Join(errors.Join(errs...), c.Sched.Validate(), c.Costing.Validate("cost"), c.Limits.Validate())
 }

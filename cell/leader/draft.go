@@ -57,7 +57,7 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 		facts = len(d.entry.Facts) // the next entry is likely to be of the size of the last
 	}
 	for _, b := range d.books {
-		b.growth, b.charged, b.listed = growth{}, false, false
+		b.growth, b.sidelined, b.charged, b.listed = growth{}, 0, false, false
 	}
 	*d = draft{
 		now: now, seed: seed, entry: &engine.Entry{Time: at, Facts: make([]engine.Fact, 0, facts)},

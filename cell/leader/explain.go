@@ -34,13 +34,14 @@ const (
 	ReasonStopping          Reason = 16 // its last worker has been told to stop, and has yet to
 	ReasonMoving            Reason = 17 // its lane is not open here; the API has none of this: who asks is sent to where the lane is
 	ReasonPaused            Reason = 18 // an operator has paused it
+	ReasonSidelined         Reason = 19 // it waits for a slot that no other job wants
 )
 
 func (r Reason) String() string {
 	names := [...]string{
 		"", "ended", "running", "not-before", "back-off", "no worker", "class slots", "own queue", "turn", "running cap", "concurrency key", "start rate",
 		"limit", "organization's limit", "held back", "reservation", "stopping",
-		"moving", "paused",
+		"moving", "paused", "sidelined",
 	}
 	if r >= 1 && int(r) < len(names) {
 		return names[r]
@@ -51,7 +52,8 @@ func (r Reason) String() string {
 // OfSlots reports whether a job waits for a slot, and so for those who hold them.
 func (r Reason) OfSlots() bool {
 	switch r { //nolint:exhaustive // the others are waited for whoever holds slots
-	case ReasonClassSlots, ReasonOwnQueue, ReasonTurn, ReasonHeldBack, ReasonReservation:
+	case ReasonClassSlots, ReasonOwnQueue, ReasonTurn, ReasonHeldBack, ReasonReservation,
+		ReasonSidelined:
 		return true
 	default:
 		return false
@@ -100,6 +102,9 @@ func (l *Leader) Explain(now cell.Instant, tenant cell.TenantID, id cell.JobID) 
 		explainDelay(&x, now)
 	case engine.Ready:
 		l.explainReady(&x, staff, now)
+		if j.Spec.Sidelined && x.Reason != ReasonSidelined {
+			x.Message = "it is sidelined, and " + x.Message
+		}
 	case engine.Leased:
 		x.Reason, x.Message = ReasonRunning, l.heldMessage(j, now)
 	case engine.Succeeded, engine.Failed, engine.Cancelled, engine.Expired, engine.Quarantined:
@@ -187,6 +192,8 @@ func (l *Leader) explainReady(x *Explanation, staff staff, now cell.Instant) {
 	case w.Reason == sched.ReasonNoOffer, x.Workers == 0:
 		x.Reason, x.Holders = ReasonNoWorker, nil
 		x.Message = l.noWorker(x.Job, &w, staff, now)
+	case x.Job.Spec.Sidelined && l.Policy() != sched.PolicyFIFO:
+		explainSidelined(x, staff)
 	default:
 		l.explainTurn(x, &w, staff, now)
 	}

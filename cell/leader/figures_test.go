@@ -273,7 +273,9 @@ func TestBackOff(t *testing.T) {
 		l.book(lane.ID).retries = retriesMax
 		var least, most time.Duration = c.ceiling, 0
 		for range 50 {
-			d := l.backOff(&engine.Job{Lane: lane, Spec: engine.Spec{Retry: c.retry}, Failed: c.failed})
+			d := l.backOff(&engine.Job{
+				Lane: lane, Spec: engine.Spec{Retry: c.retry}, Progress: &engine.Progress{Failed: c.failed},
+			})
 			least, most = min(least, d), max(most, d)
 		}
 		if least < 0 || most > c.ceiling || c.ceiling > 0 && (least > c.ceiling/4 || most < c.ceiling*3/4) {

@@ -5,7 +5,9 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/shed"
 )
 
 // Filling is a leader in the making. Its state may be read between two steps, and must not change.
@@ -24,6 +26,7 @@ func Begin(cfg Config, state *engine.State, now cell.Instant) (*Filling, error) 
 	}
 	// What was promised under another capacity holds: the cell's own does not keep it from starting.
 	filling := cfg.Sched
+	filling.WaitsOff = cfg.Measure.Off
 	f := &Filling{}
 	for i := range filling.Bulkheads {
 		b := &filling.Bulkheads[i]
@@ -37,6 +40,10 @@ func Begin(cfg Config, state *engine.State, now cell.Instant) (*Filling, error) 
 		cfg: cfg, state: state, sched: s, sessions: map[SessionID]*session{}, tenantSessions: map[cell.TenantID]int{}, hosts: map[host]cell.Instant{},
 		leases: newLeaseTable(), books: map[cell.Lane]*book{}, debts: debts{in: map[debtor]struct{}{}},
 		turns: map[cell.TenantID]uint64{}, moves: moves{away: map[cell.JobID]struct{}{}}, last: now,
+		shedder: shed.New(cfg.Shed),
+	}
+	if !cfg.Measure.Off {
+		f.leader.measures = measure.New(cfg.Measure, sampler{f.leader}, now, state.Time())
 	}
 	f.leader.draft.reset(now, now, 0)
 	return f, nil
@@ -119,10 +126,10 @@ func (l *Leader) fillTenant(t *engine.Tenant) error {
 
 // fillJob makes a job wait, or takes its lease over.
 func (l *Leader) fillJob(j *engine.Job, now cell.Instant) error {
+	l.measureFound(j)
 	switch j.State {
 	case engine.Ready:
-		_, err := l.sched.Add(l.itemOf(j))
-		return err
+		return l.addFound(j)
 	case engine.Leased:
 		if here(j.Lane.Mode) {
 			l.adopt(j, now)

@@ -100,13 +100,16 @@ func (l *Leader) grantOne(c *Call, beyond bool) bool {
 	} else {
 		le.channel, le.sequence = engine.ChannelReport, c.Report.Sequence
 	}
-	d.grants++
+	if d.grants++; d.grants == 1 {
+		l.served.note(d.now, g.Item.Lane.Tenant)
+	}
 	l.grants++
 	le.number = l.grants
 	c.left--
 	c.granted++
 	c.bytes += g.Item.Bytes
 	l.hold(le)
+	l.measureGrant(le, &g)
 	if !le.private {
 		l.chargedLane(le.book)
 		l.spare(le)
@@ -114,9 +117,9 @@ func (l *Leader) grantOne(c *Call, beyond bool) bool {
 	f := &engine.GrantFact{ID: le.job, Lease: engine.Lease{
 		Token: engine.Token{Nonce: d.random()}, Session: s.id.Name, Worker: s.worker, Channel: le.channel, Sequence: le.sequence,
 		Duration: le.duration, Charged: le.charged, Private: le.private,
-		Tier: uint8(g.Tier),
+		Tier: uint8(g.Tier), Waited: l.logged(g.Wait),
 	}}
-	d.add(f, factBytes, ref{call: c, lease: le})
+	d.add(f, factBytes+len(f.Lease.Waited), ref{call: c, lease: le})
 	return true
 }
 

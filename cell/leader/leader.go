@@ -8,7 +8,9 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/shed"
 )
 
 // Leader seals entries. See the package's comment.
@@ -16,6 +18,10 @@ type Leader struct {
 	cfg   Config
 	state *engine.State
 	sched *sched.Scheduler
+
+	measures *measure.Cell // nil when measuring is off
+	shedder  *shed.Shedder
+	served   served
 
 	calls []*Call // not sealed yet, in the order of their coming or, after a full entry, of their turns
 	// seals counts entries, and turns has when each tenant's calls last had a part of one, while calls are
@@ -34,6 +40,8 @@ type Leader struct {
 	moves               moves
 	recalled            []cell.JobID // to be taken back for another class, once their grants are committed
 	drain               drainRate
+	announced           *engine.SlotCount // for the next entry
+	lateness            []engine.Lateness // for the next entries
 
 	draft    draft
 	inFlight bool
@@ -71,14 +79,11 @@ func (l *Leader) itemOf(j *engine.Job) sched.Item {
 
 // item is itemOf for one that is being submitted.
 func (l *Leader) item(id cell.JobID, lane cell.Lane, spec *engine.Spec, seq uint64, created cell.Instant) sched.Item {
-	it := sched.Item{
-		ID: id, Lane: lane, Operation: spec.Operation, Seq: seq, Created: created, Priority: spec.Priority,
-		Deadline: spec.Deadline, Cost: spec.Cost, Bytes: int64(len(spec.Payload.Data)), Keys: spec.Keys, Preemptible: spec.Preemptible,
+	return sched.Item{
+		ID: id, Lane: lane, Operation: spec.Operation, Seq: seq, Created: created,
+		Deadline: spec.Deadline, Cost: l.cfg.declaredCost(spec),
+		Bytes: int64(spec.Content.PayloadBytes()), Scheduling: spec.Scheduling,
 	}
-	if it.Cost == 0 && spec.Resources != nil {
-		it.Cost = l.cfg.Costing.Of(0, *spec.Resources)
-	}
-	return it
 }
 
 // boundsNow returns a job's concurrency keys with the bounds that hold for them: those of the job of each that was accepted last.
@@ -129,7 +134,9 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	}
 	d := &l.draft
 	d.reset(now, max(now, l.state.Time()), seed)
+	d.entry.Slots, l.announced = l.announced, nil
 	l.more = false
+	l.sealLateness()
 	l.passTime(now)
 	if l.state.Index() == 0 || l.state.Limits() != l.cfg.Limits {
 		// Alone: what else there is must be checked by the limits that it will be applied under.
@@ -202,12 +209,13 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 			refused = fmt.Errorf("fact %d, %T: %w", i, d.entry.Facts[i], err)
 		}
 	}
+	l.measureApplied(&a)
 	if err := l.follow(now, &a); err != nil && refused == nil {
 		refused = err
 	}
 	for _, j := range a.Woken {
 		l.more = true
-		if _, err := l.sched.Add(l.itemOf(j)); err != nil && refused == nil {
+		if err := l.addWoken(j); err != nil && refused == nil {
 			refused = err
 		}
 	}

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"container/heap"
 	"math"
 	"slices"
 	"time"
@@ -22,18 +21,20 @@ type lease struct {
 	sequence    int64
 	private     bool
 	charged     cell.Cost
+	estimate    cell.Cost // what this leader charged at the grant
 	granted     cell.Instant
 	adopted     cell.Instant // where another leader granted it: from when on it is charged for, see chargedSince
 	began       cell.Instant // when its worker had a slot for it; 0 while it waits there
 	duration    time.Duration
 	expires     cell.Instant
+	progress    *cell.Progress
 	undelivered bool // whoever was granted it went away before the answer, and was not given it again
 	revoked     bool // it is over without the worker's doing: the worker has yet to stop
 	void        bool // the state did not grant it
 	parted      bool // it is revoked because its lane has left: it lives on there, and its worker goes on
 	frozen      bool // its lane is fenced: its time stands still until it is decided whose it is
 
-	index  int    // in the heap
+	index  int32  // in the heap
 	at     int    // in the session's held
 	number uint64 // rises with each grant of this leader's; 0 for one that it found in the state
 }
@@ -49,17 +50,20 @@ func (le *lease) charge(now cell.Instant) time.Duration {
 	return max(now.Sub(le.adopted), time.Duration(le.charged)*time.Microsecond)
 }
 
+// ran is the run time of a lease that the leader takes back, without a long outage of the cell.
+func (le *lease) ran(now cell.Instant) time.Duration { return min(le.elapsed(now), le.charge(now)) }
+
 // leaseTable has every lease by its job, and in the order in which they expire.
 type leaseTable struct {
 	byJob map[cell.JobID]*lease
-	heap  leaseHeap
+	heap  cell.Heap[*lease, byExpiry]
 }
 
 func newLeaseTable() leaseTable { return leaseTable{byJob: map[cell.JobID]*lease{}} }
 
 func (t *leaseTable) len() int                 { return len(t.heap) }
 func (t *leaseTable) get(id cell.JobID) *lease { return t.byJob[id] }
-func (t *leaseTable) fix(le *lease)            { heap.Fix(&t.heap, le.index) }
+func (t *leaseTable) fix(le *lease)            { t.heap.Fix(le) }
 func (t *leaseTable) first() *lease            { return t.heap[0] }
 
 func (t *leaseTable) add(le *lease) {
@@ -67,12 +71,12 @@ func (t *leaseTable) add(le *lease) {
 		panic("leader: a second lease of " + le.job.String())
 	}
 	t.byJob[le.job] = le
-	heap.Push(&t.heap, le)
+	t.heap.Push(le)
 }
 
 func (t *leaseTable) remove(le *lease) {
 	delete(t.byJob, le.job)
-	heap.Remove(&t.heap, le.index)
+	t.heap.Remove(le)
 }
 
 // due returns when the first lease expires, 0 for never.
@@ -93,36 +97,13 @@ func (t *leaseTable) graceAll(now cell.Instant) {
 			le.expires = max(le.expires, now.Add(le.duration))
 		}
 	}
-	heap.Init(&t.heap)
+	t.heap.Rebuild()
 }
 
-type leaseHeap []*lease
+type byExpiry struct{}
 
-func (h leaseHeap) Len() int           { return len(h) }
-func (h leaseHeap) Less(i, j int) bool { return h[i].expires < h[j].expires }
-func (h leaseHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
-}
-
-// Push is for container/heap only.
-func (h *leaseHeap) Push(x any) {
-	le, ok := x.(*lease)
-	if !ok {
-		panic("leader: not a lease")
-	}
-	le.index = len(*h)
-	*h = append(*h, le)
-}
-
-// Pop is for container/heap only.
-func (h *leaseHeap) Pop() any {
-	old := *h
-	le := old[len(old)-1]
-	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
-	return le
-}
+func (byExpiry) Index(le *lease) *int32  { return &le.index }
+func (byExpiry) Before(a, b *lease) bool { return a.expires < b.expires }
 
 // adopt takes over a lease that the state has, with a full grace. Until its session polls, which one whose jobs are long does not for as long,
 // the session counts as having the slots that it holds: else those would be held in the slots of the others, which would stand idle.
@@ -152,13 +133,14 @@ func (l *Leader) adopt(j *engine.Job, now cell.Instant) {
 	}
 	le.adopted = l.chargedSince(le, now)
 	l.hold(le)
+	le.measureAdopted(now)
 	if !s.polled {
 		l.resize(s, max(s.slots, int64(len(s.held))), 0)
 	}
 	l.sched.Hold(sched.Held{
-		Job: j.ID, Lane: j.Lane.ID, Operation: j.Spec.Operation, Keys: boundsNow(j.Lane.Tenant, j.Spec.Keys), Seq: j.Seq, Private: le.private,
+		Job: j.ID, Lane: j.Lane.ID, Operation: j.Spec.Operation, Seq: j.Seq, Private: le.private,
 		Tier: tree.Tier(j.Lease.Tier), Charged: le.charged, Granted: le.adopted,
-		Priority: j.Spec.Priority, Preemptible: j.Spec.Preemptible,
+		Scheduling: l.itemOf(j).Scheduling,
 	})
 }
 
@@ -181,7 +163,7 @@ func (l *Leader) hold(le *lease) {
 	if s.polled && s.running() > s.slots {
 		s.waiting = append(s.waiting, le)
 	} else {
-		le.began = max(1, le.granted)
+		le.begin(max(1, le.granted))
 	}
 }
 
@@ -199,7 +181,7 @@ func (l *Leader) end(le *lease) {
 	if le.began == 0 {
 		s.waiting = slices.DeleteFunc(s.waiting, func(w *lease) bool { return w == le })
 	} else if !le.private {
-		le.book.slotTime += max(0, l.draft.now.Sub(le.began))
+		le.book.free(le.began, l.draft.now)
 	}
 	s.start(l.draft.now)
 	if !l.sched.Drop(le.job) {
@@ -300,7 +282,7 @@ func (l *Leader) takeBack(le *lease) {
 		l.recalled, l.more = append(l.recalled, le.job), true // a call is about it in this very entry
 		return
 	}
-	ran := le.elapsed(d.now)
+	ran := le.ran(d.now)
 	if le.undelivered {
 		ran = 0
 	}
@@ -313,6 +295,7 @@ func (l *Leader) takeBack(le *lease) {
 		l.end(le) // no worker has it
 		l.more = true
 	}
+	l.measureEnd(l.state.Job(le.job), le, outcomeOf(engine.OutcomePreempt), ran)
 	l.preempted++
 }
 
@@ -333,6 +316,7 @@ func (l *Leader) expireLeases() {
 		case le.undelivered:
 			l.giveUp(le, engine.OutcomeRelease, 0)
 		default:
+			l.sched.Lose(le.job)
 			l.giveUp(le, l.lossOf(le), le.charge(d.now))
 		}
 	}
@@ -348,6 +332,7 @@ func (l *Leader) giveUp(le *lease, kind engine.OutcomeKind, ran time.Duration) {
 	f.Charged = l.settle(le, ran, nil, false)
 	l.end(le)
 	j := l.state.Job(le.job)
+	l.measureEnd(j, le, outcomeOf(kind), ran)
 	again := l.runsAgain(j, kind)
 	if again && kind != engine.OutcomeRelease {
 		if wait := l.lossDelay(j); wait > 0 {

@@ -11,40 +11,11 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// Stage asks for an empty lane to be filled from another cell. What its tenant is promised has to fit beside the cell's other promises, as with a
-// Policy.
-type Stage struct {
-	Fact   engine.StageFact
-	Result engine.Result
-}
-
-// Mode asks for a lane's next mode.
-type Mode struct {
-	Fact   engine.ModeFact
-	Result engine.Result
-}
-
-// Track asks for a lane's changes to be numbered so that they can be exported, or not any more.
-type Track struct {
-	Fact   engine.TrackFact
-	Result engine.Result
-}
-
-// Import asks for what another cell exported to be applied to a lane.
-type Import struct {
-	Fact   engine.ImportFact
-	Result engine.Result
-}
-
-// Wipe asks for records of a lane to be removed that is not the cell's.
-type Wipe struct {
-	Fact   engine.WipeFact
-	Result engine.Result
-}
-
-// Prove asks for nothing but to be answered by the log.
-type Prove struct {
-	Fact   engine.ProveFact
+// Move asks for one step of a lane's move to be logged: a StageFact, ModeFact, TrackFact,
+// ImportFact, WipeFact or ProveFact. The state decides on it. The policy of a staged lane has to fit
+// beside the cell's other policies, too.
+type Move struct {
+	Fact   engine.Fact
 	Result engine.Result
 }
 
@@ -60,40 +31,23 @@ type moves struct {
 	crowded bool
 	// away has the jobs that are leased in lanes that are staged, on standby or tombstones: their leases are not this leader's.
 	away map[cell.JobID]struct{}
+	// opened is when a lane last opened.
+	opened cell.Instant
 }
 
 // here reports whether the leader has the leases of a lane in that mode.
 func here(m cell.Mode) bool { return m == cell.ModeOpen || m == cell.ModeFenced }
 
-// fact returns what a call that moves a lane asks for, and its result; nil of other calls.
-func (c *Call) fact() (engine.Fact, *engine.Result) {
-	switch {
-	case c.Stage != nil:
-		return &c.Stage.Fact, &c.Stage.Result
-	case c.Mode != nil:
-		return &c.Mode.Fact, &c.Mode.Result
-	case c.Track != nil:
-		return &c.Track.Fact, &c.Track.Result
-	case c.Import != nil:
-		return &c.Import.Fact, &c.Import.Result
-	case c.Wipe != nil:
-		return &c.Wipe.Fact, &c.Wipe.Result
-	case c.Prove != nil:
-		return &c.Prove.Fact, &c.Prove.Result
-	default:
-		return nil, nil
-	}
-}
-
 // enqueue takes a call that moves a lane in; false of others.
 func (m *moves) enqueue(c *Call) bool {
-	switch {
-	case c.Stage != nil, c.Mode != nil:
-		m.turns = append(m.turns, c)
-	case c.Track != nil, c.Import != nil, c.Wipe != nil, c.Prove != nil:
-		m.copies = append(m.copies, c)
-	default:
+	if c.Move == nil {
 		return false
+	}
+	switch c.Move.Fact.(type) {
+	case *engine.StageFact, *engine.ModeFact:
+		m.turns = append(m.turns, c)
+	default:
+		m.copies = append(m.copies, c)
 	}
 	return true
 }
@@ -103,15 +57,14 @@ func (l *Leader) sealTurn() bool {
 	for len(l.moves.turns) > 0 {
 		c := l.moves.turns[0]
 		l.moves.turns = slices.Delete(l.moves.turns, 0, 1)
-		if s := c.Stage; s != nil {
-			if err := l.promiseStaged(&s.Fact.Policy); err != nil {
-				s.Result.Err = err
+		if f, ok := c.Move.Fact.(*engine.StageFact); ok {
+			if err := l.promiseStaged(&f.Policy); err != nil {
+				c.Move.Result.Err = err
 				l.finish(c)
 				continue
 			}
 		}
-		f, _ := c.fact()
-		l.draft.add(f, factBytes, ref{call: c})
+		l.draft.add(c.Move.Fact, factBytes, ref{call: c})
 		return true
 	}
 	return false
@@ -131,27 +84,25 @@ func (l *Leader) sealCopies() {
 	for len(m.copies) > 0 {
 		c := m.copies[0]
 		size := factBytes
-		if c.Import != nil {
-			size += len(c.Import.Fact.Records)
+		if f, ok := c.Move.Fact.(*engine.ImportFact); ok {
+			size += len(f.Records)
 		}
 		if d.bytes > 0 && d.bytes+size > l.cfg.EntryBytesMax {
 			m.crowded, l.more = true, true
 			return
 		}
 		m.copies = slices.Delete(m.copies, 0, 1)
-		f, _ := c.fact()
-		d.add(f, size, ref{call: c})
+		d.add(c.Move.Fact, size, ref{call: c})
 	}
 	m.crowded = false
 }
 
 // settleMove takes the result of a call that moves a lane to it.
 func (l *Leader) settleMove(c *Call, result *engine.Result) error {
-	_, r := c.fact()
-	*r = *result
+	c.Move.Result = *result
 	l.finish(c)
-	if s := c.Stage; s != nil {
-		return l.restage(s.Fact.Policy.Tenant)
+	if f, ok := c.Move.Fact.(*engine.StageFact); ok {
+		return l.restage(f.Policy.Tenant)
 	}
 	return nil
 }
@@ -200,7 +151,7 @@ func (l *Leader) imported(j *engine.Job) error {
 	var err error
 	switch j.State { //nolint:exhaustive // the others neither wait nor are held
 	case engine.Ready:
-		_, err = l.sched.Add(l.itemOf(j))
+		err = l.addFound(j)
 	case engine.Leased:
 		l.moves.away[j.ID] = struct{}{}
 	}
@@ -254,6 +205,7 @@ func (l *Leader) turn(lane *engine.Lane, now cell.Instant) {
 			l.inherit(lane, now)
 		}
 		l.sched.Resume(lane.ID)
+		l.moves.opened = l.state.Time()
 	}
 	b.mode = lane.Mode
 	if lane.Mode == cell.ModeTombstone {

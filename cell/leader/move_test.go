@@ -45,8 +45,8 @@ func (m *shunt) do(c *Call) *Call {
 func (m *shunt) mode(mode cell.Mode) {
 	m.t.Helper()
 	m.epoch++
-	c := m.do(&Call{Mode: &Mode{Fact: engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: m.epoch, Move: m.move}}})
-	if err := c.Mode.Result.Err; err != nil {
+	c := m.do(&Call{Move: &Move{Fact: &engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: m.epoch, Move: m.move}}})
+	if err := c.Move.Result.Err; err != nil {
 		m.t.Fatal(err)
 	}
 }
@@ -275,12 +275,14 @@ func TestCopiesTakeTurns(t *testing.T) {
 	}
 	for range 4 {
 		f := engine.ImportFact{Lane: m.lane, Move: m.move, End: engine.Cursor{Seeded: 1}, Records: make([]byte, 950)}
-		m.call(&Call{Import: &Import{Fact: f}}, nil)
+		m.call(&Call{Move: &Move{Fact: &f}}, nil)
 	}
 	for range 4 {
 		m.submit(job{
 			plan: plan{tenant: "a", class: cell.ClassInteractive},
-			spec: engine.Spec{Operation: "op", Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 900)}},
+			spec: engine.Spec{Operation: "op", Content: engine.Parts{
+				Payload: engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 900)},
+			}.Pack()},
 		})
 	}
 	m.run(m.now)
@@ -301,7 +303,7 @@ func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 			return from
 		}
 		f := engine.ImportFact{Lane: m.lane, Move: m.move, Begin: from, End: next, Records: records}
-		if err := n.do(&Call{Import: &Import{Fact: f}}).Import.Result.Err; err != nil {
+		if err := n.do(&Call{Move: &Move{Fact: &f}}).Move.Result.Err; err != nil {
 			m.t.Fatal(err)
 		}
 		from = next
@@ -316,9 +318,9 @@ func TestEndedElsewhere(t *testing.T) {
 	le := m.hold()
 	n.lane, n.move, n.epoch = m.lane, m.move, 100
 	stage := engine.StageFact{Lane: m.lane, Policy: m.state.Tenant("a").Policy, Move: m.move, Epoch: n.epoch}
-	calls := []*Call{n.do(&Call{Stage: &Stage{Fact: stage}}), m.do(&Call{Track: &Track{Fact: engine.TrackFact{Lane: m.lane, Move: m.move}}})}
+	calls := []*Call{n.do(&Call{Move: &Move{Fact: &stage}}), m.do(&Call{Move: &Move{Fact: &engine.TrackFact{Lane: m.lane, Move: m.move}}})}
 	for _, c := range calls {
-		if _, r := c.fact(); r.Err != nil {
+		if r := &c.Move.Result; r.Err != nil {
 			t.Fatal(r.Err)
 		}
 	}

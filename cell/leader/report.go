@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -69,6 +70,7 @@ func (l *Leader) beginReport(r *Report) {
 		switch {
 		case le != nil && le.token == x.Token && le.session == s && !le.revoked:
 			l.extend(le)
+			le.progress = cmp.Or(r.Progress[x], le.progress)
 			if l.paused(le) {
 				r.Recalls = append(r.Recalls, x)
 			}
@@ -82,6 +84,14 @@ func (l *Leader) beginReport(r *Report) {
 			r.Cancels = append(r.Cancels, x)
 		}
 	}
+}
+
+// Progress returns what the running attempt of a job last reported to this leader, or nil.
+func (l *Leader) Progress(id cell.JobID) *cell.Progress {
+	if le := l.leases.get(id); le != nil && !le.revoked {
+		return le.progress
+	}
+	return nil
 }
 
 func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
@@ -120,6 +130,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 		l.sched.Ran(j.ID, f.Ran)
 	}
 	l.end(le)
+	l.measureEnd(j, le, outcomeOf(o.Kind), f.Ran)
 	d.jobs[o.JobID] = struct{}{}
 	d.add(f, factBytes+len(o.Result.Data)+len(o.Error), ref{call: c, item: r.next})
 	if l.runsAgain(j, o.Kind) && f.WakeAt <= d.entry.Time {

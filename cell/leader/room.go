@@ -140,6 +140,11 @@ func (l *Leader) share(b *book, more growth, r *engine.Result, done bool) bool {
 	return done
 }
 
+// RoomFor returns a *cell.LimitError when a lane has no room for the job. It changes nothing.
+func (l *Leader) RoomFor(lane cell.Lane, spec *engine.Spec) error {
+	return l.checkRoom(&book{lane: lane}, growthOf(spec.Bytes(), spec.Key != ""))
+}
+
 // checkRoom returns a *cell.LimitError when a lane would hold more than its share of the cell's
 // room. It looks at the state and at the entry being sealed.
 func (l *Leader) checkRoom(b *book, more growth) error {
@@ -157,7 +162,9 @@ func (l *Leader) checkRoom(b *book, more growth) error {
 		}
 	}
 	held := l.held(lane, b, organization)
-	if most := policy.Terms.Of(cell.TermKeysMax); most != 0 && more.keys != 0 && held.lane.keys+more.keys > most {
+	most := policy.Terms.Of(cell.TermKeysMax)
+	enforced := most != 0 && !policy.Terms.Observes(cell.LimitKeys)
+	if enforced && more.keys != 0 && held.lane.keys+more.keys > most {
 		return &cell.LimitError{
 			Limit: "keys_max", Scope: cell.ScopeLane, Value: held.lane.keys + more.keys, Bound: most, RetryAfter: time.Minute,
 			Remedy: "wait until older keys expire, or have an operator raise it; a job without a key needs none",

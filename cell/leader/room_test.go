@@ -95,6 +95,7 @@ func (c *roomCell) submit(lane cell.Lane, n int, payload []byte, keyed bool) (in
 
 func (c *roomCell) submission(lane cell.Lane, n int, payload []byte, keyed bool) *Submit {
 	s := &Submit{Items: make([]engine.SubmitFact, n)}
+	content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadData, Data: payload}}.Pack()
 	for i := range s.Items {
 		c.ids++
 		id := cell.JobID{}
@@ -102,7 +103,7 @@ func (c *roomCell) submission(lane cell.Lane, n int, payload []byte, keyed bool)
 			id[b] = byte(c.ids >> (8 * b))
 		}
 		f := engine.SubmitFact{ID: id, Tenant: lane.Tenant, Class: lane.Class, Spec: engine.Spec{Operation: "op", Retention: 24 * time.Hour}}
-		f.Spec.Payload = engine.Payload{Kind: engine.PayloadData, Data: payload}
+		f.Spec.Content = content
 		if keyed {
 			f.Spec.Key = fmt.Sprint(c.ids)
 		}
@@ -357,4 +358,13 @@ func (r *resource) take(one int64, weight cell.Weight) int64 {
 		r.used += one
 	}
 	return r.holding.lane
+}
+
+// With 1 GiB for keys, one tenant's share holds the keys of 20,000 submissions a second.
+func TestOneTenantsKeysAtFullRate(t *testing.T) {
+	keys := 20_000 * int64(DefaultConfig().RetryKeyWindow/time.Second)
+	r := resource{capacity: 1 << 30 / engine.KeyBytes, used: keys, holding: holding{keys, keys, -1}}
+	if bound := r.bound(1, cell.WeightDefault, 0); bound <= keys {
+		t.Errorf("a tenant that holds %d keys may hold %d", keys, bound)
+	}
 }

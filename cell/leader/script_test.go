@@ -397,10 +397,11 @@ func (s *script) submit(a args) string {
 			crashes: a.has("crashes"),
 		},
 		spec: engine.Spec{
-			Operation: cell.Operation(a.text("op", "op")), Cost: cell.Cost(a.int("cost", 0)), Priority: int32(a.int("priority", 0)),
+			Operation: cell.Operation(a.text("op", "op")), Cost: cell.Cost(a.int("cost", 0)),
 			Key: a.text("key", ""), Retry: engine.Retry{
 				AttemptsMax: int32(a.int("attempts", 3)), DelayMin: 0, DelayMax: 0,
 			},
+			Scheduling: cell.Scheduling{Priority: int32(a.int("priority", 0))},
 		},
 	}
 	j.spec.Preemptible = a.has("preemptible")

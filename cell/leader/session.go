@@ -34,6 +34,7 @@ type session struct {
 	host       host
 	began      cell.Instant // when its process began; 0 when that is not known
 	silence    silence
+	pulse      pulse
 }
 
 func (s *session) private() bool { return s.id.Tenant != "" }
@@ -44,7 +45,7 @@ func (s *session) running() int64 { return int64(len(s.held) - len(s.waiting)) }
 // start lets what waits at the worker have the slots that are free there.
 func (s *session) start(now cell.Instant) {
 	for len(s.waiting) > 0 && s.running() < s.slots {
-		s.waiting[0].began = now
+		s.waiting[0].begin(now)
 		s.waiting = slices.Delete(s.waiting, 0, 1)
 	}
 }

@@ -304,7 +304,7 @@ func (x *twin) ask(side int, make func() *Call, then func(*engine.Result)) {
 			s.after(10*time.Millisecond, rankArrive, func() { x.ask(side, make, then) })
 			return
 		}
-		_, r := c.fact()
+		r := &c.Move.Result
 		s.after(time.Duration(x.rng.IntN(30))*time.Millisecond, rankArrive, func() { then(r) })
 	})
 }
@@ -322,7 +322,7 @@ func (x *twin) start(lane cell.Lane) {
 	m.staged = x.next()
 	x.moves[lane] = m
 	x.ask(m.to, func() *Call {
-		return &Call{Stage: &Stage{Fact: engine.StageFact{Lane: lane, Policy: m.policy, Move: m.name, Epoch: m.staged}}}
+		return &Call{Move: &Move{Fact: &engine.StageFact{Lane: lane, Policy: m.policy, Move: m.name, Epoch: m.staged}}}
 	}, func(r *engine.Result) {
 		if r.Err != nil { // its tenant does not fit
 			if isLane(r.Err) || errors.Is(r.Err, engine.ErrLaneFilled) || errors.Is(r.Err, engine.ErrMoveStale) {
@@ -342,7 +342,7 @@ func (m *move) fatal(format string, args ...any) {
 
 func (m *move) track(side int, off bool, then func()) {
 	m.t.ask(side, func() *Call {
-		return &Call{Track: &Track{Fact: engine.TrackFact{Lane: m.lane, Move: m.name, Off: off}}}
+		return &Call{Move: &Move{Fact: &engine.TrackFact{Lane: m.lane, Move: m.name, Off: off}}}
 	}, func(r *engine.Result) {
 		if r.Err != nil {
 			m.fatal("tracked, off %v: %v", off, r.Err)
@@ -365,7 +365,7 @@ func (m *move) copy(from, to int, then func(all bool)) {
 	}
 	begin := m.cursor
 	m.t.ask(to, func() *Call {
-		return &Call{Import: &Import{Fact: engine.ImportFact{Lane: m.lane, Move: m.name, Begin: begin, End: next, Records: records}}}
+		return &Call{Move: &Move{Fact: &engine.ImportFact{Lane: m.lane, Move: m.name, Begin: begin, End: next, Records: records}}}
 	}, func(r *engine.Result) {
 		switch {
 		case errors.Is(r.Err, engine.ErrCursor) && r.Cursor == next: // a repetition of one that had been applied
@@ -391,7 +391,7 @@ func (m *move) copyAll(from, to int, then func()) {
 
 func (m *move) mode(side int, mode cell.Mode, epoch cell.Epoch, then func()) {
 	m.t.ask(side, func() *Call {
-		return &Call{Mode: &Mode{Fact: engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: epoch, Move: m.name, Share: 500}}}
+		return &Call{Move: &Move{Fact: &engine.ModeFact{Lane: m.lane, Mode: mode, Epoch: epoch, Move: m.name, Share: 500}}}
 	}, func(r *engine.Result) {
 		if r.Err != nil {
 			m.fatal("%v at %d: %v", mode, epoch, r.Err)
@@ -516,7 +516,7 @@ func (m *move) drained(side int, then func()) {
 
 func (m *move) wipe(side int, then func()) {
 	m.t.ask(side, func() *Call {
-		return &Call{Wipe: &Wipe{Fact: engine.WipeFact{Lane: m.lane, Move: m.name, Max: 1 + m.t.rng.IntN(40)}}}
+		return &Call{Move: &Move{Fact: &engine.WipeFact{Lane: m.lane, Move: m.name, Max: 1 + m.t.rng.IntN(40)}}}
 	}, func(r *engine.Result) {
 		switch {
 		case r.Err != nil:

@@ -32,6 +32,7 @@ type world struct {
 	// commit is how long an entry takes to be durable; loseEntry how likely it is to get lost, applied or not.
 	commit    func() time.Duration
 	loseEntry float64
+	unchecked bool // invariants are not checked, for speed
 
 	events  eventQueue
 	pushed  uint64
@@ -342,7 +343,7 @@ func (w *world) checkOrder(e *engine.Entry) {
 func (w *world) check() {
 	w.tb.Helper()
 	w.steps++
-	if w.lead.InFlight() || len(w.order) > 300 && w.steps%(len(w.order)/10) != 0 {
+	if w.unchecked || w.lead.InFlight() || len(w.order) > 300 && w.steps%(len(w.order)/10) != 0 {
 		return // a large world is looked at now and then: a look walks all of it
 	}
 	check := w.lead.check
@@ -358,7 +359,7 @@ func (w *world) check() {
 // reason.
 func (w *world) checkRest() {
 	w.tb.Helper()
-	if len(w.order) > 300 || w.steps%4 != 0 {
+	if w.unchecked || len(w.order) > 300 || w.steps%4 != 0 {
 		return
 	}
 	var open []*Call
@@ -401,6 +402,9 @@ func (w *world) free(j *engine.Job, x Explanation, s *session) bool {
 	keeps := w.cfg.Sched.Bulkheads[0].LendAfter+w.cfg.Sched.Bulkheads[1].LendAfter > 0
 	if keeps && !private && s.room(false) <= 0 {
 		return false // what would wait there for a slot is given only where no long job is before it
+	}
+	if j.Spec.Sidelined && !private && (keeps || s.room(false) <= 0) {
+		return false // it takes only a free slot that is kept for nobody
 	}
 	if j.State != engine.Ready || x.Reason == ReasonStopping || j.Lane.Mode != cell.ModeOpen || j.Spec.Deadline != 0 && j.Spec.Deadline <= w.now {
 		return false

@@ -13,8 +13,13 @@ import (
 
 // policy reads the whole document into f.
 func (r *reader) policy(n *yaml.Node, f *File) {
-	r.Mapping(n, "",
-		key{"policy", func(n *yaml.Node, at string) {
+	r.Mapping(n, "", append(r.scheduling(f), r.sections()...)...)
+}
+
+// scheduling returns the keys that say how a cell schedules and charges.
+func (r *reader) scheduling(f *File) []key {
+	return []key{
+		{"policy", func(n *yaml.Node, at string) {
 			if s, ok := r.Scalar(n, at); ok {
 				p, err := sched.ParsePolicy(at, s)
 				r.faultsOf(n.Line, "", err)
@@ -22,33 +27,20 @@ func (r *reader) policy(n *yaml.Node, f *File) {
 			}
 		}},
 		r.number("quantum", &f.Sched.Quantum),
-		key{"cost", func(n *yaml.Node, at string) { r.cost(n, at, f) }},
-		key{"classes", func(n *yaml.Node, at string) {
+		{"cost", func(n *yaml.Node, at string) { r.cost(n, at, f) }},
+		{"classes", func(n *yaml.Node, at string) {
 			var keys []key
 			for i, c := range cell.Classes() {
 				keys = append(keys, key{c.String(), func(n *yaml.Node, at string) { r.class(n, at, &f.Sched.Bulkheads[i]) }})
 			}
 			r.Mapping(n, at, keys...)
 		}},
-		key{"short_jobs", func(n *yaml.Node, at string) {
+		{"short_jobs", func(n *yaml.Node, at string) {
 			r.Mapping(n, at,
 				r.number("kept_max_percent", &f.Sched.KeptMaxPercent),
 				r.duration("keep_for", &f.Sched.KeepFor),
 			)
 		}},
-		key{"organizations", func(n *yaml.Node, at string) {
-			r.Each(n, at, func(n *yaml.Node, at string) { r.organization(n, at, f) })
-		}},
-		key{"tenants", func(n *yaml.Node, at string) {
-			seen := make(map[cell.TenantID]bool)
-			r.Each(n, at, func(n *yaml.Node, at string) { r.tenant(n, at, f, seen) })
-		}},
-		key{"default", func(n *yaml.Node, at string) { r.standard(n, at, f) }},
-	)
-	for _, m := range r.members {
-		if _, ok := r.organizations[m.organization]; !ok {
-			r.Fault(m.line, m.field, fmt.Sprintf("is %.140q, which is no organization of this policy", m.organization), "add it to organizations")
-		}
 	}
 }
 
@@ -56,7 +48,7 @@ func (r *reader) cost(n *yaml.Node, at string, f *File) {
 	c := &f.Costing
 	capacity := make([]key, 0, len(cell.AllResources()))
 	for _, resource := range cell.AllResources() {
-		capacity = append(capacity, r.amount(resource.String(), &c.Capacity[resource], 1))
+		capacity = append(capacity, r.amount(resource.String(), &c.Capacity[resource]))
 	}
 	r.Mapping(n, at,
 		key{"unit", func(n *yaml.Node, at string) {
@@ -103,89 +95,4 @@ func (r *reader) class(n *yaml.Node, at string, b *sched.Bulkhead) {
 		r.duration("burst", &b.Burst),
 		r.rate("capacity", &b.Capacity),
 	)
-}
-
-func (r *reader) organization(n *yaml.Node, at string, f *File) {
-	o := cell.OrganizationPolicy{Weight: cell.WeightDefault, Epoch: 1}
-	if !r.Mapping(n, at,
-		r.Text("id", (*string)(&o.Organization)),
-		r.weight("weight", &o.Weight),
-		r.reservation(&o.Reservation),
-		r.rate("limit", &o.Limit),
-	) {
-		return
-	}
-	var err error
-	if o.Organization, err = cell.ParseOrganizationID("id", string(o.Organization)); err != nil {
-		r.faultsOf(n.Line, at+".", err)
-	} else if _, twice := r.organizations[o.Organization]; twice {
-		r.Fault(n.Line, at+".id", fmt.Sprintf("is %s, as that of another", o.Organization), "give each organization once")
-	}
-	r.faultsOf(n.Line, at+".", o.Check())
-	r.organizations[o.Organization] = n.Line
-	f.Organizations = append(f.Organizations, o)
-}
-
-func (r *reader) tenant(n *yaml.Node, at string, f *File, seen map[cell.TenantID]bool) {
-	t := Default().Default
-	if !r.Mapping(n, at, append([]key{r.Text("id", (*string)(&t.Tenant)), r.reservation(&t.Reservation)}, r.promises(&t)...)...) {
-		return
-	}
-	var err error
-	if t.Tenant, err = cell.ParseTenantID("id", string(t.Tenant)); err != nil {
-		r.faultsOf(n.Line, at+".", err)
-	} else if seen[t.Tenant] {
-		r.Fault(n.Line, at+".id", fmt.Sprintf("is %s, as that of another", t.Tenant), "give each tenant once")
-	}
-	seen[t.Tenant] = true
-	r.faultsOf(n.Line, at+".", t.Check())
-	f.Tenants = append(f.Tenants, t)
-}
-
-// standard reads what a tenant without an entry is promised. It has no reservation: what is protected for a number of tenants that nobody
-// knows would be more than there is.
-func (r *reader) standard(n *yaml.Node, at string, f *File) {
-	r.Mapping(n, at, r.promises(&f.Default)...)
-	r.faultsOf(n.Line, at+".", f.Default.Check())
-}
-
-// promises are the keys that a tenant and the default have in common.
-func (r *reader) promises(t *cell.TenantPolicy) []key {
-	terms := make([]key, 0, len(t.Terms))
-	for _, info := range cell.AllTerms() {
-		terms = append(terms, r.number(info.Name, &t.Terms[info.Term-1]))
-	}
-	return []key{
-		{"organization", func(n *yaml.Node, at string) {
-			s, ok := r.Scalar(n, at)
-			if !ok {
-				return
-			}
-			t.Organization, _ = cell.ParseOrganizationID(at, s) // one that cannot be is none of the policy's
-			r.members = append(r.members, member{t.Organization, n.Line, at})
-		}},
-		r.weight("weight", &t.Weight),
-		r.rate("limit", &t.Limit),
-		{"credit", func(n *yaml.Node, at string) {
-			r.Mapping(n, at, r.amount("max", (*int64)(&t.Credit.Max), 1), r.rate("refill", &t.Credit.Refill), r.rate("extra", &t.Credit.Extra))
-		}},
-		r.number("running_max", &t.RunningMax),
-		{"starts", func(n *yaml.Node, at string) {
-			r.Mapping(n, at, r.number("jobs", &t.Starts.Jobs), r.duration("per", &t.Starts.Per))
-		}},
-		r.number("backlog_jobs_max", &t.BacklogJobsMax),
-		r.number("backlog_bytes_max", &t.BacklogBytesMax),
-		{"terms", func(n *yaml.Node, at string) { r.Mapping(n, at, terms...) }},
-		r.hand("groups", &t.Groups),
-	}
-}
-
-func (r *reader) reservation(to *[2]cell.Rate) key {
-	return key{"reservation", func(n *yaml.Node, at string) {
-		var keys []key
-		for i, c := range cell.Classes() {
-			keys = append(keys, r.rate(c.String(), &to[i]))
-		}
-		r.Mapping(n, at, keys...)
-	}}
 }

@@ -12,7 +12,8 @@ import (
 // inPromises reports whether there is a fault in what somebody is promised: whether the rest fits in one another is then not to be said.
 func (r *reader) inPromises() bool {
 	return slices.ContainsFunc(r.Faults, func(f *Fault) bool {
-		return strings.HasPrefix(f.Field, "organizations") || strings.HasPrefix(f.Field, "tenants") || strings.HasPrefix(f.Field, "default.")
+		return strings.HasPrefix(f.Field, "organizations") || strings.HasPrefix(f.Field, "tenants") ||
+			strings.HasPrefix(f.Field, "plans") || strings.HasPrefix(f.Field, "default.")
 	})
 }
 
@@ -27,9 +28,10 @@ func (r *reader) nesting(f *File) {
 		sums[t.Organization] = sum
 	}
 	all := sums[""]
-	for i, o := range f.Organizations {
+	for _, o := range f.Organizations {
+		e := r.named[name{KindOrganization, string(o.Organization)}]
 		sum := sums[o.Organization]
-		r.faultsOf(r.organizations[o.Organization], fmt.Sprintf("organizations[%d].", i), o.CheckReserved(sum))
+		r.faultsOf(e.Line, e.prefix(), o.CheckReserved(sum))
 		for i, rate := range o.Reservation {
 			all[i] += max(rate, sum[i])
 		}

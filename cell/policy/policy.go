@@ -30,6 +30,8 @@ type File struct {
 	Tenants       []cell.TenantPolicy
 	// Default is what a tenant is promised that the text does not name; its id is empty. Default: weight 1 and nothing else.
 	Default cell.TenantPolicy
+	// Objects are the entries as the text has them, plans and cells too, for control.
+	Objects []Object
 }
 
 // TenantPolicy returns what a tenant is promised: its own policy, or the default under its id.
@@ -71,6 +73,7 @@ func Read(name string, root *yaml.Node) (File, error) { return newReader(name).w
 func (r *reader) whole(root *yaml.Node) (File, error) {
 	f := Default()
 	r.policy(root, &f)
+	r.resolve(&f)
 	r.scheduler(f.Sched.Validate())
 	if !r.inPromises() {
 		r.nesting(&f)

@@ -45,12 +45,16 @@ func TestExample(t *testing.T) {
 			Tenant: "alder", Organization: "acme", Weight: 3000, Reservation: [2]cell.Rate{0, 3_600_000_000}, Limit: 8_000_000_000,
 			Credit: cell.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 40,
 			Starts: cell.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 100_000, BacklogBytesMax: 1 << 30, Epoch: 1,
-			Terms: cell.Terms{cell.TermPayloadBytesMax - 1: 1 << 18, cell.TermResultBytesMax - 1: 1 << 18},
+			Terms: cell.Terms{
+				cell.TermPayloadBytesMax - 1: 1 << 18, cell.TermResultBytesMax - 1: 1 << 18,
+				cell.TermBatchObjectivePPM - 1: 990_000, cell.TermBatchObjectiveMillis - 1: 30_000,
+			},
 		},
 		{Tenant: "birch", Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{500_000_000, 3_000_000_000}, Epoch: 1},
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 1_800_000_000}, Epoch: 1},
 	}
 	want.Default.RunningMax = 20
+	got.Objects = nil // TestManifest looks at those
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
@@ -126,18 +130,18 @@ func TestParseUnits(t *testing.T) {
 	for s, want := range map[string]int64{
 		"0": 0, "1": 1_000_000, "0.6": 600_000, ".5": 500_000, "3_600.25": 3_600_250_000, "0.000001": 1, "1.2500000": 1_250_000, "-2.5": -2_500_000, "007": 7_000_000,
 	} {
-		if got, err := parseUnits(s); err != nil || got != want {
+		if got, err := cell.ParseUnits(s); err != nil || got != want {
 			t.Errorf("%s is %d, %v", s, got, err)
 		}
 	}
 	for _, s := range []string{"", "-", ".", "1.", "one", "1e3", "0x10", "0.0000001", "99999999999999", "1.2.3", "+1", "∞", ".inf", "1 2", "--1"} {
-		if got, err := parseUnits(s); err == nil {
+		if got, err := cell.ParseUnits(s); err == nil {
 			t.Errorf("%q is read as %d", s, got)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.Int64Range(-1e15, 1e15).Draw(t, "n")
-		if got, err := parseUnits(cell.FormatUnits(n)); err != nil || got != n {
+		if got, err := cell.ParseUnits(cell.FormatUnits(n)); err != nil || got != n {
 			t.Fatalf("%d comes back as %d, %v", n, got, err)
 		}
 	})

@@ -19,20 +19,20 @@ import (
 type reader struct {
 	*document.Reader
 
-	// The lines of organizations, and where they are named as parents.
-	organizations map[cell.OrganizationID]int
-	members       []member
+	entry   entry // the one that is being read
+	entries []*entry
+	named   map[name]*entry
+	kinds   map[string]bool  // that the text mentions
+	keys    map[string][]key // by kind
 }
+
+type name struct{ kind, id string }
 
 func newReader(file string) *reader {
-	return &reader{Reader: document.New(file), organizations: make(map[cell.OrganizationID]int)}
-}
-
-// member is where an organization is named as a parent.
-type member struct {
-	organization cell.OrganizationID
-	line         int
-	field        string
+	return &reader{
+		Reader: document.New(file), named: make(map[name]*entry), kinds: make(map[string]bool),
+		keys: make(map[string][]key),
+	}
 }
 
 type key = document.Key
@@ -84,22 +84,19 @@ func (r *reader) number(name string, to *int64) key {
 	}}
 }
 
-// amount reads units into to as micro-units; step is the least that can be told apart.
-func (r *reader) amount(name string, to *int64, step int64) key {
+// amount reads units into to as micro-units.
+func (r *reader) amount(name string, to *int64) key {
 	return key{name, func(n *yaml.Node, at string) {
 		s, ok := r.Scalar(n, at)
 		if !ok {
 			return
 		}
-		v, err := parseUnits(s)
-		switch {
-		case err == nil && v%step != 0:
-			err = errSteps
-		case err == nil && v < 0:
-			err = errNegative
+		v, err := cell.ParseUnits(s)
+		if err == nil && v < 0 {
+			err = errors.New("below 0")
 		}
 		if err != nil {
-			r.Fault(n.Line, at, fmt.Sprintf("is %.40q, which is %v", s, err), "give a number of 0 or more, in steps of "+cell.FormatUnits(step))
+			r.Fault(n.Line, at, fmt.Sprintf("is %.40q, which is %v", s, err), "give a number of 0 or more, in steps of 0.000001")
 			return
 		}
 		*to = v
@@ -107,19 +104,7 @@ func (r *reader) amount(name string, to *int64, step int64) key {
 }
 
 // rate reads units per second.
-func (r *reader) rate(name string, to *cell.Rate) key { return r.amount(name, (*int64)(to), 1) }
-
-// weight reads a weight, which has steps of a thousandth.
-func (r *reader) weight(name string, to *cell.Weight) key {
-	return key{name, func(n *yaml.Node, at string) {
-		micro := int64(*to) * thousandth
-		r.amount(name, &micro, thousandth).Read(n, at)
-		*to = cell.Weight(micro / thousandth)
-	}}
-}
-
-// thousandth of a unit, in micro-units.
-const thousandth = cell.Unit / 1000
+func (r *reader) rate(name string, to *cell.Rate) key { return r.amount(name, (*int64)(to)) }
 
 // duration reads a duration; 0 needs no unit.
 func (r *reader) duration(name string, to *time.Duration) key {
@@ -165,35 +150,4 @@ func (r *reader) hand(name string, to *uint64) key {
 			}
 		})
 	}}
-}
-
-// What is wrong with the text of an amount.
-var (
-	errNumber   = errors.New("not a number")
-	errNegative = errors.New("below 0")
-	errSteps    = errors.New("too fine")
-	errLarge    = errors.New("too large")
-)
-
-// parseUnits returns the micro-units in a decimal number of units, exactly. Digits may be grouped by underscores.
-func parseUnits(s string) (int64, error) {
-	digits, negative := strings.CutPrefix(strings.ReplaceAll(s, "_", ""), "-")
-	whole, part, point := strings.Cut(digits, ".")
-	if whole+part == "" || strings.Trim(whole+part, "0123456789") != "" || point && part == "" {
-		return 0, errNumber
-	}
-	const places = 6 // of a micro-unit
-	part = strings.TrimRight(part, "0")
-	if len(part) > places {
-		return 0, errSteps
-	}
-	part += strings.Repeat("0", places-len(part))
-	n, err := strconv.ParseInt(whole+part, 10, 64)
-	if err != nil {
-		return 0, errLarge
-	}
-	if negative {
-		n = -n
-	}
-	return n, nil
 }

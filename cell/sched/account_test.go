@@ -120,7 +120,7 @@ func TestKeyBounds(t *testing.T) {
 	d := newDesk(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey { return []cell.ConcurrencyKey{{Key: "k", Max: most}} }
 	for range 4 {
-		d.add(Item{Lane: laneOf("a"), Keys: key(1)})
+		d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(1)}})
 	}
 	if got := d.rest(d.offer, 5); got != "a1" || d.KeyHeld("a", "k") != 1 || d.KeyHeld("a", "l") != 0 || d.KeyHeld("b", "k") != 0 {
 		t.Errorf("%q", got)
@@ -142,10 +142,10 @@ func TestKeyBounds(t *testing.T) {
 func TestKeyBoundOutlivesARevocation(t *testing.T) {
 	d := newDesk(t, nil)
 	key := func(most int64) []cell.ConcurrencyKey { return []cell.ConcurrencyKey{{Key: "k", Max: most}} }
-	first := Item{Lane: laneOf("a"), Keys: key(2)}
+	first := Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(2)}}
 	d.add(first)
 	d.rest(d.offer, 1)
-	d.add(Item{Lane: laneOf("a"), Keys: key(3)})
+	d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key(3)}})
 	held, _ := d.Held(id(1))
 	first.ID, first.Seq, first.Operation = id(1), held.Seq, held.Operation
 	if added, err := d.Add(first); !added || err != nil {
@@ -172,8 +172,8 @@ func TestFirstAndOldest(t *testing.T) {
 		t.Error("an oldest of nothing")
 	}
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-	d.add(Item{Lane: laneOf("a"), Created: 900 * second, Keys: key})
-	d.add(Item{Lane: laneOf("a"), Created: 910 * second, Keys: key})
+	d.add(Item{Lane: laneOf("a"), Created: 900 * second, Scheduling: cell.Scheduling{Keys: key}})
+	d.add(Item{Lane: laneOf("a"), Created: 910 * second, Scheduling: cell.Scheduling{Keys: key}})
 	d.add(Item{Lane: laneOf("a"), Created: 920 * second, Operation: "other"})
 	d.rest(d.offer, 1)
 	if first, ok := d.First(laneOf("a")); !ok || first != id(3) {
@@ -298,8 +298,8 @@ func TestCheckFinds(t *testing.T) {
 		"offers what key k blocks":           func(d *desk) { d.queueTop("c").keys[0] = d.tenantOf("a").keys["k"] },
 		"queues for set 0":                   func(d *desk) { d.tenantOf("c").lanes[1].offered[0]++ },
 		"is not among the lanes":             func(d *desk) { d.tenantOf("c").lanes[1].at = 99 },
-		"fall due":                           func(d *desk) { d.leases.due.items = nil },
-		"leases due: the element at 1":       func(d *desk) { d.leases.due.items[1].dueAt = 0 },
+		"fall due":                           func(d *desk) { d.leases.due = nil },
+		"leases due: the element at 1":       func(d *desk) { d.leases.due[1].dueAt = 0 },
 		"jobs ready, and":                    func(d *desk) { d.tenantOf("c").lanes[1].ready++ },
 		"is of tenant c, which is forgotten": func(d *desk) { d.tenantOf("c").jobs = 0 },
 	} {
@@ -307,10 +307,10 @@ func TestCheckFinds(t *testing.T) {
 			d := newDesk(t, nil)
 			d.policy(cell.TenantPolicy{Tenant: "b", Weight: 1000, RunningMax: 1, Starts: cell.StartRate{Jobs: 1, Per: time.Hour}})
 			key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-			d.add(Item{Lane: laneOf("a"), Keys: key})
+			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
 			d.add(Item{Lane: laneOf("b")})
 			d.rest(d.offer, 2)
-			d.add(Item{Lane: laneOf("a"), Keys: key})
+			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
 			d.add(Item{Lane: laneOf("b")})
 			d.add(Item{Lane: laneOf("c")})
 			d.check()
@@ -329,12 +329,13 @@ func (d *desk) queueTop(tenant cell.TenantID) *strand {
 // TestLeaseRecords reads back what was granted and what was found.
 func TestLeaseRecords(t *testing.T) {
 	d := newDesk(t, nil)
-	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Preemptible: true})
+	d.add(Item{Lane: laneOf("a"), Cost: 70_000, Scheduling: cell.Scheduling{Preemptible: true}})
 	d.rest(d.offer, 1)
 	h, ok := d.Held(id(1))
 	if want := (Held{
 		Job: id(1), Lane: laneOf("a"), Operation: "op", Seq: 1, Tier: tree.TierShared, Offer: d.offer, Offered: true, Charged: 70_000,
-		Granted: 1000 * second, Preemptible: true,
+		Granted:    1000 * second,
+		Scheduling: cell.Scheduling{Preemptible: true},
 	}); !ok || fmt.Sprint(h) != fmt.Sprint(want) {
 		t.Errorf("%+v, not %+v", h, want)
 	}

@@ -58,7 +58,8 @@ func newMill(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKe
 		m.seq++
 		m.add(Item{
 			ID: id(m.seq), Lane: cell.Lane{Tenant: p.Tenant, Class: cell.ClassBatch}, Operation: []cell.Operation{"a", "b", "c"}[n%3],
-			Seq: m.seq, Created: 1000 * second, Keys: keys,
+			Seq: m.seq, Created: 1000 * second,
+			Scheduling: cell.Scheduling{Keys: keys},
 		})
 	}
 	return m
@@ -216,10 +217,16 @@ func BenchmarkBlocked(b *testing.B) {
 			for n := range blocked {
 				own := []cell.ConcurrencyKey{{Key: fmt.Sprint("own", n), Max: 1}}
 				m.seq++
-				m.Hold(Held{Job: id(m.seq), Lane: laneOf("p"), Keys: own, Private: true, Granted: 1000 * second})
+				m.Hold(Held{
+					Job: id(m.seq), Lane: laneOf("p"), Private: true, Granted: 1000 * second,
+					Scheduling: cell.Scheduling{Keys: own},
+				})
 				for _, keys := range [][]cell.ConcurrencyKey{own, {{Key: "k", Max: 1}}} {
 					m.seq++
-					m.add(Item{ID: id(m.seq), Lane: laneOf("p"), Operation: "a", Seq: m.seq, Created: 1000 * second, Keys: keys})
+					m.add(Item{
+						ID: id(m.seq), Lane: laneOf("p"), Operation: "a", Seq: m.seq, Created: 1000 * second,
+						Scheduling: cell.Scheduling{Keys: keys},
+					})
 				}
 			}
 			b.ReportAllocs()

@@ -36,14 +36,14 @@ func (s *Scheduler) cap(t *tenant) {
 	paced := c.starts.next(c.rate) > s.now
 	switch {
 	case paced && c.paced:
-		s.paced.fix(c)
+		s.paced.Fix(c)
 	case paced:
 		c.paced = true
-		s.paced.push(c)
+		s.paced.Push(c)
 		s.block(t, true)
 	case c.paced:
 		c.paced = false
-		s.paced.remove(c)
+		s.paced.Remove(c)
 		s.block(t, false)
 	}
 }
@@ -54,6 +54,7 @@ func (s *Scheduler) block(t *tenant, blocked bool) {
 	} else {
 		s.tree.Release(t.node)
 	}
+	s.noteTenant(t)
 }
 
 // blocked reports whether a cap of the tenant's is in the way.
@@ -76,7 +77,7 @@ func (t *tenant) left(now cell.Instant, most int64) int64 {
 
 // passStarts lets those start again whose period is over.
 func (s *Scheduler) passStarts() {
-	for c := s.paced.first(); c != nil && c.starts.next(c.rate) <= s.now; c = s.paced.first() {
+	for c := s.paced.First(); c != nil && c.starts.next(c.rate) <= s.now; c = s.paced.First() {
 		s.cap(c.owner)
 	}
 }
@@ -84,11 +85,11 @@ func (s *Scheduler) passStarts() {
 // startOrder is the order in which tenants may start again.
 type startOrder struct{}
 
-func (startOrder) before(a, b *caps) bool {
+func (startOrder) Before(a, b *caps) bool {
 	x, y := a.starts.next(a.rate), b.starts.next(b.rate)
 	return x < y || x == y && a.owner.node.ID() < b.owner.node.ID()
 }
-func (startOrder) place(c *caps) *int32 { return &c.at }
+func (startOrder) Index(c *caps) *int32 { return &c.at }
 
 // starts is when the latest jobs of a tenant with a start rate started: as many as may start within a period, so that the rate is exact
 // over any period and not only over those that begin at a multiple of it. It is a ring whose oldest is at from once it is full.

@@ -38,7 +38,7 @@ func (s *Scheduler) Check() error {
 		s.checkTenant(&f, t, refs)
 	}
 	s.checkKeep(&f)
-	f.err(s.paced.check("start rates"))
+	f.err(checkHeap(s.paced, "start rates"))
 	f.err(s.tree.Check())
 	f.err(s.turns.Check())
 	return errors.Join(f...)
@@ -55,10 +55,10 @@ func (s *Scheduler) CheckJob(id cell.JobID) error {
 	s.checkJob(&f, id, j)
 	if st := j.strand; st != nil {
 		at := int(j.at)
-		if at >= st.jobs.len() || st.jobs.items[at] != j || at > 0 && j.before(st.jobs.items[(at-1)/2]) {
+		if at >= len(st.jobs) || st.jobs[at] != j || at > 0 && j.before(st.jobs[(at-1)/2]) {
 			f.add("%v is out of place in its queue", id)
 		}
-		if l := st.queue.lane; l.queue(st.queue.operation) != st.queue || l.owner.lanes[l.class.Index()] != l {
+		if l := st.queue.lane; l.queue(st.queue.operation) != st.queue || !s.filed(l) {
 			f.add("the queue of %v is lost", id)
 		}
 	}
@@ -130,7 +130,7 @@ func (s *Scheduler) checkLeases(f *faults, refs map[*key]int) {
 		if (le.suspended() || le.private) && (le.due != 0 || le.victim) {
 			f.add("the lease of %v, private %v, suspended %v, falls due at %d, and may be revoked: %v", le.job.ID, le.private, le.suspended(), le.due, le.victim)
 		}
-		if v := &s.leases.victims[le.class()][le.offer]; le.victim && (int(le.victimAt) >= v.len() || v.items[le.victimAt] != le) {
+		if v := &s.leases.victims[le.class()][le.offer]; le.victim && !v.Has(le) {
 			f.add("the lease of %v is not among those that may be revoked", le.job.ID)
 		}
 	}
@@ -146,18 +146,18 @@ func (s *Scheduler) checkLeases(f *faults, refs map[*key]int) {
 	if present != s.keep.present {
 		f.add("%d tenants are present, and %d are counted", present, s.keep.present)
 	}
-	if due != s.leases.due.len() {
-		f.add("%d leases fall due, and %d are filed", due, s.leases.due.len())
+	if due != len(s.leases.due) {
+		f.add("%d leases fall due, and %d are filed", due, len(s.leases.due))
 	}
-	f.err(s.leases.due.check("leases due"))
+	f.err(checkHeap(s.leases.due, "leases due"))
 	for i := range s.leases.victims {
 		for set := range s.leases.victims[i] {
-			f.err(s.leases.victims[i][set].check("leases that may be revoked"))
+			f.err(checkHeap(s.leases.victims[i][set], "leases that may be revoked"))
 		}
 	}
 	for t := range s.known() { // order-free: each for itself
-		if int64(t.held) != held[t] || t.taken != taken[t] {
-			f.add("tenant %s has %d leases, and %d are counted; %v in slots, and %v", t.node.ID(), held[t], t.held, taken[t], t.taken)
+		if int64(t.held) != held[t] || t.taken() != taken[t] {
+			f.add("tenant %s has %d leases, and %d are counted; %v in slots, and %v", t.node.ID(), held[t], t.held, taken[t], t.taken())
 		}
 		for _, k := range t.keys { // order-free: each for itself
 			if k.held != carried[k] {
@@ -223,7 +223,7 @@ func (s *Scheduler) checkTenant(f *faults, t *tenant, refs map[*key]int) {
 	if len(t.estimates) > EstimatesMax {
 		f.add("tenant %s has %d estimates", t.node.ID(), len(t.estimates))
 	}
-	for _, l := range t.lanes {
+	for _, l := range s.lanesOf(t) {
 		if l == nil {
 			continue
 		}
@@ -242,7 +242,7 @@ func (s *Scheduler) checkTenant(f *faults, t *tenant, refs map[*key]int) {
 			}
 		}
 		for i, w := range k.waits {
-			if w.at != i || w.key != k || s.waits[waitID{k, w.queue}] != w || w.strands.len() == 0 {
+			if w.at != i || w.key != k || s.waits[waitID{k, w.queue}] != w || len(w.strands) == 0 {
 				f.add("a wait for key %s of %s is lost", name, t.node.ID())
 			}
 		}
@@ -272,11 +272,14 @@ func (s *Scheduler) checkLane(f *faults, t *tenant, l *lane, refs map[*key]int) 
 			}
 		}
 	}
-	if l.owner != t || t.lanes[l.class.Index()] != l || ready != l.ready || ready == 0 {
+	if l.owner != t || !s.filed(l) || ready != l.ready || ready == 0 {
 		f.add("%s has %d jobs ready, and %d are counted", t.node.ID(), ready, l.ready)
 	}
 	if int(l.paused) != paused {
 		f.add("%s has %d jobs that are paused, and %d are counted", t.node.ID(), paused, l.paused)
+	}
+	if l.lower {
+		return // it is in no rotation
 	}
 	for set, n := range offered {
 		counted := int32(0)
@@ -292,10 +295,20 @@ func (s *Scheduler) checkLane(f *faults, t *tenant, l *lane, refs map[*key]int) 
 	}
 }
 
+// filed reports whether a lane is where it will be looked for.
+func (s *Scheduler) filed(l *lane) bool {
+	i := l.class.Index()
+	if !l.lower {
+		return l.owner.lanes[i] == l
+	}
+	order := s.sideline.order.lanes[i]
+	return s.sideline.of(l.owner, i) == l && l.at < len(order) && order[l.at] == l
+}
+
 // strands returns all strands of the queue that have jobs, in no particular order.
 func (q *queue) strands() []*strand {
 	list := make([]*strand, 0, len(q.keyed)+1)
-	if q.bare.jobs.len() > 0 {
+	if len(q.bare.jobs) > 0 {
 		list = append(list, &q.bare)
 	}
 	for _, st := range q.keyed { // order-free: its callers count
@@ -306,7 +319,7 @@ func (q *queue) strands() []*strand {
 
 // checkQueue: every strand is awake or asleep at a key of its own, the top may run, and nobody sleeps for nothing.
 func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int) int {
-	f.err(q.awake.check("awake strands"))
+	f.err(checkHeap(q.awake, "awake strands"))
 	jobs, awake := 0, 0
 	for i, w := range q.asleep {
 		if w.queueAt != i || w.queue != q || s.waits[waitID{w.key, q}] != w {
@@ -314,9 +327,9 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 		}
 	}
 	for _, st := range q.strands() {
-		jobs += st.jobs.len()
-		f.err(st.jobs.check("jobs of a strand"))
-		for _, j := range st.jobs.items {
+		jobs += len(st.jobs)
+		f.err(checkHeap(st.jobs, "jobs of a strand"))
+		for _, j := range st.jobs {
 			if j.strand != st || (s.everybody == nil && j.owner != t) || st.queue != q {
 				f.add("%v is in a strand that is not its own", j.ID)
 			}
@@ -331,7 +344,7 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 			continue
 		}
 		k := st.asleep.key
-		f.err(st.asleep.strands.check("strands asleep"))
+		f.err(checkHeap(st.asleep.strands, "strands asleep"))
 		if !st.keys.has(k) || st.asleep.queue != q || st.asleep.queueAt >= len(q.asleep) || q.asleep[st.asleep.queueAt] != st.asleep {
 			f.add("a strand of %s sleeps at key %s, which it does not carry", t.node.ID(), k.name)
 		}
@@ -339,10 +352,10 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 			f.add("a strand of %s sleeps at key %s, of which %d of %d are held, and nobody awake stands before it", t.node.ID(), k.name, k.held, k.max)
 		}
 	}
-	if jobs != q.size || awake != q.awake.len() {
-		f.add("a queue of %s has %d jobs and %d awake strands, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, q.awake.len())
+	if jobs != q.size || awake != len(q.awake) {
+		f.add("a queue of %s has %d jobs and %d awake strands, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, len(q.awake))
 	}
-	want := q.awake.first()
+	want := q.awake.First()
 	if q.paused {
 		want = nil
 	}
@@ -359,7 +372,7 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 
 // guarded reports whether an awake strand that carries the key stands before one that sleeps at it, so that this one is woken in time.
 func (q *queue) guarded(k *key, st *strand) bool {
-	for _, o := range q.awake.items {
+	for _, o := range q.awake {
 		if o.keys.has(k) && !st.head().before(o.head()) {
 			return true
 		}

@@ -36,11 +36,11 @@ func (s *Scheduler) checkKeep(f *faults) {
 		shorts[le.crew] = brief
 		held[le.crew]++
 	}
-	if growing != s.leases.growing.len() || len(slow) != len(s.keep.slow) {
+	if growing != len(s.leases.growing) || len(slow) != len(s.keep.slow) {
 		f.add("%d leases are short and %d operations slow, and %d and %d are counted", growing, len(slow),
-			s.leases.growing.len(), len(s.keep.slow))
+			len(s.leases.growing), len(s.keep.slow))
 	}
-	f.err(s.leases.growing.check("short leases"))
+	f.err(checkHeap(s.leases.growing, "short leases"))
 	for id, n := range slow { // order-free: each for itself
 		if s.keep.slow[id] != n {
 			f.add("%v leases of %s's %s are longer than was known, and %v are counted", n, id.tenant.node.ID(),

@@ -102,6 +102,8 @@ type Config struct {
 	// OverrunMin is how long an attempt runs at least before it is charged for running longer than it was charged for; short jobs are
 	// settled at their end. Default 1 s; 0 is never, for a cell whose cost is not slot time.
 	OverrunMin time.Duration
+	// WaitsOff switches off the measuring of waits and slot time. Decisions are the same.
+	WaitsOff bool
 }
 
 // DefaultConfig returns the defaults that the fields' comments name.

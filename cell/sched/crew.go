@@ -8,6 +8,7 @@ import (
 
 // crew is the workers of an offer set that take jobs of the same classes.
 type crew struct {
+	offer       OfferID
 	classes     uint8        // a bit for each by cell.Class.Index
 	slots, room int64        // live slots, and those with what the workers may hold beyond them
 	held        int64        // leases
@@ -45,7 +46,7 @@ func (s *Scheduler) crewOf(id OfferID, classes [2]bool) *crew {
 		return nil
 	}
 	c := &o.crews[bits-1]
-	c.classes = bits
+	c.offer, c.classes = id, bits
 	return c
 }
 

@@ -23,6 +23,10 @@
 // A lane that leaves the cell, or is being filled, is suspended: what waits in it keeps its place, and is granted to nobody. It counts as nobody's
 // demand, and its leases are left alone.
 //
+// # Sidelined jobs
+//
+// They wait in a lower lane of their tenant, and get slots that no other job wants: see sideline.
+//
 // # Short jobs
 //
 // So that short jobs start soon whatever others run, a few slots are kept from long ones while
@@ -30,6 +34,10 @@
 // of the operation or by everybody's. Each offer set has up to three rotations, of all jobs and of
 // those of either short length; the latter two are opened when slots are first kept, and filled as
 // calls go on.
+//
+// # Waits
+//
+// Each grant says where its job's wait went, in parts that add up to it exactly: see gate.go.
 //
 // # Work
 //

@@ -17,7 +17,7 @@ func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
 	total := cell.Cost(0)
 	for _, q := range t.lanes[id.Class.Index()].queues {
 		seed := s.cfg.CostDefault
-		for _, st := range []*strand{q.bare.first(), q.awake.first()} {
+		for _, st := range []*strand{q.bare.first(), q.awake.First()} {
 			if st != nil && st.head().Cost > 0 {
 				seed = st.head().Cost
 			}
@@ -29,7 +29,7 @@ func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
 
 // first returns the strand where it has jobs, and else nil.
 func (st *strand) first() *strand {
-	if st.jobs.len() == 0 {
+	if len(st.jobs) == 0 {
 		return nil
 	}
 	return st

@@ -11,21 +11,18 @@ import (
 
 // Item is a ready job as far as its turn is concerned.
 type Item struct {
+	cell.Scheduling
+
 	ID        cell.JobID
 	Lane      cell.Lane
 	Operation cell.Operation
 	Seq       uint64       // order of acceptance
 	Created   cell.Instant // when it was accepted; a retry keeps its place
-	Priority  int32        // seconds of head start
 	Delayed   int32        // seconds after Created for which it could not run yet: it did not wait for its turn then
 	Deadline  cell.Instant // 0 for none
 	// Cost is what its sender says that it costs, 0 for nothing. It counts only until the tenant's jobs of the operation have told better.
 	Cost  cell.Cost
 	Bytes int64 // its payload, for bounding what one answer carries
-	// Keys bound how many jobs that carry them are held at once. The slice is kept and must not change.
-	Keys []cell.ConcurrencyKey
-	// Preemptible says that a lease of it may be revoked when the class that its slot is borrowed from wants it back.
-	Preemptible bool
 }
 
 // job is what the scheduler knows of a job that waits or is held.
@@ -41,6 +38,12 @@ type job struct {
 	at      int32   // in strand.jobs
 	parked  bool    // it waits for its turn again, but its last lease has yet to be dropped
 	counted bool    // as short work that came
+
+	// mark is what its gate showed when it was added; nil when waits are not measured. By then it
+	// had waited for earlier.
+	earlierPart cell.WaitPart
+	earlier     time.Duration
+	mark        *mark
 }
 
 // since returns from when on the job could run.
@@ -78,5 +81,5 @@ func compareAge(a, b *job) int {
 // laneOrder is the order of jobs inside a strand.
 type laneOrder struct{}
 
-func (laneOrder) before(a, b *job) bool { return a.before(b) }
-func (laneOrder) place(j *job) *int32   { return &j.at }
+func (laneOrder) Before(a, b *job) bool { return a.before(b) }
+func (laneOrder) Index(j *job) *int32   { return &j.at }

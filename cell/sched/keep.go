@@ -249,6 +249,9 @@ func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
 		}
 		for tier, kept := range c.kept {
 			own, others := c.shorts[i][tier], c.shorts[1-i][tier]
+			if s.displaced(class, set, length(tier), min(own, kept)) {
+				return class, long, true
+			}
 			if own >= kept || own > others || own == others && c.latest == i {
 				continue
 			}
@@ -260,6 +263,21 @@ func (s *Scheduler) crowded(ask Ask) (cell.Class, length, bool) {
 		}
 	}
 	return 0, 0, false
+}
+
+// displaced reports whether a class's part is full only because inKept of its jobs of up to a
+// length run in kept slots, while a longer job waits for a slot that its tenant has reserved.
+func (s *Scheduler) displaced(c cell.Class, set drr.SetID, l length, inKept int64) bool {
+	i := c.Index()
+	if s.bulkheads.used[i]-inKept >= s.bulkheads.nominal[i] {
+		return false
+	}
+	pick, ok := s.entitled(c, set)
+	if !ok {
+		return false
+	}
+	j := pick.Lane.Value.lanes[i].best(set, s.offers.sets[set].operations, long)
+	return j != nil && j.strand.queue.length > l
 }
 
 // alone reports whether there is nobody but one tenant whose jobs could be in each other's way.

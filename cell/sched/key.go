@@ -18,6 +18,8 @@ type key struct {
 
 	tops  []*strand // those that are the top of their queue
 	waits []*wait   // where strands sleep until it has room, one for each queue
+	// watched is strands that carry it, at most watchedMax.
+	watched []*strand
 	// opening says that it is in pending.keys: it has got room, and the waits at places up to cursor have not been woken yet.
 	opening bool
 	cursor  int
@@ -47,7 +49,7 @@ func (ks *keySet) has(k *key) bool { return slices.Contains(ks[:], k) }
 type wait struct {
 	key     *key
 	queue   *queue
-	strands heap[*strand, headOrder]
+	strands cell.Heap[*strand, headOrder]
 	at      int // in key.waits
 	queueAt int // in queue.asleep
 }
@@ -127,6 +129,7 @@ func (s *Scheduler) filled(ks *keySet) {
 // fill puts a new top on every queue whose top carries the key, which has no room any more. Each of them was woken or added before, once
 // for each time that this can happen to it.
 func (s *Scheduler) fill(k *key) {
+	s.noteKey(k)
 	for len(k.tops) > 0 {
 		s.settle(k.tops[len(k.tops)-1].queue)
 	}
@@ -156,13 +159,14 @@ func (s *Scheduler) unref(ks *keySet) {
 			continue
 		}
 		delete(k.owner.keys, k.name)
-		*k = key{tops: k.tops[:0], waits: k.waits[:0]}
+		*k = key{tops: k.tops[:0], waits: k.waits[:0], watched: k.watched}
 		s.spareKeys.put(k)
 	}
 }
 
 // open wakes, in each queue that waits for the key, the best strand: the key has got room.
 func (s *Scheduler) open(k *key) {
+	s.noteKey(k)
 	k.opening, k.cursor = false, len(k.waits)-1
 	s.continueOpening(k)
 }
@@ -192,9 +196,10 @@ func (s *Scheduler) wake(k *key, q *queue) {
 	if w == nil {
 		return
 	}
-	st := w.strands.first()
+	st := w.strands.First()
 	s.unsleep(st)
-	q.awake.push(st)
+	q.awake.Push(st)
+	s.noteStrand(st)
 }
 
 // wakeBehind wakes at each key that has room whoever waits behind a strand that has got worse, or is gone.
@@ -221,15 +226,16 @@ func (s *Scheduler) sleep(st *strand, k *key) {
 		s.waits[id] = w
 	}
 	st.asleep = w
-	w.strands.push(st)
+	w.strands.Push(st)
+	s.noteStrand(st)
 }
 
 // unsleep takes a strand out of where it sleeps.
 func (s *Scheduler) unsleep(st *strand) {
 	w := st.asleep
-	w.strands.remove(st)
+	w.strands.Remove(st)
 	st.asleep = nil
-	if w.strands.len() > 0 {
+	if len(w.strands) > 0 {
 		return
 	}
 	k := w.key
@@ -244,7 +250,7 @@ func (s *Scheduler) unsleep(st *strand) {
 	q.asleep = q.asleep[:len(q.asleep)-1]
 	delete(s.waits, waitID{k, w.queue})
 	w.key, w.queue = nil, nil
-	w.strands.clear()
+	w.strands = spare(w.strands)
 	s.spareWaits.put(w)
 }
 

@@ -10,6 +10,7 @@ import (
 type lane struct {
 	owner  *tenant
 	class  cell.Class
+	lower  bool                  // it holds sidelined jobs: see sideline
 	paused int32                 // jobs in queues that are paused
 	queues []*queue              // in no particular order
 	byOp   map[*operation]*queue // made when there are more queues than are looked through
@@ -18,7 +19,8 @@ type lane struct {
 	// the sets that the lane is active in.
 	offered []int32
 	active  uint64
-	at      int // in runnable.lanes while active is not 0
+	at      int     // in runnable.lanes while active is not 0
+	gates   []*gate // one for each pool that its queues are in
 }
 
 // operation is a kind of job that waits in some lane or is in some offer.
@@ -52,9 +54,13 @@ func (l *lane) node() *tree.Lane[*tenant] { return l.owner.node.Lane(l.class) }
 
 // forgetLane drops a lane that nothing waits in.
 func (s *Scheduler) forgetLane(l *lane) {
-	l.owner.lanes[l.class.Index()] = nil
+	if l.lower {
+		s.sideline.forget(l)
+	} else {
+		l.owner.lanes[l.class.Index()] = nil
+	}
 	clear(l.offered)
-	*l = lane{queues: l.queues, offered: l.offered[:0]}
+	*l = lane{queues: l.queues, offered: l.offered[:0], gates: l.gates}
 	if cap(l.queues) > spareRoomMax {
 		l.queues = nil
 	}
@@ -86,6 +92,7 @@ func (s *Scheduler) queueOf(l *lane, op *operation) *queue {
 	q.lane, q.operation, q.laneAt, q.opAt = l, op, len(l.queues), len(op.queues)
 	q.length = s.judge(l.owner, op)
 	q.paused = l.owner.paused(l.class.Index(), op.name)
+	s.attach(q)
 	l.queues = append(l.queues, q)
 	op.queues = append(op.queues, q)
 	if l.byOp != nil {
@@ -102,6 +109,7 @@ func (s *Scheduler) queueOf(l *lane, op *operation) *queue {
 // forgetQueue drops a queue that is empty.
 func (s *Scheduler) forgetQueue(q *queue) {
 	l, op := q.lane, q.operation
+	s.detach(q)
 	delete(l.byOp, op)
 	last := l.queues[len(l.queues)-1]
 	l.queues[q.laneAt], last.laneAt = last, q.laneAt
@@ -111,8 +119,8 @@ func (s *Scheduler) forgetQueue(q *queue) {
 	op.queues[q.opAt], last.opAt = last, q.opAt
 	op.queues[len(op.queues)-1] = nil
 	op.queues = op.queues[:len(op.queues)-1]
-	q.bare.jobs.clear()
-	q.awake.clear()
+	q.bare.jobs = spare(q.bare.jobs)
+	q.awake = spare(q.awake)
 	keyed := q.keyed
 	if len(keyed) > 0 {
 		panic("sched: forgetting a queue with strands")
@@ -167,6 +175,9 @@ func (s *Scheduler) offer(q *queue, offers bool) {
 
 // offerMore counts another of the lane's queues into an offer set; with the first the lane joins the rotation.
 func (s *Scheduler) offerMore(l *lane, set drr.SetID) {
+	if l.lower {
+		return
+	}
 	for len(l.offered) <= int(set) {
 		l.offered = append(l.offered, 0)
 	}
@@ -182,6 +193,9 @@ func (s *Scheduler) offerMore(l *lane, set drr.SetID) {
 
 // offerLess counts one of the lane's queues out; with the last the lane leaves the rotation.
 func (s *Scheduler) offerLess(l *lane, set drr.SetID) {
+	if l.lower {
+		return
+	}
 	if l.offered[set]--; l.offered[set] == 0 {
 		s.withdraw(l, set)
 	} else {

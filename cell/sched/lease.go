@@ -12,22 +12,21 @@ import (
 
 // Held is a lease: a job that somebody holds.
 type Held struct {
+	cell.Scheduling
+
 	Job       cell.JobID
 	Lane      cell.Lane
 	Operation cell.Operation
-	Keys      []cell.ConcurrencyKey
 	Seq       uint64 // order of the job's acceptance
 	// Private says that it is on the tenant's own worker: it takes no slot of the cell's and is charged to nobody.
 	Private bool
 	// Tier is which accounts it is charged to; tree.TierNone counts as tree.TierShared where it is not private.
 	Tier tree.Tier
 	// Offer is whose set it was granted from, where Offered.
-	Offer       OfferID
-	Offered     bool
-	Charged     cell.Cost // so far
-	Granted     cell.Instant
-	Priority    int32
-	Preemptible bool
+	Offer   OfferID
+	Offered bool
+	Charged cell.Cost // so far
+	Granted cell.Instant
 }
 
 // lease is what the scheduler keeps of a lease.
@@ -59,25 +58,25 @@ type lease struct {
 // leases is every lease.
 type leases struct {
 	all     []*lease
-	due     heap[*lease, dueOrder]
-	growing heap[*lease, growOrder]              // those that are short as far as it is known
-	victims [2][OffersMax]heap[*lease, youngest] // those that may be revoked for the other class, by class and offer set
-	ending  [2]int64                             // those of the class whose room is to come
+	due     cell.Heap[*lease, dueOrder]
+	growing cell.Heap[*lease, growOrder]              // those that are short as far as it is known
+	victims [2][OffersMax]cell.Heap[*lease, youngest] // those that may be revoked for the other class, by class and offer set
+	ending  [2]int64                                  // those of the class whose room is to come
 }
 
 // dueOrder is the order in which leases have run for what they were charged.
 type dueOrder struct{}
 
-func (dueOrder) before(a, b *lease) bool {
+func (dueOrder) Before(a, b *lease) bool {
 	return a.due < b.due || a.due == b.due && compareAge(a.job, b.job) < 0
 }
-func (dueOrder) place(le *lease) *int32 { return &le.dueAt }
+func (dueOrder) Index(le *lease) *int32 { return &le.dueAt }
 
 // youngest is the order of leases by how long they have run, the shortest first.
 type youngest struct{}
 
-func (youngest) before(a, b *lease) bool { return compareYoung(a, b) < 0 }
-func (youngest) place(le *lease) *int32  { return &le.victimAt }
+func (youngest) Before(a, b *lease) bool { return compareYoung(a, b) < 0 }
+func (youngest) Index(le *lease) *int32  { return &le.victimAt }
 
 func compareYoung(a, b *lease) int {
 	return cmp.Or(cmp.Compare(b.granted, a.granted), compareAge(b.job, a.job))
@@ -95,12 +94,13 @@ func (s *Scheduler) Hold(h Held) {
 	case j != nil && j.lease != nil:
 		panic(fmt.Sprintf("sched: %v is held twice", h.Job))
 	case j != nil: // it waits again, for this lease to end
+		s.carryWait(j)
 		s.unqueue(j)
+		s.carryWait(j)
 		j.parked = true
 	default:
 		j = s.newJob(t, Item{
-			ID: h.Job, Lane: h.Lane, Operation: h.Operation, Seq: h.Seq, Keys: h.Keys,
-			Priority: h.Priority, Preemptible: h.Preemptible,
+			ID: h.Job, Lane: h.Lane, Operation: h.Operation, Seq: h.Seq, Scheduling: h.Scheduling,
 		})
 	}
 	le := s.lease(j, s.keysFor(t, h.Keys, h.Seq))
@@ -140,13 +140,15 @@ func (s *Scheduler) held(le *lease) {
 	t := le.job.owner
 	if t.held++; t.held == 1 {
 		s.keep.guests.holders++
+		t.holder = s.spareHolders.get()
 	}
 	s.cap(t)
 	if le.private {
 		return
 	}
 	s.bulkheads.used[le.class()]++
-	t.taken[le.class()]++
+	t.holder.taken[le.class()]++
+	s.countHolding(le, 1)
 	s.charge(le)
 	s.expose(le)
 }
@@ -164,11 +166,11 @@ func (s *Scheduler) charge(le *lease) {
 	switch {
 	case was == 0 && le.due == 0:
 	case was == 0:
-		s.leases.due.push(le)
+		s.leases.due.Push(le)
 	case le.due == 0:
-		s.leases.due.remove(le)
+		s.leases.due.Remove(le)
 	default:
-		s.leases.due.fix(le)
+		s.leases.due.Fix(le)
 	}
 }
 
@@ -179,9 +181,9 @@ func (s *Scheduler) expose(le *lease) {
 	v := &s.leases.victims[le.class()][le.offer]
 	switch {
 	case may && !le.victim:
-		v.push(le)
+		v.Push(le)
 	case !may && le.victim:
-		v.remove(le)
+		v.Remove(le)
 	}
 	le.victim = may
 }
@@ -194,7 +196,9 @@ func (s *Scheduler) Adopt(id cell.JobID, offer OfferID, classes [2]bool) {
 	if le == nil || le.private {
 		return
 	}
+	s.countHolding(le, -1)
 	s.board(le, s.crewOf(offer, classes))
+	s.countHolding(le, 1)
 	if !le.offered {
 		le.offer, le.offered = offer, true
 		s.expose(le)
@@ -222,15 +226,13 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 	s.leases.all[len(s.leases.all)-1] = nil
 	s.leases.all = s.leases.all[:len(s.leases.all)-1]
 	if le.due != 0 {
-		s.leases.due.remove(le)
+		s.leases.due.Remove(le)
 	}
 	if le.victim {
-		s.leases.victims[le.class()][le.offer].remove(le)
+		s.leases.victims[le.class()][le.offer].Remove(le)
 	}
 	t := j.owner
-	if t.held--; t.held == 0 {
-		s.keep.guests.holders--
-	}
+	s.countHolding(le, -1)
 	if s.keep.guests.lease == le {
 		s.keep.guests.lease = nil
 	}
@@ -239,7 +241,12 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 	if !le.private {
 		s.bulkheads.used[le.class()]--
 		s.end(le, false)
-		t.taken[le.class()]--
+		t.holder.taken[le.class()]--
+	}
+	if t.held--; t.held == 0 {
+		s.keep.guests.holders--
+		s.spareHolders.put(t.holder)
+		t.holder = nil
 	}
 	j.lease = nil
 	keys := le.keys
@@ -248,7 +255,9 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 	s.spareLeases.put(le)
 	if j.parked {
 		j.parked = false
+		s.carryWait(j)
 		s.enqueue(j)
+		s.carryWait(j)
 	} else {
 		s.forgetJob(j)
 	}
@@ -286,10 +295,10 @@ func (s *Scheduler) end(le *lease, ending bool) {
 	le.ending = ending
 	if ending {
 		s.leases.ending[le.class()]++
-		le.job.owner.taken[le.class()]--
+		le.job.owner.holder.taken[le.class()]--
 	} else {
 		s.leases.ending[le.class()]--
-		le.job.owner.taken[le.class()]++
+		le.job.owner.holder.taken[le.class()]++
 	}
 }
 
@@ -301,9 +310,9 @@ func (s *Scheduler) Held(id cell.JobID) (Held, bool) {
 	}
 	it := &le.job.Item
 	return Held{
-		Job: id, Lane: it.Lane, Operation: it.Operation, Keys: it.Keys, Seq: it.Seq, Private: le.private, Tier: le.tier, Offer: le.offer,
-		Offered: le.offered, Charged: le.charged, Granted: le.granted, Priority: it.Priority,
-		Preemptible: it.Preemptible,
+		Job: id, Lane: it.Lane, Operation: it.Operation, Scheduling: it.Scheduling, Seq: it.Seq,
+		Private: le.private, Tier: le.tier, Offer: le.offer, Offered: le.offered,
+		Charged: le.charged, Granted: le.granted,
 	}, true
 }
 
@@ -374,8 +383,8 @@ type Overrun struct {
 func (s *Scheduler) Overruns(now cell.Instant, most int) []Overrun {
 	s.Advance(now)
 	var over []Overrun
-	for len(over) < most && s.leases.due.len() > 0 {
-		le := s.leases.due.first()
+	for len(over) < most && len(s.leases.due) > 0 {
+		le := s.leases.due.First()
 		if le.due > s.now {
 			break
 		}

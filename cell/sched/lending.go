@@ -82,7 +82,7 @@ func (s *Scheduler) heldBack(i int, set drr.SetID) (bool, cell.Instant) {
 func (s *Scheduler) lendWake() cell.Instant {
 	var wake cell.Instant
 	for i := range 2 {
-		for sets := s.lending.ready[i] & s.offers.live; sets != 0; sets &= sets - 1 {
+		for sets := s.lending.ready[i]&s.offers.live | s.sidelinedSets(i); sets != 0; sets &= sets - 1 {
 			if back, at := s.heldBack(i, first(sets)); back {
 				wake = sooner(wake, at)
 			}

@@ -162,10 +162,10 @@ func (s *Scheduler) setLength(q *queue, l length) {
 // growOrder is the order in which leases turn out longer than was known.
 type growOrder struct{}
 
-func (growOrder) before(a, b *lease) bool {
+func (growOrder) Before(a, b *lease) bool {
 	return a.grows < b.grows || a.grows == b.grows && compareAge(a.job, b.job) < 0
 }
-func (growOrder) place(le *lease) *int32 { return &le.growsAt }
+func (growOrder) Index(le *lease) *int32 { return &le.growsAt }
 
 // measure notes of what length a lease is when it is made.
 func (s *Scheduler) measure(le *lease, l length) {
@@ -177,18 +177,18 @@ func (s *Scheduler) measure(le *lease, l length) {
 func (s *Scheduler) schedule(le *lease) {
 	if s.keeps() && le.length < long {
 		le.grows = le.granted.Add(2*s.startWithin(int(le.length)) + 1)
-		s.leases.growing.push(le)
+		s.leases.growing.Push(le)
 	}
 }
 
 // grow takes in which leases have run for longer than was known.
 func (s *Scheduler) grow() {
 	for {
-		le := s.leases.growing.first()
+		le := s.leases.growing.First()
 		if le == nil || le.grows > s.now {
 			return
 		}
-		s.leases.growing.remove(le)
+		s.leases.growing.Remove(le)
 		s.weigh(le, -1)
 		id := slowID{le.job.owner, le.job.Operation}
 		n := s.keep.slow[id]
@@ -208,7 +208,7 @@ func (s *Scheduler) shrink(le *lease) {
 		return
 	}
 	if le.length < long {
-		s.leases.growing.remove(le)
+		s.leases.growing.Remove(le)
 	}
 	if le.length == le.known {
 		return

@@ -16,8 +16,10 @@ func (p *pair) add(t *rapid.T) {
 			Tenant: p.anyTenant(t), Class: rapid.SampledFrom(p.kinds).Draw(t, "class"),
 		},
 		Operation: rapid.SampledFrom(p.operations).Draw(t, "op"), Seq: p.seq, Created: p.now,
-		Priority: rapid.SampledFrom([]int32{0, 0, 1, 5, -3}).Draw(t, "priority"),
-		Cost:     cell.Cost(rapid.SampledFrom([]int64{0, 1, 1000, 50_000, 3_000_000}).Draw(t, "cost")),
+		Cost: cell.Cost(rapid.SampledFrom([]int64{0, 1, 1000, 50_000, 3_000_000}).Draw(t, "cost")),
+		Scheduling: cell.Scheduling{
+			Priority: rapid.SampledFrom([]int32{0, 0, 1, 5, -3}).Draw(t, "priority"),
+		},
 	}
 	it.Preemptible = rapid.Bool().Draw(t, "preemptible")
 	if rapid.IntRange(0, 4).Draw(t, "deadline") == 0 {
@@ -141,7 +143,10 @@ func (p *pair) again(t *rapid.T, h Held) {
 	if slices.ContainsFunc(p.waiting, func(it Item) bool { return it.ID == h.Job }) {
 		return
 	}
-	it := Item{ID: h.Job, Lane: h.Lane, Operation: h.Operation, Keys: h.Keys, Seq: h.Seq, Created: h.Granted, Preemptible: h.Preemptible}
+	it := Item{
+		ID: h.Job, Lane: h.Lane, Operation: h.Operation, Seq: h.Seq, Created: h.Granted,
+		Scheduling: cell.Scheduling{Keys: h.Keys, Preemptible: h.Preemptible},
+	}
 	if added, err := p.s.Add(it); !added || err != nil {
 		t.Fatal(added, err)
 	}
@@ -476,7 +481,7 @@ func (p *pair) restart(t *rapid.T) {
 	for i := range p.held {
 		h := &p.held[i]
 		s.Hold(*h)
-		p.bind(Item{Lane: h.Lane, Keys: h.Keys, Seq: h.Seq})
+		p.bind(Item{Lane: h.Lane, Seq: h.Seq, Scheduling: cell.Scheduling{Keys: h.Keys}})
 	}
 	for old := range OfferID(OffersMax) {
 		for range workers[old] {

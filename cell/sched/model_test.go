@@ -397,7 +397,10 @@ func (m *model) couldRun(class int) int64 {
 	n := int64(0)
 	for _, it := range m.waiting {
 		if it.Lane.Class.Index() == class && trial.reason(it, m.now) == 0 {
-			trial.held = append(trial.held, Held{Job: it.ID, Lane: it.Lane, Keys: it.Keys})
+			trial.held = append(trial.held, Held{
+				Job: it.ID, Lane: it.Lane,
+				Scheduling: cell.Scheduling{Keys: it.Keys},
+			})
 			trial.starts[it.Lane.Tenant] = append(trial.starts[it.Lane.Tenant], m.now)
 			n++
 		}

@@ -1,6 +1,8 @@
 package sched
 
 import (
+	"time"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/drr"
 	"github.com/fairlead/fairlead/cell/tree"
@@ -25,6 +27,10 @@ type Grant struct {
 	Offer OfferID
 	// Tier is which of its tenant's accounts was charged; tree.TierNone when none was.
 	Tier tree.Tier
+	// Wait is where the job's wait went; zero with Config.WaitsOff. The next grant overwrites it.
+	Wait *cell.Wait
+	// Reclaim is how long the class has waited for slots that it had lent, if this grant ends that.
+	Reclaim time.Duration
 }
 
 // Next takes the job whose turn it is for what is offered, and charges it; false when nothing may run. Jobs past their deadline are
@@ -37,7 +43,7 @@ func (s *Scheduler) Next(ask Ask) (Grant, bool) {
 	}
 	if c, l, ok := s.crowded(ask); ok {
 		short := ask
-		short.crowded = true
+		short.crowded = l < long
 		if g, ok := s.nextOf(c, short, min(l, admits)); ok {
 			return g, true
 		}
@@ -51,7 +57,7 @@ func (s *Scheduler) Next(ask Ask) (Grant, bool) {
 			return g, true
 		}
 	}
-	return Grant{}, false
+	return s.nextSidelined(ask, admits)
 }
 
 // admitsTo returns the greatest length of jobs that whoever asks is given now; false when it is
@@ -106,12 +112,12 @@ func (s *Scheduler) entitled(c cell.Class, set drr.SetID) (tree.Pick[*tenant], b
 	if !ok || s.cfg.OverrunMin == 0 {
 		return pick, ok // where cost is not slot time a reservation says nothing of slots
 	}
-	held := cell.Rate(pick.Lane.Value.taken[c.Index()])
+	held := cell.Rate(pick.Lane.Value.taken()[c.Index()])
 	return pick, held*slotRate < pick.Lane.Tenant().Policy().Reservation[c.Index()]
 }
 
 func (s *Scheduler) nextOf(c cell.Class, ask Ask, admits length) (Grant, bool) {
-	offer, set := ask.Offer, drr.SetID(ask.Offer)
+	set := drr.SetID(ask.Offer)
 	for {
 		pick, turns, j := s.turn(c, ask, admits)
 		if j == nil {
@@ -130,25 +136,37 @@ func (s *Scheduler) nextOf(c cell.Class, ask Ask, admits length) (Grant, bool) {
 				continue
 			}
 		}
-		g := Grant{Item: j.Item, Cost: s.expected(j), Offer: offer, Tier: pick.Tier}
-		// Charged while it is in the rotation: leaving it with a deficit that is spent already is not leaving with savings.
-		s.turns.Charge(pick, turns, g.Cost)
 		s.lending.tiers[c.Index()][set] = pick.Tier
-		le := s.start(j)
-		le.tier, le.offer, le.offered, le.charged = pick.Tier, offer, true, g.Cost
-		s.measure(le, l)
-		crew := s.crewOf(offer, ask.Classes)
-		s.board(le, crew)
-		if crew != nil {
-			crew.latest = c.Index()
-		}
-		s.held(le)
+		g := s.grant(j, ask, pick, turns, l)
 		if l > admits && pick.Tier == tree.TierShared {
-			s.keep.guests.lease = le
+			s.keep.guests.lease = j.lease
 		}
-		s.filled(&le.keys)
+		g.Reclaim = s.reclaimed(c)
 		return g, true
 	}
+}
+
+// grant charges a job of a length that was picked in a rotation, and leases it to whoever asks.
+func (s *Scheduler) grant(
+	j *job, ask Ask, pick tree.Pick[*tenant], turns drr.SetID, l length,
+) Grant {
+	cost := s.expected(j)
+	// Charged while it is in the rotation: leaving it with a deficit that is spent already is not
+	// leaving with savings.
+	s.turns.Charge(pick, turns, cost)
+	le := s.start(j)
+	le.tier, le.offer, le.offered, le.charged = pick.Tier, ask.Offer, true, cost
+	// A kept slot is not borrowed. Revoked, the job would get it again at once, without end.
+	le.spared = ask.crowded
+	s.measure(le, l)
+	crew := s.crewOf(ask.Offer, ask.Classes)
+	s.board(le, crew)
+	if crew != nil {
+		crew.latest = le.class()
+	}
+	s.held(le)
+	s.filled(&le.keys)
+	return Grant{Item: j.Item, Cost: cost, Offer: ask.Offer, Tier: pick.Tier, Wait: &s.watch.granted}
 }
 
 // expected is what a job is charged at dispatch.
@@ -162,6 +180,8 @@ func (s *Scheduler) expected(j *job) cell.Cost {
 
 // start makes a lease of a job that waits, which the caller fills in and counts.
 func (s *Scheduler) start(j *job) *lease {
+	s.endWait(j)
+	j.strand.queue.pace.start(s.now)
 	ks := j.strand.keys
 	for _, k := range ks {
 		if k != nil {
@@ -186,8 +206,8 @@ func (s *Scheduler) NextPrivate(now cell.Instant, id cell.TenantID, operations [
 	if t == nil || t.blocked() || s.everybody != nil {
 		return Grant{}, false
 	}
-	for i := range t.lanes {
-		for l := t.lanes[i]; l != nil && classes[i] && !t.suspended(i); l = t.lanes[i] {
+	for i, l := range s.lanesOf(t) {
+		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = s.lanesOf(t)[i] {
 			j := s.bestNamed(l, operations)
 			if j == nil {
 				break
@@ -196,9 +216,10 @@ func (s *Scheduler) NextPrivate(now cell.Instant, id cell.TenantID, operations [
 				s.dismiss(j)
 				continue
 			}
-			g := Grant{Item: j.Item}
+			g := Grant{Item: j.Item, Wait: &s.watch.granted}
 			le := s.start(j)
 			le.private = true
+			g.Wait.OnOwnWorkers()
 			s.held(le)
 			s.filled(&le.keys)
 			return g, true

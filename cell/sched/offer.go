@@ -124,6 +124,7 @@ func (s *Scheduler) openAt(i int, key string, operations []cell.Operation, group
 		op.sets |= 1 << set
 		o.operations = append(o.operations, op)
 		for _, q := range op.queues {
+			s.reattach(q)
 			if q.top != nil && !q.lane.suspended() && group.In(q.lane.hand()) {
 				s.offerMore(q.lane, set)
 			}
@@ -140,13 +141,14 @@ func (s *Scheduler) shut(i int) {
 	}
 	set := drr.SetID(i)
 	for _, op := range o.operations {
+		op.sets &^= 1 << set
 		for _, q := range op.queues {
+			s.reattach(q)
 			if l := q.lane; l.active&(1<<set) != 0 {
 				l.offered[set] = 0
 				s.withdraw(l, set)
 			}
 		}
-		op.sets &^= 1 << set
 		s.forgetOperation(op)
 	}
 	s.turns.CloseSet(set)

@@ -36,14 +36,15 @@ func (s *Scheduler) repause(t *tenant, was cell.Pauses) {
 		}
 		return
 	}
-	for i, l := range t.lanes {
+	for _, l := range s.lanesOf(t) {
 		if l == nil {
 			continue
 		}
 		for _, q := range l.queues {
-			if paused := t.paused(i, q.operation.name); paused != q.paused {
+			if paused := t.paused(l.class.Index(), q.operation.name); paused != q.paused {
 				s.rest(q, -q.size)
 				q.paused = paused
+				s.notePause(q)
 				s.rest(q, q.size)
 				s.settle(q)
 			}

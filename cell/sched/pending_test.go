@@ -19,13 +19,16 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 		}
 		return out
 	}
-	d.add(Item{Lane: laneOf("p"), Keys: keys("a")})
-	d.add(Item{Lane: laneOf("p"), Keys: keys("b")})
+	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: keys("a")}})
+	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: keys("b")}})
 	if got := d.rest(d.offer, 5); got != "p1 p2" {
 		t.Fatal(got)
 	}
 	for n := range chain {
-		d.add(Item{Lane: laneOf("p"), Keys: keys("a", "b", fmt.Sprint("own", n))})
+		d.add(Item{
+			Lane:       laneOf("p"),
+			Scheduling: cell.Scheduling{Keys: keys("a", "b", fmt.Sprint("own", n))},
+		})
 	}
 	asleep := func(key string) int64 { return d.tenantOf("p").keys[key].sleepers() }
 	if n := asleep("a"); n != chain {
@@ -71,12 +74,15 @@ func TestManyOperationsShareAKey(t *testing.T) {
 	}
 	d := newDesk(t, nil, names...)
 	key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
-	d.add(Item{Lane: laneOf("p"), Keys: key})
+	d.add(Item{Lane: laneOf("p"), Scheduling: cell.Scheduling{Keys: key}})
 	if got := d.rest(d.offer, 2); got != "p1" {
 		t.Fatal(got)
 	}
 	for n := range operations {
-		d.add(Item{Lane: laneOf("p"), Operation: cell.Operation(fmt.Sprint("op", n)), Keys: key})
+		d.add(Item{
+			Lane: laneOf("p"), Operation: cell.Operation(fmt.Sprint("op", n)),
+			Scheduling: cell.Scheduling{Keys: key},
+		})
 	}
 	d.Drop(id(1))
 	granted := 0

@@ -96,10 +96,10 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 		switch {
 		case q.top == nil || s.refuses(q):
 		case q.top == &q.bare:
-			plain += int64(q.bare.jobs.len())
+			plain += int64(len(q.bare.jobs))
 		default:
 			// Of queues with keys one counts: they may share them.
-			keyed = max(keyed, min(int64(q.top.jobs.len()), q.top.keys.left()))
+			keyed = max(keyed, min(int64(len(q.top.jobs)), q.top.keys.left()))
 		}
 	}
 	if s.everybody != nil {
@@ -135,7 +135,7 @@ func (s *Scheduler) name(class int, sets uint64, most int64) []cell.JobID {
 		t := young.job.owner
 		le := own[t][0]
 		own[t] = own[t][1:]
-		s.leases.victims[class][le.offer].remove(le)
+		s.leases.victims[class][le.offer].Remove(le)
 		le.victim = false
 		if s.protected(le) {
 			passed = append(passed, le)
@@ -154,7 +154,7 @@ func (s *Scheduler) name(class int, sets uint64, most int64) []cell.JobID {
 func (s *Scheduler) victimsOf(class int, sets uint64) map[*tenant][]*lease {
 	own := map[*tenant][]*lease{}
 	for ; sets != 0; sets &= sets - 1 {
-		for _, le := range s.leases.victims[class][first(sets)].items {
+		for _, le := range s.leases.victims[class][first(sets)] {
 			own[le.job.owner] = append(own[le.job.owner], le)
 		}
 	}
@@ -169,7 +169,7 @@ func (s *Scheduler) victimsOf(class int, sets uint64) map[*tenant][]*lease {
 func (s *Scheduler) youngestOf(class int, sets uint64) *lease {
 	var best *lease
 	for ; sets != 0; sets &= sets - 1 {
-		le := s.leases.victims[class][first(sets)].first()
+		le := s.leases.victims[class][first(sets)].First()
 		if le != nil && (best == nil || compareYoung(le, best) < 0) {
 			best = le
 		}
@@ -187,7 +187,7 @@ func (s *Scheduler) protected(le *lease) bool {
 	if own.Reservation == 0 || s.cfg.OverrunMin == 0 {
 		return own.Reservation > 0 && own.Ahead <= 0
 	}
-	return cell.Rate(le.job.owner.taken[le.class()]-1)*slotRate < own.Reservation
+	return cell.Rate(le.job.owner.taken()[le.class()]-1)*slotRate < own.Reservation
 }
 
 // slotRate is what a slot costs that runs all the time, where cost is slot time.

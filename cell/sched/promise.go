@@ -55,6 +55,7 @@ func (s *Scheduler) SetTenant(p cell.TenantPolicy) error {
 		s.repause(t, old.Pauses)
 		t.follow(p)
 		s.cap(t)
+		s.notePolicy(t, &old)
 	}
 	return nil
 }

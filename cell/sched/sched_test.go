@@ -125,7 +125,10 @@ func laneOf(tenant cell.TenantID) cell.Lane { return cell.Lane{Tenant: tenant, C
 // TestLaneOrder has the order inside a lane: priority as seconds of head start, then the deadline, then the order of acceptance.
 func TestLaneOrder(t *testing.T) {
 	at := func(s int64, priority int32, deadline cell.Instant) Item {
-		return Item{Lane: laneOf("j"), Created: 1000*second + cell.Instant(s)*second, Priority: priority, Deadline: deadline}
+		return Item{
+			Lane: laneOf("j"), Created: 1000*second + cell.Instant(s)*second, Deadline: deadline,
+			Scheduling: cell.Scheduling{Priority: priority},
+		}
 	}
 	for name, c := range map[string]struct {
 		items []Item
@@ -165,7 +168,7 @@ func TestLaneOrder(t *testing.T) {
 func TestBlockedHeads(t *testing.T) {
 	d := newDesk(t, nil)
 	for n := range 1000 {
-		d.add(Item{Lane: laneOf("a"), Operation: "gpu", Priority: 1000})
+		d.add(Item{Lane: laneOf("a"), Operation: "gpu", Scheduling: cell.Scheduling{Priority: 1000}})
 		d.add(Item{Lane: laneOf(cell.TenantID(fmt.Sprint("x", n))), Operation: "gpu"})
 	}
 	d.add(Item{Lane: laneOf("a")})
@@ -199,7 +202,10 @@ func TestLateJobs(t *testing.T) {
 func TestFIFO(t *testing.T) {
 	d := newDesk(t, func(c *Config) { c.Policy = PolicyFIFO })
 	for n := range 6 {
-		d.add(Item{Lane: laneOf([]cell.TenantID{"a", "a", "b"}[n%3]), Priority: int32(n), Cost: 1_000_000})
+		d.add(Item{
+			Lane: laneOf([]cell.TenantID{"a", "a", "b"}[n%3]), Cost: 1_000_000,
+			Scheduling: cell.Scheduling{Priority: int32(n)},
+		})
 	}
 	if got := d.rest(d.offer, 10); got != "a1 a2 b3 a4 a5 b6" {
 		t.Error(got)
@@ -367,7 +373,7 @@ func TestNextPrivate(t *testing.T) {
 	d := newDesk(t, nil)
 	d.add(Item{Lane: laneOf("a")})
 	d.add(Item{Lane: laneOf("b")})
-	d.add(Item{Lane: laneOf("a"), Operation: "own", Priority: 5})
+	d.add(Item{Lane: laneOf("a"), Operation: "own", Scheduling: cell.Scheduling{Priority: 5}})
 	d.add(Item{Lane: cell.Lane{Tenant: "a", Class: cell.ClassInteractive}, Deadline: 1})
 	var got []string
 	for {

@@ -26,10 +26,12 @@ type Scheduler struct {
 	waiting  int                 // jobs
 	offers   offers
 	runnable runnable
+	sideline sideline
 	leases   leases
 	waits    map[waitID]*wait
-	paced    heap[*caps, startOrder] // those that have used up their start rate
+	paced    cell.Heap[*caps, startOrder] // those that have used up their start rate
 	pending  pending
+	watch    watch
 
 	records
 }
@@ -44,6 +46,10 @@ type records struct {
 	spareKeys    spares[key]
 	spareWaits   spares[wait]
 	spareTenants spares[tenant]
+	spareHolders spares[holder]
+	sparePools   spares[pool]
+	spareGates   spares[gate]
+	spareMarks   spares[mark]
 }
 
 // New returns a Scheduler with nothing in it, for a cell that begins now. It returns an error when the configuration is at fault.
@@ -58,8 +64,10 @@ func New(cfg Config, now cell.Instant) (*Scheduler, error) {
 	s := &Scheduler{
 		cfg: cfg, now: now, tree: t, turns: t, jobs: map[cell.JobID]*job{}, waits: map[waitID]*wait{},
 	}
+	t.WatchLimits(s.noteLimit, s.noteOrganization)
 	s.bulkheads.cfg = cfg.Bulkheads
 	s.lending.began = now
+	s.sideline.lanes = map[lowerID]*lane{}
 	s.pending.most = movesMax
 	s.offers.operations = map[cell.Operation]*operation{}
 	s.keep.slow = map[slowID][tiers]int32{}
@@ -100,6 +108,7 @@ func (s *Scheduler) Advance(now cell.Instant) {
 	s.goOn()
 	if now > s.now {
 		s.observe() // what was ready until now
+		s.elapse(now)
 		s.now = now
 		s.turns.Advance(now)
 		s.passStarts()
@@ -133,9 +142,11 @@ func (s *Scheduler) Add(it Item) (bool, error) {
 	s.waiting++
 	if j != nil {
 		j.Item, j.parked = it, true
-		return true, nil
+	} else {
+		j = s.newJob(t, it)
+		s.enqueue(j)
 	}
-	s.enqueue(s.newJob(t, it))
+	s.beginWait(j)
 	return true, nil
 }
 
@@ -165,11 +176,15 @@ func (s *Scheduler) enqueue(j *job) {
 	if s.everybody != nil {
 		j.head = cell.Instant(j.Seq)
 	}
-	l := s.laneOf(j.owner, j.Lane.Class, j.Operation)
+	l := s.laneFor(j)
 	l.ready++
 	q := s.queueOf(l, s.operation(j.Operation))
 	s.push(s.strandOf(q, s.keysFor(j.owner, j.Keys, j.Seq)), j)
 	s.rest(q, 1)
+	if l.lower {
+		j.counted = true // no slot is kept for it
+		return
+	}
 	if q.length < long && !j.counted && !q.paused && s.keeps() {
 		s.came(j, q.operation, q.length)
 	}
@@ -193,6 +208,7 @@ func (s *Scheduler) unqueue(j *job) {
 // dismiss takes a job out that waits.
 func (s *Scheduler) dismiss(j *job) {
 	s.waiting--
+	s.unmark(j)
 	if j.parked {
 		j.parked = false
 		return
@@ -243,7 +259,7 @@ func (s *Scheduler) Takeable() uint64 {
 	s.observe()
 	takeable := uint64(0)
 	for i := range s.lending.ready {
-		for sets := s.lending.ready[i] &^ takeable; sets != 0; sets &= sets - 1 {
+		for sets := (s.lending.ready[i] | s.sidelinedSets(i)) &^ takeable; sets != 0; sets &= sets - 1 {
 			if set := first(sets); s.mayTake(i, set) {
 				takeable |= 1 << set
 			}
@@ -268,10 +284,11 @@ func (s *Scheduler) Wake(now cell.Instant) cell.Instant {
 		wake = sooner(wake, s.keep.falls)
 	}
 	wake = sooner(wake, s.preemptWake())
-	if c := s.paced.first(); c != nil {
+	wake = sooner(wake, s.lowerWake())
+	if c := s.paced.First(); c != nil {
 		wake = sooner(wake, c.starts.next(c.rate))
 	}
-	if le := s.leases.due.first(); le != nil {
+	if le := s.leases.due.First(); le != nil {
 		wake = sooner(wake, le.due)
 	}
 	return wake

@@ -115,7 +115,8 @@ func (s *script) hold(w words) string {
 	it := s.item(w, w.at(1))
 	at := s.now.Add(-duration(w.text("ago", "0s")))
 	s.Hold(Held{
-		Job: it.ID, Lane: it.Lane, Operation: it.Operation, Keys: it.Keys, Seq: it.Seq, Granted: at, Charged: 10_000, Preemptible: it.Preemptible,
+		Job: it.ID, Lane: it.Lane, Operation: it.Operation, Seq: it.Seq, Granted: at, Charged: 10_000,
+		Scheduling: cell.Scheduling{Keys: it.Keys, Preemptible: it.Preemptible},
 	})
 	s.Adopt(it.ID, s.offers[""], [2]bool{true, true})
 	s.started[w.at(1)] = at

@@ -142,8 +142,12 @@ func laneNamed(text string) cell.Lane {
 // item makes an item of a new job, whose tenant has the usual policy unless it has another.
 func (s *script) item(w words, name string) Item {
 	it := Item{
-		Lane: laneNamed(w.at(0)), Operation: cell.Operation(w.text("op", "op")), Created: s.now, Priority: int32(number(w.text("priority", "0"))),
-		Preemptible: w.has("preemptible"), Cost: cell.Cost(duration(w.text("cost", "0s")).Microseconds()),
+		Lane: laneNamed(w.at(0)), Operation: cell.Operation(w.text("op", "op")), Created: s.now,
+		Cost: cell.Cost(duration(w.text("cost", "0s")).Microseconds()),
+		Scheduling: cell.Scheduling{
+			Priority:    int32(number(w.text("priority", "0"))),
+			Preemptible: w.has("preemptible"),
+		},
 	}
 	if d, ok := w.named["deadline"]; ok {
 		it.Deadline = s.now.Add(duration(d))

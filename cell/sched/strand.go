@@ -1,24 +1,27 @@
 package sched
 
+import "github.com/fairlead/fairlead/cell"
+
 // strand is the jobs of one queue that carry the same concurrency keys, best first. The jobs of a strand are blocked together, so that
 // blocking and waking never look at single jobs. It is awake, one of its queue's, or asleep, filed under a key of its own.
 type strand struct {
 	queue  *queue
 	keys   keySet
-	jobs   heap[*job, laneOrder]
+	jobs   cell.Heap[*job, laneOrder]
 	asleep *wait // nil while it is awake
+	gate   *gate // nil until one of its keys is full
 	at     int32 // in queue.awake or asleep.strands
 	// topAt is its places in its keys' tops while it is the queue's top.
 	topAt [len(keySet{})]int32
 }
 
-func (st *strand) head() *job { return st.jobs.first() }
+func (st *strand) head() *job { return st.jobs.First() }
 
 // headOrder is the order of strands by their best jobs.
 type headOrder struct{}
 
-func (headOrder) before(a, b *strand) bool { return a.head().before(b.head()) }
-func (headOrder) place(st *strand) *int32  { return &st.at }
+func (headOrder) Before(a, b *strand) bool { return a.head().before(b.head()) }
+func (headOrder) Index(st *strand) *int32  { return &st.at }
 
 // queue is what waits of one operation in one lane.
 //
@@ -31,7 +34,7 @@ type queue struct {
 	operation *operation
 	bare      strand             // its jobs without keys
 	keyed     map[keySet]*strand // its jobs with keys
-	awake     heap[*strand, headOrder]
+	awake     cell.Heap[*strand, headOrder]
 	asleep    []*wait // where the others are, in no particular order
 	top       *strand
 	size      int  // jobs
@@ -40,6 +43,9 @@ type queue struct {
 	opAt      int  // in operation.queues
 	unsettled bool
 	length    length // of its jobs
+	pace      pace
+	// shared is its lane's gate, nil when waits are not measured. own is below that, or nil.
+	shared, own *gate
 }
 
 // strandOf returns the queue's strand for the keys, which it takes over.
@@ -58,6 +64,7 @@ func (s *Scheduler) strandOf(q *queue, ks keySet) *strand {
 		q.keyed = map[keySet]*strand{}
 	}
 	q.keyed[ks] = st
+	s.watchKeys(st)
 	return st
 }
 
@@ -66,22 +73,22 @@ func (s *Scheduler) push(st *strand, j *job) {
 	q := st.queue
 	q.size++
 	j.strand = st
-	st.jobs.push(j)
+	st.jobs.Push(j)
 	switch {
 	case st.head() != j: // the strand stays where it is
 		return
-	case st.jobs.len() > 1 && st.asleep != nil:
-		st.asleep.strands.fix(st)
+	case len(st.jobs) > 1 && st.asleep != nil:
+		st.asleep.strands.Fix(st)
 		if k := st.asleep.key; k.room() {
 			s.wake(k, q) // it may have come before whoever is awake
 		}
-	case st.jobs.len() > 1:
-		q.awake.fix(st)
+	case len(st.jobs) > 1:
+		q.awake.Fix(st)
 	default:
 		if k := st.keys.full(); k != nil {
 			s.sleep(st, k)
 		} else {
-			q.awake.push(st)
+			q.awake.Push(st)
 		}
 	}
 	s.settle(q)
@@ -92,29 +99,30 @@ func (s *Scheduler) pull(j *job) {
 	st := j.strand
 	q := st.queue
 	head := st.head() == j
-	st.jobs.remove(j)
+	st.jobs.Remove(j)
 	j.strand = nil
 	q.size--
-	empty := st.jobs.len() == 0
+	empty := len(st.jobs) == 0
 	switch {
 	case !head:
 		return
 	case st.asleep != nil && empty:
 		s.unsleep(st)
 	case st.asleep != nil:
-		st.asleep.strands.fix(st)
+		st.asleep.strands.Fix(st)
 	case empty:
-		q.awake.remove(st)
+		q.awake.Remove(st)
 		s.wakeBehind(&st.keys, q)
 	default:
-		q.awake.fix(st)
+		q.awake.Fix(st)
 		s.wakeBehind(&st.keys, q)
 	}
 	s.settle(q)
 	if empty && st != &q.bare {
 		delete(q.keyed, st.keys)
+		s.unwatchKeys(st)
 		s.unref(&st.keys)
-		st.jobs.clear()
+		st.jobs = spare(st.jobs)
 		*st = strand{jobs: st.jobs}
 		s.spareStrands.put(st)
 	}
@@ -130,7 +138,7 @@ func (s *Scheduler) settle(q *queue) {
 		return
 	}
 	for {
-		top := q.awake.first()
+		top := q.awake.First()
 		if top == nil {
 			s.crown(q, nil)
 			return
@@ -146,7 +154,7 @@ func (s *Scheduler) settle(q *queue) {
 			return
 		}
 		s.pending.moves--
-		q.awake.remove(top)
+		q.awake.Remove(top)
 		s.sleep(top, k)
 		s.wakeBehind(&top.keys, q)
 	}
@@ -162,6 +170,7 @@ func (s *Scheduler) crown(q *queue, top *strand) {
 		old.dethrone()
 	}
 	if top != nil {
+		s.noteStrand(top)
 		for i, k := range top.keys {
 			if k == nil {
 				break

@@ -29,6 +29,7 @@ func (s *Scheduler) suspend(id cell.Lane, suspended bool) bool {
 	if t.suspended(i) != suspended {
 		s.goOn()
 		s.withhold(t, i, suspended)
+		s.noteTenant(t)
 		for _, le := range s.leases.all {
 			if le.job.owner == t && le.class() == i && !le.private {
 				s.charge(le)
@@ -70,11 +71,13 @@ func (s *Scheduler) withhold(t *tenant, class int, suspended bool) {
 func (s *Scheduler) rearrange(t *tenant, class int, change func()) {
 	jobs := append(t.queued(t, class), s.everybody.queued(t, class)...)
 	for _, j := range jobs {
+		s.carryWait(j)
 		s.unqueue(j)
 	}
 	change()
 	for _, j := range jobs {
 		s.enqueue(j)
+		s.carryWait(j)
 	}
 }
 
@@ -86,7 +89,7 @@ func (t *tenant) queued(whose *tenant, class int) []*job {
 	}
 	var jobs []*job
 	for _, q := range l.queues {
-		for _, j := range q.bare.jobs.items {
+		for _, j := range q.bare.jobs {
 			if j.owner == whose {
 				jobs = append(jobs, j)
 			}

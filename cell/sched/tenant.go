@@ -17,7 +17,7 @@ type tenant struct {
 	estimates []estimate      // the latest observed first
 	jobs      int32           // those that wait or are held
 	held      int32           // leases, the tenant's own workers' included
-	taken     [2]int32        // by class, those that take a slot of the cell's and are not ending
+	holder    *holder         // nil while it has no lease
 }
 
 // tenantOf returns what is known of a tenant that has or had anything, and nil of others.

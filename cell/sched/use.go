@@ -95,14 +95,14 @@ const headsSeen = 128
 // heads returns jobs that are the next of their strands: the best of the queue that no key blocks, the best of those that each key blocks, and some more
 // where there are not many.
 func (q *queue) heads() []*job {
-	awake := q.awake.items[:min(q.awake.len(), headsSeen)]
+	awake := q.awake[:min(len(q.awake), headsSeen)]
 	asleep := q.asleep[:min(len(q.asleep), headsSeen)]
 	heads := make([]*job, 0, len(awake)+len(asleep))
 	for _, st := range awake {
 		heads = append(heads, st.head())
 	}
 	for _, w := range asleep {
-		for _, st := range w.strands.items[:min(w.strands.len(), headsSeen/len(asleep))] {
+		for _, st := range w.strands[:min(len(w.strands), headsSeen/len(asleep))] {
 			heads = append(heads, st.head())
 		}
 	}
@@ -115,7 +115,7 @@ func (l *lane) heads() []*job {
 	for _, q := range l.queues[:min(len(l.queues), headsSeen)] {
 		if len(heads) < headsSeen {
 			heads = append(heads, q.heads()...)
-		} else if st := q.awake.first(); st != nil {
+		} else if st := q.awake.First(); st != nil {
 			heads = append(heads, st.head())
 		}
 	}
@@ -133,7 +133,7 @@ func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
 	heads := t.lanes[id.Class.Index()].heads()
 	for _, head := range heads {
 		// Those behind it may have waited for longer: it stands first if it came first, though it was delayed.
-		jobs := head.strand.jobs.items
+		jobs := head.strand.jobs
 		for _, j := range jobs[:min(len(jobs), 1+headsSeen/len(heads))] {
 			oldest = min(oldest, j.since())
 		}

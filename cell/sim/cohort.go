@@ -34,8 +34,8 @@ const TenantsMax = 1_000_000
 func (l *loader) cohort(n *yaml.Node, path string) {
 	c := cohort{traits: Traits{Class: cell.ClassBatch, Operation: "work"}}
 	faults := len(l.Faults)
-	l.object(
-		n, path,
+	l.object(n, path, append(
+		l.options(&c.traits.Scheduling),
 		key{"name", func(n *yaml.Node, path string) { c.traits.Cohort = l.id(n, path) }},
 		key{"tenants", func(n *yaml.Node, path string) { l.tenants(n, path, &c) }},
 		key{"organization", func(n *yaml.Node, path string) { c.traits.Organization = l.owner(n, path) }},
@@ -47,10 +47,6 @@ func (l *loader) cohort(n *yaml.Node, path string) {
 			c.traits.Class = class
 		}},
 		key{"operation", func(n *yaml.Node, path string) { c.traits.Operation = cell.Operation(l.id(n, path)) }},
-		key{"priority", func(n *yaml.Node, path string) {
-			c.traits.Priority = int32(l.integer(n, path, math.MinInt32, math.MaxInt32))
-		}},
-		key{"preemptible", func(n *yaml.Node, path string) { c.traits.Preemptible = l.boolean(n, path) }},
 		key{"keys", func(n *yaml.Node, path string) {
 			l.list(n, path, func(n *yaml.Node, path string) { c.traits.Keys = append(c.traits.Keys, l.concurrencyKey(n, path)) })
 		}},
@@ -65,11 +61,26 @@ func (l *loader) cohort(n *yaml.Node, path string) {
 		key{"cost", func(n *yaml.Node, path string) {
 			c.cost = l.value(n, path, l.costs(), key{"part", func(n *yaml.Node, path string) { c.part = l.decimal(n, path, 1e-6, 1e6) }})
 		}},
-	)
+	)...)
 	if len(l.Faults) == faults { // or else what is missing may be what is misspelt
 		l.complete(n, path, &c)
 	}
 	l.cohorts = append(l.cohorts, c)
+}
+
+// options returns a cohort's keys for the options of its jobs.
+func (l *loader) options(s *cell.Scheduling) []key {
+	var keys []key
+	for _, o := range s.Options() {
+		keys = append(keys, key{o.Name, func(n *yaml.Node, path string) {
+			if o.Flag != nil {
+				*o.Flag = l.boolean(n, path)
+			} else {
+				*o.Number = int32(l.integer(n, path, math.MinInt32, math.MaxInt32))
+			}
+		}})
+	}
+	return keys
 }
 
 // complete fills in what a cohort leaves out, and refuses it where it may not.

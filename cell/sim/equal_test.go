@@ -236,8 +236,9 @@ func (c *theCell) submit(next int) int {
 	for ; next < len(c.s.Jobs) && began.Add(c.s.Jobs[next].Arrival) <= c.now; next++ {
 		j := &c.s.Jobs[next]
 		f := engine.SubmitFact{Tenant: cell.TenantID(j.Tenant), Class: j.Class, Spec: engine.Spec{
-			Operation: j.Operation, Priority: j.Priority, Cost: j.Cost, Keys: j.Keys, Retention: time.Hour,
-			Retry: engine.Retry{AttemptsMax: 1, DelayMin: time.Second, DelayMax: time.Second},
+			Operation: j.Operation, Cost: j.Cost, Retention: time.Hour,
+			Retry:      engine.Retry{AttemptsMax: 1, DelayMin: time.Second, DelayMax: time.Second},
+			Scheduling: cell.Scheduling{Priority: j.Priority, Keys: j.Keys},
 		}}
 		binary.BigEndian.PutUint32(f.ID[12:], uint32(next)+1)
 		if j.Deadline > 0 {

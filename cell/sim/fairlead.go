@@ -37,6 +37,7 @@ func newFairlead(s *Scenario, p *policy.File) (*fairlead, error) {
 	if p.Costing.ByUnit || s.Unit != cell.UnitSlotSeconds {
 		cfg.OverrunMin = 0 // as in a leader: time says nothing about what an attempt will have cost
 	}
+	cfg.WaitsOff = true // reports have their own figures
 	began := epoch
 	if s.Slice {
 		began = epoch.Add(-sched.WaitMax) // so that no class holds room back that it has not asked for
@@ -184,7 +185,7 @@ func item(r *Record) sched.Item {
 	j := r.Job
 	it := sched.Item{
 		ID: r.id(), Lane: cell.Lane{Tenant: cell.TenantID(j.Tenant), Class: j.Class}, Operation: j.Operation, Seq: uint64(r.place) + 1,
-		Created: epoch.Add(j.Arrival), Priority: j.Priority, Cost: j.Cost, Keys: j.Keys, Preemptible: j.Preemptible,
+		Created: epoch.Add(j.Arrival), Cost: j.Cost, Scheduling: j.Scheduling,
 	}
 	if j.Deadline > 0 {
 		it.Deadline = epoch.Add(j.Deadline)

@@ -2,6 +2,7 @@ package sim_test
 
 import (
 	"math"
+	"os"
 	"slices"
 	"testing"
 	"time"
@@ -202,8 +203,8 @@ func TestMaskedPercentile(t *testing.T) {
 // TestExport is two million jobs at once beside 1,500 others a second, on slots for 4,000 a second: behind it in first in, first out, and
 // beside it in deficit round robin. Twice the workers halve the wait and do not end it.
 func TestExport(t *testing.T) {
-	if testing.Short() {
-		t.Skip("ten million jobs")
+	if os.Getenv("FAIRLEAD_FULL") == "" {
+		t.Skip("ten million jobs: set FAIRLEAD_FULL=1")
 	}
 	s := builtin(t, "two-million-export")
 	for name, c := range map[string]struct {

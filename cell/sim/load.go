@@ -264,6 +264,10 @@ func FromTrace(name string, t *trace.Trace, workers ...Workers) (*Scenario, erro
 func (s *Scenario) use(t *trace.Trace) {
 	s.Jobs, s.Unit, s.Slice = t.Jobs, t.Unit, true
 	s.Notes = append(s.Notes, t.Notes...)
+	if len(s.Workers) == 0 && t.CellSlots > 0 {
+		s.Workers = []Workers{{Slots: min(t.CellSlots, SlotsMax)}}
+		s.Notes = append(s.Notes, fmt.Sprintf("slots: %d, as the cell had on average", s.Slots()))
+	}
 	if len(s.Workers) == 0 {
 		s.Workers = []Workers{{Slots: min(t.Slots, SlotsMax)}}
 		s.Notes = append(s.Notes, fmt.Sprintf(

@@ -90,8 +90,12 @@ func TestLoad(t *testing.T) {
 		t.Fatalf("%d named jobs", len(named))
 	}
 	want := sim.Traits{
-		Tenant: "elm", Organization: "trees", Class: cell.ClassInteractive, Operation: "mail", Cohort: "named", Priority: -2, Preemptible: true,
-		Keys: []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
+		Tenant: "elm", Organization: "trees", Class: cell.ClassInteractive, Operation: "mail", Cohort: "named",
+		Scheduling: cell.Scheduling{
+			Priority:    -2,
+			Preemptible: true,
+			Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
+		},
 	}
 	if j := named[13]; !reflect.DeepEqual(*j.Traits, want) || j.Arrival != 22*time.Second || j.Service != 6*ms || j.Actual != 3_000_000 ||
 		j.Cost != 1_500_000 || j.Deadline != 27*time.Second || j.ID != 13 {

@@ -36,7 +36,10 @@ func drawScenario(t *rapid.T) *sim.Scenario {
 			Tenant:    fmt.Sprintf("t%d", rapid.IntRange(0, 3).Draw(t, "tenant")),
 			Class:     rapid.SampledFrom([]cell.Class{cell.ClassInteractive, cell.ClassBatch}).Draw(t, "class"),
 			Operation: cell.Operation(rapid.SampledFrom([]string{"a", "b"}).Draw(t, "operation")), Cohort: fmt.Sprintf("c%d", i),
-			Priority: int32(rapid.IntRange(-1, 1).Draw(t, "priority")), Preemptible: rapid.Bool().Draw(t, "preemptible"),
+			Scheduling: cell.Scheduling{
+				Priority:    int32(rapid.IntRange(-1, 1).Draw(t, "priority")),
+				Preemptible: rapid.Bool().Draw(t, "preemptible"),
+			},
 		}
 		if k.Tenant == "t0" {
 			k.Organization = "o"
@@ -353,4 +356,26 @@ func naive(s *sim.Scenario, limit int) map[int]time.Duration {
 		}
 	}
 	return starts
+}
+
+// A short job gets a kept slot although long ones fill its class's part. Preempting it for the
+// other class would only give it the same slot again.
+func TestKeptSlotsAreNotPreempted(t *testing.T) {
+	s := load(t, `
+workers: [{slots: 4}]
+cohorts:
+  - {name: long, operation: l, arrivals: [{at: 0s, jobs: 2}], service: 1m}
+  - {name: short, arrivals: [{at: 0s, jobs: 1}, {at: 21s, jobs: 5}], service: 50ms,
+     preemptible: true}
+  - {name: rival, class: interactive, arrivals: [{at: 20s, jobs: 400}], service: 50ms}
+policy:
+  classes: {interactive: {nominal: 1, preempt_after: 3ms}, batch: {nominal: 1}}
+`)
+	run, err := sim.Simulate(s, sim.PolicyOf("preempting", *s.Policy), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if wait := median(of(run, "short", (*sim.Record).Wait)); wait > time.Second {
+		t.Errorf("short jobs wait %v", wait)
+	}
 }

@@ -94,8 +94,8 @@ cohorts:
 
 // TestMillionJobs simulates a million jobs in seconds under every policy. The bound is generous: a machine may be busy with something else.
 func TestMillionJobs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("five million jobs")
+	if os.Getenv("FAIRLEAD_FULL") == "" {
+		t.Skip("five million jobs: set FAIRLEAD_FULL=1")
 	}
 	s := million(t)
 	for _, name := range []string{"fifo", "rr", "drr", "fairlead"} {

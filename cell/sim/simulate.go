@@ -230,6 +230,17 @@ func partly(j *Job, ran time.Duration) cell.Cost {
 
 // dispatch gives free slots jobs, one of each group of workers in turn, until no group can be given any.
 func (w *world) dispatch() error {
+	// A grant can make a job possible for a group that had none, so all ask again, as in a cell.
+	for {
+		before := w.slots.left
+		if err := w.askGroups(); err != nil || w.slots.left == before || len(w.slots.groups) == 1 {
+			return err
+		}
+	}
+}
+
+// askGroups lets the groups take turns until each is full or was given nothing.
+func (w *world) askGroups() error {
 	dry := w.slots.dry[:0]
 	for range w.slots.groups {
 		dry = append(dry, false)
@@ -243,7 +254,7 @@ func (w *world) dispatch() error {
 			}
 			r, ok := w.d.Next(w.now, g)
 			if !ok {
-				dry[g] = true // grants only make it less
+				dry[g] = true
 				continue
 			}
 			if err := w.start(r, g); err != nil {

@@ -26,6 +26,7 @@ func (t *Tree[T]) account(l *Lane[T], set drr.SetID, tier Tier, cost int64, gran
 	switch tier {
 	case TierNone:
 		return
+	case TierSidelined:
 	case TierReserved:
 		t.reserve(l, set, cost)
 		if b != nil {

@@ -128,7 +128,12 @@ func (t *Tree[T]) look(n *Tenant[T]) {
 		return
 	}
 	was, rich, now := n.blocked(), m.rich, int64(t.now)
-	n.limited = m.limited(now)
+	if is := m.limited(now); is != n.limited {
+		n.limited = is
+		if t.tenantLimited != nil {
+			t.tenantLimited(n)
+		}
+	}
 	m.rich = m.credit.Extra > 0 && m.holds(now) > 0
 	t.turn(n, was)
 	if (rich || m.rich) && !n.blocked() {
@@ -190,6 +195,9 @@ func (t *Tree[T]) gate(o *organization[T]) {
 	}
 	if is := m.limited(int64(t.now)); is != o.limited {
 		o.limited = is
+		if t.organizationLimited != nil {
+			t.organizationLimited(o.policy.Organization)
+		}
 		for i := range o.branches {
 			b := &o.branches[i]
 			for set := range b.boughs.sets.All() {

@@ -39,6 +39,7 @@ type flow struct {
 // standing is a flow's account in a set.
 type standing struct {
 	round, deficit, seen int64
+	yielded              int64
 	active               bool
 	filed                int
 }
@@ -94,6 +95,15 @@ func (r *rounds) forward(f *flow, s *standing, limit int64) {
 	}
 }
 
+// yield is forward for a charge: a flow that waits remembers the rounds.
+func (r *rounds) yield(f *flow, s *standing, limit int64) {
+	from := s.round
+	r.forward(f, s, limit)
+	if s.active {
+		s.yielded += s.round - from - s.yielded/64
+	}
+}
+
 // foreign is by how many rounds charges from other sets can put a flow back.
 func (r *rounds) foreign(f *flow) int64 { return max(256, 5*f.largest/r.share(f.weight)) }
 
@@ -126,7 +136,7 @@ func (r *rounds) activate(f *flow, set drr.SetID) {
 
 func (r *rounds) deactivate(f *flow, set drr.SetID) {
 	if s := f.sets[set]; s != nil {
-		s.active = false
+		s.active, s.yielded = false, 0
 	}
 }
 
@@ -154,7 +164,7 @@ func (r *rounds) next(set drr.SetID) *flow {
 		}
 		s := f.sets[set]
 		r.turn(id, f, s)
-		if refiles == 4 {
+		if refiles == 4 || s.seen == f.charged {
 			return f
 		}
 		s.deficit -= f.charged - s.seen
@@ -163,7 +173,7 @@ func (r *rounds) next(set drr.SetID) *flow {
 			r.back(f, set, s)
 			return f
 		}
-		r.forward(f, s, s.round+r.foreign(f))
+		r.yield(f, s, s.round+r.foreign(f))
 		r.file(s)
 	}
 }
@@ -173,6 +183,9 @@ func (r *rounds) next(set drr.SetID) *flow {
 func (r *rounds) turn(id clockID, f *flow, s *standing) {
 	c := r.clockOf(id)
 	alone := r.waiting(id) == 1
+	if alone {
+		s.yielded = 0
+	}
 	for c.now < s.round {
 		if alone && c.due <= 0 && s.round-c.now <= 8*f.largest/r.share(f.weight) {
 			break
@@ -201,7 +214,7 @@ func (r *rounds) charge(f *flow, set drr.SetID, cost int64, granted bool) {
 		}
 	}
 	if s.deficit -= cost; s.deficit <= 0 {
-		r.forward(f, s, 1<<62)
+		r.yield(f, s, 1<<62)
 		r.file(s)
 		// A charge that empties the deficit can leave the flow alone or not as before: whether it waits does not change.
 	}
@@ -226,6 +239,7 @@ func (r *rounds) back(f *flow, set drr.SetID, s *standing) {
 		s.round--
 		moved = true
 	}
+	s.deficit = min(s.deficit, (1+s.yielded)*r.share(f.weight))
 	if moved {
 		r.file(s)
 	}

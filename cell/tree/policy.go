@@ -164,8 +164,13 @@ func (t *Tree[T]) setMeter(n *Tenant[T], p cell.TenantPolicy) {
 }
 
 func (t *Tree[T]) checkTenant(p cell.TenantPolicy, n *Tenant[T]) error {
-	if err := p.Check(); err != nil {
-		return err
+	values := p
+	values.Tenant, values.Organization, values.Epoch = "", "", 0
+	if values != t.valid {
+		if err := values.Check(); err != nil {
+			return err
+		}
+		t.valid = values
 	}
 	if n == nil {
 		if err := cell.CheckTenantID("tenant.id", string(p.Tenant)); err != nil {

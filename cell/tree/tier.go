@@ -17,6 +17,8 @@ const (
 	TierCredit Tier = 3
 	// TierShared is what is spare, by weight.
 	TierShared Tier = 4
+	// TierSidelined is room that nobody wanted. Next never picks it, and only limits are charged.
+	TierSidelined Tier = 5
 )
 
 func (t Tier) String() string {
@@ -31,6 +33,8 @@ func (t Tier) String() string {
 		return "credit"
 	case TierShared:
 		return "shared"
+	case TierSidelined:
+		return "sidelined"
 	default:
 		return fmt.Sprintf("tier(%d)", uint8(t))
 	}

@@ -18,6 +18,13 @@ type Tree[T any] struct {
 	open          drr.Sets
 	told          bool // the time
 	touched       int
+	// valid is the last tenant's values that passed their check. All tenants of a plan bring the
+	// same, and the check is most of what SetTenant costs.
+	valid cell.TenantPolicy
+
+	// See WatchLimits.
+	tenantLimited       func(*Tenant[T])
+	organizationLimited func(cell.OrganizationID)
 }
 
 // side is one class's half of the tree.

@@ -76,7 +76,7 @@ func (d *driver) proveLog(ctx context.Context, r *migrate.Record, id cell.ID) er
 }
 
 func (d *driver) stage(ctx context.Context, r *migrate.Record, e migrate.Stage) error {
-	tenant, organization, err := d.cfg.Control.Promise(*r)
+	tenant, organization, err := d.cfg.Control.Policies(*r)
 	if err != nil {
 		return err
 	}

@@ -27,8 +27,9 @@ type Control interface {
 	Propose(ctx context.Context, id cell.MigrationID, generation uint64, e migrate.Event) (migrate.Record, error)
 	// Gates returns what control proves of a migration now: above all that the target has room.
 	Gates(ctx context.Context, r migrate.Record) []migrate.Gate
-	// Promise returns what the target is to be told of a migration's tenant and of its organization, which is nil where there is none.
-	Promise(r migrate.Record) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error)
+	// Policies returns what the target is to be told of a migration's tenant and of its
+	// organization, which is nil where there is none.
+	Policies(r migrate.Record) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error)
 }
 
 // Cells is the way to the cells.

@@ -139,7 +139,9 @@ func (c *fakeControl) Gates(context.Context, migrate.Record) []migrate.Gate {
 	return slices.Clone(c.gates)
 }
 
-func (c *fakeControl) Promise(r migrate.Record) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {
+func (c *fakeControl) Policies(
+	r migrate.Record,
+) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {
 	return &fairleadv1.TenantPromise{Tenant: string(r.Tenant), Epoch: 1}, nil, nil
 }
 

@@ -54,6 +54,7 @@ type row struct {
 	start, end time.Duration // when it began to run and was done
 	got        uint8         // which of the fields that a job must have were given
 	processors int64
+	slots      int64 // that the cell had
 }
 
 // What a job must have, if the file has it at all: bits of row.got.
@@ -112,14 +113,16 @@ func folded(name string) string {
 
 // own returns the fields of the project's forms, in the order in which they are written.
 func own() []field {
-	var out []field
-	for _, name := range []string{
-		"arrival_ms", "tenant", "service_ms", "job", "organization", "class", "operation", "cohort", "cost", "actual", "priority", "preemptible",
-		"deadline_ms", "keys",
-	} {
-		out = append(out, *fieldNamed(name))
+	named := func(names ...string) (out []field) {
+		for _, name := range names {
+			out = append(out, *fieldNamed(name))
+		}
+		return out
 	}
-	return out
+	// Programs may read released columns by position, so later options stand last.
+	released, later := optionFields()[:2], optionFields()[2:]
+	return slices.Concat(named("arrival_ms", "tenant", "service_ms", "job", "organization", "class",
+		"operation", "cohort", "cost", "actual"), released, named("deadline_ms", "keys"), later)
 }
 
 // fieldNamed returns the field that a word names, or nil.
@@ -133,7 +136,11 @@ func fieldNamed(word string) *field {
 
 // fields returns all that a column can have.
 func fields() []field {
-	return slices.Concat(timeFields(), textFields(), numberFields(), []field{
+	return slices.Concat(timeFields(), textFields(), numberFields(), optionFields(), []field{
+		{what: columnSlots, name: columnSlots, set: func(r *row, _ *timeColumn, s string) (err error) {
+			r.slots, err = r.in.marks.whole(s, 0, processorsMax)
+			return err
+		}},
 		{what: "processors", set: func(r *row, _ *timeColumn, s string) (err error) {
 			r.processors, err = r.in.marks.whole(s, 0, processorsMax)
 			return err
@@ -191,14 +198,6 @@ func textFields() []field {
 			r.traits.Operation, err = cell.ParseOperation("operation", s)
 			return err
 		}, func(b []byte, j *Job) []byte { return append(b, j.Operation...) }},
-		{"preemptible", "preemptible", func(r *row, _ *timeColumn, s string) error {
-			word := strings.ToLower(s) // spreadsheets write TRUE
-			if word != "true" && word != "false" {
-				return wrong("write true or false", "is %.40q", s)
-			}
-			r.traits.Preemptible = word == "true"
-			return nil
-		}, func(b []byte, j *Job) []byte { return strconv.AppendBool(b, j.Preemptible) }},
 		{"keys", "keys", func(r *row, _ *timeColumn, s string) (err error) {
 			r.traits.Keys, err = keys(s)
 			return err
@@ -207,12 +206,6 @@ func textFields() []field {
 }
 
 func numberFields() []field {
-	unless0 := func(b []byte, n int64) []byte {
-		if n == 0 {
-			return b
-		}
-		return strconv.AppendInt(b, n, 10)
-	}
 	cost := func(name string, to func(*Job) *cell.Cost) field {
 		return field{name, name, func(r *row, _ *timeColumn, s string) error {
 			n, err := r.in.marks.whole(s, 0, int64(cell.CostMax))
@@ -228,18 +221,60 @@ func numberFields() []field {
 		}, func(b []byte, j *Job) []byte { return strconv.AppendInt(b, int64(j.ID), 10) }},
 		cost("cost", func(j *Job) *cell.Cost { return &j.Cost }),
 		cost("actual", func(j *Job) *cell.Cost { return &j.Actual }),
-		{"priority", "priority", func(r *row, _ *timeColumn, s string) error {
-			n, err := r.in.marks.whole(s, -1<<31, 1<<31-1)
-			r.traits.Priority = int32(n)
-			return err
-		}, func(b []byte, j *Job) []byte { return unless0(b, int64(j.Priority)) }},
 	}
+}
+
+func unless0(b []byte, n int64) []byte {
+	if n == 0 {
+		return b
+	}
+	return strconv.AppendInt(b, n, 10)
+}
+
+// optionFields has a column for each option of cell.Scheduling.
+func optionFields() []field {
+	var out []field
+	for i, o := range new(cell.Scheduling).Options() {
+		out = append(out, field{o.Name, o.Name, func(r *row, _ *timeColumn, s string) error {
+			return r.setOption(r.traits.Options()[i], s)
+		}, func(b []byte, j *Job) []byte { return appendOption(b, j.Options()[i]) }})
+	}
+	return out
+}
+
+func (r *row) setOption(o cell.Option, s string) error {
+	if o.Flag == nil {
+		n, err := r.in.marks.whole(s, -1<<31, 1<<31-1)
+		*o.Number = int32(n)
+		return err
+	}
+	*o.Flag = strings.EqualFold(s, "true") // spreadsheets write TRUE
+	if !*o.Flag && !strings.EqualFold(s, "false") {
+		return wrong("write true or false", "is %.40q", s)
+	}
+	return nil
+}
+
+func appendOption(b []byte, o cell.Option) []byte {
+	if o.Flag != nil {
+		return strconv.AppendBool(b, *o.Flag)
+	}
+	return unless0(b, int64(*o.Number))
+}
+
+// isFlag reports whether the field's values are true and false.
+func (f *field) isFlag() bool {
+	all := new(cell.Scheduling).Options()
+	return slices.ContainsFunc(all[:], func(o cell.Option) bool {
+		return o.Name == f.what && o.Flag != nil
+	})
 }
 
 // isText reports whether the field's values are words, in which nothing but nothing stands for
 // nothing.
 func (f *field) isText() bool {
-	return slices.Contains([]string{"tenant", "organization", "cohort", "class", "operation", "preemptible", "keys"}, f.what)
+	words := []string{"tenant", "organization", "cohort", "class", "operation", "keys"}
+	return f.isFlag() || slices.Contains(words, f.what)
 }
 
 // missing reports whether a value is one of those by which exports say that there is none.

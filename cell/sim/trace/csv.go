@@ -48,6 +48,7 @@ func openTable(in io.Reader, form Form, h header) *table {
 	t.csv = newCSV(t.from, h.comma)
 	if h.comments {
 		t.csv.Comment = '#'
+		t.from.from = &errorCells{from: bufio.NewReader(in)}
 	}
 	return t
 }
@@ -168,29 +169,4 @@ func (x *reading) record(rows *table, columns []*source, fields []string, id int
 		return at(rows.form, rows.line, 0, "", err)
 	}
 	return nil
-}
-
-// WriteCSV writes jobs in the project's CSV form, which Read reads back to the same.
-func WriteCSV(w io.Writer, jobs []Job) error {
-	out := csv.NewWriter(w)
-	all := own()
-	cells := make([]string, len(all))
-	for i, f := range all {
-		cells[i] = f.name
-	}
-	if err := out.Write(cells); err != nil {
-		return err
-	}
-	var text []byte
-	for i := range jobs {
-		for k, f := range all {
-			text = f.get(text[:0], &jobs[i])
-			cells[k] = display.Spreadsheet(string(text))
-		}
-		if err := out.Write(cells); err != nil {
-			return err
-		}
-	}
-	out.Flush()
-	return out.Error()
 }

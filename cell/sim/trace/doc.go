@@ -23,8 +23,10 @@
 //	actual        what it did cost, in micro-units; default its service in microseconds: slot time
 //	priority      seconds of head start within its lane, default 0
 //	preemptible   true or false, default false
+//	sidelined     true when it runs only in slots that no other job wants, default false
 //	deadline_ms   when it expires if it has not started, as arrival_ms; default never
 //	keys          its concurrency keys as key=max, with ; between them
+//	cell_slots    how many slots the cell had when it ran; their average is the default for a replay
 //
 // JSONL has one object per line with the same names as members, and keys as a list of
 // {"key":...,"max":...}.

@@ -26,14 +26,13 @@ type Job struct {
 
 // Traits are what jobs of the same kind have in common. Jobs share them by pointer; they are not changed once a job has them.
 type Traits struct {
+	cell.Scheduling
+
 	Tenant       string
 	Organization string // the tenant's parent; empty for none
 	Class        cell.Class
 	Operation    cell.Operation
 	Cohort       string // the name under which reports count it
-	Priority     int32  // seconds of head start within its lane
-	Preemptible  bool
-	Keys         []cell.ConcurrencyKey
 }
 
 // Charge returns what the job turns out to cost, in micro-units.
@@ -73,10 +72,8 @@ type Catalogue struct {
 
 // traitsKey is Traits as a key of a map.
 type traitsKey struct {
-	tenant, organization, operation, cohort, keys string
-	class                                         cell.Class
-	priority                                      int32
-	preemptible                                   bool
+	tenant, organization, operation, cohort, keys, options string
+	class                                                  cell.Class
 }
 
 // Traits returns the shared form of t. It keeps t's strings.
@@ -84,9 +81,13 @@ func (c *Catalogue) Traits(t Traits) *Traits {
 	if c.last != nil && c.last.equal(&t) {
 		return c.last
 	}
+	var options []byte
+	for _, o := range t.Options() {
+		options = append(appendOption(options, o), ',')
+	}
 	key := traitsKey{
 		tenant: t.Tenant, organization: t.Organization, operation: string(t.Operation), cohort: t.Cohort, keys: formatKeys(t.Keys),
-		class: t.Class, priority: t.Priority, preemptible: t.Preemptible,
+		class: t.Class, options: string(options),
 	}
 	found := c.known[key]
 	if found == nil {
@@ -102,7 +103,7 @@ func (c *Catalogue) Traits(t Traits) *Traits {
 
 func (t *Traits) equal(o *Traits) bool {
 	return t.Tenant == o.Tenant && t.Organization == o.Organization && t.Class == o.Class && t.Operation == o.Operation &&
-		t.Cohort == o.Cohort && t.Priority == o.Priority && t.Preemptible == o.Preemptible && slices.Equal(t.Keys, o.Keys)
+		t.Cohort == o.Cohort && t.Equal(&o.Scheduling)
 }
 
 // formatKeys returns the CSV form of concurrency keys.

@@ -1,7 +1,6 @@
 package trace
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -133,52 +132,26 @@ func (r *row) member(s *source, value json.RawMessage) error {
 	}
 }
 
-// object is a record as it is written in the JSONL form. Numbers are texts here, as the CSV form
-// has them.
-type object struct {
-	ArrivalMS    json.Number `json:"arrival_ms"`
-	Tenant       string      `json:"tenant"`
-	ServiceMS    json.Number `json:"service_ms"`
-	Job          json.Number `json:"job,omitempty"`
-	Organization string      `json:"organization,omitempty"`
-	Class        string      `json:"class,omitempty"`
-	Operation    string      `json:"operation,omitempty"`
-	Cohort       string      `json:"cohort,omitempty"`
-	Cost         json.Number `json:"cost,omitempty"`
-	Actual       json.Number `json:"actual,omitempty"`
-	Priority     json.Number `json:"priority,omitempty"`
-	Preemptible  bool        `json:"preemptible,omitempty"`
-	DeadlineMS   json.Number `json:"deadline_ms,omitempty"`
-	Keys         []key       `json:"keys,omitempty"`
-}
-
 type key struct {
 	Key string `json:"key"`
 	Max int64  `json:"max"`
 }
 
-// WriteJSONL writes jobs in the project's JSONL form, which Read reads back to the same.
-func WriteJSONL(w io.Writer, jobs []Job) error {
-	out := bufio.NewWriterSize(w, 1<<16)
-	encoder := json.NewEncoder(out)
-	all := own()
-	for i := range jobs {
-		j := &jobs[i]
-		text := map[string]json.Number{}
-		for _, f := range all {
-			text[f.name] = json.Number(f.get(nil, j))
+// json returns a job's value of the field as JSON, and nothing for a value that is left out.
+func (f *field) json(j *Job) ([]byte, error) {
+	text := f.get(nil, j)
+	switch {
+	case len(text) == 0 || f.isFlag() && string(text) == "false":
+		return nil, nil
+	case f.what == "keys":
+		keys := make([]key, len(j.Keys))
+		for i, k := range j.Keys {
+			keys[i] = key(k)
 		}
-		o := object{
-			ArrivalMS: text["arrival_ms"], Tenant: j.Tenant, ServiceMS: text["service_ms"], Job: text["job"], Organization: j.Organization,
-			Class: j.Class.String(), Operation: string(j.Operation), Cohort: j.Cohort, Cost: text["cost"], Actual: text["actual"],
-			Priority: text["priority"], Preemptible: j.Preemptible, DeadlineMS: text["deadline_ms"],
-		}
-		for _, k := range j.Keys {
-			o.Keys = append(o.Keys, key(k))
-		}
-		if err := encoder.Encode(o); err != nil {
-			return err
-		}
+		return json.Marshal(keys)
+	case f.isText() && !f.isFlag():
+		return json.Marshal(string(text))
+	default:
+		return text, nil
 	}
-	return out.Flush()
 }

@@ -80,6 +80,8 @@ type Trace struct {
 	Unit string
 	// Slots is the number that the offered load keeps busy four fifths of the time: see SlotsFor.
 	Slots int
+	// CellSlots is how many slots the cell had on average while the jobs ran; 0 when not recorded.
+	CellSlots int
 	// Notes state in words the rules by which what the form leaves out was filled in.
 	Notes []string
 }

@@ -26,6 +26,9 @@ type reading struct {
 	steps, unended, instant int
 	least                   time.Duration // what a run of 0 counts as
 	processors              bool
+
+	// Of the jobs that say how many slots the cell had: their service, and the time it took there.
+	service, busy float64
 }
 
 // source is a column of the file.
@@ -144,6 +147,10 @@ func (x *reading) add(r *row) error {
 	if x.processors {
 		r.byProcessors()
 	}
+	if r.slots > 0 {
+		x.service += float64(r.Service)
+		x.busy += float64(r.Service) / float64(r.slots)
+	}
 	if r.traits.Cohort == "" {
 		r.traits.Cohort = r.traits.Tenant
 	}
@@ -177,6 +184,9 @@ func (x *reading) finish() {
 	t := x.t
 	if !x.clock.base.IsZero() {
 		t.fromFirst()
+	}
+	if x.busy > 0 {
+		t.CellSlots = int(math.Round(x.service / x.busy))
 	}
 	var how []string
 	for _, s := range x.order {

@@ -73,8 +73,12 @@ func TestForms(t *testing.T) {
 	single := user
 	single.Class = cell.ClassInteractive
 	whole := trace.Traits{
-		Tenant: "acme", Organization: "group", Class: cell.ClassInteractive, Operation: "mail", Cohort: "loud", Priority: -3, Preemptible: true,
-		Keys: []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
+		Tenant: "acme", Organization: "group", Class: cell.ClassInteractive, Operation: "mail", Cohort: "loud",
+		Scheduling: cell.Scheduling{
+			Priority:    -3,
+			Preemptible: true,
+			Keys:        []cell.ConcurrencyKey{{Key: "db", Max: 1}, {Key: "smtp", Max: 10}},
+		},
 	}
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
@@ -221,7 +225,10 @@ func TestRoundTrip(t *testing.T) {
 			Traits: trace.Traits{
 				Tenant: owner.Draw(t, "tenant"), Class: rapid.SampledFrom([]cell.Class{cell.ClassBatch, cell.ClassInteractive}).Draw(t, "class"),
 				Operation: cell.Operation(name.Draw(t, "operation")), Cohort: owner.Draw(t, "cohort"),
-				Priority: rapid.Int32().Draw(t, "priority"), Preemptible: rapid.Bool().Draw(t, "preemptible"),
+				Scheduling: cell.Scheduling{
+					Priority:    rapid.Int32().Draw(t, "priority"),
+					Preemptible: rapid.Bool().Draw(t, "preemptible"),
+				},
 			},
 			Arrival: time.Duration(rapid.Int64Range(0, int64(startMax)).Draw(t, "arrival")),
 			Service: time.Duration(rapid.Int64Range(1, int64(trace.TimeMax)).Draw(t, "service")),

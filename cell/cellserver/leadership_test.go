@@ -2,6 +2,7 @@ package cellserver
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -178,17 +180,66 @@ func TestDemandOverAFailover(t *testing.T) {
 	})
 }
 
-// A read that began in one reign and was confirmed in the next is not confirmed.
-func TestReadAcrossReigns(t *testing.T) {
+// A read that began in one leadership and was confirmed in the next is not confirmed.
+func TestReadAcrossLeaderships(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		reign := w.reigns.Load()
+		leadership := w.leaderships.Load()
 		err := w.read(t.Context(), func() error {
 			w.Follow()
 			return w.Lead(w.log)
 		})
-		if err != ErrNotLeading || w.reigns.Load() != reign+2 { //nolint:errorlint // it is returned as it is
-			t.Errorf("%v, reign %d after %d", err, w.reigns.Load(), reign)
+		if err != ErrNotLeading || w.leaderships.Load() != leadership+2 { //nolint:errorlint // it is returned as it is
+			t.Errorf("%v, leadership %d after %d", err, w.leaderships.Load(), leadership)
 		}
 	})
+}
+
+// From feature level 4 on, an entry that differs from the one in flight only in its proposer is
+// another leader's. Below it, entries name no proposer, which older replicas would refuse.
+func TestProposer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *Config) { c.Leader.Level = cell.Level3 })
+		last := func() *engine.Entry {
+			all := w.log.proposed()
+			e, err := engine.DecodeEntry(all[len(all)-1])
+			if err != nil {
+				t.Fatal(err)
+			}
+			return e
+		}
+		if id := last().Proposer; id != 0 {
+			t.Errorf("proposer %d at level 3", id)
+		}
+		w.RaiseLevel(cell.Level4)
+		job := &fairleadv1.JobSpec{Operation: "op"}
+		w.submit(w.acme, job)
+		defer w.log.hold()()
+		w.log.next(fate{dropped: true, err: errUnclear})
+		inFlight := later(func() error {
+			_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: job})
+			return err
+		})
+		synctest.Wait()
+		twin := last()
+		if twin.Proposer == 0 {
+			t.Error("no proposer at level 4")
+		}
+		twin.Proposer++
+		w.Apply(w.log.index+1, engine.AppendEntry(nil, twin))
+		refused(t, "the call in flight", <-inFlight, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+	})
+}
+
+// A leader is not installed when the state changed between two pieces of its making.
+func TestOvertakenWhileBeginningToLead(t *testing.T) {
+	c := newCrowd(t)
+	c.tenant("acme")
+	c.flush()
+	err := c.s.makeLeader(t.Context(),
+		func(*engine.Tenant) { c.s.state.Apply(c.index+1, &engine.Entry{Time: c.now}) },
+		func(*leader.Leader) { t.Error("a leader of an outdated state was installed") })
+	if !errors.Is(err, errOvertaken) {
+		t.Errorf("got %v, want %v", err, errOvertaken)
+	}
 }

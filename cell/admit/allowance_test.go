@@ -1,0 +1,120 @@
+package admit_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+var newYear = cell.InstantOf(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC))
+
+var oneJob = admit.Demand{Class: cell.ClassBatch, Operation: "op"}
+
+// offer does what a cell does with a job.
+func offer(a *admit.Allowance, d admit.Demand) admit.Hit {
+	worst := admit.Worst(a.Check(nil, d))
+	if worst.Action != admit.Refused {
+		a.Spend(d, worst.Action == admit.Sidelined)
+	}
+	return worst
+}
+
+// In no span of time does more get in than burst and rate allow. Whoever waits as told gets in, and
+// not earlier. An observed rate hits the same jobs.
+func TestRateIsExact(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		rate, burst := rapid.Int64Range(1, 1000).Draw(t, "rate"), rapid.Int64Range(1, 9).Draw(t, "burst")
+		var p cell.TenantPolicy
+		p.Terms.Set(cell.TermSubmitRate, rate)
+		p.Terms.Set(cell.TermSubmitBurst, burst)
+		a, probe := admit.NewAllowance(&p, nil), admit.NewAllowance(&p, nil)
+		p.Terms.Set(cell.TermObserve, 1<<cell.LimitSubmitRate)
+		observer := admit.NewAllowance(&p, nil)
+		var accepted []cell.Instant
+		now := newYear
+		for n := range int64(60) {
+			now += cell.Instant(rapid.Int64Range(0, 2e9/rate).Draw(t, "pause"))
+			a.Advance(now)
+			observer.Advance(now)
+			hit := offer(a, oneJob)
+			if seen := offer(observer, oneJob); (seen.Action == admit.Observed) != (hit.Err != nil) {
+				t.Fatalf("enforced: %v, observed: %v", hit, seen)
+			}
+			if hit.Err == nil {
+				accepted = append(accepted, now)
+				for i, at := range accepted {
+					if int64(len(accepted)-i) > burst+rate*int64(now-at+1000)/1e9 {
+						t.Fatalf("%d jobs in %v", len(accepted)-i, now.Sub(at))
+					}
+				}
+				continue
+			}
+			for early, want := range map[time.Duration]bool{0: true, 2 * time.Microsecond: false} {
+				probe.Resume(now.Add(hit.Err.RetryAfter-early), new(a.Usage()), false)
+				if got := offer(probe, oneJob).Err == nil; got != want || n < burst {
+					t.Fatalf("job %d, %v before %v: accepted is %v", n, early, hit.Err.RetryAfter, got)
+				}
+			}
+		}
+	})
+}
+
+func TestJobAboveTheBurstIsPaidOff(t *testing.T) {
+	var p cell.TenantPolicy
+	p.Terms.Set(cell.TermSubmitCostRate, cell.Unit)
+	a, large := admit.NewAllowance(&p, nil), admit.Demand{Class: cell.ClassBatch, Cost: 60 * cell.Unit}
+	a.Advance(newYear)
+	first := offer(a, large)
+	a.Advance(newYear.Add(time.Second))
+	if second := offer(a, large); first.Err != nil || second.Err.RetryAfter != 59*time.Second {
+		t.Errorf("first %v, second %+v", first, second.Err)
+	}
+}
+
+func TestQuotasOfOneMeterEscalate(t *testing.T) {
+	a := admit.NewAllowance(&cell.TenantPolicy{Quotas: "jobs=1,per=day,mode=observe jobs=3,per=day " +
+		"jobs=2,per=day,overflow=sideline jobs=0,per=hour,operation=other"}, nil)
+	for day := range 2 {
+		a.Advance(newYear.Add(time.Duration(day) * 24 * time.Hour))
+		for want := range admit.Refused + 1 {
+			if got := offer(a, oneJob).Action; got != want {
+				t.Errorf("day %d: %v, want %v", day, got, want)
+			}
+		}
+	}
+}
+
+// Classes move back and forth between two cells. Both together never let in more than the quota,
+// and none of it is lost.
+func TestQuotaIsExactAcrossMoves(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		bound, accepted := rapid.IntRange(0, 30).Draw(t, "bound"), 0
+		p := cell.TenantPolicy{Quotas: cell.Quotas(fmt.Sprintf("jobs=%d,per=day", bound))}
+		var cells [2]*engine.Usage
+		var home [2]int
+		submit := func(class, jobs int) {
+			a := admit.NewAllowance(&p, nil)
+			a.Resume(newYear, cells[home[class]], home[0] != home[1])
+			for ; jobs > 0 && offer(a, admit.Demand{Class: cell.Classes()[class]}).Err == nil; jobs-- {
+				accepted++
+			}
+			cells[home[class]] = new(a.Usage())
+		}
+		move := func(class, to int) { cells[to], home[class] = cells[to].Merged(cells[home[class]]), to }
+		for range 12 {
+			either := rapid.IntRange(0, 1)
+			submit(either.Draw(t, "class"), rapid.IntRange(0, 9).Draw(t, "jobs"))
+			move(either.Draw(t, "moves"), either.Draw(t, "to"))
+		}
+		move(0, home[1])
+		if submit(0, bound); accepted != bound {
+			t.Fatalf("accepted %d of %d", accepted, bound)
+		}
+	})
+}

@@ -1,0 +1,41 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Zones finds a time zone by its name, or returns nil. The database is the caller's to read.
+type Zones func(name string) *time.Location
+
+// PeriodEnd returns when the hour, day or month that includes now ends in a zone. When clocks
+// change, a day has 23 or 25 hours, and the hour that comes twice is two periods.
+func PeriodEnd(now cell.Instant, per cell.Period, zone *time.Location) cell.Instant {
+	t := time.Unix(0, int64(now)).In(zone)
+	year, month, day := t.Date()
+	switch per {
+	case cell.PeriodHour:
+		return cell.InstantOf(t.Add(offset(t)).Truncate(time.Hour).Add(time.Hour - offset(t)))
+	case cell.PeriodDay:
+		day++
+	case cell.PeriodMonth:
+		month, day = month+1, 1
+	}
+	// Some zones skip or repeat midnight, and time.Date does not say which instant it picks then.
+	// So this follows the changes of the clock until it first shows the next date.
+	midnight := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
+	for {
+		end := midnight.Add(-offset(t))
+		_, change := t.ZoneBounds()
+		if !change.After(t) || end.Before(change) {
+			return max(cell.InstantOf(end), cell.InstantOf(t))
+		}
+		t = change
+	}
+}
+
+func offset(t time.Time) time.Duration {
+	_, seconds := t.Zone()
+	return time.Duration(seconds) * time.Second
+}

@@ -1,0 +1,99 @@
+package admit
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// LimitQuotaShare names a class's half of a quota while its tenant moves. Unlike the quota itself
+// it is worth trying again soon.
+const LimitQuotaShare = "quota_share"
+
+const quotaShareRetry = 2 * time.Second
+
+// quota is a cell.Quota in its present period.
+type quota struct {
+	cell.Quota
+
+	zone   *time.Location
+	action Action
+	count  int // its place in Usage.Counts
+	until  cell.Instant
+	remedy string // made once a period: refusals come in floods
+}
+
+func newQuota(q cell.Quota, terms *cell.Terms, zones Zones) quota {
+	zone := time.UTC
+	if zones != nil {
+		zone = cmp.Or(zones(q.Zone), zone)
+	}
+	observed := q.Observe || terms.Observes(cell.LimitQuota)
+	overflow := cmp.Or(q.Overflow, terms.Of(cell.TermOverflow))
+	if q.Max == 0 { // it forbids the work, which the tenant's sideline would still run
+		overflow = q.Overflow
+	}
+	return quota{Quota: q, zone: zone, action: actionOf(observed, overflow)}
+}
+
+func (q *quota) advance(now cell.Instant, u *engine.Usage) {
+	if now >= q.until {
+		q.until, q.remedy = PeriodEnd(now, q.Per, q.zone), ""
+	}
+	q.count = u.Index(q.Meter)
+	// A count never ends early: not for another zone, nor for a clock that is behind the last one.
+	c := &u.Counts[q.count]
+	c.Since, c.Until = cmp.Or(c.Since, now), max(c.Until, q.until)
+	q.until = c.Until
+}
+
+func (q *quota) check(
+	now cell.Instant, c *engine.QuotaCount, d Demand, apart bool,
+) *cell.LimitError {
+	if !q.Counts(d.Operation) {
+		return nil
+	}
+	n := d.in(q.Unit)
+	if value := c.Used[0] + c.Used[1] + n; value > q.Max {
+		return q.refusal(now, n, value)
+	}
+	class := d.Class.Index()
+	half := (q.Max - c.Agreed[0] - c.Agreed[1] + int64(class)) / 2 // one class gets the odd one
+	if value := c.Used[class] - c.Agreed[class] + n; apart && value > half {
+		return &cell.LimitError{
+			Limit: LimitQuotaShare, Scope: cell.ScopeTenant, Value: value, Bound: half,
+			RetryAfter: quotaShareRetry,
+			Remedy:     "while it moves, each class has half of what was left of a quota; try again",
+		}
+	}
+	return nil
+}
+
+func (q *quota) refusal(now cell.Instant, n, value int64) *cell.LimitError {
+	if q.remedy == "" {
+		q.remedy = fmt.Sprintf("the quota %v begins anew at %s; wait, or ask for a larger one",
+			q.Quota, q.until.Time().In(q.zone).Format(time.RFC3339))
+	}
+	err := &cell.LimitError{
+		Limit: cell.LimitQuota.String(), Scope: cell.ScopeTenant, Value: value, Bound: q.Max,
+		RetryAfter: q.until.Sub(now), Remedy: q.remedy,
+	}
+	if n > q.Max {
+		err.RetryAfter = 0
+		err.Remedy = "this job alone is beyond the quota " + q.String() + "; ask for a larger one"
+	}
+	return err
+}
+
+func (q *quota) standing(now cell.Instant, c *engine.QuotaCount) Standing {
+	const percent = 100
+	used := c.Used[0] + c.Used[1]
+	warnAt, rest := mulDiv(q.Max, q.WarnPercent, percent)
+	return Standing{
+		Limit: cell.LimitQuota, Action: q.action, Unit: q.Unit, Used: used, Bound: q.Max,
+		Quota: &q.Quota, Reset: q.until.Sub(now), Warn: used >= max(1, warnAt+min(rest, 1)),
+	}
+}

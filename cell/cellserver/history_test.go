@@ -1,0 +1,93 @@
+package cellserver
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/recorder"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+func openRecorded(t *testing.T, level int) *world {
+	return open(t, func(c *Config) {
+		bound := recorder.Bound{BytesMax: 1 << 20, Retention: time.Hour}
+		c.Leader.Level, c.ReplicateSlots = level, true
+		c.Recorder = recorder.Open(recorder.Config{
+			Dir: t.TempDir(), Events: bound, Sums: bound, Logger: c.Logger,
+			Objectives: cell.DefaultObjectives(), Free: func() (int64, error) { return 1 << 40, nil },
+		})
+		t.Cleanup(c.Recorder.Close)
+	})
+}
+
+func TestSlotsArePricedAndLoggedFromLevel4(t *testing.T) {
+	for _, level := range []int{cell.Level3, cell.Level4} {
+		synctest.Test(t, func(t *testing.T) {
+			w := openRecorded(t, level)
+			<-time.After(3 * time.Minute) // an idle cell leaves no gap
+			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
+			leases := w.lease(w.worker,
+				&fairleadv1.LeaseRequest{Session: "s", Operations: []string{"op"}, Slots: 4})
+			<-time.After(5 * time.Second)
+			w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(leases[0], "1")},
+			})
+			r, err := w.History().GetCostReport(t.Context(),
+				&fairleadv1.GetCostReportRequest{From: timestamppb.New(w.start), SlotHourMicros: 3600})
+			if sum := r.GetTotal(); err != nil || sum.GetDirectMicros() != 5 ||
+				sum.GetPerOnTimeJobMicros() != 20 || r.GetCells()[0].GetUnrecorded().AsDuration() != 0 {
+				t.Errorf("level %d: %v, %v", level, r, err)
+			}
+			logged := slices.ContainsFunc(w.log.proposed(), func(b []byte) bool {
+				e, err := engine.DecodeEntry(b)
+				return err == nil && e.Slots != nil
+			})
+			if logged != (level == cell.Level4) {
+				t.Errorf("level %d: slots in the log: %t", level, logged)
+			}
+		})
+	}
+}
+
+func TestHistoryRefusesBadRequests(t *testing.T) {
+	h := openRecorded(t, cell.Level4).History()
+	for field, req := range map[string]*fairleadv1.GetCostReportRequest{
+		"slot_hour_micros": {SlotHourMicros: -1},
+		"rule":             {SlotHourMicros: 1, Rule: 9},
+		"from":             {SlotHourMicros: 1, From: timestamppb.New(time.Now().Add(time.Hour))},
+		"page_token":       {PageToken: "x.1"},
+	} {
+		_, err := h.GetCostReport(t.Context(), req)
+		refused(t, field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, field)
+	}
+	_, err := h.ReadRecorder(t.Context(), &fairleadv1.ReadRecorderRequest{PageToken: "AAAA"})
+	refused(t, "token", err, connect.CodeInvalidArgument, rejection.ReasonBadField, "page_token")
+}
+
+func TestCostPagesHaveEveryLineOnce(t *testing.T) {
+	var want []*fairleadv1.CostLine
+	for range 2*costPageLines + 1 {
+		want = append(want, &fairleadv1.CostLine{})
+	}
+	var p pagedReports
+	var page *fairleadv1.GetCostReportResponse
+	for range pagedReportsMax + 1 {
+		page = p.first(&fairleadv1.GetCostReportResponse{Lines: want})
+	}
+	got := slices.Clone(page.GetLines())
+	for page.GetNextPageToken() != "" {
+		page, _ = p.next(page.GetNextPageToken())
+		got = append(got, page.GetLines()...)
+	}
+	if !slices.Equal(got, want) || len(p.kept) != pagedReportsMax-1 {
+		t.Errorf("%d of %d lines; %d reports are kept", len(got), len(want), len(p.kept))
+	}
+}

@@ -1,0 +1,156 @@
+package cellserver
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tally"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	observedWindow = 10 * time.Minute
+	// observedKept bounds the pairs of tenant and limit among which the most frequent are found.
+	observedKept = 256
+	// observedShown bounds those that status and metrics name.
+	observedShown = 20
+)
+
+// HitKind is a limit, and what it did to those beyond it.
+type HitKind struct {
+	Limit  string
+	Action admit.Action
+}
+
+// hits counts what went beyond limits while this server leads. It has its own lock, and is not in
+// the log: a flood of refusals must cost the other tenants nothing.
+type hits struct {
+	mu       sync.Mutex
+	since    cell.Instant
+	totals   map[HitKind]int64
+	tenants  map[cell.TenantID][]tenantHits
+	observed *tally.Table
+}
+
+type tenantHits struct {
+	HitKind
+	count int64
+	last  cell.Instant
+	why   error // of the last that had a reason
+}
+
+func (h *hits) reset(now cell.Instant) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.since, h.totals, h.tenants = now, map[HitKind]int64{}, map[cell.TenantID][]tenantHits{}
+	h.observed = tally.NewTable(observedWindow, observedKept)
+}
+
+func (h *hits) add(now cell.Instant, tenant cell.TenantID, kind HitKind, n int64, why error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.totals[kind] += n
+	own := h.tenants[tenant]
+	i := slices.IndexFunc(own, func(t tenantHits) bool { return t.HitKind == kind })
+	if i < 0 {
+		i, own = len(own), append(own, tenantHits{HitKind: kind})
+		h.tenants[tenant] = own
+	}
+	own[i].count, own[i].last = own[i].count+n, now
+	if why != nil {
+		own[i].why = why
+	}
+	if kind.Action == admit.Observed {
+		for range n {
+			h.observed.AddName(now, kind.Limit+" "+string(tenant), kind.Limit, string(tenant))
+		}
+	}
+}
+
+func (h *hits) of(tenant cell.TenantID) (all []*pb.LimitHits, since cell.Instant) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, t := range h.tenants[tenant] {
+		m := &pb.LimitHits{
+			Limit: t.Limit, Action: t.Action.String(), Count: t.count, LastTime: timeTo(t.last),
+		}
+		if t.why != nil {
+			m.Message = t.why.Error()
+		}
+		all = append(all, m)
+	}
+	return all, h.since
+}
+
+// Hit counts n jobs or calls of a tenant that went beyond a limit. It does not take the cell's
+// lock.
+func (s *Server) Hit(tenant cell.TenantID, limit string, action admit.Action, n int64) {
+	s.hits.add(s.now(), tenant, HitKind{limit, action}, n, nil)
+}
+
+// countHits counts the refusals among results, and the limits that accepted jobs went beyond.
+func (s *Server) countHits(tenant cell.TenantID, results []engine.Result, passed []admit.Hit) {
+	now := s.now()
+	for i := range results {
+		if e, ok := errors.AsType[*cell.LimitError](results[i].Err); ok {
+			s.hits.add(now, tenant, HitKind{e.Limit, admit.Refused}, 1, e)
+		}
+	}
+	for _, h := range passed {
+		s.hits.add(now, tenant, HitKind{h.Err.Limit, h.Action}, 1, h.Err)
+	}
+}
+
+// countResult counts a result that is beyond the enforced bound, or the tenant's observed one.
+func (s *Server) countResult(tenant cell.TenantID, size, enforced int) {
+	switch own := s.Terms(tenant).Of(cell.TermResultBytesMax); {
+	case size > enforced:
+		s.Hit(tenant, cell.LimitResultBytes.String(), admit.Refused, 1)
+	case own != 0 && int64(size) > own:
+		s.Hit(tenant, cell.LimitResultBytes.String(), admit.Observed, 1)
+	}
+}
+
+// countOversize counts a job whose fault is the size of its payload.
+func (s *Server) countOversize(tenant cell.TenantID, err error, large bool) {
+	if e, ok := errors.AsType[*cell.FieldError](err); ok && large && e.Field == "payload" {
+		s.hits.add(s.now(), tenant, HitKind{cell.LimitPayloadBytes.String(), admit.Refused}, 1, new(*e))
+	}
+}
+
+// ObservedHits is how often an observed limit would have hit a tenant in the last ten minutes.
+type ObservedHits struct {
+	Tenant cell.TenantID
+	Limit  string
+	Count  int64
+	Last   cell.Instant
+}
+
+// Hits returns how much went beyond each limit, and whom observed limits would have hit most.
+func (s *Server) Hits() (totals map[HitKind]int64, worst []ObservedHits) {
+	now := s.now()
+	s.hits.mu.Lock()
+	defer s.hits.mu.Unlock()
+	for _, r := range s.hits.observed.Top(now, observedShown) {
+		worst = append(worst, ObservedHits{cell.TenantID(r.Owner), r.Text, r.Count, r.Last})
+	}
+	return maps.Clone(s.hits.totals), worst
+}
+
+func (s *Server) observedStatus() (all []*pb.RefusalCount) {
+	_, worst := s.Hits()
+	for _, o := range worst {
+		all = append(all, &pb.RefusalCount{
+			Reason: strings.ToUpper(o.Limit), By: "cell", Tenant: string(o.Tenant), Count: o.Count,
+			LastTime: timeTo(o.Last),
+		})
+	}
+	return all
+}

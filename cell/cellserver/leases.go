@@ -1,0 +1,108 @@
+package cellserver
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell/leader"
+)
+
+// The numbers of the fields of JobLease that are not part of engine.Content.
+const (
+	leaseJobID            = 1
+	leaseToken            = 2
+	leaseTenant           = 3
+	leaseOperation        = 4
+	leaseClass            = 5
+	leaseAttempt          = 7
+	leaseDeadline         = 9
+	leaseExecutionTimeout = 10
+	leaseCreateTime       = 12
+	leaseDuration         = 13
+	leaseNotBefore        = 14
+	leaseAttemptsMax      = 15
+	leaseAttemptsFailed   = 16
+
+	// leaseHeadBytes is about what these fields take.
+	leaseHeadBytes = 192
+)
+
+// addLeases fills the field "leases" of an answer. Where the answer leaves in the binary encoding,
+// they are attached as bytes, which protobuf writes out as they are: the message's getter does not
+// see them then. JSON would drop such bytes, so for every other caller they are decoded.
+func addLeases(ctx context.Context, answer proto.Message, leases []leader.Leased) error {
+	if len(leases) == 0 {
+		return nil
+	}
+	size := 0
+	for i := range leases {
+		size += leaseHeadBytes + len(leases[i].Spec.Content)
+	}
+	m := answer.ProtoReflect()
+	field := m.Descriptor().Fields().ByName("leases").Number()
+	all, one := make([]byte, 0, size), make([]byte, 0, size/len(leases))
+	for i := range leases {
+		one = appendLease(one[:0], &leases[i])
+		all = protowire.AppendBytes(protowire.AppendTag(all, field, protowire.BytesType), one)
+	}
+	if !binaryCall(ctx) {
+		return proto.UnmarshalOptions{Merge: true}.Unmarshal(all, answer)
+	}
+	m.SetUnknown(all)
+	return nil
+}
+
+// binaryCall reports whether the call is certain to be answered in protobuf's binary encoding.
+func binaryCall(ctx context.Context) bool {
+	info, ok := connect.CallInfoForHandlerContext(ctx)
+	if !ok {
+		return false
+	}
+	media := strings.TrimSuffix(info.RequestHeader().Get("Content-Type"), "+proto")
+	return media == "application/proto" || media == "application/grpc"
+}
+
+func appendLease(b []byte, le *leader.Leased) []byte {
+	b = appendText(b, leaseJobID, le.JobID.String())
+	b = appendText(b, leaseToken, le.Token.String())
+	b = appendText(b, leaseTenant, string(le.Lane.Tenant))
+	b = appendText(b, leaseOperation, string(le.Spec.Operation))
+	b = appendNumber(b, leaseClass, int64(classTo(le.Lane.Class)))
+	b = appendNumber(b, leaseAttempt, int64(le.Attempt))
+	b = appendNumber(b, leaseAttemptsMax, int64(le.Spec.Retry.AttemptsMax))
+	b = appendNumber(b, leaseAttemptsFailed, int64(le.Failed))
+	b = appendTime(b, leaseCreateTime, int64(le.Created))
+	b = appendTime(b, leaseNotBefore, int64(le.Spec.NotBefore))
+	b = appendTime(b, leaseDeadline, int64(le.Spec.Deadline))
+	b = appendTime(b, leaseExecutionTimeout, int64(le.Spec.ExecutionTimeout))
+	b = appendTime(b, leaseDuration, int64(le.Duration))
+	return le.Spec.Content.AppendToLease(b)
+}
+
+func appendText(b []byte, field protowire.Number, s string) []byte {
+	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), s)
+}
+
+func appendNumber(b []byte, field protowire.Number, n int64) []byte {
+	if n <= 0 {
+		return b
+	}
+	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(n))
+}
+
+// appendTime appends a Timestamp or a Duration, which have the same fields, and nothing for 0.
+func appendTime(b []byte, field protowire.Number, nanoseconds int64) []byte {
+	if nanoseconds == 0 {
+		return b
+	}
+	const seconds, nanos = 1, 2
+	var room [16]byte
+	m := appendNumber(room[:0], seconds, nanoseconds/int64(time.Second))
+	m = appendNumber(m, nanos, nanoseconds%int64(time.Second))
+	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), m)
+}

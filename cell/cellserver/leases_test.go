@@ -1,0 +1,90 @@
+package cellserver
+
+import (
+	"bytes"
+	"context"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// A worker gets every field of a lease, in every encoding.
+func TestLeaseInEveryEncoding(t *testing.T) {
+	at := time.Unix(1_800_000_000, 17)
+	le := leader.Leased{
+		JobID: cell.JobID{1}, Token: engine.Token{Nonce: 7}, Attempt: 3, Failed: 2,
+		Lane:    cell.Lane{Tenant: "acme", Class: cell.ClassBatch},
+		Created: cell.InstantOf(at), Duration: 1500 * time.Millisecond,
+	}
+	le.Spec = engine.Spec{
+		Operation: "op", NotBefore: le.Created + 1, Deadline: le.Created + 2,
+		ExecutionTimeout: time.Hour, Retry: engine.Retry{AttemptsMax: 9},
+	}
+	var leases []leader.Leased
+	want := &fairleadv1.ReportResponse{}
+	for _, p := range []engine.Payload{
+		{Kind: engine.PayloadJSON, Data: []byte(`{}`)},
+		{Kind: engine.PayloadData, Data: make([]byte, 300), ContentType: "x/y"},
+		{Kind: engine.PayloadData},
+		{},
+	} {
+		labels := []engine.Label{{Name: "a", Value: "ä"}, {Name: "b"}}
+		le.Spec.Content = engine.Parts{Payload: p, Labels: labels, Traceparent: "trace"}.Pack()
+		leases = append(leases, le)
+		want.Leases = append(want.Leases, &fairleadv1.JobLease{
+			JobId: le.JobID.String(), Token: "0.0.7", Tenant: "acme", Operation: "op",
+			Class: fairleadv1.Class_CLASS_BATCH, Attempt: 3, AttemptsMax: 9, AttemptsFailed: 2,
+			Payload: payloadTo(&p), Labels: labelsTo(labels), Traceparent: "trace",
+			CreateTime: timestamppb.New(at), NotBefore: timestamppb.New(at.Add(1)),
+			Deadline: timestamppb.New(at.Add(2)), ExecutionTimeout: durationpb.New(time.Hour),
+			LeaseDuration: durationpb.New(le.Duration),
+		})
+	}
+	whole := want.GetLeases()[0].ProtoReflect()
+	for i := range whole.Descriptor().Fields().Len() {
+		if f := whole.Descriptor().Fields().Get(i); !whole.Has(f) {
+			t.Errorf("add %s to appendLease and to this test", f.Name())
+		}
+	}
+	server := httptest.NewServer(connect.NewUnaryHandlerSimple("/s/m",
+		func(ctx context.Context, _ *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+			resp := &fairleadv1.ReportResponse{}
+			return resp, addLeases(ctx, resp, leases)
+		}))
+	defer server.Close()
+	for name, options := range map[string][]connect.ClientOption{
+		"binary": nil, "JSON": {connect.WithProtoJSON()}, "gRPC": {connect.WithGRPC()},
+		"gRPC with JSON": {connect.WithGRPC(), connect.WithProtoJSON()},
+	} {
+		client := connect.NewClient[fairleadv1.ReportRequest, fairleadv1.ReportResponse](
+			server.Client(), server.URL+"/s/m", options...)
+		got, err := client.CallUnary(t.Context(), connect.NewRequest(&fairleadv1.ReportRequest{}))
+		if err != nil || !proto.Equal(got.Msg, want) {
+			t.Errorf("%s: %v, %v\nwant %v", name, got, err, want)
+		}
+	}
+}
+
+// Replicas of older releases refuse a packed submission, so the log has none below level 4.
+func TestPackedFromLevel4(t *testing.T) {
+	w := open(t, nil)
+	for _, level := range []int{cell.Level3, cell.Level4} {
+		w.RaiseLevel(level)
+		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document("17")})
+		all := w.log.proposed()
+		content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: []byte("17")}}
+		if packed := bytes.Contains(all[len(all)-1], content.Pack()); packed != (level == cell.Level4) {
+			t.Errorf("level %d: packed is %v", level, packed)
+		}
+	}
+}

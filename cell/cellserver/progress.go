@@ -1,0 +1,34 @@
+package cellserver
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// addProgress copies the progress of a request's extensions into the report that has them parsed.
+func addProgress(r *leader.Report, extensions []*fairleadv1.Extension) {
+	for i, x := range extensions {
+		p := x.GetProgress()
+		if p == nil {
+			continue
+		}
+		if r.Progress == nil {
+			r.Progress = map[leader.LeaseRef]*cell.Progress{}
+		}
+		r.Progress[r.Extensions[i]] = cell.NewProgress(p.GetFraction(), p.GetText())
+	}
+}
+
+// jobWithProgress is jobTo with what only the leader knows. The caller holds mu.
+func (s *Server) jobWithProgress(j *engine.Job, whole bool) *fairleadv1.Job {
+	m := jobTo(j, whole)
+	if s.lead == nil || j.State != engine.Leased {
+		return m
+	}
+	if p := s.lead.Progress(j.ID); p != nil {
+		m.Progress = &fairleadv1.Progress{Fraction: p.Fraction, Text: p.Text}
+	}
+	return m
+}

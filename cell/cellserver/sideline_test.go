@@ -1,0 +1,107 @@
+package cellserver
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// overflowing is the policy of a tenant whose jobs beyond one a second are sidelined.
+func overflowing(tenant cell.TenantID) cell.TenantPolicy {
+	return policyWith(tenant, map[cell.Term]int64{
+		cell.TermSubmitRate: 1, cell.TermSubmitBurst: 1, cell.TermOverflow: cell.OverflowSideline,
+	})
+}
+
+func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		w.promise(overflowing("acme"))
+		w.pile(w.acme, 1)
+		excess := &pb.JobSpec{Operation: "op", IdempotencyKey: "k", Priority: 1000}
+		id := w.submit(w.acme, excess)
+		w.runJobs(1)
+		w.Follow()
+		if err := w.Lead(w.log); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		summary, _ := w.Summary()
+		if c := summary.Classes[0]; c.Overdue != 0 || c.Ready != 0 || c.Sidelined != 1 {
+			t.Errorf("%d overdue, %d ready, %d sidelined", c.Overdue, c.Ready, c.Sidelined)
+		}
+		if r, err := w.offer(w.acme, excess); r.GetJobId() != id || !r.GetSidelined() {
+			t.Errorf("repeated within the rate: %v, %v", r, err)
+		}
+		w.pile(w.acme, 1)
+		w.pile(w.globex, 2)
+		order := w.runJobs(2)
+		if x := w.explain(id); x.GetReason() != pb.WaitReason_WAIT_REASON_SIDELINED {
+			t.Errorf("explained as %v", x)
+		}
+		if !w.job(w.acme, id).GetSidelined() || w.status().GetJobs().GetSidelined() != 1 {
+			t.Error("the job or the status does not say that it is sidelined")
+		}
+		w.sound()
+		if order = append(order, w.runJobs(2)...); slices.Index(order, id) != 3 {
+			t.Errorf("%s ran in %v", id, order)
+		}
+		if summary, _ = w.Summary(); slices.Max(summary.Classes[0].Late[:]) != 0 {
+			t.Errorf("late: %v", summary.Classes[0].Late)
+		}
+	})
+}
+
+func TestSidelineIsBounded(t *testing.T) {
+	for name, bound := range map[string]func(*cell.TenantPolicy){
+		"own bound":       func(p *cell.TenantPolicy) { p.Terms.Set(cell.TermSidelineJobsMax, 9) },
+		"half of backlog": func(p *cell.TenantPolicy) { p.BacklogJobsMax = 20 },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w, p := open(t, nil), overflowing("acme")
+			bound(&p)
+			w.promise(p)
+			jobs := slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 30)
+			_, err := w.Jobs().SubmitBatch(w.acme, &pb.SubmitBatchRequest{Jobs: jobs})
+			if got := w.status().GetJobs().GetSidelined(); got != 9 {
+				t.Errorf("%s: %d are sidelined, %v", name, got, err)
+			}
+			_, err = w.offer(w.acme, jobs[0])
+			refused(t, name, err, connect.CodeResourceExhausted, "SIDELINE_JOBS_MAX", "")
+			time.Sleep(time.Second)
+			w.pile(w.acme, 1)
+		})
+	}
+}
+
+func TestSidelinedJobsLeaveHalfOfTheRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *Config) { c.Leader.Limits.LiveJobsMax = 1000 })
+		flood := &pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)}
+		w.promise(overflowing("acme"))
+		w.promise(overflowing("globex"))
+		_, first := w.Jobs().SubmitBatch(w.acme, flood)
+		_, second := w.Jobs().SubmitBatch(w.globex, flood)
+		if got := w.status().GetJobs().GetReady(); got != 500 {
+			t.Errorf("%d jobs wait: %v, %v", got, first, second)
+		}
+	})
+}
+
+func TestUsageKnowsOfAFullShareOfTheRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *Config) { c.Leader.Limits.LiveJobsMax = 500 })
+		jobs := slices.Repeat([]*pb.JobSpec{{Operation: "op"}}, 500)
+		_, err := w.Jobs().SubmitBatch(w.acme, &pb.SubmitBatchRequest{Jobs: jobs})
+		u := w.usageOfAcme()
+		if u.GetLimitedBy() != "backlog_jobs_max" || u.GetNextAcceptTime() != nil {
+			t.Errorf("usage is %v after %v", u, err)
+		}
+	})
+}

@@ -1,0 +1,131 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// Usage serves UsageService.
+type Usage struct{ server *Server }
+
+var _ fairleadv1connect.UsageServiceHandler = Usage{}
+
+// Usage returns the handler of UsageService.
+func (s *Server) Usage() Usage { return Usage{server: s} }
+
+// GetUsage says where the caller's tenant stands with its limits.
+func (h Usage) GetUsage(ctx context.Context, r *pb.GetUsageRequest) (*pb.GetUsageResponse, error) {
+	s := h.server
+	id, err := s.tenant(ctx)
+	if r.GetOperation() != "" {
+		err = cmp.Or(err, cell.CheckID("operation", r.GetOperation()))
+	}
+	var resp *pb.GetUsageResponse
+	if err == nil {
+		err = s.read(ctx, func() (err error) {
+			resp, err = h.of(id, cell.Operation(r.GetOperation()))
+			return err
+		})
+	}
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	hits, since := s.hits.of(id)
+	resp.Hits, resp.HitsSince = hits, timeTo(since)
+	var measured *measure.Snapshot
+	if s.withMeasures(func(m *measure.Cell) { measured = m.OfTenant(id) }) == nil { // they may be off
+		window := measured.Window(time.Hour)
+		for i, c := range resp.GetClasses() {
+			share := shareTo(&window.Classes[i].Total)
+			c.Entitled, c.Used = share.GetEntitled(), share.GetDelivered()
+		}
+	}
+	return resp, nil
+}
+
+// of returns what the state knows of a tenant's usage.
+func (h Usage) of(id cell.TenantID, op cell.Operation) (*pb.GetUsageResponse, error) {
+	s := h.server
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t, now := s.state.Tenant(id), s.now()
+	switch {
+	case s.lead == nil:
+		return nil, ErrNotLeading
+	case t == nil:
+		return nil, engine.ErrTenantUnknown
+	}
+	p := &t.Policy
+	credit, _ := s.lead.Credit(now, id)
+	resp := &pb.GetUsageResponse{
+		Tenant: string(id), Time: timeTo(now), CostUnit: s.lead.CostUnit(), Moving: t.Apart(),
+		Weight: p.Weight.Float(), Limit: p.Limit.Float(), RunningMax: p.RunningMax,
+		CreditMax: float64(p.Credit.Max) / cell.Unit, CreditLeft: float64(credit) / cell.Unit,
+	}
+	allowance := admit.NewAllowance(p, s.cfg.Leader.Zones)
+	allowance.Resume(now, t.Usage, false)
+	for _, st := range allowance.Standings() {
+		m := limitUsageTo(st)
+		m.ResetTime = timeTo(now.Add(st.Reset))
+		resp.Limits = append(resp.Limits, m)
+	}
+	next := allowance.Check(nil, admit.Demand{
+		Class: cell.ClassBatch, Operation: op, Bytes: 1,
+		Cost: s.cfg.Leader.ExpectedCost(t, &engine.Spec{Operation: op}),
+	})
+	for _, c := range cell.Classes() {
+		addClassUsage(resp, t.Lane(c))
+		jobs, _ := t.Lane(c).Live()
+		next = admit.Sizes{Jobs: jobs + 1}.Check(next, p)
+		err := s.lead.RoomFor(t.Lane(c).ID, &engine.Spec{Operation: op})
+		if full, ok := errors.AsType[*cell.LimitError](err); ok {
+			full.RetryAfter = 0 // nobody knows when there is room again
+			next = append(next, admit.Hit{Action: admit.Refused, Err: full})
+		}
+		if _, paused := p.Pauses.Refusing(c, op); paused {
+			next = append(next, admit.Hit{Action: admit.Refused, Err: &cell.LimitError{Limit: "pause"}})
+		}
+	}
+	if worst := admit.Worst(next); worst.Action != admit.Refused {
+		resp.NextAcceptTime = timeTo(now)
+	} else if resp.LimitedBy = worst.Err.Limit; worst.Err.RetryAfter > 0 {
+		resp.NextAcceptTime = timeTo(now.Add(worst.Err.RetryAfter))
+	}
+	return resp, nil
+}
+
+func addClassUsage(resp *pb.GetUsageResponse, l *engine.Lane) {
+	p, class := &l.Tenant.Policy, l.ID.Class
+	jobs, bytes := l.Live()
+	resp.Classes = append(resp.Classes, &pb.ClassUsage{
+		Class: classTo(class), Reservation: p.Reservation[class.Index()].Float(),
+		Waiting: jobs - l.Count(engine.Leased), Running: l.Count(engine.Leased),
+	})
+	for _, st := range (admit.Sizes{Jobs: jobs, Bytes: bytes, Keys: l.Keys()}).Standings(p) {
+		if st.Bound != 0 && st.Limit != cell.LimitPayloadBytes {
+			m := limitUsageTo(st)
+			m.Class = classTo(class)
+			resp.Limits = append(resp.Limits, m)
+		}
+	}
+}
+
+func limitUsageTo(st admit.Standing) *pb.LimitUsage {
+	m := &pb.LimitUsage{
+		Limit: st.Limit.String(), Unit: st.Unit.String(), Action: st.Action.String(),
+		Bound: st.Bound, Used: st.Used, Left: st.Left(), Rate: st.Rate, Warning: st.Warn,
+	}
+	if st.Quota != nil {
+		m.Quota = st.Quota.String()
+	}
+	return m
+}

@@ -1,0 +1,73 @@
+package cellserver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// The headers on answers to submissions. The first two follow the IETF's draft "RateLimit header
+// fields for HTTP".
+const (
+	headerPolicy  = "Ratelimit-Policy"
+	headerLeft    = "Ratelimit"
+	headerWarning = "Quota-Warning"
+)
+
+// quotaWarning describes the first enforced quota of an operation that has reached its warning.
+func quotaWarning(standings []admit.Standing, operation string) string {
+	for _, st := range standings {
+		if st.Warn && st.Action != admit.Observed && st.Quota.Counts(cell.Operation(operation)) {
+			return st.Unit.Form().Format(st.Left()) + " left of the quota " + st.Quota.String()
+		}
+	}
+	return ""
+}
+
+// concerns reports whether a limit counts one of the jobs.
+func concerns(st admit.Standing, jobs []*fairleadv1.JobSpec) bool {
+	return st.Quota == nil || slices.ContainsFunc(jobs, func(j *fairleadv1.JobSpec) bool {
+		return st.Quota.Counts(cell.Operation(j.GetOperation()))
+	})
+}
+
+// tellStandings puts a tenant's rates and quotas on the answer. It leaves out those that are
+// observed or count other operations: a client that heeds the headers would stop for them.
+func tellStandings(ctx context.Context, standings []admit.Standing, jobs []*fairleadv1.JobSpec) {
+	if len(standings) == 0 {
+		return
+	}
+	var policies, left, warnings []string
+	for _, st := range standings {
+		if st.Action == admit.Observed || !concerns(st, jobs) {
+			continue
+		}
+		name, bound := st.Limit.String(), fmt.Sprintf("q=%d;w=1;burst=%d", st.Rate, st.Bound)
+		if st.Quota != nil {
+			name, bound = st.Quota.String(), fmt.Sprintf("q=%d", st.Bound)
+		}
+		seconds := int64((st.Reset + time.Second - 1) / time.Second)
+		policies = append(policies, fmt.Sprintf("%q;%s", name, bound))
+		left = append(left, fmt.Sprintf("%q;r=%d;t=%d", name, st.Left(), seconds))
+		if st.Warn {
+			warnings = append(warnings, fmt.Sprintf("%q;used=%d", name, st.Used))
+		}
+	}
+	info, ok := connect.CallInfoForHandlerContext(ctx)
+	set := func(header string, items []string) {
+		if ok && items != nil {
+			info.ResponseHeader().Set(header, strings.Join(items, ", "))
+		}
+	}
+	set(headerPolicy, policies)
+	set(headerLeft, left)
+	set(headerWarning, warnings)
+}

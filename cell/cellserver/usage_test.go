@@ -1,0 +1,212 @@
+package cellserver
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const floods, floodJobs = 64, 3
+
+// floodWith submits jobs of cost 1 and of 10 bytes from many callers at once, each with a key, and
+// returns how many were accepted. The clock of a synctest bubble stands still meanwhile.
+func (w *world) floodWith(name string, class pb.Class) int64 {
+	var accepted atomic.Int64
+	var callers sync.WaitGroup
+	for caller := range floods {
+		callers.Go(func() {
+			for i := range floodJobs {
+				_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: &pb.JobSpec{
+					Operation: "op", Class: class, Cost: cell.Unit, Payload: document(`"12345678"`),
+					IdempotencyKey: fmt.Sprintf("%s-%02d-%d", name, caller, i),
+				}})
+				switch code := connect.CodeOf(err); {
+				case err == nil:
+					accepted.Add(1)
+				case code != connect.CodeResourceExhausted && code != connect.CodeInvalidArgument:
+					w.t.Error(err)
+				}
+			}
+		})
+	}
+	callers.Wait()
+	return accepted.Load()
+}
+
+func (w *world) wantFlood(name string, class pb.Class, want int64) {
+	w.t.Helper()
+	if got := w.floodWith(name, class); got != want {
+		w.t.Errorf("flood %s: %d jobs were accepted, want %d", name, got, want)
+	}
+}
+
+func (w *world) usageOfAcme() *pb.GetUsageResponse {
+	w.t.Helper()
+	u, err := w.Usage().GetUsage(w.acme, &pb.GetUsageRequest{})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return u
+}
+
+func (w *world) wantHits(limit, action string, count int64) {
+	w.t.Helper()
+	h := w.usageOfAcme().GetHits()
+	if len(h) != 1 || h[0].GetLimit() != limit || h[0].GetAction() != action ||
+		h[0].GetCount() != count {
+		w.t.Errorf("the hits are %v, want %d of %s, %s", h, count, limit, action)
+	}
+}
+
+func TestHeadersLeaveOutOtherOperations(t *testing.T) {
+	exports := admit.Standing{Quota: &cell.Quota{Meter: cell.Meter{Operation: "export"}}}
+	jobs := []*pb.JobSpec{{Operation: "mail"}, {Operation: "export"}}
+	if concerns(exports, jobs[:1]) || !concerns(exports, jobs) || !concerns(admit.Standing{}, jobs) {
+		t.Error("want every rate, and a quota only with a job that it counts")
+	}
+}
+
+func TestFloodsGetExactlyTheBound(t *testing.T) {
+	term := func(term cell.Term, n int64) (p cell.TenantPolicy) {
+		p.Terms.Set(term, n)
+		return p
+	}
+	const all, jobBytes = floods * floodJobs, 512 + 10 + int64(len("op"+"a-00-0"))
+	for _, c := range []struct {
+		limit  cell.Limit
+		policy cell.TenantPolicy
+		bound  int64
+	}{
+		{cell.LimitSubmitRate, term(cell.TermSubmitRate, 10), 20},
+		{cell.LimitSubmitCostRate, term(cell.TermSubmitCostRate, 7*cell.Unit), 14},
+		{cell.LimitQuota, cell.TenantPolicy{Quotas: "jobs=100,per=day,operation=op"}, 100},
+		{cell.LimitQuota, cell.TenantPolicy{Quotas: "cost=41.5,per=month"}, 41},
+		{cell.LimitQuota, cell.TenantPolicy{Quotas: "bytes=770,per=hour"}, 77},
+		{cell.LimitBacklogJobs, cell.TenantPolicy{BacklogJobsMax: 33}, 33},
+		{cell.LimitBacklogBytes, cell.TenantPolicy{BacklogBytesMax: 9 * jobBytes}, 9},
+		{cell.LimitKeys, term(cell.TermKeysMax, 65), 65},
+		{cell.LimitPayloadBytes, term(cell.TermPayloadBytesMax, 9), 0},
+	} {
+		c.policy.Tenant = "acme"
+		t.Run(c.limit.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := open(t, nil)
+				w.promise(c.policy)
+				w.wantFlood("a", batch, c.bound)
+				w.wantHits(c.limit.String(), "refuse", all-c.bound)
+				before := w.hash()
+				w.wantFlood("a", batch, c.bound) // repeated keys get their jobs
+				if w.hash() != before {
+					t.Error("refusals or repeated keys were logged")
+				}
+				w.submit(w.globex, &pb.JobSpec{Operation: "op"})
+			})
+			synctest.Test(t, func(t *testing.T) {
+				w := open(t, nil)
+				c.policy.Terms.Set(cell.TermObserve, 1<<c.limit)
+				w.promise(c.policy)
+				w.wantFlood("a", batch, all)
+				w.wantHits(c.limit.String(), "observe", all-c.bound)
+				o := w.status().GetObserved()
+				if len(o) != 1 || o[0].GetTenant() != "acme" || o[0].GetCount() != all-c.bound ||
+					!strings.EqualFold(o[0].GetReason(), c.limit.String()) {
+					t.Errorf("status says %v", o)
+				}
+			})
+		})
+	}
+}
+
+func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		p := cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=25,per=hour,zone=Asia/Kolkata"}
+		p.Terms.Set(cell.TermSubmitRate, 10)
+		w.promise(p)
+		w.wantFlood("burst", batch, 20)
+		<-time.After(time.Minute)
+		w.wantFlood("rest", interactive, 5)
+		wait := time.Until(w.usageOfAcme().GetNextAcceptTime().AsTime())
+		if wait != 29*time.Minute { // a bubble begins at midnight UTC
+			t.Fatalf("the next job is accepted in %v", wait)
+		}
+		<-time.After(wait - 1)
+		w.wantFlood("early", batch, 0)
+		<-time.After(1)
+		w.wantFlood("anew", batch, 20)
+	})
+}
+
+func TestQuotaCountsRealCost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "cost=10,per=day"})
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Cost: 1})
+		lease := w.leaseOne(w.worker, "s", "op")
+		<-time.After(3 * time.Second)
+		done := []*pb.Outcome{succeeded(lease, "1")}
+		w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: done})
+		w.wantFlood("declares 1 and costs 3", batch, 2)
+	})
+}
+
+func TestQuotaSidelines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
+		w.wantFlood("a", batch, floods*floodJobs)
+		w.wantHits("quota", "sideline", floods*floodJobs-50)
+		if job := w.job(w.acme, w.submit(w.acme, &pb.JobSpec{Operation: "op"})); !job.GetSidelined() {
+			t.Errorf("beyond the quota: %v", job)
+		}
+	})
+}
+
+// restarted returns a cell that was made from a snapshot of this one.
+func (w *world) restarted() *world {
+	w.t.Helper()
+	snapshot, err := w.Snapshot()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	defer snapshot.Release()
+	var saved bytes.Buffer
+	if _, err := snapshot.WriteTo(&saved); err != nil {
+		w.t.Fatal(err)
+	}
+	return w.restored(bytes.NewReader(saved.Bytes()))
+}
+
+func TestUsageSurvivesSnapshotsAndMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openPair(t, nil)
+		policy := cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=292,per=month"}
+		p.cells[0].promise(policy)
+		p.cells[0].wantFlood("before", batch, 192)
+		p.cells[0] = p.cells[0].restarted()
+		p.stage(batch)
+		p.stage(interactive)
+		p.cells[1].promise(policy)
+		p.fence(batch)
+		p.copy(batch, 0)
+		p.cells[1] = p.cells[1].restarted() // with usage that it has imported and not taken over yet
+		p.commit(batch)
+		source, target := p.cells[0], p.cells[1]
+		target.wantFlood("half", batch, 50)
+		source.submit(source.acme, job(interactive, "at the source"))
+		p.switchOver(interactive)
+		target.wantFlood("rest", batch, 49)
+		p.check()
+	})
+}

@@ -1,0 +1,131 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// waitAnswerBytes is the size at which an answer takes no further job.
+	waitAnswerBytes = 1 << 20
+	// waitPiece is how many jobs are looked at in one hold of the cell's lock.
+	waitPiece = 32
+)
+
+// WaitJobs answers when any of the jobs has ended, or the wait is over.
+func (h Jobs) WaitJobs(
+	ctx context.Context, req *fairleadv1.WaitJobsRequest,
+) (*fairleadv1.WaitJobsResponse, error) {
+	s := h.server
+	tenant, noTenant := s.tenant(ctx)
+	known, badEpochs := epochsOf(ctx)
+	timeout, badTimeout := durationOf("timeout", req.GetTimeout())
+	timeout, tooLong := admit.Wait("timeout", timeout, admit.WaitMax)
+	tooMany := admit.WaitJobs("job_ids", len(req.GetJobIds()))
+	if err := cmp.Or(noTenant, badEpochs, badTimeout, tooLong, tooMany); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	var jobs []awaited
+	for _, text := range slices.Compact(slices.Sorted(slices.Values(req.GetJobIds()))) {
+		id, err := cell.ParseJobID("job_ids", text)
+		jobs = append(jobs, awaited{named: named{tenant, id, known}, text: text, malformed: err})
+	}
+	s.awaitAny(ctx, jobs, timeout)
+	var resp *fairleadv1.WaitJobsResponse
+	var away notice
+	if err := s.read(ctx, func() (err error) {
+		resp, away, err = s.endedOf(ctx, jobs)
+		return err
+	}); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	away.tell(ctx)
+	return resp, nil
+}
+
+// awaited is one of the jobs that a call waits for.
+type awaited struct {
+	named
+	text      string // its id as the caller wrote it
+	malformed error
+}
+
+// awaitAny returns when one of the jobs has ended or is not served here, or the time is over.
+func (s *Server) awaitAny(ctx context.Context, jobs []awaited, timeout time.Duration) {
+	w := newWatcher(false)
+	var lanes []cell.Lane // of the jobs that are watched so far
+	defer func() {
+		s.eachLocked(len(lanes), func(i int) bool {
+			s.waiters.remove(lanes[i], jobs[i].id, w)
+			return true
+		})
+	}()
+	s.eachLocked(len(jobs), func(i int) bool {
+		j, err := s.find(jobs[i].named)
+		if err != nil || j.State.Ended() || s.lead == nil {
+			w.wake()
+			return false
+		}
+		lanes = append(lanes, j.Lane.ID)
+		s.waiters.add(j.Lane.ID, j.ID, w)
+		return true
+	})
+	select {
+	case <-w.done:
+	case <-time.After(timeout):
+	case <-ctx.Done():
+	}
+}
+
+// eachLocked calls step for 0 to n-1 until it returns false, holding mu for a few at a time.
+func (s *Server) eachLocked(n int, step func(i int) bool) {
+	for i, more := 0, true; more && i < n; {
+		s.mu.Lock()
+		for end := min(n, i+waitPiece); more && i < end; i++ {
+			more = step(i)
+		}
+		s.mu.Unlock()
+	}
+}
+
+// endedOf returns those of one tenant's jobs that have ended or are not here. The notice tells a
+// gateway that another cell may have the latter.
+func (s *Server) endedOf(
+	ctx context.Context, jobs []awaited,
+) (resp *fairleadv1.WaitJobsResponse, away notice, err error) {
+	resp = &fairleadv1.WaitJobsResponse{Rejections: map[string]*fairleadv1.Rejection{}}
+	var missing []awaited
+	bytes := 0
+	err = s.mu.inPieces(ctx, func() (bool, error) {
+		beside, err := s.reachable(jobs[0].tenant, 0, jobs[0].known)
+		if err != nil {
+			return false, err
+		}
+		away = beside
+		piece := jobs[:min(len(jobs), waitPiece)]
+		jobs = jobs[len(piece):]
+		for _, a := range piece {
+			if j, err := s.find(a.named); err != nil {
+				missing = append(missing, a)
+			} else if j.State.Ended() && bytes < waitAnswerBytes {
+				m := jobTo(j, false)
+				m.Result = payloadTo(&j.Result)
+				resp.Jobs, bytes = append(resp.Jobs, m), bytes+proto.Size(m)
+			}
+		}
+		return len(jobs) > 0, nil
+	})
+	for _, a := range missing {
+		resp.Rejections[a.text] = s.item(ctx, cmp.Or(a.malformed, engine.ErrJobUnknown))
+	}
+	return resp, away, err
+}

@@ -1,0 +1,86 @@
+package costing
+
+import (
+	"maps"
+	"slices"
+)
+
+// Rule says how the shared part is divided.
+type Rule int
+
+// The rules.
+const (
+	RuleUsage       Rule = iota // by the slot time used
+	RuleReservation             // by the reservations held
+	RuleEqual                   // equally among tenants that ran or reserved anything
+	rules
+)
+
+// Line is what one payer costs.
+type Line struct {
+	Payer
+	Direct, Retried, Reserved Money
+	Shared                    [rules]Money // by Rule
+	Used                      SlotTime
+	Jobs, OnTime              int64
+}
+
+// Total returns the sum of the four parts under a rule.
+func (l *Line) Total(r Rule) Money { return l.Direct + l.Retried + l.Reserved + l.Shared[r] }
+
+// Report is a period at a price.
+type Report struct {
+	Total Money
+	Lines []Line // ordered by payer
+	// Applied is the rule that stood in for each: usage where nobody reserved anything, and equal
+	// where nobody used anything.
+	Applied [rules]Rule
+}
+
+// Report prices the period under every rule. The price is that of a slot hour.
+func (p *Period) Report(price Money) Report {
+	// Pricing the running sum keeps rounding errors from adding up.
+	var r Report
+	var running SlotTime
+	charge := func(t SlotTime) Money {
+		running += t
+		before := r.Total
+		r.Total = running.At(price)
+		return r.Total - before
+	}
+	var weights [rules][]int64
+	for i, payer := range slices.SortedFunc(maps.Keys(p.accounts), Payer.Compare) {
+		a := p.accounts[payer]
+		r.Lines = append(r.Lines, Line{
+			Payer: payer, Used: a.direct + a.retried, Jobs: a.jobs, OnTime: a.onTime,
+			Direct: charge(a.direct), Retried: charge(a.retried), Reserved: charge(a.reserved),
+		})
+		heads := int64(1)
+		if i > 0 && r.Lines[i-1].Tenant == payer.Tenant {
+			heads = 0 // it changed its organization, and is still one tenant
+		}
+		weights[RuleUsage] = append(weights[RuleUsage], int64(a.direct+a.retried))
+		weights[RuleReservation] = append(weights[RuleReservation], int64(a.reservation))
+		weights[RuleEqual] = append(weights[RuleEqual], heads)
+	}
+	shared := charge(p.shared)
+	if len(r.Lines) == 0 && shared > 0 {
+		r.Lines, weights[RuleEqual] = []Line{{}}, []int64{1}
+	}
+	for rule := range rules {
+		r.Applied[rule] = applicable(rule, &weights)
+		for i, part := range split(int64(shared), weights[r.Applied[rule]]) {
+			r.Lines[i].Shared[rule] = Money(part)
+		}
+	}
+	return r
+}
+
+func applicable(wanted Rule, weights *[rules][]int64) Rule {
+	for _, r := range []Rule{wanted, RuleUsage, RuleEqual} {
+		if slices.ContainsFunc(weights[r], func(w int64) bool { return w > 0 }) {
+			return r
+		}
+	}
+	return wanted
+}

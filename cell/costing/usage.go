@@ -1,0 +1,115 @@
+// Package costing divides what a cell's slots cost among its tenants.
+//
+// It owns the arithmetic and knows no storage. Amounts are integers, and under every rule the
+// tenants' parts add up to the total exactly. A rule moves only the shared part.
+package costing
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// SlotTime is slots multiplied by time, in microseconds.
+type SlotTime int64
+
+// SlotHour is one slot for one hour.
+const SlotHour = SlotTime(time.Hour / time.Microsecond)
+
+// Hours returns t in slot hours.
+func (t SlotTime) Hours() float64 { return float64(t) / float64(SlotHour) }
+
+// Reserve returns what a reservation comes to in d.
+func Reserve(rate cell.Rate, d time.Duration) SlotTime {
+	return SlotTime(scale(int64(rate), int64(d), int64(time.Second)))
+}
+
+// Payer is a tenant in the organization that it had at the time. The zero value stands for cost
+// that no tenant can be given.
+type Payer struct {
+	Tenant       cell.TenantID
+	Organization cell.OrganizationID
+}
+
+// Compare orders payers by tenant, then by organization.
+func (p Payer) Compare(q Payer) int {
+	return cmp.Or(cmp.Compare(p.Tenant, q.Tenant), cmp.Compare(p.Organization, q.Organization))
+}
+
+// Usage is what one lane had in one hour. No amount is negative. Field names are stored.
+type Usage struct {
+	Payer Payer
+	Class cell.Class
+
+	Direct      SlotTime // of attempts that ended their job
+	Retried     SlotTime // of attempts after which the job had to run again
+	Reservation SlotTime // used or not
+	Jobs        int64    // that started for the first time
+	OnTime      int64    // those of them that met the objective
+}
+
+// Hour is what a cell had and used in one hour. Field names are stored.
+type Hour struct {
+	Capacity SlotTime      // of the workers that were connected
+	Recorded time.Duration // for how much of the hour both jobs and slots are known
+	Lanes    []*Usage
+}
+
+// Period adds up hours. The zero value is empty.
+type Period struct {
+	// ByUnit says that reservations are not in slot time. They then only weigh RuleReservation.
+	ByUnit bool
+
+	Total    SlotTime
+	Recorded time.Duration
+
+	shared   SlotTime
+	accounts map[Payer]*account
+}
+
+type account struct {
+	direct, retried, reserved, reservation SlotTime
+	jobs, onTime                           int64
+}
+
+// Add takes in an hour. Its idle slot time goes first to unused reservations; the rest is shared.
+// A reservation that others borrowed was not idle, and is paid for by them alone.
+func (p *Period) Add(h *Hour) {
+	var used, unusedSum SlotTime
+	unused := make([]int64, len(h.Lanes))
+	for i, u := range h.Lanes {
+		used += u.Direct + u.Retried
+		if !p.ByUnit {
+			unused[i] = int64(max(0, u.Reservation-u.Direct-u.Retried))
+			unusedSum += SlotTime(unused[i])
+		}
+	}
+	idle := max(0, h.Capacity-used) // jobs can be known for a time in which slots are not
+	reserved := min(idle, unusedSum)
+	for i, part := range split(int64(reserved), unused) {
+		u := h.Lanes[i]
+		a := p.account(u.Payer)
+		a.direct += u.Direct
+		a.retried += u.Retried
+		a.reserved += SlotTime(part)
+		a.reservation += u.Reservation
+		a.jobs += u.Jobs
+		a.onTime += u.OnTime
+	}
+	p.shared += idle - reserved
+	p.Total += used + idle
+	p.Recorded += h.Recorded
+}
+
+func (p *Period) account(payer Payer) *account {
+	a := p.accounts[payer]
+	if a == nil {
+		if p.accounts == nil {
+			p.accounts = map[Payer]*account{}
+		}
+		a = &account{}
+		p.accounts[payer] = a
+	}
+	return a
+}

@@ -1,0 +1,46 @@
+package document
+
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+)
+
+func isMerge(key *yaml.Node) bool { return key.Tag == "!!merge" }
+
+// merged returns the keys and values of a mapping, with those that "<<: *other" brings in. As YAML
+// has it, its own keys win, and then those of the first mapping that is merged.
+func (r *Reader) merged(n *yaml.Node, at string) (content []*yaml.Node) {
+	if !slices.ContainsFunc(n.Content, isMerge) {
+		return n.Content
+	}
+	visited := make(map[*yaml.Node]bool) // aliases can form a cycle
+	owners := make(map[string]*yaml.Node)
+	var add func(m *yaml.Node)
+	add = func(m *yaml.Node) {
+		if m = Resolved(m); visited[m] {
+			return
+		}
+		visited[m] = true
+		if m.Kind != yaml.MappingNode {
+			r.Fault(m.Line, Under(at, "<<"), "is not a mapping", "write it as <<: *name")
+			return
+		}
+		var others []*yaml.Node
+		for pair := range slices.Chunk(m.Content, 2) {
+			switch key, value := pair[0], pair[1]; {
+			case isMerge(key) && value.Kind == yaml.SequenceNode:
+				others = append(others, value.Content...)
+			case isMerge(key):
+				others = append(others, value)
+			case owners[key.Value] == nil || owners[key.Value] == m:
+				owners[key.Value], content = m, append(content, pair...)
+			}
+		}
+		for _, other := range others {
+			add(other)
+		}
+	}
+	add(n)
+	return content
+}

@@ -1,0 +1,195 @@
+package engine
+
+import (
+	"encoding/binary"
+	"math/bits"
+	"slices"
+)
+
+// Content is what a job carries from its sender to its worker: payload, labels and trace context.
+// The door encodes it once, as these fields of the API's JobLease message, in that order. The state
+// keeps the bytes and a lease's answer appends them. The log, snapshots and exports carry them as
+// they are for jobs accepted from cell.Level4 on, and as separate fields for older jobs.
+//
+// Content never changes once it is in the state. The deadline and the idempotency key, which Apply
+// may clear, are therefore not part of it.
+type Content []byte
+
+// Parts is a Content taken apart.
+type Parts struct {
+	Payload     Payload
+	Labels      []Label // sorted by name
+	Traceparent string
+}
+
+// Field numbers of the API. They are part of the log's format. Within a payload, the number of the
+// body is its PayloadKind.
+const (
+	leasePayload       = 6
+	leaseLabel         = 8
+	leaseTraceparent   = 11
+	payloadContentType = 3
+	labelName          = 1
+	labelValue         = 2
+)
+
+// Pack returns the parts as a Content.
+func (p Parts) Pack() Content {
+	size := 0
+	if p.Payload.Kind != PayloadNone {
+		size += fieldBytes(p.Payload.size())
+	}
+	for _, l := range p.Labels {
+		size += fieldBytes(l.size())
+	}
+	return p.Append(slices.Grow([]byte(nil), size+optionalBytes(p.Traceparent)))
+}
+
+// Append appends the bytes of the parts' Content to dst.
+func (p Parts) Append(dst []byte) []byte {
+	if p.Payload.Kind != PayloadNone {
+		dst = appendHead(dst, leasePayload, p.Payload.size())
+		dst = appendField(dst, byte(p.Payload.Kind), p.Payload.Data)
+		dst = appendOptional(dst, payloadContentType, p.Payload.ContentType)
+	}
+	for _, l := range p.Labels {
+		dst = appendHead(dst, leaseLabel, l.size())
+		dst = appendField(appendField(dst, labelName, l.Name), labelValue, l.Value)
+	}
+	return appendOptional(dst, leaseTraceparent, p.Traceparent)
+}
+
+func (p *Payload) size() int { return fieldBytes(len(p.Data)) + optionalBytes(p.ContentType) }
+func (l Label) size() int    { return fieldBytes(len(l.Name)) + fieldBytes(len(l.Value)) }
+
+// Parts takes the content apart. The payload's data is not copied.
+func (c Content) Parts() Parts {
+	var p Parts
+	kind, data, media := c.takePayload()
+	p.Payload = Payload{Kind: kind, ContentType: string(media), Data: data}
+	for name, value, ok := c.takeLabel(); ok; name, value, ok = c.takeLabel() {
+		p.Labels = append(p.Labels, Label{string(name), string(value)})
+	}
+	p.Traceparent = c.Traceparent()
+	return p
+}
+
+// PayloadBytes returns the size of the payload's data.
+func (c Content) PayloadBytes() int {
+	_, data, _ := c.takePayload()
+	return len(data)
+}
+
+// Traceparent returns the job's trace context. It allocates nothing where there is none.
+func (c Content) Traceparent() string {
+	c.take(leasePayload)
+	for more := true; more; {
+		_, more = c.take(leaseLabel)
+	}
+	trace, _ := c.take(leaseTraceparent)
+	return string(trace)
+}
+
+// HasLabel reports whether the job has the label, with that value.
+func (c Content) HasLabel(l Label) bool {
+	c.take(leasePayload)
+	for name, value, ok := c.takeLabel(); ok; name, value, ok = c.takeLabel() {
+		if string(name) == l.Name {
+			return string(value) == l.Value
+		}
+	}
+	return false
+}
+
+// AppendToLease appends the content to the bytes of a JobLease. It adds the payload's default
+// content type, which is not worth storing with every job.
+func (c Content) AppendToLease(dst []byte) []byte {
+	rest := c
+	kind, data, media := rest.takePayload()
+	if len(media) > 0 {
+		return append(dst, c...)
+	}
+	payload := Payload{Kind: kind, ContentType: kind.ContentType(), Data: data}
+	return append(Parts{Payload: payload}.Append(dst), rest...)
+}
+
+// measure returns how many bytes the sender wrote, and whether all fields are known and in order.
+// Framing does not count: replicas of older releases must come to the same size of a backlog.
+func (c Content) measure() (n int, valid bool) {
+	_, data, media := c.takePayload()
+	for name, value, ok := c.takeLabel(); ok; name, value, ok = c.takeLabel() {
+		n += len(name) + len(value)
+	}
+	trace, _ := c.take(leaseTraceparent)
+	return n + len(data) + len(media) + len(trace), len(c) == 0
+}
+
+// takePayload takes the payload off the front of c. Like takeLabel and take, it leaves c as it is
+// when something else or something malformed stands there.
+func (c *Content) takePayload() (kind PayloadKind, data, media []byte) {
+	rest := *c
+	body, _ := rest.take(leasePayload)
+	for kind = PayloadJSON; kind <= PayloadData; kind++ {
+		if data, ok := body.take(byte(kind)); ok {
+			if media, _ = body.take(payloadContentType); len(body) > 0 {
+				break
+			}
+			*c = rest
+			return kind, data, media
+		}
+	}
+	return PayloadNone, nil, nil
+}
+
+func (c *Content) takeLabel() (name, value []byte, ok bool) {
+	rest := *c
+	body, ok := rest.take(leaseLabel)
+	name, _ = body.take(labelName)
+	value, _ = body.take(labelValue)
+	if !ok || len(body) > 0 {
+		return nil, nil, false
+	}
+	*c = rest
+	return name, value, true
+}
+
+func (c *Content) take(field byte) (Content, bool) {
+	b := *c
+	if len(b) == 0 || b[0] != tag(field) {
+		return nil, false
+	}
+	size, n := binary.Uvarint(b[1:])
+	if n <= 0 || size > uint64(len(b[1+n:])) {
+		return nil, false
+	}
+	b = b[1+n:]
+	*c = b[size:]
+	return b[:size:size], true
+}
+
+// tag is protobuf's tag of a length-delimited field whose number is below 16.
+func tag(field byte) byte { return field<<3 | 2 }
+
+func appendHead(dst []byte, field byte, size int) []byte {
+	return binary.AppendUvarint(append(dst, tag(field)), uint64(size))
+}
+
+func appendField[T string | []byte](dst []byte, field byte, value T) []byte {
+	return append(appendHead(dst, field, len(value)), value...)
+}
+
+func appendOptional(dst []byte, field byte, value string) []byte {
+	if value == "" {
+		return dst
+	}
+	return appendField(dst, field, value)
+}
+
+func fieldBytes(size int) int { return 1 + (bits.Len(uint(size)|1)+6)/7 + size }
+
+func optionalBytes(value string) int {
+	if value == "" {
+		return 0
+	}
+	return fieldBytes(len(value))
+}

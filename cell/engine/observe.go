@@ -1,0 +1,18 @@
+package engine
+
+// Observer is called after each fact that changed the state, with its job as it is at that moment:
+// a later fact of the entry may change or forget the job. The job is nil for other facts.
+type Observer func(Fact, *Job)
+
+// observed returns the job that a fact was about, or nil.
+func (s *State) observed(r *Result, a *Applied) *Job {
+	if n := len(a.Ended); n > 0 && a.Ended[n-1].ID == r.JobID {
+		return a.Ended[n-1] // its end may have forgotten it at once
+	}
+	return s.jobs[r.JobID]
+}
+
+// SlotCount is how many slots the cell's workers have, which only the leader knows.
+type SlotCount struct{ Count int64 }
+
+func (c *SlotCount) fields(w *wire) { signed(w, &c.Count) }

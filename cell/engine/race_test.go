@@ -1,6 +1,0 @@
-//go:build race
-
-package engine_test
-
-// underRace says that everything takes several times as long.
-const underRace = true

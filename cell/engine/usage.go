@@ -1,0 +1,164 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Usage is what a tenant has used of its rates of submission and of its quotas. It is never
+// changed once it is in the state, so snapshots and exports can share it.
+type Usage struct {
+	Jobs, Cost Bucket
+	Counts     []QuotaCount
+}
+
+// Bucket is what was taken of a burst and has not come back yet, in millionths.
+type Bucket struct {
+	Taken int64 // as of At
+	Burst int64 // that it was taken of
+	At    cell.Instant
+}
+
+// QuotaCount is what a meter has counted in one period. Classes move one by one, so each has its
+// own number, which only its home raises: of two copies the higher is the right one.
+type QuotaCount struct {
+	cell.Meter
+	Since cell.Instant // when it began to count
+	Until cell.Instant // the end of the period
+	Used  [2]int64     // by Class.Index
+	// Agreed is Used as of the last job that came while one cell served both classes. While two
+	// cells do, they divide what was left then.
+	Agreed [2]int64
+	// Settled is what the jobs of a meter of cost have really cost so far. Used is never less.
+	Settled [2]int64
+}
+
+// UsageFact is a tenant's usage after the submissions of its entry. It needs cell.Level4.
+type UsageFact struct {
+	Tenant cell.TenantID
+	Usage  Usage
+}
+
+// Clone returns a copy that may be changed. A nil usage has used nothing.
+func (u *Usage) Clone() Usage {
+	if u == nil {
+		return Usage{}
+	}
+	return Usage{Jobs: u.Jobs, Cost: u.Cost, Counts: slices.Clone(u.Counts)}
+}
+
+// Index returns the place of a meter among the counts, and adds it if it is missing.
+func (u *Usage) Index(m cell.Meter) int {
+	if i := slices.IndexFunc(u.Counts, func(c QuotaCount) bool { return c.Meter == m }); i >= 0 {
+		return i
+	}
+	u.Counts = append(u.Counts, QuotaCount{Meter: m})
+	return len(u.Counts) - 1
+}
+
+// Merged returns what two cells know of one tenant together. Merging again adds nothing.
+func (u *Usage) Merged(other *Usage) *Usage {
+	if other == nil {
+		return u
+	}
+	all := u.Clone()
+	all.Jobs, all.Cost = all.Jobs.later(other.Jobs), all.Cost.later(other.Cost)
+	for _, theirs := range other.Counts {
+		at := all.Index(theirs.Meter)
+		switch ours := &all.Counts[at]; {
+		case theirs.Until > ours.Until:
+			*ours = theirs
+		case theirs.Until == ours.Until:
+			ours.Since = min(ours.Since, theirs.Since)
+			for i := range ours.Used {
+				ours.Used[i] = max(ours.Used[i], theirs.Used[i])
+				ours.Agreed[i] = max(ours.Agreed[i], theirs.Agreed[i])
+				ours.Settled[i] = max(ours.Settled[i], theirs.Settled[i])
+			}
+		}
+	}
+	return &all
+}
+
+func (b Bucket) later(other Bucket) Bucket {
+	if other.At > b.At {
+		return other
+	}
+	return b
+}
+
+// Apart reports whether another cell may be accepting jobs of one of the tenant's classes.
+func (t *Tenant) Apart() bool { return !t.lanes[0].serves() || !t.lanes[1].serves() }
+
+// Settle counts what an attempt cost in the periods in which its job was accepted. Without it, a
+// flood of jobs that declare too little would pass a quota of cost unnoticed.
+func (u *Usage) Settle(accepted cell.Instant, class cell.Class, op cell.Operation, cost cell.Cost) {
+	k, n := class.Index(), min(max(0, int64(cost)), cell.QuotaAmountMax)
+	for i := range u.Counts {
+		if c := &u.Counts[i]; c.ofCost() && c.Counts(op) && c.Since <= accepted && accepted < c.Until {
+			c.Settled[k] = min(c.Settled[k]+n, cell.QuotaAmountMax)
+			c.Used[k] = max(c.Used[k], c.Settled[k])
+		}
+	}
+}
+
+func (c QuotaCount) ofCost() bool { return c.Unit == cell.QuotaCost }
+
+func (s *State) settleUsage(j *Job, cost cell.Cost) {
+	if t := j.Lane.Tenant; t.Usage != nil && slices.ContainsFunc(t.Usage.Counts, QuotaCount.ofCost) {
+		s.touchTenant(t)
+		t.Usage = new(t.Usage.Clone())
+		t.Usage.Settle(j.Created, j.Lane.ID.Class, j.Spec.Operation, cost)
+	}
+}
+
+// applyUsages comes before the entry's facts, whose outcomes settle on top of it.
+func (s *State) applyUsages(e *Entry) {
+	for i := range e.Usages {
+		if t := s.tenants[e.Usages[i].Tenant]; t != nil {
+			s.touchTenant(t)
+			t.Usage = new(e.Usages[i].Usage.Clone())
+		}
+	}
+}
+
+func (f *UsageFact) fields(w *wire) {
+	name(w, &f.Tenant)
+	f.Usage.fields(w)
+}
+
+func (u *Usage) fields(w *wire) {
+	for _, b := range [...]*Bucket{&u.Jobs, &u.Cost} {
+		signed(w, &b.Taken)
+		signed(w, &b.Burst)
+		signed(w, &b.At)
+	}
+	const countBytesMin = 11
+	sized(w, &u.Counts, countBytesMin)
+	for i := range u.Counts {
+		c := &u.Counts[i]
+		unsigned(w, &c.Unit)
+		unsigned(w, &c.Per)
+		name(w, &c.Operation)
+		w.valid(c.Valid(), "a quota of an unknown unit or period")
+		signed(w, &c.Since)
+		signed(w, &c.Until)
+		for class := range c.Used {
+			signed(w, &c.Used[class])
+			signed(w, &c.Agreed[class])
+			signed(w, &c.Settled[class])
+		}
+	}
+}
+
+// usage ends each record that describes a tenant. Most tenants have none.
+func (w *wire) usage(u **Usage) {
+	if !w.more(*u != nil) {
+		return
+	}
+	if w.reading {
+		*u = &Usage{}
+	}
+	(*u).fields(w)
+}

@@ -1,0 +1,89 @@
+// Package flight is the format of the flight recorder: events of jobs and workers, packed into
+// blocks.
+//
+// It knows neither files nor the engine. A block has a checksum and can be read without any other.
+// It names the stretch of the cell's log that it covers, so a reader finds every gap by comparing
+// neighbours, whatever caused it.
+package flight
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Kind says what happened. The numbers are stored; readers skip kinds that they do not know.
+type Kind uint8
+
+// The kinds of event.
+const (
+	Arrival Kind = 1 // a job was accepted, or was retried by request after its end
+	Start   Kind = 2 // an attempt was granted to a worker
+	End     Kind = 3 // an attempt ended, or a job ended while it waited
+	Slots   Kind = 4 // the workers' slots were counted
+	Lane    Kind = 5 // a lane's reservation changed, or the lane came or left
+)
+
+// Flags are the yes-or-no details of an event. The bits are stored.
+type Flags uint8
+
+// The flags.
+const (
+	First   Flags = 1 << iota // Start: the job's first attempt
+	OnTime                    // Start: within the tenant's objective
+	Final                     // End: the job has ended, too
+	Private                   // Start, End: on the tenant's own worker
+	Resumed                   // Start: an attempt that was given up as lost goes on
+	Away                      // Lane: another cell has it
+	Late                      // Start, End: a wait ended beyond the objective, whose PPM is Amount
+	Retried                   // Arrival: by request after its end, which no rate or quota counts
+)
+
+// Source says whose job an event is about.
+type Source struct {
+	Lane         cell.Lane
+	Organization cell.OrganizationID
+	Operation    cell.Operation
+}
+
+// Event is one thing that happened. Fields that its kind has no use for are zero. Durations are
+// stored in whole microseconds.
+type Event struct {
+	Position
+	Source
+	// Scheduling, Deadline and the declared Cost are in both Arrival and Start, so that an attempt
+	// can be replayed after its arrival was overwritten.
+	cell.Scheduling
+
+	Kind  Kind
+	Flags Flags
+	// Outcome and State of an End are an engine.OutcomeKind and an engine.JobState.
+	Outcome, State uint8
+
+	Job      uint64        // unique in the lane
+	Ready    time.Duration // from At until the job may run; in a Start, minus its wait
+	Deadline time.Duration // from At; 0 for none
+	Ran      time.Duration // End: how long the attempt held a slot
+	Cost     cell.Cost     // declared; in an End, what the attempt was charged
+	// Amount is the payload's size in an Arrival, the count in Slots, and the reservation in Lane.
+	Amount int64
+	// Of an Arrival: the cost that rates and quotas count, and what a backlog counts beside Amount.
+	Expected cell.Cost
+	Overhead int64
+}
+
+// Is reports whether the event has a flag.
+func (e *Event) Is(f Flags) bool { return e.Flags&f != 0 }
+
+// Position is a place in a cell's log: the last entry applied, and the time.
+type Position struct {
+	Index uint64
+	At    cell.Instant
+}
+
+// Includes reports whether q is not after p. It compares times too, because indexes repeat when a
+// log is started anew.
+func (p Position) Includes(q Position) bool { return q.Index <= p.Index && q.At <= p.At }
+
+// SlotsInterval is the longest time between two Slots events while a cell has a leader.
+const SlotsInterval = time.Minute

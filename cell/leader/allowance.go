@@ -1,0 +1,115 @@
+package leader
+
+import (
+	"cmp"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// allowance is a tenant's rates and quotas in the entry being sealed. Each entry begins from what
+// the state says was used, and logs the result with the jobs: both count, or neither does.
+type allowance struct {
+	*admit.Allowance
+
+	seal uint64 // the entry that it was resumed for, by Leader.seals
+	fact int    // its place among the entry's usages; -1 while nothing was spent
+}
+
+// usageBytes is about what a tenant's usage takes in the log.
+const usageBytes = 80
+
+// allowanceOf returns nil for a tenant without rates and quotas.
+func (l *Leader) allowanceOf(t *engine.Tenant) *allowance {
+	if t == nil || !admit.Metered(&t.Policy) {
+		return nil
+	}
+	b := l.book(t.Lane(cell.ClassBatch).ID) // one book has it for both classes
+	a := b.allowance
+	if a != nil && a.seal == l.seals {
+		return a
+	}
+	if a == nil || !a.Follows(&t.Policy) {
+		a = &allowance{Allowance: admit.NewAllowance(&t.Policy, l.cfg.Zones)}
+		b.allowance = a
+	}
+	a.seal, a.fact = l.seals, -1
+	a.Resume(l.draft.entry.Time, t.Usage, t.Apart())
+	return a
+}
+
+// ExpectedCost returns what a job counts for in rates and quotas of cost: what it declares, but no
+// less than its operation has been costing, so that declaring too little gains nothing for long.
+func (c *Config) ExpectedCost(t *engine.Tenant, spec *engine.Spec) cell.Cost {
+	declared := min(c.declaredCost(spec), cell.CostMax)
+	return max(declared, t.Estimate(spec.Operation).Of(cmp.Or(declared, c.Sched.CostDefault)))
+}
+
+func (c *Config) declaredCost(spec *engine.Spec) cell.Cost {
+	if spec.Cost == 0 && spec.Resources != nil {
+		return c.Costing.Of(0, *spec.Resources)
+	}
+	return spec.Cost
+}
+
+func (l *Leader) demandOf(t *engine.Tenant, f *engine.SubmitFact) admit.Demand {
+	return admit.Demand{
+		Class: f.Class, Operation: f.Spec.Operation, Cost: l.cfg.ExpectedCost(t, &f.Spec),
+		Bytes: int64(f.Spec.Content.PayloadBytes()),
+	}
+}
+
+// checkAllowance returns why its tenant's rates and quotas refuse a new job. It may sideline it.
+func (l *Leader) checkAllowance(b *book, f *engine.SubmitFact) error {
+	t := l.state.Tenant(f.Tenant)
+	a := l.allowanceOf(t)
+	if a == nil {
+		return nil
+	}
+	switch worst := admit.Worst(a.Check(nil, l.demandOf(t, f))); worst.Action {
+	case admit.Refused:
+		return worst.Err
+	case admit.Sidelined:
+		return l.sideline(b, f, worst.Err)
+	case admit.Observed:
+	}
+	return nil
+}
+
+// spendAllowance counts a job that the entry has accepted, and notes the limits that it passed.
+func (l *Leader) spendAllowance(s *Submit, b *book, f *engine.SubmitFact) {
+	d, t := &l.draft, l.state.Tenant(f.Tenant)
+	if t.Policy.Terms.Of(cell.TermObserve) != 0 {
+		held := holds(t.Lane(f.Class))
+		held.add(b.growth)
+		if f.Spec.Key == "" {
+			held.keys = 0
+		}
+		s.Hits = admit.Sizes{
+			Jobs: held.jobs, Bytes: held.bytes, Keys: held.keys,
+			Payload: int64(f.Spec.Content.PayloadBytes()),
+		}.Check(s.Hits, &t.Policy)
+	}
+	a := l.allowanceOf(t)
+	if a == nil {
+		return
+	}
+	demand := l.demandOf(t, f)
+	s.Hits = a.Check(s.Hits, demand)
+	a.Spend(demand, f.Spec.Sidelined)
+	if a.fact < 0 {
+		a.fact = len(d.entry.Usages)
+		d.entry.Usages = append(d.entry.Usages, engine.UsageFact{Tenant: f.Tenant})
+		d.bytes += usageBytes
+	}
+	d.entry.Usages[a.fact].Usage = a.Usage()
+}
+
+// standingsOf returns where a tenant stands with its rates and quotas in the entry being sealed.
+func (l *Leader) standingsOf(tenant cell.TenantID) []admit.Standing {
+	if a := l.allowanceOf(l.state.Tenant(tenant)); a != nil {
+		return a.Standings()
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package leader
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// DeadlineError is returned when a job would probably expire before its turn comes.
+type DeadlineError struct {
+	sched.Outlook
+
+	Left time.Duration // until the deadline
+}
+
+func (e *DeadlineError) Error() string {
+	return fmt.Sprintf("the job would start in about %v, and its deadline is in %v: it waits for "+
+		"about %s of the tenant, of which %.2f start a second; give it a later deadline or a higher "+
+		"priority, or add workers", short(e.Wait), short(e.Left), jobs(e.Ahead), e.Rate)
+}
+
+// checkDeadline refuses a job that will probably expire, or leaves a warning in s, as its tenant's
+// policy says.
+func (l *Leader) checkDeadline(s *Submit, b *book, f *engine.SubmitFact) error {
+	if f.Spec.Deadline == 0 {
+		return nil
+	}
+	terms := &l.state.Tenant(f.Tenant).Policy.Terms
+	policy := terms.Of(cell.TermDeadlinePolicy)
+	if policy == cell.DeadlineAccept {
+		return nil
+	}
+	now := l.draft.entry.Time
+	outlook := l.sched.Outlook(l.item(f.ID, b.lane, &f.Spec, math.MaxUint64, now))
+	left := max(0, f.Spec.Deadline.Sub(now))
+	if outlook.Wait <= left {
+		return nil
+	}
+	late := &DeadlineError{Outlook: outlook, Left: left}
+	if policy == cell.DeadlineRefuse {
+		if !terms.Observes(cell.LimitDeadline) {
+			return late
+		}
+		s.DeadlinesObserved++
+	}
+	if s.warnings == nil {
+		s.warnings = map[cell.JobID]*DeadlineError{}
+	}
+	s.warnings[f.ID] = late
+	return nil
+}
+
+// DeadlineWarning says why a job that the call had accepted will probably expire; empty for most.
+func (s *Submit) DeadlineWarning(id cell.JobID) string {
+	if late := s.warnings[id]; late != nil {
+		return late.Error()
+	}
+	return ""
+}

@@ -1,0 +1,254 @@
+package leader
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
+)
+
+// incident is a healthy cell of random size and load, in which something is then made to go wrong
+// for one tenant. The verdict is the one that the leader's own measures give for the period.
+type incident struct {
+	*shunt
+
+	slots   float64
+	load    float64       // the part of the slots that is used while all is well
+	usual   time.Duration // run time
+	lasts   time.Duration
+	streams []*stream // the victim's first
+}
+
+// stream is a tenant's jobs, which arrive at random.
+type stream struct {
+	policy cell.TenantPolicy
+	spec   engine.Spec
+	slots  float64 // that they would keep busy
+}
+
+const (
+	victim, culprit cell.TenantID = "victim", "culprit"
+	incidentWithin                = 5 * time.Second
+)
+
+type plant struct {
+	name string
+	want cause.Cause
+	do   func(*incident)
+}
+
+func plants() []plant {
+	return []plant{
+		{"burst", cause.OwnVolume, (*incident).burst},
+		{"flood", cause.OwnVolume, (*incident).flood},
+		{"limit", cause.OwnLimit, (*incident).limit},
+		{"long jobs", cause.Neighbour, (*incident).longJobs},
+		{"long jobs beside a flood", cause.Neighbour, (*incident).longJobsAndDecoy},
+		{"growth", cause.TooFewWorkers, (*incident).growth},
+		{"scaled down", cause.TooFewWorkers, (*incident).scaleDown},
+		{"new operation", cause.UnknownOperation, (*incident).newOperation},
+		{"dead workers", cause.Fault, (*incident).deadWorkers},
+		{"fence", cause.Move, (*incident).fence},
+	}
+}
+
+// TestPlantedIncidents wants the cause, and the neighbour's name, right in 95 % of the incidents
+// that broke the victim's objective.
+func TestPlantedIncidents(t *testing.T) {
+	each, right := 2, 0
+	if os.Getenv("FAIRLEAD_FULL") != "" {
+		each = 50
+	}
+	for kind, p := range plants() {
+		want, got := cause.Verdict{Cause: p.want}, map[cause.Verdict]int{}
+		if p.want == cause.Neighbour {
+			want.Neighbour = culprit
+		}
+		seed := 0
+		for broken := 0; broken < each; seed++ {
+			if seed > 4*each {
+				t.Fatalf("%s: only %d of %d incidents broke the objective", p.name, broken, seed)
+			}
+			x := newIncident(t, uint64(1000*kind+500+seed))
+			p.do(x)
+			if period := x.period(); period.Broken {
+				broken++
+				got[period.Verdict]++
+			}
+		}
+		t.Logf("%-25s %v; %d more were harmless", p.name, got, seed-each)
+		right += got[want]
+	}
+	all := each * len(plants())
+	if t.Logf("%d of %d are right", right, all); 100*right < 95*all {
+		t.Error("want 95 %")
+	}
+}
+
+func newIncident(t *testing.T, seed uint64) *incident {
+	t.Helper()
+	cfg := DefaultConfig()
+	for i := range cfg.Measure.Objectives {
+		cfg.Measure.Objectives[i].Within = incidentWithin
+	}
+	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	w.unchecked = true
+	x := &incident{shunt: &shunt{
+		world: w, t: t, lane: cell.Lane{Tenant: victim, Class: cell.Classes()[w.rng.IntN(2)]},
+		move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,
+	}}
+	x.load, x.usual, x.lasts = x.between(0.45, 0.75), x.seconds(0.4, 2), x.seconds(60, 150)
+	slots, prefetch := 2+w.rng.IntN(3), 2*w.rng.IntN(2)
+	for n := range 4 + w.rng.IntN(3) {
+		w.worker(fmt.Sprint("w", n), slots, prefetch).start()
+		x.slots += float64(slots)
+	}
+	w.tenant(cell.TenantPolicy{Tenant: culprit, Weight: cell.WeightDefault})
+	sum := 0.0
+	for n := range 3 + w.rng.IntN(10) {
+		weight := cell.WeightDefault * cell.Weight(1+w.rng.IntN(2))
+		s := &stream{slots: float64(weight) * x.between(0.7, 1.3)}
+		s.policy = cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: weight}
+		x.streams, sum = append(x.streams, s), sum+s.slots
+	}
+	x.streams[0].policy.Tenant = victim
+	for _, s := range x.streams {
+		s.slots *= x.load * x.slots / sum
+		w.tenant(s.policy)
+		x.arrive(s)
+	}
+	x.pass(30 * time.Second)
+	return x
+}
+
+func (x *incident) between(low, high float64) float64 { return low + (high-low)*x.rng.Float64() }
+
+func (x *incident) seconds(low, high float64) time.Duration {
+	return time.Duration(x.between(low, high) * float64(time.Second))
+}
+
+func (x *incident) arrive(s *stream) {
+	x.after(time.Duration(x.rng.ExpFloat64()*float64(x.usual)/s.slots), rankArrive, func() {
+		x.sendJobs(s, 1, x.usual)
+		x.arrive(s)
+	})
+}
+
+func (x *incident) sendJobs(s *stream, n float64, run time.Duration) {
+	for range int(n) {
+		ran := time.Duration(float64(run) * x.between(0.5, 1.5))
+		x.submit(job{plan: plan{tenant: s.policy.Tenant, class: x.lane.Class, run: ran}, spec: s.spec})
+	}
+}
+
+// pass lets time go by with a round of the measures in each second, as a server does.
+func (x *incident) pass(d time.Duration) {
+	for range d / time.Second {
+		x.runFor(time.Second)
+		x.lead.Measures(x.now).Sample(x.now)
+	}
+}
+
+// period lets the cell recover, for the tail of an incident must not change its verdict.
+func (x *incident) period() measure.Attainment {
+	x.pass(90 * time.Second)
+	search := measure.Search{Size: 100}
+	for search.Step(x.lead.Measures(x.now)) {
+	}
+	at := slices.IndexFunc(search.Found, func(s *measure.Standing) bool { return s.Lane == x.lane })
+	return search.Found[at].Period
+}
+
+func (x *incident) burst() {
+	x.sendJobs(x.streams[0], x.slots*x.between(10, 40)/x.usual.Seconds(), x.usual)
+}
+
+func (x *incident) flood() { x.swell(x.streams[:1], x.slots*x.between(0.9, 2)/x.streams[0].slots) }
+
+func (x *incident) growth() { x.swell(x.streams, x.between(1.3, 2)/x.load) }
+
+func (x *incident) swell(streams []*stream, by float64) {
+	for _, s := range streams {
+		s.slots *= by
+	}
+	x.pass(x.lasts)
+	for _, s := range streams {
+		s.slots /= by
+	}
+}
+
+func (x *incident) limit() {
+	s := x.streams[0]
+	s.slots = max(s.slots, 1.5)
+	p, half := s.policy, s.slots/2
+	switch p.Epoch = 2; x.rng.IntN(5) {
+	case 0:
+		p.RunningMax = max(1, int64(half))
+	case 1:
+		p.Limit = cell.Rate(half * cell.Unit)
+	case 2:
+		p.Starts = cell.StartRate{Jobs: int64(10 * half), Per: 10 * x.usual}
+	case 3:
+		s.spec.Keys = []cell.ConcurrencyKey{{Key: "k", Max: max(1, int64(half))}}
+	default:
+		p.Organization = "o"
+		x.organization(cell.OrganizationPolicy{
+			Organization: "o", Weight: p.Weight, Limit: cell.Rate(half * cell.Unit),
+		})
+	}
+	x.tenant(p)
+	x.pass(x.lasts)
+}
+
+// longJobs are of the usual operation, so they pass for short ones until they hold the slots.
+func (x *incident) longJobs() {
+	s := &stream{policy: cell.TenantPolicy{Tenant: culprit}}
+	x.sendJobs(s, x.slots*x.between(1, 3), x.seconds(20, 90))
+	x.pass(x.lasts)
+}
+
+// longJobsAndDecoy adds a tenant with many more jobs than the culprit, which are harmless.
+func (x *incident) longJobsAndDecoy() {
+	x.after(x.seconds(3, 10), rankArrive, func() { x.sendJobs(x.streams[1], 30*x.slots, x.usual/4) })
+	x.longJobs()
+}
+
+func (x *incident) newOperation() {
+	x.streams[0].spec.Operation = "new"
+	x.pass(x.lasts)
+	k := x.worker("late", int(x.slots), 0)
+	k.offer = []cell.Operation{"new"}
+	k.start()
+}
+
+func (x *incident) scaleDown()   { x.without((*worker).drain) }
+func (x *incident) deadWorkers() { x.without((*worker).kill) }
+
+// without ends so many workers that the rest cannot keep up, and replaces them later.
+func (x *incident) without(end func(*worker)) {
+	gone := x.workers[max(1, int(0.7*x.load*float64(len(x.workers)))):]
+	for _, k := range gone {
+		end(k)
+	}
+	x.pass(x.lasts)
+	for _, k := range gone {
+		x.worker(k.id.Name+"-new", k.slots, k.prefetch).start()
+	}
+}
+
+// fence stalls a move while jobs of the victim become ready.
+func (x *incident) fence() {
+	s := *x.streams[0]
+	s.spec.NotBefore = x.now.Add(time.Second)
+	x.sendJobs(&s, 2+s.slots*x.between(8, 16)/x.usual.Seconds(), x.usual)
+	x.run(x.now)
+	x.mode(cell.ModeFenced)
+	x.pass(x.seconds(8, 40))
+	x.mode(cell.ModeOpen)
+}

@@ -1,0 +1,242 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// Most events are counted when they are sealed. If their entry is lost, so is this leader, and its
+// measures with it.
+
+// Measures returns the leader's measures at a time; nil when measuring is off. The same lock guards
+// them as the leader.
+func (l *Leader) Measures(now cell.Instant) *measure.Cell {
+	if l.measures != nil {
+		l.measures.Advance(now)
+	}
+	return l.measures
+}
+
+// slotUse is what a lane's book keeps for samples.
+type slotUse struct {
+	running  int32         // jobs that have a slot of the cell's
+	granting int32         // grants in flight, whose jobs the state still has as ready
+	began    cell.Instant  // the sum of the running jobs' starts; it may wrap around
+	sampled  time.Duration // slot time as of the last sample
+}
+
+// begin notes that a lease's worker has a slot for it.
+func (le *lease) begin(at cell.Instant) {
+	if le.began = at; !le.private {
+		le.book.use.running++
+		le.book.use.began += at
+	}
+}
+
+// free notes that a job has left the slot that it had from began on.
+func (b *book) free(began, now cell.Instant) {
+	b.slotTime += max(0, now.Sub(began))
+	b.use.running--
+	b.use.began -= began
+}
+
+// measureAdopted leaves out the slot time that a lease had before this leader took it over.
+func (le *lease) measureAdopted(now cell.Instant) {
+	if le.began != 0 && !le.private {
+		le.book.use.sampled += now.Sub(le.began)
+	}
+}
+
+func jobOf(j *engine.Job) measure.Job {
+	return measure.Job{Lane: j.Lane.ID, Operation: j.Spec.Operation, Sidelined: j.Spec.Sidelined}
+}
+
+// readySince returns about when a job that waits began to.
+func readySince(j *engine.Job) cell.Instant {
+	return max(j.Created, j.WakeAt, j.LeasedAt.Add(j.Ran))
+}
+
+// measureFound takes in a job that the state had before this leader, or got from another cell.
+func (l *Leader) measureFound(j *engine.Job) {
+	switch {
+	case l.measures == nil || j.State.Ended():
+	case j.State == engine.Ready && !j.Spec.Sidelined:
+		l.measures.Ready(j.Lane.ID, readySince(j))
+	default:
+		l.measures.Watch(j.Lane.ID)
+	}
+}
+
+func (l *Leader) measureReady(it *sched.Item) {
+	switch m := l.Measures(l.draft.entry.Time); {
+	case m == nil:
+	case it.Sidelined:
+		m.Watch(it.Lane)
+	default:
+		m.Ready(it.Lane, l.draft.entry.Time)
+	}
+}
+
+func (l *Leader) measureGrant(le *lease, g *sched.Grant) {
+	m := l.Measures(l.draft.entry.Time)
+	if m == nil {
+		return
+	}
+	le.estimate = g.Cost
+	if g.Item.Sidelined {
+		return // it was promised no time
+	}
+	le.book.use.granting++
+	m.Started(measure.Job{Lane: g.Item.Lane, Operation: g.Item.Operation, Private: le.private}, g.Wait)
+	if g.Reclaim > 0 {
+		m.Reclaimed(g.Item.Lane.Class, g.Reclaim)
+	}
+}
+
+// measureEnd counts an attempt that has been settled.
+func (l *Leader) measureEnd(j *engine.Job, le *lease, o measure.Outcome, ran time.Duration) {
+	if m := l.Measures(l.draft.entry.Time); m != nil {
+		job := jobOf(j)
+		job.Private = le.private
+		m.Ended(job, measure.Attempt{Outcome: o, Ran: ran, Cost: le.charged, Estimate: le.estimate})
+	}
+}
+
+func outcomeOf(kind engine.OutcomeKind) measure.Outcome {
+	switch kind {
+	case engine.OutcomeSuccess:
+		return measure.Succeeded
+	case engine.OutcomeFailure, engine.OutcomeFatal:
+		return measure.Failed
+	case engine.OutcomeLoss, engine.OutcomeCrash:
+		return measure.Lost
+	case engine.OutcomePreempt:
+		return measure.Preempted
+	case engine.OutcomeRelease, engine.OutcomeNone:
+	}
+	return measure.Released
+}
+
+func (l *Leader) measureCancel(j *engine.Job) {
+	at := l.draft.entry.Time
+	if le := l.leases.get(j.ID); le != nil && j.State == engine.Leased {
+		l.measureEnd(j, le, measure.Cancelled, 0)
+	} else if m := l.Measures(at); m != nil {
+		m.Dropped(jobOf(j), measure.Cancelled, at.Sub(readySince(j)))
+	}
+}
+
+// measureApplied counts what the entry in flight did. The books must still have the lanes' modes
+// from before it.
+func (l *Leader) measureApplied(a *engine.Applied) {
+	d := &l.draft
+	m := l.Measures(d.entry.Time)
+	if m == nil {
+		return
+	}
+	for i, f := range d.entry.Facts {
+		switch f := f.(type) {
+		case *engine.GrantFact:
+			if le := d.refs[i].lease; le != nil {
+				le.book.use.granting = 0
+			}
+		case *engine.SubmitFact:
+			lane := cell.Lane{Tenant: f.Tenant, Class: f.Class}
+			m.Submitted(measure.Job{Lane: lane, Operation: f.Spec.Operation, Sidelined: f.Spec.Sidelined})
+		case *engine.PolicyFact:
+			m.Promised(&f.Policy)
+		}
+	}
+	for _, j := range a.Woken {
+		if d.entry.Time.Sub(j.WakeAt) >= waitLoggedMin || j.Spec.Sidelined { // as addWoken has it
+			l.measureFound(j)
+		} else {
+			m.Ready(j.Lane.ID, d.entry.Time)
+		}
+	}
+	for _, j := range a.Expired {
+		m.Dropped(jobOf(j), measure.Expired, d.entry.Time.Sub(readySince(j)))
+	}
+	for _, j := range a.Imported {
+		l.measureFound(j)
+	}
+	for _, id := range a.Lanes {
+		if m.Watch(id); l.state.Lane(id).Mode == cell.ModeOpen && !here(l.book(id).mode) {
+			m.Arrived(id)
+		}
+	}
+}
+
+// sampler is the measures' view of a leader.
+type sampler struct{ l *Leader }
+
+func (s sampler) Objective(id cell.Lane) cell.Objective {
+	defaults := s.l.cfg.Measure.Objectives
+	if t := s.l.state.Tenant(id.Tenant); t != nil {
+		return t.Policy.Terms.Objective(id.Class, defaults)
+	}
+	return defaults[id.Class.Index()]
+}
+
+func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
+	l := s.l
+	lane := l.state.Lane(id)
+	if lane == nil {
+		return measure.LaneSample{Policy: &cell.TenantPolicy{}}
+	}
+	b := l.book(id)
+	running := time.Duration(cell.Instant(b.use.running)*now - b.use.began)
+	x := measure.LaneSample{
+		Policy: &lane.Tenant.Policy, OwnWorkers: l.tenantSessions[id.Tenant] > 0,
+		Running: int64(b.use.running), RunningFor: running / time.Duration(max(1, b.use.running)),
+		SlotTime: max(0, b.slotTime+running-b.use.sampled),
+		Moving: lane.Mode == cell.ModeStaged || lane.Mode == cell.ModeFenced ||
+			lane.Mode == cell.ModeOpen && lane.Tracked,
+	}
+	b.use.sampled += x.SlotTime
+	if !here(lane.Mode) {
+		x.Policy = &cell.TenantPolicy{Terms: x.Policy.Terms} // it has no claim on this cell
+		return x
+	}
+	if o := l.state.Organization(x.Policy.Organization); o != nil {
+		x.Organization = &o.Policy
+	}
+	_, x.Sidelined = lane.Sidelined()
+	x.Ready = max(0, lane.Count(engine.Ready)-x.Sidelined-int64(b.use.granting))
+	x.Delayed, x.Leased = lane.Count(engine.Delayed), lane.Count(engine.Leased)
+	if x.Ready > 0 {
+		x.Oldest, _ = l.longestWait(id)
+	}
+	if x.Oldest.Parts[cell.WaitNoWorker] > 0 {
+		x.Unoffered, x.Strange = l.sched.Unoffered(id)
+	}
+	return x
+}
+
+func (s sampler) Cell(now cell.Instant) measure.CellSample {
+	l := s.l
+	// Waits are read by the scheduler's clock, which stands still while nothing is sealed.
+	l.sched.Advance(now)
+	x := measure.CellSample{
+		Slots: l.liveSlots(now), SlotTime: l.sched.SlotTime(), ByUnit: l.cfg.Costing.ByUnit,
+		Silent: l.silentSlots(now),
+		Policy: func(id cell.TenantID) cell.TenantPolicy { return l.state.Tenant(id).Policy },
+	}
+	for i, c := range cell.Classes() {
+		x.Nominal[i] = l.sched.Use(c).Nominal
+	}
+	return x
+}
+
+// Credit returns what is left of a tenant's credit; false when it has none.
+func (l *Leader) Credit(now cell.Instant, id cell.TenantID) (cell.Cost, bool) {
+	if t := l.state.Tenant(id); t == nil || t.Policy.Credit.Max == 0 {
+		return 0, false
+	}
+	standing, ok := l.sched.ExplainTenant(now, id)
+	return standing.Lanes[0].Tree.Credit, ok
+}

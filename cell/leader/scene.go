@@ -1,0 +1,103 @@
+package leader
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/scene"
+)
+
+// scenePiece bounds the tenants, workers and leases of one step under the cell's lock.
+const scenePiece = 64
+
+// SceneReader describes the cell for a replay, piece by piece.
+type SceneReader struct {
+	Scene scene.Scene
+
+	l             *Leader
+	sessions      []*session // yet to be looked at
+	tenants       int        // looked at
+	organizations map[cell.OrganizationID]bool
+}
+
+// ReadScene begins to describe the cell. Call Step until it returns false.
+func (l *Leader) ReadScene(now cell.Instant) *SceneReader {
+	r := &SceneReader{l: l, organizations: map[cell.OrganizationID]bool{}, Scene: scene.Scene{
+		Time: now, Sched: l.cfg.Sched, ByUnit: l.cfg.Costing.ByUnit,
+		Objectives: l.cfg.Measure.Objectives,
+	}}
+	for _, s := range l.sessions { // order-free: a replay sorts workers and jobs
+		if s.offered && !s.private() && !s.gone(now) && !s.silent(now) {
+			r.sessions = append(r.sessions, s)
+		}
+	}
+	return r
+}
+
+// Step describes a little more, and reports whether there is more.
+func (r *SceneReader) Step() bool {
+	for work := 0; work < scenePiece; work++ {
+		switch {
+		case len(r.sessions) > 0:
+			work += len(r.sessions[0].held)
+			r.worker(r.sessions[0])
+			r.sessions = r.sessions[1:]
+		case r.tenants < r.l.state.TenantCount():
+			r.tenant(r.l.state.TenantAt(r.tenants))
+			r.tenants++
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+func (r *SceneReader) worker(s *session) {
+	r.Scene.AddWorkers(scene.Workers{
+		Operations: slices.Clone(s.operations), Group: s.group, Classes: s.classes,
+		Count: 1, Slots: s.slots,
+	})
+	for _, le := range s.held {
+		if j := r.l.state.Job(le.job); j != nil && le.began != 0 {
+			r.add(&r.Scene.Running, j.Lane.ID, j.Spec.Operation, 1, le.began)
+		}
+	}
+}
+
+func (r *SceneReader) tenant(t *engine.Tenant) {
+	r.Scene.SetPolicy(t.Policy)
+	parent := t.Policy.Organization
+	if o := r.l.state.Organization(parent); o != nil && !r.organizations[parent] {
+		r.organizations[parent] = true
+		r.Scene.Organizations = append(r.Scene.Organizations, o.Policy)
+	}
+	for _, c := range cell.Classes() {
+		lane := t.Lane(c)
+		_, sidelined := lane.Sidelined()
+		ready := lane.Count(engine.Ready) - sidelined
+		if !here(lane.Mode) || ready == 0 {
+			continue
+		}
+		oldest, _ := r.l.longestWait(lane.ID)
+		since, listed := r.Scene.Time.Add(-oldest.Parts.Total()), false
+		for op, n := range r.l.sched.Queues(lane.ID) {
+			r.add(&r.Scene.Queues, lane.ID, op, n, since)
+			listed = true
+		}
+		if !listed {
+			r.add(&r.Scene.Queues, lane.ID, "", ready, since)
+		}
+	}
+}
+
+func (r *SceneReader) add(
+	to *[]scene.Jobs, lane cell.Lane, op cell.Operation, n int64, since cell.Instant,
+) {
+	if len(*to) < scene.QueuesMax {
+		*to = append(*to, scene.Jobs{
+			Lane: lane, Operation: op, Count: n, Since: since,
+			Estimate: r.l.sched.Estimate(lane.Tenant, op).Mean,
+		})
+	}
+}

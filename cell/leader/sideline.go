@@ -1,0 +1,75 @@
+package leader
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// sideline puts a job that is beyond a rate or a quota into its lower lane. It returns why when the
+// feature level does not allow that, and a *cell.LimitError when the lower lane is full.
+func (l *Leader) sideline(b *book, f *engine.SubmitFact, why error) error {
+	lane := l.state.Lane(b.lane)
+	terms := &lane.Tenant.Policy.Terms
+	if l.Level() < cell.Level4 {
+		return why
+	}
+	held, _ := lane.Sidelined()
+	held += int64(b.sidelined)
+	bound := terms.Or(cell.TermSidelineJobsMax, l.cfg.SidelineJobsMax)
+	full := "the lower lane is full"
+	if held < bound && (!l.halfEmpty(lane, b, &f.Spec) || l.crowds(lane, b, &f.Spec)) {
+		bound, full = held, "the rest of the backlog is kept for jobs within the limits"
+	}
+	if held >= bound {
+		return &cell.LimitError{
+			Limit: "sideline_jobs_max", Scope: cell.ScopeLane, Value: held + 1, Bound: bound,
+			RetryAfter: time.Second, Remedy: fmt.Sprintf("%s, and %v", full, why),
+		}
+	}
+	f.Spec.Sidelined = true
+	return nil
+}
+
+// halfEmpty reports whether a lane could hold twice what it would with one more job. A tenant's
+// excess must not take the room of the jobs that it is entitled to.
+func (l *Leader) halfEmpty(lane *engine.Lane, b *book, spec *engine.Spec) bool {
+	job := growthOf(spec.Bytes(), spec.Key != "")
+	all := holds(lane)
+	all.add(b.growth)
+	all.add(job)
+	p := &lane.Tenant.Policy
+	overHalf := func(limit cell.Limit, n, bound int64) bool {
+		return bound > 0 && 2*n > bound && !p.Terms.Observes(limit)
+	}
+	if overHalf(cell.LimitBacklogJobs, all.jobs, p.BacklogJobsMax) ||
+		overHalf(cell.LimitBacklogBytes, all.bytes, p.BacklogBytesMax) {
+		return false
+	}
+	all.add(job)
+	all.keys *= job.keys
+	return l.checkRoom(b, all) == nil
+}
+
+// crowds reports whether one more sidelined job would take room that other tenants need. In a busy
+// cell such jobs never leave, so the excess of a few tenants would keep it full. A lane that holds
+// little may go on, so that one flood does not close everybody's lower lane.
+func (l *Leader) crowds(lane *engine.Lane, b *book, spec *engine.Spec) bool {
+	const little, littleUntil, othersUntil = 0.001, 0.8, 0.5 // parts of the backlog's room
+	own := holds(lane)
+	own.add(b.growth)
+	_, full := l.backlog(l.draft.cell)
+	if _, part := l.fills(own.jobs+1, own.bytes+spec.Bytes()); part <= little {
+		return full >= littleUntil
+	}
+	return full >= othersUntil
+}
+
+// explainSidelined says that a job which nothing of its own holds back waits for spare room.
+func explainSidelined(x *Explanation, staff staff) {
+	x.Reason, x.NextTime = ReasonSidelined, 0
+	x.Message = "it came beyond a rate or a quota and is sidelined: it starts when no other job " +
+		"wants a slot and none has to stay free; " + staff.text(x.Job.Spec.Operation)
+}

@@ -1,0 +1,63 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// waitLoggedMin is the shortest wait whose parts are logged. Nobody asks about shorter ones, and
+// in a healthy cell they are nearly all.
+const waitLoggedMin = 100 * time.Millisecond
+
+// logged returns what a grant's fact says of its wait.
+func (l *Leader) logged(w *cell.Wait) engine.Waited {
+	if l.Level() < cell.Level4 || w.Parts.Total() < waitLoggedMin {
+		return ""
+	}
+	return engine.PackWait(&w.Parts)
+}
+
+// addFound makes a job wait that became ready under another leader, or in another cell.
+func (l *Leader) addFound(j *engine.Job) error {
+	_, err := l.sched.Add(l.itemOf(j))
+	l.sched.Backdate(j.ID, readySince(j), cell.WaitUnknown)
+	return err
+}
+
+// addWoken makes a job wait whose delay is over. Timers are late by much only while nobody leads,
+// and in a lane that is not open.
+func (l *Leader) addWoken(j *engine.Job) error {
+	_, err := l.sched.Add(l.itemOf(j))
+	switch {
+	case l.state.Time().Sub(j.WakeAt) < waitLoggedMin:
+	case j.WakeAt < l.moves.opened:
+		l.sched.Backdate(j.ID, readySince(j), cell.WaitSuspended)
+	default:
+		l.sched.Backdate(j.ID, readySince(j), cell.WaitUnknown)
+	}
+	return err
+}
+
+// Waited returns the wait so far of a job that is ready, and of any other job the wait before its
+// last attempt, as far as that was logged. Call it after Explain, which brings the time up to date.
+func (l *Leader) Waited(j *engine.Job) cell.Wait {
+	if j.State != engine.Ready {
+		return cell.Wait{Parts: j.Lease.Waited.Parts()}
+	}
+	w, _ := l.sched.Waited(j.ID)
+	if l.tenantSessions[j.Lane.ID.Tenant] > 0 && l.staffFor(l.last, j).workers > 0 {
+		w.OnOwnWorkers()
+	}
+	return w
+}
+
+// longestWait returns the wait so far of a lane's oldest job; false when none waits.
+func (l *Leader) longestWait(lane cell.Lane) (cell.Wait, bool) {
+	w, ok := l.sched.LongestWait(lane)
+	if l.tenantSessions[lane.Tenant] > 0 {
+		w.OnOwnWorkers()
+	}
+	return w, ok
+}

@@ -1,0 +1,77 @@
+package cell
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Limit is one of a tenant's own limits that refuse, and that can be observed instead. Its number
+// is a bit of [TermObserve], so it never changes.
+type Limit uint8
+
+// The limits that can be observed.
+const (
+	LimitSubmitRate Limit = iota
+	LimitSubmitCostRate
+	LimitCallsInFlight
+	LimitQuota
+	LimitBacklogJobs
+	LimitBacklogBytes
+	LimitKeys
+	LimitPayloadBytes
+	LimitResultBytes
+	LimitRequestRate
+	LimitDeadline
+	limitsEnd
+
+	observeAll = 1<<limitsEnd - 1
+)
+
+// LimitNames returns the names that refusals give, in the order of the limits' numbers.
+func LimitNames() []string {
+	return []string{
+		"submit_rate", "submit_cost_rate", "calls_in_flight_max", "quota", "backlog_jobs_max",
+		"backlog_bytes_max", "keys_max", "payload_bytes_max", "result_bytes_max", "request_rate",
+		"deadline",
+	}
+}
+
+func (l Limit) String() string { return LimitNames()[l] }
+
+// Observes reports whether the limit only counts what it would have refused.
+func (ts Terms) Observes(l Limit) bool { return ts[TermObserve-1]&(1<<l) != 0 }
+
+func parseObserved(field, text string) (int64, error) {
+	switch text {
+	case "all":
+		return observeAll, nil
+	case "", "none":
+		return 0, nil
+	}
+	var set int64
+	for name := range strings.SplitSeq(text, ",") {
+		i := slices.Index(LimitNames(), strings.TrimSpace(name))
+		if i < 0 {
+			return 0, &FieldError{
+				Field: field, Problem: fmt.Sprintf("has %.40q, which cannot be observed", name),
+				Remedy: "use all, none, or some of " + strings.Join(LimitNames(), ", "),
+			}
+		}
+		set |= 1 << i
+	}
+	return set, nil
+}
+
+func formatObserved(set int64) string {
+	if set == observeAll {
+		return "all"
+	}
+	var names []string
+	for i, name := range LimitNames() {
+		if set&(1<<i) != 0 {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, ",")
+}

@@ -1,0 +1,285 @@
+package measure
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/DataDog/sketches-go/ddsketch/mapping"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Cell holds the measures of one leader.
+type Cell struct {
+	cfg    Config
+	source Source
+	bins   *mapping.CubicallyInterpolatedMapping
+	now    cell.Instant
+
+	byID    map[cell.TenantID]*tenant
+	tenants []*tenant
+	// historyBytesMax is the bound on each tenant's history. Rounds move it so that all fit.
+	historyBytesMax int
+
+	all        history // of all tenants, without operations
+	reasons    []string
+	summary    Summary
+	operations [2]map[cell.Operation]int // places in the summary
+	conditions conditions
+	situation  Situation
+	runs       [2]runMean
+	active     [2]int // lanes in the last round
+}
+
+// runMean is a moving average of the attempts that ended in a class.
+type runMean struct{ seconds, cost float64 }
+
+// The counters of a vector. Those that most spans have come first, where keys are shortest.
+const (
+	countSubmitted key = iota
+	countCost
+	countEstimateError
+	countDelivered // slot time in microseconds, like the next four
+	countOwed      // entitled and not delivered
+	countExcess    // delivered and not entitled
+	countReserved
+	countReservedOwed
+	countOutcome                                    // plus an Outcome
+	countOnTime  = countOutcome + key(OutcomeCount) // plus a Condition
+	countLate    = countOnTime + key(ConditionCount)
+	countPart    = countLate + key(ConditionCount)     // plus a cell.WaitPart; milliseconds
+	countRefused = countPart + key(cell.WaitPartCount) // plus a reason's number
+)
+
+const (
+	relativeError = 0.01
+	// reclaimOperation is the row of the cell's history whose waits are those of a class for the
+	// slots that it had lent.
+	reclaimOperation = 1
+	// runMemory is about how many attempts a moving average remembers.
+	runMemory = 16
+)
+
+// New returns empty measures for a valid configuration. previous is the time of the last log entry
+// of the leader before, 0 for none.
+func New(cfg Config, source Source, now, previous cell.Instant) *Cell {
+	bins, err := mapping.NewCubicallyInterpolatedMapping(relativeError)
+	if err != nil {
+		panic("measure: " + err.Error())
+	}
+	c := &Cell{
+		cfg: cfg, source: source, bins: bins, now: now, byID: map[cell.TenantID]*tenant{},
+		historyBytesMax: historyBytesMost, summary: Summary{Since: now, Sampled: now},
+	}
+	c.all.at = stepOf(now)
+	if previous != 0 {
+		c.summary.Gap, c.summary.Condition = max(1, now.Sub(previous)), Recovery
+		c.conditions.failed = now
+	}
+	for i := range c.summary.Classes {
+		class := &c.summary.Classes[i]
+		class.PeriodsMissed, class.TenantsBroken = byCause(), byCause()
+		for p := range cell.WaitPartCount {
+			class.WaitParts = append(class.WaitParts, Part{Name: cell.WaitPart(p).String()})
+		}
+		c.operations[i] = map[cell.Operation]int{}
+	}
+	return c
+}
+
+// Advance sets the time of the events that follow. It never goes back.
+func (c *Cell) Advance(now cell.Instant) {
+	c.now = max(c.now, now)
+	if at := stepOf(c.now); at != c.all.at {
+		c.all.close(at, cellHistoryBytes)
+		c.all.at = at
+	}
+}
+
+// Job says whose job an event is about.
+type Job struct {
+	Lane      cell.Lane
+	Operation cell.Operation
+	// Private says that it runs on its tenant's own worker.
+	Private bool
+	// Sidelined says that it has no objective.
+	Sidelined bool
+}
+
+// Watch makes rounds look at a lane until it has no jobs.
+func (c *Cell) Watch(id cell.Lane) { c.activity(c.tenant(id.Tenant), id) }
+
+// Promised takes in a tenant's new objectives.
+func (c *Cell) Promised(p *cell.TenantPolicy) {
+	t := c.byID[p.Tenant]
+	for i, class := range cell.Classes() {
+		if t != nil && t.lanes[i].activity != nil {
+			t.lanes[i].activity.objective = p.Terms.Objective(class, c.cfg.Objectives)
+		}
+	}
+}
+
+// Arrived says that a lane has come from another cell, which keeps what it measured.
+func (c *Cell) Arrived(id cell.Lane) {
+	c.Watch(id)
+	if h := &c.tenant(id.Tenant).history; len(h.closed) == 0 {
+		h.since = stepOf(c.now)
+	}
+}
+
+// Submitted counts a job that was accepted.
+func (c *Cell) Submitted(j Job) {
+	t := c.tenant(j.Lane.Tenant)
+	c.activity(t, j.Lane)
+	c.row(t, j).add(countSubmitted, 1)
+	c.class(j.Lane).Submitted++
+	if j.Sidelined {
+		c.class(j.Lane).SubmittedSidelined++
+	}
+}
+
+// Refused counts submissions that were refused. The caller checks that the tenant exists.
+func (c *Cell) Refused(j Job, reason string, jobs int64) {
+	if len(c.reasons) >= ReasonsMax && !slices.Contains(c.reasons, reason) {
+		reason = Other
+	}
+	i := slices.Index(c.reasons, reason)
+	if i < 0 {
+		i, c.reasons = len(c.reasons), append(c.reasons, reason)
+		for k := range c.summary.Classes {
+			class := &c.summary.Classes[k]
+			class.Refused = append(class.Refused, Count{Name: reason})
+		}
+	}
+	c.row(c.tenant(j.Lane.Tenant), j).add(countRefused+key(i), jobs)
+	c.class(j.Lane).Refused[i].Value += jobs
+}
+
+// Ready says that a job waits, and since when. A ready job that was not named here counts as late.
+func (c *Cell) Ready(id cell.Lane, since cell.Instant) {
+	c.activity(c.tenant(id.Tenant), id).enter(c.now, since)
+}
+
+// Started counts a job that was leased after a wait.
+func (c *Cell) Started(j Job, w *cell.Wait) {
+	t, waited := c.tenant(j.Lane.Tenant), w.Parts.Total()
+	r := c.row(t, j)
+	r.add(kindWait|c.bin(waited), 1)
+	for p, d := range &w.Parts {
+		if d > 0 {
+			r.add(countPart+key(p), d.Round(time.Millisecond).Milliseconds())
+			c.class(j.Lane).WaitParts[p].Seconds += d.Seconds()
+		}
+	}
+	c.operation(j, !j.Private).Wait.Add(waited)
+	c.activity(t, j.Lane).leave(c.now.Add(-waited))
+	c.judgeWait(t, j.Lane, r, waited, w)
+}
+
+// Dropped counts a job that was cancelled or expired. If it was waiting, and for longer than its
+// objective, it is late; one that left in time counts neither way.
+func (c *Cell) Dropped(j Job, o Outcome, waited time.Duration) {
+	t := c.tenant(j.Lane.Tenant)
+	r := c.row(t, j)
+	r.add(countOutcome+key(o), 1)
+	c.operation(j, false).Outcomes[o]++
+	if waited > c.activity(t, j.Lane).objective.Within && !j.Sidelined {
+		c.judgeWait(t, j.Lane, r, waited, nil)
+	}
+}
+
+// Attempt is an attempt that ended.
+type Attempt struct {
+	Outcome Outcome
+	Ran     time.Duration
+	// Cost is what it was charged in the end, and Estimate at its start; 0 when that is not known.
+	Cost, Estimate cell.Cost
+}
+
+// Ended counts an attempt that ended.
+func (c *Cell) Ended(j Job, x Attempt) {
+	t := c.tenant(j.Lane.Tenant)
+	r, op := c.row(t, j), c.operation(j, !j.Private)
+	r.add(countOutcome+key(x.Outcome), 1)
+	r.add(countCost, int64(x.Cost))
+	op.Outcomes[x.Outcome]++
+	op.Cost = cell.Cost(plus(int64(op.Cost), int64(x.Cost)))
+	if x.Outcome == Lost && !j.Private {
+		c.conditions.losses++
+	}
+	if x.Outcome != Succeeded && x.Outcome != Failed {
+		return // it did not run to its end
+	}
+	r.add(kindService|c.bin(x.Ran), 1)
+	op.Service.Add(x.Ran)
+	if x.Estimate > 0 {
+		off := int64(max(x.Cost-x.Estimate, x.Estimate-x.Cost))
+		r.add(countEstimateError, off)
+		op.EstimateError = cell.Cost(plus(int64(op.EstimateError), off))
+	}
+	if !j.Private {
+		mean := &c.runs[j.Lane.Class.Index()]
+		follow(&c.activity(t, j.Lane).run, x.Ran.Seconds())
+		follow(&mean.seconds, x.Ran.Seconds())
+		follow(&mean.cost, float64(x.Cost))
+	}
+}
+
+func follow(mean *float64, value float64) {
+	if *mean == 0 {
+		*mean = value
+	}
+	*mean += (value - *mean) / runMemory
+}
+
+// Reclaimed counts how long a class waited for a slot that it had lent.
+func (c *Cell) Reclaimed(class cell.Class, took time.Duration) {
+	c.summary.Classes[class.Index()].Reclaim.Add(took)
+	c.all.open.add(rowOf(reclaimOperation, class.Index())|kindWait|c.bin(took), 1)
+}
+
+// resolution is the shortest duration that sketches tell from none. Finer ones would fill most of
+// the bins, and matter to nobody.
+const resolution = 100 * time.Microsecond
+
+// bin returns a duration's bin: 0 for none. The others begin where no level joins them with it.
+func (c *Cell) bin(d time.Duration) key {
+	if d < resolution {
+		return 0
+	}
+	return key(binFirst + c.bins.Index(float64(d)/float64(resolution)))
+}
+
+const binFirst = 1 << levelMax
+
+func (c *Cell) class(id cell.Lane) *ClassSummary { return &c.summary.Classes[id.Class.Index()] }
+
+// operation returns a job's place in the summary. Only a name that one of the cell's own workers
+// offers is given a place of its own.
+func (c *Cell) operation(j Job, offered bool) *OperationSummary {
+	class, places, name := c.class(j.Lane), c.operations[j.Lane.Class.Index()], j.Operation
+	i, ok := places[name]
+	if !ok && (!offered || len(places) >= CellOperationsMax) {
+		name = Other
+		i, ok = places[name]
+	}
+	if !ok {
+		i = len(class.Operations)
+		class.Operations = append(class.Operations, OperationSummary{Name: strings.Clone(string(name))})
+		places[cell.Operation(class.Operations[i].Name)] = i
+	}
+	return &class.Operations[i]
+}
+
+// Summary returns the whole cell's measures, in a time that does not grow with its tenants.
+func (c *Cell) Summary() Summary {
+	s := c.summary
+	for i := range s.Classes {
+		x := &s.Classes[i]
+		x.Refused, x.WaitParts = slices.Clone(x.Refused), slices.Clone(x.WaitParts)
+		x.Operations, x.PeriodsMissed = slices.Clone(x.Operations), slices.Clone(x.PeriodsMissed)
+		x.TenantsBroken = slices.Clone(x.TenantsBroken)
+	}
+	return s
+}

@@ -1,0 +1,52 @@
+package measure
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Bounds of Config.Period.
+const (
+	PeriodMin = time.Second
+	PeriodMax = 24 * time.Hour
+)
+
+// Config says what is measured.
+type Config struct {
+	// Off switches measuring off.
+	Off bool
+	// Period is the time in which an objective is kept or missed. Periods are counted from the Unix
+	// epoch, so hours are those of UTC. Default 1 h.
+	Period time.Duration
+	// Objectives are those of tenants that have none, by cell.Class.Index.
+	Objectives [2]cell.Objective
+	// DetailBytes is the memory that busy tenants share for finer histories, beyond the 1 KiB that
+	// each active tenant has. Default 32 MiB: full detail for 2,000 tenants that never pause.
+	DetailBytes int64
+}
+
+// DefaultConfig returns the defaults.
+func DefaultConfig() Config {
+	return Config{Period: time.Hour, Objectives: cell.DefaultObjectives(), DetailBytes: 32 << 20}
+}
+
+// Validate returns all faults of c together, and nil when there are none.
+func (c Config) Validate() error {
+	var errs []error
+	if c.Period < PeriodMin || c.Period > PeriodMax {
+		errs = append(errs, fmt.Errorf("objective period is %v: give 1s to 24h", c.Period))
+	}
+	for i, o := range c.Objectives {
+		if o.PPM <= 0 || o.Percent() > 100 || o.Within <= 0 {
+			errs = append(errs, fmt.Errorf("the default objective of %v is %v: give one like 95%%,1m",
+				cell.Classes()[i], o))
+		}
+	}
+	if c.DetailBytes < 0 {
+		errs = append(errs, fmt.Errorf("measure detail is %d bytes: give 0 or more", c.DetailBytes))
+	}
+	return errors.Join(errs...)
+}

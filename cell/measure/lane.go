@@ -1,0 +1,267 @@
+package measure
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+const (
+	// MissedMax bounds the missed periods that a lane remembers one by one.
+	MissedMax = 24
+
+	// "Now" is the last recentLength, or one period if that is shorter, in recentSlices slices.
+	recentLength = 5 * time.Minute
+	recentSlices = 5
+	// cohortsPerObjective is how finely the ages of waiting jobs are known: a job is counted as
+	// overdue at most this part of its objective after it is.
+	cohortsPerObjective = 8
+)
+
+// lane is where a tenant stands with its objective in a class.
+type lane struct {
+	activity     *activity // nil when it had no jobs lately
+	trouble      *trouble  // nil when no job was ever late
+	onTime, late int64     // in the period
+	period       uint32
+	kept         uint32 // periods
+}
+
+// activity is what a lane has while it has jobs, and for recentLength after.
+type activity struct {
+	objective cell.Objective
+	// young counts the waiting jobs that are not overdue yet; all other ready jobs are. Counting
+	// these needs no record for each job, and an error ends when its cohort ages.
+	young []cohort
+	aged  cell.Instant // the end of the last cohort that was dropped from young
+
+	recent [recentSlices]slice // the newest first
+	slice  int64               // the number of the newest
+	busy   cell.Instant        // when it last had a job
+
+	run  float64 // seconds that its attempts take, a moving average
+	used float64 // slots, a moving average
+
+	// As of the last round.
+	ready, overdue  int64
+	oldest          time.Duration
+	slots, entitled float32
+	noisy, moving   bool
+}
+
+// cohort is the jobs that became ready shortly before a time.
+type cohort struct {
+	end  cell.Instant
+	jobs int64
+}
+
+// slice is the waits that ended in one part of "now".
+type slice struct {
+	onTime, late uint32
+	longest      float32 // seconds
+	cause        cause.Cause
+	condition    Condition
+}
+
+// trouble is what is known of a lane's late jobs.
+type trouble struct {
+	evidence *cause.Evidence // of the late jobs since the last round
+	unjudged int64           // how many they are
+	lastLate cell.Instant    // the last round that saw one
+	// Since the lane was last calm: the late waits that no incident has counted, and the cause of
+	// its backlog if that is its own doing.
+	uncounted int64
+	own       cause.Cause
+	// latest is the verdict of the newest slice that has one. Its neighbour stays until another
+	// is named, for the older slices.
+	latest        cause.Verdict
+	slice, period cause.Tally
+	conditions    [ConditionCount]float32 // weighed like period
+	periodsMissed uint32
+	missed        []Attainment
+}
+
+func (l *lane) troubled() *trouble {
+	if l.trouble == nil {
+		l.trouble = &trouble{}
+	}
+	return l.trouble
+}
+
+func (c *Cell) period() uint32 { return uint32(c.now / cell.Instant(c.cfg.Period)) }
+
+func (c *Cell) sliceLength() cell.Instant {
+	return cell.Instant(min(c.cfg.Period, recentLength) / recentSlices)
+}
+
+// activity returns a lane's activity for an event.
+func (c *Cell) activity(t *tenant, id cell.Lane) *activity {
+	l := &t.lanes[id.Class.Index()]
+	if l.activity == nil {
+		l.activity = &activity{objective: c.source.Objective(id)}
+	}
+	l.activity.busy = c.now
+	return l.activity
+}
+
+// slide moves an active lane's slices up to now, and returns the newest.
+func (c *Cell) slide(l *lane) *slice {
+	a, now := l.activity, int64(c.now/c.sliceLength())
+	if passed := min(now-a.slice, recentSlices); passed > 0 {
+		copy(a.recent[passed:], a.recent[:])
+		clear(a.recent[:passed])
+		a.slice = now
+		if l.trouble != nil {
+			l.trouble.slice = cause.Tally{}
+		}
+	}
+	return &a.recent[0]
+}
+
+func (a *activity) cohortOf(since cell.Instant) (end cell.Instant, i int) {
+	width := max(1, cell.Instant(a.objective.Within/cohortsPerObjective))
+	end = (since/width + 1) * width
+	return end, slices.IndexFunc(a.young, func(c cohort) bool { return c.end == end })
+}
+
+func (a *activity) enter(now, since cell.Instant) {
+	if end, i := a.cohortOf(min(now, since)); i >= 0 {
+		a.young[i].jobs++
+	} else {
+		a.young = append(a.young, cohort{end, 1})
+		a.countYoung(now)
+	}
+}
+
+func (a *activity) leave(since cell.Instant) {
+	if _, i := a.cohortOf(since); i >= 0 {
+		if a.young[i].jobs--; a.young[i].jobs == 0 {
+			a.young = slices.Delete(a.young, i, i+1)
+		}
+	}
+}
+
+// countYoung drops the cohorts that are overdue, and returns the jobs in the others.
+func (a *activity) countYoung(now cell.Instant) (jobs int64) {
+	young := a.young[:0]
+	for _, c := range a.young {
+		if now.Sub(c.end) >= a.objective.Within {
+			a.aged = max(a.aged, c.end)
+		} else {
+			young, jobs = append(young, c), jobs+c.jobs
+		}
+	}
+	a.young = young
+	return jobs
+}
+
+// setWaiting takes in how many jobs are ready. oldest may be too short in a large lane.
+func (a *activity) setWaiting(now cell.Instant, ready int64, oldest time.Duration) {
+	within := a.objective.Within
+	a.ready, a.oldest, a.overdue = ready, oldest, max(0, ready-a.countYoung(now))
+	switch {
+	case oldest > within:
+		a.overdue = max(1, a.overdue)
+	case a.aged != 0 && now.Sub(a.aged) < within:
+		a.overdue = 0 // they were overdue by a shorter objective
+	case a.overdue > 0:
+		a.oldest = within
+	}
+}
+
+func (c *Cell) conditionOf(a *activity) Condition {
+	if a.moving {
+		return Migration
+	}
+	return c.summary.Condition
+}
+
+// judgeWait counts a wait that ended against the objective. w is nil when its parts are not known.
+func (c *Cell) judgeWait(t *tenant, id cell.Lane, r row, waited time.Duration, w *cell.Wait) {
+	l := &t.lanes[id.Class.Index()]
+	a, s := l.activity, c.slide(l)
+	condition := c.conditionOf(a)
+	s.longest = max(s.longest, float32(waited.Seconds()))
+	if waited <= a.objective.Within {
+		l.onTime++
+		s.onTime++
+		r.add(countOnTime+key(condition), 1)
+		c.class(id).OnTime[condition]++
+		return
+	}
+	l.late++
+	s.late++
+	a.overdue = max(0, a.overdue-1) // or it would count twice until the next round
+	r.add(countLate+key(condition), 1)
+	c.class(id).Late[condition]++
+	x := l.troubled()
+	x.unjudged++
+	if s.late == 1 && s.cause == cause.Unknown {
+		s.cause, s.condition = x.latest.Cause, condition // until the next round
+	}
+	if w != nil {
+		x.witness(w, a.objective.Within)
+	}
+}
+
+func (x *trouble) witness(w *cell.Wait, within time.Duration) {
+	if x.evidence == nil {
+		x.evidence = &cause.Evidence{}
+	}
+	x.evidence.Add(w, within)
+}
+
+// blame counts a round's verdict about so many late jobs of an active lane.
+func (c *Cell) blame(l *lane, v cause.Verdict, jobs int64) {
+	x, s := l.troubled(), c.slide(l)
+	condition := c.conditionOf(l.activity)
+	if v.Cause == cause.Move {
+		condition = Migration
+	}
+	if x.latest.Cause == cause.Unknown {
+		x.slice = cause.Tally{} // the first known cause counts at once, before an alert fires
+	}
+	x.slice.Add(v, jobs)
+	x.period.Add(v, jobs)
+	x.conditions[condition] += float32(jobs)
+	most := x.slice.Verdict()
+	s.cause, s.condition, x.latest.Cause = most.Cause, condition, most.Cause
+	if most.Cause == cause.Neighbour {
+		x.latest = most
+	}
+}
+
+// endPeriod closes a lane's period if its time is over. Only rounds do that, after they have
+// judged its last jobs. A job that still waits is late in every period that it is overdue in.
+func (c *Cell) endPeriod(l *lane, id cell.Lane) {
+	if l.period == c.period() {
+		return
+	}
+	switch ended := c.standing(l, id).Period; {
+	case ended.Broken:
+		x := l.troubled()
+		if len(x.missed) == MissedMax {
+			x.missed = slices.Delete(x.missed, 0, 1)
+		}
+		x.missed = append(x.missed, ended)
+		x.periodsMissed++
+		c.class(id).PeriodsMissed[ended.Cause].Value++
+	case ended.OnTime > 0:
+		l.kept++
+		c.class(id).PeriodsKept++
+	}
+	l.period, l.onTime, l.late = c.period(), 0, 0
+	if x := l.trouble; x != nil {
+		x.period, x.conditions = cause.Tally{}, [ConditionCount]float32{}
+	}
+}
+
+func byCause() []Count {
+	counts := make([]Count, cause.Count)
+	for i := range counts {
+		counts[i].Name = cause.Cause(i).String()
+	}
+	return counts
+}

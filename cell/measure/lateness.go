@@ -1,0 +1,42 @@
+package measure
+
+import (
+	"iter"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+// Late is a lane that had late jobs in a round.
+type Late struct {
+	Lane cell.Lane
+	cause.Verdict
+	Jobs, Overdue int64 // Jobs includes Overdue
+	PPM           int64 // of its objective
+	Oldest        time.Duration
+	Short         bool // it held less than its reservation
+}
+
+// Late returns the lanes that had late jobs. Call it after Decide; it may run beside events.
+func (r *Round) Late() iter.Seq[Late] {
+	return func(yield func(Late) bool) {
+		for i, class := range cell.Classes() {
+			for _, x := range r.classes[i].looks {
+				if x.late == 0 {
+					continue
+				}
+				// Slots stand empty for a moment between two jobs; that is no broken promise.
+				const enough = 0.9
+				due := min(float64(x.claim.Reservation)/r.classes[i].slotCost, x.demand)
+				if !yield(Late{
+					Lane: cell.Lane{Tenant: x.tenant.id, Class: class}, Verdict: x.verdict,
+					Jobs: x.late, Overdue: x.overdue, PPM: x.ppm, Oldest: x.oldest,
+					Short: !x.limited && max(x.used, x.slots) < enough*due,
+				}) {
+					return
+				}
+			}
+		}
+	}
+}

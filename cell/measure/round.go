@@ -1,0 +1,325 @@
+package measure
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/allocate"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+// Source is what the measures ask the leader.
+type Source interface {
+	Objective(cell.Lane) cell.Objective
+	Lane(now cell.Instant, id cell.Lane) LaneSample
+	Cell(now cell.Instant) CellSample
+}
+
+// LaneSample is a lane at one moment. A lane that another cell serves has no jobs.
+type LaneSample struct {
+	Policy                 *cell.TenantPolicy
+	Organization           *cell.OrganizationPolicy // nil for none
+	Ready, Delayed, Leased int64
+	// Sidelined jobs wait too, and are not among the ready ones.
+	Sidelined  int64
+	Oldest     cell.Wait     // of the job that has waited longest, so far
+	Running    int64         // slots that its jobs run in
+	RunningFor time.Duration // on average, so far
+	SlotTime   time.Duration // since its last sample
+	OwnWorkers bool          // the tenant has workers of its own
+	Moving     bool
+	// Unoffered is an operation that it waits for and no worker offers. Strange says that it looks
+	// misspelt.
+	Unoffered cell.Operation
+	Strange   bool
+}
+
+// CellSample is a cell at one moment.
+type CellSample struct {
+	Slots    int64
+	Nominal  [2]int64 // by cell.Class.Index
+	SlotTime cell.SlotTime
+	ByUnit   bool // cost is not slot time
+	// Silent are the slots of workers that seem to have died, whose leases have yet to end.
+	Silent int64
+	// Policy returns that of a tenant that has measures. It may be nil.
+	Policy func(cell.TenantID) cell.TenantPolicy
+}
+
+const (
+	// pieceTenants bounds the tenants of one step under the cell's lock. Packing pieceBytes of a
+	// history counts as one more, and so does looking through pieceJobs waiting jobs.
+	pieceTenants, pieceBytes, pieceJobs = 64, 128, 32
+	// useSpan is about how far the average of a lane's slots reaches back.
+	useSpan = 10 * time.Second
+)
+
+// Round is one look at every tenant. Call Prepare, Collect until it returns false, Decide, and
+// Apply until it returns false. Only Prepare and Decide may run beside events; those may come
+// between any two calls. One round runs at a time.
+type Round struct {
+	c       *Cell
+	began   cell.Instant
+	elapsed float64 // seconds since the round before began
+	cell    CellSample
+	lost    float64
+	classes [2]classRound
+	signs   signs
+	seen    sighting
+
+	collected, applied int
+	bytes              int64
+	largest            int // history
+}
+
+// classRound is one class in a round.
+type classRound struct {
+	looks         []*look
+	expected      int    // lanes
+	spare         []look // allocated by Prepare
+	organizations map[cell.OrganizationID]allocate.Organization
+	slotCost      float64 // what a slot is charged in a second
+	gauges        Gauges
+}
+
+// look is an active lane in a round. Its amounts are slots.
+type look struct {
+	tenant *tenant
+	claim  allocate.Claim
+	oldest time.Duration
+	// slots is since the last round, used a moving average, need what would keep its objective.
+	slots, used, need float64
+	backlog           float64 // slot-seconds
+	limited, unserved bool    // its oldest job waits for its own limits or workers; for any worker
+	evidence          *cause.Evidence
+	late              int64
+	overdue, ppm      int64
+	wasLate           bool // in the round before
+	run               time.Duration
+	unoffered         cell.Operation
+	strange           bool
+
+	// What Decide adds.
+	verdict cause.Verdict
+	flood   bool
+	// catchingUp says that the verdict is of what left the backlog, which may be over.
+	catchingUp bool
+	owed       float64 // its fair share less what it used
+	demand     float64
+}
+
+// BeginRound begins a round at the time last given to Advance.
+func (c *Cell) BeginRound() *Round {
+	r := &Round{c: c, began: c.now, cell: c.source.Cell(c.now)}
+	r.elapsed = max(time.Millisecond, c.now.Sub(c.summary.Sampled)).Seconds()
+	r.lost = c.conditions.lostPart(r.cell.SlotTime, r.elapsed)
+	r.lost = max(r.lost, float64(r.cell.Silent)/float64(max(1, r.cell.Slots)))
+	for i := range r.classes {
+		x := &r.classes[i]
+		x.expected = c.active[i] + c.active[i]/16
+		x.organizations = map[cell.OrganizationID]allocate.Organization{}
+		x.gauges.TenantsBroken, x.slotCost = byCause(), 1e6
+		if mean := c.runs[i]; r.cell.ByUnit && mean.seconds > 0 {
+			x.slotCost = max(1, mean.cost/mean.seconds)
+		}
+	}
+	return r
+}
+
+// Prepare allocates what Collect is likely to need. Whoever allocates may be made to help the
+// garbage collector, which must not happen under the cell's lock.
+func (r *Round) Prepare() {
+	for i := range r.classes {
+		x := &r.classes[i]
+		x.looks, x.spare = make([]*look, 0, x.expected), make([]look, x.expected)
+	}
+}
+
+// add returns an empty look at one more lane.
+func (x *classRound) add() *look {
+	if len(x.spare) == 0 {
+		x.spare = make([]look, 1)
+	}
+	l := &x.spare[0]
+	x.looks, x.spare = append(x.looks, l), x.spare[1:]
+	return l
+}
+
+// Sample runs a whole round at once, for callers that hold no lock.
+func (c *Cell) Sample(now cell.Instant) {
+	c.Advance(now)
+	r := c.BeginRound()
+	r.Prepare()
+	for r.Collect() {
+	}
+	r.Decide()
+	for r.Apply() {
+	}
+}
+
+// Collect looks at a few more tenants, and reports whether there are more.
+func (r *Round) Collect() bool {
+	c := r.c
+	for work := 0; work < pieceTenants && r.collected < len(c.tenants); work++ {
+		t := c.tenants[r.collected]
+		h := &t.history
+		if c.all.at-h.at > day && t.lanes[0].activity == nil && t.lanes[1].activity == nil {
+			last := len(c.tenants) - 1
+			c.tenants[r.collected], c.tenants[last] = c.tenants[last], nil
+			c.tenants = c.tenants[:last]
+			delete(c.byID, t.id)
+			continue
+		}
+		if h.untidy || len(h.open) > 0 && h.at != c.all.at || len(h.closed) > c.historyBytesMax*17/16 {
+			work += h.bytes() / pieceBytes
+			c.pack(t)
+		}
+		for _, class := range cell.Classes() {
+			work += r.collectLane(t, cell.Lane{Tenant: t.id, Class: class})
+		}
+		r.bytes, r.largest = r.bytes+t.bytes(), max(r.largest, len(h.closed))
+		r.collected++
+	}
+	return r.collected < len(c.tenants)
+}
+
+// collectLane returns how much more work it was than an idle lane.
+func (r *Round) collectLane(t *tenant, id cell.Lane) int {
+	c, l, class := r.c, &t.lanes[id.Class.Index()], &r.classes[id.Class.Index()]
+	a := l.activity
+	if a == nil {
+		r.count(l, id, nil)
+		return 0
+	}
+	s := c.source.Lane(c.now, id)
+	a.objective, a.moving = s.Policy.Terms.Objective(id.Class, c.cfg.Objectives), s.Moving
+	wasLate := a.oldest > a.objective.Within
+	a.setWaiting(c.now, s.Ready, s.Oldest.Parts.Total())
+	if s.Ready+s.Sidelined+s.Delayed+s.Leased+s.Running > 0 || s.Moving {
+		a.busy = c.now
+	}
+	x := class.add()
+	*x = look{tenant: t, oldest: a.oldest, wasLate: wasLate, slots: s.SlotTime.Seconds() / r.elapsed}
+	a.used += (x.slots - a.used) * (1 - math.Exp(-r.elapsed/useSpan.Seconds()))
+	x.used, x.claim = a.used, class.claim(id, &s)
+	// A job of which nothing is known counts as one of a second.
+	run := cmp.Or(max(a.run, s.RunningFor.Seconds()), c.runs[id.Class.Index()].seconds, 1)
+	x.estimate(&s, run, a.objective.Within, class.slotCost, r.cell.Slots)
+	x.run = time.Duration(run * float64(time.Second))
+	x.unoffered, x.strange = s.Unoffered, s.Strange && r.cell.Slots > 0
+	if a.overdue > 0 {
+		l.troubled().witness(&s.Oldest, a.objective.Within)
+	}
+	if tr := l.trouble; tr != nil {
+		// Late jobs that expired left no evidence: for them the last verdict stands.
+		x.evidence, x.late, x.verdict = tr.evidence, tr.unjudged+a.overdue, tr.latest
+		x.overdue, x.ppm = a.overdue, a.objective.PPM
+		tr.evidence, tr.unjudged = nil, 0
+	}
+	g := &class.gauges
+	g.Ready, g.Delayed, g.Leased = g.Ready+s.Ready, g.Delayed+s.Delayed, g.Leased+s.Leased
+	g.Sidelined += s.Sidelined
+	g.SlotsUsed += s.Running
+	r.signs.moving = r.signs.moving || s.Moving
+	return int(min(s.Ready/pieceJobs, pieceTenants/8))
+}
+
+// Apply takes what was decided to a few more lanes, and reports whether there are more.
+func (r *Round) Apply() bool {
+	c := r.c
+	if r.applied == 0 {
+		c.summary.Condition = c.conditions.next(c.now, c.cfg.Period, r.signs, r.lost)
+	}
+	first, second := r.classes[0].looks, r.classes[1].looks
+	for end := r.applied + pieceTenants; r.applied < len(first)+len(second); r.applied++ {
+		switch {
+		case r.applied == end:
+			return true
+		case r.applied < len(first):
+			r.applyLane(first[r.applied], cell.ClassInteractive)
+		default:
+			r.applyLane(second[r.applied-len(first)], cell.ClassBatch)
+		}
+	}
+	s := &c.summary
+	s.Sampled, s.Slots, s.Tenants = r.began, r.cell.Slots, int64(len(c.tenants))
+	s.Bytes = r.bytes + int64(c.all.bytes())
+	for i := range s.Classes {
+		s.Classes[i].Gauges, c.active[i] = r.classes[i].gauges, len(r.classes[i].looks)
+	}
+	r.conclude()
+	c.fit(r.bytes, r.largest)
+	return false
+}
+
+func (r *Round) applyLane(x *look, class cell.Class) {
+	c, id := r.c, cell.Lane{Tenant: x.tenant.id, Class: class}
+	l, g := &x.tenant.lanes[class.Index()], &r.classes[class.Index()].gauges
+	a := l.activity
+	// A lane that gets nothing takes nothing from others, however much it asks for.
+	a.noisy = x.flood && x.slots > 0 && !x.unserved
+	a.slots, a.entitled = float32(x.slots), float32(max(0, x.slots+x.owed))
+	if x.late > 0 {
+		c.blame(l, x.verdict, x.late)
+	}
+	r.countShare(x, id)
+	r.count(l, id, x)
+	g.Overdue += a.overdue
+	g.OldestWait = max(g.OldestWait, x.oldest)
+	if a.noisy {
+		g.TenantsNoisy++
+	} else if !x.limited {
+		g.OldestQuietWait = max(g.OldestQuietWait, x.oldest)
+	}
+	if r.began.Sub(a.busy) > recentLength {
+		if l.activity = nil; l.trouble != nil {
+			l.trouble.latest = cause.Verdict{}
+		}
+	}
+}
+
+// countShare adds what a lane got and was owed since the last round to the histories.
+func (r *Round) countShare(x *look, id cell.Lane) {
+	if x.slots == 0 && x.backlog == 0 {
+		return
+	}
+	reservation := float64(x.claim.Reservation) / r.classes[id.Class.Index()].slotCost
+	reserved, short := min(reservation, x.slots), 0.0
+	sums := r.c.row(x.tenant, Job{Lane: id})
+	add := func(k key, slots float64) { sums.add(k, int64(math.Round(slots*r.elapsed*1e6))) }
+	if !x.limited {
+		short = max(0, min(reservation, x.demand)-max(x.used, x.slots))
+	}
+	add(countDelivered, x.slots)
+	add(countOwed, x.owed)
+	add(countExcess, min(-x.owed, x.slots))
+	add(countReserved, reserved)
+	add(countReservedOwed, short)
+	r.c.class(id).ReservationDelivered += reserved * r.elapsed
+	r.c.class(id).ReservationDue += (reserved + short) * r.elapsed
+}
+
+// count ends a lane's period if it is over, and adds the lane to the views of its class. x is nil
+// for a lane that is not active.
+func (r *Round) count(l *lane, id cell.Lane, x *look) {
+	r.c.endPeriod(l, id)
+	g := &r.classes[id.Class.Index()].gauges
+	if l.activity == nil && l.late == 0 { // most lanes of a large cell: kept by any objective
+		g.Period.add(&Attainment{OnTime: l.onTime})
+		return
+	}
+	s := r.c.standing(l, id)
+	if x != nil {
+		r.sight(l, x, &s)
+	}
+	g.Now.add(&s.Now)
+	g.Period.add(&s.Period)
+	if s.Now.OnTime+s.Now.Late+s.Ready > 0 {
+		g.TenantsActive++
+	}
+	if s.Now.Broken {
+		g.TenantsBroken[s.Now.Cause].Value++
+	}
+}

@@ -1,0 +1,158 @@
+package measure
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/allocate"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+// claim copies what a lane is promised, for Decide runs without the lock.
+func (x *classRound) claim(id cell.Lane, s *LaneSample) allocate.Claim {
+	p, i := s.Policy, id.Class.Index()
+	claim := allocate.Claim{
+		Name: string(id.Tenant), Reservation: p.Reservation[i], Limit: p.Limit, Weight: p.Weight,
+	}
+	if o := s.Organization; o != nil {
+		claim.Organization = string(o.Organization)
+		x.organizations[o.Organization] = allocate.Organization{
+			Name: claim.Organization, Reservation: o.Reservation[i], Limit: o.Limit, Weight: o.Weight,
+		}
+	}
+	return claim
+}
+
+// estimate works out a lane's backlog and its need: the slots that it uses, and those that would
+// start its backlog within the objective. run is how many seconds one of its jobs takes.
+func (x *look) estimate(
+	s *LaneSample, run float64, within time.Duration, slotCost float64, cellSlots int64,
+) {
+	p := &s.Oldest.Parts
+	own := p[cell.WaitPaused] + p[cell.WaitKey] + p[cell.WaitRunningCap] + p[cell.WaitStartRate] +
+		p[cell.WaitLimit] + p[cell.WaitOrganizationLimit]
+	half := (p.Total() - p[cell.WaitUnknown]) / 2
+	x.limited = own > half || s.OwnWorkers
+	// The past of a wait stays in its parts, so a lane that runs is not taken for unserved.
+	x.unserved = p[cell.WaitNoWorker] > half && x.slots == 0
+	x.need = max(x.used, x.slots)
+	switch {
+	case x.limited: // more slots would start none of its jobs
+		return
+	case x.unserved && cellSlots > 0: // nor would more of the workers that there are
+		x.need++
+		return
+	}
+	x.backlog = float64(s.Ready) * run
+	x.need += min(float64(s.Ready), x.backlog/within.Seconds())
+	if most := s.Policy.RunningMax; most > 0 {
+		x.need = min(x.need, float64(most))
+	}
+	if limit := s.Policy.Limit; limit > 0 {
+		x.need = min(x.need, float64(limit)/slotCost)
+	}
+}
+
+// Decide works out shares, causes and the slots that are wanted. It touches only what Collect has
+// copied, and takes as long as sorting the active lanes.
+func (r *Round) Decide() {
+	var floods [2]int64
+	spare := r.cell.Slots
+	for i := range r.classes {
+		class, other := &r.classes[i], &r.classes[1-i].gauges
+		g, nominal := &class.gauges, r.cell.Nominal
+		g.SlotsNominal = nominal[i]
+		g.SlotsLent = max(0, min(nominal[i]-g.SlotsUsed, other.SlotsUsed-nominal[1-i]))
+		other.SlotsBorrowed = g.SlotsLent
+		class.divide(r.lost, r.lent(i))
+		for _, x := range class.looks {
+			if x.catchingUp {
+				r.signs.short = r.signs.short || !x.verdict.Cause.Own()
+			} else if x.late > 0 {
+				r.signs.note(x.verdict.Cause, r.cell.Slots)
+			}
+		}
+		g.SlotsWanted, floods[i] = class.wanted()
+		spare -= g.SlotsWanted
+	}
+	// A flood keeps the slots that there are, so that workers are not stopped under it.
+	for i := range r.classes {
+		kept := max(0, min(spare, floods[i]))
+		r.classes[i].gauges.SlotsWanted += kept
+		spare -= kept
+	}
+}
+
+// lent returns how many of a class's own slots the other uses. While that one fills its own, it is
+// all that this one has not used on average, so that the two add up while slots change sides.
+func (r *Round) lent(class int) float64 {
+	own, other := &r.classes[class], &r.classes[1-class].gauges
+	if own.gauges.SlotsLent == 0 && (other.Ready == 0 || other.SlotsUsed < r.cell.Nominal[1-class]) {
+		return 0
+	}
+	idle := float64(r.cell.Nominal[class])
+	for _, x := range own.looks {
+		idle -= x.used
+	}
+	return max(0, idle)
+}
+
+// divide gives each lane its fair share of what the class used, and a verdict if it is late.
+func (x *classRound) divide(lost, lent float64) {
+	if !slices.ContainsFunc(x.looks, func(l *look) bool { return l.backlog > 0 || l.late > 0 }) {
+		return // everybody got what it asked for
+	}
+	class := cause.Class{Span: useSpan, Lost: lost, Lanes: make([]cause.Lane, len(x.looks))}
+	class.Lent = cell.Rate(min(lent*x.slotCost, float64(cell.RateMax)))
+	for i, l := range x.looks {
+		class.Lanes[i] = cause.Lane{
+			Claim: l.claim, Used: cell.Rate(min(l.used*x.slotCost, float64(cell.RateMax))),
+			Backlog: cell.Cost(min(l.backlog*x.slotCost, math.MaxInt64/2)), Oldest: l.oldest,
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(x.organizations)) {
+		class.Organizations = append(class.Organizations, x.organizations[id])
+	}
+	d, err := cause.Divide(class)
+	if err != nil {
+		return // policies changed while they were collected; the next round has them whole
+	}
+	for i, l := range x.looks {
+		l.flood, l.demand = d.Noisy(i), float64(d.Claims[i].Demand)/x.slotCost
+		l.owed = float64(d.Shares[i].Final-class.Lanes[i].Used) / x.slotCost
+		switch {
+		case l.evidence == nil:
+		case l.wasLate && d.CatchingUp(i, l.evidence, l.verdict.Cause):
+			l.catchingUp, l.flood = true, l.flood && l.verdict.Cause.Own()
+		default:
+			l.verdict = d.Verdict(i, l.evidence)
+		}
+		if l.verdict.Cause == cause.NoWorker && l.strange {
+			l.verdict.Cause = cause.UnknownOperation
+		}
+	}
+}
+
+// wanted returns the slots that would keep the objectives of the class, and how many more its
+// floods could use. A flood counts for its reservation and for as much as the neediest other lane,
+// one slot at least.
+func (x *classRound) wanted() (slots, floods int64) {
+	ordinary := 1.0
+	for _, l := range x.looks {
+		if !l.flood {
+			ordinary = max(ordinary, l.need)
+		}
+	}
+	var counted, all float64
+	for _, l := range x.looks {
+		all += l.need
+		counted += min(l.need, float64(l.claim.Reservation)/x.slotCost+ordinary)
+	}
+	const noise = 0.01 // of moving averages, which never quite reach zero
+	work := x.gauges.Ready + x.gauges.Sidelined + x.gauges.SlotsUsed
+	slots = max(int64(math.Ceil(counted-noise)), min(1, work))
+	return slots, int64(math.Ceil(all-noise)) - slots
+}

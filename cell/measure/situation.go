@@ -1,0 +1,265 @@
+package measure
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+)
+
+const (
+	// PartiesMax bounds each list of lanes in a Situation.
+	PartiesMax = 10
+	// IncidentsMax bounds its incidents.
+	IncidentsMax = 20
+
+	// A lane is harmed until none of its jobs has been late for calmPromises times its promise,
+	// within these bounds. Its objective stays broken for longer, which would hide a remedy's effect.
+	calmPromises     = 3
+	calmMin, calmMax = 3 * time.Second, 30 * time.Second
+	// relapseMax is how soon harm has to come back to be the same incident.
+	relapseMax = time.Minute
+	// leadMax bounds how long before the first late job an incident's onset is.
+	leadMax = time.Hour
+)
+
+// Situation is who is late in a cell and who holds its slots, as of the last round. Its size does
+// not grow with the tenants. Its lists of lanes are never changed.
+type Situation struct {
+	Incidents []Incident // the earliest first
+	Nearest   []Party    // to a broken promise
+	OwnDoing  []Party
+
+	victims bool // some lane is harmed that was not late by its own doing before
+}
+
+// Party is a lane in a Situation.
+type Party struct {
+	Standing
+
+	Run       time.Duration  // of its jobs
+	Unoffered cell.Operation // that it waits for
+	rank      float64
+	ownBefore bool // it was late by its own doing before it was harmed
+}
+
+// Incident is a time in which lanes of a class were late, and not by their own doing.
+type Incident struct {
+	cause.Verdict
+
+	Class cell.Class
+	// From and To are when the first and the last job were late. Onset is before the jobs started
+	// that were in their way.
+	Onset, From, To cell.Instant
+	Over            bool
+	Slots           int64
+	Lanes, Late     int64 // harmed lanes and late jobs
+	// Harmed and Holders are of the last round, or of the worst one when the incident is over.
+	Harmed, Holders []Party
+	// Policies are those that the first parties had, before anybody applied a remedy.
+	Policies []cell.TenantPolicy
+
+	ended int64         // late waits
+	named cell.TenantID // the latest that was in the way
+	tally cause.Tally
+	worst *harm
+}
+
+// InTheWay returns the neighbour. Where slots are short and the verdict names nobody, it is a flood
+// that holds a quarter of them or more: its share may be fair, but the others need the slots. Who
+// was named stays so while it holds any.
+func (x *Incident) InTheWay() cell.TenantID {
+	// Tenants with short jobs that are late together wait for each other, and none is the cause.
+	fellow := slices.ContainsFunc(x.Harmed, func(h Party) bool {
+		return h.Lane.Tenant == x.Neighbour && !h.Noisy && h.Run < h.Objective.Within
+	})
+	if x.Neighbour != "" && !fellow || !forSlots(x.Cause) {
+		return x.Neighbour
+	}
+	for _, p := range x.Holders {
+		same := func(h Party) bool { return h.Lane.Tenant == p.Lane.Tenant }
+		large := p.Noisy && 4*p.Slots >= float64(x.Slots)
+		if (large || p.Lane.Tenant == x.named) && !slices.ContainsFunc(x.Harmed, same) {
+			return p.Lane.Tenant
+		}
+	}
+	return ""
+}
+
+func forSlots(c cause.Cause) bool { return c == cause.TooFewWorkers || c == cause.Neighbour }
+
+// relapses reports whether new harm is this incident's.
+func (x *Incident) relapses(now cell.Instant, v cause.Verdict) bool {
+	same := x.Cause == v.Cause || forSlots(x.Cause) && forSlots(v.Cause)
+	return same && now.Sub(x.To) <= relapseMax && cmp.Or(v.Neighbour, x.named) == x.named
+}
+
+// sighting is what a round sees of the situation.
+type sighting struct {
+	harms                      [2]harm
+	holders, nearest, ownDoing []Party
+	victims                    bool
+}
+
+// harm is the harmed lanes of one class in a round.
+type harm struct {
+	harmed, holders       []Party
+	lanes, ended, overdue int64
+	first, last           cell.Instant
+	tally                 cause.Tally
+}
+
+// Situation returns the cell's situation.
+func (c *Cell) Situation() Situation {
+	s := c.situation
+	s.Incidents = slices.Clone(s.Incidents)
+	return s
+}
+
+// sight takes in one active lane.
+func (r *Round) sight(l *lane, x *look, s *Standing) {
+	p := Party{Standing: *s, Run: x.run, Unoffered: x.unoffered}
+	seen, within := &r.seen, s.Objective.Within
+	own, other := &r.classes[s.Lane.Class.Index()].gauges, &r.classes[1-s.Lane.Class.Index()].gauges
+	if own.SlotsBorrowed > 0 && other.Ready > 0 { // what its class has borrowed is wanted back
+		p.Entitled *= 1 - float64(own.SlotsBorrowed)/float64(own.SlotsUsed)
+	}
+	late := l.trouble != nil && r.followLateness(l.trouble, x, &p)
+	keepTop(&seen.holders, &p, s.Slots)
+	switch {
+	case !s.Now.Broken || !late:
+		if !s.Noisy && s.Now.OnTime+s.Ready > 0 {
+			// Among lanes of which nothing waits, the waits that have ended decide.
+			keepTop(&seen.nearest, &p, float64(1+s.Oldest+s.Longest/1000)/float64(within))
+		}
+	case p.Now.Cause.Own() || s.Noisy && s.Now.Cause == cause.Unknown:
+		l.trouble.uncounted = 0
+		keepTop(&seen.ownDoing, &p, float64(s.Now.Late))
+	default:
+		h := &seen.harms[s.Lane.Class.Index()]
+		keepTop(&h.harmed, &p, float64(s.Now.Late))
+		if first := r.began.Add(-max(0, s.Oldest-within)); h.lanes == 0 || first < h.first {
+			h.first = first
+		}
+		h.lanes, h.last = h.lanes+1, max(h.last, l.trouble.lastLate)
+		h.ended, h.overdue = h.ended+l.trouble.uncounted, h.overdue+s.Overdue
+		l.trouble.uncounted, seen.victims = 0, seen.victims || !p.ownBefore
+		h.tally.Add(s.Now.Verdict, s.Now.Late)
+	}
+}
+
+// followLateness reports whether a job of the lane was late recently.
+//
+// A flood stays its own doing when workers fail: as the most harmed it would hide the victims, and
+// no remedy would end the incident. It is harmed only while nothing else shows the outage.
+func (r *Round) followLateness(t *trouble, x *look, p *Party) bool {
+	if x.late > 0 {
+		t.lastLate, t.uncounted = r.began, t.uncounted+max(0, x.late-p.Overdue)
+	}
+	if r.began.Sub(t.lastLate) > min(max(calmMin, calmPromises*p.Objective.Within), calmMax) {
+		t.uncounted, t.own = 0, cause.Unknown
+		return false
+	}
+	served := p.Slots > 0 && r.cell.Silent < r.cell.Slots
+	switch c := p.Now.Cause; {
+	case c == cause.OwnVolume, c == cause.OwnLimit:
+		t.own = c
+	case c != cause.Fault && c != cause.NoWorker:
+		t.own = cause.Unknown
+	case t.own.Own() && (served || r.c.situation.victims):
+		p.Now.Cause = t.own
+	}
+	p.ownBefore = t.own.Own()
+	return true
+}
+
+// mistaken reports whether a flood was taken for harmed: by a new leader, or before an outage had
+// other victims. The incident's beginning and its counts are then the flood's.
+func (x *Incident) mistaken(h *harm, ownDoing []Party) bool {
+	unexplained := x.named == "" && x.Cause == cause.Unknown
+	return !x.Over && slices.ContainsFunc(x.Harmed, func(p Party) bool {
+		return (unexplained && p.Now.Cause == cause.Unknown || p.ownBefore && h.lanes > 0) &&
+			slices.ContainsFunc(ownDoing, func(o Party) bool { return o.Lane == p.Lane })
+	})
+}
+
+// keepTop puts p among the PartiesMax of the highest rank above 0, if it is one of them.
+func keepTop(top *[]Party, p *Party, rank float64) {
+	i := len(*top)
+	for i > 0 && (*top)[i-1].rank < rank {
+		i--
+	}
+	if p.rank = rank; rank > 0 && i < PartiesMax {
+		*top = slices.Insert((*top)[:min(len(*top), PartiesMax-1)], i, *p)
+	}
+}
+
+// conclude makes what the round saw the cell's situation.
+func (r *Round) conclude() {
+	s := &r.c.situation
+	s.Nearest, s.OwnDoing, s.victims = r.seen.nearest, r.seen.ownDoing, r.seen.victims
+	for i, class := range cell.Classes() {
+		h := r.seen.harms[i]
+		s.Incidents = slices.DeleteFunc(s.Incidents, func(x Incident) bool {
+			return x.mistaken(&h, s.OwnDoing) && x.Class == class
+		})
+		x := s.latest(class)
+		if h.holders = r.seen.holders; h.lanes == 0 {
+			x.end()
+			continue
+		}
+		if x == nil || x.Over && !x.relapses(r.began, h.tally.Verdict()) {
+			if len(s.Incidents) == IncidentsMax {
+				oldest := slices.IndexFunc(s.Incidents, func(x Incident) bool { return x.Over })
+				s.Incidents = slices.Delete(s.Incidents, oldest, oldest+1)
+			}
+			s.Incidents = append(s.Incidents, r.begin(class, &h))
+			x = s.latest(class)
+		}
+		x.Slots = r.cell.Slots
+		x.follow(&h)
+	}
+}
+
+func (s *Situation) latest(class cell.Class) *Incident {
+	for i := len(s.Incidents) - 1; i >= 0; i-- {
+		if s.Incidents[i].Class == class {
+			return &s.Incidents[i]
+		}
+	}
+	return nil
+}
+
+func (r *Round) begin(class cell.Class, h *harm) Incident {
+	x := Incident{Class: class, From: h.first, worst: h}
+	lead := calmMin
+	for _, p := range slices.Concat(h.harmed, h.holders) {
+		lead = max(lead, 2*p.Run)
+		if r.cell.Policy != nil {
+			x.Policies = append(x.Policies, r.cell.Policy(p.Lane.Tenant))
+		}
+	}
+	x.Onset = x.From.Add(-h.harmed[0].Objective.Within - min(lead, leadMax))
+	return x
+}
+
+func (x *Incident) follow(h *harm) {
+	x.Over, x.To, x.Verdict = false, h.last, h.tally.Verdict()
+	x.Lanes, x.Harmed, x.Holders = h.lanes, h.harmed, h.holders
+	x.named = cmp.Or(x.InTheWay(), x.named)
+	x.ended += h.ended
+	x.Late = max(x.Late, h.lanes, x.ended+h.overdue)
+	x.tally.Add(x.Verdict, 1+h.ended+h.overdue)
+	if h.lanes > x.worst.lanes || h.lanes == x.worst.lanes && h.overdue > x.worst.overdue {
+		x.worst = h
+	}
+}
+
+func (x *Incident) end() {
+	if x != nil {
+		x.Over, x.Verdict = true, x.tally.Verdict()
+		x.Lanes, x.Harmed, x.Holders = x.worst.lanes, x.worst.harmed, x.worst.holders
+	}
+}

@@ -1,0 +1,171 @@
+package measure
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// CellOperationsMax bounds the operations that a Summary names in each class. A name gets its
+	// place when one of the cell's own workers runs it, so tenants cannot fill the places.
+	CellOperationsMax = 32
+	// ReasonsMax bounds the reasons of refusals that are told apart.
+	ReasonsMax = 48
+	// Other stands for the operations or reasons beyond a bound. It is not a valid operation name.
+	Other = "(other)"
+)
+
+// Summary is the whole cell, without tenants. Counters and histograms only rise from Since on.
+// Gauges are those of the last round, which began at Sampled.
+type Summary struct {
+	Since, Sampled cell.Instant
+	// Gap is the time between the last log entry of the previous leader and Since.
+	Gap       time.Duration
+	Condition Condition
+	Slots     int64           // of live workers
+	Tenants   int64           // that have measures
+	Bytes     int64           // about what the measures take in memory
+	Classes   [2]ClassSummary // by cell.Class.Index
+}
+
+// ClassSummary is one class of a Summary.
+type ClassSummary struct {
+	Submitted          int64
+	SubmittedSidelined int64 // of those
+	// OnTime and Late count the waits that ended within and beyond their objective, by Condition.
+	OnTime, Late  [ConditionCount]int64
+	Refused       []Count // submissions by reason
+	WaitParts     []Part  // of the waits that ended; every part is listed
+	Operations    []OperationSummary
+	Reclaim       Histogram // how long the class waited for slots that it had lent
+	PeriodsKept   int64     // of all lanes
+	PeriodsMissed []Count   // by cause; every cause is listed
+	// ReservationDue is the reserved slot time that tenants had work for, and ReservationDelivered
+	// how much of it they got, in slot-seconds.
+	ReservationDue, ReservationDelivered float64
+
+	Gauges
+}
+
+// Gauges is the state of a class at the end of a round.
+type Gauges struct {
+	Ready, Delayed, Leased int64 // jobs
+	Sidelined              int64 // ready, and not counted in Ready
+	Overdue                int64 // ready jobs that have waited beyond their objective
+	// TenantsActive had jobs that started or waited in the last five minutes.
+	TenantsActive, TenantsNoisy int64
+	TenantsBroken               []Count // whose objective is broken now; every cause is listed
+	// OldestWait is that of all ready jobs. OldestQuietWait leaves out tenants that are noisy or
+	// held back by their own limits.
+	OldestWait, OldestQuietWait time.Duration
+	SlotsNominal, SlotsUsed     int64
+	SlotsLent, SlotsBorrowed    int64
+	// SlotsWanted would keep every objective of the class. A flood does not raise it.
+	SlotsWanted int64
+	// Now and Period show objectives over the last five minutes and in the present period.
+	Now, Period Views
+}
+
+// OperationSummary is one operation in one class.
+type OperationSummary struct {
+	Name          string
+	Wait, Service Histogram
+	Outcomes      [OutcomeCount]int64 // by Outcome
+	// Cost is what ended attempts were charged. EstimateError adds up how far the estimate of each
+	// was from that.
+	Cost, EstimateError cell.Cost
+}
+
+// Count is a number with its label.
+type Count struct {
+	Name  string
+	Value int64
+}
+
+// Part is the time that jobs waited for one reason.
+type Part struct {
+	Name    string
+	Seconds float64
+}
+
+const boundCount = 16
+
+// Bounds returns the inclusive upper bounds of a Histogram's buckets.
+func Bounds() [boundCount]time.Duration {
+	const ms, s = time.Millisecond, time.Second
+	return [...]time.Duration{
+		ms, 5 * ms, 10 * ms, 25 * ms, 50 * ms, 100 * ms, 250 * ms, 500 * ms,
+		s, 2500 * ms, 5 * s, 10 * s, 30 * s, time.Minute, 5 * time.Minute, time.Hour,
+	}
+}
+
+// Histogram counts durations in the fixed buckets of Bounds.
+type Histogram struct {
+	Buckets [boundCount]uint64 // not cumulative
+	Count   uint64             // includes what is above the last bound
+	Seconds float64            // the sum
+}
+
+// Add counts one duration.
+func (h *Histogram) Add(d time.Duration) {
+	h.Count++
+	h.Seconds += d.Seconds()
+	bounds := Bounds()
+	if i, _ := slices.BinarySearch(bounds[:], d); i < boundCount {
+		h.Buckets[i]++
+	}
+}
+
+// Cumulative returns the counts by upper bound in seconds, as Prometheus takes them.
+func (h *Histogram) Cumulative() map[float64]uint64 {
+	counts, sum := make(map[float64]uint64, boundCount), uint64(0)
+	for i, bound := range Bounds() {
+		sum += h.Buckets[i]
+		counts[bound.Seconds()] = sum
+	}
+	return counts
+}
+
+// Outcome is how an attempt ended, or a job that was cancelled or expired.
+type Outcome uint8
+
+// The outcomes.
+const (
+	Succeeded Outcome = iota
+	Failed
+	Lost
+	Released
+	Preempted
+	Cancelled
+	Expired
+)
+
+// OutcomeCount is the number of outcomes.
+const OutcomeCount = int(Expired) + 1
+
+func (o Outcome) String() string {
+	return [...]string{
+		"succeeded", "failed", "lost", "released", "preempted", "cancelled", "expired",
+	}[o]
+}
+
+// Condition is what a cell, or a lane, is going through.
+type Condition uint8
+
+// The conditions.
+const (
+	Normal Condition = iota
+	Overload
+	Failure
+	Recovery
+	Migration
+)
+
+// ConditionCount is the number of conditions.
+const ConditionCount = int(Migration) + 1
+
+func (c Condition) String() string {
+	return [...]string{"normal", "overload", "failure", "recovery", "migration"}[c]
+}

@@ -1,0 +1,138 @@
+package measure
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// TenantOperationsMax bounds the operations that a tenant's measures name. Further ones count
+	// as Other until a name has left the last day.
+	TenantOperationsMax = 16
+
+	// tenantBudgetBytes is what each tenant adds to the memory that all share. It leaves some of
+	// 1 KiB for what the allocator rounds up.
+	tenantBudgetBytes = 900
+	// The bounds on a tenant's history. The upper one keeps packing it well below a millisecond.
+	historyBytesLeast, historyBytesMost = 256, 16 << 10
+	// cellHistoryBytes is more than the cell's own history can take, so it keeps all detail.
+	cellHistoryBytes = 1 << 20
+	// openSumsMax bounds a tenant's sums that are not packed.
+	openSumsMax = 1024
+
+	// About what the records take, with their places in the cell's indexes.
+	tenantBytes, activityBytes, troubleBytes, missedBytes, nameBytes = 272, 240, 224, 80, 24
+)
+
+// tenant is the measures of a tenant that had jobs in the last day.
+type tenant struct {
+	id      cell.TenantID
+	history history
+	// operations has the name of operation i+1; empty where that number is free.
+	operations []cell.Operation
+	crowded    bool // an operation found no number
+	lanes      [2]lane
+}
+
+func (c *Cell) tenant(id cell.TenantID) *tenant {
+	t := c.byID[id]
+	if t == nil {
+		t = &tenant{id: cell.TenantID(strings.Clone(string(id)))}
+		t.history.at = c.all.at
+		for i := range t.lanes {
+			t.lanes[i].period = c.period()
+		}
+		c.byID[t.id], c.tenants = t, append(c.tenants, t)
+	}
+	return t
+}
+
+// number returns an operation's number; 0 for none, and when the tenant has too many.
+func (t *tenant) number(op cell.Operation) int {
+	if op == "" {
+		return 0
+	}
+	i := slices.Index(t.operations, op)
+	if i >= 0 {
+		return i + 1
+	}
+	if len(t.operations) < TenantOperationsMax {
+		t.operations = append(t.operations, "")
+	}
+	if i = slices.Index(t.operations, ""); i >= 0 {
+		t.operations[i] = cell.Operation(strings.Clone(string(op)))
+	} else {
+		t.crowded = true
+	}
+	return i + 1
+}
+
+// row is where the sums of one event go: to its tenant's history and to the cell's.
+type row struct {
+	tenant, all *vector
+	key         key
+}
+
+func (c *Cell) row(t *tenant, j Job) row {
+	h := &t.history
+	if len(h.open) > 0 && h.at != c.all.at || len(h.open) >= openSumsMax {
+		if h.cut(); len(h.closed) > 2*c.historyBytesMax { // no round came in time
+			c.pack(t)
+		}
+	}
+	h.at = c.all.at
+	return row{&h.open, &c.all.open, rowOf(t.number(j.Operation), j.Lane.Class.Index())}
+}
+
+func (r row) add(k key, n int64) {
+	if n > 0 {
+		r.tenant.add(r.key|k, n)
+		r.all.add(r.key.withoutOperation()|k, n)
+	}
+}
+
+// pack tidies a tenant's history. If an operation found no number, those that the history no
+// longer uses are freed.
+func (c *Cell) pack(t *tenant) {
+	t.history.close(c.all.at, c.historyBytesMax)
+	if !t.crowded {
+		return
+	}
+	t.crowded = false
+	used := t.history.operationsUsed()
+	for i := range t.operations {
+		if used>>(i+1)&1 == 0 {
+			t.operations[i] = ""
+		}
+	}
+}
+
+// bytes returns about what a tenant's measures take.
+func (t *tenant) bytes() int64 {
+	n := tenantBytes + len(t.id) + t.history.bytes()
+	for _, op := range t.operations {
+		n += nameBytes + len(op)
+	}
+	for i := range t.lanes {
+		if t.lanes[i].activity != nil {
+			n += activityBytes
+		}
+		if x := t.lanes[i].trouble; x != nil {
+			n += troubleBytes + cap(x.missed)*missedBytes
+		}
+	}
+	return int64(n)
+}
+
+// fit moves the bound on histories after a round that found so many bytes. All tenants have the
+// same bound, so those that take most give up detail first.
+func (c *Cell) fit(bytes int64, largest int) {
+	switch budget := int64(len(c.tenants))*tenantBudgetBytes + c.cfg.DetailBytes; {
+	case bytes > budget:
+		c.historyBytesMax = max(historyBytesLeast, min(c.historyBytesMax, largest)*7/8)
+	case bytes < budget*15/16:
+		c.historyBytesMax = min(historyBytesMost, c.historyBytesMax*17/16)
+	}
+}

@@ -1,0 +1,202 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+)
+
+// entry is an object while it is read.
+type entry struct {
+	Object
+	at     string
+	policy cell.TenantPolicy
+	given  cell.Settings
+	// What fairlead get printed about where the values come from.
+	overrides, inherited map[string]string
+}
+
+// prefix is what stands before the names of the entry's fields.
+func (e *entry) prefix() string { return strings.TrimPrefix(e.at+".", ".") }
+
+// form is a row of the table of kinds.
+type form struct {
+	kind string
+	// keys returns what reads into r.entry; nil for a kind that this release does not have.
+	keys func(r *reader) []key
+}
+
+func forms() []form {
+	return []form{
+		{KindPlan, (*reader).planKeys},
+		{KindCell, (*reader).cellKeys},
+		{KindOrganization, (*reader).organizationKeys},
+		{KindTenant, (*reader).tenantKeys},
+		{"budget", nil},
+		{"schedule", nil},
+	}
+}
+
+// sections returns the keys of a policy that hold objects.
+func (r *reader) sections() []key {
+	var keys []key
+	for _, f := range forms() {
+		keys = append(keys, key{f.kind + "s", func(n *yaml.Node, at string) {
+			if document.Resolved(n).Kind == yaml.SequenceNode && f.keys != nil {
+				r.kinds[f.kind] = true
+			}
+			r.Each(n, at, func(n *yaml.Node, at string) { r.object(f, n, at) })
+		}})
+	}
+	return append(keys, key{FieldDefault, r.standard})
+}
+
+func (r *reader) object(f form, n *yaml.Node, at string) {
+	if f.keys == nil {
+		r.Fault(n.Line, at, "is a "+f.kind+", which this release does not support", "leave it out")
+		return
+	}
+	if r.keys[f.kind] == nil { // made once: a file may have 100,000 tenants
+		r.keys[f.kind] = f.keys(r)
+	}
+	r.kinds[f.kind] = true
+	r.read(Object{Kind: f.kind, Fields: map[string]string{}}, n, at, r.keys[f.kind])
+}
+
+// standard reads what a tenant without an entry is promised, as the default plan. It has no
+// reservation: protected for any number of tenants, that would be more than there is.
+func (r *reader) standard(n *yaml.Node, at string) {
+	if n := document.Resolved(n); len(n.Content) == 0 && (n.Tag == "!!map" || n.Tag == "!!null") {
+		return
+	}
+	keys := slices.DeleteFunc(r.settings(cell.AllSettings), func(k key) bool {
+		return strings.HasPrefix(k.Name, "reservation")
+	})
+	keys = append(keys, r.parent(), r.hand("groups", &r.entry.policy.Groups))
+	plan := Object{Kind: KindPlan, ID: "default", Fields: map[string]string{FieldDefault: "true"}}
+	r.read(plan, n, at, keys)
+}
+
+func (r *reader) read(o Object, n *yaml.Node, at string, keys []key) {
+	o.File, o.Line = r.File, n.Line
+	r.entry = entry{Object: o, at: at, policy: cell.BasePolicy()}
+	if !r.Mapping(n, at, keys...) {
+		return
+	}
+	e := r.entry
+	var err error
+	if e.ID, err = ParseID(e.Kind, e.ID); err != nil {
+		r.faultsOf(n.Line, e.prefix(), err)
+	} else if r.named[name{e.Kind, e.ID}] != nil {
+		r.Fault(n.Line, e.prefix()+"id", fmt.Sprintf("is %s, as that of another", e.ID),
+			"give each "+e.Kind+" once")
+	}
+	r.sources(&e)
+	r.faultsOf(n.Line, e.prefix(), e.policy.Check())
+	maps.Copy(e.Fields, e.given.Format(e.policy))
+	r.named[name{e.Kind, e.ID}], r.entries = &e, append(r.entries, &e)
+}
+
+func (r *reader) planKeys() []key {
+	settings := r.settings(cell.AllSettings)
+	return append([]key{
+		r.Text("id", &r.entry.ID), r.field("", FieldDisplayName), r.parent(),
+		{FieldDefault, func(n *yaml.Node, at string) {
+			var yes bool
+			if n.Decode(&yes) != nil {
+				r.Fault(n.Line, at, fmt.Sprintf("is %.40q", n.Value), "write true or false")
+			}
+			r.entry.Fields[FieldDefault] = strconv.FormatBool(yes)
+		}},
+		r.group("settings", settings...),
+	}, settings...)
+}
+
+// memberKeys are the keys of what can have a plan.
+func (r *reader) memberKeys(of cell.Settings) []key {
+	settings := r.settings(of)
+	return append([]key{
+		r.Text("id", &r.entry.ID), r.field("", FieldDisplayName), r.field("", FieldPlan),
+		r.apart("overrides", &r.entry.overrides, settings),
+		r.apart("inherited", &r.entry.inherited, settings),
+	}, settings...)
+}
+
+func (r *reader) organizationKeys() []key { return r.memberKeys(cell.OrganizationSettings) }
+
+func (r *reader) tenantKeys() []key {
+	const in = "placement"
+	rules := []key{
+		r.labels(in, "require"), r.field(in, "apart"), r.field(in, "compute_min"),
+		r.field(in, "cell"),
+	}
+	return append(r.memberKeys(cell.AllSettings),
+		r.parent(), r.hand("groups", &r.entry.policy.Groups), r.replaced(in, rules...))
+}
+
+func (r *reader) cellKeys() []key {
+	const in = "capacity"
+	return []key{
+		r.Text("id", &r.entry.ID), r.Text("name", &r.entry.ID), r.field("", "kind"),
+		r.field("", "replicas"), r.labels("", "labels"), r.field("", "worker_groups"),
+		r.field("", "hand"),
+		r.replaced(in, r.field(in, "compute"), r.field(in, "jobs"), r.field(in, "bytes")),
+	}
+}
+
+// field reads a value as text. Control knows what it means.
+func (r *reader) field(in, name string) key {
+	return key{name, func(n *yaml.Node, at string) {
+		r.entry.Fields[document.Under(in, name)], _ = r.Scalar(n, at)
+	}}
+}
+
+func (r *reader) parent() key {
+	return key{FieldOrganization, func(n *yaml.Node, at string) {
+		if text, _ := r.Scalar(n, at); text != "" {
+			id, err := cell.ParseOrganizationID(at, text)
+			r.faultsOf(n.Line, "", err)
+			r.entry.policy.Organization, r.entry.Fields[FieldOrganization] = id, string(id)
+		}
+	}}
+}
+
+func (r *reader) group(name string, keys ...key) key {
+	return key{name, func(n *yaml.Node, at string) { r.Mapping(n, at, keys...) }}
+}
+
+// replaced reads a group of fields of which those that are left out are cleared.
+func (r *reader) replaced(name string, keys ...key) key {
+	return key{name, func(n *yaml.Node, at string) {
+		for _, k := range keys {
+			r.entry.Fields[document.Under(name, k.Name)] = ""
+		}
+		r.Mapping(n, at, keys...)
+	}}
+}
+
+// labels reads a mapping with any keys as lines of key=value.
+func (r *reader) labels(in, name string) key {
+	return key{name, func(n *yaml.Node, at string) {
+		var lines []string
+		var keys []key
+		for k := range pairs(n) {
+			keys = append(keys, key{k.Value, func(n *yaml.Node, at string) {
+				value, _ := r.Scalar(n, at)
+				if !cell.PlainID(k.Value) || strings.Contains(value, "\n") {
+					r.Fault(n.Line, at, "is not a label", "write it as residency: eu")
+				}
+				lines = append(lines, k.Value+"="+value)
+			}})
+		}
+		r.Mapping(n, at, keys...)
+		r.entry.Fields[document.Under(in, name)] = strings.Join(lines, "\n")
+	}}
+}

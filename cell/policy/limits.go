@@ -1,0 +1,68 @@
+package policy
+
+import (
+	"strings"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+)
+
+func (r *reader) term(info cell.TermInfo, to *int64) key {
+	return key{info.Name, func(n *yaml.Node, at string) {
+		var words []string
+		word := func(n *yaml.Node, at string) {
+			if s, ok := r.Scalar(n, at); ok {
+				words = append(words, s)
+			}
+		}
+		if info.Form == cell.FormLimits && document.Resolved(n).Kind == yaml.SequenceNode {
+			r.Each(n, at, word)
+		} else if word(n, at); words == nil {
+			return
+		}
+		var err error
+		*to, err = info.Parse(at, strings.Join(words, ","))
+		r.faultsOf(n.Line, "", err)
+	}}
+}
+
+// quotas reads a list of quotas.
+func (r *reader) quotas(to *cell.Quotas) key {
+	return key{"quotas", func(n *yaml.Node, at string) {
+		var texts []string
+		r.Each(n, at, func(n *yaml.Node, at string) {
+			text, ok := r.quotaText(n, at)
+			if !ok {
+				return
+			}
+			if _, err := cell.ParseQuota(at, text); err != nil {
+				r.faultsOf(n.Line, "", err)
+				return
+			}
+			texts = append(texts, text)
+		})
+		var err error
+		*to, err = cell.ParseQuotas(at, texts)
+		r.faultsOf(n.Line, "", err)
+	}}
+}
+
+// quotaText takes a quota as a mapping, or as the text that flags have.
+func (r *reader) quotaText(n *yaml.Node, at string) (string, bool) {
+	if document.Resolved(n).Kind == yaml.ScalarNode {
+		return r.Scalar(n, at)
+	}
+	var pairs []string
+	var keys []key
+	for _, name := range cell.QuotaKeys() {
+		keys = append(keys, key{name, func(n *yaml.Node, at string) {
+			value, _ := r.Scalar(n, at)
+			pairs = append(pairs, name+"="+value)
+		}})
+	}
+	faults := len(r.Faults)
+	r.Mapping(n, at, keys...)
+	return strings.Join(pairs, ","), len(r.Faults) == faults
+}

@@ -1,0 +1,89 @@
+package policy
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const printedTenant = "kind: tenant\nid: a\nepoch: '2'\n"
+
+// manifests are texts, each with its first object's fields or a part of its fault.
+var manifests = [][2]string{
+	{"tenants: [{id: a, plan: p, limit: 0}]", "map[limit:none plan:p]"},
+	{"\ufeff---\r\nplans: [{id: p, terms: {submit_rate: 1_0}}]\r\n---\r\n", "map[submit_rate:10]"},
+	{"default: {weight: 2}", "map[default:true weight:2]"},
+	{"plans: [{id: p, reservation: none}]", "batch:none reservation.interactive:none]"},
+	{"plans: [{id: p, keys_max: 1, terms: {keys_max: 2}}]", "terms.keys_max stands twice"},
+	{"organizations: [{id: o, submit_rate: 1}]", "submit_rate is not a key"},
+	{"items: [{kind: CELL_KIND_DEDICATED, name: c, tenants: '3'}]", "map[kind:dedicated]"},
+	{printedTenant + "createTime: x\nweight: 1\nplan: p", "map[plan:p]"},
+	{printedTenant + "weight: 1\nplan: p", "map[plan:p weight:1]"},
+	{"plans: [{<<: [{limit: 1, weight: 2}, {limit: 3}], id: p, weight: 4}]", "[limit:1 weight:4]"},
+	{"plans: [&p {id: p, weight: 2, <<: *p}, {<<: *p, id: q}]", "map[weight:2]"},
+	{"plans: [{id: p, <<: {wieght: 2}}]", "did you mean weight"},
+	{"plans: [{id: p, <<: 2}]", "<< is not a mapping"},
+	{"id: a", "kind is missing"},
+	{"kind: Schedule", "does not support"},
+	{printedTenant + "weight: 2\ninherited: {weight: '2'}", "map[]"},
+	{printedTenant + "weight: 3\ninherited: {weight: '2'}", "map[weight:3]"},
+	{printedTenant + "limit: 2\ninherited: {limit: 2}\noverrides: {limit: 0}", "map[limit:none]"},
+	{printedTenant + "weight: 3\noverrides: {weight: '2'}", "is 3, and 2 under overrides"},
+	{printedTenant + "terms: {submit_cost_rate: '2500000'}", "map[submit_cost_rate:2.5]"},
+	{printedTenant + "terms: {submit_cost_rate: 25}", "map[submit_cost_rate:25]"},
+	{printedTenant + "reservationBatch: 1e-06", "map[reservation.batch:0.000001]"},
+	{printedTenant + "---\n" + printedTenant, "give each tenant once"},
+}
+
+func TestManifest(t *testing.T) {
+	for _, c := range manifests {
+		m, err := ParseManifest("m", []byte(c[0]))
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(m.Objects[0].Fields)
+		}
+		if !strings.Contains(got, c[1]) {
+			t.Errorf("%s\ngives %s, want %s", c[0], got, c[1])
+		}
+	}
+}
+
+// The simulator and the planner see a tenant's plan, as control does.
+func TestExamplePlans(t *testing.T) {
+	text, err := os.ReadFile("../../docs/plans.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const tenants = "tenants: [{id: s, plan: standard}, {id: e, plan: enterprise, submit_burst: 7}]"
+	f, err := Parse("plans.yaml", append(text, tenants...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for id, want := range map[cell.TenantID][2]int64{"f": {10, 20}, "s": {100, 300}, "e": {1e3, 7}} {
+		terms := f.TenantPolicy(id).Terms
+		if terms.Of(cell.TermSubmitRate) != want[0] || terms.Of(cell.TermSubmitBurst) != want[1] {
+			t.Errorf("%s has %v", id, terms.ByName())
+		}
+	}
+}
+
+func FuzzParseManifest(f *testing.F) {
+	for _, c := range manifests {
+		f.Add([]byte(c[0]))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		m, err := ParseManifest("m", text)
+		if _, ok := errors.AsType[*FaultsError](err); err != nil && !ok {
+			t.Fatalf("%T", err)
+		}
+		for _, o := range m.Objects {
+			if id, err := ParseID(o.Kind, o.ID); err != nil || id != o.ID {
+				t.Fatalf("%+v: %v", o, err)
+			}
+		}
+	})
+}

@@ -1,0 +1,135 @@
+package policy
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+)
+
+// This file reads objects as fairlead get prints them, which is the API's JSON. It rewrites their
+// keys to those of a policy, so that one reader checks both.
+
+// printed reads an object that says its kind.
+func (r *reader) printed(n *yaml.Node, at string) {
+	const remedy = "write kind: plan, cell, organization or tenant"
+	said := valueOf(n, "kind")
+	if said == nil {
+		r.Fault(n.Line, document.Under(at, "kind"), "is missing", remedy)
+		return
+	}
+	// A cell's kind is pooled or dedicated, written as CELL_KIND_POOLED.
+	kind, variety, _ := strings.Cut(strings.ToLower(said.Value), "_kind_")
+	i := slices.IndexFunc(forms(), func(f form) bool { return f.kind == kind })
+	if i < 0 {
+		r.Fault(said.Line, document.Under(at, "kind"), fmt.Sprintf("is %.40q", said.Value), remedy)
+		return
+	}
+	r.object(forms()[i], rewritten(n, func(name string, v *yaml.Node) *yaml.Node {
+		switch {
+		case name == "kind" && variety != "":
+			return scalar(variety, v)
+		case name == "kind" || isStatus(kind, name):
+			return nil
+		case name == "weight" && v.Value == "1" && printedWithoutPlan(n):
+			return nil // nobody chose it, so it must not override a plan that was written in since
+		case name == "terms":
+			return rewritten(v, termText)
+		case name == "placement" || name == "credit" || name == "capacity":
+			return rewritten(v, plainNumber)
+		}
+		return plainNumber(name, v)
+	}), at)
+}
+
+// printedWithoutPlan reports whether the server printed the object, and named no sources of values.
+func printedWithoutPlan(n *yaml.Node) bool {
+	return valueOf(n, "createTime") != nil &&
+		valueOf(n, "overrides") == nil && valueOf(n, "inherited") == nil
+}
+
+// isStatus reports whether a printed field is what the server observes, and nobody can set.
+func isStatus(kind, name string) bool {
+	switch name {
+	case "create_time", "update_time":
+		return true
+	case "cell", "epoch", "pauses":
+		return kind == KindTenant
+	case "tenants", "organizations":
+		return kind == KindPlan || kind == KindCell
+	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation":
+		return kind == KindCell
+	}
+	return false
+}
+
+// rewritten returns a copy of a mapping with the keys of a policy and the values that change
+// returns; nil drops a key. Anything but a mapping is returned as it is.
+func rewritten(n *yaml.Node, change func(name string, v *yaml.Node) *yaml.Node) *yaml.Node {
+	if document.Resolved(n).Kind != yaml.MappingNode {
+		return n
+	}
+	out := &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
+	for k, v := range pairs(n) {
+		name := strings.Replace(snakeCase(k.Value), "reservation_", "reservation.", 1)
+		if v = change(name, v); v != nil {
+			out.Content = append(out.Content, scalar(name, k), v)
+		}
+	}
+	return out
+}
+
+func snakeCase(name string) string {
+	var b strings.Builder
+	for _, c := range name {
+		if 'A' <= c && c <= 'Z' && b.Len() > 0 {
+			b.WriteByte('_')
+			c += 'a' - 'A'
+		}
+		b.WriteRune(c)
+	}
+	return b.String()
+}
+
+// termText turns the API's number of a term, which JSON quotes, into what people write.
+func termText(name string, v *yaml.Node) *yaml.Node {
+	term, badName := cell.ParseTerm("", name)
+	n, badNumber := strconv.ParseInt(v.Value, 10, 64)
+	if badName != nil || badNumber != nil || v.Tag != "!!str" {
+		return v
+	}
+	return scalar(cell.AllTerms()[term-1].Format(n), v)
+}
+
+// plainNumber spells out a number that JSON wrote with an exponent. That always has a sign, unlike
+// an id such as 12e4.
+func plainNumber(_ string, v *yaml.Node) *yaml.Node {
+	if v.Tag == "!!float" && strings.ContainsAny(v.Value, "+-") {
+		if f, err := strconv.ParseFloat(v.Value, 64); err == nil {
+			return scalar(strconv.FormatFloat(f, 'f', -1, 64), v)
+		}
+	}
+	return v
+}
+
+func scalar(text string, at *yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Value: text, Line: at.Line}
+}
+
+// pairs returns the keys and values of a mapping, and nothing for any other node.
+func pairs(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
+	n = document.Resolved(n)
+	return func(yield func(k, v *yaml.Node) bool) {
+		for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+			if !yield(n.Content[i], n.Content[i+1]) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package policy
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// resolve works out what each entry is promised. A policy has the plans and organizations that it
+// names: the simulator has no control to ask.
+func (r *reader) resolve(f *File) {
+	f.Objects = r.objects()
+	for _, e := range r.entries {
+		r.refer(e, KindOrganization)
+		p := e.policy
+		p.Epoch = 1
+		if plan := r.refer(e, KindPlan); plan != nil && !r.inPromises() {
+			p = p.Inherit(&plan.policy, e.given)
+			r.faultsOf(e.Line, e.prefix(), p.Check())
+		}
+		switch {
+		case e.Kind == KindTenant:
+			p.Tenant = cell.TenantID(e.ID)
+			f.Tenants = append(f.Tenants, p)
+		case e.Kind == KindOrganization:
+			o := cell.OrganizationPolicy{Organization: cell.OrganizationID(e.ID), Epoch: 1}
+			f.Organizations = append(f.Organizations, o.Inherit(&p, 0))
+		case e.Fields[FieldDefault] == "true":
+			f.Default = p
+		}
+	}
+}
+
+// refer returns the entry that e names in the field called like its kind; nil for none.
+func (r *reader) refer(e *entry, kind string) *entry {
+	id := e.Fields[kind]
+	if id == "" {
+		return nil
+	}
+	other := r.named[name{kind, id}]
+	if other == nil {
+		r.faultsOf(e.Line, e.prefix(), &cell.FieldError{
+			Field: kind, Problem: fmt.Sprintf("is %.140q, which is no %s of this policy", id, kind),
+			Remedy: "add it to " + kind + "s",
+		})
+	}
+	return other
+}

@@ -1,0 +1,125 @@
+package policy
+
+import (
+	"fmt"
+	"strings"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+)
+
+// settings returns the keys that read settings into r.entry. Each may stand under its own name, or
+// in its group: reservation, objective or terms.
+func (r *reader) settings(of cell.Settings) []key {
+	var keys []key
+	groups := make(map[string][]key)
+	for s := range of.Each() {
+		k := key{s.String(), func(n *yaml.Node, at string) { r.setting(s, n, at) }}
+		keys = append(keys, k)
+		if group, name, ok := strings.Cut(k.Name, "."); ok {
+			groups[group] = append(groups[group], key{name, k.Read})
+		} else if _, ok := s.Term(); ok {
+			groups["terms"] = append(groups["terms"], k)
+		}
+	}
+	for _, name := range []string{"reservation", "objective"} {
+		if groups[name] != nil {
+			keys = append(keys, r.classes(name, groups[name]))
+		}
+	}
+	if groups["terms"] != nil {
+		keys = append(keys, r.group("terms", append(groups["terms"], r.objectiveTerms()...)...))
+	}
+	return keys
+}
+
+// classes reads a value for each class, or none for both.
+func (r *reader) classes(name string, keys []key) key {
+	return key{name, func(n *yaml.Node, at string) {
+		if text := document.Resolved(n).Value; text != cell.None && text != "0" {
+			r.Mapping(n, at, keys...)
+			return
+		}
+		for _, k := range keys {
+			k.Read(n, at)
+		}
+	}}
+}
+
+// objectiveTerms reads objectives as the API has them, in two numbers each.
+func (r *reader) objectiveTerms() (keys []key) {
+	for _, info := range cell.AllTerms() {
+		if info.Term.OfObjective() {
+			keys = append(keys, key{info.Name, func(n *yaml.Node, at string) {
+				r.entry.given = r.entry.given.With(info.Term.Setting())
+				r.number(info.Name, &r.entry.policy.Terms[info.Term-1]).Read(n, at)
+			}})
+		}
+	}
+	return keys
+}
+
+// setting reads a value as its flag has it, or one that has parts as a mapping or a list.
+func (r *reader) setting(s cell.Setting, n *yaml.Node, at string) {
+	if r.entry.given.Has(s) {
+		r.Fault(n.Line, at, "stands twice", "leave one")
+	}
+	r.entry.given = r.entry.given.With(s)
+	p := &r.entry.policy
+	parts := document.Resolved(n).Kind != yaml.ScalarNode || document.Resolved(n).Tag == "!!null"
+	switch term, isTerm := s.Term(); {
+	case parts && s == cell.SettingCredit:
+		r.Mapping(n, at, r.amount("max", (*int64)(&p.Credit.Max)),
+			r.rate("refill", &p.Credit.Refill), r.rate("extra", &p.Credit.Extra))
+	case parts && s == cell.SettingStarts:
+		r.Mapping(n, at, r.number("jobs", &p.Starts.Jobs), r.duration("per", &p.Starts.Per))
+	case parts && s == cell.SettingQuotas:
+		r.quotas(&p.Quotas).Read(n, at)
+	case parts && isTerm:
+		r.term(cell.AllTerms()[term-1], &p.Terms[term-1]).Read(n, at)
+	default:
+		if text, ok := r.Scalar(n, at); ok {
+			r.faultsOf(n.Line, "", s.Parse(at, text, p))
+		}
+	}
+}
+
+// apart reads settings into to, and leaves those of the entry as they are.
+func (r *reader) apart(name string, to *map[string]string, settings []key) key {
+	return key{name, func(n *yaml.Node, at string) {
+		e, faults := &r.entry, len(r.Faults)
+		policy, given := e.policy, e.given
+		e.policy, e.given = cell.BasePolicy(), 0
+		if r.Mapping(n, at, settings...); len(r.Faults) == faults {
+			*to = e.given.Format(e.policy)
+		}
+		e.policy, e.given = policy, given
+	}}
+}
+
+// sources works out the overrides of an entry that lists values in effect beside where they come
+// from. A value that is still the inherited one is no override; one that was edited is.
+func (r *reader) sources(e *entry) {
+	if e.overrides == nil && e.inherited == nil {
+		return
+	}
+	overrides, listed, err := cell.AllSettings.Parse(e.overrides)
+	r.faultsOf(e.Line, e.prefix()+"overrides.", err)
+	var edited cell.Settings
+	for s := range e.given.Each() {
+		switch name, value := s.String(), s.Format(&e.policy); {
+		case value == e.inherited[name]:
+		case listed.Has(s) && value != e.overrides[name]:
+			r.faultsOf(e.Line, e.prefix(), &cell.FieldError{
+				Field:   name,
+				Problem: fmt.Sprintf("is %s, and %s under overrides", value, e.overrides[name]),
+				Remedy:  "remove the one that is not meant",
+			})
+		default:
+			edited = edited.With(s)
+		}
+	}
+	e.policy, e.given = e.policy.Inherit(&overrides, edited), edited|listed
+}

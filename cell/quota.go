@@ -1,0 +1,235 @@
+package cell
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// QuotaUnit is what a quota counts. The numbers stand in logs.
+type QuotaUnit uint8
+
+// The units of quotas.
+const (
+	QuotaJobs  QuotaUnit = iota + 1
+	QuotaCost            // what jobs are expected to cost when they are submitted, in micro-units
+	QuotaBytes           // of payloads
+)
+
+func quotaUnits() []string { return []string{"jobs", "cost", "bytes"} }
+
+func (u QuotaUnit) String() string { return quotaUnits()[u-1] }
+
+// Form returns how amounts of the unit are written.
+func (u QuotaUnit) Form() Form { return [...]Form{FormCount, FormCost, FormBytes}[u-1] }
+
+// Period is a span of the calendar. The numbers stand in logs.
+type Period uint8
+
+// The periods of quotas.
+const (
+	PeriodHour Period = iota + 1
+	PeriodDay
+	PeriodMonth
+)
+
+func periods() []string { return []string{"hour", "day", "month"} }
+
+func (p Period) String() string { return periods()[p-1] }
+
+// Bounds and defaults of quotas.
+const (
+	QuotasMax              = 16   // of one tenant: every submission is checked against each
+	QuotaAmountMax   int64 = 1e18 // leaves room to add up both classes
+	QuotaWarnDefault       = 80   // percent
+
+	zoneBytesMax = 64
+)
+
+// Meter says what is counted. Quotas with equal meters share a count, so a quota keeps what was
+// used when its bound, its zone or its mode changes.
+type Meter struct {
+	Unit      QuotaUnit
+	Per       Period
+	Operation Operation // empty for all
+}
+
+// Valid reports whether this release knows the unit and the period.
+func (m Meter) Valid() bool {
+	return m.Unit >= QuotaJobs && m.Unit <= QuotaBytes && m.Per >= PeriodHour && m.Per <= PeriodMonth
+}
+
+// Counts reports whether jobs of the operation are counted.
+func (m Meter) Counts(op Operation) bool { return m.Operation == "" || m.Operation == op }
+
+// Quota bounds what a tenant submits in an hour, a day or a month of the calendar.
+type Quota struct {
+	Meter
+	Max         int64  // 0 lets nothing in
+	Zone        string // a name of the IANA database; empty for UTC
+	WarnPercent int64  // from this part on, answers carry a warning
+	Overflow    int64  // OverflowRefuse or OverflowSideline; 0 leaves it to TermOverflow
+	Observe     bool   // it only counts what it would have refused
+}
+
+// QuotaKeys returns the keys of a quota's text.
+func QuotaKeys() []string {
+	return append(quotaUnits(), "per", "operation", "zone", "warn", "overflow", "mode")
+}
+
+// ParseQuota reads a text such as jobs=100,per=day,operation=export,zone=Europe/Berlin. It returns
+// a *[FieldError] for any other. Whether the zone exists is for the caller to check.
+func ParseQuota(field, text string) (Quota, error) {
+	fault := func(problem string) (Quota, error) {
+		return Quota{}, &FieldError{
+			Field: field, Problem: fmt.Sprintf("is %.80q, which %s", text, problem),
+			Remedy: "write it as jobs=100,per=day; the keys are " + strings.Join(QuotaKeys(), ", "),
+		}
+	}
+	q := Quota{WarnPercent: QuotaWarnDefault}
+	var seen []string
+	for pair := range strings.SplitSeq(text, ",") {
+		key, value, _ := strings.Cut(pair, "=")
+		switch key = strings.TrimSpace(key); {
+		case !slices.Contains(QuotaKeys(), key):
+			return fault(fmt.Sprintf("has the unknown key %.40q", key))
+		case slices.Contains(seen, key):
+			return fault("has " + key + " twice")
+		case q.Unit != 0 && slices.Contains(quotaUnits(), key):
+			return fault("has more than one of jobs, cost and bytes")
+		}
+		seen = append(seen, key)
+		if err := q.set(field+"."+key, key, strings.TrimSpace(value)); err != nil {
+			return Quota{}, err
+		}
+	}
+	if !q.Valid() {
+		return fault("lacks an amount or a period")
+	}
+	return q, nil
+}
+
+func (q *Quota) set(field, key, value string) (err error) {
+	fault := func(remedy string) error {
+		return &FieldError{Field: field, Problem: fmt.Sprintf("is %.70q", value), Remedy: remedy}
+	}
+	var word int64
+	switch key {
+	case "per":
+		word, err = parseWord(field, value, periods())
+		q.Per = Period(word)
+	case "operation":
+		q.Operation, err = Operation(value), CheckID(field, value)
+	case "zone":
+		odd := func(r rune) bool { return r <= ' ' || r > '~' }
+		if value == "" || len(value) > zoneBytesMax || strings.ContainsFunc(value, odd) {
+			return fault("name a time zone, such as Europe/Berlin")
+		}
+		if value != "UTC" {
+			q.Zone = value
+		}
+	case "warn":
+		q.WarnPercent, err = strconv.ParseInt(strings.TrimRight(value, " %"), 10, 64)
+		if err != nil || q.WarnPercent < 1 || q.WarnPercent > 100 {
+			return fault("give a whole percentage from 1% to 100%")
+		}
+	case "overflow":
+		q.Overflow, err = FormOverflow.Parse(field, value)
+	case "mode":
+		_, err = parseWord(field, value, []string{"enforce", "observe"})
+		q.Observe = value == "observe"
+	default:
+		q.Unit = QuotaUnit(slices.Index(quotaUnits(), key) + 1)
+		if q.Max, err = q.Unit.Form().Parse(field, value); q.Max < 0 || q.Max > QuotaAmountMax {
+			return fault("give 0 to " + q.Unit.Form().Format(QuotaAmountMax))
+		}
+	}
+	return err
+}
+
+// String returns the shortest text that ParseQuota reads as q. Logs hold it, so it never changes.
+func (q Quota) String() string {
+	text := fmt.Sprintf("%v=%s,per=%v", q.Unit, q.Unit.Form().Format(q.Max), q.Per)
+	if q.Operation != "" {
+		text += ",operation=" + string(q.Operation)
+	}
+	if q.Zone != "" {
+		text += ",zone=" + q.Zone
+	}
+	if q.WarnPercent != QuotaWarnDefault {
+		text += fmt.Sprintf(",warn=%d%%", q.WarnPercent)
+	}
+	if q.Overflow != 0 {
+		text += ",overflow=" + FormOverflow.Format(q.Overflow)
+	}
+	if q.Observe {
+		text += ",mode=observe"
+	}
+	return text
+}
+
+// Quotas are the texts of a tenant's quotas with spaces between, so that == compares policies.
+type Quotas string
+
+// ParseQuotas returns the quotas that the texts say, or a *[FieldError].
+func ParseQuotas(field string, texts []string) (Quotas, error) {
+	if len(texts) > QuotasMax {
+		problem := fmt.Sprintf("has %d quotas, of at most %d", len(texts), QuotasMax)
+		return "", &FieldError{Field: field, Problem: problem, Remedy: "give fewer"}
+	}
+	var list []Quota
+	var shortest []string
+	for _, text := range texts {
+		q, err := ParseQuota(field, text)
+		for _, other := range list {
+			err = cmp.Or(err, q.checkBeside(field, other))
+		}
+		if err != nil {
+			return "", err
+		}
+		list, shortest = append(list, q), append(shortest, q.String())
+	}
+	return Quotas(strings.Join(shortest, " ")), nil
+}
+
+// checkBeside lets two quotas share a meter when they act differently: one may sideline at 100
+// jobs and the other refuse at 200.
+func (q Quota) checkBeside(field string, other Quota) error {
+	differ := q.Observe != other.Observe || q.Overflow != other.Overflow
+	if q.Meter != other.Meter || differ && q.Zone == other.Zone {
+		return nil
+	}
+	return &FieldError{
+		Field: field, Problem: fmt.Sprintf("has %v and %v, which count the same", other, q),
+		Remedy: "leave one, or give them one zone and a different mode or overflow",
+	}
+}
+
+// Texts returns the text of each quota; nil for none.
+func (qs Quotas) Texts() []string { return slices.Collect(strings.FieldsSeq(string(qs))) }
+
+// List returns the quotas.
+func (qs Quotas) List() []Quota {
+	var list []Quota
+	for _, text := range qs.Texts() {
+		if q, err := ParseQuota("quotas", text); err == nil {
+			list = append(list, q)
+		}
+	}
+	return list
+}
+
+// Level returns the feature level that a cluster needs for the quotas.
+func (qs Quotas) Level() int {
+	if qs == "" {
+		return Level1
+	}
+	return Level4
+}
+
+func (qs Quotas) check() error {
+	_, err := ParseQuotas("quotas", qs.Texts())
+	return err
+}

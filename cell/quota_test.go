@@ -1,0 +1,65 @@
+package cell_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func FuzzParseQuotas(f *testing.F) {
+	f.Add("jobs=1_000, per=day, zone=UTC;cost=0.5,per=hour,warn=5 %")
+	f.Add("bytes=1.5 GiB,per=month,operation=a.b,zone=Asia/Tokyo,overflow=sideline,mode=observe")
+	f.Fuzz(func(t *testing.T, text string) {
+		texts := strings.Split(text, ";")
+		quotas, err := cell.ParseQuotas("quotas", texts)
+		if err != nil {
+			return
+		}
+		for i, text := range texts {
+			if want, _ := cell.ParseQuota("quotas", text); quotas.List()[i] != want {
+				t.Fatalf("%q is stored as %q", text, quotas)
+			}
+		}
+	})
+}
+
+func FuzzParseTerm(f *testing.F) {
+	for _, seed := range []string{"1_000", "2.5", "64KiB", "refuse", "all", "quota, keys_max", "-1"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, info := range cell.AllTerms() {
+			n, _ := info.Parse("f", text)
+			if again, err := info.Parse("f", info.Format(n)); err != nil || again != n {
+				t.Fatalf("%s of %q is %d, and then %d, %v", info.Name, text, n, again, err)
+			}
+		}
+	})
+}
+
+func TestBadQuotasNameTheirFault(t *testing.T) {
+	for text, want := range map[string]string{
+		"100/day":                       "unknown key",
+		"jobs=1":                        "lacks",
+		"per=day":                       "lacks",
+		"jobs=-1,per=day":               "q.jobs",
+		"jobs=1.5,per=day":              "whole number",
+		"jobs=1,cost=1,per=day":         "more than one",
+		"jobs=1,per=week":               "hour, day, month",
+		"jobs=1,per=day,per=day":        "twice",
+		"jobs=1,per=day,warn=0.8":       "q.warn",
+		"jobs=1,per=day,zone=New York":  "q.zone",
+		"jobs=1,per=day,operation=a b":  "q.operation",
+		"jobs=1,per=day;jobs=2,per=day": "count the same",
+
+		strings.Repeat(";", cell.QuotasMax): "at most 16",
+	} {
+		_, err := cell.ParseQuotas("q", strings.Split(text, ";"))
+		if fault, ok := errors.AsType[*cell.FieldError](err); !ok ||
+			!strings.Contains(fault.Error(), want) {
+			t.Errorf("%q gives %v, want %q", text, err, want)
+		}
+	}
+}

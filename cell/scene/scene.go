@@ -1,0 +1,127 @@
+// Package scene describes a cell at one moment, as far as a replay needs it and the flight recorder
+// does not have it: policies, workers, backlogs and running jobs.
+//
+// A scene is sent, never stored. Its size follows tenants and slots, not the jobs that wait.
+package scene
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// QueuesMax bounds Scene.Queues and Scene.Running.
+const QueuesMax = 50_000
+
+// Scene is a cell at one moment.
+type Scene struct {
+	Time          cell.Instant
+	Sched         sched.Config
+	ByUnit        bool              // cost is not slot time
+	Objectives    [2]cell.Objective // of tenants that have none
+	Organizations []cell.OrganizationPolicy
+	Tenants       map[cell.TenantID]int // places in Policies
+	Policies      []cell.TenantPolicy   // without a name: most tenants share theirs
+	Workers       []Workers
+	Queues        []Jobs
+	Running       []Jobs
+
+	places map[cell.TenantPolicy]int
+}
+
+// Workers are the cell's live workers that offer the same.
+type Workers struct {
+	Operations   []cell.Operation
+	Group        cell.WorkerGroup
+	Classes      [2]bool
+	Count, Slots int64
+}
+
+// Jobs are some jobs of one lane and operation.
+type Jobs struct {
+	Lane      cell.Lane
+	Operation cell.Operation // empty when it is not known
+	Count     int64
+	Since     cell.Instant // when the first began to wait, or to run
+	Estimate  cell.Cost    // of one; 0 when none has ended
+}
+
+// SetPolicy adds a tenant, or replaces its policy.
+func (s *Scene) SetPolicy(p cell.TenantPolicy) {
+	if s.Tenants == nil {
+		s.Tenants = map[cell.TenantID]int{}
+	}
+	if s.places == nil {
+		s.places = map[cell.TenantPolicy]int{}
+	}
+	id := p.Tenant
+	p.Tenant, p.Epoch = "", 1
+	i, ok := s.places[p]
+	if !ok {
+		i, s.Policies = len(s.Policies), append(s.Policies, p)
+		s.places[p] = i
+	}
+	s.Tenants[id] = i
+}
+
+// Policy returns a tenant's policy, or the default for one that the cell does not know.
+func (s *Scene) Policy(id cell.TenantID) cell.TenantPolicy {
+	p := cell.TenantPolicy{Weight: cell.WeightDefault, Epoch: 1}
+	if i, ok := s.Tenants[id]; ok && i >= 0 && i < len(s.Policies) {
+		p = s.Policies[i]
+	}
+	p.Tenant = id
+	return p
+}
+
+// Objective returns what a lane is promised.
+func (s *Scene) Objective(id cell.Lane) cell.Objective {
+	p := s.Policy(id.Tenant)
+	return p.Terms.Objective(id.Class, s.Objectives)
+}
+
+// AddWorkers counts workers with those that offer the same.
+func (s *Scene) AddWorkers(w Workers) {
+	for i := range s.Workers {
+		x := &s.Workers[i]
+		if x.Group == w.Group && x.Classes == w.Classes && slices.Equal(x.Operations, w.Operations) {
+			x.Count, x.Slots = x.Count+w.Count, x.Slots+w.Slots
+			return
+		}
+	}
+	s.Workers = append(s.Workers, w)
+}
+
+// Serves reports whether the workers run a class and operation for a tenant with that hand.
+func (w *Workers) Serves(c cell.Class, op cell.Operation, hand uint64) bool {
+	return w.Classes[c.Index()] && w.Group.In(hand) && slices.Contains(w.Operations, op)
+}
+
+// Slots returns the slots of all workers.
+func (s *Scene) Slots() (slots int64) {
+	for _, w := range s.Workers {
+		slots += w.Slots
+	}
+	return slots
+}
+
+// Encode returns the form that Decode reads.
+func (s *Scene) Encode() ([]byte, error) { return json.Marshal(s) }
+
+// Decode reads a scene. It skips what a later release has added.
+func Decode(data []byte) (*Scene, error) {
+	s := &Scene{}
+	if err := json.Unmarshal(data, s); err != nil {
+		return nil, fmt.Errorf("reading the cell's scene: %w", err)
+	}
+	for _, j := range slices.Concat(s.Queues, s.Running) {
+		if j.Lane.Class != cell.ClassInteractive && j.Lane.Class != cell.ClassBatch {
+			return nil, errors.New("the cell's scene has jobs of an unknown class")
+		}
+	}
+	return s, nil
+}

@@ -1,0 +1,210 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tree"
+)
+
+// This file keeps the gates in step with what blocks jobs.
+
+// watchedMax bounds the strands that learn at once when a key fills or has room again. Further
+// ones learn it when they are put to sleep or woken.
+const watchedMax = 16
+
+// attach gives a new queue its gate.
+func (s *Scheduler) attach(q *queue) {
+	if !s.cfg.WaitsOff && !q.lane.lower {
+		q.shared = s.laneGate(q)
+		s.notePause(q)
+	}
+}
+
+func (s *Scheduler) detach(q *queue) {
+	if q.shared != nil {
+		s.freeGate(q.own)
+		s.leaveGate(q.lane, q.shared)
+	}
+}
+
+// reattach moves a queue whose workers or organization may have changed.
+func (s *Scheduler) reattach(q *queue) {
+	old := q.shared
+	if old == nil {
+		return
+	}
+	if to := s.laneGate(q); to != old {
+		g := s.ownGate(q)
+		s.alter(g, func() { g.parent, q.shared = to, to })
+	}
+	s.leaveGate(q.lane, old)
+}
+
+// ownGate returns the gate that a queue has for itself. Most need none.
+func (s *Scheduler) ownGate(q *queue) *gate {
+	if q.own == nil {
+		q.own = s.newGate(q.shared)
+	}
+	return q.own
+}
+
+// laneGate returns the gate that a queue shares with those of its lane in the same pool.
+func (s *Scheduler) laneGate(q *queue) *gate {
+	l := q.lane
+	p := s.poolOf(l.class.Index(), q.operation.sets&s.offers.of(l.hand()))
+	parent := &p.gate
+	if id := l.owner.node.Organization(); id != "" && s.everybody == nil {
+		if parent = p.organizations[id]; parent == nil {
+			parent = s.newGate(&p.gate)
+			parent.organization, parent.reason = id, s.organizationReason(id)
+			p.organizations[id] = parent
+			p.gate.users++
+		}
+	}
+	for _, g := range l.gates {
+		if g.parent == parent {
+			g.users++
+			return g
+		}
+	}
+	g := s.newGate(parent)
+	g.users, g.reason, g.own = 1, l.reason(), l.owner.holdings().in(p)
+	parent.users++
+	l.gates = append(l.gates, g)
+	return g
+}
+
+// leaveGate undoes laneGate, and drops the gates and the pool that nobody uses any more.
+func (s *Scheduler) leaveGate(l *lane, g *gate) {
+	if g.users--; g.users > 0 {
+		return
+	}
+	parent := g.parent
+	if parent == nil {
+		s.dropPool(g.pool)
+		return
+	}
+	if g.organization != "" {
+		delete(g.pool.organizations, g.organization)
+	} else {
+		at := slices.Index(l.gates, g)
+		l.gates = slices.Delete(l.gates, at, at+1)
+	}
+	s.freeGate(g)
+	s.leaveGate(l, parent)
+}
+
+// reason returns what holds back the whole lane.
+func (l *lane) reason() cell.WaitPart {
+	switch c := l.owner.caps; {
+	case l.suspended():
+		return cell.WaitSuspended
+	case c != nil && c.capped:
+		return cell.WaitRunningCap
+	case c != nil && c.paced:
+		return cell.WaitStartRate
+	case l.owner.node.Limited():
+		return cell.WaitLimit
+	}
+	return unblocked
+}
+
+// noteTenant takes in that what blocks a tenant, or what it holds, may have changed.
+func (s *Scheduler) noteTenant(t *tenant) {
+	for _, l := range t.lanes {
+		if l == nil {
+			continue
+		}
+		for _, g := range l.gates {
+			reason, own := l.reason(), t.holdings().in(g.pool)
+			if reason != g.reason || own != g.own {
+				s.alter(g, func() { g.reason, g.own = reason, own })
+			}
+		}
+	}
+}
+
+func (s *Scheduler) noteLimit(n *tree.Tenant[*tenant]) {
+	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
+		s.noteTenant(t)
+	}
+}
+
+// notePolicy takes in a tenant's new policy.
+func (s *Scheduler) notePolicy(t *tenant, old *cell.TenantPolicy) {
+	s.noteTenant(t)
+	if old.Groups == t.node.Groups() && old.Organization == t.node.Organization() {
+		return
+	}
+	for _, l := range t.lanes {
+		if l == nil {
+			continue
+		}
+		for _, q := range l.queues {
+			s.reattach(q)
+		}
+	}
+}
+
+func (s *Scheduler) organizationReason(id cell.OrganizationID) cell.WaitPart {
+	if s.tree.OrganizationLimited(id) {
+		return cell.WaitOrganizationLimit
+	}
+	return unblocked
+}
+
+func (s *Scheduler) noteOrganization(id cell.OrganizationID) {
+	for _, p := range s.watch.pools {
+		if g := p.organizations[id]; g != nil {
+			s.setReason(g, s.organizationReason(id))
+		}
+	}
+}
+
+func (s *Scheduler) notePause(q *queue) {
+	switch {
+	case q.paused && q.shared != nil:
+		s.setReason(s.ownGate(q), cell.WaitPaused)
+	case q.own != nil:
+		s.setReason(q.own, unblocked)
+	}
+}
+
+// noteStrand takes in whether one of a strand's keys is full.
+func (s *Scheduler) noteStrand(st *strand) {
+	switch {
+	case st.queue.shared == nil:
+	case st.keys.full() != nil:
+		if st.gate == nil {
+			st.gate = s.newGate(s.ownGate(st.queue))
+		}
+		s.setReason(st.gate, cell.WaitKey)
+	case st.gate != nil:
+		s.setReason(st.gate, unblocked)
+	}
+}
+
+func (s *Scheduler) noteKey(k *key) {
+	for _, st := range k.watched {
+		s.noteStrand(st)
+	}
+}
+
+// watchKeys makes a new strand follow its keys.
+func (s *Scheduler) watchKeys(st *strand) {
+	for _, k := range st.keys {
+		if k != nil && len(k.watched) < watchedMax && !s.cfg.WaitsOff {
+			k.watched = append(k.watched, st)
+		}
+	}
+}
+
+func (s *Scheduler) unwatchKeys(st *strand) {
+	s.freeGate(st.gate)
+	for _, k := range st.keys {
+		if k != nil {
+			k.watched = slices.DeleteFunc(k.watched, func(o *strand) bool { return o == st })
+		}
+	}
+}

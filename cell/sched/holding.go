@@ -1,0 +1,84 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/tree"
+)
+
+// leaseCount is a number of leases, and how many of them were granted by a reservation.
+type leaseCount struct{ all, reserved int32 }
+
+func (n *leaseCount) add(o leaseCount) {
+	n.all += o.all
+	n.reserved += o.reserved
+}
+
+// holding is the leases of one class on one crew's workers.
+type holding struct {
+	crew  *crew // nil until the worker has polled
+	class int
+	count leaseCount
+}
+
+// holdings is where the leases of a tenant, or of everybody, are. It seldom has over two entries.
+type holdings []holding
+
+func (h *holdings) count(le *lease, by int32) {
+	class := le.class()
+	at := slices.IndexFunc(*h, func(x holding) bool { return x.crew == le.crew && x.class == class })
+	if at < 0 {
+		at, *h = len(*h), append(*h, holding{crew: le.crew, class: class})
+	}
+	n := &(*h)[at].count
+	if le.tier == tree.TierReserved || le.tier == tree.TierOrganization {
+		n.reserved += by
+	}
+	if n.all += by; n.all == 0 {
+		*h = slices.Delete(*h, at, at+1)
+	}
+}
+
+// in returns how many of the leases are in a pool's way, by scope.
+func (h holdings) in(p *pool) (n [scopes]leaseCount) {
+	for _, x := range h {
+		n[scopeCell].add(x.count)
+		if x.class == p.class {
+			n[scopeClass].add(x.count)
+		}
+		if x.crew != nil && p.sets>>x.crew.offer&1 == 1 && x.crew.takes(p.class) {
+			n[scopeWorkers].add(x.count)
+		}
+	}
+	return n
+}
+
+// holder is what a tenant has only while it holds leases, so that idle tenants stay small.
+type holder struct {
+	taken    [2]int32 // by class, the leases that take a slot of the cell's and are not ending
+	holdings holdings
+}
+
+func (t *tenant) taken() [2]int32 {
+	if t.holder == nil {
+		return [2]int32{}
+	}
+	return t.holder.taken
+}
+
+func (t *tenant) holdings() holdings {
+	if t == nil || t.holder == nil {
+		return nil
+	}
+	return t.holder.holdings
+}
+
+// countHolding counts a lease in, or with -1 out.
+func (s *Scheduler) countHolding(le *lease, by int32) {
+	if s.cfg.WaitsOff || le.private {
+		return
+	}
+	s.watch.holdings.count(le, by)
+	le.job.owner.holder.holdings.count(le, by)
+	s.noteTenant(le.job.owner)
+}

@@ -1,0 +1,153 @@
+package sched
+
+import (
+	"math"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/drr"
+)
+
+// pool stands for the queues of a class that the same offer sets can run: whatever the workers and
+// the bulkheads do, they do to all of them.
+type pool struct {
+	gate          gate
+	class         int
+	sets          uint64
+	organizations map[cell.OrganizationID]*gate
+	// Of the present step of the clock: its part, and the leases in the way.
+	part  cell.WaitPart
+	scope scope
+	held  leaseCount
+}
+
+// poolsMax bounds the work for each step of the clock: hands multiply pools. Beyond it queues
+// share a pool of anySets, whose time counts as slots used as long as the class has any worker.
+const (
+	poolsMax        = 32
+	anySets  uint64 = math.MaxUint64
+)
+
+func (s *Scheduler) poolOf(class int, sets uint64) *pool {
+	for _, p := range s.watch.pools {
+		if p.class == class && p.sets == sets {
+			return p
+		}
+	}
+	if len(s.watch.pools) >= poolsMax && sets != 0 && sets != anySets {
+		return s.poolOf(class, anySets)
+	}
+	p := s.sparePools.get()
+	p.class, p.sets, p.gate.pool = class, sets, p
+	if p.organizations == nil {
+		p.organizations = map[cell.OrganizationID]*gate{}
+	}
+	s.watch.pools = append(s.watch.pools, p)
+	return p
+}
+
+// dropPool leaves the sums as they are: whoever uses the record next counts on from there.
+func (s *Scheduler) dropPool(p *pool) {
+	at := slices.Index(s.watch.pools, p)
+	s.watch.pools = slices.Delete(s.watch.pools, at, at+1)
+	s.sparePools.put(p)
+}
+
+// elapse books the time until an instant to the state that the scheduler is in.
+func (s *Scheduler) elapse(until cell.Instant) {
+	if s.cfg.WaitsOff {
+		return
+	}
+	w := &s.watch
+	elapsed := until.Sub(s.now)
+	w.stopping.base.time[cell.WaitStopping] += elapsed
+	s.countSlots(elapsed)
+	contended := false
+	for _, p := range w.pools {
+		s.classify(p)
+		p.gate.base.time[p.part] += elapsed
+		contended = contended || p.held.all > 0
+	}
+	if !contended {
+		return
+	}
+	s.elect(until)
+	micros := int64(until/1000 - s.now/1000)
+	for _, p := range w.pools {
+		if p.held.all == 0 {
+			continue
+		}
+		x := &p.gate.base
+		x.scoped[p.scope] += micros
+		x.all += micros * int64(p.held.all)
+		x.reserved += micros * int64(p.held.reserved)
+		for i := range w.columns {
+			x.columns[i] += micros * int64(p.borrowedBy(w.columns[i].node))
+		}
+	}
+}
+
+// classify finds what a pool's jobs wait for, and which leases are in their way.
+func (s *Scheduler) classify(p *pool) {
+	p.part, p.held = s.partOf(p), leaseCount{}
+	if p.part != waitSlots && p.part != cell.WaitHeldBack {
+		return
+	}
+	b, held := &s.bulkheads, s.watch.holdings.in(p)
+	workers := held[scopeWorkers].all
+	switch {
+	case p.part == waitSlots && workers > 0 && workers < held[scopeCell].all && s.workersFull(p):
+		p.scope = scopeWorkers
+	case b.used[p.class] < b.nominal[p.class]:
+		p.scope = scopeCell
+	default:
+		p.scope = scopeClass
+	}
+	p.held = held[p.scope]
+}
+
+func (s *Scheduler) partOf(p *pool) cell.WaitPart {
+	part := cell.WaitNoWorker
+	for sets := p.sets & s.offers.live; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		staffed, free := s.staffing(set, p.class)
+		if staffed && part == cell.WaitNoWorker {
+			part = waitSlots
+		}
+		if !free || p.sets == anySets {
+			continue
+		}
+		if s.mayTake(p.class, set) {
+			return cell.WaitUnasked
+		}
+		if back, _ := s.heldBack(p.class, set); back {
+			part = cell.WaitHeldBack
+		}
+	}
+	return part
+}
+
+func (s *Scheduler) workersFull(p *pool) bool {
+	for sets := p.sets & s.offers.live; sets != 0; sets &= sets - 1 {
+		if _, free := s.staffing(first(sets), p.class); free {
+			return false
+		}
+	}
+	return true
+}
+
+// staffing reports whether an offer set has workers for a class, and whether they have a free slot.
+func (s *Scheduler) staffing(set drr.SetID, class int) (staffed, free bool) {
+	crews := &s.offers.sets[set].crews
+	one, both := &crews[class], &crews[2]
+	return one.slots+both.slots > 0, one.free()+both.free() > 0
+}
+
+// free returns the crew's idle slots. Those kept for short jobs count as used: whoever waits
+// beside them waits for a long job to end.
+func (c *crew) free() int64 {
+	if c.refuses > 0 {
+		return 0
+	}
+	return max(0, c.slots-c.held)
+}

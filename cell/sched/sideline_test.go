@@ -1,0 +1,166 @@
+package sched
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// siding is a scheduler with one worker that has a slot for whatever may run.
+type siding struct {
+	*Scheduler
+	t   rapid.TB
+	ask Ask
+	seq uint64
+}
+
+func newSiding(t rapid.TB, tenants ...cell.TenantPolicy) *siding {
+	s, err := New(DefaultConfig(), 1)
+	x := &siding{Scheduler: s, t: t, ask: Ask{Now: 1, Classes: [2]bool{true, true}}}
+	x.must(err)
+	for _, p := range tenants {
+		x.must(s.SetTenant(p))
+	}
+	x.ask.Offer, err = s.Open([]cell.Operation{"op"}, 0)
+	x.must(err)
+	s.Resize(10_000, 10_000)
+	return x
+}
+
+func (x *siding) must(err error) {
+	x.t.Helper()
+	if err != nil {
+		x.t.Fatal(err)
+	}
+}
+
+func (x *siding) add(tenant cell.TenantID, op cell.Operation, how cell.Scheduling) Item {
+	x.seq++
+	it := Item{
+		ID: cell.JobID{byte(x.seq), byte(x.seq >> 8)}, Seq: x.seq, Operation: op, Scheduling: how,
+		Lane: cell.Lane{Tenant: tenant, Class: cell.ClassInteractive}, Cost: cell.Unit,
+	}
+	_, err := x.Add(it)
+	x.must(err)
+	return it
+}
+
+// A sidelined job is granted exactly when it may run and no other job may.
+func TestSidelineAgainstAModel(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		free := cell.TenantPolicy{Tenant: "free", Weight: cell.WeightDefault}
+		x := newSiding(t, free, cell.TenantPolicy{Tenant: "capped", RunningMax: 2})
+		waiting, suspended := map[cell.JobID]Item{}, false
+		var held []cell.JobID
+		may := func(it Item) bool {
+			id := it.Lane.Tenant
+			return it.Operation == "op" && (len(it.Keys) == 0 || x.KeyHeld(id, "k") == 0) &&
+				(id == "free" && free.Pauses == "" || id == "capped" && !suspended && x.HeldBy(id) < 2)
+		}
+		t.Repeat(map[string]func(*rapid.T){
+			"": func(*rapid.T) { x.must(x.Check()) },
+			"add": func(t *rapid.T) {
+				for _, n := range rapid.SliceOfN(rapid.IntRange(0, 23), 1, 4).Draw(t, "jobs") {
+					keys := []cell.ConcurrencyKey{{Key: "k", Max: 1}}[:n>>1&1]
+					it := x.add([]cell.TenantID{"free", "capped"}[n>>2&1],
+						[]cell.Operation{"op", "other"}[n>>4], cell.Scheduling{Sidelined: n&1 == 0, Keys: keys})
+					waiting[it.ID] = it
+				}
+			},
+			"end": func(*rapid.T) {
+				if len(held) > 0 {
+					x.Drop(held[0])
+					held = held[1:]
+				}
+			},
+			"stop or go on": func(t *rapid.T) {
+				n := rapid.IntRange(0, 3).Draw(t, "which")
+				free.Pauses, _ = cell.NewPauses("pauses", make([]cell.Pause, n&1))
+				x.must(x.SetTenant(free))
+				suspended = n > 1
+				x.suspend(cell.Lane{Tenant: "capped", Class: cell.ClassInteractive}, suspended)
+			},
+			"ask": func(t *rapid.T) {
+				runnable, others := map[cell.JobID]bool{}, false
+				for id, it := range waiting {
+					if may(it) {
+						runnable[id], others = true, others || !it.Sidelined
+					}
+				}
+				g, ok := x.Next(x.ask)
+				if ok != (len(runnable) > 0) || ok && (!runnable[g.Item.ID] || g.Item.Sidelined == others) {
+					t.Fatalf("granted %+v, %v of %v", g.Item, ok, runnable)
+				}
+				if delete(waiting, g.Item.ID); ok {
+					held = append(held, g.Item.ID)
+				}
+			},
+		})
+	})
+}
+
+func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
+	x := newSiding(t, cell.TenantPolicy{Tenant: "a", Weight: 1000},
+		cell.TenantPolicy{Tenant: "b", Weight: 3000})
+	var last Item
+	for i := range 80 {
+		last = x.add([]cell.TenantID{"a", "b"}[i/40], "op", cell.Scheduling{Sidelined: true})
+	}
+	for range 40 {
+		x.Next(x.ask)
+	}
+	if a, b := x.HeldBy("a"), x.HeldBy("b"); a != 10 || b != 30 {
+		t.Errorf("weights 1 and 3 hold %d and %d", a, b)
+	}
+	if account := x.LaneAccount(last.Lane); account != (cell.LaneAccount{}) {
+		t.Errorf("the lane owes %+v", account)
+	}
+	x.ask.Beyond = true
+	if _, ok := x.Next(x.ask); ok {
+		t.Error("a sidelined job was prefetched")
+	}
+}
+
+// Wake alone leads to a job behind many that cannot run, at the pace of its tenant's limit.
+func TestSidelinedJobsAreWoken(t *testing.T) {
+	x := newSiding(t, cell.TenantPolicy{Tenant: "limited", Limit: slotRate})
+	for i := range 3 * lowerSeen {
+		id := cell.TenantID(fmt.Sprint(i))
+		x.must(x.SetTenant(cell.TenantPolicy{Tenant: id}))
+		x.add(id, "other", cell.Scheduling{Sidelined: true})
+	}
+	for range 100 {
+		x.add("limited", "op", cell.Scheduling{Sidelined: true})
+	}
+	started := 0
+	for ; x.ask.Now != 0 && x.ask.Now < cell.Instant(20*time.Second); x.ask.Now = x.Wake(x.ask.Now) {
+		for g, ok := x.Next(x.ask); ok; g, ok = x.Next(x.ask) {
+			x.Drop(g.Item.ID)
+			started++
+		}
+	}
+	if started < 19 || started > 22 {
+		t.Errorf("%d jobs of a second started in 20 s", started)
+	}
+}
+
+func TestSidelinedJobsLeaveASlot(t *testing.T) {
+	for slots, want := range map[int64]int{1: 1, 3: 3, 4: 3, 16: 15} {
+		x := newSiding(t, cell.TenantPolicy{Tenant: "flood"})
+		x.Staff(x.ask.Offer, x.ask.Classes, slots, slots)
+		started := 0
+		for range slots {
+			x.add("flood", "op", cell.Scheduling{Sidelined: true})
+			if _, ok := x.Next(x.ask); ok {
+				started++
+			}
+		}
+		if started != want {
+			t.Errorf("sidelined jobs took %d of %d slots, want %d", started, slots, want)
+		}
+	}
+}

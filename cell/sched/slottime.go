@@ -1,0 +1,98 @@
+package sched
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// missedFor is how long the slots of dead workers count as lost if nobody replaces them. After
+	// that the cell is simply smaller.
+	missedFor = 5 * time.Minute
+	// lostAttemptMax bounds what one lost attempt counts for. It is booked at its end, and hours
+	// of it would say nothing about that moment.
+	lostAttemptMax = time.Minute
+)
+
+// outage is the latest loss of leases.
+type outage struct {
+	until cell.Instant
+	slots int64 // that the cell had before it
+}
+
+// SlotTime returns what has become of the slots until the latest time that the scheduler was told.
+func (s *Scheduler) SlotTime() cell.SlotTime { return s.watch.slotTime }
+
+// Lose says that a job's worker has died or fallen silent; call it before Drop. It does nothing
+// when the job is not held, or privately.
+func (s *Scheduler) Lose(id cell.JobID) {
+	le := s.leaseOf(id)
+	if le == nil || le.private || s.cfg.WaitsOff {
+		return
+	}
+	w := &s.watch
+	w.slotTime.Lost += min(max(0, s.now.Sub(le.granted)), lostAttemptMax).Seconds()
+	if w.outage.until <= s.now {
+		w.outage = outage{until: s.now.Add(missedFor), slots: s.bulkheads.slots}
+	}
+}
+
+// countSlots books a step of the clock.
+func (s *Scheduler) countSlots(elapsed time.Duration) {
+	w, b, seconds := &s.watch, &s.bulkheads, elapsed.Seconds()
+	missed := min(elapsed, max(0, w.outage.until.Sub(s.now)))
+	dead := float64(max(0, w.outage.slots-b.slots)) * missed.Seconds()
+	w.slotTime.Live += float64(b.slots)*seconds + dead
+	w.slotTime.Lost += float64(s.unasked())*seconds + dead
+	// Leases that wait on a worker use no slot.
+	running := min(1, float64(b.slots)/float64(max(1, b.used[0]+b.used[1])))
+	for i := range w.slotTime.Classes {
+		lent := max(0, min(b.used[1-i]-b.nominal[1-i], b.nominal[i]-b.used[i]))
+		w.slotTime.Classes[i].Used += float64(b.used[i]) * running * seconds
+		w.slotTime.Classes[i].Lent += float64(lent) * seconds
+		w.slotTime.Classes[1-i].Borrowed += float64(lent) * seconds
+		if lent > 0 && s.lending.ready[i] != 0 {
+			w.reclaiming[i] += elapsed
+		} else {
+			w.reclaiming[i] = 0
+		}
+	}
+}
+
+// unasked returns how many slots are idle though a job could run in them.
+func (s *Scheduler) unasked() int64 {
+	idle, ready := int64(0), s.lending.ready
+	for sets := ready[0] | ready[1]; sets != 0; sets &= sets - 1 {
+		set := first(sets)
+		crews := &s.offers.sets[set].crews
+		both := int64(0)
+		for i := range ready {
+			if ready[i]>>set&1 == 1 && s.mayTake(i, set) {
+				idle += crews[i].free()
+				both = crews[2].free()
+			}
+		}
+		idle += both
+	}
+	return min(idle, int64(s.waiting))
+}
+
+// reclaimed returns for how long a class has wanted slots that it had lent, if a grant has just
+// ended that: it has its nominal again, or nothing left to run.
+func (s *Scheduler) reclaimed(c cell.Class) time.Duration {
+	i, b := c.Index(), &s.bulkheads
+	took := s.watch.reclaiming[i]
+	if took == 0 {
+		return 0
+	}
+	if b.used[i] < b.nominal[i] && b.used[1-i] > b.nominal[1-i] {
+		for sets := s.lending.ready[i]; sets != 0; sets &= sets - 1 {
+			if s.turns.Waiting(c, first(sets)) > 0 {
+				return 0
+			}
+		}
+	}
+	s.watch.reclaiming[i] = 0
+	return took
+}

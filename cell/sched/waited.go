@@ -1,0 +1,157 @@
+package sched
+
+import (
+	"math/bits"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// watch is what measures waits and slot time. No decision depends on it.
+type watch struct {
+	pools     []*pool
+	stopping  gate // of jobs whose last lease has yet to be dropped
+	holdings  holdings
+	columns   [columnCount]column
+	elected   cell.Instant
+	elections int
+	granted   cell.Wait // of the latest grant
+
+	slotTime   cell.SlotTime
+	outage     outage
+	reclaiming [2]time.Duration // for how long each class has wanted slots that it has lent
+}
+
+// Backdate says that a job which has just been added was ready since an earlier time, and which
+// part that counts for.
+func (s *Scheduler) Backdate(id cell.JobID, ready cell.Instant, part cell.WaitPart) {
+	if j := s.jobs[id]; j != nil && j.mark != nil {
+		j.earlier, j.earlierPart = max(0, s.now.Sub(ready)), part
+	}
+}
+
+// Waited returns a job's wait until the latest time that the scheduler was told; false when it
+// does not wait, or waits are not measured.
+func (s *Scheduler) Waited(id cell.JobID) (w cell.Wait, ok bool) {
+	j := s.jobs[id]
+	if j == nil || j.mark == nil {
+		return w, false
+	}
+	s.waited(j, &w)
+	return w, true
+}
+
+// LongestWait is Waited for the job that has waited longest of those at the front of a lane's
+// queues. It returns false under FIFO, where lanes have no queues of their own.
+func (s *Scheduler) LongestWait(id cell.Lane) (w cell.Wait, ok bool) {
+	t := s.tenantOf(id.Tenant)
+	if t == nil || t.lanes[id.Class.Index()] == nil || s.cfg.WaitsOff {
+		return w, false
+	}
+	var longest *job
+	for _, j := range t.lanes[id.Class.Index()].heads() {
+		if j.mark != nil && (longest == nil || j.marked() < longest.marked()) {
+			longest = j
+		}
+	}
+	if longest == nil {
+		return w, false // under FIFO sidelined jobs stand aside like others
+	}
+	s.waited(longest, &w)
+	return w, true
+}
+
+// marked returns about when a job began to wait.
+func (j *job) marked() cell.Instant { return j.mark.sums.at.Add(-j.earlier) }
+
+// gateOf returns the lowest gate above a job that waits.
+func (s *Scheduler) gateOf(j *job) *gate {
+	switch st := j.strand; {
+	case st == nil:
+		return &s.watch.stopping
+	case st.gate != nil:
+		return st.gate
+	case st.queue.own != nil:
+		return st.queue.own
+	default:
+		return st.queue.shared
+	}
+}
+
+// beginWait starts to measure the wait of a job that was just added. A sidelined job was promised
+// no time, and is not measured.
+func (s *Scheduler) beginWait(j *job) {
+	if !s.cfg.WaitsOff && !j.Sidelined {
+		j.mark, j.earlier = s.markAt(s.gateOf(j)), 0
+	}
+}
+
+// endWait leaves the wait of a job that is being granted in watch.granted.
+func (s *Scheduler) endWait(j *job) {
+	if j.mark != nil {
+		s.waited(j, &s.watch.granted)
+		s.unmark(j)
+	} else if j.Sidelined {
+		s.watch.granted = cell.Wait{}
+	}
+}
+
+// carryWait is called twice for a job that goes on waiting elsewhere: before it leaves, when its
+// mark becomes the wait so far, and after it has arrived, when that becomes a mark again.
+func (s *Scheduler) carryWait(j *job) {
+	if j.mark == nil {
+		return
+	}
+	m := s.spareMarks.get()
+	s.sinceMark(j, &m.sums)
+	s.unmark(j)
+	j.mark, m.jobs = m, 1
+}
+
+func (s *Scheduler) sinceMark(j *job, x *sums) {
+	s.read(s.gateOf(j), x)
+	x.add(&j.mark.sums, -1, &s.watch.columns)
+}
+
+// waited sets w to a job's wait so far.
+func (s *Scheduler) waited(j *job, w *cell.Wait) {
+	var x sums
+	s.sinceMark(j, &x)
+	*w = cell.Wait{}
+	copy(w.Parts[:waitSlots], x.time[:])
+	slots := x.time[waitSlots]
+	for i, held := range x.columns {
+		switch c := &s.watch.columns[i]; {
+		case held <= 0:
+		case c.node != j.owner.node:
+			share := portion(slots+x.time[cell.WaitHeldBack], held, x.all)
+			rank(w, cell.Neighbour{Tenant: c.node.ID(), Time: share, Run: c.run})
+		case s.everybody != nil:
+			x.own = held // under FIFO the gate is everybody's
+		}
+	}
+	own := portion(slots, x.own, x.all)
+	reserved := min(slots-own, portion(slots, x.reserved, x.all))
+	w.Parts[cell.WaitOwnJobs], w.Parts[cell.WaitReserved] = own, reserved
+	w.Parts[cell.WaitNeighbours] = slots - own - reserved
+	w.Parts[j.earlierPart] += j.earlier
+}
+
+// rank names a neighbour in a wait if it is among the largest.
+func rank(w *cell.Wait, n cell.Neighbour) {
+	for i := range w.Neighbours {
+		if n.Time > w.Neighbours[i].Time {
+			w.Neighbours[i], n = n, w.Neighbours[i]
+		}
+	}
+}
+
+// portion returns d x part / whole, rounded down, and at most d.
+func portion(d time.Duration, part, whole int64) time.Duration {
+	if part <= 0 || whole <= 0 {
+		return 0
+	}
+	high, low := bits.Mul64(uint64(d), uint64(min(part, whole)))
+	quotient, _ := bits.Div64(high, low, uint64(whole))
+	return time.Duration(quotient)
+}

@@ -1,0 +1,357 @@
+package sched
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/drr"
+	"github.com/fairlead/fairlead/cell/tree"
+)
+
+// diary drives a scheduler at random and keeps a naive log: at every step of the clock it looks at
+// every job that waits, every worker and every lease.
+type diary struct {
+	*Scheduler
+
+	t       *testing.T
+	rng     *rand.Rand
+	seq     uint64
+	workers []*diaryWorker
+	leased  []diaryLease
+	pages   map[cell.JobID]*page
+	seen    *cell.WaitParts
+}
+
+type diaryWorker struct {
+	ask         Ask
+	operations  []cell.Operation
+	group       cell.WorkerGroup
+	slots, held int64
+}
+
+type diaryLease struct {
+	item     Item
+	worker   *diaryWorker
+	reserved bool
+}
+
+// page is the log of one wait.
+type page struct {
+	item               Item
+	ready              cell.Instant
+	parts              cell.WaitParts
+	all, own, reserved int64 // slot-microseconds
+	others             map[cell.TenantID]int64
+}
+
+func oneOf[T any](rng *rand.Rand, of ...T) T { return of[rng.IntN(len(of))] }
+
+// TestWaitsEqualTheLog wants every part of every wait to the nanosecond.
+func TestWaitsEqualTheLog(t *testing.T) {
+	workloads := uint64(100)
+	if os.Getenv("FAIRLEAD_FULL") != "" {
+		workloads = 3000
+	}
+	var seen cell.WaitParts
+	for seed := range workloads {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			d := &diary{t: t, rng: rand.New(rand.NewPCG(seed, 1)), seen: &seen}
+			d.begin()
+			for range 400 {
+				oneOf(d.rng, d.add, d.add, d.next, d.next, d.next, d.end, d.pass, d.pass, d.change)()
+			}
+			d.finish()
+		})
+	}
+	if p := slices.Index(seen[:], 0); p >= 0 {
+		t.Errorf("no wait had the part %v", cell.WaitPart(p))
+	}
+}
+
+func (d *diary) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+const diaryTenants = 9 // more than there are columns
+
+func tenantNumbered(n int) cell.TenantID { return cell.TenantID(fmt.Sprint("t", n)) }
+
+func (d *diary) anyLane() cell.Lane {
+	n := d.rng.IntN(oneOf(d.rng, 2, diaryTenants))
+	return cell.Lane{Tenant: tenantNumbered(n), Class: cell.Classes()[d.rng.IntN(2)]}
+}
+
+func (d *diary) begin() {
+	cfg := DefaultConfig()
+	cfg.Policy = oneOf(d.rng, PolicyFairlead, PolicyFairlead, PolicyFairlead, PolicyFIFO)
+	cfg.Bulkheads[0].LendAfter = oneOf(d.rng, 0, time.Millisecond, 5*time.Second)
+	cfg.Bulkheads[1].LendablePercent = oneOf[int64](d.rng, 0, 100)
+	s, err := New(cfg, 1000*second)
+	d.must(err)
+	d.Scheduler, d.pages = s, map[cell.JobID]*page{}
+	d.setOrganization()
+	for n := range diaryTenants {
+		d.setTenant(tenantNumbered(n))
+	}
+	d.hire()
+}
+
+func (d *diary) setOrganization() {
+	d.must(d.SetOrganization(cell.OrganizationPolicy{
+		Organization: "o", Weight: cell.WeightDefault, Limit: oneOf[cell.Rate](d.rng, 0, 2e5, 5e5),
+	}))
+}
+
+func (d *diary) setTenant(name cell.TenantID) {
+	p := cell.TenantPolicy{
+		Tenant: name, Weight: cell.WeightDefault, Groups: oneOf[uint64](d.rng, 0, 0, 0, 0, 1, 3),
+		Organization: oneOf[cell.OrganizationID](d.rng, "", "o"),
+		RunningMax:   oneOf[int64](d.rng, 0, 0, 1, 2), Limit: oneOf[cell.Rate](d.rng, 0, 0, 2e5),
+	}
+	switch d.rng.IntN(6) {
+	case 0:
+		p.Starts = cell.StartRate{Jobs: 1, Per: 2 * time.Second}
+	case 1:
+		var err error
+		p.Pauses, err = p.Pauses.With("pauses", cell.Pause{Operation: "x"})
+		d.must(err)
+	case 2, 3:
+		p.Reservation = [2]cell.Rate{5000, 5000}
+	}
+	d.must(d.SetTenant(p))
+}
+
+func (d *diary) hire() {
+	w := &diaryWorker{
+		operations: oneOf(d.rng, [][]cell.Operation{{"x"}, {"y"}, {"x", "y"}}...),
+		group:      oneOf[cell.WorkerGroup](d.rng, 0, 0, 0, 1, 2), slots: 1 + d.rng.Int64N(4),
+	}
+	offer, err := d.Open(w.operations, w.group)
+	d.must(err)
+	w.ask = Ask{Offer: offer, Classes: [2]bool{d.rng.IntN(4) > 0, true}}
+	d.workers = append(d.workers, w)
+	d.staff(w, w.slots)
+}
+
+func (d *diary) staff(w *diaryWorker, slots int64) {
+	d.Staff(w.ask.Offer, w.ask.Classes, slots, slots)
+	d.Resize(d.bulkheads.slots+slots, d.bulkheads.room+slots)
+}
+
+func (d *diary) change() {
+	switch d.rng.IntN(8) {
+	case 0:
+		d.hire()
+	case 1:
+		if w := d.workers[0]; w.held == 0 && len(d.workers) > 1 {
+			d.staff(w, -w.slots)
+			d.Leave(w.ask.Offer)
+			d.workers = d.workers[1:]
+		}
+	case 2:
+		d.setOrganization()
+	case 3, 4:
+		d.suspend(d.anyLane(), d.rng.IntN(3) == 0)
+	case 5:
+		job := id(d.rng.Uint64N(d.seq + 1))
+		d.Remove(job)
+		delete(d.pages, job)
+	default:
+		d.setTenant(d.anyLane().Tenant)
+	}
+}
+
+func (d *diary) add() {
+	d.seq++
+	it := Item{
+		ID: id(d.seq), Seq: d.seq, Lane: d.anyLane(), Operation: oneOf[cell.Operation](d.rng, "x", "y"),
+		Created: d.now, Cost: oneOf[cell.Cost](d.rng, 0, 1e6),
+	}
+	for range oneOf(d.rng, 0, 0, 1, 2) {
+		key := cell.ConcurrencyKey{Key: oneOf(d.rng, "k", "l", "m"), Max: 1 + d.rng.Int64N(2)}
+		it.Keys = append(it.Keys, key)
+	}
+	d.offerJob(it)
+}
+
+func (d *diary) offerJob(it Item) {
+	added, err := d.Add(it)
+	if d.must(err); !added {
+		return
+	}
+	before := oneOf(d.rng, 0, 0, 0, time.Minute)
+	d.Backdate(it.ID, d.now.Add(-before), cell.WaitUnknown)
+	d.pages[it.ID] = &page{
+		item: it, ready: d.now.Add(-before), parts: cell.WaitParts{cell.WaitUnknown: before},
+		others: map[cell.TenantID]int64{},
+	}
+}
+
+func (d *diary) next() {
+	w := oneOf(d.rng, d.workers...)
+	if w.held == w.slots {
+		return
+	}
+	if g, ok := d.Next(w.ask); ok {
+		w.held++
+		d.leased = append(d.leased, diaryLease{g.Item, w, g.Tier == tree.TierReserved})
+		d.compare(g.Item.ID, g.Wait)
+	}
+}
+
+func (d *diary) end() {
+	if len(d.leased) == 0 {
+		return
+	}
+	i := d.rng.IntN(len(d.leased))
+	le := d.leased[i]
+	if d.rng.IntN(5) == 0 {
+		d.Stop(le.item.ID)
+		d.offerJob(le.item)
+		return
+	}
+	d.Settle(le.item.ID, oneOf[cell.Cost](d.rng, 1000, 2e6))
+	d.Drop(le.item.ID)
+	le.worker.held--
+	d.leased = slices.Delete(d.leased, i, i+1)
+}
+
+func (d *diary) pass() {
+	d.Advance(d.now)
+	step := time.Duration(1 + d.rng.Int64N(oneOf[int64](d.rng, 500, 1e7, 1e9)))
+	micros := int64(d.now.Add(step)/1000 - d.now/1000)
+	for _, p := range d.pages {
+		part := d.reasonFor(&p.item)
+		p.parts[part] += step
+		if part != waitSlots && part != cell.WaitHeldBack {
+			continue
+		}
+		for _, le := range d.inTheWay(&p.item) {
+			p.all += micros
+			switch tenant := le.item.Lane.Tenant; {
+			case tenant == p.item.Lane.Tenant:
+				p.own += micros
+			case le.reserved:
+				p.reserved += micros
+			default:
+				p.others[tenant] += micros
+			}
+		}
+	}
+	d.Advance(d.now.Add(step))
+}
+
+// workersOf returns the workers that can run a job, and those of them that have a slot for it.
+func (d *diary) workersOf(it *Item) (all, free []*diaryWorker) {
+	for _, w := range d.workers {
+		dealt := d.everybody != nil || w.group.In(d.tree.Tenant(it.Lane.Tenant).Groups())
+		if dealt && w.ask.Classes[it.Lane.Class.Index()] && slices.Contains(w.operations, it.Operation) {
+			all = append(all, w)
+			if w.held < w.slots && d.crewOf(w.ask.Offer, w.ask.Classes).admits() == long {
+				free = append(free, w)
+			}
+		}
+	}
+	return all, free
+}
+
+// reasonFor goes by what Explain looks at, and by no gate.
+func (d *diary) reasonFor(it *Item) cell.WaitPart {
+	j := d.jobs[it.ID]
+	if j.parked {
+		return cell.WaitStopping
+	}
+	var why Why
+	d.explainOwn(&why, j)
+	part, blocked := map[Reason]cell.WaitPart{
+		ReasonSuspended: cell.WaitSuspended, ReasonPaused: cell.WaitPaused,
+		ReasonConcurrencyKey: cell.WaitKey, ReasonRunningCap: cell.WaitRunningCap,
+		ReasonStartRate: cell.WaitStartRate, ReasonLimit: cell.WaitLimit,
+		ReasonOrganizationLimit: cell.WaitOrganizationLimit,
+	}[why.Reason]
+	if !blocked {
+		part = waitSlots
+	}
+	all, free := d.workersOf(it)
+	if len(all) == 0 {
+		return min(part, cell.WaitNoWorker)
+	}
+	room := waitSlots
+	for _, w := range free {
+		class, set := it.Lane.Class.Index(), drr.SetID(w.ask.Offer)
+		if d.mayTake(class, set) {
+			return min(part, cell.WaitUnasked)
+		}
+		if back, _ := d.heldBack(class, set); back {
+			room = cell.WaitHeldBack
+		}
+	}
+	return min(part, room)
+}
+
+func (d *diary) inTheWay(it *Item) []diaryLease {
+	var theirs, class []diaryLease
+	all, free := d.workersOf(it)
+	for _, le := range d.leased {
+		if slices.Contains(all, le.worker) {
+			theirs = append(theirs, le)
+		}
+		if le.item.Lane.Class == it.Lane.Class {
+			class = append(class, le)
+		}
+	}
+	switch {
+	case len(free) == 0 && len(theirs) > 0 && len(theirs) < len(d.leased):
+		return theirs
+	case int64(len(class)) < d.bulkheads.nominal[it.Lane.Class.Index()]:
+		return d.leased
+	}
+	return class
+}
+
+func (d *diary) compare(job cell.JobID, got *cell.Wait) {
+	p := d.pages[job]
+	delete(d.pages, job)
+	want, slots := p.parts, p.parts[waitSlots]
+	own, reserved := portion(slots, p.own, p.all), portion(slots, p.reserved, p.all)
+	if d.everybody != nil {
+		own = min(own, got.Parts[cell.WaitOwnJobs]) // known only while the tenant has a column
+	}
+	want[cell.WaitOwnJobs], want[cell.WaitReserved] = own, reserved
+	want[cell.WaitNeighbours] = slots - own - reserved
+	if got.Parts != want || got.Parts.Total() != d.now.Sub(p.ready) {
+		d.t.Fatalf("%+v waited %v:\n got %v\nwant %v", p.item, d.now.Sub(p.ready), got.Parts, want)
+	}
+	for _, n := range got.Neighbours {
+		if most := portion(slots+want[cell.WaitHeldBack], p.others[n.Tenant], p.all); n.Time > most {
+			d.t.Fatalf("%+v is blamed for more than the %v that it caused", n, most)
+		}
+	}
+	for i := range want {
+		d.seen[i] += want[i]
+	}
+}
+
+// finish compares what still waits, and wants nothing left behind.
+func (d *diary) finish() {
+	d.must(d.Check())
+	for job := range d.pages {
+		w, _ := d.Waited(job)
+		d.compare(job, &w)
+		d.Remove(job)
+	}
+	for _, le := range d.leased {
+		d.Drop(le.item.ID)
+	}
+	if len(d.watch.pools)+len(d.watch.holdings) > 0 {
+		d.t.Fatalf("left behind: pools %v, holdings %v", d.watch.pools, d.watch.holdings)
+	}
+}

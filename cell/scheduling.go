@@ -1,0 +1,68 @@
+package cell
+
+import (
+	"fmt"
+	"slices"
+)
+
+// PriorityMax bounds a job's head start, in seconds either way.
+const PriorityMax = 86_400
+
+// Scheduling is what the sender of a job tells the scheduler. The state, the scheduler and the
+// simulator's traces embed it and pass it on whole, so a new field reaches all of them from here.
+//
+// The deadline and the cost stand beside it, because each layer has its own form of them: traces
+// count time from their start, and the leader derives a cost from resources.
+type Scheduling struct {
+	// Priority is seconds of head start within the job's lane.
+	Priority int32
+	// Preemptible allows revoking the job's lease when a class wants back the slot that it lent.
+	Preemptible bool
+	// Sidelined puts the job into its tenant's lower lane, which runs when there is room. The door
+	// sets it, and never the sender.
+	Sidelined bool
+	// Keys bound how many of the tenant's jobs that carry the same one are leased at once. The
+	// slice is shared and must not change.
+	Keys []ConcurrencyKey
+}
+
+// Option is a field of Scheduling that is a single value. Either Number or Flag points to it.
+type Option struct {
+	Name   string // its column in traces and its key in scenarios
+	Number *int32
+	Flag   *bool
+
+	Min, Max int32  // bounds of a Number
+	Unit     string // of a Number, for messages
+	Level    int    // the feature level that it needs; 0 for any
+}
+
+// CheckLevel refuses an option that is set although the cluster's feature level is too low for
+// it: older replicas would skip it and decide differently.
+func (o *Option) CheckLevel(level int) error {
+	set := o.Number != nil && *o.Number != 0 || o.Flag != nil && *o.Flag
+	if !set || level >= o.Level {
+		return nil
+	}
+	return &FieldError{
+		Field:   o.Name,
+		Problem: fmt.Sprintf("needs feature level %d, and the cluster has %d", o.Level, level),
+		Remedy:  "leave it out, or run: fairlead cluster upgrade",
+	}
+}
+
+// Options lists the fields that are single values. Traces and scenarios read and write these.
+// The flight recorder stores up to 8 of them by position, so a new one goes last.
+func (s *Scheduling) Options() [3]Option {
+	return [...]Option{
+		{Name: "priority", Number: &s.Priority, Min: -PriorityMax, Max: PriorityMax, Unit: "s"},
+		{Name: "preemptible", Flag: &s.Preemptible},
+		{Name: "sidelined", Flag: &s.Sidelined, Level: Level4},
+	}
+}
+
+// Equal reports whether s and o say the same.
+func (s *Scheduling) Equal(o *Scheduling) bool {
+	return s.Priority == o.Priority && s.Preemptible == o.Preemptible &&
+		s.Sidelined == o.Sidelined && slices.Equal(s.Keys, o.Keys)
+}

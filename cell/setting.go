@@ -1,0 +1,286 @@
+package cell
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Setting is a value of a [TenantPolicy] that a plan gives and a tenant may override. Every term is
+// one, except the halves of objectives. The numbers stand in logs and never change.
+type Setting uint8
+
+// The settings that are no terms. Those of a class are in the order of Class.Index.
+const (
+	SettingWeight Setting = iota
+	SettingReservationInteractive
+	SettingReservationBatch
+	SettingLimit
+	SettingCredit
+	SettingRunningMax
+	SettingStarts
+	SettingBacklogJobsMax
+	SettingBacklogBytesMax
+	SettingObjectiveInteractive
+	SettingObjectiveBatch
+	SettingQuotas
+)
+
+// termSettings is added to a term's number to make its setting's.
+const termSettings = 16
+
+// None is the text of a setting that is zero: no bound of the tenant's own.
+const None = "none"
+
+// Setting returns the setting that holds the term.
+func (t Term) Setting() Setting {
+	if t.OfObjective() {
+		return SettingObjectiveInteractive + Setting(t-TermInteractiveObjectivePPM)/2
+	}
+	return termSettings + Setting(t)
+}
+
+// Term returns the term that the setting is, if it is one.
+func (s Setting) Term() (Term, bool) { return Term(s - termSettings), s > termSettings }
+
+// String returns the name that files and the API use.
+func (s Setting) String() string {
+	name, _ := s.words()
+	return name
+}
+
+// Help says in a few words what the setting is.
+func (s Setting) Help() string {
+	_, help := s.words()
+	return help
+}
+
+func (s Setting) words() (name, help string) {
+	if t, ok := s.Term(); ok {
+		info := AllTerms()[t-1]
+		return info.Name, info.Help
+	}
+	const (
+		reservation = "cost a second that a class protects for it, such as interactive=2,batch=1"
+		objective   = "how soon its jobs are to start, such as batch=95%,1m"
+	)
+	row := [...][2]string{
+		{"weight", "share of contended room: 0.001 to 1000000; 0 runs only when nobody else waits"},
+		{"reservation.interactive", reservation},
+		{"reservation.batch", reservation},
+		{"limit", "cost a second that both classes together may be charged"},
+		{"credit", "temporary extra, such as max=600,refill=0.1,extra=2"},
+		{"running_max", "jobs that workers may hold at a time"},
+		{"starts", "how many jobs may start in any period, such as 2/120s"},
+		{"backlog_jobs_max", "jobs that may wait in each class"},
+		{"backlog_bytes_max", "bytes that may wait in each class, such as 64MiB"},
+		{"objective.interactive", objective},
+		{"objective.batch", objective},
+		{"quotas", "what it may submit in an hour, a day or a month, such as jobs=100,per=day"},
+	}[s]
+	return row[0], row[1]
+}
+
+// value is a setting's place in one policy. The text "0" is the zero value of each.
+type value interface {
+	String() string
+	parse(field, text string) error
+}
+
+func (s Setting) in(p *TenantPolicy) value {
+	switch s {
+	case SettingWeight:
+		return (*weightValue)(&p.Weight)
+	case SettingReservationInteractive, SettingReservationBatch:
+		return numberValue{(*int64)(&p.Reservation[s-SettingReservationInteractive]), FormCost}
+	case SettingLimit:
+		return numberValue{(*int64)(&p.Limit), FormCost}
+	case SettingCredit:
+		return (*creditValue)(&p.Credit)
+	case SettingRunningMax:
+		return numberValue{&p.RunningMax, FormCount}
+	case SettingStarts:
+		return (*startsValue)(&p.Starts)
+	case SettingBacklogJobsMax:
+		return numberValue{&p.BacklogJobsMax, FormCount}
+	case SettingBacklogBytesMax:
+		return numberValue{&p.BacklogBytesMax, FormBytes}
+	case SettingObjectiveInteractive, SettingObjectiveBatch:
+		return objectiveValue{&p.Terms, Classes()[s-SettingObjectiveInteractive]}
+	case SettingQuotas:
+		return (*quotasValue)(&p.Quotas)
+	}
+	t, _ := s.Term()
+	return termValue{&p.Terms[t-1], AllTerms()[t-1]}
+}
+
+// copy gives to the value that from has, and reports whether that changed it.
+func (s Setting) copy(to, from *TenantPolicy) bool {
+	switch s {
+	case SettingWeight:
+		return replace(&to.Weight, from.Weight)
+	case SettingReservationInteractive, SettingReservationBatch:
+		i := s - SettingReservationInteractive
+		return replace(&to.Reservation[i], from.Reservation[i])
+	case SettingLimit:
+		return replace(&to.Limit, from.Limit)
+	case SettingCredit:
+		return replace(&to.Credit, from.Credit)
+	case SettingRunningMax:
+		return replace(&to.RunningMax, from.RunningMax)
+	case SettingStarts:
+		return replace(&to.Starts, from.Starts)
+	case SettingBacklogJobsMax:
+		return replace(&to.BacklogJobsMax, from.BacklogJobsMax)
+	case SettingBacklogBytesMax:
+		return replace(&to.BacklogBytesMax, from.BacklogBytesMax)
+	case SettingObjectiveInteractive, SettingObjectiveBatch:
+		ppm, millis := ObjectiveTerms(Classes()[s-SettingObjectiveInteractive])
+		changed := replace(&to.Terms[ppm-1], from.Terms[ppm-1])
+		return replace(&to.Terms[millis-1], from.Terms[millis-1]) || changed
+	case SettingQuotas:
+		return replace(&to.Quotas, from.Quotas)
+	}
+	t, _ := s.Term()
+	return replace(&to.Terms[t-1], from.Terms[t-1])
+}
+
+func replace[T comparable](to *T, v T) (changed bool) {
+	changed, *to = *to != v, v
+	return changed
+}
+
+// Format returns the setting's value in p as people write it.
+func (s Setting) Format(p *TenantPolicy) string {
+	if text := s.in(p).String(); text != "0" || s == SettingWeight {
+		return text
+	}
+	return None
+}
+
+// Parse reads text into p, or returns a *[FieldError]. [TenantPolicy.Check] checks the bounds.
+func (s Setting) Parse(field, text string, p *TenantPolicy) error {
+	if text == "0" || text == None && s != SettingWeight {
+		s.copy(p, &TenantPolicy{})
+		return nil
+	}
+	return s.in(p).parse(field, text)
+}
+
+func notA(field, text, wanted, remedy string) error {
+	problem := fmt.Sprintf("is %.40q, not %s", text, wanted)
+	return &FieldError{Field: field, Problem: problem, Remedy: remedy}
+}
+
+type numberValue struct {
+	n    *int64
+	form Form
+}
+
+func (v numberValue) String() string { return v.form.Format(*v.n) }
+
+func (v numberValue) parse(field, text string) (err error) {
+	*v.n, err = v.form.Parse(field, text)
+	return err
+}
+
+type termValue struct {
+	n    *int64
+	info TermInfo
+}
+
+func (v termValue) String() string { return v.info.Format(*v.n) }
+
+func (v termValue) parse(field, text string) (err error) {
+	*v.n, err = v.info.Parse(field, text)
+	return err
+}
+
+type weightValue Weight
+
+const weightStep = Unit / 1000
+
+func (v *weightValue) String() string { return FormatUnits(int64(*v) * weightStep) }
+
+func (v *weightValue) parse(field, text string) error {
+	n, err := ParseUnits(text)
+	if err != nil || n < 0 || n%weightStep != 0 || n/weightStep > int64(WeightMax) {
+		return notA(field, text, "a weight", "give 0 to 1000000, in steps of 0.001")
+	}
+	*v = weightValue(n / weightStep)
+	return nil
+}
+
+type creditValue Credit
+
+func (v *creditValue) String() string {
+	if *v == (creditValue{}) {
+		return "0"
+	}
+	return fmt.Sprintf("max=%s,refill=%v,extra=%v", FormatUnits(int64(v.Max)), v.Refill, v.Extra)
+}
+
+func (v *creditValue) parse(field, text string) error {
+	var amounts [3]int64
+	for pair := range strings.SplitSeq(text, ",") {
+		name, number, _ := strings.Cut(strings.TrimSpace(pair), "=")
+		i := slices.Index([]string{"max", "refill", "extra"}, name)
+		n, err := ParseUnits(number)
+		if i < 0 || err != nil || amounts[i] != 0 {
+			return notA(field, text, "a credit", "write it as max=600,refill=0.1,extra=2, or none")
+		}
+		amounts[i] = n
+	}
+	*v = creditValue{Max: Cost(amounts[0]), Refill: Rate(amounts[1]), Extra: Rate(amounts[2])}
+	return nil
+}
+
+type startsValue StartRate
+
+func (v *startsValue) String() string {
+	if *v == (startsValue{}) {
+		return "0"
+	}
+	return fmt.Sprintf("%d/%s", v.Jobs, FormatDuration(v.Per))
+}
+
+func (v *startsValue) parse(field, text string) error {
+	count, period, _ := strings.Cut(text, "/")
+	jobs, badJobs := strconv.ParseInt(count, 10, 64)
+	per, badPer := ParseDuration(period)
+	if badJobs != nil || badPer != nil {
+		return notA(field, text, "a number of jobs and a period", "write it as 2/120s, or none")
+	}
+	*v = startsValue{Jobs: jobs, Per: per}
+	return nil
+}
+
+type objectiveValue struct {
+	terms *Terms
+	class Class
+}
+
+func (v objectiveValue) String() string {
+	if v.terms.Objective(v.class, [2]Objective{}) == (Objective{}) {
+		return "0"
+	}
+	return v.terms.Objective(v.class, DefaultObjectives()).String()
+}
+
+func (v objectiveValue) parse(field, text string) error {
+	o, err := ParseObjective(field, text)
+	v.terms.SetObjective(v.class, o)
+	return err
+}
+
+type quotasValue Quotas
+
+func (v *quotasValue) String() string { return cmp.Or(string(*v), "0") }
+
+func (v *quotasValue) parse(field, text string) error {
+	quotas, err := ParseQuotas(field, strings.Fields(strings.ReplaceAll(text, ", ", ",")))
+	*v = quotasValue(quotas)
+	return err
+}

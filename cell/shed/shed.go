@@ -1,0 +1,231 @@
+package shed
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Rank is how much a job matters when the cell is overloaded. The numbers are the API's; 0 leaves
+// it to the job's class.
+type Rank uint8
+
+// The ranks. Test is shed first.
+const (
+	Critical Rank = iota + 1
+	Interactive
+	Batch
+	Test
+)
+
+func (r Rank) String() string {
+	return [...]string{"", "critical", "interactive", "batch", "test"}[r]
+}
+
+const (
+	// ranksShed is the number of ranks below Critical.
+	ranksShed = 3
+	// LevelMax is the level at which everything is shed that may be.
+	LevelMax = 2 * ranksShed
+	// Between relief and 1 the level falls lingering times more slowly than below. It does not
+	// stand still there, since a pressure may stay there whatever is shed.
+	relief    = 0.9
+	lingering = 10
+	// criticalBurst is how much of its allowance a tenant may use at once.
+	criticalBurst = 10 * time.Second
+	// retryAfter is the least that a shed job is told to wait. Up to as much again spreads retries.
+	retryAfter = 2 * time.Second
+)
+
+// Shedder keeps one cell's level.
+type Shedder struct {
+	cfg    Config
+	status Status
+
+	samples       int
+	overloaded    time.Duration // without a break, by samples
+	watching      bool          // there is pressure, or a level
+	present, last window
+	critical      map[cell.TenantID]cell.Instant // when each allowance is whole again
+}
+
+// Status is what a Shedder has found and done.
+type Status struct {
+	Mode      Mode
+	Pressures Pressures
+	Level     float64
+	// Cause is the signal that was last the highest under pressure.
+	Cause Signal
+	// Since is when the level left 0; 0 while it is there.
+	Since cell.Instant
+	// Shed counts jobs by Rank. Under Observe they were accepted.
+	Shed [Test + 1]int64
+}
+
+// New returns a Shedder for a valid configuration.
+func New(cfg Config) *Shedder { return &Shedder{cfg: cfg, status: Status{Mode: cfg.Mode}} }
+
+// Status returns what the last sample found.
+func (s *Shedder) Status() Status { return s.status }
+
+// Sample takes in a reading. Call it once every Interval.
+func (s *Shedder) Sample(now cell.Instant, x Sample) {
+	st := &s.status
+	if st.Pressures = s.cfg.pressures(x); s.cfg.Mode == Off {
+		return
+	}
+	pressure := slices.Max(st.Pressures[:])
+	if pressure >= relief {
+		st.Cause = Signal(slices.Index(st.Pressures[:], pressure))
+	}
+	s.move(pressure)
+	if st.Since = cmp.Or(st.Since, now); st.Level == 0 {
+		st.Since = 0
+	}
+	s.samples++
+	if s.watching = pressure >= relief || st.Level > 0; !s.watching {
+		s.present, s.last = window{}, window{}
+	} else if s.samples%windowSamples == 0 {
+		s.present, s.last = window{}, s.present
+	}
+	if !s.watching && x.Memory < relief {
+		s.critical = nil
+	}
+}
+
+// move changes the level by one sample's worth.
+func (s *Shedder) move(pressure float64) {
+	step := min(1, 2*Interval.Seconds()/s.cfg.After.Seconds())
+	level := &s.status.Level
+	if s.overloaded += Interval; pressure < 1 {
+		s.overloaded = 0
+	}
+	switch {
+	case pressure < relief:
+		*level -= step
+	case pressure < 1:
+		*level -= step / lingering
+	case *level > 0 || s.overloaded > s.cfg.After:
+		*level += step
+	}
+	*level = min(max(0, math.Round(*level*1e6)/1e6), LevelMax) // rounded, so that steps add up
+}
+
+// Job is a submission that no limit has refused.
+type Job struct {
+	Tenant cell.TenantID
+	Weight cell.Weight
+	Class  cell.Class
+	Rank   Rank
+	Bytes  int64
+	// Sidelined says that the job has its Rank for that reason.
+	Sidelined bool
+	// CriticalRate is the tenant's own allowance, 0 for the cell's.
+	CriticalRate int64
+	// HeldJobs is the tenant's backlog, and HeldPart its part of the cell's.
+	HeldJobs int64
+	HeldPart float64
+	// Full is the part of the backlog's room that is used before this job.
+	Full float64
+}
+
+// Calm reports whether Judge need not be asked while that part of the backlog's room is used.
+func (s *Shedder) Calm(full float64) bool { return !s.watching && !s.reserved(full) }
+
+// reserved reports whether the room that is left is for critical jobs.
+func (s *Shedder) reserved(full float64) bool {
+	return s.cfg.Mode != Off && s.cfg.CriticalPercent > 0 &&
+		full >= float64(100-s.cfg.CriticalPercent)/100
+}
+
+// Judge returns an *Error when the job is shed. random is uniform in [0, 1).
+func (s *Shedder) Judge(now cell.Instant, j *Job, random float64) error {
+	s.present.add(j)
+	rank := max(j.Rank, Interactive)
+	if j.Class == cell.ClassBatch {
+		rank = max(rank, Batch) // only the allowance lifts a job above its class
+	}
+	beyond, quiet := s.standing(j)
+	step := float64(Test - rank)
+	if !beyond {
+		step += ranksShed
+	}
+	reserved := s.reserved(j.Full)
+	spared := quiet && rank != Test || s.status.Level <= step+random
+	if spared && !reserved || j.Rank == Critical && s.allow(now, j) {
+		return nil
+	}
+	if s.status.Shed[rank]++; s.cfg.Mode == Observe {
+		return nil
+	}
+	cause := s.status.Cause
+	e := &Error{
+		Limit: cause.Setting(), Value: int64(100 * s.status.Pressures[cause]), Bound: 100,
+		RetryAfter: retryAfter + time.Duration(random*float64(retryAfter)),
+		symptom:    cause.Symptom(), rank: rank, note: j.rankNote(),
+	}
+	if reserved {
+		e.Limit, e.symptom = "critical_room_percent", "its last room is for critical jobs"
+		e.Value, e.Bound = int64(math.Ceil(100*j.Full)), 100-s.cfg.CriticalPercent
+	}
+	return e
+}
+
+// rankNote says why a shed job has another rank than its caller gave it, if it has.
+func (j *Job) rankNote() string {
+	switch {
+	case j.Sidelined:
+		return " (it is sidelined, beyond a rate or a quota)"
+	case j.Rank == Critical:
+		return " (it is beyond the tenant's critical_rate)"
+	}
+	return ""
+}
+
+// allow spends one job of the tenant's allowance; false when none is left.
+func (s *Shedder) allow(now cell.Instant, j *Job) bool {
+	rate := cmp.Or(j.CriticalRate, s.cfg.CriticalRate)
+	if rate == 0 {
+		return false
+	}
+	whole := max(now, s.critical[j.Tenant]).Add(time.Second / time.Duration(rate))
+	if whole.Sub(now) > criticalBurst {
+		return false
+	}
+	if s.critical == nil {
+		s.critical = map[cell.TenantID]cell.Instant{}
+	}
+	s.critical[j.Tenant] = whole
+	return true
+}
+
+// Affected says which jobs are shed at the level, wholly or in part; empty for none.
+func (st *Status) Affected() string {
+	const beyond = " jobs of tenants beyond their share"
+	return [LevelMax + 1]string{
+		"", "test" + beyond, "test and batch" + beyond, "all but critical" + beyond,
+		"all test jobs, and all but critical" + beyond,
+		"all test jobs, batch jobs of busy tenants, and all but critical" + beyond,
+		"all test jobs, and all but critical jobs of busy tenants",
+	}[int(math.Ceil(st.Level))]
+}
+
+// Error is returned when a job is shed. It is the cell's trouble, and no limit of the tenant's.
+type Error struct {
+	Limit        string // the threshold's setting
+	Value, Bound int64  // in percent
+	RetryAfter   time.Duration
+
+	symptom string
+	rank    Rank
+	note    string
+}
+
+func (e *Error) Error() string {
+	return fmt.Sprintf("the cell is overloaded: %s (%s), so it shed this job of rank %v%s: "+
+		"nothing was done, try again later", e.symptom, e.Limit, e.rank, e.note)
+}

@@ -1,0 +1,145 @@
+// Package rehearsal tries a promise before it is made: it runs an assumed load of one lane through
+// the production scheduler, beside a cell's recorded work and beside a flood.
+//
+// All slots are taken to run every operation. Equal input gives equal outcomes, and the number of
+// simulated jobs is bounded whatever the cell's size.
+package rehearsal
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/scene"
+	"github.com/fairlead/fairlead/cell/sim"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/sim/trace"
+)
+
+const (
+	// Period is what is simulated, because objectives are kept by the hour. It is shortened where
+	// the tenant or the flood would have more than jobsMax jobs in it.
+	Period  = time.Hour
+	jobsMax = 100_000
+	// loadDefault is the part of its reservation that a tenant is taken to use. No objective holds
+	// for random arrivals that fill all of it.
+	loadDefault = 0.8
+)
+
+// Case is a promise, and the cell that is to keep it.
+type Case struct {
+	Scene  *scene.Scene
+	Work   *replay.Work
+	Slots  int
+	Tenant cell.TenantPolicy // as it would be
+	Class  cell.Class
+
+	// These are assumed. Assume fills in those that are 0.
+	Load      float64       // slots that the lane keeps busy on average
+	JobTime   time.Duration // of its jobs
+	FloodTime time.Duration // of the flood's longest jobs
+}
+
+// Outcome is how the lane fared.
+type Outcome struct {
+	Jobs, Late int64
+	Longest    time.Duration
+	Kept       bool
+	Period     time.Duration // that was simulated
+	Others     int           // jobs of other lanes in it
+	// Harmed are the tenants whose objective is kept without the promise, and missed with it.
+	Harmed []string
+}
+
+// Objective returns what the lane would be promised.
+func (c *Case) Objective() cell.Objective {
+	return c.Tenant.Terms.Objective(c.Class, c.Scene.Objectives)
+}
+
+func (c *Case) lane() cell.Lane { return cell.Lane{Tenant: c.Tenant.Tenant, Class: c.Class} }
+
+// Assume fills in the assumptions from the recorded work, where it has any.
+func (c *Case) Assume() {
+	var jobs, seconds float64
+	var longest time.Duration
+	for _, b := range c.recorded() {
+		if id := b.Stream.Lane.ID; id == c.lane() {
+			jobs, seconds = jobs+float64(b.Jobs), seconds+float64(b.Jobs)*b.Run.Seconds()
+		} else if id.Tenant != c.Tenant.Tenant {
+			longest = max(longest, b.Run)
+		}
+	}
+	mean := time.Duration(seconds / max(1, jobs) * float64(time.Second))
+	c.JobTime = max(time.Millisecond, cmp.Or(c.JobTime, mean, c.Objective().Within/10))
+	c.Load = cmp.Or(c.Load, loadDefault*c.Tenant.Reservation[c.Class.Index()].Float(),
+		seconds/Period.Seconds(), 1)
+	// Jobs that are far shorter than the objective delay nobody more, and only cost time here.
+	c.FloodTime = max(cmp.Or(c.FloodTime, longest, c.JobTime), c.Objective().Within/10)
+}
+
+// period returns the time in which jobsMax jobs of a length keep so many slots busy.
+func period(run time.Duration, slots float64) time.Duration {
+	return time.Duration(min(float64(Period), jobsMax*float64(run)/slots))
+}
+
+// ownJobs come at random. The first comes at once, so that a rare job is tried too.
+func (c *Case) ownJobs(from, length time.Duration) (jobs []sim.Job) {
+	random := rand.New(rand.NewPCG(1, 1))
+	traits := &sim.Traits{Tenant: string(c.Tenant.Tenant), Class: c.Class, Operation: "quoted"}
+	for at := 0.0; at < float64(length); at += random.ExpFloat64() * float64(c.JobTime) / c.Load {
+		arrival := from + time.Duration(at)
+		jobs = append(jobs, sim.Job{Traits: traits, Arrival: arrival, Service: c.JobTime})
+	}
+	return jobs
+}
+
+// run simulates until a time, and returns how each lane fared.
+func (c *Case) run(
+	tenants []cell.TenantPolicy, jobs []sim.Job, until time.Duration,
+) (map[cell.Lane]Outcome, error) {
+	file := policy.Default()
+	file.Sched, file.Organizations = c.Scene.Sched, c.Scene.Organizations
+	objectives := map[cell.Lane]cell.Objective{}
+	for _, p := range tenants {
+		known := func(o cell.OrganizationPolicy) bool { return o.Organization == p.Organization }
+		if p.Groups = 0; !slices.ContainsFunc(file.Organizations, known) {
+			p.Organization = ""
+		}
+		file.Tenants = append(file.Tenants, p)
+		for _, class := range cell.Classes() {
+			lane := cell.Lane{Tenant: p.Tenant, Class: class}
+			objectives[lane] = p.Terms.Objective(class, c.Scene.Objectives)
+		}
+	}
+	for i := range file.Sched.Bulkheads {
+		file.Sched.Bulkheads[i].Capacity = 0 // whether it fits is the planner's question
+	}
+	for i := range jobs {
+		jobs[i].ID = i
+	}
+	trace.Sort(jobs)
+	run, err := sim.Simulate(&sim.Scenario{
+		Name: "quote", Workers: []sim.Workers{{Slots: c.Slots}}, Jobs: jobs, Until: until,
+		Unit: cell.UnitSlotSeconds, Slice: true,
+	}, sim.PolicyOf("the quoted policy", file), nil)
+	if err != nil {
+		return nil, err
+	}
+	outcomes := map[cell.Lane]Outcome{}
+	for _, r := range run.Records {
+		lane := cell.Lane{Tenant: cell.TenantID(r.Job.Tenant), Class: r.Job.Class}
+		o, wait := outcomes[lane], r.Wait()
+		if r.State == sim.StateWaiting {
+			wait = until - r.Job.Arrival
+		}
+		if o.Jobs++; wait > objectives[lane].Within {
+			o.Late++
+		}
+		o.Longest, o.Kept = max(o.Longest, wait), objectives[lane].Kept(o.Jobs-o.Late, o.Late)
+		outcomes[lane] = o
+	}
+	return outcomes, nil
+}

@@ -1,0 +1,140 @@
+package remedy
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+)
+
+// The thresholds of a diagnosis, in parts of the cell's slots.
+const (
+	lostMax  = 0.15 // more is a fault
+	fullMin  = 0.7  // used; a quarter may be kept for short jobs
+	largeMin = 0.25 // held by a neighbour that is named
+)
+
+// Diagnosis says who was harmed, and by what.
+type Diagnosis struct {
+	cause.Verdict
+
+	Harmed []*replay.Lane // the most late jobs first
+	// Own are the lanes that were late by their own doing. No remedy is judged by them.
+	Own map[cell.Lane]bool
+}
+
+// Witness is what the cell's leader saw, which knows more than the recording. It may be empty.
+type Witness struct {
+	cause.Verdict
+
+	Harmed map[cell.Lane]bool // false for a lane that was late by its own doing
+	Now    bool               // they are harmed now, whatever the recording has of it
+	All    bool               // nobody else was harmed
+}
+
+// Diagnose finds the harmed and the cause of a period.
+func Diagnose(o *replay.Observed, w Witness) Diagnosis {
+	d, c := Diagnosis{Own: map[cell.Lane]bool{}}, newCrowd(o)
+	var tally cause.Tally
+	for _, l := range o.Lanes {
+		harmed, seen := w.Harmed[l.ID]
+		if !seen && !broken(l) {
+			continue
+		}
+		if !seen {
+			v := c.judge(l)
+			if harmed = !v.Cause.Own() && !w.All; harmed {
+				tally.Add(v, l.Late)
+			}
+		}
+		if d.Own[l.ID] = !harmed; harmed && (l.Late > 0 || w.Now) {
+			d.Harmed = append(d.Harmed, l)
+		}
+	}
+	d.Verdict = cmp.Or(w.Verdict, tally.Verdict())
+	d.Harmed = slices.DeleteFunc(d.Harmed, func(l *replay.Lane) bool {
+		return l.ID.Tenant == d.Neighbour
+	})
+	slices.SortStableFunc(d.Harmed, func(a, b *replay.Lane) int { return cmp.Compare(b.Late, a.Late) })
+	return d
+}
+
+// broken judges an objective by the steps in which jobs were late: a long calm does not make up
+// for them.
+func broken(l *replay.Lane) bool {
+	if l.Overdue == nil {
+		return false
+	}
+	onTime := int64(0)
+	for i, overdue := range l.Overdue {
+		if overdue > 0 {
+			onTime += int64(l.OnTime[i])
+		}
+	}
+	return !l.Objective.Kept(onTime, l.Late)
+}
+
+// While returns the average of a series while jobs of a lane were overdue.
+func While(l *replay.Lane, s *replay.Series) float64 {
+	if l.Overdue == nil {
+		return 0
+	}
+	var sum, weight float64
+	for i, overdue := range l.Overdue {
+		sum, weight = sum+float64(overdue*s[i]), weight+float64(overdue)
+	}
+	return sum / cmp.Or(weight, 1)
+}
+
+// crowd is all lanes together.
+type crowd struct {
+	*replay.Observed
+
+	used, empty replay.Series
+	largest     [replay.Steps]*replay.Lane
+	asked       []float64 // sorted
+}
+
+func newCrowd(o *replay.Observed) *crowd {
+	c := &crowd{Observed: o}
+	for _, l := range o.Lanes {
+		for i, held := range l.Held {
+			if c.used[i] += held; c.largest[i] == nil || held > c.largest[i].Held[i] {
+				c.largest[i] = l
+			}
+		}
+		if l.Asked > 0 {
+			c.asked = append(c.asked, l.Asked)
+		}
+	}
+	for i, slots := range o.Slots {
+		c.empty[i] = max(0, 1-slots)
+	}
+	slices.Sort(c.asked)
+	return c
+}
+
+// judge says why a lane was late. The recording has no parts of waits, so it goes by who held the
+// slots meanwhile.
+func (c *crowd) judge(l *replay.Lane) cause.Verdict {
+	top := c.largest[slices.Index(l.Overdue[:], slices.Max(l.Overdue[:]))]
+	slots, own, most := While(l, &c.Slots), While(l, &l.Held), While(l, &top.Held)
+	floods := len(c.asked) < 2 || l.Asked > 2*c.asked[(len(c.asked)-2)/2]
+	switch {
+	case While(l, &c.empty) > 0.5:
+		return cause.Verdict{Cause: cause.NoWorker}
+	case While(l, &c.Lost) > lostMax*slots:
+		return cause.Verdict{Cause: cause.Fault}
+	case While(l, &c.used) < fullMin*slots:
+		return cause.Verdict{Cause: cause.OwnLimit}
+	case top.ID.Tenant != l.ID.Tenant && most > largeMin*slots &&
+		(most > 2*own || top.Asked > 2*l.Asked):
+		return cause.Verdict{Cause: cause.Neighbour, Neighbour: top.ID.Tenant}
+	case floods:
+		return cause.Verdict{Cause: cause.OwnVolume}
+	default:
+		return cause.Verdict{Cause: cause.TooFewWorkers}
+	}
+}

@@ -1,0 +1,153 @@
+package remedy
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+)
+
+const (
+	// frontMax is how many jobs of a queue the scheduler has at a time. It decides by the first.
+	frontMax = 4
+	// lessons is how many jobs of a party the scheduler is shown before a trial, so that it knows
+	// their length as the cell's does. Of other tenants it is shown one.
+	lessons = 16
+)
+
+// queue is a stream's jobs that the scheduler has yet to be given.
+type queue struct {
+	timer
+
+	stream  *replay.Stream
+	batches timeline[*cursor]
+	fed     int  // jobs that wait in the scheduler
+	single  bool // its starts are counted, so its jobs do not run in groups
+}
+
+// cursor is the rest of a batch.
+type cursor struct {
+	timer
+	replay.Batch
+
+	taken int64
+}
+
+// take returns the next jobs.
+func (c *cursor) take(jobs int64) replay.Batch {
+	b := c.Batch
+	b.First, b.Last, b.Jobs = c.Ready(c.taken), c.Ready(c.taken+jobs-1), jobs
+	c.taken += jobs
+	return b
+}
+
+// fill gives the trial its work.
+func (t *trial) fill() {
+	queues := map[*replay.Stream]*queue{}
+	for _, s := range t.Work.Streams {
+		q := &queue{stream: s, single: t.Scene.Policy(s.Lane.ID.Tenant).Starts.Jobs > 0}
+		queues[s], t.queues = q, append(t.queues, q)
+		t.teach(q)
+	}
+	for _, r := range t.Work.Running {
+		t.hold(queues[r.Stream], r.Since, r.Run)
+	}
+	moved := t.now.Add(t.MoveTime)
+	for _, b := range t.Work.Batches {
+		if t.remedy.Kind == Move && t.ofNeighbour(&b) {
+			b.Until = min(cmp.Or(b.Until, moved), moved)
+		}
+		c, q := &cursor{Batch: b}, queues[b.Stream]
+		c.at = c.Ready(t.groupOf(q, c) - 1)
+		q.batches.Push(c)
+	}
+	for _, q := range t.queues {
+		t.feed(q)
+	}
+}
+
+func (t *trial) teach(q *queue) {
+	s, n := q.stream, 1
+	if s.Lane == t.Harmed[0] || s.Lane.ID.Tenant == t.Neighbour {
+		n = lessons
+	}
+	// In the past it must not know what the cell had yet to learn.
+	for ; n > 0 && !s.Guessed && (t.Work.Forecast || s.Familiar); n-- {
+		if j := t.hold(q, t.now, s.Run); j != nil {
+			t.complete(j)
+		}
+	}
+}
+
+// groupOf returns how many of the next jobs run as one: they come and run within the grain.
+func (t *trial) groupOf(q *queue, c *cursor) int64 {
+	if t.Grain == 0 || q.single {
+		return 1
+	}
+	return max(1, min(int64(t.Grain/c.Run), c.Before(c.Ready(c.taken).Add(t.Grain))-c.taken))
+}
+
+// expired returns how many jobs of a batch do not wait any more.
+func expired(b *replay.Batch, now cell.Instant) int64 {
+	switch {
+	case b.Until != 0 && b.Until <= now:
+		return b.Jobs
+	case b.Stream.Patience > 0:
+		return b.Before(now.Add(-b.Stream.Patience))
+	}
+	return 0
+}
+
+// feed gives the scheduler the queue's front, and notes when there is more.
+func (t *trial) feed(q *queue) {
+	for q.fed < frontMax && q.batches.next() <= t.now {
+		c := q.batches.First()
+		if gone := expired(&c.Batch, t.now) - c.taken; gone > 0 {
+			t.waited(new(c.take(gone)), t.now)
+		} else {
+			t.enqueue(t.newJob(q, c.take(t.groupOf(q, c))))
+		}
+		c.at = c.Ready(c.taken + t.groupOf(q, c) - 1)
+		q.batches.Place(c, c.taken < c.Jobs)
+	}
+	q.at = q.batches.next()
+	t.arrivals.Place(q, q.fed < frontMax)
+}
+
+func (t *trial) enqueue(j *job) {
+	if _, err := t.sched.Add(j.Item); err != nil {
+		panic("remedy: " + err.Error()) // every stream's tenant is known
+	}
+	j.queue.fed++
+}
+
+// timer is a place in a timeline.
+type timer struct {
+	at    cell.Instant
+	index int32
+}
+
+func (t *timer) place() *timer { return t }
+
+type timed interface {
+	comparable
+	place() *timer
+}
+
+// timeline is a heap, the earliest first.
+type timeline[T timed] struct{ cell.Heap[T, earliest[T]] }
+
+func (h *timeline[T]) next() cell.Instant {
+	if len(h.Heap) == 0 {
+		return math.MaxInt64
+	}
+	return h.First().place().at
+}
+
+type earliest[T timed] struct{}
+
+var _ cell.HeapOrder[*timer] = earliest[*timer]{}
+
+func (earliest[T]) Before(a, b T) bool { return a.place().at < b.place().at }
+func (earliest[T]) Index(x T) *int32   { return &x.place().index }

@@ -1,0 +1,269 @@
+// Package remedy finds out what helps against an incident, by running a cell's work through the
+// production scheduler once for each thing that an operator could do.
+//
+// Invariants: all remedies are tried on the same work for the same time. The cost of a trial is
+// bounded however many jobs there are: the scheduler sees only the front of each queue, very short
+// jobs run in groups, and if that is not enough the trials cover less time.
+package remedy
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/scene"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+)
+
+// Kind is a sort of remedy. Among those that help about as much, the first is recommended: a policy
+// is changed at once and for free, workers cost money, and a move takes longest to undo.
+type Kind uint8
+
+// The kinds.
+const (
+	Nothing Kind = iota
+	RunningMax
+	Reservation
+	Weight
+	Limit
+	Workers
+	RunningMaxAndWorkers
+	Move
+)
+
+func (k Kind) String() string {
+	return [...]string{
+		"nothing", "running_max", "reservation", "weight", "limit", "workers",
+		"running_max_and_workers", "move",
+	}[k]
+}
+
+const (
+	// A remedy helps if it ends the incident, or leaves at most harmLeftMax of the time that jobs
+	// are overdue.
+	harmLeftMax = 0.7
+	// A gentler remedy is as good as the best if it leaves that part of the harm more, or if it
+	// ends an incident no more than patience later.
+	slack, patience = 0.05, time.Minute
+	// reservedMax bounds the tenants that one remedy reserves for, and headroom is what they get
+	// beyond their average.
+	reservedMax, headroom = 3, 1.25
+	// slotsEachDefault is the size of a worker where the cell has none.
+	slotsEachDefault = 8
+	slotRate         = cell.Rate(1e6)
+)
+
+// Remedy is something that an operator can do, and what came of it.
+type Remedy struct {
+	Outcome
+
+	Kind     Kind
+	Policies []cell.TenantPolicy // that are changed
+	Workers  int64               // that are added
+	Helps    bool
+}
+
+// Case is an incident with all that is needed to try remedies on it.
+type Case struct {
+	Diagnosis
+
+	Scene *scene.Scene
+	Work  *replay.Work
+	Held  int64 // slots that the neighbour holds
+	// MoveTime is how long moving the neighbour takes, and MoveSlots what its new cell has free.
+	MoveTime  time.Duration
+	MoveSlots int64
+	// Pace is called now and then. Its error ends the comparison.
+	Pace func() error
+}
+
+// Comparison is all remedies side by side.
+type Comparison struct {
+	// Remedies are those that help, the one to take first; then Nothing; then the others. Nothing
+	// is first when enough has been done.
+	Remedies []*Remedy
+	Nothing  *Remedy
+	Until    cell.Instant  // the end of the trials
+	Grain    time.Duration // shorter jobs ran in groups of that length; 0 when none did
+	// Present is how many workers serve the harmed, and SlotsEach their size.
+	Present, SlotsEach int64
+	Operation          cell.Operation // that further workers have to offer
+}
+
+// Compare tries each remedy that applies. Somebody has to be harmed.
+func Compare(c *Case) (*Comparison, error) {
+	x := newComparer(c)
+	if err := x.try(x.Nothing); err != nil {
+		return nil, err
+	}
+	x.Remedies = []*Remedy{x.Nothing}
+	x.choose(x.workers(Remedy{Kind: Workers})...)
+	x.choose(x.reservation()...)
+	x.choose(x.weight())
+	if c.Neighbour != "" {
+		x.restrain()
+		x.choose(Remedy{Kind: Move})
+	}
+	x.rank()
+	return &x.Comparison, x.err
+}
+
+// choose tries the strengths of one remedy, the gentlest first, and keeps the first that is as good
+// as any. It returns nil when none can be applied.
+func (x *comparer) choose(strengths ...Remedy) *Remedy {
+	var tried []*Remedy
+	for i := 0; i < len(strengths) && x.err == nil; i++ {
+		r := &strengths[i]
+		err := x.try(r)
+		if _, refused := errors.AsType[*cell.FieldError](err); refused {
+			continue // the cell would refuse that policy too
+		}
+		base := x.Nothing
+		ends := r.Kept != 0 && base.Kept == 0 && r.Overdue < base.Overdue
+		r.Helps = (r.Overdue < harmLeftMax*base.Overdue || ends) &&
+			r.LateOthers-base.LateOthers <= max(0, base.Late-r.Late)/10
+		if tried, x.err = append(tried, r), err; r.Overdue == 0 && !r.tight {
+			break
+		}
+	}
+	if len(tried) == 0 {
+		return nil
+	}
+	best := slices.MinFunc(tried, better)
+	if best.Helps {
+		best = tried[slices.IndexFunc(tried, func(r *Remedy) bool { return x.asGood(r, best) })]
+	}
+	x.Remedies = append(x.Remedies, best)
+	return best
+}
+
+// better orders remedies by their effect, the best first.
+func better(a, b *Remedy) int {
+	grade := func(r *Remedy) int {
+		ends := r.Helps && r.Kept != 0
+		return slices.Index([]bool{ends && !r.tight, ends, r.Helps, r.Kind == Nothing, true}, true)
+	}
+	return cmp.Or(grade(a)-grade(b), cmp.Compare(a.Overdue, b.Overdue))
+}
+
+func (x *comparer) asGood(r, best *Remedy) bool {
+	if !r.Helps || r.Kept == 0 && best.Kept != 0 || r.Kind == best.Kind && r.tight && !best.tight {
+		return false
+	}
+	if !x.Work.Forecast || best.Kept == 0 {
+		return r.Overdue <= best.Overdue+slack*x.Nothing.Overdue
+	}
+	later := best.Kept.Sub(x.Work.From) / 4
+	if r.Kind != best.Kind || r.Workers > 0 {
+		later = max(later, patience)
+	}
+	return r.Kept <= best.Kept.Add(max(later, x.Harmed[0].Objective.Within))
+}
+
+func (x *comparer) rank() {
+	all := x.Remedies
+	slices.SortStableFunc(all, better)
+	first := 0
+	for i, r := range all {
+		// A move to a cell that has no room for the neighbour is nobody's first choice.
+		stuck := all[first].Kind == Move && x.MoveSlots == 0 && r.Helps
+		if r.Kind < all[first].Kind && (stuck || x.asGood(r, all[0])) {
+			first = i
+		}
+	}
+	if x.enough(all[first]) {
+		first = slices.Index(all, x.Nothing)
+	}
+	x.Remedies = slices.Concat(all[first:first+1], all[:first], all[first+1:])
+}
+
+// enough reports whether the incident ends about as soon without a further remedy. Something
+// stronger is always a little faster, and whoever has just applied one would be sent for the next.
+func (x *comparer) enough(best *Remedy) bool {
+	p, kept := x.Scene.Policy(x.Neighbour), x.Nothing.Kept
+	unbounded := x.Neighbour != "" && p.RunningMax == 0 && p.Limit == 0
+	return x.Work.Forecast && !unbounded && kept != 0 && kept <= best.Kept.Add(patience)
+}
+
+// workers returns a remedy with one more worker, and with more up to four times the present ones.
+func (x *comparer) workers(r Remedy) (strengths []Remedy) {
+	n := max(1, x.Present)
+	for _, more := range slices.Compact([]int64{1, (n + 3) / 4, (n + 1) / 2, n, 3 * n}) {
+		r.Workers = more
+		strengths = append(strengths, r)
+	}
+	return strengths
+}
+
+// restrain tries the remedies that bound the neighbour.
+func (x *comparer) restrain() {
+	p := x.Scene.Policy(x.Neighbour)
+	held := min(x.Held, cmp.Or(p.RunningMax, x.Held))
+	var caps []Remedy
+	for _, most := range slices.Compact([]int64{held * 3 / 4, held / 2, held / 4}) {
+		if p.RunningMax = most; most > 0 {
+			caps = append(caps, Remedy{Kind: RunningMax, Policies: []cell.TenantPolicy{p}})
+		}
+	}
+	most := max(1, held)
+	if capped := x.choose(caps...); capped != nil {
+		most = capped.Policies[0].RunningMax
+	}
+	// New slots alone may go to the neighbour, and a cap alone frees none before its jobs end.
+	p.RunningMax = most
+	x.choose(x.workers(Remedy{Kind: RunningMaxAndWorkers, Policies: []cell.TenantPolicy{p}})...)
+	p = x.Scene.Policy(x.Neighbour)
+	if limit := x.rate(p.Tenant, most); p.Limit == 0 || limit < p.Limit {
+		p.Limit = limit
+		x.choose(Remedy{Kind: Limit, Policies: []cell.TenantPolicy{p}})
+	}
+}
+
+// rate returns what so many slots cost a tenant in a second.
+func (x *comparer) rate(id cell.TenantID, slots int64) cell.Rate {
+	each := slotRate
+	for _, s := range x.Work.Streams {
+		if x.Scene.ByUnit && s.Lane.ID.Tenant == id && s.Cost > 0 {
+			each = cell.Rate(min(float64(s.Cost)/s.Run.Seconds(), float64(cell.RateMax)))
+		}
+	}
+	return cell.Rate(slots) * each
+}
+
+// weight lowers the neighbour's, or else raises that of the tenant that is harmed most.
+func (x *comparer) weight() Remedy {
+	const factor = 10
+	p := x.Scene.Policy(cmp.Or(x.Neighbour, x.Harmed[0].ID.Tenant))
+	if x.Neighbour != "" {
+		p.Weight = (p.Weight + factor - 1) / factor
+	} else {
+		p.Weight = min(max(cell.WeightDefault, p.Weight*factor), cell.WeightMax)
+	}
+	return Remedy{Kind: Weight, Policies: []cell.TenantPolicy{p}}
+}
+
+// reservation reserves what the tenants that are harmed most ask for, as far as there are slots.
+func (x *comparer) reservation() []Remedy {
+	r, left := Remedy{Kind: Reservation}, x.Work.Slots[len(x.Work.Slots)-1].Slots
+	for _, l := range x.Harmed[:min(len(x.Harmed), reservedMax)] {
+		asked := 0.0
+		for _, b := range x.Work.Batches {
+			if b.Stream.Lane == l {
+				asked += float64(b.Jobs) * float64(b.Run) / float64(x.Work.To-x.Work.From)
+			}
+		}
+		slots, p := min(left, int64(math.Ceil(headroom*asked))), x.Scene.Policy(l.ID.Tenant)
+		own, rate := &p.Reservation[l.ID.Class.Index()], x.rate(p.Tenant, slots)
+		if rate > *own && l.ID.Class == x.Harmed[0].ID.Class {
+			*own = rate
+			r.Policies, left = append(r.Policies, p), left-slots
+		}
+	}
+	if len(r.Policies) == 0 {
+		return nil
+	}
+	return []Remedy{r}
+}

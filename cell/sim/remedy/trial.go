@@ -1,0 +1,275 @@
+package remedy
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+)
+
+const (
+	// stepsPerStart bounds the instants and starts of the trial in which nothing is done. The others
+	// have to come as far with more slots, and may take stepsFactor times as many.
+	stepsPerStart, stepsFactor = 4, 5
+	paceEvery                  = 1024 // steps
+)
+
+// trial drives the production scheduler as a cell's leader does, under one remedy.
+type trial struct {
+	*comparer
+
+	remedy   *Remedy
+	sched    *sched.Scheduler
+	now      cell.Instant
+	crews    []crew // by fleet
+	queues   []*queue
+	arrivals timeline[*queue]
+	ends     timeline[*job]
+	jobs     map[cell.JobID]*job // that the scheduler has
+	seq      uint64
+	steps    int
+	score    score
+}
+
+// crew is a fleet in a trial.
+type crew struct {
+	offer       sched.OfferID
+	slots, busy int64
+}
+
+// job is one job, or a group of short ones.
+type job struct {
+	timer
+	sched.Item
+
+	queue   *queue
+	batch   replay.Batch // of itself alone
+	run     time.Duration
+	crew    *crew // nil while it waits
+	counted bool  // its wait
+}
+
+// try fills in a remedy's outcome. It returns a *cell.FieldError for a policy that is refused.
+func (x *comparer) try(r *Remedy) error {
+	t := &trial{comparer: x, remedy: r, now: x.Work.From, jobs: map[cell.JobID]*job{}}
+	if err := t.setUp(); err != nil {
+		return err
+	}
+	stepsMax := stepsPerStart * x.Work.Bounds.StartsMax
+	most, counts := stepsMax*stepsFactor, x.Work.Slots
+	if r.Kind == Nothing {
+		most = stepsMax
+	}
+	for paced := 0; t.now < x.Until && t.steps < most; t.steps++ {
+		if t.steps >= paced {
+			if err := x.Pace(); err != nil {
+				return err
+			}
+			paced = t.steps + paceEvery
+		}
+		for ; len(counts) > 0 && counts[0].At <= t.now; counts = counts[1:] {
+			t.resize(counts[0].Slots)
+		}
+		t.step()
+		next := min(x.Until, t.arrivals.next(), t.ends.next(), cmp.Or(t.sched.Wake(t.now), x.Until))
+		if len(counts) > 0 {
+			next = min(next, counts[0].At)
+		}
+		t.advance(max(next, t.now+1))
+	}
+	if r.Kind == Nothing {
+		x.Until = min(x.Until, t.now)
+	}
+	t.conclude()
+	return nil
+}
+
+func (t *trial) setUp() (err error) {
+	cfg := t.Scene.Sched
+	if cfg.WaitsOff = true; t.Scene.ByUnit {
+		cfg.OverrunMin = 0
+	}
+	// Begun long ago, so that no class holds room back that it has not asked for.
+	if t.sched, err = sched.New(cfg, t.now.Add(-sched.WaitMax)); err != nil {
+		return err
+	}
+	t.sched.Advance(t.now)
+	if err := t.promise(); err != nil {
+		return err
+	}
+	t.crews = make([]crew, len(t.fleets))
+	for i, w := range t.fleets {
+		if t.crews[i].offer, err = t.sched.Open(w.Operations, w.Group); err != nil {
+			return err
+		}
+	}
+	t.resize(t.Work.Slots[0].Slots)
+	t.fill()
+	return nil
+}
+
+// promise gives the scheduler the policies, the remedy's last.
+func (t *trial) promise() error {
+	for _, o := range t.Scene.Organizations {
+		if err := t.sched.SetOrganization(o); err != nil {
+			return err
+		}
+	}
+	var err error
+	set := func(p cell.TenantPolicy) {
+		if t.uniform {
+			p.Groups = 0
+		}
+		err = cmp.Or(err, t.sched.SetTenant(p))
+	}
+	for _, s := range t.Work.Streams {
+		set(t.Scene.Policy(s.Lane.ID.Tenant))
+	}
+	for _, p := range t.remedy.Policies {
+		set(p)
+	}
+	return err
+}
+
+// resize divides the cell's slots among the fleets, and adds the remedy's.
+func (t *trial) resize(slots int64) {
+	more, parts := t.remedy.Workers*t.SlotsEach, int64(0)
+	t.sched.Resize(slots+more, slots+more)
+	for _, w := range t.fleets {
+		parts += w.Slots
+	}
+	for i, w := range t.fleets {
+		c, n := &t.crews[i], slots*w.Slots/max(1, parts)
+		if slots, parts = slots-n, parts-w.Slots; i == t.added {
+			n += more
+		}
+		t.sched.Staff(c.offer, w.Classes, n-c.slots, n-c.slots)
+		c.slots = n
+	}
+}
+
+func (t *trial) newJob(q *queue, b replay.Batch) *job {
+	t.seq++
+	s := b.Stream
+	j := &job{queue: q, batch: b, run: b.Run * time.Duration(b.Jobs), Item: sched.Item{
+		Lane: s.Lane.ID, Operation: cmp.Or(t.names[s.Operation], s.Operation), Seq: t.seq,
+		Created: b.First, Scheduling: s.Scheduling,
+	}}
+	binary.BigEndian.PutUint64(j.ID[8:], t.seq)
+	t.jobs[j.ID] = j
+	return j
+}
+
+// hold starts a job that ran before the trial, where there is most room for it. It returns nil when
+// no worker runs it.
+func (t *trial) hold(q *queue, since cell.Instant, run time.Duration) *job {
+	s, best := q.stream, -1
+	free := func(i int) int64 { return t.crews[i].slots - t.crews[i].busy }
+	hand := t.Scene.Policy(s.Lane.ID.Tenant).Groups
+	for i, w := range t.fleets {
+		serves := t.uniform || w.Serves(s.Lane.ID.Class, s.Operation, hand)
+		if serves && (best < 0 || free(i) > free(best)) {
+			best = i
+		}
+	}
+	if best < 0 {
+		return nil
+	}
+	j := t.newJob(q, replay.Batch{Stream: s, Jobs: 1, Run: run, Cost: s.Cost})
+	j.counted = true
+	t.sched.Hold(sched.Held{
+		Job: j.ID, Lane: j.Lane, Operation: j.Operation, Seq: j.Seq, Scheduling: j.Scheduling,
+		Charged: t.cost(j), Granted: since,
+	})
+	t.sched.Adopt(j.ID, t.crews[best].offer, t.fleets[best].Classes)
+	t.occupy(j, &t.crews[best], since)
+	return j
+}
+
+func (t *trial) cost(j *job) cell.Cost {
+	each := cell.Cost(j.batch.Run.Microseconds())
+	if t.Scene.ByUnit {
+		each = j.batch.Cost
+	}
+	return min(t.sched.AttemptCost(each)*cell.Cost(j.batch.Jobs), cell.CostMax)
+}
+
+func (t *trial) occupy(j *job, c *crew, since cell.Instant) {
+	j.crew, j.at = c, since.Add(j.run)
+	c.busy++
+	t.ends.Push(j)
+}
+
+func (t *trial) vacate(j *job, cost cell.Cost) {
+	t.sched.Settle(j.ID, cost)
+	t.sched.Drop(j.ID)
+	t.ends.Remove(j)
+	j.crew.busy--
+	j.crew = nil
+}
+
+func (t *trial) complete(j *job) {
+	t.sched.Observe(j.Lane.Tenant, j.Operation, t.cost(j))
+	t.sched.Ran(j.ID, j.run)
+	t.vacate(j, t.cost(j))
+	delete(t.jobs, j.ID)
+}
+
+// step does what is due now, in the order of a leader.
+func (t *trial) step() {
+	for t.ends.next() <= t.now {
+		t.ran(t.ends.First())
+		t.complete(t.ends.First())
+	}
+	for t.arrivals.next() <= t.now {
+		t.feed(t.arrivals.First())
+	}
+	t.sched.Overruns(t.now, math.MaxInt)
+	for _, id := range t.sched.Preempt(t.now, math.MaxInt) {
+		j := t.jobs[id]
+		t.vacate(j, cell.Cost(float64(t.cost(j))*(1-float64(j.at-t.now)/float64(j.run))))
+		t.enqueue(j)
+	}
+	for granted := true; granted; {
+		granted = false
+		for i := range t.crews {
+			granted = t.crews[i].busy < t.crews[i].slots && t.grant(i) || granted
+		}
+	}
+}
+
+func (t *trial) grant(fleet int) bool {
+	c := &t.crews[fleet]
+	g, ok := t.sched.Next(sched.Ask{Now: t.now, Offer: c.offer, Classes: t.fleets[fleet].Classes})
+	if !ok {
+		return false
+	}
+	t.steps++
+	j := t.jobs[g.Item.ID]
+	t.occupy(j, c, t.now)
+	if !j.counted {
+		t.waited(&j.batch, t.now)
+	}
+	if j.counted = true; expired(&j.batch, t.now) > 0 {
+		t.vacate(j, 0)
+		delete(t.jobs, j.ID)
+	}
+	j.queue.fed--
+	t.feed(j.queue)
+	return true
+}
+
+func (t *trial) advance(to cell.Instant) {
+	free := int64(0)
+	for _, c := range t.crews {
+		free += max(0, c.slots-c.busy)
+	}
+	if t.sched.Advance(to); free > 0 && !t.sched.Starved() {
+		t.sched.Idle(free * to.Sub(t.now).Microseconds())
+	}
+	t.now = to
+}

@@ -1,0 +1,288 @@
+// Package replay turns the flight recorder's events into jobs for the simulator.
+//
+// Each attempt becomes one job, which arrives when the attempt could first have started and runs as
+// long as it did. Jobs that never ran are included with an estimated run time, because another
+// policy might have run them. Memory follows the jobs that were live at one time, not the length of
+// the recording. Whatever is estimated or missing is counted in the Summary.
+package replay
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/flight"
+	"github.com/fairlead/fairlead/cell/sim/trace"
+)
+
+// Window selects the attempts that became ready at or after From and before To. 0 is no bound.
+type Window struct {
+	From, To cell.Instant
+	// Backlog adds those that waited or ran at From.
+	Backlog bool
+}
+
+// Gap is a time for which events are missing. From is 0 before the oldest record.
+type Gap struct{ From, To cell.Instant }
+
+// Summary says what a trace is made of.
+type Summary struct {
+	Begins    cell.Instant // time 0 of the trace
+	Jobs      int
+	Backlog   int // of them, those that came before the window
+	Estimated int // of them, those that did not run to an end
+	Private   int // left out: they ran on a tenant's own workers
+	Lost      int // left out: they may have ended in a gap
+	Gaps      []Gap
+	// SlotsMin and SlotsMax are the range of the slots under which the jobs ran; 0 for unknown.
+	SlotsMin, SlotsMax int64
+	// NoWorkers is how long the cell had jobs and no slots, which a replay does not reproduce.
+	NoWorkers time.Duration
+}
+
+// Joiner joins the events of each job.
+type Joiner struct {
+	window Window
+	emit   func(j *trace.Job, slots int64)
+	sum    Summary
+
+	position flight.Position
+	gaps     int // so far, also outside the window
+	ids      int
+	slots    int64 // the last count above 0, not after the window if there was one by then
+	lanes    map[cell.Lane]*lane
+	live     int
+	kinds    map[flight.Source]*kind
+	byName   map[cell.Operation]*mean
+
+	noSlots bool         // by the last count
+	counted cell.Instant // how far Summary.NoWorkers reaches
+}
+
+type lane struct {
+	attempts map[uint64]*attempt // by job
+	away     bool
+	came     cell.Instant // from another cell
+}
+
+// attempt is one that waits or runs.
+type attempt struct {
+	cell.Scheduling
+
+	kind                     *kind
+	id, gaps                 int
+	ready, deadline, started cell.Instant
+	cost                     cell.Cost
+}
+
+// New returns a joiner that calls emit for each job, in the order of their ends, with the slots
+// that the cell had then. Job ids are in the order of arrival.
+func New(w Window, emit func(j *trace.Job, slots int64)) *Joiner {
+	w.To = cmp.Or(w.To, math.MaxInt64)
+	return &Joiner{
+		window: w, emit: emit, lanes: map[cell.Lane]*lane{},
+		kinds: map[flight.Source]*kind{}, byName: map[cell.Operation]*mean{},
+	}
+}
+
+// Add takes the next block. It returns flight.ErrDamaged for one that cannot be read.
+func (x *Joiner) Add(b flight.Block) error {
+	x.reach(b.From)
+	x.position = b.To
+	return b.Events(x.event)
+}
+
+// Done reports whether later blocks have nothing to add.
+func (x *Joiner) Done() bool {
+	// After a gap, a job of the window may yet start whose arrival is not known.
+	unseen := len(x.sum.Gaps) > 0 || x.window.Backlog && x.gaps > 0
+	return x.position.At >= x.window.To && x.live == 0 && !unseen
+}
+
+// Finish emits the jobs that have not ended. end is where the cell's log was.
+func (x *Joiner) Finish(end flight.Position) Summary {
+	if end.Index > x.position.Index {
+		x.reach(end)
+	}
+	x.countOutage(max(end.At, x.position.At))
+	var left []*attempt
+	for _, l := range x.lanes { // order-free: sorted by unfinished
+		left = slices.AppendSeq(left, maps.Values(l.attempts))
+	}
+	x.unfinished(left, max(end.At, x.position.At), false)
+	return x.sum
+}
+
+// reach notes a gap unless the blocks so far end at p.
+func (x *Joiner) reach(p flight.Position) {
+	if p.Index == x.position.Index {
+		return
+	}
+	x.gaps++
+	x.noSlots = false
+	if p.At >= x.window.From && x.position.At < x.window.To {
+		x.sum.Gaps = append(x.sum.Gaps, Gap{x.position.At, p.At})
+	}
+}
+
+// countOutage brings Summary.NoWorkers up to now.
+func (x *Joiner) countOutage(now cell.Instant) {
+	if x.noSlots && x.live > 0 {
+		x.sum.NoWorkers += max(0, min(now, x.window.To).Sub(max(x.counted, x.window.From)))
+	}
+	x.counted = max(x.counted, now)
+}
+
+func (x *Joiner) event(e *flight.Event) {
+	x.countOutage(e.At)
+	switch e.Kind {
+	case flight.Slots:
+		x.noSlots = e.Amount == 0
+		if e.Amount > 0 && (e.At < x.window.To || x.slots == 0) {
+			x.slots = e.Amount
+		}
+	case flight.Lane:
+		x.move(x.lane(e.Lane), e)
+	case flight.Arrival:
+		x.open(x.lane(e.Lane), e)
+	case flight.Start:
+		l := x.lane(e.Lane)
+		if l.attempts[e.Job] == nil {
+			x.open(l, e)
+		}
+		if a := l.attempts[e.Job]; a != nil {
+			a.ready, a.started, a.gaps = min(a.ready, e.At), e.At, x.gaps
+		}
+	case flight.End:
+		x.end(x.lane(e.Lane), e)
+	}
+}
+
+func (x *Joiner) lane(id cell.Lane) *lane {
+	l := x.lanes[id]
+	if l == nil {
+		l = &lane{attempts: map[uint64]*attempt{}}
+		x.lanes[id] = l
+	}
+	return l
+}
+
+// move follows a lane to or from another cell.
+func (x *Joiner) move(l *lane, e *flight.Event) {
+	if l.away {
+		l.came = e.At
+	}
+	if l.away = e.Is(flight.Away); l.away {
+		x.unfinished(slices.Collect(maps.Values(l.attempts)), e.At, true)
+		x.live -= len(l.attempts)
+		clear(l.attempts)
+	}
+}
+
+// open begins to follow an attempt, if it can be part of the window.
+func (x *Joiner) open(l *lane, e *flight.Event) {
+	ready := max(e.At.Add(e.Ready), l.came)
+	if e.Kind == flight.Start && !e.Is(flight.First) && e.At >= x.window.To {
+		return // an attempt after a lost one counts its wait from the job's arrival
+	}
+	if ready >= x.window.To || ready < x.window.From && !x.window.Backlog {
+		return
+	}
+	a := &attempt{
+		Scheduling: e.Scheduling, kind: x.kind(e.Source), ready: ready, cost: e.Cost,
+		id: x.nextID(), gaps: x.gaps,
+	}
+	if e.Deadline != 0 {
+		a.deadline = e.At.Add(e.Deadline)
+	}
+	if x.live == 0 && x.sum.Jobs == 0 { // the trace skips the quiet time before its first job
+		x.sum.Begins = max(x.window.From, min(e.At, ready))
+	}
+	if l.attempts[e.Job] == nil {
+		x.live++
+	}
+	l.attempts[e.Job] = a
+}
+
+func (x *Joiner) nextID() int {
+	x.ids++
+	return x.ids - 1
+}
+
+func (x *Joiner) end(l *lane, e *flight.Event) {
+	outcome := engine.OutcomeKind(e.Outcome)
+	if outcome.Teaches() {
+		x.kind(e.Source).observe(e.Ran)
+	}
+	a := l.attempts[e.Job]
+	if a == nil {
+		return
+	}
+	switch {
+	case outcome == engine.OutcomePreempt, e.Ran == 0 && e.Ready == 0 && !e.Is(flight.Final):
+		a.started = 0 // it keeps its place; the simulated policy preempts for itself
+		return
+	case e.At < x.window.From:
+	case e.Is(flight.Private):
+		x.sum.Private++
+	case e.Ran == 0 && outcome == engine.OutcomeNone: // cancelled or expired while it waited
+		x.estimate(a, e.At, true)
+	default:
+		x.write(a, min(e.Ran, e.At.Sub(x.window.From)), e.Cost)
+	}
+	if next := e.At.Add(e.Ready); !e.Is(flight.Final) && next < x.window.To {
+		a.id, a.ready, a.started = x.nextID(), next, 0
+		return
+	}
+	delete(l.attempts, e.Job)
+	x.live--
+}
+
+// unfinished emits attempts that have not ended by now; withdrawn says that they never will here.
+func (x *Joiner) unfinished(attempts []*attempt, now cell.Instant, withdrawn bool) {
+	slices.SortFunc(attempts, func(a, b *attempt) int { return cmp.Compare(a.id, b.id) })
+	for _, a := range attempts {
+		if a.gaps != x.gaps {
+			x.sum.Lost++
+		} else {
+			x.estimate(a, now, withdrawn)
+		}
+	}
+}
+
+func (x *Joiner) estimate(a *attempt, now cell.Instant, withdrawn bool) {
+	if now < max(a.ready, x.window.From) {
+		return
+	}
+	service := a.kind.estimate()
+	if a.started != 0 {
+		service = max(service, now.Sub(max(a.started, x.window.From)))
+	}
+	if withdrawn {
+		a.deadline = min(cmp.Or(a.deadline, now), now)
+	}
+	x.sum.Estimated++
+	x.write(a, service, 0)
+}
+
+func (x *Joiner) write(a *attempt, service time.Duration, charged cell.Cost) {
+	j := trace.Job{
+		Traits: a.kind.traitsWith(&a.Scheduling), ID: a.id,
+		Arrival: max(0, a.ready.Sub(x.sum.Begins)), Service: max(time.Microsecond, service),
+		Cost: min(a.cost, cell.CostMax), Actual: min(charged, cell.CostMax),
+	}
+	if d := a.deadline.Sub(x.sum.Begins); a.deadline != 0 && d < trace.TimeMax {
+		j.Deadline = max(j.Arrival+time.Microsecond, d)
+	}
+	x.sum.Jobs++
+	if a.ready < x.window.From {
+		x.sum.Backlog++
+	}
+	x.sum.SlotsMin = min(cmp.Or(x.sum.SlotsMin, x.slots), x.slots)
+	x.sum.SlotsMax = max(x.sum.SlotsMax, x.slots)
+	x.emit(&j, x.slots)
+}

@@ -1,0 +1,229 @@
+// Package trial says what tenants' limits would have done to the jobs in the flight recorder.
+//
+// It decides with cell/admit, as a cell does, and takes observed limits as enforced. It knows only
+// jobs that were accepted. It assumes that a refused job does not come again, and that the others
+// end when they did.
+package trial
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/flight"
+)
+
+// Config is what is tried.
+type Config struct {
+	// Jobs from From on are counted. Earlier ones use up quotas and fill backlogs all the same.
+	From cell.Instant
+	// Policies may leave out tenants without limits.
+	Policies map[cell.TenantID]cell.TenantPolicy
+	Zones    admit.Zones
+}
+
+// WarmUp returns how long before a period the jobs of a tenant still matter to its limits.
+func WarmUp(p *cell.TenantPolicy) time.Duration {
+	const day, month = 25 * time.Hour, 32 * 24 * time.Hour
+	if p.BacklogJobsMax > 0 || p.BacklogBytesMax > 0 {
+		return month
+	}
+	longest := time.Hour
+	for _, q := range p.Quotas.List() {
+		longest = max(longest, [...]time.Duration{cell.PeriodDay: day, cell.PeriodMonth: month}[q.Per])
+	}
+	return longest
+}
+
+// Counts are jobs that came, and what would have become of them.
+type Counts struct {
+	Jobs      int64 `json:"jobs"`
+	Refused   int64 `json:"refused"`
+	Sidelined int64 `json:"sidelined"`
+}
+
+// Outcome is what one tenant would have met.
+type Outcome struct {
+	Tenant cell.TenantID `json:"tenant"`
+	Counts
+	Limits map[string]int64 `json:"limits"` // jobs by the limit that decided
+	First  time.Time        `json:"firstTime"`
+	Last   time.Time        `json:"lastTime"`
+}
+
+// Report is the result of a trial.
+type Report struct {
+	Counts
+	Tenants          int64     `json:"tenants"` // that submitted jobs
+	TenantsRefused   int64     `json:"tenantsRefused"`
+	TenantsSidelined int64     `json:"tenantsSidelined"`
+	Hit              []Outcome `json:"hit"` // the worst first
+	// Untried names limits that are set, and that the recording says nothing about.
+	Untried []string `json:"untried"`
+}
+
+// Trial takes events in the order of their times.
+type Trial struct {
+	cfg     Config
+	tenants map[cell.TenantID]*tenant
+	untried []string
+}
+
+type tenant struct {
+	Outcome
+
+	policy    cell.TenantPolicy
+	allowance *admit.Allowance
+	lanes     [2]lane
+}
+
+// lane has the accepted jobs that have not ended.
+type lane struct {
+	jobs  map[uint64]job
+	bytes int64
+	cell  string // that had the last of them
+}
+
+type job struct {
+	accepted cell.Instant
+	bytes    int64
+}
+
+// New returns a trial that has seen nothing.
+func New(cfg Config) *Trial {
+	return &Trial{cfg: cfg, tenants: map[cell.TenantID]*tenant{}, untried: []string{}}
+}
+
+// Add takes the next event, which the named cell recorded.
+func (t *Trial) Add(cellName string, e *flight.Event) {
+	arrives, ends := e.Kind == flight.Arrival, e.Kind == flight.End
+	if !e.Lane.Class.Valid() || !arrives && !ends {
+		return
+	}
+	x := t.tenant(e.Lane.Tenant)
+	l := &x.lanes[e.Lane.Class.Index()]
+	l.cell = cellName
+	if arrives {
+		t.arrive(x, l, e)
+		return
+	}
+	j, live := l.jobs[e.Job]
+	if live && engine.OutcomeKind(e.Outcome).Teaches() && !e.Is(flight.Private) {
+		ran := admit.Demand{Class: e.Lane.Class, Operation: e.Operation, Cost: e.Cost}
+		x.allowance.Settle(j.accepted, ran)
+	}
+	if e.Is(flight.Final) {
+		l.bytes -= j.bytes
+		delete(l.jobs, e.Job)
+	}
+}
+
+// Gap says that events of a cell are missing. Its jobs may have ended then, so they are forgotten.
+func (t *Trial) Gap(cellName string) {
+	for _, x := range t.tenants { // order-free: each by itself
+		for i := range x.lanes {
+			if x.lanes[i].cell == cellName {
+				x.lanes[i] = lane{}
+			}
+		}
+	}
+}
+
+func (t *Trial) tenant(id cell.TenantID) *tenant {
+	if x := t.tenants[id]; x != nil {
+		return x
+	}
+	p := t.cfg.Policies[id]
+	p.Terms.Set(cell.TermObserve, 0)
+	p.Quotas = enforced(p.Quotas)
+	for _, term := range []cell.Term{
+		cell.TermKeysMax, cell.TermResultBytesMax, cell.TermRequestRate, cell.TermDecodingBytesMax,
+		cell.TermCallsInFlightMax, cell.TermDeadlinePolicy, cell.TermSidelineJobsMax,
+	} {
+		name := cell.AllTerms()[term-1].Name
+		if p.Terms.Of(term) != 0 && !slices.Contains(t.untried, name) {
+			t.untried = append(t.untried, name)
+		}
+	}
+	x := &tenant{policy: p, allowance: admit.NewAllowance(&p, t.cfg.Zones)}
+	x.Tenant, t.tenants[id] = id, x
+	return x
+}
+
+func enforced(quotas cell.Quotas) cell.Quotas {
+	var texts []string
+	for _, q := range quotas.List() {
+		q.Observe = false
+		texts = append(texts, q.String())
+	}
+	return cell.Quotas(strings.Join(texts, " "))
+}
+
+func (t *Trial) arrive(x *tenant, l *lane, e *flight.Event) {
+	demand := admit.Demand{
+		Class: e.Lane.Class, Operation: e.Operation, Cost: max(0, e.Expected), Bytes: max(0, e.Amount),
+	}
+	size, fresh := e.Amount+e.Overhead, !e.Is(flight.Retried)
+	held := admit.Sizes{Jobs: int64(len(l.jobs)) + 1, Bytes: l.bytes + size, Payload: e.Amount}
+	hits := held.Check(nil, &x.policy)
+	if fresh {
+		x.allowance.Advance(e.At)
+		hits = x.allowance.Check(hits, demand)
+	}
+	worst := admit.Worst(hits)
+	if e.At >= t.cfg.From {
+		x.count(e.At.Time(), worst)
+	}
+	if worst.Action == admit.Refused {
+		return
+	}
+	if fresh {
+		x.allowance.Spend(demand, worst.Action == admit.Sidelined)
+	}
+	if l.jobs == nil {
+		l.jobs = map[uint64]job{}
+	}
+	l.jobs[e.Job], l.bytes = job{e.At, size}, held.Bytes
+}
+
+func (o *Outcome) count(at time.Time, hit admit.Hit) {
+	o.Jobs++
+	if hit.Err == nil {
+		return
+	}
+	if hit.Action == admit.Refused {
+		o.Refused++
+	} else {
+		o.Sidelined++
+	}
+	if o.Limits == nil {
+		o.Limits, o.First = map[string]int64{}, at
+	}
+	o.Limits[hit.Err.Limit]++
+	o.Last = at
+}
+
+// Report returns the result so far.
+func (t *Trial) Report() Report {
+	r := Report{Hit: []Outcome{}, Untried: t.untried}
+	for _, x := range t.tenants { // order-free: sorted below
+		r.Jobs += x.Jobs
+		r.Refused += x.Refused
+		r.Sidelined += x.Sidelined
+		r.Tenants += min(1, x.Jobs)
+		r.TenantsRefused += min(1, x.Refused)
+		r.TenantsSidelined += min(1, x.Sidelined)
+		if x.Limits != nil {
+			r.Hit = append(r.Hit, x.Outcome)
+		}
+	}
+	slices.SortFunc(r.Hit, func(a, b Outcome) int {
+		return cmp.Or(cmp.Compare(b.Refused, a.Refused), cmp.Compare(b.Sidelined, a.Sidelined),
+			cmp.Compare(a.Tenant, b.Tenant))
+	})
+	return r
+}

@@ -1,0 +1,134 @@
+package cell
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Form is how people write a number in flags and files. The API has the number itself.
+type Form uint8
+
+// The forms.
+const (
+	FormCount    Form = iota // 10_000
+	FormBytes                // 64MiB
+	FormCost                 // 2.5, for 2,500,000 micro-units
+	FormOverflow             // refuse or sideline
+	FormDeadline             // accept, warn or refuse
+	FormLimits               // submit_rate,quota
+	FormSeconds              // 90m or 7d
+)
+
+const secondsPerDay = 24 * 60 * 60
+
+// The values of [TermOverflow]: what becomes of a job beyond a rate or a quota.
+const (
+	OverflowRefuse = iota + 1
+	OverflowSideline
+)
+
+// The values of [TermDeadlinePolicy]: what becomes of a job that is unlikely to meet its deadline.
+const (
+	DeadlineAccept = iota + 1
+	DeadlineWarn
+	DeadlineRefuse
+)
+
+// Words returns the words for the values from 1 on, or nil when the form is no choice of words.
+func (f Form) Words() []string {
+	switch f {
+	case FormOverflow:
+		return []string{"refuse", "sideline"}
+	case FormDeadline:
+		return []string{"accept", "warn", "refuse"}
+	case FormCount, FormBytes, FormCost, FormLimits, FormSeconds:
+	}
+	return nil
+}
+
+// Parse returns the number that text stands for, or a *[FieldError]. Every form takes 0.
+func (f Form) Parse(field, text string) (n int64, err error) {
+	if text == "0" {
+		return 0, nil
+	}
+	var wanted, remedy string
+	switch f {
+	case FormCount:
+		n, err = strconv.ParseInt(strings.ReplaceAll(text, "_", ""), 10, 64)
+		wanted, remedy = "a whole number", "give one, such as 1000"
+	case FormBytes:
+		n, err = ParseBytes(text)
+		wanted, remedy = "a size", "write it as 512MiB, 64KiB, 1GB or a number of bytes"
+	case FormCost:
+		n, err = ParseUnits(text)
+		wanted, remedy = "an amount of cost", "give units, such as 2.5, in steps of 0.000001"
+	case FormOverflow, FormDeadline:
+		return parseWord(field, text, f.Words())
+	case FormSeconds:
+		d, err := ParseDuration(text)
+		if err != nil || d%time.Second != 0 {
+			return 0, notA(field, text, "a duration in whole seconds", "write it as 90s, 12h or 7d")
+		}
+		return int64(d / time.Second), nil
+	case FormLimits:
+		return parseObserved(field, text)
+	}
+	if err != nil {
+		problem := fmt.Sprintf("is %.40q, not %s", text, wanted)
+		return 0, &FieldError{Field: field, Problem: problem, Remedy: remedy}
+	}
+	return n, nil
+}
+
+// parseWord returns the place of text among words, counted from 1.
+func parseWord(field, text string, words []string) (int64, error) {
+	if i := slices.Index(words, text); i >= 0 {
+		return int64(i + 1), nil
+	}
+	return 0, &FieldError{
+		Field: field, Problem: fmt.Sprintf("is %.40q", text),
+		Remedy: "use one of " + strings.Join(words, ", "),
+	}
+}
+
+// Format returns the text that Parse reads as n.
+func (f Form) Format(n int64) string {
+	switch {
+	case f == FormBytes:
+		return FormatBytes(n)
+	case f == FormSeconds && n%secondsPerDay != 0:
+		return FormatDuration(time.Duration(n) * time.Second)
+	case f == FormSeconds && n != 0:
+		return fmt.Sprintf("%dd", n/secondsPerDay)
+	case f == FormCost:
+		return FormatUnits(n)
+	case f == FormLimits && n > 0:
+		return formatObserved(n)
+	case n > 0 && n <= int64(len(f.Words())):
+		return f.Words()[n-1]
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+// Parse reads a value of the term as people write it, and checks its bounds.
+func (t TermInfo) Parse(field, text string) (int64, error) {
+	n, err := t.Form.Parse(field, text)
+	if n < 0 || n > t.Max {
+		form := FormCount
+		if t.Form == FormCost || t.Form == FormSeconds {
+			form = t.Form
+		}
+		return 0, &FieldError{
+			Field:   field,
+			Problem: fmt.Sprintf("is %s, outside 0 to %s", form.Format(n), form.Format(t.Max)),
+			Remedy:  "give a number in that range, or 0 to leave it to the server",
+		}
+	}
+	return n, err
+}
+
+// Format returns a value of the term as people write it.
+func (t TermInfo) Format(n int64) string { return t.Form.Format(n) }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 )
 
 // accessCallsMax bounds the methods that one record names: more than the API has.
@@ -17,17 +18,17 @@ type RecordAccess struct {
 	Time   cell.Instant
 }
 
-// Calls is how often a method of JobService was called.
-type Calls struct {
-	Method string
-	Count  int64
-}
-
 // Type implements [Command].
 func (RecordAccess) Type() Type { return TypeRecordAccess }
 
 // At implements [Command].
 func (c RecordAccess) At() cell.Instant { return c.Time }
+
+func (c *RecordAccess) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Tenant)
+	codec.List(w, 2, &c.Calls, callsField)
+	codec.Number(w, 3, &c.Time)
+}
 
 func (c RecordAccess) check() error {
 	const field = "calls"
@@ -53,42 +54,25 @@ func (c RecordAccess) check() error {
 	return first(cell.CheckTenantID("tenant", string(c.Tenant)), checkTime(c.Time))
 }
 
-func (c RecordAccess) detail() []string {
+func (c RecordAccess) level() (int, string) { return cell.Level3, "calls" }
+
+func (c RecordAccess) audit() (string, []string) {
 	said := make([]string, 0, len(c.Calls))
 	for _, call := range c.Calls {
 		said = append(said, count(call.Method, call.Count))
 	}
-	return said
+	return string(c.Tenant), said
 }
 
-func (c RecordAccess) body() []byte {
-	b := appendText(nil, 1, string(c.Tenant))
-	for _, call := range c.Calls {
-		b = appendPart(b, 2, appendNumber(appendText(nil, 1, call.Method), 2, call.Count))
-	}
-	return appendNumber(b, 3, c.Time)
+// Calls is how often a method of JobService was called.
+type Calls struct {
+	Method string
+	Count  int64
 }
 
-func setRecordAccess(c *RecordAccess, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Tenant = cell.TenantID(f.b)
-	case f.is(2, bytes):
-		return addPart(&c.Calls, f, func(call *Calls, f field) bool {
-			switch {
-			case f.is(1, bytes):
-				call.Method = string(f.b)
-			case f.is(2, varint):
-				call.Count = int64(f.n)
-			default:
-				return false
-			}
-			return true
-		})
-	case f.is(3, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
+func callsField(w *codec.Wire, num int, c *Calls) {
+	w.Part(num, func() {
+		codec.Text(w, 1, &c.Method)
+		codec.Number(w, 2, &c.Count)
+	})
 }

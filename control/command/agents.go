@@ -3,9 +3,9 @@ package command
 import (
 	"crypto/sha256"
 	"fmt"
-	"math"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 )
 
 // Bounds of agents and join tokens.
@@ -70,58 +70,35 @@ type Agent struct {
 	LogOpen bool
 }
 
+// AgentFields describes an agent in the log and in snapshots. The records that hold one use the
+// numbers 9 and 10.
+func AgentFields(w *codec.Wire, a *Agent) {
+	codec.Text(w, 1, &a.Name)
+	codec.Number(w, 2, &a.Role)
+	codec.Text(w, 3, &a.Cell)
+	codec.Text(w, 4, &a.APIAddress)
+	codec.Text(w, 5, &a.RaftAddress)
+	codec.Text(w, 6, &a.Version)
+	codec.Number(w, 7, &a.FeatureLevelMax)
+	codec.Flag(w, 8, &a.LogOpen)
+}
+
 // RegisterAgent records an agent, or what changed of it. What only says that it is alive is not worth an entry.
 type RegisterAgent struct {
 	Agent Agent
 	Time  cell.Instant
 }
 
-// ForgetAgent removes an agent's record.
-type ForgetAgent struct {
-	Name AgentName
-	Time cell.Instant
-}
-
-// CreateJoinToken makes a token with which one agent gets its certificate. The token itself never enters the log.
-type CreateJoinToken struct {
-	Hash    [sha256.Size]byte // of the token
-	Role    Role
-	Cell    cell.ID   // for the role cell
-	Name    AgentName // the one agent that may use it; empty for any
-	Expires cell.Instant
-	Time    cell.Instant
-}
-
-// UseJoinToken spends a token.
-type UseJoinToken struct {
-	Hash [sha256.Size]byte
-	Name AgentName
-	Time cell.Instant
-}
-
 // Type implements [Command].
 func (RegisterAgent) Type() Type { return TypeRegisterAgent }
-
-// Type implements [Command].
-func (ForgetAgent) Type() Type { return TypeForgetAgent }
-
-// Type implements [Command].
-func (CreateJoinToken) Type() Type { return TypeCreateJoinToken }
-
-// Type implements [Command].
-func (UseJoinToken) Type() Type { return TypeUseJoinToken }
 
 // At implements [Command].
 func (c RegisterAgent) At() cell.Instant { return c.Time }
 
-// At implements [Command].
-func (c ForgetAgent) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c CreateJoinToken) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c UseJoinToken) At() cell.Instant { return c.Time }
+func (c *RegisterAgent) fields(w *codec.Wire) {
+	AgentFields(w, &c.Agent)
+	codec.Number(w, 9, &c.Time)
+}
 
 func (c RegisterAgent) check() error {
 	a := c.Agent
@@ -141,8 +118,61 @@ func (c RegisterAgent) check() error {
 	)
 }
 
+func (c RegisterAgent) audit() (string, []string) {
+	a := c.Agent
+	return string(c.Agent.Name), []string{
+		word("role", a.Role.String()), word("cell", string(a.Cell)),
+		word("api_address", a.APIAddress), word("raft_address", a.RaftAddress),
+		quoted("version", a.Version),
+	}
+}
+
+// ForgetAgent removes an agent's record.
+type ForgetAgent struct {
+	Name AgentName
+	Time cell.Instant
+}
+
+// Type implements [Command].
+func (ForgetAgent) Type() Type { return TypeForgetAgent }
+
+// At implements [Command].
+func (c ForgetAgent) At() cell.Instant { return c.Time }
+
+func (c *ForgetAgent) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Name)
+	codec.Number(w, 2, &c.Time)
+}
+
 func (c ForgetAgent) check() error {
 	return first(cell.CheckID("name", string(c.Name)), checkTime(c.Time))
+}
+
+func (c ForgetAgent) audit() (string, []string) { return string(c.Name), nil }
+
+// CreateJoinToken makes a token with which one agent gets its certificate. The token itself never enters the log.
+type CreateJoinToken struct {
+	Hash    [sha256.Size]byte // of the token
+	Role    Role
+	Cell    cell.ID   // for the role cell
+	Name    AgentName // the one agent that may use it; empty for any
+	Expires cell.Instant
+	Time    cell.Instant
+}
+
+// Type implements [Command].
+func (CreateJoinToken) Type() Type { return TypeCreateJoinToken }
+
+// At implements [Command].
+func (c CreateJoinToken) At() cell.Instant { return c.Time }
+
+func (c *CreateJoinToken) fields(w *codec.Wire) {
+	codec.Hash(w, 1, &c.Hash)
+	codec.Number(w, 2, &c.Role)
+	codec.Text(w, 3, &c.Cell)
+	codec.Text(w, 4, &c.Name)
+	codec.Number(w, 5, &c.Expires)
+	codec.Number(w, 6, &c.Time)
 }
 
 func (c CreateJoinToken) check() error {
@@ -159,8 +189,38 @@ func (c CreateJoinToken) check() error {
 	return nil
 }
 
+func (c CreateJoinToken) audit() (string, []string) {
+	return TokenName(c.Hash), []string{
+		word("role", c.Role.String()), word("cell", string(c.Cell)), word("name", string(c.Name)),
+		instant("expires", c.Expires),
+	}
+}
+
+// UseJoinToken spends a token.
+type UseJoinToken struct {
+	Hash [sha256.Size]byte
+	Name AgentName
+	Time cell.Instant
+}
+
+// Type implements [Command].
+func (UseJoinToken) Type() Type { return TypeUseJoinToken }
+
+// At implements [Command].
+func (c UseJoinToken) At() cell.Instant { return c.Time }
+
+func (c *UseJoinToken) fields(w *codec.Wire) {
+	codec.Hash(w, 1, &c.Hash)
+	codec.Text(w, 2, &c.Name)
+	codec.Number(w, 3, &c.Time)
+}
+
 func (c UseJoinToken) check() error {
 	return first(cell.CheckID("name", string(c.Name)), checkTime(c.Time))
+}
+
+func (c UseJoinToken) audit() (string, []string) {
+	return TokenName(c.Hash), []string{word("name", string(c.Name))}
 }
 
 func checkRole(r Role, of cell.ID) error {
@@ -191,120 +251,4 @@ func checkAddress(field, s string) error {
 		}
 	}
 	return nil
-}
-
-// Numbers of the fields of an agent within its command.
-const (
-	agentName     = 1
-	agentRole     = 2
-	agentCell     = 3
-	agentAPI      = 4
-	agentRaft     = 5
-	agentVersion  = 6
-	agentLevelMax = 7
-	agentLogOpen  = 8
-	agentTime     = 9
-)
-
-func (c RegisterAgent) body() []byte {
-	a := c.Agent
-	b := appendText(nil, agentName, string(a.Name))
-	b = appendNumber(b, agentRole, int64(a.Role))
-	b = appendText(b, agentCell, string(a.Cell))
-	b = appendText(b, agentAPI, a.APIAddress)
-	b = appendText(b, agentRaft, a.RaftAddress)
-	b = appendText(b, agentVersion, a.Version)
-	b = appendNumber(b, agentLevelMax, int64(a.FeatureLevelMax))
-	b = appendFlag(b, agentLogOpen, a.LogOpen)
-	return appendNumber(b, agentTime, c.Time)
-}
-
-func setRegisterAgent(c *RegisterAgent, f field) bool {
-	a := &c.Agent
-	switch {
-	case f.is(agentName, bytes):
-		a.Name = AgentName(f.b)
-	case f.is(agentRole, varint) && f.n <= math.MaxUint8:
-		a.Role = Role(f.n)
-	case f.is(agentCell, bytes):
-		a.Cell = cell.ID(f.b)
-	case f.is(agentAPI, bytes):
-		a.APIAddress = string(f.b)
-	case f.is(agentRaft, bytes):
-		a.RaftAddress = string(f.b)
-	case f.is(agentVersion, bytes):
-		a.Version = string(f.b)
-	case f.is(agentLevelMax, varint):
-		a.FeatureLevelMax = int(f.n)
-	case f.is(agentLogOpen, varint) && f.n == 1:
-		a.LogOpen = true
-	case f.is(agentTime, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func (c ForgetAgent) body() []byte {
-	return appendNumber(appendText(nil, 1, string(c.Name)), 2, c.Time)
-}
-
-func setForgetAgent(c *ForgetAgent, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Name = AgentName(f.b)
-	case f.is(2, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func (c CreateJoinToken) body() []byte {
-	b := appendBytes(nil, 1, c.Hash[:])
-	b = appendNumber(b, 2, int64(c.Role))
-	b = appendText(b, 3, string(c.Cell))
-	b = appendText(b, 4, string(c.Name))
-	b = appendNumber(b, 5, c.Expires)
-	return appendNumber(b, 6, c.Time)
-}
-
-func setCreateJoinToken(c *CreateJoinToken, f field) bool {
-	switch {
-	case f.is(1, bytes) && len(f.b) == len(c.Hash):
-		c.Hash = [len(c.Hash)]byte(f.b)
-	case f.is(2, varint) && f.n <= math.MaxUint8:
-		c.Role = Role(f.n)
-	case f.is(3, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(4, bytes):
-		c.Name = AgentName(f.b)
-	case f.is(5, varint):
-		c.Expires = cell.Instant(f.n)
-	case f.is(6, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func (c UseJoinToken) body() []byte {
-	return appendNumber(appendText(appendBytes(nil, 1, c.Hash[:]), 2, string(c.Name)), 3, c.Time)
-}
-
-func setUseJoinToken(c *UseJoinToken, f field) bool {
-	switch {
-	case f.is(1, bytes) && len(f.b) == len(c.Hash):
-		c.Hash = [len(c.Hash)]byte(f.b)
-	case f.is(2, bytes):
-		c.Name = AgentName(f.b)
-	case f.is(3, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
 }

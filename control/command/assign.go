@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -32,10 +33,50 @@ type Assign struct {
 	Time     cell.Instant
 }
 
+// Type implements [Command].
+func (Assign) Type() Type { return TypeAssign }
+
+// At implements [Command].
+func (c Assign) At() cell.Instant { return c.Time }
+
+func (c *Assign) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Tenant)
+	codec.Text(w, 2, &c.Cell)
+	codec.Number(w, 3, &c.Expect)
+	codec.Number(w, 4, &c.CellGeneration)
+	codec.Number(w, 5, &c.Groups)
+	codec.Text(w, 6, &c.Decision)
+	codec.Number(w, 7, &c.Time)
+}
+
+func (c Assign) check() error {
+	return first(
+		cell.CheckTenantID("tenant", string(c.Tenant)),
+		cell.CheckID("cell", string(c.Cell)),
+		checkProse("decision", c.Decision, DecisionBytesMax),
+		checkTime(c.Time),
+	)
+}
+
+func (c Assign) audit() (string, []string) {
+	return string(c.Tenant), []string{
+		word("cell", string(c.Cell)), count("replaces_epoch", c.Expect),
+	}
+}
+
 // TenantSample is what a tenant used in an hour.
 type TenantSample struct {
 	Tenant cell.TenantID
 	Sample placement.Sample
+}
+
+func sampleField(w *codec.Wire, num int, s *TenantSample) {
+	w.Part(num, func() {
+		codec.Text(w, 1, &s.Tenant)
+		loadField(w, 2, &s.Sample.Average)
+		loadField(w, 3, &s.Sample.P95)
+		codec.Number(w, 4, &s.Sample.Limited)
+	})
 }
 
 // RecordDemand adds what a cell's tenants used in an hour to their profiles.
@@ -47,24 +88,16 @@ type RecordDemand struct {
 }
 
 // Type implements [Command].
-func (Assign) Type() Type { return TypeAssign }
-
-// Type implements [Command].
 func (RecordDemand) Type() Type { return TypeRecordDemand }
-
-// At implements [Command].
-func (c Assign) At() cell.Instant { return c.Time }
 
 // At implements [Command].
 func (c RecordDemand) At() cell.Instant { return c.Time }
 
-func (c Assign) check() error {
-	return first(
-		cell.CheckTenantID("tenant", string(c.Tenant)),
-		cell.CheckID("cell", string(c.Cell)),
-		checkProse("decision", c.Decision, DecisionBytesMax),
-		checkTime(c.Time),
-	)
+func (c *RecordDemand) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Cell)
+	codec.Number(w, 2, &c.Hour)
+	codec.List(w, 3, &c.Samples, sampleField)
+	codec.Number(w, 4, &c.Time)
 }
 
 func (c RecordDemand) check() error {
@@ -95,6 +128,10 @@ func (c RecordDemand) check() error {
 	return first(cell.CheckID("cell", string(c.Cell)), checkTime(c.Time))
 }
 
+func (c RecordDemand) audit() (string, []string) {
+	return string(c.Cell), []string{count("samples", len(c.Samples))}
+}
+
 // checkProse takes text of several lines.
 func checkProse(field, s string, most int) error {
 	const remedy = "use printable text"
@@ -110,107 +147,4 @@ func checkProse(field, s string, most int) error {
 		}
 	}
 	return nil
-}
-
-func (c Assign) body() []byte {
-	b := appendText(nil, 1, string(c.Tenant))
-	b = appendText(b, 2, string(c.Cell))
-	b = appendUnsigned(b, 3, c.Expect)
-	b = appendUnsigned(b, 4, c.CellGeneration)
-	b = appendUnsigned(b, 5, c.Groups)
-	b = appendText(b, 6, c.Decision)
-	return appendNumber(b, 7, c.Time)
-}
-
-func setAssign(c *Assign, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Tenant = cell.TenantID(f.b)
-	case f.is(2, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(3, varint):
-		c.Expect = cell.Epoch(f.n)
-	case f.is(4, varint):
-		c.CellGeneration = f.n
-	case f.is(5, varint):
-		c.Groups = f.n
-	case f.is(6, bytes):
-		c.Decision = string(f.b)
-	case f.is(7, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func (c RecordDemand) body() []byte {
-	b := appendText(nil, 1, string(c.Cell))
-	b = appendNumber(b, 2, c.Hour)
-	for _, s := range c.Samples {
-		part := appendText(nil, 1, string(s.Tenant))
-		part = appendPart(part, 2, loadBody(s.Sample.Average))
-		part = appendPart(part, 3, loadBody(s.Sample.P95))
-		b = appendBytes(b, 3, appendNumber(part, 4, s.Sample.Limited))
-	}
-	return appendNumber(b, 4, c.Time)
-}
-
-func setRecordDemand(c *RecordDemand, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(2, varint):
-		c.Hour = int64(f.n)
-	case f.is(3, bytes):
-		return addPart(&c.Samples, f, setTenantSample)
-	case f.is(4, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func setTenantSample(s *TenantSample, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		s.Tenant = cell.TenantID(f.b)
-	case f.is(2, bytes):
-		return setPart(&s.Sample.Average, f, setLoad)
-	case f.is(3, bytes):
-		return setPart(&s.Sample.P95, f, setLoad)
-	case f.is(4, varint):
-		s.Sample.Limited = int64(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-// Rules are a part of a tenant's command, given even when it is empty where that takes them away.
-func rulesBody(r placement.Rules) []byte {
-	var b []byte
-	for _, l := range r.Require {
-		b = appendBytes(b, 1, labelBody(l))
-	}
-	b = appendText(b, 2, r.Apart)
-	b = appendNumber(b, 3, r.ComputeMin)
-	return appendText(b, 4, string(r.Cell))
-}
-
-func setRules(r *placement.Rules, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		return addPart(&r.Require, f, setLabel)
-	case f.is(2, bytes):
-		r.Apart = string(f.b)
-	case f.is(3, varint):
-		r.ComputeMin = cell.Rate(f.n)
-	case f.is(4, bytes):
-		r.Cell = cell.ID(f.b)
-	default:
-		return false
-	}
-	return true
 }

@@ -3,6 +3,7 @@ package command
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,63 +33,22 @@ func (c Audited) check() error {
 	return first(checkText("actor", c.Actor), Check(c.Command))
 }
 
+func (c Audited) level() (int, string) { return Level(c.Command) }
+
+func (c Audited) audit() (string, []string) { return auditOf(c.Command) }
+
+func auditOf(c Command) (subject string, detail []string) {
+	if c, ok := c.(description); ok {
+		return c.audit()
+	}
+	return "", nil
+}
+
 // Subject returns what c is about: the id of a tenant, a key, a cell, an agent. It is part of the audit's chain, as [Detail] is, so that both are the
 // same in every release: what they return is in golden files.
 func Subject(c Command) string {
-	switch c := c.(type) {
-	case Audited:
-		return Subject(c.Command)
-	case CreateTenant:
-		return string(c.Tenant)
-	case UpdateTenant:
-		return string(c.Tenant)
-	case CreateKey:
-		return string(c.Key)
-	case RevokeKey:
-		return string(c.Key)
-	case CreateOrganization:
-		return string(c.Organization)
-	case UpdateOrganization:
-		return string(c.Organization)
-	case CreateCluster:
-		return c.ID
-	case CreateCell:
-		return string(c.Cell)
-	case UpdateCell:
-		return string(c.Cell)
-	case SetCellPhase:
-		return string(c.Cell)
-	case SetCellVoters:
-		return string(c.Cell)
-	case DeleteCell:
-		return string(c.Cell)
-	case Assign:
-		return string(c.Tenant)
-	case CreateJoinToken:
-		return TokenName(c.Hash)
-	case UseJoinToken:
-		return TokenName(c.Hash)
-	case RegisterAgent:
-		return string(c.Agent.Name)
-	case ForgetAgent:
-		return string(c.Name)
-	case RecordDemand:
-		return string(c.Cell)
-	case StartMigration:
-		return string(c.ID)
-	case AdvanceMigration:
-		return string(c.ID)
-	case ForgetMigration:
-		return string(c.ID)
-	case PauseTenant:
-		return string(c.Tenant)
-	case ResumeTenant:
-		return string(c.Tenant)
-	case RecordAccess:
-		return string(c.Tenant)
-	default: // SetFeatureLevel and Restored are about the whole cluster
-		return ""
-	}
+	subject, _ := auditOf(c)
+	return subject
 }
 
 // TokenName tells tokens apart by a little of their hash, which leads to none of them.
@@ -96,13 +56,11 @@ func TokenName(hash [32]byte) string { return "token-" + hex.EncodeToString(hash
 
 // Detail returns what c says of its subject, at most [DetailBytesMax] of it: what is set, in words of the API. No secret is in it: a command has none.
 func Detail(c Command) string {
-	var said []string
-	for _, s := range detail(c) {
-		if s != "" {
-			said = append(said, s)
-		}
-	}
-	text := strings.Join(said, " ")
+	_, detail := auditOf(c)
+	return shortened(sentence(detail...))
+}
+
+func shortened(text string) string {
 	if len(text) <= DetailBytesMax {
 		return text
 	}
@@ -114,136 +72,16 @@ func Detail(c Command) string {
 	return text[:cut] + more
 }
 
-func detail(c Command) []string {
-	switch c := c.(type) {
-	case Audited:
-		return detail(c.Command)
-	case CreateTenant:
-		return append(promiseDetail(c.Policy()), quoted("display_name", c.DisplayName), rulesDetail(c.Rules))
-	case UpdateTenant:
-		return updateDetail(c)
-	case CreateKey:
-		return keyDetail(c)
-	case CreateOrganization:
-		return []string{
-			quoted("display_name", c.DisplayName), weight(&c.Weight), amount("reservation_interactive", c.Reservation[0]),
-			amount("reservation_batch", c.Reservation[1]), amount("limit", c.Limit),
-		}
-	case UpdateOrganization:
-		return []string{
-			given1("display_name", c.DisplayName, quote), weight(c.Weight), given1("reservation_interactive", c.Reservation[0], units),
-			given1("reservation_batch", c.Reservation[1], units), given1("limit", c.Limit, units),
-		}
-	case SetFeatureLevel:
-		return []string{count("level", c.Level)}
-	case CreateCell:
-		return []string{
-			word("kind", c.Kind.String()), count("replicas", c.Replicas), word("labels", labels(c.Labels)), word("capacity", load(c.Capacity)),
-			count("worker_groups", c.Groups), count("hand", c.Hand),
-		}
-	case UpdateCell:
-		return []string{
-			given1("labels", c.Labels, labels), given1("capacity", c.Capacity, load), given1("worker_groups", c.Groups, strconv.Itoa),
-			given1("hand", c.Hand, strconv.Itoa),
-		}
-	case SetCellPhase:
-		return []string{word("phase", c.Phase.String()), yes("evacuate", c.Evacuate)}
-	case SetCellVoters:
-		var names []string
-		for _, r := range c.Voters {
-			names = append(names, string(r.Name))
-		}
-		return []string{word("voters", strings.Join(names, ","))}
-	case Assign:
-		return []string{word("cell", string(c.Cell)), count("replaces_epoch", c.Expect)}
-	case CreateJoinToken:
-		return []string{word("role", c.Role.String()), word("cell", string(c.Cell)), word("name", string(c.Name)), instant("expires", c.Expires)}
-	case UseJoinToken:
-		return []string{word("name", string(c.Name))}
-	case RegisterAgent:
-		a := c.Agent
-		return []string{
-			word("role", a.Role.String()), word("cell", string(a.Cell)), word("api_address", a.APIAddress), word("raft_address", a.RaftAddress),
-			quoted("version", a.Version),
-		}
-	case RecordDemand:
-		return []string{count("samples", len(c.Samples))}
-	case StartMigration:
-		return startDetail(c)
-	case AdvanceMigration:
-		return advanceDetail(c)
-	case PauseTenant:
-		return pauseDetail(c.Class, c.Operation, yes("refuse", c.Refuse))
-	case ResumeTenant:
-		return pauseDetail(c.Class, c.Operation, yes("accept_only", c.AcceptOnly), yes("all", c.All))
-	case RecordAccess:
-		return c.detail()
-	default: // nothing beside the subject
-		return nil
-	}
-}
-
-func promiseDetail(p cell.TenantPolicy) []string {
-	said := []string{
-		word("organization", name(p.Organization)), weight(&p.Weight), amount("reservation_interactive", p.Reservation[0]),
-		amount("reservation_batch", p.Reservation[1]), amount("limit", p.Limit), amount("credit.max", p.Credit.Max),
-		amount("credit.refill", p.Credit.Refill), amount("credit.extra", p.Credit.Extra), count("running_max", p.RunningMax),
-		count("starts.jobs", p.Starts.Jobs), duration("starts.per", p.Starts.Per), count("backlog_jobs_max", p.BacklogJobsMax),
-		count("backlog_bytes_max", p.BacklogBytesMax),
-	}
-	for _, info := range cell.AllTerms() {
-		said = append(said, count(info.Name, p.Terms.Of(info.Term)))
-	}
-	return said
-}
-
-func updateDetail(c UpdateTenant) []string {
-	said := []string{
-		given1("organization", c.Organization, name[cell.OrganizationID]), weight(c.Weight),
-		given1("reservation_interactive", c.Reservation[0], units), given1("reservation_batch", c.Reservation[1], units),
-		given1("limit", c.Limit, units),
-		given1("credit", c.Credit, func(c cell.Credit) string {
-			return units(c.Max) + "," + units(c.Refill) + "," + units(c.Extra)
-		}),
-		given1("running_max", c.RunningMax, digits),
-		given1("starts", c.Starts, func(s cell.StartRate) string { return digits(s.Jobs) + "/" + s.Per.String() }),
-		given1("backlog_jobs_max", c.BacklogJobsMax, digits), given1("backlog_bytes_max", c.BacklogBytesMax, digits),
-		given1("display_name", c.DisplayName, quote),
-	}
-	for _, info := range cell.AllTerms() {
-		said = append(said, given1(info.Name, c.Terms[info.Term-1], digits))
-	}
-	if c.Rules != nil {
-		said = append(said, "placement=set", rulesDetail(*c.Rules))
-	}
-	return said
-}
-
-func keyDetail(c CreateKey) []string {
-	var scopes, operations []string
-	for _, p := range c.Permissions {
-		scopes = append(scopes, p.String())
-	}
-	for _, op := range c.Operations {
-		operations = append(operations, string(op))
-	}
-	return []string{
-		word("tenant", name(c.Tenant)), word("scopes", strings.Join(scopes, ",")), quoted("description", c.Description),
-		instant("expires", c.Expires), word("operations", strings.Join(operations, ",")),
-		word("organization", name(c.Organization)),
-	}
+// sentence joins the words that are not empty.
+func sentence(words ...string) string {
+	return strings.Join(slices.DeleteFunc(words, func(s string) bool { return s == "" }), " ")
 }
 
 func rulesDetail(r placement.Rules) string {
-	var said []string
-	for _, s := range []string{
-		word("require", labels(r.Require)), word("apart", r.Apart), amount("compute_min", r.ComputeMin), word("only_cell", string(r.Cell)),
-	} {
-		if s != "" {
-			said = append(said, s)
-		}
-	}
-	return strings.Join(said, " ")
+	return sentence(
+		word("require", labels(r.Require)), word("apart", r.Apart),
+		amount("compute_min", r.ComputeMin), word("only_cell", string(r.Cell)),
+	)
 }
 
 func labels(ls []placement.Label) string {
@@ -269,7 +107,7 @@ func load(l placement.Load) string {
 	return units(l.Compute) + "," + digits(l.Jobs) + "," + digits(l.Bytes)
 }
 
-// word, quoted, count, amount, duration and instant leave a zero value out; given1 only what is nil.
+// word, quoted, count, amount, duration and instant leave a zero value out; ifSet only what is nil.
 func word(name, value string) string {
 	if value == "" {
 		return ""
@@ -327,10 +165,12 @@ func instant(name string, i cell.Instant) string {
 
 // weight always says a weight that is there: 0 is one.
 func weight(w *cell.Weight) string {
-	return given1("weight", w, func(w cell.Weight) string { return strconv.FormatFloat(w.Float(), 'f', -1, 64) })
+	return ifSet("weight", w, func(w cell.Weight) string {
+		return strconv.FormatFloat(w.Float(), 'f', -1, 64)
+	})
 }
 
-func given1[T any](name string, v *T, say func(T) string) string {
+func ifSet[T any](name string, v *T, say func(T) string) string {
 	if v == nil {
 		return ""
 	}

@@ -2,9 +2,11 @@ package command
 
 import (
 	"fmt"
-	"math"
+	"strconv"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -15,6 +17,14 @@ const VotersMax = 7
 type Replica struct {
 	Name        AgentName
 	RaftAddress string // host and port, as the others dial it; empty in a process that is its cell's only one
+}
+
+// ReplicaField describes a replica in the log and in snapshots.
+func ReplicaField(w *codec.Wire, num int, r *Replica) {
+	w.Part(num, func() {
+		codec.Text(w, 1, &r.Name)
+		codec.Text(w, 2, &r.RaftAddress)
+	})
 }
 
 // CreateCell makes the record of a cell, which waits for its agents.
@@ -29,68 +39,22 @@ type CreateCell struct {
 	Time     cell.Instant
 }
 
-// UpdateCell changes what is not nil.
-type UpdateCell struct {
-	Cell     cell.ID
-	Labels   *[]placement.Label
-	Capacity *placement.Load
-	Groups   *int
-	Hand     *int
-	Time     cell.Instant
-}
-
-// SetCellPhase cordons or drains a cell, or ends that.
-type SetCellPhase struct {
-	Cell  cell.ID
-	Phase placement.Phase // any but forming
-	Time  cell.Instant
-	// Evacuate marks the cell, which must not be open then: its tenants are moved off. The mark stays until the cell is open again.
-	Evacuate bool
-}
-
-// SetCellVoters records which agents have the votes of a cell's log. The first time it opens the cell.
-type SetCellVoters struct {
-	Cell       cell.ID
-	Voters     []Replica // rising by name
-	Generation uint64    // of the cell's record that it was decided on
-	Time       cell.Instant
-}
-
-// DeleteCell removes the record of a cell without tenants, and those of its agents.
-type DeleteCell struct {
-	Cell cell.ID
-	Time cell.Instant
-}
-
 // Type implements [Command].
 func (CreateCell) Type() Type { return TypeCreateCell }
-
-// Type implements [Command].
-func (UpdateCell) Type() Type { return TypeUpdateCell }
-
-// Type implements [Command].
-func (SetCellPhase) Type() Type { return TypeSetCellPhase }
-
-// Type implements [Command].
-func (SetCellVoters) Type() Type { return TypeSetCellVoters }
-
-// Type implements [Command].
-func (DeleteCell) Type() Type { return TypeDeleteCell }
 
 // At implements [Command].
 func (c CreateCell) At() cell.Instant { return c.Time }
 
-// At implements [Command].
-func (c UpdateCell) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c SetCellPhase) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c SetCellVoters) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c DeleteCell) At() cell.Instant { return c.Time }
+func (c *CreateCell) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Cell)
+	codec.Number(w, 2, &c.Kind)
+	codec.Number(w, 3, &c.Replicas)
+	codec.List(w, 4, &c.Labels, codec.Label)
+	loadField(w, 5, &c.Capacity)
+	codec.Number(w, 6, &c.Groups)
+	codec.Number(w, 7, &c.Hand)
+	codec.Number(w, 8, &c.Time)
+}
 
 func (c CreateCell) check() error {
 	if c.Replicas != 1 && c.Replicas != 3 {
@@ -110,6 +74,39 @@ func (c CreateCell) check() error {
 	)
 }
 
+func (c CreateCell) audit() (string, []string) {
+	return string(c.Cell), []string{
+		word("kind", c.Kind.String()), count("replicas", c.Replicas),
+		word("labels", labels(c.Labels)), word("capacity", load(c.Capacity)),
+		count("worker_groups", c.Groups), count("hand", c.Hand),
+	}
+}
+
+// UpdateCell changes what is not nil.
+type UpdateCell struct {
+	Cell     cell.ID
+	Labels   *[]placement.Label
+	Capacity *placement.Load
+	Groups   *int
+	Hand     *int
+	Time     cell.Instant
+}
+
+// Type implements [Command].
+func (UpdateCell) Type() Type { return TypeUpdateCell }
+
+// At implements [Command].
+func (c UpdateCell) At() cell.Instant { return c.Time }
+
+func (c *UpdateCell) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Cell)
+	codec.Optional(w, 2, &c.Labels, labelsField)
+	codec.Optional(w, 3, &c.Capacity, loadField)
+	codec.Optional(w, 4, &c.Groups, codec.Number)
+	codec.Optional(w, 5, &c.Hand, codec.Number)
+	codec.Number(w, 6, &c.Time)
+}
+
 func (c UpdateCell) check() error {
 	if c == (UpdateCell{Cell: c.Cell, Time: c.Time}) {
 		return first(cell.CheckID("name", string(c.Cell)), &cell.FieldError{
@@ -124,6 +121,35 @@ func (c UpdateCell) check() error {
 		given(c.Hand, func(n int) error { return checkCount("hand", n, cell.WorkerGroupsMax) }), // the state knows the other
 		checkTime(c.Time),
 	)
+}
+
+func (c UpdateCell) audit() (string, []string) {
+	return string(c.Cell), []string{
+		ifSet("labels", c.Labels, labels), ifSet("capacity", c.Capacity, load),
+		ifSet("worker_groups", c.Groups, strconv.Itoa), ifSet("hand", c.Hand, strconv.Itoa),
+	}
+}
+
+// SetCellPhase cordons or drains a cell, or ends that.
+type SetCellPhase struct {
+	Cell  cell.ID
+	Phase placement.Phase // any but forming
+	Time  cell.Instant
+	// Evacuate marks the cell, which must not be open then: its tenants are moved off. The mark stays until the cell is open again.
+	Evacuate bool
+}
+
+// Type implements [Command].
+func (SetCellPhase) Type() Type { return TypeSetCellPhase }
+
+// At implements [Command].
+func (c SetCellPhase) At() cell.Instant { return c.Time }
+
+func (c *SetCellPhase) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Cell)
+	codec.Number(w, 2, &c.Phase)
+	codec.Number(w, 3, &c.Time)
+	codec.Flag(w, 4, &c.Evacuate)
 }
 
 func (c SetCellPhase) check() error {
@@ -142,6 +168,33 @@ func (c SetCellPhase) check() error {
 			Field: "phase", Problem: fmt.Sprintf("is %v, which nobody sets", c.Phase), Remedy: "use open, cordoned or draining",
 		}
 	}
+}
+
+func (c SetCellPhase) audit() (string, []string) {
+	return string(c.Cell), []string{
+		word("phase", c.Phase.String()), yes("evacuate", c.Evacuate),
+	}
+}
+
+// SetCellVoters records which agents have the votes of a cell's log. The first time it opens the cell.
+type SetCellVoters struct {
+	Cell       cell.ID
+	Voters     []Replica // rising by name
+	Generation uint64    // of the cell's record that it was decided on
+	Time       cell.Instant
+}
+
+// Type implements [Command].
+func (SetCellVoters) Type() Type { return TypeSetCellVoters }
+
+// At implements [Command].
+func (c SetCellVoters) At() cell.Instant { return c.Time }
+
+func (c *SetCellVoters) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Cell)
+	codec.List(w, 2, &c.Voters, ReplicaField)
+	codec.Number(w, 3, &c.Generation)
+	codec.Number(w, 4, &c.Time)
 }
 
 func (c SetCellVoters) check() error {
@@ -163,9 +216,36 @@ func (c SetCellVoters) check() error {
 	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
 
+func (c SetCellVoters) audit() (string, []string) {
+	var names []string
+	for _, r := range c.Voters {
+		names = append(names, string(r.Name))
+	}
+	return string(c.Cell), []string{word("voters", strings.Join(names, ","))}
+}
+
+// DeleteCell removes the record of a cell without tenants, and those of its agents.
+type DeleteCell struct {
+	Cell cell.ID
+	Time cell.Instant
+}
+
+// Type implements [Command].
+func (DeleteCell) Type() Type { return TypeDeleteCell }
+
+// At implements [Command].
+func (c DeleteCell) At() cell.Instant { return c.Time }
+
+func (c *DeleteCell) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Cell)
+	codec.Number(w, 2, &c.Time)
+}
+
 func (c DeleteCell) check() error {
 	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
 }
+
+func (c DeleteCell) audit() (string, []string) { return string(c.Cell), nil }
 
 // CheckHand returns a *[cell.FieldError] unless a hand of so many can be dealt of so many worker groups, or both are 0.
 func CheckHand(groups, hand int) error {
@@ -203,185 +283,11 @@ func checkLoad(field string, l placement.Load) error {
 	return nil
 }
 
-func (c CreateCell) body() []byte {
-	b := appendText(nil, 1, string(c.Cell))
-	b = appendNumber(b, 2, int64(c.Kind))
-	b = appendNumber(b, 3, int64(c.Replicas))
-	for _, l := range c.Labels {
-		b = appendBytes(b, 4, labelBody(l))
-	}
-	b = appendPart(b, 5, loadBody(c.Capacity))
-	b = appendNumber(b, 6, int64(c.Groups))
-	b = appendNumber(b, 7, int64(c.Hand))
-	return appendNumber(b, 8, c.Time)
+// labelsField nests the labels, so that an empty list differs from one that is not given.
+func labelsField(w *codec.Wire, num int, ls *[]placement.Label) {
+	w.Part(num, func() { codec.List(w, 1, ls, codec.Label) })
 }
 
-func setCreateCell(c *CreateCell, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(2, varint) && f.n <= math.MaxUint8:
-		c.Kind = placement.Kind(f.n)
-	case f.is(3, varint):
-		c.Replicas = int(f.n)
-	case f.is(4, bytes):
-		return addPart(&c.Labels, f, setLabel)
-	case f.is(5, bytes):
-		return setPart(&c.Capacity, f, setLoad)
-	case f.is(6, varint):
-		c.Groups = int(f.n)
-	case f.is(7, varint):
-		c.Hand = int(f.n)
-	case f.is(8, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-// Labels that are given are a part of their own, so that none differs from not given.
-func (c UpdateCell) body() []byte {
-	b := appendText(nil, 1, string(c.Cell))
-	if c.Labels != nil {
-		var labels []byte
-		for _, l := range *c.Labels {
-			labels = appendBytes(labels, 1, labelBody(l))
-		}
-		b = appendBytes(b, 2, labels)
-	}
-	if c.Capacity != nil {
-		b = appendBytes(b, 3, loadBody(*c.Capacity))
-	}
-	b = appendCount(b, 4, c.Groups)
-	b = appendCount(b, 5, c.Hand)
-	return appendNumber(b, 6, c.Time)
-}
-
-func setUpdateCell(c *UpdateCell, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(2, bytes):
-		c.Labels = new([]placement.Label)
-		return setPart(c.Labels, f, func(labels *[]placement.Label, f field) bool {
-			return f.is(1, bytes) && addPart(labels, f, setLabel)
-		})
-	case f.is(3, bytes):
-		c.Capacity = new(placement.Load)
-		return setPart(c.Capacity, f, setLoad)
-	case f.is(4, varint):
-		c.Groups = new(int(f.n))
-	case f.is(5, varint):
-		c.Hand = new(int(f.n))
-	case f.is(6, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func (c SetCellPhase) body() []byte {
-	b := appendNumber(appendNumber(appendText(nil, 1, string(c.Cell)), 2, int64(c.Phase)), 3, c.Time)
-	return appendFlag(b, 4, c.Evacuate)
-}
-
-func setSetCellPhase(c *SetCellPhase, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(2, varint) && f.n <= math.MaxUint8:
-		c.Phase = placement.Phase(f.n)
-	case f.is(3, varint):
-		c.Time = cell.Instant(f.n)
-	case f.is(4, varint):
-		c.Evacuate = f.n != 0
-	default:
-		return false
-	}
-	return true
-}
-
-func (c SetCellVoters) body() []byte {
-	b := appendText(nil, 1, string(c.Cell))
-	for _, r := range c.Voters {
-		b = appendBytes(b, 2, appendText(appendText(nil, 1, string(r.Name)), 2, r.RaftAddress))
-	}
-	b = appendUnsigned(b, 3, c.Generation)
-	return appendNumber(b, 4, c.Time)
-}
-
-func setSetCellVoters(c *SetCellVoters, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(2, bytes):
-		return addPart(&c.Voters, f, setReplica)
-	case f.is(3, varint):
-		c.Generation = f.n
-	case f.is(4, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func setReplica(r *Replica, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		r.Name = AgentName(f.b)
-	case f.is(2, bytes):
-		r.RaftAddress = string(f.b)
-	default:
-		return false
-	}
-	return true
-}
-
-func (c DeleteCell) body() []byte { return appendNumber(appendText(nil, 1, string(c.Cell)), 2, c.Time) }
-
-func setDeleteCell(c *DeleteCell, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Cell = cell.ID(f.b)
-	case f.is(2, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return false
-	}
-	return true
-}
-
-func labelBody(l placement.Label) []byte { return appendText(appendText(nil, 1, l.Key), 2, l.Value) }
-
-func setLabel(l *placement.Label, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		l.Key = string(f.b)
-	case f.is(2, bytes):
-		l.Value = string(f.b)
-	default:
-		return false
-	}
-	return true
-}
-
-func loadBody(l placement.Load) []byte {
-	return appendNumber(appendNumber(appendNumber(nil, 1, l.Compute), 2, l.Jobs), 3, l.Bytes)
-}
-
-func setLoad(l *placement.Load, f field) bool {
-	switch {
-	case f.is(1, varint):
-		l.Compute = cell.Rate(f.n)
-	case f.is(2, varint):
-		l.Jobs = int64(f.n)
-	case f.is(3, varint):
-		l.Bytes = int64(f.n)
-	default:
-		return false
-	}
-	return true
+func loadField(w *codec.Wire, num int, l *placement.Load) {
+	w.Part(num, func() { codec.Load(w, 1, l) })
 }

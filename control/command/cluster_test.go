@@ -143,7 +143,7 @@ func anyClusterCommand(t *rapid.T) Command {
 		return c
 	case TypeCreateTenant, TypeUpdateTenant, TypeCreateKey, TypeRevokeKey, TypeCreateOrganization, TypeUpdateOrganization, // before clusters
 		TypeStartMigration, TypeAdvanceMigration, TypeForgetMigration, TypePauseTenant, TypeResumeTenant, TypeRecordAccess: // after them
-	case TypeRestored:
+	case TypeRestored, TypeDeclare:
 	}
 	return Restored{at}
 }

@@ -10,11 +10,9 @@
 package command
 
 import (
-	"crypto/sha256"
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/placement"
 )
 
 // Type numbers a command in the log. Numbers are never reused.
@@ -52,65 +50,53 @@ const (
 	TypePauseTenant  Type = 24
 	TypeResumeTenant Type = 25
 	TypeRecordAccess Type = 26
+
+	TypeDeclare Type = 27
 )
 
-func (t Type) String() string {
-	switch t {
-	case TypeCreateTenant:
-		return "create-tenant"
-	case TypeUpdateTenant:
-		return "update-tenant"
-	case TypeCreateKey:
-		return "create-key"
-	case TypeRevokeKey:
-		return "revoke-key"
-	case TypeCreateOrganization:
-		return "create-organization"
-	case TypeUpdateOrganization:
-		return "update-organization"
-	case TypeCreateCluster:
-		return "create-cluster"
-	case TypeSetFeatureLevel:
-		return "set-feature-level"
-	case TypeCreateCell:
-		return "create-cell"
-	case TypeUpdateCell:
-		return "update-cell"
-	case TypeSetCellPhase:
-		return "set-cell-phase"
-	case TypeSetCellVoters:
-		return "set-cell-voters"
-	case TypeDeleteCell:
-		return "delete-cell"
-	case TypeAssign:
-		return "assign"
-	case TypeCreateJoinToken:
-		return "create-join-token"
-	case TypeUseJoinToken:
-		return "use-join-token"
-	case TypeRegisterAgent:
-		return "register-agent"
-	case TypeForgetAgent:
-		return "forget-agent"
-	case TypeRecordDemand:
-		return "record-demand"
-	case TypeRestored:
-		return "restored"
-	case TypeStartMigration:
-		return "start-migration"
-	case TypeAdvanceMigration:
-		return "advance-migration"
-	case TypeForgetMigration:
-		return "forget-migration"
-	case TypePauseTenant:
-		return "pause-tenant"
-	case TypeResumeTenant:
-		return "resume-tenant"
-	case TypeRecordAccess:
-		return "access-jobs"
-	default:
-		return fmt.Sprintf("type(%d)", uint16(t))
+// kind returns the type's row in the table of commands, and false for an unknown type. The names
+// are part of the audit's chain and never change.
+func (t Type) kind() (kind, bool) {
+	kinds := [...]kind{
+		TypeCreateTenant:       kindOf[CreateTenant]("create-tenant"),
+		TypeUpdateTenant:       kindOf[UpdateTenant]("update-tenant"),
+		TypeCreateKey:          kindOf[CreateKey]("create-key"),
+		TypeRevokeKey:          kindOf[RevokeKey]("revoke-key"),
+		TypeCreateOrganization: kindOf[CreateOrganization]("create-organization"),
+		TypeUpdateOrganization: kindOf[UpdateOrganization]("update-organization"),
+		TypeCreateCluster:      kindOf[CreateCluster]("create-cluster"),
+		TypeSetFeatureLevel:    kindOf[SetFeatureLevel]("set-feature-level"),
+		TypeCreateCell:         kindOf[CreateCell]("create-cell"),
+		TypeUpdateCell:         kindOf[UpdateCell]("update-cell"),
+		TypeSetCellPhase:       kindOf[SetCellPhase]("set-cell-phase"),
+		TypeSetCellVoters:      kindOf[SetCellVoters]("set-cell-voters"),
+		TypeDeleteCell:         kindOf[DeleteCell]("delete-cell"),
+		TypeAssign:             kindOf[Assign]("assign"),
+		TypeCreateJoinToken:    kindOf[CreateJoinToken]("create-join-token"),
+		TypeUseJoinToken:       kindOf[UseJoinToken]("use-join-token"),
+		TypeRegisterAgent:      kindOf[RegisterAgent]("register-agent"),
+		TypeForgetAgent:        kindOf[ForgetAgent]("forget-agent"),
+		TypeRecordDemand:       kindOf[RecordDemand]("record-demand"),
+		TypeRestored:           kindOf[Restored]("restored"),
+		TypeStartMigration:     kindOf[StartMigration]("start-migration"),
+		TypeAdvanceMigration:   kindOf[AdvanceMigration]("advance-migration"),
+		TypeForgetMigration:    kindOf[ForgetMigration]("forget-migration"),
+		TypePauseTenant:        kindOf[PauseTenant]("pause-tenant"),
+		TypeResumeTenant:       kindOf[ResumeTenant]("resume-tenant"),
+		TypeRecordAccess:       kindOf[RecordAccess]("access-jobs"),
+		TypeDeclare:            kindOf[Declare]("apply"),
 	}
+	if int(t) >= len(kinds) {
+		return kind{}, false
+	}
+	return kinds[t], kinds[t].name != ""
+}
+
+func (t Type) String() string {
+	if k, ok := t.kind(); ok {
+		return k.name
+	}
+	return fmt.Sprintf("type(%d)", uint16(t))
 }
 
 // Command is one of this package's commands.
@@ -121,128 +107,20 @@ type Command interface {
 	At() cell.Instant
 }
 
-// KeyID names an API key. It is made where a key is created and is no secret.
-type KeyID string
-
-// CreateTenant opens a tenant.
-type CreateTenant struct {
-	Tenant      cell.TenantID
-	DisplayName string
-	Weight      cell.Weight
-	// 0 leaves a bound to the cell.
-	BacklogJobsMax  int64
-	BacklogBytesMax int64
-	Time            cell.Instant
-
-	// What it is promised beside its weight; see [cell.TenantPolicy].
-	Organization cell.OrganizationID // empty for none
-	Reservation  [2]cell.Rate
-	Limit        cell.Rate
-	Credit       cell.Credit
-	RunningMax   int64
-	Starts       cell.StartRate
-	// Capacity is what the reservations of a class may come to with it, by Class.Index; 0 for whatever they do. It is the proposer's to know,
-	// and Apply's to check.
-	Capacity [2]cell.Rate
-	// Rules say where it may be placed.
-	Rules placement.Rules
-	Terms cell.Terms
+// description is what a command says about itself, beside its stored fields.
+type description interface {
+	Command
+	// check returns a *[cell.FieldError] for what is out of bounds whatever the state.
+	check() error
+	// audit returns what [Subject] and [Detail] say. Empty words of detail are left out.
+	audit() (subject string, detail []string)
 }
 
-// Policy returns what the tenant is promised, without an epoch.
-func (c CreateTenant) Policy() cell.TenantPolicy {
-	return cell.TenantPolicy{
-		Tenant: c.Tenant, Organization: c.Organization, Weight: c.Weight, Reservation: c.Reservation, Limit: c.Limit, Credit: c.Credit,
-		RunningMax: c.RunningMax, Starts: c.Starts, BacklogJobsMax: c.BacklogJobsMax, BacklogBytesMax: c.BacklogBytesMax,
-		Terms: c.Terms,
+// Level returns the feature level that a cluster needs before c may be proposed, and the field of
+// the API that needs it. It returns 0 for a command without a level method.
+func Level(c Command) (level int, field string) {
+	if c, ok := c.(interface{ level() (int, string) }); ok {
+		return c.level()
 	}
+	return 0, ""
 }
-
-// UpdateTenant changes what is not nil.
-type UpdateTenant struct {
-	Tenant          cell.TenantID
-	DisplayName     *string
-	Weight          *cell.Weight
-	BacklogJobsMax  *int64
-	BacklogBytesMax *int64
-	Time            cell.Instant
-
-	Organization *cell.OrganizationID // of empty: none any more
-	Reservation  [2]*cell.Rate
-	Limit        *cell.Rate
-	Credit       *cell.Credit
-	RunningMax   *int64
-	Starts       *cell.StartRate
-	Capacity     [2]cell.Rate // as in CreateTenant; changes nothing by itself
-
-	Rules *placement.Rules // replaces all of them
-	Terms cell.TermChanges
-}
-
-// Onto returns p with what c changes of it.
-func (c UpdateTenant) Onto(p cell.TenantPolicy) cell.TenantPolicy {
-	set(&p.Weight, c.Weight)
-	set(&p.BacklogJobsMax, c.BacklogJobsMax)
-	set(&p.BacklogBytesMax, c.BacklogBytesMax)
-	set(&p.Organization, c.Organization)
-	for i, r := range c.Reservation {
-		set(&p.Reservation[i], r)
-	}
-	set(&p.Limit, c.Limit)
-	set(&p.Credit, c.Credit)
-	set(&p.RunningMax, c.RunningMax)
-	set(&p.Starts, c.Starts)
-	p.Terms = c.Terms.Onto(p.Terms)
-	return p
-}
-
-// set makes to what from points to, if that is anything.
-func set[T any](to, from *T) {
-	if from != nil {
-		*to = *from
-	}
-}
-
-// CreateKey makes an API key live. The secret itself never enters the log.
-type CreateKey struct {
-	Key         KeyID
-	Tenant      cell.TenantID     // empty for the platform
-	Permissions []cell.Permission // at least one, rising
-	Description string
-	Operations  []cell.Operation  // what a work key may lease; all when empty
-	Hash        [sha256.Size]byte // of the secret
-	Time        cell.Instant
-	Expires     cell.Instant // 0 for never
-	// Organization is whose tenants a key without one acts for; empty for any tenant. Level3.
-	Organization cell.OrganizationID
-}
-
-// RevokeKey ends an API key.
-type RevokeKey struct {
-	Key  KeyID
-	Time cell.Instant
-}
-
-// Type implements [Command].
-func (CreateTenant) Type() Type { return TypeCreateTenant }
-
-// Type implements [Command].
-func (UpdateTenant) Type() Type { return TypeUpdateTenant }
-
-// Type implements [Command].
-func (CreateKey) Type() Type { return TypeCreateKey }
-
-// Type implements [Command].
-func (RevokeKey) Type() Type { return TypeRevokeKey }
-
-// At implements [Command].
-func (c CreateTenant) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c UpdateTenant) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c CreateKey) At() cell.Instant { return c.Time }
-
-// At implements [Command].
-func (c RevokeKey) At() cell.Instant { return c.Time }

@@ -27,6 +27,7 @@ var rewrite = flag.Bool("rewrite", false, "add missing golden lines; an existing
 func corpus() map[string]Command {
 	all := clusterCorpus()
 	maps.Copy(all, migrationCorpus())
+	maps.Copy(all, declareCorpus())
 	maps.Copy(all, map[string]Command{
 		"create-tenant": CreateTenant{
 			Tenant: "acme", DisplayName: "Acme é", Weight: 2500, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 40,
@@ -225,7 +226,7 @@ func TestRoundTrip(t *testing.T) {
 
 // What this release does not know is told from what no release wrote, with the ignorable bit.
 func TestDecodeRefuses(t *testing.T) {
-	body := encodeBody(corpus()["create-key"])
+	body := bodyOf[CreateKey, *CreateKey]{}.encode(corpus()["create-key"])
 	later := appendVarint(slices.Clone(body), 99, 1)
 	wrongType := protowire.AppendFixed64(protowire.AppendTag(nil, 6, protowire.Fixed64Type), 1)
 	encode := encodeEnvelope

@@ -1,6 +1,9 @@
 package command
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+)
 
 // CreateOrganization makes a parent that tenants can be put into.
 type CreateOrganization struct {
@@ -11,6 +14,58 @@ type CreateOrganization struct {
 	Limit        cell.Rate
 	Time         cell.Instant
 	Capacity     [2]cell.Rate // as in CreateTenant
+	Plan         PlanChange
+}
+
+// Type implements [Command].
+func (CreateOrganization) Type() Type { return TypeCreateOrganization }
+
+// At implements [Command].
+func (c CreateOrganization) At() cell.Instant { return c.Time }
+
+// Policy returns what the organization is promised, without an epoch.
+func (c CreateOrganization) Policy() cell.OrganizationPolicy {
+	return cell.OrganizationPolicy{Organization: c.Organization, Weight: c.Weight, Reservation: c.Reservation, Limit: c.Limit}
+}
+
+func (c *CreateOrganization) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Organization)
+	codec.Text(w, 2, &c.DisplayName)
+	codec.Number(w, 3, &c.Weight)
+	codec.Pair(w, 4, &c.Reservation, codec.Number)
+	codec.Number(w, 6, &c.Limit)
+	codec.Number(w, 7, &c.Time)
+	codec.Pair(w, 8, &c.Capacity, codec.Number)
+	planField(w, 10, &c.Plan)
+}
+
+func (c CreateOrganization) check() error {
+	return first(
+		cell.CheckTenantID("id", string(c.Organization)),
+		checkText("display_name", c.DisplayName),
+		c.Policy().Check(),
+		given(c.Plan.ID, checkPlan),
+		checkTime(c.Time),
+	)
+}
+
+func (c CreateOrganization) level() (int, string) {
+	if c.Plan != (PlanChange{}) {
+		return cell.Level4, "plan"
+	}
+	if !cell.PlainID(string(c.Organization)) {
+		return cell.Level3, "id"
+	}
+	return 0, ""
+}
+
+func (c CreateOrganization) audit() (string, []string) {
+	return string(c.Organization), []string{
+		c.Plan.audit(),
+		quoted("display_name", c.DisplayName), weight(&c.Weight),
+		amount("reservation_interactive", c.Reservation[0]),
+		amount("reservation_batch", c.Reservation[1]), amount("limit", c.Limit),
+	}
 }
 
 // UpdateOrganization changes what is not nil.
@@ -22,24 +77,14 @@ type UpdateOrganization struct {
 	Limit        *cell.Rate
 	Time         cell.Instant
 	Capacity     [2]cell.Rate // as in CreateTenant; changes nothing by itself
+	Plan         PlanChange
 }
-
-// Type implements [Command].
-func (CreateOrganization) Type() Type { return TypeCreateOrganization }
 
 // Type implements [Command].
 func (UpdateOrganization) Type() Type { return TypeUpdateOrganization }
 
 // At implements [Command].
-func (c CreateOrganization) At() cell.Instant { return c.Time }
-
-// At implements [Command].
 func (c UpdateOrganization) At() cell.Instant { return c.Time }
-
-// Policy returns what the organization is promised, without an epoch.
-func (c CreateOrganization) Policy() cell.OrganizationPolicy {
-	return cell.OrganizationPolicy{Organization: c.Organization, Weight: c.Weight, Reservation: c.Reservation, Limit: c.Limit}
-}
 
 // Onto returns p with what c changes of it.
 func (c UpdateOrganization) Onto(p cell.OrganizationPolicy) cell.OrganizationPolicy {
@@ -51,73 +96,43 @@ func (c UpdateOrganization) Onto(p cell.OrganizationPolicy) cell.OrganizationPol
 	return p
 }
 
-func appendOrganization(c CreateOrganization) []byte {
-	b := appendText(nil, 1, string(c.Organization))
-	b = appendText(b, 2, c.DisplayName)
-	b = appendNumber(b, 3, c.Weight)
-	b = appendNumber(b, 4, c.Reservation[0])
-	b = appendNumber(b, 5, c.Reservation[1])
-	b = appendNumber(b, 6, c.Limit)
-	b = appendNumber(b, 7, c.Time)
-	return appendCapacity(b, organizationCapacity, c.Capacity)
+func (c *UpdateOrganization) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Organization)
+	codec.Optional(w, 2, &c.DisplayName, codec.Text)
+	codec.Optional(w, 3, &c.Weight, codec.Number)
+	codec.Optional(w, 4, &c.Reservation[0], codec.Number)
+	codec.Optional(w, 5, &c.Reservation[1], codec.Number)
+	codec.Optional(w, 6, &c.Limit, codec.Number)
+	codec.Number(w, 7, &c.Time)
+	codec.Pair(w, 8, &c.Capacity, codec.Number)
+	planField(w, 10, &c.Plan)
 }
 
-// organizationCapacity is the number of the field of the first class's capacity.
-const organizationCapacity = 8
-
-func setCreateOrganization(c *CreateOrganization, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Organization = cell.OrganizationID(f.b)
-	case f.is(2, bytes):
-		c.DisplayName = string(f.b)
-	case f.is(3, varint):
-		c.Weight = cell.Weight(f.n)
-	case f.is(4, varint):
-		c.Reservation[0] = cell.Rate(f.n)
-	case f.is(5, varint):
-		c.Reservation[1] = cell.Rate(f.n)
-	case f.is(6, varint):
-		c.Limit = cell.Rate(f.n)
-	case f.is(7, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return setCapacity(&c.Capacity, organizationCapacity, f)
+func (c UpdateOrganization) check() error {
+	if c == (UpdateOrganization{Organization: c.Organization, Time: c.Time, Capacity: c.Capacity}) {
+		return first(cell.CheckTenantID("id", string(c.Organization)), errNoChange("reservation_interactive, reservation_batch and limit"))
 	}
-	return true
+	return first(
+		cell.CheckTenantID("id", string(c.Organization)),
+		given(c.DisplayName, func(s string) error { return checkText("display_name", s) }),
+		c.Onto(cell.OrganizationPolicy{}).Check(),
+		given(c.Plan.ID, checkPlan),
+		checkTime(c.Time),
+	)
 }
 
-func appendGivenOrganization(c UpdateOrganization) []byte {
-	b := appendText(nil, 1, string(c.Organization))
-	if c.DisplayName != nil {
-		b = appendBytes(b, 2, []byte(*c.DisplayName))
+func (c UpdateOrganization) audit() (string, []string) {
+	return string(c.Organization), []string{
+		c.Plan.audit(),
+		ifSet("display_name", c.DisplayName, quote), weight(c.Weight),
+		ifSet("reservation_interactive", c.Reservation[0], units),
+		ifSet("reservation_batch", c.Reservation[1], units), ifSet("limit", c.Limit, units),
 	}
-	b = appendGiven(b, 3, c.Weight)
-	b = appendGiven(b, 4, c.Reservation[0])
-	b = appendGiven(b, 5, c.Reservation[1])
-	b = appendGiven(b, 6, c.Limit)
-	b = appendNumber(b, 7, c.Time)
-	return appendCapacity(b, organizationCapacity, c.Capacity)
 }
 
-func setUpdateOrganization(c *UpdateOrganization, f field) bool {
-	switch {
-	case f.is(1, bytes):
-		c.Organization = cell.OrganizationID(f.b)
-	case f.is(2, bytes):
-		c.DisplayName = new(string(f.b))
-	case f.is(3, varint):
-		c.Weight = new(cell.Weight(f.n))
-	case f.is(4, varint):
-		c.Reservation[0] = new(cell.Rate(f.n))
-	case f.is(5, varint):
-		c.Reservation[1] = new(cell.Rate(f.n))
-	case f.is(6, varint):
-		c.Limit = new(cell.Rate(f.n))
-	case f.is(7, varint):
-		c.Time = cell.Instant(f.n)
-	default:
-		return setCapacity(&c.Capacity, organizationCapacity, f)
+func (c UpdateOrganization) level() (int, string) {
+	if c.Plan != (PlanChange{}) {
+		return cell.Level4, "plan"
 	}
-	return true
+	return 0, ""
 }

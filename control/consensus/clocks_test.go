@@ -23,6 +23,7 @@ func setClocks(ids ...string) (off map[string]*atomic.Int64, change func(*Config
 // TestWrongClockDoesNotLead makes the replica whose clock is an hour ahead the leader, again and
 // again: it never serves, another takes over, and it says why. Set right, it serves.
 func TestWrongClockDoesNotLead(t *testing.T) {
+	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	off["a"].Store(int64(time.Hour))
 	c := newCluster(t, change, "a", "b", "c")
@@ -57,6 +58,7 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 // TestClockSetWhileLeading sets the clock of a leader ahead: it is doubted at once, before the next
 // entry, and another replica leads soon. When all clocks are set together nobody is wrong.
 func TestClockSetWhileLeading(t *testing.T) {
+	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	c := newCluster(t, change, "a", "b", "c")
 	old := c.leader()
@@ -83,6 +85,7 @@ func TestClockSetWhileLeading(t *testing.T) {
 
 // TestTwoClocksThatDisagree: with one of three away nobody knows who is right, and somebody leads.
 func TestTwoClocksThatDisagree(t *testing.T) {
+	t.Parallel()
 	off, change := setClocks("a", "b", "c")
 	off["a"].Store(int64(time.Hour))
 	c := &cluster{t: t, net: newFakeNet(), dir: t.TempDir(), change: change, size: 100, replicas: make(map[string]*replica)}

@@ -280,6 +280,7 @@ func (l *ledger) has(number uint64) bool {
 // TestKilledLeadersLoseNothing kills the leader twenty times while proposals are in flight. What was acknowledged is there in
 // the end, what was refused was not applied (it is proposed again, and would be there twice), and all replicas are equal.
 func TestKilledLeadersLoseNothing(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *Config) { cfg.SnapshotBytes = 16 << 10 }, "a", "b", "c")
 	var writers sync.WaitGroup
 	var mu sync.Mutex
@@ -380,20 +381,24 @@ func TestFailingLeaderIsReplaced(t *testing.T) {
 // TestVerifyIgnoresEarlierAnswers keeps back the answers to what a leader sent before the question, cuts it off, asks, and lets them
 // through: they say nothing of the time after the question.
 func TestVerifyIgnoresEarlierAnswers(t *testing.T) {
-	for range 5 {
+	t.Parallel()
+	for rounds := 0; rounds < 5; {
 		c := newCluster(t, nil, "a", "b", "c")
 		c.propose(10)
 		old, lost := c.lead()
 		release := c.net.hold(old.id)
-		for c.net.late.Load() == 0 {
-			runtime.Gosched()
-		}
+		c.await("an answer is held back", func() bool {
+			return c.net.late.Load() > 0 || !old.group.Stats().Leader
+		})
 		c.net.isolate(old.id)
 		heard := old.group.network.rounds.Load()
 		asked := make(chan error, 1)
 		go func() { asked <- old.group.Verify(t.Context()) }()
-		for old.group.network.rounds.Load() == heard {
+		for old.group.network.rounds.Load() == heard && len(asked) == 0 {
 			runtime.Gosched()
+		}
+		if old.group.network.rounds.Load() != heard { // else it stepped down before it could ask
+			rounds++
 		}
 		release()
 		if err := <-asked; !errors.Is(err, ErrNotLeader) {
@@ -473,6 +478,7 @@ func TestPartitionedLeaderStepsDown(t *testing.T) {
 // TestSnapshotOverAGap stops a replica until the others have compacted what it lacks. It goes on behind the gap, and after a
 // restart too.
 func TestSnapshotOverAGap(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
 	c.size = 4 << 10 // some entries a file: what is compacted within the last file stays readable
 	acked := c.propose(20)
@@ -489,6 +495,7 @@ func TestSnapshotOverAGap(t *testing.T) {
 	last := c.leader().group.Stats().LastIndex
 	again := c.restart(behind.id)
 	c.converge(acked)
+	c.converge(acked) // the first number may have come inside a snapshot; this one is an entry
 	if at := again.group.Stats().SnapshotIndex; at < last-8 {
 		t.Errorf("the newest snapshot of the replica that was behind is of %d, want one from the leader", at)
 	}
@@ -507,6 +514,7 @@ func TestSnapshotOverAGap(t *testing.T) {
 // TestReplacedReplica wipes a replica, which comes back under another ID: added without a vote, caught up, promoted, and the
 // old one removed.
 func TestReplacedReplica(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
 	c.size = 4 << 10
 	acked := c.propose(60)
@@ -614,6 +622,7 @@ func (c *cluster) checkVoters(ids ...string) {
 
 // TestMembershipIsChangedByTheLeader covers what is refused, transfers, and a leader that removes itself.
 func TestMembershipIsChangedByTheLeader(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
 	acked := c.propose(5)
 	follower := c.followers()[0]
@@ -668,6 +677,7 @@ func TestMembershipIsChangedByTheLeader(t *testing.T) {
 // TestDivergedTailIsNoticed makes the case of hashicorp/raft#697: a replica whose log went further than the others agreed on,
 // and they have compacted where it parted. It is told apart from one that catches up, and a restart mends it.
 func TestDivergedTailIsNoticed(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, func(cfg *Config) { cfg.TrailingLogs = 1 }, "a", "b", "c")
 	c.size = 40 << 10
 	acked := c.propose(5)
@@ -695,6 +705,7 @@ func TestDivergedTailIsNoticed(t *testing.T) {
 	c.stop(again)
 	again = c.restart(old.id)
 	c.converge(acked)
+	c.converge(acked) // the first number may have come inside a snapshot; this one is an entry
 	if n := again.group.Stats().InstallsWithoutProgress; n != 0 {
 		t.Errorf("%d installs without progress after the restart", n)
 	}
@@ -713,19 +724,19 @@ func (c *cluster) diverge(id string, entries int) {
 	if err := errors.Join(err, lastErr, f.guard.SetUint64([]byte(keyCurrentTerm), term+1)); err != nil {
 		c.t.Fatal(err)
 	}
+	var tail []*raft.Log
 	for i := range uint64(entries) {
 		entry := &raft.Log{Index: last + 1 + i, Term: term + 1, Type: raft.LogCommand, Data: ledgerEntry(1<<40+i, 10)}
-		if err := f.guard.StoreLog(entry); err != nil {
-			c.t.Fatal(err)
-		}
+		tail = append(tail, entry)
 	}
-	if err := f.close(); err != nil {
+	if err := errors.Join(f.guard.StoreLogs(tail), f.close()); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
 // TestForeignReplica opens one replica's directory as another's.
 func TestForeignReplica(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, nil, "a", "b", "c")
 	c.propose(1)
 	r := c.followers()[0]

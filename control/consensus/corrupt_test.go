@@ -127,6 +127,7 @@ func sameFiles(t testing.TB, got, want string) (differ []string) {
 // TestDamageIsRefusedOrHarmless flips bits, zeroes ranges, cuts and removes files. A directory then opens with exactly what was
 // written, or is refused as corrupt, with the damage and every other file of the log as they were. It never opens with less.
 func TestDamageIsRefusedOrHarmless(t *testing.T) {
+	t.Parallel()
 	sample, work, damaged := t.TempDir(), filepath.Join(t.TempDir(), "copy"), filepath.Join(t.TempDir(), "damaged")
 	want := writeSample(t, sample)
 	names := listFiles(t, sample)

@@ -115,9 +115,9 @@ func closeTransport(cfg Config) error {
 func (g *Group) start(sm StateMachine) error {
 	g.snapshots.init(g.cfg, g.files.snapshots, g.files.replayBytes)
 	g.snapshots.trail = g.files.guard.trail
-	g.files.reserve.fill(g.snapshots.next(g.files.guard.stored.Load()))
+	g.files.reserve.fill(g.snapshots.next(0))
 	g.machine = &machine{
-		sm: sm, proposals: g.proposals, stored: g.files.guard.stored.Load, onApply: g.applied, onInstall: g.installed,
+		sm: sm, proposals: g.proposals, onApply: g.applied, onInstall: g.installed,
 	}
 	won := func() {}
 	if g.cfg.Transport != nil {
@@ -172,16 +172,16 @@ func (g *Group) upkeep() {
 		case <-g.stop:
 			return
 		}
-		stored := g.files.guard.stored.Load()
-		g.files.reserve.fill(g.snapshots.next(stored))
-		g.snapshots.tidy(stored)
+		applied := g.machine.applied.Load()
+		g.files.reserve.fill(g.snapshots.next(applied))
+		g.snapshots.tidy(applied)
 	}
 }
 
 // applied is told of each entry that was applied.
-func (g *Group) applied(index uint64, stored int64) {
+func (g *Group) applied(index uint64, applied int64) {
 	g.files.guard.applied(index)
-	g.snapshots.consider(stored)
+	g.snapshots.consider(applied)
 }
 
 // installed is told of each snapshot that replaced the state, and why it did not: then there is no state any more.
@@ -190,7 +190,7 @@ func (g *Group) installed(err error) {
 		_ = g.files.guard.fail("restore snapshot", fmt.Errorf("%w: %w", ErrCorrupt, err))
 		return
 	}
-	g.snapshots.restart(g.files.guard.stored.Load())
+	g.snapshots.restart(g.machine.applied.Load())
 	if n := g.files.guard.installs.Add(1); n >= installsAlarm {
 		g.logger.Error("replica installs snapshots and applies no entries; restart it, or replace it under another name",
 			"installs", n)
@@ -377,7 +377,7 @@ func (g *Group) Stats() Stats {
 	if heard := g.raft.LastContact(); !s.Leader && !heard.IsZero() {
 		s.LastContact = time.Since(heard)
 	}
-	g.snapshots.stats(&s, g.files.guard.stored.Load())
+	g.snapshots.stats(&s, g.machine.applied.Load())
 	return s
 }
 
@@ -432,7 +432,7 @@ func (g *Group) close() error {
 	close(g.ended) // not before: raft stops while nobody reads its notifications
 	g.watching.Wait()
 	// A snapshot that was broken off has given back what it took, and the next start may need it.
-	g.files.reserve.fill(g.snapshots.next(g.files.guard.stored.Load()))
+	g.files.reserve.fill(g.snapshots.next(g.machine.applied.Load()))
 	return errors.Join(err, g.files.close())
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"flag"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -24,6 +25,12 @@ func TestMain(m *testing.M) {
 	if dir := childDir(); dir != "" {
 		runChild(dir)
 		return
+	}
+	// The parallel tests mostly wait for elections and upkeep, so more run at once than there are
+	// cores; -parallel overrides this. Tests that fork (a child briefly holds the others' directory
+	// locks) or depend on a deadline or on a stable leader stay serial.
+	if err := flag.Set("test.parallel", "20"); err != nil {
+		panic(err)
 	}
 	goleak.VerifyTestMain(m,
 		// Raft starts it per term, tells it to stop at the end of the term and does not wait for it.

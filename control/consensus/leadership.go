@@ -12,19 +12,20 @@ import (
 // nothing.
 const barrierRetry = 20 * time.Millisecond
 
-// leadership knows in which term this replica became ready to serve. A new leader's state machine may lag behind the log:
-// a barrier once per term tells when it no longer does. A readiness begins with that and ends, for good, with the reign or
-// with a restore, which replaces the state that was served.
+// leadership knows in which term this replica became ready to serve. A new leader's state machine
+// may lag behind the log: a barrier once per term tells when it no longer does. A readiness begins
+// with that and ends, for good, with the leadership or with a restore, which replaces the state
+// that was served.
 type leadership struct {
 	wake  chan struct{} // capacity one: a barrier is due
-	onWin func()        // called at the begin of a reign
+	onWin func()        // called at the start of each leadership
 
-	mu        sync.Mutex
-	leading   bool
-	reign     uint64        // counts what ends a readiness, so that a barrier of before counts no more
-	readyTerm uint64        // 0 unless ready
-	change    chan struct{} // closed and replaced when readyTerm changes
-	lost      chan struct{} // closed when this readiness ends
+	mu         sync.Mutex
+	leading    bool
+	generation uint64        // rises when a readiness ends, so that an earlier barrier is ignored
+	readyTerm  uint64        // 0 unless ready
+	change     chan struct{} // closed and replaced when readyTerm changes
+	lost       chan struct{} // closed when this readiness ends
 }
 
 func (l *leadership) init(onWin func()) {
@@ -50,11 +51,11 @@ func (l *leadership) ready(node *raft.Raft) (term uint64, lost <-chan struct{}, 
 	return l.readyTerm, l.lost, true
 }
 
-// begun says that a barrier of the term has passed which was sent in the reign.
-func (l *leadership) begun(term, reign uint64) {
+// begun says that a barrier of the term has passed which was sent in that generation.
+func (l *leadership) begun(term, generation uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.leading || l.reign != reign {
+	if !l.leading || l.generation != generation {
 		return
 	}
 	l.readyTerm, l.lost = term, make(chan struct{})
@@ -69,7 +70,7 @@ func (l *leadership) end() {
 }
 
 func (l *leadership) endLocked() {
-	l.reign++
+	l.generation++
 	if l.readyTerm == 0 {
 		return
 	}
@@ -91,11 +92,11 @@ func (l *leadership) again() {
 	}
 }
 
-// current returns the reign, and whether this replica leads.
-func (l *leadership) current() (reign uint64, leading bool) {
+// current returns the generation, and whether this replica leads.
+func (l *leadership) current() (generation uint64, leading bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.reign, l.leading
+	return l.generation, l.leading
 }
 
 // watch reads raft's notifications and does nothing else: raft stops while its channel is full.
@@ -125,7 +126,7 @@ func (l *leadership) confirm(node *raft.Raft, replayed func(), logger *slog.Logg
 		case <-stop:
 			return
 		}
-		for reign, leading := l.current(); leading; reign, leading = l.current() {
+		for generation, leading := l.current(); leading; generation, leading = l.current() {
 			term := node.CurrentTerm()
 			if err := node.Barrier(0).Error(); err != nil {
 				// Leadership is gone or about to go, or the store has failed; either is told elsewhere.
@@ -139,7 +140,7 @@ func (l *leadership) confirm(node *raft.Raft, replayed func(), logger *slog.Logg
 			}
 			replayed()
 			if term == node.CurrentTerm() {
-				l.begun(term, reign)
+				l.begun(term, generation)
 				break
 			}
 		}

@@ -35,12 +35,12 @@ type Snapshot interface {
 type machine struct {
 	sm        StateMachine
 	proposals *register
-	stored    func() int64                     // bytes stored in the log so far
-	onApply   func(index uint64, stored int64) // told after each Apply
-	onInstall func(error)                      // told after each Restore since running was set; an error leaves no state to go on with
+	onApply   func(index uint64, applied int64) // told after each Apply
+	onInstall func(error)                       // told after each Restore since running was set; an error leaves no state to go on with
 
 	restores   atomic.Uint64 // how often the state was replaced, or was to be
-	markedAt   atomic.Int64  // stored() when the last generation was marked
+	applied    atomic.Int64  // bytes of the entries applied since the start
+	markedAt   atomic.Int64  // applied when the last generation was marked
 	running    atomic.Bool
 	restoreErr error // why the Restore of the start failed; raft hides it
 }
@@ -53,18 +53,17 @@ func (m *machine) Apply(entry *raft.Log) any {
 	if id, ok := decodeProposalID(entry.Extensions); ok {
 		m.proposals.finish(id, result, entry.Index, nil)
 	}
-	m.onApply(entry.Index, m.stored())
+	m.onApply(entry.Index, m.applied.Add(entryBytes(entry)))
 	return nil
 }
 
 // Snapshot implements raft.FSM.
 func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
-	stored := m.stored()
 	generation, err := m.sm.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	m.markedAt.Store(stored)
+	m.markedAt.Store(m.applied.Load())
 	return fsmSnapshot{generation: generation}, nil
 }
 

@@ -223,7 +223,7 @@ func (n *network) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *
 	}
 }
 
-// contact returns a follower's last answer in this reign.
+// contact returns a follower's last answer in this leadership.
 func (n *network) contact(id raft.ServerID) (contact, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -249,7 +249,7 @@ func (n *network) agreed(servers []raft.Server, self raft.ServerID, term, round 
 	return votes > voters/2, n.heard
 }
 
-// forget drops what was heard in an earlier reign.
+// forget drops what was heard in an earlier leadership.
 func (n *network) forget() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 // TestDirectoryGone takes the directory away in every way that leaves the open files working. The
 // next proposal is not acknowledged, and the process is told why it has to end.
 func TestDirectoryGone(t *testing.T) {
+	t.Parallel()
 	for name, take := range map[string]func(dir string) error{
 		"deleted":        os.RemoveAll,
 		"entries alone":  func(dir string) error { return os.RemoveAll(filepath.Join(dir, segmentsDirName)) },
@@ -22,8 +23,15 @@ func TestDirectoryGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := quietConfig(filepath.Join(t.TempDir(), "log"))
 			fatal := make(chan error, 1)
-			cfg.OnFatal = func(err error) { fatal <- err }
+			opened := make(chan *Group, 1)
+			cfg.OnFatal = func(err error) {
+				// A real process exits here. Left running, raft would stand for election again and
+				// panic when it cannot store the term.
+				(<-opened).raft.Shutdown()
+				fatal <- err
+			}
 			g := openGroup(t, cfg, &fakeMachine{})
+			opened <- g
 			propose(t, g, []byte("before"))
 			if err := take(cfg.Dir); err != nil {
 				t.Fatal(err)

@@ -109,6 +109,7 @@ func brim(t *testing.T, dir string) string {
 // TestFullDiskEmptiesItself accepts work until the reserve is short, stops, lets somebody else take
 // every byte that is left, and starts: the log takes all that ends the work, and then takes work again.
 func TestFullDiskEmptiesItself(t *testing.T) {
+	t.Parallel()
 	disk := smallDisk(t, 48<<20)
 	cfg := quietConfig(filepath.Join(disk, "log"))
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 4<<20, 50*time.Millisecond
@@ -153,6 +154,7 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 
 // TestRoomIsGivenBack: after a backlog that has ended the directory is small again by itself.
 func TestRoomIsGivenBack(t *testing.T) {
+	t.Parallel()
 	cfg := quietConfig(t.TempDir())
 	cfg.SegmentBytes, cfg.SnapshotBytes, cfg.SnapshotPause = 1<<20, 16<<20, 20*time.Millisecond
 	g := openGroup(t, cfg, &store{})

@@ -58,6 +58,7 @@ func mustOpenSegments(t testing.TB, dir string) (*segmentLog, func()) {
 
 // TestLogAgainstModel runs random appends, cuts at both ends and restarts against a slice.
 func TestLogAgainstModel(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		dir := t.TempDir()                       // another one at each call
 		defer func() { _ = os.RemoveAll(dir) }() // or they would pile up until the test ends
@@ -246,6 +247,7 @@ func TestSegmentFilesAreAccountedFor(t *testing.T) {
 // TestTornFillOfASegment cuts and zeroes the end of the write that was to fill a segment: its entries, the segment's index, or the
 // frame that commits them. What was stored before is there, and the log goes on.
 func TestTornFillOfASegment(t *testing.T) {
+	t.Parallel()
 	for name, size := range map[string]int{"many entries": 5000, "one entry": 70_000} {
 		dir, crashed := t.TempDir(), filepath.Join(t.TempDir(), "crashed")
 		log, closeBoth := mustOpenSegments(t, dir)

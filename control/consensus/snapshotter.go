@@ -29,10 +29,12 @@ const (
 	tidyPauseMax = time.Hour
 )
 
-// snapshotter decides when to take a snapshot and takes it.
+// snapshotter decides when to take a snapshot and takes it. It counts entries when they are applied
+// and not when they are written: a snapshot in the middle of a replay covers a part of the log.
 type snapshotter struct {
-	bytesMin int64
-	tidyMin  time.Duration
+	replayBytes int64 // of the entries that the start found after the newest snapshot
+	bytesMin    int64
+	tidyMin     time.Duration
 	// trailingBytes bounds the entries that stay behind a snapshot.
 	trailingBytes int64
 	store         *snapshotStore
@@ -41,7 +43,7 @@ type snapshotter struct {
 	requests      chan chan error // SnapshotNow
 	refused       chan struct{}   // capacity one: a follower takes the log from no entry on
 
-	base   atomic.Int64 // the guard's count of stored bytes when the last snapshot's generation was marked
+	base   atomic.Int64 // the applied bytes that the last snapshot covers
 	paused atomic.Bool  // after a failure
 	taken  atomic.Uint64
 	fails  atomic.Uint64
@@ -51,14 +53,13 @@ type snapshotter struct {
 	rested    atomic.Pointer[time.Time]
 }
 
-// init starts the count at the bytes that a restart replays.
 func (s *snapshotter) init(cfg Config, store *snapshotStore, replayBytes int64) {
 	s.bytesMin, s.tidyMin, s.trailingBytes = cfg.SnapshotBytes, cfg.SnapshotPause, int64(cfg.SegmentBytes)
 	s.store = store
 	s.wake = make(chan struct{}, 1)
 	s.requests = make(chan chan error)
 	s.refused = make(chan struct{}, 1)
-	s.base.Store(-replayBytes)
+	s.replayBytes = replayBytes
 	s.rest(0)
 }
 
@@ -74,20 +75,20 @@ func (s *snapshotter) threshold() int64 {
 }
 
 // next returns the most that a snapshot of now can have: the last one and the entries since.
-func (s *snapshotter) next(stored int64) int64 {
-	return s.store.lastSize.Load() + stored - s.base.Load()
+func (s *snapshotter) next(applied int64) int64 {
+	return s.store.lastSize.Load() + max(applied, s.replayBytes) - s.base.Load()
 }
 
 // consider wakes the snapshotter when one is due. It is called after every Apply and must be cheap.
-func (s *snapshotter) consider(stored int64) {
-	s.store.reserve.consider(s.next(stored))
-	if s.due(stored) {
+func (s *snapshotter) consider(applied int64) {
+	s.store.reserve.consider(s.next(applied))
+	if s.due(applied) {
 		s.hurry()
 	}
 }
 
-func (s *snapshotter) due(stored int64) bool {
-	return stored-s.base.Load() >= s.threshold() && !s.paused.Load()
+func (s *snapshotter) due(applied int64) bool {
+	return applied-s.base.Load() >= s.threshold() && !s.paused.Load()
 }
 
 func (s *snapshotter) hurry() {
@@ -98,18 +99,18 @@ func (s *snapshotter) hurry() {
 }
 
 // tidy wakes the snapshotter when a log that fell quiet has files to give back.
-func (s *snapshotter) tidy(stored int64) {
-	if s.due(stored) || s.untidy(stored) {
+func (s *snapshotter) tidy(applied int64) {
+	if s.due(applied) || s.untidy(applied) {
 		s.hurry()
 	}
 }
 
-func (s *snapshotter) untidy(stored int64) bool {
+func (s *snapshotter) untidy(applied int64) bool {
 	r, pause := s.store.reserve, time.Duration(s.tidyPause.Load())
 	if r.short.Load() {
 		pause /= tidyHurry
 	}
-	return stored > s.base.Load() && s.next(stored) >= r.min && !s.paused.Load() && time.Since(*s.rested.Load()) >= pause
+	return applied > s.base.Load() && s.next(applied) >= r.min && !s.paused.Load() && time.Since(*s.rested.Load()) >= pause
 }
 
 // rest begins the pause after a snapshot; before is the most that it could have had.
@@ -123,7 +124,7 @@ func (s *snapshotter) rest(before int64) {
 }
 
 // restart counts from here: the state has just come from a snapshot.
-func (s *snapshotter) restart(stored int64) { s.base.Store(stored) }
+func (s *snapshotter) restart(applied int64) { s.base.Store(applied) }
 
 // run takes the snapshots, one at a time.
 func (s *snapshotter) run(node *raft.Raft, m *machine, log *guard, logger *slog.Logger, stop <-chan struct{}) {
@@ -136,7 +137,7 @@ func (s *snapshotter) run(node *raft.Raft, m *machine, log *guard, logger *slog.
 			return
 		case <-retry:
 		case <-s.wake:
-			if stored := m.stored(); !s.due(stored) && !s.untidy(stored) {
+			if applied := m.applied.Load(); !s.due(applied) && !s.untidy(applied) {
 				continue // the one that was just taken made this wake-up stale
 			}
 		case reply = <-s.requests:
@@ -146,7 +147,7 @@ func (s *snapshotter) run(node *raft.Raft, m *machine, log *guard, logger *slog.
 			}
 			continue
 		}
-		before := s.next(m.stored())
+		before := s.next(m.applied.Load())
 		err := s.take(node, m)
 		s.rest(before)
 		failed := err != nil && !errors.Is(err, ErrNothingNew)
@@ -235,8 +236,8 @@ func (s *snapshotter) request(ctx context.Context, stop <-chan struct{}) error {
 	}
 }
 
-func (s *snapshotter) stats(to *Stats, stored int64) {
-	to.LogBytes = stored - s.base.Load()
+func (s *snapshotter) stats(to *Stats, applied int64) {
+	to.LogBytes = applied - s.base.Load()
 	to.SnapshotAt = s.threshold()
 	to.Snapshots = s.taken.Load()
 	to.SnapshotFails = s.fails.Load()

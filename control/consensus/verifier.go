@@ -119,7 +119,7 @@ func (g *Group) Verify(ctx context.Context) error {
 	if q.err != nil {
 		return fmt.Errorf("%w: %w", ErrNotLeader, q.err)
 	}
-	// The same readiness: between two of its reigns another may have led.
+	// The same readiness: another replica may have led in between.
 	if now, _, ok := g.leading.ready(g.raft); !ok || now != term {
 		return ErrNotLeader
 	}

@@ -21,22 +21,14 @@ func (s *Server) Audit() fairleadv1connect.AuditServiceHandler { return auditSer
 
 // ListAudit implements AuditService.
 func (a auditService) ListAudit(ctx context.Context, req *fairleadv1.ListAuditRequest) (*fairleadv1.ListAuditResponse, error) {
-	m, err := a.list(ctx, req)
-	if err != nil {
-		return nil, a.fail(ctx, err)
-	}
-	return m, nil
+	return serve(ctx, a.Server, req, a.list)
 }
 
 func (a auditService) list(ctx context.Context, req *fairleadv1.ListAuditRequest) (*fairleadv1.ListAuditResponse, error) {
-	if _, err := a.reigning(); err != nil {
+	if _, err := a.leading(); err != nil {
 		return nil, err
 	}
-	size, err := pageSize(req.GetPageSize())
-	if err != nil {
-		return nil, err
-	}
-	last, err := pageAfter(listAudit, req.GetPageToken())
+	size, last, err := pageOf(listAudit, req)
 	if err != nil {
 		return nil, err
 	}

@@ -13,14 +13,8 @@ import (
 
 // Start is what a platform is given before anybody has a key to ask for it.
 type Start struct {
-	Tenants []StartTenant
+	Tenants []cell.TenantID // they get the default plan
 	Keys    []StartKey
-}
-
-// StartTenant is a tenant to begin with.
-type StartTenant struct {
-	Policy      cell.TenantPolicy // its id among that; the epoch is control's
-	DisplayName string
 }
 
 // StartKey is a key to begin with, whose secret its creator keeps.
@@ -37,13 +31,13 @@ type StartKey struct {
 // be repeated. It returns a *[state.ExistsError] when a key has the id and another secret, and what creating each returns otherwise.
 func (s *Server) Bootstrap(ctx context.Context, start Start) error {
 	for _, t := range start.Tenants {
-		if _, ok := s.machine.View().Tenant(t.Policy.Tenant); ok {
+		if _, ok := s.machine.View().Tenant(t); ok {
 			continue
 		}
-		_, err := s.changeTenant(ctx, s.create(t.Policy, t.DisplayName))
+		_, err := s.changeTenant(ctx, s.newcomer(t))
 		// Somebody else may have been first.
 		if _, exists := errors.AsType[*state.ExistsError](err); err != nil && !exists {
-			return fmt.Errorf("create tenant %s: %w", t.Policy.Tenant, err)
+			return fmt.Errorf("create tenant %s: %w", t, err)
 		}
 	}
 	for _, k := range start.Keys {

@@ -73,7 +73,7 @@ func (c cellService) UpdateCell(ctx context.Context, req *fairleadv1.UpdateCellR
 
 // GetCell implements CellService.
 func (c cellService) GetCell(ctx context.Context, req *fairleadv1.GetCellRequest) (*fairleadv1.GetCellResponse, error) {
-	r, err := c.reigning()
+	r, err := c.leading()
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
@@ -93,7 +93,7 @@ func (c cellService) GetCell(ctx context.Context, req *fairleadv1.GetCellRequest
 
 // ListCells implements CellService.
 func (c cellService) ListCells(ctx context.Context, _ *fairleadv1.ListCellsRequest) (*fairleadv1.ListCellsResponse, error) {
-	r, err := c.reigning()
+	r, err := c.leading()
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
@@ -108,7 +108,7 @@ func (c cellService) ListCells(ctx context.Context, _ *fairleadv1.ListCellsReque
 }
 
 // cellMessages returns every cell in the order of their names.
-func (s *Server) cellMessages(ctx context.Context, r *reign) ([]*fairleadv1.Cell, error) {
+func (s *Server) cellMessages(ctx context.Context, r *leadership) ([]*fairleadv1.Cell, error) {
 	loads, err := s.loads(ctx, r)
 	if err != nil {
 		return nil, err
@@ -172,7 +172,7 @@ func (s *Server) setPhase(ctx context.Context, name string, wanted func(placemen
 	if err != nil || phase != placement.PhaseDraining && home.Phase != placement.PhaseDraining {
 		return m, err
 	}
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func (c cellService) EvacuateCell(ctx context.Context, req *fairleadv1.EvacuateC
 }
 
 func (s *Server) evacuate(ctx context.Context, name string, dry bool) (*fairleadv1.EvacuateCellResponse, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
@@ -248,7 +248,7 @@ func (c cellService) DeleteCell(ctx context.Context, req *fairleadv1.DeleteCellR
 
 // changed commits what of returns, has the loop look, and returns the cell as it is then.
 func (s *Server) changed(ctx context.Context, of func(context.Context) (command.Command, error)) (*fairleadv1.Cell, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
@@ -283,7 +283,7 @@ func (s *Server) cellNamed(name string) (state.Cell, error) {
 }
 
 // loads returns what each cell carries by what was measured.
-func (s *Server) loads(ctx context.Context, r *reign) (map[cell.ID]placement.CellLoad, error) {
+func (s *Server) loads(ctx context.Context, r *leadership) (map[cell.ID]placement.CellLoad, error) {
 	if err := r.turn(ctx); err != nil {
 		return nil, err
 	}
@@ -295,7 +295,9 @@ func (s *Server) loads(ctx context.Context, r *reign) (map[cell.ID]placement.Cel
 	return out, nil
 }
 
-func (s *Server) cellMessage(r *reign, c state.Cell, loads map[cell.ID]placement.CellLoad) *fairleadv1.Cell {
+func (s *Server) cellMessage(
+	r *leadership, c state.Cell, loads map[cell.ID]placement.CellLoad,
+) *fairleadv1.Cell {
 	m := &fairleadv1.Cell{
 		Name: string(c.ID), Kind: kindMessage(c.Kind), Phase: phaseMessage(c.Phase), Replicas: int32(c.Replicas), Labels: labelsMessage(c.Labels),
 		Capacity: loadMessage(c.Capacity), Tenants: int64(c.Tenants), Load: loadMessage(loads[c.ID].Hours.Peak()), CreateTime: timeMessage(c.Created),

@@ -33,7 +33,7 @@ func (s *Server) Cluster() fairleadv1connect.ClusterServiceHandler { return clus
 
 // GetCluster implements ClusterService.
 func (c clusterService) GetCluster(ctx context.Context, _ *fairleadv1.GetClusterRequest) (*fairleadv1.GetClusterResponse, error) {
-	r, err := c.reigning()
+	r, err := c.leading()
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
@@ -66,7 +66,7 @@ func (c clusterService) GetCluster(ctx context.Context, _ *fairleadv1.GetCluster
 }
 
 // levelOfAll returns the highest feature level that every agent understands that counts, and the one that understands least.
-func (s *Server) levelOfAll(r *reign) (level int, least command.AgentName) {
+func (s *Server) levelOfAll(r *leadership) (level int, least command.AgentName) {
 	level, least = command.FeatureLevelMax(), s.cfg.Name
 	now := s.instant()
 	for a := range s.machine.View().Agents("") {
@@ -85,7 +85,7 @@ func (s *Server) levelOfAll(r *reign) (level int, least command.AgentName) {
 func (c clusterService) SetFeatureLevel(
 	ctx context.Context, req *fairleadv1.SetFeatureLevelRequest,
 ) (*fairleadv1.SetFeatureLevelResponse, error) {
-	r, err := c.reigning()
+	r, err := c.leading()
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
@@ -106,11 +106,7 @@ func (c clusterService) SetFeatureLevel(
 func (c clusterService) CreateJoinToken(
 	ctx context.Context, req *fairleadv1.CreateJoinTokenRequest,
 ) (*fairleadv1.CreateJoinTokenResponse, error) {
-	m, err := c.createJoinToken(ctx, req)
-	if err != nil {
-		return nil, c.fail(ctx, err)
-	}
-	return m, nil
+	return serve(ctx, c.Server, req, c.createJoinToken)
 }
 
 func (s *Server) createJoinToken(ctx context.Context, req *fairleadv1.CreateJoinTokenRequest) (*fairleadv1.CreateJoinTokenResponse, error) {
@@ -216,7 +212,7 @@ func (c clusterService) AddPeer(ctx context.Context, req *fairleadv1.AddPeerRequ
 }
 
 func (s *Server) addPeer(ctx context.Context, req *fairleadv1.AddPeerRequest) (*fairleadv1.Peer, error) {
-	if _, err := s.reigning(); err != nil {
+	if _, err := s.leading(); err != nil {
 		return nil, err
 	}
 	id := cell.ID(req.GetCell())
@@ -308,7 +304,7 @@ func (c clusterService) RemovePeer(ctx context.Context, req *fairleadv1.RemovePe
 }
 
 func (s *Server) removePeer(ctx context.Context, req *fairleadv1.RemovePeerRequest) error {
-	if _, err := s.reigning(); err != nil {
+	if _, err := s.leading(); err != nil {
 		return err
 	}
 	if err := cell.CheckID("name", req.GetName()); err != nil {
@@ -357,7 +353,7 @@ func (c clusterService) TransferLeadership(
 
 // transfer returns who leads then, empty when nobody says so in time.
 func (s *Server) transfer(ctx context.Context, id cell.ID, name string) (string, error) {
-	if _, err := s.reigning(); err != nil {
+	if _, err := s.leading(); err != nil {
 		return "", err
 	}
 	if id != "" {

@@ -7,8 +7,9 @@
 // decides nothing that the state decides: a check here spares the log an entry, the one in the state is what holds. What the leader does by itself
 // is decided by package reconcile, and where tenants go by package placement; it is carried out here.
 //
-// What a leader has heard of agents, and what it has told cells, belongs to its reign and ends with it: a new leader configures every cell anew from
-// the state. Nothing of that is ever the truth of anything: the state is, and what agents say of themselves.
+// What a leader has heard of agents, and what it has told cells, belongs to its leadership and ends
+// with it: a new leader configures every cell anew from the state. Nothing of that is ever the
+// truth of anything: the state is, and what agents say of themselves.
 //
 // Migrations are declared and controlled here, and driven by whoever [Config].Drive is: while this replica leads it is given [Moves], the records and the
 // ways to the cells, and what it proposes is refused by the state unless it fits. Both cells of a migration are told their part of what its tenant is promised.

@@ -42,8 +42,8 @@ const (
 // Moves is what whoever drives migrations is given while this replica leads control: their records, and the ways to the cells. Its methods may be called
 // concurrently.
 type Moves struct {
-	server *Server
-	reign  *reign
+	server     *Server
+	leadership *leadership
 }
 
 // Record returns a migration, and false for one that is not known.
@@ -66,22 +66,24 @@ func (m *Moves) Changed() <-chan struct{} { return m.server.machine.changed() }
 
 // Lanes returns the client of a cell's leader.
 func (m *Moves) Lanes(id cell.ID) fairleadv1connect.LaneServiceClient {
-	return m.server.cfg.Dialer.Lanes(id, m.reign.agentsOf(id))
+	return m.server.cfg.Dialer.Lanes(id, m.leadership.agentsOf(id))
 }
 
 // Propose adds an event to a migration that is at the generation, and returns its record then. Its errors are those of the log, those of package migrate and
 // a *[state.StaleError].
 func (m *Moves) Propose(ctx context.Context, id cell.MigrationID, generation uint64, e migrate.Event) (migrate.Record, error) {
-	if m.server.reign.Load() != m.reign {
+	if m.server.leadership.Load() != m.leadership {
 		return migrate.Record{}, errNotLeading
 	}
 	e.Actor = cmp.Or(e.Actor, actorControl)
 	e.Time = m.server.instant()
-	return m.server.advance(ctx, m.reign, id, generation, e)
+	return m.server.advance(ctx, m.leadership, id, generation, e)
 }
 
 // advance commits an event, and sees to it that both cells hear of what they are promised then.
-func (s *Server) advance(ctx context.Context, r *reign, id cell.MigrationID, generation uint64, e migrate.Event) (migrate.Record, error) {
+func (s *Server) advance(
+	ctx context.Context, r *leadership, id cell.MigrationID, generation uint64, e migrate.Event,
+) (migrate.Record, error) {
 	res, err := s.proposeAs(ctx, e.Actor, command.AdvanceMigration{ID: id, Expect: generation, Event: e})
 	if err != nil {
 		return res.Migration.Record, err
@@ -92,7 +94,7 @@ func (s *Server) advance(ctx context.Context, r *reign, id cell.MigrationID, gen
 
 // tell has the cells of a migration told what its tenant is promised there after an event. While a class takes nothing only the cell that is to have it is
 // told, before it does: the other has its log to itself.
-func (s *Server) tell(r *reign, m *migrate.Record, e migrate.Event) {
+func (s *Server) tell(r *leadership, m *migrate.Record, e migrate.Event) {
 	cells := []cell.ID{m.Source, m.Target}
 	switch e.Kind { //nolint:exhaustive // after all others both are told
 	case migrate.EventProgress, migrate.EventGates, migrate.EventCommit, migrate.EventReverseCommit:
@@ -111,28 +113,31 @@ func (s *Server) tell(r *reign, m *migrate.Record, e migrate.Event) {
 	}
 }
 
-// Promise returns what the target is to be told of a migration's tenant and of its organization, which is nil where there is none.
-func (m *Moves) Promise(of migrate.Record) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {
+// Policies returns what the target is to be told of a migration's tenant and of its organization,
+// which is nil where there is none.
+func (m *Moves) Policies(
+	of migrate.Record,
+) (*fairleadv1.TenantPromise, *fairleadv1.OrganizationPromise, error) {
 	view := m.server.machine.View()
 	policy, ok := view.PolicyIn(of.Tenant, of.Target)
 	if !ok {
 		return nil, nil, &state.NotFoundError{Kind: state.KindTenant, ID: string(of.Tenant)}
 	}
 	_, policy, _, _ = of.Policies(policy)
-	tenant := tenantPromise(policy)
+	tenant := tenantPolicyMessage(policy)
 	if o, ok := view.Organization(policy.Organization); ok {
-		return tenant, organizationPromise(o.Policy), nil
+		return tenant, organizationPolicyMessage(o.Policy), nil
 	}
 	return tenant, nil, nil
 }
 
 // Gates returns what control proves of a migration now.
 func (m *Moves) Gates(ctx context.Context, of migrate.Record) []migrate.Gate {
-	return m.server.moveGates(ctx, m.reign, &of)
+	return m.server.moveGates(ctx, m.leadership, &of)
 }
 
 // moveGates returns what control proves of a move.
-func (s *Server) moveGates(ctx context.Context, r *reign, m *migrate.Record) []migrate.Gate {
+func (s *Server) moveGates(ctx context.Context, r *leadership, m *migrate.Record) []migrate.Gate {
 	view := s.machine.View()
 	gates := []migrate.Gate{s.openGate(view, m.Target), s.heardGate(view, r, m.Source, m.Target)}
 	if err := r.turn(ctx); err != nil {
@@ -167,7 +172,7 @@ func (s *Server) openGate(v state.View, target cell.ID) migrate.Gate {
 	}
 }
 
-func (s *Server) heardGate(v state.View, r *reign, cells ...cell.ID) migrate.Gate {
+func (s *Server) heardGate(v state.View, r *leadership, cells ...cell.ID) migrate.Gate {
 	now := s.instant()
 	for _, id := range cells {
 		at, ok := r.cellSeen(id)
@@ -254,9 +259,9 @@ var errNoLanes = errors.New("a process that has control and a cell in one has no
 const driveRetryDelay = time.Second
 
 // drive keeps what drives migrations running while ctx lasts.
-func (s *Server) drive(ctx context.Context, r *reign) {
+func (s *Server) drive(ctx context.Context, r *leadership) {
 	for ctx.Err() == nil {
-		err := s.cfg.Drive(ctx, &Moves{server: s, reign: r})
+		err := s.cfg.Drive(ctx, &Moves{server: s, leadership: r})
 		if ctx.Err() == nil {
 			s.cfg.Log.ErrorContext(ctx, "migration driver stopped; restarting it", "error", err)
 			_ = pause(ctx, driveRetryDelay) // the loop looks

@@ -53,6 +53,7 @@ func (s *Server) fail(ctx context.Context, err error) error {
 		return ce
 	}
 	for _, of := range []func(error) (*connect.Error, bool){
+		manifestRefusal, // before rejection.Error, which would take only its first fault
 		rejection.Error, stateRefusal, registryRefusal, savedRefusal, replicaRefusal, groupRefusal, moveRefusal,
 	} {
 		if ce, ok := of(err); ok {
@@ -70,6 +71,17 @@ func (s *Server) fail(ctx context.Context, err error) error {
 	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
 		Reason: rejection.ReasonOutcomeUnknown, Message: "it is not known whether the change was applied: list what there is before repeating it",
 	})
+}
+
+// serve runs a handler that returns plain errors, and answers them as the API does.
+func serve[Req, Res any](
+	ctx context.Context, s *Server, req Req, handle func(context.Context, Req) (*Res, error),
+) (*Res, error) {
+	res, err := handle(ctx, req)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return res, nil
 }
 
 // stateRefusal returns how the API says what the state refuses.

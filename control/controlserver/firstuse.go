@@ -37,8 +37,6 @@ type FirstUse struct {
 	// Rate is how many are created a second. Beyond it the answer is 503 with the time to wait.
 	// Default [FirstUseRateDefault].
 	Rate int
-	// Policy is what such a tenant is promised. Default weight 1.
-	Policy cell.TenantPolicy
 }
 
 // opening are the tenants that are created just now: until their cell knows of them, nobody may be
@@ -160,7 +158,7 @@ func (s *Server) search(
 func (s *Server) findTenant(
 	ctx context.Context, id cell.TenantID, key string, create bool,
 ) (cell.OrganizationID, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return "", err
 	}
@@ -190,16 +188,15 @@ func (s *Server) findTenant(
 	if err := s.opening.take(s.cfg.Now(), s.cfg.FirstUse.Rate); err != nil {
 		return "", err
 	}
-	policy := s.cfg.FirstUse.Policy
-	policy.Tenant = id
+	c := s.newcomer(id)
 	if k.Organization != "" {
-		policy.Organization = k.Organization
+		c.Organization = k.Organization
 	}
 	for _, warning := range s.alike(id) {
 		s.cfg.Log.WarnContext(ctx, "a tenant is created by its first job, and its id is like another's",
 			"tenant", string(id), "warning", warning)
 	}
-	t, err := s.changeTenantAs(ctx, key, s.create(policy, string(id)))
+	t, err := s.changeTenantAs(ctx, key, c)
 	if _, exists := errors.AsType[*state.ExistsError](err); exists { // an operator was first
 		t, err = s.tenant("id", string(id))
 	}
@@ -238,9 +235,6 @@ func (s *Server) RecordAccess(ctx context.Context, key string, tenant cell.Tenan
 		c.Calls = append(c.Calls, command.Calls{Method: method, Count: n})
 	}
 	slices.SortFunc(c.Calls, func(a, b command.Calls) int { return strings.Compare(a.Method, b.Method) })
-	if err := s.checkLevel(c); err != nil {
-		return err
-	}
 	_, err := s.proposeAs(ctx, key, c)
 	return err
 }

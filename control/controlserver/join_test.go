@@ -235,7 +235,7 @@ func TestRegister(t *testing.T) {
 func TestFeatureLevel(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.register(command.RoleControl, "control-1", "")
-		r, err := c.reigning()
+		r, err := c.leading()
 		if err != nil {
 			t.Fatal(err)
 		}

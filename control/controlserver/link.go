@@ -40,7 +40,7 @@ const (
 // taken for the call, so that however commits and calls interleave a cell ends with the latest.
 type link struct {
 	cell    cell.ID
-	to      tenancy
+	to      cellClient
 	machine *Machine
 	log     *slog.Logger
 	turn    chan struct{} // holds a token while nobody configures
@@ -61,7 +61,7 @@ type link struct {
 	leader  cellLeader             // who was told last
 }
 
-func newLink(id cell.ID, to tenancy, machine *Machine, log *slog.Logger) *link {
+func newLink(id cell.ID, to cellClient, machine *Machine, log *slog.Logger) *link {
 	l := &link{
 		cell: id, to: to, machine: machine, log: log.With("cell", string(id)),
 		turn: make(chan struct{}, 1), failed: make(chan struct{}, 1), todo: make(chan []reconcile.Action, 1),
@@ -72,9 +72,28 @@ func newLink(id cell.ID, to tenancy, machine *Machine, log *slog.Logger) *link {
 	return l
 }
 
-// configure returns once the cell knows of the changes as they are committed now, or newer. It returns an error that wraps errCellBehind when
-// it does not; then [link.run] goes on trying.
+// configure returns once the cell knows of the changes as they are committed now, or newer. It
+// returns an error that wraps errCellBehind when it does not; then [link.run] goes on trying.
+//
+// Many changes take one turn for each call, so that a new tenant or a pause does not wait for all
+// tenants of a plan.
 func (l *link) configure(ctx context.Context, ids ...changed) error {
+	for ; len(ids) > policiesPerCall; ids = ids[policiesPerCall:] {
+		err := l.configureTogether(context.WithoutCancel(ctx), ids[:policiesPerCall])
+		if _, unfit := errors.AsType[*cell.FieldError](err); unfit {
+			break // these may fit only together with the rest
+		}
+		if err != nil {
+			l.add(ids...)
+			l.retry()
+			return err
+		}
+	}
+	return l.configureTogether(ctx, ids)
+}
+
+// configureTogether is configure in one turn.
+func (l *link) configureTogether(ctx context.Context, ids []changed) error {
 	l.add(ids...)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout) // for the turn, which a cell that hangs does not give
 	defer cancel()

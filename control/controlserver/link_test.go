@@ -169,11 +169,44 @@ func TestConfigureCells(t *testing.T) {
 		if len(told.policies) != policiesPerCall+1 || told.largest > policiesPerCall {
 			t.Errorf("%d told, at most %d at once", len(told.policies), told.largest)
 		}
-		<-s.reign.Load().link("cell-1").turn // somebody configures
+		<-s.leadership.Load().link("cell-1").turn // somebody configures
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := s.ConfigureCells(ctx); !errors.Is(err, context.Canceled) {
 			t.Error(err)
+		}
+	})
+}
+
+func TestNewTenantDoesNotWaitForManyChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, told := plain(t)
+		var ids []changed
+		for i := range 5 * policiesPerCall {
+			id := cell.TenantID(fmt.Sprintf("t%04d", i))
+			if _, err := s.CreateTenant(t.Context(), request(string(id), 1)); err != nil {
+				t.Fatal(err)
+			}
+			ids = append(ids, changed{tenant: id})
+		}
+		clear(told.policies)
+		told.before = func() { <-time.After(time.Second) }
+		l, ended := s.leadership.Load().link("cell-1"), make(chan error)
+		go func() { ended <- l.configure(t.Context(), ids...) }()
+		synctest.Wait()
+		began := time.Now()
+		_, err := s.CreateTenant(t.Context(), request("new", 1))
+		if took := time.Since(began); err != nil || took > 3*time.Second {
+			t.Errorf("the new tenant took %v: %v", took, err)
+		}
+
+		told.set(errors.New("no leader")) // the rest of the many must not get lost
+		if err := <-ended; !errors.Is(err, errCellBehind) {
+			t.Errorf("ended with %v", err)
+		}
+		told.set(nil)
+		if err := l.attempt(t.Context()); err != nil || len(told.policies) != len(ids)+1 {
+			t.Errorf("%d tenants were told: %v", len(told.policies), err)
 		}
 	})
 }

@@ -138,8 +138,23 @@ func (p *published) note(index uint64, c command.Command, r state.Result) {
 	case command.CreateTenant:
 		relevant = false
 	case command.UpdateTenant:
-		if c.Terms != (cell.TermChanges{}) || c.Organization != nil { // gateways go by them
+		if c.Terms != (cell.TermChanges{}) || c.Organization != nil ||
+			c.Plan != (command.PlanChange{}) { // gateways go by them
 			touch(touchTenant, string(c.Tenant))
+		}
+	case command.Declare:
+		for _, create := range c.NewCells {
+			touch(touchCell, string(create.Cell))
+		}
+		for _, id := range c.DeleteCells {
+			touch(touchCell, string(id))
+		}
+		if len(r.Declared.Routed) > defaultRouteBounds().stepRows { // gateways are sent everything
+			p.journal = journal{floor: index}
+			break
+		}
+		for _, id := range r.Declared.Routed {
+			touch(touchTenant, string(id))
 		}
 	case command.Restored: // every epoch is another
 		p.journal = journal{floor: index}

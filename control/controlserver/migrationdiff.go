@@ -38,11 +38,7 @@ var errNoCopy = errors.New("there is no copy to compare: it is there from seedin
 func (m migrationService) DiffMigration(
 	ctx context.Context, req *fairleadv1.DiffMigrationRequest,
 ) (*fairleadv1.DiffMigrationResponse, error) {
-	out, err := m.diff(ctx, req)
-	if err != nil {
-		return nil, m.fail(ctx, err)
-	}
-	return out, nil
+	return serve(ctx, m.Server, req, m.diff)
 }
 
 // compared is one class of a migration, whose two lanes are compared.
@@ -53,7 +49,7 @@ type compared struct {
 }
 
 func (s *Server) diff(ctx context.Context, req *fairleadv1.DiffMigrationRequest) (*fairleadv1.DiffMigrationResponse, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}

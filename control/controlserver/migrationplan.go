@@ -22,18 +22,11 @@ const planMigrationID cell.MigrationID = "mig_planned"
 func (m migrationService) PlanMigration(
 	ctx context.Context, req *fairleadv1.PlanMigrationRequest,
 ) (*fairleadv1.PlanMigrationResponse, error) {
-	out, err := m.planMigration(ctx, req)
-	if err == nil {
-		err = m.verify(ctx)
-	}
-	if err != nil {
-		return nil, m.fail(ctx, err)
-	}
-	return out, nil
+	return serve(ctx, m.Server, req, m.planMigration)
 }
 
 func (s *Server) planMigration(ctx context.Context, req *fairleadv1.PlanMigrationRequest) (*fairleadv1.PlanMigrationResponse, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +56,7 @@ func (s *Server) planMigration(ctx context.Context, req *fairleadv1.PlanMigratio
 	if live, ok := view.MigrationOf(t.ID()); ok && !live.Done() {
 		out.Blockers = append(out.Blockers, "the tenant is moving already, by migration "+string(live.ID))
 	}
-	return out, nil
+	return out, s.verify(ctx)
 }
 
 func planOf(r *migrate.Record, p migrate.Plan) *fairleadv1.PlanMigrationResponse {
@@ -81,7 +74,7 @@ func planOf(r *migrate.Record, p migrate.Plan) *fairleadv1.PlanMigrationResponse
 }
 
 // lookAt returns how both cells of a migration stand now.
-func (s *Server) lookAt(ctx context.Context, r *reign, m *migrate.Record) migrate.Observed {
+func (s *Server) lookAt(ctx context.Context, r *leadership, m *migrate.Record) migrate.Observed {
 	var (
 		o   migrate.Observed
 		all sync.WaitGroup

@@ -22,7 +22,7 @@ type outcome struct {
 //
 // Nothing may be accepted between the look and the change. So the source is told first to take nothing of those tenants any more, and looked at again. A tenant
 // that submits its first job in that moment is refused by its backlog's bound and told to try again in a second.
-func (s *Server) carryOut(ctx context.Context, r *reign, plan placement.Plan) outcome {
+func (s *Server) carryOut(ctx context.Context, r *leadership, plan placement.Plan) outcome {
 	out := outcome{applied: make(map[cell.TenantID]bool), migrate: make(map[cell.TenantID]bool)}
 	moves := make(map[cell.ID][]placement.Decision)
 	var placed []placement.Decision
@@ -65,7 +65,9 @@ func (s *Server) carryOut(ctx context.Context, r *reign, plan placement.Plan) ou
 }
 
 // migrateAll begins migrations of a plan's tenants that cannot move without. One that cannot begin now needs it all the same.
-func (s *Server) migrateAll(ctx context.Context, r *reign, plan placement.Plan, need map[cell.TenantID]bool) {
+func (s *Server) migrateAll(
+	ctx context.Context, r *leadership, plan placement.Plan, need map[cell.TenantID]bool,
+) {
 	actor := s.actor(ctx)
 	for _, d := range plan.Decisions {
 		if !need[d.Tenant] {
@@ -79,7 +81,9 @@ func (s *Server) migrateAll(ctx context.Context, r *reign, plan placement.Plan, 
 }
 
 // beginOrSay begins a migration, and says in the log why it cannot.
-func (s *Server) beginOrSay(ctx context.Context, r *reign, actor string, c command.StartMigration) {
+func (s *Server) beginOrSay(
+	ctx context.Context, r *leadership, actor string, c command.StartMigration,
+) {
 	if m, ok := s.machine.View().MigrationOf(c.Tenant); ok && !m.Done() {
 		return
 	}
@@ -89,7 +93,10 @@ func (s *Server) beginOrSay(ctx context.Context, r *reign, actor string, c comma
 }
 
 // move moves those of a source's tenants that it holds nothing of.
-func (s *Server) move(ctx context.Context, r *reign, source cell.ID, decisions []placement.Decision, done func(placement.Decision)) {
+func (s *Server) move(
+	ctx context.Context, r *leadership, source cell.ID, decisions []placement.Decision,
+	done func(placement.Decision),
+) {
 	l := r.link(source)
 	free := func(from []placement.Decision) (out []placement.Decision, ok bool) {
 		holds, err := held(ctx, l.to)
@@ -131,7 +138,7 @@ func (s *Server) move(ctx context.Context, r *reign, source cell.ID, decisions [
 }
 
 // take makes the decision's target the tenant's home, and reports whether it is.
-func (s *Server) take(ctx context.Context, r *reign, d placement.Decision) bool {
+func (s *Server) take(ctx context.Context, r *leadership, d placement.Decision) bool {
 	view := s.machine.View()
 	if home, _ := homeOf(view, d.Tenant); home != d.Source {
 		return false
@@ -153,7 +160,7 @@ func (s *Server) take(ctx context.Context, r *reign, d placement.Decision) bool 
 }
 
 // held returns the tenants that a cell holds something of, or has.
-func held(ctx context.Context, to tenancy) (map[cell.TenantID]bool, error) {
+func held(ctx context.Context, to cellClient) (map[cell.TenantID]bool, error) {
 	out := make(map[cell.TenantID]bool)
 	err := to.measure(ctx, func(_ cell.Instant, use *fairleadv1.TenantUse) {
 		// What was charged says that jobs have run: their keys and results may be there for as long as the plan keeps them.
@@ -165,7 +172,9 @@ func held(ctx context.Context, to tenancy) (map[cell.TenantID]bool, error) {
 }
 
 // heldBy returns what each of the sources of a plan's moves holds. A cell that does not say is taken to hold everything.
-func (s *Server) heldBy(ctx context.Context, r *reign, plan placement.Plan) map[cell.TenantID]bool {
+func (s *Server) heldBy(
+	ctx context.Context, r *leadership, plan placement.Plan,
+) map[cell.TenantID]bool {
 	bySource := make(map[cell.ID][]cell.TenantID)
 	for _, d := range plan.Decisions {
 		if d.Source != "" && d.Target != "" {

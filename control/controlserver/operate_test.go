@@ -609,7 +609,7 @@ func TestPieces(t *testing.T) {
 func TestSnapshotsOverHTTP(t *testing.T) {
 	c := startCluster(t)
 	c.group.lead()
-	c.reign.Store(c.newReign(1))
+	c.leadership.Store(c.newLeadership(1))
 	c.bootstrap()
 	mux := http.NewServeMux()
 	mux.Handle(fairleadv1connect.NewClusterServiceHandler(c.Cluster()))

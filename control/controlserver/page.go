@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"iter"
@@ -37,16 +38,23 @@ func pageAfter(list, token string) (string, error) {
 	return last, nil
 }
 
-func pageSize(n int32) (int, error) {
-	if n < 0 || n > pageSizeMax {
-		return 0, &cell.FieldError{
-			Field: "page_size", Problem: fmt.Sprintf("is %d, outside 0 to %d", n, pageSizeMax), Remedy: "give 1 to 500, or 0 for 100",
+// pageRequest is the request of any list.
+type pageRequest interface {
+	GetPageSize() int32
+	GetPageToken() string
+}
+
+// pageOf returns the size of the page that r asks for, and the id after which it begins.
+func pageOf(list string, r pageRequest) (size int, after string, err error) {
+	size = int(r.GetPageSize())
+	if size < 0 || size > pageSizeMax {
+		return 0, "", &cell.FieldError{
+			Field: "page_size", Problem: fmt.Sprintf("is %d, outside 0 to %d", size, pageSizeMax),
+			Remedy: "give 1 to 500, or 0 for 100",
 		}
 	}
-	if n == 0 {
-		return pageSizeDefault, nil
-	}
-	return int(n), nil
+	after, err = pageAfter(list, r.GetPageToken())
+	return cmp.Or(size, pageSizeDefault), after, err
 }
 
 // page returns the first n rows in the API's form, and the token of the next page when there are more.

@@ -44,7 +44,7 @@ func (e *unplacedError) Error() string {
 }
 
 // home gives the tenant a home when it has none, and returns it. It returns an *unplacedError when no cell can take it.
-func (s *Server) home(ctx context.Context, r *reign, id cell.TenantID) (cell.ID, error) {
+func (s *Server) home(ctx context.Context, r *leadership, id cell.TenantID) (cell.ID, error) {
 	if home, ok := homeOf(s.machine.View(), id); ok {
 		return home, nil
 	}
@@ -100,7 +100,7 @@ func (s *Server) assign(ctx context.Context, view state.View, d placement.Decisi
 
 // snapshotOf returns what is to be decided on. The caller has the turn. It is made anew when anything that a decision depends on has changed but for
 // decisions that it was told of: making it looks at every tenant.
-func (s *Server) snapshotOf(r *reign) *placement.Snapshot {
+func (s *Server) snapshotOf(r *leadership) *placement.Snapshot {
 	p := s.machine.latest.Load()
 	now := s.instant()
 	if r.snapshot == nil || r.snapshotOf != p.relevant || now.Sub(r.snapshotAt) > snapshotAgeMax {
@@ -110,19 +110,19 @@ func (s *Server) snapshotOf(r *reign) *placement.Snapshot {
 }
 
 // freshSnapshot returns a snapshot of the view.
-func (s *Server) freshSnapshot(r *reign, v state.View) *placement.Snapshot {
+func (s *Server) freshSnapshot(r *leadership, v state.View) *placement.Snapshot {
 	return reconcile.Snapshot(v, r.observed(), s.instant(), *s.cfg.Reconcile)
 }
 
-// observed returns what was heard in this reign.
-func (r *reign) observed() reconcile.Observed {
+// observed returns what was heard in this leadership.
+func (r *leadership) observed() reconcile.Observed {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return reconcile.Observed{Since: r.began, Agents: maps.Clone(r.seen), Pending: slices.Clone(r.moves)}
 }
 
 // moved remembers a move, and forgets those that do not count any more.
-func (r *reign) moved(m placement.Move, period time.Duration) {
+func (r *leadership) moved(m placement.Move, period time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.moves = slices.DeleteFunc(r.moves, func(old placement.Move) bool { return m.Ended.Sub(old.Ended) > period })

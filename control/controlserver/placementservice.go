@@ -29,24 +29,16 @@ func (s *Server) Placement() fairleadv1connect.PlacementServiceHandler { return 
 func (p placementService) ShowPlacement(
 	ctx context.Context, req *fairleadv1.ShowPlacementRequest,
 ) (*fairleadv1.ShowPlacementResponse, error) {
-	m, err := p.show(ctx, req)
-	if err != nil {
-		return nil, p.fail(ctx, err)
-	}
-	return m, nil
+	return serve(ctx, p.Server, req, p.show)
 }
 
 func (s *Server) show(ctx context.Context, req *fairleadv1.ShowPlacementRequest) (*fairleadv1.ShowPlacementResponse, error) {
-	r, err := s.reigning()
-	if err != nil {
-		return nil, err
-	}
-	size, err := pageSize(req.GetPageSize())
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
 	list := listPlacement + " of " + req.GetCell() + " and " + req.GetTenant()
-	after, err := pageAfter(list, req.GetPageToken())
+	size, after, err := pageOf(list, req)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +145,7 @@ func handMessage(groups uint64) []int32 {
 func (p placementService) PlanPlacement(
 	ctx context.Context, req *fairleadv1.PlanPlacementRequest,
 ) (*fairleadv1.PlanPlacementResponse, error) {
-	r, err := p.reigning()
+	r, err := p.leading()
 	if err != nil {
 		return nil, p.fail(ctx, err)
 	}
@@ -166,7 +158,7 @@ func (p placementService) PlanPlacement(
 }
 
 // plan decides what would be placed and moved now, and returns the index of what it was decided on.
-func (s *Server) plan(r *reign, placeOnly bool) (placement.Plan, uint64) {
+func (s *Server) plan(r *leadership, placeOnly bool) (placement.Plan, uint64) {
 	view := s.machine.View()
 	if s.shared != nil { // there is one cell
 		return placement.Plan{}, view.Index()
@@ -192,15 +184,11 @@ func (s *Server) plan(r *reign, placeOnly bool) (placement.Plan, uint64) {
 func (p placementService) ApplyPlacement(
 	ctx context.Context, req *fairleadv1.ApplyPlacementRequest,
 ) (*fairleadv1.ApplyPlacementResponse, error) {
-	m, err := p.apply(ctx, req)
-	if err != nil {
-		return nil, p.fail(ctx, err)
-	}
-	return m, nil
+	return serve(ctx, p.Server, req, p.apply)
 }
 
 func (s *Server) apply(ctx context.Context, req *fairleadv1.ApplyPlacementRequest) (*fairleadv1.ApplyPlacementResponse, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
@@ -226,7 +214,7 @@ func (e *stalePlanError) Error() string {
 func (p placementService) CheckPlacement(
 	ctx context.Context, _ *fairleadv1.CheckPlacementRequest,
 ) (*fairleadv1.CheckPlacementResponse, error) {
-	r, err := p.reigning()
+	r, err := p.leading()
 	if err != nil {
 		return nil, p.fail(ctx, err)
 	}
@@ -250,15 +238,11 @@ func (p placementService) CheckPlacement(
 func (p placementService) ExplainPlacement(
 	ctx context.Context, req *fairleadv1.ExplainPlacementRequest,
 ) (*fairleadv1.ExplainPlacementResponse, error) {
-	m, err := p.explain(ctx, req)
-	if err != nil {
-		return nil, p.fail(ctx, err)
-	}
-	return m, nil
+	return serve(ctx, p.Server, req, p.explain)
 }
 
 func (s *Server) explain(ctx context.Context, req *fairleadv1.ExplainPlacementRequest) (*fairleadv1.ExplainPlacementResponse, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func (r registry) Register(ctx context.Context, req *fairleadv1.RegisterRequest)
 	if err != nil {
 		return nil, r.fail(ctx, err)
 	}
-	reign, err := r.reigning()
+	leadership, err := r.leading()
 	if err != nil {
 		return nil, r.fail(ctx, err)
 	}
@@ -78,7 +78,7 @@ func (r registry) Register(ctx context.Context, req *fairleadv1.RegisterRequest)
 			return nil, r.fail(ctx, err)
 		}
 	}
-	reign.see(a, req, r.instant())
+	leadership.see(a, req, r.instant())
 	now := r.machine.latest.Load()
 	return &fairleadv1.RegisterResponse{FeatureLevel: featureLevel(now.view), Control: now.control()}, nil
 }
@@ -188,11 +188,7 @@ func (s *Server) addVoters(ctx context.Context, voters []*fairleadv1.Peer) error
 // Join implements RegistryService: a certificate for a token. The certificate is made before the token is spent, so that a request that nobody can
 // sign costs no token, and leaves only once it is, so that of two that race one gets it.
 func (r registry) Join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairleadv1.JoinResponse, error) {
-	a, err := r.join(ctx, req)
-	if err != nil {
-		return nil, r.fail(ctx, err)
-	}
-	return a, nil
+	return serve(ctx, r.Server, req, r.join)
 }
 
 func (s *Server) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairleadv1.JoinResponse, error) {
@@ -200,7 +196,7 @@ func (s *Server) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairle
 	if err != nil {
 		return nil, err
 	}
-	reign, err := s.reigning()
+	leadership, err := s.leading()
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +216,7 @@ func (s *Server) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairle
 	if !ok { // whether it still counts is for the log to say
 		return nil, errJoinToken
 	}
-	if err := s.mayJoin(reign, name, t.Role, t.Cell); err != nil {
+	if err := s.mayJoin(leadership, name, t.Role, t.Cell); err != nil {
 		return nil, err
 	}
 	cert, authority, err := s.cfg.Certifier.Sign(req.GetCsr(), t.Role, name, t.Cell, req.GetHosts())
@@ -241,7 +237,9 @@ func (s *Server) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairle
 }
 
 // mayJoin refuses the name of an agent that runs, or that is something else: its certificate would let another speak for it.
-func (s *Server) mayJoin(r *reign, name command.AgentName, role command.Role, id cell.ID) error {
+func (s *Server) mayJoin(
+	r *leadership, name command.AgentName, role command.Role, id cell.ID,
+) error {
 	a, ok := s.machine.View().Agent(name)
 	if !ok {
 		return nil

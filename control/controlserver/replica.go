@@ -59,7 +59,7 @@ var errNotCaughtUp = errors.New("the replica is added and has no vote yet, becau
 
 // replicaOfLeader returns the client of the agent that leads a cell.
 func (s *Server) replicaOfLeader(ctx context.Context, id cell.ID) (fairleadv1connect.ReplicaServiceClient, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}

@@ -122,7 +122,7 @@ type received interface {
 }
 
 func (s *Server) restoreSnapshot(ctx context.Context, stream received) (*fairleadv1.RestoreSnapshotResponse, error) {
-	r, err := s.reigning()
+	r, err := s.leading()
 	if err != nil {
 		return nil, err
 	}

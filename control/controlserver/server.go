@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
@@ -64,6 +65,8 @@ type Config struct {
 	SharedCell cell.ID
 	// FirstUse lets tenants come into being by the first jobs for them. Default none.
 	FirstUse FirstUse
+	// Policy is what the leader of a cluster applies once, from its policy file. Default nothing.
+	Policy []policy.Object
 }
 
 // Server answers for organizations, tenants, keys, cells, placement and the cluster. Its methods may be called concurrently.
@@ -76,7 +79,7 @@ type Server struct {
 	fresh   *freshness
 	opening opening
 
-	reign atomic.Pointer[reign] // nil while this replica does not lead
+	leadership atomic.Pointer[leadership] // nil while this replica does not lead
 	// proposing is held by proposals, and taken by a restore.
 	proposing sync.RWMutex
 }
@@ -105,7 +108,7 @@ func New(cfg Config, log Log, shared Cells, machine *Machine) (*Server, error) {
 	s.routes = &routes{machine: machine, now: s.cfg.Now, bounds: defaultRouteBounds()}
 	s.fresh = &freshness{group: cfg.Group, now: s.cfg.Now}
 	if cfg.Group == nil {
-		s.reign.Store(s.newReign(1))
+		s.leadership.Store(s.newLeadership(1))
 	}
 	return s, nil
 }
@@ -123,9 +126,6 @@ func (c Config) withDefaults() Config {
 	c.Replicas = max(1, c.Replicas)
 	c.SharedCell = cmp.Or(c.SharedCell, sharedCellDefault)
 	c.FirstUse.Rate = cmp.Or(c.FirstUse.Rate, FirstUseRateDefault)
-	if c.FirstUse.Policy == (cell.TenantPolicy{}) {
-		c.FirstUse.Policy.Weight = cell.WeightDefault
-	}
 	c.ClusterID = cmp.Or(c.ClusterID, "dev-"+uuid.NewString())
 	return c
 }
@@ -172,7 +172,8 @@ func (s *Server) proposeQuietly(ctx context.Context, c command.Command) (state.R
 
 // proposeLocked is for whoever has s.proposing.
 func (s *Server) proposeLocked(ctx context.Context, c command.Command) (state.Result, error) {
-	if err := command.Check(c); err != nil {
+	// Below its feature level, an agent of the previous release would refuse the command.
+	if err := cmp.Or(s.needLevel(command.Level(c)), command.Check(c)); err != nil {
 		return state.Result{}, err
 	}
 	answer, err := s.log.Propose(ctx, command.Encode(c))
@@ -184,6 +185,21 @@ func (s *Server) proposeLocked(ctx context.Context, c command.Command) (state.Re
 		return state.Result{}, fmt.Errorf("controlserver: the log answered a %s command with a %T", c.Type(), answer)
 	}
 	return r, r.Refused
+}
+
+// needLevel returns a *[cell.FieldError] about field unless the cluster has the feature level.
+func (s *Server) needLevel(level int, field string) error {
+	have := int(featureLevel(s.machine.View()))
+	if s.shared != nil {
+		have = command.FeatureLevelMax() // no other agent has to understand it
+	}
+	if level <= have {
+		return nil
+	}
+	return &cell.FieldError{
+		Field: field, Problem: fmt.Sprintf("needs feature level %d, and the cluster has %d", level, have),
+		Remedy: fmt.Sprintf("run fairlead cluster upgrade --level %d once every agent runs this release", level),
+	}
 }
 
 // instant returns the present as commands carry it.

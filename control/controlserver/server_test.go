@@ -559,9 +559,7 @@ func TestSecretIsMasked(t *testing.T) {
 func sample() (Start, Secret, Secret) {
 	admin, acme := NewSecret(), NewSecret()
 	return Start{
-		Tenants: []StartTenant{
-			{Policy: cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}, DisplayName: "Acme"}, {Policy: cell.TenantPolicy{Tenant: "globex", Weight: 2000}},
-		},
+		Tenants: []cell.TenantID{"acme", "globex"},
 		Keys: []StartKey{
 			{ID: "key_admin", Permissions: []cell.Permission{cell.PermissionAdmin, cell.PermissionOperate}, Secret: admin},
 			{ID: "key_acme", Tenant: "acme", Permissions: []cell.Permission{cell.PermissionSubmit, cell.PermissionRead}, Secret: acme},
@@ -584,7 +582,7 @@ func TestBootstrap(t *testing.T) {
 	if c, ok := r.Lookup(acme.Hash()); !ok || c.Tenant != "acme" {
 		t.Errorf("%+v, %v", c, ok)
 	}
-	if p, _ := r.told.policy("globex"); p.Weight != 2000 {
+	if p, _ := r.told.policy("globex"); p.Weight != cell.WeightDefault {
 		t.Errorf("%+v", p)
 	}
 	if _, err := r.tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "globex", Weight: new(7.0)}); err != nil {

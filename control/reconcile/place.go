@@ -57,7 +57,7 @@ func dueTenants(v state.View, o Observed, now cell.Instant, cfg Config, mark uin
 
 // placedTenants returns the tenants that have a home. That a tenant has none yet makes no room for it.
 func placedTenants(v state.View) []placement.Tenant {
-	var tenants []placement.Tenant
+	tenants := make([]placement.Tenant, 0, v.TenantsLen()) // each is kilobytes: growing is costly
 	for t := range v.Tenants("") {
 		if p := TenantOf(v, t); p.Home != "" {
 			tenants = append(tenants, p)
@@ -82,7 +82,7 @@ func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement
 }
 
 func tenantsOf(v state.View) []placement.Tenant {
-	var tenants []placement.Tenant
+	tenants := make([]placement.Tenant, 0, v.TenantsLen())
 	for t := range v.Tenants("") {
 		tenants = append(tenants, TenantOf(v, t))
 	}

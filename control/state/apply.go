@@ -20,7 +20,9 @@ func (s *State) Apply(index uint64, c command.Command) Result {
 	}
 	r := s.apply(index, c)
 	if byActor && r.Refused == nil && !r.Repeated && command.Audits(audited) {
-		s.audit(index, audited)
+		for _, record := range command.Records(c) {
+			s.audit(index, audited.Actor, record)
+		}
 	}
 	return r
 }
@@ -31,6 +33,8 @@ func (s *State) apply(index uint64, c command.Command) Result {
 		return s.createTenant(c)
 	case command.UpdateTenant:
 		return s.updateTenant(c)
+	case command.Declare:
+		return s.declare(index, c)
 	case command.PauseTenant:
 		return s.pauseTenant(c)
 	case command.ResumeTenant:

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
 )
@@ -20,9 +21,18 @@ type Assignment struct {
 	Groups uint64 // the tenant's hand of the cell's worker groups: bit i for group i+1
 }
 
+func (a *Assignment) fields(w *codec.Wire) {
+	codec.Text(w, 1, &a.Lane.Tenant)
+	codec.Class(w, 2, &a.Lane.Class)
+	codec.Text(w, 3, &a.Cell)
+	codec.Number(w, 4, &a.Epoch)
+	codec.Number(w, 5, &a.Since)
+	codec.Number(w, 6, &a.Groups)
+}
+
 // AssignmentOf returns where the lane is at home, if it is anywhere.
 func (v View) AssignmentOf(lane cell.Lane) (Assignment, bool) {
-	return get[Assignment](v.db, tableAssignments, byID, string(lane.Tenant), classText(lane.Class))
+	return v.assignments.get(laneKey(lane))
 }
 
 // Homes returns where the tenant's lanes are at home, by Class.Index; the zero value for one that is nowhere. They are apart only while the tenant is
@@ -36,19 +46,12 @@ func (v View) Homes(tenant cell.TenantID) (of [2]Assignment) {
 
 // Assignments returns the assignments of the tenants whose id is above after, in the order of their ids and then of their classes.
 func (v View) Assignments(after cell.TenantID) iter.Seq[Assignment] {
-	return above(v.db, tableAssignments, byID, func(a Assignment) bool { return a.Lane.Tenant > after }, string(after))
+	return v.assignments.after(string(after))
 }
 
 // AssignmentsIn returns the assignments to a cell of the tenants whose id is above after, in the order of their ids and then of their classes.
 func (v View) AssignmentsIn(id cell.ID, after cell.TenantID) iter.Seq[Assignment] {
-	rows := above(v.db, tableAssignments, byCell, func(a Assignment) bool { return a.Cell != id || a.Lane.Tenant > after }, string(id), string(after))
-	return func(yield func(Assignment) bool) {
-		for a := range rows {
-			if a.Cell != id || !yield(a) {
-				return
-			}
-		}
-	}
+	return v.assignments.by(byCell).under(string(id), string(after))
 }
 
 // TenantsIn returns the tenants that a cell must know, in the order of their ids: those with a lane at home there, and those that are moving from it
@@ -86,12 +89,11 @@ func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, boo
 
 // Unplaced returns the tenants that are at home nowhere and whose id is above after, in the order of their ids.
 func (v View) Unplaced(after cell.TenantID) iter.Seq[Tenant] {
-	rows := above(v.db, tableUnplaced, byID, func(u unplaced) bool { return u.tenant > after }, string(after))
 	return func(yield func(Tenant) bool) {
-		for u := range rows {
-			t, ok := v.Tenant(u.tenant)
+		for id := range v.unplaced.after(string(after)) {
+			t, ok := v.Tenant(id)
 			if !ok {
-				panic("state: a tenant without a home is missing: " + string(u.tenant))
+				panic("state: a tenant without a home is missing: " + string(id))
 			}
 			if !yield(t) {
 				return
@@ -103,12 +105,9 @@ func (v View) Unplaced(after cell.TenantID) iter.Seq[Tenant] {
 // Decision returns the score table of the decision that made the tenant's cell its home, and when it took effect. It returns nothing for a tenant
 // without one, and for one whose was forgotten.
 func (v View) Decision(id cell.TenantID) (text string, at cell.Instant) {
-	d, _ := get[decision](v.db, tableDecisions, byID, string(id))
+	d, _ := v.decisions.get(string(id))
 	return d.text, d.at
 }
-
-// unplaced is a row for each tenant without an assignment. The table is made from the others and in no snapshot.
-type unplaced struct{ tenant cell.TenantID }
 
 // decision is a row of the table of decisions.
 type decision struct {
@@ -118,8 +117,12 @@ type decision struct {
 	index  uint64 // of the entry that it came with, which orders decisions by age
 }
 
-// classText orders lanes of a tenant by their class.
-func classText(c cell.Class) string { return string(rune('0' + c)) }
+func (d *decision) fields(w *codec.Wire) {
+	codec.Text(w, 1, &d.tenant)
+	codec.Text(w, 2, &d.text)
+	codec.Number(w, 3, &d.at)
+	codec.Number(w, 4, &d.index)
+}
 
 func (s *State) assign(index uint64, c command.Assign) Result {
 	v := s.View()
@@ -152,7 +155,7 @@ func (s *State) assign(index uint64, c command.Assign) Result {
 	}
 	t.Policy.Epoch++
 	t.Policy.Groups = c.Groups
-	s.put(tableTenants, &t)
+	s.tenants.put(t)
 	var lanes [2]Assignment // by Class.Index
 	for i, class := range cell.Classes() {
 		lanes[i] = Assignment{
@@ -168,6 +171,9 @@ func (s *State) assign(index uint64, c command.Assign) Result {
 func assigned(a Assignment, c command.Assign) bool {
 	return a.Cell == c.Cell && a.Groups == c.Groups && a.Since == c.Time
 }
+
+// MayHold reports whether the tenant's rules and its hand allow it in the cell.
+func (c Cell) MayHold(t Tenant, groups uint64) bool { return mayHold(c, t, groups) == nil }
 
 // mayHold returns a *[cell.FieldError] when what the tenant asks of its cell, or the hand it was dealt, is not in the cell's record. Whoever
 // decided knew that; the rules may have changed since, and residency is a promise.
@@ -198,18 +204,14 @@ func (s *State) putAssignments(tenant cell.TenantID, lanes ...Assignment) {
 	before := s.homes(tenant)
 	after := before
 	for _, a := range lanes {
-		i := a.Lane.Class.Index()
-		if before[i] == "" {
-			s.head.assignments++
-		}
-		after[i] = a.Cell
-		s.put(tableAssignments, &a)
+		after[a.Lane.Class.Index()] = a.Cell
+		s.assignments.put(a)
 	}
 	if before == after {
 		return
 	}
 	if before == (homes{}) {
-		s.drop(tableUnplaced, &unplaced{tenant})
+		s.unplaced.drop(tenant)
 	}
 	s.countTenant(before, -1)
 	s.countTenant(after, 1)
@@ -236,114 +238,27 @@ func (s *State) countTenant(of homes, n int) {
 			panic("state: a lane's cell is missing: " + string(id))
 		}
 		row.Tenants += n
-		s.put(tableCells, &row)
+		s.cells.put(row)
 	}
 }
 
 // putDecision keeps d in place of the tenant's last one, and forgets the oldest of all while their texts have more bytes than they may.
 func (s *State) putDecision(d decision) {
-	if old, ok := get[decision](s.View().db, tableDecisions, byID, string(d.tenant)); ok {
+	if old, ok := s.decisions.get(string(d.tenant)); ok {
 		s.dropDecision(old)
 	}
 	if d.text == "" {
 		return
 	}
-	s.put(tableDecisions, &d)
-	s.head.decisions++
+	s.decisions.put(d)
 	s.head.decisionBytes += len(d.text)
-	for oldest := range above(s.View().db, tableDecisions, byAge, func(decision) bool { return true }, "") {
-		if s.head.decisionBytes <= s.decisionsBytesMax {
-			return
-		}
+	for s.head.decisionBytes > s.decisionsBytesMax {
+		oldest, _ := firstOf(s.decisions.by(byAge).all())
 		s.dropDecision(oldest)
 	}
 }
 
 func (s *State) dropDecision(d decision) {
-	s.drop(tableDecisions, &d)
-	s.head.decisions--
+	s.decisions.drop(d)
 	s.head.decisionBytes -= len(d.text)
-}
-
-func appendAssignment(b []byte, a Assignment) []byte {
-	b = text(b, 1, string(a.Lane.Tenant))
-	b = number(b, 2, uint64(a.Lane.Class))
-	b = text(b, 3, string(a.Cell))
-	b = number(b, 4, uint64(a.Epoch))
-	b = number(b, 5, uint64(a.Since))
-	return number(b, 6, a.Groups)
-}
-
-func (s *State) restoreAssignment(body []byte) error {
-	var a Assignment
-	err := fields(body, func(num int, n uint64, b []byte) bool {
-		switch num {
-		case 1:
-			a.Lane.Tenant = cell.TenantID(b)
-		case 2:
-			a.Lane.Class = cell.Class(n)
-			return n <= uint64(cell.ClassBatch)
-		case 3:
-			a.Cell = cell.ID(b)
-		case 4:
-			a.Epoch = cell.Epoch(n)
-		case 5:
-			a.Since = cell.Instant(n)
-		case 6:
-			a.Groups = n
-		default:
-			return false
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	v := s.View()
-	_, twice := v.AssignmentOf(a.Lane)
-	_, tenant := v.Tenant(a.Lane.Tenant)
-	_, home := v.Cell(a.Cell)
-	if twice || !tenant || !home || !a.Lane.Class.Valid() {
-		return fmt.Errorf("%w: the lane %v is assigned twice or is none, or its cell %q is missing", ErrSnapshot, a.Lane, a.Cell)
-	}
-	s.putAssignments(a.Lane.Tenant, a)
-	return nil
-}
-
-func appendDecision(b []byte, d decision) []byte {
-	b = text(b, 1, string(d.tenant))
-	b = text(b, 2, d.text)
-	b = number(b, 3, uint64(d.at))
-	return number(b, 4, d.index)
-}
-
-func (s *State) restoreDecision(body []byte) error {
-	var d decision
-	err := fields(body, func(num int, n uint64, b []byte) bool {
-		switch num {
-		case 1:
-			d.tenant = cell.TenantID(b)
-		case 2:
-			d.text = string(b)
-		case 3:
-			d.at = cell.Instant(n)
-		case 4:
-			d.index = n
-		default:
-			return false
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	v := s.View()
-	_, tenant := v.Tenant(d.tenant)
-	_, twice := get[decision](v.db, tableDecisions, byID, string(d.tenant))
-	_, same := get[decision](v.db, tableDecisions, byAge, number8(d.index))
-	if twice || same || !tenant || d.text == "" {
-		return fmt.Errorf("%w: the decision on tenant %q is there twice or empty, or the tenant is missing", ErrSnapshot, d.tenant)
-	}
-	s.putDecision(d)
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"iter"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -22,10 +23,21 @@ type AuditRecord struct {
 	Hash     [sha256.Size]byte
 }
 
+// fields leaves the hash out: it follows from the rest and from the hash before the first record,
+// which is in the head of a snapshot.
+func (r *AuditRecord) fields(w *codec.Wire) {
+	codec.Number(w, 1, &r.Sequence)
+	codec.Number(w, 2, &r.Time)
+	codec.Text(w, 3, &r.Actor)
+	codec.Text(w, 4, &r.Action)
+	codec.Text(w, 5, &r.Subject)
+	codec.Text(w, 6, &r.Detail)
+	codec.Number(w, 7, &r.Index)
+}
+
 // Chain returns what Hash is when the record before has the hash before; before the first record of all it is zero. It covers every other field.
 func (r AuditRecord) Chain(before [sha256.Size]byte) [sha256.Size]byte {
-	r.Hash = [sha256.Size]byte{}
-	return sha256.Sum256(append(before[:], appendAudit(nil, r)...))
+	return sha256.Sum256(codec.Append(before[:], r.fields))
 }
 
 // AuditBounds says which records of the audit are kept.
@@ -42,7 +54,7 @@ func (v View) Audit(before uint64) iter.Seq[AuditRecord] {
 	}
 	return func(yield func(AuditRecord) bool) {
 		for n := from; n > 0 && n >= v.head.audit.First; n-- {
-			if r, ok := get[AuditRecord](v.db, tableAudit, byID, number8(n)); !ok || !yield(r) {
+			if r, ok := v.auditLog.get(number8(n)); !ok || !yield(r) {
 				return
 			}
 		}
@@ -53,17 +65,17 @@ func (v View) Audit(before uint64) iter.Seq[AuditRecord] {
 func (v View) AuditBounds() AuditBounds { return v.head.audit }
 
 // audit adds a record of a command that took effect, and drops the oldest beyond [AuditMax].
-func (s *State) audit(index uint64, c command.Audited) {
+func (s *State) audit(index uint64, actor string, r command.Record) {
 	s.putAudit(AuditRecord{
-		Sequence: s.head.audit.Last + 1, Time: s.head.clock, Actor: c.Actor, Action: c.Type().String(), Subject: command.Subject(c),
-		Detail: command.Detail(c), Index: index,
+		Sequence: s.head.audit.Last + 1, Time: s.head.clock, Actor: actor, Action: r.Action,
+		Subject: r.Subject, Detail: r.Detail, Index: index,
 	})
 	if b := &s.head.audit; b.Last-b.First >= s.auditMax {
-		oldest, ok := get[AuditRecord](s.View().db, tableAudit, byID, number8(b.First))
+		oldest, ok := s.auditLog.get(number8(b.First))
 		if !ok {
 			panic(fmt.Sprintf("state: record %d of the audit is missing", b.First))
 		}
-		s.drop(tableAudit, &oldest)
+		s.auditLog.drop(oldest)
 		b.First, b.Before = b.First+1, oldest.Hash
 	}
 }
@@ -72,7 +84,7 @@ func (s *State) audit(index uint64, c command.Audited) {
 func (s *State) putAudit(r AuditRecord) {
 	b := &s.head.audit
 	before := b.Before
-	if last, ok := get[AuditRecord](s.View().db, tableAudit, byID, number8(b.Last)); ok {
+	if last, ok := s.auditLog.get(number8(b.Last)); ok {
 		before = last.Hash
 	}
 	if b.First == 0 {
@@ -80,49 +92,5 @@ func (s *State) putAudit(r AuditRecord) {
 	}
 	r.Hash = r.Chain(before)
 	b.Last = r.Sequence
-	s.put(tableAudit, &r)
-}
-
-// appendAudit leaves the hash out: it follows from the rest and the hash before the first record, which the head of a snapshot has.
-func appendAudit(b []byte, r AuditRecord) []byte {
-	b = number(b, 1, r.Sequence)
-	b = number(b, 2, uint64(r.Time))
-	b = text(b, 3, r.Actor)
-	b = text(b, 4, r.Action)
-	b = text(b, 5, r.Subject)
-	b = text(b, 6, r.Detail)
-	return number(b, 7, r.Index)
-}
-
-func (s *State) restoreAudit(body []byte) error {
-	var r AuditRecord
-	err := fields(body, func(num int, n uint64, b []byte) bool {
-		switch num {
-		case 1:
-			r.Sequence = n
-		case 2:
-			r.Time = cell.Instant(n)
-		case 3:
-			r.Actor = string(b)
-		case 4:
-			r.Action = string(b)
-		case 5:
-			r.Subject = string(b)
-		case 6:
-			r.Detail = string(b)
-		case 7:
-			r.Index = n
-		default:
-			return false
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	if b := s.head.audit; r.Sequence == 0 || b.Last != 0 && r.Sequence != b.Last+1 {
-		return fmt.Errorf("%w: record %d of the audit follows %d", ErrSnapshot, r.Sequence, b.Last)
-	}
-	s.putAudit(r)
-	return nil
+	s.auditLog.put(r)
 }

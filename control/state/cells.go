@@ -5,9 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
 )
@@ -36,12 +35,29 @@ type Cell struct {
 	Tenants int
 }
 
+func (c *Cell) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.ID)
+	codec.Number(w, 2, &c.Kind)
+	codec.Number(w, 3, &c.Phase)
+	codec.Number(w, 4, &c.Replicas)
+	codec.List(w, 5, &c.Labels, codec.Label)
+	codec.Load(w, 6, &c.Capacity)
+	codec.Number(w, 9, &c.Groups)
+	codec.Number(w, 10, &c.Hand)
+	codec.List(w, 11, &c.Voters, command.ReplicaField)
+	codec.Number(w, 12, &c.Generation)
+	codec.Number(w, 13, &c.Created)
+	codec.Number(w, 14, &c.Updated)
+	codec.Flag(w, 15, &c.Reformed)
+	codec.Flag(w, 16, &c.Evacuating)
+}
+
 // Cell returns the cell, if there is one.
-func (v View) Cell(id cell.ID) (Cell, bool) { return get[Cell](v.db, tableCells, byID, string(id)) }
+func (v View) Cell(id cell.ID) (Cell, bool) { return v.cells.get(string(id)) }
 
 // Cells returns the cells whose name is above after, in the order of their names.
 func (v View) Cells(after cell.ID) iter.Seq[Cell] {
-	return above(v.db, tableCells, byID, func(c Cell) bool { return c.ID > after }, string(after))
+	return v.cells.after(string(after))
 }
 
 // PhaseError is returned when a cell is not in a phase in which something may be done.
@@ -96,13 +112,11 @@ func (s *State) createCell(c command.CreateCell) Result {
 		}
 		return Result{Refused: &ExistsError{KindCell, string(c.Cell)}}
 	}
-	if s.head.cells >= CellsMax {
-		return Result{Refused: &cell.LimitError{
-			Limit: limitCells, Scope: cell.ScopeCell, Value: int64(s.head.cells) + 1, Bound: CellsMax, Remedy: "run a second platform for further cells",
-		}}
+	if s.cells.len() >= CellsMax {
+		return full(limitCells, s.cells.len(), CellsMax,
+			"run a second platform for further cells")
 	}
-	s.put(tableCells, &row)
-	s.head.cells++
+	s.cells.put(row)
 	return Result{Cell: row}
 }
 
@@ -187,11 +201,9 @@ func (s *State) deleteCell(c command.DeleteCell) Result {
 	// Its agents' records go with it: a cell of the same name that is made later has nothing to do with the logs that they once had. Those that are
 	// alive register again.
 	for a := range s.View().AgentsOf(c.Cell) {
-		s.drop(tableAgents, &a)
-		s.head.agents--
+		s.agents.drop(a)
 	}
-	s.drop(tableCells, &row)
-	s.head.cells--
+	s.cells.drop(row)
 	return Result{Cell: row}
 }
 
@@ -199,7 +211,7 @@ func (s *State) deleteCell(c command.DeleteCell) Result {
 func (s *State) changeCell(row Cell) Result {
 	row.Generation++
 	row.Updated = s.head.clock
-	s.put(tableCells, &row)
+	s.cells.put(row)
 	return Result{Cell: row}
 }
 
@@ -208,115 +220,4 @@ func set[T any](to, from *T) {
 	if from != nil {
 		*to = *from
 	}
-}
-
-func appendCell(b []byte, c Cell) []byte {
-	b = text(b, 1, string(c.ID))
-	b = number(b, 2, uint64(c.Kind))
-	b = number(b, 3, uint64(c.Phase))
-	b = number(b, 4, uint64(c.Replicas))
-	b = appendLabels(b, 5, c.Labels)
-	b = number(b, 6, uint64(c.Capacity.Compute))
-	b = number(b, 7, uint64(c.Capacity.Jobs))
-	b = number(b, 8, uint64(c.Capacity.Bytes))
-	b = number(b, 9, uint64(c.Groups))
-	b = number(b, 10, uint64(c.Hand))
-	for _, r := range c.Voters {
-		b = part(b, 11, text(text(nil, 1, string(r.Name)), 2, r.RaftAddress))
-	}
-	b = number(b, 12, c.Generation)
-	b = number(b, 13, uint64(c.Created))
-	b = number(b, 14, uint64(c.Updated))
-	if c.Reformed {
-		b = number(b, 15, 1)
-	}
-	if c.Evacuating {
-		b = number(b, 16, 1)
-	}
-	return b
-}
-
-func appendLabels(b []byte, num protowire.Number, labels []placement.Label) []byte {
-	for _, l := range labels {
-		b = part(b, num, text(text(nil, 1, l.Key), 2, l.Value))
-	}
-	return b
-}
-
-func (s *State) restoreCell(body []byte) error {
-	var c Cell
-	err := fields(body, func(num int, n uint64, b []byte) bool {
-		switch num {
-		case 1:
-			c.ID = cell.ID(b)
-		case 2:
-			c.Kind = placement.Kind(n)
-		case 3:
-			c.Phase = placement.Phase(n)
-		case 4:
-			c.Replicas = int(n)
-		case 5:
-			return restoreLabel(&c.Labels, b)
-		case 6:
-			c.Capacity.Compute = cell.Rate(n)
-		case 7:
-			c.Capacity.Jobs = int64(n)
-		case 8:
-			c.Capacity.Bytes = int64(n)
-		case 9:
-			c.Groups = int(n)
-		case 10:
-			c.Hand = int(n)
-		case 11:
-			name, address, ok := pair(b)
-			c.Voters = append(c.Voters, command.Replica{Name: command.AgentName(name), RaftAddress: address})
-			return ok
-		case 12:
-			c.Generation = n
-		case 13:
-			c.Created = cell.Instant(n)
-		case 14:
-			c.Updated = cell.Instant(n)
-		case 15:
-			c.Reformed = n == 1
-			return c.Reformed
-		case 16:
-			c.Evacuating = n == 1
-			return c.Evacuating
-		default:
-			return false
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	if _, ok := s.View().Cell(c.ID); ok || c.ID == "" {
-		return fmt.Errorf("%w: cell %q is there twice or has no id", ErrSnapshot, c.ID)
-	}
-	s.put(tableCells, &c)
-	s.head.cells++
-	return nil
-}
-
-func restoreLabel(to *[]placement.Label, b []byte) bool {
-	key, value, ok := pair(b)
-	*to = append(*to, placement.Label{Key: key, Value: value})
-	return ok
-}
-
-// pair reads a part of two texts.
-func pair(body []byte) (one, two string, ok bool) {
-	err := fields(body, func(num int, _ uint64, b []byte) bool {
-		switch num {
-		case 1:
-			one = string(b)
-		case 2:
-			two = string(b)
-		default:
-			return false
-		}
-		return true
-	})
-	return one, two, err == nil
 }

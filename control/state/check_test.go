@@ -69,8 +69,8 @@ func (s *State) check() []string {
 			say("tenant %q has %d live and %d ended keys", owner, live, ended)
 		}
 	}
-	if tenants != s.head.tenants || keys != s.head.keys || byOwner != keys {
-		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner, s.head.tenants, s.head.keys)
+	if tenants != s.tenants.len() || keys != s.keys.len() || byOwner != keys {
+		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner, s.tenants.len(), s.keys.len())
 	}
 	return wrong
 }
@@ -134,8 +134,8 @@ func (s *State) checkOrganizations() []string {
 	if all != s.head.reserved {
 		say("%v is reserved, summed as %v", all, s.head.reserved)
 	}
-	if organizations != s.head.organizations {
-		say("%d organizations, counted as %d", organizations, s.head.organizations)
+	if organizations != s.organizations.len() {
+		say("%d organizations, counted as %d", organizations, s.organizations.len())
 	}
 	return wrong
 }
@@ -197,9 +197,9 @@ func (s *State) checkHomes() []string {
 	if !slices.Equal(listed, nowhere) {
 		say("%v are listed as unplaced, of %v", listed, nowhere)
 	}
-	if h := s.head; assignments != h.assignments || profiles > h.profiles || decisions != h.decisions || bytes != h.decisionBytes {
+	if assignments != s.assignments.len() || profiles > s.profiles.len() || decisions != s.decisions.len() || bytes != s.head.decisionBytes {
 		say("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d", assignments, profiles, decisions, bytes,
-			h.assignments, h.profiles, h.decisions, h.decisionBytes)
+			s.assignments.len(), s.profiles.len(), s.decisions.len(), s.head.decisionBytes)
 	}
 	for c := range v.Cells("") {
 		n := 0
@@ -247,8 +247,8 @@ func (s *State) checkCluster() []string {
 			say("token %+v at clock %d", t, v.Clock())
 		}
 	}
-	if h := s.head; cells != h.cells || agents != h.agents || tokens != h.tokens {
-		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens, h.cells, h.agents, h.tokens)
+	if cells != s.cells.len() || agents != s.agents.len() || tokens != s.tokens.len() {
+		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens, s.cells.len(), s.agents.len(), s.tokens.len())
 	}
 	b := v.AuditBounds()
 	hash, next := b.Before, b.First
@@ -323,8 +323,8 @@ func (s *State) checkMigrations() []string {
 		}
 		number = m.Number
 	}
-	if h := s.head; all != h.migrations || live != h.live || listed != live || ended > s.endedMax || v.LiveMigrationsCount() != live {
-		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live, listed, ended, h.migrations, h.live)
+	if all != s.migrations.len() || live != s.migrations.by(byLive).len() || listed != live || ended > s.endedMax || v.LiveMigrationsCount() != live {
+		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live, listed, ended, s.migrations.len(), s.migrations.by(byLive).len())
 	}
 	return wrong
 }

@@ -3,9 +3,8 @@ package state
 import (
 	"fmt"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -20,6 +19,16 @@ type Cluster struct {
 	FeatureLevel int
 	// Restores is how often the state was replaced by one that was saved earlier.
 	Restores int64
+	// PolicyDigest identifies the policy file of control that was applied last; empty for none.
+	PolicyDigest string
+}
+
+func (c *Cluster) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.ID)
+	codec.Number(w, 2, &c.Created)
+	codec.Enum(w, 3, &c.FeatureLevel, 0, command.FeatureLevelMax())
+	codec.Number(w, 4, &c.Restores)
+	codec.Text(w, 5, &c.PolicyDigest)
 }
 
 // Cluster returns the cluster's record, if it was made.
@@ -56,73 +65,28 @@ func (s *State) restored() Result {
 		return Result{Refused: &NotFoundError{Kind: KindCluster}}
 	}
 	v := s.View()
-	txn := s.db.Txn(true)
 	for t := range v.Tenants("") {
 		t.Policy.Epoch += EpochsPerRestore
-		must(txn.Insert(tableTenants, &t))
+		s.tenants.put(t)
 	}
 	for o := range v.Organizations("") {
 		o.Policy.Epoch += EpochsPerRestore
-		must(txn.Insert(tableOrganizations, &o))
+		s.organizations.put(o)
 	}
 	for a := range v.Assignments("") {
 		a.Epoch += EpochsPerRestore
-		must(txn.Insert(tableAssignments, &a))
+		s.assignments.put(a)
 	}
 	for m := range v.LiveMigrations() { // it goes on, or is seen not to fit what the cells did since
 		for i := range m.Lanes {
 			m.Lanes[i].Epoch += EpochsPerRestore
 		}
-		must(txn.Insert(tableMigrations, &m))
+		s.migrations.put(m)
 	}
 	// Whoever has a token that was made since is refused anyway; that one of before is not used twice cannot be known any more.
-	_, err := txn.DeleteAll(tableTokens, byID)
-	must(err)
-	txn.Commit()
-	s.head.tokens = 0
+	for t := range v.JoinTokens() {
+		s.tokens.drop(t)
+	}
 	s.head.cluster.Restores++
 	return Result{Cluster: s.head.cluster}
-}
-
-func appendCluster(b []byte, c Cluster) []byte {
-	b = text(b, 1, c.ID)
-	b = number(b, 2, uint64(c.Created))
-	b = number(b, 3, uint64(c.FeatureLevel))
-	return number(b, 4, uint64(c.Restores))
-}
-
-func (s *State) restoreCluster(body []byte) error {
-	var c Cluster
-	err := fields(body, func(num int, n uint64, b []byte) bool {
-		switch num {
-		case 1:
-			c.ID = string(b)
-		case 2:
-			c.Created = cell.Instant(n)
-		case 3:
-			c.FeatureLevel = int(n)
-			return n <= uint64(command.FeatureLevelMax()) // as a field of a later release
-		case 4:
-			c.Restores = int64(n)
-		default:
-			return false
-		}
-		return true
-	})
-	if err != nil {
-		return err
-	}
-	if c.ID == "" || s.head.cluster.ID != "" {
-		return fmt.Errorf("%w: the cluster is there twice or has no id", ErrSnapshot)
-	}
-	s.head.cluster = c
-	return nil
-}
-
-// part appends a field whose content is fields, unless it has none.
-func part(b []byte, num protowire.Number, body []byte) []byte {
-	if len(body) == 0 {
-		return b
-	}
-	return protowire.AppendBytes(protowire.AppendTag(b, num, protowire.BytesType), body)
 }

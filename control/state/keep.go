@@ -50,7 +50,7 @@ func (s *State) Keep(running View) Kept {
 		}
 		kept.Revoked++
 		touched[k.Tenant] = struct{}{}
-		s.put(tableKeys, &k)
+		s.keys.put(k)
 	}
 	for k := range running.Keys("") {
 		_, there := saved.sameKey(k)
@@ -68,8 +68,7 @@ func (s *State) Keep(running View) Kept {
 		}
 		// One that was revoked is remembered: an even later state may be restored next, which has it.
 		touched[k.Tenant] = struct{}{}
-		s.put(tableKeys, &k)
-		s.head.keys++
+		s.keys.put(k)
 	}
 	// order-free: each tenant's are looked at by themselves
 	for tenant := range touched {
@@ -91,8 +90,7 @@ func (s *State) shelter(keys []Key) {
 	slices.SortStableFunc(keys, func(a, b Key) int { return cmp.Compare(b.Revoked, a.Revoked) })
 	for _, k := range keys[:min(max(room, 0), len(keys))] {
 		k.Tenant = ""
-		s.put(tableKeys, &k)
-		s.head.keys++
+		s.keys.put(k)
 	}
 }
 

@@ -3,9 +3,11 @@ package state
 import (
 	"cmp"
 	"crypto/sha256"
+	"iter"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -22,6 +24,19 @@ type Key struct {
 	Revoked     cell.Instant // 0 for not
 	// Organization is whose tenants a key without one acts for; empty for any tenant.
 	Organization cell.OrganizationID
+}
+
+func (k *Key) fields(w *codec.Wire) {
+	codec.Text(w, 1, &k.ID)
+	codec.Text(w, 2, &k.Tenant)
+	codec.List(w, 3, &k.Permissions, codec.Number)
+	codec.Text(w, 4, &k.Description)
+	codec.List(w, 5, &k.Operations, codec.Text)
+	codec.Hash(w, 6, &k.Hash)
+	codec.Number(w, 7, &k.Created)
+	codec.Number(w, 8, &k.Expires)
+	codec.Number(w, 9, &k.Revoked)
+	codec.Text(w, 10, &k.Organization)
 }
 
 // LiveAt reports whether the key is neither revoked nor expired at now.
@@ -55,6 +70,24 @@ func (k Key) created(c command.CreateKey) bool {
 		slices.Equal(k.Permissions, c.Permissions) && slices.Equal(k.Operations, c.Operations)
 }
 
+// Key returns the key, if it is there and not forgotten.
+func (v View) Key(id command.KeyID) (Key, bool) { return v.keys.get(string(id)) }
+
+// KeyByHash returns the key whose secret has this SHA-256, live or not.
+func (v View) KeyByHash(hash [sha256.Size]byte) (Key, bool) {
+	return v.keys.by(byHash).get(string(hash[:]))
+}
+
+// Keys returns the keys whose id is above after, in the order of their ids.
+func (v View) Keys(after command.KeyID) iter.Seq[Key] {
+	return v.keys.after(string(after))
+}
+
+// KeysOf returns the tenant's keys, or the platform's for no tenant, whose id is above after, in the order of their ids.
+func (v View) KeysOf(tenant cell.TenantID, after command.KeyID) iter.Seq[Key] {
+	return v.keys.by(byTenant).under(string(tenant), string(after))
+}
+
 func (s *State) createKey(c command.CreateKey) Result {
 	v := s.View()
 	if old, ok := v.Key(c.Key); ok {
@@ -83,8 +116,7 @@ func (s *State) createKey(c command.CreateKey) Result {
 		ID: c.Key, Tenant: c.Tenant, Permissions: c.Permissions, Description: c.Description, Operations: c.Operations, Hash: c.Hash,
 		Created: s.head.clock, Expires: c.Expires, Organization: c.Organization,
 	}
-	s.put(tableKeys, &k)
-	s.head.keys++
+	s.keys.put(k)
 	s.forgetEnded(c.Tenant)
 	return Result{Key: k}
 }
@@ -102,7 +134,7 @@ func (s *State) revokeKey(c command.RevokeKey) Result {
 		return Result{Refused: &LastAdminError{k.ID}}
 	}
 	k.Revoked = s.head.clock
-	s.put(tableKeys, &k)
+	s.keys.put(k)
 	s.forgetEnded(k.Tenant)
 	return Result{Key: k}
 }
@@ -157,7 +189,6 @@ func (s *State) forgetEnded(tenant cell.TenantID) {
 	// Stable: keys come in the order of their ids, which breaks ties.
 	slices.SortStableFunc(ended, func(a, b Key) int { return cmp.Compare(a.ended(), b.ended()) })
 	for _, k := range ended[:len(ended)-KeysEndedMax] {
-		s.drop(tableKeys, &k)
-		s.head.keys--
+		s.keys.drop(k)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
@@ -22,6 +23,78 @@ type Migration struct {
 	used [2]placement.HourSample
 }
 
+func (m *Migration) fields(w *codec.Wire) {
+	codec.Text(w, 1, &m.ID)
+	codec.Text(w, 2, &m.Tenant)
+	codec.Text(w, 3, &m.Source)
+	codec.Text(w, 4, &m.Target)
+	codec.Text(w, 5, &m.Reason)
+	codec.Text(w, 6, &m.Actor)
+	codec.Options(w, 7, &m.Options)
+	codec.Enum(w, 8, &m.State, migrate.Declared, migrate.RolledBack)
+	codec.Text(w, 9, &m.Held)
+	codec.Number(w, 10, &m.Attempt)
+	codec.Number(w, 11, &m.Generation)
+	codec.Pair(w, 12, &m.Order, codec.Class)
+	codec.Pair(w, 14, &m.Lanes, laneField)
+	codec.List(w, 16, &m.Gates, codec.Gate)
+	progressField(w, 17, &m.Progress)
+	codec.Number(w, 18, &m.Created)
+	codec.Number(w, 19, &m.Entered)
+	codec.Number(w, 20, &m.Ended)
+	codec.List(w, 21, &m.Notes, noteField)
+	codec.Number(w, 22, &m.Number)
+	codec.Number(w, 23, &m.EndNumber)
+	codec.Pair(w, 24, &m.Groups, codec.Number)
+	codec.Pair(w, 26, &m.used, usedField)
+	codec.Number(w, 28, &m.Retries)
+	codec.Number(w, 29, &m.GatesAt)
+	codec.Number(w, 30, &m.Resumed)
+}
+
+func laneField(w *codec.Wire, num int, l *migrate.Lane) {
+	w.Part(num, func() {
+		codec.Enum(w, 1, &l.Phase, migrate.AtSource, migrate.Returned)
+		codec.Text(w, 2, &l.Owner)
+		codec.Number(w, 3, &l.Epoch)
+		codec.Number(w, 4, &l.Position)
+		codec.Number(w, 5, &l.Change)
+		codec.Digest(w, 6, &l.Digest)
+		codec.Number(w, 7, &l.FencedAt)
+		codec.Number(w, 8, &l.CommittedAt)
+		codec.Number(w, 9, &l.ActivatedAt)
+		codec.Number(w, 10, &l.Pause)
+		codec.Number(w, 11, &l.Fences)
+		codec.Flag(w, 12, &l.Allowed)
+		codec.Number(w, 13, &l.Staged)
+		codec.Number(w, 14, &l.UnfencedAt)
+		codec.Number(w, 15, &l.Wait)
+	})
+}
+
+func progressField(w *codec.Wire, num int, p *migrate.Progress) {
+	w.Part(num, func() {
+		codec.ProgressAmounts(w, p)
+		codec.Number(w, 8, &p.At)
+		codec.Flag(w, 9, &p.Throttled)
+	})
+}
+
+func noteField(w *codec.Wire, num int, n *migrate.Note) {
+	w.Part(num, func() {
+		codec.Number(w, 1, &n.At)
+		codec.Text(w, 2, &n.Actor)
+		codec.Text(w, 3, &n.What)
+		codec.Text(w, 4, &n.Why)
+		codec.Number(w, 5, &n.Attempt)
+		codec.Number(w, 6, &n.Epoch)
+	})
+}
+
+func usedField(w *codec.Wire, num int, h *placement.HourSample) {
+	w.Part(num, func() { hourFields(w, 1, h) })
+}
+
 // Names reports whether the cell is the migration's source or its target.
 func (m *Migration) Names(id cell.ID) bool { return m.side(id) >= 0 }
 
@@ -30,18 +103,12 @@ func (m *Migration) side(id cell.ID) int { return slices.Index([]cell.ID{m.Sourc
 
 // Migration returns the migration, if it is there and not forgotten.
 func (v View) Migration(id cell.MigrationID) (Migration, bool) {
-	return get[Migration](v.db, tableMigrations, byID, string(id))
+	return v.migrations.get(string(id))
 }
 
 // MigrationOf returns the tenant's latest migration, which is its live one if it has any; see [migrate.Record.Done].
 func (v View) MigrationOf(tenant cell.TenantID) (Migration, bool) {
-	for m := range above(v.db, tableMigrations, byTenant, func(Migration) bool { return true }, string(tenant)) {
-		if m.Tenant == tenant {
-			return m, true
-		}
-		break
-	}
-	return Migration{}, false
+	return firstOf(v.migrations.by(byTenant).under(string(tenant), ""))
 }
 
 // liveOf returns the tenant's live migration.
@@ -52,7 +119,7 @@ func (v View) liveOf(tenant cell.TenantID) (Migration, bool) {
 
 // Migrations returns the migrations whose Number is below before, the newest first; 0 for all.
 func (v View) Migrations(before uint64) iter.Seq[Migration] {
-	return above(v.db, tableMigrations, byAge, func(Migration) bool { return true }, newest(before-1))
+	return v.migrations.by(byAge).scan("", newest(before-1))
 }
 
 // MigrationsOf is Migrations of those from or to a cell only.
@@ -68,11 +135,11 @@ func (v View) MigrationsOf(id cell.ID, before uint64) iter.Seq[Migration] {
 
 // LiveMigrations returns the migrations that have not ended, the oldest first.
 func (v View) LiveMigrations() iter.Seq[Migration] {
-	return above(v.db, tableMigrations, byLive, func(Migration) bool { return true }, "")
+	return v.migrations.by(byLive).all()
 }
 
 // LiveMigrationsCount returns how many have not ended.
-func (v View) LiveMigrationsCount() int { return v.head.live }
+func (v View) LiveMigrationsCount() int { return v.migrations.by(byLive).len() }
 
 // moves reports whether a live migration is from or to the cell.
 func (v View) moves(id cell.ID) bool {
@@ -124,11 +191,9 @@ func (s *State) startMigration(index uint64, c command.StartMigration) Result {
 	if old, moving := v.liveOf(c.Tenant); moving {
 		return Result{Refused: existsError(old)}
 	}
-	if s.head.live >= s.liveMax {
-		return Result{Refused: &cell.LimitError{
-			Limit: limitMigrations, Scope: cell.ScopeCell, Value: int64(s.head.live) + 1, Bound: int64(s.liveMax),
-			Remedy: "wait until some have ended: only a few copy at a time",
-		}}
+	if s.migrations.by(byLive).len() >= s.liveMax {
+		return full(limitMigrations, s.migrations.by(byLive).len(), s.liveMax,
+			"wait until some have ended: only a few copy at a time")
 	}
 	homes := v.Homes(c.Tenant)
 	if err := v.mayMove(t, homes, c); err != nil {
@@ -142,9 +207,7 @@ func (s *State) startMigration(index uint64, c command.StartMigration) Result {
 		return Result{Refused: err}
 	}
 	m := Migration{Record: record, Number: index, Groups: [2]uint64{homes[0].Groups, c.Groups}}
-	s.put(tableMigrations, &m)
-	s.head.migrations++
-	s.head.live++
+	s.migrations.put(m)
 	return Result{Migration: m, Tenant: t}
 }
 
@@ -199,9 +262,8 @@ func (s *State) advanceMigration(index uint64, c command.AdvanceMigration) Resul
 	t := s.follow(index, was, m)
 	if m.Done() {
 		m.EndNumber = index
-		s.head.live--
 	}
-	s.put(tableMigrations, &m)
+	s.migrations.put(m)
 	s.forgetMigrations()
 	return Result{Migration: m, Tenant: t}
 }
@@ -240,7 +302,7 @@ func (s *State) follow(index uint64, was migrate.Record, m Migration) Tenant {
 		t.Policy.Epoch = max(t.Policy.Epoch, a.Epoch)
 	}
 	t.Policy.Groups = lanes[cell.ClassInteractive.Index()].Groups
-	s.put(tableTenants, &t)
+	s.tenants.put(t)
 	if moved && lanes[0].Cell == lanes[1].Cell {
 		text := fmt.Sprintf("%s: %s\nmigration %s, from %s to %s, made %s its home", m.Tenant, m.Reason, m.ID, m.Source, m.Target, lanes[0].Cell)
 		s.putDecision(decision{m.Tenant, text, s.head.clock, index})
@@ -250,17 +312,10 @@ func (s *State) follow(index uint64, was migrate.Record, m Migration) Tenant {
 
 // forgetMigrations drops those that ended first beyond MigrationsEndedMax.
 func (s *State) forgetMigrations() {
-	for s.head.migrations-s.head.live > s.endedMax {
-		for m := range above(s.View().db, tableMigrations, byEnd, func(Migration) bool { return true }, "") {
-			s.dropMigration(m)
-			break
-		}
+	for s.migrations.by(byEnd).len() > s.endedMax {
+		oldest, _ := firstOf(s.migrations.by(byEnd).all())
+		s.migrations.drop(oldest)
 	}
-}
-
-func (s *State) dropMigration(m Migration) {
-	s.drop(tableMigrations, &m)
-	s.head.migrations--
 }
 
 func (s *State) forgetMigration(c command.ForgetMigration) Result {
@@ -273,14 +328,14 @@ func (s *State) forgetMigration(c command.ForgetMigration) Result {
 			KindMigration, string(c.ID), "tenant " + string(m.Tenant), "wait until it has ended, or abort, reverse or complete it",
 		}}
 	}
-	s.dropMigration(m)
+	s.migrations.drop(m)
 	return Result{Migration: m}
 }
 
 // measured notes what a tenant used in an hour in one of the cells that it is moving between, and returns what it used in both.
 func (s *State) measured(m Migration, side int, h placement.HourSample) placement.Sample {
 	m.used[side] = h
-	s.put(tableMigrations, &m)
+	s.migrations.put(m)
 	all, other := h.Sample, m.used[1-side]
 	if other.Hour == h.Hour {
 		all.Average, all.P95 = all.Average.Add(other.Average), all.P95.Add(other.P95)

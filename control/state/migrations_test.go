@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
@@ -497,7 +498,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 	m.State, m.Number, m.EndNumber, m.Groups = migrate.Aborted, 7, 8, [2]uint64{9, 10}
 	m.Tenant = "acme"
 	s := platform(t)
-	if err := s.restoreMigration(appendMigration(nil, m)); err != nil {
+	if err := s.restoreRecord(recordMigration, codec.Append(nil, m.fields)); err != nil {
 		t.Fatal(err)
 	}
 	if got, _ := s.View().Migration(m.ID); !reflect.DeepEqual(got, m) {
@@ -553,7 +554,7 @@ func TestRestoreRefusesWithMigrations(t *testing.T) {
 	ended, _ := v.Migration("m0")
 	with := func(m Migration, change func(*Migration)) []byte {
 		change(&m)
-		return appendMigration(nil, m)
+		return codec.Append(nil, m.fields)
 	}
 	fresh := func(m *Migration) { m.ID, m.Number = "m2", 1 }
 	of := func(num protowire.Number, body []byte) []byte {
@@ -592,7 +593,7 @@ func TestRestoreRefusesWithMigrations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := again.restoreMigration(body); !errors.Is(err, ErrSnapshot) {
+		if err := again.restoreRecord(recordMigration, body); !errors.Is(err, ErrSnapshot) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -600,7 +601,7 @@ func TestRestoreRefusesWithMigrations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.restoreMigration(with(ended, func(m *Migration) { fresh(m); m.EndNumber = 1 })); err != nil {
+	if err := again.restoreRecord(recordMigration, with(ended, func(m *Migration) { fresh(m); m.EndNumber = 1 })); err != nil {
 		t.Errorf("one that fits is refused: %v", err)
 	}
 	counted := slices.Concat(recordOf(recordHead, number(nil, 1, snapshotVersion)), recordOf(recordEnd, number(nil, 10, 1)))

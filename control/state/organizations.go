@@ -1,7 +1,10 @@
 package state
 
 import (
+	"iter"
+
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -14,6 +17,19 @@ type Organization struct {
 	Updated     cell.Instant
 	// Reserved is what its tenants reserve in each class, by Class.Index: a sum that is kept, so that no change looks at all of them.
 	Reserved [2]cell.Rate
+	Membership
+}
+
+func (o *Organization) fields(w *codec.Wire) {
+	codec.Text(w, 1, &o.Policy.Organization)
+	codec.Text(w, 2, &o.DisplayName)
+	codec.Number(w, 3, &o.Policy.Weight)
+	codec.Pair(w, 4, &o.Policy.Reservation, codec.Number)
+	codec.Number(w, 6, &o.Policy.Limit)
+	codec.Number(w, 7, &o.Policy.Epoch)
+	codec.Number(w, 8, &o.Created)
+	codec.Number(w, 9, &o.Updated)
+	membershipField(w, 10, &o.Membership)
 }
 
 // ID returns the organization's id.
@@ -24,9 +40,22 @@ func (o Organization) reserves() [2]cell.Rate {
 	return [2]cell.Rate{max(o.Policy.Reservation[0], o.Reserved[0]), max(o.Policy.Reservation[1], o.Reserved[1])}
 }
 
+// Organization returns the organization, if there is one.
+func (v View) Organization(id cell.OrganizationID) (Organization, bool) {
+	return v.organizations.get(string(id))
+}
+
+// Organizations returns the organizations whose id is above after, in the order of their ids.
+func (v View) Organizations(after cell.OrganizationID) iter.Seq[Organization] {
+	return v.organizations.after(string(after))
+}
+
 func (s *State) createOrganization(c command.CreateOrganization) Result {
 	o := Organization{Policy: c.Policy(), DisplayName: c.DisplayName, Created: s.head.clock, Updated: s.head.clock}
 	o.Policy.Epoch = 1
+	if err := s.enrollOrganization(&o, c.Plan, 0); err != nil {
+		return Result{Refused: err}
+	}
 	if old, ok := s.View().Organization(c.Organization); ok {
 		// The same command again, as of a tenant; its sums may have changed since.
 		if o.Created, o.Updated, o.Reserved = old.Created, old.Updated, old.Reserved; o == old && c.Time == old.Created {
@@ -34,11 +63,8 @@ func (s *State) createOrganization(c command.CreateOrganization) Result {
 		}
 		return Result{Refused: &ExistsError{KindOrganization, string(c.Organization)}}
 	}
-	if s.head.organizations >= OrganizationsMax {
-		return Result{Refused: &cell.LimitError{
-			Limit: limitOrganizations, Scope: cell.ScopeCell, Value: int64(s.head.organizations) + 1, Bound: OrganizationsMax,
-			Remedy: "leave tenants that share nothing without an organization",
-		}}
+	if err := s.roomForOrganization(); err != nil {
+		return Result{Refused: err}
 	}
 	reserved := s.head.reserved
 	for i, r := range o.reserves() {
@@ -47,10 +73,17 @@ func (s *State) createOrganization(c command.CreateOrganization) Result {
 	if err := s.checkCapacity(reserved, c.Capacity); err != nil {
 		return Result{Refused: err}
 	}
-	s.put(tableOrganizations, &o)
-	s.head.organizations++
+	s.organizations.put(o)
 	s.head.reserved = reserved
 	return Result{Organization: o}
+}
+
+func (s *State) roomForOrganization() error {
+	if s.organizations.len() >= OrganizationsMax {
+		return full(limitOrganizations, s.organizations.len(), OrganizationsMax,
+			"leave tenants that share nothing without an organization").Refused
+	}
+	return nil
 }
 
 func (s *State) updateOrganization(c command.UpdateOrganization) Result {
@@ -63,7 +96,7 @@ func (s *State) updateOrganization(c command.UpdateOrganization) Result {
 	if c.DisplayName != nil {
 		o.DisplayName = *c.DisplayName
 	}
-	if err := o.Policy.Check(); err != nil { // of what it has and what is given together
+	if err := s.enrollOrganization(&o, c.Plan, c.Given()); err != nil {
 		return Result{Refused: err}
 	}
 	if err := o.Policy.CheckReserved(o.Reserved); err != nil {
@@ -77,7 +110,7 @@ func (s *State) updateOrganization(c command.UpdateOrganization) Result {
 	}
 	o.Policy.Epoch++
 	o.Updated = s.head.clock
-	s.put(tableOrganizations, &o)
+	s.organizations.put(o)
 	s.head.reserved = reserved
 	return Result{Organization: o}
 }

@@ -182,3 +182,26 @@ func TestViewStands(t *testing.T) {
 		t.Error("the new generation does not")
 	}
 }
+
+// number, text and part build records by hand. They leave a zero value out.
+func number(b []byte, num protowire.Number, n uint64) []byte {
+	if n == 0 {
+		return b
+	}
+	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.VarintType), n)
+}
+
+func text(b []byte, num protowire.Number, s string) []byte {
+	if s == "" {
+		return b
+	}
+	return protowire.AppendString(protowire.AppendTag(b, num, protowire.BytesType), s)
+}
+
+// part appends a field whose content is fields, unless it has none.
+func part(b []byte, num protowire.Number, body []byte) []byte {
+	if len(body) == 0 {
+		return b
+	}
+	return protowire.AppendBytes(protowire.AppendTag(b, num, protowire.BytesType), body)
+}

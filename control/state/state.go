@@ -17,15 +17,13 @@ package state
 import (
 	"fmt"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 )
 
 // The bounds of the state, by the names that refusals give.
 const (
-	// TenantsMax keeps control's memory below a gigabyte.
+	// TenantsMax bounds control's memory, of which a tenant takes about 1.4 KB.
 	TenantsMax = 1_000_000
 	// OrganizationsMax keeps a cell's memory for them, some kilobytes each, below a gigabyte.
 	OrganizationsMax = 100_000
@@ -64,22 +62,19 @@ const (
 
 // State is the present generation. Apply must not be called concurrently; Views may be read by anybody.
 type State struct {
-	db   *memdb.MemDB
-	head head
+	tables
+	head      head
+	restoring bool // no view is kept yet, so tables may change in place
 	// The bounds that have these names, but for tests of what happens at them.
 	auditMax          uint64
 	decisionsBytesMax int
 	liveMax, endedMax int // MigrationsLiveMax, MigrationsEndedMax
 }
 
-// head is what there is beside the tables.
+// head holds the index, the clock and the sums that are kept beside the tables.
 type head struct {
 	index uint64 // of the last entry
 	clock cell.Instant
-	// Rows, which a radix tree does not count.
-	organizations, tenants, keys, cells, assignments, agents, tokens, profiles, decisions, migrations int
-	// live are the migrations that have not ended: a part of migrations.
-	live int
 
 	decisionBytes int // of the texts of decisions
 	cluster       Cluster
@@ -90,16 +85,31 @@ type head struct {
 
 // New returns the empty state.
 func New() *State {
-	return &State{
-		db: newDB(), auditMax: AuditMax, decisionsBytesMax: DecisionsBytesMax, liveMax: MigrationsLiveMax, endedMax: MigrationsEndedMax,
+	s := &State{
+		auditMax: AuditMax, decisionsBytesMax: DecisionsBytesMax,
+		liveMax: MigrationsLiveMax, endedMax: MigrationsEndedMax,
 	}
+	s.tables = newTables(&s.restoring)
+	return s
 }
 
 // Index returns the index of the last entry applied or passed over; 0 for none.
 func (s *State) Index() uint64 { return s.head.index }
 
 // View returns the present generation, in constant time.
-func (s *State) View() View { return View{db: s.db.Snapshot(), head: s.head} }
+func (s *State) View() View { return View{s.tables, s.head} }
+
+// View is one generation of the state. It may be read from any goroutine, for as long as anybody likes.
+type View struct {
+	tables
+	head head
+}
+
+// Index returns the index of the generation's last entry; 0 for none.
+func (v View) Index() uint64 { return v.head.index }
+
+// Clock returns the latest time that any command carried.
+func (v View) Clock() cell.Instant { return v.head.clock }
 
 // Result is the answer to a command: the row as it stands after it, or why it was refused.
 type Result struct {
@@ -113,6 +123,7 @@ type Result struct {
 	JoinToken    JoinToken    // of CreateJoinToken and UseJoinToken
 	Migration    Migration    // of what is about one; Tenant is set too when an event changed where its lanes are or their epochs
 	Recorded     int          // of RecordDemand: samples of tenants that are at home in the cell
+	Declared     *Declared    // of Declare
 	// Repeated says that nothing was changed: it had taken effect before.
 	Repeated bool
 	// Refused is nil when the command took effect, then or before: a *[cell.FieldError], a *[cell.LimitError], an *[ExistsError], a
@@ -121,12 +132,21 @@ type Result struct {
 	Refused error
 }
 
+// full refuses one more row of a table that has reached its bound.
+func full(limit string, rows, bound int, remedy string) Result {
+	return Result{Refused: &cell.LimitError{
+		Limit: limit, Scope: cell.ScopeCell, Value: int64(rows) + 1, Bound: int64(bound),
+		Remedy: remedy,
+	}}
+}
+
 // Kind says what an error is about.
 type Kind string
 
 // The kinds.
 const (
 	KindOrganization Kind = "organization"
+	KindPlan         Kind = "plan"
 	KindTenant       Kind = "tenant"
 	KindKey          Kind = "key"
 	KindSecret       Kind = "secret"
@@ -150,7 +170,8 @@ func (e *ExistsError) Error() string {
 		return "the secret belongs to another key: make a fresh one"
 	case KindCluster:
 		return fmt.Sprintf("this is cluster %s already: start agents of another one on empty directories", e.ID)
-	case KindOrganization, KindTenant, KindKey, KindCell, KindAssignment, KindAgent, KindJoinToken, KindMigration:
+	case KindOrganization, KindTenant, KindKey, KindCell, KindAssignment, KindAgent, KindJoinToken,
+		KindMigration, KindPlan:
 	}
 	return fmt.Sprintf("%s %s exists already: choose another id, or change the one that exists", e.Kind, e.ID)
 }

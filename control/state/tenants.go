@@ -2,9 +2,11 @@ package state
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
 )
@@ -18,6 +20,30 @@ type Tenant struct {
 	Updated     cell.Instant
 	// Rules say where it may be placed. Their labels are shared and must not be changed.
 	Rules placement.Rules
+	Membership
+}
+
+func (t *Tenant) fields(w *codec.Wire) {
+	codec.Text(w, 1, &t.Policy.Tenant)
+	codec.Text(w, 2, &t.DisplayName)
+	codec.Number(w, 3, &t.Policy.Weight)
+	codec.Number(w, 4, &t.Policy.BacklogJobsMax)
+	codec.Number(w, 5, &t.Policy.BacklogBytesMax)
+	codec.Number(w, 6, &t.Policy.Epoch)
+	codec.Number(w, 7, &t.Created)
+	codec.Number(w, 8, &t.Updated)
+	codec.Text(w, 9, &t.Policy.Organization)
+	codec.Pair(w, 10, &t.Policy.Reservation, codec.Number)
+	codec.Number(w, 12, &t.Policy.Limit)
+	codec.Credit(w, 13, &t.Policy.Credit)
+	codec.Number(w, 16, &t.Policy.RunningMax)
+	codec.Starts(w, 17, &t.Policy.Starts)
+	codec.Rules(w, 19, &t.Rules)
+	codec.Number(w, 23, &t.Policy.Groups)
+	codec.Terms(w, 24, &t.Policy.Terms)
+	codec.Text(w, 25, &t.Policy.Pauses)
+	codec.Text(w, 26, &t.Policy.Quotas)
+	membershipField(w, 27, &t.Membership)
 }
 
 // ID returns the tenant's id.
@@ -27,12 +53,39 @@ func (t Tenant) ID() cell.TenantID { return t.Policy.Tenant }
 func (t Tenant) Equal(o Tenant) bool {
 	return t.Policy == o.Policy && t.DisplayName == o.DisplayName && t.Created == o.Created && t.Updated == o.Updated &&
 		t.Rules.Apart == o.Rules.Apart && t.Rules.ComputeMin == o.Rules.ComputeMin && t.Rules.Cell == o.Rules.Cell &&
-		slices.Equal(t.Rules.Require, o.Rules.Require)
+		slices.Equal(t.Rules.Require, o.Rules.Require) && t.Membership == o.Membership
+}
+
+// Tenant returns the tenant, if there is one.
+func (v View) Tenant(id cell.TenantID) (Tenant, bool) {
+	return v.tenants.get(string(id))
+}
+
+// Tenants returns the tenants whose id is above after, in the order of their ids.
+func (v View) Tenants(after cell.TenantID) iter.Seq[Tenant] {
+	return v.tenants.after(string(after))
+}
+
+// TenantsOf returns the tenants of the organization whose id is above after, in the order of their ids.
+func (v View) TenantsOf(id cell.OrganizationID, after cell.TenantID) iter.Seq[Tenant] {
+	return v.tenants.by(byOrganization).under(string(id), string(after))
+}
+
+// TenantsLen returns how many tenants there are.
+func (v View) TenantsLen() int { return v.tenants.len() }
+
+// TenantsAlike returns the tenants whose ids differ from id at most in the case of letters, in the
+// order of their ids; id's own among them.
+func (v View) TenantsAlike(id cell.TenantID) iter.Seq[Tenant] {
+	return v.tenants.by(byFold).under(cell.FoldID(string(id)), "")
 }
 
 func (s *State) createTenant(c command.CreateTenant) Result {
 	t := Tenant{Policy: c.Policy(), DisplayName: c.DisplayName, Created: s.head.clock, Updated: s.head.clock, Rules: c.Rules}
 	t.Policy.Epoch = 1
+	if err := s.enroll(&t.Membership, &t.Policy, c.Plan, 0); err != nil {
+		return Result{Refused: err}
+	}
 	if old, ok := s.View().Tenant(c.Tenant); ok {
 		// The same command again: its proposer did not learn that it had been applied. That its clock reads the same is what tells it from
 		// somebody else's; one whose time was overtaken by another's is refused, which is safe.
@@ -43,19 +96,23 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		}
 		return Result{Refused: &ExistsError{KindTenant, string(c.Tenant)}}
 	}
-	if s.head.tenants >= TenantsMax {
-		return Result{Refused: &cell.LimitError{
-			Limit: limitTenants, Scope: cell.ScopeCell, Value: int64(s.head.tenants) + 1, Bound: TenantsMax,
-			Remedy: "run a second platform for further tenants",
-		}}
+	if err := s.roomForTenant(); err != nil {
+		return Result{Refused: err}
 	}
 	if err := s.fits(cell.TenantPolicy{}, t.Policy, c.Capacity); err != nil {
 		return Result{Refused: err}
 	}
 	s.putTenant(cell.TenantPolicy{}, t)
-	s.put(tableUnplaced, &unplaced{t.ID()})
-	s.head.tenants++
+	s.unplaced.put(t.ID())
 	return Result{Tenant: t}
+}
+
+func (s *State) roomForTenant() error {
+	if s.tenants.len() >= TenantsMax {
+		return full(limitTenants, s.tenants.len(), TenantsMax,
+			"run a second platform for further tenants").Refused
+	}
+	return nil
 }
 
 func (s *State) updateTenant(c command.UpdateTenant) Result {
@@ -69,7 +126,7 @@ func (s *State) updateTenant(c command.UpdateTenant) Result {
 		t.DisplayName = *c.DisplayName
 	}
 	set(&t.Rules, c.Rules)
-	if err := t.Policy.Check(); err != nil { // of what it has and what is given together
+	if err := s.enroll(&t.Membership, &t.Policy, c.Plan, c.Given()); err != nil {
 		return Result{Refused: err}
 	}
 	if err := s.fits(old.Policy, t.Policy, c.Capacity); err != nil {
@@ -102,7 +159,7 @@ func (s *State) repause(id cell.TenantID, change func(cell.Pauses) (cell.Pauses,
 		return Result{Tenant: t, Repeated: true}
 	}
 	t.Policy.Pauses, t.Updated = pauses, s.head.clock
-	s.put(tableTenants, &t)
+	s.tenants.put(t)
 	return Result{Tenant: t}
 }
 
@@ -129,10 +186,10 @@ func (s *State) fits(old, policy cell.TenantPolicy, capacity [2]cell.Rate) error
 func (s *State) putTenant(old cell.TenantPolicy, t Tenant) {
 	changed, reserved := s.reserving(old, t.Policy)
 	for _, o := range changed {
-		s.put(tableOrganizations, &o)
+		s.organizations.put(o)
 	}
 	s.head.reserved = reserved
-	s.put(tableTenants, &t)
+	s.tenants.put(t)
 }
 
 // reserving returns the organizations as they are once a tenant is promised policy in place of old, and what is then reserved in all.

@@ -1,0 +1,200 @@
+package command
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// Declare makes plans, cells, organizations and tenants what it says, all of them or none. Only the
+// outcome has to fit: tenants may trade reservations that would not fit in any order one by one.
+type Declare struct {
+	Plans         []PlanSpec
+	NewCells      []CreateCell
+	Cells         []UpdateCell
+	Organizations []MemberSpec
+	Tenants       []MemberSpec
+	// Homes place new tenants. One that is refused leaves its tenant to be placed later.
+	Homes       []Assign
+	DeletePlans []cell.PlanID
+	DeleteCells []cell.ID
+	Capacity    [2]cell.Rate // as in CreateTenant
+	// PolicyDigest identifies the policy file of control that is hereby applied; empty for none.
+	PolicyDigest string
+	Time         cell.Instant
+}
+
+// PlanSpec is all that an operator says of a plan.
+type PlanSpec struct {
+	ID          cell.PlanID
+	DisplayName string
+	// Default gives the plan to tenants that first use creates. It takes the mark from any other.
+	Default bool
+	// Policy holds the settings, and the organization that such tenants join.
+	Policy cell.TenantPolicy
+}
+
+// MemberSpec is all that an operator says of a tenant or an organization.
+type MemberSpec struct {
+	ID          string
+	DisplayName string
+	Plan        cell.PlanID
+	Overrides   cell.Settings
+	// Policy holds the values of the overrides, and a tenant's organization.
+	Policy cell.TenantPolicy
+	Rules  placement.Rules
+}
+
+// Type implements [Command].
+func (Declare) Type() Type { return TypeDeclare }
+
+// At implements [Command].
+func (c Declare) At() cell.Instant { return c.Time }
+
+func (c *Declare) fields(w *codec.Wire) {
+	parts(w, 1, &c.Plans, (*PlanSpec).Fields)
+	parts(w, 2, &c.NewCells, (*CreateCell).fields)
+	parts(w, 3, &c.Cells, (*UpdateCell).fields)
+	parts(w, 4, &c.Organizations, (*MemberSpec).fields)
+	parts(w, 5, &c.Tenants, (*MemberSpec).fields)
+	parts(w, 6, &c.Homes, (*Assign).fields)
+	codec.List(w, 7, &c.DeletePlans, codec.Text)
+	codec.List(w, 8, &c.DeleteCells, codec.Text)
+	codec.Pair(w, 9, &c.Capacity, codec.Number)
+	codec.Text(w, 11, &c.PolicyDigest)
+	codec.Number(w, 12, &c.Time)
+}
+
+func parts[T any](w *codec.Wire, num int, list *[]T, fields func(*T, *codec.Wire)) {
+	codec.List(w, num, list, func(w *codec.Wire, num int, v *T) {
+		w.Part(num, func() { fields(v, w) })
+	})
+}
+
+// Fields describes the plan in the log and in snapshots.
+func (p *PlanSpec) Fields(w *codec.Wire) {
+	codec.Text(w, 1, &p.ID)
+	codec.Text(w, 2, &p.DisplayName)
+	codec.Flag(w, 3, &p.Default)
+	codec.Policy(w, 4, &p.Policy)
+}
+
+func (m *MemberSpec) fields(w *codec.Wire) {
+	codec.Text(w, 1, &m.ID)
+	codec.Text(w, 2, &m.DisplayName)
+	codec.Text(w, 3, &m.Plan)
+	codec.Number(w, 4, &m.Overrides)
+	codec.Policy(w, 5, &m.Policy)
+	rulesField(w, 6, &m.Rules)
+}
+
+// Bytes returns how much of an entry m takes.
+func (m *MemberSpec) Bytes() int { return len(codec.Append(nil, m.fields)) }
+
+// Check returns a *[cell.FieldError] for what is out of bounds whatever the state.
+func (p PlanSpec) Check() error {
+	return first(
+		cell.CheckID("id", string(p.ID)), checkText("display_name", p.DisplayName),
+		checkParent(&p.Policy.Organization), p.Policy.Check(),
+	)
+}
+
+// Check returns a *[cell.FieldError] for what is out of bounds whatever the state.
+func (m MemberSpec) Check() error {
+	return first(
+		cell.CheckTenantID("id", m.ID), checkText("display_name", m.DisplayName), checkPlan(m.Plan),
+		checkParent(&m.Policy.Organization), m.Policy.Check(), m.Rules.Check("placement"),
+	)
+}
+
+func (c Declare) check() error {
+	return first(
+		each(c.Plans, PlanSpec.Check), each(c.NewCells, CreateCell.check),
+		each(c.Cells, UpdateCell.check), each(c.Organizations, MemberSpec.Check),
+		each(c.Tenants, MemberSpec.Check), each(c.Homes, Assign.check),
+		each(c.DeletePlans, checkPlan), checkTime(c.Time),
+	)
+}
+
+func each[T any](list []T, check func(T) error) error {
+	for _, v := range list {
+		if err := check(v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (Declare) level() (int, string) { return cell.Level4, "a plan or a manifest" }
+
+func (c Declare) audit() (string, []string) {
+	said := []string{count("organizations", len(c.Organizations)), count("tenants", len(c.Tenants))}
+	if n := len(c.Tenants); n > 0 {
+		said = append(said, word("first", name(c.Tenants[0].ID)))
+		said = append(said, word("last", name(c.Tenants[n-1].ID)))
+	}
+	return "", said
+}
+
+// membersAuditedMax bounds the tenants and organizations of a command that get a record each. More
+// get one together, or a large manifest would push everything else out of the audit.
+const membersAuditedMax = 100
+
+// Record is what the audit says of one change.
+type Record struct{ Action, Subject, Detail string }
+
+// Records returns what the audit says of c: one record, or one for each object that it declares.
+func Records(c Command) []Record {
+	whole := []Record{{c.Type().String(), Subject(c), Detail(c)}}
+	d, ok := c.(Declare)
+	if !ok {
+		return whole
+	}
+	var all []Record
+	for _, p := range d.Plans {
+		all = append(all, Record{"set-plan", string(p.ID), shortened(sentence(
+			yes("default", p.Default), word("organization", name(p.Policy.Organization)),
+			settings(p.Policy.Custom(), p.Policy), quoted("display_name", p.DisplayName),
+		))})
+	}
+	for _, c := range d.NewCells {
+		all = append(all, Records(c)...)
+	}
+	for _, c := range d.Cells {
+		all = append(all, Records(c)...)
+	}
+	for _, id := range d.DeletePlans {
+		all = append(all, Record{Action: "delete-plan", Subject: string(id)})
+	}
+	for _, id := range d.DeleteCells {
+		all = append(all, Records(DeleteCell{Cell: id})...)
+	}
+	if len(d.Organizations)+len(d.Tenants) > membersAuditedMax {
+		return append(all, whole...)
+	}
+	for _, m := range d.Organizations {
+		all = append(all, m.record("set-organization"))
+	}
+	for _, m := range d.Tenants {
+		all = append(all, m.record("set-tenant"))
+	}
+	return all
+}
+
+func (m MemberSpec) record(action string) Record {
+	return Record{action, m.ID, shortened(sentence(
+		word("plan", string(m.Plan)), word("organization", name(m.Policy.Organization)),
+		settings(m.Overrides, m.Policy), quoted("display_name", m.DisplayName),
+		rulesDetail(m.Rules),
+	))}
+}
+
+func settings(given cell.Settings, p cell.TenantPolicy) string {
+	var said []string
+	for s := range given.Each() {
+		said = append(said, fmt.Sprintf("%v=%s", s, name(s.Format(&p))))
+	}
+	return sentence(said...)
+}

@@ -1,0 +1,42 @@
+package command
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func declareCorpus() map[string]Command {
+	p := cell.TenantPolicy{Organization: "o", Weight: 2000, Quotas: "jobs=1,per=day"}
+	p.Terms.Set(cell.TermRetention, 3600)
+	own := p.Custom().With(cell.SettingLimit)
+	change := PlanChange{ID: new(cell.PlanID("p")), Inherit: own}
+	return map[string]Command{
+		"update-tenant-plan": UpdateTenant{Tenant: "a", Plan: change, Time: 1},
+		"apply": Declare{
+			Plans:         []PlanSpec{{ID: "p", DisplayName: "P", Default: true, Policy: p}},
+			Cells:         []UpdateCell{{Cell: "c", Hand: new(0), Time: 1}},
+			Organizations: []MemberSpec{{ID: "o", Plan: "p"}},
+			Tenants:       []MemberSpec{{ID: "a", Plan: "p", Overrides: own, Policy: p}},
+			Homes:         []Assign{{Tenant: "a", Cell: "c", Time: 1}},
+			DeletePlans:   []cell.PlanID{"q"}, DeleteCells: []cell.ID{"d"}, Time: 1,
+		},
+	}
+}
+
+// These words are part of the audit's chain, so every release has to write the same.
+func TestDeclareRecords(t *testing.T) {
+	const want = `[{set-plan p default=true organization=o weight=2 quotas="jobs=1,per=day" ` +
+		`retention=1h display_name="P"} {update-cell c hand=0} {delete-plan q } {delete-cell d } ` +
+		`{set-organization o plan=p} {set-tenant a plan=p organization=o weight=2 limit=none ` +
+		`quotas="jobs=1,per=day" retention=1h}]`
+	if got := fmt.Sprint(Records(declareCorpus()["apply"])); got != want {
+		t.Error(got)
+	}
+	for name, c := range declareCorpus() {
+		if level, _ := Level(c); level != cell.Level4 {
+			t.Errorf("%s needs level %d", name, level)
+		}
+	}
+}

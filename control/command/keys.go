@@ -1,0 +1,181 @@
+package command
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+)
+
+// KeyID names an API key. It is made where a key is created and is no secret.
+type KeyID string
+
+// CreateKey makes an API key live. The secret itself never enters the log.
+type CreateKey struct {
+	Key         KeyID
+	Tenant      cell.TenantID     // empty for the platform
+	Permissions []cell.Permission // at least one, rising
+	Description string
+	Operations  []cell.Operation  // what a work key may lease; all when empty
+	Hash        [sha256.Size]byte // of the secret
+	Time        cell.Instant
+	Expires     cell.Instant // 0 for never
+	// Organization is whose tenants a key without one acts for; empty for any tenant. Level3.
+	Organization cell.OrganizationID
+}
+
+// Type implements [Command].
+func (CreateKey) Type() Type { return TypeCreateKey }
+
+// At implements [Command].
+func (c CreateKey) At() cell.Instant { return c.Time }
+
+func (c *CreateKey) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Key)
+	codec.Text(w, 2, &c.Tenant)
+	codec.List(w, 3, &c.Permissions, codec.Number)
+	codec.Text(w, 4, &c.Description)
+	codec.List(w, 5, &c.Operations, codec.Text)
+	codec.Hash(w, 6, &c.Hash)
+	codec.Number(w, 7, &c.Time)
+	codec.Number(w, 8, &c.Expires)
+	codec.Text(w, 9, &c.Organization)
+}
+
+func (c CreateKey) check() error {
+	var tenant error
+	if c.Tenant != "" {
+		tenant = cell.CheckTenantID("tenant", string(c.Tenant))
+	}
+	if c.Tenant != "" && c.Organization != "" {
+		tenant = &cell.FieldError{
+			Field: "organization", Problem: "is set beside a tenant",
+			Remedy: "leave one of them out: a key is of a tenant, of an organization or of the platform",
+		}
+	}
+	return first(
+		cell.CheckID("id", string(c.Key)),
+		tenant,
+		checkParent(&c.Organization),
+		checkPermissions(c, c.Permissions),
+		checkText("description", c.Description),
+		checkOperations(c.Permissions, c.Operations),
+		checkTime(c.Time),
+		checkExpiry(c.Time, c.Expires),
+	)
+}
+
+func (c CreateKey) level() (int, string) {
+	if c.Organization != "" {
+		return cell.Level3, "organization"
+	}
+	submits := slices.Contains(c.Permissions, cell.PermissionSubmit)
+	if c.Tenant == "" && (submits || slices.Contains(c.Permissions, cell.PermissionRead)) {
+		return cell.Level3, "scopes"
+	}
+	return 0, ""
+}
+
+func (c CreateKey) audit() (string, []string) {
+	var scopes, operations []string
+	for _, p := range c.Permissions {
+		scopes = append(scopes, p.String())
+	}
+	for _, op := range c.Operations {
+		operations = append(operations, string(op))
+	}
+	return string(c.Key), []string{
+		word("tenant", name(c.Tenant)), word("scopes", strings.Join(scopes, ",")),
+		quoted("description", c.Description), instant("expires", c.Expires),
+		word("operations", strings.Join(operations, ",")),
+		word("organization", name(c.Organization)),
+	}
+}
+
+// RevokeKey ends an API key.
+type RevokeKey struct {
+	Key  KeyID
+	Time cell.Instant
+}
+
+// Type implements [Command].
+func (RevokeKey) Type() Type { return TypeRevokeKey }
+
+// At implements [Command].
+func (c RevokeKey) At() cell.Instant { return c.Time }
+
+func (c *RevokeKey) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Key)
+	codec.Number(w, 2, &c.Time)
+}
+
+func (c RevokeKey) check() error {
+	return first(cell.CheckID("id", string(c.Key)), checkTime(c.Time))
+}
+
+func (c RevokeKey) audit() (string, []string) { return string(c.Key), nil }
+
+func checkPermissions(c CreateKey, ps []cell.Permission) error {
+	const field = "scopes"
+	if len(ps) == 0 {
+		return &cell.FieldError{Field: field, Problem: "is empty", Remedy: "give at least one of submit, read, work, operate, admin"}
+	}
+	for i, p := range ps {
+		switch {
+		case !slices.Contains(cell.Permissions(), p):
+			return &cell.FieldError{
+				Field: field, Problem: fmt.Sprintf("holds %s, which is none", p), Remedy: "use some of submit, read, work, operate, admin",
+			}
+		case i > 0 && p == ps[i-1]:
+			return &cell.FieldError{Field: field, Problem: fmt.Sprintf("holds %s twice", p), Remedy: "give each scope once"}
+		case i > 0 && p < ps[i-1]:
+			return &cell.FieldError{Field: field, Problem: "is not in order", Remedy: "sort the scopes by number"}
+		case p.OfPlatformOnly() && c.Tenant != "":
+			return &cell.FieldError{
+				Field: field, Problem: fmt.Sprintf("holds %s, which no tenant's key may have", p),
+				Remedy: "leave the tenant empty to make a key of the platform, or leave the scope out",
+			}
+		case c.Organization != "" && p != cell.PermissionSubmit && p != cell.PermissionRead:
+			return &cell.FieldError{
+				Field: field, Problem: fmt.Sprintf("holds %s, which no organization's key may have", p),
+				Remedy: "use submit and read, or leave the organization out to make a key of the platform",
+			}
+		}
+	}
+	return nil
+}
+
+func checkOperations(ps []cell.Permission, ops []cell.Operation) error {
+	const field = "operations"
+	switch {
+	case len(ops) == 0:
+		return nil
+	case !slices.Contains(ps, cell.PermissionWork):
+		return &cell.FieldError{Field: field, Problem: "is set on a key without the scope work", Remedy: "add the scope, or leave operations out"}
+	case len(ops) > OperationsMax:
+		return &cell.FieldError{
+			Field: field, Problem: fmt.Sprintf("has %d entries, of at most %d", len(ops), OperationsMax),
+			Remedy: "split them over several keys, or leave operations out to allow all",
+		}
+	}
+	for i, op := range ops {
+		name := fmt.Sprintf("%s[%d]", field, i)
+		if err := cell.CheckID(name, string(op)); err != nil {
+			return err
+		}
+		if slices.Contains(ops[:i], op) {
+			return &cell.FieldError{Field: name, Problem: fmt.Sprintf("repeats %s", op), Remedy: "give each operation once"}
+		}
+	}
+	return nil
+}
+
+func checkExpiry(now, expires cell.Instant) error {
+	if expires == 0 || expires > now {
+		return nil
+	}
+	return &cell.FieldError{Field: "lifetime", Problem: "ends before the key begins", Remedy: "give a lifetime above 0, or none for ever"}
+}

@@ -1,0 +1,21 @@
+package command
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// The last release refuses a log entry that names an objective's term, even to take it away.
+func TestObjectivesNeedLevel4(t *testing.T) {
+	create := CreateTenant{Tenant: "an id that needs level 3"}
+	create.Terms.Set(cell.TermBatchObjectivePPM, 1)
+	remove := UpdateTenant{Terms: cell.TermChanges{cell.TermBatchObjectivePPM - 1: new(int64)}}
+	for name, level := range map[string]func() (int, string){
+		"set": create.level, "remove": remove.level,
+	} {
+		if got, field := level(); got != cell.Level4 {
+			t.Errorf("%s needs level %d, for %s", name, got, field)
+		}
+	}
+}

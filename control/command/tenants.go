@@ -1,0 +1,264 @@
+package command
+
+import (
+	"cmp"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// CreateTenant opens a tenant.
+type CreateTenant struct {
+	Tenant      cell.TenantID
+	DisplayName string
+	Weight      cell.Weight
+	// 0 leaves a bound to the cell.
+	BacklogJobsMax  int64
+	BacklogBytesMax int64
+	Time            cell.Instant
+
+	// What it is promised beside its weight; see [cell.TenantPolicy].
+	Organization cell.OrganizationID // empty for none
+	Reservation  [2]cell.Rate
+	Limit        cell.Rate
+	Credit       cell.Credit
+	RunningMax   int64
+	Starts       cell.StartRate
+	// Capacity is what the reservations of a class may come to with it, by Class.Index; 0 for whatever they do. It is the proposer's to know,
+	// and Apply's to check.
+	Capacity [2]cell.Rate
+	// Rules say where it may be placed.
+	Rules placement.Rules
+	Terms cell.Terms
+
+	Quotas cell.Quotas
+	Plan   PlanChange
+}
+
+// Type implements [Command].
+func (CreateTenant) Type() Type { return TypeCreateTenant }
+
+// At implements [Command].
+func (c CreateTenant) At() cell.Instant { return c.Time }
+
+// Policy returns what the tenant is promised, without an epoch.
+func (c CreateTenant) Policy() cell.TenantPolicy {
+	return cell.TenantPolicy{
+		Tenant: c.Tenant, Organization: c.Organization, Weight: c.Weight, Reservation: c.Reservation, Limit: c.Limit, Credit: c.Credit,
+		RunningMax: c.RunningMax, Starts: c.Starts, BacklogJobsMax: c.BacklogJobsMax, BacklogBytesMax: c.BacklogBytesMax,
+		Terms: c.Terms, Quotas: c.Quotas,
+	}
+}
+
+func (c *CreateTenant) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Tenant)
+	codec.Text(w, 2, &c.DisplayName)
+	codec.Number(w, 3, &c.Weight)
+	codec.Number(w, 4, &c.BacklogJobsMax)
+	codec.Number(w, 5, &c.BacklogBytesMax)
+	codec.Number(w, 6, &c.Time)
+	codec.Text(w, 7, &c.Organization)
+	codec.Pair(w, 8, &c.Reservation, codec.Number)
+	codec.Number(w, 10, &c.Limit)
+	codec.Credit(w, 11, &c.Credit)
+	codec.Number(w, 14, &c.RunningMax)
+	codec.Starts(w, 15, &c.Starts)
+	codec.Pair(w, 17, &c.Capacity, codec.Number)
+	rulesField(w, 19, &c.Rules)
+	codec.Terms(w, 20, &c.Terms)
+	codec.Text(w, 21, &c.Quotas)
+	planField(w, 22, &c.Plan)
+}
+
+func (c CreateTenant) check() error {
+	return first(
+		cell.CheckTenantID("id", string(c.Tenant)),
+		checkText("display_name", c.DisplayName),
+		checkParent(&c.Organization),
+		c.Policy().Check(),
+		c.Rules.Check("placement"),
+		given(c.Plan.ID, checkPlan),
+		checkTime(c.Time),
+	)
+}
+
+func (c CreateTenant) level() (int, string) {
+	if c.Plan != (PlanChange{}) {
+		return cell.Level4, "plan"
+	}
+	if c.Quotas != "" {
+		return cell.Level4, "quotas"
+	}
+	if level, _ := c.Terms.Level(); level <= cell.Level3 && !cell.PlainID(string(c.Tenant)) {
+		return cell.Level3, "id"
+	}
+	return termsLevel(c.Terms)
+}
+
+func (c CreateTenant) audit() (string, []string) {
+	said := []string{
+		c.Plan.audit(),
+		word("organization", name(c.Organization)), weight(&c.Weight),
+		amount("reservation_interactive", c.Reservation[0]),
+		amount("reservation_batch", c.Reservation[1]), amount("limit", c.Limit),
+		amount("credit.max", c.Credit.Max), amount("credit.refill", c.Credit.Refill),
+		amount("credit.extra", c.Credit.Extra), count("running_max", c.RunningMax),
+		count("starts.jobs", c.Starts.Jobs), duration("starts.per", c.Starts.Per),
+		count("backlog_jobs_max", c.BacklogJobsMax), count("backlog_bytes_max", c.BacklogBytesMax),
+	}
+	for _, info := range cell.AllTerms() {
+		said = append(said, count(info.Name, c.Terms.Of(info.Term)))
+	}
+	said = append(said, quoted("quotas", string(c.Quotas)))
+	said = append(said, quoted("display_name", c.DisplayName), rulesDetail(c.Rules))
+	return string(c.Tenant), said
+}
+
+// UpdateTenant changes what is not nil.
+type UpdateTenant struct {
+	Tenant          cell.TenantID
+	DisplayName     *string
+	Weight          *cell.Weight
+	BacklogJobsMax  *int64
+	BacklogBytesMax *int64
+	Time            cell.Instant
+
+	Organization *cell.OrganizationID // of empty: none any more
+	Reservation  [2]*cell.Rate
+	Limit        *cell.Rate
+	Credit       *cell.Credit
+	RunningMax   *int64
+	Starts       *cell.StartRate
+	Capacity     [2]cell.Rate // as in CreateTenant; changes nothing by itself
+
+	Rules *placement.Rules // replaces all of them
+	Terms cell.TermChanges
+
+	Quotas *cell.Quotas // replaces all of them
+	Plan   PlanChange
+}
+
+// Type implements [Command].
+func (UpdateTenant) Type() Type { return TypeUpdateTenant }
+
+// At implements [Command].
+func (c UpdateTenant) At() cell.Instant { return c.Time }
+
+// Onto returns p with what c changes of it.
+func (c UpdateTenant) Onto(p cell.TenantPolicy) cell.TenantPolicy {
+	set(&p.Weight, c.Weight)
+	set(&p.BacklogJobsMax, c.BacklogJobsMax)
+	set(&p.BacklogBytesMax, c.BacklogBytesMax)
+	set(&p.Organization, c.Organization)
+	for i, r := range c.Reservation {
+		set(&p.Reservation[i], r)
+	}
+	set(&p.Limit, c.Limit)
+	set(&p.Credit, c.Credit)
+	set(&p.RunningMax, c.RunningMax)
+	set(&p.Starts, c.Starts)
+	p.Terms = c.Terms.Onto(p.Terms)
+	set(&p.Quotas, c.Quotas)
+	return p
+}
+
+func (c *UpdateTenant) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Tenant)
+	codec.Optional(w, 2, &c.DisplayName, codec.Text)
+	codec.Optional(w, 3, &c.Weight, codec.Number)
+	codec.Optional(w, 4, &c.BacklogJobsMax, codec.Number)
+	codec.Optional(w, 5, &c.BacklogBytesMax, codec.Number)
+	codec.Number(w, 6, &c.Time)
+	codec.Optional(w, 7, &c.Organization, codec.Text)
+	codec.Optional(w, 8, &c.Reservation[0], codec.Number)
+	codec.Optional(w, 9, &c.Reservation[1], codec.Number)
+	codec.Optional(w, 10, &c.Limit, codec.Number)
+	codec.Optional(w, 11, &c.Credit, codec.Credit)
+	codec.Optional(w, 14, &c.RunningMax, codec.Number)
+	codec.Optional(w, 15, &c.Starts, codec.Starts)
+	codec.Pair(w, 17, &c.Capacity, codec.Number)
+	codec.Optional(w, 19, &c.Rules, rulesField)
+	codec.Sparse(w, 20, c.Terms[:], 1, func(w *codec.Wire, num int, n **int64) {
+		*n = cmp.Or(*n, new(int64)) // a term that is named without a value is set to 0
+		codec.Number(w, num, *n)
+	})
+	codec.Optional(w, 21, &c.Quotas, codec.Text)
+	planField(w, 22, &c.Plan)
+}
+
+func (c UpdateTenant) check() error {
+	if c == (UpdateTenant{Tenant: c.Tenant, Time: c.Time, Capacity: c.Capacity}) {
+		return first(cell.CheckTenantID("id", string(c.Tenant)), errNoChange("organization, reservation_interactive, reservation_batch, limit, credit, "+
+			"running_max, starts, backlog_jobs_max, backlog_bytes_max, terms and placement"))
+	}
+	return first(
+		cell.CheckTenantID("id", string(c.Tenant)),
+		given(c.DisplayName, func(s string) error { return checkText("display_name", s) }),
+		checkParent(c.Organization),
+		c.Onto(cell.TenantPolicy{}).Check(), // what is left out is checked where it is known
+		given(c.Rules, func(r placement.Rules) error { return r.Check("placement") }),
+		given(c.Plan.ID, checkPlan),
+		checkTime(c.Time),
+	)
+}
+
+func (c UpdateTenant) level() (int, string) {
+	if c.Plan != (PlanChange{}) {
+		return cell.Level4, "plan"
+	}
+	if c.Quotas != nil {
+		return cell.Level4, "quotas"
+	}
+	// Taking a term away writes its number into the log as well.
+	var named cell.Terms
+	for i, n := range c.Terms {
+		if n != nil {
+			named[i] = 1
+		}
+	}
+	return termsLevel(named)
+}
+
+func (c UpdateTenant) audit() (string, []string) {
+	said := []string{
+		c.Plan.audit(),
+		ifSet("organization", c.Organization, name[cell.OrganizationID]), weight(c.Weight),
+		ifSet("reservation_interactive", c.Reservation[0], units),
+		ifSet("reservation_batch", c.Reservation[1], units), ifSet("limit", c.Limit, units),
+		ifSet("credit", c.Credit, func(c cell.Credit) string {
+			return units(c.Max) + "," + units(c.Refill) + "," + units(c.Extra)
+		}),
+		ifSet("running_max", c.RunningMax, digits),
+		ifSet("starts", c.Starts, func(s cell.StartRate) string {
+			return digits(s.Jobs) + "/" + s.Per.String()
+		}),
+		ifSet("backlog_jobs_max", c.BacklogJobsMax, digits),
+		ifSet("backlog_bytes_max", c.BacklogBytesMax, digits),
+		ifSet("display_name", c.DisplayName, quote),
+	}
+	for _, info := range cell.AllTerms() {
+		said = append(said, ifSet(info.Name, c.Terms[info.Term-1], digits))
+	}
+	said = append(said, ifSet("quotas", (*string)(c.Quotas), quote))
+	if c.Rules != nil {
+		said = append(said, "placement=set", rulesDetail(*c.Rules))
+	}
+	return string(c.Tenant), said
+}
+
+// set makes to what from points to, if that is anything.
+func set[T any](to, from *T) {
+	if from != nil {
+		*to = *from
+	}
+}
+
+func rulesField(w *codec.Wire, num int, r *placement.Rules) {
+	w.Part(num, func() { codec.Rules(w, 1, r) })
+}
+
+func termsLevel(ts cell.Terms) (int, string) {
+	level, by := ts.Level()
+	return level, "terms." + by.Name
+}

@@ -1,0 +1,269 @@
+// Package contract writes a tenant's contract: what it is promised, what it got, what it shares and
+// what that costs, as numbers and as sentences that address the tenant.
+//
+// It is a function of its [Facts], so the console and the command line say the same. Another
+// tenant's name appears only when the reader is an operator.
+package contract
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/costing"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cell/hours"
+	"github.com/fairlead/fairlead/control/state"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Facts are what a contract is written from.
+type Facts struct {
+	Now          cell.Instant
+	Tenant       state.Tenant
+	Organization cell.OrganizationPolicy // zero for none
+	Cell         state.Cell              // zero while it has none
+	Setup        *pb.CellSetup           // nil when the cell does not answer
+	MovesTo      cell.ID
+	Neighbours   Neighbours
+	Hours        []hours.Hour // at least the present one
+	Notes        []string
+	Price        costing.Money // 0 for none
+	Operator     bool          // the reader may see other tenants' names
+}
+
+// Write returns the contract.
+func Write(f *Facts) *pb.GetContractResponse {
+	present := &f.Hours[len(f.Hours)-1]
+	c := &pb.GetContractResponse{
+		Tenant: string(f.Tenant.ID()), StartTime: stamp(f.Hours[0].Start), EndTime: stamp(f.Now),
+		Now: present.Outcome().String(), Mark: mark(present), Hours: f.count((*hours.Hour).Outcome),
+		Promises: f.promises(), Missed: f.missed(), Days: f.days(), Cost: f.cost(),
+		Isolation: f.isolation(), NotEnforced: f.notEnforced(), Notes: f.Notes,
+	}
+	c.Headline, c.Lead = headline(c.Hours), f.lead(c.Hours)
+	if c.Hours.Unknown > 0 {
+		c.Notes = append(c.Notes, fmt.Sprintf("An hour is unknown when more than %s of it have no "+
+			"records: the cell was down, or its leader's disk does not reach back that far. Nothing is "+
+			"estimated for that time, neither waits nor cost.", display.Duration(hours.GapMax)))
+	}
+	return c
+}
+
+func stamp(at cell.Instant) *timestamppb.Timestamp { return timestamppb.New(at.Time()) }
+
+func (f *Facts) count(outcome func(*hours.Hour) hours.Outcome) *pb.ContractHours {
+	sum := &pb.ContractHours{}
+	for i := range f.Hours {
+		add(sum, outcome(&f.Hours[i]))
+	}
+	return sum
+}
+
+func add(sum *pb.ContractHours, o hours.Outcome) {
+	switch o {
+	case hours.Idle:
+		sum.Kept, sum.Idle = sum.Kept+1, sum.Idle+1
+	case hours.Kept:
+		sum.Kept++
+	case hours.Unknown:
+		sum.Unknown++
+	case hours.Missed:
+		sum.Missed++
+	}
+}
+
+func mark(present *hours.Hour) string {
+	if i := slices.Index(present.Outcomes[:], hours.Missed); i >= 0 {
+		l := &present.Lanes[i]
+		return fmt.Sprintf("This hour is missed so far: %s of %s late",
+			display.Number(l.AllLate()), jobs(l.Jobs(), cell.Classes()[i]))
+	}
+	return [...]string{
+		hours.Idle: "No job has started in this hour yet", hours.Kept: "This hour is kept so far",
+		hours.Unknown: "This hour is not fully recorded",
+	}[present.Outcome()]
+}
+
+func jobs(n int64, c cell.Class) string {
+	return display.Count(n, c.String()+" job", c.String()+" jobs")
+}
+
+func headline(h *pb.ContractHours) string {
+	const got = "You got what you were promised in "
+	switch known := h.Kept + h.Missed; {
+	case known == 0:
+		return "It is unknown whether you got what you were promised."
+	case h.Unknown > 0:
+		return fmt.Sprintf(got+"%d of %s; %s unknown.", h.Kept,
+			display.Count(known, "recorded hour", "recorded hours"),
+			display.Count(h.Unknown, "more is", "more are"))
+	case known > 1:
+		return fmt.Sprintf(got+"%d of the last %d hours.", h.Kept, known)
+	case h.Kept == 1:
+		return got + "your first hour so far."
+	}
+	return "You did not get what you were promised in your first hour so far."
+}
+
+// Whose doing a missed hour was.
+const ours, yours, unknown = "Ours", "Yours", "Unknown"
+
+func whose(c cause.Cause) string {
+	switch {
+	case c == cause.Unknown:
+		return unknown
+	case c.Own():
+		return yours
+	}
+	return ours
+}
+
+// settled returns an hour's late and all jobs for sums over hours. A job is overdue in every hour
+// that it waits through, and must count once.
+func (f *Facts) settled(n, class int) (late, all int64) {
+	l := &f.Hours[n].Lanes[class]
+	if n == len(f.Hours)-1 {
+		return l.AllLate(), l.Jobs()
+	}
+	return l.Late, l.Late + l.OnTime
+}
+
+func (f *Facts) lead(sum *pb.ContractHours) string {
+	var said []string
+	for i, class := range cell.Classes() {
+		var onTime, total int64
+		for n := range f.Hours {
+			late, all := f.settled(n, i)
+			onTime, total = onTime+all-late, total+all
+		}
+		if total > 0 { // rounded down, so that 100 % means all
+			said = append(said, fmt.Sprintf("%s of %s started in time, which is %s %%.",
+				display.Number(onTime), jobs(total, class), number(float64(onTime*1000/total)/10)))
+		}
+	}
+	if said == nil {
+		return "No job of yours is on record in this time."
+	}
+	if sum.Idle > 0 {
+		said = append(said, fmt.Sprintf("You had no jobs in %d of the kept hours.", sum.Idle))
+	}
+	return strings.Join(append(said, f.blame()...), " ")
+}
+
+// blame says whose doing the missed hours were. An hour is ours if that of either class is.
+func (f *Facts) blame() (said []string) {
+	count := map[string]int{}
+	for _, h := range f.Hours {
+		who := ""
+		for i, l := range h.Lanes {
+			if h.Outcomes[i] == hours.Missed && (who == "" || whose(l.Cause) == ours) {
+				who = whose(l.Cause)
+			}
+		}
+		count[who]++
+	}
+	words := [][2]string{{ours, "our doing"}, {yours, "yours"}, {unknown, "of unknown cause"}}
+	for _, w := range words {
+		if n := count[w[0]]; n > 0 {
+			said = append(said, display.Count(n, "missed hour was ", "missed hours were ")+w[1]+".")
+		}
+	}
+	return said
+}
+
+func (f *Facts) missed() (list []*pb.MissedHour) {
+	for _, h := range slices.Backward(f.Hours) {
+		for i, l := range h.Lanes {
+			if h.Outcomes[i] != hours.Missed {
+				continue
+			}
+			if !f.Operator {
+				l.Neighbour = ""
+			}
+			list = append(list, &pb.MissedHour{
+				StartTime: stamp(h.Start), Class: pb.Class(cell.Classes()[i]), Late: l.AllLate(),
+				Jobs: l.Jobs(), Cause: l.Cause.String(), Whose: whose(l.Cause), Text: because(l.Verdict),
+				Neighbour: string(l.Neighbour), LongestWait: durationpb.New(l.Longest),
+			})
+		}
+	}
+	return list
+}
+
+func because(v cause.Verdict) string {
+	if v.Neighbour != "" {
+		return "Jobs of " + string(v.Neighbour) + " held the slots that you share."
+	}
+	return [cause.Count]string{
+		cause.Unknown:       "No cause is on record.",
+		cause.OwnVolume:     "You submitted far more than your share could start in time.",
+		cause.OwnLimit:      "A limit, a concurrency key or a pause of yours held the jobs back.",
+		cause.Neighbour:     "Another customer's jobs held the slots that you share.",
+		cause.TooFewWorkers: "There were too few workers for everybody's jobs.",
+		cause.NoWorker:      "No worker offered the jobs' operation.",
+		cause.Fault:         "Workers died or stopped asking for jobs.",
+		cause.Move:          "Your jobs were being moved to another cell.",
+
+		cause.UnknownOperation: "The jobs named an operation that no worker knows.",
+	}[v.Cause]
+}
+
+func (f *Facts) days() (days []*pb.ContractDay) {
+	const length = cell.Instant(24 * time.Hour)
+	for n, h := range f.Hours {
+		if n == 0 || h.Start%length == 0 {
+			start := stamp(h.Start - h.Start%length)
+			days = append(days, &pb.ContractDay{StartTime: start, Hours: &pb.ContractHours{}})
+		}
+		d := days[len(days)-1]
+		add(d.Hours, h.Outcome())
+		for class := range h.Lanes {
+			late, all := f.settled(n, class)
+			d.Late, d.Jobs = d.Late+late, d.Jobs+all
+		}
+	}
+	return days
+}
+
+func (f *Facts) cost() *pb.SlotCost {
+	var reserved, beyond costing.SlotTime
+	for _, h := range f.Hours {
+		for _, l := range h.Lanes {
+			if f.Setup.GetCostUnit() != "" {
+				l.Reserved = 0
+			}
+			reserved, beyond = reserved+l.Reserved, beyond+max(0, l.Used-l.Reserved)
+		}
+	}
+	return Cost(reserved, beyond, f.Price, f.Setup.GetCostUnit())
+}
+
+// Cost prices slot time in a cell that counts cost in unit; that is empty for slot time.
+func Cost(reserved, beyond costing.SlotTime, price costing.Money, unit string) *pb.SlotCost {
+	text := "What is reserved counts, used or not, and what is used beyond it"
+	if unit != "" {
+		text = "A reservation of " + unit + " has no price, so only the slots that are used count"
+	}
+	if price == 0 {
+		text += ". No price is set."
+	} else {
+		text += ", at " + cell.FormatUnits(int64(price)) + " for a slot and hour."
+	}
+	return &pb.SlotCost{
+		Text: text, SlotHourMicros: int64(price),
+		ReservedSlotHours: reserved.Hours(), ReservedMicros: int64(reserved.At(price)),
+		BeyondSlotHours: beyond.Hours(), BeyondMicros: int64(beyond.At(price)),
+		TotalMicros: int64(min(reserved.At(price), math.MaxInt64-beyond.At(price)) + beyond.At(price)),
+	}
+}
+
+func number(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }

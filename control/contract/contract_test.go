@@ -1,0 +1,102 @@
+package contract_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/costing"
+	"github.com/fairlead/fairlead/cell/hours"
+	"github.com/fairlead/fairlead/control/contract"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// month has 6 batch slots reserved, and 10 jobs on time in each hour.
+func month() *contract.Facts {
+	f := &contract.Facts{Price: 40_000, Cell: state.Cell{ID: "cell-a"}}
+	f.Tenant.Policy = cell.TenantPolicy{Tenant: "acme", Reservation: [2]cell.Rate{0, 6e6}}
+	f.Setup = &pb.CellSetup{Classes: []*pb.ClassSetup{{Slots: 9}, {Slots: 6}}}
+	for n := range 720 {
+		f.Now = cell.Instant(time.Duration(480_000+n) * time.Hour)
+		f.Hours = append(f.Hours, hours.Hour{
+			Start: f.Now, Outcomes: [2]hours.Outcome{1: hours.Kept},
+			Lanes: [2]hours.Lane{1: {Waits: hours.Waits{OnTime: 10}, Reserved: 6 * costing.SlotHour}},
+		})
+	}
+	return f
+}
+
+func miss(h *hours.Hour, w hours.Waits, v cause.Verdict) {
+	h.Outcomes[1], h.Lanes[1].Waits, h.Lanes[1].Verdict = hours.Missed, w, v
+}
+
+func TestAMonth(t *testing.T) {
+	f := month()
+	miss(&f.Hours[5], hours.Waits{Overdue: 20, Short: true}, cause.Verdict{Cause: cause.Fault})
+	miss(&f.Hours[6], hours.Waits{Late: 20, Short: true}, cause.Verdict{Cause: cause.Fault})
+	miss(&f.Hours[719], hours.Waits{Overdue: 10}, cause.Verdict{Cause: cause.OwnVolume})
+	f.Hours[8].Lanes[1].Used, f.Hours[9].Lanes[1].Used = costing.SlotHour, 220*costing.SlotHour
+	c := contract.Write(f)
+	got := fmt.Sprintln(c.Headline, c.Lead, c.Mark, c.Promises[2].Hours.Kept, c.Cost.TotalMicros,
+		len(c.Days), c.Days[0].Late, c.Missed[0].Whose)
+	const want = "You got what you were promised in 717 of the last 720 hours. " +
+		"7,170 of 7,200 batch jobs started in time, which is 99.5 %. " +
+		"2 missed hours were our doing. 1 missed hour was yours. " +
+		"This hour is missed so far: 10 of 10 batch jobs late 718 181360000 30 20 Yours\n"
+	if got != want {
+		t.Errorf("\n got %s want %s", got, want)
+	}
+}
+
+func TestOnlyOperatorsSeeOthersNames(t *testing.T) {
+	f := month()
+	f.Neighbours.Add(0, &cell.TenantPolicy{Tenant: "globex"})
+	f.Tenant.Rules.Apart = "globex-rivals"
+	for c := range cause.Count {
+		miss(&f.Hours[c], hours.Waits{Late: 1},
+			cause.Verdict{Cause: cause.Cause(c), Neighbour: "globex"})
+	}
+	for _, f.Operator = range []bool{false, true} {
+		c := contract.Write(f)
+		if strings.Contains(c.String(), "globex") != f.Operator {
+			t.Errorf("operator: %v, and reads %v", f.Operator, c)
+		}
+		for _, m := range c.Missed {
+			if m.Text == "" {
+				t.Errorf("the cause %s has no sentence", m.Cause)
+			}
+		}
+	}
+}
+
+func TestItAdmits(t *testing.T) {
+	for text, change := range map[string]func(*contract.Facts){
+		"719 of 719 recorded hours; 1 more is unknown": func(f *contract.Facts) {
+			f.Hours[0].Outcomes[0] = hours.Unknown
+		},
+		"fewer batch slots now than are reserved": func(f *contract.Facts) {
+			f.Neighbours.Add(0, &cell.TenantPolicy{Reservation: [2]cell.Rate{0, 1}})
+		},
+		"refuse nothing: quota": func(f *contract.Facts) {
+			f.Tenant.Policy.Terms.Set(cell.TermObserve, 1<<cell.LimitQuota)
+		},
+		"residency=eu, which does not hold": func(f *contract.Facts) {
+			f.Tenant.Rules.Require = []placement.Label{{Key: "residency", Value: "eu"}}
+		},
+		"have no effect there": func(f *contract.Facts) { f.Setup.Fifo = true },
+		"tokens has no price":  func(f *contract.Facts) { f.Setup.CostUnit = "tokens" },
+		"in no cell yet":       func(f *contract.Facts) { f.Setup, f.Cell = nil, state.Cell{} },
+	} {
+		f := month()
+		before := contract.Write(f).String()
+		change(f)
+		if strings.Contains(before, text) || !strings.Contains(contract.Write(f).String(), text) {
+			t.Errorf("%q is said always or never", text)
+		}
+	}
+}

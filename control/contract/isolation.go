@@ -1,0 +1,172 @@
+package contract
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/placement"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// namesMax bounds the neighbours that an operator is told by name.
+const namesMax = 8
+
+// Neighbours sums up the other tenants of a cell. The zero value has none.
+type Neighbours struct {
+	count, someGroups, allGroups int
+	reserved                     [2]cell.Rate
+	names                        []string
+}
+
+// Add counts a neighbour of a tenant with that hand of worker groups.
+func (n *Neighbours) Add(hand uint64, other *cell.TenantPolicy) {
+	if n.count++; n.count <= namesMax {
+		n.names = append(n.names, string(other.Tenant))
+	}
+	for i, r := range other.Reservation {
+		n.reserved[i] += r
+	}
+	if shared := hand & other.Groups; shared == hand {
+		n.allGroups++
+	} else if shared != 0 {
+		n.someGroups++
+	}
+}
+
+func (f *Facts) isolation() (facts []*pb.ContractFact) {
+	add := func(name string, parts ...string) {
+		if len(parts) > 0 {
+			facts = append(facts, &pb.ContractFact{Name: name, Text: strings.Join(parts, "; ")})
+		}
+	}
+	p, n := &f.Tenant.Policy, &f.Neighbours
+	if f.Tenant.Plan != "" {
+		add("Plan", string(f.Tenant.Plan))
+	}
+	add("Workers, log and disks", f.sharing())
+	if p.Groups != 0 {
+		add("Worker groups", fmt.Sprintf(
+			"you use %d of %d; of the other customers, %d use all of yours and %d use some",
+			bits.OnesCount64(p.Groups), f.Cell.Groups, n.allGroups, n.someGroups))
+	}
+	add("Gateways and control", "shared with all customers", "each has its own bound on requests")
+	add("Organization", f.organization()...)
+	add("Your jobs and payloads", "readable with keys of yours, of your organization and of the "+
+		"platform", "what operators read is in the audit")
+	add("Limits of your own", f.limits()...)
+	add("Paused", f.pauses()...)
+	add("Where", f.where()...)
+	return facts
+}
+
+func (f *Facts) sharing() string {
+	n := &f.Neighbours
+	switch {
+	case f.Cell.ID == "":
+		return "you are in no cell yet"
+	case n.count == 0 && f.Cell.Kind == placement.KindDedicated:
+		return fmt.Sprintf("shared with nobody: %s is dedicated to you", f.Cell.ID)
+	case n.count == 0:
+		return fmt.Sprintf("shared with nobody now, but %s may take other customers", f.Cell.ID)
+	}
+	text := fmt.Sprintf("shared with %s of %s",
+		display.Count(n.count, "other customer", "other customers"), f.Cell.ID)
+	switch {
+	case !f.Operator:
+		return text
+	case n.count > namesMax:
+		return text + ", such as " + strings.Join(n.names, ", ")
+	}
+	return text + ": " + strings.Join(n.names, ", ")
+}
+
+func (f *Facts) organization() []string {
+	o := &f.Organization
+	if o.Organization == "" {
+		return nil
+	}
+	said := []string{fmt.Sprintf("the customers of %s together have weight %s",
+		o.Organization, number(o.Weight.Float()))}
+	for i, r := range o.Reservation {
+		if r > 0 {
+			said = append(said, f.amount(r, cell.Classes()[i].String()+" ")+" reserved")
+		}
+	}
+	if o.Limit > 0 {
+		said = append(said, "at most "+f.amount(o.Limit, ""))
+	}
+	return said
+}
+
+func (f *Facts) limits() (said []string) {
+	atMost := func(bound int64, text string) {
+		if bound > 0 {
+			said = append(said, "at most "+text)
+		}
+	}
+	p := &f.Tenant.Policy
+	count := func(n int64) string { return display.Count(n, "job", "jobs") }
+	atMost(int64(p.Limit), f.amount(p.Limit, ""))
+	atMost(p.RunningMax, count(p.RunningMax)+" running")
+	atMost(p.Starts.Jobs, count(p.Starts.Jobs)+" started in "+display.Duration(p.Starts.Per))
+	atMost(p.BacklogJobsMax, count(p.BacklogJobsMax)+" waiting in each class")
+	atMost(p.BacklogBytesMax, cell.FormBytes.Format(p.BacklogBytesMax)+" waiting in each class")
+	for _, info := range cell.AllTerms() {
+		n := p.Terms.Of(info.Term)
+		if n != 0 && !info.Term.OfObjective() && info.Term != cell.TermObserve {
+			said = append(said, info.Name+" "+info.Format(n))
+		}
+	}
+	for _, quota := range p.Quotas.Texts() {
+		said = append(said, "quota "+quota)
+	}
+	if said == nil {
+		return []string{"none beyond those that the cell sets for everybody"}
+	}
+	return said
+}
+
+func (f *Facts) pauses() (said []string) {
+	for p := range f.Tenant.Policy.Pauses.All() {
+		text := "all jobs"
+		if p.Class != 0 {
+			text = p.Class.String() + " jobs"
+		}
+		if p.Operation != "" {
+			text += " of " + string(p.Operation)
+		}
+		said = append(said, text+" since "+p.Since.Time().Format("2 Jan, 15:04 UTC"))
+	}
+	return said
+}
+
+// where says the rules of placement, and admits one that was changed after the tenant was placed.
+func (f *Facts) where() (said []string) {
+	rule := func(text string, holds bool) {
+		if !holds && f.Cell.ID != "" {
+			text += ", which does not hold until you are moved"
+		}
+		said = append(said, text)
+	}
+	r := &f.Tenant.Rules
+	for _, l := range r.Require {
+		rule("only in cells with "+l.Key+"="+l.Value, slices.Contains(f.Cell.Labels, l))
+	}
+	if r.Cell != "" {
+		rule("only in "+string(r.Cell), r.Cell == f.Cell.ID)
+	}
+	if r.Apart != "" { // the group's name may be another customer's
+		said = append(said, "placed apart from certain other customers")
+	}
+	if said == nil {
+		said = []string{"in any cell that has room"}
+	}
+	if f.MovesTo != "" {
+		said = append(said, "you are moving to "+string(f.MovesTo))
+	}
+	return said
+}

@@ -1,0 +1,167 @@
+package contract
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cell/hours"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func (f *Facts) promises() (all []*pb.ContractPromise) {
+	p := &f.Tenant.Policy
+	for _, class := range cell.Classes() {
+		all = append(all, f.objective(class))
+		if p.Reservation[class.Index()] > 0 {
+			all = append(all, f.reservation(class))
+		}
+	}
+	all = append(all, f.share())
+	if c := p.Credit; c.Max > 0 {
+		all = append(all, &pb.ContractPromise{
+			Kind: "credit", Text: "Up to " + f.amount(c.Extra, "") + " more for a while",
+			How: fmt.Sprintf("From a credit of %s, which refills by %v a second.",
+				cell.FormatUnits(int64(c.Max)), c.Refill),
+			Caveat: "Others' reservations go first.",
+		})
+	}
+	if voters := len(f.Cell.Voters); voters > 0 {
+		all = append(all, durability(voters))
+	}
+	return all
+}
+
+func (f *Facts) objective(class cell.Class) *pb.ContractPromise {
+	var defaults [2]cell.Objective
+	i := class.Index()
+	if c := f.class(i); c != nil {
+		defaults[i] = cell.Objective{PPM: c.ObjectivePpm, Within: c.ObjectiveWithin.AsDuration()}
+	}
+	o := f.Tenant.Policy.Terms.Objective(class, defaults)
+	promise := &pb.ContractPromise{
+		Kind: "objective", Class: pb.Class(class),
+		How: "By the reservation below, while you stay within it.",
+		Text: fmt.Sprintf("%s %% of %v jobs start within %s, in each hour",
+			number(o.Percent()), class, display.Duration(o.Within)),
+		Hours: f.count(func(h *hours.Hour) hours.Outcome { return h.Outcomes[i] }),
+	}
+	if o.PPM == 0 || o.Within == 0 {
+		promise.Text = fmt.Sprintf("Your %v jobs start within the cell's default objective", class)
+	}
+	if f.Tenant.Policy.Reservation[i] == 0 {
+		promise.How, promise.Caveat = "By your share of the slots.", "Nothing is reserved for it."
+	}
+	return promise
+}
+
+func (f *Facts) class(i int) *pb.ClassSetup {
+	if i >= len(f.Setup.GetClasses()) {
+		return nil
+	}
+	return f.Setup.Classes[i]
+}
+
+func (f *Facts) reservation(class cell.Class) *pb.ContractPromise {
+	i := class.Index()
+	promise := &pb.ContractPromise{
+		Kind: "reservation", Class: pb.Class(class), Hours: &pb.ContractHours{},
+		Text: "You have " + f.amount(f.Tenant.Policy.Reservation[i], class.String()+" ") + " reserved",
+		How: "You are served first until you have that. While you do not use it others may, and it " +
+			"comes back when their jobs end.",
+		Caveat: "Nothing but those jobs' time-outs bounds how long that takes.",
+	}
+	for n, h := range f.Hours {
+		switch l, o := h.Lanes[i], h.Outcomes[i]; {
+		case l.Reserved == 0 && o != hours.Unknown && n < len(f.Hours)-1: // it had none then
+		case o == hours.Missed && l.Cause == cause.Unknown:
+			add(promise.Hours, hours.Unknown)
+		case o == hours.Missed && (!l.Short || l.Cause.Own()):
+			add(promise.Hours, hours.Kept)
+		default:
+			add(promise.Hours, o)
+		}
+	}
+	return promise
+}
+
+func (f *Facts) share() *pb.ContractPromise {
+	weight := f.Tenant.Policy.Weight
+	promise := &pb.ContractPromise{
+		Kind: "share", Text: "You share the slots that nobody has reserved, with weight " +
+			number(weight.Float()),
+		How:    "Customers take turns, however many jobs one of them submits.",
+		Caveat: "Your part shrinks when more customers have work.",
+	}
+	if weight == 0 {
+		promise.Caveat = "With weight 0 you get them only while nobody else waits."
+	}
+	return promise
+}
+
+func durability(voters int) *pb.ContractPromise {
+	promise := &pb.ContractPromise{
+		Kind: "durability", Text: "No accepted job is lost",
+		How: fmt.Sprintf("Each is on the disks of %d of %d replicas before you get an answer.",
+			voters/2+1, voters),
+	}
+	if voters == 1 {
+		promise.How = "Each is on disk before you get an answer."
+		promise.Caveat = "There is one copy: if that disk is lost, so are the jobs."
+	}
+	return promise
+}
+
+// amount says a rate in the cell's unit. kind stands before the unit.
+func (f *Facts) amount(r cell.Rate, kind string) string {
+	switch unit := f.Setup.GetCostUnit(); {
+	case f.Setup == nil:
+		return fmt.Sprintf("%v %sunits a second", r, kind)
+	case unit != "":
+		return fmt.Sprintf("%v %s%s a second", r, kind, unit)
+	case r == cell.Unit:
+		return "1 " + kind + "slot"
+	}
+	return fmt.Sprintf("%v %sslots", r, kind)
+}
+
+// notEnforced begins with what is particular to this tenant now.
+func (f *Facts) notEnforced() (said []string) {
+	p := &f.Tenant.Policy
+	if f.Setup.GetFifo() {
+		said = append(said, "Your cell runs jobs in the order of their arrival: reservations, "+
+			"weights and caps have no effect there.")
+	}
+	for i, own := range p.Reservation {
+		c, all := f.class(i), own+f.Neighbours.reserved[i]
+		if c != nil && own > 0 && f.Setup.CostUnit == "" && all > cell.Rate(c.Slots)*cell.Unit {
+			said = append(said, fmt.Sprintf("Your cell has fewer %v slots now than are reserved in it: "+
+				"when all need theirs, you get less than your reservation.", cell.Classes()[i]))
+		}
+	}
+	var observed []string
+	for l, name := range cell.LimitNames() {
+		if p.Terms.Observes(cell.Limit(l)) {
+			observed = append(observed, name)
+		}
+	}
+	for _, q := range p.Quotas.List() {
+		if q.Observe {
+			observed = append(observed, "quota "+q.String())
+		}
+	}
+	if observed != nil {
+		said = append(said, "These limits are only observed, and refuse nothing: "+
+			strings.Join(observed, ", ")+".")
+	}
+	said = append(said,
+		"Objectives are measured. They do not change which job runs next, and start no workers.",
+		"A job may run more than once, and jobs finish in any order.")
+	if f.Neighbours.count > 0 {
+		said = append(said,
+			"Nothing separates the memory, files or network of jobs that run on the same worker.")
+	}
+	return append(said, "Fairlead does not encrypt payloads on disk.")
+}

@@ -1,0 +1,172 @@
+package controlserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/timezone"
+)
+
+// faultsShown bounds the faults that a refusal of a manifest lists.
+const faultsShown = 20
+
+var errDifferenceChanged = errors.New(
+	"somebody changed these objects after the difference was shown: apply again to see the new one")
+
+// application is one run of a manifest, or of a change of a plan.
+type application struct {
+	// request is asked for when no other application is under way, so it may build on the view.
+	request func(state.View) (manifest.Request, error)
+	dryRun  bool
+	digest  string // of the difference that is expected; empty for any
+}
+
+// applyObjects decides, commits and tells the cells. An error may leave a manifest that needs
+// several entries partly applied; repeating it applies the rest.
+func (s *Server) applyObjects(ctx context.Context, a application) (manifest.Outcome, error) {
+	r, err := s.leading()
+	if err == nil && s.shared != nil {
+		err = s.ensureShared(ctx)
+	}
+	if err != nil {
+		return manifest.Outcome{}, err
+	}
+	if a.dryRun {
+		return s.decide(ctx, r, a)
+	}
+	news := make(map[cell.ID][]changed)
+	outcome, err := s.commit(ctx, r, a, news)
+	var all errgroup.Group
+	for id, changes := range news { // also after an error, for what was committed before it
+		all.Go(func() error { return r.link(id).configure(ctx, changes...) })
+	}
+	if behind := all.Wait(); err == nil {
+		err = behind
+	}
+	return outcome, err
+}
+
+func (s *Server) decide(
+	ctx context.Context, r *leadership, a application,
+) (none manifest.Outcome, err error) {
+	if err := s.needLevel(command.Level(command.Declare{})); err != nil {
+		return none, err
+	}
+	if err := s.verify(ctx); err != nil {
+		return none, err
+	}
+	w := manifest.World{
+		View: s.machine.View(), Now: s.instant(), Observed: r.observed(),
+		Config: *s.cfg.Reconcile, Capacity: s.cfg.Capacity,
+	}
+	if s.shared != nil {
+		w.OnlyCell = s.cfg.SharedCell
+	}
+	request, err := a.request(w.View)
+	if err != nil {
+		return none, err
+	}
+	if err := checkZones(request); err != nil {
+		return none, err
+	}
+	outcome, err := manifest.Decide(w, request)
+	if err == nil && a.digest != "" && len(outcome.Changes) > 0 && a.digest != outcome.Digest() {
+		return none, errDifferenceChanged
+	}
+	return outcome, err
+}
+
+// checkZones is not the manifest package's, because the database of time zones is read from files.
+func checkZones(r manifest.Request) error {
+	name := cell.SettingQuotas.String()
+	for _, o := range r.Objects {
+		if text := o.Fields[name]; text != "" {
+			var p cell.TenantPolicy
+			_ = cell.SettingQuotas.Parse(name, text, &p) // Decide reports that
+			if err := timezone.Check(name, p.Quotas); err != nil {
+				fault := &document.Fault{File: o.File, Line: o.Line}
+				fault.Problem = fmt.Sprintf("%.40s %.140s: %v", o.Kind, o.ID, err)
+				return &document.FaultsError{Faults: []*document.Fault{fault}}
+			}
+		}
+	}
+	return nil
+}
+
+// commit has the turn to place from the decision to the last entry. It adds to news what each cell
+// has to be told.
+func (s *Server) commit(
+	ctx context.Context, r *leadership, a application, news map[cell.ID][]changed,
+) (manifest.Outcome, error) {
+	if err := r.turn(ctx); err != nil {
+		return manifest.Outcome{}, err
+	}
+	defer r.release()
+	outcome, err := s.decide(ctx, r, a)
+	if err != nil {
+		return outcome, err
+	}
+	ctx = context.WithoutCancel(ctx) // a caller that goes away must not leave half a manifest
+	for _, c := range outcome.Commands {
+		entry, cancel := context.WithTimeout(ctx, declareTimeout)
+		result, err := s.propose(entry, c)
+		cancel()
+		if err != nil {
+			return outcome, err
+		}
+		s.gather(news, result.Declared)
+	}
+	if len(outcome.Changes) > 0 {
+		s.cfg.Log.InfoContext(ctx, "plans or tenants changed",
+			"objects", len(outcome.Changes), "tenants_affected", outcome.Affected)
+	}
+	return outcome, nil
+}
+
+// declareTimeout bounds one entry, which may change a million tenants.
+const declareTimeout = 6 * callTimeout
+
+func (s *Server) gather(news map[cell.ID][]changed, d *state.Declared) {
+	view := s.machine.View()
+	for _, id := range d.Organizations {
+		for home := range s.homesOf(view, id) {
+			news[home] = append(news[home], changed{organization: id})
+		}
+	}
+	for _, id := range d.Tenants {
+		for _, home := range knownTo(view, id) {
+			news[home] = append(news[home], changed{tenant: id})
+		}
+	}
+}
+
+// manifestRefusal returns how the API says what is wrong with a manifest.
+func manifestRefusal(err error) (*connect.Error, bool) {
+	if errors.Is(err, errDifferenceChanged) {
+		return refusal(connect.CodeAborted, reasonStale, "digest", err)
+	}
+	all, ok := errors.AsType[*document.FaultsError](err)
+	if !ok {
+		return nil, false
+	}
+	var lines []string
+	for _, f := range all.Faults[:min(len(all.Faults), faultsShown)] {
+		lines = append(lines, f.Error())
+	}
+	if more := len(all.Faults) - faultsShown; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	said := errors.New(strings.Join(lines, "\n"))
+	return refusal(connect.CodeInvalidArgument, rejection.ReasonBadField, "", said)
+}

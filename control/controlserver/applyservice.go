@@ -1,0 +1,127 @@
+package controlserver
+
+import (
+	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/state"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// manifestObjectsMax bounds one manifest: control needs some kilobytes for each object while it
+	// decides.
+	manifestObjectsMax = 250_000
+	// changesShown bounds the creations, and the updates, of one kind that an answer lists.
+	changesShown = 1000
+)
+
+type manifestStream = connect.ClientStream[fairleadv1.ApplyManifestRequest]
+
+// ApplyManifest implements PlanService.
+func (s *Server) ApplyManifest(
+	ctx context.Context, stream *manifestStream,
+) (*fairleadv1.ApplyManifestResponse, error) {
+	return serve(ctx, s, stream, s.applyManifest)
+}
+
+func (s *Server) applyManifest(
+	ctx context.Context, stream *manifestStream,
+) (*fairleadv1.ApplyManifestResponse, error) {
+	objects, options, err := receiveManifest(stream)
+	if err != nil {
+		return nil, err
+	}
+	outcome, err := s.applyObjects(ctx, application{
+		dryRun: options.GetDryRun(), digest: options.GetDigest(),
+		request: func(state.View) (manifest.Request, error) {
+			return manifest.Request{Objects: objects, Prune: options.GetPruneKinds()}, nil
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	m := outcomeMessage(outcome)
+	m.Applied = !options.GetDryRun() && len(outcome.Changes) > 0
+	if options.GetShowPolicies() {
+		m.Policies = policyGroups(outcome.After)
+	}
+	return m, nil
+}
+
+func receiveManifest(
+	stream *manifestStream,
+) (objects []policy.Object, options *fairleadv1.ApplyManifestRequest, err error) {
+	options = &fairleadv1.ApplyManifestRequest{}
+	for bytes := 0; stream.Receive(); {
+		m := stream.Msg()
+		bytes += proto.Size(m)
+		if len(objects)+len(m.GetObjects()) > manifestObjectsMax || bytes > policy.ManifestBytesMax {
+			return nil, nil, &cell.FieldError{
+				Field: "objects", Remedy: "apply them in parts",
+				Problem: fmt.Sprintf("are more than %d, or more than %s",
+					manifestObjectsMax, cell.FormatBytes(policy.ManifestBytesMax)),
+			}
+		}
+		for _, o := range m.GetObjects() {
+			objects = append(objects, policy.Object{
+				Kind: o.GetKind(), ID: o.GetId(), Fields: o.GetFields(),
+				File: o.GetFile(), Line: int(o.GetLine()),
+			})
+		}
+		m.Objects = nil
+		proto.Merge(options, m)
+	}
+	if stream.Err() != nil || !options.GetComplete() {
+		return nil, nil, &cell.FieldError{
+			Field: "complete", Problem: "is not set, or the stream broke off",
+			Remedy: "send the manifest again, and set it in the last message",
+		}
+	}
+	return objects, options, nil
+}
+
+func outcomeMessage(o manifest.Outcome) *fairleadv1.ApplyManifestResponse {
+	m := &fairleadv1.ApplyManifestResponse{
+		Unchanged: int64(o.Unchanged), TenantsAffected: int64(o.Affected), Warnings: o.Warnings,
+		Digest: o.Digest(),
+	}
+	counts := map[manifest.Action]*int64{
+		manifest.Create: &m.Created, manifest.Update: &m.Updated, manifest.Delete: &m.Deleted,
+	}
+	shown := make(map[[2]string]int)
+	for _, c := range o.Changes {
+		*counts[c.Action]++
+		group := [2]string{c.Kind, string(c.Action)}
+		if shown[group]++; shown[group] > changesShown && c.Action != manifest.Delete {
+			continue
+		}
+		change := &fairleadv1.ManifestChange{Action: string(c.Action), Kind: c.Kind, Id: c.ID}
+		for _, f := range c.Fields {
+			change.Fields = append(change.Fields,
+				&fairleadv1.FieldChange{Name: f.Name, Before: f.Before, After: f.After})
+		}
+		m.Changes = append(m.Changes, change)
+	}
+	return m
+}
+
+func policyGroups(v state.View) (groups []*fairleadv1.PolicyGroup) {
+	of := make(map[cell.TenantPolicy]*fairleadv1.PolicyGroup)
+	for t := range v.Tenants("") {
+		p := cell.BasePolicy().Inherit(&t.Policy, 0)
+		g := of[p]
+		if g == nil {
+			g = &fairleadv1.PolicyGroup{Settings: p.Custom().Format(p)}
+			of[p], groups = g, append(groups, g)
+		}
+		g.Tenants = append(g.Tenants, string(t.ID()))
+	}
+	return groups
+}

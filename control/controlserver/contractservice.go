@@ -1,0 +1,253 @@
+package controlserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/costing"
+	"github.com/fairlead/fairlead/cell/hours"
+	"github.com/fairlead/fairlead/control/contract"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+const (
+	contractDaysDefault, contractDaysMax = 30, 62
+	// ledgerTimeout is how long a contract or a quote waits for a cell before it does without.
+	ledgerTimeout = 5 * time.Second
+	// placedWithin is how soon after its creation a tenant has its first cell.
+	placedWithin = time.Minute
+)
+
+// Ledgers returns the client of a cell's leader.
+type Ledgers func(id cell.ID, agents []state.Agent) rpc.LedgerServiceClient
+
+// contractService is the server as ContractService.
+type contractService struct {
+	*Server
+	ledgers Ledgers
+	price   costing.Money
+	// busy has a channel for each tenant whose contract is being written, which is closed
+	// afterwards. So a tenant that asks without end has one place in the queues behind.
+	busy sync.Map
+	// counting is held while all tenants of a cell are looked at.
+	counting *semaphore.Weighted
+}
+
+// Contracts returns what answers ContractService. price is that of a slot hour, or 0 for none.
+func (s *Server) Contracts(ledgers Ledgers, price costing.Money) rpc.ContractServiceHandler {
+	return &contractService{
+		Server: s, ledgers: ledgers, price: price, counting: semaphore.NewWeighted(1),
+	}
+}
+
+// GetContract implements ContractService.
+func (c *contractService) GetContract(
+	ctx context.Context, req *pb.GetContractRequest,
+) (*pb.GetContractResponse, error) {
+	return serve(ctx, c.Server, req, c.contract)
+}
+
+func (c *contractService) contract(
+	ctx context.Context, req *pb.GetContractRequest,
+) (*pb.GetContractResponse, error) {
+	days := cmp.Or(req.GetDays(), contractDaysDefault)
+	if days < 1 || days > contractDaysMax {
+		return nil, &cell.FieldError{
+			Field: "days", Problem: fmt.Sprintf("is %d, outside 1 to %d", days, contractDaysMax),
+			Remedy: "give how many days to look back",
+		}
+	}
+	caller, _ := c.cfg.Caller(ctx)
+	done, err := c.takeTurn(ctx, caller)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	lead, errLead := c.leading()
+	price, errPrice := c.priceOr(req.GetSlotHourMicros())
+	t, err := c.tenant("tenant", string(caller.Tenant))
+	if err = cmp.Or(errLead, errPrice, err); err != nil {
+		return nil, err
+	}
+	v := c.machine.View()
+	f := &contract.Facts{Now: c.instant(), Tenant: t, Price: price, Operator: caller.Operates()}
+	if err := c.describeHome(ctx, v, f); err != nil {
+		return nil, err
+	}
+	from := hours.Start(f.Now).Add(time.Duration(1-24*days) * time.Hour)
+	c.readHours(ctx, lead, v, max(from, t.Created), f)
+	if ctx.Err() != nil {
+		return nil, callerGone()
+	}
+	return contract.Write(f), c.verify(ctx)
+}
+
+func (c *contractService) takeTurn(ctx context.Context, caller cell.Caller) (func(), error) {
+	key, mine := [2]cell.TenantID{caller.Tenant, caller.Bounded()}, make(chan struct{})
+	for {
+		held, taken := c.busy.LoadOrStore(key, mine)
+		other, ok := held.(chan struct{})
+		if !taken || !ok {
+			return func() {
+				c.busy.Delete(key)
+				close(mine)
+			}, nil
+		}
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, callerGone()
+		}
+	}
+}
+
+// callerGone keeps a read that was given up from being logged as a change of unknown outcome.
+func callerGone() error {
+	return rejection.New(connect.CodeUnavailable, &pb.Rejection{
+		Reason: rejection.ReasonNotApplied, Message: "the answer was not ready in time: try again",
+	})
+}
+
+func (c *contractService) priceOr(micros int64) (costing.Money, error) {
+	if micros == 0 {
+		return c.price, nil
+	}
+	return costing.Money(micros), costing.CheckPrice("slot_hour_micros", costing.Money(micros))
+}
+
+// describeHome fills in what control knows of where the tenant is, and with whom.
+func (c *contractService) describeHome(ctx context.Context, v state.View, f *contract.Facts) error {
+	if c.counting.Acquire(ctx, 1) != nil {
+		return callerGone()
+	}
+	began := time.Now()
+	defer func() { // all contracts together take at most a quarter of a processor
+		time.AfterFunc(3*time.Since(began), func() { c.counting.Release(1) })
+	}()
+	id := f.Tenant.ID()
+	parent, _ := v.Organization(f.Tenant.Policy.Organization)
+	home, _ := homeOf(v, id)
+	f.Organization = parent.Policy
+	f.Cell, _ = v.Cell(home)
+	if m, ok := v.MigrationOf(id); ok && !m.Done() && m.Target != home {
+		f.MovesTo = m.Target
+	}
+	for a := range tenantsOf(v.AssignmentsIn(home, "")) {
+		if other, ok := v.Tenant(a.Lane.Tenant); ok && other.ID() != id {
+			f.Neighbours.Add(f.Tenant.Policy.Groups, &other.Policy)
+		}
+	}
+	return nil
+}
+
+// readHours fills in what the cells know. A tenant that has moved may have been in any of them.
+func (c *contractService) readHours(
+	ctx context.Context, lead *leadership, v state.View, from cell.Instant, f *contract.Facts,
+) {
+	id := f.Tenant.ID()
+	homes, cells := v.Homes(id), knownTo(v, id)
+	_, migrated := v.MigrationOf(id)
+	for i, a := range homes {
+		if a.Since <= from || !migrated && a.Since.Sub(f.Tenant.Created) < placedWithin {
+			homes[i].Since = from
+		} else {
+			cells = formedCells(v)
+		}
+	}
+	req := &pb.GetLedgerRequest{Tenant: string(id), StartTime: timeMessage(hours.Start(from))}
+	answers := c.ask(ctx, lead, cells, req)
+	var ledgers []hours.Ledger
+	for _, name := range slices.Sorted(maps.Keys(answers)) {
+		l, problem := ledgerOf(answers[name])
+		for i, a := range homes {
+			if a.Cell == name {
+				l.Since[i] = a.Since
+			}
+		}
+		ledgers = append(ledgers, l)
+		if !f.Operator && name != f.Cell.ID {
+			name = "another cell" // a dedicated one may be named after its tenant
+		}
+		if problem != "" {
+			f.Notes = append(f.Notes, fmt.Sprintf("Any hours in %s are unknown: %s.", name, problem))
+		}
+	}
+	f.Setup, f.Hours = answers[f.Cell.ID].GetSetup(), hours.Judge(f.Now, from, ledgers)
+}
+
+func formedCells(v state.View) (ids []cell.ID) {
+	for c := range v.Cells("") {
+		if c.Phase != placement.PhaseForming {
+			ids = append(ids, c.ID)
+		}
+	}
+	return ids
+}
+
+// ask asks all cells at once. The answer of one that gives none is nil.
+func (c *contractService) ask(
+	ctx context.Context, lead *leadership, cells []cell.ID, req *pb.GetLedgerRequest,
+) map[cell.ID]*pb.GetLedgerResponse {
+	ctx, cancel := context.WithTimeout(ctx, ledgerTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	answers := map[cell.ID]*pb.GetLedgerResponse{}
+	for _, id := range cells {
+		all.Go(func() {
+			answer, _ := c.ledgers(id, lead.agentsOf(id)).GetLedger(ctx, req)
+			mu.Lock()
+			defer mu.Unlock()
+			answers[id] = answer
+		})
+	}
+	all.Wait()
+	return answers
+}
+
+func ledgerOf(m *pb.GetLedgerResponse) (l hours.Ledger, problem string) {
+	if m == nil {
+		return l, "it does not answer"
+	}
+	for _, h := range m.GetHours() {
+		r := hours.Record{Start: cell.InstantOf(h.GetStartTime().AsTime())}
+		if m.GetProblem() == "" {
+			r.Recorded = h.GetRecorded().AsDuration()
+		}
+		for _, lane := range h.GetLanes() {
+			if class := cell.Class(lane.GetClass()); class.Valid() {
+				r.Lanes[class.Index()] = ledgerLaneOf(lane)
+			}
+		}
+		l.Records = append(l.Records, r)
+	}
+	return l, m.GetProblem()
+}
+
+func ledgerLaneOf(m *pb.LedgerLane) *hours.Lane {
+	l := &hours.Lane{
+		Waits: hours.Waits{
+			OnTime: m.OnTime, Late: m.Late, Overdue: m.Overdue, PPM: m.ObjectivePpm,
+			Longest: m.LongestWait.AsDuration(), Short: m.Short, Away: m.Away, WasAway: m.WasAway,
+		},
+		Used: costing.SlotTime(m.Used), Reserved: costing.SlotTime(m.Reserved),
+	}
+	if m.Cause < uint32(cause.Count) { // a later release may have more
+		l.Cause, l.Neighbour = cause.Cause(m.Cause), cell.TenantID(m.Neighbour)
+	}
+	return l
+}

@@ -1,0 +1,25 @@
+package controlserver
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+func FuzzTokens(f *testing.F) {
+	secret := strings.Repeat("A", 43)
+	f.Add("flk_" + secret)
+	f.Add(joinTokenPrefix + secret + secret)
+	f.Add(pageToken("tenants", "acme"))
+	f.Fuzz(func(t *testing.T, text string) {
+		_, key := ParseSecret("key", text)
+		_, join := parseJoinToken(text)
+		if err := errors.Join(key, join); strings.Contains(err.Error(), secret) {
+			t.Errorf("the error repeats the secret: %v", err)
+		}
+		_, tenants := pageAfter("tenants", text)
+		if _, keys := pageAfter("keys", text); text != "" && tenants == nil && keys == nil {
+			t.Errorf("%q is a token of two lists", text)
+		}
+	})
+}

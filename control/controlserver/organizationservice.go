@@ -1,0 +1,164 @@
+package controlserver
+
+import (
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const listOrganizations = "organizations"
+
+// CreateOrganization implements OrganizationService. Once it has answered, tenants may be put into it.
+func (s *Server) CreateOrganization(
+	ctx context.Context, r *fairleadv1.CreateOrganizationRequest,
+) (*fairleadv1.CreateOrganizationResponse, error) {
+	c := command.CreateOrganization{
+		DisplayName: r.GetDisplayName(), Weight: cell.WeightDefault, Time: s.instant(), Capacity: s.cfg.Capacity,
+	}
+	var in parser
+	in.organization("id", &c.Organization, r.GetId())
+	if r.Weight != nil {
+		in.weight(&c.Weight, *r.Weight)
+	}
+	in.rate("reservation_interactive", &c.Reservation[0], r.GetReservationInteractive())
+	in.rate("reservation_batch", &c.Reservation[1], r.GetReservationBatch())
+	in.rate("limit", &c.Limit, r.GetLimit())
+	c.Plan = in.newMember(cell.OrganizationSettings, r.GetPlan(), r.GetOverrides(), r.Weight, 0)
+	if in.err != nil {
+		return nil, s.fail(ctx, in.err)
+	}
+	o, err := s.changeOrganization(ctx, c)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.CreateOrganizationResponse{Organization: organizationMessage(o)}, nil
+}
+
+// UpdateOrganization implements OrganizationService.
+func (s *Server) UpdateOrganization(
+	ctx context.Context, r *fairleadv1.UpdateOrganizationRequest,
+) (*fairleadv1.UpdateOrganizationResponse, error) {
+	c := command.UpdateOrganization{
+		DisplayName: r.DisplayName, Time: s.instant(), Capacity: s.cfg.Capacity,
+	}
+	var in parser
+	in.organization("id", &c.Organization, r.GetId())
+	c.Weight = given(r.Weight, in.weight)
+	c.Reservation[0] = given(r.ReservationInteractive, in.rateOf("reservation_interactive"))
+	c.Reservation[1] = given(r.ReservationBatch, in.rateOf("reservation_batch"))
+	c.Limit = given(r.Limit, in.rateOf("limit"))
+	c.Plan = in.member(cell.OrganizationSettings, r.Plan, r.GetInherit(), c.Given())
+	if in.err != nil {
+		return nil, s.fail(ctx, in.err)
+	}
+	o, err := s.changeOrganization(ctx, c)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.UpdateOrganizationResponse{Organization: organizationMessage(o)}, nil
+}
+
+// changeOrganization commits c and sees to it that the cells know that have tenants of it.
+func (s *Server) changeOrganization(ctx context.Context, c command.Command) (state.Organization, error) {
+	r, err := s.leading()
+	if err != nil {
+		return state.Organization{}, err
+	}
+	res, err := s.propose(ctx, c)
+	if err != nil {
+		return state.Organization{}, err
+	}
+	id := res.Organization.ID()
+	s.cfg.Log.InfoContext(ctx, "organization changed", "command", c.Type().String(), "organization", string(id))
+	return res.Organization, s.configureOrganization(ctx, r, id)
+}
+
+// configureOrganization tells every cell with tenants of an organization what it is promised: each by itself, so that one that hangs makes nobody
+// else wait. A cell without any learns of it with its first tenant.
+func (s *Server) configureOrganization(
+	ctx context.Context, r *leadership, id cell.OrganizationID,
+) error {
+	if s.shared != nil {
+		if err := s.ensureShared(ctx); err != nil {
+			return err
+		}
+	}
+	var all errgroup.Group
+	for home := range s.homesOf(s.machine.View(), id) {
+		all.Go(func() error { return r.link(home).configure(ctx, changed{organization: id}) })
+	}
+	return all.Wait()
+}
+
+// homesOf returns the cells that must know an organization.
+func (s *Server) homesOf(view state.View, id cell.OrganizationID) map[cell.ID]bool {
+	homes := make(map[cell.ID]bool)
+	if s.shared != nil {
+		homes[s.cfg.SharedCell] = true
+	}
+	for t := range view.TenantsOf(id, "") {
+		for _, home := range knownTo(view, t.ID()) {
+			homes[home] = true
+		}
+	}
+	return homes
+}
+
+// GetOrganization implements OrganizationService.
+func (s *Server) GetOrganization(ctx context.Context, r *fairleadv1.GetOrganizationRequest) (*fairleadv1.GetOrganizationResponse, error) {
+	o, err := s.organization("id", r.GetId())
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.GetOrganizationResponse{Organization: organizationMessage(o)}, nil
+}
+
+// ListOrganizations implements OrganizationService.
+func (s *Server) ListOrganizations(
+	ctx context.Context, r *fairleadv1.ListOrganizationsRequest,
+) (*fairleadv1.ListOrganizationsResponse, error) {
+	size, after, err := pageOf(listOrganizations, r)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	organizations, next := page(listOrganizations, size, s.machine.View().Organizations(cell.OrganizationID(after)),
+		func(o state.Organization) string { return string(o.ID()) }, organizationMessage)
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.ListOrganizationsResponse{Organizations: organizations, NextPageToken: next}, nil
+}
+
+// organization returns the organization that a request names in field.
+func (s *Server) organization(field, name string) (state.Organization, error) {
+	id, err := cell.ParseOrganizationID(field, name)
+	if err != nil {
+		return state.Organization{}, err
+	}
+	o, ok := s.machine.View().Organization(id)
+	if !ok {
+		return state.Organization{}, &state.NotFoundError{Kind: state.KindOrganization, ID: name}
+	}
+	return o, nil
+}
+
+func organizationMessage(o state.Organization) *fairleadv1.Organization {
+	p := o.Policy
+	overrides, inherited := sources(o.Membership, p.Values())
+	return &fairleadv1.Organization{
+		Kind: policy.KindOrganization, Plan: string(o.Plan),
+		Overrides: overrides, Inherited: inherited,
+		Id: string(p.Organization), DisplayName: o.DisplayName, Weight: p.Weight.Float(),
+		ReservationInteractive: p.Reservation[0].Float(), ReservationBatch: p.Reservation[1].Float(), Limit: p.Limit.Float(),
+		CreateTime: timeMessage(o.Created), UpdateTime: timeMessage(o.Updated),
+	}
+}

@@ -1,0 +1,138 @@
+package controlserver
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"strconv"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/state"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const listPlans = "plans"
+
+// CreatePlan implements PlanService.
+func (s *Server) CreatePlan(
+	ctx context.Context, r *fairleadv1.CreatePlanRequest,
+) (*fairleadv1.CreatePlanResponse, error) {
+	m, err := s.changePlan(ctx, true, &fairleadv1.UpdatePlanRequest{
+		Id: r.GetId(), DisplayName: &r.DisplayName, Default: &r.Default, Settings: r.GetSettings(),
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.CreatePlanResponse{Plan: m.GetPlan()}, nil
+}
+
+// UpdatePlan implements PlanService.
+func (s *Server) UpdatePlan(
+	ctx context.Context, r *fairleadv1.UpdatePlanRequest,
+) (*fairleadv1.UpdatePlanResponse, error) {
+	m, err := s.changePlan(ctx, false, r)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return m, nil
+}
+
+// changePlan applies a manifest of one plan, so that both ways to change it are checked alike.
+func (s *Server) changePlan(
+	ctx context.Context, create bool, r *fairleadv1.UpdatePlanRequest,
+) (*fairleadv1.UpdatePlanResponse, error) {
+	id := r.GetId()
+	values, _, err := cell.AllSettings.Parse(r.GetSettings())
+	if err := cmp.Or(cell.CheckID("id", id), err, values.Check()); err != nil {
+		return nil, err
+	}
+	request := func(v state.View) (none manifest.Request, _ error) {
+		fields, exists := manifest.PlanFields(v, id)
+		switch {
+		case create && exists:
+			return none, &state.ExistsError{Kind: state.KindPlan, ID: id}
+		case create:
+			fields = make(map[string]string)
+		case !exists:
+			return none, &state.NotFoundError{Kind: state.KindPlan, ID: id}
+		}
+		maps.Copy(fields, r.GetSettings())
+		if r.DisplayName != nil {
+			fields[policy.FieldDisplayName] = r.GetDisplayName()
+		}
+		if r.Default != nil {
+			fields[policy.FieldDefault] = strconv.FormatBool(r.GetDefault())
+		}
+		plan := policy.Object{Kind: policy.KindPlan, ID: id, Fields: fields}
+		return manifest.Request{Objects: []policy.Object{plan}}, nil
+	}
+	o, err := s.applyObjects(ctx, application{request: request, dryRun: r.GetDryRun()})
+	if err != nil {
+		return nil, err
+	}
+	p, _ := o.After.Plan(cell.PlanID(id))
+	return &fairleadv1.UpdatePlanResponse{
+		Plan: planRowMessage(p, o.After.Members()), TenantsAffected: int64(o.Affected),
+		Warnings: o.Warnings,
+	}, nil
+}
+
+// DeletePlan implements PlanService.
+func (s *Server) DeletePlan(
+	ctx context.Context, r *fairleadv1.DeletePlanRequest,
+) (*fairleadv1.DeletePlanResponse, error) {
+	c := command.Declare{DeletePlans: []cell.PlanID{cell.PlanID(r.GetId())}, Time: s.instant()}
+	if _, err := s.propose(ctx, c); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.DeletePlanResponse{}, nil
+}
+
+// GetPlan implements PlanService.
+func (s *Server) GetPlan(
+	ctx context.Context, r *fairleadv1.GetPlanRequest,
+) (*fairleadv1.GetPlanResponse, error) {
+	view := s.machine.View()
+	p, err := planNamed(view, "id", r.GetId())
+	if err := cmp.Or(s.verify(ctx), err); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.GetPlanResponse{Plan: planRowMessage(p, view.Members())}, nil
+}
+
+// ListPlans implements PlanService.
+func (s *Server) ListPlans(
+	ctx context.Context, r *fairleadv1.ListPlansRequest,
+) (*fairleadv1.ListPlansResponse, error) {
+	size, after, err := pageOf(listPlans, r)
+	if err := cmp.Or(err, s.verify(ctx)); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	view := s.machine.View()
+	members := view.Members()
+	plans, next := page(listPlans, size, view.Plans(cell.PlanID(after)),
+		func(p state.Plan) string { return string(p.ID) },
+		func(p state.Plan) *fairleadv1.Plan { return planRowMessage(p, members) })
+	return &fairleadv1.ListPlansResponse{Plans: plans, NextPageToken: next}, nil
+}
+
+func planNamed(v state.View, field, id string) (state.Plan, error) {
+	p, ok := v.Plan(cell.PlanID(id))
+	if err := cell.CheckID(field, id); ok || err != nil {
+		return p, err
+	}
+	return p, &state.NotFoundError{Kind: state.KindPlan, ID: id}
+}
+
+func planRowMessage(p state.Plan, members map[cell.PlanID]state.Members) *fairleadv1.Plan {
+	return &fairleadv1.Plan{
+		Kind: policy.KindPlan, Id: string(p.ID), DisplayName: p.DisplayName, Default: p.Default,
+		Organization: string(p.Policy.Organization),
+		Settings:     p.Policy.Custom().With(cell.SettingWeight).Format(p.Policy),
+		Tenants:      int64(members[p.ID].Tenants), Organizations: int64(members[p.ID].Organizations),
+		CreateTime: timeMessage(p.Created), UpdateTime: timeMessage(p.Updated),
+	}
+}

@@ -1,0 +1,75 @@
+package controlserver
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/state"
+)
+
+// ApplyPolicy applies the objects of a policy file as a manifest. Repeating it changes nothing.
+func (s *Server) ApplyPolicy(ctx context.Context, objects []policy.Object) error {
+	if len(objects) == 0 {
+		return nil
+	}
+	request := func(v state.View) (manifest.Request, error) {
+		return manifest.Request{Objects: withNames(v, objects)}, nil
+	}
+	outcome, err := s.applyObjects(ctx, application{request: request})
+	for _, warning := range outcome.Warnings {
+		s.cfg.Log.InfoContext(ctx, "note on the policy file", "note", warning)
+	}
+	return err
+}
+
+// withNames calls new tenants and organizations by their ids, unless the file has a name for them.
+func withNames(v state.View, objects []policy.Object) []policy.Object {
+	named := slices.Clone(objects)
+	for i, o := range objects {
+		_, tenant := v.Tenant(cell.TenantID(o.ID))
+		_, parent := v.Organization(cell.OrganizationID(o.ID))
+		if o.Kind == policy.KindTenant && !tenant || o.Kind == policy.KindOrganization && !parent {
+			named[i].Fields = map[string]string{policy.FieldDisplayName: o.ID}
+			maps.Copy(named[i].Fields, o.Fields)
+		}
+	}
+	return named
+}
+
+// keepPolicy applies Config.Policy while this replica leads, unless it is the file that was applied
+// last: a restart or an election must not undo what operators have changed since.
+func (s *Server) keepPolicy(ctx context.Context) {
+	h := sha256.New()
+	for _, o := range s.cfg.Policy {
+		fmt.Fprintf(h, "%q %q %q\n", o.Kind, o.ID, o.Fields)
+	}
+	digest := hex.EncodeToString(h.Sum(nil))
+	var tried state.Cluster
+	for next := s.cfg.Now(); pause(ctx, gatherDelay) == nil; {
+		cluster, bootstrapped := s.machine.View().Cluster()
+		if cluster.PolicyDigest == digest {
+			return
+		}
+		// A new feature level is worth another try at once.
+		if !bootstrapped || cluster == tried && s.cfg.Now().Before(next) {
+			continue
+		}
+		err := s.ApplyPolicy(ctx, s.cfg.Policy)
+		if err == nil || errors.Is(err, errCellBehind) { // the cell is told until it knows
+			_, err = s.proposeQuietly(ctx, command.Declare{PolicyDigest: digest, Time: s.instant()})
+		}
+		if err != nil && ctx.Err() == nil {
+			s.cfg.Log.ErrorContext(ctx, "cannot apply the policy file; retrying", "error", err)
+			tried, next = cluster, s.cfg.Now().Add(unfitRetryDelay)
+		}
+	}
+}

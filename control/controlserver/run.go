@@ -1,0 +1,184 @@
+package controlserver
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/reconcile"
+)
+
+// reconcileInterval is how often the leader looks for what is to be done, when nothing tells it to look before.
+const reconcileInterval = time.Second
+
+// gatherDelay is between a change and the look at it.
+const gatherDelay = 100 * time.Millisecond
+
+// settleAfter is when in a leadership everything is told once more: by then no call of the one
+// before is under way any more, whose older policies may have arrived after this one's newer.
+const settleAfter = 2 * callTimeout
+
+// actorControl is who the audit says decided what the leader decides by itself.
+const actorControl = "control"
+
+// Run leads whenever this replica's log does: it configures every cell anew, places whom no cell has yet, opens the logs of cells whose agents are
+// there, and measures. It returns ctx's cause when ctx ends, and the log's failure when it fails.
+func (s *Server) Run(ctx context.Context) error {
+	if s.cfg.Group == nil {
+		s.lead(ctx, s.leadership.Load(), nil)
+		return context.Cause(ctx)
+	}
+	for {
+		term, lost, err := s.cfg.Group.Lead(ctx)
+		if err != nil {
+			return errors.Join(context.Cause(ctx), err)
+		}
+		r := s.newLeadership(term)
+		s.proposing.RLock() // a restore that has begun comes to its end first: its epochs are not raised before
+		s.leadership.Store(r)
+		s.proposing.RUnlock()
+		s.cfg.Log.InfoContext(ctx, "took leadership of control", "term", term)
+		s.lead(ctx, r, lost)
+		if ctx.Err() != nil {
+			s.leadership.Store(nil)
+			return context.Cause(ctx)
+		}
+		s.cfg.Log.WarnContext(ctx, "lost leadership of control", "term", term)
+	}
+}
+
+// lead reconciles until the leadership or ctx ends.
+func (s *Server) lead(ctx context.Context, r *leadership, lost <-chan struct{}) {
+	ctx, stop := context.WithCancel(ctx)
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	defer stop()
+	workers.Go(func() { // what is under way ends with the leadership
+		select {
+		case <-lost: // nil without a group: never
+			s.leadership.CompareAndSwap(r, nil)
+			stop()
+		case <-ctx.Done():
+		}
+	})
+	if s.cfg.Drive != nil && s.shared == nil {
+		workers.Go(func() { s.drive(ctx, r) })
+	}
+	if len(s.cfg.Policy) > 0 {
+		workers.Go(func() { s.keepPolicy(ctx) })
+	}
+	running := make(map[cell.ID]context.CancelFunc)
+	tick := time.NewTicker(reconcileInterval)
+	defer tick.Stop()
+	settled := time.NewTimer(settleAfter)
+	defer settled.Stop()
+	for {
+		select {
+		case <-settled.C:
+			r.restart()
+		default:
+		}
+		changed := s.machine.changed()
+		links := r.sync()
+		for id, l := range links {
+			if running[id] == nil {
+				of, cancel := context.WithCancel(ctx)
+				running[id] = cancel
+				workers.Go(func() {
+					l.run(of, duties{every: measureInterval(s.cfg.Reconcile.Placement.Hour), measure: s.measure, act: s.act})
+				})
+			}
+		}
+		for id, cancel := range running {
+			if links[id] == nil {
+				cancel()
+				delete(running, id)
+			}
+		}
+		s.reconcile(ctx, r)
+		if !r.await(ctx, changed, tick.C) {
+			return
+		}
+	}
+}
+
+// await returns once there may be something to do, and false when the leadership has ended.
+func (r *leadership) await(
+	ctx context.Context, changed <-chan struct{}, tick <-chan time.Time,
+) bool {
+	select {
+	case <-changed: // what is committed at about the same time is looked at once
+		return pause(ctx, gatherDelay) == nil
+	case <-r.wake:
+		return true
+	case <-tick:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// reconcile does what is to be done next. What fails is decided anew the next time.
+func (s *Server) reconcile(ctx context.Context, r *leadership) {
+	if s.shared != nil { // one cell, which is there
+		return
+	}
+	if err := r.turn(ctx); err != nil {
+		return
+	}
+	defer r.release()
+	observed := r.observed()
+	observed.Tried = r.tried
+	perCell := make(map[cell.ID][]reconcile.Action)
+	for _, action := range reconcile.Step(s.machine.View(), observed, s.instant(), *s.cfg.Reconcile) {
+		switch a := action.(type) {
+		case reconcile.Propose:
+			if err := s.decided(ctx, r, a.Command); errors.Is(err, consensus.ErrNotLeader) || ctx.Err() != nil {
+				return
+			}
+		case reconcile.OpenLog:
+			perCell[a.Cell] = append(perCell[a.Cell], a)
+		case reconcile.AddPeer:
+			perCell[a.Cell] = append(perCell[a.Cell], a)
+		case reconcile.Unplaceable:
+			r.tried[a.Tenant] = a.Tried
+		}
+	}
+	for id, actions := range perCell {
+		r.link(id).do(actions)
+	}
+	r.forgetTried()
+}
+
+// forgetTried drops tenants that have a home by now.
+func (r *leadership) forgetTried() {
+	view := r.machine.View()
+	maps.DeleteFunc(r.tried, func(id cell.TenantID, _ reconcile.Tried) bool {
+		_, ok := homeOf(view, id)
+		return ok
+	})
+}
+
+// decided proposes what the loop decided.
+func (s *Server) decided(ctx context.Context, r *leadership, c command.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := s.proposeAs(ctx, actorControl, c)
+	if err != nil {
+		s.cfg.Log.WarnContext(ctx, "decision not applied; deciding again", "command", c.Type().String(), "subject", command.Subject(c), "error", err)
+		return err
+	}
+	s.cfg.Log.InfoContext(ctx, "control decided", "command", c.Type().String(), "subject", command.Subject(c))
+	if a, ok := c.(command.Assign); ok {
+		r.snapshot = nil // it was decided on another
+		l := r.link(a.Cell)
+		l.add(changed{tenant: a.Tenant})
+		l.retry()
+	}
+	return nil
+}

@@ -1,0 +1,283 @@
+package controlserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const listTenants = "tenants"
+
+// CreateTenant implements TenantService. Once it has answered, the tenant's jobs are accepted.
+func (s *Server) CreateTenant(ctx context.Context, r *fairleadv1.CreateTenantRequest) (*fairleadv1.CreateTenantResponse, error) {
+	c, err := s.createTenant(r)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	_, first := s.opening.begin(c.Tenant, "", true)
+	t, err := s.changeTenant(ctx, c)
+	if first {
+		s.opening.end(c.Tenant, err)
+	}
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	warnings := append(s.alike(t.ID()), s.planless(t)...)
+	return &fairleadv1.CreateTenantResponse{Tenant: s.tenantMessage(t), Warnings: warnings}, nil
+}
+
+// alikeMax bounds the tenants that a warning names.
+const alikeMax = 3
+
+// alike returns the warning that the ids of other tenants differ from this one only in the case of
+// letters: they are other tenants, and somebody may have meant one of them.
+func (s *Server) alike(id cell.TenantID) []string {
+	var names []string
+	for t := range s.machine.View().TenantsAlike(id) {
+		if t.ID() != id && len(names) < alikeMax {
+			names = append(names, string(t.ID()))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s and %s differ only in the case of letters and are different "+
+		"tenants: if one was meant, use its id everywhere", id, strings.Join(names, ", "))}
+}
+
+func (s *Server) createTenant(r *fairleadv1.CreateTenantRequest) (command.CreateTenant, error) {
+	c := command.CreateTenant{
+		DisplayName: r.GetDisplayName(), Weight: cell.WeightDefault,
+		BacklogJobsMax: r.GetBacklogJobsMax(), BacklogBytesMax: r.GetBacklogBytesMax(),
+		RunningMax: r.GetRunningMax(), Time: s.instant(), Capacity: s.cfg.Capacity,
+	}
+	var in parser
+	in.tenant("id", &c.Tenant, r.GetId())
+	in.organization("organization", &c.Organization, r.GetOrganization())
+	if r.Weight != nil {
+		in.weight(&c.Weight, *r.Weight)
+	}
+	in.rate("reservation_interactive", &c.Reservation[0], r.GetReservationInteractive())
+	in.rate("reservation_batch", &c.Reservation[1], r.GetReservationBatch())
+	in.rate("limit", &c.Limit, r.GetLimit())
+	in.credit(&c.Credit, r.GetCredit())
+	in.starts(&c.Starts, r.GetStarts())
+	in.rules(&c.Rules, r.GetPlacement())
+	changes := in.terms(r.GetTerms())
+	c.Terms = changes.Onto(c.Terms)
+	c.Quotas = in.quotas(r.GetQuotas())
+	c.Plan = in.newMember(
+		cell.AllSettings, r.GetPlan(), r.GetOverrides(), r.Weight, changes.Settings())
+	return c, in.err
+}
+
+// UpdateTenant implements TenantService.
+func (s *Server) UpdateTenant(ctx context.Context, r *fairleadv1.UpdateTenantRequest) (*fairleadv1.UpdateTenantResponse, error) {
+	c, err := s.updateTenant(r)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	t, err := s.changeTenant(ctx, c)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.UpdateTenantResponse{Tenant: s.tenantMessage(t)}, nil
+}
+
+func (s *Server) updateTenant(r *fairleadv1.UpdateTenantRequest) (command.UpdateTenant, error) {
+	c := command.UpdateTenant{
+		DisplayName: r.DisplayName, BacklogJobsMax: r.BacklogJobsMax, BacklogBytesMax: r.BacklogBytesMax,
+		RunningMax: r.RunningMax, Time: s.instant(), Capacity: s.cfg.Capacity,
+	}
+	var in parser
+	in.tenant("id", &c.Tenant, r.GetId())
+	if r.Organization != nil {
+		c.Organization = new(cell.OrganizationID)
+		in.organization("organization", c.Organization, r.GetOrganization())
+	}
+	c.Weight = given(r.Weight, in.weight)
+	c.Reservation[0] = given(r.ReservationInteractive, in.rateOf("reservation_interactive"))
+	c.Reservation[1] = given(r.ReservationBatch, in.rateOf("reservation_batch"))
+	c.Limit = given(r.Limit, in.rateOf("limit"))
+	if r.GetCredit() != nil {
+		c.Credit = new(cell.Credit)
+		in.credit(c.Credit, r.GetCredit())
+	}
+	if r.GetStarts() != nil {
+		c.Starts = new(cell.StartRate)
+		in.starts(c.Starts, r.GetStarts())
+	}
+	if r.GetPlacement() != nil {
+		c.Rules = new(placement.Rules)
+		in.rules(c.Rules, r.GetPlacement())
+	}
+	c.Terms = in.terms(r.GetTerms())
+	if r.GetQuotas() != nil {
+		c.Quotas = new(in.quotas(r.GetQuotas().GetQuotas()))
+	}
+	c.Plan = in.member(cell.AllSettings, r.Plan, r.GetInherit(), c.Given())
+	return c, in.err
+}
+
+// changeTenant commits c, gives the tenant a home when it has none, and sees to it that its cell knows. It returns an *unplacedError when the
+// tenant is new and no cell can take it.
+func (s *Server) changeTenant(ctx context.Context, c command.Command) (state.Tenant, error) {
+	return s.changeTenantAs(ctx, s.actor(ctx), c)
+}
+
+// changeTenantAs is changeTenant for whoever the audit is to name.
+func (s *Server) changeTenantAs(ctx context.Context, actor string, c command.Command) (state.Tenant, error) {
+	r, err := s.leading()
+	if err != nil {
+		return state.Tenant{}, err
+	}
+	res, err := s.proposeAs(ctx, actor, c)
+	if err != nil {
+		return state.Tenant{}, err
+	}
+	id := res.Tenant.ID()
+	s.cfg.Log.InfoContext(ctx, "tenant changed", "command", c.Type().String(), "tenant", string(id))
+	home, err := s.home(ctx, r, id)
+	if _, unplaced := errors.AsType[*unplacedError](err); unplaced && c.Type() != command.TypeCreateTenant {
+		return res.Tenant, nil // it was in no cell before either
+	}
+	if err != nil {
+		return state.Tenant{}, err
+	}
+	for _, each := range knownTo(s.machine.View(), id) {
+		if err := r.link(each).configure(ctx, changed{tenant: id}); err != nil && (each == home || !errors.Is(err, errCellBehind)) {
+			return state.Tenant{}, err
+		}
+	}
+	return s.tenant("id", string(id))
+}
+
+// GetTenant implements TenantService.
+func (s *Server) GetTenant(ctx context.Context, r *fairleadv1.GetTenantRequest) (*fairleadv1.GetTenantResponse, error) {
+	t, err := s.tenant("id", r.GetId())
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	m := s.tenantMessage(t)
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.GetTenantResponse{Tenant: m}, nil
+}
+
+// ListTenants implements TenantService.
+func (s *Server) ListTenants(ctx context.Context, r *fairleadv1.ListTenantsRequest) (*fairleadv1.ListTenantsResponse, error) {
+	size, after, err := pageOf(listTenants, r)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	rows := s.machine.View().Tenants(cell.TenantID(after))
+	if name := r.GetOrganization(); name != "" {
+		o, err := s.organization("organization", name)
+		if err != nil {
+			return nil, s.fail(ctx, err)
+		}
+		rows = s.machine.View().TenantsOf(o.ID(), cell.TenantID(after))
+	}
+	if name := r.GetPlan(); name != "" {
+		p, err := planNamed(s.machine.View(), "plan", name)
+		if err != nil {
+			return nil, s.fail(ctx, err)
+		}
+		rows = withPlan(rows, p.ID)
+	}
+	tenants, next := page(listTenants, size, rows, func(t state.Tenant) string { return string(t.ID()) }, s.tenantMessage)
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.ListTenantsResponse{Tenants: tenants, NextPageToken: next}, nil
+}
+
+// tenant returns the tenant that a request names in field.
+func (s *Server) tenant(field, name string) (state.Tenant, error) {
+	id, err := cell.ParseTenantID(field, name)
+	if err != nil {
+		return state.Tenant{}, err
+	}
+	t, ok := s.machine.View().Tenant(id)
+	if !ok {
+		return state.Tenant{}, &state.NotFoundError{Kind: state.KindTenant, ID: name}
+	}
+	return t, nil
+}
+
+func (s *Server) tenantMessage(t state.Tenant) *fairleadv1.Tenant {
+	p := t.Policy
+	m := &fairleadv1.Tenant{
+		Id: string(p.Tenant), DisplayName: t.DisplayName, Weight: p.Weight.Float(),
+		BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax,
+		CreateTime: timeMessage(t.Created), UpdateTime: timeMessage(t.Updated),
+		Organization: string(p.Organization), ReservationInteractive: p.Reservation[0].Float(), ReservationBatch: p.Reservation[1].Float(),
+		Limit: p.Limit.Float(), RunningMax: p.RunningMax, Terms: p.Terms.ByName(), Pauses: pausesMessage(p.Pauses),
+		Quotas: p.Quotas.Texts(), Kind: policy.KindTenant, Plan: string(t.Plan),
+	}
+	m.Overrides, m.Inherited = sources(t.Membership, p)
+	if p.Credit != (cell.Credit{}) {
+		m.Credit = &fairleadv1.Credit{
+			Max: float64(p.Credit.Max) / cell.Unit, Refill: p.Credit.Refill.Float(), Extra: p.Credit.Extra.Float(),
+		}
+	}
+	if p.Starts != (cell.StartRate{}) {
+		m.Starts = &fairleadv1.StartRate{Jobs: p.Starts.Jobs, Per: durationpb.New(p.Starts.Per)}
+	}
+	if r := t.Rules; len(r.Require) > 0 || r.Apart != "" || r.ComputeMin != 0 || r.Cell != "" {
+		m.Placement = &fairleadv1.PlacementRules{
+			Require: labelsMessage(r.Require), Apart: r.Apart, ComputeMin: r.ComputeMin.Float(), Cell: string(r.Cell),
+		}
+	}
+	if a, ok := s.machine.View().AssignmentOf(laneOf(t.ID())); ok {
+		m.Cell, m.Epoch = string(a.Cell), uint64(a.Epoch)
+	}
+	return m
+}
+
+// ExplainTenant implements TenantService: the cell says where the tenant stands, and control what it is promised.
+func (s *Server) ExplainTenant(ctx context.Context, r *fairleadv1.ExplainTenantRequest) (*fairleadv1.ExplainTenantResponse, error) {
+	t, err := s.tenant("id", r.GetId())
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	lead, err := s.leading()
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	home, ok := homeOf(s.machine.View(), t.ID())
+	if !ok {
+		return nil, s.fail(ctx, &unplacedError{placement.Decision{Tenant: t.ID()}})
+	}
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	x, err := lead.link(home).to.ExplainTenant(call, t.ID())
+	if err != nil {
+		return nil, s.fail(ctx, reached(home, err)) // the cell's own answer, where it has given one
+	}
+	x.Tenant = s.tenantMessage(t)
+	if o, ok := s.machine.View().Organization(t.Policy.Organization); ok {
+		x.Organization = organizationMessage(o)
+	}
+	return x, nil
+}
+
+// timeMessage returns nil for none.
+func timeMessage(i cell.Instant) *timestamppb.Timestamp {
+	if i == 0 {
+		return nil
+	}
+	return timestamppb.New(i.Time())
+}

@@ -1,0 +1,107 @@
+package manifest
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// account is what is reserved in a cell or in all of them, and what may be.
+type account struct{ reserved, capacity, usable cell.Rate }
+
+// check refuses an account that is overdrawn, and more so than before. One that was overdrawn
+// already may be mended in steps.
+func (a account) check(before account, where string) error {
+	if a.excess() <= before.excess() {
+		return nil
+	}
+	return &cell.FieldError{
+		Field: "reservations",
+		Problem: fmt.Sprintf("would come to %v in %s, above the %v that a capacity of %v leaves "+
+			"beside the reserve of %v",
+			a.reserved, where, a.usable, a.capacity, a.capacity-a.usable),
+		Remedy: fmt.Sprintf("reserve %v less, or add capacity", a.excess()),
+	}
+}
+
+func (a account) excess() cell.Rate {
+	if a.capacity == 0 { // not tested, so it bounds nothing
+		return 0
+	}
+	return max(0, a.reserved-a.usable)
+}
+
+// checkCapacity compares reservations with the tested capacity of the pool, and of each cell.
+func (d *decision) checkCapacity() error {
+	if d.After.Reserved() == 0 {
+		return nil
+	}
+	poolBefore, before := accounts(d.View, d.Config.Placement)
+	pool, after := accounts(d.After, d.Config.Placement)
+	if err := pool.check(poolBefore, "the pooled cells"); err != nil {
+		return err
+	}
+	for c := range d.After.Cells("") {
+		if err := after[c.ID].check(before[c.ID], "cell "+string(c.ID)); err != nil {
+			return err
+		}
+	}
+	if pool.capacity == 0 && d.Capacity == [2]cell.Rate{} && pool.reserved > poolBefore.reserved {
+		d.warnf("reservations come to %v, which is not checked until every pooled cell has a "+
+			"capacity.compute", pool.reserved)
+	}
+	return nil
+}
+
+// accounts keeps free what placement does: a part of each cell, and room for the loss of any one.
+func accounts(v state.View, cfg placement.Config) (pool account, cells map[cell.ID]account) {
+	reserved := reservedByCell(v)
+	cells = make(map[cell.ID]account)
+	pool.reserved = v.Reserved()
+	largest, untested := cell.Rate(0), false
+	for c := range v.Cells("") {
+		a := account{reserved[c.ID], c.Capacity.Compute, c.Capacity.Scale(cfg.FillMax).Compute}
+		if cells[c.ID] = a; c.Kind == placement.KindDedicated {
+			pool.reserved -= a.reserved
+			continue
+		}
+		pool.capacity, pool.usable = pool.capacity+a.capacity, pool.usable+a.usable
+		largest, untested = max(largest, a.capacity), untested || a.capacity == 0
+	}
+	if cfg.FailureReserve && pool.capacity > largest {
+		pool.usable = min(pool.usable, pool.capacity-largest)
+	}
+	if untested {
+		pool.capacity = 0
+	}
+	return pool, cells
+}
+
+// reservedByCell counts a tenant without a home in the cell that is meant for it, if one is.
+func reservedByCell(v state.View) map[cell.ID]cell.Rate {
+	dedicated := make(map[placement.Label]cell.ID)
+	for c := range v.Cells("") {
+		for _, l := range c.Labels {
+			if c.Kind == placement.KindDedicated {
+				dedicated[l] = c.ID
+			}
+		}
+	}
+	reserved := make(map[cell.ID]cell.Rate)
+	for t := range v.Tenants("") {
+		p := &t.Policy
+		if p.Reservation == [2]cell.Rate{} {
+			continue
+		}
+		own := placement.Label{Key: placement.LabelTenant, Value: string(p.Tenant)}
+		parent := placement.Label{Key: placement.LabelOrganization, Value: string(p.Organization)}
+		for i, home := range v.Homes(p.Tenant) {
+			id := cmp.Or(home.Cell, t.Rules.Cell, dedicated[own], dedicated[parent])
+			reserved[id] += p.Reservation[i]
+		}
+	}
+	return reserved
+}

@@ -1,0 +1,53 @@
+package manifest
+
+import (
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+)
+
+// Action is what happens to an object.
+type Action string
+
+// The actions.
+const (
+	Create Action = "create"
+	Update Action = "update"
+	Delete Action = "delete"
+)
+
+// Change is what happens to one object.
+type Change struct {
+	Action   Action
+	Kind, ID string
+	Fields   []FieldChange
+}
+
+// FieldChange is a field with its values; an empty one is not set.
+type FieldChange struct{ Name, Before, After string }
+
+// fields are an object's values by their paths. An empty value is the same as none.
+type fields = map[string]string
+
+func difference(before, after fields) (changes []FieldChange) {
+	names := slices.Concat(slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after)))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if before[name] != after[name] {
+			changes = append(changes, FieldChange{name, before[name], after[name]})
+		}
+	}
+	return changes
+}
+
+// Digest identifies the changes, so that what is applied is what an operator was shown.
+func (o Outcome) Digest() string {
+	h := fnv.New128a()
+	var b []byte
+	for _, c := range o.Changes {
+		b = fmt.Appendf(b[:0], "%q", c)
+		h.Write(b)
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
+}

@@ -1,0 +1,235 @@
+package manifest
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// kind is a row of the table of kinds.
+type kind struct {
+	name string
+	ids  func(state.View) []string
+	// current returns the fields of an object that exists.
+	current func(v state.View, id string) (fields, bool)
+	// read returns the fields as current will say them, and what adds the object to a command.
+	read func(in *input) (fields, func(*command.Declare))
+	// remove is nil for a kind whose objects are never deleted.
+	remove func(c *command.Declare, id string)
+}
+
+func kinds() [4]kind {
+	return [...]kind{
+		{policy.KindPlan, planIDs, PlanFields, readPlan, removePlan},
+		{policy.KindCell, cellIDs, currentCell, readCell, removeCell},
+		{policy.KindOrganization, organizationIDs, currentOrganization, readOrganization, nil},
+		{policy.KindTenant, tenantIDs, currentTenant, readTenant, nil},
+	}
+}
+
+func kindNamed(name string) (kind, bool) {
+	for _, k := range kinds() {
+		if k.name == name {
+			return k, true
+		}
+	}
+	return kind{}, false
+}
+
+func idsOf[T any, ID ~string](rows iter.Seq[T], id func(T) ID) (ids []string) {
+	for row := range rows {
+		ids = append(ids, string(id(row)))
+	}
+	return ids
+}
+
+func planIDs(v state.View) []string {
+	return idsOf(v.Plans(""), func(p state.Plan) cell.PlanID { return p.ID })
+}
+
+// PlanFields returns the fields of the object that would leave a plan as it is.
+func PlanFields(v state.View, id string) (map[string]string, bool) {
+	p, ok := v.Plan(cell.PlanID(id))
+	if !ok {
+		return nil, false
+	}
+	return planFields(p.PlanSpec), true
+}
+
+func planFields(p command.PlanSpec) fields {
+	f := p.Policy.Custom().Format(p.Policy)
+	f[policy.FieldDisplayName] = p.DisplayName
+	f[policy.FieldOrganization] = string(p.Policy.Organization)
+	if p.Default {
+		f[policy.FieldDefault] = "true"
+	}
+	return f
+}
+
+func readPlan(in *input) (fields, func(*command.Declare)) {
+	p := command.PlanSpec{
+		ID: cell.PlanID(in.id), DisplayName: in.kept(policy.FieldDisplayName),
+		Default: in.text(policy.FieldDefault) == "true",
+	}
+	parent := in.text(policy.FieldOrganization)
+	p.Policy, _ = in.settings(cell.AllSettings)
+	p.Policy.Organization = cell.OrganizationID(parent)
+	in.note(p.Check())
+	if p.Default && p.Policy.Reservation != [2]cell.Rate{} {
+		in.note(&cell.FieldError{
+			Field: "reservation", Problem: "is set in the default plan",
+			Remedy: "leave it out, because any number of tenants can get this plan",
+		})
+	}
+	return planFields(p), func(c *command.Declare) { c.Plans = append(c.Plans, p) }
+}
+
+func removePlan(c *command.Declare, id string) {
+	c.DeletePlans = append(c.DeletePlans, cell.PlanID(id))
+}
+
+func memberFields(m command.MemberSpec) fields {
+	if m.Plan == "" { // a value that equals the base overrides nothing
+		m.Overrides = m.Policy.Custom()
+	}
+	f := m.Overrides.Format(m.Policy)
+	f[policy.FieldDisplayName], f[policy.FieldPlan] = m.DisplayName, string(m.Plan)
+	f[policy.FieldOrganization] = string(m.Policy.Organization)
+	f["placement.require"], f["placement.apart"] = labelsText(m.Rules.Require), m.Rules.Apart
+	f["placement.compute_min"] = numberText(m.Rules.ComputeMin, cell.FormCost)
+	f["placement.cell"] = string(m.Rules.Cell)
+	return f
+}
+
+func readMember(in *input, of cell.Settings) command.MemberSpec {
+	m := command.MemberSpec{
+		ID: in.id, DisplayName: in.kept(policy.FieldDisplayName),
+		Plan: cell.PlanID(in.text(policy.FieldPlan)),
+	}
+	m.Policy, m.Overrides = in.settings(of)
+	return m
+}
+
+func organizationIDs(v state.View) []string {
+	return idsOf(v.Organizations(""), state.Organization.ID)
+}
+
+func currentOrganization(v state.View, id string) (fields, bool) {
+	o, ok := v.Organization(cell.OrganizationID(id))
+	if !ok {
+		return nil, false
+	}
+	values := o.Policy.Values()
+	return memberFields(command.MemberSpec{
+		DisplayName: o.DisplayName, Plan: o.Plan, Overrides: o.Overrides(values), Policy: values,
+	}), true
+}
+
+func readOrganization(in *input) (fields, func(*command.Declare)) {
+	m := readMember(in, cell.OrganizationSettings)
+	in.note(m.Check())
+	add := func(c *command.Declare) { c.Organizations = append(c.Organizations, m) }
+	return memberFields(m), add
+}
+
+func tenantIDs(v state.View) []string { return idsOf(v.Tenants(""), state.Tenant.ID) }
+
+func currentTenant(v state.View, id string) (fields, bool) {
+	t, ok := v.Tenant(cell.TenantID(id))
+	if !ok {
+		return nil, false
+	}
+	return memberFields(command.MemberSpec{
+		DisplayName: t.DisplayName, Plan: t.Plan, Overrides: t.Overrides(t.Policy),
+		Policy: t.Policy, Rules: t.Rules,
+	}), true
+}
+
+func readTenant(in *input) (fields, func(*command.Declare)) {
+	parent := in.text(policy.FieldOrganization)
+	rules := placement.Rules{
+		Require: in.labels("placement.require"), Apart: in.kept("placement.apart"),
+		ComputeMin: cell.Rate(in.number("placement.compute_min", cell.FormCost)),
+		Cell:       cell.ID(in.kept("placement.cell")),
+	}
+	m := readMember(in, cell.AllSettings)
+	m.Policy.Organization, m.Rules = cell.OrganizationID(parent), rules
+	in.note(m.Check())
+	return memberFields(m), func(c *command.Declare) { c.Tenants = append(c.Tenants, m) }
+}
+
+func cellIDs(v state.View) []string {
+	return idsOf(v.Cells(""), func(c state.Cell) cell.ID { return c.ID })
+}
+
+func currentCell(v state.View, id string) (fields, bool) {
+	c, ok := v.Cell(cell.ID(id))
+	if !ok {
+		return nil, false
+	}
+	return cellFields(command.CreateCell{
+		Kind: c.Kind, Replicas: c.Replicas, Labels: c.Labels, Capacity: c.Capacity,
+		Groups: c.Groups, Hand: c.Hand,
+	}), true
+}
+
+func cellFields(c command.CreateCell) fields {
+	return fields{
+		"kind":             c.Kind.String(),
+		"replicas":         numberText(c.Replicas, cell.FormCount),
+		"labels":           labelsText(c.Labels),
+		"capacity.compute": numberText(c.Capacity.Compute, cell.FormCost),
+		"capacity.jobs":    numberText(c.Capacity.Jobs, cell.FormCount),
+		"capacity.bytes":   numberText(c.Capacity.Bytes, cell.FormBytes),
+		"worker_groups":    numberText(c.Groups, cell.FormCount),
+		"hand":             numberText(c.Hand, cell.FormCount),
+	}
+}
+
+func readCell(in *input) (fields, func(*command.Declare)) {
+	count := func(name string) int { return int(in.number(name, cell.FormCount)) }
+	kind, err := placement.ParseKind("kind", cmp.Or(in.kept("kind"), placement.KindPooled.String()))
+	c := command.CreateCell{
+		Cell: cell.ID(in.id), Kind: kind, Replicas: cmp.Or(count("replicas"), 1), Time: in.now,
+		Labels: in.labels("labels"), Groups: count("worker_groups"), Hand: count("hand"),
+		Capacity: placement.Load{
+			Compute: cell.Rate(in.number("capacity.compute", cell.FormCost)),
+			Jobs:    in.number("capacity.jobs", cell.FormCount),
+			Bytes:   in.number("capacity.bytes", cell.FormBytes),
+		},
+	}
+	in.note(cmp.Or(err, command.Check(c)))
+	for _, name := range slices.Sorted(maps.Keys(in.fields)) {
+		in.note(fmt.Errorf("%.40q is no field of a cell: leave it out", name))
+	}
+	f := cellFields(c)
+	if in.before == nil {
+		return f, func(d *command.Declare) { d.NewCells = append(d.NewCells, c) }
+	}
+	for _, name := range []string{"kind", "replicas"} {
+		if in.err == nil && f[name] != in.before[name] {
+			in.note(&cell.FieldError{
+				Field: name, Problem: "cannot change from " + in.before[name] + " to " + f[name],
+				Remedy: "create another cell, and evacuate this one",
+			})
+		}
+	}
+	return f, func(d *command.Declare) {
+		d.Cells = append(d.Cells, command.UpdateCell{
+			Cell: c.Cell, Labels: &c.Labels, Capacity: &c.Capacity, Groups: &c.Groups,
+			Hand: &c.Hand, Time: c.Time,
+		})
+	}
+}
+
+func removeCell(c *command.Declare, id string) {
+	c.DeleteCells = append(c.DeleteCells, cell.ID(id))
+}

@@ -1,0 +1,247 @@
+// Package manifest compares what an operator has written with control's state, and decides on the
+// commands that make the state so.
+//
+// It owns the table of kinds, the difference, and the check of reservations against capacity. It
+// changes nothing: it tries its commands on a copy of the state, so a dry run refuses what the real
+// run would. Once the commands are applied, the same objects have no difference.
+package manifest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
+)
+
+// Request is what is to be applied.
+type Request struct {
+	Objects []policy.Object
+	// Prune lists the kinds of which objects that are not named are deleted.
+	Prune []string
+}
+
+// World is what a request is decided on.
+type World struct {
+	View     state.View
+	Now      cell.Instant
+	Observed reconcile.Observed
+	Config   reconcile.Config
+	// OnlyCell is the cell of a process that has no other; empty in a cluster.
+	OnlyCell cell.ID
+	// Capacity is what that cell's classes may reserve, by Class.Index; 0 for anything.
+	Capacity [2]cell.Rate
+}
+
+// Outcome is what applying a request does.
+type Outcome struct {
+	Changes   []Change
+	Unchanged int
+	// Affected counts the existing tenants whose policy changes.
+	Affected int
+	Warnings []string
+	// Commands are to be proposed in this order.
+	Commands []command.Declare
+	// After is the state that they lead to, except that new tenants have no home in it.
+	After state.View
+}
+
+// decision is an outcome while it is worked out.
+type decision struct {
+	World
+	Outcome
+	whole  command.Declare
+	named  map[name]*policy.Object
+	faults []*document.Fault
+}
+
+type name struct{ kind, id string }
+
+// Decide returns what applying the request would do. It returns a *[document.FaultsError] for
+// objects that are wrong, and otherwise what the state or the cells' capacity refuses.
+func Decide(w World, r Request) (Outcome, error) {
+	d := &decision{World: w, named: make(map[name]*policy.Object, len(r.Objects))}
+	byKind := d.index(r.Objects)
+	for _, k := range kinds() {
+		if k.name == policy.KindCell && w.OnlyCell != "" {
+			byKind[k.name] = slices.DeleteFunc(byKind[k.name], d.isOtherCell)
+		}
+		for _, o := range byKind[k.name] {
+			d.fault(o, d.compare(k, o))
+		}
+		if slices.Contains(r.Prune, k.name) {
+			d.prune(k)
+		}
+	}
+	d.checkDefault(byKind[policy.KindPlan])
+	if len(d.faults) > 0 {
+		return Outcome{}, &document.FaultsError{Faults: d.faults}
+	}
+	if d.After = w.View; len(d.Changes) == 0 {
+		return d.Outcome, nil
+	}
+	d.split()
+	if err := d.try(); err != nil {
+		return Outcome{}, err
+	}
+	if err := d.checkCapacity(); err != nil {
+		return Outcome{}, err
+	}
+	d.place()
+	return d.Outcome, nil
+}
+
+func (d *decision) index(objects []policy.Object) map[string][]*policy.Object {
+	byKind := make(map[string][]*policy.Object)
+	for _, o := range objects {
+		id, err := policy.ParseID(o.Kind, o.ID)
+		if other := d.named[name{o.Kind, id}]; other != nil {
+			err = fmt.Errorf("it is in %s:%d too: give it once", other.File, other.Line)
+		}
+		if _, ok := kindNamed(o.Kind); !ok {
+			err = errors.New("this release does not support the kind: leave it out")
+		}
+		if d.fault(&o, err); err == nil {
+			o.ID = id
+			d.named[name{o.Kind, id}], byKind[o.Kind] = &o, append(byKind[o.Kind], &o)
+		}
+	}
+	return byKind
+}
+
+func (d *decision) fault(o *policy.Object, err error) {
+	if err == nil {
+		return
+	}
+	for line := range strings.SplitSeq(err.Error(), "\n") {
+		d.faults = append(d.faults, &document.Fault{
+			File: o.File, Line: o.Line,
+			FieldError: cell.FieldError{
+				Problem: fmt.Sprintf("%.40s %.140s: %s", o.Kind, o.ID, line),
+			},
+		})
+	}
+}
+
+func (d *decision) warnf(format string, args ...any) {
+	d.Warnings = append(d.Warnings, fmt.Sprintf(format, args...))
+}
+
+// isOtherCell lets a cluster's manifest be tried on a development server.
+func (d *decision) isOtherCell(o *policy.Object) bool {
+	other := o.ID != string(d.OnlyCell)
+	if other {
+		d.warnf("cell %s is left out: this server has the one cell %s", o.ID, d.OnlyCell)
+	}
+	return other
+}
+
+// compare adds the object to the command if it differs from what there is.
+func (d *decision) compare(k kind, o *policy.Object) error {
+	in := &input{id: o.ID, fields: make(fields), now: d.Now}
+	before, exists := k.current(d.View, o.ID)
+	in.before = before
+	maps.Copy(in.fields, o.Fields)
+	after, add := k.read(in)
+	if in.err != nil {
+		return in.err
+	}
+	err := errors.Join(d.refer(policy.KindPlan, after), d.refer(policy.KindOrganization, after))
+	change := Change{Create, k.name, o.ID, difference(before, after)}
+	if exists {
+		change.Action = Update
+	}
+	if exists && len(change.Fields) == 0 {
+		d.Unchanged++
+		return err
+	}
+	d.Changes = append(d.Changes, change)
+	add(&d.whole)
+	return err
+}
+
+// refer checks that the object named by the field that is called like its kind will exist.
+func (d *decision) refer(kind string, f fields) error {
+	id := f[kind]
+	if id == "" || d.named[name{kind, id}] != nil {
+		return nil
+	}
+	k, _ := kindNamed(kind)
+	if _, ok := k.current(d.View, id); ok {
+		return nil
+	}
+	return fmt.Errorf("%s %.140q does not exist: check the id, or add it to %ss", kind, id, kind)
+}
+
+func (d *decision) checkDefault(plans []*policy.Object) {
+	chosen := ""
+	for _, o := range plans {
+		if o.Fields[policy.FieldDefault] != "true" {
+			continue
+		}
+		if chosen != "" {
+			d.fault(o, fmt.Errorf("plan %s is the default too: choose one", chosen))
+		}
+		chosen = o.ID
+	}
+	if old, ok := d.View.DefaultPlan(); ok && chosen != "" && chosen != string(old.ID) {
+		d.warnf("plan %s replaces %s as the default; existing tenants keep theirs", chosen, old.ID)
+	}
+}
+
+func (d *decision) prune(k kind) {
+	var kept []string
+	for _, id := range k.ids(d.View) {
+		switch {
+		case d.named[name{k.name, id}] != nil:
+		case k.name == policy.KindCell && id == string(d.OnlyCell):
+		case k.remove == nil:
+			kept = append(kept, id)
+		default:
+			k.remove(&d.whole, id)
+			d.Changes = append(d.Changes, Change{Action: Delete, Kind: k.name, ID: id})
+		}
+	}
+	if len(kept) > 0 {
+		d.warnf("%ss are never deleted; not in the manifest, and kept: %s", k.name, some(kept))
+	}
+}
+
+// some names the first few of a list.
+func some(ids []string) string {
+	const shown = 5
+	if len(ids) <= shown {
+		return strings.Join(ids, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(ids[:shown], ", "), len(ids)-shown)
+}
+
+// try applies the commands to a copy of the state.
+func (d *decision) try() error {
+	affected := make(map[cell.TenantID]bool)
+	for _, c := range d.Commands {
+		var r state.Result
+		d.After, r = d.After.Try(c)
+		if e, ok := errors.AsType[*state.ObjectError](r.Refused); ok {
+			unnamed := &policy.Object{Kind: string(e.Kind), ID: e.ID}
+			d.fault(cmp.Or(d.named[name{string(e.Kind), e.ID}], unnamed), e.Err)
+			return &document.FaultsError{Faults: d.faults}
+		}
+		if r.Refused != nil {
+			return r.Refused
+		}
+		for _, id := range r.Declared.Tenants {
+			affected[id] = true
+		}
+	}
+	d.Affected = len(affected) - (d.After.TenantsLen() - d.View.TenantsLen())
+	return nil
+}

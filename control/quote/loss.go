@@ -1,0 +1,68 @@
+package quote
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// losses says what goes wrong when a cell is lost, with the tenant at home in target. Placement
+// knows no classes, so it is asked three times: about each class's reservations, and all demand.
+func (q *quoter) losses(target *site) (problems []string) {
+	switch {
+	case len(q.sites) == 1:
+		return []string{fmt.Sprintf("%s is the only cell", target.ID)}
+	case q.tenant.Rules.Cell != "" || target.Kind == placement.KindDedicated:
+		problems = append(problems, fmt.Sprintf("%s is bound to %s, and is away when that cell is",
+			q.tenant.ID, target.ID))
+	}
+	tenants := append(slices.Clone(q.others), q.tenant)
+	tenants[len(q.others)].Home = target.ID
+
+	said := map[cell.ID]bool{"": true} // one problem for each lost cell is enough
+	try := func(cfg placement.Config, ts []placement.Tenant, what string, of func(*site) cell.Rate) {
+		var cells []placement.Cell
+		for _, s := range q.sites {
+			c := s.Cell
+			c.Capacity.Compute = max(1, of(s)) // 0 would bound nothing
+			cells = append(cells, c)
+		}
+		for _, f := range placement.NewSnapshot(cfg, q.Now, cells, ts, q.Pending).Check() {
+			if !said[f.Lost] {
+				said[f.Lost] = true
+				problems = append(problems,
+					fmt.Sprintf("without %s, no cell could take the %s of %s", f.Lost, what, f.Tenant))
+			}
+		}
+	}
+	exact := q.Placement
+	exact.DemandMin = placement.Load{}
+	for i, class := range cell.Classes() {
+		try(exact, q.reserving(tenants, i), class.String()+" reservation",
+			func(s *site) cell.Rate { return s.room[i] })
+	}
+	try(q.Placement, tenants, "work", func(s *site) cell.Rate {
+		if tested := s.Cell.Capacity.Compute; tested > 0 {
+			return tested
+		}
+		return s.room[0] + s.room[1]
+	})
+	return problems
+}
+
+// reserving returns the tenants that reserve in a class, with that as their whole demand.
+func (q *quoter) reserving(tenants []placement.Tenant, class int) (out []placement.Tenant) {
+	for _, t := range tenants {
+		record, _ := q.View.Tenant(t.ID)
+		if t.ID == q.tenant.ID {
+			record = q.Tenant
+		}
+		if t.Reserved = record.Policy.Reservation[class]; t.Reserved > 0 {
+			t.Profile, t.Rules.ComputeMin = placement.Profile{}, 0
+			out = append(out, t)
+		}
+	}
+	return out
+}

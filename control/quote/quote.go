@@ -1,0 +1,318 @@
+// Package quote says whether and where a tenant's reservation would fit beside all others, whether
+// any one cell could still be lost, and whose share would shrink.
+//
+// It asks placement and the planner, and changes nothing. A reservation fits only into its class's
+// own slots: borrowed ones may have to be given back.
+package quote
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/allocate"
+	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// Setup is how a cell divides its slots. Arrays are by cell.Class.Index.
+type Setup struct {
+	Slots    int64 // of live workers
+	Own      [2]int64
+	Parts    [2]int64
+	Capacity [2]cell.Rate // as its policy states it; 0 when it does not
+	Unit     string       // of cost; empty for slot time
+	FIFO     bool
+}
+
+// Question is what a quote is made from.
+type Question struct {
+	Now       cell.Instant
+	View      state.View
+	Placement placement.Config
+	Pending   []placement.Move
+	Setups    map[cell.ID]Setup // of the cells that answer
+	Tenant    state.Tenant      // as it would be
+}
+
+// Quote is the answer.
+type Quote struct {
+	Cell  cell.ID // empty when it fits nowhere
+	Slots int64   // that Cell was counted with
+	Cells []Verdict
+	// Losses say which cells could not be lost, and why; empty when any one may.
+	Losses  []string
+	Touched []Touch // the largest loss first
+}
+
+// Verdict is what speaks for or against a cell.
+type Verdict struct {
+	Cell cell.ID
+	Fits bool
+	Text string
+}
+
+// Touch is how a neighbour's share changes when all ask for all they can.
+type Touch struct {
+	Lane                       cell.Lane
+	Before, After, Reservation cell.Rate
+}
+
+// triesMax bounds the cells for which every loss is tried.
+const triesMax = 3
+
+// quoter has the cluster without the tenant.
+type quoter struct {
+	Question
+	tenant placement.Tenant
+	others []placement.Tenant
+	sites  []*site
+	byID   map[cell.ID]*site
+}
+
+// site is a cell with what it has promised.
+type site struct {
+	placement.Cell
+	Setup
+	verdict Verdict
+	room    [2]cell.Rate
+	members []cell.TenantPolicy
+}
+
+// Make answers a question. It returns a *cell.FieldError for a policy that would be refused.
+func Make(question Question) (Quote, error) {
+	if err := checkPolicy(question.View, question.Tenant.Policy); err != nil {
+		return Quote{}, err
+	}
+	q := newQuoter(question)
+	for _, s := range q.sites {
+		if err := q.judge(s); err != nil {
+			return Quote{}, err
+		}
+	}
+	var answer Quote
+	fitting := q.rank()
+	for i, s := range fitting[:min(len(fitting), triesMax)] {
+		if losses := q.losses(s); i == 0 || len(losses) == 0 {
+			answer.Cell, answer.Slots, answer.Losses = s.ID, s.slots(), losses
+		}
+		if len(answer.Losses) == 0 {
+			break
+		}
+	}
+	for _, s := range q.sites {
+		answer.Cells = append(answer.Cells, s.verdict)
+	}
+	var err error
+	if answer.Cell != "" {
+		answer.Touched, err = q.touched(q.byID[answer.Cell])
+	}
+	return answer, err
+}
+
+func checkPolicy(v state.View, p cell.TenantPolicy) error {
+	if err := p.Check(); err != nil || p.Organization == "" {
+		return err
+	}
+	o, ok := v.Organization(p.Organization)
+	if !ok {
+		return &state.NotFoundError{Kind: state.KindOrganization, ID: string(p.Organization)}
+	}
+	if old, _ := v.Tenant(p.Tenant); old.Policy.Organization == p.Organization {
+		for i, r := range old.Policy.Reservation {
+			o.Reserved[i] -= r
+		}
+	}
+	return p.CheckWithin(o.Policy, o.Reserved)
+}
+
+func newQuoter(question Question) *quoter {
+	q := &quoter{Question: question, byID: map[cell.ID]*site{}}
+	q.tenant = reconcile.TenantOf(q.View, q.Tenant)
+	q.Pending = slices.DeleteFunc(slices.Clone(q.Pending), func(m placement.Move) bool {
+		return m.Tenant == q.tenant.ID
+	})
+	for c := range q.View.Cells("") {
+		s := &site{Cell: reconcile.CellOf(c), Setup: q.Setups[c.ID], verdict: Verdict{Cell: c.ID}}
+		s.room = s.Room(c.Capacity.Compute)
+		q.sites, q.byID[c.ID] = append(q.sites, s), s
+	}
+	for t := range q.View.Tenants("") {
+		p := reconcile.TenantOf(q.View, t)
+		if s := q.byID[p.Home]; s != nil && p.ID != q.tenant.ID {
+			q.others, s.members = append(q.others, p), append(s.members, t.Policy)
+		}
+	}
+	for m := range q.View.LiveMigrations() { // a tenant on its way counts in both cells
+		if t, ok := q.View.Tenant(m.Tenant); ok && q.byID[m.Target] != nil && t.ID() != q.tenant.ID {
+			q.byID[m.Target].members = append(q.byID[m.Target].members, t.Policy)
+		}
+	}
+	return q
+}
+
+// Room returns what each class can promise. tested stands in where live slots say nothing.
+func (s Setup) Room(tested cell.Rate) (room [2]cell.Rate) {
+	for i := range room {
+		room[i] = cell.Rate(s.Own[i]) * cell.Unit
+		if s.Slots == 0 || s.Unit != "" {
+			room[i] = cmp.Or(s.Capacity[i], cell.Rate(math.Round(float64(tested)*s.part(i))))
+		}
+		room[i] = min(room[i], cmp.Or(s.Capacity[i], cell.RateMax))
+	}
+	return room
+}
+
+func (s Setup) part(class int) float64 {
+	return float64(s.Parts[class]) / float64(max(1, s.Parts[0]+s.Parts[1]))
+}
+
+func (s *site) slots() int64 {
+	if s.Slots > 0 || s.Unit != "" {
+		return s.Slots
+	}
+	return int64((s.room[0] + s.room[1]) / cell.Unit)
+}
+
+// judge says whether the cell's classes can hold the reservation beside the others.
+func (q *quoter) judge(s *site) error {
+	v := &s.verdict
+	if _, answers := q.Setups[s.ID]; !answers {
+		v.Text = "does not answer"
+		return nil
+	}
+	if s.FIFO {
+		v.Text = "runs jobs in the order of their arrival, and keeps no reservation"
+		return nil
+	}
+	unit, separator := "slots", ""
+	if s.Unit != "" {
+		unit = s.Unit + " a second"
+	}
+	v.Fits = true
+	for _, class := range classesOf(q.Tenant.Policy) {
+		i := class.Index()
+		all, err := divide(q.View, cell.RateMax, class, append(s.members, q.Tenant.Policy))
+		if err != nil {
+			return err
+		}
+		v.Text += fmt.Sprintf("%s%v would have %v of its %v %s reserved",
+			separator, class, all.Reserved, s.room[i], unit)
+		if separator = "; "; all.Reserved > s.room[i] {
+			v.Fits, v.Text = false, v.Text+", "+s.remedy(i, all.Reserved)
+		}
+	}
+	switch {
+	case s.Slots == 0 && s.room == [2]cell.Rate{}:
+		v.Fits, v.Text = false, "has no workers: "+v.Text
+	case s.Slots == 0:
+		v.Text += " (by its stated capacity: no worker is connected)"
+	}
+	return nil
+}
+
+func (s *site) remedy(class int, reserved cell.Rate) string {
+	if stated := s.Setup.Capacity[class]; s.Unit != "" || stated != 0 && reserved > stated {
+		return "so the class needs a larger capacity in the cell's policy"
+	}
+	whole, parts := int64(math.Ceil(reserved.Float())), max(1, s.Parts[class])
+	needed := (whole*(s.Parts[0]+s.Parts[1]) + parts - 1) / parts
+	return fmt.Sprintf("so the cell needs %d slots instead of %d", needed, s.slots())
+}
+
+// classesOf returns the classes in which a tenant reserves, or both when it does not.
+func classesOf(p cell.TenantPolicy) (classes []cell.Class) {
+	for i, c := range cell.Classes() {
+		if p.Reservation[i] > 0 || p.Reservation == [2]cell.Rate{} {
+			classes = append(classes, c)
+		}
+	}
+	return classes
+}
+
+// rank asks placement about the cells that fit so far, and returns those that it allows: the
+// tenant's present one first, because that needs no move, and then the best.
+func (q *quoter) rank() (fitting []*site) {
+	var cells []placement.Cell
+	for _, s := range q.sites {
+		c := s.Cell
+		if c.ID == q.tenant.Home && c.Phase == placement.PhaseCordoned {
+			c.Phase = placement.PhaseOpen // its own tenants may stay
+		}
+		if s.verdict.Fits {
+			cells = append(cells, c)
+		}
+	}
+	cfg := q.Placement
+	cfg.FailureReserve = false // that is a question of its own
+	decision := placement.NewSnapshot(cfg, q.Now, cells, q.others, q.Pending).Place(q.tenant)
+	for _, c := range decision.Candidates {
+		switch s := q.byID[c.Cell]; {
+		case s == nil:
+		case c.Rejected != "":
+			s.verdict.Fits, s.verdict.Text = false, c.Rejected
+		case s.ID == q.tenant.Home:
+			fitting = slices.Insert(fitting, 0, s)
+		default:
+			fitting = append(fitting, s)
+		}
+	}
+	for _, s := range q.sites {
+		if s.verdict.Fits && !slices.Contains(fitting, s) {
+			s.verdict.Fits, s.verdict.Text = false, "is not among placement's best choices"
+		}
+	}
+	return fitting
+}
+
+func (q *quoter) touched(s *site) (touches []Touch, _ error) {
+	present := s.members
+	if old, ok := q.View.Tenant(q.tenant.ID); ok && q.tenant.Home == s.ID {
+		present = append(slices.Clip(present), old.Policy)
+	}
+	for _, class := range classesOf(q.Tenant.Policy) {
+		room := s.room[class.Index()]
+		before, errBefore := divide(q.View, room, class, present)
+		after, err := divide(q.View, room, class, append(s.members, q.Tenant.Policy))
+		if err = cmp.Or(errBefore, err); err != nil {
+			return nil, err
+		}
+		for i, p := range s.members {
+			if was, is := before.Claims[i].Final, after.Claims[i].Final; is < was {
+				lane := cell.Lane{Tenant: p.Tenant, Class: class}
+				touches = append(touches, Touch{lane, was, is, p.Reservation[class.Index()]})
+			}
+		}
+	}
+	slices.SortStableFunc(touches, func(a, b Touch) int {
+		return cmp.Compare(b.Before-b.After, a.Before-a.After)
+	})
+	return touches, nil
+}
+
+// divide shares out a class among tenants that all ask for as much as they can get.
+func divide(
+	v state.View, room cell.Rate, class cell.Class, tenants []cell.TenantPolicy,
+) (allocate.Plan, error) {
+	var claims []allocate.Claim
+	var parents []allocate.Organization
+	seen := map[cell.OrganizationID]bool{"": true}
+	for _, p := range tenants {
+		claims = append(claims, allocate.Claim{
+			Name: string(p.Tenant), Organization: string(p.Organization), Demand: allocate.Unlimited,
+			Reservation: p.Reservation[class.Index()], Limit: p.Limit, Weight: p.Weight,
+		})
+		if !seen[p.Organization] {
+			seen[p.Organization] = true
+			o, _ := v.Organization(p.Organization)
+			parents = append(parents, allocate.Organization{
+				Name: string(p.Organization), Reservation: o.Policy.Reservation[class.Index()],
+				Limit: o.Policy.Limit, Weight: o.Policy.Weight,
+			})
+		}
+	}
+	return allocate.Allocate(room, claims, parents)
+}

@@ -1,0 +1,60 @@
+package state
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"runtime"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/placement"
+)
+
+// BenchmarkTenants replays the log of 100,000 placed tenants and restores their snapshot, which
+// are the two ways in which control starts.
+func BenchmarkTenants(b *testing.B) {
+	const tenants = 100_000
+	heap := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc)
+	}
+	replay := func(b *testing.B) *State {
+		s := New()
+		apply := func(c command.Command) {
+			c, err := command.Decode(command.Encode(command.Audited{Actor: "key_1", Command: c}))
+			if err := errors.Join(err, s.Apply(s.Index()+1, c).Refused); err != nil {
+				b.Fatal(err)
+			}
+		}
+		voters := []command.Replica{{Name: "a"}}
+		apply(command.CreateCell{Cell: "eu", Kind: placement.KindPooled, Replicas: 1, Time: 1})
+		apply(command.SetCellVoters{Cell: "eu", Voters: voters, Generation: 1, Time: 1})
+		for i := range tenants {
+			id := cell.TenantID(fmt.Sprintf("tenant-%d", i))
+			apply(command.CreateTenant{Tenant: id, Weight: cell.WeightDefault, Time: 2})
+			apply(command.Assign{Tenant: id, Cell: "eu", Decision: "the only cell", Time: 2})
+		}
+		return s
+	}
+	b.Run("replay", func(b *testing.B) {
+		var s *State
+		before := heap()
+		for b.Loop() {
+			s = replay(b)
+		}
+		b.ReportMetric((heap()-before)/tenants, "B/tenant")
+		runtime.KeepAlive(s)
+	})
+	b.Run("restore", func(b *testing.B) {
+		data := snapshotOf(b, replay(b).View())
+		for b.Loop() {
+			if _, err := Restore(bytes.NewReader(data)); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,210 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+)
+
+// Declared says whom a Declare has changed.
+type Declared struct {
+	// Organizations and Tenants are new or have another policy: their cells have to be told.
+	Organizations []cell.OrganizationID
+	Tenants       []cell.TenantID
+	// Routed are the tenants of which gateways have to be told.
+	Routed []cell.TenantID
+}
+
+// ObjectError says which object a Declare was refused for.
+type ObjectError struct {
+	Kind Kind
+	ID   string
+	Err  error
+}
+
+func (e *ObjectError) Error() string { return fmt.Sprintf("%s %s: %v", e.Kind, e.ID, e.Err) }
+func (e *ObjectError) Unwrap() error { return e.Err }
+
+// Try returns the generation that c would lead to, and its result. v stays as it is.
+func (v View) Try(c command.Declare) (View, Result) {
+	s := New()
+	s.tables, s.head = v.tables, v.head
+	r := s.Apply(v.Index()+1, c)
+	return s.View(), r
+}
+
+// draft is a copy of the state that a Declare changes, and that replaces the state if all fits.
+type draft struct {
+	State
+	Declared
+	before View
+	// parents are the organizations whose reservations, or whose tenants', may have changed.
+	parents map[cell.OrganizationID]bool
+	refused error // the first refusal
+}
+
+func (s *State) declare(index uint64, c command.Declare) Result {
+	d := &draft{State: *s, before: s.View(), parents: make(map[cell.OrganizationID]bool)}
+	inPlace := true
+	d.fork(&inPlace)
+	d.declareCells(c)
+	d.declareMembers(c, d.declarePlans(c.Plans))
+	d.checkParents(c.Plans)
+	err := cmp.Or(
+		d.refused, d.deletePlans(c.DeletePlans), s.checkCapacity(d.head.reserved, c.Capacity),
+	)
+	if err != nil {
+		return Result{Refused: err}
+	}
+	for _, home := range c.Homes {
+		d.assign(index, home)
+		if d.before.tenants.has(string(home.Tenant)) { // a new one is listed already
+			d.Tenants, d.Routed = append(d.Tenants, home.Tenant), append(d.Routed, home.Tenant)
+		}
+	}
+	d.head.cluster.PolicyDigest = cmp.Or(c.PolicyDigest, d.head.cluster.PolicyDigest)
+	inPlace = false
+	s.tables, s.head = d.tables, d.head
+	return Result{Declared: new(d.Declared)}
+}
+
+func (d *draft) note(kind Kind, id string, err error) {
+	if err != nil && d.refused == nil {
+		d.refused = &ObjectError{kind, id, err}
+	}
+}
+
+func (d *draft) declareCells(c command.Declare) {
+	for _, id := range c.DeleteCells {
+		d.refused = cmp.Or(d.refused, d.deleteCell(command.DeleteCell{Cell: id}).Refused)
+	}
+	for _, create := range c.NewCells {
+		d.note(KindCell, string(create.Cell), d.createCell(create).Refused)
+	}
+	for _, update := range c.Cells {
+		d.note(KindCell, string(update.Cell), d.updateCell(update).Refused)
+	}
+}
+
+// declarePlans returns the plans that existed with other values.
+func (d *draft) declarePlans(specs []command.PlanSpec) map[cell.PlanID]bool {
+	edited := make(map[cell.PlanID]bool)
+	for _, spec := range specs {
+		if old, ok := d.before.Plan(spec.ID); ok && old.Policy != spec.Policy {
+			edited[spec.ID] = true
+		}
+		d.note(KindPlan, string(spec.ID), d.setPlan(spec))
+	}
+	return edited
+}
+
+// declareMembers sets those that c names, then gives the members of edited plans the new values.
+func (d *draft) declareMembers(c command.Declare, edited map[cell.PlanID]bool) {
+	for _, spec := range c.Organizations {
+		d.note(KindOrganization, spec.ID, d.setOrganization(spec))
+	}
+	for _, spec := range c.Tenants {
+		d.note(KindTenant, spec.ID, d.setTenant(spec))
+	}
+	if len(edited) == 0 {
+		return
+	}
+	for was := range d.before.Organizations("") {
+		if o, _ := d.organizations.get(string(was.ID())); edited[o.Plan] {
+			d.note(KindOrganization, string(o.ID()), d.saveOrganization(o, o, command.PlanChange{}))
+		}
+	}
+	for was := range d.before.Tenants("") {
+		if edited[was.Plan] {
+			t, _ := d.tenants.get(string(was.ID()))
+			d.note(KindTenant, string(t.ID()), d.saveTenant(t.Policy, t, command.PlanChange{}))
+		}
+	}
+}
+
+// exactly returns the change after which a member has the plan and overrides of spec and no others.
+func exactly(spec command.MemberSpec) command.PlanChange {
+	return command.PlanChange{ID: &spec.Plan, Override: spec.Overrides, Inherit: cell.AllSettings}
+}
+
+func (d *draft) setOrganization(spec command.MemberSpec) error {
+	old, ok := d.organizations.get(spec.ID)
+	o := old
+	if !ok {
+		if err := d.roomForOrganization(); err != nil {
+			return err
+		}
+		o.Policy.Organization, o.Created = cell.OrganizationID(spec.ID), d.head.clock
+	}
+	o.Policy = o.Policy.Inherit(&spec.Policy, 0)
+	o.DisplayName, o.Updated = spec.DisplayName, d.head.clock
+	return d.saveOrganization(old, o, exactly(spec))
+}
+
+func (d *draft) saveOrganization(old, o Organization, c command.PlanChange) error {
+	if err := d.enrollOrganization(&o, c, 0); err != nil {
+		return err
+	}
+	if o.Policy != old.Policy {
+		o.Policy.Epoch++
+		d.Organizations, d.parents[o.ID()] = append(d.Organizations, o.ID()), true
+	}
+	for i, r := range o.reserves() {
+		d.head.reserved[i] += r - old.reserves()[i]
+	}
+	d.organizations.put(o)
+	return nil
+}
+
+func (d *draft) setTenant(spec command.MemberSpec) error {
+	t, ok := d.tenants.get(spec.ID)
+	old := t.Policy
+	if !ok {
+		if err := d.roomForTenant(); err != nil {
+			return err
+		}
+		t.Policy.Tenant, t.Policy.Epoch, t.Created = cell.TenantID(spec.ID), 1, d.head.clock
+		d.unplaced.put(t.ID())
+	}
+	t.Policy = t.Policy.Inherit(&spec.Policy, 0)
+	t.Policy.Organization = spec.Policy.Organization
+	t.DisplayName, t.Rules, t.Updated = spec.DisplayName, spec.Rules, d.head.clock
+	return d.saveTenant(old, t, exactly(spec))
+}
+
+func (d *draft) saveTenant(old cell.TenantPolicy, t Tenant, c command.PlanChange) error {
+	p := &t.Policy
+	if err := cmp.Or(d.enroll(&t.Membership, p, c, 0), d.findParent(p.Organization)); err != nil {
+		return err
+	}
+	if *p != old {
+		d.Tenants, d.parents[p.Organization] = append(d.Tenants, t.ID()), true
+	}
+	if old.Tenant == "" || p.Terms != old.Terms || p.Organization != old.Organization {
+		d.Routed = append(d.Routed, t.ID())
+	}
+	d.putTenant(old, t)
+	return nil
+}
+
+func (d *draft) findParent(id cell.OrganizationID) error {
+	if id != "" && !d.organizations.has(string(id)) {
+		return &NotFoundError{KindOrganization, string(id)}
+	}
+	return nil
+}
+
+func (d *draft) checkParents(plans []command.PlanSpec) {
+	for _, p := range plans {
+		d.note(KindPlan, string(p.ID), d.findParent(p.Policy.Organization))
+	}
+	for _, id := range slices.Sorted(maps.Keys(d.parents)) {
+		if o, ok := d.organizations.get(string(id)); ok {
+			d.note(KindOrganization, string(id), o.Policy.CheckReserved(o.Reserved))
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/command"
+)
+
+// PlansMax bounds the plans. What only one tenant has is an override.
+const PlansMax = 1_000
+
+// Plan is a row of the table of plans.
+type Plan struct {
+	command.PlanSpec
+	Created, Updated cell.Instant
+}
+
+func (p *Plan) fields(w *codec.Wire) {
+	w.Part(1, func() { p.Fields(w) })
+	codec.Number(w, 2, &p.Created)
+	codec.Number(w, 3, &p.Updated)
+}
+
+// Membership says where the values of a tenant or an organization come from. Their rows hold the
+// values in effect, so that whoever reads them needs to know nothing of plans.
+type Membership struct {
+	Plan cell.PlanID
+	// overrides is empty without a plan, so that such a row is stored as earlier releases read it.
+	overrides cell.Settings
+}
+
+func membershipField(w *codec.Wire, num int, m *Membership) {
+	codec.Text(w, num, &m.Plan)
+	codec.Number(w, num+1, &m.overrides)
+}
+
+// Overrides returns which of the member's values are its own.
+func (m Membership) Overrides(values cell.TenantPolicy) cell.Settings {
+	if m.Plan == "" {
+		return values.Custom()
+	}
+	return m.overrides
+}
+
+// Plan returns the plan, if there is one.
+func (v View) Plan(id cell.PlanID) (Plan, bool) { return v.plans.get(string(id)) }
+
+// Plans returns the plans whose id is above after, in the order of their ids.
+func (v View) Plans(after cell.PlanID) iter.Seq[Plan] { return v.plans.after(string(after)) }
+
+// DefaultPlan returns the plan of tenants that first use creates, if there is one.
+func (v View) DefaultPlan() (Plan, bool) { return firstOf(v.plans.by(byDefault).all()) }
+
+// Members counts who has a plan.
+type Members struct{ Tenants, Organizations int }
+
+// Members counts the members of every plan. It looks at every tenant: an index would cost memory
+// all the time for what an operator asks now and then.
+func (v View) Members() map[cell.PlanID]Members {
+	all := make(map[cell.PlanID]Members)
+	for t := range v.Tenants("") {
+		all[t.Plan] = Members{Tenants: all[t.Plan].Tenants + 1}
+	}
+	for o := range v.Organizations("") {
+		all[o.Plan] = Members{all[o.Plan].Tenants, all[o.Plan].Organizations + 1}
+	}
+	return all
+}
+
+// Reserved returns what organizations and tenants reserve in both classes together.
+func (v View) Reserved() cell.Rate { return v.head.reserved[0] + v.head.reserved[1] }
+
+// enroll changes a member's plan and overrides, and gives it the plan's value of everything else.
+// given are settings that were just set in values.
+func (s *State) enroll(
+	m *Membership, values *cell.TenantPolicy, c command.PlanChange, given cell.Settings,
+) error {
+	m.overrides = m.Overrides(*values)&^c.Inherit | c.Override | given
+	set(&m.Plan, c.ID)
+	if m.Plan == "" {
+		*values, m.overrides = values.Inherit(new(cell.BasePolicy()), m.overrides), 0
+		return values.Check()
+	}
+	plan, ok := s.plans.get(string(m.Plan))
+	if !ok {
+		return &NotFoundError{KindPlan, string(m.Plan)}
+	}
+	m.Plan = plan.ID // all members share the one string
+	if *values = values.Inherit(&plan.Policy, m.overrides); m.overrides == 0 {
+		return nil // the plan was checked
+	}
+	return values.Check()
+}
+
+func (s *State) enrollOrganization(
+	o *Organization, c command.PlanChange, given cell.Settings,
+) error {
+	values := o.Policy.Values()
+	err := s.enroll(&o.Membership, &values, c, given)
+	o.Policy = o.Policy.Inherit(&values, 0)
+	return err
+}
+
+func (s *State) setPlan(spec command.PlanSpec) error {
+	p, ok := s.View().Plan(spec.ID)
+	if !ok && s.plans.len() >= PlansMax {
+		return full("plans_max", s.plans.len(), PlansMax, "give single tenants overrides").Refused
+	}
+	if !ok {
+		p.Created = s.head.clock
+	}
+	if old, ok := s.View().DefaultPlan(); ok && spec.Default {
+		old.Default, old.Updated = false, s.head.clock
+		s.plans.put(old)
+	}
+	p.PlanSpec, p.Updated = spec, s.head.clock
+	s.plans.put(p)
+	return nil
+}
+
+func (s *State) deletePlans(ids []cell.PlanID) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	members := s.View().Members()
+	for _, id := range ids {
+		p, ok := s.View().Plan(id)
+		if !ok {
+			return &NotFoundError{KindPlan, string(id)}
+		}
+		if m, used := members[id]; used {
+			by := fmt.Sprintf("tenants (%d) or organizations (%d)", m.Tenants, m.Organizations)
+			return &InUseError{KindPlan, string(id), by, "give them another plan first"}
+		}
+		s.plans.drop(p)
+	}
+	return nil
+}
+
+func (s *State) restorePlan(p Plan) error {
+	_, other := s.View().DefaultPlan()
+	if p.ID == "" || s.plans.has(string(p.ID)) || other && p.Default {
+		return fmt.Errorf("%w: plan %q is there twice, has no id or is a second default",
+			ErrSnapshot, p.ID)
+	}
+	s.plans.put(p)
+	return nil
+}
+
+func (s *State) restoreMembership(m Membership) error {
+	if m.Plan != "" && !s.plans.has(string(m.Plan)) {
+		return fmt.Errorf("%w: plan %q is missing", ErrSnapshot, m.Plan)
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// writer writes records to a stream in large pieces. It does nothing after an error.
+type writer struct {
+	to      io.Writer
+	buf     []byte
+	written int64
+	err     error
+}
+
+func (w *writer) record(num protowire.Number, body []byte) {
+	if w.err != nil {
+		return
+	}
+	w.buf = protowire.AppendBytes(protowire.AppendTag(w.buf, num, protowire.BytesType), body)
+	if len(w.buf) >= writeBytes || num == recordEnd {
+		n, err := w.to.Write(w.buf)
+		w.buf, w.written, w.err = w.buf[:0], w.written+int64(n), err
+	}
+}
+
+func damaged(code int) error { return fmt.Errorf("%w: %w", ErrSnapshot, protowire.ParseError(code)) }
+
+// reader takes records from a stream, which it reads in pieces.
+type reader struct {
+	from io.Reader
+	buf  []byte // read and not taken yet
+	err  error  // what reading ended with
+}
+
+// record returns the next record. Its body is valid until the next call.
+func (r *reader) record() (num int, body []byte, err error) {
+	const headBytesMax = 20 // a tag and a length of ten bytes each
+	if err := r.fill(headBytesMax); err != nil {
+		return 0, nil, err
+	}
+	number, typ, tag := protowire.ConsumeTag(r.buf)
+	if tag < 0 {
+		return 0, nil, r.short(tag)
+	}
+	if typ != protowire.BytesType {
+		return 0, nil, fmt.Errorf("%w: a record has wire type %d", ErrSnapshot, typ)
+	}
+	length, size := protowire.ConsumeVarint(r.buf[tag:])
+	if size < 0 {
+		return 0, nil, r.short(size)
+	}
+	if length > recordBytesMax {
+		return 0, nil, fmt.Errorf("%w: a record has %d bytes, of at most %d", ErrSnapshot, length, recordBytesMax)
+	}
+	head, all := tag+size, tag+size+int(length)
+	if err := r.fill(all); err != nil {
+		return 0, nil, err
+	}
+	if len(r.buf) < all {
+		return 0, nil, fmt.Errorf("%w: it is cut off within a record", ErrSnapshot)
+	}
+	body = r.buf[head:all]
+	r.buf = r.buf[all:]
+	return int(number), body, nil
+}
+
+// end returns an error unless the stream ends here.
+func (r *reader) end() error {
+	if err := r.fill(1); err != nil {
+		return err
+	}
+	if len(r.buf) > 0 {
+		return fmt.Errorf("%w: there is more after its end", ErrSnapshot)
+	}
+	return nil
+}
+
+// fill reads until n bytes are there or the stream ends.
+func (r *reader) fill(n int) error {
+	for len(r.buf) < n && r.err == nil {
+		if cap(r.buf) < n { // a fresh piece: whoever holds the last record's body keeps the old one
+			r.buf = append(make([]byte, 0, max(writeBytes, n)), r.buf...)
+		}
+		var got int
+		got, r.err = r.from.Read(r.buf[len(r.buf):cap(r.buf)])
+		r.buf = r.buf[:len(r.buf)+got]
+	}
+	if r.err != nil && !errors.Is(r.err, io.EOF) {
+		return fmt.Errorf("read the snapshot: %w", r.err)
+	}
+	return nil
+}
+
+// short explains a head that cannot be read: the stream ended, or the bytes are none.
+func (r *reader) short(code int) error {
+	if len(r.buf) == 0 {
+		return fmt.Errorf("%w: it is truncated before its last record", ErrSnapshot)
+	}
+	return damaged(code)
+}

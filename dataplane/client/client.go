@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -8,12 +9,16 @@ import (
 	"iter"
 	"log/slog"
 	"net/http"
+	"strings"
 	"time"
 	"unicode/utf8"
+
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 // The defaults of [Config].
@@ -21,7 +26,7 @@ const (
 	AttemptTimeoutDefault        = 10 * time.Second // more than a gateway parks a call while its lane moves
 	RetryForDefault              = 30 * time.Second // a restart, an election or a new ingress fits
 	RetryDelayMinDefault         = 50 * time.Millisecond
-	RetryDelayMaxDefault         = 5 * time.Second
+	RetryDelayCapDefault         = 2 * time.Second // of RetryDelayMax
 	RetryRatioDefault            = 0.1
 	RetryFloorDefault            = 10.0 // per second
 	RetryBurstDefault            = 100.0
@@ -32,6 +37,10 @@ const (
 	//
 	// Deprecated: a call is repeated for [RetryForDefault], however many tries that is.
 	AttemptsMaxDefault = 10
+	// RetryDelayMaxDefault was the longest back-off.
+	//
+	// Deprecated: it is [RetryDelayCapDefault].
+	RetryDelayMaxDefault = 5 * time.Second
 )
 
 // Config says where the server is and how to call it. The zero value of every field but Addr is its default.
@@ -68,7 +77,7 @@ type Config struct {
 	RetryFor time.Duration
 	// AttemptsMax bounds the tries of a call; 0 is no bound but RetryFor, and 1 repeats nothing.
 	AttemptsMax int
-	// RetryDelayMin and RetryDelayMax bound the back-off between tries, 50 ms and 5 s by default.
+	// RetryDelayMin and RetryDelayMax bound the back-off between tries, 50 ms and 2 s by default.
 	RetryDelayMin, RetryDelayMax time.Duration
 	// RetryRatio is how many repetitions each fresh call allows, 0.1 by default; RetryFloor is how many each second allows whatever the
 	// calls, 10 by default; RetryBurst is how many may be saved up, 100 by default. A batch counts as one repetition.
@@ -80,6 +89,10 @@ type Config struct {
 	// TenantBatchesInFlight is how many batches of all tenants may be under way at once, 256 by default.
 	// Where more would be, tenants take turns.
 	TenantBatchesInFlight int
+	// TracerProvider turns tracing on, for example with otel.GetTracerProvider(). A client records a
+	// span for each submission and sends its context with the job; a worker records one for each
+	// attempt, and passes it to the handler in the context. Default nil: off.
+	TracerProvider trace.TracerProvider
 }
 
 func (cfg Config) withDefaults() Config {
@@ -88,7 +101,7 @@ func (cfg Config) withDefaults() Config {
 		setDefault(&cfg.RetryFor, RetryForDefault)
 	}
 	setDefault(&cfg.RetryDelayMin, RetryDelayMinDefault)
-	setDefault(&cfg.RetryDelayMax, RetryDelayMaxDefault)
+	setDefault(&cfg.RetryDelayMax, max(RetryDelayCapDefault, cfg.RetryDelayMin))
 	setDefault(&cfg.RetryRatio, RetryRatioDefault)
 	setDefault(&cfg.RetryFloor, RetryFloorDefault)
 	setDefault(&cfg.RetryBurst, RetryBurstDefault)
@@ -143,6 +156,8 @@ type Client struct {
 	// retryKeys says that the client's own keys need to stand no longer than submissions are repeated.
 	retryKeys bool
 	batches   *coalescer
+	tracer    trace.Tracer // nil when tracing is off
+	tenant    string       // Config.Tenant
 
 	party *party  // whom calls act for; nil for whom the configuration says
 	root  *Client // that this one was made from by ForTenant; nil for none
@@ -161,6 +176,8 @@ func New(cfg Config) (*Client, error) {
 	}
 	c := &Client{
 		conn:      conn,
+		tracer:    tracing.Tracer(cfg.TracerProvider),
+		tenant:    cfg.Tenant,
 		service:   fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...),
 		retry:     newRetrier(cfg),
 		retryKeys: cfg.repeatsMost() <= repeatMax, // who set longer tries needs longer keys
@@ -193,6 +210,26 @@ func (c *Client) Submit(ctx context.Context, job Job) (Submitted, error) {
 	if c.party != nil && c.party.fault != nil {
 		return Submitted{}, c.party.fault
 	}
+	spans := c.startSpans(ctx, spec)
+	submitted, err := c.submit(ctx, spec)
+	spans.End(0, submitted.ID, err)
+	return submitted, err
+}
+
+func (c *Client) startSpans(ctx context.Context, specs ...*fairleadv1.JobSpec) tracing.Submission {
+	return tracing.StartSubmission(ctx, c.tracer, cmp.Or(c.party.tenant(), c.tenant), specs...)
+}
+
+// alone names the field at fault as the caller of Submit knows it: job.delay, not jobs[7].delay.
+func alone(e *Error) *Error {
+	if item, _, _ := strings.Cut(e.Field, "."); strings.HasPrefix(item, "jobs[") {
+		e.Field, e.Message = "job"+e.Field[len(item):], strings.Replace(e.Message, item, "job", 1)
+	}
+	return e
+}
+
+// submit sends a job until it is accepted, or repeating cannot help.
+func (c *Client) submit(ctx context.Context, spec *fairleadv1.JobSpec) (Submitted, error) {
 	c.retry.fresh(1)
 	for tries := c.retry.tries(); ; {
 		result, err := c.batches.submit(ctx, c.party, spec)
@@ -202,7 +239,7 @@ func (c *Client) Submit(ctx context.Context, job Job) (Submitted, error) {
 		if result.GetRejection() == nil {
 			return submittedOf(spec, result), nil
 		}
-		e := FromRejection(result.GetRejection())
+		e := alone(FromRejection(result.GetRejection()))
 		if !tries.again(ctx, e) {
 			if ctx.Err() != nil {
 				e = gaveUp(ctx, e, e.Unknown)
@@ -223,7 +260,12 @@ func (c *Client) spec(job *Job) (*fairleadv1.JobSpec, error) {
 }
 
 func submittedOf(spec *fairleadv1.JobSpec, r *fairleadv1.SubmitResult) Submitted {
-	return Submitted{ID: r.GetJobId(), State: r.GetState(), Duplicate: r.GetDuplicate(), IdempotencyKey: spec.GetIdempotencyKey()}
+	return Submitted{
+		ID: r.GetJobId(), State: r.GetState(), Duplicate: r.GetDuplicate(),
+		IdempotencyKey: spec.GetIdempotencyKey(),
+		Sidelined:      r.GetSidelined(), DeadlineWarning: r.GetDeadlineWarning(),
+		QuotaWarning: r.GetQuotaWarning(),
+	}
 }
 
 // sendBatch is one batch, repeated while that may help. Meanwhile the next one fills: while the server is away, one caller's worth of
@@ -261,6 +303,7 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []Job) ([]BatchResult, er
 		specs[i], results[i].IdempotencyKey = spec, spec.GetIdempotencyKey()
 	}
 	c.retry.fresh(len(jobs))
+	spans := c.startSpans(ctx, specs...)
 	var first error
 	for from := 0; from < len(specs); {
 		to := batchEnd(specs, from)
@@ -274,6 +317,7 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []Job) ([]BatchResult, er
 			default:
 				results[i].Submitted = submittedOf(specs[i], answers[i-from])
 			}
+			spans.End(i, results[i].ID, results[i].Err)
 		}
 		if first == nil {
 			first = err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/textfile"
+	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 // Bounds of a connection. They are generous enough for a slow link and short enough that a dead server is noticed before a lease is lost.
@@ -131,6 +132,9 @@ func Dial(cfg Config) (*Conn, error) {
 	}
 	c.HTTP = discerning{newBearer(hc, cfg.Token, cfg.Cell, tenant)}
 	c.Options = connOptions(cfg.CompressBytesMin, local)
+	if cfg.TracerProvider != nil {
+		c.Options = append(c.Options, connect.WithInterceptors(tracing.Interceptor()))
+	}
 	return c, nil
 }
 

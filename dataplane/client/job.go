@@ -38,6 +38,8 @@ type Job struct {
 	Resources map[string]float64
 	// Preemptible jobs may be stopped so that another class gets back what it lent. They run again, and no attempt is spent.
 	Preemptible bool
+	// Rank says which jobs an overloaded cell refuses first; that of the class when 0.
+	Rank fairleadv1.Rank
 }
 
 // RetryPolicy says how often and how soon a failed attempt is followed by another.
@@ -53,6 +55,12 @@ type Submitted struct {
 	State          fairleadv1.JobState
 	Duplicate      bool   // the key had been used with the same job: this is that job
 	IdempotencyKey string // the one sent
+	// Sidelined says that it came beyond a rate or a quota, and runs when there is spare room.
+	Sidelined bool
+	// DeadlineWarning says why it will probably expire before it starts; empty otherwise.
+	DeadlineWarning string
+	// QuotaWarning names a quota that is nearly used up; empty otherwise.
+	QuotaWarning string
 }
 
 // NewIdempotencyKey returns a key that no other submission has: 128 random bits.
@@ -92,6 +100,7 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		Traceparent:      j.Traceparent,
 		Resources:        j.Resources,
 		Preemptible:      j.Preemptible,
+		Rank:             j.Rank,
 	}
 	for _, k := range j.ConcurrencyKeys {
 		s.ConcurrencyKeys = append(s.ConcurrencyKeys, &fairleadv1.ConcurrencyKey{Key: k.Key, Max: k.Max})

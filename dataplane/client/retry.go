@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Backoff says how long to wait between tries: full jitter (Brooker, "Exponential Backoff And Jitter", 2015) over a bound that doubles.
@@ -123,12 +125,19 @@ func (t *tries) again(ctx context.Context, e *Error) bool {
 		}
 		left, d = min(left, asked+spare/2), min(d, asked+spare/2)
 	}
-	turn, ok := r.reserve(left)
-	if !ok {
-		return false
+	if !e.ownLimit() { // one tenant at its rate must not use up the retries of all
+		turn, ok := r.reserve(left)
+		if !ok {
+			return false
+		}
+		d = max(d, turn)
 	}
-	r.tell(ctx, t.n, e, max(d, turn))
-	return Pause(ctx, max(d, turn)) == nil
+	r.tell(ctx, t.n, e, d)
+	return Pause(ctx, d) == nil
+}
+
+func (e *Error) ownLimit() bool {
+	return e.Code == connect.CodeResourceExhausted && (e.Scope == "tenant" || e.Scope == "lane")
 }
 
 // Transient reports whether repeating the call may help: the server was not reached, did not answer, or said when to come back. Only what
@@ -143,7 +152,8 @@ func Transient(e *Error) bool {
 	case connect.CodeUnavailable, connect.CodeDeadlineExceeded:
 		return true
 	case connect.CodeResourceExhausted, connect.CodeAborted:
-		return e.RetryAfter > 0
+		// A quota comes back in hours or weeks: whether to wait for that is the caller's decision.
+		return e.RetryAfter > 0 && e.Limit != cell.LimitQuota.String()
 	case connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeNotFound, connect.CodeUnimplemented:
 		return !own
 	case connect.CodeCanceled, connect.CodeUnknown, connect.CodeInternal, connect.CodeInvalidArgument:

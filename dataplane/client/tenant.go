@@ -120,6 +120,12 @@ func (s partyService) WaitJob(
 	return callAs(ctx, s.as, s.next.WaitJob, r)
 }
 
+func (s partyService) WaitJobs(
+	ctx context.Context, r *fairleadv1.WaitJobsRequest,
+) (*fairleadv1.WaitJobsResponse, error) {
+	return callAs(ctx, s.as, s.next.WaitJobs, r)
+}
+
 func (s partyService) ExplainJob(
 	ctx context.Context, r *fairleadv1.ExplainJobRequest,
 ) (*fairleadv1.ExplainJobResponse, error) {

@@ -63,44 +63,56 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*fairleadv1.Job
 			yield(nil, err)
 			return
 		}
-		w := watch{client: c, id: id, polls: polls{length: pollMax}, heard: time.Now()}
+		var answer *fairleadv1.WaitJobResponse
+		var failed int32 // the job's failed attempts, as far as they were yielded
+		w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
+			req := &fairleadv1.WaitJobRequest{JobId: id, Timeout: d, FailedAttempts: new(failed)}
+			answer, err = c.service.WaitJob(ctx, req)
+			return answer.GetDone() || answer.GetJob().GetFailedAttempts() > failed, err
+		})
 		for {
-			job, done, err := w.next(ctx)
-			if err != nil {
+			if err := w.next(ctx); err != nil {
 				yield(nil, err)
 				return
 			}
-			if !yield(job, nil) || done {
+			failed = max(failed, answer.GetJob().GetFailedAttempts())
+			if !yield(answer.GetJob(), nil) || answer.GetDone() {
 				return
 			}
 		}
 	}
 }
 
-// watch is one run of [Client.Watch].
+// pollFunc makes one long poll, and reports whether its answer has what was waited for.
+type pollFunc func(ctx context.Context, length *durationpb.Duration) (news bool, err error)
+
+func (c *Client) newWatch(ask pollFunc) *watch {
+	return &watch{client: c, ask: ask, polls: polls{length: pollMax}, heard: time.Now()}
+}
+
+// watch is a series of long polls.
 type watch struct {
 	client *Client
-	id     string
+	ask    pollFunc
 	polls  polls
-	failed int32 // the job's failed attempts, as far as they were yielded
 
 	heard time.Time // when the server answered last
 	fast  int       // polls in a row that were over at once
 }
 
 // next polls until there is an answer. It returns an *[Error] when that cannot be, or ctx has ended.
-func (w *watch) next(ctx context.Context) (job *fairleadv1.Job, done bool, err error) {
+func (w *watch) next(ctx context.Context) error {
 	var last *Error
 	for {
 		length, began := w.polls.length, time.Now()
-		answer, err := w.poll(ctx, length)
+		news, err := w.poll(ctx, length)
 		took := time.Since(began)
 		if err == nil {
-			return w.take(ctx, answer, took, length)
+			return w.take(ctx, news, took, length)
 		}
 		e := AsError(err)
 		if ctx.Err() != nil {
-			return nil, false, gaveUp(ctx, last, false)
+			return gaveUp(ctx, last, false)
 		}
 		last = e
 		if e.Reason != "" {
@@ -111,33 +123,31 @@ func (w *watch) next(ctx context.Context) (job *fairleadv1.Job, done bool, err e
 				e.Message = fmt.Sprintf("the server is out of reach for %v: %s", silent.Round(time.Second), e.Message)
 			}
 			e.Unknown = false // it changes nothing
-			return nil, false, e
+			return e
 		}
 		if took >= waitFast {
 			w.polls.cut(took)
 			w.fast = 0
 			if Pause(ctx, w.client.retry.backoff.Next(1, 0)) != nil {
-				return nil, false, gaveUp(ctx, e, false)
+				return gaveUp(ctx, e, false)
 			}
 			continue // the usual end of a long request, and nothing to tell
 		}
 		if !w.pause(ctx, e) {
-			return nil, false, gaveUp(ctx, e, false)
+			return gaveUp(ctx, e, false)
 		}
 	}
 }
 
-func (w *watch) poll(ctx context.Context, length time.Duration) (*fairleadv1.WaitJobResponse, error) {
+func (w *watch) poll(ctx context.Context, length time.Duration) (news bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, length+waitSlack)
 	defer cancel()
-	return w.client.service.WaitJob(ctx, &fairleadv1.WaitJobRequest{JobId: w.id, Timeout: durationpb.New(length), FailedAttempts: &w.failed})
+	return w.ask(ctx, durationpb.New(length))
 }
 
 // take takes in an answer to a poll of some length.
-func (w *watch) take(ctx context.Context, answer *fairleadv1.WaitJobResponse, took, length time.Duration) (*fairleadv1.Job, bool, error) {
-	job := answer.GetJob()
-	news := answer.GetDone() || job.GetFailedAttempts() > w.failed
-	w.failed, w.heard = max(w.failed, job.GetFailedAttempts()), time.Now()
+func (w *watch) take(ctx context.Context, news bool, took, length time.Duration) error {
+	w.heard = time.Now()
 	switch {
 	case took >= length:
 		w.fast = 0
@@ -145,9 +155,9 @@ func (w *watch) take(ctx context.Context, answer *fairleadv1.WaitJobResponse, to
 	case news:
 		w.fast = 0
 	case took < waitFast && !w.pause(ctx, nil): // a server in trouble, that does not hold the call, must not be asked again at once
-		return nil, false, gaveUp(ctx, nil, false)
+		return gaveUp(ctx, nil, false)
 	}
-	return job, answer.GetDone(), nil
+	return nil
 }
 
 // pause waits between polls that were over at once. It returns false when ctx ends.

@@ -219,6 +219,9 @@ func (b *sentBody) Read(p []byte) (int, error) {
 // connection, since no status can be changed any more.
 func pass(w http.ResponseWriter, resp *http.Response, held []byte) {
 	h := w.Header()
+	if refusal, ok := resp.Header[headerRefusal]; ok {
+		h[headerRefusal] = refusal // the door reads and removes it
+	}
 	dropHops(resp.Header)
 	maps.Copy(h, resp.Header)
 	w.WriteHeader(resp.StatusCode)
@@ -226,7 +229,11 @@ func pass(w http.ResponseWriter, resp *http.Response, held []byte) {
 	if _, err := w.Write(held); err != nil {
 		return // the caller has gone
 	}
-	buf := make([]byte, 32<<10)
+	size := 32 << 10
+	if len(held) > 0 && len(held) < answerHeldMax {
+		size = 1 // only its end is left to read
+	}
+	buf := make([]byte, size)
 	if held == nil {
 		_ = out.Flush() // a stream begins before there is anything in it; where it cannot, it comes later
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+
+	"go.opentelemetry.io/otel/trace"
 )
 
 // RequestBytesMax bounds the body of one request, as it is sent and once it is decompressed. A batch of 500 ordinary jobs is far below
@@ -48,6 +50,10 @@ type Config struct {
 	BadKeysPerAddressRate int
 	// Rates bounds what tenants ask for over time. Default one with the package's defaults.
 	Rates *Rates
+	// RefusalRate is how many refusals a second a tenant gets for its limits or for overload. Further
+	// ones wait for their turn, a second at most; 0 answers all at once. Default
+	// [RefusalRateDefault].
+	RefusalRate int64
 	// Refusals counts what is refused. Default none.
 	Refusals *Refusals
 	// Tenants knows the tenants that requests name in [HeaderTenant]. Default none, so that only
@@ -57,6 +63,8 @@ type Config struct {
 	Accesses *Accesses
 	// Log receives the access log, at debug. Default [slog.Default].
 	Log *slog.Logger
+	// Tracer records requests that have a key and a sampled traceparent. Default nil: off.
+	Tracer trace.Tracer
 }
 
 // DefaultConfig returns the defaults that the fields of [Config] state.
@@ -67,6 +75,7 @@ func DefaultConfig() Config {
 		ConnectionsMax:            10_000,
 		ConnectionsPerIPMax:       1000,
 		BadKeysPerAddressRate:     BadKeysRateDefault,
+		RefusalRate:               RefusalRateDefault,
 	}
 }
 

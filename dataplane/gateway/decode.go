@@ -112,7 +112,7 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 	return d, nil
 }
 
-// Handler returns next behind the decoder. It must stand behind [Gateway.Handler] or [Inside].
+// Handler returns next behind the decoder. It must stand behind [Gateway.Handler] or [AgentEndpoint].
 func (d *Decoder) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s, ok := d.requests[r.URL.Path]
@@ -347,14 +347,22 @@ func refuseCost(err error) error {
 
 // deadline bounds how long the body may take. It returns what lifts the bound when all of it has
 // come: the server reads the rest of one that has not, and must not wait for that.
+//
+// The deadline is set only when it is needed: over HTTP/2 each change wakes the connection's
+// goroutine, which is a large part of what a small request costs.
 func deadline(w http.ResponseWriter) func(error) {
-	c := http.NewResponseController(w)
-	if c.SetReadDeadline(time.Now().Add(bodyReadMax)) != nil {
-		return func(error) {}
-	}
+	c, end := http.NewResponseController(w), time.Now().Add(bodyReadMax)
+	set := make(chan struct{})
+	timer := time.AfterFunc(bodyReadMax, func() {
+		defer close(set)
+		_ = c.SetReadDeadline(end) // where it can be set
+	})
 	return func(err error) {
-		if err == nil {
-			_ = c.SetReadDeadline(time.Time{}) // it could be set
+		switch {
+		case !timer.Stop():
+			<-set // w must not be used after its handler has returned
+		case err != nil:
+			_ = c.SetReadDeadline(end)
 		}
 	}
 }

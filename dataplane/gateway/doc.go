@@ -6,7 +6,7 @@
 // Connect decompresses and decodes a body before interceptors run.
 //
 // In a cluster it has three more parts. A [Watcher] keeps the routes and the live keys current from control, and on disk for when control is
-// away. A [Forwarder] passes requests on as they are, in whatever protocol, to the leader of the tenant's cell or of control. [Inside] is
+// away. A [Forwarder] passes requests on as they are, in whatever protocol, to the leader of the tenant's cell or of control. [AgentEndpoint] is
 // the door of the agents that they arrive at: it lets in other agents only, by their role, and takes the caller from the header that the
 // outer door has set.
 //

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf16"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -52,7 +55,37 @@ func fieldFault(value json.RawMessage, f protoreflect.FieldDescriptor, path stri
 			return messageFault(value, f.Message(), path)
 		}
 	}
+	if half := halfPair(value); half != "" {
+		return &cell.FieldError{
+			Field: path, Problem: "has " + half + ", half of a surrogate pair",
+			Remedy: "send whole characters: cutting a text by UTF-16 units can split an emoji",
+		}
+	}
 	return &cell.FieldError{Field: path, Problem: fmt.Sprintf("is %.60s", value), Remedy: "give " + wanted(f)}
+}
+
+// halfPair returns the first escape in valid JSON that is a surrogate without its partner.
+func halfPair(text []byte) string {
+	const size = len(`\ud83d`)
+	unit := func(at int) rune {
+		if len(text) < at+size || text[at] != '\\' || text[at+1] != 'u' {
+			return 0
+		}
+		n, _ := strconv.ParseInt(string(text[at+2:at+size]), 16, 32) // the JSON is valid
+		return rune(n)
+	}
+	for i := 0; i < len(text); i++ {
+		switch {
+		case text[i] != '\\':
+		case !utf16.IsSurrogate(unit(i)):
+			i++
+		case utf16.DecodeRune(unit(i), unit(i+size)) == unicode.ReplacementChar:
+			return string(text[i : i+size])
+		default:
+			i += 2*size - 1
+		}
+	}
+	return ""
 }
 
 func listFault(value json.RawMessage, d protoreflect.MessageDescriptor, path string) error {

@@ -95,7 +95,8 @@ func (c *call) tell(lane route.Lane) {
 // has leases in both; a list has jobs of both, and may go on where that of one ended after they have come together.
 func needsBoth(c *call, lane route.Lane) bool {
 	switch {
-	case c.service == fairleadv1connect.WorkerServiceName:
+	case c.service == fairleadv1connect.WorkerServiceName,
+		c.request.URL.Path == fairleadv1connect.JobServiceWaitJobsProcedure:
 		return lane.Apart()
 	case c.request.URL.Path == fairleadv1connect.JobServiceListJobsProcedure:
 		return lane.Apart() || mayContinue(c)

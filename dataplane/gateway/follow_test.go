@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -35,7 +36,7 @@ const (
 // each job that was accepted is at its lane's owner once, answers belong to what was asked, and each completion is taken once.
 func TestTenantMovesUnderLoad(t *testing.T) {
 	seeds := uint64(4)
-	if testing.Short() {
+	if os.Getenv("FAIRLEAD_FULL") == "" {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -165,6 +165,9 @@ func (f *Forwarder) serve(w http.ResponseWriter, r *http.Request) error {
 	if c.header, err = outward(r, caller); err != nil {
 		return err
 	}
+	if f.cfg.Rates != nil && u.cell != control && caller.Tenant != "" {
+		f.cfg.Rates.sendHits(caller.Tenant, c.header)
+	}
 	if !m.clientStream {
 		c.body, err = u.readBody(w, r, caller.Bounded())
 		c.account = u
@@ -276,7 +279,9 @@ func locate(t *route.Table, c *call) (cell.ID, error) {
 	switch c.service {
 	case fairleadv1connect.JobServiceName:
 		return home(t, c.caller.Tenant)
-	case fairleadv1connect.WorkerServiceName, fairleadv1connect.StatusServiceName:
+	case fairleadv1connect.WorkerServiceName, fairleadv1connect.StatusServiceName,
+		fairleadv1connect.MeasureServiceName, fairleadv1connect.UsageServiceName,
+		fairleadv1connect.HistoryServiceName, fairleadv1connect.SituationServiceName:
 	default:
 		return control, nil
 	}

@@ -67,6 +67,8 @@ type ForwardConfig struct {
 	Decoder *Decoder
 	// Refusals counts what is refused. Default none.
 	Refusals *Refusals
+	// Rates has the door's refusals that tenants' cells have yet to hear of. Default none.
+	Rates *Rates
 	// Log receives what an operator should know. Default [slog.Default].
 	Log *slog.Logger
 }

@@ -78,10 +78,11 @@ func refuseMoving(tenant cell.TenantID) error {
 }
 
 // refuseWaiting is for what would wait for a tenant's move beyond a bound. Without a tenant the bound is the gateway's.
+// Either way the move is the platform's doing, and not the tenant's.
 func refuseWaiting(tenant cell.TenantID, limit string, value, bound int64) error {
-	scope, whose := "", "this gateway"
+	scope, whose := string(cell.ScopeCell), "this gateway"
 	if tenant != "" {
-		scope, whose = string(cell.ScopeTenant), "tenant "+string(tenant)
+		whose = "tenant " + string(tenant)
 	}
 	return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
 		Reason: rejection.ReasonNotApplied, Limit: limit, Scope: scope, Value: value, Bound: bound, RetryAfter: durationpb.New(retryAfter),

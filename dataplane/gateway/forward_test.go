@@ -334,6 +334,12 @@ func TestOtherCellsGoOn(t *testing.T) {
 			}
 		}
 		got := w.do(w.request(t.Context(), "t-a", submit))
+		if got.status != http.StatusTooManyRequests || got.limit != LimitInFlightPerTenant {
+			t.Errorf("one too many of the tenant that has them all: %+v", got)
+		}
+		other := w.request(t.Context(), "platform", fairleadv1connect.StatusServiceGetStatusProcedure)
+		other.Header.Set(HeaderCell, "a")
+		got = w.do(other)
 		if got.status != http.StatusServiceUnavailable || got.reason != "CELL_OVERLOADED" || got.limit != LimitInFlightPerCell || got.took != 0 ||
 			got.header.Get("Retry-After") == "" {
 			t.Errorf("one too many: %+v", got)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Directory knows the live keys.
@@ -36,6 +37,7 @@ type Gateway struct {
 	inFlight map[seat]int   // no entry for none
 	open     map[string]int // of open procedures that have a bound, by their name; no entry for none
 
+	storms    storms
 	strangers strangers
 	forwarded places // requests in flight, by the address that a trusted proxy names
 }
@@ -60,6 +62,7 @@ func New(cfg Config, dir Directory) (*Gateway, error) {
 	}
 	return &Gateway{
 		cfg: cfg, dir: dir, log: log, errors: newErrorWriter(cfg.Refusals), inFlight: make(map[seat]int), open: make(map[string]int),
+		storms:    storms{rate: cfg.RefusalRate, tenants: map[cell.TenantID]*storm{}},
 		strangers: strangers{rate: int64(cfg.BadKeysPerAddressRate), of: map[netip.Addr]stranger{}}, forwarded: places{of: map[netip.Addr]int{}},
 	}, nil
 }
@@ -82,13 +85,17 @@ func (g *Gateway) Handler(next http.Handler) http.Handler {
 	next = typed(next, g.errors)
 	next = g.cfg.Refusals.tell(next, false)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !g.log.Enabled(r.Context(), slog.LevelDebug) {
+		traced := g.traces(r)
+		if !traced && !g.log.Enabled(r.Context(), slog.LevelDebug) {
 			g.serve(w, r, next)
 			return
 		}
 		start := time.Now()
 		sw := &statusWriter{ResponseWriter: w, status: http.StatusOK}
 		c := g.serve(sw, r, next)
+		if traced {
+			g.recordSpan(r, c, start, sw.status)
+		}
 		g.log.DebugContext(r.Context(), "request", "procedure", logPath(r.URL.Path), "status", sw.status, "proto", r.Proto,
 			"tenant", string(c.Tenant), "key", c.Key, "remote", r.RemoteAddr, "duration", time.Since(start))
 	})
@@ -112,54 +119,80 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, next http.Handle
 		g.refuse(w, r, refuseInternal(r.URL.Path))
 		return cell.Caller{}
 	}
-	var c cell.Caller
 	if n.open {
 		if !g.enterOpen(r.URL.Path, n.atMost) {
 			g.refuse(w, r, refuseOpen(r.URL.Path, n.atMost))
-			return c
+			return cell.Caller{}
 		}
 		defer g.leaveOpen(r.URL.Path, n.atMost)
-	} else {
-		var err error
-		if c, err = g.authenticate(r, from); err == nil {
-			err = n.check(r.URL.Path, c)
-		}
-		if err == nil {
-			c, err = g.actFor(r, n, c)
-		}
-		if err == nil && c.Operates() && g.cfg.Accesses != nil {
-			err = g.cfg.Accesses.note(r.Context(), c, r.URL.Path, n.permission == cell.PermissionSubmit)
-		}
-		if err == nil {
-			err = g.cfg.Rates.take(time.Now(), c.Bounded(), n, r.ContentLength)
-		}
-		if err != nil {
-			g.refuse(w, r, err)
-			return c
-		}
-		if bound, ok := g.enter(c); !ok {
-			g.refuse(w, r, refuseRequests(c, bound))
-			return c
-		}
-		defer g.leave(c)
-		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, &c))
-		var end func()
-		w, r, end = g.whileLive(w, r, n)
-		defer end()
+		g.serveBounded(w, r, n, next)
+		return cell.Caller{}
 	}
+	c, err := g.authenticate(r, from)
+	if err == nil {
+		err = n.check(r.URL.Path, c)
+	}
+	if err == nil {
+		c, err = g.actFor(r, n, c)
+	}
+	if err == nil && c.Operates() && g.cfg.Accesses != nil {
+		err = g.cfg.Accesses.note(r.Context(), c, r.URL.Path, n.permission == cell.PermissionSubmit)
+	}
+	if err != nil {
+		g.refuse(w, r, err)
+		return c
+	}
+	came, out := time.Now(), &refusalWriter{ResponseWriter: w}
+	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, &c))
+	if err := g.serveCaller(out, r, n, c, next); err != nil {
+		g.storms.hold(r, c.Bounded(), came, 1)
+		g.refuse(w, r, err)
+	} else if out.jobs > 0 {
+		g.storms.hold(r, c.Bounded(), came, out.jobs)
+		out.release()
+	}
+	return c
+}
+
+// serveCaller serves a request that c may make, or returns which of its limits is in the way.
+func (g *Gateway) serveCaller(
+	out *refusalWriter, r *http.Request, n need, c cell.Caller, next http.Handler,
+) error {
+	leave, err := g.cfg.Rates.admit(c.Bounded(), n, r.ContentLength)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if bound, ok := g.enter(c); !ok {
+		return refuseRequests(c, bound)
+	}
+	defer g.leave(c)
+	w, r, end := g.whileLive(out, r, n)
+	defer end()
+	if r.URL.Path == fairleadv1connect.JobServiceSubmitProcedure {
+		next = g.refuseEarly(out, c.Tenant, next)
+	}
+	g.serveBounded(w, r, n, next)
+	return nil
+}
+
+// serveBounded serves a request with its body bounded.
+func (g *Gateway) serveBounded(w http.ResponseWriter, r *http.Request, n need, next http.Handler) {
 	bound := cmp.Or(n.bytesMax, RequestBytesMax)
 	if err := checkBody(r, bound); err != nil {
 		g.refuse(w, r, err)
-		return c
+		return
 	}
 	if !n.stream {
 		r.Body = &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, bound), bound: bound}
 	}
 	next.ServeHTTP(w, r)
-	return c
 }
 
 func (g *Gateway) authenticate(r *http.Request, from netip.Addr) (cell.Caller, error) {
+	if identify, ok := sessionOf(r.Context()); ok {
+		return identify()
+	}
 	s, err := secretOf(r.Header.Get("Authorization"))
 	if err != nil {
 		return cell.Caller{}, err

@@ -16,15 +16,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"connectrpc.com/connect"
 	"connectrpc.com/grpchealth"
 	"connectrpc.com/grpcreflect"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/access"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -105,40 +105,29 @@ func withKey(s Secret) connect.ClientOption {
 
 // The table has a row for each procedure of the API and for nothing that does not exist.
 func TestPermissionsCoverTheAPI(t *testing.T) {
-	want := map[string]bool{}
-	protoregistry.GlobalFiles.RangeFilesByPackage("fairlead.v1", func(f protoreflect.FileDescriptor) bool {
-		for i := range f.Services().Len() {
-			s := f.Services().Get(i)
-			for j := range s.Methods().Len() {
-				want["/"+string(s.FullName())+"/"+string(s.Methods().Get(j).Name())] = true
-			}
-		}
-		return true
-	})
+	want := access.Rules(t)
 	if len(want) < 60 {
 		t.Fatalf("only %d procedures in the registry", len(want))
 	}
-	for procedure := range want {
+	for procedure, rule := range want {
 		n, ok := permissions[procedure]
 		if !ok {
 			t.Errorf("%s has no row", procedure)
 		}
-		service := strings.Split(procedure, "/")[1]
-		agents := betweenAgents(service)
 		join := procedure == fairleadv1connect.RegistryServiceJoinProcedure
 		switch {
 		case n.open != join:
 			t.Errorf("%s is open: %v", procedure, n.open)
 		case n.open && (n.atMost == 0 || n.bytesMax == 0):
 			t.Errorf("%s is open and has no bounds", procedure)
-		case n.internal != (agents && !join):
+		case n.internal != (rule.For == access.Agents):
 			t.Errorf("%s is internal: %v", procedure, n.internal)
 		case !n.open && !n.internal && n.permission == 0:
 			t.Errorf("%s asks for no permission", procedure)
 		}
 	}
 	for procedure := range permissions {
-		if strings.HasPrefix(procedure, "/fairlead.") && !want[procedure] {
+		if strings.HasPrefix(procedure, "/fairlead.") && want[procedure].Method == nil {
 			t.Errorf("%s has a row and does not exist", procedure)
 		}
 	}
@@ -186,13 +175,6 @@ func identities() (map[string]identity, fakeDirectory) {
 	return ids, dir
 }
 
-// betweenAgents says, apart from the code under test, which services no key may call.
-func betweenAgents(service string) bool {
-	return slices.Contains([]string{
-		"fairlead.v1.RegistryService", "fairlead.v1.ReplicaService", "fairlead.v1.TenancyService", "fairlead.v1.LaneService",
-	}, service)
-}
-
 // fakeTenants are the organizations of tenants.
 type fakeTenants map[cell.TenantID]cell.OrganizationID
 
@@ -214,90 +196,19 @@ func (f fakeTenants) FindTenant(
 	return o, nil
 }
 
-// answered says, apart from the code under test, what the answer must be for a caller whose request
-// names a tenant; acme is one of the organization group, globex and new are not.
-func answered(procedure string, c *cell.Caller, named string) connect.Code {
-	code := allowed(procedure, c)
-	service, method, _ := strings.Cut(strings.TrimPrefix(procedure, "/"), "/")
-	jobs := service == "fairlead.v1.JobService"
-	ignored := c == nil || betweenAgents(service) || strings.HasPrefix(service, "grpc.")
-	if named == "" || ignored {
-		return code
-	}
-	if c.Tenant != "" || !jobs {
-		switch {
-		case code != 0 || named == string(c.Tenant):
-			return code
-		case c.Tenant != "":
-			return connect.CodePermissionDenied
-		default:
-			return connect.CodeInvalidArgument
-		}
-	}
-	has := func(p cell.Permission) bool { return slices.Contains(c.Permissions, p) }
-	submits := method == "Submit" || method == "SubmitBatch"
-	scope := has(cell.PermissionRead)
-	if submits || strings.HasPrefix(method, "CancelJob") || strings.HasPrefix(method, "RetryJob") {
-		scope = has(cell.PermissionSubmit)
-	}
-	operator := !submits && (has(cell.PermissionOperate) || has(cell.PermissionAdmin))
+// answered returns what docs/SECURITY.md says that the answer must be: 0 for let through.
+func answered(rule access.Rule, procedure string, c *cell.Caller, named string) connect.Code {
 	switch {
-	case !scope && !operator:
-		return connect.CodePermissionDenied
-	case c.Organization != "" && named != "acme", named == "absent", named == "new" && !submits:
-		return connect.CodeNotFound
-	default:
-		return 0
-	}
-}
-
-// allowed is answered for a request that names no tenant: 0 for let through.
-func allowed(procedure string, c *cell.Caller) connect.Code {
-	service, method, _ := strings.Cut(strings.TrimPrefix(procedure, "/"), "/")
-	switch {
-	case service == "grpc.health.v1.Health", method == "Join":
-		return 0
-	case betweenAgents(service):
-		return connect.CodePermissionDenied
-	case c == nil:
+	case strings.HasPrefix(procedure, "/grpc.reflection.") && c == nil:
 		return connect.CodeUnauthenticated
-	case strings.HasPrefix(service, "grpc.reflection."):
+	case strings.HasPrefix(procedure, "/grpc."):
 		return 0
 	}
-	var p cell.Permission
-	tenants, platform := true, true
-	switch service {
-	case "fairlead.v1.JobService":
-		platform = false
-		p = cell.PermissionRead
-		if slices.Contains([]string{"Submit", "SubmitBatch", "CancelJob", "RetryJob", "CancelJobs", "RetryJobs"}, method) {
-			p = cell.PermissionSubmit
-		}
-	case "fairlead.v1.WorkerService":
-		p = cell.PermissionWork
-	case "fairlead.v1.StatusService":
-		p, tenants = cell.PermissionOperate, false
-	case "fairlead.v1.TenantService":
-		p, tenants = cell.PermissionAdmin, false
-		if slices.Contains([]string{"ExplainTenant", "PauseTenant", "ResumeTenant"}, method) && slices.Contains(c.Permissions, cell.PermissionOperate) {
-			p = cell.PermissionOperate
-		}
-	default:
-		p, tenants = cell.PermissionAdmin, false
-		// What reads, and what moves work without changing who is part of the cluster.
-		operators := []string{
-			"GetCluster", "ListMembers", "ListPeers", "GetCell", "ListCells", "CordonCell", "DrainCell", "EvacuateCell", "ShowPlacement",
-			"PlanPlacement", "ApplyPlacement", "CheckPlacement", "ExplainPlacement", "ListAudit",
-			"PlanMigration", "StartMigration", "GetMigration", "ListMigrations", "ControlMigration", "DiffMigration",
-		}
-		if slices.Contains(operators, method) && slices.Contains(c.Permissions, cell.PermissionOperate) {
-			p = cell.PermissionOperate
-		}
+	tenants := fakeTenants{"acme": "group", "globex": ""}
+	if strings.Contains(procedure, "/Submit") {
+		tenants["new"] = "" // its first job creates it
 	}
-	if !slices.Contains(c.Permissions, p) || c.Tenant == "" && !platform || c.Tenant != "" && !tenants {
-		return connect.CodePermissionDenied
-	}
-	return 0
+	return rule.Answer(c, cell.TenantID(named), tenants)
 }
 
 // untouched is a body that must not be read.
@@ -310,6 +221,10 @@ func (u untouched) Read([]byte) (int, error) {
 
 // Every procedure with every kind of caller: the answer is as stated, and a refused request's body is not read.
 func TestMatrix(t *testing.T) {
+	synctest.Test(t, checkMatrix) // answers to many bad keys are held back, for a second each
+}
+
+func checkMatrix(t *testing.T) {
 	ids, dir := identities()
 	g := open(t, dir, func(c *Config) { c.Tenants = fakeTenants{"acme": "group", "globex": ""} })
 	var reached *cell.Caller
@@ -319,11 +234,11 @@ func TestMatrix(t *testing.T) {
 			reached = &cell.Caller{Key: "nobody"}
 		}
 	})
-	tried := 0
+	tried, rules := 0, access.Rules(t)
 	for _, procedure := range slices.Sorted(maps.Keys(permissions)) {
 		for call := range product(ids, []string{"", "acme", "globex", "new", "absent"}) {
 			name, id, named := call.name, ids[call.name], call.named
-			want := answered(procedure, id.caller, named)
+			want := answered(rules[procedure], procedure, id.caller, named)
 			reached = nil
 			var body io.Reader = strings.NewReader("{}")
 			if want != 0 {

@@ -34,6 +34,7 @@ const (
 func itemsMax() map[protoreflect.FullName]int {
 	return map[protoreflect.FullName]int{
 		"fairlead.v1.SubmitBatchRequest.jobs": admit.BatchMax,
+		"fairlead.v1.WaitJobsRequest.job_ids": admit.WaitJobsMax,
 		"fairlead.v1.ReportRequest.outcomes":  admit.BatchMax,
 	}
 }

@@ -34,6 +34,8 @@ func mergers() map[string]http.Handler {
 			fairleadv1connect.JobServiceListJobsProcedure, mergeList, options, pure),
 		fairleadv1connect.JobServiceWaitJobProcedure: connect.NewUnaryHandlerSimple(
 			fairleadv1connect.JobServiceWaitJobProcedure, followWait, options),
+		fairleadv1connect.JobServiceWaitJobsProcedure: connect.NewUnaryHandlerSimple(
+			fairleadv1connect.JobServiceWaitJobsProcedure, mergeWaitJobs, options),
 		fairleadv1connect.WorkerServiceLeaseProcedure: connect.NewUnaryHandlerSimple(
 			fairleadv1connect.WorkerServiceLeaseProcedure, mergeLease, options),
 		fairleadv1connect.WorkerServiceReportProcedure: connect.NewUnaryHandlerSimple(

@@ -63,8 +63,8 @@ func decodeCaller(header string) (cell.Caller, error) {
 	return c, nil
 }
 
-// InsideConfig says who may come in from the other agents.
-type InsideConfig struct {
+// AgentEndpointConfig says who may come in from the other agents.
+type AgentEndpointConfig struct {
 	// Peer returns the agent whose certificate r was made with. It returns false when there is none. Required.
 	Peer func(*http.Request) (Peer, bool)
 	// Leads returns whether this agent leads its log, and the name of the one that does as far as it knows. Nil when whoever is asked leads.

@@ -59,12 +59,60 @@ var permissions = map[string]need{
 	fairleadv1connect.JobServiceListJobsProcedure:    {permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax, units: listUnits},
 	fairleadv1connect.JobServiceWaitJobProcedure:     {permission: cell.PermissionRead, tenant: true, operator: true, held: true, bytesMax: namedBytesMax},
 	fairleadv1connect.JobServiceExplainJobProcedure:  {permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax, units: explainUnits},
+	fairleadv1connect.JobServiceWaitJobsProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, held: true,
+		bytesMax: namedBytesMax, units: explainUnits,
+	},
 
 	fairleadv1connect.WorkerServiceLeaseProcedure:  {permission: cell.PermissionWork, held: true, bytesMax: leaseBytesMax},
 	fairleadv1connect.WorkerServiceReportProcedure: {permission: cell.PermissionWork},
 
 	fairleadv1connect.StatusServiceGetStatusProcedure:    {permission: cell.PermissionOperate},
 	fairleadv1connect.StatusServiceCaptureTraceProcedure: {permission: cell.PermissionOperate},
+
+	fairleadv1connect.HistoryServiceReadRecorderProcedure:  {permission: cell.PermissionOperate},
+	fairleadv1connect.HistoryServiceGetCostReportProcedure: {permission: cell.PermissionOperate},
+
+	fairleadv1connect.UsageServiceGetUsageProcedure: {
+		permission: cell.PermissionRead, or: cell.PermissionSubmit, tenant: true, operator: true,
+		bytesMax: namedBytesMax, units: listUnits,
+	},
+
+	fairleadv1connect.DebugServiceListAgentsProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.DebugServiceGetDumpProcedure:    {permission: cell.PermissionAdmin},
+	fairleadv1connect.DumpServiceDumpProcedure:        {internal: true},
+
+	fairleadv1connect.IncidentServiceGetOverviewProcedure: {
+		permission: cell.PermissionOperate, or: cell.PermissionAdmin, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.IncidentServiceGetIncidentProcedure: {
+		permission: cell.PermissionOperate, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.SituationServiceGetSituationProcedure: {
+		permission: cell.PermissionOperate, or: cell.PermissionAdmin, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.SituationServiceReadSceneProcedure: {
+		permission: cell.PermissionOperate, or: cell.PermissionAdmin, bytesMax: namedBytesMax,
+	},
+
+	fairleadv1connect.MeasureServiceGetTenantMeasuresProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: listUnits,
+	},
+	fairleadv1connect.MeasureServiceGetCellMeasuresProcedure: {
+		permission: cell.PermissionOperate, or: cell.PermissionAdmin, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.MeasureServiceListObjectivesProcedure: {
+		permission: cell.PermissionOperate, or: cell.PermissionAdmin, bytesMax: namedBytesMax,
+	},
+
+	fairleadv1connect.ContractServiceGetContractProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: listUnits,
+	},
+	fairleadv1connect.ContractServiceQuoteTenantProcedure: {
+		permission: cell.PermissionOperate, or: cell.PermissionAdmin, bytesMax: namedBytesMax,
+	},
 
 	fairleadv1connect.TenantServiceCreateTenantProcedure: {permission: cell.PermissionAdmin},
 	fairleadv1connect.TenantServiceGetTenantProcedure:    {permission: cell.PermissionAdmin},
@@ -79,6 +127,15 @@ var permissions = map[string]need{
 	fairleadv1connect.OrganizationServiceGetOrganizationProcedure:    {permission: cell.PermissionAdmin},
 	fairleadv1connect.OrganizationServiceListOrganizationsProcedure:  {permission: cell.PermissionAdmin},
 	fairleadv1connect.OrganizationServiceUpdateOrganizationProcedure: {permission: cell.PermissionAdmin},
+
+	fairleadv1connect.PlanServiceCreatePlanProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.PlanServiceGetPlanProcedure:    {permission: cell.PermissionAdmin},
+	fairleadv1connect.PlanServiceListPlansProcedure:  {permission: cell.PermissionAdmin},
+	fairleadv1connect.PlanServiceUpdatePlanProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.PlanServiceDeletePlanProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.PlanServiceApplyManifestProcedure: {
+		permission: cell.PermissionAdmin, stream: true,
+	},
 
 	fairleadv1connect.KeyServiceCreateKeyProcedure: {permission: cell.PermissionAdmin},
 	fairleadv1connect.KeyServiceListKeysProcedure:  {permission: cell.PermissionAdmin},
@@ -129,6 +186,8 @@ var permissions = map[string]need{
 
 	fairleadv1connect.RegistryServiceFindTenantProcedure:   {internal: true},
 	fairleadv1connect.RegistryServiceRecordAccessProcedure: {internal: true},
+	fairleadv1connect.SessionServiceShareSignOutsProcedure: {internal: true},
+	fairleadv1connect.LedgerServiceGetLedgerProcedure:      {internal: true},
 
 	fairleadv1connect.ReplicaServiceOpenLogProcedure:    {internal: true},
 	fairleadv1connect.ReplicaServiceGetLogProcedure:     {internal: true},

@@ -63,10 +63,16 @@ func (b *bucket) take(now time.Time, cost, rate, burst int64) time.Duration {
 type Rates struct {
 	rate, burst int64
 	terms       func(cell.TenantID) cell.Terms
+	count       HitCounter // nil without a cell in this process
 
 	mu      sync.Mutex
 	buckets map[cell.TenantID]bucket
 	swept   time.Time
+	// Of tenants that have such limits: observed rates, calls in flight, and refusals that their
+	// cells have yet to hear of.
+	observed map[cell.TenantID]bucket
+	calls    map[cell.TenantID]int64
+	untold   map[cell.TenantID]map[cell.Limit]int64
 }
 
 // NewRates returns rates for tenants that have none among their terms (request_rate,
@@ -78,12 +84,45 @@ func NewRates(rate, burst int64, terms func(cell.TenantID) cell.Terms) (*Rates, 
 	if terms == nil {
 		terms = func(cell.TenantID) cell.Terms { return cell.Terms{} }
 	}
-	return &Rates{rate: rate, burst: burst, terms: terms, buckets: map[cell.TenantID]bucket{}}, nil
+	return &Rates{
+		rate: rate, burst: burst, terms: terms, buckets: map[cell.TenantID]bucket{},
+		observed: map[cell.TenantID]bucket{}, calls: map[cell.TenantID]int64{},
+		untold: map[cell.TenantID]map[cell.Limit]int64{},
+	}, nil
 }
 
-// of returns the tenant's rate and burst. A rate of its own without a burst has two seconds' worth.
+// of returns the rate and the burst that are enforced: while a tenant's own are only observed, no
+// less than the server's.
 func (r *Rates) of(tenant cell.TenantID) (rate, burst int64) {
 	t := r.terms(tenant)
+	rate, burst = r.own(&t)
+	if t.Observes(cell.LimitRequestRate) {
+		return max(rate, r.rate), max(burst, r.burst)
+	}
+	return rate, burst
+}
+
+// beyondObserved charges a rate that is only observed, and reports whether it would refuse.
+func (r *Rates) beyondObserved(
+	now time.Time, tenant cell.TenantID, t *cell.Terms, cost int64,
+) bool {
+	if !t.Observes(cell.LimitRequestRate) {
+		return false
+	}
+	rate, burst := r.own(t)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	b := r.observed[tenant]
+	wait := b.take(now, cost, rate, burst)
+	r.observed[tenant] = b
+	return wait > 0
+}
+
+// unitsOf returns what a request with a body of so many bytes costs.
+func unitsOf(n need, bytes int64) int64 { return int64(max(1, n.units)) + max(0, bytes)/unitBytes }
+
+// own returns a tenant's rate and burst. A rate without a burst has two seconds' worth.
+func (r *Rates) own(t *cell.Terms) (rate, burst int64) {
 	rate, burst = t.Of(cell.TermRequestRate), t.Of(cell.TermRequestBurst)
 	if burst == 0 && rate > 0 {
 		burst = 2 * rate
@@ -99,7 +138,7 @@ func (r *Rates) take(now time.Time, tenant cell.TenantID, n need, bytes int64) e
 		return nil
 	}
 	rate, burst := r.of(tenant)
-	cost := int64(max(1, n.units)) + max(0, bytes)/unitBytes
+	cost := unitsOf(n, bytes)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if now.Sub(r.swept) > bucketsSweep {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"encoding/base64"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
@@ -30,14 +31,17 @@ const (
 // Refusals counts what a process refuses before a handler sees it, for whoever looks at the status of a cell: they travel with that call. Its methods are safe
 // for concurrent use; a nil one counts nothing.
 type Refusals struct {
-	by    string
-	mu    sync.Mutex
-	table *tally.Table
+	by     string
+	mu     sync.Mutex
+	table  *tally.Table
+	totals map[string]int64 // by reason, since the start
 }
 
 // NewRefusals returns a count of what by refuses, which is gateway or cell.
 func NewRefusals(by string) *Refusals {
-	return &Refusals{by: by, table: tally.NewTable(refusalsWindow, refusalsKept)}
+	return &Refusals{
+		by: by, table: tally.NewTable(refusalsWindow, refusalsKept), totals: map[string]int64{},
+	}
 }
 
 // refused counts the refusal of r.
@@ -60,6 +64,20 @@ func (x *Refusals) count(reason, message string, tenant cell.TenantID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.table.AddName(cell.InstantOf(time.Now()), reason, message, string(tenant))
+	if x.totals[reason] == 0 && len(x.totals) >= refusalsKept {
+		reason = "(other)"
+	}
+	x.totals[reason]++
+}
+
+// Totals returns the refusals since the process started, by reason.
+func (x *Refusals) Totals() map[string]int64 {
+	if x == nil {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return maps.Clone(x.totals)
 }
 
 func (x *Refusals) rows() []*fairleadv1.RefusalCount {

@@ -25,6 +25,12 @@ const (
 	headerBytesMax = 32 << 10
 	// streamsPerConnectionMax bounds the concurrent requests of one HTTP/2 connection: a client opens another beyond it.
 	streamsPerConnectionMax = 250
+	// streamWindowBytes is how much of a body HTTP/2 buffers before the handler reads it. The
+	// connection's window covers all its streams: otherwise one tenant's requests, waiting unread
+	// for memory, would use it up and stall every other tenant on that connection. net/http accepts
+	// a window above the 4 MiB that it documents; a test fails if that changes.
+	streamWindowBytes     = 128 << 10
+	connectionWindowBytes = streamsPerConnectionMax * streamWindowBytes
 	// pingAfter and pingTimeout find HTTP/2 clients that are gone and hold long polls open.
 	pingAfter   = 30 * time.Second
 	pingTimeout = 15 * time.Second
@@ -53,6 +59,8 @@ func Server(handler http.Handler) *http.Server {
 		ConnContext:       connContext,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: streamsPerConnectionMax, SendPingTimeout: pingAfter, PingTimeout: pingTimeout, WriteByteTimeout: stuckTimeout,
+			MaxReceiveBufferPerStream:     streamWindowBytes,
+			MaxReceiveBufferPerConnection: connectionWindowBytes,
 		},
 	}
 }

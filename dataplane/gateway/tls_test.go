@@ -253,7 +253,7 @@ func (w *reality) start(t *testing.T, name string) *server {
 		defer s.mu.Unlock()
 		return LeaderStatus{Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term}
 	}))
-	h, err := Inside(InsideConfig{Peer: peerOf, Leads: func() (bool, string) {
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: peerOf, Leads: func() (bool, string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.leads, s.leader
@@ -402,6 +402,7 @@ func TestLostOverTLS(t *testing.T) {
 
 // A leader that answers neither requests nor probes while another leads is given up, over real connections too.
 func TestDeposedAndHungOverTLS(t *testing.T) {
+	t.Parallel()
 	w := newReality(t)
 	in := make(chan struct{})
 	w.servers["a-1"].submit = func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
@@ -488,6 +489,7 @@ func TestClientStream(t *testing.T) {
 
 // A worker behind the gateway goes on when the leader that holds its Lease is deposed, whether that says so or just breaks off.
 func TestWorkerSurvivesFailover(t *testing.T) {
+	t.Parallel()
 	for name, fall := range map[string]func(ctx context.Context, s *server) error{
 		"it says so": func(context.Context, *server) error {
 			return rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{Reason: rejection.ReasonNotApplied, Message: "deposed"})
@@ -503,6 +505,7 @@ func TestWorkerSurvivesFailover(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			w := newReality(t)
 			first, second := w.servers["a-1"], w.servers["a-2"]
 			group := make(chan int32, 100)

@@ -72,6 +72,9 @@ func (w *typedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // refusal returns what was held as a typed error, and nil when it is one already.
 func (w *typedWriter) refusal() error {
+	if bytes.Contains(w.body.Bytes(), []byte(`"details":[{`)) {
+		return nil // nearly all are; inside a message the quotes would be escaped
+	}
 	var said struct {
 		Code    connect.Code      `json:"code"`
 		Message string            `json:"message"`

@@ -119,12 +119,12 @@ func (u *upstream) enter(ctx context.Context, tenant cell.TenantID) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	cfg := &u.f.cfg
-	if u.counts.inFlight >= cfg.InFlightPerCellMax {
-		return refuseOverload(u, LimitInFlightPerCell, int64(u.counts.inFlight)+1, int64(cfg.InFlightPerCellMax))
-	}
 	s := u.counts.tenants[tenant]
 	if tenant != "" && s.inFlight >= cfg.InFlightPerTenantMax {
 		return refuseTenant(tenant, LimitInFlightPerTenant, int64(s.inFlight)+1, int64(cfg.InFlightPerTenantMax))
+	}
+	if u.counts.inFlight >= cfg.InFlightPerCellMax {
+		return refuseOverload(u, LimitInFlightPerCell, int64(u.counts.inFlight)+1, int64(cfg.InFlightPerCellMax))
 	}
 	s.inFlight++
 	u.counts.inFlight++
@@ -157,12 +157,12 @@ func (u *upstream) reserve(tenant cell.TenantID, n int64) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	bound := u.f.cfg.BytesPerCellMax
-	if u.counts.bytes+n > bound {
-		return refuseOverload(u, LimitBytesPerCell, u.counts.bytes+n, bound)
-	}
 	s := u.counts.tenants[tenant]
 	if most := max(bound/tenantShare, 2*RequestBytesMax); tenant != "" && s.bytes+n > most {
 		return refuseTenant(tenant, LimitBytesPerCell, s.bytes+n, most)
+	}
+	if u.counts.bytes+n > bound {
+		return refuseOverload(u, LimitBytesPerCell, u.counts.bytes+n, bound)
 	}
 	s.bytes += n
 	u.counts.bytes += n

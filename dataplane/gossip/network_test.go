@@ -73,12 +73,16 @@ func (t *fakeTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 
 func (t *fakeTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-func (t *fakeTransport) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
+func (t *fakeTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	to := t.net.reach(t.addr.String(), addr)
 	if to == nil {
 		return nil, errors.New("no route to " + addr)
 	}
 	here, there := net.Pipe()
+	// A pipe has no buffer, so the first write would wait for ever for an agent that just stopped.
+	if err := here.SetDeadline(time.Now().Add(timeout)); err != nil {
+		return nil, err
+	}
 	select {
 	case to.streams <- there:
 		return here, nil

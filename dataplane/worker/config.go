@@ -18,6 +18,8 @@ import (
 // The defaults and bounds of [Config].
 const (
 	PrefetchDefault      = 2
+	PrefetchTimeMin      = time.Millisecond
+	PrefetchTimeMax      = time.Second
 	LeaseDurationDefault = 30 * time.Second
 	LeaseDurationMin     = 5 * time.Second
 	LeaseDurationMax     = time.Hour
@@ -51,9 +53,14 @@ type Config struct {
 	Group int
 	// Slots is how many jobs run at once; [SlotsDefault] by default, at most 1,000.
 	Slots int
-	// Prefetch is how many jobs may be held beyond that, so that a slot that frees does not wait for the network; 2 by default, none when
-	// negative, at most 1,000. Jobs held this way count against their tenants' caps.
+	// Prefetch is how many jobs may be held beyond that, so that a slot that frees does not wait
+	// for the network; 2 by default, none when negative, at most 1,000. Jobs held this way count
+	// against their tenants' caps.
 	Prefetch int
+	// PrefetchTime lets the prefetch grow to as many jobs as the worker has lately started in that
+	// time, up to 256. If they turn out to be slow, all but Prefetch go back unstarted. 1 ms to
+	// 1 s. It is off by default: a flood that drains faster takes more of the cell's processors.
+	PrefetchTime time.Duration
 	// Classes are those served; all when empty.
 	Classes []cell.Class
 	// LeaseDuration is how long the cell waits for a sign of life before it gives the jobs to somebody else; 30 s by default, 5 s to 1 h.
@@ -127,7 +134,9 @@ func (cfg Config) check() error {
 			return &cell.FieldError{Field: "classes", Problem: fmt.Sprintf("has %v", c), Remedy: "use interactive or batch"}
 		}
 	}
+	prefetchTime := cmp.Or(cfg.PrefetchTime, PrefetchTimeMin) // 0 with a fixed prefetch
 	return cmp.Or(
+		between("prefetch_time", prefetchTime, PrefetchTimeMin, PrefetchTimeMax),
 		between("lease_duration", cfg.LeaseDuration, LeaseDurationMin, LeaseDurationMax),
 		between("poll_wait", cfg.PollWait, time.Millisecond, PollWaitMax),
 		between("stop_grace", cfg.StopGrace, 0, time.Hour),

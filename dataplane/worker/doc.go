@@ -14,6 +14,8 @@
 // # What holds
 //
 //   - Only operations with a handler are leased, and never more jobs than slots and prefetch have room for.
+//   - With [Config.PrefetchTime] the prefetch follows the pace of the jobs, and what waits
+//     too long for a slot goes back.
 //   - Each lease is answered for once: by its outcome, or by a free release if it was never started or was cut short by the worker's end.
 //     A lease that the cell took back is not answered for; one that could not be extended in time is, and the cell decides.
 //   - A handler's context ends with a cause: [ErrCancelled], [ErrLeaseLost], [ErrTimedOut] or [ErrShutdown].

@@ -55,8 +55,8 @@ func (s *session) runLease(ctx, base context.Context, operations []string) {
 		if err != nil {
 			return
 		}
-		waited := time.Since(began) >= min(time.Second, s.cfg.PollWait/2)
-		if len(answer.GetLeases()) > 0 || waited || req.GetWait().AsDuration() == 0 {
+		waited := time.Since(began) >= min(time.Second, req.GetWait().AsDuration()/2)
+		if len(answer.GetLeases()) > 0 || waited {
 			fast = 0
 			continue
 		}
@@ -78,6 +78,9 @@ func (s *session) nextLease(operations []string) *fairleadv1.LeaseRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.ledger.wantsLease() {
+		if s.mustAnnounceLocked() {
+			return s.announcementLocked(operations)
+		}
 		return nil
 	}
 	now := time.Now()
@@ -90,6 +93,9 @@ func (s *session) nextLease(operations []string) *fairleadv1.LeaseRequest {
 	if trial { // one job at a time shows whether the worker can run them again
 		req.Slots, req.Prefetch, req.MaxJobs = int32(min(s.cfg.Slots, s.ledger.running+1)), 0, 1
 	}
+	if s.window.grown() { // the cell must soon hear that an idle worker's window has shrunk
+		req.Wait = durationpb.New(min(s.pollWait, s.window.idleMax()))
+	}
 	if !more.IsZero() {
 		req.Wait = durationpb.New(max(time.Millisecond, min(req.GetWait().AsDuration(), more.Sub(now))))
 	}
@@ -100,11 +106,19 @@ func (s *session) nextLease(operations []string) *fairleadv1.LeaseRequest {
 func (s *session) fullLease(operations []string) *fairleadv1.LeaseRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ledger.draining || s.ledger.leasing || s.ledger.room() > 0 {
+	if s.ledger.room() > 0 {
 		return nil
 	}
-	offer, _, _ := s.ledger.offers(operations, time.Now())
-	if len(offer) == 0 {
+	return s.announcementLocked(operations)
+}
+
+// announcementLocked returns a Lease that describes the worker and waits for nothing, or nil.
+func (s *session) announcementLocked(operations []string) *fairleadv1.LeaseRequest {
+	if s.ledger.draining || s.ledger.leasing {
+		return nil
+	}
+	offer, trial, _ := s.ledger.offers(operations, time.Now())
+	if len(offer) == 0 || trial && s.ledger.room() > 0 {
 		return nil
 	}
 	s.ledger.leasing = true
@@ -116,12 +130,14 @@ func (s *session) fullLease(operations []string) *fairleadv1.LeaseRequest {
 func (s *session) leaseRequestLocked(operations []string) *fairleadv1.LeaseRequest {
 	s.leaseSeq++
 	s.stats.LeaseCalls++
+	s.announced = s.window.size
 	req := &fairleadv1.LeaseRequest{
 		Session:        s.id,
 		Worker:         s.cfg.Name,
 		Operations:     operations,
 		Slots:          int32(s.cfg.Slots),
-		Prefetch:       int32(s.cfg.Prefetch),
+		Prefetch:       int32(s.window.size),
+		MaxJobs:        int32(min(s.ledger.capacity, askMax)),
 		Sequence:       s.leaseSeq,
 		ReportSequence: s.answeredSeq,
 		Held:           s.ledger.refs(),

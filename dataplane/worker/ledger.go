@@ -16,6 +16,9 @@ const (
 	reportBytesMax      = 1 << 20
 )
 
+// askMax is the most jobs that the cell lets one call ask for.
+const askMax = 1_000
+
 // leaseKey names a lease.
 type leaseKey struct{ job, token string }
 
@@ -35,11 +38,13 @@ type attempt struct {
 	duration time.Duration // how long an extension lasts
 	expires  time.Time     // when the lease ends unless it is extended
 	phase    phase
+	granted  time.Time
 	started  time.Time
 	cancel   context.CancelCauseFunc // of the running handler
 	revoked  bool                    // the cell took it back: no outcome is wanted
 	overdue  bool                    // it was not extended in time
 	report   report                  // once it ended
+	progress progress
 }
 
 // report is an outcome in its wire form.
@@ -85,7 +90,7 @@ func (l *ledger) asks(n int) int {
 	if l.draining || l.stale { // the cell would hand out what the last Lease offered
 		return 0
 	}
-	return max(0, l.capacity-(len(l.held)-n))
+	return min(max(0, l.capacity-(len(l.held)-n)), askMax)
 }
 
 // unreported is how many leases ended whose outcome the cell does not have.
@@ -123,7 +128,7 @@ func (l *ledger) grant(leases []*fairleadv1.JobLease, now time.Time, defaultDura
 		if a.duration <= 0 {
 			a.duration = defaultDuration
 		}
-		a.expires = now.Add(a.duration)
+		a.granted, a.expires = now, now.Add(a.duration)
 		l.held[key] = a
 		if l.draining || l.out(lease.GetOperation(), now) {
 			l.release(a)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -17,7 +18,7 @@ type note struct {
 // tell writes a line for an attempt: somebody will ask what became of it.
 func (s *session) tell(n note) {
 	a, r := n.attempt, n.result.GetRejection()
-	args := []any{"job", a.key.job, "tenant", a.lease.GetTenant(), "operation", a.lease.GetOperation(), "attempt", a.numbered()}
+	args := a.logArgs()
 	switch {
 	case r != nil:
 		s.log.Warn("the server did not take the outcome", append(args, "verdict", a.report.verdict.String(),
@@ -29,6 +30,18 @@ func (s *session) tell(n note) {
 	default:
 		s.log.Debug("attempt succeeded", append(args, "run_time", a.report.outcome.GetRunTime().AsDuration())...)
 	}
+}
+
+// logArgs returns what every log line about the attempt carries.
+func (a *attempt) logArgs() []any {
+	args := []any{
+		"job", a.key.job, "tenant", a.lease.GetTenant(), "operation", a.lease.GetOperation(),
+		"attempt", a.numbered(), "class", cell.Class(a.lease.GetClass()).String(),
+	}
+	if traceparent := a.lease.GetTraceparent(); traceparent != "" {
+		args = append(args, "traceparent", traceparent)
+	}
+	return args
 }
 
 // numbered says which attempt of how many this is, of those that count.

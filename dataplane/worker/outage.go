@@ -110,7 +110,6 @@ func (l *ledger) trying() bool {
 
 // judgeLocked takes in what an attempt says of this worker, and returns what is to be logged of it.
 func (s *session) judgeLocked(a *attempt, out *Outcome) func() {
-	op := a.lease.GetOperation()
 	switch {
 	case out.Unable != "":
 		o, round := s.ledger.unable(a, time.Now())
@@ -124,7 +123,7 @@ func (s *session) judgeLocked(a *attempt, out *Outcome) func() {
 		}
 		return func() {
 			s.log.Error("this worker cannot run the operation: its jobs go back for others, no attempt is spent, and it tries again",
-				"operation", op, "job", a.key.job, "error", out.Unable, "next_try", wait.Round(time.Millisecond))
+				append(a.logArgs(), "error", out.Unable, "next_try", wait.Round(time.Millisecond))...)
 		}
 	case out.Verdict == VerdictRelease: // cut short: it says nothing
 		return nil

@@ -91,6 +91,7 @@ func (s *session) reported(batch []*attempt, req *fairleadv1.ReportRequest, answ
 	} else {
 		notes = s.countLocked(batch, answer.GetResults())
 		s.answeredSeq = req.GetSequence()
+		s.window.resize(time.Now())
 		s.grantedLocked(answer.GetLeases())
 		if req.GetMaxJobs() > 0 {
 			s.ledger.starved = len(answer.GetLeases()) < int(req.GetMaxJobs())
@@ -183,7 +184,9 @@ func (s *session) extend(ctx context.Context, c *caller) {
 		list = list[len(chunk):]
 		req := &fairleadv1.ReportRequest{Session: s.id, Extensions: make([]*fairleadv1.Extension, len(chunk))}
 		for i, a := range chunk {
-			req.Extensions[i] = &fairleadv1.Extension{JobId: a.key.job, Token: a.key.token}
+			req.Extensions[i] = &fairleadv1.Extension{
+				JobId: a.key.job, Token: a.key.token, Progress: a.progress.Load(),
+			}
 		}
 		sent := time.Now()
 		call, cancel := context.WithTimeout(ctx, timeout)

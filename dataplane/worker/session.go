@@ -8,8 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 // Bounds of the calls.
@@ -26,14 +29,16 @@ const (
 	extendEveryMax = 3 * time.Second
 )
 
-// session is one run of a worker. Its goroutines are: one for Lease, one for Report, one for extensions, and one for each slot that was
-// ever needed. They meet in the ledger.
+// session is one run of a worker. Its goroutines are: one for Lease, one for Report, one for
+// extensions, one for prefetch, and one for each slot that was ever needed. They meet in the
+// ledger.
 type session struct {
 	cfg      Config
 	service  Service
 	handlers map[string]HandlerFunc // wrapped
 	id       string
 	log      *slog.Logger
+	tracer   trace.Tracer // nil when tracing is off
 	backoff  client.Backoff
 	ending   *ending
 	accepted atomic.Bool // the server has taken the worker's key
@@ -44,10 +49,14 @@ type session struct {
 	changed    chan struct{} // capacity 1: look whether drained
 	fatal      chan error    // capacity 1: the cell wants nothing of this worker
 
+	prefetchWake chan struct{} // capacity 1: the worker may hold more than its minimum
+
 	slots slots
 
 	mu          sync.Mutex
 	ledger      ledger
+	window      window
+	announced   int // the window's size at the last Lease
 	stats       Stats
 	began       time.Time
 	leaseSeq    int64
@@ -78,6 +87,9 @@ func newSession(cfg Config, service Service, handlers map[string]HandlerFunc) *s
 	}
 	s.log = cfg.Logger.With("worker", cfg.Name, "session", s.id)
 	s.verbose = s.log.Enabled(context.Background(), slog.LevelDebug) //nolint:forbidigo // no call's
+	s.window, s.announced = newWindow(cfg, s.began), cfg.Prefetch
+	s.prefetchWake = make(chan struct{}, 1)
+	s.tracer = tracing.Tracer(cfg.Client.TracerProvider)
 	s.slots.max = cfg.Slots
 	s.slots.wake = sync.NewCond(&s.mu)
 	return s
@@ -123,6 +135,7 @@ func (s *session) runSlot(base context.Context) {
 func (s *session) nextLocked() *attempt {
 	for !s.slots.closed {
 		if a := s.ledger.next(time.Now()); a != nil {
+			s.window.started(a.started, a.granted)
 			// One waker is enough for a whole answer: each slot that starts wakes the next. A slot with very short jobs runs them all
 			// before anybody is up.
 			s.wakeSlotLocked()
@@ -154,13 +167,19 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 	task := taskOf(a.lease)
 	h := s.handlers[task.Operation]
 	if h == nil { // only a cell that answers something else than it was asked
-		s.log.Error("leased a job of an operation that was not offered", "operation", task.Operation, "job", task.ID)
+		s.log.Error("leased a job of an operation that was not offered", a.logArgs()...)
 		out = Outcome{Verdict: VerdictRelease, Delay: callTimeout}
 		return
 	}
-	execute(ctx, h, task, &out)
+	if s.tracer != nil {
+		var span trace.Span
+		ctx, span = s.startSpan(ctx, task)
+		defer endSpan(span, &out)
+	}
+	execute(context.WithValue(ctx, progressKey{}, &a.progress), h, task, &out)
 	if out.UsageFault != "" {
-		s.log.Warn("cannot read the usage that an attempt reported", "job", task.ID, "operation", task.Operation, "problem", out.UsageFault)
+		s.log.Warn("cannot read the usage that an attempt reported",
+			append(a.logArgs(), "problem", out.UsageFault)...)
 	}
 }
 
@@ -169,6 +188,7 @@ func (s *session) ended(a *attempt, out Outcome) {
 	s.mu.Lock()
 	cancel := a.cancel
 	s.stats.BusyTime += out.RunTime
+	s.window.ended(out.RunTime)
 	wanted := s.ledger.end(a, r)
 	log := s.judgeLocked(a, &out)
 	reporting, draining := s.ledger.reporting, s.ledger.draining
@@ -198,6 +218,8 @@ func stop(list []context.CancelCauseFunc, cause error) {
 // grantedLocked takes in leases.
 func (s *session) grantedLocked(leases []*fairleadv1.JobLease) {
 	s.stats.Leased += int64(s.ledger.grant(leases, time.Now(), s.cfg.LeaseDuration))
+	s.window.holds(len(s.ledger.held))
+	s.applyWindowLocked()
 	for _, l := range leases {
 		if d := l.GetLeaseDuration().AsDuration(); d > 0 {
 			s.extendEvery = min(s.extendEvery, d/3)

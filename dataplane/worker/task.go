@@ -18,7 +18,7 @@ type Task struct {
 	Payload          client.Payload
 	Attempt          int // 1 for the first
 	Labels           map[string]string
-	Traceparent      string        // the W3C trace context of the submission; empty when there was none
+	Traceparent      string        // W3C trace context: the attempt's if traced, else the job's
 	CreateTime       time.Time     // when the job was accepted
 	NotBefore        time.Time     // when it was allowed to run; zero when it always was
 	Deadline         time.Time     // until when it was worth starting; zero when always

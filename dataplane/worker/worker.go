@@ -43,6 +43,8 @@ type Stats struct {
 	Queued  int // jobs held for a slot
 	Pending int // outcomes not reported yet
 
+	Prefetch int // how many jobs may be held beyond the slots now
+
 	Leased     int64 // jobs leased
 	Succeeded  int64 // outcomes reported, by verdict
 	Failed     int64
@@ -119,6 +121,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	calls.Go(func() { s.runLease(leaseCtx, base, w.operations) })
 	calls.Go(func() { s.runReport(callCtx) })
 	calls.Go(func() { s.runExtend(callCtx) })
+	calls.Go(func() { s.runPrefetch(leaseCtx) })
 	var cause error
 	select {
 	case <-ctx.Done():
@@ -168,7 +171,7 @@ func (w *Worker) Stats() Stats {
 	s := w.session
 	w.mu.Unlock()
 	if s == nil {
-		return Stats{Slots: w.cfg.Slots}
+		return Stats{Slots: w.cfg.Slots, Prefetch: w.cfg.Prefetch}
 	}
 	return s.snapshot()
 }
@@ -178,7 +181,7 @@ func (s *session) snapshot() Stats {
 	defer s.mu.Unlock()
 	st, now := s.stats, time.Now()
 	st.Slots, st.Running, st.Queued = s.cfg.Slots, s.ledger.running, len(s.ledger.queue)
-	st.Pending = s.ledger.unreported()
+	st.Pending, st.Prefetch = s.ledger.unreported(), s.window.size
 	for _, a := range s.ledger.held {
 		if a.phase == phaseRunning {
 			st.BusyTime += now.Sub(a.started)

@@ -219,7 +219,8 @@ func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drai
 			return fmt.Sprintf("%s ran %d times", id, n)
 		}
 	}
-	if st := first.worker.Stats(); st.Refused > 0 || c.session.heldMax > first.worker.cfg.Slots+first.worker.cfg.Prefetch {
+	prefetchMax := newWindow(first.worker.cfg, time.Now()).max
+	if st := first.worker.Stats(); st.Refused > 0 || c.session.heldMax > cfg.Slots+prefetchMax {
 		return fmt.Sprintf("refused or held too much: %+v", st)
 	}
 	return ""
@@ -632,6 +633,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"no server":      {Config{}, reg, "addr is empty"},
 		"no handlers":    {Config{Service: service}, NewRegistry(), "registry has no handler"},
 		"slots":          {Config{Service: service, Slots: -1}, reg, "slots is -1"},
+		"prefetch time":  {Config{Service: service, PrefetchTime: -1}, reg, "prefetch_time is -1ns"},
 		"prefetch":       {Config{Service: service, Prefetch: SlotsMax + 1}, reg, "prefetch is 1001"},
 		"lease duration": {Config{Service: service, LeaseDuration: time.Second}, reg, "lease_duration is 1s"},
 		"poll":           {Config{Service: service, PollWait: time.Hour}, reg, "poll_wait is 1h"},

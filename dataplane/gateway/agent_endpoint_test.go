@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/e2e/access"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -45,23 +46,24 @@ func from(t *testing.T, role, procedure string, caller *cell.Caller, body io.Rea
 }
 
 // Every procedure with every role, with and without a caller: only doors pass callers on, and each service between agents has its roles.
-func TestInsideMatrix(t *testing.T) {
+func TestAgentEndpointMatrix(t *testing.T) {
 	all := platformKey(cell.Permissions()...)
 	tenant := tenantKey(cell.Permissions()...)
 	roles := map[string][]string{ // apart from the code under test: which roles may call what on their own behalf
 		"Join": {"control", "gateway"}, "Bootstrap": {"control"}, "Register": {"control", "cell", "gateway"}, "WatchRoutes": {"control", "gateway"},
 		"FindTenant": {"control", "gateway"}, "RecordAccess": {"control", "gateway"},
+		"ShareSignOuts": {"control", "gateway"}, "Dump": {"control", "gateway"}, "GetLedger": {"control"},
 		"OpenLog": {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"}, "Lead": {"control"}, "Save": {"control"},
 		"Configure": {"control"}, "MeasureDemand": {"control"}, "ExplainTenancy": {"control"}, "leader": {"control", "cell", "gateway"},
 		"GetLanes": {"control"}, "StageLane": {"control"}, "TrackLane": {"control"}, "ExportLane": {"control"}, "ImportLane": {"control"},
 		"SetLaneMode": {"control"}, "DigestLane": {"control"}, "WipeLane": {"control"}, "ProveLane": {"control"},
 	}
 	var reached *http.Request
-	h, err := Inside(InsideConfig{Peer: fakePeer}, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { reached = r }))
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { reached = r }))
 	if err != nil {
 		t.Fatal(err)
 	}
-	procedures := slices.Sorted(maps.Keys(permissions))
+	procedures, rules := slices.Sorted(maps.Keys(permissions)), access.Rules(t)
 	for _, procedure := range append(procedures, PathLeader, "/fairlead.v1.Other/Method", "/") {
 		method := procedure[strings.LastIndexByte(procedure, '/')+1:]
 		own, internal := roles[method]
@@ -70,7 +72,7 @@ func TestInsideMatrix(t *testing.T) {
 				door := role == "control" || role == "gateway"
 				want := internal && slices.Contains(own, role)
 				if _, ok := permissions[procedure]; ok && !internal && strings.HasPrefix(procedure, "/fairlead.") {
-					want = door && caller != nil && allowed(procedure, caller) == 0
+					want = door && caller != nil && rules[procedure].Answer(caller, "", nil) == 0
 				}
 				reached = nil
 				var body io.Reader = strings.NewReader("{}")
@@ -99,8 +101,8 @@ func TestInsideMatrix(t *testing.T) {
 }
 
 // A header that is no caller is refused, whoever sends it.
-func TestInsideBadCaller(t *testing.T) {
-	h, err := Inside(InsideConfig{Peer: fakePeer}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") }))
+func TestAgentEndpointBadCaller(t *testing.T) {
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("let through") }))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,8 +114,8 @@ func TestInsideBadCaller(t *testing.T) {
 			t.Errorf("%q: %d %s", text, w.Code, w.Body)
 		}
 	}
-	if _, err := Inside(InsideConfig{}, h); err == nil {
-		t.Error("Inside without a way to know peers")
+	if _, err := AgentEndpoint(AgentEndpointConfig{}, h); err == nil {
+		t.Error("AgentEndpoint without a way to know peers")
 	}
 }
 
@@ -122,7 +124,7 @@ func TestNotLeader(t *testing.T) {
 	all := tenantKey(cell.Permissions()...)
 	leads, leader := false, ""
 	reached := false
-	h, err := Inside(InsideConfig{Peer: fakePeer, Leads: func() (bool, string) { return leads, leader }},
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer, Leads: func() (bool, string) { return leads, leader }},
 		http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached = true }))
 	if err != nil {
 		t.Fatal(err)
@@ -157,9 +159,9 @@ func TestNotLeader(t *testing.T) {
 }
 
 // A body is bounded inside as well.
-func TestInsideBody(t *testing.T) {
+func TestAgentEndpointBody(t *testing.T) {
 	all := tenantKey(cell.Permissions()...)
-	h, err := Inside(InsideConfig{Peer: fakePeer}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, err := io.ReadAll(r.Body); err == nil {
 			t.Error("a body without an end was read to its end")
 		}
@@ -181,7 +183,7 @@ func TestOwnPaths(t *testing.T) {
 	mux.Handle(PathHealth, HealthHandler(func() bool { return ready }))
 	status := LeaderStatus{Name: "a-1", Open: true, Leader: true, LeaderName: "a-1", Term: 7, LoadPercent: 50}
 	mux.Handle(PathLeader, LeaderHandler(func() LeaderStatus { return status }))
-	h, err := Inside(InsideConfig{Peer: fakePeer}, mux)
+	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, mux)
 	if err != nil {
 		t.Fatal(err)
 	}

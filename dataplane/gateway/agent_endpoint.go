@@ -26,18 +26,18 @@ const (
 	PathHealth = "/-/health" // ok or not, for anybody
 )
 
-// inside is what a procedure asks of an agent that calls it without a caller of its own.
-type inside struct {
+// agentRule is what a procedure asks of an agent that calls it without a caller of its own.
+type agentRule struct {
 	roles  []string
 	leader bool // whoever does not lead sends it on its way
 }
 
-// insiders is the whole of what agents may call on their own behalf. All other procedures of the table of permissions are a caller's, whom
+// agentRules is the whole of what agents may call on their own behalf. All other procedures of the table of permissions are a caller's, whom
 // only doors pass on.
-func insiders() map[string]inside {
+func agentRules() map[string]agentRule {
 	doors := []string{RoleControl, RoleGateway}
 	control := []string{RoleControl}
-	return map[string]inside{
+	return map[string]agentRule{
 		fairleadv1connect.RegistryServiceJoinProcedure:        {roles: doors, leader: true},
 		fairleadv1connect.RegistryServiceBootstrapProcedure:   {roles: control},
 		fairleadv1connect.RegistryServiceRegisterProcedure:    {roles: []string{RoleControl, RoleCell, RoleGateway}, leader: true},
@@ -45,6 +45,9 @@ func insiders() map[string]inside {
 		// The leader alone knows that there is no such tenant.
 		fairleadv1connect.RegistryServiceFindTenantProcedure:   {roles: doors, leader: true},
 		fairleadv1connect.RegistryServiceRecordAccessProcedure: {roles: doors, leader: true},
+
+		fairleadv1connect.SessionServiceShareSignOutsProcedure: {roles: doors, leader: true},
+		fairleadv1connect.LedgerServiceGetLedgerProcedure:      {roles: control, leader: true},
 
 		fairleadv1connect.ReplicaServiceOpenLogProcedure:    {roles: control},
 		fairleadv1connect.ReplicaServiceGetLogProcedure:     {roles: control},
@@ -66,29 +69,31 @@ func insiders() map[string]inside {
 		fairleadv1connect.LaneServiceWipeLaneProcedure:    {roles: control, leader: true},
 		fairleadv1connect.LaneServiceProveLaneProcedure:   {roles: control, leader: true},
 
+		fairleadv1connect.DumpServiceDumpProcedure: {roles: doors},
+
 		PathLeader: {roles: []string{RoleControl, RoleCell, RoleGateway}},
 	}
 }
 
-// Inside returns next behind the door for agents: next sees only requests of agents whose role may make them, with the caller in their
+// AgentEndpoint returns next behind the door for agents: next sees only requests of agents whose role may make them, with the caller in their
 // context whom the door has found where the procedure is a caller's, and their body bounded. A request that only a leader serves is
 // answered without a look at its body when this agent does not lead: [HeaderNotLeader] says so. Everything from elsewhere is refused,
 // but [PathHealth]. It returns an error when the config lacks something.
-func Inside(cfg InsideConfig, next http.Handler) (http.Handler, error) {
+func AgentEndpoint(cfg AgentEndpointConfig, next http.Handler) (http.Handler, error) {
 	if cfg.Peer == nil {
 		return nil, errors.New("gateway: Peer is nil: say how an agent's certificate is read")
 	}
-	return &insideDoor{cfg: cfg, table: insiders(), errors: newErrorWriter(cfg.Refusals), next: cfg.Refusals.tell(next, true)}, nil
+	return &agentEndpoint{cfg: cfg, table: agentRules(), errors: newErrorWriter(cfg.Refusals), next: cfg.Refusals.tell(next, true)}, nil
 }
 
-type insideDoor struct {
-	cfg    InsideConfig
-	table  map[string]inside
+type agentEndpoint struct {
+	cfg    AgentEndpointConfig
+	table  map[string]agentRule
 	errors errorWriter
 	next   http.Handler
 }
 
-func (d *insideDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (d *agentEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == PathHealth {
 		d.next.ServeHTTP(w, r)
 		return
@@ -113,10 +118,14 @@ func (d *insideDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if c, ok := CallerFrom(r.Context()); ok && d.cfg.Rates != nil {
-		if err := d.cfg.Rates.take(time.Now(), c.Bounded(), permissions[r.URL.Path], r.ContentLength); err != nil {
+		d.cfg.Rates.receiveHits(c.Tenant, r.Header)
+		leave, err := d.cfg.Rates.admit(c.Bounded(), permissions[r.URL.Path], r.ContentLength)
+		if err != nil {
+			w.Header().Set(headerRefusal, "1;0")
 			d.refuse(w, r, err)
 			return
 		}
+		defer leave()
 	}
 	if bound > 0 {
 		r.Body = &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, bound), bound: bound}
@@ -125,7 +134,7 @@ func (d *insideDoor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // admit returns whether only a leader serves r, the bound of its body (0 for none), and r with its caller; or why it is refused.
-func (d *insideDoor) admit(peer Peer, r *http.Request) (leader bool, bound int64, _ *http.Request, err error) {
+func (d *agentEndpoint) admit(peer Peer, r *http.Request) (leader bool, bound int64, _ *http.Request, err error) {
 	procedure := r.URL.Path
 	header := r.Header.Get(HeaderCaller)
 	r.Header.Del(HeaderCaller)
@@ -162,7 +171,7 @@ func (d *insideDoor) admit(peer Peer, r *http.Request) (leader bool, bound int64
 }
 
 // notLeader sends r on its way.
-func (d *insideDoor) notLeader(w http.ResponseWriter, r *http.Request, leader string) {
+func (d *agentEndpoint) notLeader(w http.ResponseWriter, r *http.Request, leader string) {
 	w.Header().Set(HeaderNotLeader, "1")
 	message := "this agent does not lead, and knows of none that does: nothing was done, try again"
 	if leader != "" {
@@ -175,7 +184,7 @@ func (d *insideDoor) notLeader(w http.ResponseWriter, r *http.Request, leader st
 	}))
 }
 
-func (d *insideDoor) refuse(w http.ResponseWriter, r *http.Request, err error) {
+func (d *agentEndpoint) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	writeError(d.errors, slog.Default(), w, r, err)
 }
 
@@ -201,7 +210,7 @@ type LeaderStatus struct {
 	LoadPercent int    `json:"load_percent"`
 }
 
-// LeaderHandler answers [PathLeader] by what status says. Mount it behind [Inside].
+// LeaderHandler answers [PathLeader] by what status says. Mount it behind [AgentEndpoint].
 func LeaderHandler(status func() LeaderStatus) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		data, err := json.Marshal(status())

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// An address that a user typed, and the page of a proxy that answered in the server's place.
+func FuzzForeignText(f *testing.F) {
+	f.Add("https://[::1]:7700/")
+	f.Add("<html><title>502</title><body>\x1b[2JBad &amp; gone</body>")
+	f.Fuzz(func(t *testing.T, text string) {
+		if u, err := parseAddr(text); err == nil && u.Scheme != "http" && u.Scheme != "https" {
+			t.Errorf("%q is taken for the address %v", text, u)
+		}
+		shown := textOf([]byte(text), http.Header{"Content-Type": {"text/html"}})
+		if strings.Contains(shown, "\x1b") {
+			t.Errorf("%q would drive a terminal", shown)
+		}
+	})
+}

@@ -1,0 +1,22 @@
+package client
+
+import (
+	"context"
+
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// Usage returns what is left of the tenant's rates, quotas and credit, what was refused, and when
+// the next job of an operation is accepted. The operation may be empty.
+func (c *Client) Usage(
+	ctx context.Context, operation string,
+) (*fairleadv1.GetUsageResponse, error) {
+	if c.party != nil && c.party.fault != nil {
+		return nil, new(*c.party.fault)
+	}
+	service := fairleadv1connect.NewUsageServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
+	c.retry.fresh(1)
+	return call(c.party.context(ctx), c.retry, c.retry.attemptTimeout, service.GetUsage,
+		&fairleadv1.GetUsageRequest{Operation: operation})
+}

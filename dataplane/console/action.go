@@ -1,0 +1,92 @@
+package console
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// An action reads its URL and proposes a change. It changes nothing itself.
+type action func(context.Context, *visit) (*proposal, error)
+
+// actions lists what can be done, by its path below do/.
+func actions() map[string]action {
+	return map[string]action{
+		"cancel-job":    cancelJob,
+		"retry-job":     retryJob,
+		"cancel-jobs":   cancelJobs,
+		"retry-jobs":    retryJobs,
+		"update":        updateTenants,
+		"pause":         pauseTenant,
+		"resume":        resumeTenant,
+		"move":          moveTenant,
+		"pause-move":    controlMove("Pause", pb.MigrationAction_MIGRATION_ACTION_PAUSE),
+		"resume-move":   controlMove("Resume", pb.MigrationAction_MIGRATION_ACTION_RESUME),
+		"switch-move":   controlMove("Switch", pb.MigrationAction_MIGRATION_ACTION_SWITCH),
+		"abort-move":    controlMove("Abort", pb.MigrationAction_MIGRATION_ACTION_ABORT),
+		"reverse-move":  controlMove("Reverse", pb.MigrationAction_MIGRATION_ACTION_REVERSE),
+		"complete-move": controlMove("Complete", pb.MigrationAction_MIGRATION_ACTION_COMPLETE),
+		"cordon":        cordonCell(false),
+		"uncordon":      cordonCell(true),
+		"evacuate":      evacuateCell,
+		"rebalance":     rebalance,
+	}
+}
+
+// A proposal says what will happen.
+type proposal struct {
+	Question string
+	Effects  []string
+	Commands []string // that do the same
+	Undo     []string // commands that take it back
+	Button   string
+	// Blocked says why it cannot be done. There is no button then.
+	Blocked string
+	// Back is where the visitor goes afterwards, or instead.
+	Back string
+	// Post is the page's URL with what the server has chosen, so that what is done is what was shown.
+	// It is empty when the URL says everything.
+	Post string
+	// do makes the change, and says what was done.
+	do func(context.Context) (string, error)
+}
+
+type confirmView struct {
+	*proposal
+	Token string
+}
+
+func (a action) show(ctx context.Context, v *visit) (*page, error) {
+	p, err := a(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	p.Post = cmp.Or(p.Post, v.path+"?"+v.query.Encode())
+	return &page{
+		template: "confirm", Title: p.Question, Data: confirmView{p, v.Token},
+		verdict: verdict{Mark: "Nothing has changed yet", Headline: p.Question, Lead: p.Blocked},
+	}, nil
+}
+
+func (a action) carryOut(ctx context.Context, v *visit) (*page, error) {
+	p, err := a(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	if p.Blocked != "" {
+		return nil, refuse(connect.CodeFailedPrecondition, p.Blocked)
+	}
+	done, err := p.do(ctx)
+	if err == nil {
+		return &page{redirect: p.Back, notice: done}, nil
+	}
+	failed := problemPage(err)
+	if failed.Live { // the trouble may pass, and may have come after the change
+		failed.Notes = []string{"Some or all of it may have been done. Look before you try again."}
+	}
+	failed.Live, failed.Buttons = false, []link{{"Go back", p.Back}}
+	return failed, nil
+}

@@ -1,0 +1,141 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+func moveTenant(ctx context.Context, v *visit) (*proposal, error) {
+	client := api(v, rpc.NewMigrationServiceClient)
+	plan, err := client.PlanMigration(ctx,
+		&pb.PlanMigrationRequest{Tenant: v.get("tenant"), Target: v.get("to")})
+	if err != nil {
+		return nil, err
+	}
+	tenant, target := plan.GetTenant(), plan.GetTarget()
+	p := &proposal{
+		Question: fmt.Sprintf("Move %s from %s to %s?", tenant, plan.GetSource(), target),
+		Effects: []string{
+			fmt.Sprintf("Copying %s (%s) takes about %s. The tenant keeps working meanwhile.",
+				jobs(plan.GetJobs()), size(plan.GetBytes()), duration(plan.GetCopyTime())),
+			"While each class switches, new work is held back for about " +
+				duration(plan.GetPause()) + ".",
+			"You can abort the move before the switch, and reverse it afterwards.",
+		},
+		Commands: []string{command("migrate start", "tenant", tenant, "to", target)},
+		Button:   "Start the move", Back: href("cells"), Post: v.with("to", target),
+		do: func(ctx context.Context) (string, error) {
+			_, err := client.StartMigration(ctx,
+				&pb.StartMigrationRequest{Tenant: tenant, Target: target})
+			return "The move of " + tenant + " has begun.", err
+		},
+	}
+	for _, g := range plan.GetGates() {
+		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_WARN {
+			p.Effects = append(p.Effects, "Warning: "+g.GetEvidence()+".")
+		}
+	}
+	if blockers := plan.GetBlockers(); len(blockers) > 0 {
+		p.Question, p.Effects = "Move "+tenant+"?", nil
+		p.Blocked = "It cannot move now: " + strings.Join(blockers, "; ") + "."
+	}
+	return p, nil
+}
+
+func controlMove(verb string, what pb.MigrationAction) action {
+	return func(ctx context.Context, v *visit) (*proposal, error) {
+		client, id := api(v, rpc.NewMigrationServiceClient), v.get("id")
+		tried, err := client.ControlMigration(ctx,
+			&pb.ControlMigrationRequest{Id: id, Action: what, DryRun: true})
+		m := tried.GetMigration()
+		return &proposal{
+			Question: fmt.Sprintf("%s the move of %s to %s?", verb, m.GetTenant(), m.GetTarget()),
+			Effects:  []string{tried.GetText()},
+			Commands: []string{command("migrate "+words(verb), "id", id)},
+			Button:   verb + " the move", Back: href("cells", "move", id),
+			do: func(ctx context.Context) (string, error) {
+				got, err := client.ControlMigration(ctx, &pb.ControlMigrationRequest{Id: id, Action: what})
+				return "Done: " + got.GetText(), err
+			},
+		}, err
+	}
+}
+
+func cordonCell(undo bool) action {
+	verb, effect := "Cordon", " takes no new tenants. Those that it has go on as before."
+	if undo {
+		verb, effect = "Uncordon", " takes new tenants again."
+	}
+	return func(ctx context.Context, v *visit) (*proposal, error) {
+		client, name := api(v, rpc.NewCellServiceClient), v.get("cell")
+		_, err := client.GetCell(ctx, &pb.GetCellRequest{Name: name})
+		return &proposal{
+			Question: verb + " " + name + "?", Effects: []string{name + effect},
+			Commands: []string{command("cell "+words(verb), "", name)},
+			Button:   verb + " the cell", Back: href("cells"),
+			do: func(ctx context.Context) (string, error) {
+				_, err := client.CordonCell(ctx, &pb.CordonCellRequest{Name: name, Undo: undo})
+				return name + effect, err
+			},
+		}, err
+	}
+}
+
+func evacuateCell(ctx context.Context, v *visit) (*proposal, error) {
+	client, name := api(v, rpc.NewCellServiceClient), v.get("cell")
+	tried, err := client.EvacuateCell(ctx, &pb.EvacuateCellRequest{Name: name, DryRun: true})
+	return &proposal{
+		Question: "Move every tenant off " + name + "?",
+		Effects:  append([]string{name + " takes no new tenants."}, planEffects(tried.GetPlan())...),
+		Commands: []string{command("cell evacuate", "", name)},
+		Button:   "Evacuate the cell", Back: href("cells"),
+		do: func(ctx context.Context) (string, error) {
+			_, err := client.EvacuateCell(ctx, &pb.EvacuateCellRequest{Name: name})
+			return "The evacuation of " + name + " has begun.", err
+		},
+	}, err
+}
+
+func rebalance(ctx context.Context, v *visit) (*proposal, error) {
+	client := api(v, rpc.NewPlacementServiceClient)
+	planned, err := client.PlanPlacement(ctx, &pb.PlanPlacementRequest{})
+	plan := planned.GetPlan()
+	index := strconv.FormatUint(plan.GetIndex(), 10)
+	p := &proposal{
+		Question: "Rebalance the cells?", Effects: planEffects(plan),
+		Commands: []string{command("placement apply", "index", index)},
+		Button:   "Apply this plan", Back: href("cells"), Post: v.with("index", index),
+		do: func(ctx context.Context) (string, error) {
+			shown, err := strconv.ParseUint(v.get("index"), 10, 64)
+			if err != nil {
+				return "", refuse(connect.CodeInvalidArgument, "index must be that of a plan")
+			}
+			got, err := client.ApplyPlacement(ctx, &pb.ApplyPlacementRequest{Index: shown})
+			return fmt.Sprintf("Tenants placed at once: %d. Moves begun: %d.",
+				got.GetApplied(), got.GetNeedMigration()), err
+		},
+	}
+	if len(plan.GetDecisions()) == 0 {
+		p.Blocked = "There is nothing to do: no move is worth making now."
+	}
+	return p, err
+}
+
+func planEffects(plan *pb.PlacementPlan) []string {
+	effects := firstFew(plan.GetDecisions(), func(d *pb.PlacementDecision) string {
+		if d.GetTarget() == "" {
+			return "No cell can take " + d.GetTenant() + "."
+		}
+		return fmt.Sprintf("%s goes to %s, with %s.", d.GetTenant(), d.GetTarget(), size(d.GetBytes()))
+	})
+	effects = append(effects, firstFew(plan.GetWhales(), (*pb.Whale).GetText)...)
+	return append(effects,
+		firstFew(plan.GetHeld(), func(why string) string { return "Held: " + why })...)
+}

@@ -1,0 +1,115 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+type cellsView struct {
+	Move  *moveView // that the verdict is about
+	Cells []cellRow
+	Moves []moveRow
+	Next  string
+}
+
+type cellRow struct {
+	*pb.CellOverview
+	Tone tone
+	Used int64
+	// About and Actions need control's record.
+	About   string
+	Actions []link
+}
+
+type moveRow struct {
+	*pb.Migration
+	Stands string
+}
+
+func cellsPage(ctx context.Context, v *visit) (*page, error) {
+	o, err := overview(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	records, errCells := api(v, rpc.NewCellServiceClient).ListCells(ctx, &pb.ListCellsRequest{})
+	migrations := api(v, rpc.NewMigrationServiceClient)
+	list, errMoves := migrations.ListMigrations(ctx,
+		&pb.ListMigrationsRequest{PageSize: pageRows, PageToken: v.get("page")})
+	view := &cellsView{
+		Cells: cellRows(o, records.GetCells()), Next: v.with("page", list.GetNextPageToken()),
+	}
+	p := &page{
+		template: "cells", verdict: cellsVerdict(o), Title: "Cells", Command: "fairlead cell list",
+		Live: true, Data: view,
+	}
+	id := v.get("move")
+	for _, m := range list.GetMigrations() {
+		view.Moves = append(view.Moves, moveRow{m, moveStands(m)})
+		if id == "" && m.GetEndTime() == nil &&
+			m.GetState() != pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+			id = m.GetId()
+		}
+	}
+	if id != "" {
+		got, err := migrations.GetMigration(ctx, &pb.GetMigrationRequest{Id: id})
+		if err != nil {
+			return nil, err
+		}
+		m := got.GetMigration()
+		p.verdict, view.Move = moveVerdict(m), &moveView{m, moveSteps(m)}
+		p.Command = command("migrate status --watch", "id", id)
+	} else if errMoves == nil && v.get("page") == "" && view.Next == "" {
+		p.Lead = "No tenant is moving."
+	}
+	p.missing("the cells' replicas", errCells)
+	p.missing("what is moving", errMoves)
+	return p, nil
+}
+
+func cellsVerdict(o *pb.GetOverviewResponse) verdict {
+	v := verdict{Tone: toneOf(o.GetVerdict().GetState()), Mark: o.GetVerdict().GetMark()}
+	var used, slots, known int64
+	for _, c := range cellRows(o, nil) {
+		if c.GetProblem() == "" {
+			used, slots, known = used+c.Used, slots+c.GetSlots(), known+1
+		} else {
+			v.Gaps = append(v.Gaps, "Unknown: "+c.GetCell()+". "+sentence(c.GetProblem()))
+		}
+	}
+	v.Headline = fmt.Sprintf("%s jobs in %s of %s.", display.Count(known, "cell runs", "cells run"),
+		display.Number(used), display.Count(slots, "slot", "slots"))
+	return v
+}
+
+func cellRows(o *pb.GetOverviewResponse, records []*pb.Cell) (rows []cellRow) {
+	for _, c := range o.GetCells() {
+		used := c.GetUsedBatch() + c.GetUsedInteractive()
+		rows = append(rows, cellRow{CellOverview: c, Tone: toneOf(c.GetState()), Used: used})
+	}
+	for _, c := range records {
+		name := c.GetName()
+		i := slices.IndexFunc(rows, func(r cellRow) bool { return r.GetCell() == name })
+		if i < 0 {
+			forming := &pb.CellOverview{Cell: name, Problem: "it does not serve yet"}
+			i, rows = len(rows), append(rows, cellRow{CellOverview: forming})
+		}
+		rows[i].About = enum(c.GetKind(), "CELL_KIND_") + ", " + enum(c.GetPhase(), "CELL_PHASE_")
+		if voters := len(c.GetVoters()); voters > 0 {
+			rows[i].About += fmt.Sprintf(", %d of %s",
+				voters-len(c.GetSilentVoters()), display.Count(c.GetReplicas(), "replica", "replicas"))
+		}
+		cordon := link{"Cordon…", href("do/cordon", "cell", name)}
+		if c.GetPhase() >= pb.CellPhase_CELL_PHASE_CORDONED {
+			cordon = link{"Uncordon…", href("do/uncordon", "cell", name)}
+		}
+		rows[i].Actions = []link{cordon, {"Evacuate…", href("do/evacuate", "cell", name)}}
+	}
+	return rows
+}

@@ -1,0 +1,169 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func paths() (all []string) {
+	for _, r := range routes() {
+		all = append(all, strings.TrimSuffix(r.path, "{$}"))
+	}
+	for _, name := range slices.Sorted(maps.Keys(actions())) {
+		all = append(all, "do/"+name)
+	}
+	return all
+}
+
+// Whatever the URL and whatever the API answers: the page renders, text stays text, figures are
+// numbers, and GET changes nothing.
+func FuzzPages(f *testing.F) {
+	evil := url.QueryEscape(markup)
+	for seed := range uint64(8) {
+		f.Add(seed, "")
+		f.Add(seed, "check=loss&cell="+evil+"&id="+evil)
+		f.Add(seed, "tenant="+evil+"&state=ready&set=weight&to=2&operation="+evil)
+	}
+	f.Add(uint64(0), "tenant=%ff&window=x&from=y&class=z&label=l&set=limit&to=NaN")
+	c := New(Config{Name: markup})
+	broken := regexp.MustCompile(`<x-evil|ZgotmplZ| style="| (x|y|width|height)="[^\d"][^"]*%"`)
+	f.Fuzz(func(t *testing.T, seed uint64, query string) {
+		api := &fakeAPI{random: rand.New(rand.NewPCG(seed, uint64(len(query))))}
+		as := []Caller{api.caller("", "admin"), api.caller("", "operate"), api.caller(markup, "read")}
+		for _, path := range paths() {
+			status, body := serve(c, request(t, as[seed%3], http.MethodGet, path+"?"+query))
+			if bad := broken.FindString(body); bad != "" || status == http.StatusInternalServerError {
+				t.Errorf("%s: status %d, with %q", path, status, bad)
+			}
+			if len(api.changes) > 0 {
+				t.Fatalf("GET %s sent %v", path, api.changes)
+			}
+		}
+	})
+}
+
+func TestTenantCannotAskForAnother(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	as := api.caller("acme", "read", "submit")
+	for _, path := range []string{
+		"", "tenant", "contract", "jobs", "job", "payload", "tenants", "placement", "do/cancel-jobs",
+	} {
+		status, body := serve(c, request(t, as, http.MethodGet, path+"?tenant=hooli&state=ready"))
+		if status == http.StatusOK || strings.Contains(body, "hooli") || len(api.tenants) > 0 {
+			t.Errorf("%s: status %d after calls for %v:\n%s", path, status, api.tenants, body)
+		}
+	}
+}
+
+func TestPayloadIsShownOnlyOnceAudited(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	secret := &pb.Payload{Body: &pb.Payload_Json{Json: "4711081542"}}
+	api.answer("GetJob", &pb.GetJobResponse{Job: &pb.Job{Payload: secret, Result: secret}})
+	as := api.caller("acme", "read")
+	for _, audit := range []error{nil, errors.New("the audit is away")} {
+		as.RecordLook = func(context.Context, cell.TenantID, string) error { return audit }
+		for _, path := range paths() {
+			_, body := serve(c, request(t, as, http.MethodGet, path))
+			shown := strings.Contains(body, secret.GetJson())
+			if shown != (path == "payload" && audit == nil) {
+				t.Errorf("%s, audit's error %v: shown is %v", path, audit, shown)
+			}
+		}
+	}
+}
+
+func TestRemedyIsAppliedExactly(t *testing.T) {
+	updates := []*pb.UpdateTenantRequest{
+		{Id: "a&b=c", RunningMax: new(int64(3))},
+		{Id: "..", ReservationBatch: new(0.25)},
+		{Id: "acme", Weight: new(0.0)},
+	}
+	c, api := New(Config{}), &fakeAPI{}
+	for _, scope := range []string{"operate", "admin"} { // only the second may
+		serve(c, request(t, api.caller("", scope), http.MethodPost, updateURL(updates, 0)))
+	}
+	same := func(u *pb.UpdateTenantRequest, m proto.Message) bool { return proto.Equal(u, m) }
+	if !slices.EqualFunc(updates, api.changes, same) {
+		t.Errorf("sent %v, want %v", api.changes, updates)
+	}
+	updates[0].Plan = new("free")
+	if link := updateURL(updates, 0); link != "" {
+		t.Errorf("%s would apply a part of the remedy", link)
+	}
+}
+
+func TestBadInputChangesNothing(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	for _, target := range []string{
+		"update?tenant=a&set=running_max&to=0.5", "update?tenant=a&set=weight&to=NaN",
+		"update?tenant=a&set=limit&to=", "update?tenant=a&set=plan&to=1", "update?tenant=a",
+		"cancel-jobs?tenant=a", "cancel-jobs?tenant=a&state=ready&class=bulk",
+		"cancel-jobs?tenant=a&state=ready&label=x", "cancel-jobs?state=ready",
+		"cancel-jobs?tenant=a&state=ready&operation=%zz",
+	} {
+		status, _ := serve(c, request(t, api.caller("", "admin"), http.MethodPost, "do/"+target))
+		if status != http.StatusBadRequest || len(api.changes) > 0 {
+			t.Errorf("%s: status %d, and sent %v", target, status, api.changes)
+		}
+	}
+}
+
+func TestOnlyBrokenPromisesAreRed(t *testing.T) {
+	for cause, want := range map[string]tone{
+		"": kept, "neighbour": late, "no_worker": late, "unknown": late,
+		"own_volume": "", "own_limit": "",
+	} {
+		o := &pb.ObjectiveStatus{
+			Ready: 1000, OldestWait: durationpb.New(seconds(90)),
+			Now: &pb.Attainment{Broken: cause != "", Cause: cause, Neighbour: "hooli"},
+		}
+		m := &pb.GetTenantMeasuresResponse{Lanes: []*pb.LaneMeasures{{}, {Objective: o}}}
+		if got := tenantVerdict(Caller{}, m); got.Tone != want || strings.Contains(tell(o), "hooli") {
+			t.Errorf("%q: %+v, and the customer is told %q", cause, got, tell(o))
+		}
+	}
+}
+
+func TestPagesDoWithoutControl(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	for _, method := range []string{"ListCells", "ListMigrations", "ListTenants", "ExplainTenant"} {
+		api.answer(method, nil)
+	}
+	for _, target := range []string{"cells", "tenants", "tenant?tenant=acme"} {
+		status, body := serve(c, request(t, api.caller("", "admin"), http.MethodGet, target))
+		if status != http.StatusOK || !strings.Contains(body, "Unknown: ") {
+			t.Errorf("%s: status %d:\n%s", target, status, body)
+		}
+	}
+}
+
+func TestCommandsCanBePasted(t *testing.T) {
+	got := command("tenant update", "", "-a $b", "limit", "", "weight", "2")
+	if want := "fairlead tenant update --weight 2 -- '-a $b'"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestWorkersPageBeginsWithAFault(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	fault := &pb.Incident{Cause: "fault", Summary: "Workers have died."}
+	api.answer("GetOverview", &pb.GetOverviewResponse{Incidents: []*pb.Incident{fault}})
+	_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "workers"))
+	if !strings.Contains(body, fault.GetSummary()) {
+		t.Error(body)
+	}
+}

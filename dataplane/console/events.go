@@ -1,0 +1,144 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"html/template"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	eventStream = "text/event-stream"
+	// streamLife ends a stream. The browser connects again, and its session is checked again.
+	streamLife = time.Minute
+	// restFactor times as long as a page took is waited before it is made again, so that open tabs
+	// do not add to the trouble of a server that is slow.
+	restFactor = 4
+)
+
+// An update is one event. It has the time alone when the page has not changed.
+type update struct {
+	Time  time.Time     `json:"time,omitzero"`
+	Title string        `json:"title,omitempty"`
+	Main  template.HTML `json:"main,omitempty"`
+	// Last says that the page will not change any more.
+	Last bool `json:"last,omitempty"`
+	// Problem says why the page could not be made. The browser keeps what it shows.
+	Problem string `json:"problem,omitempty"`
+}
+
+func (c *Console) stream(ctx context.Context, w http.ResponseWriter, rt route, v *visit) {
+	w.Header().Set("Content-Type", eventStream)
+	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds events back
+	if !c.streams.enter(v.Caller) {
+		fmt.Fprint(w, "retry: 15000\n\n")
+		send(w, update{Problem: "Too many pages are open. Close some, or reload this one."})
+		return
+	}
+	defer c.streams.leave(v.Caller)
+	fmt.Fprint(w, "retry: 250\n\n")
+	if http.NewResponseController(w).Flush() != nil {
+		return
+	}
+	var shown template.HTML
+	rest := c.cfg.Refresh
+	for end := time.Now().Add(streamLife); time.Now().Before(end); {
+		select {
+		case <-time.After(rest):
+		case <-ctx.Done():
+			return
+		case <-c.streams.closed:
+			return
+		}
+		began := time.Now()
+		u := c.update(ctx, rt, v)
+		rest = max(c.cfg.Refresh, min(restFactor*time.Since(began), streamLife/2))
+		if u.Main == shown {
+			u.Main = ""
+		} else {
+			shown = u.Main
+		}
+		if !send(w, u) || u.Last {
+			return
+		}
+	}
+}
+
+func (c *Console) update(ctx context.Context, rt route, v *visit) update {
+	p, err := c.build(ctx, rt, v)
+	var main template.HTML
+	if err == nil {
+		main, err = c.main(p)
+	}
+	if err != nil {
+		return update{Problem: reason(err), Last: !problemPage(err).Live}
+	}
+	return update{Time: v.now, Title: p.Title, Main: main, Last: !p.Live}
+}
+
+// send reports whether the browser still listens.
+func send(w http.ResponseWriter, u update) bool {
+	control := http.NewResponseController(w)
+	// A reader that has stopped must not keep its place. Not every writer has deadlines.
+	_ = control.SetWriteDeadline(time.Now().Add(pageTimeout))
+	defer func() { _ = control.SetWriteDeadline(time.Time{}) }()
+	encoder := json.NewEncoder(w)
+	encoder.SetEscapeHTML(false)
+	fmt.Fprint(w, "data: ")
+	err := encoder.Encode(u) // on one line
+	fmt.Fprint(w, "\n")
+	return err == nil && control.Flush() == nil
+}
+
+// streams counts open streams, so that tenants take neither the operators' room nor each other's.
+type streams struct {
+	most   int
+	closed <-chan struct{}
+	close  func()
+
+	mu        sync.Mutex
+	operators int
+	others    int
+	byTenant  map[cell.TenantID]int
+}
+
+func newStreams(most int) *streams {
+	closed := make(chan struct{})
+	return &streams{
+		most: most, closed: closed, close: sync.OnceFunc(func() { close(closed) }),
+		byTenant: map[cell.TenantID]int{},
+	}
+}
+
+func (s *streams) enter(c Caller) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.addLocked(c, 1)
+	if max(s.operators, s.others) > s.most || s.byTenant[c.Tenant] > max(1, s.most/8) {
+		s.addLocked(c, -1)
+		return false
+	}
+	return true
+}
+
+func (s *streams) leave(c Caller) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.addLocked(c, -1)
+}
+
+func (s *streams) addLocked(c Caller, n int) {
+	if c.Operator() {
+		s.operators += n
+		return
+	}
+	s.others += n
+	if s.byTenant[c.Tenant] += n; s.byTenant[c.Tenant] == 0 {
+		delete(s.byTenant, c.Tenant)
+	}
+}

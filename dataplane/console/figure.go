@@ -1,0 +1,127 @@
+package console
+
+import (
+	"math"
+	"time"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// The fills of figures, which are classes of the style sheet. fillOver and fillCause never share a
+// figure, since some people cannot tell them apart.
+const (
+	fillCause = "cause" // whoever takes more than its share
+	fillOwn   = "own"   // the page's tenant, or the harmed
+	fillRest  = "rest"
+	fillOver  = "over" // beyond a promise
+	fillBand  = "band"
+)
+
+// A box is a rectangle in per cent of its figure. The content security policy forbids styles in
+// the page, so figures are SVG with attributes.
+type box struct {
+	Fill                string
+	X, Y, Width, Height float64
+}
+
+// scaled returns part in per cent of whole, from 0 to 100 whatever is given.
+func scaled(part, whole float64) float64 {
+	if x := part / whole; x > 0 && whole > 0 {
+		return math.Round(1e4*min(1, x)) / 100
+	}
+	return 0
+}
+
+// A bar is hidden from screen readers: the text beside it has to say everything.
+type bar struct {
+	Boxes []box
+	Tick  float64 // the upright line; 0 for none
+	whole float64
+}
+
+func (b bar) fill(fill string, from, to float64) bar {
+	if width := scaled(min(to, b.whole)-max(0, from), b.whole); width > 0 {
+		b.Boxes = append(b.Boxes, box{Fill: fill, X: scaled(from, b.whole), Width: width})
+	}
+	return b
+}
+
+func useBar(used, all int64) bar {
+	return bar{whole: float64(all)}.fill(fillRest, 0, float64(used))
+}
+
+func loadBar(c *pb.Cell) bar {
+	return bar{whole: c.GetCapacity().GetCompute()}.fill(fillRest, 0, c.GetLoad().GetCompute())
+}
+
+func shareBar(fill string, held, share, slots float64) bar {
+	return bar{whole: slots, Tick: scaled(share, slots)}.fill(fillBand, 0, share).fill(fill, 0, held)
+}
+
+// A chart is columns over time, with the same as a table.
+type chart struct {
+	Label  string
+	Boxes  []box
+	Levels []label // of the upright axis
+	Times  []label
+	Line   *label // the promise
+	Moment *label // an upright line
+	Key    []part
+	Head   []string
+	Rows   [][]string
+
+	from, to time.Time
+	top      float64
+}
+
+type label struct {
+	At   float64
+	Text string
+}
+
+// axisWidth is the per cent of a chart's width that the labels of its levels take.
+const axisWidth = 12
+
+func newChart(from, to time.Time, layout string, top float64, format func(float64) string) *chart {
+	c := &chart{from: from, to: to, top: top}
+	for _, level := range []float64{0, top / 2, top} {
+		c.Levels = append(c.Levels, label{c.y(level), format(level)})
+	}
+	for i := range 3 {
+		t := from.Add(to.Sub(from) / 3 * time.Duration(i))
+		if text := t.Format(layout); i == 0 || text != c.Times[len(c.Times)-1].Text {
+			c.Times = append(c.Times, label{c.x(t), text})
+		}
+	}
+	return c
+}
+
+func (c *chart) x(t time.Time) float64 {
+	along := scaled(t.Sub(c.from).Seconds(), c.to.Sub(c.from).Seconds())
+	return scaled(axisWidth+along*(100-axisWidth)/100, 100)
+}
+
+func (c *chart) y(value float64) float64 { return scaled(c.top-value, c.top) }
+
+// column fills the values from low to high between two times, and leaves a gap to the next.
+func (c *chart) column(fill string, from, to time.Time, low, high float64) {
+	if high > low {
+		width := c.x(to) - c.x(from)
+		width = scaled(width-min(0.6, width/5), 100)
+		c.Boxes = append(c.Boxes, box{fill, c.x(from), c.y(high), width, scaled(high-low, c.top)})
+	}
+}
+
+// roundUp returns a number of at least x that is round, and whose half is.
+func roundUp(x float64) float64 {
+	step := 2 * math.Pow(10, math.Floor(math.Log10(max(2, x)/2)))
+	return math.Ceil(max(2, x)/step) * step
+}
+
+// timeLayout shows seconds where minutes would not tell a chart's labels apart.
+func timeLayout(from, to time.Time) string {
+	if to.Sub(from) < 10*time.Minute {
+		return time.TimeOnly
+	}
+	return "15:04"
+}

@@ -1,0 +1,72 @@
+package console
+
+import (
+	"context"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// findPage leads from the search field to a job or a tenant.
+func findPage(_ context.Context, v *visit) (*page, error) {
+	q := v.get("q")
+	_, err := cell.ParseJobID("q", strings.ToLower(q))
+	switch {
+	case err == nil:
+		return &page{redirect: href("job", "id", strings.ToLower(q), "tenant", v.get("tenant"))}, nil
+	case v.Tenant != "" && q != string(v.Tenant):
+		return nil, &cell.FieldError{
+			Field: "the search", Problem: "is not a job's id",
+			Remedy: "paste a whole id, which begins with " + cell.JobIDPrefix,
+		}
+	default:
+		return &page{redirect: href("tenant", "tenant", q)}, nil
+	}
+}
+
+type whoseView struct {
+	Job     string
+	Choices facts
+}
+
+// ofTenant makes a page about one tenant, for which all of its calls act. It asks whom a caller
+// means who could mean several.
+func ofTenant(build func(ctx context.Context, v *visit, tenant string) (*page, error)) builder {
+	return func(ctx context.Context, v *visit) (*page, error) {
+		if v.Tenant == "" && v.get("tenant") == "" {
+			return whosePage(ctx, v), nil
+		}
+		tenant, err := v.tenant()
+		if err != nil {
+			return nil, err
+		}
+		return build(forTenant(ctx, tenant), v, tenant)
+	}
+}
+
+func whosePage(ctx context.Context, v *visit) *page {
+	view := &whoseView{Job: v.get("id")}
+	p := &page{template: "whose", Title: "Choose a tenant", Data: view}
+	p.Headline, p.Lead = "Choose a tenant.", "Each tenant's jobs are kept apart from all others."
+	if view.Job != "" {
+		p.Headline = "Whose job is " + shortID(view.Job) + "?"
+	}
+	if !v.Operator() {
+		return p
+	}
+	o, err := overview(ctx, v)
+	p.missing("who has jobs now", err)
+	var waiting int64
+	for _, c := range o.GetCells() {
+		waiting += c.GetWaiting()
+	}
+	if err == nil {
+		p.Mark = jobs(waiting) + " waiting in all"
+	}
+	for _, party := range notable(o) {
+		view.Choices.link(party.GetTenant(),
+			className(party.GetClass())+": "+jobs(party.GetWaiting())+" waiting",
+			v.with("tenant", party.GetTenant()))
+	}
+	return p
+}

@@ -1,0 +1,84 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestFloodOfPagesWaitsBehindItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const cost, asked = 40 * time.Millisecond, 500
+		c, api := New(Config{}), &fakeAPI{}
+		var made atomic.Int64
+		costly := route{build: func(context.Context, *visit) (*page, error) {
+			time.Sleep(cost)
+			return &page{}, nil
+		}}
+		var flood sync.WaitGroup
+		for range asked {
+			flood.Go(func() {
+				_, err := c.build(t.Context(), costly, &visit{Caller: api.caller("hooli", "read")})
+				if err == nil {
+					made.Add(1)
+				} else if problemPage(err).status != http.StatusTooManyRequests {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		for _, other := range []Caller{api.caller("acme", "read"), api.caller("", "operate")} {
+			began := time.Now()
+			_, err := c.build(t.Context(), costly, &visit{Caller: other})
+			if took := time.Since(began); err != nil || took != cost {
+				t.Errorf("tenant %q: %v after %v", other.Tenant, err, took)
+			}
+		}
+		flood.Wait()
+		if used := time.Duration(made.Load()) * cost; used < pageTimeout/4 || used > pageTimeout/2 {
+			t.Errorf("the flood got %v of %v", used, pageTimeout)
+		}
+		time.Sleep(time.Second)
+		synctest.Wait()
+		if n := len(c.turns.byTenant); n > 0 {
+			t.Errorf("%d queues are left", n)
+		}
+	})
+}
+
+// backlogAPI lists a job only after some empty pages.
+type backlogAPI struct {
+	fakeAPI
+
+	emptyPages int
+}
+
+func (b *backlogAPI) Do(r *http.Request) (*http.Response, error) {
+	if strings.HasSuffix(r.URL.Path, "/ListJobs") {
+		list := &pb.ListJobsResponse{NextPageToken: "older"}
+		if b.emptyPages--; b.emptyPages < 0 {
+			list.Jobs = []*pb.Job{{Id: "job_oldest", State: pb.JobState_JOB_STATE_LEASED}}
+		}
+		b.answer("ListJobs", list)
+	}
+	return b.fakeAPI.Do(r)
+}
+
+func TestRunningJobsAreFoundBehindABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		api := &backlogAPI{emptyPages: 10}
+		as := api.caller("hooli", "read")
+		as.HTTP = api
+		_, body := serve(New(Config{}), request(t, as, http.MethodGet, "jobs?state=leased"))
+		if !strings.Contains(body, "job_oldest") {
+			t.Error(body)
+		}
+	})
+}

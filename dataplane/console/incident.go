@@ -1,0 +1,178 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+type incidentView struct {
+	*pb.GetIncidentResponse
+	Compared []remedyRow // those that help, and doing nothing
+	Useless  facts
+	Chart    *chart
+	Harmed   []*pb.Party
+	All      []incidentRow
+	Cells    []*pb.CellOverview
+}
+
+// Clock shows a time of the trial, with seconds if the trial is short.
+func (v incidentView) Clock(t *timestamppb.Timestamp) string {
+	return t.AsTime().Format(timeLayout(v.GetTrialFrom().AsTime(), v.GetTrialTo().AsTime()))
+}
+
+type remedyRow struct {
+	*pb.Remedy
+	Bar  bar
+	Take link
+}
+
+type incidentRow struct {
+	*pb.Incident
+	URL string
+}
+
+// incidentPage is not live: a replay is too much work to repeat every few seconds.
+func incidentPage(ctx context.Context, v *visit) (*page, error) {
+	from, errFrom := parseTime("from", v.get("from"))
+	to, errTo := parseTime("to", v.get("to"))
+	if err := cmp.Or(errFrom, errTo); err != nil {
+		return nil, err
+	}
+	got, err := api(v, rpc.NewIncidentServiceClient).GetIncident(ctx,
+		&pb.GetIncidentRequest{Cell: v.get("cell"), From: from, To: to})
+	if err != nil {
+		return nil, err
+	}
+	view := &incidentView{GetIncidentResponse: got, Chart: slotsChart(got)}
+	p := &page{
+		template: "incident", verdict: verdictOf(got.GetVerdict()), Title: "Incident", Data: view,
+		Command: command("incident", "cell", v.get("cell"), "from", stamp(from), "to", stamp(to)),
+	}
+	for i, r := range got.GetRemedies() {
+		if !r.GetHelps() && r.GetKind() != "nothing" {
+			view.Useless.add(r.GetTitle(), r.GetDetail())
+			continue
+		}
+		row := remedyRow{r, spellsBar(got, r), takeRemedy(r)}
+		view.Compared = append(view.Compared, row)
+		if i == 0 {
+			if p.Commands = r.GetCommands(); row.Take.URL != "" {
+				p.Buttons = []link{row.Take}
+			}
+		}
+	}
+	for _, party := range got.GetIncident().GetParties() {
+		if party.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED {
+			view.Harmed = append(view.Harmed, party)
+		}
+	}
+	o, err := overview(ctx, v)
+	p.missing("other incidents", err)
+	view.All, view.Cells = incidentRows(o), o.GetCells()
+	return p, nil
+}
+
+// parseTime reads RFC 3339, or what a browser's field for a time sends, which is taken as UTC.
+func parseTime(field, text string) (*timestamppb.Timestamp, error) {
+	if text == "" {
+		return nil, nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return timestamppb.New(t), nil
+		}
+	}
+	return nil, &cell.FieldError{
+		Field: field, Problem: "is not a time", Remedy: "write it like 2026-12-15T02:32, in UTC",
+	}
+}
+
+func stamp(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return ""
+	}
+	return t.AsTime().Format(time.RFC3339)
+}
+
+func incidentURL(i *pb.Incident) string {
+	if i.GetEndTime() == nil {
+		return href("incident", "cell", i.GetCell())
+	}
+	return href("incident",
+		"cell", i.GetCell(), "from", stamp(i.GetOnsetTime()), "to", stamp(i.GetEndTime()))
+}
+
+func incidentRows(o *pb.GetOverviewResponse) (rows []incidentRow) {
+	for _, i := range slices.Concat(o.GetIncidents(), o.GetPast()) {
+		rows = append(rows, incidentRow{i, incidentURL(i)})
+	}
+	return rows
+}
+
+// takeRemedy leads to the action that carries a remedy out. Workers have none.
+func takeRemedy(r *pb.Remedy) link {
+	switch m := r.GetMove(); {
+	case m.GetUnderWay():
+		return link{"Watch the move", href("cells")}
+	case m != nil:
+		return link{"Do it…", href("do/move", "tenant", m.GetTenant(), "to", m.GetTarget())}
+	default:
+		return link{"Do it…", updateURL(r.GetUpdates(), r.GetWorkers().GetMore())}
+	}
+}
+
+func spellsBar(got *pb.GetIncidentResponse, r *pb.Remedy) bar {
+	at := func(t *timestamppb.Timestamp) float64 {
+		return t.AsTime().Sub(got.GetTrialFrom().AsTime()).Seconds()
+	}
+	b := bar{whole: at(got.GetTrialTo())}
+	for _, s := range r.GetSpells() {
+		b = b.fill(fillOver, at(s.GetStartTime()), at(s.GetEndTime()))
+	}
+	return b
+}
+
+func slotsChart(got *pb.GetIncidentResponse) *chart {
+	series, incident := got.GetSeries(), got.GetIncident()
+	if len(series) == 0 {
+		return nil
+	}
+	var top float64
+	for _, s := range series {
+		top = max(top, s.GetSlots(), s.GetCause()+s.GetHarmed()+s.GetOthers())
+	}
+	from, to := series[0].GetStartTime().AsTime(), got.GetTo().AsTime()
+	layout, cause := timeLayout(from, to), cmp.Or(incident.GetNeighbour(), "the cause")
+	c := newChart(from, to, layout, top, amount)
+	c.Label = fmt.Sprintf("Slots held in %s from %s to %s",
+		got.GetCell(), from.Format(layout), to.Format(layout))
+	c.Head = []string{"UTC", cause, "the harmed", "others", "slots"}
+	for i, fill := range []string{fillCause, fillOwn, fillRest} {
+		c.Key = append(c.Key, part{Fill: fill, Name: c.Head[1+i]})
+	}
+	if incident != nil {
+		c.Moment = &label{c.x(incident.GetStartTime().AsTime()), "first late job"}
+	}
+	for i, s := range series {
+		start, end := s.GetStartTime().AsTime(), to
+		if i+1 < len(series) {
+			end = series[i+1].GetStartTime().AsTime()
+		}
+		row, below := []string{start.Format(layout)}, 0.0
+		for k, held := range []float64{s.GetCause(), s.GetHarmed(), s.GetOthers()} {
+			c.column(c.Key[k].Fill, start, end, below, below+held)
+			row, below = append(row, amount(held)), below+held
+		}
+		c.Rows = append(c.Rows, append(row, amount(s.GetSlots())))
+	}
+	return c
+}

@@ -1,0 +1,197 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// jobView has no payload or result: only [payloadPage], which is audited, shows them.
+type jobView struct {
+	Why    *pb.ExplainJobResponse
+	Life   []stage
+	Split  *split
+	Facts  facts
+	Error  string
+	Waited string
+}
+
+// A stage is a stretch of a job's life.
+type stage struct {
+	From time.Time
+	What string
+	Wait wait
+}
+
+func getJob(ctx context.Context, v *visit) (*pb.Job, error) {
+	got, err := api(v, rpc.NewJobServiceClient).GetJob(ctx, &pb.GetJobRequest{JobId: v.get("id")})
+	return got.GetJob(), err
+}
+
+func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
+	j, err := getJob(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	why, err := api(v, rpc.NewJobServiceClient).ExplainJob(ctx,
+		&pb.ExplainJobRequest{JobId: j.GetId()})
+	if err != nil {
+		return nil, err
+	}
+	promised := promisesOf(ctx, v).within(j)
+	parts, waited := map[string]time.Duration{}, why.GetWait().GetTotal().AsDuration()
+	for _, part := range why.GetWait().GetParts() {
+		parts[part.GetName()] = part.GetTime().AsDuration()
+	}
+	var neighbours []string
+	for _, n := range why.GetWait().GetNeighbours() {
+		neighbours = append(neighbours, n.GetName())
+	}
+	p := &page{
+		template: "job", verdict: jobVerdict(j, why, promised), Title: "Job " + shortID(j.GetId()),
+		Command: command("job explain", "", j.GetId(), "tenant", v.get("tenant")),
+		Live:    j.GetFinishTime() == nil,
+		Data: jobView{
+			Why: why, Life: life(v.now, j, waited, promised), Split: splitWait(parts, neighbours),
+			Facts: jobFacts(j, tenant), Error: j.GetError(), Waited: display.Duration(waited),
+		},
+	}
+	if left, ok := timeToStart(ctx, v, j, why); ok {
+		p.Notes = []string{"At the pace of the last minute it starts in about " +
+			display.Duration(left) + "."}
+	}
+	if action := stateOf(j.GetState()).action; action != "" && v.changesJobs() {
+		p.offer(action+"…",
+			href("do/"+strings.ToLower(action)+"-job", "tenant", v.get("tenant"), "id", j.GetId()))
+	}
+	return p, nil
+}
+
+// timeToStart estimates it for a job that waits for its place in the queue only.
+func timeToStart(
+	ctx context.Context, v *visit, j *pb.Job, why *pb.ExplainJobResponse,
+) (time.Duration, bool) {
+	const startsMin = 5 // fewer are no pace
+	if why.GetReason() != pb.WaitReason_WAIT_REASON_OWN_QUEUE {
+		return 0, false
+	}
+	m, _ := api(v, rpc.NewMeasureServiceClient).GetTenantMeasures(ctx, // no measures, no estimate
+		&pb.GetTenantMeasuresRequest{Window: durationpb.New(time.Minute)})
+	covered := m.GetCoverage().GetEndTime().AsTime().Sub(m.GetCoverage().GetStartTime().AsTime())
+	for _, l := range m.GetLanes() {
+		if n := l.GetTotal().GetWait().GetCount(); l.GetClass() == j.GetClass() && n >= startsMin {
+			left := covered / time.Duration(n) * time.Duration(why.GetPosition())
+			return max(time.Second, left.Round(time.Second)), true
+		}
+	}
+	return 0, false
+}
+
+func jobVerdict(j *pb.Job, why *pb.ExplainJobResponse, promised time.Duration) verdict {
+	v := verdict{
+		Headline: "This job " + stateOf(j.GetState()).one + ".", Lead: sentence(why.GetMessage()),
+	}
+	if p := j.GetProgress(); p != nil {
+		v.Headline = fmt.Sprintf("This job runs, and is %d %% done.", int(100*p.GetFraction()))
+	}
+	if j.GetFinishTime() != nil {
+		v.Mark = "Ended " + date(j.GetFinishTime())
+	}
+	if j.GetFinishTime() != nil || j.GetState() == pb.JobState_JOB_STATE_LEASED {
+		return v
+	}
+	v.Headline = "This job waits " + waitsFor(why.GetReason(), j.GetClass())
+	if ahead := why.GetPosition() - 1; ahead > 0 {
+		v.Headline += ", behind " + display.Count(ahead, "earlier job", "earlier jobs")
+	}
+	v.Headline += "."
+	if next := why.GetNextTime(); next != nil {
+		v.Headline += " It can start on " + date(next) + "."
+	}
+	waited := why.GetWait().GetTotal()
+	if waited != nil && j.GetState() == pb.JobState_JOB_STATE_READY {
+		v.Mark = "Has waited " + duration(waited)
+		if promised > 0 && waited.AsDuration() > promised {
+			v.Tone = late
+			v.Mark = "Late: has waited " + duration(waited) +
+				"; the promise is " + display.Duration(promised)
+		}
+	}
+	return v
+}
+
+// life divides the time since a job was accepted. A job keeps only its last wait and attempt, so
+// earlier ones are one stage.
+func life(now time.Time, j *pb.Job, waited, promised time.Duration) (stages []stage) {
+	born, end := j.GetCreateTime().AsTime(), now
+	if j.GetFinishTime() != nil {
+		end = j.GetFinishTime().AsTime()
+	}
+	at, whole := time.Duration(0), end.Sub(born)
+	add := func(what, fill string, until time.Time, bound time.Duration) {
+		to := min(until.Sub(born), whole)
+		if to <= at {
+			return
+		}
+		w := wait{Text: display.Duration(to - at), Late: bound > 0 && to-at > bound}
+		w.Bar = bar{whole: whole.Seconds()}.fill(fill, at.Seconds(), to.Seconds())
+		if w.Late {
+			w.Bar = w.Bar.fill(fillOver, (at + bound).Seconds(), to.Seconds())
+		}
+		stages, at = append(stages, stage{born.Add(at), what, w}), to
+	}
+	started, earlier := end, j.GetAttempt()
+	if j.GetLeaseTime() != nil && j.GetState() != pb.JobState_JOB_STATE_READY {
+		started, earlier = j.GetLeaseTime().AsTime(), earlier-1
+	}
+	add("Delayed, as submitted", fillBand, j.GetNotBefore().AsTime(), 0)
+	if earlier > 0 {
+		what := display.Count(earlier, "earlier attempt", "earlier attempts") +
+			", with waits and pauses"
+		add(what, fillBand, started.Add(-waited), 0)
+	}
+	add("Waiting to start", fillRest, started, promised)
+	attempt := fmt.Sprintf("Attempt %d on %s", j.GetAttempt(), j.GetWorker())
+	if j.GetState() == pb.JobState_JOB_STATE_DELAYED {
+		attempt += ", and the pause after it"
+	}
+	add(attempt, fillOwn, end, 0)
+	return stages
+}
+
+func jobFacts(j *pb.Job, tenant string) (f facts) {
+	f.link("Tenant", tenant, href("tenant", "tenant", tenant))
+	f.link("Operation", j.GetOperation(),
+		href("jobs", "tenant", tenant, "operation", j.GetOperation()))
+	f.add("Class", className(j.GetClass()))
+	f.add("Id", j.GetId())
+	f.add("Idempotency key", j.GetIdempotencyKey())
+	f.add("Accepted", date(j.GetCreateTime()))
+	f.add("Progress", j.GetProgress().GetText())
+	f.add("Attempts", fmt.Sprintf("%d failed of at most %d; %d lost with a worker",
+		j.GetFailedAttempts(), j.GetRetry().GetAttemptsMax(), j.GetLostAttempts()))
+	if j.GetDeadline() != nil {
+		f.add("Deadline", date(j.GetDeadline()))
+	}
+	for _, k := range j.GetConcurrencyKeys() {
+		f.add("Concurrency key", fmt.Sprintf("%s, %d at a time", k.GetKey(), k.GetMax()))
+	}
+	for _, name := range slices.Sorted(maps.Keys(j.GetLabels())) {
+		label := name + "=" + j.GetLabels()[name]
+		f.link("Label", label, href("jobs", "tenant", tenant, "label", label))
+	}
+	if n := len(content(j.GetPayload())) + len(content(j.GetResult())); n > 0 {
+		f.link("Payload and result", "Show "+size(int64(n))+"; the audit records it",
+			href("payload", "tenant", tenant, "id", j.GetId()))
+	}
+	return f
+}

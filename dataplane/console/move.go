@@ -1,0 +1,127 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+type moveView struct {
+	*pb.Migration
+	Steps []moveStep
+}
+
+type moveStep struct {
+	Text, Note    string
+	Done, Current bool
+	Bar           *bar
+}
+
+// moveStands completes a sentence about the tenant.
+func moveStands(m *pb.Migration) string {
+	way := "from " + m.GetSource() + " to " + m.GetTarget()
+	switch s := m.GetState(); {
+	case s >= pb.MigrationState_MIGRATION_STATE_ABORTING && m.GetEndTime() != nil:
+		return "stays in " + m.GetSource() + ": its move to " + m.GetTarget() + " was taken back"
+	case s >= pb.MigrationState_MIGRATION_STATE_ABORTING:
+		return "stays in " + m.GetSource() + ": its move to " + m.GetTarget() + " is being taken back"
+	case s >= pb.MigrationState_MIGRATION_STATE_CUT_OVER:
+		return "has moved " + way
+	case s == pb.MigrationState_MIGRATION_STATE_SEEDING:
+		g := m.GetProgress()
+		return "is moving " + way + ": " + percent(g.GetJobsCopied(), g.GetJobsTotal()) + " copied"
+	default:
+		return "is moving " + way
+	}
+}
+
+func moveVerdict(m *pb.Migration) verdict {
+	v := verdict{
+		Mark: "Begun " + date(m.GetCreateTime()), Headline: m.GetTenant() + " " + moveStands(m) + ".",
+	}
+	if m.GetEndTime() != nil {
+		v.Mark = "Ended " + date(m.GetEndTime())
+		return v
+	}
+	v.Lead = "It keeps working meanwhile. The next step is to " + m.GetNextStep() + "."
+	v.Notes = []string{sentence(m.GetUndo())}
+	for _, g := range m.GetGates() {
+		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_FAIL {
+			v.Gaps = append(v.Gaps, "In its way: "+g.GetEvidence()+".")
+		}
+	}
+	offer := func(verb string) {
+		v.offer(verb+" the move…", href("do/"+words(verb)+"-move", "id", m.GetId()))
+	}
+	switch s := m.GetState(); {
+	case s > pb.MigrationState_MIGRATION_STATE_CUT_OVER:
+		return v
+	case m.GetHeld() != "":
+		v.Mark = "Held: " + m.GetHeld()
+		offer("Resume")
+	case s == pb.MigrationState_MIGRATION_STATE_CUT_OVER:
+		offer("Complete")
+	case s >= pb.MigrationState_MIGRATION_STATE_READY && m.GetOptions().GetManual():
+		offer("Switch")
+	default:
+		offer("Pause")
+	}
+	if slices.ContainsFunc(m.GetLanes(), func(l *pb.MigrationLane) bool {
+		return l.GetPhase() >= pb.LanePhase_LANE_PHASE_COMMITTED
+	}) {
+		offer("Reverse")
+	} else {
+		offer("Abort")
+	}
+	return v
+}
+
+// moveSteps returns none for a move that is taken back: its events tell how far it came.
+func moveSteps(m *pb.Migration) []moveStep {
+	s, g := m.GetState(), m.GetProgress()
+	if s >= pb.MigrationState_MIGRATION_STATE_ABORTING {
+		return nil
+	}
+	copying := moveStep{
+		Text: "Its jobs are copied", Done: s >= pb.MigrationState_MIGRATION_STATE_SHADOWING,
+	}
+	if !copying.Done && g.GetJobsTotal() > 0 {
+		copying.Bar = new(useBar(g.GetJobsCopied(), g.GetJobsTotal()))
+		copying.Note = fmt.Sprintf("%s of %s, at %s/s", display.Number(g.GetJobsCopied()),
+			display.Number(g.GetJobsTotal()), size(g.GetBytesPerSecond()))
+		if g.GetTimeLeft() != nil {
+			copying.Note += ", about " + duration(g.GetTimeLeft()) + " left"
+		}
+		if g.GetThrottled() {
+			copying.Note += ", slowed down to spare " + m.GetSource()
+		}
+	}
+	steps := []moveStep{
+		{
+			Text: "Room and workers in " + m.GetTarget() + " are checked",
+			Done: s >= pb.MigrationState_MIGRATION_STATE_SEEDING,
+		},
+		copying,
+		{Text: "Both copies are compared", Done: s >= pb.MigrationState_MIGRATION_STATE_READY},
+	}
+	for _, l := range m.GetLanes() {
+		step := moveStep{
+			Text: "Its " + className(l.GetClass()) + " jobs switch, and are watched",
+			Done: l.GetPhase() == pb.LanePhase_LANE_PHASE_MOVED,
+		}
+		if l.GetPause().AsDuration() > 0 {
+			step.Note = "new work was held back for " + duration(l.GetPause())
+		}
+		steps = append(steps, step)
+	}
+	steps = append(steps, moveStep{
+		Text: m.GetSource() + " can take it back for " + duration(m.GetOptions().GetRollbackWindow()),
+		Done: s > pb.MigrationState_MIGRATION_STATE_CUT_OVER,
+	})
+	if i := slices.IndexFunc(steps, func(s moveStep) bool { return !s.Done }); i >= 0 {
+		steps[i].Current = true
+	}
+	return steps
+}

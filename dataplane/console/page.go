@@ -1,0 +1,178 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+
+	"connectrpc.com/connect"
+)
+
+// pageTimeout bounds the calls for one page.
+const pageTimeout = 10 * time.Second
+
+// partTimeout bounds the calls for a part that a page can do without, as when control is away.
+const partTimeout = 3 * time.Second
+
+// A builder makes a page. It changes nothing, unless its route is for POST.
+type builder func(context.Context, *visit) (*page, error)
+
+type route struct {
+	path string
+	// tab is the entry of the navigation that the page belongs to, and ownTab the same for a tenant.
+	tab, ownTab string
+	build       builder
+	timeout     time.Duration // pageTimeout when 0
+}
+
+// tone says whether a promise is broken. It is a class of the style sheet.
+type tone string
+
+const (
+	late tone = "late"
+	kept tone = "kept"
+)
+
+// A verdict begins every page: the answer, what helps, and what is fine.
+type verdict struct {
+	Tone     tone
+	Mark     string
+	Headline string
+	Lead     string
+	Buttons  []link
+	Commands []string
+	Kept     string
+	Notes    []string
+	// Gaps say what could not be found out, so that silence is not taken for good news.
+	Gaps []string
+}
+
+type link struct{ Text, URL string }
+
+func (v *verdict) offer(text, to string) { v.Buttons = append(v.Buttons, link{text, to}) }
+
+// A fact is a line of a description. Its value is a link if it has a URL.
+type fact struct{ Name, Value, URL string }
+
+type facts []fact
+
+// add leaves out a fact without a value.
+func (f *facts) add(name, value string) { f.link(name, value, "") }
+
+func (f *facts) link(name, value, to string) {
+	if value != "" {
+		*f = append(*f, fact{name, value, to})
+	}
+}
+
+type page struct {
+	verdict
+	Title   string
+	Command string // shows the same in a terminal
+	Live    bool
+	Data    any // of the template
+
+	template string // of what follows the verdict; may be empty
+	status   int    // 200 when 0
+	redirect string // in place of all the above
+	notice   string // for the page that is redirected to
+}
+
+// href returns the URL of a page with pairs of names and values, without the empty ones. Ids stand
+// in the query and never in the path, since a tenant may be called "..".
+func href(path string, pairs ...string) string {
+	q := url.Values{}
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i+1] != "" {
+			q.Set(pairs[i], pairs[i+1])
+		}
+	}
+	return (&url.URL{Path: Prefix + path, RawQuery: q.Encode()}).String()
+}
+
+func (c *Console) handle(rt route) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		caller, ok := CallerFrom(r.Context())
+		if !ok {
+			AskToSignIn(w, r)
+			return
+		}
+		v := newVisit(caller, r.URL)
+		if wantsEvents(r) {
+			c.stream(r.Context(), w, rt, v)
+			return
+		}
+		p, err := c.build(r.Context(), rt, v)
+		if err != nil {
+			p = problemPage(err)
+			p.Live = p.Live && r.Method == http.MethodGet
+		}
+		if p.redirect != "" {
+			leaveNotice(w, p.notice)
+			http.Redirect(w, r, p.redirect, http.StatusSeeOther)
+			return
+		}
+		f := frame{page: p, Caller: &caller, Tabs: tabs(caller), Tab: rt.tab, Now: v.now}
+		if caller.Tenant != "" {
+			f.Tab = cmp.Or(rt.ownTab, rt.tab)
+		} else {
+			f.About = v.get("tenant")
+		}
+		f.Notice = takeNotice(w, r)
+		c.write(w, f)
+	}
+}
+
+// AskToSignIn answers a request that has no session. A page that is open is told so by its stream.
+func AskToSignIn(w http.ResponseWriter, r *http.Request) {
+	if wantsEvents(r) {
+		w.Header().Set("Content-Type", eventStream)
+		send(w, update{Problem: "Your session has ended. Reload to sign in.", Last: true})
+		return
+	}
+	http.Redirect(w, r, href("signin", "next", r.URL.RequestURI()), http.StatusSeeOther)
+}
+
+func wantsEvents(r *http.Request) bool {
+	return r.Method == http.MethodGet && r.Header.Get("Accept") == eventStream
+}
+
+func (c *Console) build(ctx context.Context, rt route, v *visit) (*page, error) {
+	done, err := c.turns.take(ctx, v.Caller)
+	v.now = time.Now().UTC()
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if v.damaged != nil {
+		return nil, refuse(connect.CodeInvalidArgument, "the address is damaged: copy it again")
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(rt.timeout, pageTimeout))
+	defer cancel()
+	return rt.build(ctx, v)
+}
+
+// noticeCookie carries an action's result to the next page, whichever gateway serves it. In the
+// URL, a link could make the console say anything.
+const noticeCookie = "fairlead_notice"
+
+func leaveNotice(w http.ResponseWriter, text string) {
+	if text != "" {
+		http.SetCookie(w, &http.Cookie{
+			Name: noticeCookie, Value: url.QueryEscape(text), Path: Prefix, MaxAge: 30,
+			HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		})
+	}
+}
+
+func takeNotice(w http.ResponseWriter, r *http.Request) string {
+	cookie, err := r.Cookie(noticeCookie)
+	if err != nil {
+		return ""
+	}
+	http.SetCookie(w, &http.Cookie{Name: noticeCookie, Path: Prefix, MaxAge: -1})
+	text, _ := url.QueryUnescape(cookie.Value) // a damaged notice is no notice
+	return text
+}

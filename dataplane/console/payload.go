@@ -1,0 +1,55 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"unicode/utf8"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// dumpBytesMax is how much of a binary payload is shown. Nobody reads more in hexadecimal.
+const dumpBytesMax = 4096
+
+type payloadView struct{ Name, About, Text string }
+
+func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
+	j, err := getJob(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	if err := v.RecordLook(ctx, cell.TenantID(tenant), j.GetId()); err != nil {
+		return nil, err
+	}
+	result := showPayload("Result", j.GetResult())
+	if j.GetResultExpired() {
+		result.About = "It was dropped, because the tenant's results outgrew their limit."
+	}
+	p := &page{
+		template: "payload", Title: "Payload of " + shortID(j.GetId()),
+		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")),
+		Data:    []payloadView{showPayload("Payload", j.GetPayload()), result},
+	}
+	p.Mark = "This look is in the audit"
+	p.Headline = "What job " + shortID(j.GetId()) + " was given, and what it returned."
+	p.offer("Back to the job", href("job", "tenant", v.get("tenant"), "id", j.GetId()))
+	return p, nil
+}
+
+func content(p *pb.Payload) string { return cmp.Or(p.GetJson(), string(p.GetData())) }
+
+func showPayload(name string, p *pb.Payload) payloadView {
+	text := content(p)
+	about := size(int64(len(text))) + " of " + p.GetContentType()
+	switch {
+	case text == "":
+		return payloadView{name, "There is none.", ""}
+	case utf8.ValidString(text):
+		return payloadView{name, about, text}
+	case len(text) > dumpBytesMax:
+		about, text = "The first "+size(dumpBytesMax)+" of "+about, text[:dumpBytesMax]
+	}
+	return payloadView{name, about, hex.Dump([]byte(text))}
+}

@@ -1,0 +1,106 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+type placementView struct {
+	Cells    []*pb.Cell
+	Homes    []*pb.Assignment
+	Next     string
+	Findings []string
+	Decision *pb.PlacementDecision
+	Home     string // of the decision's tenant
+}
+
+// placementPage checks and plans only when asked to, because both look at every tenant.
+func placementPage(ctx context.Context, v *visit) (*page, error) {
+	client := api(v, rpc.NewPlacementServiceClient)
+	shown, err := client.ShowPlacement(ctx, &pb.ShowPlacementRequest{
+		Cell: v.get("cell"), Tenant: v.get("tenant"), PageSize: pageRows, PageToken: v.get("page"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	view := &placementView{
+		Cells: shown.GetCells(), Homes: homes(shown), Next: v.with("page", shown.GetNextPageToken()),
+	}
+	p := &page{template: "placement", Title: "Placement", Data: view}
+	switch tenant := v.get("tenant"); {
+	case tenant != "":
+		why, err := client.ExplainPlacement(ctx, &pb.ExplainPlacementRequest{Tenant: tenant, Now: true})
+		if err != nil {
+			return nil, err
+		}
+		view.Decision, view.Home, view.Homes = why.GetDecision(), why.GetAssignment().GetCell(), nil
+		p.Command, p.Headline = command("placement explain --now", "", tenant), tenant+" has no cell."
+		if view.Home != "" {
+			p.Headline = tenant + " is in " + view.Home + "."
+		}
+		if best := view.Decision.GetTarget(); best != "" {
+			p.Lead = "If it were placed now, it would go to " + best + "."
+		}
+	case v.get("check") != "":
+		checked, err := client.CheckPlacement(ctx, &pb.CheckPlacementRequest{})
+		if err != nil {
+			return nil, err
+		}
+		p.Command = "fairlead placement check"
+		p.Headline = "Every tenant has room if any one cell is lost."
+		if found := checked.GetFindings(); len(found) > 0 {
+			p.Headline = "The check found " + display.Count(len(found), "problem", "problems") + "."
+			view.Findings = firstFew(found, (*pb.PlacementFinding).GetText)
+		}
+	default:
+		p.Command, p.verdict = "fairlead placement show", placementVerdict(shown)
+		view.Findings = firstFew(shown.GetUnplaced(),
+			func(t string) string { return t + " has no cell." })
+	}
+	return p, nil
+}
+
+func placementVerdict(shown *pb.ShowPlacementResponse) verdict {
+	v := verdict{Tone: kept, Mark: "Every tenant has a cell"}
+	if n := len(shown.GetUnplaced()); n > 0 {
+		v.Tone, v.Mark = late, display.Count(n, "tenant has", "tenants have")+" no cell"
+	}
+	var tenants int64
+	var fullest float64
+	for _, c := range shown.GetCells() {
+		tenants += c.GetTenants()
+		if full := scaled(c.GetLoad().GetCompute(), c.GetCapacity().GetCompute()); full > fullest {
+			fullest = full
+			v.Lead = fmt.Sprintf("The busiest is %s, at %s %% of its capacity.",
+				c.GetName(), amount(full))
+		}
+	}
+	v.Headline = fmt.Sprintf("%s in %s.", display.Count(tenants, "tenant is", "tenants are"),
+		display.Count(len(shown.GetCells()), "cell", "cells"))
+	v.offer("Check the loss of a cell", href("placement", "check", "loss"))
+	v.offer("Rebalance…", href("do/rebalance"))
+	return v
+}
+
+// homes lists a tenant once, unless its classes are in different cells.
+func homes(shown *pb.ShowPlacementResponse) []*pb.Assignment {
+	return slices.CompactFunc(slices.Clone(shown.GetAssignments()), func(a, b *pb.Assignment) bool {
+		return a.GetTenant() == b.GetTenant() && a.GetCell() == b.GetCell()
+	})
+}
+
+// firstFew describes the start of a list that can be as long as there are tenants.
+func firstFew[T any](all []T, describe func(T) string) (lines []string) {
+	for i, item := range all {
+		if i == previewRows {
+			return append(lines, "And "+display.Number(int64(len(all)-i))+" more.")
+		}
+		lines = append(lines, describe(item))
+	}
+	return lines
+}

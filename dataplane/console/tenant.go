@@ -1,0 +1,236 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+type tenantView struct {
+	Tenant   string
+	Lanes    []*pb.LaneMeasures
+	Lane     *pb.LaneMeasures // that the figures are of
+	Window   string
+	Classes  []link
+	Windows  []link
+	Split    *split
+	Chart    *chart
+	Promises []promiseRow
+	Jobs     facts
+	Limits   []limitRow
+	Hits     facts
+	// The rest is for operators.
+	Tell     string
+	Policy   facts
+	Actions  []link
+	Settings []setting
+}
+
+type promiseRow struct {
+	What, Promised, Now, Note string
+	Tone                      tone
+}
+
+func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
+	window := cmp.Or(v.get("window"), "5m")
+	length, err := time.ParseDuration(window)
+	if err != nil {
+		return nil, refuse(connect.CodeInvalidArgument, "the window must be 1m, 5m, 1h or 24h")
+	}
+	view := &tenantView{Tenant: tenant, Window: display.Duration(length)}
+	p := &page{
+		template: "tenant", Title: tenant, Live: true, Data: view,
+		Command: command("tenant measures", "", v.get("tenant")),
+	}
+	m, err := api(v, rpc.NewMeasureServiceClient).GetTenantMeasures(ctx,
+		&pb.GetTenantMeasuresRequest{Window: durationpb.New(length)})
+	switch {
+	case len(m.GetLanes()) > 0:
+		p.verdict = tenantVerdict(v.Caller, m)
+		view.measured(v, m, window)
+	case err == nil, connect.CodeOf(err) == connect.CodeFailedPrecondition:
+		p.Headline = "How long " + tenant + "'s jobs wait is unknown."
+		p.missing("its measures", err)
+	default:
+		return nil, err
+	}
+	usage, err := api(v, rpc.NewUsageServiceClient).GetUsage(ctx, &pb.GetUsageRequest{})
+	p.missing("the use of its limits", err)
+	view.Limits, view.Hits = limitRows(usage), limitHits(usage)
+	p.Notes = append(p.Notes, refusalNotes(usage)...)
+	if v.Operator() {
+		ctx, cancel := context.WithTimeout(ctx, partTimeout)
+		defer cancel()
+		x, err := explainTenant(ctx, v, tenant)
+		p.missing("its policy", err)
+		if err == nil {
+			view.operated(v, x.GetTenant())
+			p.Notes = append(p.Notes, pauseNotes(x.GetTenant())...)
+		}
+	}
+	return p, nil
+}
+
+func (t *tenantView) measured(v *visit, m *pb.GetTenantMeasuresResponse, window string) {
+	t.Lanes, t.Lane = m.GetLanes(), worstLane(m)
+	if v.Operator() {
+		t.Tell = tell(t.Lane.GetObjective())
+	}
+	for _, l := range t.Lanes {
+		if className(l.GetClass()) == v.get("class") {
+			t.Lane = l
+		}
+	}
+	for _, l := range t.Lanes {
+		name := className(l.GetClass())
+		t.Classes = append(t.Classes, choice(name, v.with("class", name), l == t.Lane))
+		t.Promises = append(t.Promises, promiseRows(l)...)
+	}
+	for _, w := range [][2]string{{"5 min", "5m"}, {"1 h", "1h"}, {"24 h", "24h"}} {
+		t.Windows = append(t.Windows, choice(w[0], v.with("window", w[1]), w[1] == window))
+	}
+	t.Split, t.Chart = averageWait(t.Lane), waitChart(t.Lane, m.GetCoverage())
+	t.countJobs()
+}
+
+func (t *tenantView) countJobs() {
+	var ready, overdue, succeeded, failed int64
+	var held float64
+	refused := map[string]int64{}
+	for _, l := range t.Lanes {
+		o, ended := l.GetObjective(), l.GetTotal().GetOutcomes()
+		ready, overdue, held = ready+o.GetReady(), overdue+o.GetOverdue(), held+o.GetSlotsUsed()
+		succeeded, failed = succeeded+ended["succeeded"], failed+ended["failed"]
+		for why, n := range l.GetTotal().GetRefused() {
+			refused[why] += n
+		}
+	}
+	list := func(state string) string { return href("jobs", "tenant", t.Tenant, "state", state) }
+	t.Jobs.link("Waiting", fmt.Sprintf("%s, %s late", jobs(ready), display.Number(overdue)),
+		list("ready"))
+	t.Jobs.link("Running", jobs(int64(held+0.5)), list("leased"))
+	t.Jobs.link("Succeeded in "+t.Window, jobs(succeeded), list("succeeded"))
+	t.Jobs.link("Failed in "+t.Window, display.Count(failed, "attempt", "attempts"), list("failed"))
+	for _, why := range slices.Sorted(maps.Keys(refused)) {
+		t.Jobs.add("Refused in "+t.Window, jobs(refused[why])+": "+words(why))
+	}
+}
+
+func (t *tenantView) operated(v *visit, tenant *pb.Tenant) {
+	t.Policy.add("Name", tenant.GetDisplayName())
+	t.Policy.add("Plan", tenant.GetPlan())
+	t.Policy.add("Organization", tenant.GetOrganization())
+	t.Policy.link("Cell", tenant.GetCell(), href("placement", "tenant", t.Tenant))
+	for _, s := range settings() {
+		t.Policy.add(s.Title, s.text(s.of(tenant)))
+	}
+	pause := link{"Pause…", href("do/pause", "tenant", t.Tenant)}
+	if len(tenant.GetPauses()) > 0 {
+		pause = link{"Resume…", href("do/resume", "tenant", t.Tenant)}
+	}
+	t.Actions = []link{pause, {"Move to another cell…", href("do/move", "tenant", t.Tenant)}}
+	if v.has("admin") {
+		t.Settings = settings()
+	}
+}
+
+func pauseNotes(t *pb.Tenant) (notes []string) {
+	for _, p := range t.GetPauses() {
+		what := cmp.Or(p.GetOperation(), "every operation")
+		if p.GetClass() != pb.Class_CLASS_UNSPECIFIED {
+			what += " in " + className(p.GetClass())
+		}
+		notes = append(notes, fmt.Sprintf("Paused since %s: %s.", date(p.GetPauseTime()), what))
+	}
+	return notes
+}
+
+func promiseRows(l *pb.LaneMeasures) []promiseRow {
+	o, class := l.GetObjective(), className(l.GetClass())
+	period := o.GetPeriod()
+	row := promiseRow{
+		What: "Start of " + class + " jobs", Now: "no jobs",
+		Promised: exact(o.GetPercent()) + " % within " + duration(o.GetWithin()),
+	}
+	if all := period.GetOnTime() + period.GetLate(); all > 0 {
+		row.Now = percent(period.GetOnTime(), all)
+		row.Note = fmt.Sprintf("%s of %s late since %s",
+			display.Number(period.GetLate()), display.Number(all), clock(period.GetStartTime()))
+		if harmed(period) {
+			row.Tone = late
+		} else if !period.GetBroken() {
+			row.Tone = kept
+		}
+	}
+	rows := []promiseRow{row}
+	if s := l.GetShare(); s.GetReservationDue() > 0 {
+		rows = append(rows, promiseRow{
+			What: "Reserved " + class + " slots", Promised: "whenever it has work",
+			Now:  amount(scaled(s.GetReservationDelivered(), s.GetReservationDue())) + " %",
+			Note: "of the slot time that was due",
+		})
+	}
+	return rows
+}
+
+func averageWait(l *pb.LaneMeasures) *split {
+	started := float64(max(1, l.GetTotal().GetWait().GetCount()))
+	parts := map[string]time.Duration{}
+	for name, sum := range l.GetTotal().GetWaitSeconds() {
+		parts[name] = seconds(sum / started)
+	}
+	if neighbour := l.GetObjective().GetNow().GetNeighbour(); neighbour != "" {
+		return splitWait(parts, []string{neighbour})
+	}
+	return splitWait(parts, nil)
+}
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+// waitChart ends with the oldest job that still waits: a tenant of which nothing starts would
+// otherwise have an empty chart.
+func waitChart(l *pb.LaneMeasures, covered *pb.MeasureCoverage) *chart {
+	o := l.GetObjective()
+	promised, oldest := o.GetWithin().AsDuration().Seconds(), o.GetOldestWait().AsDuration()
+	longest := max(oldest, l.GetTotal().GetWait().GetMax().AsDuration())
+	top, unit := max(longest.Seconds(), 1.5*promised), 0.001
+	for _, larger := range []float64{1, 60, 3600} {
+		if top > larger {
+			unit = larger
+		}
+	}
+	from := covered.GetStartTime().AsTime().Add(-covered.GetUnknown().AsDuration())
+	now := covered.GetEndTime().AsTime()
+	end, layout := now.Add(now.Sub(from)/20), timeLayout(from, now)
+	c := newChart(from, end, layout, unit*roundUp(top/unit),
+		func(s float64) string { return display.Duration(seconds(s)) })
+	c.Label = fmt.Sprintf("Longest waits of %s jobs: up to %s, where %s is promised",
+		className(l.GetClass()), display.Duration(longest), duration(o.GetWithin()))
+	c.Line = &label{c.y(promised), "promised: " + duration(o.GetWithin())}
+	c.Head = []string{"UTC", "Longest wait", "Late jobs"}
+	add := func(name string, from, to time.Time, waited time.Duration, lateJobs int64) {
+		c.column(fillRest, from, to, 0, waited.Seconds())
+		if !ownDoing(o.GetNow().GetCause()) {
+			c.column(fillOver, from, to, promised, waited.Seconds())
+		}
+		c.Rows = append(c.Rows, []string{name, display.Duration(waited), display.Number(lateJobs)})
+	}
+	for _, p := range l.GetSeries() {
+		start := p.GetStartTime().AsTime()
+		length := min(p.GetEndTime().AsTime().Sub(start), now.Sub(start))
+		add(start.Format(layout), start, start.Add(length),
+			p.GetWait().GetMax().AsDuration(), p.GetLate())
+	}
+	add("still waiting", now, end, oldest, o.GetOverdue())
+	return c
+}

@@ -1,0 +1,109 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// worstLane returns the lane that a tenant's page is about: one that is harmed, or else one that is
+// late by its own doing, or else the busier one.
+func worstLane(m *pb.GetTenantMeasuresResponse) *pb.LaneMeasures {
+	rank := func(l *pb.LaneMeasures) []int64 {
+		o := l.GetObjective()
+		var level int64
+		if harmed(o.GetNow()) {
+			level = 2
+		} else if o.GetNow().GetBroken() {
+			level = 1
+		}
+		return []int64{level, o.GetOverdue(), o.GetReady() + l.GetTotal().GetWait().GetCount()}
+	}
+	return slices.MaxFunc(m.GetLanes(), func(a, b *pb.LaneMeasures) int {
+		return slices.Compare(rank(a), rank(b))
+	})
+}
+
+func tenantVerdict(c Caller, m *pb.GetTenantMeasuresResponse) verdict {
+	worst := worstLane(m)
+	o := worst.GetObjective()
+	now, promised := o.GetNow(), duration(o.GetWithin())
+	whose, holds := m.GetTenant()+"'s", "It holds %s of the slots; its share is %s."
+	if c.Tenant != "" {
+		whose, holds = "Your", "You hold %s of the slots; your share is %s."
+	}
+	subject := whose + " " + className(o.GetClass()) + " jobs"
+	all := now.GetLate() + now.GetOnTime()
+	v := verdict{Tone: kept, Mark: "Promises are kept"}
+	switch {
+	case all+o.GetReady() == 0:
+		v.Headline = whose + " jobs are quiet: none waits for a slot, and none started lately."
+	case !now.GetBroken():
+		v.Headline = fmt.Sprintf("%s start within %s, as promised.", subject, promised)
+		v.Lead = fmt.Sprintf("The longest wait since %s was %s. ",
+			clock(now.GetStartTime()), duration(o.GetLongestWait()))
+	case o.GetOverdue() > 0:
+		v.Tone, v.Mark = late, "Promise broken: "+jobs(o.GetOverdue())+" late now"
+		v.Headline = fmt.Sprintf("%s wait up to %s; the promise is %s.",
+			subject, duration(o.GetOldestWait()), promised)
+	default:
+		v.Tone, v.Mark = late, "Promise broken in the last minutes; no job is late now"
+		v.Headline = fmt.Sprintf("%s waited up to %s; the promise is %s.",
+			subject, duration(o.GetLongestWait()), promised)
+	}
+	if now.GetBroken() {
+		because := causeText(now.GetCause())
+		if now.GetNeighbour() != "" {
+			because = now.GetNeighbour() + "'s jobs held the slots"
+		}
+		v.Lead = fmt.Sprintf("%s of %s started late or still wait, because %s. ",
+			display.Number(now.GetLate()), jobs(all), because)
+		if !harmed(now) {
+			v.Tone, v.Mark = "", "Late because of "+words(now.GetCause())+", which breaks no promise"
+		} else if c.Operator() {
+			v.offer("Compare what helps", href("incident", "cell", o.GetCell()))
+		}
+	}
+	if o.GetSlotsUsed()+o.GetSlotsEntitled() > 0 {
+		v.Lead += fmt.Sprintf(holds, amount(o.GetSlotsUsed()), amount(o.GetSlotsEntitled()))
+	}
+	v.addOtherLanes(m, worst, whose)
+	return v
+}
+
+func (v *verdict) addOtherLanes(
+	m *pb.GetTenantMeasuresResponse, worst *pb.LaneMeasures, whose string,
+) {
+	for _, l := range m.GetLanes() {
+		o, subject := l.GetObjective(), whose+" "+className(l.GetClass())+" jobs"
+		switch {
+		case l.GetElsewhere():
+			v.Gaps = append(v.Gaps, subject+" are in another cell during a move, and are not counted.")
+		case l == worst:
+		case o.GetNow().GetBroken():
+			v.Notes = append(v.Notes,
+				subject+" are late too, because "+causeText(o.GetNow().GetCause())+".")
+		case o.GetNow().GetOnTime() > 0:
+			v.Kept = subject + " start within " + duration(o.GetWithin()) + ", as promised."
+		}
+	}
+	if c := m.GetCoverage(); c.GetUnknown().AsDuration() > 0 {
+		v.Notes = append(v.Notes, "Waits before "+clock(c.GetStartTime())+" are unknown.")
+	}
+}
+
+// tell returns what support may say to the customer. It is made of nothing that names a tenant.
+func tell(o *pb.ObjectiveStatus) string {
+	now := o.GetNow()
+	if !now.GetBroken() {
+		return ""
+	}
+	text := fmt.Sprintf("In the last minutes your %s jobs waited up to %s to start, because %s. ",
+		className(o.GetClass()), duration(o.GetLongestWait()), causeText(now.GetCause()))
+	if o.GetOverdue() == 0 {
+		return text + "None is late at the moment."
+	}
+	return text + "Jobs that wait keep their place, so you need not submit them again."
+}

@@ -1,0 +1,134 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+type tenantsView struct {
+	Cell     string // when one cell's tenants are ranked
+	Orders   []link
+	Ranked   []partyRow
+	Tenants  []*pb.Tenant
+	Policies bool // Tenants have more than an id and a cell
+	Next     string
+}
+
+// tenantsPage shows one page of tenants, however many there are.
+func tenantsPage(ctx context.Context, v *visit) (*page, error) {
+	o, err := overview(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	view := &tenantsView{Cell: v.get("cell"), Policies: v.has("admin")}
+	p := &page{
+		template: "tenants", verdict: tenantsVerdict(o), Title: "Tenants", Live: true, Data: view,
+	}
+	view.Orders = []link{choice("All by name", href("tenants"), view.Cell == "")}
+	for _, c := range o.GetCells() {
+		name := c.GetCell()
+		view.Orders = append(view.Orders,
+			choice("Worst of "+name, href("tenants", "cell", name), name == view.Cell))
+	}
+	if view.Cell != "" {
+		p.Command = command("objective list", "cell", view.Cell)
+		return p, view.rank(ctx, v)
+	}
+	if v.get("page") == "" {
+		view.Ranked = partyRows(notable(o), 0)
+	}
+	p.Command = "fairlead tenant list"
+	p.missing("the list of all tenants", view.list(ctx, v))
+	return p, nil
+}
+
+// choice is one of several links, of which the chosen one leads nowhere.
+func choice(text, to string, chosen bool) link {
+	if chosen {
+		return link{Text: text}
+	}
+	return link{text, to}
+}
+
+func tenantsVerdict(o *pb.GetOverviewResponse) verdict {
+	v := verdictOf(o.GetVerdict())
+	var active, harmed int64
+	for _, c := range o.GetCells() {
+		active, harmed = active+c.GetTenants(), harmed+c.GetHarmed()
+	}
+	had := display.Count(active, "tenant", "tenants") + " had jobs in the last day"
+	switch v.Tone {
+	case late:
+		v.Lead = v.Headline
+		v.Headline = fmt.Sprintf("%s; %s broken.",
+			had, display.Count(harmed, "promise is", "promises are"))
+		v.offer("Compare what helps", href("incident"))
+	case kept:
+		v.Headline = had + "; nobody is harmed."
+	}
+	return v
+}
+
+// notable returns each lane that the overview names once, the worst first.
+func notable(o *pb.GetOverviewResponse) []*pb.Party {
+	var all, once []*pb.Party
+	for _, incident := range o.GetIncidents() {
+		all = append(all, incident.GetParties()...)
+	}
+	for _, p := range slices.Concat(all, o.GetOwnDoing(), o.GetNearest()) {
+		if !slices.ContainsFunc(once, func(q *pb.Party) bool {
+			return q.GetTenant() == p.GetTenant() && q.GetClass() == p.GetClass()
+		}) {
+			once = append(once, p)
+		}
+	}
+	return once
+}
+
+// list falls back on placement for an operator who may not list policies.
+func (t *tenantsView) list(ctx context.Context, v *visit) error {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	if t.Policies {
+		list, err := api(v, rpc.NewTenantServiceClient).ListTenants(ctx,
+			&pb.ListTenantsRequest{PageSize: pageRows, PageToken: v.get("page")})
+		t.Tenants, t.Next = list.GetTenants(), v.with("page", list.GetNextPageToken())
+		return err
+	}
+	list, err := api(v, rpc.NewPlacementServiceClient).ShowPlacement(ctx,
+		&pb.ShowPlacementRequest{PageSize: pageRows, PageToken: v.get("page")})
+	for _, a := range homes(list) {
+		t.Tenants = append(t.Tenants, &pb.Tenant{Id: a.GetTenant(), Cell: a.GetCell()})
+	}
+	t.Next = v.with("page", list.GetNextPageToken())
+	return err
+}
+
+func (t *tenantsView) rank(ctx context.Context, v *visit) error {
+	list, err := api(v, rpc.NewMeasureServiceClient).ListObjectives(forCell(ctx, t.Cell),
+		&pb.ListObjectivesRequest{PageSize: pageRows, PageToken: v.get("page")})
+	var parties []*pb.Party
+	for _, o := range list.GetObjectives() {
+		now := o.GetNow()
+		p := &pb.Party{
+			Tenant: o.GetTenant(), Class: o.GetClass(), Cell: o.GetCell(), Waiting: o.GetReady(),
+			WaitLongest: o.GetLongestWait(), Promised: o.GetWithin(), Cause: now.GetCause(),
+			WaitNow: o.GetOldestWait(), LateJobs: now.GetLate(), Jobs: now.GetLate() + now.GetOnTime(),
+		}
+		if harmed(now) {
+			p.Role = pb.PartyRole_PARTY_ROLE_HARMED
+		} else if now.GetBroken() {
+			p.Role = pb.PartyRole_PARTY_ROLE_OWN_DOING
+		}
+		parties = append(parties, p)
+	}
+	t.Ranked, t.Next = partyRows(parties, 0), v.with("page", list.GetNextPageToken())
+	return err
+}
+
+func harmed(a *pb.Attainment) bool { return a.GetBroken() && !ownDoing(a.GetCause()) }

@@ -1,0 +1,122 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// functions are what templates may call.
+func functions() template.FuncMap {
+	return template.FuncMap{
+		"href": href, "text": typeset, "words": words, "date": date, "clock": clock,
+		"duration": duration, "number": display.Number, "amount": amount, "size": size,
+		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
+		"cut": display.Cut, "money": money, "cause": causeText, "shown": display.Block,
+		"useBar": useBar, "loadBar": loadBar,
+	}
+}
+
+// unbreakable matches a number with its unit, and a word with hyphens such as cell-a or --tenant.
+var unbreakable = regexp.MustCompile(
+	`\d[\d.,]* (%|(ms|s|min|h|d|B|[KMGT]iB)\b)( \d+ (s|min|h)\b)?|\w*(-+\w+)+`)
+
+// typeset returns text as HTML in which lines break only where a reader expects it.
+func typeset(text string) template.HTML {
+	const unbrokenMax = 16 // anything longer has to break on a phone
+	text = display.Block(text)
+	var b strings.Builder
+	from := 0
+	for _, at := range unbreakable.FindAllStringIndex(text, -1) {
+		if at[1]-at[0] <= unbrokenMax {
+			b.WriteString(template.HTMLEscapeString(text[from:at[0]]))
+			fmt.Fprintf(&b, `<span class="name">%s</span>`, template.HTMLEscapeString(text[at[0]:at[1]]))
+			from = at[1]
+		}
+	}
+	return template.HTML(b.String() + template.HTMLEscapeString(text[from:]))
+}
+
+// sentence makes a sentence of a message. A first word that is clearly a name keeps its case.
+func sentence(text string) string {
+	if text == "" {
+		return ""
+	}
+	first, _, _ := strings.Cut(text, " ")
+	if strings.Trim(first, "abcdefghijklmnopqrstuvwxyz") == "" {
+		text = strings.ToUpper(text[:1]) + text[1:]
+	}
+	return strings.TrimSuffix(text, ".") + "."
+}
+
+func words(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", " ")) }
+
+func date(t *timestamppb.Timestamp) string { return t.AsTime().Format("2 Jan, 15:04") }
+
+func clock(t *timestamppb.Timestamp) string { return t.AsTime().Format("15:04") }
+
+func duration(d *durationpb.Duration) string { return display.Duration(d.AsDuration()) }
+
+func enum(value fmt.Stringer, prefix string) string {
+	return words(strings.TrimPrefix(value.String(), prefix))
+}
+
+func className(c pb.Class) string { return enum(c, "CLASS_") }
+
+func jobs[N int | int64](n N) string { return display.Count(n, "job", "jobs") }
+
+// amount rounds a measured quantity such as slots: only small ones keep a decimal.
+func amount(x float64) string {
+	if x >= 10 {
+		return display.Number(int64(math.Round(x)))
+	}
+	return exact(math.Round(10*x) / 10)
+}
+
+func exact(x float64) string { return strconv.FormatFloat(x, 'f', -1, 64) }
+
+// percent rounds down, so that a broken promise never shows the promised figure.
+func percent(part, all int64) string { return exact(float64(1000*part/max(1, all))/10) + " %" }
+
+func size(bytes int64) string {
+	x, units := float64(bytes), []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	for x >= 1024 && len(units) > 1 {
+		x, units = x/1024, units[1:]
+	}
+	return amount(x) + " " + units[0]
+}
+
+func money(micros int64) string {
+	cents := (micros + 5_000) / 10_000
+	return fmt.Sprintf("%s.%02d", display.Number(cents/100), cents%100)
+}
+
+// shortID returns the end of an id, because those made at the same time begin alike.
+func shortID(id string) string { return "…" + id[max(0, len(id)-6):] }
+
+// command returns a command line that can be pasted: the verb, then pairs of a flag and its value,
+// without the empty values. The value of the flag "" is the command's argument.
+func command(verb string, pairs ...string) string {
+	line, last := []string{"fairlead", verb}, ""
+	for i := 0; i < len(pairs); i += 2 {
+		switch flag, word := pairs[i], display.ShellWord(pairs[i+1]); {
+		case pairs[i+1] == "":
+		case flag != "":
+			line = append(line, "--"+flag, word)
+		case strings.HasPrefix(pairs[i+1], "-"):
+			last = " -- " + word
+		default:
+			line = append(line, word)
+		}
+	}
+	return strings.Join(line, " ") + last
+}

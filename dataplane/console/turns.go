@@ -1,0 +1,70 @@
+package console
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// turnRestMax bounds the pause after a page. A page that took long has mostly waited for an answer.
+const turnRestMax = 200 * time.Millisecond
+
+// turns makes a tenant that asks for pages without end wait behind itself. A page costs far more
+// than the small requests that the gateway counts for it.
+type turns struct {
+	most int
+
+	mu       sync.Mutex
+	byTenant map[cell.TenantID]*turnQueue
+}
+
+type turnQueue struct {
+	taken chan struct{}
+	users int // that have a turn or wait for one
+}
+
+func newTurns(most int) *turns {
+	return &turns{most: most, byTenant: map[cell.TenantID]*turnQueue{}}
+}
+
+// take waits until a page may be made for c.
+func (t *turns) take(ctx context.Context, c Caller) (done func(), _ error) {
+	if c.Operator() {
+		return func() {}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
+	defer cancel()
+	q := t.addUsers(c.Tenant, 1)
+	select {
+	case q.taken <- struct{}{}:
+	case <-ctx.Done():
+		t.addUsers(c.Tenant, -1)
+		return nil, refuse(connect.CodeResourceExhausted,
+			"your tenant asks for too many pages at once: close some, and try again")
+	}
+	began := time.Now()
+	return func() {
+		time.AfterFunc(min(restFactor*time.Since(began), turnRestMax), func() {
+			<-q.taken
+			t.addUsers(c.Tenant, -1)
+		})
+	}, nil
+}
+
+func (t *turns) addUsers(id cell.TenantID, n int) *turnQueue {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	q := t.byTenant[id]
+	if q == nil {
+		q = &turnQueue{taken: make(chan struct{}, t.most)}
+		t.byTenant[id] = q
+	}
+	if q.users += n; q.users == 0 {
+		delete(t.byTenant, id)
+	}
+	return q
+}

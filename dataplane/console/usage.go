@@ -1,0 +1,65 @@
+package console
+
+import (
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+type limitRow struct {
+	Name, Note, Used string
+	Bar              bar
+}
+
+func limitRows(u *pb.GetUsageResponse) (rows []limitRow) {
+	for _, l := range u.GetLimits() {
+		format := display.Number
+		switch l.GetUnit() {
+		case "bytes":
+			format = size
+		case "cost":
+			format = func(micros int64) string { return amount(float64(micros) / 1e6) }
+		}
+		r := limitRow{
+			Name: words(l.GetLimit()) + " " + l.GetQuota(), Bar: useBar(l.GetUsed(), l.GetBound()),
+			Note: "Jobs beyond it are " + treated(l.GetAction()) + ".",
+			Used: format(l.GetUsed()) + " of " + format(l.GetBound()),
+		}
+		if l.GetClass() != pb.Class_CLASS_UNSPECIFIED {
+			r.Name += " in " + className(l.GetClass())
+		}
+		if l.GetRate() > 0 {
+			r.Note += " It refills by " + format(l.GetRate()) + " a second."
+		} else if l.GetResetTime() != nil {
+			r.Note += " It begins again on " + date(l.GetResetTime()) + "."
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+func treated(action string) string {
+	if action == "observe" {
+		return "only counted"
+	}
+	return action + "d"
+}
+
+func limitHits(u *pb.GetUsageResponse) (f facts) {
+	for _, h := range u.GetHits() {
+		f.add("Beyond "+words(h.GetLimit()), display.Number(h.GetCount())+" "+
+			treated(h.GetAction())+" since "+date(u.GetHitsSince()))
+	}
+	return f
+}
+
+// refusalNotes belong in the verdict: jobs that are refused never wait, so all would look well.
+func refusalNotes(u *pb.GetUsageResponse) []string {
+	if u.GetLimitedBy() == "" {
+		return nil
+	}
+	note := "New jobs are refused by the " + words(u.GetLimitedBy())
+	if next := u.GetNextAcceptTime(); next != nil {
+		note += " until " + date(next)
+	}
+	return []string{note + "."}
+}

@@ -1,0 +1,95 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// A visit is one caller's request for one URL.
+type visit struct {
+	Caller
+	path  string
+	query url.Values
+	now   time.Time
+	// damaged is why a part of the query is missing. An action would hit more without that part.
+	damaged error
+}
+
+func newVisit(c Caller, u *url.URL) *visit {
+	query, err := url.ParseQuery(u.RawQuery)
+	return &visit{Caller: c, path: u.Path, query: query, damaged: err}
+}
+
+func (v *visit) get(name string) string { return strings.TrimSpace(v.query.Get(name)) }
+
+// with returns this page's URL with one parameter set, or nothing for an empty value.
+func (v *visit) with(name, value string) string {
+	if value == "" {
+		return ""
+	}
+	q := url.Values{name: {value}}
+	for other, values := range v.query {
+		if other != name {
+			q[other] = values
+		}
+	}
+	return v.path + "?" + q.Encode()
+}
+
+// tenant returns whom the page is about. To a tenant, another that exists looks like one that does
+// not, and the name is not repeated.
+func (v *visit) tenant() (string, error) {
+	named := v.get("tenant")
+	id, err := cell.ParseTenantID("tenant", named)
+	switch {
+	case v.Tenant == "":
+		return string(id), err
+	case named == "" || id == v.Tenant:
+		return string(v.Tenant), nil
+	default:
+		return "", refuse(connect.CodeNotFound, "you see the pages of your own tenant only")
+	}
+}
+
+// A constructor is one of the generated functions that return a service's client.
+type constructor[C any] func(connect.HTTPClient, string, ...connect.ClientOption) C
+
+// api returns a client that calls as the visitor. Compression would be wasted within a process.
+func api[C any](v *visit, service constructor[C]) C {
+	return service(addressed{v.HTTP}, v.URL, connect.WithAcceptCompression("gzip", nil, nil))
+}
+
+// header is the name of a header as the key of a context.
+type header string
+
+const (
+	headerTenant header = "Fairlead-Tenant"
+	headerCell   header = "Fairlead-Cell"
+)
+
+func forTenant(ctx context.Context, id string) context.Context {
+	return context.WithValue(ctx, headerTenant, cell.EscapeID(id))
+}
+
+func forCell(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, headerCell, name)
+}
+
+// addressed names in each call the tenant or cell of its context.
+type addressed struct{ next connect.HTTPClient }
+
+func (a addressed) Do(r *http.Request) (*http.Response, error) {
+	for _, h := range []header{headerTenant, headerCell} {
+		if value, ok := r.Context().Value(h).(string); ok && value != "" {
+			r.Header.Set(string(h), value)
+		}
+	}
+	return a.next.Do(r)
+}

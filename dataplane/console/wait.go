@@ -1,0 +1,126 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// A wait is shown as a bar that is grey up to the promise and red beyond it.
+type wait struct {
+	Bar  bar
+	Text string
+	Late bool
+}
+
+// newWait draws on a scale that all rows of a table share. Where nothing is promised, or the wait
+// is the tenant's own doing, promised is 0.
+func newWait(waited, promised, scale time.Duration) *wait {
+	w := &wait{Text: display.Duration(waited), Late: promised > 0 && waited > promised}
+	w.Bar = bar{whole: scale.Seconds(), Tick: scaled(promised.Seconds(), scale.Seconds())}.
+		fill(fillRest, 0, waited.Seconds())
+	if w.Late {
+		w.Bar = w.Bar.fill(fillOver, promised.Seconds(), waited.Seconds())
+	}
+	return w
+}
+
+// widen returns a scale that has room for one more wait and its promise.
+func widen(scale, waited, promised time.Duration) time.Duration {
+	return max(scale, waited+waited/16, promised+promised/2)
+}
+
+// A split is the parts of a wait: the cause first, then the tenant's own, then the rest.
+type split struct {
+	Bar   bar
+	Parts []part
+}
+
+type part struct{ Fill, Name, Value, Note string }
+
+// splitWait groups the parts that the API names. It returns nil for a wait too short to divide.
+func splitWait(parts map[string]time.Duration, neighbours []string) *split {
+	held := "their jobs held the slots"
+	if len(neighbours) > 0 {
+		held = "above all " + strings.Join(neighbours, ", ")
+	}
+	s, left, at := &split{}, maps.Clone(parts), 0.0
+	for _, d := range parts {
+		s.Bar.whole += d.Seconds()
+	}
+	take := func(fill, name, note string, names ...string) {
+		var sum time.Duration
+		var found []string
+		for _, n := range names {
+			if left[n] > 0 {
+				sum, found = sum+left[n], append(found, words(n))
+			}
+			delete(left, n)
+		}
+		if sum >= time.Millisecond {
+			note = cmp.Or(note, strings.Join(found, ", "))
+			s.Parts = append(s.Parts, part{fill, name, display.Duration(sum), note})
+			s.Bar = s.Bar.fill(fill, at, at+sum.Seconds())
+			at += sum.Seconds()
+		}
+	}
+	take(fillCause, "other tenants", held, "neighbours")
+	take(fillOwn, "own jobs", "earlier jobs held the slots", "own_jobs")
+	take(fillOwn, "own limits", "",
+		"paused", "concurrency_key", "running_cap", "start_rate", "limit", "organization_limit")
+	take(fillRest, "reserved slots", "of others, or of the other class", "reserved", "held_back")
+	take(fillRest, "no worker", "none offered the operation", "no_worker")
+	take(fillRest, "slow workers", "they had yet to ask or to stop", "unasked", "stopping")
+	take(fillRest, "a move", "to another cell", "suspended")
+	take(fillRest, "unknown", "before a restart, a new leader or a move", "unknown")
+	take(fillRest, "other reasons", "", slices.Sorted(maps.Keys(left))...)
+	if len(s.Parts) == 0 {
+		return nil
+	}
+	return s
+}
+
+// ownDoing reports whether late jobs of that cause break no promise.
+func ownDoing(name string) bool { return cause.Named(name).Own() }
+
+// causeText completes "because". It names no tenant, so anybody may read it.
+func causeText(name string) string {
+	return cmp.Or(map[string]string{
+		"neighbour":         "another customer's jobs held the shared slots",
+		"own_volume":        "more was submitted than a fair share of the slots can run",
+		"own_limit":         "a limit or a pause held them back",
+		"too_few_workers":   "there were too few workers for everybody",
+		"no_worker":         "no worker offered their operation",
+		"fault":             "workers failed or did not ask for jobs",
+		"move":              "they were being moved to another cell",
+		"unknown_operation": "no worker knows their operation, which may be misspelt",
+	}[name], "of something that is not known yet")
+}
+
+// waitsFor completes "it waits".
+func waitsFor(r pb.WaitReason, class pb.Class) string {
+	slot := "for a free " + className(class) + " slot"
+	return cmp.Or(map[pb.WaitReason]string{
+		pb.WaitReason_WAIT_REASON_NOT_BEFORE:         "for a set time",
+		pb.WaitReason_WAIT_REASON_BACKOFF:            "to be retried",
+		pb.WaitReason_WAIT_REASON_NO_WORKER:          "for a worker that offers the operation",
+		pb.WaitReason_WAIT_REASON_CLASS_SLOTS:        slot,
+		pb.WaitReason_WAIT_REASON_OWN_QUEUE:          slot,
+		pb.WaitReason_WAIT_REASON_TURN:               slot,
+		pb.WaitReason_WAIT_REASON_HELD_BACK:          slot,
+		pb.WaitReason_WAIT_REASON_RESERVATION:        slot,
+		pb.WaitReason_WAIT_REASON_RUNNING_CAP:        "at the tenant's limit of running jobs",
+		pb.WaitReason_WAIT_REASON_CONCURRENCY_KEY:    "for a concurrency key",
+		pb.WaitReason_WAIT_REASON_START_RATE:         "at the tenant's start rate",
+		pb.WaitReason_WAIT_REASON_LIMIT:              "at the tenant's limit",
+		pb.WaitReason_WAIT_REASON_ORGANIZATION_LIMIT: "at the organization's limit",
+		pb.WaitReason_WAIT_REASON_PAUSED:             "for a pause to end",
+		pb.WaitReason_WAIT_REASON_SIDELINED:          "for a slot that nobody else wants",
+	}[r], "to start")
+}

@@ -1,0 +1,109 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// A crew is one cell's workers.
+type crew struct {
+	Cell     string
+	Workers  []*pb.WorkerStatus
+	More     bool // than are listed
+	Failures []*pb.FailureCount
+
+	live, slots, running int64
+	wanted, unserved     int64
+	err                  error
+}
+
+func workersPage(ctx context.Context, v *visit) (*page, error) {
+	o, err := api(v, rpc.NewIncidentServiceClient).GetOverview(ctx,
+		&pb.GetOverviewRequest{Cell: v.get("cell")})
+	if err != nil {
+		return nil, err
+	}
+	crews := make([]crew, len(o.GetCells()))
+	var wg sync.WaitGroup
+	for i, c := range o.GetCells() {
+		wg.Go(func() { crews[i] = crewOf(ctx, v, c.GetCell()) })
+	}
+	wg.Wait()
+	p := &page{template: "workers", Title: "Workers", Live: true}
+	p.Command = command("status", "cell", v.get("cell"))
+	var known []crew
+	var all crew
+	for _, c := range crews {
+		if connect.CodeOf(c.err) == connect.CodePermissionDenied {
+			return nil, c.err
+		}
+		if p.missing("the workers of "+c.Cell, c.err); c.err != nil {
+			continue
+		}
+		known = append(known, c)
+		all.live, all.slots, all.running = all.live+c.live, all.slots+c.slots, all.running+c.running
+		all.unserved += c.unserved
+		if c.wanted > c.slots {
+			p.Lead += fmt.Sprintf("%s has %s and would need about %s to keep every promise. ",
+				c.Cell, display.Count(c.slots, "slot", "slots"), display.Number(c.wanted))
+		}
+	}
+	p.Data = known
+	p.Headline = fmt.Sprintf("%s %s in %s.", display.Count(all.live, "worker runs", "workers run"),
+		jobs(all.running), display.Count(all.slots, "slot", "slots"))
+	if all.live == 0 && len(p.Gaps) == 0 {
+		p.Headline, p.Lead = "No worker is connected.", "Jobs wait until one offers their operation."
+		p.Commands = []string{"fairlead worker --operation NAME --exec COMMAND"}
+	}
+	if all.unserved > 0 {
+		p.Tone = late
+		p.Mark = display.Count(all.unserved, "promise", "promises") + " broken for lack of workers"
+		p.offer("Compare what helps", href("incident", "cell", v.get("cell")))
+	}
+	noteFault(p, o)
+	return p, nil
+}
+
+// noteFault puts dead workers first, since they are listed as running until their leases end.
+func noteFault(p *page, o *pb.GetOverviewResponse) {
+	for _, x := range o.GetIncidents() {
+		if x.GetCause() == "fault" {
+			p.Tone, p.Mark, p.Headline = late, o.GetVerdict().GetMark(), x.GetSummary()
+			p.Lead = "A dead worker is listed until its leases end: see when each was last heard."
+			p.Buttons = []link{{"Compare what helps", incidentURL(x)}}
+			return
+		}
+	}
+}
+
+func crewOf(ctx context.Context, v *visit, name string) crew {
+	ctx, cancel := context.WithTimeout(forCell(ctx, name), partTimeout)
+	defer cancel()
+	status, err := api(v, rpc.NewStatusServiceClient).GetStatus(ctx,
+		&pb.GetStatusRequest{LanesMax: 1})
+	c := crew{Cell: name, Workers: status.GetWorkers(), Failures: status.GetFailures(), err: err}
+	for _, w := range c.Workers {
+		if !w.GetGone() {
+			c.live, c.slots, c.running = c.live+1, c.slots+w.GetSlots(), c.running+w.GetRunning()
+		}
+	}
+	if c.More = v.get("cell") == "" && len(c.Workers) > pageRows; c.More {
+		c.Workers = c.Workers[:pageRows]
+	}
+	// Where nothing is measured, the page makes no claim about what is needed.
+	m, _ := api(v, rpc.NewMeasureServiceClient).GetCellMeasures(ctx, &pb.GetCellMeasuresRequest{})
+	for _, class := range m.GetClasses() {
+		c.wanted += class.GetSlotsWanted()
+		if broken := class.GetTenantsBroken(); class.GetOverdue() > 0 {
+			c.unserved += broken["no_worker"] + broken["too_few_workers"]
+		}
+	}
+	return c
+}

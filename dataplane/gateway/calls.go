@@ -1,0 +1,122 @@
+package gateway
+
+import (
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// admit charges a tenant's rate for a call with a body of so many bytes, and counts it as in flight
+// until leave is called. It returns the refusal when either limit is in the way.
+func (r *Rates) admit(tenant cell.TenantID, n need, bytes int64) (leave func(), err error) {
+	if tenant == "" {
+		return func() {}, nil
+	}
+	now, terms := time.Now(), r.terms(tenant)
+	if err := r.take(now, tenant, n, bytes); err != nil {
+		r.hit(tenant, cell.LimitRequestRate, false)
+		return nil, err
+	}
+	if r.beyondObserved(now, tenant, &terms, unitsOf(n, bytes)) {
+		r.hit(tenant, cell.LimitRequestRate, true)
+	}
+	return r.enter(tenant, &terms, n)
+}
+
+// enter counts a call for a tenant's jobs until leave is called, or returns the refusal when the
+// tenant has calls_in_flight_max already. As with the rate, each gateway allows all of them, and
+// the cell's leader once more to all gateways together. Workers' calls make room, and do not count.
+func (r *Rates) enter(tenant cell.TenantID, terms *cell.Terms, n need) (leave func(), err error) {
+	bound := terms.Of(cell.TermCallsInFlightMax)
+	if bound == 0 || !n.tenant {
+		return func() {}, nil
+	}
+	observed := terms.Observes(cell.LimitCallsInFlight)
+	r.mu.Lock()
+	calls := r.calls[tenant] + 1
+	if calls <= bound || observed {
+		r.calls[tenant] = calls
+	}
+	r.mu.Unlock()
+	if calls > bound {
+		if r.hit(tenant, cell.LimitCallsInFlight, observed); !observed {
+			return nil, refuseCalls(calls, bound)
+		}
+	}
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.calls[tenant]--; r.calls[tenant] == 0 {
+			delete(r.calls, tenant)
+		}
+	}, nil
+}
+
+func refuseCalls(calls, bound int64) error {
+	refusal, _ := rejection.Error(&cell.LimitError{
+		Limit: cell.LimitCallsInFlight.String(), Scope: cell.ScopeTenant, Value: calls, Bound: bound,
+		RetryAfter: retryAfter, Remedy: "wait for calls to be answered, or batch them",
+	})
+	return refusal
+}
+
+// HitCounter counts for a tenant's usage that n calls were refused by a limit, or would have been
+// if it were not only observed.
+type HitCounter func(tenant cell.TenantID, limit string, observed bool, n int64)
+
+// CountHits names the cell in this process. Call it before the first request. A process without a
+// cell sends its counts to the tenant's cell with the tenant's next call.
+func (r *Rates) CountHits(count HitCounter) { r.count = count }
+
+func (r *Rates) hit(tenant cell.TenantID, limit cell.Limit, observed bool) {
+	if r.count != nil {
+		r.count(tenant, limit.String(), observed, 1)
+		return
+	}
+	if observed {
+		return // the call goes on, and the cell counts it
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.untold[tenant] == nil {
+		r.untold[tenant] = map[cell.Limit]int64{}
+	}
+	r.untold[tenant][limit]++
+}
+
+// headerHits has the calls of a tenant that a gateway refused, by limit, as a URL's query.
+const headerHits = "Fairlead-Hits"
+
+// sendHits moves a tenant's counts into the header of a request to its cell.
+func (r *Rates) sendHits(tenant cell.TenantID, h http.Header) {
+	r.mu.Lock()
+	untold := r.untold[tenant]
+	delete(r.untold, tenant)
+	r.mu.Unlock()
+	if untold == nil {
+		return
+	}
+	counts := url.Values{}
+	for limit, n := range untold {
+		counts.Set(limit.String(), strconv.FormatInt(n, 10))
+	}
+	h.Set(headerHits, counts.Encode())
+}
+
+// receiveHits counts what sendHits wrote, as far as this release knows the limits.
+func (r *Rates) receiveHits(tenant cell.TenantID, h http.Header) {
+	text := h.Get(headerHits)
+	if text == "" || r.count == nil {
+		return
+	}
+	counts, _ := url.ParseQuery(text) // it returns what it could read
+	for _, limit := range cell.LimitNames() {
+		if n, err := strconv.ParseInt(counts.Get(limit), 10, 32); err == nil && n > 0 {
+			r.count(tenant, limit, false, n)
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package gateway
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+)
+
+// Local makes unary calls of a handler in this process, without a connection.
+type Local struct{ Handler http.Handler }
+
+// Do implements connect.HTTPClient.
+func (c Local) Do(r *http.Request) (_ *http.Response, err error) {
+	r = r.Clone(r.Context())
+	r.Body = cmp.Or[io.ReadCloser](r.Body, http.NoBody)
+	r.Header.Del("Accept-Encoding")
+	defer r.Body.Close() //nolint:errcheck // it is in memory
+	defer func() {
+		// A handler aborts an answer by a panic, and here no HTTP server would catch it.
+		if v := recover(); v != nil {
+			err = fmt.Errorf("the answer broke off: %v", v)
+		}
+	}()
+	w := &localAnswer{header: http.Header{}}
+	c.Handler.ServeHTTP(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err // the handler may have written nothing, which would read as success
+	}
+	return &http.Response{
+		StatusCode: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: io.NopCloser(&w.Buffer),
+	}, nil
+}
+
+// localAnswer is an http.ResponseWriter that keeps what it is given.
+type localAnswer struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (a *localAnswer) Header() http.Header    { return a.header }
+func (a *localAnswer) WriteHeader(status int) { a.status = cmp.Or(a.status, status) }

@@ -1,0 +1,72 @@
+package gateway
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/dataplane/route"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// waitTurn is how long a WaitJobs waits at one home before it looks at the other again.
+const waitTurn = 250 * time.Millisecond
+
+// mergeWaitJobs answers a WaitJobs of a tenant whose lanes move or are apart.
+func mergeWaitJobs(
+	ctx context.Context, req *fairleadv1.WaitJobsRequest,
+) (*fairleadv1.WaitJobsResponse, error) {
+	e, err := errandOf(ctx)
+	if err != nil {
+		return nil, err
+	}
+	until := e.c.came.Add(min(waitOf(req.GetTimeout(), waitJobDefault), admit.WaitMax))
+	for {
+		lane, wait := e.lane(), max(time.Until(until), waitLeast)
+		if lane.Apart() {
+			wait = min(wait, waitTurn)
+		}
+		resp, stale, err := e.waitAtHomes(ctx, lane, req.GetJobIds(), wait)
+		switch {
+		case stale:
+			if err := e.wait(ctx, lane); err != nil {
+				return nil, err
+			}
+		case err != nil, len(resp.GetJobs())+len(resp.GetRejections()) > 0,
+			!lane.Apart(), !time.Now().Before(until):
+			return resp, err
+		default:
+			e.until = time.Time{} // served: it may be parked in full for the next move
+		}
+	}
+}
+
+// waitAtHomes asks one home for the jobs, and the other for those that the first does not have.
+// Stale says that the lanes are no longer where lane has them, so that "not found" proves nothing.
+func (e *errand) waitAtHomes(
+	ctx context.Context, lane route.Lane, ids []string, wait time.Duration,
+) (resp *fairleadv1.WaitJobsResponse, stale bool, err error) {
+	interactive, _ := lane.Home(cell.ClassInteractive)
+	batch, _ := lane.Home(cell.ClassBatch)
+	resp = &fairleadv1.WaitJobsResponse{}
+	for _, home := range slices.Compact([]cell.ID{interactive, batch}) {
+		part, s, err := askCell[fairleadv1.WaitJobsRequest, fairleadv1.WaitJobsResponse](ctx, e,
+			home, &fairleadv1.WaitJobsRequest{JobIds: ids, Timeout: durationpb.New(wait)}, nil)
+		if stale = s.refused || s.notice.epoch > newest(lane); stale || err != nil {
+			return nil, stale, err
+		}
+		resp.Jobs, resp.Rejections = append(resp.Jobs, part.GetJobs()...), part.GetRejections()
+		if ids = slices.Collect(maps.Keys(resp.Rejections)); len(ids) == 0 {
+			break
+		}
+		if len(resp.Jobs) > 0 {
+			wait = waitLeast
+		}
+	}
+	return resp, len(resp.Rejections) > 0 && e.lane() != lane, nil
+}

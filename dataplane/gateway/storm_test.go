@@ -1,0 +1,216 @@
+package gateway
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/fairlead/fairlead/cell"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// stormDoor is a gateway before a cell that accepts the key "old", and says of any other job that
+// the rate is used up for half a second.
+type stormDoor struct {
+	t       *testing.T
+	handler http.Handler
+	rates   *Rates
+	terms   cell.Terms
+	asked   atomic.Int64
+}
+
+func newStormDoor(t *testing.T) *stormDoor {
+	d := &stormDoor{t: t}
+	d.rates, _ = NewRates(RequestRateMax, RequestRateMax, func(cell.TenantID) cell.Terms {
+		return d.terms
+	})
+	other := tenantKey(cell.PermissionSubmit)
+	other.Tenant = "globex"
+	keys := fakeDirectory{"acme": tenantKey(cell.PermissionSubmit), "globex": other}
+	g := open(t, keys, func(c *Config) { c.Rates = d.rates })
+	d.handler = g.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		d.asked.Add(1)
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "slow") {
+			time.Sleep(time.Second)
+		} else if !strings.Contains(string(body), "old") {
+			w.Header().Set(headerRefusal, "1;500000000")
+			http.Error(w, "over the rate", http.StatusTooManyRequests)
+		}
+	}))
+	return d
+}
+
+// submit returns the status of the answer, and how long it took.
+func (d *stormDoor) submit(tenant, job string, header ...string) (int, time.Duration) {
+	r := httptest.NewRequestWithContext(d.t.Context(), http.MethodPost,
+		fairleadv1connect.JobServiceSubmitProcedure, strings.NewReader(`{"job":{`+job+`}}`))
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("Authorization", "Bearer "+tenant)
+	if len(header) > 0 {
+		r.Header.Set(header[0], header[1])
+	}
+	w, began := httptest.NewRecorder(), time.Now()
+	d.handler.ServeHTTP(w, r)
+	if w.Header().Get(headerRefusal) != "" || w.Code != http.StatusOK && w.Body.Len() == 0 {
+		d.t.Errorf("answered %d, %v, %q", w.Code, w.Header(), w.Body)
+	}
+	return w.Code, time.Since(began)
+}
+
+// hits returns what the tenant's cell learns from the next call.
+func (d *stormDoor) hits() map[string]int64 {
+	h, got, inCell := http.Header{}, map[string]int64{}, &Rates{}
+	inCell.CountHits(func(_ cell.TenantID, limit string, _ bool, n int64) { got[limit] += n })
+	d.rates.sendHits("acme", h)
+	inCell.receiveHits("acme", h)
+	return got
+}
+
+func TestStormIsPaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, end := newStormDoor(t), time.Now().Add(4*time.Second)
+		var refusals atomic.Int64
+		var callers sync.WaitGroup
+		for range 64 {
+			callers.Go(func() {
+				for time.Now().Before(end) && refusals.Add(1) < 5000 {
+					d.submit("acme", "")
+				}
+			})
+		}
+		time.Sleep(2 * time.Second)
+		if code, took := d.submit("acme", `"idempotencyKey":"old"`); code != 200 || took > 0 {
+			t.Errorf("what is accepted: %d after %v", code, took)
+		}
+		if _, took := d.submit("globex", ""); took > 0 {
+			t.Errorf("another tenant's refusal took %v", took)
+		}
+		if _, took := d.submit("acme", "", "Connect-Timeout-Ms", "100"); took != 50*time.Millisecond {
+			t.Errorf("a caller that waits for 100 ms was held for %v", took)
+		}
+		callers.Wait()
+		if n, due := refusals.Load(), (4+refusalBurst)*RefusalRateDefault; n < due || n > due+64 {
+			t.Errorf("%d refusals, want %d and one for each caller", n, due)
+		}
+	})
+}
+
+func TestEarlyRefusalOnlyRepeatsTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newStormDoor(t)
+		want := func(early bool, tenant, job string) {
+			t.Helper()
+			before := d.asked.Load()
+			code, _ := d.submit(tenant, job)
+			if (d.asked.Load() == before) != early || early && code != 429 {
+				t.Fatalf("%s of %s: %d, want early: %v", job, tenant, code, early)
+			}
+		}
+		for range earlyAfter + 1 {
+			want(false, "acme", "")
+		}
+		want(true, "acme", `"operation":"another"`)
+		want(false, "globex", "")
+		want(false, "acme", `"class":2`)
+		want(false, "acme", `"idempotencyKey":"new"`)
+		want(true, "acme", `"idempotencyKey":"new"`)
+		for _, name := range []string{"idempotencyKey", "idempotency_key", `\u0069dempotencyKey`} {
+			want(false, "acme", `"`+name+`":"old"`)
+		}
+		time.Sleep(500 * time.Millisecond)
+		want(false, "acme", "")
+		want(true, "acme", "")
+		d.terms.Set(cell.TermSubmitRate, 1000)
+		want(false, "acme", "")
+		if got := d.hits(); !maps.Equal(got, map[string]int64{"submit_rate": 3}) || len(d.hits()) > 0 {
+			t.Errorf("the cell hears of %v", got)
+		}
+	})
+}
+
+func TestCallsInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newStormDoor(t)
+		d.terms.Set(cell.TermCallsInFlightMax, 5)
+		var observed atomic.Int64
+		d.rates.CountHits(func(_ cell.TenantID, _ string, only bool, n int64) {
+			if only {
+				observed.Add(n)
+			}
+		})
+		for _, want := range []int64{5, 5, 64} {
+			if want == 64 {
+				d.terms.Set(cell.TermObserve, 1<<cell.LimitCallsInFlight)
+			}
+			var callers sync.WaitGroup
+			for range 64 {
+				callers.Go(func() { d.submit("acme", `"operation":"slow"`) })
+			}
+			callers.Wait()
+			if got := d.asked.Swap(0); got != want {
+				t.Errorf("%d calls were let in, want %d", got, want)
+			}
+		}
+		if observed.Load() != 59 {
+			t.Errorf("%d calls were observed, want 59", observed.Load())
+		}
+	})
+}
+
+// A refusal that was kept back is whole in every protocol, with gRPC's trailers.
+func TestHeldRefusalInEveryProtocol(t *testing.T) {
+	g := open(t, fakeDirectory{"k": tenantKey(cell.PermissionSubmit)}, nil)
+	s := serveJobs(t, g,
+		func(ctx context.Context, _ *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error) {
+			info, _ := connect.CallInfoForHandlerContext(ctx)
+			info.ResponseHeader().Set(headerRefusal, fmt.Sprintf("1;%d", time.Second))
+			return nil, refuseCalls(2, 1)
+		})
+	protocols := []connect.ClientOption{
+		connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON(), connect.WithClientOptions(),
+	}
+	for i := range earlyAfter + 3*len(protocols) {
+		c := fairleadv1connect.NewJobServiceClient(s.Client(), s.URL, withKey("k"), protocols[i%4])
+		_, err := c.Submit(t.Context(), &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{}})
+		if connect.CodeOf(err) != connect.CodeResourceExhausted || rejection.From(err).GetBound() != 1 {
+			t.Fatalf("call %d: %v", i, err)
+		}
+	}
+}
+
+func FuzzStormDecoders(f *testing.F) {
+	f.Add(`{"job":{"idempotency_key":"k","class":"CLASS_BATCH"}}`)
+	f.Add("1;500")
+	f.Add("submit_rate=3&quota=-1")
+	f.Fuzz(func(t *testing.T, text string) {
+		var m fairleadv1.SubmitRequest
+		_, key, ok := classAndKey([]byte(text), true)
+		if ok && key == "" && protojson.Unmarshal([]byte(text), &m) == nil &&
+			m.GetJob().GetIdempotencyKey() != "" {
+			t.Error("a key was overlooked")
+		}
+		if jobs, certain := parseRefusal(text); jobs < 0 || certain < 0 || certain > knownForMax {
+			t.Errorf("%d jobs for %v", jobs, certain)
+		}
+		r := &Rates{count: func(_ cell.TenantID, limit string, _ bool, n int64) {
+			if n < 1 {
+				t.Errorf("%d hits of %s", n, limit)
+			}
+		}}
+		r.receiveHits("acme", http.Header{headerHits: {text}})
+	})
+}

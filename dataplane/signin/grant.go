@@ -1,0 +1,87 @@
+package signin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// personPrefix tells a person from a key in the audit.
+const personPrefix = "oidc:"
+
+// person is somebody whom the identity provider knows.
+type person struct {
+	Name   string
+	Groups []string // only those with a grant, so that they fit in a cookie
+}
+
+// Grant is what the members of a group may do.
+type Grant struct {
+	Group  string
+	Scopes []cell.Permission
+	Tenant cell.TenantID // empty for the platform
+}
+
+// ParseGrant reads GROUP=SCOPE+SCOPE, or GROUP=SCOPE+SCOPE@TENANT. It returns a *cell.FieldError
+// for anything else.
+func ParseGrant(field, text string) (Grant, error) {
+	fault := func(problem string) (Grant, error) {
+		return Grant{}, &cell.FieldError{
+			Field: field, Problem: fmt.Sprintf("has %.100q, %s", text, problem),
+			Remedy: "write sre=operate or leads=operate+admin, and for a tenant staff=read+submit@acme",
+		}
+	}
+	at := strings.LastIndexByte(text, '=') // names from LDAP have some, too
+	g := Grant{Group: strings.TrimSpace(text[:max(0, at)])}
+	if g.Group == "" {
+		return fault("which is not a group with its scopes")
+	}
+	scopes, tenant, bound := strings.Cut(text[at+1:], "@")
+	for name := range strings.SplitSeq(scopes, "+") {
+		p, err := cell.ParsePermission(field, strings.TrimSpace(name))
+		switch {
+		case err != nil:
+			return Grant{}, err
+		case p == cell.PermissionWork:
+			return fault("but the console has no use for the scope work")
+		case bound && p.OfPlatformOnly():
+			return fault("but no tenant may have the scope " + p.String())
+		}
+		g.Scopes = append(g.Scopes, p)
+	}
+	if bound {
+		var err error
+		if g.Tenant, err = cell.ParseTenantID(field, strings.TrimSpace(tenant)); err != nil {
+			return Grant{}, err
+		}
+	}
+	if !hasPages(cell.Caller{Tenant: g.Tenant, Permissions: g.Scopes}) {
+		return fault("which needs operate, admin, or read with a tenant")
+	}
+	return g, nil
+}
+
+// caller returns what a person may do by the present grants. Those of the platform go before a
+// tenant's, and the first tenant before others. Scopes for different owners never add up.
+func (o *OIDC) caller(p person) (cell.Caller, error) {
+	c := cell.Caller{Key: personPrefix + p.Name}
+	for _, g := range o.Grants {
+		switch {
+		case !slices.Contains(p.Groups, g.Group):
+		case c.Permissions == nil || g.Tenant == "" && c.Tenant != "":
+			c.Tenant, c.Permissions = g.Tenant, g.Scopes
+		case g.Tenant == c.Tenant:
+			c.Permissions = slices.Concat(c.Permissions, g.Scopes)
+		}
+	}
+	if c.Permissions == nil {
+		return c, connect.NewError(connect.CodePermissionDenied, fmt.Errorf(
+			"the account %s is in no group that may use this console: ask its operator", p.Name))
+	}
+	c.Permissions = slices.Compact(slices.Sorted(slices.Values(c.Permissions)))
+	return c, nil
+}

@@ -1,0 +1,55 @@
+package signin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// auditTimeout bounds how long a page waits for the audit.
+const auditTimeout = 5 * time.Second
+
+// recordLook adds to the audit that c is about to see a job's payload and result.
+func (s *Server) recordLook(
+	ctx context.Context, c cell.Caller, tenant cell.TenantID, job string,
+) error {
+	if !operator(c) && s.looks.count(time.Now(), tenant) > s.cfg.LooksPerHour {
+		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf(
+			"a tenant is shown %d payloads an hour (console.looks-per-hour): use fairlead job get",
+			s.cfg.LooksPerHour))
+	}
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	err := s.cfg.Audit.RecordAccess(ctx, c.Key, tenant, map[string]int64{"ViewPayload:" + job: 1})
+	if err != nil {
+		s.cfg.Logger.WarnContext(ctx, "a payload was not shown: the audit is away", "error", err)
+		return connect.NewError(connect.CodeUnavailable, errors.New(
+			"each look at a payload is audited, and control does not take the record: try again"))
+	}
+	return nil
+}
+
+// looks counts tenants' looks at payloads. The audit has a fixed length, and without a bound one
+// tenant could push everybody's records out of it.
+type looks struct {
+	mu    sync.Mutex
+	since time.Time
+	of    map[cell.TenantID]int
+}
+
+// count adds a look, and returns the tenant's looks in the present hour of counting.
+func (l *looks) count(now time.Time, tenant cell.TenantID) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.since) >= time.Hour {
+		l.since, l.of = now, map[cell.TenantID]int{}
+	}
+	l.of[tenant]++
+	return l.of[tenant]
+}

@@ -1,0 +1,214 @@
+package signin
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+
+	"connectrpc.com/connect"
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+
+	"github.com/fairlead/fairlead/dataplane/gateway"
+)
+
+const (
+	cookieAttempt = "oidc"
+	// attemptLifetime is how long somebody may take at the provider.
+	attemptLifetime = 10 * time.Minute
+	// providerTimeout and providerConnectionsMax bound the calls of the provider, which anybody can
+	// set off.
+	providerTimeout        = 10 * time.Second
+	providerConnectionsMax = 8
+	// nameBytesMax keeps a name within what the audit takes.
+	nameBytesMax = 200
+)
+
+// OIDC describes an OpenID Connect provider, and this console as its client.
+type OIDC struct {
+	Issuer, ClientID string
+	ClientSecret     gateway.Secret
+	// Roots are the authorities of the provider's certificate; nil for the system's.
+	Roots *x509.CertPool
+	// Scopes are asked for beside openid, and beside groups where the provider offers that.
+	Scopes []string
+	// GroupsClaim names the claim with a person's groups. Dots lead into nested objects.
+	GroupsClaim string
+	Grants      []Grant
+}
+
+type provider struct {
+	OIDC
+	callback   string
+	http       *http.Client
+	discovered atomic.Pointer[oidc.Provider]
+}
+
+func newProvider(o OIDC, callback string) *provider {
+	return &provider{OIDC: o, callback: callback, http: &http.Client{
+		Timeout: providerTimeout,
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: o.Roots},
+			MaxConnsPerHost: providerConnectionsMax, DisableKeepAlives: true,
+		},
+	}}
+}
+
+// discover returns the provider's description, which it reads until that has worked once.
+func (p *provider) discover(ctx context.Context) (*oidc.Provider, *oauth2.Config, error) {
+	found := p.discovered.Load()
+	if found == nil {
+		var err error
+		if found, err = oidc.NewProvider(oidc.ClientContext(ctx, p.http), p.Issuer); err != nil {
+			return nil, nil, err
+		}
+		p.discovered.Store(found)
+	}
+	// Some providers tell groups only for this scope, and others refuse it.
+	scopes := append([]string{oidc.ScopeOpenID}, p.Scopes...)
+	var offered struct {
+		Scopes []string `json:"scopes_supported"`
+	}
+	if found.Claims(&offered) == nil && slices.Contains(offered.Scopes, "groups") {
+		scopes = append(scopes, "groups")
+	}
+	slices.Sort(scopes)
+	return found, &oauth2.Config{
+		ClientID: p.ClientID, ClientSecret: string(p.ClientSecret), Endpoint: found.Endpoint(),
+		RedirectURL: p.callback, Scopes: slices.Compact(scopes),
+	}, nil
+}
+
+// attempt is the PKCE verifier of one visit at the provider. It stays in a cookie, so the browser
+// may come back to any gateway.
+type attempt string
+
+func (a attempt) state() string { return digest("state " + string(a)) }
+func (a attempt) nonce() string { return digest("nonce " + string(a)) }
+
+func (s *Server) goToProvider(w http.ResponseWriter, r *http.Request) {
+	next := localPage(r.FormValue("next"))
+	_, client, err := s.provider.discover(r.Context())
+	if err != nil {
+		s.refuse(w, next, s.providerFailed(r.Context(), connect.CodeUnavailable, err))
+		return
+	}
+	a := attempt(oauth2.GenerateVerifier())
+	sealed := s.seal(forAttempt, time.Now().Add(attemptLifetime), []byte(string(a)+" "+next))
+	s.setCookie(w, r, cookieAttempt, sealed, attemptLifetime)
+	there := client.AuthCodeURL(a.state(), oidc.Nonce(a.nonce()),
+		oauth2.S256ChallengeOption(string(a)))
+	http.Redirect(w, r, there, http.StatusSeeOther)
+}
+
+func (s *Server) signInByProvider(w http.ResponseWriter, r *http.Request) {
+	_, content, ok := s.open(forAttempt, s.cookie(r, cookieAttempt))
+	verifier, next, _ := strings.Cut(string(content), " ")
+	a := attempt(verifier)
+	if !ok || !hmac.Equal([]byte(r.FormValue("state")), []byte(a.state())) {
+		s.refuse(w, next, notSignedIn("signing in took too long, or did not begin here: try again"))
+		return
+	}
+	s.setCookie(w, r, cookieAttempt, "", -time.Second)
+	if refusal := r.FormValue("error"); refusal != "" {
+		s.refuse(w, next, notSignedIn("the identity provider refused: %.300s",
+			strings.TrimSpace(refusal+" "+r.FormValue("error_description"))))
+		return
+	}
+	claims, err := s.provider.redeem(r.Context(), a, r.FormValue("code"))
+	if err != nil {
+		s.refuse(w, next, s.providerFailed(r.Context(), connect.CodeUnauthenticated, err))
+		return
+	}
+	p := s.provider.personOf(claims)
+	if len(p.Groups) == 0 {
+		s.cfg.Logger.InfoContext(r.Context(), "a person is in none of console.oidc.groups",
+			"name", p.Name, "groups", claim(claims, s.provider.GroupsClaim))
+	}
+	s.begin(w, r, session{person: &p}, next)
+}
+
+// providerFailed logs the details, which are not for strangers.
+func (s *Server) providerFailed(ctx context.Context, code connect.Code, err error) error {
+	s.cfg.Logger.WarnContext(ctx, "signing in by OpenID Connect failed", "error", err)
+	return connect.NewError(code, errors.New("the identity provider gave no valid answer, "+
+		"and the gateway's log says why: try again, or use a key"))
+}
+
+// redeem exchanges a code for verified claims.
+func (p *provider) redeem(ctx context.Context, a attempt, code string) (map[string]any, error) {
+	found, client, err := p.discover(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctx = oidc.ClientContext(ctx, p.http)
+	token, err := client.Exchange(ctx, code, oauth2.VerifierOption(string(a)))
+	if err != nil {
+		return nil, err
+	}
+	id, err := found.Verifier(&oidc.Config{ClientID: p.ClientID}).
+		Verify(ctx, fmt.Sprint(token.Extra("id_token")))
+	if err != nil {
+		return nil, err
+	}
+	if id.Nonce != a.nonce() || id.Subject == "" {
+		return nil, errors.New("the ID token is of another attempt, or has no subject")
+	}
+	var claims map[string]any
+	if err := id.Claims(&claims); err != nil {
+		return nil, err
+	}
+	if claim(claims, p.GroupsClaim) != nil || found.UserInfoEndpoint() == "" {
+		return claims, nil
+	}
+	info, err := found.UserInfo(ctx, oauth2.StaticTokenSource(token))
+	if err != nil {
+		return nil, err
+	}
+	var more map[string]any
+	if info.Claims(&more) != nil || info.Subject != id.Subject {
+		return nil, errors.New("the user info is not of the ID token's subject")
+	}
+	maps.Copy(claims, more)
+	return claims, nil
+}
+
+func (o *OIDC) personOf(claims map[string]any) person {
+	name, ok := claims["email"].(string)
+	if !ok || name == "" || fmt.Sprint(claims["email_verified"]) == "false" {
+		name = fmt.Sprint(claims["sub"])
+	}
+	if len(name) > nameBytesMax || strings.ContainsFunc(name, unicode.IsControl) {
+		name = digest(name)
+	}
+	groups, isList := claim(claims, o.GroupsClaim).([]any)
+	if !isList {
+		groups = []any{claim(claims, o.GroupsClaim)}
+	}
+	p := person{Name: name}
+	for _, g := range o.Grants {
+		if slices.Contains(groups, any(g.Group)) {
+			p.Groups = append(p.Groups, g.Group)
+		}
+	}
+	return p
+}
+
+// claim returns the claim of that name, or else at that path; nil for none.
+func claim(claims map[string]any, name string) any {
+	first, rest, _ := strings.Cut(name, ".")
+	if inner, ok := claims[first].(map[string]any); ok && claims[name] == nil {
+		return claim(inner, rest)
+	}
+	return claims[name]
+}

@@ -1,0 +1,226 @@
+// Package signin stands in front of the console. It exchanges an API key, a link or an OpenID
+// Connect identity for a session, and gives the pages a client of the API with that identity.
+//
+// A session is a cookie that is sealed with a secret of the cluster, so every gateway knows it,
+// also while control is away. Only sign-outs are stored.
+//
+// It grants nothing itself: every call passes the gateway's permission table. A cookie holds no key
+// and no scopes. These are looked up for each call, so a session ends with its key.
+package signin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/dataplane/console"
+	"github.com/fairlead/fairlead/dataplane/gateway"
+)
+
+// The paths that this package serves.
+const (
+	pathSignIn  = console.Prefix + "signin"
+	pathSignOut = console.Prefix + "signout"
+	pathOIDC    = pathSignIn + "/oidc"
+	// PathCallback is where the identity provider sends the browser back to.
+	PathCallback = pathOIDC + "/callback"
+	// PathLink answers a Connect call that has a key with a link, and signs in whoever follows it.
+	PathLink = pathSignIn + "/link"
+)
+
+// The defaults of [Config].
+const (
+	LifetimeDefault     = 12 * time.Hour
+	LooksPerHourDefault = 60
+)
+
+const (
+	// formBytesMax and formTimeout bound a form, which anybody may send.
+	formBytesMax = 64 << 10
+	formTimeout  = 30 * time.Second
+	// nextBytesMax keeps the page to return to small enough for a cookie.
+	nextBytesMax = 1500
+)
+
+// Pages is the console.
+type Pages interface {
+	http.Handler
+	SignIn(w http.ResponseWriter, status int, form console.SignInPage)
+}
+
+// Config configures a [Server]. Fields without a default are required.
+type Config struct {
+	Pages Pages
+	// Gateway knows the keys, and API is its handler.
+	Gateway *gateway.Gateway
+	API     http.Handler
+	Audit   gateway.Audit
+	// Secrets returns at least one secret, the same on all gateways. The first seals; each opens.
+	Secrets func() [][]byte
+	// Cluster tells its cookies from those of another cluster on the same host.
+	Cluster string
+	// File keeps the sign-outs over a restart.
+	File string
+	// URL is where browsers reach the gateways, without a path. Default unknown; OIDC needs it.
+	URL string
+	// Lifetime is how long a session lasts. Default [LifetimeDefault].
+	Lifetime time.Duration
+	// LooksPerHour bounds a tenant's looks at payloads. Default [LooksPerHourDefault].
+	LooksPerHour int
+	// OIDC is the identity provider. Default none.
+	OIDC *OIDC
+	// Logger is slog's default when nil.
+	Logger *slog.Logger
+}
+
+// Server serves the console to those who are signed in. Its methods may be called concurrently.
+type Server struct {
+	http.Handler
+
+	cfg      Config
+	signOuts *signOuts
+	looks    looks
+	provider *provider // nil without OIDC
+}
+
+// New returns a server. It does not contact the identity provider before somebody signs in.
+func New(cfg Config) (*Server, error) {
+	cfg.Lifetime = cmp.Or(cfg.Lifetime, LifetimeDefault)
+	cfg.LooksPerHour = cmp.Or(cfg.LooksPerHour, LooksPerHourDefault)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.Default())
+	cfg.URL = strings.TrimRight(cfg.URL, "/")
+	s := &Server{cfg: cfg, signOuts: openSignOuts(cfg.File, cfg.Logger)}
+
+	mux := http.NewServeMux()
+	mux.Handle("GET /{$}", http.RedirectHandler(console.Prefix, http.StatusSeeOther))
+	mux.Handle(console.Prefix+"static/", cfg.Pages)
+	mux.Handle(console.Prefix, s.signedIn(s.servePage))
+	mux.Handle("POST "+pathSignOut, s.signedIn(s.signOut))
+	mux.HandleFunc("GET "+pathSignIn, func(w http.ResponseWriter, r *http.Request) {
+		s.form(w, http.StatusOK, r.FormValue("next"), "")
+	})
+	mux.HandleFunc("POST "+pathSignIn, s.signInByKey)
+	mux.HandleFunc("POST "+PathLink, s.createLink)
+	mux.HandleFunc("GET "+PathLink, s.signInByLink)
+	if cfg.OIDC != nil {
+		s.provider = newProvider(*cfg.OIDC, cfg.URL+PathCallback)
+		mux.HandleFunc("GET "+pathOIDC, s.goToProvider)
+		mux.HandleFunc("GET "+PathCallback, s.signInByProvider)
+	}
+	origins := http.NewCrossOriginProtection()
+	if cfg.URL != "" { // a proxy may have changed the Host header
+		if err := origins.AddTrustedOrigin(cfg.URL); err != nil {
+			return nil, err
+		}
+	}
+	s.Handler = cfg.Gateway.Bound(origins.Handler(withForm(mux)))
+	return s, nil
+}
+
+// Serves reports whether r is for the console and not for the API.
+func Serves(r *http.Request) bool {
+	p := r.URL.Path
+	return strings.HasPrefix(p, console.Prefix) || p == strings.TrimSuffix(console.Prefix, "/") ||
+		p == "/" && r.Method == http.MethodGet
+}
+
+// withForm reads a posted form within its bounds, and keeps caches from storing redirects.
+func withForm(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		if r.Method == http.MethodPost {
+			r.Body = http.MaxBytesReader(w, r.Body, formBytesMax)
+			control := http.NewResponseController(w)
+			_ = control.SetReadDeadline(time.Now().Add(formTimeout)) // every real connection can
+			if err := r.ParseForm(); err != nil {
+				http.Error(w, "The form cannot be read: "+err.Error(), http.StatusBadRequest)
+				return
+			}
+			_ = control.SetReadDeadline(time.Time{})
+		} else {
+			r.Body = http.NoBody // FormValue would store a multipart body of any size, even a GET's
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (s *Server) signInByKey(w http.ResponseWriter, r *http.Request) {
+	// A key that is pasted from a file may bring its byte order mark and line end.
+	key, next := strings.Trim(r.PostForm.Get("key"), " \t\r\n\ufeff"), r.PostForm.Get("next")
+	if key == "" {
+		s.form(w, http.StatusBadRequest, next, "enter an API key, which begins with flk_")
+		return
+	}
+	r = r.Clone(r.Context())
+	r.Header.Set("Authorization", "Bearer "+key)
+	hash, err := s.cfg.Gateway.Authenticate(r)
+	if err != nil {
+		s.refuse(w, next, err)
+		return
+	}
+	s.begin(w, r, session{key: hash}, next)
+}
+
+// servePage passes a request on with its caller, and ends it when the session does.
+func (s *Server) servePage(w http.ResponseWriter, r *http.Request, v visitor) {
+	leave, err := s.cfg.Gateway.EnterPage(v.Caller)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusTooManyRequests)
+		return
+	}
+	defer leave()
+	ctx, cancel := context.WithCancel(console.WithCaller(r.Context(), s.consoleCaller(r, v)))
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		defer cancel()
+		s.awaitEnd(ctx, v.session)
+	}()
+	defer func() {
+		cancel()
+		<-watched
+	}()
+	s.cfg.Pages.ServeHTTP(w, r.WithContext(ctx))
+}
+
+func (s *Server) form(w http.ResponseWriter, status int, next, problem string) {
+	s.cfg.Pages.SignIn(w, status, console.SignInPage{
+		Problem: problem, Next: localPage(next), SSO: s.provider != nil,
+	})
+}
+
+// refuse shows the form again, with the reason.
+func (s *Server) refuse(w http.ResponseWriter, next string, err error) {
+	status, problem := http.StatusUnauthorized, err.Error()
+	if refusal, ok := errors.AsType[*connect.Error](err); ok {
+		problem = refusal.Message()
+		status = cmp.Or(map[connect.Code]int{
+			connect.CodePermissionDenied:  http.StatusForbidden,
+			connect.CodeResourceExhausted: http.StatusTooManyRequests,
+			connect.CodeUnavailable:       http.StatusServiceUnavailable,
+		}[refusal.Code()], status)
+	}
+	s.form(w, status, next, problem)
+}
+
+// localPage returns next if it is a page of the console, and the first page otherwise, so that
+// signing in sends nobody to another site.
+func localPage(next string) string {
+	_, err := url.Parse(next)
+	page, _, _ := strings.Cut(next, "?")
+	cleaned := path.Clean(page) + "/"
+	if err != nil || len(next) > nextBytesMax || strings.Contains(page, `\`) ||
+		!strings.HasPrefix(page, console.Prefix) || !strings.HasPrefix(cleaned, console.Prefix) ||
+		strings.HasPrefix(cleaned, pathSignIn) {
+		return console.Prefix
+	}
+	return next
+}

@@ -1,0 +1,82 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// runPrefetch watches the worker while it may hold more than its minimum, until ctx ends. Reports
+// size the window, but they stop when long jobs take every slot, or when no jobs come.
+func (s *session) runPrefetch(ctx context.Context) {
+	var tick <-chan time.Time
+	wake, overdue := s.prefetchWake, false
+	for {
+		select {
+		case <-wake:
+		case <-tick:
+		case <-ctx.Done():
+			return
+		}
+		s.mu.Lock()
+		overdue = s.checkPrefetchLocked(time.Now(), overdue)
+		wake, tick = s.prefetchWake, nil
+		if s.aboveMinimumLocked() {
+			wake, tick = nil, time.After(s.window.period())
+		}
+		s.mu.Unlock()
+	}
+}
+
+// checkPrefetchLocked reports whether jobs are overdue for a slot, and returns them to the cell if
+// they were at the previous check too. One check alone may follow a pause of the whole process.
+func (s *session) checkPrefetchLocked(now time.Time, wasOverdue bool) bool {
+	l, w := &s.ledger, &s.window
+	overdue := l.running == w.slots && len(l.queue) > w.min &&
+		now.Sub(l.queue[0].granted) >= w.period()
+	if overdue && wasOverdue {
+		l.trim(w.min)
+		w.stalled(now)
+		poke(s.reportWake)
+	}
+	w.expire(now)
+	s.applyWindowLocked()
+	return overdue
+}
+
+// applyWindowLocked makes the ledger follow the window, and wakes whoever has to act on it.
+func (s *session) applyWindowLocked() {
+	s.ledger.capacity = s.window.slots + s.window.size
+	if s.mustAnnounceLocked() {
+		poke(s.leaseWake)
+	}
+	if s.aboveMinimumLocked() {
+		poke(s.prefetchWake)
+	}
+}
+
+func (s *session) aboveMinimumLocked() bool {
+	l, w := &s.ledger, &s.window
+	return w.grown() || w.max > w.min && l.running+len(l.queue) > w.slots+w.min
+}
+
+// mustAnnounceLocked reports whether to make a Lease just to tell the cell the window's size. A
+// smaller size waits until the worker is within it: the cell would count the excess against the
+// room of other workers.
+func (s *session) mustAnnounceLocked() bool {
+	return s.announced != s.window.size && len(s.ledger.held) <= s.ledger.capacity
+}
+
+// trim releases all but the oldest of the leases that wait for a slot.
+func (l *ledger) trim(keep int) {
+	l.queue = slices.DeleteFunc(l.queue, func(a *attempt) bool {
+		if a.revoked {
+			return true
+		}
+		if keep--; keep >= 0 {
+			return false
+		}
+		l.release(a)
+		return true
+	})
+}

@@ -1,0 +1,174 @@
+package worker
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	roundTrip = time.Millisecond
+	fastJob   = 50 * time.Microsecond
+)
+
+// startTimed starts a worker one round trip away from c. Its jobs come from addTimed. Unless cfg
+// says how to prefetch, it holds 2 ms of work.
+func startTimed(t *testing.T, c *fakeCell, cfg Config) *running {
+	t.Helper()
+	cfg.DrainTimeout = -1
+	if cfg.Prefetch == 0 && cfg.PrefetchTime == 0 {
+		cfg.PrefetchTime = 2 * time.Millisecond
+	}
+	far := slowCell{fakeCell: c, travel: func() { time.Sleep(roundTrip / 2) }}
+	return start(t, far, cfg, func(ctx context.Context, task *Task) (client.Payload, error) {
+		d, err := time.ParseDuration(task.Labels["runs"])
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+		return client.Payload{}, err
+	})
+}
+
+func (c *fakeCell) addTimed(n int, runs time.Duration) {
+	labels := map[string]string{"runs": runs.String()}
+	c.add(n, func(_ int, l *fairleadv1.JobLease) { l.Labels = labels })
+}
+
+// capacity is the slots and prefetch that the worker last announced.
+func (c *fakeCell) capacity() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.session.capacity
+}
+
+func TestPrefetchFollowsThePaceOfJobs(t *testing.T) {
+	for name, tt := range map[string]struct {
+		cfg  Config
+		runs time.Duration
+		want int
+	}{
+		"slow jobs":    {Config{Slots: 8}, 5 * time.Millisecond, 2},
+		"fast jobs":    {Config{Slots: 8}, 400 * time.Microsecond, 32},
+		"instant jobs": {Config{Slots: 8}, 0, windowMax},
+		"more time":    {Config{Slots: 8, PrefetchTime: 6e6}, 5 * time.Millisecond, 8},
+		"fixed":        {Config{Slots: 8, Prefetch: 2}, 0, 2},
+		"none":         {Config{Slots: 8, Prefetch: -1}, 0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newFakeCell()
+				c.addTimed(9000, tt.runs)
+				r := startTimed(t, c, tt.cfg)
+				time.Sleep(85 * time.Millisecond)
+				st := r.worker.Stats()
+				if st.Prefetch != tt.want || c.capacity() != 8+tt.want || st.Released > 0 {
+					t.Errorf("want prefetch %d; announced room for %d, %+v", tt.want, c.capacity(), st)
+				}
+				mustStop(t, r)
+			})
+		})
+	}
+}
+
+// Eight free slots would hold 32 of these jobs. One starts five of them in 2 ms.
+func TestSlotsWithLongJobsDoNotCountForPrefetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCell()
+		c.addTimed(7, time.Minute)
+		c.addTimed(500, 400*time.Microsecond)
+		r := startTimed(t, c, Config{Slots: 8})
+		time.Sleep(100 * time.Millisecond)
+		mustStop(t, r)
+		if got := c.session.heldMax - 8; got < 4 || got > 8 {
+			t.Errorf("held up to %d jobs beyond the slots, want 4 to 8", got)
+		}
+	})
+}
+
+func TestUnstartedJobsGoBackWhenLongOnesFollow(t *testing.T) {
+	for name, tt := range map[string]struct {
+		prefetch int
+		runs     time.Duration
+		keeps    int
+	}{
+		"long jobs":   {0, time.Minute, 2},
+		"slower jobs": {0, 8 * time.Millisecond, 2},
+		"fixed":       {100, time.Minute, 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const fast, slots = 3000, 4
+				c := newFakeCell()
+				c.addTimed(fast, fastJob)
+				c.addTimed(500, tt.runs)
+				r := startTimed(t, c, Config{Slots: slots, Prefetch: tt.prefetch})
+				for r.worker.Stats().Succeeded < fast {
+					time.Sleep(roundTrip)
+				}
+				if held := c.tally().leased; held < 64 {
+					t.Errorf("only %d jobs are held when the fast ones end", held)
+				}
+				time.Sleep(30*time.Millisecond + 2*roundTrip)
+				got, want := c.tally(), slots+tt.keeps
+				if got.leased != want || c.capacity() != want || len(got.violations)+got.freed > 0 {
+					t.Errorf("want %d held; announced room for %d, %+v", want, c.capacity(), got)
+				}
+				mustStop(t, r)
+			})
+		})
+	}
+}
+
+func TestIdleWorkerTakesNoMoreThanItsMinimum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCell()
+		c.addTimed(2000, fastJob)
+		r := startTimed(t, c, Config{Slots: 4})
+		time.Sleep(400 * time.Millisecond)
+		calls := r.worker.Stats().LeaseCalls
+		time.Sleep(5 * time.Second)
+		if n := r.worker.Stats().LeaseCalls - calls; n > 0 {
+			t.Errorf("an idle worker polled %d more times", n)
+		}
+		for range 200 { // fast jobs, but no backlog
+			c.addTimed(1, fastJob)
+			time.Sleep(roundTrip)
+		}
+		c.addTimed(100, time.Minute)
+		time.Sleep(time.Second)
+		if got := c.tally(); got.leased != 4+PrefetchDefault || got.released > 0 {
+			t.Errorf("tally %+v", got)
+		}
+		mustStop(t, r)
+	})
+}
+
+func TestMixedJobsAreNotReturnedOverAndOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCell()
+		for range 10 {
+			c.addTimed(400, fastJob)
+			c.addTimed(1, 50*time.Millisecond)
+		}
+		r := startTimed(t, c, Config{Slots: 1})
+		time.Sleep(time.Second)
+		if got := c.tally().released; got == 0 || got > 32 {
+			t.Errorf("%d jobs went back in a second, want one window of at most 32", got)
+		}
+		mustStop(t, r)
+	})
+}
+
+// The cell refuses a call that asks for more than askMax, and takes 0 for slots + prefetch.
+func TestLargestWorkerAsksWithinTheBound(t *testing.T) {
+	s := newSession(Config{Slots: SlotsMax}.withDefaults(), nil, nil)
+	lease, report := s.nextLease([]string{"op"}).GetMaxJobs(), s.ledger.asks(0)
+	if lease != askMax || report != askMax {
+		t.Errorf("a Lease asks for %d jobs and a Report for %d, want %d", lease, report, askMax)
+	}
+}

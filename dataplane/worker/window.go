@@ -1,0 +1,111 @@
+package worker
+
+import (
+	"math/bits"
+	"time"
+)
+
+const (
+	// windowMax bounds prefetch by time. Jobs that take no time still cost the cell some, and a
+	// quiet tenant's job waits for the calls that carry them.
+	windowMax = 256
+	// horizonsPerPeriod is the length of one measurement, in units of Config.PrefetchTime. A job
+	// that has waited that long for a slot is overdue.
+	horizonsPerPeriod = 5
+	// idlePeriods is how long a measurement stays valid when no Report is answered.
+	idlePeriods = 10
+	// stallPeriods is how long the window stays at its minimum after jobs were returned. Without
+	// it, a mix of short and long jobs would be leased and returned over and over.
+	stallPeriods = 100
+)
+
+// window decides how many jobs a worker holds beyond its slots: as many as it starts within the
+// horizon. It reads no clock, and its session's lock guards it.
+type window struct {
+	slots    int
+	min, max int // equal for a fixed prefetch
+	horizon  time.Duration
+	size     int
+
+	sample    sample
+	lastStart time.Time
+	growAfter time.Time
+}
+
+// sample is what the worker has done since the window was last sized.
+type sample struct {
+	since   time.Time
+	jobs    int           // that ended
+	run     time.Duration // their time in handlers
+	queued  time.Duration // time during which some job waited for a slot
+	heldMax int
+}
+
+// newWindow takes a configuration with its defaults filled in.
+func newWindow(cfg Config, now time.Time) window {
+	w := window{
+		slots: cfg.Slots, min: cfg.Prefetch, max: cfg.Prefetch, size: cfg.Prefetch,
+		horizon: cfg.PrefetchTime, sample: sample{since: now},
+	}
+	if cfg.PrefetchTime > 0 && cfg.Prefetch > 0 {
+		w.max = max(w.min, windowMax)
+	}
+	return w
+}
+
+func (w *window) period() time.Duration  { return horizonsPerPeriod * w.horizon }
+func (w *window) idleMax() time.Duration { return idlePeriods * w.period() }
+func (w *window) grown() bool            { return w.size > w.min }
+
+// holds notes how many leases the worker holds.
+func (w *window) holds(n int) { w.sample.heldMax = max(w.sample.heldMax, n) }
+
+// started notes that a job got a slot.
+func (w *window) started(now, granted time.Time) {
+	w.sample.queued += min(now.Sub(granted), now.Sub(w.lastStart))
+	w.lastStart = now
+}
+
+// ended notes that a handler returned.
+func (w *window) ended(run time.Duration) {
+	w.sample.jobs++
+	w.sample.run += run
+}
+
+// resize sets the size from the sample, once a period.
+func (w *window) resize(now time.Time) {
+	s := w.sample
+	if w.min == w.max || now.Sub(s.since) < w.period() {
+		return
+	}
+	w.reset(now)
+	if now.Before(w.growAfter) {
+		return
+	}
+	// Run times alone overestimate the pace when long jobs occupy some slots, or when there are
+	// more slots than processors. How fast the queue moved shows both.
+	busy := max(s.run/time.Duration(w.slots), s.queued, 1)
+	fits := int64(s.jobs) * int64(w.horizon) / int64(busy)
+	// Only a window that was used grows: without a backlog it would be room for the next burst,
+	// whose jobs may be long.
+	used := int64(s.heldMax - w.slots)
+	if n := min(fits, 2*used, int64(w.max)); n > 0 {
+		// Powers of two make changes rare. Each costs a call to the cell.
+		w.size = max(w.min, 1<<(bits.Len64(uint64(n))-1))
+	}
+}
+
+// expire drops a size that no recent measurement supports.
+func (w *window) expire(now time.Time) {
+	if now.Sub(w.sample.since) >= w.idleMax() {
+		w.reset(now)
+	}
+}
+
+// stalled notes that the jobs held took much longer than expected.
+func (w *window) stalled(now time.Time) {
+	w.reset(now)
+	w.growAfter = now.Add(stallPeriods * w.period())
+}
+
+func (w *window) reset(now time.Time) { w.size, w.sample = w.min, sample{since: now} }

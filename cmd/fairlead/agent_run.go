@@ -11,9 +11,15 @@ import (
 func serveAgent(ctx context.Context, run agentRun) error {
 	cfg := agent.ClusterConfig{
 		Agent: run.config, Version: buildVersion().Version, Leader: leader.DefaultConfig(), Logger: run.logger, Reload: run.reload,
+		Tracer: run.tracer, Dump: run.dump, Objects: run.policy.Objects,
 	}
 	if run.config.Cell != "" {
 		cfg.Leader.Sched, cfg.Leader.Costing = run.policy.Sched, run.policy.Costing
+		if len(cfg.Objects) > 0 {
+			run.logger.WarnContext(ctx, "a cell does not apply the plans, organizations, tenants "+
+				"and default of a policy file; give it to control too, or to fairlead apply -f",
+				"file", run.config.Policy)
+		}
 	}
 	return agent.Run(ctx, cfg)
 }

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/term"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
@@ -40,6 +42,9 @@ type app struct {
 	sameTarget string
 	// patience is how long a wait says nothing of a job that does not run.
 	patience time.Duration
+
+	// traces is nil unless startTracing has turned tracing on.
+	traces trace.TracerProvider
 
 	configFile string
 	parsed     bool // the command line was understood
@@ -153,7 +158,7 @@ func (a *app) readConfig(cmd *cobra.Command, file string) (*config.Loaded, error
 }
 
 // exampleOf returns the variable of the first key of a section.
-func exampleOf(section config.Key) string {
+func exampleOf(section setting.Key) string {
 	for _, k := range config.Keys() {
 		if strings.HasPrefix(k.Path, section.Path+".") {
 			return k.Env()

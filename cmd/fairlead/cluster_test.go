@@ -16,9 +16,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
+	"github.com/fairlead/fairlead/control/identity"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -187,7 +187,7 @@ func TestAgentReloads(t *testing.T) {
 		write(strings.ReplaceAll(good, "control-1", "control-2") + "  log-level: debug\n  listen: :8800\n")
 		signals <- syscall.SIGHUP
 		next := <-run.reload
-		if next.Control[0] != "control-2:7700" || next.LogLevel != "debug" || next.Listen != config.DefaultAgentListen {
+		if next.Control[0] != "control-2:7700" || next.LogLevel != "debug" || next.Listen != agentconfig.DefaultAgentListen {
 			t.Errorf("it changes to %+v", next)
 		}
 		if !run.logger.Enabled(ctx, slog.LevelDebug) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -12,13 +13,18 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cmd/fairlead/dump"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/identity"
+	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 func (a *app) agentCommand() *cobra.Command {
@@ -58,9 +64,9 @@ func (a *app) loadAgent(cmd *cobra.Command) (*config.Loaded, error) {
 }
 
 func addAgentFlags(cmd *cobra.Command) {
-	d, f := config.DefaultAgent(), cmd.Flags()
+	d, f := agentconfig.DefaultAgent(), cmd.Flags()
 	f.String("name", "", "`name` of the agent, of no other in the cluster; required")
-	f.Var(newEnum("", config.AgentRoles()), "role", "what it does: "+strings.Join(config.AgentRoles(), ", ")+"; required")
+	f.Var(newEnum("", agentconfig.AgentRoles()), "role", "what it does: "+strings.Join(agentconfig.AgentRoles(), ", ")+"; required")
 	f.String("cell", "", "`cell` that it is a replica of; for the role cell, and required there")
 	f.String("dir", d.Dir, "state `directory`")
 	f.String("listen", d.Listen, "`address` and port of the API")
@@ -74,14 +80,15 @@ func addAgentFlags(cmd *cobra.Command) {
 	f.String("tls-dir", "", "`directory` of the agent's certificate; tls in --dir when not given")
 	f.String("join-token-file", "", "`file` with a join token, to get a certificate with when there is none")
 	f.StringSlice("hosts", nil, "`name` or address that users reach it by, for the certificate that it joins for; repeated or with commas")
-	f.String("policy", d.Policy, "scheduling `policy` of a cell: "+strings.Join(config.Policies(), ", ")+", or a policy file")
+	f.String("policy", d.Policy, "scheduling `policy` of a cell: "+strings.Join(agentconfig.Policies(), ", ")+
+		", or a policy file; control applies the plans, organizations and tenants of a file")
 	f.Var(newDuration(d.KeysStaleMax), "keys-stale-max", "how long keys that are known are served while control is away")
 	f.Var(newDuration(d.ParkMax), "park-max", "how long a request waits for a cell without a leader")
 	f.Bool("whales-auto", false, "begin by itself to move a tenant that is too large for a pool to a dedicated cell of its own; for the role control")
 	f.Var(newDuration(d.DemandHour), "demand-hour", "how long an hour of measured demand is; for the role control; less than 1h for demonstrations and tests only,"+
 		" the same for every control agent of a fresh cluster")
-	f.Var(newEnum(d.LogLevel, config.LogLevels()), "log-level", "least `level` that is logged: "+strings.Join(config.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, config.LogFormats()), "log-format", "`format` of the log: "+strings.Join(config.LogFormats(), ", "))
+	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level", "least `level` that is logged: "+strings.Join(setting.LogLevels(), ", "))
+	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format", "`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
 	keys := make(map[string]string)
 	for _, name := range []string{
 		"name", "role", "cell", "dir", "listen", "advertise", "raft-listen", "raft-advertise", "gossip-listen", "gossip-advertise", "control",
@@ -92,12 +99,13 @@ func addAgentFlags(cmd *cobra.Command) {
 	}
 	keys["whales-auto"] = "agent.whales.auto"
 	bind(f, keys)
+	addMonitoringFlags(cmd, "agent", d.Monitoring)
 	must(cmd.RegisterFlagCompletionFunc("policy", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return config.Policies(), cobra.ShellCompDirectiveDefault // and files
+		return agentconfig.Policies(), cobra.ShellCompDirectiveDefault // and files
 	}))
-	completeEnum(cmd, "role", config.AgentRoles())
-	completeEnum(cmd, "log-level", config.LogLevels())
-	completeEnum(cmd, "log-format", config.LogFormats())
+	completeEnum(cmd, "role", agentconfig.AgentRoles())
+	completeEnum(cmd, "log-level", setting.LogLevels())
+	completeEnum(cmd, "log-format", setting.LogFormats())
 	completeNothing(cmd, "name", "cell", "listen", "advertise", "raft-listen", "raft-advertise", "gossip-listen", "gossip-advertise", "control",
 		"gossip-seeds", "hosts", "keys-stale-max", "park-max", "demand-hour")
 	must(cmd.MarkFlagDirname("dir"))
@@ -109,21 +117,29 @@ func (a *app) runAgent(ctx context.Context, l *config.Loaded, again func() (*con
 	g := l.Config.Agent
 	var level slog.LevelVar
 	level.Set(levelOf(g.LogLevel))
-	run := agentRun{config: g, logger: newLevelLogger(a.err, &level, g.LogFormat), reload: make(chan config.Agent)}
-	if g.Role == string(identity.RoleCell) {
+	run := agentRun{config: g, reload: make(chan agentconfig.Agent)}
+	run.dump = dump.New(buildVersion().Version, "agent", l.Settings())
+	run.logger = newLevelLogger(io.MultiWriter(run.dump, a.err), &level, g.LogFormat)
+	if g.Role != string(identity.RoleGateway) {
 		p, faults := g.ReadPolicy()
 		if err := l.Check(faults); err != nil {
 			return err
 		}
 		run.policy = p
 	}
+	stopTracing, err := a.startTracing(ctx, l, g.Role, g.Name, run.logger)
+	if err != nil {
+		return err
+	}
+	defer stopTracing()
+	run.tracer = tracing.Tracer(a.traces)
 	ctx, cancel := context.WithCancel(ctx)
 	r := reloader{running: g, again: again, level: &level, log: run.logger, out: run.reload}
 	signals, stop := a.hangups() // before anything takes long: the signal ends a process that does not expect it
 	defer stop()
 	var group sync.WaitGroup
 	group.Go(func() { r.run(ctx, signals) })
-	err := a.serveAgent(ctx, run)
+	err = a.serveAgent(ctx, run)
 	cancel()
 	group.Wait()
 	return agentProblem(g, err)
@@ -131,10 +147,12 @@ func (a *app) runAgent(ctx context.Context, l *config.Loaded, again func() (*con
 
 // agentRun is what an agent is run with.
 type agentRun struct {
-	config config.Agent
-	policy policy.File // of a cell
+	config agentconfig.Agent
+	policy policy.File // of a cell or of control
 	logger *slog.Logger
-	reload chan config.Agent
+	dump   *dump.Process
+	tracer trace.Tracer
+	reload chan agentconfig.Agent
 }
 
 // hangups returns where the signal to read the configuration again arrives, and what ends that.
@@ -146,11 +164,11 @@ func hangups() (signals <-chan os.Signal, stop func()) {
 
 // reloader reads the configuration again each time it is told to.
 type reloader struct {
-	running config.Agent
+	running agentconfig.Agent
 	again   func() (*config.Loaded, error)
 	level   *slog.LevelVar
 	log     *slog.Logger
-	out     chan<- config.Agent
+	out     chan<- agentconfig.Agent
 }
 
 // run works until ctx ends. A configuration that cannot be used changes nothing; of one that can, what may change does, and the rest is named.
@@ -182,7 +200,7 @@ func (r *reloader) run(ctx context.Context, signals <-chan os.Signal) {
 }
 
 // agentProblem says what can be done about an agent that ended.
-func agentProblem(g config.Agent, err error) error {
+func agentProblem(g agentconfig.Agent, err error) error {
 	if err == nil {
 		return nil
 	}

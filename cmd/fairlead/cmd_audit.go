@@ -33,16 +33,12 @@ func (a *app) auditListCommand() *cobra.Command {
 		Long:    "List shows who changed what and when, newest first.",
 		Example: "  fairlead audit list --limit 20\n  fairlead audit list -o json",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return writePages(a.printer(l), a.auditView(), limit, func(size int32, token string) ([]*fairleadv1.AuditRecord, string, error) {
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.auditView(), limit, func(size int32, token string) ([]*fairleadv1.AuditRecord, string, error) {
 				resp, err := call(cmd.Context(), s, "list the audit", s.audit.ListAudit, &fairleadv1.ListAuditRequest{PageSize: size, PageToken: token})
 				return resp.GetRecords(), resp.GetNextPageToken(), err
 			})
-		},
+		}),
 	}
 	limitFlag(cmd, &limit)
 	return cmd
@@ -104,11 +100,7 @@ it with --since the next time, so that whoever could rewrite the whole chain is 
 broken.`,
 		Example: "  fairlead audit verify\n  fairlead audit verify -o name > head.txt\n  fairlead audit verify --since 17:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			c := chain{since: since}
 			bar := a.newProgress()
 			defer bar.end()
@@ -128,8 +120,8 @@ broken.`,
 					break
 				}
 			}
-			return c.print(a.printer(l))
-		},
+			return c.print(s.out)
+		}),
 	}
 	cmd.Flags().Var(&since, "since", "`RECORD:HASH` that verify printed before, which has to be in the chain")
 	completeNothing(cmd, "since")

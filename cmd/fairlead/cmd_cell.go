@@ -24,7 +24,8 @@ is needed to run them. These commands are the operator's: reading, cordon, drain
 one with the scope admin.`,
 		"  fairlead cell create cell-b --replicas 3 --label zone=b --capacity-compute 100 --capacity-jobs 100000\n  fairlead cell list\n  fairlead cell drain cell-b --wait",
 		a.cellCreateCommand(), a.cellListCommand(), a.cellGetCommand(), a.cellUpdateCommand(), a.cellCordonCommand(false), a.cellCordonCommand(true),
-		a.cellDrainCommand(), a.cellUndrainCommand(), a.cellEvacuateCommand(), a.cellDeleteCommand())
+		a.cellDrainCommand(), a.cellUndrainCommand(), a.cellEvacuateCommand(), a.cellDeleteCommand(),
+		a.cellMeasuresCommand())
 }
 
 func cellKinds() []string { return []string{"pooled", "dedicated"} }
@@ -163,23 +164,19 @@ func (a *app) cellListCommand() *cobra.Command {
 control has heard of within 10 s, of those that the cell is meant to have. A cell without a leader takes no jobs and gives none out.`,
 		Example: "  fairlead cell list\n  fairlead cell list -o wide\n  fairlead cell list -o name",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "list cells", s.cells.ListCells, &fairleadv1.ListCellsRequest{})
 			if err != nil {
 				return err
 			}
-			list := output.NewList(a.printer(l), a.cellView())
+			list := output.NewList(s.out, a.cellView())
 			if len(resp.GetCells()) > 0 {
 				if err := list.Add(resp.GetCells()...); err != nil {
 					return err
 				}
 			}
 			return list.Close()
-		},
+		}),
 	}
 }
 
@@ -234,17 +231,13 @@ func (a *app) cellGetCommand() *cobra.Command {
 		Long:    "Get shows one cell: its record, its replicas and what it carries.",
 		Example: "  fairlead cell get cell-a\n  fairlead cell get cell-a -o json",
 		Args:    arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the cell "+args[0], s.cells.GetCell, &fairleadv1.GetCellRequest{Name: args[0]})
 			if err != nil {
 				return err
 			}
-			return a.printCell(a.printer(l), resp.GetCell())
-		},
+			return a.printCell(s.out, resp.GetCell())
+		}),
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -70,17 +70,13 @@ func (a *app) clusterGetCommand() *cobra.Command {
 		Long:    "Get shows the cluster's record and every agent that has registered, with when control last heard of it.",
 		Example: "  fairlead cluster get\n  fairlead cluster get -o wide\n  fairlead cluster get -o json",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the cluster", s.cluster.GetCluster, &fairleadv1.GetClusterRequest{})
 			if err != nil {
 				return err
 			}
-			return a.printCluster(a.printer(l), resp)
-		},
+			return a.printCluster(s.out, resp)
+		}),
 	}
 }
 
@@ -136,23 +132,19 @@ func (a *app) clusterMembersCommand() *cobra.Command {
 who leads and who has what is not decided by it.`,
 		Example: "  fairlead cluster members\n  fairlead cluster members -o json",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "list the members", s.cluster.ListMembers, &fairleadv1.ListMembersRequest{})
 			if err != nil {
 				return err
 			}
 			a.sayf("As seen by %s.", output.Safe(resp.GetSeenBy()))
 			a.sayExpiring(resp.GetMembers())
-			list := output.NewList(a.printer(l), a.memberView())
+			list := output.NewList(s.out, a.memberView())
 			if err := list.Add(resp.GetMembers()...); err != nil {
 				return err
 			}
 			return list.Close()
-		},
+		}),
 	}
 }
 
@@ -379,7 +371,7 @@ the moment that it takes, or tried again.`,
 }
 
 func (a *app) clusterTokenCommand() *cobra.Command {
-	role, lifetime := newEnum("", config.AgentRoles()), newDuration(time.Hour)
+	role, lifetime := newEnum("", agentconfig.AgentRoles()), newDuration(time.Hour)
 	var cellName, name string
 	cmd := &cobra.Command{
 		Use: "token --role ROLE", Short: "Print a token with which one agent joins, this once",
@@ -410,11 +402,11 @@ that role, for a while, and names the cluster's authority, so that the agent can
 			return p.Text(resp.GetToken())
 		},
 	}
-	cmd.Flags().Var(role, "role", "what the agent is to do: "+strings.Join(config.AgentRoles(), ", ")+"; required")
+	cmd.Flags().Var(role, "role", "what the agent is to do: "+strings.Join(agentconfig.AgentRoles(), ", ")+"; required")
 	cellFlag(cmd, &cellName, "`cell` that the agent is to be of; for the role cell, and required there")
 	cmd.Flags().StringVar(&name, "name", "", "`name` of the only agent that may use it; any when not given")
 	cmd.Flags().Var(lifetime, "lifetime", "how long it is good, 1m to 24h")
-	completeEnum(cmd, "role", config.AgentRoles())
+	completeEnum(cmd, "role", agentconfig.AgentRoles())
 	completeNothing(cmd, "name", "lifetime")
 	return cmd
 }
@@ -429,7 +421,7 @@ const (
 func checkToken(role, cellName, name string, lifetime time.Duration) error {
 	var errs []error
 	if role == "" {
-		errs = append(errs, &cell.FieldError{Field: "--role", Problem: "is missing", Remedy: "use " + strings.Join(config.AgentRoles(), ", ")})
+		errs = append(errs, &cell.FieldError{Field: "--role", Problem: "is missing", Remedy: "use " + strings.Join(agentconfig.AgentRoles(), ", ")})
 	}
 	if role == "cell" {
 		_, err := cell.ParseCellID("--cell", cellName)

@@ -15,9 +15,9 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/control/controlserver"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -78,6 +78,7 @@ type bootstrapFlags struct {
 	voters                   votersValue
 	wait                     bool
 	timeout                  *durationValue
+	upgrade                  bool
 }
 
 func (a *app) clusterBootstrapCommand() *cobra.Command {
@@ -87,9 +88,12 @@ func (a *app) clusterBootstrapCommand() *cobra.Command {
 		Long: `Bootstrap makes the cluster: one of its control agents is told which control agents vote, and the first admin key. It is done once; to ask
 again changes nothing and is no failure. It needs a control agent's certificate, which is what --tls-dir holds.
 
+--upgrade gives a new cluster the newest feature level, which plans and quotas need. Leave it out
+if agents of an older release are to join, or if you will restore a backup into the cluster.
+
 With --wait it waits until control can be reached and serves, so that it can be started together with the agents.`,
-		Example: `  fairlead cluster bootstrap --control control-1:7700 --voter control-1=control-1:7701 --tls-dir ./cluster/control-1 --admin-key-file ./cluster/admin.key
-  fairlead cluster bootstrap --control 10.0.0.1:7700 --voter control-1=10.0.0.1:7701 --voter control-2=10.0.0.2:7701 --voter control-3=10.0.0.3:7701 --tls-dir /data/tls --admin-key-file /data/admin.key --wait`,
+		Example: `  fairlead cluster bootstrap --upgrade --control control-1:7700 --voter control-1=control-1:7701 --tls-dir ./cluster/control-1 --admin-key-file ./cluster/admin.key
+  fairlead cluster bootstrap --upgrade --control 10.0.0.1:7700 --voter control-1=10.0.0.1:7701 --voter control-2=10.0.0.2:7701 --voter control-3=10.0.0.3:7701 --tls-dir /data/tls --admin-key-file /data/admin.key --wait`,
 		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.bootstrap(cmd, &f) },
 	}
@@ -100,6 +104,7 @@ With --wait it waits until control can be reached and serves, so that it can be 
 	flags.StringVar(&f.keyFile, "admin-key-file", "", "`file` that holds the secret of the first admin key; required")
 	flags.BoolVar(&f.wait, "wait", false, "wait until control can be reached and serves")
 	flags.Var(f.timeout, "timeout", "how long --wait waits")
+	flags.BoolVar(&f.upgrade, "upgrade", false, "begin at the newest feature level, not the first")
 	completeNothing(cmd, "control", "voter", "timeout")
 	must(cmd.MarkFlagDirname("tls-dir"))
 	return cmd
@@ -167,6 +172,9 @@ func (a *app) bootstrap(cmd *cobra.Command, f *bootstrapFlags) error {
 	}
 	if !resp.GetCreated() {
 		a.sayf("The cluster had been bootstrapped before: nothing was changed.")
+	} else if err := b.raiseLevel(cmd.Context(), store, strings.TrimSpace(string(text))); err != nil {
+		a.sayf("Warning: the feature level was not raised: %s. Run: fairlead cluster upgrade",
+			output.SafeText(err.Error()))
 	}
 	a.next("fairlead cluster get --addr https://%s --ca-file %s --token-file %s", f.control, shellWord(f.tlsDir+"/"+identity.CAFile), shellWord(f.keyFile))
 	p := a.printer(l)
@@ -216,6 +224,41 @@ func (b *bootstrapper) run(ctx context.Context, timeout time.Duration, req *fair
 	return resp, b.failed(b.until(ctx, ready))
 }
 
+// raiseLevel gives a new cluster its feature level. One that has cells or tenants keeps its own:
+// deployments repeat the bootstrap after an upgrade, which the operator may still want to undo.
+func (b *bootstrapper) raiseLevel(ctx context.Context, store *identity.Store, key string) error {
+	if !b.flags.upgrade {
+		b.app.sayf("A new cluster has the first feature level. For all: fairlead cluster upgrade")
+		return nil
+	}
+	// Control takes a key only from callers that show no agent's certificate.
+	asUser := store.ClientTLS(identity.Expect{Role: identity.RoleControl})
+	asUser.GetClientCertificate = nil
+	hc, err := client.NewHTTPClient(b.url, client.ProtocolAuto, asUser)
+	if err != nil {
+		return err
+	}
+	defer hc.CloseIdleConnections()
+	cluster := fairleadv1connect.NewClusterServiceClient(hc, b.url)
+	ctx, cancel := context.WithTimeoutCause(ctx, b.flags.timeout.d, errWaited)
+	defer cancel()
+	began := b.app.now()
+	return b.until(ctx, func(ctx context.Context) error {
+		withKey := func() context.Context { return withHeader(ctx, "Authorization", "Bearer "+key) }
+		c, err := cluster.GetCluster(withKey(), &fairleadv1.GetClusterRequest{})
+		early := b.app.now().Sub(began) < keyTravelTime
+		if early && connect.CodeOf(err) == connect.CodeUnauthenticated {
+			return &notYetError{"the key is not known there yet"}
+		}
+		level := c.GetFeatureLevelMax()
+		if err != nil || c.GetCells() > 0 || c.GetTenants() > 0 || c.GetFeatureLevel() >= level {
+			return err
+		}
+		_, err = cluster.SetFeatureLevel(withKey(), &fairleadv1.SetFeatureLevelRequest{Level: level})
+		return err
+	})
+}
+
 // errWaited is the cause of a wait that took too long.
 var errWaited = errors.New("the time of the wait is over")
 
@@ -244,7 +287,8 @@ func (b *bootstrapper) until(ctx context.Context, do func(context.Context) error
 
 // passes reports whether what failed may go well a little later: nobody is there yet, or nobody leads.
 func passes(err error) bool {
-	if _, answered := errors.AsType[*unhealthyError](err); answered {
+	_, early := errors.AsType[*notYetError](err)
+	if _, answered := errors.AsType[*unhealthyError](err); answered || early {
 		return true
 	}
 	switch connect.CodeOf(err) { //nolint:exhaustive // every other code is a refusal

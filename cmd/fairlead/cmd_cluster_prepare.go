@@ -14,11 +14,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/document"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/deploy"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/control/controlserver"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 // agentForm is how --agent is written.
@@ -44,8 +45,8 @@ func (v *agentsValue) Set(s string) error {
 	if !ok || name == "" || hasHosts && hosts == "" || hasCell && cellName == "" {
 		return &valueError{problem: "it has not the form " + agentForm, remedy: "write it as control-1=control or cell-a-1=cell/cell-a@10.0.0.7"}
 	}
-	if !slices.Contains(config.AgentRoles(), role) {
-		return notOneOf(role, config.AgentRoles())
+	if !slices.Contains(agentconfig.AgentRoles(), role) {
+		return notOneOf(role, agentconfig.AgentRoles())
 	}
 	r := identity.Request{Identity: identity.Identity{Role: identity.Role(role), Name: name, Cell: cell.ID(cellName)}}
 	if hasHosts {
@@ -113,6 +114,7 @@ type prepareFlags struct {
 	agents             agentsValue
 	lifetime           *durationValue
 	renew, dryRun      bool
+	kubernetes         deploy.Kubernetes
 }
 
 func (a *app) clusterPrepareCommand() *cobra.Command {
@@ -123,9 +125,18 @@ func (a *app) clusterPrepareCommand() *cobra.Command {
 with all that it needs to start: the folder is what fairlead agent takes as --tls-dir. It needs no server, and can be run again: it adds
 what is missing, such as one more agent's folder, and changes nothing that is there. With --renew agents get new keys and certificates.
 
-A certificate is good for the hosts that follow @, for the agent's name, and for localhost where users connect: control agents and gateways.`,
+A certificate is good for the hosts that follow @, for the agent's name, and for localhost where users connect: control agents and gateways.
+
+The folder targets lists the agents for Prometheus (file_sd_configs). Start them with
+--metrics-listen :7703, or with the address of a network that tenants do not reach.
+
+With -o kubernetes it writes the cluster's manifests, private keys included, to kubernetes.yaml in
+the directory, and to standard output unless that is a terminal. With -o systemd it adds units, and
+a configuration for each agent. Name every agent of the cluster for these two.`,
 		Example: `  fairlead cluster prepare --dir ./cluster --agent control-1=control --agent cell-a-1=cell/cell-a --agent gateway-1=gateway@api.example.com
   fairlead cluster prepare --dir ./cluster --file agents.yaml
+  fairlead cluster prepare --dir ./cluster --file agents.yaml -o kubernetes | kubectl apply -f -
+  fairlead cluster prepare --dir ./cluster --file agents.yaml -o systemd
   fairlead cluster prepare --dir ./cluster --agent gateway-1=gateway@api.example.com --renew`,
 		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.prepareCluster(cmd, &f) },
@@ -138,6 +149,7 @@ A certificate is good for the hosts that follow @, for the agent's name, and for
 	flags.Var(f.lifetime, "lifetime", "how long the agents' certificates are good, at least 1m")
 	flags.BoolVar(&f.renew, "renew", false, "make new keys and certificates for agents that have them")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "say what would be made, and make nothing")
+	addDeployFlags(cmd, &f.kubernetes)
 	completeNothing(cmd, "agent", "cluster-id", "lifetime")
 	must(cmd.MarkFlagDirname("dir"))
 	must(cmd.MarkFlagFilename("file", "yaml", "yml"))
@@ -159,30 +171,64 @@ func (a *app) prepareCluster(cmd *cobra.Command, f *prepareFlags) error {
 	if len(requests) == 0 {
 		return failure.Usagef("name them with --agent "+agentForm+" or --file", "there is no agent to prepare")
 	}
-	for i := range requests {
-		requests[i].Lifetime = f.lifetime.d
-		requests[i].Hosts = certificateHosts(requests[i])
-	}
 	p, err := a.offlinePrinter(cmd)
 	if err != nil {
 		return err
+	}
+	if p.Format == formatKubernetes {
+		return a.prepareKubernetes(f, requests)
+	}
+	if i := slices.IndexFunc(kubernetesFlags(), cmd.Flags().Changed); i >= 0 {
+		return failure.Usagef("add -o kubernetes", "--%s is for Kubernetes", kubernetesFlags()[i])
+	}
+	if p.Format == formatSystemd {
+		return a.prepareSystemd(f, requests)
+	}
+	if err := a.prepareFiles(p, f, requests, scrapeTargets(requests)); err != nil || f.dryRun {
+		return err
+	}
+	a.nextOfPrepared(f.dir, requests)
+	return nil
+}
+
+// prepareFiles makes the identities, which checks the agents' names, and then more files.
+func (a *app) prepareFiles(
+	p *output.Printer, f *prepareFlags, requests []identity.Request, files map[string][]byte,
+) error {
+	made, err := a.prepareIdentities(f, requests)
+	if err != nil {
+		return err
+	}
+	more, err := writeMissing(f.dir, files, f.dryRun)
+	if err != nil {
+		return err
+	}
+	return a.printPrepared(p, f, append(made, more...))
+}
+
+func (a *app) prepareIdentities(
+	f *prepareFlags, requests []identity.Request,
+) ([]identity.Made, error) {
+	for i := range requests {
+		requests[i].Lifetime = f.lifetime.d
+		requests[i].Hosts = certificateHosts(requests[i])
 	}
 	made, err := identity.Prepare(identity.PrepareConfig{
 		Dir: f.dir, ClusterID: f.cluster, Agents: requests, Renew: f.renew, DryRun: f.dryRun,
 		AdminSecret: func() string { return controlserver.NewSecret().Reveal() },
 	}, a.now())
 	if err != nil {
-		return prepareProblem(err)
+		return nil, prepareProblem(err)
 	}
-	if err := a.printMade(p, made); err != nil {
-		return err
-	}
+	return made, nil
+}
+
+func (a *app) printPrepared(p *output.Printer, f *prepareFlags, made []identity.Made) error {
+	err := a.printMade(p, made)
 	if f.dryRun {
 		a.sayf("Nothing is made (--dry-run).")
-		return nil
 	}
-	a.nextOfPrepared(f.dir, requests)
-	return nil
+	return err
 }
 
 // certificateHosts adds what a certificate is good for whoever asks: the agent's name, and this machine for those that users connect to.
@@ -280,7 +326,8 @@ func (a *app) nextOfPrepared(dir string, requests []identity.Request) {
 	for _, r := range requests {
 		if r.Identity.Role == identity.RoleControl {
 			name := r.Identity.Name
-			a.next("start the agents, then: fairlead cluster bootstrap --control %s:7700 --voter %s=%s:7701 --tls-dir %s --admin-key-file %s --wait",
+			a.next("start the agents (--metrics-listen :7703 for Prometheus), "+
+				"then: fairlead cluster bootstrap --control %s:7700 --voter %s=%s:7701 --tls-dir %s --admin-key-file %s --wait --upgrade",
 				name, name, name, shellWord(dir+"/"+name), shellWord(dir+"/"+identity.AdminKeyFile))
 			return
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -254,11 +254,10 @@ func (d *seeder) until(ctx context.Context, doing string, do func(context.Contex
 		callCtx, cancel := context.WithTimeout(ctx, d.session.timeout)
 		err := do(callCtx)
 		cancel()
-		_, isEarly := errors.AsType[*notYetError](err)
 		if why == nil || connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 			why = err
 		}
-		if err == nil || !isEarly && !passes(err) && connect.CodeOf(err) != connect.CodeCanceled {
+		if err == nil || !passes(err) && connect.CodeOf(err) != connect.CodeCanceled {
 			return d.failed(doing, err)
 		}
 		if cause := client.Pause(ctx, backoff.Next(min(n, 5), 0)); cause != nil {

@@ -10,8 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
 
@@ -39,8 +42,8 @@ masked.`,
 				file = args[0]
 			}
 			if len(args) > 0 && config.IsPolicy(file) {
-				if _, faults := (config.Dev{Policy: file}).ReadPolicy(); len(faults) > 0 {
-					return &config.FaultsError{Faults: faults}
+				if _, faults := (agentconfig.Dev{Policy: file}).ReadPolicy(); len(faults) > 0 {
+					return &setting.FaultsError{Faults: faults}
 				}
 				a.sayf("The policy %s can be used: name it with --policy or in dev.policy or agent.policy.", output.Safe(file))
 				return nil
@@ -51,7 +54,9 @@ masked.`,
 			}
 			a.warnOfVariables()
 			c := l.Config
-			if err := l.Check(c.Client.Validate(), c.Worker.Validate(), c.Dev.Validate(), agentFaults(l)); err != nil {
+			err = l.Check(c.Client.Validate(), c.Worker.Validate(), c.Dev.Validate(), agentFaults(l),
+				c.Tracing.Validate(), c.Outbox.Validate())
+			if err != nil {
 				return err
 			}
 			if missing := c.Worker.Missing(nil); l.Uses("worker") && len(missing) > 0 {
@@ -65,14 +70,14 @@ masked.`,
 }
 
 // agentFaults returns what fairlead agent would refuse, if anything is set for it.
-func agentFaults(l *config.Loaded) []config.Fault {
+func agentFaults(l *config.Loaded) []setting.Fault {
 	if !l.Uses("agent") {
 		return nil
 	}
 	faults := l.Config.Agent.Validate()
 	for i := range faults {
 		if f := &faults[i]; l.Source(f.Key) == "" && f.Source == "" && f.Key != "" {
-			f.Remedy += "; where a flag gives it, set " + config.Key{Path: f.Key}.Env() + " for this check"
+			f.Remedy += "; where a flag gives it, set " + setting.Key{Path: f.Key}.Env() + " for this check"
 		}
 	}
 	return faults
@@ -91,12 +96,12 @@ func (a *app) warnOfVariables() {
 	}
 	for _, pair := range os.Environ() {
 		name, _, _ := strings.Cut(pair, "=")
-		isSection := slices.ContainsFunc(sections, func(s config.Key) bool { return s.Env() == name })
-		if !strings.HasPrefix(name, config.EnvPrefix+"_") || valid[name] || isSection {
+		isSection := slices.ContainsFunc(sections, func(s setting.Key) bool { return s.Env() == name })
+		if !strings.HasPrefix(name, setting.EnvPrefix+"_") || valid[name] || isSection {
 			continue
 		}
 		hint := ""
-		if near, ok := config.Nearest(name, known); ok {
+		if near, ok := document.Nearest(name, known); ok {
 			hint = ": did you mean " + near + "?"
 		}
 		a.sayf("Warning: the variable %s is not one of the configuration%s", name, hint)
@@ -115,7 +120,7 @@ type settingView struct {
 func (a *app) printSettings(p *output.Printer, l *config.Loaded) error {
 	var views []settingView
 	derived := map[string]agent.DerivedLimit{}
-	for section, limits := range map[string]config.Limits{"agent.limits.": l.Config.Agent.Limits, "dev.limits.": l.Config.Dev.Limits} {
+	for section, limits := range map[string]agentconfig.Limits{"agent.limits.": l.Config.Agent.Limits, "dev.limits.": l.Config.Dev.Limits} {
 		for _, d := range agent.DerivedLimits(limits) {
 			derived[section+d.Key] = d
 		}

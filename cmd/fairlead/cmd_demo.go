@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -10,9 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/demo"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/localcluster"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
@@ -79,6 +82,7 @@ Everything is in a temporary directory, which is removed at the end unless --kee
 	f.BoolVar(&c.Keep, "keep", false, "leave the state directory behind, to look into; with --cluster or --whale, leave the cluster running")
 	must(cmd.MarkFlagDirname("dir"))
 	completeNothing(cmd, "bulk-jobs", "quiet-tenants", "service", "slots", "seed", "exec")
+	cmd.AddCommand(a.demoFloodCommand())
 	return cmd
 }
 
@@ -87,18 +91,9 @@ const demoWidth = 100
 
 // demo runs the demo and writes what it found.
 func (a *app) demo(cmd *cobra.Command, c demo.Config) error {
-	l, err := a.load(cmd)
+	p, err := a.demoPrinter(cmd, "dir")
 	if err != nil {
 		return err
-	}
-	p := a.printer(l)
-	if p.Format == output.FormatName {
-		return failure.Usagef("use table, json or yaml", "fairlead demo has no names to print with -o name")
-	}
-	for _, own := range []string{"bulk-jobs", "quiet-tenants", "service", "seed"} {
-		if err := exclusive(cmd, "dir", own); err != nil {
-			return err
-		}
 	}
 	if err := c.Validate(); err != nil {
 		return err
@@ -107,26 +102,70 @@ func (a *app) demo(cmd *cobra.Command, c demo.Config) error {
 	if err != nil {
 		return err
 	}
+	if err := a.printDemo(p, report, c.Keep); err != nil {
+		return err
+	}
+	return demoProblem(report.Jobs(), c)
+}
+
+// demoPrinter checks the output format, and that flag is given neither with the flags of the
+// made-up workload nor with others.
+func (a *app) demoPrinter(
+	cmd *cobra.Command, flag string, others ...string,
+) (*output.Printer, error) {
+	l, err := a.load(cmd)
+	if err != nil {
+		return nil, err
+	}
+	p := a.printer(l)
+	if p.Format == output.FormatName {
+		return nil, failure.Usagef("use table, json or yaml", "fairlead demo has no names to print with -o name")
+	}
+	for _, other := range append(others, "bulk-jobs", "quiet-tenants", "service", "seed") {
+		if err := exclusive(cmd, flag, other); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+// demoReport is what a demo came to.
+type demoReport interface {
+	Text(width int) string
+	JSON() ([]byte, error)
+	Usage() string
+}
+
+func (a *app) printDemo(p *output.Printer, r demoReport, kept bool) error {
+	var err error
 	if p.Human() {
-		_, err = io.WriteString(a.out, "\n"+report.Text(a.demoColumns()))
+		_, err = io.WriteString(a.out, "\n"+r.Text(a.demoColumns()))
 	} else {
 		var text []byte
-		if text, err = report.JSON(); err == nil {
+		if text, err = r.JSON(); err == nil {
 			err = p.Document(text)
 		}
-		if report.Kept != "" {
-			a.sayf("The state of both runs is in %s.", report.Kept)
+		if kept {
+			a.sayf("%s", r.Usage())
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("writing the report: %w", err)
 	}
-	return demoProblem(report.Jobs(), c)
+	return nil
+}
+
+// demoColumns is how wide the text of a demo is.
+func (a *app) demoColumns() int {
+	if w, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil && a.screen {
+		return w
+	}
+	return demoWidth
 }
 
 // demoScreen draws the live view on a terminal, unless the answer is for a program.
-func (a *app) demoScreen(p *output.Printer) demo.Screen {
-	s := demo.Screen{Talk: a.err, Plain: os.Getenv("NO_COLOR") != ""}
+func (a *app) demoScreen(p *output.Printer) live.Screen {
+	s := live.Screen{Talk: a.err, Plain: os.Getenv("NO_COLOR") != ""}
 	if p.Human() && a.screen && os.Getenv("TERM") != "dumb" {
 		s.Out = a.out
 		if term.IsTerminal(int(os.Stdin.Fd())) {
@@ -158,31 +197,33 @@ func demoProblem(n demo.Jobs, c demo.Config) error {
 
 // demoServerCommand and demoWorkerCommand are the processes that demo starts.
 func (a *app) demoServerCommand() *cobra.Command {
-	return demoProcess(demo.ServerCommand, "Be the server of fairlead demo", func(cmd *cobra.Command) error {
-		return demo.Serve(cmd.Context(), a.in, a.out, a.err)
-	})
+	return demoProcess(a, demo.ServerCommand, "Be the server of fairlead demo", demo.Serve)
 }
 
 func (a *app) demoWorkerCommand() *cobra.Command {
-	return demoProcess(demo.WorkerCommand, "Be a worker of fairlead demo", func(cmd *cobra.Command) error {
-		return demo.Work(cmd.Context(), a.in, a.out, a.err)
-	})
+	return demoProcess(a, demo.WorkerCommand, "Be a worker of fairlead demo", demo.Work)
 }
 
-func demoProcess(name, short string, run func(*cobra.Command) error) *cobra.Command {
+func demoProcess[T any](
+	a *app, name, short string, run func(ctx context.Context, ins T, out, log io.Writer) error,
+) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short, Hidden: true,
 		Long:    short + ", which starts it, tells it what to do on standard input, and ends it by closing that.",
 		Example: "  fairlead demo",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error { return run(cmd) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return launch.RunChild(cmd.Context(), a.in, func(ctx context.Context, ins T) error {
+				return run(ctx, ins, a.out, a.err)
+			})
+		},
 	}
 }
 
 // serviceValue is a duration, of which a plain number is milliseconds.
 type serviceValue struct{ d time.Duration }
 
-func (v *serviceValue) String() string { return config.FormatDuration(v.d) }
+func (v *serviceValue) String() string { return setting.FormatDuration(v.d) }
 func (v *serviceValue) Type() string   { return "duration" }
 
 func (v *serviceValue) Set(s string) error {

@@ -1,22 +1,28 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cmd/fairlead/dump"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 func (a *app) devCommand() *cobra.Command {
-	d := config.DefaultDev()
+	d := agentconfig.DefaultDev()
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Run everything in one process on this machine",
 		Long: `Dev runs control, a cell and the gateway in one process on loopback, with everything durable in a directory: a restart loses nothing.
@@ -27,10 +33,15 @@ dev.first-use.tenants-max of them in all; 0 creates none. It is for development:
 --policy takes a file in YAML with how the cell schedules and charges, and with organizations, tenants and what they are promised; those are
 made as the file says at every start. docs/policy.yaml of the source has every key. fairlead sim and fairlead plan read the same form.
 
+--ephemeral gives a test its own server. It ends on SIGTERM or when the process that started it
+does, and leaves nothing behind. With -o json it prints its address and keys as one line once it
+is ready.
+
 Its memory has a budget: GOMEMLIMIT where that is set, or else 90% of the cgroup's limit, or else half of the machine. Set another with
 limits.memory below dev in fairlead.yaml, such as 2GiB, or with FAIRLEAD_DEV_LIMITS_MEMORY=2GiB. What may wait follows from it, and each
 tenant's share of that from what is still free.`,
 		Example: `  fairlead dev
+  fairlead dev --ephemeral -o json
   fairlead dev --dir /var/tmp/fairlead --listen 127.0.0.1:8800
   fairlead dev --sample-tenant north --sample-tenant south
   fairlead dev --policy ./policy.yaml --sample-tenant alder`,
@@ -39,21 +50,23 @@ tenant's share of that from what is still free.`,
 	}
 	f := cmd.Flags()
 	f.String("dir", d.Dir, "state `directory`")
+	f.Bool("ephemeral", false, "for tests: a free port, and state that is deleted at the end")
 	f.String("listen", d.Listen, "loopback `address` and port of the API; port 0 takes a free one")
-	f.String("policy", d.Policy, "scheduling `policy`: "+strings.Join(config.Policies(), ", ")+", or a policy file")
+	f.String("policy", d.Policy, "scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+", or a policy file")
 	f.StringSlice("sample-tenant", d.SampleTenants, "`tenant` to begin with; repeat for more")
-	f.Var(newEnum(d.LogLevel, config.LogLevels()), "log-level", "least `level` that is logged: "+strings.Join(config.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, config.LogFormats()), "log-format", "`format` of the log: "+strings.Join(config.LogFormats(), ", "))
+	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level", "least `level` that is logged: "+strings.Join(setting.LogLevels(), ", "))
+	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format", "`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
 	bind(f, map[string]string{
 		"dir": "dev.dir", "listen": "dev.listen", "policy": "dev.policy", "sample-tenant": "dev.sample-tenant",
 		"log-level": "dev.log-level", "log-format": "dev.log-format",
 	})
 	must(cmd.RegisterFlagCompletionFunc("policy", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return config.Policies(), cobra.ShellCompDirectiveDefault // and files
+		return agentconfig.Policies(), cobra.ShellCompDirectiveDefault // and files
 	}))
-	completeEnum(cmd, "log-level", config.LogLevels())
-	completeEnum(cmd, "log-format", config.LogFormats())
+	completeEnum(cmd, "log-level", setting.LogLevels())
+	completeEnum(cmd, "log-format", setting.LogFormats())
 	completeNothing(cmd, "listen", "sample-tenant")
+	addMonitoringFlags(cmd, "dev", d.Monitoring)
 	must(cmd.MarkFlagDirname("dir"))
 	return cmd
 }
@@ -68,37 +81,54 @@ func (a *app) dev(cmd *cobra.Command) error {
 	if err := l.Check(d.Validate()); err != nil {
 		return err
 	}
+	remove, err := makeEphemeral(cmd, &d)
+	if err != nil {
+		return err
+	}
+	defer remove()
 	cfg, err := a.agentConfig(d)
 	if err != nil {
 		return err
 	}
+	cfg.Dump = dump.New(cfg.Version, "dev", l.Settings())
+	cfg.Logger = newLogger(io.MultiWriter(cfg.Dump, a.err), d.LogLevel, d.LogFormat)
+	stopTracing, err := a.startTracing(cmd.Context(), l, "dev", "", cfg.Logger)
+	if err != nil {
+		return err
+	}
+	defer stopTracing()
+	cfg.Monitoring, cfg.Tracer = d.Monitoring, tracing.Tracer(a.traces)
 	running, err := agent.Start(cmd.Context(), cfg)
 	if err != nil {
 		return devProblem(d, err)
 	}
-	a.welcome(d, running.Credentials())
+	if a.printer(l).Format == output.FormatJSON {
+		a.welcomeJSON(d, running.Credentials(), running.ConsoleLink())
+	} else {
+		a.welcome(d, running.Credentials(), running.ConsoleLink(), running.MetricsURL())
+	}
 	err = running.Wait(cmd.Context())
 	a.sayf("Stopping: open requests are answered, then the logs are closed.")
 	return errors.Join(err, running.Close())
 }
 
 // agentConfig is the configuration in the agent's terms.
-func (a *app) agentConfig(d config.Dev) (agent.Config, error) {
+func (a *app) agentConfig(d agentconfig.Dev) (agent.Config, error) {
 	cfg := agent.DefaultConfig(d.Dir, d.Listen)
 	p, faults := d.ReadPolicy()
 	if len(faults) > 0 {
-		return cfg, &config.FaultsError{Faults: faults}
+		return cfg, &setting.FaultsError{Faults: faults}
 	}
 	cfg.Leader.Sched, cfg.Leader.Costing = p.Sched, p.Costing
-	cfg.Organizations, cfg.Tenants, cfg.SamplePolicy = p.Organizations, p.Tenants, p.Default
+	cfg.Objects = p.Objects
 	cfg.SampleTenants, cfg.Limits, cfg.FirstUse = d.SampleTenants, d.Limits, d.FirstUse
+	cfg.Console, cfg.Price = d.Console, d.Price
 	cfg.Version = buildVersion().Version
-	cfg.Logger = newLogger(a.err, d.LogLevel, d.LogFormat)
 	return cfg, nil
 }
 
 // devProblem says what can be done about a start that failed.
-func devProblem(d config.Dev, err error) error {
+func devProblem(d agentconfig.Dev, err error) error {
 	p := &failure.Problem{Code: failure.Failed, What: "fairlead dev could not start", Why: err.Error()}
 	fe, unfit := errors.AsType[*cell.FieldError](err)
 	switch {
@@ -115,7 +145,7 @@ func devProblem(d config.Dev, err error) error {
 }
 
 // welcome says where to connect, with which keys, and what to try first.
-func (a *app) welcome(d config.Dev, creds config.Credentials) {
+func (a *app) welcome(d agentconfig.Dev, creds config.Credentials, link, metricsURL string) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Fairlead is ready at %s, for this machine only. Its state is in %s.\n\n", creds.Addr, d.Dir)
 	rows := make([]output.Pair, 0, len(creds.Keys))
@@ -136,14 +166,31 @@ func (a *app) welcome(d config.Dev, creds config.Credentials) {
 	if d.FirstUse.TenantsMax > 0 {
 		fmt.Fprint(&b, "\nThe key application acts for every tenant (--tenant NAME), and creates one by its first job.\n")
 	}
+	if link != "" {
+		fmt.Fprintf(&b, "\nThis link opens the console, signed in as admin:\n\n  %s\n", link)
+	}
+	if metricsURL != "" {
+		fmt.Fprintf(&b, "\nMetrics are at %s\n", metricsURL)
+	}
 	fmt.Fprintf(&b, "\nTry, in another terminal:\n\n%s", tryLines(d, creds.Addr, tenant))
 	fmt.Fprint(a.out, b.String())
 }
 
+// welcomeJSON tells a program where to connect, in one line.
+func (a *app) welcomeJSON(d agentconfig.Dev, creds config.Credentials, link string) {
+	line, err := json.Marshal(struct {
+		config.Credentials
+		Dir     string `json:"dir"`
+		Console string `json:"console,omitempty"`
+	}{creds, d.Dir, link})
+	must(err)
+	fmt.Fprintf(a.out, "%s\n", line)
+}
+
 // tryLines are three lines to paste.
-func tryLines(d config.Dev, addr, tenant string) string {
+func tryLines(d agentconfig.Dev, addr, tenant string) string {
 	flags := ""
-	def := config.DefaultDev()
+	def := agentconfig.DefaultDev()
 	if d.Dir != def.Dir {
 		flags = " --dev-dir " + shellWord(d.Dir)
 	} else if addr != "http://"+def.Listen {

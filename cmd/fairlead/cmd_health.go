@@ -14,7 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
 

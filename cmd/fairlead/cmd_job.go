@@ -30,11 +30,7 @@ func (a *app) jobGetCommand() *cobra.Command {
   fairlead job get $(fairlead job list --limit 1 -o name)
   fairlead job get $(fairlead job list --limit 1 -o name) -o json`,
 		Args: arguments(false, "JOB"), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleTenant)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			id, err := s.resolve(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -43,8 +39,8 @@ func (a *app) jobGetCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.printJob(a.printer(l), resp.GetJob())
-		},
+			return a.printJob(s.out, resp.GetJob())
+		}),
 	}
 }
 

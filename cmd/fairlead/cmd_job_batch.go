@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -44,6 +45,7 @@ type batch struct {
 	waiting []queued // to be sent
 	bytes   int
 	known   bool // the server has answered
+	caveats caveats
 
 	accepted, repeated, refused int
 	through                     int          // the last line that was sent and not left waiting
@@ -96,6 +98,7 @@ func (b *batch) sum(dryRun bool) error {
 	} else {
 		b.a.sayf("%d jobs are accepted, %d lines are refused.", b.accepted, b.refused)
 	}
+	b.caveats.say(b.a)
 	if b.repeated > 0 {
 		b.a.sayf("%d of them had been accepted before, and are not run again. For new jobs, give the run a name of its own with --key.", b.repeated)
 	}
@@ -272,7 +275,9 @@ func (b *batch) sendOnce(ctx context.Context) (why *fairleadv1.Rejection, err er
 		patience = max(patience, batchSilenceMax)
 	}
 	doing := fmt.Sprintf("submit the lines %d to %d", b.waiting[0].line, b.waiting[len(b.waiting)-1].line)
+	spans := b.a.startSubmission(ctx, req.GetJobs()...)
 	resp, err := endure(ctx, b.a, b.session, patience, b.known, doing, b.session.jobs.SubmitBatch, req)
+	endBatchSpans(spans, resp.GetResults(), err)
 	if r := rejection.From(err); r != nil && mayPass(r) {
 		b.known = true
 		return r, nil
@@ -291,6 +296,7 @@ func (b *batch) sendOnce(ctx context.Context) (why *fairleadv1.Rejection, err er
 		switch rejected := r.GetRejection(); {
 		case rejected == nil:
 			accepted = append(accepted, r)
+			b.caveats.add(r)
 			if r.GetDuplicate() {
 				b.repeated++
 			}
@@ -317,6 +323,9 @@ func (b *batch) sendOnce(ctx context.Context) (why *fairleadv1.Rejection, err er
 
 // mayPass reports whether a job that was refused so may be accepted later, as it is.
 func mayPass(r *fairleadv1.Rejection) bool {
+	if r.GetLimit() == cell.LimitQuota.String() {
+		return false // not within hours
+	}
 	return r.GetRetryAfter().AsDuration() > 0 || r.GetReason() == rejection.ReasonNotApplied || r.GetReason() == rejection.ReasonOutcomeUnknown
 }
 

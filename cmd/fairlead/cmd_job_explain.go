@@ -14,14 +14,12 @@ func (a *app) jobExplainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "explain JOB", Short: "Say why a job waits, and when it can run",
 		Long: `Explain says why a job is not running: the reason, its place, who holds what it waits for, and when it can run next. An operator sees
-which tenants hold the slots; a tenant sees its own jobs there, and how many slots others hold.`,
+which tenants hold the slots; a tenant sees its own jobs there, and how many slots others hold.
+
+It also shows where the wait has gone so far, or where it went for a job that has started.`,
 		Example: "  fairlead job explain $(fairlead job list --state ready --limit 1 -o name)",
 		Args:    arguments(false, "JOB"), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleTenant)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			id, err := s.resolve(cmd.Context(), args[0])
 			if err != nil {
 				return err
@@ -30,8 +28,8 @@ which tenants hold the slots; a tenant sees its own jobs there, and how many slo
 			if err != nil {
 				return err
 			}
-			return a.printExplanation(a.printer(l), resp)
-		},
+			return a.printExplanation(s.out, resp)
+		}),
 	}
 }
 
@@ -44,6 +42,8 @@ func (a *app) printExplanation(p *output.Printer, e *fairleadv1.ExplainJobRespon
 		{Key: "State", Value: stateText(e.GetState())},
 		{Key: "Reason", Value: output.Enum(e.GetReason(), "WAIT_REASON_")},
 		{Key: "Because", Value: output.Safe(e.GetMessage())},
+		{Key: "Waited", Value: jobWaitText(e.GetWait())},
+		{Key: "Behind", Value: waitedBehindText(e.GetWait())},
 	}
 	if limit := limitText(e); limit != "" {
 		pairs = append(pairs, output.Pair{Key: "Bound", Value: limit})

@@ -32,15 +32,13 @@ type submitFlags struct {
 	payload, payloadFile, dataFile, contentType string
 	class                                       *enumValue
 	key                                         string
-	priority                                    int32
+	scheduling                                  schedulingFlags
 	delay, timeout, retention, waitTimeout      *durationValue
 	notBefore, deadline                         timeValue
 	cost                                        int64
 	maxAttempts                                 int32
 	labels                                      labelsValue
-	keys                                        concurrencyValue
 	resources                                   amountsValue
-	preemptible                                 bool
 	wait, dryRun                                bool
 	batchFile                                   string
 }
@@ -64,12 +62,13 @@ An answer that is a proxy's, or none, is not the last word: the submission is re
 		Example: `  fairlead job submit invoice.export --payload '{"invoice": 42}'
   echo '{"invoice": 42}' | fairlead job submit invoice.export - --class batch --wait
   fairlead job submit mail.send --payload '{"to": "a@b"}' --delay 10m --max-attempts 3 --label campaign=spring
-  fairlead job submit report --class batch --preemptible --concurrency-key account-17=1 --resource cpu_ms=900
+  fairlead job submit report --class batch ` + schedulingExample + ` --resource cpu_ms=900
   seq 1000 | sed 's/.*/{"payload":{"json":{"n":&}}}/' | fairlead job submit count --batch-file -`,
 		Args: cobra.MatchAll(cobra.MaximumNArgs(2), utf8Arguments), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error { return a.submit(cmd, args, f) },
 	}
 	f.add(cmd)
+	addTracingFlag(cmd)
 	return cmd
 }
 
@@ -81,7 +80,7 @@ func (f *submitFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.contentType, "content-type", "", "media `type` of --data-file; application/octet-stream when empty")
 	flags.Var(f.class, "class", "interactive (the default) or batch")
 	flags.StringVar(&f.key, "key", "", "idempotency `key`: the same key and job give the same job; made when not given; for a batch the name of the run")
-	flags.Int32Var(&f.priority, "priority", 0, "`seconds` of head start among the tenant's own jobs, -86400 to 86400")
+	f.scheduling.add(cmd)
 	flags.Var(f.delay, "delay", "not to be run until this long from now")
 	flags.Var(&f.notBefore, "not-before", "not to be run before this time: RFC 3339, or a duration from now")
 	flags.Var(&f.deadline, "deadline", "expire if it still waits at this time: RFC 3339, or a duration from now")
@@ -89,17 +88,15 @@ func (f *submitFlags) add(cmd *cobra.Command) {
 	flags.Int64Var(&f.cost, "cost", 0, "expected cost in `micro-units`, slot-microseconds by default; 0 leaves it to the cell")
 	flags.Int32Var(&f.maxAttempts, "max-attempts", 0, "`attempts` that the handler may fail, 1 to 100; 25 when not given")
 	flags.Var(&f.labels, "label", "label, repeated")
-	flags.Var(&f.keys, "concurrency-key", "`key=max`: not held while max of the tenant's jobs with the key are; repeated, at most 4")
 	flags.Var(&f.resources, "resource", "expected use, repeated: `name=amount` of "+strings.Join(resourceNames(), ", "))
-	flags.BoolVar(&f.preemptible, "preemptible", false, "may be stopped, and run again, when another class wants back what it lent")
 	flags.Var(f.retention, "retention", "how long the job is kept after its end, at most 30d; 24h when not given")
 	flags.BoolVar(&f.wait, "wait", false, "wait until the job has ended; the exit code is its final state")
 	flags.Var(f.waitTimeout, "wait-timeout", "longest wait of --wait, then exit code 5; for ever when not given")
 	flags.StringVar(&f.batchFile, "batch-file", "", "`file` of many jobs, one a line as JSON; - is standard input")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print the request and send nothing")
 	completeEnum(cmd, "class", config.ClassNames())
-	completeNothing(cmd, "payload", "content-type", "key", "priority", "delay", "not-before", "deadline", "timeout", "cost", "max-attempts", "label",
-		"concurrency-key", "retention", "wait-timeout")
+	completeNothing(cmd, "payload", "content-type", "key", "delay", "not-before", "deadline", "timeout", "cost", "max-attempts", "label",
+		"retention", "wait-timeout")
 	completeEnum(cmd, "resource", resourceNames())
 }
 
@@ -112,6 +109,11 @@ func (a *app) submit(cmd *cobra.Command, args []string, f *submitFlags) error {
 	if err != nil {
 		return err
 	}
+	stopTracing, err := a.startTracing(cmd.Context(), l, "cli", "", newLogger(a.err, "warn", "text"))
+	if err != nil {
+		return err
+	}
+	defer stopTracing()
 	if f.batchFile != "" {
 		return a.submitBatchFile(cmd.Context(), l, f, spec)
 	}
@@ -132,13 +134,16 @@ func (a *app) submit(cmd *cobra.Command, args []string, f *submitFlags) error {
 	if err != nil {
 		return err
 	}
+	spans := a.startSubmission(cmd.Context(), spec)
 	resp, err := endure(cmd.Context(), a, s, s.timeout, false, "submit the job", s.jobs.Submit, req)
+	spans.End(0, resp.GetJobId(), err)
 	if err != nil {
 		return withRepeat(err, spec.GetIdempotencyKey(), ownKey)
 	}
 	if spec.GetPayload() == nil && a.talks { // standard input may have been meant, which is read for - alone
 		a.sayf("The job has no payload: give one with --payload, or with - from standard input.")
 	}
+	a.sayCaveats(resp)
 	if f.wait {
 		a.sayf("The job %s is accepted.", resp.GetJobId())
 		ctx, cancel := withTimeout(cmd.Context(), f.waitTimeout.d)
@@ -206,9 +211,10 @@ func (a *app) readSpec(cmd *cobra.Command, args []string, f *submitFlags) (*fair
 		return nil, err
 	}
 	spec := &fairleadv1.JobSpec{
-		Class: classOf(f.class.value), IdempotencyKey: f.key, Priority: f.priority, Cost: f.cost, Labels: f.labels.m,
-		ConcurrencyKeys: f.keys.keys, Resources: f.resources.m, Preemptible: f.preemptible,
+		Class: classOf(f.class.value), IdempotencyKey: f.key, Cost: f.cost, Labels: f.labels.m,
+		Resources: f.resources.m,
 	}
+	f.scheduling.fill(spec)
 	if len(args) > 0 {
 		spec.Operation = args[0]
 	}

@@ -260,12 +260,8 @@ KEY is a key's id, or its secret: that of a leaked key is all that is needed.`,
   fairlead key revoke $(fairlead key list --tenant acme -o name)
   fairlead key revoke "$LEAKED"`,
 		Args: arguments(true, "KEY"), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return eachOf(a, a.printer(l), a.keyView(), args, func(id string) (*fairleadv1.Key, error) {
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
+			return eachOf(a, s.out, a.keyView(), args, func(id string) (*fairleadv1.Key, error) {
 				name := "the key " + id
 				if _, err := controlserver.ParseSecret("", id); err == nil {
 					name = "the key with that secret" // which is not to be shown again
@@ -273,6 +269,6 @@ KEY is a key's id, or its secret: that of a leaked key is all that is needed.`,
 				resp, err := call(cmd.Context(), s, "revoke "+name, s.keys.RevokeKey, &fairleadv1.RevokeKeyRequest{Id: id})
 				return resp.GetKey(), err
 			})
-		},
+		}),
 	}
 }

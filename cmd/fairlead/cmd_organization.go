@@ -42,6 +42,7 @@ func (a *app) organizationCreateCommand() *cobra.Command {
 			req := &fairleadv1.CreateOrganizationRequest{
 				Id: args[0], DisplayName: f.displayName, Weight: given(cmd, "weight", f.weight),
 				ReservationInteractive: f.reservation.m["interactive"], ReservationBatch: f.reservation.m["batch"], Limit: f.limit,
+				Plan: f.plan, Overrides: f.overrides(cmd),
 			}
 			resp, err := call(cmd.Context(), s, "create the organization "+args[0], s.organizations.CreateOrganization, req)
 			if err != nil {
@@ -72,9 +73,10 @@ func (a *app) organizationUpdateCommand() *cobra.Command {
 			req := &fairleadv1.UpdateOrganizationRequest{
 				Id: args[0], DisplayName: given(cmd, "display-name", f.displayName), Weight: given(cmd, "weight", f.weight),
 				ReservationInteractive: f.reservation.given("interactive"), ReservationBatch: f.reservation.given("batch"), Limit: given(cmd, "limit", f.limit),
+				Plan: given(cmd, "plan", f.plan), Inherit: f.inherit,
 			}
 			if proto.Equal(req, &fairleadv1.UpdateOrganizationRequest{Id: args[0]}) {
-				return failure.Usagef("give one of --display-name, --weight, --reservation, --limit", "there is nothing to change")
+				return failure.Usagef("give one of --display-name, --weight, --reservation, --limit, --plan, --inherit", "there is nothing to change")
 			}
 			s, l, err := a.connect(cmd, roleAdmin)
 			if err != nil {
@@ -97,18 +99,14 @@ func (a *app) organizationGetCommand() *cobra.Command {
 		Long:    "Get shows what one organization is promised.",
 		Example: "  fairlead organization get acme\n  fairlead organization get acme -o json",
 		Args:    arguments(false, "ORGANIZATION"), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.GetOrganizationRequest{Id: args[0]}
 			resp, err := call(cmd.Context(), s, "get the organization "+args[0], s.organizations.GetOrganization, req)
 			if err != nil {
 				return err
 			}
-			return a.printOrganization(a.printer(l), resp.GetOrganization())
-		},
+			return a.printOrganization(s.out, resp.GetOrganization())
+		}),
 	}
 }
 
@@ -119,17 +117,13 @@ func (a *app) organizationListCommand() *cobra.Command {
 		Long:    "List shows the organizations in the order of their ids.",
 		Example: "  fairlead organization list\n  fairlead organization list -o name",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return writePages(a.printer(l), a.organizationView(), limit, func(size int32, token string) ([]*fairleadv1.Organization, string, error) {
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.organizationView(), limit, func(size int32, token string) ([]*fairleadv1.Organization, string, error) {
 				req := &fairleadv1.ListOrganizationsRequest{PageSize: size, PageToken: token}
 				resp, err := call(cmd.Context(), s, "list organizations", s.organizations.ListOrganizations, req)
 				return resp.GetOrganizations(), resp.GetNextPageToken(), err
 			})
-		},
+		}),
 	}
 	limitFlag(cmd, &limit)
 	return cmd
@@ -145,12 +139,14 @@ func (a *app) organizationView() output.View[*fairleadv1.Organization] {
 			{Name: "LIMIT"},
 			{Name: "AGE"},
 			{Name: "UPDATED", Wide: true},
+			{Name: "PLAN"},
 		},
 		Row: func(o *fairleadv1.Organization) []string {
 			return []string{
 				output.Safe(o.GetId()), output.Cut(output.Safe(o.GetDisplayName()), 40), weightText(o.GetWeight()),
 				reservationText(o.GetReservationInteractive(), o.GetReservationBatch()), rateText(o.GetLimit()),
 				output.Age(a.now(), o.GetCreateTime()), output.Age(a.now(), o.GetUpdateTime()),
+				output.Safe(o.GetPlan()),
 			}
 		},
 		Name: (*fairleadv1.Organization).GetId,
@@ -161,7 +157,7 @@ func (a *app) printOrganization(p *output.Printer, o *fairleadv1.Organization) e
 	if !p.Human() {
 		return p.Object(o.GetId(), o)
 	}
-	return p.Describe([]output.Pair{
+	return describeMember(p, o, []output.Pair{
 		{Key: "Organization", Value: output.Safe(o.GetId())},
 		{Key: "Name", Value: output.Safe(o.GetDisplayName())},
 		{Key: "Weight", Value: weightText(o.GetWeight())},

@@ -135,16 +135,12 @@ func (a *app) placementPlanCommand() *cobra.Command {
 nothing; fairlead placement apply carries it out.`,
 		Example: "  fairlead placement plan\n  fairlead placement plan --place-only -o json",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "plan the placement", s.placement.PlanPlacement, &fairleadv1.PlanPlacementRequest{PlaceOnly: placeOnly})
 			if err != nil {
 				return err
 			}
-			p := a.printer(l)
+			p := s.out
 			if !p.Human() {
 				return p.Object(tenantsOf(resp.GetPlan()), resp.GetPlan())
 			}
@@ -152,7 +148,7 @@ nothing; fairlead placement apply carries it out.`,
 				a.next("fairlead placement apply --index %d", resp.GetPlan().GetIndex())
 			}
 			return a.printPlan(p, resp.GetPlan())
-		},
+		}),
 	}
 	placeOnlyFlag(cmd, &placeOnly)
 	return cmd
@@ -296,16 +292,12 @@ func (a *app) placementCheckCommand() *cobra.Command {
 hold already. The exit code is 1 when it finds something.`,
 		Example: "  fairlead placement check\n  fairlead placement check -o json",
 		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "check the placement", s.placement.CheckPlacement, &fairleadv1.CheckPlacementRequest{})
 			if err != nil {
 				return err
 			}
-			if err := printFindings(a.printer(l), resp); err != nil {
+			if err := printFindings(s.out, resp); err != nil {
 				return err
 			}
 			if n := len(resp.GetFindings()); n > 0 {
@@ -314,7 +306,7 @@ hold already. The exit code is 1 when it finds something.`,
 				}
 			}
 			return nil
-		},
+		}),
 	}
 }
 

@@ -20,10 +20,16 @@ import (
 )
 
 func (a *app) planCommand() *cobra.Command {
-	return group("plan", "Work out shares and isolation before anything runs",
-		`Plan answers on paper what a cell will do: who gets how much of a capacity, who borrows, who carries a shortage, and how far tenants are
-apart. No server is asked.`,
-		"  fairlead plan allocate -f tenants.yaml\n  fairlead plan isolation --workers 100 --hand 5",
+	return group("plan", "Manage plans, and work out shares before anything runs",
+		`A plan is a named policy, such as free or enterprise. A tenant has one plan and its own
+overrides, and so has an organization. Managing plans needs a key with the scope admin.
+
+The commands that calculate, such as allocate and isolation, answer on paper what a cell will do.
+They ask no server.`,
+		"  fairlead plan create free --submit-rate 10 --submit-burst 20\n  fairlead plan list\n"+
+			"  fairlead plan allocate -f tenants.yaml\n  fairlead plan isolation --workers 100 --hand 5",
+		a.planCreateCommand(), a.planGetCommand(), a.planListCommand(), a.planUpdateCommand(),
+		a.planDeleteCommand(), a.planTryCommand(),
 		a.planAllocateCommand(), a.planIsolationCommand(), a.planFlightCommand())
 }
 

@@ -29,7 +29,9 @@ func (a *app) statusCommand() *cobra.Command {
 	lanes, interval := lanesDefault, newDuration(watchInterval)
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show what the cell is doing",
-		Long: `Status shows what a cell is doing now: rates of the last minute, the errors of attempts and the refusals of the last 10 minutes, room on the
+		Long: `Status begins with the verdict of fairlead top: whether every promise is kept, and if not, why.
+
+Then it shows what a cell is doing now: rates of the last minute, the errors of attempts and the refusals of the last 10 minutes, room on the
 disk and in memory, classes, workers, and the lanes whose oldest job waits longest. It needs a key with the scope operate.
 
 FAILED counts attempts that the handler failed, LOST those that ended with their worker; RETRIED says how many of both run again. Refusals are those of
@@ -64,7 +66,7 @@ With --watch it repeats until it is interrupted: on a terminal in place, else on
 			again := time.Duration(0)
 			if watch {
 				again = interval.d
-				err = a.watchStatus(cmd.Context(), p, again, get)
+				err = a.watchStatus(cmd.Context(), s, p, again, get)
 			} else {
 				st, err = get(cmd.Context())
 			}
@@ -77,6 +79,7 @@ With --watch it repeats until it is interrupted: on a terminal in place, else on
 			if !p.Human() {
 				return p.Object(st.GetCell(), st)
 			}
+			a.printVerdict(cmd.Context(), s, p)
 			a.lookForExpiring(cmd.Context(), s)
 			return a.printStatus(p, st)
 		},
@@ -90,7 +93,10 @@ With --watch it repeats until it is interrupted: on a terminal in place, else on
 }
 
 // watchStatus repeats until ctx ends. A look that fails ends it as well: what is shown must not be old without saying so.
-func (a *app) watchStatus(ctx context.Context, p *output.Printer, every time.Duration, get func(context.Context) (*fairleadv1.GetStatusResponse, error)) error {
+func (a *app) watchStatus(
+	ctx context.Context, s *session, p *output.Printer, every time.Duration,
+	get func(context.Context) (*fairleadv1.GetStatusResponse, error),
+) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
@@ -98,7 +104,7 @@ func (a *app) watchStatus(ctx context.Context, p *output.Printer, every time.Dur
 		if err != nil {
 			return err
 		}
-		if err := a.printLook(p, st); err != nil {
+		if err := a.printLook(ctx, s, p, st); err != nil {
 			return err
 		}
 		select {
@@ -109,7 +115,9 @@ func (a *app) watchStatus(ctx context.Context, p *output.Printer, every time.Dur
 	}
 }
 
-func (a *app) printLook(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
+func (a *app) printLook(
+	ctx context.Context, s *session, p *output.Printer, st *fairleadv1.GetStatusResponse,
+) error {
 	switch {
 	case p.Format == output.FormatName:
 		return p.Text(st.GetCell())
@@ -119,6 +127,7 @@ func (a *app) printLook(p *output.Printer, st *fairleadv1.GetStatusResponse) err
 	if err := a.printLookHead(p); err != nil {
 		return err
 	}
+	a.printVerdict(ctx, s, p)
 	return a.printStatus(p, st)
 }
 
@@ -150,6 +159,7 @@ func (a *app) printStatus(p *output.Printer, st *fairleadv1.GetStatusResponse) e
 			"quarantined", j.GetQuarantined())},
 		{Key: "In the last " + output.Age(a.now(), st.GetCountersSince()), Value: words("accepted", st.GetAcceptedTotal(), "ended", st.GetFinishedTotal())},
 	}
+	pairs = append(pairs, a.overloadPairs(st)...)
 	if p.Wide() {
 		pairs = append(pairs, output.Pair{Key: "Log", Value: "index " + strconv.FormatUint(st.GetLog().GetIndex(), 10) + ", snapshot at " +
 			strconv.FormatUint(st.GetLog().GetSnapshotIndex(), 10) + ", " + output.Bytes(st.GetLog().GetBytesSinceSnapshot()) + " since"})
@@ -158,7 +168,8 @@ func (a *app) printStatus(p *output.Printer, st *fairleadv1.GetStatusResponse) e
 		return err
 	}
 	for _, section := range []func(*output.Printer, *fairleadv1.GetStatusResponse) error{
-		printActivity, a.printFailures, a.printRefusals, a.printClasses, a.printWorkers, printLanes,
+		printActivity, a.printFailures, a.printRefusals, a.printObserved,
+		a.printClasses, a.printWorkers, printLanes,
 	} {
 		if err := section(p, st); err != nil {
 			return err
@@ -405,7 +416,7 @@ func printLanes(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
 	}
 	for _, l := range st.GetLanes() {
 		rows = append(rows, []string{
-			output.Safe(l.GetTenant()), output.Enum(l.GetClass(), "CLASS_"), output.ProtoDuration(l.GetOldestWait()), decimal(l.GetReady()),
+			output.Safe(l.GetTenant()), output.Enum(l.GetClass(), "CLASS_"), output.ProtoDuration(l.GetOldestWait()), readyText(l),
 			decimal(l.GetLeased()), decimal(l.GetDelayed()), output.Bytes(l.GetBacklogBytes()),
 			unitOf(st.GetCostUnit()).text(l.GetChargedCost()), pausedText(l.GetPauses()),
 		}[:len(columns)])

@@ -77,6 +77,7 @@ func (a *app) statusOfCells(ctx context.Context, s *session, p *output.Printer, 
 			err = a.printLookHead(p)
 		}
 		if err == nil {
+			a.printVerdict(ctx, s, p)
 			err = a.printCellLooks(p, looks, every > 0)
 		}
 		if err != nil {

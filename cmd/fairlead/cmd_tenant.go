@@ -20,7 +20,8 @@ func (a *app) tenantCommand() *cobra.Command {
 		"A tenant is whoever receives the promise: isolation, share and limit. These commands are the operator's: they need a key with the\nscope admin.",
 		"  fairlead tenant create acme --weight 2\n  fairlead tenant list\n  fairlead tenant explain acme",
 		a.tenantCreateCommand(), a.tenantListCommand(), a.tenantGetCommand(), a.tenantUpdateCommand(), a.tenantExplainCommand(),
-		a.tenantPauseCommand(), a.tenantResumeCommand())
+		a.tenantPauseCommand(), a.tenantResumeCommand(), a.tenantMeasuresCommand(),
+		a.tenantContractCommand(), a.tenantQuoteCommand())
 }
 
 // checkTenant returns what is wrong with the id of a tenant or an organization.
@@ -41,6 +42,7 @@ type tenantFlags struct {
 	bytesMax     sizeValue
 	placement    placementFlags
 	terms        termFlags
+	quotas       quotaFlag
 }
 
 func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
@@ -54,13 +56,14 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 	flags.Int64Var(&f.jobsMax, "backlog-jobs-max", 0, "jobs that may wait in each class; 0 leaves it to the cell")
 	flags.Var(&f.bytesMax, "backlog-bytes-max", "bytes that may wait in each class, such as 64MiB; 0 leaves it to the cell")
 	f.terms.add(cmd)
+	f.quotas.add(cmd)
 	f.placement.add(cmd, updates)
 	completeNothing(cmd, "organization", "credit", "running-max", "starts", "backlog-jobs-max", "backlog-bytes-max")
 }
 
 // check returns every fault that needs no server to be seen.
 func (f *tenantFlags) check() error {
-	errs := []error{f.promiseFlags.check(), f.placement.check(), f.terms.check()}
+	errs := []error{f.promiseFlags.check(), f.placement.check(), f.terms.check(), f.quotas.check()}
 	if f.organization != "" {
 		errs = append(errs, checkTenant("--organization", f.organization))
 	}
@@ -79,6 +82,8 @@ func (f *tenantFlags) created(cmd *cobra.Command, id string) *fairleadv1.CreateT
 		Id: id, DisplayName: f.displayName, Weight: given(cmd, "weight", f.weight), BacklogJobsMax: f.jobsMax, BacklogBytesMax: f.bytesMax.n,
 		Organization: f.organization, ReservationInteractive: f.reservation.m["interactive"], ReservationBatch: f.reservation.m["batch"],
 		Limit: f.limit, RunningMax: f.runningMax, Terms: f.terms.given(cmd),
+		Quotas: f.quotas.given().GetQuotas(),
+		Plan:   f.plan, Overrides: f.overrides(cmd),
 	}
 	if cmd.Flags().Changed("credit") {
 		req.Credit = f.credit.credit()
@@ -99,7 +104,8 @@ func (f *tenantFlags) updated(cmd *cobra.Command, id string) *fairleadv1.UpdateT
 		BacklogJobsMax: given(cmd, "backlog-jobs-max", f.jobsMax), BacklogBytesMax: given(cmd, "backlog-bytes-max", f.bytesMax.n),
 		Organization: given(cmd, "organization", f.organization), ReservationInteractive: f.reservation.given("interactive"),
 		ReservationBatch: f.reservation.given("batch"), Limit: given(cmd, "limit", f.limit), RunningMax: given(cmd, "running-max", f.runningMax),
-		Terms: f.terms.given(cmd),
+		Terms: f.terms.given(cmd), Quotas: f.quotas.given(),
+		Plan: given(cmd, "plan", f.plan), Inherit: f.inherit,
 	}
 	if cmd.Flags().Changed("credit") {
 		req.Credit = f.credit.credit()
@@ -146,9 +152,7 @@ slots that run all the time. What a reservation does not use others may, and wha
 			if err != nil {
 				return err
 			}
-			for _, w := range resp.GetWarnings() {
-				a.sayf("Warning: %s.", w)
-			}
+			a.sayWarnings(resp.GetWarnings())
 			if err := a.printTenant(a.printer(l), resp.GetTenant()); err != nil {
 				return err
 			}
@@ -174,7 +178,7 @@ func (a *app) tenantUpdateCommand() *cobra.Command {
 			req := f.updated(cmd, args[0])
 			if proto.Equal(req, &fairleadv1.UpdateTenantRequest{Id: args[0]}) && !f.placement.given(cmd) {
 				return failure.Usagef("give one of --display-name, --organization, --weight, --reservation, --limit, --credit, --running-max, --starts, "+
-					"--backlog-jobs-max, --backlog-bytes-max, "+termNames()+", --require, --apart, --compute-min, --cell, --anywhere", "there is nothing to change")
+					"--backlog-jobs-max, --backlog-bytes-max, "+termNames()+", --quota, --require, --apart, --compute-min, --cell, --anywhere, --plan, --inherit", "there is nothing to change")
 			}
 			s, l, err := a.connect(cmd, roleAdmin)
 			if err != nil {
@@ -191,6 +195,10 @@ func (a *app) tenantUpdateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if plan := resp.GetTenant().GetPlan(); plan != "" && cmd.Flags().Changed("quota") {
+				a.sayf("No quota of the plan %s holds for it now; --inherit quotas brings them back.",
+					output.Safe(plan))
+			}
 			return a.printTenant(a.printer(l), resp.GetTenant())
 		},
 	}
@@ -204,23 +212,19 @@ func (a *app) tenantGetCommand() *cobra.Command {
 		Long:    "Get shows what one tenant is promised.",
 		Example: "  fairlead tenant get acme\n  fairlead tenant get acme -o json",
 		Args:    arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the tenant "+args[0], s.tenants.GetTenant, &fairleadv1.GetTenantRequest{Id: args[0]})
 			if err != nil {
 				return err
 			}
-			return a.printTenant(a.printer(l), resp.GetTenant())
-		},
+			return a.printTenant(s.out, resp.GetTenant())
+		}),
 	}
 }
 
 func (a *app) tenantListCommand() *cobra.Command {
 	var limit int
-	var organization string
+	var organization, plan string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List tenants",
 		Long:    "List shows the tenants in the order of their ids.",
@@ -238,13 +242,15 @@ func (a *app) tenantListCommand() *cobra.Command {
 			}
 			return writePages(a.printer(l), a.tenantView(), limit, func(size int32, token string) ([]*fairleadv1.Tenant, string, error) {
 				req := &fairleadv1.ListTenantsRequest{PageSize: size, PageToken: token, Organization: organization}
+				req.Plan = plan
 				resp, err := call(cmd.Context(), s, "list tenants", s.tenants.ListTenants, req)
 				return resp.GetTenants(), resp.GetNextPageToken(), err
 			})
 		},
 	}
 	cmd.Flags().StringVar(&organization, "organization", "", "only tenants of the organization with this `id`")
-	completeNothing(cmd, "organization")
+	cmd.Flags().StringVar(&plan, "plan", "", "only tenants that have the plan with this `id`")
+	completeNothing(cmd, "organization", "plan")
 	limitFlag(cmd, &limit)
 	return cmd
 }
@@ -269,6 +275,7 @@ func (a *app) tenantView() output.View[*fairleadv1.Tenant] {
 			{Name: "AGE"},
 			{Name: "PAUSED"},
 			{Name: "UPDATED", Wide: true},
+			{Name: "PLAN"},
 		},
 		Row: func(t *fairleadv1.Tenant) []string {
 			return []string{
@@ -277,6 +284,7 @@ func (a *app) tenantView() output.View[*fairleadv1.Tenant] {
 				ownBound(t.GetRunningMax(), decimal), startsText(t.GetStarts()), bound(t.GetBacklogJobsMax(), decimal),
 				bound(t.GetBacklogBytesMax(), output.Bytes), termsText(t.GetTerms()), output.Safe(t.GetCell()), rulesText(t.GetPlacement()), output.Age(a.now(), t.GetCreateTime()),
 				pausedText(t.GetPauses()), output.Age(a.now(), t.GetUpdateTime()),
+				output.Safe(t.GetPlan()),
 			}
 		},
 		Name: (*fairleadv1.Tenant).GetId,
@@ -302,7 +310,8 @@ func (a *app) printTenant(p *output.Printer, t *fairleadv1.Tenant) error {
 	}
 	pairs = append(pairs, a.pausePairs(t.GetPauses())...)
 	pairs = append(pairs, termPairs(t.GetTerms(), p.Format == output.FormatWide)...)
-	return p.Describe(append(pairs,
+	pairs = append(pairs, quotaPairs(t.GetQuotas())...)
+	return describeMember(p, t, append(pairs,
 		[]output.Pair{
 			{Key: "Cell", Value: output.Safe(t.GetCell())},
 			{Key: "Placement", Value: rulesText(t.GetPlacement())},

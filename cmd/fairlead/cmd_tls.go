@@ -14,10 +14,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 func (a *app) tlsCommand() *cobra.Command {
@@ -158,7 +160,7 @@ type certFlags struct {
 }
 
 func (a *app) tlsCertCommand() *cobra.Command {
-	f := certFlags{role: newEnum("", config.AgentRoles()), lifetime: newDuration(identity.LifetimeDefault)}
+	f := certFlags{role: newEnum("", agentconfig.AgentRoles()), lifetime: newDuration(identity.LifetimeDefault)}
 	cmd := &cobra.Command{
 		Use: "cert NAME --role ROLE --ca-dir DIR --dir DIR", Short: "Make an agent's key and certificate",
 		Long: `Cert makes a key and a certificate for one agent, and puts the authority's certificate, and gossip's keys where the authority's directory has
@@ -193,7 +195,7 @@ given; a running agent reads the new one at SIGHUP.`,
 
 func (f *certFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.Var(f.role, "role", "what the agent does: "+strings.Join(config.AgentRoles(), ", ")+"; required")
+	flags.Var(f.role, "role", "what the agent does: "+strings.Join(agentconfig.AgentRoles(), ", ")+"; required")
 	flags.StringVar(&f.cell, "cell", "", "`cell` that the agent is of; for the role cell, and required there")
 	flags.StringArrayVar(&f.hosts, "host", nil, "`name` or address that users reach the agent by, repeated; the agent's name when not given")
 	flags.StringVar(&f.caDir, "ca-dir", "", "`directory` with ca.crt and ca.key; required")
@@ -201,7 +203,7 @@ func (f *certFlags) add(cmd *cobra.Command) {
 	flags.Var(f.lifetime, "lifetime", "how long the certificate is good, at least 1m")
 	flags.BoolVar(&f.renew, "renew", false, "replace a key and a certificate that are there")
 	flags.BoolVar(&f.signs, "with-ca-key", false, "put the authority's key there too, so that a control agent can sign for who joins")
-	completeEnum(cmd, "role", config.AgentRoles())
+	completeEnum(cmd, "role", agentconfig.AgentRoles())
 	completeNothing(cmd, "cell", "host", "lifetime")
 	must(cmd.MarkFlagDirname("ca-dir"))
 	must(cmd.MarkFlagDirname("dir"))
@@ -221,7 +223,7 @@ func (f *certFlags) check(name string) error {
 	}
 	errs = append(errs, cell.CheckID("NAME", name))
 	if f.role.value == "" {
-		errs = append(errs, &cell.FieldError{Field: "--role", Problem: "is missing", Remedy: "use " + strings.Join(config.AgentRoles(), ", ")})
+		errs = append(errs, &cell.FieldError{Field: "--role", Problem: "is missing", Remedy: "use " + strings.Join(agentconfig.AgentRoles(), ", ")})
 	}
 	if f.role.value == string(identity.RoleCell) {
 		_, err := cell.ParseCellID("--cell", f.cell)
@@ -237,7 +239,7 @@ func (f *certFlags) check(name string) error {
 	}
 	if f.lifetime.d < identity.LifetimeMin || f.lifetime.d > identity.CALifetime {
 		errs = append(errs, &cell.FieldError{
-			Field: "--lifetime", Problem: fmt.Sprintf("is %v, outside %v to %s", f.lifetime, identity.LifetimeMin, config.FormatDuration(identity.CALifetime)),
+			Field: "--lifetime", Problem: fmt.Sprintf("is %v, outside %v to %s", f.lifetime, identity.LifetimeMin, setting.FormatDuration(identity.CALifetime)),
 			Remedy: "give a duration such as 365d",
 		})
 	}

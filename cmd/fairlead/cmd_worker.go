@@ -16,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -40,7 +41,7 @@ other workers, and this one says so once, waits, and tries again.
 With --http each job is posted instead, and the answer is the result. The statuses 410 and 422 say
 that no retry can help. Any other but 2xx may come from a proxy while the service is replaced, and is
 retried. With --echo no program runs: each job's result is its payload, which is enough to try a
-cluster by, and needs no shell.
+cluster by, and needs no shell. A job with the label echo_delay=20s takes that long.
 
 What a job used, such as tokens=812, may be written line by line to the file that FAIRLEAD_USAGE_FILE
 names, or answered in the header Fairlead-Usage. A cell whose cost is of a resource charges by it.
@@ -80,6 +81,8 @@ func addWorkerFlags(cmd *cobra.Command) {
 	f.Var(newDuration(d.EchoDelay), "echo-delay", "how long --echo takes for a job")
 	f.Int("slots", d.Slots, "`jobs` to run at once; one for each CPU when not given, and 4 at least")
 	f.Int("prefetch", d.Prefetch, "`jobs` to hold beyond that, not started")
+	f.Var(newDuration(d.PrefetchTime), "prefetch-time",
+		"let --prefetch grow to this much work, such as 2ms, for very short jobs; 0 for never")
 	f.Var(newEnumList(config.ClassNames()), "class", "only jobs of these classes, repeated or with commas: "+strings.Join(config.ClassNames(), ", "))
 	f.String("cell", "", "`cell` to work for; the tenant's own, or the only one, when not given")
 	f.Int("group", 0, "worker `group` that it belongs to, 1 to 64, where tenants are dealt hands of groups; 0 for none")
@@ -89,20 +92,22 @@ func addWorkerFlags(cmd *cobra.Command) {
 	f.Var(newDuration(d.DrainTimeout), "drain-timeout", "how long running jobs may take to end after SIGTERM")
 	f.Bool("allow-plain-http", false, "let --http be a URL without TLS")
 	f.Bool("allow-private-address", false, "let --http lead to loopback and private addresses")
-	f.Var(newEnum(d.LogLevel, config.LogLevels()), "log-level", "least `level` to log: "+strings.Join(config.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, config.LogFormats()), "log-format", "`format` of the log: "+strings.Join(config.LogFormats(), ", "))
+	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level", "least `level` to log: "+strings.Join(setting.LogLevels(), ", "))
+	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format", "`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
 	keys := make(map[string]string)
 	for _, name := range []string{
 		"operation", "exec", "http", "echo", "echo-delay", "slots", "prefetch", "class", "cell", "group", "name", "lease", "stop-at-lease-end", "drain-timeout", "allow-plain-http", "allow-private-address",
-		"log-level", "log-format",
+		"prefetch-time", "log-level", "log-format",
 	} {
 		keys[name] = "worker." + name
 	}
 	bind(f, keys)
+	addTracingFlag(cmd)
 	completeEnum(cmd, "class", config.ClassNames())
-	completeEnum(cmd, "log-level", config.LogLevels())
-	completeEnum(cmd, "log-format", config.LogFormats())
-	completeNothing(cmd, "operation", "exec", "http", "echo-delay", "slots", "prefetch", "cell", "group", "name", "lease", "drain-timeout")
+	completeEnum(cmd, "log-level", setting.LogLevels())
+	completeEnum(cmd, "log-format", setting.LogFormats())
+	completeNothing(cmd, "operation", "exec", "http", "echo-delay", "slots", "prefetch", "cell", "group", "name", "lease", "drain-timeout",
+		"prefetch-time")
 }
 
 // work runs a worker until the context ends. Ending in order is no failure, whatever signal asked for it.
@@ -135,7 +140,14 @@ func (a *app) work(cmd *cobra.Command, argv []string) error {
 	if err := checkPlain(l, id); err != nil {
 		return err
 	}
-	w, err := worker.New(a.workerConfig(l, id), registry)
+	cfg := a.workerConfig(l, id)
+	stopTracing, err := a.startTracing(cmd.Context(), l, "worker", c.Name, cfg.Logger)
+	if err != nil {
+		return err
+	}
+	defer stopTracing()
+	cfg.Client.TracerProvider = a.traces
+	w, err := worker.New(cfg, registry)
 	if err != nil {
 		return err
 	}
@@ -184,7 +196,8 @@ func (a *app) runWorker(ctx context.Context, w *worker.Worker, id target) error 
 func (a *app) workerConfig(l *config.Loaded, id target) worker.Config {
 	c := l.Config.Worker
 	cfg := worker.Config{
-		Client: clientConfig(l, id), Name: c.Name, Cell: c.Cell, Group: c.Group, Slots: c.Slots, Prefetch: orNone(c.Prefetch), LeaseDuration: c.Lease,
+		Client: clientConfig(l, id), Name: c.Name, Cell: c.Cell, Group: c.Group, Slots: c.Slots,
+		Prefetch: orNone(c.Prefetch), PrefetchTime: c.PrefetchTime, LeaseDuration: c.Lease,
 		StopAtLeaseEnd: c.StopAtLeaseEnd, DrainTimeout: orNone(c.DrainTimeout), Logger: newLogger(a.err, c.LogLevel, c.LogFormat),
 	}
 	for _, class := range cell.Classes() {
@@ -219,9 +232,16 @@ func workerHandler(c config.Worker, argv []string) (worker.HandlerFunc, error) {
 	return h, err
 }
 
+// echoDelayLabel is the label by which a job says how long its echo takes.
+const echoDelayLabel = "echo_delay"
+
 // echo returns a handler whose result is the payload, after a while.
-func echo(delay time.Duration) worker.HandlerFunc {
+func echo(usual time.Duration) worker.HandlerFunc {
 	return func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+		delay := usual
+		if own, err := time.ParseDuration(task.Labels[echoDelayLabel]); err == nil {
+			delay = own
+		}
 		if err := client.Pause(ctx, delay); err != nil {
 			return client.Payload{}, err
 		}

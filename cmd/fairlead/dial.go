@@ -12,9 +12,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cell/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -27,6 +30,7 @@ const (
 	roleTenant role = iota // submits and follows jobs
 	roleWorker
 	roleAdmin
+	roleApplication // submits for every tenant
 )
 
 // target is whom to talk to, and as whom.
@@ -81,7 +85,7 @@ func sourceOf(l *config.Loaded, key string) string {
 
 func (a *app) devIdentity(l *config.Loaded, id target, r role) (target, error) {
 	u, problem := config.ParseURL(id.addr)
-	if as := l.Config.Client.As; problem != "" || !config.Loopback(u.Hostname()) {
+	if as := l.Config.Client.As; problem != "" || !setting.Loopback(u.Hostname()) {
 		if as != "" {
 			return id, failure.Usagef("give a key with --token or FAIRLEAD_TOKEN", "--as %s names a key of a local fairlead dev, and %s is not local", as, id.addr)
 		}
@@ -124,12 +128,12 @@ func choose(keys []config.CredentialKey, as string, r role, tenant string) (conf
 	}
 	if as != "" {
 		remedy := "use " + strings.Join(names, ", ")
-		if near, ok := config.Nearest(as, names); ok {
+		if near, ok := document.Nearest(as, names); ok {
 			remedy = "did you mean " + near + "? There are " + strings.Join(names, ", ")
 		}
 		return config.CredentialKey{}, failure.Usagef(remedy, "fairlead dev made no key named %.40q", as)
 	}
-	if tenant != "" {
+	if tenant != "" || r == roleApplication {
 		return chooseFor(keys, tenant)
 	}
 	suits := map[role]func(config.CredentialKey) bool{
@@ -180,17 +184,38 @@ type session struct {
 	jobs          fairleadv1connect.JobServiceClient
 	organizations fairleadv1connect.OrganizationServiceClient
 	tenants       fairleadv1connect.TenantServiceClient
+	plans         fairleadv1connect.PlanServiceClient
 	keys          fairleadv1connect.KeyServiceClient
 	status        fairleadv1connect.StatusServiceClient
+	measures      fairleadv1connect.MeasureServiceClient
+	usage         fairleadv1connect.UsageServiceClient
+	contracts     fairleadv1connect.ContractServiceClient
+	history       fairleadv1connect.HistoryServiceClient
+	incidents     fairleadv1connect.IncidentServiceClient
 	cluster       fairleadv1connect.ClusterServiceClient
 	cells         fairleadv1connect.CellServiceClient
 	placement     fairleadv1connect.PlacementServiceClient
 	audit         fairleadv1connect.AuditServiceClient
 	migrations    fairleadv1connect.MigrationServiceClient
 
+	conn       *client.Conn
 	id         target
 	sameTarget string // for commands to paste
 	timeout    time.Duration
+	out        *output.Printer // where answers go, in the format that was asked for
+}
+
+// online returns a command's RunE that connects to the server before it calls run.
+func (a *app) online(
+	r role, run func(*cobra.Command, []string, *session) error,
+) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		s, _, err := a.connect(cmd, r)
+		if err != nil {
+			return err
+		}
+		return run(cmd, args, s)
+	}
 }
 
 // The bounds of trying again. A cell that elects a leader is back within seconds.
@@ -211,10 +236,16 @@ func (a *app) dialCell(l *config.Loaded, r role, cellName string) (*session, err
 	}
 	id.cell = cellName
 	a.tellAddress(l, id)
+	return a.dialTarget(l, id)
+}
+
+func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 	if err := checkPlain(l, id); err != nil {
 		return nil, err
 	}
-	conn, err := client.Dial(clientConfig(l, id))
+	cfg := clientConfig(l, id)
+	cfg.TracerProvider = a.traces
+	conn, err := client.Dial(cfg)
 	if err != nil {
 		return nil, &failure.Call{Doing: "use the address " + id.addr, Addr: id.addr, Identity: id.name, Err: err}
 	}
@@ -223,16 +254,24 @@ func (a *app) dialCell(l *config.Loaded, r role, cellName string) (*session, err
 		jobs:          fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...),
 		organizations: fairleadv1connect.NewOrganizationServiceClient(conn.HTTP, conn.URL, opts...),
 		tenants:       fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
+		plans:         fairleadv1connect.NewPlanServiceClient(conn.HTTP, conn.URL, opts...),
 		keys:          fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, opts...),
 		status:        fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, opts...),
+		measures:      fairleadv1connect.NewMeasureServiceClient(conn.HTTP, conn.URL, opts...),
+		usage:         fairleadv1connect.NewUsageServiceClient(conn.HTTP, conn.URL, opts...),
+		incidents:     fairleadv1connect.NewIncidentServiceClient(conn.HTTP, conn.URL, opts...),
+		history:       fairleadv1connect.NewHistoryServiceClient(conn.HTTP, conn.URL, opts...),
 		cluster:       fairleadv1connect.NewClusterServiceClient(conn.HTTP, conn.URL, opts...),
 		cells:         fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, opts...),
 		placement:     fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, opts...),
 		audit:         fairleadv1connect.NewAuditServiceClient(conn.HTTP, conn.URL, opts...),
 		migrations:    fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, opts...),
+		contracts:     fairleadv1connect.NewContractServiceClient(conn.HTTP, conn.URL, opts...),
+		conn:          conn,
 		id:            id,
 		sameTarget:    a.sameTarget,
 		timeout:       l.Config.Client.RequestTimeout,
+		out:           a.printer(l),
 	}, nil
 }
 
@@ -246,7 +285,7 @@ func clientConfig(l *config.Loaded, id target) client.Config {
 // checkPlain refuses to send a key where others can read it, unless that is allowed.
 func checkPlain(l *config.Loaded, id target) error {
 	u, problem := config.ParseURL(id.addr)
-	if problem != "" || u.Scheme != "http" || config.Loopback(u.Hostname()) || id.token == "" || l.Config.Client.AllowPlain {
+	if problem != "" || u.Scheme != "http" || setting.Loopback(u.Hostname()) || id.token == "" || l.Config.Client.AllowPlain {
 		return nil
 	}
 	p := failure.Usagef("use https, or --allow-plain if the network is trusted", "the key is not sent to %s", id.addr)

@@ -308,6 +308,7 @@ go() {
 
 // TestDocsRun runs the documents' examples in their order, in one shell, as somebody does who pastes them.
 func TestDocsRun(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("what it runs has tests of its own")
 	}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
@@ -60,5 +60,5 @@ func endure[Req, Resp any](
 // server wants to know it at once.
 func absentHere(addr string, err error) bool {
 	u, parseErr := url.Parse(addr)
-	return parseErr == nil && config.Loopback(u.Hostname()) && errors.Is(err, syscall.ECONNREFUSED)
+	return parseErr == nil && setting.Loopback(u.Hostname()) && errors.Is(err, syscall.ECONNREFUSED)
 }

@@ -29,6 +29,7 @@ import (
 // refused as not applied a few times, and any other waits for a worker.
 type fakeServer struct {
 	*httptest.Server
+	fairleadv1connect.UnimplementedJobServiceHandler
 
 	mu      sync.Mutex
 	jobs    []*fairleadv1.Job // in the order of submission

@@ -12,7 +12,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 )
 
@@ -23,7 +25,7 @@ func (e *valueError) Error() string { return e.problem + ": " + e.remedy }
 
 func notOneOf(s string, valid []string) error {
 	remedy := "use " + strings.Join(valid, ", ")
-	if near, ok := config.Nearest(s, valid); ok {
+	if near, ok := document.Nearest(s, valid); ok {
 		remedy = "did you mean " + near + "? Use " + strings.Join(valid, ", ")
 	}
 	return &valueError{problem: "it is none of the known ones", remedy: remedy}
@@ -83,12 +85,12 @@ func (v *durationValue) String() string {
 	if v.d == 0 {
 		return "0s" // the zero that cobra's help leaves out
 	}
-	return config.FormatDuration(v.d)
+	return setting.FormatDuration(v.d)
 }
 func (v *durationValue) Type() string { return "duration" }
 
 func (v *durationValue) Set(s string) error {
-	d, err := config.ParseDuration(s)
+	d, err := setting.ParseDuration(s)
 	if err != nil {
 		return &valueError{problem: "it is not a duration", remedy: "write it as 90s, 1h30m or 7d"}
 	}
@@ -112,7 +114,7 @@ func (v *timeValue) String() string {
 	case !v.t.IsZero():
 		return v.t.Format(time.RFC3339Nano)
 	default:
-		return config.FormatDuration(v.d)
+		return setting.FormatDuration(v.d)
 	}
 }
 
@@ -121,7 +123,7 @@ func (v *timeValue) Set(s string) error {
 		*v = timeValue{t: t, set: true}
 		return nil
 	}
-	d, err := config.ParseDuration(s)
+	d, err := setting.ParseDuration(s)
 	if err != nil {
 		return &valueError{
 			problem: "it is neither a time nor a duration",
@@ -139,7 +141,7 @@ func (v *sizeValue) String() string { return strconv.FormatInt(v.n, 10) }
 func (v *sizeValue) Type() string   { return "bytes" }
 
 func (v *sizeValue) Set(s string) error {
-	n, err := config.ParseSize(s)
+	n, err := setting.ParseSize(s)
 	if err != nil {
 		return &valueError{problem: "it is not a number of bytes", remedy: "write it as 1048576, 64KiB, 16MiB or 1GB"}
 	}

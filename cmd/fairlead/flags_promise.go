@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -108,7 +108,7 @@ func (v *startsValue) String() string {
 	if v.jobs == 0 {
 		return ""
 	}
-	return decimal(v.jobs) + "/" + config.FormatDuration(v.per)
+	return decimal(v.jobs) + "/" + setting.FormatDuration(v.per)
 }
 
 func (v *startsValue) Set(s string) error {
@@ -118,7 +118,7 @@ func (v *startsValue) Set(s string) error {
 	}
 	jobs, per, ok := strings.Cut(s, "/")
 	n, errJobs := strconv.ParseInt(jobs, 10, 64)
-	d, errPer := config.ParseDuration(per)
+	d, errPer := setting.ParseDuration(per)
 	if !ok || errJobs != nil || errPer != nil {
 		return &valueError{problem: "it is not a number of jobs and a period", remedy: "write it as 2/120s, or 0 for no bound"}
 	}
@@ -163,6 +163,8 @@ func (v *concurrencyValue) Set(s string) error {
 
 // promiseFlags are what tenants and organizations are both promised. A flag that was not given is nil in what it makes.
 type promiseFlags struct {
+	memberFlags
+
 	displayName string
 	weight      float64
 	reservation amountsValue
@@ -178,6 +180,7 @@ func classNames() []string {
 }
 
 func (f *promiseFlags) add(cmd *cobra.Command, limit string) {
+	f.addPlan(cmd)
 	f.reservation = newAmounts("interactive=2,batch=0", classNames()...)
 	flags := cmd.Flags()
 	flags.StringVar(&f.displayName, "display-name", "", "name for people")

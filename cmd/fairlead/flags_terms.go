@@ -1,8 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,57 +16,70 @@ import (
 type termFlags struct {
 	counts [len(cell.Terms{})]int64
 	sizes  [len(cell.Terms{})]sizeValue
+	texts  [len(cell.Terms{})]string
+
+	objective objectiveFlag
+}
+
+// flagTerms returns the terms that have a flag of their own.
+func flagTerms() []cell.TermInfo {
+	all := cell.AllTerms()
+	return slices.DeleteFunc(all[:], func(t cell.TermInfo) bool { return t.Term.OfObjective() })
 }
 
 // termFlag is the name of a term's flag.
 func termFlag(info cell.TermInfo) string { return strings.ReplaceAll(info.Name, "_", "-") }
 
 func (f *termFlags) add(cmd *cobra.Command) {
-	for i, info := range cell.AllTerms() {
+	f.objective.add(cmd)
+	for i, info := range flagTerms() {
 		name := termFlag(info)
-		if info.Bytes {
+		switch info.Form {
+		case cell.FormCost, cell.FormOverflow, cell.FormDeadline, cell.FormLimits, cell.FormSeconds:
+			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help)
+		case cell.FormBytes:
 			cmd.Flags().Var(&f.sizes[i], name, info.Help+", such as 512KiB; 0 leaves it to the server")
-		} else {
+		case cell.FormCount:
 			cmd.Flags().Int64Var(&f.counts[i], name, 0, info.Help+"; 0 leaves it to the server")
 		}
 		completeNothing(cmd, name)
 	}
 }
 
-func (f *termFlags) value(i int) int64 { return f.counts[i] + f.sizes[i].n }
+func (f *termFlags) value(i int, info cell.TermInfo) (int64, error) {
+	return info.Parse("--"+termFlag(info), cmp.Or(f.texts[i], decimal(f.counts[i]+f.sizes[i].n)))
+}
 
 // check returns every fault that needs no server to be seen.
 func (f *termFlags) check() error {
-	var errs []error
-	for i, info := range cell.AllTerms() {
-		if n := f.value(i); n < 0 || n > info.Max {
-			errs = append(errs, &cell.FieldError{
-				Field: "--" + termFlag(info), Problem: fmt.Sprintf("is %d, outside 0 to %d", n, info.Max), Remedy: "give a number in that range, or 0 to leave it to the server",
-			})
-		}
+	_, err := f.objective.terms()
+	errs := []error{err}
+	for i, info := range flagTerms() {
+		_, err := f.value(i, info)
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
 
 // given returns the terms whose flags were given, by name; nil for none.
 func (f *termFlags) given(cmd *cobra.Command) map[string]int64 {
-	var terms map[string]int64
-	for i, info := range cell.AllTerms() {
+	terms, _ := f.objective.terms() // check has reported its faults
+	for i, info := range flagTerms() {
 		if !cmd.Flags().Changed(termFlag(info)) {
 			continue
 		}
 		if terms == nil {
 			terms = make(map[string]int64)
 		}
-		terms[info.Name] = f.value(i)
+		terms[info.Name], _ = f.value(i, info)
 	}
 	return terms
 }
 
 // termNames lists the flags.
 func termNames() string {
-	var names []string
-	for _, info := range cell.AllTerms() {
+	names := []string{"--objective"}
+	for _, info := range flagTerms() {
 		names = append(names, "--"+termFlag(info))
 	}
 	return strings.Join(names, ", ")
@@ -73,14 +87,14 @@ func termNames() string {
 
 // termPairs describe the terms of a tenant: those that it has, or all of them.
 func termPairs(terms map[string]int64, all bool) []output.Pair {
-	var pairs []output.Pair
-	for _, info := range cell.AllTerms() {
+	pairs := objectivePairs(terms, all)
+	for _, info := range flagTerms() {
 		n := terms[info.Name]
 		if n == 0 && !all {
 			continue
 		}
-		form := decimal
-		if info.Bytes {
+		form := info.Format
+		if info.Form == cell.FormBytes {
 			form = output.Bytes
 		}
 		value := "server's"
@@ -98,7 +112,7 @@ func termsText(terms map[string]int64) string {
 	var said []string
 	for _, info := range cell.AllTerms() {
 		if n := terms[info.Name]; n != 0 {
-			said = append(said, fmt.Sprintf("%s=%d", info.Name, n))
+			said = append(said, info.Name+"="+info.Format(n))
 		}
 	}
 	return strings.Join(said, ",")

@@ -17,7 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cell/document"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -121,7 +122,7 @@ func dateDeadline(spec *fairleadv1.JobSpec, now time.Time) {
 }
 
 // parseSpec reads a job as the API's JSON form has it, with three liberties: payload.json may be the document itself, whose text is kept, a
-// class may go by its short name, and durations may be written as on the command line.
+// class or a rank may go by its short name, and durations may be written as on the command line.
 func parseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New("it is not UTF-8")
@@ -143,6 +144,9 @@ func parseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 			}
 			fields["class"] = json.RawMessage(fmt.Sprintf("%d", c))
 		}
+	}
+	if rank := rankOf(strings.Trim(string(fields["rank"]), `"`)); rank != 0 {
+		fields["rank"] = fmt.Appendf(nil, "%d", rank)
 	}
 	writeDurations(fields)
 	rest, err := json.Marshal(fields)
@@ -178,7 +182,7 @@ func writeDurations(fields map[string]json.RawMessage) {
 		if d := specField(name); d == nil || kindOf(d) != kindDuration || json.Unmarshal(raw, &text) != nil {
 			continue
 		}
-		if d, err := config.ParseDuration(text); err == nil {
+		if d, err := setting.ParseDuration(text); err == nil {
 			fields[name] = json.RawMessage(strconv.Quote(strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"))
 		}
 	}
@@ -232,7 +236,7 @@ func insteadOf(name string) string {
 	for i := range fields.Len() {
 		known = append(known, fields.Get(i).JSONName(), string(fields.Get(i).Name()))
 	}
-	if near, ok := config.Nearest(name, known); ok {
+	if near, ok := document.Nearest(name, known); ok {
 		return fmt.Sprintf("did you mean %q?", near)
 	}
 	return `write what the worker is to get as {"payload": {"json": ...}}`

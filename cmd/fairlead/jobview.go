@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -93,13 +92,16 @@ func (a *app) printJob(p *output.Printer, j *fairleadv1.Job) error {
 		{Key: "Operation", Value: output.Safe(j.GetOperation())},
 		{Key: "Class", Value: classText(j.GetClass())},
 		{Key: "State", Value: stateText(j.GetState())},
+		{Key: "Sidelined", Value: sidelinedText(j)},
 		{Key: "Attempts", Value: attempts},
 		{Key: "Created", Value: a.when(j.GetCreateTime())},
 		{Key: "Not before", Value: a.when(j.GetNotBefore())},
 		{Key: "Deadline", Value: a.when(j.GetDeadline())},
 		{Key: "Leased", Value: a.when(j.GetLeaseTime())},
+		{Key: "Waited", Value: jobWaitText(j.GetWait())},
 		{Key: "Finished", Value: a.when(j.GetFinishTime())},
 		{Key: "Worker", Value: output.Safe(j.GetWorker())},
+		{Key: "Progress", Value: progressText(j.GetProgress())},
 		{Key: "Labels", Value: labelsText(j.GetLabels())},
 		{Key: "Concurrency", Value: output.Safe((&concurrencyValue{j.GetConcurrencyKeys()}).String())},
 		{Key: "Error", Value: strings.TrimSpace(j.GetError())},
@@ -120,19 +122,17 @@ func (a *app) jobDetails(j *fairleadv1.Job) []output.Pair {
 	if r := j.GetRetry(); r != nil {
 		retry = fmt.Sprintf("%d attempts, %s to %s apart", r.GetAttemptsMax(), output.ProtoDuration(r.GetDelayMin()), output.ProtoDuration(r.GetDelayMax()))
 	}
-	return []output.Pair{
+	return append(schedulingDetails(j), []output.Pair{
 		{Key: "Idempotency key", Value: output.Safe(j.GetIdempotencyKey())},
-		{Key: "Priority", Value: strconv.Itoa(int(j.GetPriority())) + " s"},
 		{Key: "Cost", Value: decimal(j.GetCost())},
 		{Key: "Charged", Value: decimal(j.GetChargedCost())},
 		{Key: "Resources", Value: amountsText(j.GetResources())},
 		{Key: "Used", Value: amountsText(j.GetUsedResources())},
-		{Key: "Preemptible", Value: yesNo(j.GetPreemptible())},
 		{Key: "Time-out", Value: output.ProtoDuration(j.GetExecutionTimeout())},
 		{Key: "Retry", Value: retry},
 		{Key: "Retention", Value: output.ProtoDuration(j.GetRetention())},
 		{Key: "Trace", Value: output.Safe(j.GetTraceparent())},
-	}
+	}...)
 }
 
 // payloadText shows a payload: text as it is, other bytes by their size.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"log/slog"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // newLogger returns a logger of a checked level and format. It logs to standard error, for standard output is data.
@@ -25,7 +25,7 @@ func levelOf(level string) slog.Level {
 // newLevelLogger is newLogger for a level that may change.
 func newLevelLogger(to io.Writer, level slog.Leveler, format string) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
-	if format == config.DefaultLogFormat {
+	if format == setting.DefaultLogFormat {
 		return slog.New(slog.NewTextHandler(to, opts))
 	}
 	return slog.New(slog.NewJSONHandler(to, opts))

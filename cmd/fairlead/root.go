@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -46,10 +47,13 @@ fairlead.yaml or the environment: --addr is also FAIRLEAD_ADDR. See: fairlead co
 		&cobra.Group{ID: groupSetup, Title: "Setup:"})
 	a.connectionFlags(root)
 	for id, commands := range map[string][]*cobra.Command{
-		groupWork: {a.jobCommand(), a.workerCommand()},
+		groupWork: {a.jobCommand(), a.workerCommand(), a.usageCommand(), a.outboxCommand()},
 		groupOperate: {
+			a.topCommand(), a.incidentCommand(), a.debugCommand(),
 			a.organizationCommand(), a.tenantCommand(), a.keyCommand(), a.statusCommand(), a.planCommand(), a.simCommand(), a.clusterCommand(), a.cellCommand(),
-			a.placementCommand(), a.migrateCommand(), a.auditCommand(),
+			a.applyCommand(),
+			a.placementCommand(), a.migrateCommand(), a.auditCommand(), a.objectiveCommand(), a.costCommand(),
+			a.consoleCommand(),
 		},
 		groupSetup: {
 			a.demoCommand(), a.demoServerCommand(), a.demoWorkerCommand(), a.demoMemberCommand(), a.devCommand(), a.agentCommand(), a.tlsCommand(),
@@ -127,7 +131,7 @@ func unknownCommand(parent *cobra.Command, name string) error {
 		}
 	}
 	remedy := fmt.Sprintf("use one of: %s", strings.Join(names, ", "))
-	if near, ok := config.Nearest(name, names); ok {
+	if near, ok := document.Nearest(name, names); ok {
 		remedy = fmt.Sprintf("did you mean %s %s? There are: %s", parent.CommandPath(), near, strings.Join(names, ", "))
 	}
 	return failure.Usagef(remedy, "%s has no command %.40q", parent.CommandPath(), name)
@@ -193,7 +197,7 @@ func unknownFlag(cmd *cobra.Command, e *pflag.NotExistError, help string) error 
 	}
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
-	if near, ok := config.Nearest(name, names); ok {
+	if near, ok := document.Nearest(name, names); ok {
 		help = "did you mean --" + near + "? " + help
 	}
 	return failure.Usagef(help, "%s has no flag --%s", cmd.CommandPath(), name)

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/cmd/fairlead/plan"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 // TestFilesAsPeopleSaveThem: every file that people write means the same, whichever program saved it.

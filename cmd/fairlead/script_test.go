@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -20,6 +21,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
+	if err := flag.Set("test.parallel", "6"); err != nil {
+		panic(err)
+	}
 	testscript.Main(m, map[string]func(){"fairlead": main})
 }
 
@@ -37,6 +42,7 @@ var concurrent = []string{"batch", "interrupt", "sim_capture", "worker"}
 
 // TestScripts runs testdata/script. FAIRLEAD_TEST_REWRITE=1 writes the expected files anew.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	dir, files := filepath.Join("testdata", "script"), []string(nil)
 	if testing.Short() {
 		for _, name := range concurrent {

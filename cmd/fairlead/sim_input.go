@@ -15,10 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/trace"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 )
 
@@ -100,7 +100,7 @@ func isYAML(file string) bool {
 func unknownScenario(name string) error {
 	known := sim.Builtins()
 	remedy := "use one of: " + strings.Join(known, ", ") + "; or a file: a scenario's .yaml, or a trace's .csv, .jsonl or .swf"
-	if near, ok := config.Nearest(name, known); ok {
+	if near, ok := document.Nearest(name, known); ok {
 		remedy = "did you mean " + near + "? U" + remedy[1:]
 	}
 	return failure.Usagef(remedy, "there is no scenario %.60q", name)
@@ -309,7 +309,7 @@ func simPolicy(word string) (sim.Policy, error) {
 func unknownPolicy(word string) error {
 	known := sim.Policies()
 	remedy := "use one of: " + strings.Join(known, ", ") + "; or a policy file"
-	if near, ok := config.Nearest(word, known); ok {
+	if near, ok := document.Nearest(word, known); ok {
 		remedy = "did you mean " + near + "? U" + remedy[1:]
 	}
 	return failure.Usagef(remedy, "there is no policy %.60q", word)

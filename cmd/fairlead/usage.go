@@ -14,10 +14,11 @@ import (
 func usage(cmd *cobra.Command) string {
 	var b strings.Builder
 	b.WriteString("Usage:\n")
+	if !cmd.HasAvailableSubCommands() || cmd.Use != cmd.Name() {
+		b.WriteString("  " + cmd.UseLine() + "\n")
+	}
 	if cmd.HasAvailableSubCommands() {
 		b.WriteString("  " + cmd.CommandPath() + " COMMAND [flags]\n")
-	} else {
-		b.WriteString("  " + cmd.UseLine() + "\n")
 	}
 	if cmd.HasExample() {
 		b.WriteString("\nExamples:\n" + cmd.Example + "\n")

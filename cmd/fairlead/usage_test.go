@@ -187,7 +187,7 @@ func TestExamplesParse(t *testing.T) {
 					t.Errorf("%s: %v", line, err)
 					continue
 				}
-				if at.HasSubCommands() {
+				if at.HasSubCommands() && !at.HasAvailableLocalFlags() { // a group, which does nothing
 					t.Errorf("%s: it ends at %s", strings.TrimSpace(line), at.CommandPath())
 				}
 				if err := at.ParseFlags(rest); err != nil {

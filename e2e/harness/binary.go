@@ -1,9 +1,6 @@
 package harness
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,17 +8,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
-// built is the binary that the tests of this process share.
+// built holds the binaries that the tests of this process share.
 var built struct {
 	sync.Mutex
-	dir  string
-	path string
-	err  error
+	dir string // with a folder for each binary
 }
-
-var errNoGo = errors.New("there is no go command to build fairlead with")
 
 // Binary returns the path of the real fairlead: the one that FAIRLEAD_BINARY names, or one built from the tree, once for all tests of the
 // process. It skips the test where neither can be had, and fails it when the tree does not build.
@@ -29,77 +24,62 @@ func Binary(tb testing.TB) string {
 	tb.Helper()
 	if path := os.Getenv(binaryEnv); path != "" {
 		abs, err := filepath.Abs(path)
-		if err != nil {
-			tb.Fatal(err)
-		}
+		must(tb, err)
 		return abs
+	}
+	return Tagged(tb, "")
+}
+
+// Tagged returns the path of a fairlead that is built from the tree with build tags.
+func Tagged(tb testing.TB, tags string) string {
+	tb.Helper()
+	return build(tb, "tree"+tags, tags, func(module string) string { return module })
+}
+
+// build builds a binary, unless one of that name is built already. source is given the tree's
+// folder, and returns the folder to build in.
+func build(tb testing.TB, name, tags string, source func(module string) string) string {
+	tb.Helper()
+	if _, err := exec.LookPath("go"); err != nil {
+		tb.Skipf("cannot build fairlead: put go into PATH, or name a binary in %s", binaryEnv)
 	}
 	built.Lock()
 	defer built.Unlock()
-	if built.path == "" && built.err == nil {
-		built.dir, built.path, built.err = build(tb.Context())
+	if built.dir == "" {
+		dir, err := os.MkdirTemp("", "fairlead-e2e-") //nolint:usetesting // later tests use it too
+		must(tb, err)
+		built.dir = dir
 	}
-	switch {
-	case errors.Is(built.err, errNoGo):
-		tb.Skipf("%v: put go into PATH, or name a binary in %s", built.err, binaryEnv)
-	case built.err != nil:
-		tb.Fatal(built.err)
-	}
-	return built.path
-}
-
-// build builds the binary into a folder of its own. It returns the folder even when it fails later, to be removed.
-func build(ctx context.Context) (dir, path string, err error) {
-	module, err := moduleDir(ctx)
-	if err != nil {
-		return "", "", err
-	}
-	if dir, err = os.MkdirTemp("", "fairlead-e2e-"); err != nil {
-		return "", "", err
-	}
-	path = binaryIn(dir, "fairlead")
-	return dir, path, compile(ctx, module, path)
-}
-
-// moduleDir returns the folder of the tree's go.mod. It returns errNoGo where there is no go command.
-func moduleDir(ctx context.Context) (string, error) {
-	if _, err := exec.LookPath("go"); err != nil {
-		return "", errNoGo
-	}
-	module, err := exec.CommandContext(ctx, "go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", fmt.Errorf("looking for the module: %w", err)
-	}
-	return filepath.Dir(strings.TrimSpace(string(module))), nil
-}
-
-func binaryIn(dir, name string) string {
+	path := filepath.Join(built.dir, name, "fairlead")
 	if runtime.GOOS == "windows" {
-		name += ".exe"
+		path += ".exe"
 	}
-	return filepath.Join(dir, name)
-}
-
-// compile builds the fairlead of the module in source.
-func compile(ctx context.Context, source, path string) error {
-	// Without a note of the commit: git refuses to tell it in a checkout that is another user's.
-	cmd := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-o", path, "./cmd/fairlead")
-	cmd.Dir = source
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("building fairlead: %w\n%s", err, out)
+	if _, err := os.Stat(path); err == nil {
+		return path
 	}
-	return nil
+	goMod, err := launch.Output(exec.CommandContext(tb.Context(), "go", "env", "GOMOD"))
+	must(tb, err)
+	// No commit is noted, since git refuses to tell it in another user's checkout. Debug information
+	// would take most of the linker's time. No flag affects the compiler, so its cache is reused.
+	cmd := exec.CommandContext(tb.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w",
+		"-tags="+tags, "-o", path, "./cmd/fairlead")
+	cmd.Dir = source(filepath.Dir(strings.TrimSpace(goMod)))
+	// go build skips the linker if its output is up to date, and replaces the file otherwise. So test
+	// packages hand the binary on by a hard link in bin. Where that fails, each links its own.
+	last := filepath.Join(cmd.Dir, "bin", "e2e-"+name)
+	must(tb, os.MkdirAll(filepath.Dir(path), 0o700))
+	_ = os.Link(last, path)
+	if _, err := launch.Output(cmd); err != nil {
+		tb.Fatalf("building fairlead: %v", err)
+	}
+	_ = os.Mkdir(filepath.Dir(last), 0o755)
+	_ = os.Remove(last)
+	_ = os.Link(path, last)
+	return path
 }
 
 func removeBuilt() {
 	built.Lock()
 	defer built.Unlock()
-	if built.dir != "" {
-		_ = os.RemoveAll(built.dir) // in the system's folder for what may be lost
-	}
-	released.Lock()
-	defer released.Unlock()
-	if released.dir != "" {
-		_ = os.RemoveAll(released.dir)
-	}
+	_ = os.RemoveAll(built.dir) // it is in the system's temporary folder
 }

@@ -12,6 +12,7 @@
 //
 // Variables of the environment, for people:
 //
+//   - FAIRLEAD_FULL runs long tests at their full size, and FAIRLEAD_CLUSTER those of clusters.
 //   - FAIRLEAD_BINARY is a fairlead binary to test instead of one built from the tree, such as one built with the race detector.
 //   - FAIRLEAD_PROFILE is a directory: servers then run inside the test binary, re-executed, and leave a CPU profile there when they are
 //     terminated.

@@ -50,19 +50,6 @@ func TestSpawnFailure(t *testing.T) {
 	}
 }
 
-// TestTail: the end is what is kept.
-func TestTail(t *testing.T) {
-	var w tail
-	for i := range 100_000 {
-		if _, err := fmt.Fprintf(&w, "line %d\n", i); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if s := w.String(); len(s) > 3*tailBytesMax || !strings.HasSuffix(s, "line 99999\n") || !strings.HasPrefix(s, "...") {
-		t.Fatalf("%d bytes are kept, ending %q", len(s), s[max(0, len(s)-20):])
-	}
-}
-
 // TestServer: a server starts, answers, is paused and killed, and keeps its address and keys.
 func TestServer(t *testing.T) {
 	NeedSignals(t)

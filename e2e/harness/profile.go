@@ -11,7 +11,8 @@ import (
 	"runtime/pprof"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // serverRole is the role of a test binary that runs a server, to be profiled.
@@ -37,12 +38,12 @@ func runServer(ctx context.Context, text json.RawMessage) error {
 	cfg := agent.DefaultConfig(args.Dir, args.Listen)
 	cfg.SampleTenants = args.Tenants
 	cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	policy, faults := config.Dev{Policy: args.Policy}.ReadPolicy()
+	policy, faults := agentconfig.Dev{Policy: args.Policy}.ReadPolicy()
 	if len(faults) > 0 {
-		return errors.Join(&config.FaultsError{Faults: faults}, stop())
+		return errors.Join(&setting.FaultsError{Faults: faults}, stop())
 	}
 	cfg.Leader.Sched, cfg.Leader.Costing = policy.Sched, policy.Costing
-	cfg.Organizations, cfg.Tenants, cfg.SamplePolicy = policy.Organizations, policy.Tenants, policy.Default
+	cfg.Objects = policy.Objects
 	a, err := agent.Start(ctx, cfg)
 	if err != nil {
 		return errors.Join(err, stop())

@@ -1,16 +1,16 @@
 package harness
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
-	ossignal "os/signal"
-	"sync"
+	"os/signal"
 	"syscall"
 	"testing"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
 // The variables of the environment that make a test binary play a role, and that people set: see the package's comment.
@@ -41,7 +41,7 @@ func Main(m *testing.M, roles map[string]Role) int {
 		return 2
 	}
 	root := context.Background() //nolint:forbidigo // this is where the process begins
-	ctx, stop := ossignal.NotifyContext(root, os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(root, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := role(ctx, json.RawMessage(os.Getenv(argsEnv))); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
@@ -55,40 +55,11 @@ func Main(m *testing.M, roles map[string]Role) int {
 func Spawn(tb testing.TB, role string, args any, line func([]byte)) *Process {
 	tb.Helper()
 	self, err := os.Executable()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	text, err := json.Marshal(args)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must(tb, err)
 	cmd := exec.CommandContext(tb.Context(), self, "-test.run=^$")
 	cmd.Env = []string{roleEnv + "=" + role, argsEnv + "=" + string(text)}
-	if line != nil {
-		cmd.Stdout = &lineWriter{line: line}
-	}
+	cmd.Stdout = launch.Lines(line)
 	return Start(tb, role, cmd)
-}
-
-// lineWriter gives each line to a function. A last line without its end never is: who wrote it was cut off.
-type lineWriter struct {
-	line func([]byte)
-
-	mu   sync.Mutex
-	rest []byte
-}
-
-// Write implements io.Writer.
-func (w *lineWriter) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.rest = append(w.rest, b...)
-	for {
-		text, rest, ok := bytes.Cut(w.rest, []byte("\n"))
-		if !ok {
-			return len(b), nil
-		}
-		w.line(text)
-		w.rest = rest
-	}
 }

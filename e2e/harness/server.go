@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os/exec"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -37,10 +36,9 @@ type Config struct {
 // Server is a state directory with a port, and the fairlead dev that runs on them, if one does. It keeps its port over restarts, so that
 // clients find it again.
 type Server struct {
-	tb   testing.TB
-	cfg  Config
-	port int
-	keys map[string]client.Token
+	keyring
+	cfg    Config
+	listen string
 
 	process *Process
 	began   time.Time
@@ -53,9 +51,13 @@ func NewServer(tb testing.TB, cfg Config) *Server {
 		cfg.Dir = tb.TempDir()
 	}
 	if cfg.Policy == "" {
-		cfg.Policy = config.DefaultPolicy
+		cfg.Policy = agentconfig.DefaultPolicy
 	}
-	return &Server{tb: tb, cfg: cfg, port: freePort(tb)}
+	port, err := launch.FreePort()
+	must(tb, err)
+	s := &Server{cfg: cfg, listen: "127.0.0.1:" + strconv.Itoa(port)}
+	s.keyring = keyring{tb: tb, base: client.Config{Addr: "http://" + s.listen}}
+	return s
 }
 
 // SetEnv changes [Config.Env] from the next launch on.
@@ -63,11 +65,6 @@ func (s *Server) SetEnv(env ...string) { s.cfg.Env = env }
 
 // Dir returns the state directory.
 func (s *Server) Dir() string { return s.cfg.Dir }
-
-// Addr returns the API's base URL.
-func (s *Server) Addr() string { return "http://" + s.listen() }
-
-func (s *Server) listen() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port)) }
 
 // Process returns the present or last process.
 func (s *Server) Process() *Process { return s.process }
@@ -78,11 +75,11 @@ func (s *Server) Launch() {
 	s.began = time.Now()
 	if dir := profileDir(); dir != "" {
 		s.process = Spawn(s.tb, serverRole, serverArgs{
-			Dir: s.cfg.Dir, Listen: s.listen(), Tenants: s.cfg.Tenants, Policy: s.cfg.Policy, Profile: dir,
+			Dir: s.cfg.Dir, Listen: s.listen, Tenants: s.cfg.Tenants, Policy: s.cfg.Policy, Profile: dir,
 		}, nil)
 		return
 	}
-	args := []string{"dev", "--dir", s.cfg.Dir, "--listen", s.listen(), "--policy", s.cfg.Policy, "--log-level", "warn"}
+	args := []string{"dev", "--dir", s.cfg.Dir, "--listen", s.listen, "--policy", s.cfg.Policy, "--log-level", "warn"}
 	if len(s.cfg.Tenants) > 0 {
 		args = append(args, "--sample-tenant", strings.Join(s.cfg.Tenants, ","))
 	}
@@ -99,9 +96,7 @@ func (s *Server) Start() time.Duration {
 	s.tb.Helper()
 	s.Launch()
 	took, err := s.Ready()
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	must(s.tb, err)
 	return took
 }
 
@@ -111,24 +106,15 @@ var ErrEnded = errors.New("the server ended before it was ready")
 // Ready waits until the process has answered a request, and returns how long that took from its start. It returns an error that wraps
 // [ErrEnded], with the exit code and the output, when it ended instead.
 func (s *Server) Ready() (time.Duration, error) {
-	ctx, cancel := context.WithTimeoutCause(s.tb.Context(), readyTimeout, errors.New("the server is not ready"))
-	defer cancel()
-	const interval = 2 * time.Millisecond // a fraction of what any start takes
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	var last error
-	for {
-		if last = s.probe(ctx); last == nil {
-			return time.Since(s.began), nil
+	ctx, abort := context.WithCancelCause(s.tb.Context())
+	defer abort(nil)
+	err := launch.Until(ctx, readyTimeout, pollInterval, func(ctx context.Context) error {
+		if code, err := s.process.Wait(0); err == nil {
+			abort(fmt.Errorf("%w: exit code %d, output:\n%s", ErrEnded, code, s.process.Output()))
 		}
-		select {
-		case <-ticker.C:
-		case <-s.process.Ended():
-			return 0, fmt.Errorf("%w: exit code %d, output:\n%s", ErrEnded, s.process.cmd.ProcessState.ExitCode(), s.process.Output())
-		case <-ctx.Done():
-			return 0, fmt.Errorf("%w: %w", context.Cause(ctx), last)
-		}
-	}
+		return s.probe(ctx)
+	})
+	return time.Since(s.began), err
 }
 
 // probe makes one request that only a server in full working order answers.
@@ -162,64 +148,4 @@ func (s *Server) Status(ctx context.Context) (*fairleadv1.GetStatusResponse, err
 func (s *Server) Kill() {
 	s.tb.Helper()
 	s.process.Kill()
-}
-
-// ClientConfig returns how to reach the server with one of its keys: admin, worker, or a tenant's name.
-func (s *Server) ClientConfig(key string) client.Config {
-	token, ok := s.keys[key]
-	if !ok {
-		s.tb.Fatalf("the server has no key %q", key)
-	}
-	return client.Config{Addr: s.Addr(), Token: token}
-}
-
-// Client returns a client with one of the server's keys, which is closed when the test ends.
-func (s *Server) Client(key string) *client.Client {
-	s.tb.Helper()
-	c, err := client.New(s.ClientConfig(key))
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-	s.tb.Cleanup(c.Close)
-	return c
-}
-
-// Conn returns what the generated clients are made from, with one of the server's keys. It is closed when the test ends.
-func (s *Server) Conn(key string) *client.Conn {
-	s.tb.Helper()
-	conn, err := client.Dial(s.ClientConfig(key))
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-	s.tb.Cleanup(conn.Close)
-	return conn
-}
-
-// givenPorts has what [freePort] returned in this process.
-var givenPorts sync.Map
-
-// freePort returns a port that nobody listens on, from below those that systems give to connections: while a server is down, its clients'
-// own connections must not take its place. It gives no port twice: whoever got it may not listen yet.
-func freePort(tb testing.TB) int {
-	tb.Helper()
-	const from, to, tries = 20_000, 30_000, 100
-	var last error
-	for range tries {
-		port := from + rand.IntN(to-from)
-		if _, given := givenPorts.LoadOrStore(port, true); given {
-			continue
-		}
-		var listen net.ListenConfig
-		l, err := listen.Listen(tb.Context(), "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
-		if err != nil {
-			last = err
-			continue
-		}
-		if err := l.Close(); err != nil {
-			tb.Fatal(err)
-		}
-		return port
-	}
-	tb.Fatalf("no free port from %d to %d: %v", from, to, last)
-	return 0
 }

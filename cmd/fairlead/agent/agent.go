@@ -10,25 +10,30 @@ import (
 
 	"connectrpc.com/grpchealth"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/incident"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/gateway"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // Agent is a running process with every role. Close stops it.
 type Agent struct {
-	cfg      Config
-	memory   memoryBudget
-	cell     *cellRole
-	control  *controlRole
-	http     *http.Server
-	health   *health
-	listener net.Listener
-	creds    config.Credentials
-	served   chan error // what Serve returned
-	tuning   background
-	auditing background
+	cfg       Config
+	memory    memoryBudget
+	cell      *cellRole
+	control   *controlRole
+	http      *http.Server
+	site      *site
+	incidents *incident.Service
+	health    *health
+	listener  net.Listener
+	creds     config.Credentials
+	served    chan error // what Serve returned
+	tuning    background
+	auditing  background
+	monitor   monitor
+	messages  metrics.Messages
 }
 
 // Start opens the state directory, replays what is in it, and serves. It returns once requests are answered. It returns an error that wraps
@@ -43,6 +48,7 @@ func Start(ctx context.Context, cfg Config) (*Agent, error) {
 	cfg.Limits.Room = memory.fill(cfg.Limits.Room)
 	cfg.Logger.Info("memory budget", "bytes", memory.bytes, "from", memory.source)
 	a := &Agent{cfg: cfg, memory: memory, health: newHealth(), served: make(chan error, 1)}
+	a.cfg.Logger = a.messages.Counting(cfg.Logger)
 	a.tuning.start(ctx, memory.tune)
 	defer tellStart(ctx, cfg.Logger, cfg.Dir)()
 	if err := a.start(ctx); err != nil {
@@ -76,37 +82,33 @@ func (a *Agent) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	bounds.terms.set(a.control.server.Terms)
+	bounds.terms.set(a.cell.server.Terms)
+	bounds.countHitsIn(a.cell.server)
 	gc, err := doorConfig(a.cfg.Limits.Door, bounds, a.cfg.Logger)
 	if err != nil {
 		return err
 	}
 	gc.Tenants, gc.Accesses = a.control.server, gateway.NewAccesses(a.control.server, a.cfg.Logger)
+	gc.Tracer = a.cfg.Tracer
 	door, err := gateway.New(gc, a.control.server)
 	if err != nil {
 		return err
 	}
-	options := gateway.HandlerOptions()
-	mux, err := gateway.Mux(
-		a.health,
-		gateway.Mounted(fairleadv1connect.NewJobServiceHandler(a.cell.server.Jobs(), options...)),
-		gateway.Mounted(fairleadv1connect.NewWorkerServiceHandler(a.cell.server.Workers(), options...)),
-		gateway.Mounted(fairleadv1connect.NewStatusServiceHandler(a.cell.server.Status(), options...)),
-		gateway.Mounted(fairleadv1connect.NewOrganizationServiceHandler(a.control.server, options...)),
-		gateway.Mounted(fairleadv1connect.NewTenantServiceHandler(a.control.server, options...)),
-		gateway.Mounted(fairleadv1connect.NewKeyServiceHandler(a.control.server, options...)),
-		gateway.Mounted(fairleadv1connect.NewClusterServiceHandler(a.control.server.Cluster(), options...)),
-		gateway.Mounted(fairleadv1connect.NewCellServiceHandler(a.control.server.CellService(), options...)),
-		gateway.Mounted(fairleadv1connect.NewPlacementServiceHandler(a.control.server.Placement(), options...)),
-		gateway.Mounted(fairleadv1connect.NewMigrationServiceHandler(a.control.server.Migrations(), options...)),
-		gateway.Mounted(fairleadv1connect.NewAuditServiceHandler(a.control.server.Audit(), options...)),
-		gateway.Mounted(fairleadv1connect.NewRegistryServiceHandler(a.control.server.Registry(), options...)),
-	)
+	control := controlServices(a.control.server, a.control.server.Registry())
+	control = append(control,
+		gateway.Mounted(contractService(a.control.server, a.ledger, a.cfg.Price)))
+	services, cells := cellServices(a.cell.server), func() []string { return []string{cellName} }
+	services, a.incidents = withIncidents(append(services, control...), a.cfg.Monitoring, cells)
+	mux, err := gateway.Mux(a.health, append(services, debugService(a.dumpers).mount())...)
 	if err != nil {
 		return err
 	}
+	api := door.Handler(bounds.decoder.Handler(bounds.pacer.Handler(mux)))
+	if err := a.startSite(door, api); err != nil {
+		return err
+	}
 	a.auditing.start(ctx, gc.Accesses.Run)
-	users, health := door.Handler(bounds.decoder.Handler(bounds.pacer.Handler(mux))), gateway.HealthHandler(a.health.serving)
+	users, health := a.site, gateway.HealthHandler(a.health.serving)
 	a.http = gateway.Server(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == gateway.PathHealth {
 			health.ServeHTTP(w, r)
@@ -115,8 +117,11 @@ func (a *Agent) serve(ctx context.Context) error {
 		users.ServeHTTP(w, r)
 	}))
 	go func() { a.served <- a.http.Serve(door.Listener(a.listener)) }()
-	return nil
+	return a.monitor.start(ctx, a.cfg.Monitoring, a.metricSources(bounds), a.cfg.Logger)
 }
+
+// MetricsURL returns where metrics are served, or "" when they are not.
+func (a *Agent) MetricsURL() string { return a.monitor.metricsURL }
 
 // Addr returns the API's base URL.
 func (a *Agent) Addr() string { return a.creds.Addr }
@@ -142,7 +147,7 @@ const drainTimeout = 10 * time.Second
 // Close is called or not.
 func (a *Agent) Close() error {
 	a.health.stop()
-	var errs []error
+	errs := []error{a.monitor.close()}
 	if a.http != nil {
 		errs = append(errs, a.drain())
 		a.auditing.end()
@@ -163,7 +168,9 @@ func (a *Agent) Close() error {
 func (a *Agent) drain() error {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
+	a.incidents.Close()
 	a.cell.server.Close()
+	a.site.pages.Close()
 	err := a.http.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(err, a.http.Close())

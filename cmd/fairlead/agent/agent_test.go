@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 // TestRestartLosesNothing submits to one process, stops it, and runs the job from the next one on the same directory, with the same keys.
 func TestRestartLosesNothing(t *testing.T) {
+	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
 	cfg.SampleTenants = []string{"acme"}
 	start := func() (*agent.Agent, map[string]client.Token) {
@@ -73,20 +75,22 @@ func TestRestartLosesNothing(t *testing.T) {
 // TestPromisesAtStart gives a process a policy: what it names is promised at every start, and a sample tenant that it does not name gets
 // its default.
 func TestPromisesAtStart(t *testing.T) {
+	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
-	file, err := policy.Parse("p", []byte(`
+	const text = `
 cost: {unit: tokens}
 organizations: [{id: group, reservation: {batch: 5}}]
 tenants: [{id: alder, organization: group, reservation: {batch: 4}}]
 default: {weight: 2, running_max: 3}
-`))
+`
+	file, err := policy.Parse("p", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
 	start := func() (*fairleadv1.Tenant, *fairleadv1.Tenant, string) {
 		t.Helper()
 		cfg.Leader.Sched, cfg.Leader.Costing = file.Sched, file.Costing
-		cfg.Organizations, cfg.Tenants, cfg.SamplePolicy, cfg.SampleTenants = file.Organizations, file.Tenants, file.Default, []string{"alder", "fir"}
+		cfg.Objects, cfg.SampleTenants = file.Objects, []string{"alder", "fir"}
 		a, err := agent.Start(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -117,12 +121,17 @@ default: {weight: 2, running_max: 3}
 	if fir.GetWeight() != 2 || fir.GetRunningMax() != 3 {
 		t.Errorf("%v", fir)
 	}
-	file.Organizations[0].Reservation[1], file.Tenants[0].Reservation[1], file.Default.Weight = 2_000_000, 1_000_000, 9000
+	edit := strings.NewReplacer(
+		"batch: 5", "batch: 2", "batch: 4", "batch: 1", "weight: 2", "weight: 9",
+	)
+	if file, err = policy.Parse("p", []byte(edit.Replace(text))); err != nil {
+		t.Fatal(err)
+	}
 	alder, fir, _ = start()
 	if alder.GetReservationBatch() != 1 {
 		t.Errorf("%v", alder)
 	}
-	if fir.GetWeight() != 2 { // it was there
+	if fir.GetWeight() != 9 { // the default is its plan
 		t.Errorf("%v", fir)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/recorder"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -15,8 +16,9 @@ import (
 
 // cellRole is a cell with its log.
 type cellRole struct {
-	server *cellserver.Server
-	group  *consensus.Group
+	server   *cellserver.Server
+	group    *consensus.Group
+	recorder *recorder.Recorder
 }
 
 // cellSegmentBytes is the size of the files of a cell's log, of which two or three exist at a time: large enough that changing files is rare
@@ -24,9 +26,10 @@ type cellRole struct {
 const cellSegmentBytes = 16 << 20
 
 // startCell opens a cell and replays its log.
-func startCell(ctx context.Context, cfg Config, memory memoryBudget) (*cellRole, error) {
+func startCell(ctx context.Context, cfg Config, memory memoryBudget) (_ *cellRole, err error) {
 	sc := cellserver.DefaultConfig(cellName)
 	sc.Version, sc.Leader, sc.Logger = cfg.Version, cfg.Leader, cfg.Logger.With("cell", cellName)
+	sc.Tracer = cfg.Tracer
 	limitCell(&sc, cfg.Limits)
 	sc.Leader.Level = command.FeatureLevelMax() // no other agent has to understand it
 	sc.Caller, sc.Refused = gateway.CallerFrom, gateway.RefusedFrom
@@ -34,6 +37,12 @@ func startCell(ctx context.Context, cfg Config, memory memoryBudget) (*cellRole,
 	sc.Disk = func() (cellserver.Disk, error) { return diskOf(group) }
 	sc.Wall, sc.Memory = wallClock, memory.status
 	sc.NotApplied = func(err error) bool { return errors.Is(err, consensus.ErrNotApplied) }
+	sc.Recorder = openRecorder(&sc, filepath.Join(cfg.Dir, cellName), cfg.Limits.Recorder)
+	defer func() {
+		if err != nil {
+			sc.Recorder.Close()
+		}
+	}()
 	server, err := cellserver.New(sc)
 	if err != nil {
 		return nil, err
@@ -47,12 +56,13 @@ func startCell(ctx context.Context, cfg Config, memory memoryBudget) (*cellRole,
 	if err := server.Lead(cellLog{group}); err != nil {
 		return nil, errors.Join(err, group.Close())
 	}
-	return &cellRole{server: server, group: group}, nil
+	return &cellRole{server: server, group: group, recorder: sc.Recorder}, nil
 }
 
 // Close stops the cell and closes its log.
 func (r *cellRole) Close() error {
 	r.server.Close()
+	r.recorder.Close() // while the log still locks the directory
 	return r.group.Close()
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/recorder"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -27,11 +28,14 @@ type cellHost struct {
 	log     *replicatedLog
 	leading background
 	leads   atomic.Uint64 // the term that it leads in; 0 while it does not
+
+	recorder *recorder.Recorder
 }
 
 func startCellHost(ctx context.Context, n *node) (roleHost, error) {
 	sc := cellserver.DefaultConfig(n.cfg.Agent.Cell)
 	sc.Version, sc.Leader, sc.Logger = n.cfg.Version, n.cfg.Leader, n.logger.With("cell", n.cfg.Agent.Cell)
+	sc.Tracer = n.cfg.Tracer
 	limits := n.cfg.Agent.Limits
 	limits.Room = n.memory.fill(limits.Room)
 	limitCell(&sc, limits)
@@ -46,15 +50,20 @@ func startCellHost(ctx context.Context, n *node) (roleHost, error) {
 	sc.Disk = func() (cellserver.Disk, error) { return diskOf(h.log.now()) }
 	sc.Wall, sc.DoubtsClock = wallClock, func() bool { return h.log.now().DoubtsClock() }
 	sc.Clocks = func() map[string]time.Duration { return h.log.now().Clocks().Peers }
+	gc := n.logConfig(cellLogDir)
+	h.recorder = openRecorder(&sc, gc.Dir, limits.Recorder)
+	sc.Recorder, sc.ReplicateSlots = h.recorder, true
 	server, err := cellserver.New(sc)
 	if err != nil {
+		h.recorder.Close()
 		return nil, err
 	}
 	h.server = server
 	n.bounds.terms.set(server.Terms)
-	gc := n.logConfig(cellLogDir)
+	n.bounds.countHitsIn(server)
 	gc.EntryBytesMax, gc.SegmentBytes = cellserver.EntryBytesMax, cellSegmentBytes
 	if h.log, err = n.openLog(ctx, gc, cellMachine{server}); err != nil {
+		h.recorder.Close()
 		return nil, err
 	}
 	h.leading.start(ctx, h.lead)
@@ -109,25 +118,22 @@ func (h *cellHost) pass(ctx context.Context) {
 }
 
 func (h *cellHost) handler() http.Handler {
-	mux := http.NewServeMux()
+	mux := muxOf(cellServices(h.server))
 	options := gateway.HandlerOptions()
-	mount := func(path string, handler http.Handler) { mux.Handle(path, handler) }
-	mount(fairleadv1connect.NewJobServiceHandler(h.server.Jobs(), options...))
-	mount(fairleadv1connect.NewWorkerServiceHandler(h.server.Workers(), options...))
-	mount(fairleadv1connect.NewStatusServiceHandler(h.server.Status(), options...))
-	mount(fairleadv1connect.NewTenancyServiceHandler(h.server.Tenancy(), options...))
-	mount(fairleadv1connect.NewLaneServiceHandler(h.server.Lanes(), options...))
-	mount(fairleadv1connect.NewReplicaServiceHandler(
+	mux.Handle(fairleadv1connect.NewTenancyServiceHandler(h.server.Tenancy(), options...))
+	mux.Handle(fairleadv1connect.NewLedgerServiceHandler(h.server.Ledger(), options...))
+	mux.Handle(fairleadv1connect.NewLaneServiceHandler(h.server.Lanes(), options...))
+	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(
 		&replica{name: h.node.cfg.Agent.Name, cell: h.node.cfg.Agent.Cell, log: h.log, logger: h.node.logger}, options...))
-	mount(gateway.PathLeader, gateway.LeaderHandler(h.status))
-	mount(gateway.PathHealth, gateway.HealthHandler(h.node.healthy))
+	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(h.status))
+	mux.Handle(gateway.PathHealth, gateway.HealthHandler(h.node.healthy))
 	b := h.node.bounds
-	inside, err := gateway.Inside(gateway.InsideConfig{Peer: h.node.peer, Leads: h.whoLeads, Rates: b.rates, Refusals: b.refusals},
+	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{Peer: h.node.peer, Leads: h.whoLeads, Rates: b.rates, Refusals: b.refusals},
 		b.decoder.Handler(b.pacer.Handler(mux)))
 	if err != nil {
 		panic("agent: " + err.Error()) // Peer is set
 	}
-	return inside
+	return endpoint
 }
 
 // whoLeads returns whether this replica serves, and who leads the log as far as it knows.
@@ -173,4 +179,7 @@ func (h *cellHost) stop() {
 	h.server.Close()
 }
 
-func (h *cellHost) close() error { return h.log.Close() }
+func (h *cellHost) close() error {
+	h.recorder.Close() // while the log still locks the directory
+	return h.log.Close()
+}

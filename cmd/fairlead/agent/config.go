@@ -3,9 +3,12 @@ package agent
 import (
 	"log/slog"
 
-	"github.com/fairlead/fairlead/cell"
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/fairlead/fairlead/cell/leader"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/dump"
 )
 
 // Config says how a process that has every role is run, as fairlead dev does.
@@ -14,30 +17,36 @@ type Config struct {
 	Dir string
 	// Listen is the loopback address and port of the API; port 0 takes a free one. Required.
 	Listen string
-	// Organizations and Tenants are promised this at every start, and created when they are missing; others stay as they are. Default none.
-	Organizations []cell.OrganizationPolicy
-	Tenants       []cell.TenantPolicy
+	// Objects are applied as a manifest at every start. Default none.
+	Objects []policy.Object
 	// SampleTenants are created, each with a key, when they are missing.
 	SampleTenants []string
-	// SamplePolicy is what a sample tenant is promised that is created and not among Tenants. Default weight 1.
-	SamplePolicy cell.TenantPolicy
-	// FirstUse says whether tenants come into being by the first jobs for them, with SamplePolicy.
-	FirstUse config.FirstUse
+	// FirstUse says whether tenants come into being by the first jobs for them.
+	FirstUse agentconfig.FirstUse
 	// Version of the binary, for people.
 	Version string
 	// Leader says how the cell schedules and charges. Default leader.DefaultConfig.
 	Leader leader.Config
-	// Limits are the bounds that the operator set. They go before those of Leader. Default config.DefaultLimits.
-	Limits config.Limits
+	// Limits are the bounds that the operator set. They go before those of Leader. Default agentconfig.DefaultLimits.
+	Limits agentconfig.Limits
+	// Console says how the console is served.
+	Console agentconfig.Console
+	// Price is what contracts and quotes count with, as slot_hour=0.04. Default none.
+	Price string
+	// Monitoring holds the ports for metrics and profiles. Default none.
+	Monitoring agentconfig.Monitoring
+	// Tracer records the spans of traced jobs and requests. Default nil: off.
+	Tracer trace.Tracer
 	// Logger receives everything that is logged. Default slog.Default.
 	Logger *slog.Logger
+	// Dump is its part of a debug bundle. Default profiles only.
+	Dump *dump.Process
 }
 
 // DefaultConfig returns the defaults for a state directory and an address.
 func DefaultConfig(dir, listen string) Config {
 	return Config{
-		Dir: dir, Listen: listen, Version: "unknown", Leader: leader.DefaultConfig(), Limits: config.DefaultLimits(), Logger: slog.Default(),
-		SamplePolicy: cell.TenantPolicy{Weight: cell.WeightDefault},
+		Dir: dir, Listen: listen, Version: "unknown", Leader: leader.DefaultConfig(), Limits: agentconfig.DefaultLimits(), Logger: slog.Default(),
 	}
 }
 

@@ -17,10 +17,11 @@ import (
 
 // controlRole is control with its log.
 type controlRole struct {
-	server *controlserver.Server
-	group  *consensus.Group
-	stop   context.CancelFunc
-	done   chan struct{}
+	server  *controlserver.Server
+	machine *controlserver.Machine
+	group   *consensus.Group
+	stop    context.CancelFunc
+	done    chan struct{}
 }
 
 // controlSegmentBytes is the size of the files of control's log, which grows by some bytes a tenant.
@@ -37,7 +38,7 @@ func startControl(ctx context.Context, cfg Config, cells controlserver.Cells) (*
 	}
 	cc := controlserver.Config{Log: gc.Logger, Name: "control-1", Caller: gateway.CallerFrom, Now: wallClock}
 	cc.FirstUse = controlserver.FirstUse{
-		TenantsMax: cfg.FirstUse.TenantsMax, Rate: cfg.FirstUse.Rate, Policy: cfg.SamplePolicy,
+		TenantsMax: cfg.FirstUse.TenantsMax, Rate: cfg.FirstUse.Rate,
 	}
 	for i, b := range cfg.Leader.Sched.Bulkheads {
 		cc.Capacity[i] = b.Capacity
@@ -49,7 +50,7 @@ func startControl(ctx context.Context, cfg Config, cells controlserver.Cells) (*
 	if err != nil {
 		return nil, errors.Join(err, group.Close())
 	}
-	r := &controlRole{server: server, group: group, done: make(chan struct{})}
+	r := &controlRole{server: server, machine: machine, group: group, done: make(chan struct{})}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx)) // it ends with Close, not with the start
 	r.stop = stop
 	go func() {
@@ -103,11 +104,11 @@ func (r *controlRole) bootstrap(ctx context.Context, cfg Config, addr string) (c
 	if err := writeCredentials(cfg.Dir, creds); err != nil {
 		return creds, err
 	}
-	start, err := startOf(creds, cfg.SamplePolicy)
+	start, err := startOf(creds)
 	if err != nil {
 		return creds, err
 	}
-	if err := r.server.Promise(ctx, cfg.Organizations, cfg.Tenants); err != nil {
+	if err := r.server.ApplyPolicy(ctx, cfg.Objects); err != nil {
 		return creds, err
 	}
 	return creds, r.server.Bootstrap(ctx, start)
@@ -122,8 +123,8 @@ func findKey(c config.Credentials, name string) (config.CredentialKey, bool) {
 	return config.CredentialKey{}, false
 }
 
-// startOf returns what control is to begin with, by the credentials file: each tenant of a key with a policy.
-func startOf(creds config.Credentials, policy cell.TenantPolicy) (controlserver.Start, error) {
+// startOf returns what control is to begin with, by the credentials file: its keys and their tenants.
+func startOf(creds config.Credentials) (controlserver.Start, error) {
 	var start controlserver.Start
 	for i, k := range creds.Keys {
 		field := fmt.Sprintf("keys[%d]", i)
@@ -148,8 +149,8 @@ func startOf(creds config.Credentials, policy cell.TenantPolicy) (controlserver.
 			if err != nil {
 				return start, fmt.Errorf("%s: %w", config.CredentialsFile, err)
 			}
-			policy.Tenant, key.Tenant = id, id
-			start.Tenants = append(start.Tenants, controlserver.StartTenant{Policy: policy, DisplayName: string(id)})
+			key.Tenant = id
+			start.Tenants = append(start.Tenants, id)
 		}
 		start.Keys = append(start.Keys, key)
 	}

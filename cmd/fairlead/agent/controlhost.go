@@ -14,10 +14,10 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/controlserver"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -37,7 +37,9 @@ type controlHost struct {
 	*door
 	node    *node
 	server  *controlserver.Server
+	machine *controlserver.Machine
 	log     *replicatedLog
+	dialer  *dialer
 	running background
 }
 
@@ -49,7 +51,7 @@ func startControlHost(ctx context.Context, n *node) (roleHost, error) {
 	if err != nil {
 		return nil, fmt.Errorf("control's log: %w", err)
 	}
-	h := &controlHost{node: n, log: log}
+	h := &controlHost{node: n, machine: machine, log: log, dialer: newDialer(n.lines)}
 	if err := h.start(ctx, machine); err != nil {
 		return nil, fmt.Errorf("control: %w (closing its log: %w)", err, log.Close())
 	}
@@ -60,16 +62,18 @@ func (h *controlHost) start(ctx context.Context, machine *controlserver.Machine)
 	n := h.node
 	loop := reconcile.DefaultConfig().WithHour(placement.HourLength(n.cfg.Agent.DemandHour))
 	loop.Whales.Auto = n.cfg.Agent.Whales.Auto
+	loop.Placement.TenantsMax = n.cfg.Agent.CellTenantsMax
 	migrations := migrate.DefaultConfig()
 	migrations.WipeDelay = n.cfg.Agent.WipeDelay
 	cfg := controlserver.Config{
 		Now: wallClock, Log: n.logger, Name: command.AgentName(n.id.Name), ClusterID: n.id.ClusterID, Caller: gateway.CallerFrom, Peer: peerFrom,
-		Group: h.log, Replicas: max(1, len(n.cfg.Agent.ControlAddresses())), Dialer: newDialer(n.lines), GossipKeys: n.store.GossipKeys,
+		Group: h.log, Replicas: max(1, len(n.cfg.Agent.ControlAddresses())), Dialer: h.dialer, GossipKeys: n.store.GossipKeys,
 		Members: n.members, Reconcile: &loop, Migrate: migrations, Seen: mover.CellSeen, Drive: func(ctx context.Context, moves *controlserver.Moves) error {
 			return drive(ctx, moves, migrations, n.logger)
 		},
 	}
 	cfg.FirstUse = controlserver.FirstUse{TenantsMax: n.cfg.Agent.FirstUse.TenantsMax, Rate: n.cfg.Agent.FirstUse.Rate}
+	cfg.Policy = n.cfg.Objects
 	if ca := n.store.CA(); ca != nil {
 		cfg.Certifier = certifier{ca.Certifier(time.Now, identity.LifetimeDefault)}
 	}
@@ -98,25 +102,17 @@ func drive(ctx context.Context, moves *controlserver.Moves, cfg migrate.Config, 
 }
 
 func (h *controlHost) handler() http.Handler {
-	mux := http.NewServeMux()
+	mux := muxOf(controlServices(h.server, bootstrapper{h.server.Registry(), h}))
 	options := gateway.HandlerOptions()
-	mount := func(path string, handler http.Handler) { mux.Handle(path, handler) }
-	mount(fairleadv1connect.NewOrganizationServiceHandler(h.server, options...))
-	mount(fairleadv1connect.NewTenantServiceHandler(h.server, options...))
-	mount(fairleadv1connect.NewKeyServiceHandler(h.server, options...))
-	mount(fairleadv1connect.NewClusterServiceHandler(h.server.Cluster(), options...))
-	mount(fairleadv1connect.NewCellServiceHandler(h.server.CellService(), options...))
-	mount(fairleadv1connect.NewPlacementServiceHandler(h.server.Placement(), options...))
-	mount(fairleadv1connect.NewAuditServiceHandler(h.server.Audit(), options...))
-	mount(fairleadv1connect.NewMigrationServiceHandler(h.server.Migrations(), options...))
-	mount(fairleadv1connect.NewRegistryServiceHandler(bootstrapper{h.server.Registry(), h}, options...))
-	mount(fairleadv1connect.NewReplicaServiceHandler(&replica{name: h.node.cfg.Agent.Name, log: h.log, logger: h.node.logger}, options...))
-	mount(gateway.PathLeader, gateway.LeaderHandler(h.status))
-	inside, err := gateway.Inside(gateway.InsideConfig{Peer: h.node.peer, Leads: h.whoLeads}, h.node.bounds.decoder.Handler(withPeer(h.node, mux)))
+	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(&replica{name: h.node.cfg.Agent.Name, log: h.log, logger: h.node.logger}, options...))
+	mux.Handle(fairleadv1connect.NewSessionServiceHandler(h.site.sessions, options...))
+	mux.Handle(contractService(h.server, h.dialer.ledger, h.node.cfg.Agent.Price))
+	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(h.status))
+	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{Peer: h.node.peer, Leads: h.whoLeads}, h.node.bounds.decoder.Handler(withPeer(h.node, mux)))
 	if err != nil {
 		panic("agent: " + err.Error()) // Peer is set
 	}
-	return h.door.handler(h.node, inside)
+	return h.door.handler(h.node, endpoint)
 }
 
 func (h *controlHost) whoLeads() (leads bool, leader string) {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 // readCredentials returns the keys that an earlier start made in dir, and none when there was none.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path/filepath"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/incident"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -21,6 +22,9 @@ type door struct {
 	gateway   *gateway.Gateway
 	forwarder *gateway.Forwarder
 	mux       http.Handler
+	site      *site
+	incidents *incident.Service
+	sharing   background
 	watching  background
 	auditing  background
 }
@@ -49,11 +53,17 @@ func startDoor(ctx context.Context, n *node) (*door, error) {
 	}
 	tenants := newTenants(d.watcher, n.control)
 	gc.Tenants, gc.Accesses = tenants, gateway.NewAccesses(tenants, n.logger)
+	gc.Tracer = n.cfg.Tracer
 	if d.gateway, err = gateway.New(gc, d.watcher); err != nil {
 		return nil, err
 	}
 	health := newHealth()
-	if d.mux, err = gateway.Mux(health, d.forwarder.Mounts()...); err != nil {
+	services := withOwn(d.forwarder.Mounts(), debugService(n.dumpers).mount())
+	services, d.incidents = withIncidents(services, n.cfg.Agent.Monitoring, d.cellNames)
+	if d.mux, err = gateway.Mux(health, services...); err != nil {
+		return nil, err
+	}
+	if err := d.startSite(ctx, n, tenants); err != nil {
 		return nil, err
 	}
 	d.watching.start(ctx, d.watcher.Run)
@@ -69,7 +79,7 @@ func (n *node) registryOf(agent route.Replica) fairleadv1connect.RegistryService
 
 // handler serves users by the door, agents by inside, and everybody their health.
 func (d *door) handler(n *node, inside http.Handler) http.Handler {
-	users, health := d.gateway.Handler(d.mux), gateway.HealthHandler(n.healthy)
+	users, health := d.site, gateway.HealthHandler(n.healthy)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch _, agent := n.peer(r); {
 		case r.URL.Path == gateway.PathHealth:
@@ -85,10 +95,15 @@ func (d *door) handler(n *node, inside http.Handler) http.Handler {
 // ready reports whether the door has ever known the routes.
 func (d *door) ready() bool { return !d.watcher.Heard().IsZero() || d.watcher.Table().Index() > 0 }
 
-func (d *door) stop() { d.forwarder.Close() }
+func (d *door) stop() {
+	d.site.pages.Close()
+	d.incidents.Close()
+	d.forwarder.Close()
+}
 
 func (d *door) close() {
 	d.auditing.end() // what it has still to say goes to control, which others lead
+	d.sharing.end()
 	d.watching.end()
 }
 

@@ -14,6 +14,7 @@ import (
 // TestATenantHasItsOwnRate shows that a term of a tenant reaches the door at once, for that tenant
 // alone.
 func TestATenantHasItsOwnRate(t *testing.T) {
+	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
 	cfg.SampleTenants = []string{"acme", "globex"}
 	a, err := agent.Start(t.Context(), cfg)

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/identity"
 )
 
 // levelFile keeps the cluster's feature level in the state directory of a cell's agent, so that the cell goes on by it while control is away.

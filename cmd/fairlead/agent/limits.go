@@ -8,18 +8,20 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellserver"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 )
 
 // limitCell gives a cell the limits that its operator set, which have been validated: fairlead agent and fairlead dev both do it here.
-func limitCell(sc *cellserver.Config, l config.Limits) {
+func limitCell(sc *cellserver.Config, l agentconfig.Limits) {
 	limitJobs(sc, l.Jobs)
 	limitRoom(sc, l.Room)
+	sc.Leader.Measure = l.Measure.Config()
+	sc.Leader.Shed, sc.Leader.SidelineJobsMax = l.Overload.Config(), l.Overload.SidelineJobsMax
 	sc.DiskFreeMin = int64(l.Disk.DiskFreeMin)
 }
 
-func limitJobs(sc *cellserver.Config, j config.JobLimits) {
+func limitJobs(sc *cellserver.Config, j agentconfig.JobLimits) {
 	sc.Admit = admit.Limits{
 		PayloadBytesMax: int(j.PayloadBytesMax), ResultBytesMax: int(j.ResultBytesMax),
 		AttemptsDefault: int32(j.AttemptsDefault), //nolint:gosec // validated: at most 100
@@ -31,7 +33,7 @@ func limitJobs(sc *cellserver.Config, j config.JobLimits) {
 	sc.Leader.Limits.CrashesMax = int32(j.CrashesMax) //nolint:gosec // validated: at most 100
 }
 
-func limitRoom(sc *cellserver.Config, r config.RoomLimits) {
+func limitRoom(sc *cellserver.Config, r agentconfig.RoomLimits) {
 	e := &sc.Leader.Limits
 	e.LiveJobsMax, e.LiveBytesMax = r.BacklogJobsMax, int64(r.BacklogBytesMax)
 	e.FinishedJobsMax, e.FinishedBytesMax, e.FinishedCellBytesMax = r.EndedJobsMax, int64(r.EndedBytesMax), int64(r.CellEndedBytesMax)
@@ -46,6 +48,17 @@ type bounds struct {
 	pacer    *gateway.Pacer
 	terms    *termSource
 	refusals *gateway.Refusals // what was beyond them, and what else was refused at the door
+}
+
+// countHitsIn makes the calls that doors refuse count in their tenants' usage.
+func (b bounds) countHitsIn(server *cellserver.Server) {
+	b.rates.CountHits(func(tenant cell.TenantID, limit string, observed bool, n int64) {
+		action := admit.Refused
+		if observed {
+			action = admit.Observed
+		}
+		server.Hit(tenant, limit, action, n)
+	})
 }
 
 // termSource is who knows the tenants' own limits. It is set once the role has begun; before that nobody has any.
@@ -63,7 +76,7 @@ func (s *termSource) get(tenant cell.TenantID) cell.Terms {
 }
 
 // newBounds returns the bounds that the operator set, which have been validated. door is who refuses what is beyond them.
-func newBounds(door string, d config.DoorLimits, m memoryBudget, logger *slog.Logger) (bounds, error) {
+func newBounds(door string, d agentconfig.DoorLimits, m memoryBudget, logger *slog.Logger) (bounds, error) {
 	terms, refusals := &termSource{}, gateway.NewRefusals(door)
 	rates, err := gateway.NewRates(d.RequestRate, d.RequestBurst, terms.get)
 	if err != nil {
@@ -77,18 +90,19 @@ func newBounds(door string, d config.DoorLimits, m memoryBudget, logger *slog.Lo
 }
 
 // doorConfig returns how a gateway lets requests in.
-func doorConfig(d config.DoorLimits, b bounds, logger *slog.Logger) (gateway.Config, error) {
+func doorConfig(d agentconfig.DoorLimits, b bounds, logger *slog.Logger) (gateway.Config, error) {
 	proxies, err := gateway.ParseProxies(d.TrustedProxies)
 	return gateway.Config{
 		RequestsPerKeyMax: d.RequestsPerKeyMax, RequestsPerPlatformKeyMax: d.RequestsPerPlatformKeyMax,
 		ConnectionsMax: d.ConnectionsMax, ConnectionsPerIPMax: d.ConnectionsPerAddressMax,
 		Proxies: proxies, BadKeysPerAddressRate: d.BadKeysPerAddressRate, Rates: b.rates, Log: logger, Refusals: b.refusals,
+		RefusalRate: d.RefusalRate,
 	}, err
 }
 
 // limitForwarder gives a forwarder the limits that the operator set.
-func limitForwarder(fc *gateway.ForwardConfig, d config.DoorLimits, b bounds) {
-	fc.Decoder, fc.Refusals = b.decoder, b.refusals
+func limitForwarder(fc *gateway.ForwardConfig, d agentconfig.DoorLimits, b bounds) {
+	fc.Decoder, fc.Refusals, fc.Rates = b.decoder, b.refusals, b.rates
 	fc.InFlightPerCellMax, fc.InFlightPerTenantMax = d.InFlightPerCellMax, d.InFlightPerTenantMax
 	fc.ParkedPerCellMax, fc.BytesPerCellMax = d.ParkedPerCellMax, int64(d.BufferedBytesPerCellMax)
 	fc.WaitingMax, fc.WaitingPerTenantMax = d.WaitingRequestsMax, d.WaitingRequestsMax/8

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -28,6 +28,7 @@ func tenantsOf(t *testing.T, a *agent.Agent) fairleadv1connect.TenantServiceClie
 
 // TestEveryTermIsCarried shows that a row in the table of terms is all that a new one needs to be set, kept over a restart, shown and taken away.
 func TestEveryTermIsCarried(t *testing.T) {
+	t.Parallel()
 	cfg := agent.DefaultConfig(t.TempDir(), "127.0.0.1:0")
 	cfg.SampleTenants = []string{"acme"}
 	start := func() (*agent.Agent, fairleadv1connect.TenantServiceClient) {
@@ -75,7 +76,7 @@ func TestEveryTermIsCarried(t *testing.T) {
 func TestMebibytePayloads(t *testing.T) {
 	large := strings.Repeat("<", 1<<20)
 	for name, tc := range map[string]struct {
-		result config.Size
+		result setting.Size
 		want   fairleadv1.JobState
 	}{
 		"all may be as large":   {1 << 20, fairleadv1.JobState_JOB_STATE_SUCCEEDED},

@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 )
 

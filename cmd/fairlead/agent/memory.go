@@ -11,7 +11,9 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 )
 
@@ -39,7 +41,7 @@ const (
 
 // findMemory returns the budget: what the configuration says, or else GOMEMLIMIT, or else a part of
 // the cgroup's limit or of the machine, whichever is less.
-func findMemory(configured config.Size) memoryBudget {
+func findMemory(configured setting.Size) memoryBudget {
 	if configured > 0 {
 		return memoryBudget{int64(configured), "limits.memory"}
 	}
@@ -69,7 +71,7 @@ func percentOf(bytes uint64, percent int64) int64 {
 // them.
 func (m memoryBudget) tune(ctx context.Context) {
 	defer m.limit()()
-	tuneCollector(ctx)
+	tuneGC(ctx)
 	<-ctx.Done()
 }
 
@@ -85,10 +87,15 @@ func (m memoryBudget) limit() func() {
 // status returns what the process uses of the budget: what the runtime has from the system and has
 // not given back, which is what it keeps below the budget.
 func (m memoryBudget) status() cellserver.Memory {
-	found := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	found := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+	}
 	metrics.Read(found)
 	return cellserver.Memory{
 		Used: int64(found[0].Value.Uint64() - found[1].Value.Uint64()), Budget: m.bytes, Source: m.source, //nolint:gosec // below 2^63
+		Live: int64(found[2].Value.Uint64()),
 	}
 }
 
@@ -98,8 +105,7 @@ const (
 	backlogPercent = 40
 	endedPercent   = 10 // as jobs are counted; small ones take nearly twice that
 	keysPercent    = 8
-	// keyBytes is about what an idempotency key takes: its record and its places in two indexes.
-	keyBytes = 240
+	keyBytes       = engine.KeyBytes
 	// decodingPercent of the whole budget is for requests that are being decoded.
 	decodingPercent = 8
 	// roomMin is what a cell has to work with in the smallest process.
@@ -107,13 +113,13 @@ const (
 )
 
 // fill returns the limits with those that follow from the budget, unless the operator set them.
-func (m memoryBudget) fill(r config.RoomLimits) config.RoomLimits {
+func (m memoryBudget) fill(r agentconfig.RoomLimits) agentconfig.RoomLimits {
 	room := max(roomMin, m.bytes-m.decoding())
 	if r.BacklogBytesMax == 0 {
-		r.BacklogBytesMax = config.Size(room / 100 * backlogPercent)
+		r.BacklogBytesMax = setting.Size(room / 100 * backlogPercent)
 	}
 	if r.CellEndedBytesMax == 0 {
-		r.CellEndedBytesMax = config.Size(room / 100 * endedPercent)
+		r.CellEndedBytesMax = setting.Size(room / 100 * endedPercent)
 	}
 	if r.KeyRecordsMax == 0 {
 		r.KeyRecordsMax = room / 100 * keysPercent / keyBytes
@@ -130,12 +136,12 @@ type DerivedLimit struct {
 }
 
 // DerivedLimits returns what the limits are on this machine that l leaves to follow from the memory.
-func DerivedLimits(l config.Limits) []DerivedLimit {
+func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 	m := findMemory(l.Room.Memory)
 	r := m.fill(l.Room)
 	part := func(percent int64) string { return fmt.Sprintf("%d%% of limits.memory", percent) }
 	var all []DerivedLimit
-	add := func(set config.Size, d DerivedLimit) {
+	add := func(set setting.Size, d DerivedLimit) {
 		if set == 0 {
 			all = append(all, d)
 		}
@@ -143,7 +149,7 @@ func DerivedLimits(l config.Limits) []DerivedLimit {
 	add(l.Room.Memory, DerivedLimit{Key: "memory", Bytes: m.bytes, From: m.origin()})
 	add(l.Room.BacklogBytesMax, DerivedLimit{Key: "backlog-bytes-max", Bytes: int64(r.BacklogBytesMax), From: "about " + part(backlogPercent)})
 	add(l.Room.CellEndedBytesMax, DerivedLimit{Key: "cell-ended-bytes-max", Bytes: int64(r.CellEndedBytesMax), From: "about " + part(endedPercent)})
-	add(config.Size(l.Room.KeyRecordsMax), DerivedLimit{Key: "key-records-max", Number: r.KeyRecordsMax, From: "in about " + part(keysPercent)})
+	add(setting.Size(l.Room.KeyRecordsMax), DerivedLimit{Key: "key-records-max", Number: r.KeyRecordsMax, From: "in about " + part(keysPercent)})
 	add(l.Door.DecodingBytesMax, DerivedLimit{Key: "decoding-bytes-max", Bytes: m.decoding(), From: part(decodingPercent)})
 	return all
 }

@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 	"testing"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 )
 
 // TestMemoryBudget checks who decides: the configuration, then GOMEMLIMIT, then what there is.
@@ -28,12 +28,12 @@ func TestMemoryBudget(t *testing.T) {
 // what the operator set stands.
 func TestMemoryShares(t *testing.T) {
 	m := memoryBudget{bytes: 1 << 30}
-	r := m.fill(config.DefaultRoomLimits())
+	r := m.fill(agentconfig.DefaultRoomLimits())
 	kept := int64(r.BacklogBytesMax) + int64(r.CellEndedBytesMax) + r.KeyRecordsMax*keyBytes + m.decoding()
 	if kept < m.bytes/2 || kept > m.bytes*3/4 {
 		t.Errorf("%d of %d bytes are given away", kept, m.bytes)
 	}
-	set := config.RoomLimits{BacklogBytesMax: 1, CellEndedBytesMax: 2, KeyRecordsMax: 3}
+	set := agentconfig.RoomLimits{BacklogBytesMax: 1, CellEndedBytesMax: 2, KeyRecordsMax: 3}
 	if got := m.fill(set); got != set {
 		t.Errorf("%+v became %+v", set, got)
 	}

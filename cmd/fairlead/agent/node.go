@@ -13,12 +13,17 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.opentelemetry.io/otel/trace"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/leader"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
+	"github.com/fairlead/fairlead/cmd/fairlead/dump"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/gossip"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -27,15 +32,21 @@ import (
 // ClusterConfig says how one agent of a cluster is run.
 type ClusterConfig struct {
 	// Agent is its configuration, which has been validated.
-	Agent config.Agent
+	Agent agentconfig.Agent
 	// Version of the binary, for people.
 	Version string
 	// Leader says how a cell schedules and charges, for the role cell. Default leader.DefaultConfig.
 	Leader leader.Config
+	// Objects are those of the policy file, for the role control. Default none.
+	Objects []policy.Object
+	// Tracer records the spans of traced jobs and requests. Default nil: off.
+	Tracer trace.Tracer
 	// Logger receives everything that is logged. Default slog.Default.
 	Logger *slog.Logger
+	// Dump is its part of a debug bundle. Default profiles only.
+	Dump *dump.Process
 	// Reload brings the configuration as it is read again; what may not change in it has been refused before. Nil: never.
-	Reload <-chan config.Agent
+	Reload <-chan agentconfig.Agent
 }
 
 // roleHost is what an agent does.
@@ -62,7 +73,7 @@ type node struct {
 	controls *controls
 	control  *seeker // whichever control agent leads
 	logger   *slog.Logger
-	running  atomic.Pointer[config.Agent] // cfg.Agent, with what was read again
+	running  atomic.Pointer[agentconfig.Agent] // cfg.Agent, with what was read again
 
 	bounds    bounds
 	listener  net.Listener
@@ -71,6 +82,8 @@ type node struct {
 	gossip    *gossip.Gossip
 	registrar *registrar
 	memory    memoryBudget
+	monitor   monitor
+	messages  metrics.Messages
 	tuning    background
 	telling   background
 	hinting   background
@@ -86,9 +99,10 @@ func Run(ctx context.Context, cfg ClusterConfig) error {
 		cfg.Logger = slog.Default()
 	}
 	n := &node{
-		cfg: cfg, logger: cfg.Logger.With("agent", cfg.Agent.Name), served: make(chan error, 1), ending: make(chan struct{}),
+		cfg: cfg, served: make(chan error, 1), ending: make(chan struct{}),
 		controls: newControls(cfg.Agent.ControlAddresses()),
 	}
+	n.logger = n.messages.Counting(cfg.Logger).With("agent", cfg.Agent.Name)
 	n.running.Store(&cfg.Agent)
 	if err := n.start(ctx); err != nil {
 		return errors.Join(err, n.close())
@@ -128,7 +142,7 @@ func (n *node) start(ctx context.Context) error {
 	n.registrar = newRegistrar(n.control, n.registration, n.learn, n.logger)
 	n.telling.start(ctx, n.registrar.run)
 	n.hinting.start(ctx, n.hint)
-	return nil
+	return n.monitor.start(ctx, n.cfg.Agent.Monitoring, n.metricSources(), n.logger)
 }
 
 // doorName is who refuses what an agent of the role does at its door: control agents have a gateway's.
@@ -196,7 +210,7 @@ func (n *node) startRole(ctx context.Context) (roleHost, error) {
 
 // serve serves the port: for agents alone where the agent is of a cell, and for users too elsewhere.
 func (n *node) serve() {
-	n.http = gateway.Server(n.role.handler())
+	n.http = gateway.Server(n.withDump(n.role.handler()))
 	base, cancel := context.WithCancel(context.Background()) // of every request: it ends in drain
 	n.http.BaseContext, n.cutOff = func(net.Listener) context.Context { return base }, cancel
 	doors := []identity.Expect{{Role: identity.RoleControl}, {Role: identity.RoleGateway}}
@@ -297,7 +311,7 @@ func (n *node) wait(ctx context.Context) error {
 }
 
 // reload takes over what may change while the agent runs, and reads its files again.
-func (n *node) reload(next config.Agent) {
+func (n *node) reload(next agentconfig.Agent) {
 	n.running.Store(&next)
 	n.controls.configure(next.ControlAddresses())
 	if err := n.store.Reload(); err != nil {
@@ -312,7 +326,7 @@ func (n *node) reload(next config.Agent) {
 // close stops serving: readiness fails first, open requests are answered, then the log is closed.
 func (n *node) close() error {
 	close(n.ending)
-	var errs []error
+	errs := []error{n.monitor.close()}
 	if n.hinting.cancel != nil {
 		n.hinting.end()
 	}

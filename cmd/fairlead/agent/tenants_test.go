@@ -13,6 +13,7 @@ import (
 // TestTenantsByTheirIDs lets an application submit for tenants with the ids that people have, none of
 // which exists before, and finds their jobs again after a restart: each tenant its own and no other's.
 func TestTenantsByTheirIDs(t *testing.T) {
+	t.Parallel()
 	ids := []string{
 		"auth0|5f7c", "ops@acme.com", "Ops@Acme.com", "org/acme", "größe", "a,b", "..", "100% & more", "株式会社", "'; drop", "-x",
 		strings.Repeat("ö", 64),

@@ -7,12 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // goodAgent is an agent of a cell with nothing wrong.
-func goodAgent() config.Agent {
-	a := config.DefaultAgent()
+func goodAgent() agentconfig.Agent {
+	a := agentconfig.DefaultAgent()
 	a.Name, a.Role, a.Cell, a.Control = "cell-a-1", "cell", "cell-a", []string{"control-1:7700"}
 	return a
 }
@@ -21,62 +23,65 @@ func goodAgent() config.Agent {
 func TestAgentFaults(t *testing.T) {
 	isolate(t)
 	for name, c := range map[string]struct {
-		change func(*config.Agent)
+		change func(*agentconfig.Agent)
 		want   []string // beginnings of the faults; none when there is nothing wrong
 	}{
-		"a cell's":                 {func(*config.Agent) {}, nil},
-		"a lone control agent's":   {func(a *config.Agent) { a.Role, a.Cell, a.Control = "control", "", nil }, nil},
-		"a gateway's":              {func(a *config.Agent) { a.Role, a.Cell, a.RaftListen = "gateway", "", "" }, nil},
-		"a free port":              {func(a *config.Agent) { a.Listen, a.Advertise = "127.0.0.1:0", "127.0.0.1:9" }, nil},
-		"an IPv6 address":          {func(a *config.Agent) { a.Listen, a.Advertise = "[::1]:1", "[2001:db8::1]:1" }, nil},
-		"no name":                  {func(a *config.Agent) { a.Name = "" }, []string{"agent.name is empty"}},
-		"a name that is no host's": {func(a *config.Agent) { a.Name = "a:b" }, []string{"agent.advertise is empty", "agent.raft-advertise is empty", "agent.gossip-advertise is empty"}},
-		"no role":                  {func(a *config.Agent) { a.Role = "" }, []string{`agent.role is ""`}},
-		"another role":             {func(a *config.Agent) { a.Role = "cel" }, []string{`agent.role is "cel"`}},
-		"no cell":                  {func(a *config.Agent) { a.Cell = "" }, []string{"agent.cell is empty"}},
-		"a cell too many":          {func(a *config.Agent) { a.Role = "control" }, []string{`agent.cell is "cell-a" for the role control`}},
-		"a gateway's log":          {func(a *config.Agent) { a.Role, a.Cell, a.RaftAdvertise = "gateway", "", "a:1" }, []string{"agent.raft-advertise is"}},
-		"no directory":             {func(a *config.Agent) { a.Dir = "" }, []string{"agent.dir is empty"}},
-		"no port":                  {func(a *config.Agent) { a.Listen = "127.0.0.1" }, []string{`agent.listen "127.0.0.1" is not`}},
-		"a large port":             {func(a *config.Agent) { a.RaftListen = ":65536" }, []string{`agent.raft-listen ":65536" has no port`}},
-		"a name to listen on": {func(a *config.Agent) { a.GossipListen = "example.com:1" }, []string{
+		"a cell's":                 {func(*agentconfig.Agent) {}, nil},
+		"a lone control agent's":   {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Control = "control", "", nil }, nil},
+		"a gateway's":              {func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftListen = "gateway", "", "" }, nil},
+		"a free port":              {func(a *agentconfig.Agent) { a.Listen, a.Advertise = "127.0.0.1:0", "127.0.0.1:9" }, nil},
+		"an IPv6 address":          {func(a *agentconfig.Agent) { a.Listen, a.Advertise = "[::1]:1", "[2001:db8::1]:1" }, nil},
+		"no name":                  {func(a *agentconfig.Agent) { a.Name = "" }, []string{"agent.name is empty"}},
+		"a name that is no host's": {func(a *agentconfig.Agent) { a.Name = "a:b" }, []string{"agent.advertise is empty", "agent.raft-advertise is empty", "agent.gossip-advertise is empty"}},
+		"no role":                  {func(a *agentconfig.Agent) { a.Role = "" }, []string{`agent.role is ""`}},
+		"another role":             {func(a *agentconfig.Agent) { a.Role = "cel" }, []string{`agent.role is "cel"`}},
+		"no cell":                  {func(a *agentconfig.Agent) { a.Cell = "" }, []string{"agent.cell is empty"}},
+		"a cell too many":          {func(a *agentconfig.Agent) { a.Role = "control" }, []string{`agent.cell is "cell-a" for the role control`}},
+		"a gateway's log":          {func(a *agentconfig.Agent) { a.Role, a.Cell, a.RaftAdvertise = "gateway", "", "a:1" }, []string{"agent.raft-advertise is"}},
+		"no directory":             {func(a *agentconfig.Agent) { a.Dir = "" }, []string{"agent.dir is empty"}},
+		"no port":                  {func(a *agentconfig.Agent) { a.Listen = "127.0.0.1" }, []string{`agent.listen "127.0.0.1" is not`}},
+		"a large port":             {func(a *agentconfig.Agent) { a.RaftListen = ":65536" }, []string{`agent.raft-listen ":65536" has no port`}},
+		"a name to listen on": {func(a *agentconfig.Agent) { a.GossipListen = "example.com:1" }, []string{
 			`agent.gossip-listen "example.com:1" has no address of this machine`,
 		}},
-		"two ports that are one": {func(a *config.Agent) { a.RaftListen = ":7700" }, []string{`agent.raft-listen is ":7700", and so is agent.listen`}},
-		"a free port unsaid":     {func(a *config.Agent) { a.Listen = ":0" }, []string{"agent.advertise is empty, and the port"}},
-		"every address":          {func(a *config.Agent) { a.Advertise = "0.0.0.0:7700" }, []string{`agent.advertise "0.0.0.0:7700" is every address`}},
-		"no host":                {func(a *config.Agent) { a.Advertise = ":7700" }, []string{`agent.advertise ":7700" has no host`}},
-		"port 0 to others":       {func(a *config.Agent) { a.RaftAdvertise = "a:0" }, []string{`agent.raft-advertise "a:0" has no port from 1`}},
-		"no control":             {func(a *config.Agent) { a.Control = nil }, []string{"agent.control is empty"}},
-		"a token for nobody": {func(a *config.Agent) { a.Role, a.Cell, a.Control, a.JoinTokenFile = "control", "", nil, "f" }, []string{
+		"two ports that are one": {func(a *agentconfig.Agent) { a.RaftListen = ":7700" }, []string{`agent.raft-listen is ":7700", and so is agent.listen`}},
+		"a free port unsaid":     {func(a *agentconfig.Agent) { a.Listen = ":0" }, []string{"agent.advertise is empty, and the port"}},
+		"every address":          {func(a *agentconfig.Agent) { a.Advertise = "0.0.0.0:7700" }, []string{`agent.advertise "0.0.0.0:7700" is every address`}},
+		"no host":                {func(a *agentconfig.Agent) { a.Advertise = ":7700" }, []string{`agent.advertise ":7700" has no host`}},
+		"port 0 to others":       {func(a *agentconfig.Agent) { a.RaftAdvertise = "a:0" }, []string{`agent.raft-advertise "a:0" has no port from 1`}},
+		"no control":             {func(a *agentconfig.Agent) { a.Control = nil }, []string{"agent.control is empty"}},
+		"a token for nobody": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Control, a.JoinTokenFile = "control", "", nil, "f" }, []string{
 			"agent.control is empty, and agent.join-token-file is set",
 		}},
-		"a bad control":    {func(a *config.Agent) { a.Control = []string{"a b:1", "c"} }, []string{`agent.control "a b:1" has a host`, `agent.control "c" is not`}},
-		"control twice":    {func(a *config.Agent) { a.Control = []string{"a:1", "a:1"} }, []string{`agent.control has "a:1" twice`}},
-		"many control":     {func(a *config.Agent) { a.Control = hosts(8, ":1") }, []string{"agent.control has 8, of at most 7"}},
-		"many seeds":       {func(a *config.Agent) { a.GossipSeeds = hosts(33, ":1") }, []string{"agent.gossip-seeds has 33, of at most 32"}},
-		"many hosts":       {func(a *config.Agent) { a.Hosts = hosts(17, "") }, []string{"agent.hosts has 17, of at most 16"}},
-		"a host's port":    {func(a *config.Agent) { a.Hosts = []string{"a:1"} }, []string{`agent.hosts "a:1" has a host with`}},
-		"a bad policy":     {func(a *config.Agent) { a.Policy = "fiof" }, []string{`agent.policy is "fiof"`}},
-		"a policy unasked": {func(a *config.Agent) { a.Role, a.Cell, a.Policy = "gateway", "", "fifo" }, []string{`agent.policy is "fifo" for the role gateway`}},
-		"whales elsewhere": {func(a *config.Agent) { a.Whales.Auto = true }, []string{"agent.whales.auto is true for the role cell"}},
-		"whales":           {func(a *config.Agent) { a.Role, a.Cell, a.Whales.Auto = "control", "", true }, nil},
-		"short keys":       {func(a *config.Agent) { a.KeysStaleMax = time.Second }, []string{"agent.keys-stale-max is 1s, outside 5s to"}},
-		"hasty wiping":     {func(a *config.Agent) { a.WipeDelay = 0 }, []string{"agent.wipe-delay is 0s, outside 1s to 168h0m0s"}},
-		"hours elsewhere":  {func(a *config.Agent) { a.DemandHour = time.Minute }, []string{"agent.demand-hour is 1m0s for the role cell"}},
-		"short hours":      {func(a *config.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second }, nil},
-		"hours too short": {func(a *config.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1 }, []string{
+		"a bad control":    {func(a *agentconfig.Agent) { a.Control = []string{"a b:1", "c"} }, []string{`agent.control "a b:1" has a host`, `agent.control "c" is not`}},
+		"control twice":    {func(a *agentconfig.Agent) { a.Control = []string{"a:1", "a:1"} }, []string{`agent.control has "a:1" twice`}},
+		"many control":     {func(a *agentconfig.Agent) { a.Control = hosts(8, ":1") }, []string{"agent.control has 8, of at most 7"}},
+		"many seeds":       {func(a *agentconfig.Agent) { a.GossipSeeds = hosts(33, ":1") }, []string{"agent.gossip-seeds has 33, of at most 32"}},
+		"many hosts":       {func(a *agentconfig.Agent) { a.Hosts = hosts(17, "") }, []string{"agent.hosts has 17, of at most 16"}},
+		"a host's port":    {func(a *agentconfig.Agent) { a.Hosts = []string{"a:1"} }, []string{`agent.hosts "a:1" has a host with`}},
+		"a bad policy":     {func(a *agentconfig.Agent) { a.Policy = "fiof" }, []string{`agent.policy is "fiof"`}},
+		"a policy unasked": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Policy = "gateway", "", "fifo" }, []string{`agent.policy is "fifo" for the role gateway`}},
+		"whales elsewhere": {func(a *agentconfig.Agent) { a.Whales.Auto = true }, []string{"agent.whales.auto is true for the role cell"}},
+		"whales":           {func(a *agentconfig.Agent) { a.Role, a.Cell, a.Whales.Auto = "control", "", true }, nil},
+		"short keys":       {func(a *agentconfig.Agent) { a.KeysStaleMax = time.Second }, []string{"agent.keys-stale-max is 1s, outside 5s to"}},
+		"hasty wiping":     {func(a *agentconfig.Agent) { a.WipeDelay = 0 }, []string{"agent.wipe-delay is 0s, outside 1s to 168h0m0s"}},
+		"hours elsewhere":  {func(a *agentconfig.Agent) { a.DemandHour = time.Minute }, []string{"agent.demand-hour is 1m0s for the role cell"}},
+		"short hours":      {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second }, nil},
+		"hours too short": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Second-1 }, []string{
 			"agent.demand-hour is 999.999999ms, outside 1s to 1h0m0s",
 		}},
-		"hours too long": {func(a *config.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1 }, []string{
+		"hours too long": {func(a *agentconfig.Agent) { a.Role, a.Cell, a.DemandHour = "control", "", time.Hour+1 }, []string{
 			"agent.demand-hour is 1h0m0.000000001s, outside 1s to 1h0m0s",
 		}},
-		"long parking": {func(a *config.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h0m0s, outside 0s to 1m0s"}},
-		"a bad log": {func(a *config.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
+		"long parking": {func(a *agentconfig.Agent) { a.ParkMax = time.Hour }, []string{"agent.park-max is 1h0m0s, outside 0s to 1m0s"}},
+		"a bad log": {func(a *agentconfig.Agent) { a.LogLevel, a.LogFormat = "loud", "xml" }, []string{
 			`agent.log-level is "loud"`, `agent.log-format is "xml"`,
 		}},
-		"nothing": {func(a *config.Agent) { *a = config.Agent{Limits: config.DefaultLimits()} }, []string{
+		"nothing": {func(a *agentconfig.Agent) {
+			*a = agentconfig.Agent{Limits: agentconfig.DefaultLimits(), Console: a.Console}
+		}, []string{
 			"agent.name is empty", `agent.role is ""`, `agent.listen "" is`, `agent.raft-listen "" is`, `agent.gossip-listen "" is`, "agent.control is empty",
+			"agent.cell-tenants-max is 0",
 			"agent.keys-stale-max is 0s", "agent.wipe-delay is 0s", "agent.demand-hour is 0s", "agent.dir is empty", `agent.policy is ""`, `agent.log-level is ""`, `agent.log-format is ""`,
 		}},
 	} {
@@ -155,14 +160,14 @@ func TestAgentReload(t *testing.T) {
 			case time.Duration:
 				f.Set(reflect.ValueOf(7 * time.Minute))
 			case bool:
-				f.SetBool(true)
-			case int, int64, config.Size:
+				f.SetBool(!f.Bool())
+			case int, int64, setting.Size:
 				f.SetInt(7)
 			default:
 				t.Fatalf("a key of an unknown kind: %v", f.Kind())
 			}
 			got, faults := base.Reload(next)
-			if slices.Contains(config.ReloadKeys(), key) {
+			if slices.Contains(agentconfig.ReloadKeys(), key) {
 				if len(faults) > 0 || !reflect.DeepEqual(got, next) {
 					t.Errorf("it does not change: %v", faults)
 				}

@@ -1,28 +1,14 @@
 package config
 
 import (
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
-
-// Secret is a text that prints as a mask. It is read by a conversion to string.
-type Secret string
-
-// String hides the secret.
-func (s Secret) String() string {
-	if s == "" {
-		return ""
-	}
-	return "(set)"
-}
-
-// GoString hides the secret from %#v.
-func (s Secret) GoString() string { return s.String() }
 
 // Client says which server to talk to, and as whom.
 type Client struct {
@@ -30,7 +16,7 @@ type Client struct {
 	// http://127.0.0.1:7700, or what the local dev credentials name.
 	Addr string `mapstructure:"addr"`
 	// Token is the API key. It goes before TokenFile; both go before the local dev credentials.
-	Token Secret `mapstructure:"token"`
+	Token setting.Secret `mapstructure:"token"`
 	// TokenFile is a file that holds the API key.
 	TokenFile string `mapstructure:"token-file"`
 	// As names the key of the local dev credentials to use. Default: the one that suits the command.
@@ -59,20 +45,20 @@ func DefaultClient() Client {
 }
 
 // Validate returns every fault.
-func (c Client) Validate() []Fault {
-	var faults []Fault
+func (c Client) Validate() []setting.Fault {
+	var faults []setting.Fault
 	if _, problem := ParseURL(c.Addr); problem != "" {
-		faults = append(faults, faultf("addr", "give a URL such as "+DefaultAddr, "%.200q %s", c.Addr, problem))
+		faults = append(faults, setting.Faultf("addr", "give a URL such as "+DefaultAddr, "%.200q %s", c.Addr, problem))
 	}
 	if strings.ContainsFunc(string(c.Token), notOfToken) {
-		faults = append(faults, faultf("token", "give it as fairlead key create printed it", "has a blank or a character that no key has"))
+		faults = append(faults, setting.Faultf("token", "give it as fairlead key create printed it", "has a blank or a character that no key has"))
 	}
 	if c.RequestTimeout < requestTimeoutMin || c.RequestTimeout > requestTimeoutMax {
-		faults = append(faults, faultf("request-timeout", "give a duration such as 30s", "is %v, outside %v to %v",
+		faults = append(faults, setting.Faultf("request-timeout", "give a duration such as 30s", "is %v, outside %v to %v",
 			c.RequestTimeout, requestTimeoutMin, requestTimeoutMax))
 	}
 	if !slices.Contains(output.Formats(), c.Output) {
-		faults = append(faults, enumFault("output", c.Output, output.Formats()))
+		faults = append(faults, setting.EnumFault("output", c.Output, output.Formats()))
 	}
 	return faults
 }
@@ -84,7 +70,7 @@ func notOfToken(r rune) bool { return r <= ' ' || r > '~' }
 func ParseURL(s string) (*url.URL, string) {
 	if s != "" && !strings.Contains(s, "://") {
 		u, problem := parseTarget("https://" + s)
-		if problem == "" && Loopback(u.Hostname()) {
+		if problem == "" && setting.Loopback(u.Hostname()) {
 			s = "http://" + s
 		} else {
 			s = "https://" + s
@@ -113,21 +99,4 @@ func parseTarget(s string) (*url.URL, string) {
 		return nil, "has a fragment"
 	}
 	return u, ""
-}
-
-// Loopback reports whether host, without a port, is this machine by its name or address alone: no name is looked up.
-func Loopback(host string) bool {
-	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
-		return true
-	}
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.Unmap().IsLoopback()
-}
-
-func enumFault(key, value string, valid []string) Fault {
-	remedy := "use " + strings.Join(valid, ", ")
-	if near, ok := Nearest(value, valid); ok {
-		remedy = "did you mean " + near + "? Use " + strings.Join(valid, ", ")
-	}
-	return faultf(key, remedy, "is %.40q", value)
 }

@@ -14,7 +14,9 @@ import (
 	"github.com/spf13/pflag"
 	"pgregory.net/rapid"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // isolate makes an empty folder the working one, with no configuration in reach.
@@ -25,7 +27,7 @@ func isolate(t *testing.T) {
 	t.Setenv("HOME", dir)
 	t.Setenv("XDG_CONFIG_HOME", filepath.Join(dir, "none"))
 	for _, pair := range os.Environ() {
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, config.EnvPrefix) {
+		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, setting.EnvPrefix) {
 			t.Setenv(name, "")
 		}
 	}
@@ -66,24 +68,25 @@ var defaultLimits = sync.OnceValue(func() map[string]string {
 })
 
 // samples are values of each type that differ from the defaults, as they stand in a file and in a variable.
-func sample(k config.Key, n int) string {
+func sample(k setting.Key, n int) string {
 	if value, isLimit := defaultLimits()[k.Path]; isLimit {
-		if _, err := config.ParseDuration(value); err == nil && value != "0" {
+		if _, err := setting.ParseDuration(value); err == nil && value != "0" {
 			return fmt.Sprintf("%dm", n+10)
+		}
+		if value == "true" {
+			return "false"
 		}
 		if strings.Contains(value, "B") {
 			return fmt.Sprintf("%dKiB", n+100)
 		}
 		return fmt.Sprint(n + 100)
 	}
-	switch {
-	case strings.HasSuffix(k.Path, "lease"), strings.HasSuffix(k.Path, "timeout"), strings.HasSuffix(k.Path, "stale-max"), strings.HasSuffix(k.Path, "park-max"),
-		strings.HasSuffix(k.Path, "delay"), strings.HasSuffix(k.Path, "demand-hour"):
+	switch reflect.Zero(k.Type).Interface().(type) {
+	case time.Duration:
 		return fmt.Sprintf("%dm", n+10)
-	case strings.HasSuffix(k.Path, "slots"), strings.HasSuffix(k.Path, "prefetch"), strings.HasSuffix(k.Path, "group"),
-		strings.Contains(k.Path, ".first-use."):
+	case int, int64, float64:
 		return fmt.Sprint(n + 100)
-	case strings.Contains(k.Path, "allow-"), strings.Contains(k.Path, "stop-"), strings.HasSuffix(k.Path, "echo"), strings.HasSuffix(k.Path, "auto"):
+	case bool:
 		return "true"
 	default:
 		return fmt.Sprintf("text%d", n)
@@ -115,7 +118,7 @@ func TestEveryKeyFromEverySource(t *testing.T) {
 				}
 				for _, s := range l.Settings() {
 					want := sample(k, n)
-					if k.Path == "token" {
+					if k.Type == reflect.TypeFor[setting.Secret]() {
 						want = "(set)"
 					}
 					if s.Key == k.Path && (s.Value != want || !strings.HasPrefix(s.Source, source)) {
@@ -158,7 +161,7 @@ func TestFilesAreRead(t *testing.T) {
 		if err == nil {
 			return
 		}
-		faults, ok := errors.AsType[*config.FaultsError](err)
+		faults, ok := errors.AsType[*setting.FaultsError](err)
 		if !ok || len(faults.Faults) == 0 {
 			t.Fatalf("%q: %v", b.String(), err)
 		}
@@ -214,18 +217,18 @@ func TestSecretsAreMasked(t *testing.T) {
 func TestDurationsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := time.Duration(rapid.Int64Range(-1<<62, 1<<62).Draw(t, "d"))
-		got, err := config.ParseDuration(config.FormatDuration(d))
+		got, err := setting.ParseDuration(setting.FormatDuration(d))
 		if err != nil || got != d {
-			t.Fatalf("%v is written as %s and read as %v, %v", d, config.FormatDuration(d), got, err)
+			t.Fatalf("%v is written as %s and read as %v, %v", d, setting.FormatDuration(d), got, err)
 		}
 	})
 	for s, want := range map[string]time.Duration{"7d": 168 * time.Hour, "1d12h": 36 * time.Hour, "-1d1s": -(24*time.Hour + time.Second), "0": 0, "1.5h": 90 * time.Minute} {
-		if got, err := config.ParseDuration(s); err != nil || got != want {
+		if got, err := setting.ParseDuration(s); err != nil || got != want {
 			t.Errorf("%s is read as %v, %v", s, got, err)
 		}
 	}
 	for _, s := range []string{"", "d", "1", "1d-3h", "--1s", "-", "1x", "999999999d", "1dd", "106751d24h", "+1d", "1.5d"} {
-		if got, err := config.ParseDuration(s); err == nil {
+		if got, err := setting.ParseDuration(s); err == nil {
 			t.Errorf("%q is read as %v", s, got)
 		}
 	}
@@ -236,7 +239,7 @@ func TestLoopback(t *testing.T) {
 		"localhost": true, "127.0.0.1": true, "127.9.9.9": true, "::1": true, "::ffff:127.0.0.1": true, "a.localhost": true, "example.com": false, "10.0.0.1": false,
 		"localhost.example.com": false, "0.0.0.0": false, "": false,
 	} {
-		if got := config.Loopback(host); got != want {
+		if got := setting.Loopback(host); got != want {
 			t.Errorf("Loopback(%q) = %v", host, got)
 		}
 	}
@@ -257,17 +260,22 @@ func TestParseURL(t *testing.T) {
 // TestFaultsAreAllReported: a struct with everything wrong has a fault for each of it.
 func TestFaultsAreAllReported(t *testing.T) {
 	for name, tc := range map[string]struct {
-		faults []config.Fault
+		faults []setting.Fault
 		want   []string
 	}{
 		"client": {config.Client{Addr: "x://", Token: "a\nb", Output: "xml"}.Validate(), []string{"addr", "token", "request-timeout", "output"}},
 		"worker": {config.Worker{
 			Operations: []string{"a b"}, Exec: "x", HTTP: "http://x", Classes: []string{"x"}, Prefetch: -1, DrainTimeout: -1, Name: strings.Repeat("x", 200),
+			PrefetchTime: -1,
 		}.Validate(), []string{
-			"worker.operation", "worker.class", "worker.exec", "worker.http", "worker.slots", "worker.prefetch", "worker.lease", "worker.drain-timeout",
+			"worker.operation", "worker.class", "worker.exec", "worker.http", "worker.slots", "worker.prefetch",
+			"worker.prefetch-time", "worker.lease", "worker.drain-timeout",
 			"worker.name", "worker.log-level", "worker.log-format",
 		}},
-		"dev": {config.Dev{Listen: "1.2.3.4:x", SampleTenants: []string{" *"}, Limits: config.DefaultLimits()}.Validate(), []string{
+		"dev": {agentconfig.Dev{
+			Listen: "1.2.3.4:x", SampleTenants: []string{" *"}, Limits: agentconfig.DefaultLimits(),
+			Console: agentconfig.DefaultDev().Console,
+		}.Validate(), []string{
 			"dev.dir", "dev.listen", "dev.listen", "dev.policy", "dev.log-level", "dev.log-format", "dev.sample-tenant",
 		}},
 	} {

@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"slices"
 	"unicode/utf8"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // CredentialsFile is the name of the file of keys in the state directory of fairlead dev.
@@ -49,7 +51,7 @@ func ReadCredentials(dir string) (*Credentials, error) {
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" {
 		return nil, fmt.Errorf("%s may be read by others (mode %04o): run chmod 600 on it, or make new keys", path, mode)
 	}
-	content, err := readBounded(path, fileBytesMax)
+	content, err := setting.ReadBounded(path, fileBytesMax)
 	if err != nil {
 		return nil, fmt.Errorf("reading the dev credentials: %w", err)
 	}
@@ -64,7 +66,7 @@ func ReadCredentials(dir string) (*Credentials, error) {
 	if problem != "" {
 		return nil, fmt.Errorf("%s: addr %.100q %s", path, c.Addr, problem)
 	}
-	if !Loopback(u.Hostname()) {
+	if !setting.Loopback(u.Hostname()) {
 		return nil, fmt.Errorf("%s: addr %.100q is not loopback: give --addr and --token for a server elsewhere", path, c.Addr)
 	}
 	return &c, nil

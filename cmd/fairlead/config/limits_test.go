@@ -8,27 +8,29 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // TestSizesAsPeopleWriteThem: a unit means what it says, and what could mean two things is refused.
 func TestSizesAsPeopleWriteThem(t *testing.T) {
-	for s, want := range map[string]config.Size{
+	for s, want := range map[string]setting.Size{
 		"65536": 65536, "64KiB": 64 << 10, "64 kib": 64 << 10, "64kB": 64_000, "512MiB": 512 << 20, "1GB": 1e9, "1.5GiB": 3 << 29, "2TiB": 2 << 40,
 		"2_000_000": 2_000_000, "7B": 7, "0": 0, "9223372036854775807": 1<<63 - 1,
 	} {
-		if got, err := config.ParseSize(s); err != nil || got != want {
+		if got, err := setting.ParseSize(s); err != nil || got != want {
 			t.Errorf("%q is read as %d, %v; want %d", s, got, err, want)
 		}
 	}
 	for _, s := range []string{"", "B", "KiB", "64K", "64M", "2,000,000", "-1", "-1KiB", "1.5", "0.3KiB", "1e6", "0x10", "1..5GiB", "8388608TiB", "1GiBB", "NaN", ".5GiB"} {
-		if got, err := config.ParseSize(s); err == nil {
+		if got, err := setting.ParseSize(s); err == nil {
 			t.Errorf("%q is read as %d", s, got)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		size := config.Size(rapid.OneOf(rapid.Int64Range(0, 1<<62), rapid.Map(rapid.Int64Range(0, 9999), func(n int64) int64 { return n << 20 })).Draw(t, "size"))
-		if got, err := config.ParseSize(size.String()); err != nil || got != size {
+		size := setting.Size(rapid.OneOf(rapid.Int64Range(0, 1<<62), rapid.Map(rapid.Int64Range(0, 9999), func(n int64) int64 { return n << 20 })).Draw(t, "size"))
+		if got, err := setting.ParseSize(size.String()); err != nil || got != size {
 			t.Fatalf("%d is written as %s and read as %d, %v", size, size, got, err)
 		}
 	})
@@ -66,13 +68,13 @@ func TestEveryLimitHasABound(t *testing.T) {
 		if !isLimit {
 			continue
 		}
-		d := config.DefaultDev()
+		d := agentconfig.DefaultDev()
 		field := field(reflect.ValueOf(&d.Limits).Elem(), name)
 		if field.Kind() != reflect.Int && field.Kind() != reflect.Int64 {
 			continue // a switch or a list
 		}
 		field.SetInt(-7)
-		i := slices.IndexFunc(d.Validate(), func(f config.Fault) bool { return f.Key == k.Path && f.Problem != "" && f.Remedy != "" })
+		i := slices.IndexFunc(d.Validate(), func(f setting.Fault) bool { return f.Key == k.Path && f.Problem != "" && f.Remedy != "" })
 		if i < 0 {
 			t.Errorf("%s may be -7: %v", k.Path, d.Validate())
 		}
@@ -92,10 +94,10 @@ func TestARoleTakesItsLimitsOnly(t *testing.T) {
 	if len(faults) != 1 || faults[0].String() != "agent.limits.payload-bytes-max is 1MiB for the role gateway, which has no use for it: leave it out, or use the role cell" {
 		t.Errorf("a gateway says %v", faults)
 	}
-	for _, part := range reflect.ValueOf(config.DefaultLimits()).Fields() {
+	for _, part := range reflect.ValueOf(agentconfig.DefaultLimits()).Fields() {
 		for f := range part.Fields() {
 			roles := strings.Split(f.Tag.Get("role"), ",")
-			if !slices.ContainsFunc(roles, func(r string) bool { return slices.Contains(config.AgentRoles(), r) }) {
+			if !slices.ContainsFunc(roles, func(r string) bool { return slices.Contains(agentconfig.AgentRoles(), r) }) {
 				t.Errorf("%s has no role that uses it: give it the tag role", f.Name)
 			}
 		}

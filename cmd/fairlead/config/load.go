@@ -1,10 +1,8 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,28 +14,34 @@ import (
 	"github.com/go-viper/mapstructure/v2"
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
+	"go.yaml.in/yaml/v3"
 
-	"github.com/fairlead/fairlead/cell/textfile"
+	"github.com/fairlead/fairlead/cell/document"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
 // Config is everything that can be configured. In a file, a client's keys stand at the top and the others under their name.
 type Config struct {
-	Client Client `mapstructure:",squash"`
-	Worker Worker `mapstructure:"worker"`
-	Dev    Dev    `mapstructure:"dev"`
-	Agent  Agent  `mapstructure:"agent"`
+	Client  Client            `mapstructure:",squash"`
+	Worker  Worker            `mapstructure:"worker"`
+	Outbox  Outbox            `mapstructure:"outbox"`
+	Dev     agentconfig.Dev   `mapstructure:"dev"`
+	Agent   agentconfig.Agent `mapstructure:"agent"`
+	Tracing Tracing           `mapstructure:"tracing"`
 }
 
 // Default returns the defaults.
 func Default() Config {
-	return Config{Client: DefaultClient(), Worker: DefaultWorker(), Dev: DefaultDev(), Agent: DefaultAgent()}
+	return Config{
+		Client: DefaultClient(), Worker: DefaultWorker(), Dev: agentconfig.DefaultDev(),
+		Agent: agentconfig.DefaultAgent(), Tracing: DefaultTracing(), Outbox: DefaultOutbox(),
+	}
 }
 
-// EnvPrefix begins the name of every variable.
-const EnvPrefix = "FAIRLEAD"
-
 // EnvFile is the variable that names the file.
-const EnvFile = EnvPrefix + "_CONFIG"
+const EnvFile = setting.EnvPrefix + "_CONFIG"
 
 // FileName is the name of a file in the working directory that is read without being named.
 const FileName = "fairlead.yaml"
@@ -70,7 +74,7 @@ type Loaded struct {
 	FileFound bool
 
 	sources map[string]string // by key; a key without one has its default
-	form    []Fault           // of form: what they are about has its default
+	form    []setting.Fault   // of form: what they are about has its default
 }
 
 // Load reads flags that [BindFlag] bound and that were given, the environment, and a file: the one named file, or else by FAIRLEAD_CONFIG,
@@ -101,14 +105,14 @@ func Read(flags *pflag.FlagSet, file string) (*Loaded, error) {
 	// A slice is replaced, never merged into the default's elements.
 	zero := func(c *mapstructure.DecoderConfig) { c.ZeroFields = true }
 	if err := v.UnmarshalExact(&l.Config, viper.DecodeHook(hooks), zero); err != nil {
-		return nil, &FaultsError{Faults: append(l.form, Fault{Source: l.File, Problem: err.Error()})}
+		return nil, &setting.FaultsError{Faults: append(l.form, setting.Fault{Source: l.File, Problem: err.Error()})}
 	}
 	l.Config.fold()
 	return l, nil
 }
 
 // Check returns nil when there is no fault, and otherwise a *[FaultsError] with all of them, each with the source of its value, and with those of form.
-func (l *Loaded) Check(faults ...[]Fault) error {
+func (l *Loaded) Check(faults ...[]setting.Fault) error {
 	all := slices.Clone(l.form)
 	for _, fs := range faults {
 		for _, f := range fs {
@@ -121,12 +125,12 @@ func (l *Loaded) Check(faults ...[]Fault) error {
 	if len(all) == 0 {
 		return nil
 	}
-	return &FaultsError{Faults: all}
+	return &setting.FaultsError{Faults: all}
 }
 
 // Written returns those faults whose key was set. What an agent cannot do without may still come by a flag of its own command.
-func (l *Loaded) Written(faults []Fault) []Fault {
-	return slices.DeleteFunc(faults, func(f Fault) bool { return f.Source == "" && l.sources[f.Key] == "" })
+func (l *Loaded) Written(faults []setting.Fault) []setting.Fault {
+	return slices.DeleteFunc(faults, func(f setting.Fault) bool { return f.Source == "" && l.sources[f.Key] == "" })
 }
 
 // Uses reports whether anything is set in a section such as agent.
@@ -150,14 +154,14 @@ const (
 	sourceEnv  = "env "
 )
 
-func (l *Loaded) readFile(v *viper.Viper, file string) ([]Fault, error) {
+func (l *Loaded) readFile(v *viper.Viper, file string) ([]setting.Fault, error) {
 	path, found, err := findFile(file)
 	if err != nil || path == "" {
 		return nil, err
 	}
-	text, err := readBounded(path, fileBytesMax)
+	text, err := setting.ReadBounded(path, fileBytesMax)
 	if err != nil {
-		return nil, &FaultsError{Faults: []Fault{{Problem: "the configuration file cannot be read: " + err.Error(), Remedy: "name another with --config"}}}
+		return nil, &setting.FaultsError{Faults: []setting.Fault{{Problem: "the configuration file cannot be read: " + err.Error(), Remedy: "name another with --config"}}}
 	}
 	l.File, l.FileFound = path, found
 	w, err := parseFile(path, text)
@@ -167,17 +171,7 @@ func (l *Loaded) readFile(v *viper.Viper, file string) ([]Fault, error) {
 	for key, line := range w.lines {
 		l.sources[key] = fmt.Sprintf("%s:%d", path, line)
 	}
-	if len(w.faults) > 0 {
-		if err := v.MergeConfigMap(w.good); err != nil {
-			return append(w.faults, Fault{Source: path, Problem: err.Error()}), nil //nolint:nilerr // a fault among others, which are all told at once
-		}
-		return w.faults, nil
-	}
-	v.SetConfigType("yaml")
-	if err := v.ReadConfig(bytes.NewReader(text)); err != nil {
-		return []Fault{{Source: path, Problem: err.Error()}}, nil //nolint:nilerr // a fault among others, which are all told at once
-	}
-	return nil, nil
+	return w.faults, v.MergeConfigMap(w.good)
 }
 
 // findFile returns the path of the file to read, empty for none, and whether it was found in the working directory without being named.
@@ -208,33 +202,16 @@ func findFile(file string) (path string, found bool, err error) {
 	return "", false, nil
 }
 
-// readBounded returns the text of a file of at most so many bytes.
-func readBounded(path string, most int64) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() //nolint:errcheck // only read
-	text, err := io.ReadAll(io.LimitReader(f, most+1))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if int64(len(text)) > most {
-		return nil, fmt.Errorf("%s has more than %d bytes", path, most)
-	}
-	return textfile.Decode(text), nil
-}
-
-func (l *Loaded) readEnv(v *viper.Viper) []Fault {
-	var faults []Fault
+func (l *Loaded) readEnv(v *viper.Viper) []setting.Fault {
+	var faults []setting.Fault
 	for _, k := range Keys() {
 		value := os.Getenv(k.Env())
 		if value == "" {
 			continue
 		}
 		l.sources[k.Path] = sourceEnv + k.Env()
-		if problem := k.checkText(value); problem != "" {
-			faults = append(faults, Fault{Key: k.Path, Source: l.sources[k.Path], Problem: problem})
+		if problem := k.CheckText(value); problem != "" {
+			faults = append(faults, setting.Fault{Key: k.Path, Source: l.sources[k.Path], Problem: problem})
 			continue
 		}
 		// Each by its name: a variable that names a section, such as FAIRLEAD_WORKER, would hide all of it otherwise.
@@ -246,12 +223,12 @@ func (l *Loaded) readEnv(v *viper.Viper) []Fault {
 }
 
 // SectionVariables returns the variables that are set and name a section: nothing reads them.
-func SectionVariables() []Key {
+func SectionVariables() []setting.Key {
 	keys, seen := schema(), map[string]bool{}
-	var sections []Key
+	var sections []setting.Key
 	for _, k := range Keys() {
 		for i, r := range k.Path {
-			s := Key{Path: k.Path[:i]}
+			s := setting.Key{Path: k.Path[:i]}
 			if _, isKey := keys[s.Path]; r != '.' || isKey || seen[s.Path] {
 				continue
 			}
@@ -288,12 +265,36 @@ func durationHook(from, to reflect.Type, data any) (any, error) {
 	if from.Kind() != reflect.String || to != reflect.TypeFor[time.Duration]() {
 		return data, nil
 	}
-	return ParseDuration(reflect.ValueOf(data).String())
+	return setting.ParseDuration(reflect.ValueOf(data).String())
 }
 
 func sizeHook(from, to reflect.Type, data any) (any, error) {
-	if from.Kind() != reflect.String || to != reflect.TypeFor[Size]() {
+	if from.Kind() != reflect.String || to != reflect.TypeFor[setting.Size]() {
 		return data, nil
 	}
-	return ParseSize(reflect.ValueOf(data).String())
+	return setting.ParseSize(reflect.ValueOf(data).String())
+}
+
+// IsPolicy reports whether a file is a policy and not a configuration, by the keys that it begins with.
+func IsPolicy(path string) bool {
+	text, err := setting.ReadBounded(path, policy.BytesMax)
+	if err != nil {
+		return false
+	}
+	root := document.New(path).Root(text, policy.BytesMax)
+	if root == nil || root.Kind != yaml.MappingNode {
+		return false
+	}
+	found := false
+	for i := 0; i < len(root.Content); i += 2 { // keys and values by turns
+		switch name := root.Content[i].Value; name {
+		case "policy", "quantum", "cost", "classes", "short_jobs", "organizations", "tenants":
+			found = true
+		default:
+			if slices.ContainsFunc(Keys(), func(k setting.Key) bool { return k.Path == name || strings.HasPrefix(k.Path, name+".") }) {
+				return false
+			}
+		}
+	}
+	return found
 }

@@ -4,57 +4,29 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
-	"unicode/utf8"
+	"sync"
 
 	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/fairlead/fairlead/cell/document"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
-// Key is one thing that can be set.
-type Key struct {
-	Path string // as in worker.slots
-
-	typ   reflect.Type
-	index []int
-	roles []string // of agents that use it; for limits
-}
-
-// Env returns the name of the key's variable.
-func (k Key) Env() string {
-	return EnvPrefix + "_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(k.Path))
-}
-
 // Keys lists every key in the order of the structs.
-func Keys() []Key {
-	return appendKeys(nil, reflect.TypeFor[Config](), "", nil)
+func Keys() []setting.Key {
+	return setting.KeysOf[Config]("")
 }
 
-func appendKeys(keys []Key, t reflect.Type, prefix string, index []int) []Key {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		name, option, _ := strings.Cut(f.Tag.Get("mapstructure"), ",")
-		at := append(slices.Clone(index), i)
-		switch {
-		case option == "squash":
-			keys = appendKeys(keys, f.Type, prefix, at)
-		case f.Type.Kind() == reflect.Struct:
-			keys = appendKeys(keys, f.Type, prefix+name+".", at)
-		default:
-			keys = append(keys, Key{Path: prefix + name, typ: f.Type, index: at, roles: strings.Split(f.Tag.Get("role"), ",")})
-		}
-	}
-	return keys
-}
-
-func schema() map[string]Key {
-	m := make(map[string]Key)
+// schema returns the keys by path. It is built once, since every flag of every command looks
+// its key up at start. Callers must not change it.
+var schema = sync.OnceValue(func() map[string]setting.Key {
+	m := make(map[string]setting.Key)
 	for _, k := range Keys() {
 		m[k.Path] = k
 	}
 	return m
-}
+})
 
 // Setting is a key with its value.
 type Setting struct {
@@ -67,77 +39,41 @@ type Setting struct {
 func (l *Loaded) Settings() []Setting {
 	var settings []Setting
 	for _, k := range Keys() {
-		settings = append(settings, Setting{Key: k.Path, Value: text(reflect.ValueOf(l.Config).FieldByIndex(k.index)), Source: l.sources[k.Path]})
+		settings = append(settings, Setting{Key: k.Path, Value: setting.Text(reflect.ValueOf(l.Config).FieldByIndex(k.Index)), Source: l.sources[k.Path]})
 	}
 	return settings
-}
-
-func text(v reflect.Value) string {
-	switch x := v.Interface().(type) {
-	case time.Duration:
-		return FormatDuration(x)
-	case []string:
-		return strings.Join(x, ",")
-	default:
-		return fmt.Sprint(x)
-	}
-}
-
-// checkText says what is wrong with s as a value of k, or returns the empty text.
-func (k Key) checkText(s string) string {
-	if !utf8.ValidString(s) {
-		return "is not UTF-8"
-	}
-	var err error
-	switch {
-	case k.typ == reflect.TypeFor[time.Duration]():
-		_, err = ParseDuration(s)
-		if err != nil {
-			return "is " + err.Error()
-		}
-	case k.typ == reflect.TypeFor[Size]():
-		if _, err = ParseSize(s); err != nil {
-			return "is " + err.Error()
-		}
-	case k.typ.Kind() == reflect.Int, k.typ.Kind() == reflect.Int64:
-		if _, err = parseCount(s); err != nil {
-			return fmt.Sprintf("is %.40q, not a whole number such as 2000000 or 2_000_000", s)
-		}
-	case k.typ.Kind() == reflect.Bool:
-		if _, err = strconv.ParseBool(s); err != nil {
-			return fmt.Sprintf("is %.40q, not true or false", s)
-		}
-	}
-	return ""
 }
 
 // parseFile returns the line of each key of a file, every fault of form, and what has none. It returns a *[FaultsError] when nothing can be read of it.
 func parseFile(path string, content []byte) (*fileWalk, error) {
 	w := &fileWalk{path: path, keys: schema(), lines: make(map[string]int), good: make(map[string]any)}
-	var document yaml.Node
-	if err := yaml.Unmarshal(content, &document); err != nil {
-		return nil, &FaultsError{Faults: []Fault{{Source: path, Problem: strings.TrimPrefix(err.Error(), "yaml: "), Remedy: "write it as YAML"}}}
+	r := document.New(path)
+	root := r.Root(content, fileBytesMax)
+	for _, f := range r.Faults {
+		w.faults = append(w.faults, setting.FileFault(f))
 	}
-	if len(document.Content) > 0 {
-		w.mapping(document.Content[0], "")
+	if root == nil {
+		return nil, &setting.FaultsError{Faults: w.faults}
 	}
+	w.mapping(root, "")
 	return w, nil
 }
 
 // fileWalk reads a file's tree along the schema.
 type fileWalk struct {
 	path   string
-	keys   map[string]Key
+	keys   map[string]setting.Key
 	lines  map[string]int
-	faults []Fault
+	faults []setting.Fault
 	good   map[string]any // values without a fault, as nested as the file
 }
 
 // keep adds the value of a key to what has no fault.
 func (w *fileWalk) keep(key string, n *yaml.Node) {
 	var value any
-	if n.Decode(&value) != nil {
-		return // it is told by whoever decodes the whole
+	if err := n.Decode(&value); err != nil {
+		w.fault(n, key, "cannot be read: "+err.Error(), "write it without a tag")
+		return
 	}
 	at := w.good
 	parts := strings.Split(key, ".")
@@ -153,7 +89,7 @@ func (w *fileWalk) keep(key string, n *yaml.Node) {
 }
 
 func (w *fileWalk) fault(n *yaml.Node, key, problem, remedy string) {
-	w.faults = append(w.faults, Fault{Key: key, Source: fmt.Sprintf("%s:%d", w.path, n.Line), Problem: problem, Remedy: remedy})
+	w.faults = append(w.faults, setting.Fault{Key: key, Source: fmt.Sprintf("%s:%d", w.path, n.Line), Problem: problem, Remedy: remedy})
 }
 
 func (w *fileWalk) mapping(n *yaml.Node, prefix string) {
@@ -215,17 +151,17 @@ func (w *fileWalk) unknownRemedy(key string) string {
 			}
 		}
 	}
-	if near, ok := Nearest(key, append(siblings, paths...)); ok {
+	if near, ok := document.Nearest(key, append(siblings, paths...)); ok {
 		return "did you mean " + near + "?"
 	}
 	return "use " + strings.Join(siblings, ", ")
 }
 
-func (w *fileWalk) value(k Key, n *yaml.Node) {
+func (w *fileWalk) value(k setting.Key, n *yaml.Node) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
-	if k.typ.Kind() == reflect.Slice {
+	if k.Type.Kind() == reflect.Slice {
 		if n.Kind == yaml.SequenceNode {
 			for _, item := range n.Content {
 				if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
@@ -247,7 +183,7 @@ func (w *fileWalk) value(k Key, n *yaml.Node) {
 		w.fault(n, k.Path, "has no value", "give it one or leave the key out")
 		return
 	}
-	if problem := k.checkText(n.Value); problem != "" {
+	if problem := k.CheckText(n.Value); problem != "" {
 		w.fault(n, k.Path, problem, "")
 	}
 }

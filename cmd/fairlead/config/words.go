@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
 
@@ -13,15 +15,17 @@ func (c *Config) fold() {
 		valid []string
 	}{
 		{&c.Client.Output, output.Formats()},
-		{&c.Worker.LogLevel, LogLevels()},
-		{&c.Worker.LogFormat, LogFormats()},
-		{&c.Dev.Policy, Policies()},
-		{&c.Dev.LogLevel, LogLevels()},
-		{&c.Dev.LogFormat, LogFormats()},
-		{&c.Agent.Role, AgentRoles()},
-		{&c.Agent.Policy, Policies()},
-		{&c.Agent.LogLevel, LogLevels()},
-		{&c.Agent.LogFormat, LogFormats()},
+		{&c.Worker.LogLevel, setting.LogLevels()},
+		{&c.Worker.LogFormat, setting.LogFormats()},
+		{&c.Outbox.LogLevel, setting.LogLevels()},
+		{&c.Outbox.LogFormat, setting.LogFormats()},
+		{&c.Dev.Policy, agentconfig.Policies()},
+		{&c.Dev.LogLevel, setting.LogLevels()},
+		{&c.Dev.LogFormat, setting.LogFormats()},
+		{&c.Agent.Role, agentconfig.AgentRoles()},
+		{&c.Agent.Policy, agentconfig.Policies()},
+		{&c.Agent.LogLevel, setting.LogLevels()},
+		{&c.Agent.LogFormat, setting.LogFormats()},
 	} {
 		foldWord(w.value, w.valid)
 	}

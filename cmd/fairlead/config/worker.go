@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/worker"
 )
 
@@ -25,6 +26,8 @@ type Worker struct {
 	Slots int `mapstructure:"slots"`
 	// Prefetch is how many more may be held, not started yet. Default 2.
 	Prefetch int `mapstructure:"prefetch"`
+	// PrefetchTime lets the prefetch grow to this much work. Default 0: it is fixed.
+	PrefetchTime time.Duration `mapstructure:"prefetch-time"`
 	// Classes are the classes to serve; both when empty.
 	Classes []string `mapstructure:"class"`
 	// Cell is the cell to work for; the tenant's, or the only one, when empty.
@@ -61,7 +64,7 @@ const (
 func DefaultWorker() Worker {
 	return Worker{
 		Slots: worker.SlotsDefault(), Prefetch: worker.PrefetchDefault, Lease: worker.LeaseDurationDefault, DrainTimeout: worker.DrainTimeoutDefault,
-		LogLevel: DefaultLogLevel, LogFormat: DefaultLogFormat,
+		LogLevel: setting.DefaultLogLevel, LogFormat: setting.DefaultLogFormat,
 	}
 }
 
@@ -75,24 +78,24 @@ func ClassNames() []string {
 }
 
 // Validate returns every fault of what is set. What a worker cannot do without is [Worker.Missing]'s to say.
-func (w Worker) Validate() []Fault {
-	var faults []Fault
-	add := func(f Fault) { faults = append(faults, f) }
+func (w Worker) Validate() []setting.Fault {
+	var faults []setting.Fault
+	add := func(f setting.Fault) { faults = append(faults, f) }
 	for _, op := range w.Operations {
 		if _, err := cell.ParseOperation("worker.operation", op); err != nil {
-			add(fieldFault(err))
+			add(setting.FieldFault(err))
 		}
 	}
 	if len(w.Operations) > operationsMax {
-		add(faultf("worker.operation", "start another worker", "has %d operations, of at most %d", len(w.Operations), operationsMax))
+		add(setting.Faultf("worker.operation", "start another worker", "has %d operations, of at most %d", len(w.Operations), operationsMax))
 	}
 	for _, c := range w.Classes {
 		if !slices.Contains(ClassNames(), c) {
-			add(enumFault("worker.class", c, ClassNames()))
+			add(setting.EnumFault("worker.class", c, ClassNames()))
 		}
 	}
 	if w.Exec != "" && w.HTTP != "" {
-		add(faultf("worker.exec", "give one of them", "and worker.http are both set"))
+		add(setting.Faultf("worker.exec", "give one of them", "and worker.http are both set"))
 	}
 	faults = append(faults, w.validateHTTP()...)
 	faults = append(faults, w.validateEcho()...)
@@ -101,67 +104,71 @@ func (w Worker) Validate() []Fault {
 		value, lo, hi int
 	}{{"worker.slots", w.Slots, 1, worker.SlotsMax}, {"worker.prefetch", w.Prefetch, 0, worker.SlotsMax}, {"worker.group", w.Group, 0, cell.WorkerGroupsMax}} {
 		if r.value < r.lo || r.value > r.hi {
-			add(faultf(r.key, "give a number in that range", "is %d, outside %d to %d", r.value, r.lo, r.hi))
+			add(setting.Faultf(r.key, "give a number in that range", "is %d, outside %d to %d", r.value, r.lo, r.hi))
 		}
 	}
+	if t := w.PrefetchTime; t != 0 && (t < worker.PrefetchTimeMin || t > worker.PrefetchTimeMax) {
+		add(setting.Faultf("worker.prefetch-time", "give a duration such as 2ms",
+			"is %v, outside %v to %v", w.PrefetchTime, worker.PrefetchTimeMin, worker.PrefetchTimeMax))
+	}
 	if w.Lease < worker.LeaseDurationMin || w.Lease > worker.LeaseDurationMax {
-		add(faultf("worker.lease", "give a duration such as 30s", "is %v, outside %v to %v", w.Lease, worker.LeaseDurationMin, worker.LeaseDurationMax))
+		add(setting.Faultf("worker.lease", "give a duration such as 30s", "is %v, outside %v to %v", w.Lease, worker.LeaseDurationMin, worker.LeaseDurationMax))
 	}
 	if w.DrainTimeout < 0 || w.DrainTimeout > drainTimeoutMax {
-		add(faultf("worker.drain-timeout", "give a duration such as 30s", "is %v, outside 0s to %v", w.DrainTimeout, drainTimeoutMax))
+		add(setting.Faultf("worker.drain-timeout", "give a duration such as 30s", "is %v, outside 0s to %v", w.DrainTimeout, drainTimeoutMax))
 	}
 	if w.Cell != "" {
 		if _, err := cell.ParseCellID("worker.cell", w.Cell); err != nil {
-			add(fieldFault(err))
+			add(setting.FieldFault(err))
 		}
 	}
 	if len(w.Name) > cell.IDBytesMax || !utf8.ValidString(w.Name) {
-		add(faultf("worker.name", "give a short text", "%.40q is above %d bytes or not UTF-8", w.Name, cell.IDBytesMax))
+		add(setting.Faultf("worker.name", "give a short text", "%.40q is above %d bytes or not UTF-8", w.Name, cell.IDBytesMax))
 	}
-	return append(faults, validateLog("worker", w.LogLevel, w.LogFormat)...)
+	return append(faults, setting.ValidateLog("worker", w.LogLevel, w.LogFormat)...)
 }
 
-func (w Worker) validateHTTP() []Fault {
+func (w Worker) validateHTTP() []setting.Fault {
 	if w.HTTP == "" {
 		return nil
 	}
 	u, problem := parseTarget(w.HTTP)
 	if problem != "" {
-		return []Fault{faultf("worker.http", "give a URL such as https://example.com/jobs", "%.200q %s", w.HTTP, problem)}
+		return []setting.Fault{setting.Faultf("worker.http", "give a URL such as https://example.com/jobs", "%.200q %s", w.HTTP, problem)}
 	}
 	if u.Scheme == "http" && !w.AllowPlainHTTP {
-		return []Fault{faultf("worker.http", "use https, or allow it with --allow-plain-http",
+		return []setting.Fault{setting.Faultf("worker.http", "use https, or allow it with --allow-plain-http",
 			"%.200q is not encrypted: payloads and results could be read and changed on the way", w.HTTP)}
 	}
 	return nil
 }
 
-func (w Worker) validateEcho() []Fault {
-	var faults []Fault
+func (w Worker) validateEcho() []setting.Fault {
+	var faults []setting.Fault
 	if w.Echo && (w.Exec != "" || w.HTTP != "") {
-		faults = append(faults, faultf("worker.echo", "give one of them", "and worker.exec or worker.http are both set"))
+		faults = append(faults, setting.Faultf("worker.echo", "give one of them", "and worker.exec or worker.http are both set"))
 	}
 	if w.EchoDelay < 0 || w.EchoDelay > echoDelayMax {
-		faults = append(faults, faultf("worker.echo-delay", "give a duration such as 100ms", "is %v, outside 0s to %v", w.EchoDelay, echoDelayMax))
+		faults = append(faults, setting.Faultf("worker.echo-delay", "give a duration such as 100ms", "is %v, outside 0s to %v", w.EchoDelay, echoDelayMax))
 	}
 	if w.EchoDelay > 0 && !w.Echo {
-		faults = append(faults, faultf("worker.echo-delay", "add --echo", "is set without worker.echo"))
+		faults = append(faults, setting.Faultf("worker.echo-delay", "add --echo", "is set without worker.echo"))
 	}
 	return faults
 }
 
 // Missing returns what a worker needs and is not set: operations, and something to run, unless argv holds a command.
-func (w Worker) Missing(argv []string) []Fault {
-	var faults []Fault
+func (w Worker) Missing(argv []string) []setting.Fault {
+	var faults []setting.Fault
 	if len(w.Operations) == 0 {
-		faults = append(faults, faultf("worker.operation", "name what it works on: --operation invoice.export", "is empty"))
+		faults = append(faults, setting.Faultf("worker.operation", "name what it works on: --operation invoice.export", "is empty"))
 	}
 	switch {
 	case len(argv) > 0 && (w.Exec != "" || w.HTTP != "" || w.Echo):
-		faults = append(faults, faultf("worker.exec", "give one of --exec, --http, --echo and -- COMMAND",
+		faults = append(faults, setting.Faultf("worker.exec", "give one of --exec, --http, --echo and -- COMMAND",
 			"or worker.http or worker.echo is set, and a command stands after --"))
 	case len(argv) == 0 && w.Exec == "" && w.HTTP == "" && !w.Echo:
-		faults = append(faults, faultf("worker.exec", "say what runs a job: --exec CMD, --http URL, --echo, or -- COMMAND ARGS",
+		faults = append(faults, setting.Faultf("worker.exec", "say what runs a job: --exec CMD, --http URL, --echo, or -- COMMAND ARGS",
 			"and worker.http are empty"))
 	}
 	return faults

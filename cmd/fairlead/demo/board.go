@@ -26,21 +26,11 @@ const (
 
 // track is what has been seen of one policy's run. Its fields are guarded by the board's mutex.
 type track struct {
-	policy     string
-	bulk, rest string // names
-	phase      phase
-	slots      int
-	start      time.Time
-	elapsed    time.Duration // when it is done
-	bulkTotal  int
-	restTotal  int
+	state // without what depends on the time
 
-	seen     []seen // by the job's number
-	busy     int
-	bulkDone int
-	restDone int
+	start    time.Time
+	seen     []seen           // by the job's number
 	waiting  map[int]struct{} // jobs of the rest that are submitted and have not started
-	worst    time.Duration    // wait of one of the rest
 	handlers time.Duration    // how long handlers ran, in all
 	workload *workload
 }
@@ -70,7 +60,10 @@ func newBoard(title string, w *workload, slots int) *board {
 	for _, p := range policies() {
 		bulk := w.bulkJobs()
 		b.policies = append(b.policies, &track{
-			policy: p, bulk: w.bulkName(), rest: w.restName(), slots: slots, bulkTotal: bulk, restTotal: len(w.jobs) - bulk,
+			state: state{
+				policy: p, bulk: w.bulkName(), rest: w.restName(), slots: slots,
+				bulkTotal: bulk, restTotal: len(w.jobs) - bulk,
+			},
 			seen: make([]seen, len(w.jobs)), waiting: make(map[int]struct{}), workload: w,
 		})
 	}
@@ -132,7 +125,7 @@ func (b *board) sighted(policy string, s sighting) {
 			j.start = time.UnixMicro(s.StartUS)
 			delete(t.waiting, s.N)
 			if !isBulk && !j.submitted.IsZero() {
-				t.worst = max(t.worst, j.start.Sub(j.submitted))
+				t.waitWorst = max(t.waitWorst, j.start.Sub(j.submitted))
 			}
 		}
 		return
@@ -164,10 +157,7 @@ func (b *board) states(now time.Time) []state {
 	defer b.mu.Unlock()
 	var states []state
 	for _, t := range b.policies {
-		s := state{
-			policy: t.policy, bulk: t.bulk, rest: t.rest, phase: t.phase, elapsed: t.elapsed, slots: t.slots, busy: t.busy,
-			bulkDone: t.bulkDone, restDone: t.restDone, bulkTotal: t.bulkTotal, restTotal: t.restTotal,
-		}
+		s := t.state
 		if t.phase == phaseRunning {
 			s.elapsed = now.Sub(t.start)
 		}
@@ -177,7 +167,7 @@ func (b *board) states(now time.Time) []state {
 		for n := range t.waiting {
 			s.waitNow = max(s.waitNow, now.Sub(t.seen[n].submitted))
 		}
-		s.waitWorst = max(t.worst, s.waitNow)
+		s.waitWorst = max(t.waitWorst, s.waitNow)
 		states = append(states, s)
 	}
 	return states

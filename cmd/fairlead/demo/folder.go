@@ -173,6 +173,7 @@ func checkProgram(program string) error {
 		return nil
 	}
 	// command -v knows the shell's own words, too.
+	const shell = "/bin/sh"
 	check := &exec.Cmd{Path: shell, Args: []string{shell, "-c", `command -v "$1" > /dev/null`, shell, words[0]}}
 	if err := check.Run(); err != nil {
 		if _, ran := errors.AsType[*exec.ExitError](err); ran {

@@ -10,6 +10,7 @@ import (
 
 	"charm.land/lipgloss/v2"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
 
@@ -115,11 +116,14 @@ func (r *Report) Text(width int) string {
 	if r.workload.folder != "" {
 		r.folderText(&b, width)
 	} else {
-		b.WriteString(r.table() + "\n" + wrap(r.reading(), width) + "\n")
+		b.WriteString(r.table() + "\n" + live.Wrap(r.reading(), width) + "\n")
 	}
 	b.WriteString("\n" + r.next(width))
 	return b.String()
 }
+
+// Usage says where the state is, when it was kept.
+func (r *Report) Usage() string { return "The state of both runs is in " + r.Kept + "." }
 
 // table compares the policies.
 func (r *Report) table() string {
@@ -179,7 +183,7 @@ func (r *Report) folderText(b *strings.Builder, width int) {
 		}
 	}
 	b.WriteString(columns(rows) + "\n")
-	b.WriteString(wrap(r.folderReading(), width) + "\n")
+	b.WriteString(live.Wrap(r.folderReading(), width) + "\n")
 	for n, o := range r.outcomes[policyFairlead] {
 		if o.succeeded && o.output != "" {
 			fmt.Fprintf(b, "For example, %s gave: %s\n", output.Safe(r.workload.jobs[n].order.Path), output.Safe(o.output))
@@ -196,10 +200,10 @@ func (r *Report) folderText(b *strings.Builder, width int) {
 		if c.count > 1 {
 			line = fmt.Sprintf("%d failed, such as %s: %s", c.count, output.Safe(c.path), output.SafeText(c.text))
 		}
-		b.WriteString(wrap(line, width) + "\n")
+		b.WriteString(live.Wrap(line, width) + "\n")
 	}
 	if s := r.skipped; s != (Skipped{}) {
-		b.WriteString(wrap(fmt.Sprintf("Left out: %d hidden, %d that are links or no files, %d in no tenant's folder.", s.Hidden, s.Special, s.Loose), width) + "\n")
+		b.WriteString(live.Wrap(fmt.Sprintf("Left out: %d hidden, %d that are links or no files, %d in no tenant's folder.", s.Hidden, s.Special, s.Loose), width) + "\n")
 	}
 }
 
@@ -285,12 +289,4 @@ func columns(rows [][]string) string {
 		b.WriteString(strings.TrimRight(strings.Join(padded, "  "), " ") + "\n")
 	}
 	return b.String()
-}
-
-// wrap breaks a text into lines of at most width columns.
-func wrap(s string, width int) string {
-	if width < 1 {
-		return s
-	}
-	return lipgloss.Wrap(s, width, " ")
 }

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,11 +9,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -29,7 +30,7 @@ func policies() []string { return []string{policyFIFO, policyFairlead} }
 
 // Run runs the demo, which is shown on screen while it goes on. It returns ctx's cause when that ends before, and in every case only once its
 // processes are gone and, unless c.Keep is set, its state directory is. c must be valid.
-func Run(ctx context.Context, c Config, screen Screen) (*Report, error) {
+func Run(ctx context.Context, c Config, screen live.Screen) (*Report, error) {
 	var w *workload
 	var skipped Skipped
 	if c.Folder == "" {
@@ -43,19 +44,15 @@ func Run(ctx context.Context, c Config, screen Screen) (*Report, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	b := newBoard(title(c, w), w, c.Slots)
-	stop := screen.start(b, cancel)
-	d := &demo{config: c, workload: w, board: b}
-	outcomes, err := d.run(ctx)
-	if context.Cause(ctx) != nil { // whatever went wrong then went wrong because of it
-		err = context.Cause(ctx)
-	}
-	if shown := stop(); err == nil {
-		err = shown
-	}
+	d := &demo{config: c, workload: w, board: b, abort: cancel}
+	r := &Report{config: c, workload: w, skipped: skipped}
+	err := screen.Show(&view{board: b}, cancel, func() (err error) {
+		r.outcomes, err = d.run(ctx)
+		return cmp.Or(context.Cause(ctx), err) // any other error follows from the cause
+	})
 	if err != nil {
 		return nil, err
 	}
-	r := &Report{config: c, workload: w, skipped: skipped, outcomes: outcomes}
 	if c.Keep {
 		r.Kept = d.scratch
 	}
@@ -68,6 +65,7 @@ type demo struct {
 	workload *workload
 	board    *board
 	scratch  string
+	abort    context.CancelCauseFunc
 }
 
 // run runs the workload under each policy, and returns what came of each job by policy.
@@ -79,6 +77,7 @@ func (d *demo) run(ctx context.Context) (map[string][]outcome, error) {
 	outcomes := make(map[string][]outcome)
 	for _, p := range policies() {
 		if outcomes[p], err = d.policy(ctx, p); err != nil {
+			d.board.advance(p, phaseStopped, time.Now())
 			break
 		}
 	}
@@ -90,163 +89,77 @@ func (d *demo) run(ctx context.Context) (map[string][]outcome, error) {
 
 // policy runs the workload under one policy: with a server and workers of its own.
 func (d *demo) policy(ctx context.Context, policy string) (_ []outcome, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	d.board.advance(policy, phaseStarting, time.Now())
-	defer func() {
-		if err != nil {
-			d.board.advance(policy, phaseStopped, time.Now())
-		}
-	}()
-	s, err := d.startServer(ctx, policy)
+	group := &launch.Group{Logs: d.scratch, Abort: d.abort}
+	if !d.config.Keep {
+		group.Scratch = d.scratch
+	}
+	defer func() { err = cmp.Or(err, group.Stop()) }()
+	s, err := d.startServer(ctx, group, policy)
 	if err != nil {
 		return nil, err
 	}
-	// Workers end before the server that they report to.
-	crew := &children{abort: cancel}
-	crew.watch(s.child)
-	defer func() {
-		s.http.CloseIdleConnections()           // a server that stops gives each a second
-		if stopped := crew.stop(); err == nil { // else whatever they say came of it
-			err = stopped
-		}
-	}()
+	defer s.http.CloseIdleConnections() // a server that stops would give each a second
 	for i, slots := range d.config.workerSlots() {
-		w, err := spawn(ctx, []string{"first worker", "second worker"}[i], WorkerCommand, workerInstructions{
-			Addr: s.creds.Addr, Token: s.key("worker"), Name: fmt.Sprintf("demo-worker-%d", i+1), Slots: slots,
-			Folder: d.workload.folder, Program: d.config.Program,
+		name := fmt.Sprintf("%s-worker-%d", policy, i+1)
+		err := group.Start(launch.Child{
+			Name: name, Command: WorkerCommand, Worker: true,
+			Instructions: WorkerInstructions{
+				Addr: s.creds.Addr, Token: s.key("worker"), Name: name, Slots: slots,
+				Folder: d.workload.folder, Program: d.config.Program,
+			},
+			Line: func(line []byte) {
+				var seen sighting
+				if json.Unmarshal(line, &seen) == nil {
+					d.board.sighted(policy, seen)
+				}
+			},
 		})
 		if err != nil {
 			return nil, err
 		}
-		crew.watch(w)
-		crew.listen(w, func(line []byte) {
-			var seen sighting
-			if json.Unmarshal(line, &seen) == nil {
-				d.board.sighted(policy, seen)
-			}
-		})
 	}
 	if err := s.awaitSlots(ctx, d.config.Slots); err != nil {
-		return nil, abortedBy(ctx, err)
+		return nil, fmt.Errorf("waiting for the workers: %w", err)
 	}
 	d.board.advance(policy, phaseRunning, time.Now())
 	outcomes, err := d.drive(ctx, policy, s)
-	if err != nil {
-		return nil, abortedBy(ctx, err)
+	if err == nil {
+		d.board.advance(policy, phaseDone, time.Now())
 	}
-	d.board.advance(policy, phaseDone, time.Now())
-	return outcomes, nil
-}
-
-// abortedBy is err, unless it came of the end of ctx: then that has the better reason.
-func abortedBy(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return cause
-	}
-	return err
-}
-
-// children are the processes of one policy's run.
-type children struct {
-	abort    context.CancelCauseFunc
-	started  []*child
-	stopping chan struct{}
-	wg       sync.WaitGroup
-}
-
-// watch aborts the run when the child ends before it is told to.
-func (c *children) watch(w *child) {
-	if c.stopping == nil {
-		c.stopping = make(chan struct{})
-	}
-	c.started = append(c.started, w)
-	c.wg.Go(func() {
-		select {
-		case <-w.ended:
-			c.abort(w.failure())
-		case <-c.stopping:
-		}
-	})
-}
-
-// listen gives each line that the child prints to line, until it ends.
-func (c *children) listen(w *child, line func([]byte)) {
-	c.wg.Go(func() {
-		for {
-			text, err := w.stdout.ReadBytes('\n')
-			if err != nil {
-				return
-			}
-			line(text)
-		}
-	})
-}
-
-// stop ends the children, the last first.
-func (c *children) stop() error {
-	close(c.stopping)
-	var errs []error
-	for _, s := range slices.Backward(c.started) {
-		errs = append(errs, s.stop())
-	}
-	c.wg.Wait()
-	return errors.Join(errs...)
+	return outcomes, err
 }
 
 // server is a running server process.
 type server struct {
-	child *child
 	creds config.Credentials
 	http  *http.Client // shared by everybody: what differs is the key
 }
 
-// startServer starts a server and waits until it answers. The caller stops its child.
-func (d *demo) startServer(ctx context.Context, policy string) (*server, error) {
-	ins := serverInstructions{Dir: filepath.Join(d.scratch, policy), Policy: policy}
-	if !d.config.Keep {
-		ins.Scratch = d.scratch
-	}
+// startServer starts a server in the group and waits until it answers.
+func (d *demo) startServer(ctx context.Context, g *launch.Group, policy string) (*server, error) {
+	ins := ServerInstructions{Dir: filepath.Join(d.scratch, policy), Policy: policy}
 	for _, t := range d.workload.tenants {
 		ins.Tenants = append(ins.Tenants, t.id)
 	}
-	c, err := spawn(ctx, policy+" server", ServerCommand, ins)
+	s, ready := &server{}, make(chan error, 1) // the server writes exactly one line
+	err := g.Start(launch.Child{
+		Name: policy + "-server", Command: ServerCommand, Instructions: ins,
+		Line: func(line []byte) { ready <- json.Unmarshal(line, &s.creds) },
+	})
 	if err != nil {
 		return nil, err
 	}
-	s := &server{child: c}
-	if err := s.connect(ctx); err != nil {
-		return nil, errors.Join(err, c.stop())
-	}
-	return s, nil
-}
-
-// connect reads how to reach the server.
-func (s *server) connect(ctx context.Context) error {
-	type said struct {
-		line []byte
-		err  error
-	}
-	first := make(chan said, 1)
-	go func() { // it ends with the child, for which the caller waits
-		line, err := s.child.stdout.ReadBytes('\n')
-		first <- said{line, err}
-	}()
 	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case f := <-first:
-		if f.err != nil {
-			<-s.child.ended
-			return s.child.failure()
-		}
-		if err := json.Unmarshal(f.line, &s.creds); err != nil {
-			return fmt.Errorf("the server's first words: %w", err)
+	case <-ctx.Done(): // also when the server ends, since the group aborts then
+		return nil, context.Cause(ctx)
+	case err := <-ready:
+		if err != nil {
+			return nil, fmt.Errorf("reading the server's credentials: %w", err)
 		}
 	}
-	var err error
 	s.http, err = client.NewHTTPClient(s.creds.Addr, client.ProtocolAuto, nil)
-	return err
+	return s, err
 }
 
 // key is the secret of the key with a name.
@@ -272,27 +185,20 @@ const (
 
 // awaitSlots waits until workers with so many slots have asked for jobs: a run that began before would measure their start.
 func (s *server) awaitSlots(ctx context.Context, slots int) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, connectTimeout, errors.New("the workers did not connect in time"))
-	defer cancel()
 	conn, err := client.Dial(s.settings("admin"))
 	if err != nil {
 		return err
 	}
 	status := fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	for {
+	return launch.Until(ctx, connectTimeout, connectPoll, func(ctx context.Context) error {
 		answer, err := status.GetStatus(ctx, &fairleadv1.GetStatusRequest{LanesMax: 1})
-		if err != nil {
-			return abortedBy(ctx, fmt.Errorf("waiting for the workers: %w", err))
-		}
 		var have int64
 		for _, w := range answer.GetWorkers() {
 			have += w.GetSlots()
 		}
-		if have >= int64(slots) {
-			return nil
+		if err == nil && have < int64(slots) {
+			err = fmt.Errorf("%d of %d slots are connected", have, slots)
 		}
-		if err := client.Pause(ctx, connectPoll); err != nil {
-			return err
-		}
-	}
+		return err
+	})
 }

@@ -7,30 +7,25 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 )
 
-// serverInstructions tell a server what to do.
-type serverInstructions struct {
+// ServerCommand is the hidden command that calls [Serve].
+const ServerCommand = "demo-server"
+
+// ServerInstructions tell a server what to do.
+type ServerInstructions struct {
 	Dir     string          `json:"dir"`
 	Policy  string          `json:"policy"`
 	Tenants []cell.TenantID `json:"tenants"`
-	// Scratch is removed when the parent is gone without having said so.
-	Scratch string `json:"scratch,omitempty"`
 }
 
-// Serve is the server process: everything that fairlead dev runs, with a policy. It reads its instructions from in, writes the
-// credentials as a line of JSON to out once it answers, and returns when in ends, when it is told to, or with ctx.
-func Serve(ctx context.Context, in io.Reader, out, log io.Writer) error {
-	var ins serverInstructions
-	ctx, err := attached(ctx, in, &ins)
-	if err != nil {
-		return err
-	}
+// Serve is the server process: everything that fairlead dev runs, with a policy. It writes its
+// credentials to out as a line of JSON once it answers, and returns when ctx ends.
+func Serve(ctx context.Context, ins ServerInstructions, out, log io.Writer) (err error) {
 	cfg := agent.DefaultConfig(ins.Dir, "127.0.0.1:0")
 	cfg.Version = "demo"
 	cfg.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -46,18 +41,10 @@ func Serve(ctx context.Context, in io.Reader, out, log io.Writer) error {
 		cfg.Leader.Sched.Bulkheads[i].LendAfter = 0
 	}
 	running, err := agent.Start(ctx, cfg)
-	if err == nil {
-		err = tell(ctx, running, out)
-		err = errors.Join(err, running.Close())
+	if err != nil {
+		return err
 	}
-	if ins.Scratch != "" && errors.Is(context.Cause(ctx), errOrphaned) {
-		err = errors.Join(err, os.RemoveAll(ins.Scratch))
-	}
-	return err
-}
-
-// tell says how to connect, and waits.
-func tell(ctx context.Context, running *agent.Agent, out io.Writer) error {
+	defer func() { err = errors.Join(err, running.Close()) }()
 	if err := json.NewEncoder(out).Encode(running.Credentials()); err != nil {
 		return fmt.Errorf("telling the parent: %w", err)
 	}

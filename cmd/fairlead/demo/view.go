@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"charm.land/lipgloss/v2"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
 
 // The colours of the view, which the terminal's own theme chooses.
@@ -37,7 +40,7 @@ func frame(title string, states []state, message string, expected time.Duration,
 	for _, s := range states {
 		scale = max(scale, s.waitWorst)
 	}
-	lines := append(strings.Split(wrap(title, width), "\n"), "")
+	lines := append(strings.Split(live.Wrap(title, width), "\n"), "")
 	for i := range lines {
 		lines[i] = lipgloss.NewStyle().Bold(true).Render(lines[i])
 	}
@@ -45,15 +48,15 @@ func frame(title string, states []state, message string, expected time.Duration,
 		lines = append(lines, policyLines(s, scale, width)...)
 		lines = append(lines, "")
 	}
-	lines = append(lines, faint(cut(message, width)))
+	lines = append(lines, faint(output.Cut(message, width)))
 	if len(lines) < screen.height {
 		return strings.Join(lines, "\n")
 	}
 	lines = lines[:0]
 	for _, s := range states {
-		lines = append(lines, cut(brief(s), width))
+		lines = append(lines, output.Cut(brief(s), width))
 	}
-	lines = append(lines, faint(cut(message, width)))
+	lines = append(lines, faint(output.Cut(message, width)))
 	return strings.Join(lines[:min(len(lines), max(1, screen.height-1))], "\n")
 }
 
@@ -116,7 +119,7 @@ func phaseText(s state) string {
 	case phaseStarting:
 		return "starting"
 	case phaseRunning:
-		return seconds(s.elapsed.Truncate(tick))
+		return seconds(s.elapsed.Truncate(live.Tick))
 	case phaseDone:
 		return "done in " + seconds(s.elapsed)
 	case phaseStopped:
@@ -140,18 +143,18 @@ func barWidth(width int) int { return min(width-labelWidth-textWidth(width)-2, b
 func barLine(name string, share float64, c color.Color, text string, width int) string {
 	n := barWidth(width)
 	if n < barWidthMin {
-		return cut(label(name)+text, width)
+		return output.Cut(label(name)+text, width)
 	}
 	full := int(min(1, max(0, share))*float64(n) + 0.5)
-	return cut(label(name), labelWidth) + lipgloss.NewStyle().Foreground(c).Render(strings.Repeat("█", full)) +
-		faint(strings.Repeat("░", n-full)) + "  " + cut(text, textWidth(width))
+	return output.Cut(label(name), labelWidth) + lipgloss.NewStyle().Foreground(c).Render(strings.Repeat("█", full)) +
+		faint(strings.Repeat("░", n-full)) + "  " + output.Cut(text, textWidth(width))
 }
 
 // waitLine draws how long the rest wait now, and the worst so far, on the same scale for both policies.
 func waitLine(s state, scale time.Duration, text string, width int) string {
 	n := barWidth(width)
 	if n < barWidthMin || scale <= 0 {
-		return cut(label("wait")+text, width)
+		return output.Cut(label("wait")+text, width)
 	}
 	at := func(d time.Duration) int { return int(float64(n)*min(1, float64(d)/float64(scale)) + 0.5) }
 	now, worst := at(s.waitNow), at(s.waitWorst)
@@ -169,13 +172,13 @@ func waitLine(s state, scale time.Duration, text string, width int) string {
 		c = colorFair
 	}
 	style := lipgloss.NewStyle().Foreground(c)
-	return cut(label("wait"), labelWidth) + style.Render(strings.Repeat("█", now)+strings.Repeat("▒", worst-now)) +
-		faint(strings.Repeat("░", n-worst)) + "  " + cut(text, textWidth(width))
+	return output.Cut(label("wait"), labelWidth) + style.Render(strings.Repeat("█", now)+strings.Repeat("▒", worst-now)) +
+		faint(strings.Repeat("░", n-worst)) + "  " + output.Cut(text, textWidth(width))
 }
 
 // label is a line's name in its column.
 func label(name string) string {
-	name = cut(name, labelWidth-3)
+	name = output.Cut(name, labelWidth-3)
 	return "  " + name + strings.Repeat(" ", labelWidth-2-lipgloss.Width(name))
 }
 
@@ -187,7 +190,7 @@ func spread(left, right string, width int, style lipgloss.Style) string {
 	}
 	gap := end - lipgloss.Width(left) - lipgloss.Width(right)
 	if gap < 1 {
-		return style.Render(cut(left+" "+right, width))
+		return style.Render(output.Cut(left+" "+right, width))
 	}
 	return style.Render(left + strings.Repeat(" ", gap) + right)
 }
@@ -200,22 +203,4 @@ func part(n, total int) float64 {
 		return 0
 	}
 	return float64(n) / float64(total)
-}
-
-// cut shortens a text to width columns.
-func cut(s string, width int) string {
-	if lipgloss.Width(s) <= width {
-		return s
-	}
-	if width < 1 {
-		return ""
-	}
-	out := ""
-	for _, r := range s {
-		if lipgloss.Width(out+string(r)) > width-1 {
-			break
-		}
-		out += string(r)
-	}
-	return out + "…"
 }

@@ -1,17 +1,12 @@
 package demo
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
 
-	tea "charm.land/bubbletea/v2"
 	"charm.land/lipgloss/v2"
 	"pgregory.net/rapid"
-
-	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 )
 
 func anyState(t *rapid.T, policy string) state {
@@ -52,25 +47,6 @@ func TestFrameFits(t *testing.T) {
 			}
 		}
 	})
-}
-
-// TestCtrlCInterrupts: the terminal is in raw mode then, so that there is no signal.
-func TestCtrlCInterrupts(t *testing.T) {
-	ctx, cancel := context.WithCancelCause(t.Context())
-	w := plan(DefaultConfig())
-	var m tea.Model = model{board: newBoard("title", w, 8), interrupt: cancel}
-	m, _ = m.Update(tea.WindowSizeMsg{Width: 80, Height: 24})
-	m, _ = m.Update(tea.KeyPressMsg{Code: 'x', Text: "x"})
-	if ctx.Err() != nil {
-		t.Fatal("any key interrupts")
-	}
-	m, _ = m.Update(tea.KeyPressMsg{Code: 'c', Mod: tea.ModCtrl})
-	if !errors.Is(context.Cause(ctx), failure.ErrInterrupted) {
-		t.Errorf("the cause is %v", context.Cause(ctx))
-	}
-	if got := m.View().Content; !strings.Contains(got, "Stopping") {
-		t.Errorf("the view does not say that it stops:\n%s", got)
-	}
 }
 
 // TestBoard follows jobs through the board: the figures of the view are counts of what was told, in whatever order it arrives.

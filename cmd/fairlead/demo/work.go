@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,8 +18,11 @@ import (
 	"github.com/fairlead/fairlead/dataplane/worker"
 )
 
-// workerInstructions tell a worker what to do.
-type workerInstructions struct {
+// WorkerCommand is the hidden command that calls [Work].
+const WorkerCommand = "demo-worker"
+
+// WorkerInstructions tell a worker what to do.
+type WorkerInstructions struct {
 	Addr    string `json:"addr"`
 	Token   string `json:"token"`
 	Name    string `json:"name"`
@@ -34,14 +38,9 @@ type sighting struct {
 	EndUS   int64 `json:"end_us,omitempty"`
 }
 
-// Work is a worker process. It reads its instructions from in, writes a line of JSON to out whenever a job starts or ends, and returns when
-// in ends, when it is told to, or with ctx.
-func Work(ctx context.Context, in io.Reader, out, log io.Writer) error {
-	var ins workerInstructions
-	ctx, err := attached(ctx, in, &ins)
-	if err != nil {
-		return err
-	}
+// Work is a worker process. It writes a line of JSON to out whenever a job starts or ends, and
+// returns when ctx ends.
+func Work(ctx context.Context, ins WorkerInstructions, out, log io.Writer) (err error) {
 	c := &crew{ins: ins, out: json.NewEncoder(out)}
 	if ins.Folder != "" {
 		if c.root, err = os.OpenRoot(ins.Folder); err != nil {
@@ -57,7 +56,7 @@ func Work(ctx context.Context, in io.Reader, out, log io.Writer) error {
 	}
 	w, err := worker.New(worker.Config{
 		Client: client.Config{Addr: ins.Addr, Token: client.Token(ins.Token)},
-		Name:   ins.Name, Slots: ins.Slots, DrainTimeout: noDrain, StopGrace: stopGrace / 2,
+		Name:   ins.Name, Slots: ins.Slots, DrainTimeout: noDrain, StopGrace: stopGrace,
 		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}, reg)
 	if err != nil {
@@ -66,12 +65,15 @@ func Work(ctx context.Context, in io.Reader, out, log io.Writer) error {
 	return w.Run(ctx)
 }
 
-// noDrain: when a worker of the demo is told to end, its jobs are over or given up.
-const noDrain = -1
+// When a worker of the demo is told to end, its jobs are over or given up.
+const (
+	noDrain   = -1
+	stopGrace = 2500 * time.Millisecond
+)
 
 // crew is what the handlers of a worker share.
 type crew struct {
-	ins  workerInstructions
+	ins  WorkerInstructions
 	root *os.Root
 
 	mu  sync.Mutex
@@ -109,14 +111,7 @@ func (c *crew) handler(do doing) worker.HandlerFunc {
 
 // sleep takes the time that the job is to take, as a call to another service does.
 func sleep(ctx context.Context, _ *worker.Task, o order) (string, error) {
-	t := time.NewTimer(time.Duration(o.ServiceUS) * time.Microsecond)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return "", nil
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
-	}
+	return "", client.Pause(ctx, time.Duration(o.ServiceUS)*time.Microsecond)
 }
 
 // file works on a file: with the program, or by counting.
@@ -177,17 +172,13 @@ const countChunk = 64 << 10
 
 // count returns the numbers of lines and bytes.
 func count(ctx context.Context, f io.Reader) (string, error) {
-	var lines, bytes int64
+	var lines, size int64
 	for buf := make([]byte, countChunk); ctx.Err() == nil; {
 		n, err := f.Read(buf)
-		bytes += int64(n)
-		for _, b := range buf[:n] {
-			if b == '\n' {
-				lines++
-			}
-		}
+		size += int64(n)
+		lines += int64(bytes.Count(buf[:n], []byte("\n")))
 		if errors.Is(err, io.EOF) {
-			return fmt.Sprintf("%d lines, %d bytes", lines, bytes), nil
+			return fmt.Sprintf("%d lines, %d bytes", lines, size), nil
 		}
 		if err != nil {
 			return "", fmt.Errorf("reading: %w", cause(err))

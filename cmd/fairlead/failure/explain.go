@@ -11,8 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/identity"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -27,7 +28,7 @@ func Explain(err error) *Problem {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p
 	}
-	if f, ok := errors.AsType[*config.FaultsError](err); ok {
+	if f, ok := errors.AsType[*setting.FaultsError](err); ok {
 		return explainFaults(f)
 	}
 	call := &Call{Err: err}
@@ -104,7 +105,7 @@ func explainFields(p *Problem, fields []*cell.FieldError) {
 	p.Why = strings.Join(lines, "\n")
 }
 
-func explainFaults(e *config.FaultsError) *Problem {
+func explainFaults(e *setting.FaultsError) *Problem {
 	p := &Problem{Code: Usage, What: "the configuration cannot be used", Why: e.Error(), Err: e}
 	if len(e.Faults) == 1 {
 		f := e.Faults[0]
@@ -231,6 +232,8 @@ func fieldRemedy(r *fairleadv1.Rejection) string {
 	switch {
 	case r.GetField() == "", strings.Contains(r.GetMessage(), "fairlead cluster upgrade"): // no other value would do
 		return ""
+	case r.GetField() == "reservations": // a sum over tenants, which no flag sets
+		return ""
 	case r.GetField() == "Fairlead-Cell":
 		return "name a cell with --cell"
 	}
@@ -249,7 +252,11 @@ func refusedRemedy(call *Call, r *fairleadv1.Rejection) string {
 }
 
 func retryAdvice(r *fairleadv1.Rejection) string {
-	if d := r.GetRetryAfter().AsDuration(); d > 0 {
+	d := r.GetRetryAfter().AsDuration()
+	if d > time.Hour {
+		return "try again in " + display.Duration(d)
+	}
+	if d > 0 {
 		return fmt.Sprintf("try again in %v", d.Round(time.Millisecond))
 	}
 	return "try again"

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -40,8 +40,8 @@ func TestExplain(t *testing.T) {
 	}{
 		"usage":                {failure.Usagef("do this", "--x is bad"), failure.Usage, []string{"--x is bad", "do this"}},
 		"wrapped problem":      {fmt.Errorf("at: %w", failure.Usagef("do this", "--x is bad")), failure.Usage, []string{"--x is bad"}},
-		"configuration":        {&config.FaultsError{Faults: []config.Fault{{Key: "addr", Problem: "is bad", Remedy: "mend it"}}}, failure.Usage, []string{"addr is bad", "mend it"}},
-		"configurations":       {&config.FaultsError{Faults: make([]config.Fault, 2)}, failure.Usage, []string{"configuration"}},
+		"configuration":        {&setting.FaultsError{Faults: []setting.Fault{{Key: "addr", Problem: "is bad", Remedy: "mend it"}}}, failure.Usage, []string{"addr is bad", "mend it"}},
+		"configurations":       {&setting.FaultsError{Faults: make([]setting.Fault, 2)}, failure.Usage, []string{"configuration"}},
 		"field":                {&cell.FieldError{Field: "--cost", Problem: "is -1", Remedy: "give more"}, failure.Usage, []string{"--cost is -1", "give more"}},
 		"fields":               {errors.Join(&cell.FieldError{Field: "a", Problem: "x"}, nil, &cell.FieldError{Field: "b", Problem: "y"}), failure.Usage, []string{"2 faults", "a x", "b y"}},
 		"signal":               {failure.ErrInterrupted, failure.Interrupted, nil},

@@ -5,25 +5,22 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
 // board is what there is to see of a run while it goes on. It is safe for concurrent use.
 type board struct {
-	title string
-	began time.Time
+	title  string
+	agents []launch.Agent
+	began  time.Time
 
 	mu      sync.Mutex
-	cluster *Cluster // nil before it has a layout
-	loaders []application
+	tenants []*applicant
 	drawn   []string          // lines of the moment, such as bars
 	leaders map[string]string // by cell, empty for control
 	down    map[string]bool   // agents that were killed
 	events  []event
-}
-
-// application is a tenant's, which counts what it sees.
-type application interface {
-	tally(now time.Time) tally
 }
 
 // event is something that happened, at a time since the run began.
@@ -32,8 +29,11 @@ type event struct {
 	text string
 }
 
-func newBoard(title string) *board {
-	return &board{title: title, began: time.Now(), leaders: make(map[string]string), down: make(map[string]bool)}
+func newBoard(plan blueprint) *board {
+	return &board{
+		title: plan.title, agents: plan.agents(), began: time.Now(),
+		leaders: make(map[string]string), down: make(map[string]bool),
+	}
 }
 
 func (b *board) sayf(format string, args ...any) {
@@ -42,16 +42,10 @@ func (b *board) sayf(format string, args ...any) {
 	b.events = append(b.events, event{time.Since(b.began), fmt.Sprintf(format, args...)})
 }
 
-func (b *board) shows(c *Cluster) {
+func (b *board) follows(l *applicant) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.cluster = c
-}
-
-func (b *board) follows(l application) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.loaders = append(b.loaders, l)
+	b.tenants = append(b.tenants, l)
 }
 
 func (b *board) draws(lines []string) {
@@ -74,7 +68,7 @@ func (b *board) killed(name string, down bool) {
 
 // line is an agent as it is shown.
 type line struct {
-	agent
+	launch.Agent
 	leads, down bool
 }
 
@@ -91,13 +85,11 @@ func (b *board) state(now time.Time) state {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := state{elapsed: now.Sub(b.began), drawn: b.drawn, events: slices.Clip(b.events)}
-	for _, l := range b.loaders {
+	for _, l := range b.tenants {
 		s.tenants = append(s.tenants, l.tally(now))
 	}
-	if b.cluster != nil {
-		for _, a := range b.cluster.layout.Agents {
-			s.agents = append(s.agents, line{a, b.leaders[a.Cell] == a.Name && a.Role != roleGateway, b.down[a.Name]})
-		}
+	for _, a := range b.agents {
+		s.agents = append(s.agents, line{a, b.leaders[a.Cell] == a.Name, b.down[a.Name]})
 	}
 	return s
 }

@@ -1,7 +1,8 @@
 // Package localcluster runs a whole cluster on this machine, as child processes of the binary that it is in, and shows what happens to jobs when
 // its leaders are killed, and when a tenant is moved to another cell while it runs.
 //
-// It owns the processes, their ports and their folder ([Cluster]), and the demonstrations. That of lost leaders ([Run]) has three control agents, a
+// It owns the cluster's folder and the demonstrations; package launch runs the processes.
+// That of lost leaders ([Run]) has three control agents, a
 // cell of three replicas, a cell of one, a gateway and a worker for each cell; that of a whale ([RunWhale]) three control agents, two cells of one
 // replica and a gateway, with the workers in this process, which see when each job begins. All have certificates, as fairlead cluster prepare,
 // bootstrap and seed make them. Nothing in it is other than what an operator would start by hand, so what it shows is what a real cluster does.

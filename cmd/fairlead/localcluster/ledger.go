@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -39,8 +38,6 @@ type entry struct {
 
 // ledger is what applications and workers have seen of all jobs. It is safe for concurrent use.
 type ledger struct {
-	tenants []Tenant
-
 	mu      sync.Mutex
 	entries []entry
 	failed  []int // calls other than submissions that failed, by tenant
@@ -49,7 +46,7 @@ type ledger struct {
 }
 
 func newLedger(tenants []Tenant) *ledger {
-	return &ledger{tenants: tenants, failed: make([]int, len(tenants))}
+	return &ledger{failed: make([]int, len(tenants))}
 }
 
 func (l *ledger) mark(m int) {
@@ -171,104 +168,6 @@ func nearestRank(values []time.Duration, q float64) time.Duration {
 	return values[min(max(rank, 1), len(values))-1]
 }
 
-// longest is how long the longest submission of a tenant took to be answered.
-func (l *ledger) longest(tenant int) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	longest := time.Duration(0)
-	for i := range l.entries {
-		if e := &l.entries[i]; e.tenant == tenant && !e.answered.IsZero() {
-			longest = max(longest, e.answered.Sub(e.begun))
-		}
-	}
-	return longest
-}
-
-// applicant is a tenant's application: it submits jobs and looks at them. Each call is made once: an error is seen.
-type applicant struct {
-	ledger *ledger
-	place  int
-	tenant Tenant
-	client *client.Client
-}
-
-func newApplicant(c *Cluster, l *ledger, place int, t Tenant) (*applicant, error) {
-	cfg, err := c.settings(c.KeyFile(t.Name))
-	if err != nil {
-		return nil, err
-	}
-	cfg.AttemptsMax = 1
-	cl, err := client.New(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return &applicant{ledger: l, place: place, tenant: t, client: cl}, nil
-}
-
-func jobOf(n int, class cell.Class) client.Job {
-	return client.Job{Operation: Operation, Class: class, Payload: client.JSON(order{N: n})}
-}
-
-// steadily submits a job now and then, of the classes in turn, until pace ends, and returns once every call is answered, or ctx ends.
-func (a *applicant) steadily(ctx, pace context.Context, every time.Duration, classes ...cell.Class) {
-	var calls sync.WaitGroup
-	defer calls.Wait()
-	t := time.NewTicker(every)
-	defer t.Stop()
-	for i := 0; ; i++ {
-		select {
-		case <-pace.Done():
-			return
-		case <-t.C:
-			class := classes[i%len(classes)]
-			calls.Go(func() { a.submit(ctx, class) })
-		}
-	}
-}
-
-func (a *applicant) submit(ctx context.Context, class cell.Class) {
-	n := a.ledger.begin(a.place, 1)
-	done, err := a.client.Submit(ctx, jobOf(n, class))
-	a.ledger.answered(n, done.ID, err)
-}
-
-// floodPiece is how many jobs of a flood go in one call.
-const floodPiece = 250
-
-// flood submits many jobs as fast as they are taken.
-func (a *applicant) flood(ctx context.Context, class cell.Class, jobs int) {
-	for jobs > 0 && ctx.Err() == nil {
-		piece := make([]client.Job, min(floodPiece, jobs))
-		first := a.ledger.begin(a.place, len(piece))
-		for i := range piece {
-			piece[i] = jobOf(first+i, class)
-		}
-		results, err := a.client.SubmitBatch(ctx, piece)
-		for i := range piece {
-			switch {
-			case i < len(results):
-				a.ledger.answered(first+i, results[i].ID, results[i].Err)
-			default:
-				a.ledger.answered(first+i, "", err)
-			}
-		}
-		jobs -= len(piece)
-	}
-}
-
-// read looks at a job of its own now and then until pace ends.
-func (a *applicant) read(ctx, pace context.Context) {
-	for client.Pause(pace, readPace) == nil {
-		id := a.ledger.someJob(a.place)
-		if id == "" {
-			continue
-		}
-		if _, err := a.client.Get(ctx, id); err != nil && ctx.Err() == nil {
-			a.ledger.fail(a.place, fmt.Errorf("getting the job %s: %w", id, err))
-		}
-	}
-}
-
 // someJob returns an accepted job of a tenant: of those in the middle, which may be waiting, running or over.
 func (l *ledger) someJob(tenant int) string {
 	l.mu.Lock()
@@ -281,28 +180,14 @@ func (l *ledger) someJob(tenant int) string {
 	return ""
 }
 
-// list returns the tenant's jobs as often as the list has them.
-func (a *applicant) list(ctx context.Context) ([]*fairleadv1.Job, error) {
-	var all []*fairleadv1.Job
-	for job, err := range a.client.List(ctx, client.Filter{PageSize: followPage}) {
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, job)
-	}
-	return all, nil
-}
-
-// recent is how far back the waits go that are shown while it goes on.
-const recent = 5 * time.Second
-
-// tally is what the tenant's application has seen until now.
-func (a *applicant) tally(now time.Time) tally {
-	t := a.ledger.tally(a.place, now)
-	t.tenant = a.tenant
-	wait := a.ledger.waitOf(func(tenant int) bool { return tenant == a.place }, now.Add(-recent), now, now)
-	t.note = "p95 wait " + seconds(wait)
-	return t
+// tally is what a tenant's application has seen.
+type tally struct {
+	tenant                      Tenant
+	accepted, completed, errors int
+	waiting                     time.Duration // how long the oldest open call has been waiting
+	longest                     time.Duration
+	firstError                  error
+	note                        string // for people
 }
 
 func (l *ledger) tally(tenant int, now time.Time) tally {
@@ -311,18 +196,57 @@ func (l *ledger) tally(tenant int, now time.Time) tally {
 	t := tally{errors: l.failed[tenant]}
 	for i := range l.entries {
 		e := &l.entries[i]
-		switch {
-		case e.tenant != tenant:
-		case e.answered.IsZero():
+		if e.tenant != tenant {
+			continue
+		}
+		if e.answered.IsZero() {
 			t.waiting = max(t.waiting, now.Sub(e.begun))
-		case e.err != nil:
+			continue
+		}
+		t.longest = max(t.longest, e.answered.Sub(e.begun))
+		if e.err != nil {
 			t.errors++
-		default:
-			t.accepted++
-			if len(e.ended) > 0 {
-				t.completed++
-			}
+			t.firstError = cmp.Or(t.firstError, e.err)
+			continue
+		}
+		t.accepted++
+		if len(e.ended) > 0 {
+			t.completed++
 		}
 	}
 	return t
+}
+
+// listed notes which jobs have succeeded, where the workers are other processes and cannot tell.
+func (l *ledger) listed(jobs []*fairleadv1.Job) {
+	succeeded := make(map[string]bool)
+	for _, j := range jobs {
+		succeeded[j.GetId()] = j.GetState() == fairleadv1.JobState_JOB_STATE_SUCCEEDED
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.entries {
+		if e := &l.entries[i]; succeeded[e.id] {
+			e.ended = []string{e.id}
+		}
+	}
+}
+
+// after returns how long it took from a moment until a tenant's next submission was accepted, and
+// whether one was. longest is its slowest submission that was open then or began in the aftermath.
+func (l *ledger) after(tenant int, moment time.Time) (first, longest time.Duration, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.entries {
+		if s.tenant != tenant || s.answered.IsZero() {
+			continue
+		}
+		if s.err == nil && !s.begun.Before(moment) && (!ok || s.answered.Sub(moment) < first) {
+			first, ok = s.answered.Sub(moment), true
+		}
+		if s.answered.After(moment) && s.begun.Before(moment.Add(aftermath)) {
+			longest = max(longest, s.answered.Sub(s.begun))
+		}
+	}
+	return first, longest, ok
 }

@@ -1,107 +1,67 @@
 package localcluster
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
-)
 
-// TestMember: a child tells its parent's goodbye from its parent's end, and removes what is to go only after the latter.
-func TestMember(t *testing.T) {
-	for name, tc := range map[string]struct {
-		rest   string
-		orphan bool
-	}{
-		"goodbye":    {"stop\n", false},
-		"end":        {"", true},
-		"other word": {"go\n", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			scratch := filepath.Join(t.TempDir(), "scratch")
-			if err := os.MkdirAll(scratch, 0o700); err != nil {
-				t.Fatal(err)
-			}
-			first, err := json.Marshal(instructions{Args: []string{"agent"}, Scratch: scratch})
-			if err != nil {
-				t.Fatal(err)
-			}
-			failure := errors.New("on purpose")
-			err = Member(t.Context(), strings.NewReader(string(first)+"\n"+tc.rest), func(ctx context.Context, args []string) error {
-				<-ctx.Done()
-				if !slices.Equal(args, []string{"agent"}) {
-					t.Errorf("it is to run %q", args)
-				}
-				return failure
-			})
-			if !errors.Is(err, failure) {
-				t.Errorf("it ended with %v", err)
-			}
-			if _, err := os.Stat(scratch); os.IsNotExist(err) != tc.orphan {
-				t.Errorf("the folder: %v", err)
-			}
-		})
-	}
-	for _, in := range []string{"", "\n", "stop\n", "{"} {
-		err := Member(t.Context(), strings.NewReader(in), func(context.Context, []string) error { panic("it runs") })
-		if err == nil || !strings.Contains(err.Error(), "is for fairlead demo") {
-			t.Errorf("%q are instructions: %v", in, err)
-		}
-	}
-}
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
 
 // TestLayout: no two ports are the same, and a folder's second layout is its first.
 func TestLayout(t *testing.T) {
 	dir := t.TempDir()
-	l, err := layoutOf(dir, failovers().agents)
+	l, err := layoutOf(dir, failovers().agents())
 	if err != nil {
 		t.Fatal(err)
 	}
 	seen := map[int]bool{}
 	for _, a := range l.Agents {
-		for _, port := range []int{a.API, a.Raft, a.Gossip} {
-			if port < portMin || port > portMax || seen[port] {
+		for _, port := range []int{a.APIPort, a.RaftPort, a.GossipPort} {
+			if port < launch.PortMin || port > launch.PortMax || seen[port] {
 				t.Errorf("%s has the port %d", a.Name, port)
 			}
 			seen[port] = true
 		}
 	}
-	again, err := layoutOf(dir, failovers().agents)
+	again, err := layoutOf(dir, failovers().agents())
 	if err != nil || !reflect.DeepEqual(again, l) {
 		t.Errorf("again: %+v, %v", again, err)
 	}
-	if _, err := layoutOf(dir, whaleBlueprint().agents); err == nil || !strings.Contains(err.Error(), "another cluster's") {
+	if _, err := layoutOf(dir, whaleBlueprint().agents()); err == nil || !strings.Contains(err.Error(), "another cluster's") {
 		t.Errorf("another cluster's layout: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, layoutFile), []byte("{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := layoutOf(dir, failovers().agents); err == nil {
+	if _, err := layoutOf(dir, failovers().agents()); err == nil {
 		t.Error("a damaged layout is one")
 	}
 }
 
-// sample is a loader that has seen a few things, at times after began.
-func sample(began time.Time, tenant Tenant) *loader {
+// sample is an application that has seen a few things, at times after began.
+func sample(began time.Time, tenant Tenant) *applicant {
 	at := func(d time.Duration) time.Time { return began.Add(d) }
-	return &loader{
-		tenant: tenant,
-		submissions: []submission{
-			{begun: at(0), ended: at(10 * time.Millisecond), id: "a"},
-			{begun: at(time.Second), ended: at(4 * time.Second), id: "b"},
-			{begun: at(2 * time.Second), ended: at(4500 * time.Millisecond), id: "c"},
-			{begun: at(3 * time.Second), ended: at(3100 * time.Millisecond), err: io.ErrUnexpectedEOF},
-		},
-		open:      map[int]time.Time{7: at(5 * time.Second)},
-		succeeded: map[string]bool{"a": true, "b": true, "unknown": true},
+	l := newLedger(Tenants())
+	l.entries = []entry{
+		{begun: at(0), answered: at(10 * time.Millisecond), id: "a"},
+		{begun: at(time.Second), answered: at(4 * time.Second), id: "b"},
+		{begun: at(2 * time.Second), answered: at(4500 * time.Millisecond), id: "c"},
+		{begun: at(3 * time.Second), answered: at(3100 * time.Millisecond), err: io.ErrUnexpectedEOF},
+		{begun: at(5 * time.Second)},
+		{tenant: 1, begun: at(3 * time.Second), answered: at(time.Minute), id: "another tenant's"},
 	}
+	const done = fairleadv1.JobState_JOB_STATE_SUCCEEDED
+	l.listed([]*fairleadv1.Job{
+		{Id: "a", State: done}, {Id: "b", State: done}, {Id: "c"}, {Id: "unknown", State: done},
+	})
+	return &applicant{ledger: l, tenant: tenant}
 }
 
 func TestTally(t *testing.T) {
@@ -111,14 +71,14 @@ func TestTally(t *testing.T) {
 	want := tally{
 		tenant: Tenants()[0], accepted: 3, completed: 2, errors: 1, waiting: time.Second, longest: 3 * time.Second, firstError: io.ErrUnexpectedEOF,
 	}
-	if got != want || got.missing() != 1 {
+	if got != want || l.ledger.missing() != 2 {
 		t.Errorf("%+v", got)
 	}
-	first, longest, ok := l.after(began.Add(1500*time.Millisecond), time.Minute)
+	first, longest, ok := l.ledger.after(0, began.Add(1500*time.Millisecond))
 	if !ok || first != 3*time.Second || longest != 3*time.Second {
 		t.Errorf("after the kill: %v, %v, %v", first, longest, ok)
 	}
-	if _, _, ok := l.after(began.Add(2500*time.Millisecond), time.Minute); ok {
+	if _, _, ok := l.ledger.after(0, began.Add(2500*time.Millisecond)); ok {
 		t.Error("a submission that failed was accepted")
 	}
 }
@@ -162,8 +122,8 @@ func TestReport(t *testing.T) {
 // TestFrameFits: the view is never larger than the terminal, and as high whatever happened, where there is room.
 func TestFrameFits(t *testing.T) {
 	s := state{tenants: []tally{{tenant: Tenants()[0], waiting: time.Second}, {tenant: Tenants()[1]}}}
-	for _, a := range failovers().agents {
-		s.agents = append(s.agents, line{agent: a, leads: a.Name == "cell-a-1", down: a.Name == "control-1"})
+	for _, a := range failovers().agents() {
+		s.agents = append(s.agents, line{Agent: a, leads: a.Name == "cell-a-1", down: a.Name == "control-1"})
 	}
 	height := 0
 	for n := range 20 {
@@ -202,14 +162,14 @@ func TestEventsAreWhole(t *testing.T) {
 
 func TestLines(t *testing.T) {
 	var out strings.Builder
-	l := lines{out: &out}
+	var v view
 	s := state{events: []event{{1200 * time.Millisecond, "one"}}}
-	l.say(s)
-	l.say(s)
+	v.news(&out, s)
+	v.news(&out, s)
 	s.events = append(s.events, event{2 * time.Second, "two"})
 	s.elapsed, s.tenants = 4*time.Second, []tally{{tenant: Tenants()[0], accepted: 3, completed: 2, waiting: 2 * time.Second}}
-	l.say(s)
-	l.say(s)
+	v.news(&out, s)
+	v.news(&out, s)
 	want := "  1.2 s  one\n  2.0 s  two\n  4.0 s  acme: 3 accepted, 2 completed, 0 errors, waiting for 2.0s\n"
 	if out.String() != want {
 		t.Errorf("it said:\n%s\nwant:\n%s", &out, want)

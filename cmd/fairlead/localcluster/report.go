@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"charm.land/lipgloss/v2"
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
 )
 
 // Failover is one leader that was killed, and what that meant.
@@ -36,7 +36,7 @@ type Report struct {
 	failovers []Failover
 	tenants   []tally
 	keep      bool
-	cluster   *Cluster
+	cluster   *cluster
 }
 
 // Jobs counts jobs.
@@ -130,7 +130,7 @@ func (r *Report) Text(width int) string {
 			sentences = append(sentences, fmt.Sprintf("The next submission of %s in %s was accepted %s after the kill, and its longest took %s.",
 				t.Tenant.Name, t.Tenant.Cell, seconds(t.First), seconds(t.Longest)))
 		}
-		b.WriteString(wrap(strings.Join(sentences, " "), width) + "\n\n")
+		b.WriteString(live.Wrap(strings.Join(sentences, " "), width) + "\n\n")
 	}
 	for _, t := range r.tenants {
 		fmt.Fprintf(&b, "%s in %s saw %d errors.\n", t.tenant.Name, t.tenant.Cell, t.errors)
@@ -149,33 +149,7 @@ func (r *Report) next() string {
 
 // Usage says how to use the cluster while it is kept.
 func (r *Report) Usage() string {
-	c := r.cluster
-	return fmt.Sprintf(`The cluster runs until Ctrl-C. Kill what you like: it is started again after 10 s. In another terminal:
-
-  export FAIRLEAD_ADDR=%s FAIRLEAD_CA_FILE=%s
-  export FAIRLEAD_TOKEN_FILE=%s
-  fairlead cluster get
-  fairlead cell list
-  fairlead job submit %s --payload '{"hello": "world"}' --wait --token-file %s
-
-Logs are in %s.
-`, c.Addr(), quoted(c.CAFile()), quoted(c.AdminKeyFile()), Operation, quoted(c.KeyFile(Tenants()[0].Name)), quoted(c.path("logs")))
-}
-
-// quoted is a path as a shell takes it.
-func quoted(path string) string {
-	plain := func(r rune) bool {
-		return strings.ContainsRune("/._-", r) || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
-	}
-	if strings.TrimLeftFunc(path, plain) == "" {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-}
-
-func wrap(s string, width int) string {
-	if width < 1 {
-		return s
-	}
-	return lipgloss.Wrap(s, width, " ")
+	submit := fmt.Sprintf(`job submit %s --payload '{"hello": "world"}' --wait --token-file %s`,
+		Operation, quoted(r.cluster.keyFile(Tenants()[0].Name)))
+	return r.cluster.usage("cluster get", "cell list", submit)
 }

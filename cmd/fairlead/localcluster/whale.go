@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/moveview"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
@@ -29,16 +31,9 @@ func whaleBlueprint() blueprint {
 	return blueprint{
 		title:   "A whale in a pool, on this machine: 3 control agents, the cell pool, the empty cell whale-home, and a gateway.",
 		control: []string{"--whales-auto", "--demand-hour", demandHour.String()},
-		agents: []agent{
-			{Name: "control-1", Role: roleControl},
-			{Name: "control-2", Role: roleControl},
-			{Name: "control-3", Role: roleControl},
-			{Name: "pool-1", Role: roleCell, Cell: poolCell},
-			{Name: "whale-home-1", Role: roleCell, Cell: whaleCell},
-			{Name: "gateway-1", Role: roleGateway},
-		},
-		cells:   []cellPlan{{name: poolCell}, {name: whaleCell, dedicated: true}},
-		tenants: []Tenant{{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}},
+		cells:   map[string]int{poolCell: 1, whaleCell: 1}, dedicated: whaleCell,
+		attempts: 1, // so that every error is seen
+		tenants:  []Tenant{{Name: whaleName}, {Name: "acme"}, {Name: "globex"}, {Name: "initech"}},
 	}
 }
 
@@ -77,49 +72,39 @@ const capacityPerSlot = 4
 const demandHour = 3 * time.Second
 
 // RunWhale runs the demonstration of a tenant that floods the cell that it shares and is moved to one of its own while it runs. It is as [Run] is.
-func RunWhale(ctx context.Context, c Config, screen Screen, report func(*WhaleReport) error) error {
-	return stage(ctx, c, screen, whaleBlueprint(), func(ctx context.Context, cluster *Cluster, b *board) (*WhaleReport, error) {
-		w := &whaleShow{cluster: cluster, board: b, ledger: newLedger(cluster.plan.tenants)}
-		r, err := w.run(ctx)
-		if err == nil {
-			r.keep, r.cluster = c.Keep, cluster
-		}
-		return r, err
-	}, report)
+func RunWhale(
+	ctx context.Context, c Config, screen live.Screen, report func(*WhaleReport) error,
+) error {
+	play := func(ctx context.Context, s *show) (*WhaleReport, error) {
+		r := &WhaleReport{formed: s.formed, keep: c.Keep, cluster: s.cluster}
+		return r, (&whaleShow{show: s}).run(ctx, r)
+	}
+	return stage(ctx, c, screen, whaleBlueprint(), play, report)
 }
 
 // whaleShow is one run of the demonstration.
 type whaleShow struct {
-	cluster    *Cluster
-	board      *board
-	ledger     *ledger
-	tenants    []*applicant // the whale first
+	*show
 	cells      fairleadv1connect.CellServiceClient
 	placement  fairleadv1connect.PlacementServiceClient
 	migrations fairleadv1connect.MigrationServiceClient
 }
 
-func (w *whaleShow) run(ctx context.Context) (*WhaleReport, error) {
-	began := time.Now()
-	if err := w.cluster.serve(ctx, w.board); err != nil {
-		return nil, err
-	}
+func (w *whaleShow) run(ctx context.Context, r *WhaleReport) error {
 	if err := w.furnish(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	r := &WhaleReport{formed: time.Since(began)}
-	w.board.sayf("the cluster serves, %s after its first process", seconds(r.formed))
-	for _, a := range w.tenants {
-		defer a.client.Close()
+	script := func(pace context.Context, load *sync.WaitGroup) error {
+		return w.floodAndMove(ctx, pace, load, r)
 	}
-	if err := w.underLoad(ctx, r); err != nil {
-		return nil, err
+	if err := w.underLoad(ctx, script); err != nil {
+		return err
 	}
-	r.longest = w.ledger.longest(whaleTenant)
-	return r, w.verify(ctx, r)
+	r.longest = w.ledger.tally(whaleTenant, time.Now()).longest
+	return w.verify(ctx, r)
 }
 
-// furnish gives both cells workers and the capacity that they were tested for, one of them to the whale, and each tenant an application.
+// furnish gives both cells workers and a tested capacity, and reserves one for the whale.
 func (w *whaleShow) furnish(ctx context.Context) error {
 	conn := w.cluster.conn
 	w.cells = fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, conn.Options...)
@@ -133,34 +118,20 @@ func (w *whaleShow) furnish(ctx context.Context) error {
 		if name == whaleCell { // control moves a whale to a cell that is its own; to buy one is not for it to decide
 			is.SetLabels, is.Labels = true, map[string]string{placement.LabelTenant: whaleName}
 		}
-		if err := w.call(ctx, func(ctx context.Context) error {
-			_, err := w.cells.UpdateCell(ctx, is)
-			return err
-		}); err != nil {
+		if _, err := call(ctx, w.cells.UpdateCell, is); err != nil {
 			return fmt.Errorf("what %s is for: %w", name, err)
 		}
 		if err := w.work(ctx, name, slots); err != nil {
 			return err
 		}
 	}
-	for i, t := range w.cluster.plan.tenants {
-		a, err := newApplicant(w.cluster, w.ledger, i, t)
-		if err != nil {
-			return err
-		}
-		w.tenants = append(w.tenants, a)
-		w.board.follows(a)
-	}
 	return nil
 }
 
 // atHome looks whether the whale is in the pool: in a folder that was used before it has moved.
 func (w *whaleShow) atHome(ctx context.Context) error {
-	var resp *fairleadv1.ShowPlacementResponse
-	err := w.call(ctx, func(ctx context.Context) (err error) {
-		resp, err = w.placement.ShowPlacement(ctx, &fairleadv1.ShowPlacementRequest{Tenant: whaleName})
-		return err
-	})
+	req := &fairleadv1.ShowPlacementRequest{Tenant: whaleName}
+	resp, err := call(ctx, w.placement.ShowPlacement, req)
 	if err != nil {
 		return fmt.Errorf("where the whale is: %w", err)
 	}
@@ -173,21 +144,21 @@ func (w *whaleShow) atHome(ctx context.Context) error {
 }
 
 // call bounds a question to the operator's side, and asks it again while nobody answers.
-func (w *whaleShow) call(ctx context.Context, ask func(context.Context) error) error {
+func call[Req, Resp any](
+	ctx context.Context, rpc func(context.Context, *Req) (*Resp, error), req *Req,
+) (*Resp, error) {
 	const tries = 5
-	var err error
-	for range tries {
+	for try := 1; ; try++ {
 		once, cancel := context.WithTimeout(ctx, callTimeout)
-		err = ask(once)
+		resp, err := rpc(once, req)
 		cancel()
-		if err == nil || !client.Transient(client.AsError(err)) {
-			return err
+		if err == nil || try == tries || !client.Transient(client.AsError(err)) {
+			return resp, err
 		}
-		if cause := client.Pause(ctx, returnPoll); cause != nil {
-			return cause
+		if err := client.Pause(ctx, returnPoll); err != nil {
+			return nil, err
 		}
 	}
-	return err
 }
 
 // work starts a worker for a cell. It is in this process, so that when a job began, and how often it ran, is known to the microsecond.
@@ -196,7 +167,7 @@ func (w *whaleShow) work(ctx context.Context, cellName string, slots int) error 
 	if err := reg.Add(Operation, w.ledger.handler()); err != nil {
 		return err
 	}
-	settings, err := w.cluster.settings(w.cluster.KeyFile("worker"))
+	settings, err := w.cluster.ClientConfig(w.cluster.keyFile("worker"))
 	if err != nil {
 		return err
 	}
@@ -206,26 +177,20 @@ func (w *whaleShow) work(ctx context.Context, cellName string, slots int) error 
 	if err != nil {
 		return err
 	}
-	w.cluster.help(ctx, func(ctx context.Context) {
+	w.cluster.workers.Go(func() {
 		if err := one.Run(ctx); err != nil && ctx.Err() == nil {
-			w.cluster.abort(fmt.Errorf("the worker of %s: %w", cellName, err))
+			w.cluster.group.Abort(fmt.Errorf("the worker of %s: %w", cellName, err))
 		}
 	})
 	return nil
 }
 
-// underLoad lets all tenants submit while the whale comes, is moved, and goes on where it is.
-func (w *whaleShow) underLoad(ctx context.Context, r *WhaleReport) error {
-	pace, slow := context.WithCancel(ctx)
-	watch, leave := context.WithCancel(ctx)
-	var submitting, watching sync.WaitGroup
-	defer watching.Wait()
-	defer leave()
-	defer submitting.Wait()
-	defer slow()
-	watching.Go(func() { w.cluster.watchLeaders(watch, w.board) })
+// floodAndMove lets all tenants submit while the whale comes, is moved, and goes on in its cell.
+func (w *whaleShow) floodAndMove(
+	ctx, pace context.Context, load *sync.WaitGroup, r *WhaleReport,
+) error {
 	for _, a := range w.tenants[1:] {
-		submitting.Go(func() { a.steadily(ctx, pace, neighbourPace, cell.ClassInteractive) })
+		load.Go(func() { a.steadily(ctx, pace, neighbourPace, cell.ClassInteractive) })
 	}
 	w.board.sayf("three neighbours in %s submit %d jobs a second each", poolCell, time.Second/neighbourPace)
 	if err := client.Pause(ctx, quietTime); err != nil {
@@ -233,26 +198,23 @@ func (w *whaleShow) underLoad(ctx context.Context, r *WhaleReport) error {
 	}
 	whale := w.tenants[whaleTenant]
 	w.ledger.mark(markFlood)
-	submitting.Go(func() { whale.flood(ctx, cell.ClassBatch, floodBatch) })
-	submitting.Go(func() { whale.flood(ctx, cell.ClassInteractive, floodUrgent) })
-	submitting.Go(func() { whale.steadily(ctx, pace, whalePace, cell.ClassInteractive, cell.ClassBatch) })
-	submitting.Go(func() { whale.read(ctx, pace) })
+	load.Go(func() { whale.flood(ctx, cell.ClassBatch, floodBatch) })
+	load.Go(func() { whale.flood(ctx, cell.ClassInteractive, floodUrgent) })
+	load.Go(func() { whale.steadily(ctx, pace, whalePace, cell.ClassInteractive, cell.ClassBatch) })
+	load.Go(func() { whale.read(ctx, pace) })
 	w.board.sayf("an hour of measured demand is %v here, and 1h in a cluster: so a whale is found while somebody watches", demandHour)
 	w.board.sayf("the whale submits %d jobs at once, and goes on", floodBatch+floodUrgent)
 	if err := w.move(ctx, r); err != nil {
 		return err
 	}
 	w.ledger.mark(markMoved)
-	submitting.Go(func() { whale.flood(ctx, cell.ClassBatch, floodAgainBatch) })
-	submitting.Go(func() { whale.flood(ctx, cell.ClassInteractive, floodAgainQuick) })
+	load.Go(func() { whale.flood(ctx, cell.ClassBatch, floodAgainBatch) })
+	load.Go(func() { whale.flood(ctx, cell.ClassInteractive, floodAgainQuick) })
 	if err := client.Pause(ctx, afterTime); err != nil {
 		return err
 	}
 	w.ledger.mark(markEnd)
-	slow()
-	w.board.sayf("no more jobs: waiting for what is open")
-	submitting.Wait()
-	return context.Cause(ctx)
+	return nil
 }
 
 // move waits until control has found the whale, and follows how it moves it. A migration that does not come to its end in time, or ends otherwise, is no
@@ -290,15 +252,11 @@ func (w *whaleShow) follow(ctx context.Context, r *WhaleReport) error {
 		if moveview.Served(m) || moveview.Ended(m) {
 			return nil
 		}
+		var resp *fairleadv1.GetMigrationResponse
 		err := client.Pause(ctx, movePoll)
 		if err == nil {
-			err = w.call(ctx, func(ctx context.Context) error {
-				resp, err := w.migrations.GetMigration(ctx, &fairleadv1.GetMigrationRequest{Id: m.GetId()})
-				if err == nil {
-					r.migration = resp.GetMigration()
-				}
-				return err
-			})
+			req := &fairleadv1.GetMigrationRequest{Id: m.GetId()}
+			resp, err = call(ctx, w.migrations.GetMigration, req)
 		}
 		if errors.Is(context.Cause(ctx), errSlow) {
 			w.board.sayf("%s", errSlow.Error())
@@ -307,49 +265,35 @@ func (w *whaleShow) follow(ctx context.Context, r *WhaleReport) error {
 		if err != nil {
 			return fmt.Errorf("following the migration: %w", err)
 		}
+		r.migration = resp.GetMigration()
 	}
 }
 
-// verify waits until every accepted job has ended, and counts.
+// verify waits until every accepted job has ended or the time is up, and counts. Jobs that are
+// missing then are no error here: the report shows them as lost.
 func (w *whaleShow) verify(ctx context.Context, r *WhaleReport) error {
-	bound, cancel := context.WithTimeout(ctx, whaleDrain)
-	defer cancel()
-	for {
-		missing := w.ledger.missing()
-		if missing == 0 || bound.Err() != nil {
-			listed, err := w.list(ctx)
-			if err != nil {
-				return err
-			}
-			r.count(w.ledger, listed)
-			if r.figures.Lost == 0 || bound.Err() != nil {
-				return nil
-			}
+	late := launch.Until(ctx, whaleDrain, verifyPoll, func(ctx context.Context) error {
+		if w.ledger.missing() > 0 || w.count(ctx, r) != nil || r.figures.Lost > 0 {
+			return errors.New("jobs are missing")
 		}
-		if client.Pause(bound, verifyPoll) != nil && ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
+		return nil
+	})
+	if late != nil {
+		return w.count(ctx, r)
 	}
+	return nil
 }
 
-// listTries bounds the tries of a list: nothing moves any more when it is made.
-const listTries = 5
-
-// list returns every tenant's jobs, as often as a list has them.
-func (w *whaleShow) list(ctx context.Context) ([]*fairleadv1.Job, error) {
+// count lists every tenant's jobs, and compares them with the ledger.
+func (w *whaleShow) count(ctx context.Context, r *WhaleReport) error {
 	var all []*fairleadv1.Job
 	for _, a := range w.tenants {
-		var err error
-		for range listTries {
-			var jobs []*fairleadv1.Job
-			if jobs, err = a.list(ctx); err == nil {
-				all = append(all, jobs...)
-				break
-			}
-		}
+		jobs, err := a.list(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("the jobs of %s: %w", a.tenant.Name, err)
+			return fmt.Errorf("the jobs of %s: %w", a.tenant.Name, err)
 		}
+		all = append(all, jobs...)
 	}
-	return all, nil
+	r.count(w.ledger, all)
+	return nil
 }

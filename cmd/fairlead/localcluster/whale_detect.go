@@ -46,25 +46,18 @@ func (w *whaleShow) detect(ctx context.Context, r *WhaleReport) error {
 }
 
 // latest returns the whale's latest migration, or nil when it has had none.
-func (w *whaleShow) latest(ctx context.Context) (m *fairleadv1.Migration, err error) {
-	err = w.call(ctx, func(ctx context.Context) error {
-		resp, err := w.migrations.GetMigration(ctx, &fairleadv1.GetMigrationRequest{Tenant: whaleName})
-		m = resp.GetMigration()
-		return err
-	})
+func (w *whaleShow) latest(ctx context.Context) (*fairleadv1.Migration, error) {
+	req := &fairleadv1.GetMigrationRequest{Tenant: whaleName}
+	resp, err := call(ctx, w.migrations.GetMigration, req)
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return nil, nil
 	}
-	return m, err
+	return resp.GetMigration(), err
 }
 
 // asks returns what placement says of the whale now, if anything, and notes the pause that a plan for it predicts.
 func (w *whaleShow) asks(ctx context.Context, r *WhaleReport) (said string, err error) {
-	var resp *fairleadv1.PlanPlacementResponse
-	err = w.call(ctx, func(ctx context.Context) (err error) {
-		resp, err = w.placement.PlanPlacement(ctx, &fairleadv1.PlanPlacementRequest{})
-		return err
-	})
+	resp, err := call(ctx, w.placement.PlanPlacement, &fairleadv1.PlanPlacementRequest{})
 	for _, found := range resp.GetPlan().GetWhales() {
 		if found.GetTenant() == whaleName {
 			said = fmt.Sprintf("placement (%s): the tenant %s %s", found.GetVerdict(), whaleName, found.GetText())
@@ -73,11 +66,8 @@ func (w *whaleShow) asks(ctx context.Context, r *WhaleReport) (said string, err 
 	if err != nil || said == "" {
 		return "", err
 	}
-	var plan *fairleadv1.PlanMigrationResponse
-	err = w.call(ctx, func(ctx context.Context) (err error) {
-		plan, err = w.migrations.PlanMigration(ctx, &fairleadv1.PlanMigrationRequest{Tenant: whaleName, Target: whaleCell})
-		return err
-	})
+	req := &fairleadv1.PlanMigrationRequest{Tenant: whaleName, Target: whaleCell}
+	plan, err := call(ctx, w.migrations.PlanMigration, req)
 	if connect.CodeOf(err) == connect.CodeFailedPrecondition { // it moves already
 		return said, nil
 	}

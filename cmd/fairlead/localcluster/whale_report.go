@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/live"
 	"github.com/fairlead/fairlead/cmd/fairlead/moveview"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -25,7 +26,7 @@ type WhaleReport struct {
 	figures   WhaleFigures
 	first     error
 	keep      bool
-	cluster   *Cluster
+	cluster   *cluster
 }
 
 // WhaleFigures counts the jobs of all tenants, and the errors of all their calls.
@@ -221,7 +222,7 @@ func (r *WhaleReport) Text(width int) string {
 		sentences = append(sentences, fmt.Sprintf("The plan had said about %s.", seconds(r.predicted)))
 	}
 	sentences = append(sentences, fmt.Sprintf("The longest of its submissions took %s.", seconds(r.longest)))
-	b.WriteString(wrap(strings.Join(sentences, " "), width) + "\n\n")
+	b.WriteString(live.Wrap(strings.Join(sentences, " "), width) + "\n\n")
 	fmt.Fprintf(&b, "The neighbours' jobs waited (95th percentile, from the call that submits to the start of the handler)\n"+
 		"  before the whale came         %s\n  while it flooded and moved    %s\n  with the whale in its own     %s\n", seconds(r.waits.before), seconds(r.waits.during), seconds(r.waits.after))
 	if !r.keep {
@@ -234,15 +235,6 @@ func (r *WhaleReport) Text(width int) string {
 
 // Usage says how to use the cluster while it is kept.
 func (r *WhaleReport) Usage() string {
-	c := r.cluster
-	return fmt.Sprintf(`The cluster runs until Ctrl-C. Kill what you like: it is started again after 10 s. In another terminal:
-
-  export FAIRLEAD_ADDR=%s FAIRLEAD_CA_FILE=%s
-  export FAIRLEAD_TOKEN_FILE=%s
-  fairlead migrate status --tenant %s
-  fairlead migrate reverse --tenant %[4]s --dry-run
-  fairlead placement show
-
-Logs are in %[5]s.
-`, c.Addr(), quoted(c.CAFile()), quoted(c.AdminKeyFile()), whaleName, quoted(c.path("logs")))
+	return r.cluster.usage("migrate status --tenant "+whaleName,
+		"migrate reverse --tenant "+whaleName+" --dry-run", "placement show")
 }

@@ -98,7 +98,7 @@ func (f *fakeOperator) GetMigration(_ context.Context, req *fairleadv1.GetMigrat
 func moved(t *testing.T, f *fakeOperator) (r *WhaleReport, said string, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &whaleShow{board: newBoard("A whale."), ledger: newLedger(whaleBlueprint().tenants), placement: f, migrations: f}
+		w := &whaleShow{show: &show{board: newBoard(whaleBlueprint())}, placement: f, migrations: f}
 		r = &WhaleReport{}
 		err = w.move(t.Context(), r)
 		var all strings.Builder
@@ -231,7 +231,7 @@ func TestLedger(t *testing.T) {
 			t.Errorf("%d are missing", n)
 		}
 		l.fail(whaleTenant, io.ErrClosedPipe)
-		got := (&applicant{ledger: l, place: whaleTenant, tenant: Tenant{Name: whaleName}}).tally(time.Now())
+		got := (&applicant{ledger: l, place: whaleTenant, timed: true}).tally(time.Now())
 		if got.accepted != 2 || got.completed != 1 || got.errors != 2 || !errors.Is(l.first, io.EOF) || !strings.HasPrefix(got.note, "p95 wait ") {
 			t.Errorf("%+v, %v", got, l.first)
 		}
@@ -308,14 +308,13 @@ func TestWhaleBlueprint(t *testing.T) {
 	if b.tenants[whaleTenant] != (Tenant{Name: whaleName}) {
 		t.Errorf("the first tenant is %+v", b.tenants[whaleTenant])
 	}
-	for _, c := range b.cells {
-		l := layout{Agents: b.agents}
+	for name := range b.cells {
 		found := false
-		for _, a := range l.of(roleCell) {
-			found = found || a.Cell == c.name
+		for _, a := range b.agents() {
+			found = found || a.Cell == name
 		}
 		if !found {
-			t.Errorf("the cell %s has no agent", c.name)
+			t.Errorf("the cell %s has no agent", name)
 		}
 	}
 }

@@ -1,0 +1,101 @@
+package agentconfig
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/control/controlserver"
+)
+
+// Dev says how fairlead dev runs every role in one process.
+type Dev struct {
+	// Dir is the state directory; it is made when it is missing, and holds the credentials that other commands use. Default ./fairlead-dev.
+	Dir string `mapstructure:"dir"`
+	// Listen is the loopback address and port of the API. Default 127.0.0.1:7700; port 0 takes a free one.
+	Listen string `mapstructure:"listen"`
+	// Policy is how the cell schedules and what tenants are promised: fairlead, fifo to compare with, or a policy file. Default fairlead.
+	Policy string `mapstructure:"policy"`
+	// SampleTenants are created, each with a key, when the directory is new. Default acme and globex.
+	SampleTenants []string `mapstructure:"sample-tenant"`
+	// FirstUse lets tenants come into being by the first jobs for them, with the policy's default.
+	FirstUse FirstUse `mapstructure:"first-use"`
+	// Limits are the bounds of every role.
+	Limits Limits `mapstructure:"limits"`
+	// Console says how the console is served.
+	Console Console `mapstructure:"console"`
+	// Price is what contracts and quotes count with, as slot_hour=0.04.
+	Price string `mapstructure:"price"`
+	// Monitoring holds the ports for metrics and profiles.
+	Monitoring Monitoring `mapstructure:",squash"`
+	// LogLevel is the least level that is logged. Default info.
+	LogLevel string `mapstructure:"log-level"`
+	// LogFormat is text or json. Default text.
+	LogFormat string `mapstructure:"log-format"`
+}
+
+// The defaults and bounds of dev.
+const (
+	DefaultDir       = "./fairlead-dev"
+	DefaultListen    = "127.0.0.1:7700"
+	DefaultPolicy    = "fairlead"
+	sampleTenantsMax = 100
+)
+
+// Policies lists the scheduling policies that have a name.
+func Policies() []string { return []string{"fairlead", "fifo"} }
+
+// DefaultDev returns the defaults.
+func DefaultDev() Dev {
+	first := defaultFirstUse()
+	first.TenantsMax = controlserver.FirstUseTenantsDefault
+	return Dev{
+		Dir: DefaultDir, Listen: DefaultListen, Policy: DefaultPolicy, SampleTenants: []string{"acme", "globex"},
+		FirstUse: first, Limits: DefaultLimits(), LogLevel: setting.DefaultLogLevel, LogFormat: setting.DefaultLogFormat,
+		Monitoring: defaultMonitoring("127.0.0.1:0"), Console: defaultConsole(),
+	}
+}
+
+// Validate returns every fault, those of a policy file included.
+func (d Dev) Validate() []setting.Fault {
+	var faults []setting.Fault
+	if d.Dir == "" {
+		faults = append(faults, setting.Faultf("dev.dir", "give a directory such as "+DefaultDir, "is empty"))
+	}
+	faults = append(faults, d.validateListen()...)
+	faults = append(faults, d.Limits.validate("dev.")...)
+	faults = append(faults, d.Console.validate("dev.", false)...)
+	faults = append(faults, validatePrice("dev.", d.Price)...)
+	faults = append(faults, d.FirstUse.validate("dev.")...)
+	faults = append(faults, d.Monitoring.validate("dev.")...)
+	_, policyFaults := d.ReadPolicy()
+	faults = append(faults, policyFaults...)
+	faults = append(faults, setting.ValidateLog("dev", d.LogLevel, d.LogFormat)...)
+	for _, t := range d.SampleTenants {
+		if _, err := cell.ParseTenantID("dev.sample-tenant", t); err != nil {
+			faults = append(faults, setting.FieldFault(err))
+		}
+	}
+	if len(d.SampleTenants) > sampleTenantsMax {
+		faults = append(faults, setting.Faultf("dev.sample-tenant", "create the others with: fairlead tenant create", "has %d tenants, of at most %d",
+			len(d.SampleTenants), sampleTenantsMax))
+	}
+	return faults
+}
+
+func (d Dev) validateListen() []setting.Fault {
+	const remedy = "give an address of this machine alone, such as " + DefaultListen
+	host, port, err := net.SplitHostPort(d.Listen)
+	if err != nil {
+		return []setting.Fault{setting.Faultf("dev.listen", remedy, "%.100q is not an address and a port", d.Listen)}
+	}
+	var faults []setting.Fault
+	if !setting.Loopback(host) {
+		faults = append(faults, setting.Faultf("dev.listen", remedy, "%.100q is not loopback, and dev has neither TLS nor an operator", d.Listen))
+	}
+	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+		faults = append(faults, setting.Faultf("dev.listen", remedy, "%.100q has no port from 0 to 65535", d.Listen))
+	}
+	return faults
+}

@@ -1,0 +1,38 @@
+package agentconfig
+
+import (
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/control/controlserver"
+)
+
+// FirstUse says whether tenants come into being by the first jobs that are submitted for them, with a
+// key that acts for tenants which requests name.
+type FirstUse struct {
+	// TenantsMax is how many tenants there may be, however created, before no more are created so; 0
+	// creates none. Beyond it the answer is 429. Default 0 for an agent, and 100,000 for fairlead dev.
+	TenantsMax int `mapstructure:"tenants-max"`
+	// Rate is how many are created a second; beyond it the answer is 503 with the time to wait.
+	// Default 50, which 0 is too.
+	Rate int `mapstructure:"rate"`
+}
+
+// The most that can be set.
+const (
+	firstUseTenantsMost = 1_000_000 // that control holds
+	firstUseRateMost    = 1000
+)
+
+func (f FirstUse) validate(section string) []setting.Fault {
+	var faults []setting.Fault
+	if f.TenantsMax < 0 || f.TenantsMax > firstUseTenantsMost {
+		faults = append(faults, setting.Faultf(section+"first-use.tenants-max", "give 0 to create none, or a number in that range",
+			"is %d, outside 0 to %d", f.TenantsMax, firstUseTenantsMost))
+	}
+	if f.Rate < 0 || f.Rate > firstUseRateMost {
+		faults = append(faults, setting.Faultf(section+"first-use.rate", remedyCount, "is %d, outside 0 to %d", f.Rate, firstUseRateMost))
+	}
+	return faults
+}
+
+// defaultFirstUse creates none.
+func defaultFirstUse() FirstUse { return FirstUse{Rate: controlserver.FirstUseRateDefault} }

@@ -1,0 +1,88 @@
+package agentconfig
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+)
+
+// Limits are the bounds that an operator may set, in agent.limits and in dev.limits. Each part has a file of its own.
+//
+// A field has the tag role with the roles of an agent that use it; another role that is given it refuses it. fairlead dev has every role.
+type Limits struct {
+	Jobs     JobLimits      `mapstructure:",squash"`
+	Room     RoomLimits     `mapstructure:",squash"`
+	Door     DoorLimits     `mapstructure:",squash"`
+	Disk     DiskLimits     `mapstructure:",squash"`
+	Measure  MeasureLimits  `mapstructure:",squash"`
+	Overload OverloadLimits `mapstructure:",squash"`
+	Recorder RecorderLimits `mapstructure:",squash"`
+}
+
+// limitsBelow is the section of the limits below that of an agent or of dev.
+const limitsBelow = "limits."
+
+// DefaultLimits returns the defaults.
+func DefaultLimits() Limits {
+	return Limits{
+		Jobs: DefaultJobLimits(),
+		Room: DefaultRoomLimits(),
+		Door: DefaultDoorLimits(),
+		Disk: DefaultDiskLimits(), Measure: DefaultMeasureLimits(),
+		Recorder: DefaultRecorderLimits(), Overload: DefaultOverloadLimits(),
+	}
+}
+
+// validate returns every fault of the limits in a section such as agent.
+func (l Limits) validate(section string) []setting.Fault {
+	c := &limitCheck{section: section + limitsBelow}
+	l.Jobs.check(c)
+	l.Room.check(c)
+	l.Door.check(c)
+	l.Disk.check(c)
+	l.Measure.check(c)
+	l.Overload.check(c)
+	l.Recorder.check(c)
+	return c.faults
+}
+
+// limitCheck collects the faults of a section of limits.
+type limitCheck struct {
+	section string // with its dot, as in agent.limits.
+	faults  []setting.Fault
+}
+
+// within adds a fault unless v is lowest to highest. The remedy is what to write, or why the bound is there.
+func within[T cmp.Ordered](c *limitCheck, key string, v, lowest, highest T, remedy string) {
+	if v >= lowest && v <= highest {
+		return
+	}
+	say := func(v T) string { return setting.Text(reflect.ValueOf(v)) }
+	c.faults = append(c.faults, setting.Faultf(c.section+key, remedy, "is %s, outside %s to %s", say(v), say(lowest), say(highest)))
+}
+
+// fault adds a fault that is no bound's.
+func (c *limitCheck) fault(key, remedy, format string, args ...any) {
+	c.faults = append(c.faults, setting.Faultf(c.section+key, remedy, format, args...))
+}
+
+// validateLimits returns the faults of the agent's limits, those that its role does not use included.
+func (a Agent) validateLimits() []setting.Fault {
+	faults := a.Limits.validate(agentSection)
+	if !slices.Contains(AgentRoles(), a.Role) {
+		return faults
+	}
+	was, is := reflect.ValueOf(DefaultAgent()), reflect.ValueOf(a)
+	for _, k := range setting.KeysOf[Agent](agentSection) {
+		at := k.Index
+		if !strings.HasPrefix(k.Path, agentSection+limitsBelow) || slices.Contains(k.Roles, a.Role) || same(was.FieldByIndex(at), is.FieldByIndex(at)) {
+			continue
+		}
+		faults = append(faults, setting.Faultf(k.Path, "leave it out, or use the role "+strings.Join(k.Roles, " or "),
+			"is %.100s for the role %s, which has no use for it", setting.Text(is.FieldByIndex(at)), a.Role))
+	}
+	return faults
+}

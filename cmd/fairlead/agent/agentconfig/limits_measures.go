@@ -1,0 +1,57 @@
+package agentconfig
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+)
+
+// MeasureLimits say what a cell's leader measures.
+type MeasureLimits struct {
+	// Measures switches measures, objectives and the parts of waits on. Default true.
+	Measures bool `mapstructure:"measures" role:"cell"`
+	// MeasureDetailBytes is the memory that busy tenants share for finer measures, beyond 1 KiB for
+	// each active tenant. At the bound those that take most lose detail first. Default 32 MiB.
+	MeasureDetailBytes setting.Size `mapstructure:"measure-detail-bytes" role:"cell"`
+	// ObjectivePeriod is the time in which an objective is kept or missed. Default 1 h.
+	ObjectivePeriod time.Duration `mapstructure:"objective-period" role:"cell"`
+	// The objectives of tenants that have none. Defaults 95%,5s and 95%,1m.
+	ObjectiveInteractive string `mapstructure:"objective-interactive" role:"cell"`
+	ObjectiveBatch       string `mapstructure:"objective-batch" role:"cell"`
+}
+
+// DefaultMeasureLimits returns the defaults.
+func DefaultMeasureLimits() MeasureLimits {
+	d := measure.DefaultConfig()
+	return MeasureLimits{
+		Measures: true, MeasureDetailBytes: setting.Size(d.DetailBytes), ObjectivePeriod: d.Period,
+		ObjectiveInteractive: d.Objectives[0].String(), ObjectiveBatch: d.Objectives[1].String(),
+	}
+}
+
+// Config returns limits that have been validated as a cell takes them.
+func (m MeasureLimits) Config() measure.Config {
+	cfg := measure.DefaultConfig()
+	cfg.Off, cfg.Period, cfg.DetailBytes = !m.Measures, m.ObjectivePeriod, int64(m.MeasureDetailBytes)
+	for i, text := range []string{m.ObjectiveInteractive, m.ObjectiveBatch} {
+		o, _ := cell.ParseObjective("", text)
+		cfg.Objectives[i] = cmp.Or(o, cfg.Objectives[i])
+	}
+	return cfg
+}
+
+func (m MeasureLimits) check(c *limitCheck) {
+	within(c, "measure-detail-bytes", m.MeasureDetailBytes, 0, 16<<30, "give a size such as 64MiB")
+	within(c, "objective-period", m.ObjectivePeriod, measure.PeriodMin, measure.PeriodMax,
+		"give a duration such as 1h")
+	for i, text := range []string{m.ObjectiveInteractive, m.ObjectiveBatch} {
+		_, err := cell.ParseObjective("objective-"+cell.Classes()[i].String(), text)
+		if fault, ok := errors.AsType[*cell.FieldError](err); ok {
+			c.fault(fault.Field, fault.Remedy, "%s", fault.Problem)
+		}
+	}
+}

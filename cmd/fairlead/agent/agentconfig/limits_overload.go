@@ -1,0 +1,63 @@
+package agentconfig
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+)
+
+// OverloadLimits say when a cell sheds. All but the last are the fields of [shed.Config].
+type OverloadLimits struct {
+	Shedding            string        `mapstructure:"shedding" role:"cell"`
+	ShedAfter           time.Duration `mapstructure:"shed-after" role:"cell"`
+	ShedLogWait         time.Duration `mapstructure:"shed-log-wait" role:"cell"`
+	ShedDiskMargin      setting.Size  `mapstructure:"shed-disk-margin" role:"cell"`
+	ShedMemoryPercent   int64         `mapstructure:"shed-memory-percent" role:"cell"`
+	ShedQueueAge        time.Duration `mapstructure:"shed-queue-age" role:"cell"`
+	CriticalRate        int64         `mapstructure:"critical-rate" role:"cell"`
+	CriticalRoomPercent int64         `mapstructure:"critical-room-percent" role:"cell"`
+	// SidelineJobsMax bounds each lower lane of a tenant that has no bound of its own. One more job
+	// is answered with 429. Default 100,000.
+	SidelineJobsMax int64 `mapstructure:"sideline-jobs-max" role:"cell"`
+}
+
+// DefaultOverloadLimits returns the defaults.
+func DefaultOverloadLimits() OverloadLimits {
+	d := shed.DefaultConfig()
+	return OverloadLimits{
+		Shedding: string(d.Mode), ShedAfter: d.After, ShedLogWait: d.LogWait,
+		ShedDiskMargin: setting.Size(d.DiskMargin), ShedMemoryPercent: d.MemoryPercent,
+		ShedQueueAge: d.QueueAge, CriticalRate: d.CriticalRate, CriticalRoomPercent: d.CriticalPercent,
+		SidelineJobsMax: leader.DefaultConfig().SidelineJobsMax,
+	}
+}
+
+// Config returns limits that have been validated as a cell takes them.
+func (o OverloadLimits) Config() shed.Config {
+	return shed.Config{
+		Mode: shed.Mode(o.Shedding), After: o.ShedAfter, LogWait: o.ShedLogWait,
+		DiskMargin: int64(o.ShedDiskMargin), MemoryPercent: o.ShedMemoryPercent,
+		QueueAge: o.ShedQueueAge, CriticalRate: o.CriticalRate, CriticalPercent: o.CriticalRoomPercent,
+	}
+}
+
+func (o OverloadLimits) check(c *limitCheck) {
+	modes := []string{string(shed.Enforce), string(shed.Observe), string(shed.Off)}
+	if !slices.Contains(modes, o.Shedding) {
+		c.faults = append(c.faults, setting.EnumFault(c.section+"shedding", o.Shedding, modes))
+	}
+	const off = ", or 0 to turn this signal off"
+	within(c, "shed-after", o.ShedAfter, shed.Interval, time.Hour, "give a duration such as 10s")
+	within(c, "shed-log-wait", o.ShedLogWait, 0, time.Minute, "give a duration such as 1s"+off)
+	within(c, "shed-disk-margin", o.ShedDiskMargin, 0, diskFreeMinMax, "give a size such as 1GiB"+off)
+	within(c, "shed-memory-percent", o.ShedMemoryPercent, 0, 100, "give a number such as 90"+off)
+	within(c, "shed-queue-age", o.ShedQueueAge, 0, 30*24*time.Hour, "give a duration such as 1h"+off)
+	within(c, "critical-rate", o.CriticalRate, 0, 1e9,
+		"give jobs a second, or 0 to leave the rank to tenants that have a critical_rate")
+	within(c, "critical-room-percent", o.CriticalRoomPercent, 0, shed.CriticalPercentMax,
+		"give a number such as 1")
+	within(c, "sideline-jobs-max", o.SidelineJobsMax, 1, 1e9, "give a number such as 100000")
+}

@@ -1,0 +1,79 @@
+package agentconfig
+
+import (
+	"net"
+
+	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+)
+
+const (
+	// Off is the address of a port that is not opened, like the empty text.
+	Off = "off"
+	// MetricsPort is the customary port of an agent's metrics. It is no default: an agent that was
+	// configured without it may share its machine with another that has this port.
+	MetricsPort = 7703
+)
+
+// Monitoring holds what is for operators. Neither port has TLS or asks for a key.
+type Monitoring struct {
+	// MetricsListen is the address and port of /metrics. Default off for an agent, and a free
+	// loopback port for dev.
+	MetricsListen string `mapstructure:"metrics-listen"`
+	// ProfileListen is the loopback address and port of /debug/pprof/. Default off.
+	ProfileListen string `mapstructure:"profile-listen"`
+	// WorkerCommand is the operator's command that starts workers. A gateway shows it where more
+	// workers help, and never runs it. Default none.
+	WorkerCommand string `mapstructure:"worker-command"`
+	Replay        Replay `mapstructure:"replay"`
+}
+
+// Replay has the settings for [replay.Bounds] of incidents.
+type Replay struct {
+	BatchesMax     int `mapstructure:"batches-max"`
+	StreamsMax     int `mapstructure:"operations-max"`
+	LaneStreamsMax int `mapstructure:"lane-operations-max"`
+	StartsMax      int `mapstructure:"starts-max"`
+}
+
+func defaultMonitoring(metricsListen string) Monitoring {
+	return Monitoring{
+		MetricsListen: metricsListen, ProfileListen: Off, Replay: Replay(replay.DefaultBounds()),
+	}
+}
+
+func (r Replay) validate(section string) []setting.Fault {
+	if r == (Replay{}) { // stands for the defaults
+		return nil
+	}
+	check := &limitCheck{section: section + "replay."}
+	const number = "give a number in that range"
+	within(check, "batches-max", r.BatchesMax, 1000, 10_000_000, number)
+	within(check, "operations-max", r.StreamsMax, 1, max(1, r.BatchesMax/3),
+		"give at most a third of batches-max")
+	within(check, "lane-operations-max", r.LaneStreamsMax, 1, 10_000, number)
+	within(check, "starts-max", r.StartsMax, 1000, 10_000_000, number)
+	return check.faults
+}
+
+// Listens reports whether an address of Monitoring asks for a port.
+func Listens(address string) bool { return address != "" && address != Off }
+
+func (m Monitoring) validate(section string) []setting.Fault {
+	faults := m.Replay.validate(section)
+	if _, problem := checkListen(m.MetricsListen); Listens(m.MetricsListen) && problem != "" {
+		faults = append(faults, setting.Faultf(section+"metrics-listen",
+			"give an address that tenants do not reach, such as 127.0.0.1:7703, or off",
+			"%.100q %s", m.MetricsListen, problem))
+	}
+	_, problem := checkListen(m.ProfileListen)
+	if host, _, err := net.SplitHostPort(m.ProfileListen); err == nil && !setting.Loopback(host) {
+		problem = "is not loopback, and profiles are served without a key"
+	}
+	if Listens(m.ProfileListen) && problem != "" {
+		faults = append(faults, setting.Faultf(section+"profile-listen",
+			"give a loopback address such as 127.0.0.1:6060, or off",
+			"%.100q %s", m.ProfileListen, problem))
+	}
+	return faults
+}

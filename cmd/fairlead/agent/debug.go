@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/dump"
+	"github.com/fairlead/fairlead/dataplane/gateway"
+	"github.com/fairlead/fairlead/dataplane/gossip"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// DevName is the one agent of fairlead dev in a debug bundle.
+const DevName = "dev"
+
+// dumpers are the ways to ask each agent for its dump, by name.
+type dumpers map[string]func(context.Context, *pb.DumpRequest) (*pb.DumpResponse, error)
+
+// debugService serves DebugService at a door.
+type debugService func() dumpers
+
+func (s debugService) mount() gateway.Mount {
+	return gateway.Mounted(rpc.NewDebugServiceHandler(s, gateway.HandlerOptions()...))
+}
+
+func (s debugService) ListAgents(
+	context.Context, *pb.ListAgentsRequest,
+) (*pb.ListAgentsResponse, error) {
+	return &pb.ListAgentsResponse{Agents: slices.Sorted(maps.Keys(s()))}, nil
+}
+
+func (s debugService) GetDump(
+	ctx context.Context, req *pb.GetDumpRequest,
+) (*pb.GetDumpResponse, error) {
+	ask := s()[req.GetAgent()]
+	if ask == nil {
+		return nil, rejection.New(connect.CodeNotFound, &pb.Rejection{
+			Reason: rejection.ReasonNotFound, Field: "agent",
+			Message: fmt.Sprintf("there is no agent %.40q: see fairlead cluster members", req.GetAgent()),
+		})
+	}
+	resp, err := ask(ctx, &pb.DumpRequest{Cpu: req.GetCpu()})
+	if err != nil {
+		return nil, err
+	}
+	return &pb.GetDumpResponse{Files: resp.GetFiles()}, nil
+}
+
+func (a *Agent) dumpers() dumpers {
+	return dumpers{DevName: cmp.Or(a.cfg.Dump, &dump.Process{}).Dump}
+}
+
+func (n *node) dumpers() dumpers {
+	all := dumpers{}
+	for _, m := range n.gossip.Members() {
+		if m.State == gossip.StateLeft {
+			continue
+		}
+		all[m.Name] = func(ctx context.Context, req *pb.DumpRequest) (*pb.DumpResponse, error) {
+			c := &http.Client{Transport: n.lines.to(gateway.Peer{Role: m.Role, Cell: m.Cell, Name: m.Name})}
+			defer c.CloseIdleConnections()
+			return rpc.NewDumpServiceClient(c, "https://"+m.APIAddress, lineOptions()...).Dump(ctx, req)
+		}
+	}
+	return all
+}
+
+// withDump adds DumpService, which agents of every role serve to each other, to a role's handler.
+func (n *node) withDump(role http.Handler) http.Handler {
+	process := cmp.Or(n.cfg.Dump, &dump.Process{})
+	_, handler := rpc.NewDumpServiceHandler(process, gateway.HandlerOptions()...)
+	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{Peer: n.peer}, handler)
+	if err != nil {
+		panic("agent: " + err.Error()) // Peer is set
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == rpc.DumpServiceDumpProcedure {
+			if _, agent := n.peer(r); agent {
+				endpoint.ServeHTTP(w, r)
+				return
+			}
+		}
+		role.ServeHTTP(w, r)
+	})
+}

@@ -1,0 +1,71 @@
+package metrics
+
+import (
+	"iter"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/migrate"
+)
+
+// unplacedMax is where counting tenants without a cell stops, to keep a scrape short.
+const unplacedMax = 1000
+
+// Control is a replica of control.
+type Control struct {
+	Log  func() Log
+	View func() ControlView
+}
+
+// ControlView is what is read of control's state.
+type ControlView interface {
+	TenantsLen() int
+	Unplaced(after cell.TenantID) iter.Seq[state.Tenant]
+	Cells(after cell.ID) iter.Seq[state.Cell]
+	LiveMigrations() iter.Seq[state.Migration]
+}
+
+func (c *Control) write(w writer) {
+	// Only the leader describes the cluster, so that a sum over agents counts everything once.
+	if !writeLog(w.with("cell", "").with("log", "control"), c.Log()) {
+		return
+	}
+	view := c.View()
+	w.gauge("fairlead_control_tenants", float64(view.TenantsLen()), "Tenants of the cluster.")
+	unplaced := 0
+	for range view.Unplaced("") {
+		if unplaced++; unplaced == unplacedMax {
+			break
+		}
+	}
+	w.gauge("fairlead_control_tenants_unplaced", float64(unplaced),
+		"Tenants without a cell, counted up to 1,000.")
+	cells := 0
+	for record := range view.Cells("") {
+		if cells++; cells > SeriesMax {
+			break
+		}
+		w.with("cell", string(record.ID)).gauge("fairlead_control_cell_tenants",
+			float64(record.Tenants), "Tenants that are assigned to the cell.")
+	}
+	writeMigrations(w, view)
+}
+
+func writeMigrations(w writer, view ControlView) {
+	byState, held, oldest := map[migrate.State]int{}, 0, time.Duration(0)
+	for m := range view.LiveMigrations() {
+		byState[m.State]++
+		oldest = max(oldest, time.Since(m.Created.Time()))
+		if m.Held != "" {
+			held++
+		}
+	}
+	for s := migrate.Declared; s <= migrate.RolledBack; s++ {
+		w.with("state", s.String()).gauge("fairlead_migrations", float64(byState[s]),
+			"Migrations that are under way.")
+	}
+	w.gauge("fairlead_migrations_held", float64(held), "Migrations that take no step until resumed.")
+	w.gauge("fairlead_migrations_oldest_seconds", oldest.Seconds(),
+		"Age of the oldest migration that is under way.")
+}

@@ -1,0 +1,129 @@
+// Package metrics serves what an agent knows about itself to Prometheus.
+//
+// Values are read at the time of a scrape from what the agent keeps anyway, without a pass over
+// tenants or jobs. No label names a tenant, and no caller can make a family grow without bound.
+package metrics
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/measure"
+)
+
+const (
+	// Path is where metrics are served.
+	Path = "/metrics"
+	// SeriesMax is the most series that one family has.
+	SeriesMax = 2000
+	// scrapesMax bounds concurrent scrapes; one more is answered with 503.
+	scrapesMax = 8
+)
+
+// Sources is where an agent's values come from. All of it is read concurrently.
+type Sources struct {
+	Role, Version string
+	Memory        func() cellserver.Memory
+	Messages      *Messages
+	Refusals      func() map[string]int64 // by reason
+
+	// What follows is nil for an agent that does not have it.
+	CertificateExpires func() time.Time
+	Routes             *Routes
+	Cell               *Cell
+	Control            *Control
+}
+
+// Handler serves Path in Prometheus's formats and as OpenMetrics.
+func Handler(s Sources) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("GET "+Path, promhttp.HandlerFor(newRegistry(s), promhttp.HandlerOpts{
+		EnableOpenMetrics: true, MaxRequestsInFlight: scrapesMax,
+		ErrorHandling: promhttp.ContinueOnError, // one bad series must not hide the others
+	}))
+	mux.Handle("GET /{$}", http.RedirectHandler(Path, http.StatusFound))
+	return mux
+}
+
+func newRegistry(s Sources) *prometheus.Registry {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		collector{sources: s, started: time.Now()},
+	)
+	return registry
+}
+
+type collector struct {
+	sources Sources
+	started time.Time
+}
+
+// Describe describes nothing, because which metrics there are changes with leadership.
+func (collector) Describe(chan<- *prometheus.Desc) {}
+
+func (c collector) Collect(out chan<- prometheus.Metric) {
+	w, s := writer{out: out}, &c.sources
+	writeProcess(w, s)
+	if s.Routes != nil {
+		s.Routes.write(w, c.started)
+	}
+	if s.Cell != nil {
+		s.Cell.write(w)
+	}
+	if s.Control != nil {
+		s.Control.write(w)
+	}
+}
+
+// writer sends series that have its labels.
+type writer struct {
+	out           chan<- prometheus.Metric
+	names, values []string
+}
+
+func (w writer) with(label, value string) writer {
+	w.names, w.values = append(slices.Clip(w.names), label), append(slices.Clip(w.values), value)
+	return w
+}
+
+func (w writer) gauge(name string, value float64, help string) {
+	w.number(prometheus.GaugeValue, name, value, help)
+}
+
+func (w writer) counter(name string, value float64, help string) {
+	w.number(prometheus.CounterValue, name, value, help)
+}
+
+func (w writer) flag(name string, set bool, help string) {
+	value := 0.0
+	if set {
+		value = 1
+	}
+	w.gauge(name, value, help)
+}
+
+func (w writer) number(kind prometheus.ValueType, name string, value float64, help string) {
+	desc := prometheus.NewDesc(name, help, w.names, nil)
+	m, err := prometheus.NewConstMetric(desc, kind, value, w.values...)
+	w.send(desc, m, err)
+}
+
+func (w writer) histogram(name string, h *measure.Histogram, help string) {
+	desc := prometheus.NewDesc(name, help, w.names, nil)
+	m, err := prometheus.NewConstHistogram(desc, h.Count, h.Seconds, h.Cumulative(), w.values...)
+	w.send(desc, m, err)
+}
+
+func (w writer) send(desc *prometheus.Desc, m prometheus.Metric, err error) {
+	if err != nil {
+		m = prometheus.NewInvalidMetric(desc, err)
+	}
+	w.out <- m
+}

@@ -1,0 +1,160 @@
+package metrics
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/migrate"
+)
+
+// fakeAgent has every source, and a summary as large as one can get.
+type fakeAgent struct {
+	leads     bool
+	moreCells int
+}
+
+func (f fakeAgent) Stats() consensus.Stats          { return consensus.Stats{Leader: f.leads} }
+func (fakeAgent) Disk() (consensus.DiskRoom, error) { return consensus.DiskRoom{}, nil }
+func (fakeAgent) Clocks() consensus.ClockStatus     { return consensus.ClockStatus{} }
+func (fakeAgent) Occupancy() cellserver.Occupancy   { return cellserver.Occupancy{} }
+func (fakeAgent) TenantsLen() int                   { return 100_000 }
+
+func (fakeAgent) Peers(context.Context) ([]consensus.PeerStatus, error) {
+	voter := consensus.Peer{Voter: true}
+	return []consensus.PeerStatus{
+		{Peer: voter, Known: true},
+		{Peer: voter, Known: true, LastContact: time.Minute},
+		{Peer: voter},
+		{Known: true},
+	}, nil
+}
+
+func (fakeAgent) Unplaced(cell.TenantID) iter.Seq[state.Tenant] {
+	return slices.Values(make([]state.Tenant, unplacedMax+1))
+}
+
+func (f fakeAgent) Cells(cell.ID) iter.Seq[state.Cell] {
+	cells := make([]state.Cell, 1+f.moreCells)
+	for i := range cells {
+		cells[i].ID = cell.ID(fmt.Sprint("cell-", i))
+	}
+	return slices.Values(cells)
+}
+
+func (fakeAgent) LiveMigrations() iter.Seq[state.Migration] {
+	return slices.Values([]state.Migration{
+		{Record: migrate.Record{State: migrate.Seeding, Held: "paused"}},
+		{Record: migrate.Record{State: migrate.Seeding}},
+	})
+}
+
+func (f fakeAgent) Overload() (shed.Status, bool) {
+	return shed.Status{Mode: shed.Enforce}, f.leads
+}
+
+func (f fakeAgent) Summary() (measure.Summary, bool) {
+	var c measure.ClassSummary
+	for i := range measure.CellOperationsMax + 1 {
+		op := measure.OperationSummary{Name: fmt.Sprint("op", i), Cost: 1_500_000}
+		op.Wait.Add(200 * time.Millisecond)
+		c.Operations = append(c.Operations, op)
+	}
+	for i := range measure.ReasonsMax + 1 {
+		c.Refused = append(c.Refused, measure.Count{Name: fmt.Sprint("REASON_", i)})
+	}
+	for i := range cause.Cause(cause.Count) {
+		c.TenantsBroken = append(c.TenantsBroken, measure.Count{Name: i.String()})
+	}
+	c.PeriodsMissed, c.WaitParts = c.TenantsBroken, []measure.Part{{Name: "no_worker"}}
+	c.OnTime[measure.Overload], c.Late[measure.Overload] = 7, 2
+	s := measure.Summary{Classes: [2]measure.ClassSummary{c, c}}
+	s.Classes[cell.ClassBatch.Index()].SlotsWanted = 12
+	return s, f.leads
+}
+
+func (f fakeAgent) sources() Sources {
+	log := func() Log { return f }
+	return Sources{
+		Messages: &Messages{}, CertificateExpires: time.Now, Routes: &Routes{Heard: time.Now},
+		Memory: func() cellserver.Memory { return cellserver.Memory{} },
+		Refusals: func() map[string]int64 {
+			return map[string]int64{"CELL_OVERLOADED": 1, "NOT_APPLIED": 1}
+		},
+		Cell:    &Cell{Name: "cell-a", Log: log, Server: f},
+		Control: &Control{Log: log, View: func() ControlView { return f }},
+	}
+}
+
+func (f fakeAgent) scrape(t *testing.T) string {
+	t.Helper()
+	w := httptest.NewRecorder()
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, Path, nil)
+	Handler(f.sources()).ServeHTTP(w, r)
+	return w.Body.String()
+}
+
+func TestValues(t *testing.T) {
+	text := fakeAgent{leads: true}.scrape(t)
+	for _, want := range []string{
+		`slots_wanted{cell="cell-a",class="batch"} 12`,
+		`slots_wanted{cell="cell-a",class="interactive"} 0`,
+		`jobs_started_total{cell="cell-a",class="batch",condition="overload"} 9`,
+		`jobs_late_total{cell="cell-a",class="batch",condition="overload"} 2`,
+		`wait_seconds_bucket{cell="cell-a",class="batch",operation="op0",le="0.1"} 0`,
+		`wait_seconds_bucket{cell="cell-a",class="batch",operation="op0",le="0.5"} 1`,
+		`cost_total{cell="cell-a",class="batch",operation="op0"} 1.5`,
+		`raft_voters_reachable{cell="cell-a",log="cell"} 1`,
+		`migrations{state="seeding"} 2`, `migrations_held 1`, `control_tenants_unplaced 1000`,
+	} {
+		if !strings.Contains(text, "\nfairlead_"+want+"\n") {
+			t.Errorf("missing: %s", want)
+		}
+	}
+	if problems, err := promlint.New(strings.NewReader(text)).Lint(); len(problems) > 0 || err != nil {
+		t.Error(problems, err)
+	}
+}
+
+func TestFamiliesAreBounded(t *testing.T) {
+	text := fakeAgent{leads: true, moreCells: SeriesMax}.scrape(t)
+	for family := range strings.SplitSeq(text, "# HELP ") {
+		if series := strings.Count(family, "\n") - 2; series > SeriesMax {
+			t.Errorf("%d series: %.60s", series, family)
+		}
+	}
+}
+
+// An autoscaler that sums over agents must count each cell once.
+func TestFollowerDescribesOnlyItself(t *testing.T) {
+	text := fakeAgent{}.scrape(t)
+	for name, want := range map[string]bool{
+		"raft_leader": true, "room_jobs": true, "slots": false, "control": false, "migrations": false,
+		"raft_voters_reachable": false,
+	} {
+		if got := strings.Contains(text, "fairlead_"+name); got != want {
+			t.Errorf("has %s: %v", name, got)
+		}
+	}
+}
+
+func (fakeAgent) Hits() (map[cellserver.HitKind]int64, []cellserver.ObservedHits) {
+	return map[cellserver.HitKind]int64{{Limit: "quota", Action: admit.Observed}: 1},
+		[]cellserver.ObservedHits{{Tenant: "acme", Limit: "quota", Count: 1}}
+}

@@ -1,0 +1,79 @@
+package metrics
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+func writeProcess(w writer, s *Sources) {
+	w.with("role", s.Role).with("version", s.Version).gauge("fairlead_build_info", 1,
+		"Always 1. The labels say what the agent is and which release it runs.")
+	memory := s.Memory()
+	w.gauge("fairlead_memory_used_bytes", float64(memory.Used), "Memory that the process holds.")
+	w.gauge("fairlead_memory_budget_bytes", float64(memory.Budget),
+		"Memory that the process keeps within.")
+	w.counter("fairlead_logged_errors_total", float64(s.Messages.errors.Load()),
+		"Lines of level ERROR that the agent has logged, without those of raft and gossip.")
+	for reason, n := range s.Refusals() {
+		w.with("reason", reason).counter("fairlead_door_refusals_total", float64(n),
+			"Requests and connections that this agent refused or could not forward.")
+	}
+	if s.CertificateExpires != nil {
+		w.gauge("fairlead_certificate_expiry_timestamp_seconds",
+			float64(s.CertificateExpires().Unix()), "When the agent's certificate expires.")
+	}
+}
+
+// Routes is a gateway's copy of keys and routes.
+type Routes struct {
+	Heard        func() time.Time // zero for never
+	KeysStaleMax time.Duration
+}
+
+func (r *Routes) write(w writer, started time.Time) {
+	heard := r.Heard()
+	if heard.IsZero() {
+		heard = started
+	}
+	w.gauge("fairlead_routes_age_seconds", max(0, time.Since(heard).Seconds()),
+		"Time since control last confirmed keys and routes, or since the start if it never has.")
+	w.gauge("fairlead_routes_age_limit_seconds", r.KeysStaleMax.Seconds(),
+		"The age from which the gateway refuses every key: keys-stale-max.")
+}
+
+// Messages counts the errors that an agent logs, so that one which has no metric of its own still
+// raises an alert.
+type Messages struct{ errors atomic.Int64 }
+
+// Counting returns a logger that counts, and writes to log.
+func (m *Messages) Counting(log *slog.Logger) *slog.Logger {
+	return slog.New(countingHandler{log.Handler(), m})
+}
+
+type countingHandler struct {
+	slog.Handler
+	messages *Messages
+}
+
+func (h countingHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level >= slog.LevelError {
+		h.messages.errors.Add(1)
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h countingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	// Raft and gossip log errors whenever a peer restarts, as in every upgrade. A peer that stays
+	// away has alerts of its own.
+	if slices.ContainsFunc(attrs, func(a slog.Attr) bool { return a.Key == "component" }) {
+		return h.Handler.WithAttrs(attrs)
+	}
+	return countingHandler{h.Handler.WithAttrs(attrs), h.messages}
+}
+
+func (h countingHandler) WithGroup(name string) slog.Handler {
+	return countingHandler{h.Handler.WithGroup(name), h.messages}
+}

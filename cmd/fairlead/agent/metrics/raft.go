@@ -1,0 +1,60 @@
+package metrics
+
+import (
+	"context"
+	"time"
+
+	"github.com/fairlead/fairlead/control/consensus"
+)
+
+// silenceMax is how long a voter may leave its leader unanswered and still count as reachable.
+const silenceMax = 10 * time.Second
+
+// Log is a replica of a replicated log.
+type Log interface {
+	Stats() consensus.Stats
+	Peers(context.Context) ([]consensus.PeerStatus, error)
+	Disk() (consensus.DiskRoom, error)
+	Clocks() consensus.ClockStatus
+}
+
+// writeLog writes the metrics of a replica, and reports whether it leads.
+func writeLog(w writer, log Log) (leads bool) {
+	s := log.Stats()
+	w.flag("fairlead_raft_leader", s.Leader, "1 on the replica that leads the log.")
+	w.gauge("fairlead_raft_term", float64(s.Term), "The term, which rises with every election.")
+	w.gauge("fairlead_raft_voters", float64(s.Voters), "Replicas that have a vote.")
+	w.gauge("fairlead_raft_commit_index", float64(s.CommitIndex),
+		"The last entry that this replica knows to be committed.")
+	w.gauge("fairlead_raft_applied_index", float64(s.AppliedIndex),
+		"The last entry that this replica has applied.")
+	w.gauge("fairlead_raft_last_contact_seconds", s.LastContact.Seconds(),
+		"Time since a follower heard from its leader; 0 on the leader.")
+	w.gauge("fairlead_raft_last_write_seconds", s.LastWrite.Seconds(),
+		"How long the last write to the log took, with its fsync.")
+	w.gauge("fairlead_raft_log_bytes", float64(s.LogBytes), "Entries since the last snapshot.")
+	w.gauge("fairlead_raft_snapshot_bytes", float64(s.SnapshotBytes), "Size of the last snapshot.")
+	w.counter("fairlead_raft_snapshots_total", float64(s.Snapshots), "Snapshots written.")
+	w.counter("fairlead_raft_snapshot_failures_total", float64(s.SnapshotFails),
+		"Snapshots that could not be written.")
+	w.gauge("fairlead_raft_installs_without_progress", float64(s.InstallsWithoutProgress),
+		"Snapshots received since this replica last stored an entry.")
+	w.flag("fairlead_clock_wrong", log.Clocks().Wrong,
+		"1 while the other replicas disagree with this machine's clock.")
+	if disk, err := log.Disk(); err == nil {
+		w.gauge("fairlead_disk_free_bytes", float64(disk.Free), "Free space on the log's disk.")
+		w.gauge("fairlead_disk_missing_bytes", float64(disk.Missing),
+			"Space that the log needs for its next files and could not set aside.")
+	}
+	if peers, err := log.Peers(context.Background()); err == nil && s.Leader {
+		reachable := 0.0
+		for _, p := range peers {
+			if p.Voter && p.Known && p.LastContact <= silenceMax {
+				reachable++
+			}
+		}
+		w.gauge("fairlead_raft_voters_reachable", reachable,
+			"Voters that answered in the last 10 s, with the leader. Only on the leader.")
+	}
+	return s.Leader
+}

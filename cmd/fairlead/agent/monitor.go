@@ -1,0 +1,103 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+)
+
+const (
+	monitorReadTimeout  = 10 * time.Second
+	monitorWriteTimeout = 30 * time.Second // pprof adds the length of a profile
+	monitorIdleTimeout  = 5 * time.Minute  // longer than any usual scrape interval
+)
+
+// monitor serves metrics and profiles, each on a port of its own. The zero value serves nothing.
+type monitor struct {
+	metricsURL string
+	servers    []*http.Server
+	serving    sync.WaitGroup
+}
+
+func (m *monitor) start(
+	ctx context.Context, cfg agentconfig.Monitoring, sources metrics.Sources, log *slog.Logger,
+) error {
+	if agentconfig.Listens(cfg.MetricsListen) {
+		base, err := m.serve(ctx, "metrics-listen", cfg.MetricsListen, metrics.Handler(sources), log)
+		if err != nil {
+			return err
+		}
+		m.metricsURL = base + metrics.Path
+		log.Info("serving metrics", "address", strings.TrimPrefix(base, "http://"))
+	}
+	if agentconfig.Listens(cfg.ProfileListen) {
+		base, err := m.serve(ctx, "profile-listen", cfg.ProfileListen, profileHandler(), log)
+		if err != nil {
+			return err
+		}
+		log.Info("serving profiles", "url", base+"/debug/pprof/")
+	}
+	return nil
+}
+
+func (m *monitor) serve(
+	ctx context.Context, key, address string, handler http.Handler, log *slog.Logger,
+) (baseURL string, err error) {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if err != nil {
+		return "", &cell.FieldError{
+			Field: key, Problem: fmt.Sprintf("cannot be opened (%v)", err),
+			Remedy: "give another --" + key + ", or off",
+		}
+	}
+	server := &http.Server{
+		Handler: handler, ReadHeaderTimeout: monitorReadTimeout, WriteTimeout: monitorWriteTimeout,
+		IdleTimeout: monitorIdleTimeout, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+	}
+	m.servers = append(m.servers, server)
+	m.serving.Go(func() {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("a monitoring port is not served any more", "setting", key, "error", err)
+		}
+	})
+	return "http://" + listener.Addr().String(), nil
+}
+
+func (m *monitor) close() error {
+	var errs []error
+	for _, server := range m.servers {
+		errs = append(errs, server.Close())
+	}
+	m.serving.Wait()
+	return errors.Join(errs...)
+}
+
+// profileHandler serves pprof, without the command line, which may hold a key.
+func profileHandler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// A web page reaches loopback too, under a name of its own that resolves to it.
+		if !setting.Loopback((&url.URL{Host: r.Host}).Hostname()) {
+			http.Error(w, "ask for profiles at localhost or 127.0.0.1", http.StatusForbidden)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}

@@ -1,0 +1,200 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
+	"github.com/fairlead/fairlead/control/consensus"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// startDev returns a running dev server with the tenant acme, and its keys by name.
+func startDev(t *testing.T, change func(*Config)) (*Agent, map[string]string) {
+	t.Helper()
+	cfg := DefaultConfig(t.TempDir(), "127.0.0.1:0")
+	cfg.SampleTenants, cfg.Logger = []string{"acme"}, slog.New(slog.NewTextHandler(t.Output(), nil))
+	change(&cfg)
+	a, err := Start(t.Context(), cfg)
+	check(t, err)
+	t.Cleanup(func() { check(t, a.Close()) })
+	keys := map[string]string{}
+	for _, k := range a.Credentials().Keys {
+		keys[k.Name] = k.Secret
+	}
+	return a, keys
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// fetch posts body as JSON, or gets the URL without one. headers are names and values in turn.
+func fetch(t *testing.T, url, body string, headers ...string) (int, string) {
+	t.Helper()
+	method := http.MethodGet
+	if body != "" {
+		method, headers = http.MethodPost, append(headers, "Content-Type", "application/json")
+	}
+	req, err := http.NewRequestWithContext(t.Context(), method, url, strings.NewReader(body))
+	check(t, err)
+	req.Close = true
+	for pair := range slices.Chunk(headers, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	resp, err := http.DefaultClient.Do(req)
+	check(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	check(t, err)
+	return resp.StatusCode, string(text)
+}
+
+const (
+	submitPath = "/fairlead.v1.JobService/Submit"
+	submitBody = `{"job": {"operation": "op"}}`
+)
+
+func TestMetricsHaveTheirOwnPort(t *testing.T) {
+	a, keys := startDev(t, func(cfg *Config) { cfg.Monitoring = agentconfig.DefaultDev().Monitoring })
+	fetch(t, a.Addr()+submitPath, submitBody, "Authorization", "Bearer "+keys["acme"])
+	fetch(t, a.Addr()+submitPath, submitBody)
+	a.cfg.Logger.With("a", "b").Error("planted")
+	a.cfg.Logger.With("component", "raft").Error("not counted")
+	base := strings.TrimSuffix(a.MetricsURL(), metrics.Path)
+	for _, url := range []string{
+		a.Addr() + metrics.Path, a.Addr() + "/debug/pprof/", base + "/debug/pprof/",
+	} {
+		if status, _ := fetch(t, url, "", "Authorization", "Bearer "+keys["acme"]); status < 400 {
+			t.Errorf("%s: status %d", url, status)
+		}
+	}
+	_, text := fetch(t, a.MetricsURL(), "")
+	for _, want := range []string{
+		`fairlead_room_jobs{cell="cell-1"} 1`, `fairlead_raft_leader{cell="cell-1",log="cell"} 1`,
+		`fairlead_jobs_submitted_total{cell="cell-1",class="interactive"} 1`,
+		`fairlead_door_refusals_total{reason="UNAUTHENTICATED"} 1`, `fairlead_control_tenants 1`,
+		`fairlead_control_tenants_unplaced 0`, `fairlead_logged_errors_total 1`,
+		`# TYPE go_goroutines gauge`,
+	} {
+		if !strings.Contains(text, want+"\n") {
+			t.Errorf("missing: %s", want)
+		}
+	}
+	_, text = fetch(t, a.MetricsURL(), "", "Accept", "application/openmetrics-text")
+	if !strings.HasSuffix(text, "# EOF\n") {
+		t.Error("the answer is not OpenMetrics")
+	}
+
+	taken := DefaultConfig(t.TempDir(), "127.0.0.1:0")
+	taken.Logger, taken.Monitoring.MetricsListen = a.cfg.Logger, strings.TrimPrefix(base, "http://")
+	_, err := Start(t.Context(), taken)
+	if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Field != "metrics-listen" {
+		t.Errorf("a port that is taken: %v", err)
+	}
+}
+
+func TestProfilesAreForThisMachine(t *testing.T) {
+	for url, want := range map[string]int{
+		"http://127.0.0.1:6060/debug/pprof/heap":    http.StatusOK,
+		"http://[::1]:6060/debug/pprof/":            http.StatusOK,
+		"http://localhost:6060/debug/pprof/cmdline": http.StatusNotFound,
+		"http://page.invalid:6060/debug/pprof/heap": http.StatusForbidden,
+	} {
+		w := httptest.NewRecorder()
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+		if profileHandler().ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%s: status %d, want %d", url, w.Code, want)
+		}
+	}
+}
+
+// crowdedCell returns a cell in which each tenant has submitted a job of an operation of its own.
+func crowdedCell(t *testing.T, tenants int) *metrics.Cell {
+	t.Helper()
+	type tenantKey struct{}
+	sc := cellserver.DefaultConfig("a")
+	sc.Logger = slog.New(slog.DiscardHandler)
+	sc.Caller = func(ctx context.Context) (cell.Caller, bool) {
+		id, ok := ctx.Value(tenantKey{}).(cell.TenantID)
+		return cell.Caller{Tenant: id}, ok
+	}
+	server, err := cellserver.New(sc)
+	check(t, err)
+	gc := consensus.DefaultConfig(t.TempDir(), "a-1")
+	gc.EntryBytesMax, gc.SegmentBytes = cellserver.EntryBytesMax, cellSegmentBytes
+	gc.Logger = sc.Logger
+	group, err := openGroup(t.Context(), gc, cellMachine{server})
+	check(t, err)
+	t.Cleanup(func() { server.Close(); group.Close() })
+	check(t, server.Lead(cellLog{group}))
+	policies := make([]cell.TenantPolicy, tenants)
+	for i := range policies {
+		policies[i].Tenant = cell.TenantID(fmt.Sprint("crowd-", i))
+		policies[i].Weight = cell.WeightDefault
+	}
+	for some := range slices.Chunk(policies, 500) {
+		check(t, server.Configure(t.Context(), nil, some))
+		var calls sync.WaitGroup
+		for _, p := range some {
+			calls.Go(func() {
+				ctx := context.WithValue(t.Context(), tenantKey{}, p.Tenant)
+				req := &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{Operation: string(p.Tenant)}}
+				if _, err := server.Jobs().Submit(ctx, req); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+	}
+	return &metrics.Cell{Name: "a", Server: server, Log: func() metrics.Log { return group }}
+}
+
+// The time is checked only at full size, with FAIRLEAD_FULL.
+func TestScrapeDoesNotGrowWithTenants(t *testing.T) {
+	tenants, full := 2500, os.Getenv("FAIRLEAD_FULL") != ""
+	if full {
+		tenants = 100_000
+	}
+	server := httptest.NewServer(metrics.Handler(metrics.Sources{
+		Memory: memoryBudget{}.status, Messages: &metrics.Messages{}, Cell: crowdedCell(t, tenants),
+		Refusals: func() map[string]int64 { return nil },
+	}))
+	defer server.Close()
+	var text string
+	times := make([]time.Duration, 9)
+	for i := range times {
+		began := time.Now()
+		_, text = fetch(t, server.URL+metrics.Path, "")
+		times[i] = time.Since(began)
+	}
+	slices.Sort(times)
+	median, lines := times[len(times)/2], strings.Count(text, "\n")
+	t.Logf("%d tenants: %d lines in %v (median), %v at most",
+		tenants, lines, median, slices.Max(times))
+	counted := fmt.Sprintf(`submitted_total{cell="a",class="interactive"} %d`+"\n", tenants)
+	if !strings.Contains(text, counted) || strings.Contains(text, "crowd") ||
+		lines > metrics.SeriesMax {
+		t.Errorf("want every job counted, and no name that a tenant chose:\n%.2000s", text)
+	}
+	if full && median > 200*time.Millisecond {
+		t.Error("a scrape takes over 200 ms")
+	}
+}

@@ -1,0 +1,31 @@
+package agent
+
+import (
+	"path/filepath"
+
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/recorder"
+	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/control/consensus"
+)
+
+// openRecorder returns a cell's recorder, or nil when it is switched off. Its files are below the
+// log's directory: the log's lock covers them, and they go when the log is deleted.
+func openRecorder(
+	sc *cellserver.Config, logDir string, l agentconfig.RecorderLimits,
+) *recorder.Recorder {
+	if l.RecorderBytesMax == 0 && l.CostBytesMax == 0 {
+		return nil
+	}
+	return recorder.Open(recorder.Config{
+		Dir:        filepath.Join(logDir, "recorder"),
+		Events:     recorder.Bound{BytesMax: int64(l.RecorderBytesMax), Retention: l.RecorderRetention},
+		Sums:       recorder.Bound{BytesMax: int64(l.CostBytesMax), Retention: l.CostRetention},
+		Free:       func() (int64, error) { return consensus.FreeBytes(logDir) },
+		FreeMin:    sc.DiskFreeMin,
+		Objectives: sc.Leader.Measure.Objectives,
+		ByUnit:     sc.Leader.Costing.ByUnit,
+		Expected:   sc.Leader.ExpectedCost,
+		Logger:     sc.Logger,
+	})
+}

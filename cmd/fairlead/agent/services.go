@@ -1,0 +1,49 @@
+package agent
+
+import (
+	"net/http"
+
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/control/controlserver"
+	"github.com/fairlead/fairlead/dataplane/gateway"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// cellServices lists what a cell serves to users, in a cluster and in fairlead dev alike.
+func cellServices(s *cellserver.Server) []gateway.Mount {
+	options := gateway.HandlerOptions()
+	return []gateway.Mount{
+		gateway.Mounted(rpc.NewJobServiceHandler(s.Jobs(), options...)),
+		gateway.Mounted(rpc.NewWorkerServiceHandler(s.Workers(), options...)),
+		gateway.Mounted(rpc.NewStatusServiceHandler(s.Status(), options...)),
+		gateway.Mounted(rpc.NewMeasureServiceHandler(s.Measures(), options...)),
+		gateway.Mounted(rpc.NewUsageServiceHandler(s.Usage(), options...)),
+		gateway.Mounted(rpc.NewSituationServiceHandler(s.Situation(), options...)),
+		gateway.Mounted(rpc.NewHistoryServiceHandler(s.History(), options...)),
+	}
+}
+
+// controlServices lists what control serves to users, in a cluster and in fairlead dev alike.
+func controlServices(s *controlserver.Server, registry rpc.RegistryServiceHandler) []gateway.Mount {
+	options := gateway.HandlerOptions()
+	return []gateway.Mount{
+		gateway.Mounted(rpc.NewOrganizationServiceHandler(s, options...)),
+		gateway.Mounted(rpc.NewTenantServiceHandler(s, options...)),
+		gateway.Mounted(rpc.NewPlanServiceHandler(s, options...)),
+		gateway.Mounted(rpc.NewKeyServiceHandler(s, options...)),
+		gateway.Mounted(rpc.NewClusterServiceHandler(s.Cluster(), options...)),
+		gateway.Mounted(rpc.NewCellServiceHandler(s.CellService(), options...)),
+		gateway.Mounted(rpc.NewPlacementServiceHandler(s.Placement(), options...)),
+		gateway.Mounted(rpc.NewMigrationServiceHandler(s.Migrations(), options...)),
+		gateway.Mounted(rpc.NewAuditServiceHandler(s.Audit(), options...)),
+		gateway.Mounted(rpc.NewRegistryServiceHandler(registry, options...)),
+	}
+}
+
+func muxOf(services []gateway.Mount) *http.ServeMux {
+	mux := http.NewServeMux()
+	for _, s := range services {
+		mux.Handle(s.Path, s.Handler)
+	}
+	return mux
+}

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+)
+
+// manifestFaultsShown bounds the faults that are listed: a generated file may have one per line.
+const manifestFaultsShown = 50
+
+// readManifests reads files and directories as one manifest, and reports the faults of all.
+func (a *app) readManifests(ctx context.Context, paths []string) (all policy.Manifest, err error) {
+	files, err := manifestFiles(paths)
+	if err != nil {
+		return all, manifestProblem(err)
+	}
+	var faults []error
+	for _, file := range files {
+		m, err := a.readManifest(ctx, file)
+		if ctx.Err() != nil {
+			return all, context.Cause(ctx)
+		}
+		faults = append(faults, err)
+		all.Objects, all.Kinds = append(all.Objects, m.Objects...), append(all.Kinds, m.Kinds...)
+		if len(m.CellKeys) > 0 {
+			a.sayf("Warning: %s: not applied: %s. Cells read these at their start, from --policy.",
+				file, strings.Join(m.CellKeys, ", "))
+		}
+	}
+	if err := errors.Join(faults...); err != nil {
+		return all, manifestProblem(err)
+	}
+	if len(all.Objects)+len(all.Kinds) == 0 {
+		return all, failure.Usagef("name YAML files with plans, organizations, tenants or cells",
+			"%s has nothing to apply", strings.Join(paths, ", "))
+	}
+	return all, nil
+}
+
+func (a *app) readManifest(ctx context.Context, file string) (m policy.Manifest, err error) {
+	var text []byte
+	if file == "-" {
+		file = "standard input"
+		text, err = io.ReadAll(io.LimitReader(stoppable(ctx, a.in), policy.ManifestBytesMax+1))
+	} else {
+		text, err = setting.ReadBounded(file, policy.ManifestBytesMax)
+	}
+	if err != nil {
+		return m, err
+	}
+	defer a.showElapsed("Reading " + file)()
+	return policy.ParseManifest(strings.ToValidUTF8(file, "?"), text)
+}
+
+// manifestFiles replaces each directory by the YAML and JSON files below it. It skips hidden names,
+// such as .git and the ..data of a Kubernetes volume.
+func manifestFiles(paths []string) (files []string, err error) {
+	isDir := func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && info.IsDir()
+	}
+	for _, path := range paths {
+		if !isDir(path) {
+			files = append(files, path)
+			continue
+		}
+		entries, err := os.ReadDir(path)
+		if err != nil {
+			return nil, err
+		}
+		var inside []string
+		for _, e := range entries {
+			full, ext := filepath.Join(path, e.Name()), strings.ToLower(filepath.Ext(e.Name()))
+			wanted := slices.Contains([]string{".yaml", ".yml", ".json"}, ext) || isDir(full)
+			if wanted && !strings.HasPrefix(e.Name(), ".") {
+				inside = append(inside, full)
+			}
+		}
+		if inside, err = manifestFiles(inside); err != nil {
+			return nil, err
+		}
+		files = append(files, inside...)
+	}
+	return files, nil
+}
+
+func manifestProblem(err error) error {
+	lines := strings.Split(err.Error(), "\n")
+	if more := len(lines) - manifestFaultsShown; more > 0 {
+		lines = append(lines[:manifestFaultsShown], fmt.Sprintf("and %d more", more))
+	}
+	return &failure.Problem{
+		Code: failure.Usage, What: "the manifest cannot be used", Why: strings.Join(lines, "\n"),
+		Err: err,
+	}
+}

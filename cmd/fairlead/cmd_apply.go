@@ -1,0 +1,221 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// manifestPieceBytes is how much of a manifest one message carries.
+	manifestPieceBytes = 512 << 10
+	// timePerObject is added to the time-out of a request for each object in it.
+	timePerObject = 3 * time.Millisecond
+	// changesListed bounds the creations, and the updates, of one kind that are listed by default.
+	changesListed = 50
+)
+
+type applyFlags struct {
+	paths              []string
+	dryRun, prune, yes bool
+}
+
+func (a *app) applyCommand() *cobra.Command {
+	var f applyFlags
+	cmd := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Make plans, organizations, tenants and cells what files say",
+		Long: `Apply checks the files as a whole, shows how they differ from what there is, and then
+makes the changes. Applying the same files again changes nothing.
+
+A file has lists of plans, cells, organizations and tenants, or is what get -o yaml or list -o yaml
+printed. An object's plan, organization and settings become exactly what the file says. Its display
+name, its placement and the fields of a cell stay as they are when the file leaves them out.
+
+  plans:
+    - {id: free, submit_rate: 10, submit_burst: 20}
+  tenants:
+    - {id: acme, plan: free, submit_rate: 15}
+
+--prune deletes the plans that the files do not name, if they list plans, and the same for cells.
+What is in use is refused. Tenants and organizations are never deleted: it lists those left out.`,
+		Example: `  fairlead apply -f docs/plans.yaml --dry-run
+  fairlead apply -f manifests/ --prune
+  fairlead tenant get acme -o yaml | fairlead apply -f -`,
+		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return a.applyManifest(cmd.Context(), s, f)
+		}),
+	}
+	cmd.Flags().StringArrayVarP(&f.paths, "file", "f", nil,
+		"`path` of a file or of a directory of them, or - for standard input; may be repeated")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check and show it, and change nothing")
+	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete plans and cells that the files leave out")
+	yesFlag(cmd, &f.yes)
+	return cmd
+}
+
+func (a *app) applyManifest(ctx context.Context, s *session, f applyFlags) error {
+	if len(f.paths) == 0 {
+		return failure.Usagef("give -f FILE or -f DIRECTORY", "there is nothing to apply")
+	}
+	m, err := a.readManifests(ctx, f.paths)
+	if err != nil {
+		return err
+	}
+	options := &fairleadv1.ApplyManifestRequest{DryRun: true}
+	if f.prune {
+		options.PruneKinds = m.Kinds
+	}
+	resp, err := a.sendManifest(ctx, s, m.Objects, options)
+	if err != nil {
+		return err
+	}
+	if s.out.Human() {
+		if err := s.out.Text(differenceText(resp, s.out.Wide())); err != nil {
+			return err
+		}
+	}
+	a.sayWarnings(resp.GetWarnings())
+	if f.dryRun {
+		a.sayf("Dry run: nothing was changed.")
+	} else if len(resp.GetChanges()) > 0 {
+		question := "Delete " + counted(resp.GetDeleted(), "object") + "?"
+		if err := a.confirm(ctx, f.yes || resp.GetDeleted() == 0, question); err != nil {
+			return err
+		}
+		options.DryRun, options.Digest = false, resp.GetDigest()
+		if resp, err = a.sendManifest(ctx, s, m.Objects, options); err != nil {
+			a.sayf("It is safe to run the same command again: it applies what is left.")
+			return err
+		}
+		a.sayf("Applied: %d created, %d updated, %d deleted.",
+			resp.GetCreated(), resp.GetUpdated(), resp.GetDeleted())
+	}
+	if s.out.Human() {
+		return nil
+	}
+	var names []string
+	for _, c := range resp.GetChanges() {
+		names = append(names, c.GetKind()+"/"+c.GetId())
+	}
+	return s.out.Object(strings.Join(names, "\n"), resp)
+}
+
+func (a *app) sayWarnings(warnings []string) {
+	for _, w := range warnings {
+		a.sayf("Warning: %s.", w)
+	}
+}
+
+func (a *app) sendManifest(
+	ctx context.Context, s *session, objects []policy.Object,
+	options *fairleadv1.ApplyManifestRequest,
+) (*fairleadv1.ApplyManifestResponse, error) {
+	doing := "Applying "
+	if options.GetDryRun() {
+		doing = "Checking "
+	}
+	defer a.showElapsed(doing + counted(int64(len(objects)), "object"))()
+	send := func(
+		ctx context.Context, last *fairleadv1.ApplyManifestRequest,
+	) (*fairleadv1.ApplyManifestResponse, error) {
+		stream, err := s.plans.ApplyManifest(ctx)
+		if err != nil {
+			return nil, caused(ctx, err)
+		}
+		// After io.EOF the server has answered early, and the answer says why.
+		if err := sendPieces(stream.Send, objects, last); err != nil && !errors.Is(err, io.EOF) {
+			return nil, caused(ctx, err)
+		}
+		return stream.CloseAndReceive()
+	}
+	timeout := s.timeout + time.Duration(len(objects))*timePerObject
+	return callFor(ctx, s, timeout, "apply the manifest", send, options)
+}
+
+func sendPieces(
+	send func(*fairleadv1.ApplyManifestRequest) error, objects []policy.Object,
+	last *fairleadv1.ApplyManifestRequest,
+) error {
+	var piece []*fairleadv1.ManifestObject
+	size := 0
+	for _, o := range objects {
+		m := &fairleadv1.ManifestObject{
+			Kind: o.Kind, Id: o.ID, Fields: o.Fields, File: o.File, Line: int32(o.Line),
+		}
+		if piece, size = append(piece, m), size+proto.Size(m); size >= manifestPieceBytes {
+			if err := send(&fairleadv1.ApplyManifestRequest{Objects: piece}); err != nil {
+				return err
+			}
+			piece, size = nil, 0
+		}
+	}
+	last.Objects, last.Complete = piece, true
+	return send(last)
+}
+
+// showElapsed shows what is being done and for how long, until end is called.
+func (a *app) showElapsed(doing string) (end func()) {
+	bar, stop := a.newProgress(), make(chan struct{})
+	go func() {
+		for tick := time.Tick(time.Second); ; {
+			select {
+			case <-tick:
+				bar.showf("%s: %v", doing, a.now().Sub(bar.began).Round(time.Second))
+			case <-stop:
+				return
+			}
+		}
+	}()
+	return func() {
+		stop <- struct{}{}
+		bar.end()
+	}
+}
+
+func differenceText(r *fairleadv1.ApplyManifestResponse, all bool) string {
+	var b strings.Builder
+	value := func(text string) string {
+		return cmp.Or(output.Safe(strings.ReplaceAll(text, "\n", ", ")), "(not set)")
+	}
+	signs := map[string]string{"create": "+", "update": "~", "delete": "-"}
+	listed := make(map[string]int)
+	left := r.GetCreated() + r.GetUpdated() + r.GetDeleted()
+	for _, c := range r.GetChanges() {
+		group := signs[c.GetAction()] + " " + c.GetKind()
+		if listed[group]++; listed[group] > changesListed && !all && c.GetAction() != "delete" {
+			continue
+		}
+		left--
+		fmt.Fprintf(&b, "%s %s\n", group, output.Safe(c.GetId()))
+		for _, f := range c.GetFields() {
+			text := value(f.GetAfter())
+			if c.GetAction() == "update" {
+				text = value(f.GetBefore()) + " -> " + text
+			}
+			fmt.Fprintf(&b, "    %s: %s\n", f.GetName(), text)
+		}
+	}
+	if left > 0 {
+		fmt.Fprintf(&b, "... and %d more; -o wide lists up to 1000 of a kind\n", left)
+	}
+	fmt.Fprintf(&b, "%d to create, %d to update, %d to delete, %d unchanged.",
+		r.GetCreated(), r.GetUpdated(), r.GetDeleted(), r.GetUnchanged())
+	if n := r.GetTenantsAffected(); n > 0 {
+		fmt.Fprintf(&b, " The policy of %s changes.", counted(n, "existing tenant"))
+	}
+	return b.String()
+}

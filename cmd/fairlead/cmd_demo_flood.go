@@ -1,0 +1,180 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/dataplane/client"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	floodOperation, floodTenant = "echo", "hooli"
+	// Each quiet tenant asks for floodQuietShare of the slots: less than a fair share, and together
+	// more than is kept for short jobs. Their jobs are floodLengthRatio times shorter than hooli's,
+	// and come floodWaves times while one of those runs. Between two waves hooli takes idle slots.
+	floodQuietShare, floodLengthRatio, floodWaves = 0.2, 20, 5
+	floodJobs                                     = 500
+)
+
+var floodQuiet = []string{"acme", "initech"}
+
+func (a *app) demoFloodCommand() *cobra.Command {
+	var cellName string
+	lasts, job := newDuration(10*time.Minute), newDuration(20*time.Second)
+	cmd := &cobra.Command{
+		Use: "flood", Short: "Cause an incident in a trial cluster, to practise on",
+		Long: `Flood causes an incident at a server that runs already: hooli fills a cell with long jobs, while
+acme and initech go on submitting short ones, which are soon late. Find it with fairlead top or the
+console, and end it with what fairlead incident recommends. Do not use it in production.
+
+It needs an admin key, and a worker that runs: fairlead worker --operation echo --echo --slots 8.
+It creates the three tenants if they are missing. At its end it cancels its jobs.`,
+		Example: "  fairlead demo flood\n  fairlead demo flood --cell cell-a --for 2m",
+		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if lasts.d < time.Second || job.d < time.Second || job.d > time.Minute {
+				return failure.Usagef("give --for 1s or more, and --job from 1s to 1m",
+					"--for is %v and --job is %v", lasts.d, job.d)
+			}
+			s, l, err := a.connectCell(cmd, roleAdmin, cellName)
+			if err != nil {
+				return err
+			}
+			f := &flood{app: a, admin: s, job: job.d, lasts: lasts.d, senders: map[string]*session{}}
+			if err := f.prepare(cmd.Context(), l); err != nil {
+				return err
+			}
+			return f.run(cmd.Context())
+		},
+	}
+	cmd.Flags().Var(lasts, "for", "how long it goes on")
+	cmd.Flags().Var(job, "job", "how long each of hooli's jobs runs")
+	completeNothing(cmd, "for", "job")
+	cellFlag(cmd, &cellName, "`cell` to flood, where there are several")
+	return cmd
+}
+
+// flood is one run of fairlead demo flood.
+type flood struct {
+	app        *app
+	admin      *session
+	senders    map[string]*session // by tenant
+	job, lasts time.Duration
+	slots      int64
+	pinned     bool // hooli, by this run
+}
+
+func (f *flood) prepare(ctx context.Context, l *config.Loaded) error {
+	s := f.admin
+	st, err := call(ctx, s, "get the status", s.status.GetStatus, &pb.GetStatusRequest{})
+	if needsCell(err) {
+		return failure.Usagef("name one with --cell", "there are several cells")
+	} else if err != nil {
+		return err
+	}
+	for _, w := range st.GetWorkers() {
+		if !w.GetGone() && slices.Contains(w.GetOperations(), floodOperation) {
+			f.slots += w.GetSlots()
+		}
+	}
+	if f.slots == 0 {
+		return &failure.Problem{
+			Code: failure.Failed, What: "no worker of " + st.GetCell() + " runs the operation echo",
+			Remedy: "start one: fairlead worker --operation echo --echo --slots 8",
+		}
+	}
+	for _, id := range append([]string{floodTenant}, floodQuiet...) {
+		if err := f.enrol(ctx, l, id, st.GetCell()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// enrol creates a tenant if it is missing, and a key for it.
+func (f *flood) enrol(ctx context.Context, l *config.Loaded, id, cellName string) error {
+	s := f.admin
+	_, err := call(ctx, s, "create tenant "+id, s.tenants.CreateTenant,
+		&pb.CreateTenantRequest{Id: id, Placement: &pb.PlacementRules{Cell: cellName}})
+	if err != nil && connect.CodeOf(err) != connect.CodeAlreadyExists {
+		return err
+	}
+	f.pinned = f.pinned || err == nil && id == floodTenant
+	key, err := call(ctx, s, "create a key", s.keys.CreateKey, &pb.CreateKeyRequest{
+		Tenant: id, Scopes: []pb.Scope{pb.Scope_SCOPE_SUBMIT}, Description: "fairlead demo flood",
+		Lifetime: durationpb.New(f.lasts + time.Minute),
+	})
+	if err == nil {
+		f.senders[id], err = f.app.dialTarget(l,
+			target{addr: s.id.addr, token: key.GetSecret(), name: "the flood's key"})
+	}
+	return err
+}
+
+func (f *flood) run(ctx context.Context) (err error) {
+	// Also after Ctrl-C.
+	defer func() { err = errors.Join(err, f.cleanUp(context.WithoutCancel(ctx))) }()
+	short := f.job / floodLengthRatio
+	if err := f.submit(ctx, floodTenant, pb.Class_CLASS_BATCH, f.job, floodJobs); err != nil {
+		return err
+	}
+	// It was pinned only to come here, and moving it is one of the remedies.
+	if f.pinned {
+		_, err := call(ctx, f.admin, "let hooli move", f.admin.tenants.UpdateTenant,
+			&pb.UpdateTenantRequest{Id: floodTenant, Placement: &pb.PlacementRules{}})
+		if err != nil {
+			return err
+		}
+	}
+	f.app.sayf("hooli has submitted %d jobs of %v; acme and initech go on for %v. Ctrl-C stops.",
+		floodJobs, f.job, f.lasts)
+	f.app.next("in another terminal, fairlead top%s", f.app.sameTarget)
+	due := min(floodJobs, max(1, int64(floodQuietShare*floodLengthRatio/floodWaves*float64(f.slots))))
+	for began, at := time.Now(), short; at < f.lasts; at += f.job / floodWaves {
+		if err := client.Pause(ctx, time.Until(began.Add(at))); err != nil {
+			return err
+		}
+		for _, id := range floodQuiet {
+			if err := f.submit(ctx, id, pb.Class_CLASS_INTERACTIVE, short, due); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// submit ignores jobs that are refused one by one: that may be the remedy at work.
+func (f *flood) submit(
+	ctx context.Context, tenant string, class pb.Class, run time.Duration, jobs int64,
+) error {
+	spec := &pb.JobSpec{
+		Operation: floodOperation, Class: class,
+		Labels: map[string]string{"demo": "flood", echoDelayLabel: fmt.Sprint(run)},
+	}
+	req := &pb.SubmitBatchRequest{Jobs: slices.Repeat([]*pb.JobSpec{spec}, int(jobs))}
+	for began, s := time.Now(), f.senders[tenant]; ; {
+		_, err := call(ctx, s, "submit jobs", s.jobs.SubmitBatch, req)
+		// A new key, or tenant, takes a moment to reach the gateway and the cell.
+		if err == nil || time.Since(began) > retryFor || client.Pause(ctx, retryDelayMax) != nil {
+			return err
+		}
+	}
+}
+
+// cleanUp cancels hooli's jobs. The keys expire by themselves.
+func (f *flood) cleanUp(ctx context.Context) error {
+	s := f.senders[floodTenant]
+	req := &pb.CancelJobsRequest{Filter: &pb.JobFilter{Labels: map[string]string{"demo": "flood"}}}
+	_, err := call(ctx, s, "cancel the flood", s.jobs.CancelJobs, req)
+	return err
+}

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/measureview"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// windowFlag adds --window, and returns a function that checks and returns its value.
+func windowFlag(cmd *cobra.Command) func() (*durationpb.Duration, error) {
+	window := newDuration(5 * time.Minute)
+	cmd.Flags().Var(window, "window", "how far to look back: 1m, 5m, 1h or 24h")
+	completeEnum(cmd, "window", []string{"1m", "5m", "1h", "24h"})
+	return func() (*durationpb.Duration, error) {
+		return durationpb.New(window.d), measure.CheckWindow("--window", window.d)
+	}
+}
+
+func (a *app) tenantMeasuresCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "measures [TENANT]", Short: "Show how long a tenant's jobs wait, and why",
+		Long: `Measures shows whether a tenant's objectives are kept, how long its jobs waited and ran, what they
+waited for, and what it got of its share. Without TENANT it shows the key's own tenant.
+
+It needs a key with the scope read, operate or admin. Only the last two are told which other tenant
+was in the way. Measures begin anew when the cell has a new leader; the answer says since when.`,
+		Example: "  fairlead tenant measures acme\n" +
+			"  fairlead tenant measures acme --window 24h -o wide",
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+	}
+	checkedWindow := windowFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		window, err := checkedWindow()
+		if err != nil {
+			return err
+		}
+		ctx, r := cmd.Context(), roleTenant
+		if len(args) == 1 {
+			if err := checkTenant("TENANT", args[0]); err != nil {
+				return err
+			}
+			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(args[0])), roleAdmin
+		}
+		s, _, err := a.connect(cmd, r)
+		if err != nil {
+			return err
+		}
+		m, err := call(ctx, s, "get the tenant's measures", s.measures.GetTenantMeasures,
+			&fairleadv1.GetTenantMeasuresRequest{Window: window})
+		switch {
+		case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
+			return failure.Usagef("name one: fairlead tenant measures acme", "the key is no tenant's")
+		case err != nil:
+			return err
+		case !s.out.Human():
+			return s.out.Object(m.GetTenant(), m)
+		}
+		return measureview.Tenant(s.out, m)
+	}
+	return cmd
+}
+
+func (a *app) cellMeasuresCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "measures [CELL]", Short: "Show a cell's waits and objectives, and the slots it wants",
+		Long: `Measures shows for each class which part of the jobs started in time and which part of the tenants
+had their objective kept. The first can look fine while a small tenant suffers. It also shows waits,
+slots lent and borrowed, and how many slots would keep every objective.
+
+CELL may be left out where there is only one. It needs a key with the scope operate or admin.`,
+		Example: "  fairlead cell measures\n  fairlead cell measures cell-a --window 1h -o json",
+		Args:    optionalArgument("CELL"), ValidArgsFunction: a.completeOne(a.cellNames),
+	}
+	var named string
+	cellFlag(cmd, &named, "the `cell`, in place of the argument")
+	checkedWindow := windowFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		window, err := checkedWindow()
+		if err != nil {
+			return err
+		}
+		s, _, err := a.connect(cmd, roleAdmin)
+		if err != nil {
+			return err
+		}
+		cells, err := measuredCells(cmd.Context(), s, cmp.Or(append(args, named)...))
+		if err != nil {
+			return err
+		}
+		if len(cells) > 1 {
+			return failure.Usagef("name one of "+strings.Join(cells, ", "), "there are several cells")
+		}
+		m, err := call(withHeader(cmd.Context(), headerCell, cells[0]), s, "get the cell's measures",
+			s.measures.GetCellMeasures, &fairleadv1.GetCellMeasuresRequest{Window: window})
+		switch {
+		case err != nil:
+			return err
+		case !s.out.Human():
+			return s.out.Object(m.GetCell(), m)
+		}
+		return measureview.Cell(s.out, m)
+	}
+	return cmd
+}
+
+// measuredCells returns the named cell, or without a name all that have formed: at least one.
+func measuredCells(ctx context.Context, s *session, named string) ([]string, error) {
+	if named != "" { // without asking control, which may be what is down
+		return []string{named}, cell.CheckID("cell", named)
+	}
+	list, err := call(ctx, s, "list cells", s.cells.ListCells, &fairleadv1.ListCellsRequest{})
+	var names []string
+	for _, c := range list.GetCells() {
+		if c.GetPhase() != fairleadv1.CellPhase_CELL_PHASE_FORMING {
+			names = append(names, c.GetName())
+		}
+	}
+	if err == nil && names == nil {
+		err = &failure.Problem{
+			Code: failure.NotFound, What: "no cell is running", Remedy: "see fairlead cell list",
+		}
+	}
+	return names, err
+}
+
+// withHeader returns a context whose calls carry a header.
+func withHeader(ctx context.Context, name, value string) context.Context {
+	ctx, info := connect.NewClientContext(ctx)
+	info.RequestHeader().Set(name, value)
+	return ctx
+}
+
+func optionalArgument(name string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return nil
+		}
+		return arguments(false, name)(cmd, args)
+	}
+}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/measureview"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func (a *app) objectiveCommand() *cobra.Command {
+	return group("objective", "See whose jobs start too late, and why",
+		"An objective says how soon the jobs of a tenant are to start in a class, such as 95 % within\n"+
+			"1 minute, in each hour. It is measured; reservations and workers are what keeps it.",
+		"  fairlead tenant update acme --objective batch=95%,1m\n  fairlead objective list",
+		a.objectiveListCommand())
+}
+
+func (a *app) objectiveListCommand() *cobra.Command {
+	var cellName, class string
+	var limit int
+	req := &fairleadv1.ListObjectivesRequest{}
+	cmd := &cobra.Command{
+		Use: "list", Short: "List tenants by how their objectives fare, the worst first",
+		Long: `List shows each tenant and class that had jobs in the last day, of all cells, the worst first. NOW is
+the last five minutes and PERIOD the present hour, each with the part of the jobs that started in
+time. Jobs that still wait beyond the objective are late.
+
+Set an objective with fairlead tenant update --objective. List needs a key with the scope operate or
+admin. When a cell does not answer it lists the others, and fails.`,
+		Example: "  fairlead objective list\n  fairlead objective list --broken --class batch -o wide",
+		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if limit < 0 {
+				return failure.Usagef("give a number, or 0 for all", "--limit is %d, below 0", limit)
+			}
+			if class != "" {
+				c, err := cell.ParseClass("--class", class)
+				if err != nil {
+					return err
+				}
+				req.Class = fairleadv1.Class(c)
+			}
+			s, _, err := a.connect(cmd, roleAdmin)
+			if err != nil {
+				return err
+			}
+			cells, err := measuredCells(cmd.Context(), s, cellName)
+			if err != nil {
+				return err
+			}
+			return a.listObjectives(cmd.Context(), s, cells, req, limit)
+		},
+	}
+	cmd.Flags().BoolVar(&req.Broken, "broken", false, "only objectives that are broken now")
+	cmd.Flags().StringVar(&class, "class", "", "only this `class`: interactive or batch")
+	completeEnum(cmd, "class", []string{"interactive", "batch"})
+	cellFlag(cmd, &cellName, "only this `cell`")
+	limitFlag(cmd, &limit)
+	return cmd
+}
+
+// listObjectives asks the cells at once, and merges their answers.
+func (a *app) listObjectives(
+	ctx context.Context, s *session, cells []string, req *fairleadv1.ListObjectivesRequest, limit int,
+) error {
+	answers := make([]*fairleadv1.ListObjectivesResponse, len(cells))
+	errs := make([]error, len(cells))
+	var asked sync.WaitGroup
+	for i, name := range cells {
+		asked.Go(func() { answers[i], errs[i] = objectivesOf(ctx, s, name, proto.CloneOf(req), limit) })
+	}
+	asked.Wait()
+	var all []*fairleadv1.ObjectiveStatus
+	for i, answer := range answers {
+		all = append(all, answer.GetObjectives()...)
+		if gap := measureview.Gap(answer.GetCoverage()); gap != "" {
+			a.sayf("Cell %s: %s", cells[i], gap)
+		}
+	}
+	failed := cmp.Or(errs...)
+	if failed != nil && len(all) == 0 {
+		return failed
+	}
+	slices.SortStableFunc(all, measureview.WorstFirst)
+	page := func(int32, string) ([]*fairleadv1.ObjectiveStatus, string, error) { return all, "", nil }
+	return cmp.Or(writePages(s.out, measureview.Objectives(), limit, page), failed)
+}
+
+// objectivesOf returns the pages of one cell as one, until they hold limit lanes; 0 is all.
+func objectivesOf(
+	ctx context.Context, s *session, name string, req *fairleadv1.ListObjectivesRequest, limit int,
+) (*fairleadv1.ListObjectivesResponse, error) {
+	var all []*fairleadv1.ObjectiveStatus
+	req.PageSize = int32(min(cmp.Or(limit, pageSizeMax), pageSizeMax))
+	for {
+		page, err := call(withHeader(ctx, headerCell, name), s, "list the objectives of cell "+name,
+			s.measures.ListObjectives, req)
+		if err != nil {
+			return nil, err
+		}
+		all, req.PageToken = append(all, page.GetObjectives()...), page.GetNextPageToken()
+		if req.GetPageToken() == "" || limit > 0 && len(all) >= limit {
+			page.Objectives = all
+			return page, nil
+		}
+	}
+}

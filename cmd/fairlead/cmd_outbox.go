@@ -1,0 +1,220 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/outbox"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+)
+
+func (a *app) outboxCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "outbox --database URL", Short: "Submit the rows of a PostgreSQL table as jobs",
+		Long: `Outbox submits a job for each row that an application inserts in its own transaction,
+and writes the job's id into the row. A transaction that commits gets exactly one job for each row,
+over crashes of either side. One that rolls back gets none.
+
+It runs until SIGTERM, and waits while the database or Fairlead is away. Run two or more for
+availability. Tenants take turns, so one tenant's flood or refusal holds up no other.
+
+It needs a key with the scope submit that may act for the rows' tenants. Other users of a machine
+can read flags: pass a password in PGPASSWORD, or the whole URL in FAIRLEAD_OUTBOX_DATABASE.`,
+		Example: `  fairlead outbox schema | psql postgres://app@localhost/shop
+  fairlead outbox --database postgres://app@localhost/shop
+  fairlead outbox status --database postgres://app@localhost/shop`,
+		Args: outboxArguments, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.withOutbox(a.relayOutbox),
+	}
+	d, f := config.DefaultOutbox(), cmd.Flags()
+	f.Int("batch-size", d.BatchSize, "`rows` that a tenant may send in its turn")
+	f.Int("concurrency", d.Concurrency, "`tenants` that may have a batch in flight")
+	f.Var(newDuration(d.PollInterval), "poll-interval", "how often to look for rows while idle")
+	f.Var(newDuration(d.ClaimTimeout), "claim-timeout",
+		"how long the rows of a relay that died wait for another")
+	f.Var(newDuration(d.KeyWindow), "key-window",
+		"the shortest time for which the server keeps a tenant's idempotency keys")
+	f.Var(newDuration(d.Retention), "retention", "how long submitted rows are kept; 0s for ever")
+	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level",
+		"least `level` to log: "+strings.Join(setting.LogLevels(), ", "))
+	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format",
+		"`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
+	completeEnum(cmd, "log-level", setting.LogLevels())
+	completeEnum(cmd, "log-format", setting.LogFormats())
+	completeNothing(cmd, "batch-size", "concurrency", "poll-interval", "claim-timeout",
+		"key-window", "retention")
+	schema, status := a.outboxSchemaCommand(), a.outboxStatusCommand()
+	for _, c := range []*cobra.Command{cmd, status} {
+		c.Flags().String("database", "", "`URL` of the database: postgres://USER@HOST/NAME")
+		completeNothing(c, "database")
+	}
+	for _, c := range []*cobra.Command{cmd, schema, status} {
+		c.Flags().String("table", d.Table, "`name` of the table, or SCHEMA.NAME")
+		completeNothing(c, "table")
+		c.Flags().VisitAll(func(f *pflag.Flag) { config.BindFlag(f, "outbox."+f.Name) })
+	}
+	cmd.AddCommand(schema, status)
+	cmd.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if stray := outboxArguments(c, c.Flags().Args()); stray != nil {
+			return stray
+		}
+		return flagProblem(c, err)
+	})
+	return cmd
+}
+
+// outboxArguments refuses arguments, and quotes none that may hold a password.
+func outboxArguments(cmd *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+		return nil
+	case cmd.HasSubCommands() && !strings.ContainsAny(args[0], ":=@"):
+		return unknownCommand(cmd, args[0])
+	default:
+		return failure.Usagef("see its flags with --help; a database is named with --database",
+			"%s takes no argument", cmd.CommandPath())
+	}
+}
+
+func (a *app) outboxSchemaCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "schema", Short: "Print the SQL that creates the outbox table",
+		Long: `Schema prints the table and its indexes, for PostgreSQL 13 or later. Add it to your
+application's migrations. Running it twice changes nothing.`,
+		Example: "  fairlead outbox schema\n  fairlead outbox schema --table billing.outbox",
+		Args:    outboxArguments, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			l, err := a.loadOutbox(cmd)
+			if err != nil {
+				return err
+			}
+			table := l.Config.Outbox.Table
+			if p := a.printer(l); !p.Human() {
+				return printJSON(p, table, map[string]string{"table": table, "sql": outbox.Schema(table)})
+			}
+			_, err = io.WriteString(a.out, outbox.Schema(table))
+			return err
+		},
+	}
+}
+
+func (a *app) outboxStatusCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "status --database URL", Short: "Count the rows that are not submitted, and say why",
+		Long: `Status counts rows by tenant and state. Pending rows are tried again by themselves. Failed
+rows have no job, and unknown rows may have one: both wait for an operator.`,
+		Example: "  fairlead outbox status --database postgres://app@localhost/shop",
+		Args:    outboxArguments, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.withOutbox(a.printOutbox),
+	}
+}
+
+func (a *app) loadOutbox(cmd *cobra.Command) (*config.Loaded, error) {
+	l, err := a.load(cmd)
+	if err != nil {
+		return nil, err
+	}
+	return l, l.Check(l.Config.Outbox.Validate())
+}
+
+// withOutbox returns a command's RunE that opens the table before it calls run.
+func (a *app) withOutbox(
+	run func(context.Context, *config.Loaded, *outbox.Table) error,
+) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		l, err := a.loadOutbox(cmd)
+		if err != nil {
+			return err
+		}
+		c := l.Config.Outbox
+		if c.Database == "" {
+			return missingFlag("database", "set FAIRLEAD_OUTBOX_DATABASE, or give PostgreSQL's URL")
+		}
+		table, err := outbox.Open(cmd.Context(), string(c.Database), c.Table)
+		if err != nil {
+			return err
+		}
+		defer table.Close()
+		return run(cmd.Context(), l, table)
+	}
+}
+
+func (a *app) relayOutbox(ctx context.Context, l *config.Loaded, table *outbox.Table) error {
+	s, err := a.dial(l, roleApplication)
+	if err != nil {
+		return err
+	}
+	if err := table.Check(ctx); err != nil {
+		return outboxProblem(l, table, err)
+	}
+	if s.id.token == "" {
+		return failure.Usagef("give one with the scope submit in FAIRLEAD_TOKEN or --token-file",
+			"there is no API key")
+	}
+	c := l.Config.Outbox
+	relay := &outbox.Relay{
+		Config: c, Table: table, Jobs: s.jobs, Parse: parseSpec,
+		Logger: newLogger(a.err, c.LogLevel, c.LogFormat),
+	}
+	relay.Logger.Info("outbox relay is up", "table", table.String(), "server", s.id.addr)
+	relay.Run(ctx)
+	relay.Logger.Info("outbox relay has stopped", "submitted", relay.Submitted())
+	return nil
+}
+
+func (a *app) printOutbox(ctx context.Context, l *config.Loaded, table *outbox.Table) error {
+	backlogs, err := table.Backlogs(ctx)
+	if err != nil {
+		return outboxProblem(l, table, err)
+	}
+	var tenants []string
+	var rows [][]string
+	for _, b := range backlogs {
+		tenants = append(tenants, output.Safe(b.Tenant))
+		rows = append(rows, []string{
+			output.Safe(b.Tenant), b.State, decimal(b.Rows),
+			output.Duration(max(0, a.now().Sub(b.Oldest))), output.Safe(b.Error),
+		})
+	}
+	p := a.printer(l)
+	if !p.Human() {
+		slices.Sort(tenants)
+		names := strings.Join(slices.Compact(tenants), "\n")
+		return printJSON(p, names, map[string]any{"items": backlogs})
+	}
+	if len(rows) == 0 {
+		a.sayf("Every row is submitted.")
+		return nil
+	}
+	return p.Section([]output.Column{
+		{Name: "TENANT"}, {Name: "STATE"}, {Name: "ROWS"}, {Name: "OLDEST"}, {Name: "ERROR"},
+	}, rows)
+}
+
+func outboxProblem(l *config.Loaded, table *outbox.Table, err error) error {
+	p := &failure.Problem{
+		Code: failure.Unreachable, What: "cannot use " + table.String(), Why: err.Error(), Err: err,
+		Remedy: "check that PostgreSQL runs there, has this database, and is the primary",
+	}
+	switch {
+	case errors.Is(err, outbox.ErrSchema):
+		p.Code = failure.Usage
+		p.Remedy = "create it: fairlead outbox schema --table " + l.Config.Outbox.Table + " | psql URL"
+	case errors.Is(err, outbox.ErrHidden):
+		p.Code = failure.Denied
+		p.Remedy = "CREATE POLICY relay ON " + l.Config.Outbox.Table + " TO its_user USING (true)"
+	case errors.Is(err, outbox.ErrDenied):
+		p.Code = failure.Denied
+		p.Remedy = "check the user and its password, and grant it SELECT, UPDATE and DELETE"
+	}
+	return p
+}

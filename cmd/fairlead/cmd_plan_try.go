@@ -1,0 +1,176 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sim/trial"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/proto/timezone"
+)
+
+const (
+	trialPeriodDefault = 24 * time.Hour
+	// trialRowsShown bounds the table, unless it is wide.
+	trialRowsShown = 20
+)
+
+type planTryFlags struct {
+	period     periodFlags
+	plan, cell string
+}
+
+// trialResult is what plan try prints.
+type trialResult struct {
+	From time.Time `json:"fromTime"`
+	trial.Report
+	Gaps []string `json:"gaps"`
+}
+
+func (a *app) planTryCommand() *cobra.Command {
+	var f planTryFlags
+	cmd := &cobra.Command{
+		Use: "try [FILE]", Short: "Show whom a file's limits would have refused",
+		Long: `Try replays the flight recorders as if FILE had been applied, and changes nothing. FILE is what
+fairlead apply takes, or a directory of such files. It tries rates, quotas, backlogs and the size
+of payloads, and takes observed limits as enforced. With --plan, which names a plan of FILE or one
+that exists, FILE may be left out.
+
+It knows only jobs that were accepted, and assumes that a refused job is not sent again. It needs a
+key with the scopes admin and operate.`,
+		Example: "  fairlead plan try plans.yaml --since 24h\n" +
+			"  fairlead plan try --plan free --since 7d -o json",
+		Args: optionalArgument("FILE"),
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
+			if len(args) == 0 && f.plan == "" {
+				return failure.Usagef("give a FILE, --plan NAME or both", "there is nothing to try")
+			}
+			r, err := a.tryPlans(cmd.Context(), s, args, &f)
+			if err != nil {
+				return err
+			}
+			if f.plan == "" && r.Jobs > 0 && len(r.Hit) == 0 {
+				defer a.sayf("A plan counts only for tenants that have it; --plan NAME gives it to all.")
+			}
+			return a.printTrial(s.out, r)
+		}),
+	}
+	f.period.add(cmd, "replay from this `time` on, such as 7d (default 24h before the end)")
+	cmd.Flags().StringVar(&f.plan, "plan", "", "as if every tenant had only the plan of this `name`")
+	completeNothing(cmd, "plan")
+	cellFlag(cmd, &f.cell, "replay only this `cell`")
+	return cmd
+}
+
+func (a *app) tryPlans(
+	ctx context.Context, s *session, paths []string, f *planTryFlags,
+) (*trialResult, error) {
+	from, to, err := f.period.bounds(a.now())
+	if err != nil {
+		return nil, err
+	}
+	end := cmp.Or(instantOrZero(to), cell.InstantOf(a.now()))
+	span := trialSpan{
+		from: cmp.Or(instantOrZero(from), end.Add(-trialPeriodDefault)),
+		to:   cmp.Or(instantOrZero(to), math.MaxInt64),
+	}
+	policies, err := a.triedPolicies(ctx, s, paths, cell.PlanID(f.plan))
+	if err != nil {
+		return nil, err
+	}
+	span.since = span.from
+	for _, p := range policies {
+		span.since = min(span.since, span.from.Add(-trial.WarmUp(&p)))
+	}
+	cells, err := measuredCells(ctx, s, f.cell)
+	if err != nil {
+		return nil, err
+	}
+	t := trial.New(trial.Config{From: span.from, Policies: policies, Zones: timezone.Find})
+	gaps, err := a.playTapes(ctx, s, cells, span, t)
+	return &trialResult{From: span.from.Time(), Report: t.Report(), Gaps: gaps}, err
+}
+
+// triedPolicies returns what each tenant would have with the file, or with one plan.
+func (a *app) triedPolicies(
+	ctx context.Context, s *session, paths []string, only cell.PlanID,
+) (map[cell.TenantID]cell.TenantPolicy, error) {
+	p, err := a.proposed(ctx, s, paths...)
+	if err != nil || only == "" {
+		return p.tenants, err
+	}
+	policy, ok := p.plans[only]
+	if !ok {
+		return nil, failure.Usagef(fmt.Sprintf("name one of %q", slices.Sorted(maps.Keys(p.plans))),
+			"there is no plan %q", only)
+	}
+	for id := range p.tenants {
+		p.tenants[id] = policy
+	}
+	return p.tenants, nil
+}
+
+func (a *app) printTrial(p *output.Printer, r *trialResult) error {
+	for _, gap := range r.Gaps[:min(len(r.Gaps), gapsShown)] {
+		a.sayf("Warning: %s.", gap)
+	}
+	if len(r.Untried) > 0 {
+		a.sayf("Not tried, because the recorder cannot tell: %s.", strings.Join(r.Untried, ", "))
+	}
+	if !p.Human() {
+		text, err := json.MarshalIndent(r, "", "  ")
+		if err != nil {
+			return err
+		}
+		return p.Document(text)
+	}
+	var rows [][]string
+	for _, o := range r.Hit {
+		var limits []string
+		for _, name := range slices.Sorted(maps.Keys(o.Limits)) {
+			limits = append(limits, name+" "+decimal(o.Limits[name]))
+		}
+		rows = append(rows, []string{
+			output.Safe(string(o.Tenant)), decimal(o.Jobs), decimal(o.Refused), decimal(o.Sidelined),
+			strings.Join(limits, ", "), utcText(o.First), utcText(o.Last),
+		})
+	}
+	if !p.Wide() && len(rows) > trialRowsShown {
+		defer a.sayf("%d more tenants are listed with -o wide.", len(rows)-trialRowsShown)
+		rows = rows[:trialRowsShown]
+	}
+	return cmp.Or(p.Text(trialSummary(r)),
+		section(p, titled("TENANT", "JOBS", "REFUSED", "SIDELINED", "BY", "FIRST", "LAST"), rows))
+}
+
+func trialSummary(r *trialResult) string {
+	if r.Jobs == 0 {
+		return "No job was recorded in the period from " + utcText(r.From) + " on."
+	}
+	text := fmt.Sprintf("Replayed %s of %s from %s on.\nThe limits would have refused ",
+		counted(r.Jobs, "job"), counted(r.Tenants, "tenant"), utcText(r.From))
+	if r.Refused == 0 {
+		text += "nobody."
+	} else {
+		worst := r.Hit[0]
+		text += fmt.Sprintf("%s, %s; the worst: %s, %d of %s.", counted(r.TenantsRefused, "tenant"),
+			counted(r.Refused, "job"), output.Safe(string(worst.Tenant)), worst.Refused,
+			counted(worst.Jobs, "job"))
+	}
+	if r.Sidelined > 0 {
+		text += fmt.Sprintf("\nThey would have sidelined %s of %s.", counted(r.Sidelined, "job"),
+			counted(r.TenantsSidelined, "tenant"))
+	}
+	return text
+}

@@ -1,0 +1,185 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/contractview"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// quoteFlags are what would be promised, and what is assumed about the work.
+type quoteFlags struct {
+	reservation, load  amountsValue
+	objective          objectiveFlag
+	weight             float64
+	organization       string
+	placement          placementFlags
+	jobTime, floodTime durationValue
+	price              func() (int64, error)
+}
+
+func (a *app) tenantQuoteCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "quote [TENANT]", Short: "Say whether a promise could be kept, where, and at what cost",
+		Long: `Quote says whether a reservation and an objective could be kept beside everybody's
+promises, in which cell, whether any one cell could then be lost, whose share would shrink, and
+what it would cost. It changes nothing. With a TENANT that exists it quotes a change; otherwise a
+new tenant.
+
+The objective is tried in the simulator twice: beside the cell's last hour of work, and while all
+other tenants flood it. The answer says what it assumed; flags replace each assumption.
+
+It needs a key with the scope operate. The exit code is 4 when the promise could not be kept.`,
+		Example: "  fairlead tenant quote --reservation batch=20 --objective batch=95%,1m\n" +
+			"  fairlead tenant quote acme --reservation interactive=4 --job-time 200ms\n" +
+			"  fairlead tenant quote --reservation batch=6 --require residency=eu --price slot_hour=0.04",
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+	}
+	f := &quoteFlags{
+		reservation: newAmounts("batch=20", classNames()...), price: priceFlag(cmd),
+		load: newAmounts("batch=12", classNames()...),
+	}
+	flags := cmd.Flags()
+	flags.Var(&f.reservation, "reservation", "what would be reserved, as `class=slots`")
+	flags.Float64Var(&f.weight, "weight", 1, "its share of what nobody has reserved")
+	flags.StringVar(&f.organization, "organization", "", "the `organization` that it would be in")
+	flags.Var(&f.load, "load",
+		"what it keeps busy on average, as `class=slots`; default 80% of the reservation")
+	flags.Var(&f.jobTime, "job-time",
+		"how long its jobs run; default as recorded, or else a tenth of the objective")
+	flags.Var(&f.floodTime, "flood-job-time",
+		"how long the others' jobs run in the flood; default their longest of the last hour")
+	completeNothing(cmd, "reservation", "weight", "organization",
+		"load", "job-time", "flood-job-time")
+	f.objective.add(cmd)
+	f.placement.add(cmd, true)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.tenantQuote(cmd, args, f) }
+	return cmd
+}
+
+// request returns what to ask, or every fault that needs no server to be seen.
+func (f *quoteFlags) request(cmd *cobra.Command, args []string) (*pb.QuoteTenantRequest, error) {
+	if len(args)+len(f.reservation.m)+len(f.objective) == 0 {
+		return nil, failure.Usagef(
+			"say what would be promised, such as --reservation batch=20 --objective batch=95%,1m",
+			"there is nothing to quote")
+	}
+	price, errPrice := f.price()
+	_, errObjective := f.objective.terms()
+	_, errWeight := cell.ParseWeight("--weight", f.weight)
+	errs := []error{errPrice, errObjective, errWeight, f.placement.check()}
+	for _, name := range args {
+		errs = append(errs, checkTenant("TENANT", name))
+	}
+	for _, name := range classNames() {
+		_, errReservation := cell.ParseRate("--reservation "+name, f.reservation.m[name])
+		_, errLoad := cell.ParseRate("--load "+name, f.load.m[name])
+		errs = append(errs, errReservation, errLoad)
+	}
+	errs = append(errs, checkJobTime(cmd, "job-time", f.jobTime.d),
+		checkJobTime(cmd, "flood-job-time", f.floodTime.d))
+	req := &pb.QuoteTenantRequest{
+		Tenant: cmp.Or(args...), SlotHourMicros: price,
+		ReservationInteractive: f.reservation.given("interactive"),
+		ReservationBatch:       f.reservation.given("batch"),
+	}
+	if cmd.Flags().Changed("weight") {
+		req.Weight = &f.weight
+	}
+	if cmd.Flags().Changed("organization") {
+		req.Organization = &f.organization
+	}
+	return req, errors.Join(errs...)
+}
+
+func checkJobTime(cmd *cobra.Command, flag string, d time.Duration) error {
+	if !cmd.Flags().Changed(flag) || d >= time.Millisecond && d <= 24*time.Hour {
+		return nil
+	}
+	return &cell.FieldError{
+		Field: "--" + flag, Problem: "is " + d.String() + ", outside 1ms to 24h",
+		Remedy: "give how long one job runs",
+	}
+}
+
+func (a *app) tenantQuote(cmd *cobra.Command, args []string, f *quoteFlags) error {
+	req, err := f.request(cmd, args)
+	if err != nil {
+		return err
+	}
+	s, _, err := a.connect(cmd, roleAdmin)
+	if err != nil {
+		return err
+	}
+	ctx := cmd.Context()
+	q, err := call(ctx, s, "get the quote", s.contracts.QuoteTenant, req)
+	if err == nil && f.placement.given(cmd) { // the flags change the rules that the answer has told
+		req.Placement = f.placement.over(cmd, q.GetTenant().GetPlacement())
+		q, err = call(ctx, s, "get the quote", s.contracts.QuoteTenant, req)
+	}
+	if err != nil {
+		return err
+	}
+	if q.Trials, err = a.rehearse(ctx, s, q, f); err != nil {
+		return err
+	}
+	var keeps bool
+	if q.Headline, keeps = contractview.Answer(q); s.out.Human() {
+		err = contractview.Quote(s.out, q)
+	} else {
+		err = s.out.Object(q.GetCell(), q)
+	}
+	switch {
+	case err != nil:
+		return err
+	case !keeps:
+		return &failure.Problem{Code: failure.Refused, What: "the promise could not be kept"}
+	}
+	a.sayQuoteSteps(cmd, q, f)
+	return nil
+}
+
+// sayQuoteSteps says the commands that would make the promise.
+func (a *app) sayQuoteSteps(cmd *cobra.Command, q *pb.QuoteTenantResponse, f *quoteFlags) {
+	name, verb, flags := display.ShellWord(q.GetTenant().GetId()), "create", ""
+	add := func(flag, value string) { flags += " --" + flag + "=" + display.ShellWord(value) }
+	same := []string{"reservation", "weight", "organization", "apart", "compute-min", "cell"}
+	for _, flag := range same {
+		if given := cmd.Flags().Lookup(flag); given.Changed {
+			add(flag, given.Value.String())
+		}
+	}
+	for _, objective := range f.objective {
+		add("objective", objective)
+	}
+	for _, label := range slices.Sorted(maps.Keys(f.placement.require.m)) {
+		add("require", label+"="+f.placement.require.m[label])
+	}
+	if q.GetExists() {
+		if verb = "update"; f.placement.anywhere {
+			flags += " --anywhere"
+		}
+	}
+	// Placement alone knows no classes, and might choose a cell in which the promise does not fit.
+	steer := !q.GetExists() && len(q.GetCells()) > 1 && f.placement.cell == ""
+	if steer {
+		add("cell", q.GetCell())
+	}
+	if flags != "" || !q.GetExists() {
+		a.sayf("Next: fairlead tenant %s %s%s%s", verb, name, flags, a.sameTarget)
+	}
+	if steer {
+		a.sayf("Next: fairlead tenant update %s --cell=''%s", name, a.sameTarget)
+	} else if home := q.GetTenant().GetCell(); home != "" && home != q.GetCell() {
+		a.sayf("Next: fairlead migrate start %s --to %s%s", name, q.GetCell(), a.sameTarget)
+	}
+}

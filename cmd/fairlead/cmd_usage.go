@@ -1,0 +1,179 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+func (a *app) usageCommand() *cobra.Command {
+	var operation, named string
+	cmd := &cobra.Command{
+		Use: "usage [TENANT]", Short: "Show what a tenant has used, and what is left",
+		Long: `Usage shows what a tenant is entitled to, what is left of its rates, quotas and credit, what was
+refused and why, and when its next job is accepted. Without TENANT it shows the key's own tenant.
+
+It needs a key with the scope read, submit, operate or admin.`,
+		Example: "  fairlead usage\n  fairlead usage --operation invoice.export\n" +
+			"  fairlead usage acme -o json",
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+	}
+	cmd.Flags().StringVar(&operation, "operation", "",
+		"say when the next job of the operation with this `name` is accepted")
+	cmd.Flags().StringVar(&named, "tenant", "", "`id` of the tenant, in place of the argument")
+	completeNothing(cmd, "operation", "tenant")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ctx, r := cmd.Context(), roleTenant
+		if tenant := cmp.Or(append(args, named)...); tenant != "" {
+			if err := checkTenant("TENANT", tenant); err != nil {
+				return err
+			}
+			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(tenant)), roleAdmin
+		}
+		s, _, err := a.connect(cmd, r)
+		if err != nil {
+			return err
+		}
+		u, err := call(ctx, s, "get the usage", s.usage.GetUsage,
+			&fairleadv1.GetUsageRequest{Operation: operation})
+		switch {
+		case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
+			return failure.Usagef("name one: fairlead usage acme", "the key is no tenant's")
+		case err != nil:
+			return err
+		case !s.out.Human():
+			return s.out.Object(u.GetTenant(), u)
+		}
+		return cmp.Or(s.out.Describe(usagePairs(u)), printLimitUsage(s.out, u),
+			printClassUsage(s.out, u), a.printLimitHits(s.out, u))
+	}
+	return cmd
+}
+
+func usagePairs(u *fairleadv1.GetUsageResponse) []output.Pair {
+	unit, credit := unitOf(u.GetCostUnit()), "none"
+	if u.GetCreditMax() > 0 {
+		credit = unit.text(int64(u.GetCreditLeft()*cell.Unit)) + " left of " +
+			unit.text(int64(u.GetCreditMax()*cell.Unit))
+	}
+	pairs := []output.Pair{
+		{Key: "Tenant", Value: output.Safe(u.GetTenant())},
+		{Key: "Next job", Value: nextAcceptText(u)},
+		{Key: "Weight", Value: weightText(u.GetWeight())},
+		{Key: "Limit", Value: unit.rate(u.GetLimit())},
+		{Key: "Runs at most", Value: ownBound(u.GetRunningMax(), decimal)},
+		{Key: "Credit", Value: credit},
+	}
+	if u.GetMoving() {
+		pairs = append(pairs, output.Pair{Key: "Moving", Value: "one class's latest use is missing"})
+	}
+	return pairs
+}
+
+func sidelines(l *fairleadv1.LimitUsage) bool {
+	return l.GetLeft() == 0 && l.GetAction() == cell.FormOverflow.Format(cell.OverflowSideline)
+}
+
+func nextAcceptText(u *fairleadv1.GetUsageResponse) string {
+	by, at := output.Safe(u.GetLimitedBy()), u.GetNextAcceptTime()
+	switch {
+	case u.GetLimitedBy() == "" && slices.ContainsFunc(u.GetLimits(), sidelines):
+		return "accepted now; sidelined if it counts for a limit that is used up"
+	case u.GetLimitedBy() == "":
+		return "accepted now"
+	case at == nil:
+		return "refused by " + by
+	}
+	return fmt.Sprintf("accepted in %s, at %s (%s)",
+		output.Duration(at.AsTime().Sub(u.GetTime().AsTime())), utcText(at.AsTime()), by)
+}
+
+func printLimitUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
+	var rows [][]string
+	for _, l := range u.GetLimits() {
+		amount := decimal
+		switch l.GetUnit() {
+		case cell.QuotaBytes.String():
+			amount = output.Bytes
+		case cell.QuotaCost.String():
+			amount = unitOf(u.GetCostUnit()).text
+		}
+		detail, resets, note := l.GetQuota(), "", ""
+		if l.GetRate() > 0 {
+			detail = amount(l.GetRate()) + " a second"
+		}
+		if d := l.GetResetTime().AsTime().Sub(u.GetTime().AsTime()); d > 0 {
+			resets = output.Duration(d)
+		}
+		if l.GetLeft() == 0 {
+			note = "used up"
+		} else if l.GetWarning() {
+			note = "warning"
+		}
+		rows = append(rows, []string{
+			output.Safe(l.GetLimit() + " " + cmp.Or(detail, classText(l.GetClass()))),
+			amount(l.GetUsed()), amount(l.GetBound()), amount(l.GetLeft()), resets,
+			output.Safe(l.GetAction()), note,
+		})
+	}
+	return section(p, titled("LIMIT", "USED", "OF", "LEFT", "RESETS IN", "BEYOND IT", "NOTE"), rows)
+}
+
+func printClassUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
+	slotTime := func(s float64) string {
+		return output.Duration(time.Duration(s * float64(time.Second)))
+	}
+	var rows [][]string
+	for _, c := range u.GetClasses() {
+		rows = append(rows, []string{
+			classText(c.GetClass()), decimal(c.GetWaiting()), decimal(c.GetRunning()),
+			unitOf(u.GetCostUnit()).rate(c.GetReservation()), slotTime(c.GetEntitled()),
+			slotTime(c.GetUsed()),
+		})
+	}
+	return section(p,
+		titled("CLASS", "WAITING", "RUNNING", "RESERVED", "ENTITLED IN 1H", "USED IN 1H"), rows)
+}
+
+func (a *app) printLimitHits(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
+	now := u.GetTime().AsTime()
+	var rows [][]string
+	for _, h := range u.GetHits() {
+		rows = append(rows, []string{
+			decimal(h.GetCount()), output.Safe(h.GetLimit()), output.Safe(h.GetAction()),
+			output.Age(now, h.GetLastTime()), a.textOf(p, h.GetMessage()),
+		})
+	}
+	first := "HITS IN " + strings.ToUpper(output.Age(now, u.GetHitsSince()))
+	return section(p, titled(first, "LIMIT", "ACTION", "LAST", "MESSAGE"), rows)
+}
+
+// printObserved is the part of a cell's status that says whom observed limits would have hit.
+func (a *app) printObserved(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
+	var rows [][]string
+	for _, o := range st.GetObserved() {
+		rows = append(rows, []string{
+			decimal(o.GetCount()), output.Safe(strings.ToLower(o.GetReason())),
+			output.Safe(o.GetTenant()), output.Age(a.now(), o.GetLastTime()),
+		})
+	}
+	return section(p, titled("WOULD HAVE HIT IN 10M", "OBSERVED LIMIT", "TENANT", "LAST"), rows)
+}
+
+func titled(names ...string) []output.Column {
+	columns := make([]output.Column, len(names))
+	for i, name := range names {
+		columns[i].Name = name
+	}
+	return columns
+}

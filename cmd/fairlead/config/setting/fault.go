@@ -1,0 +1,76 @@
+package setting
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+)
+
+// Fault is one thing that is wrong with the configuration.
+type Fault struct {
+	Key     string // the key's path, such as worker.slots; empty when the file as a whole is at fault
+	Source  string // where the value came from; filled in by the loader when empty
+	Problem string // what is wrong, with the value and the bound
+	Remedy  string // what to do
+}
+
+func (f Fault) String() string {
+	s := f.Problem
+	if f.Key != "" {
+		s = f.Key + " " + s
+	}
+	if f.Source != "" {
+		s = f.Source + ": " + s
+	}
+	if f.Remedy != "" {
+		s += ": " + f.Remedy
+	}
+	return s
+}
+
+// FaultsError is returned when the configuration cannot be used. It has every fault that was found, at least one.
+type FaultsError struct {
+	Faults []Fault
+}
+
+func (e *FaultsError) Error() string {
+	lines := make([]string, len(e.Faults))
+	for i, f := range e.Faults {
+		lines[i] = f.String()
+	}
+	return strings.Join(lines, "\n")
+}
+
+// Faultf returns a fault with a formatted problem.
+func Faultf(key, remedy, format string, args ...any) Fault {
+	return Fault{Key: key, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+// FieldFault returns the fault that a check of the vocabulary found.
+func FieldFault(err error) Fault {
+	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
+		return Fault{Key: fe.Field, Problem: fe.Problem, Remedy: fe.Remedy}
+	}
+	return Fault{Problem: err.Error()}
+}
+
+// EnumFault returns the fault of a value that is not one of the valid words.
+func EnumFault(key, value string, valid []string) Fault {
+	remedy := "use " + strings.Join(valid, ", ")
+	if near, ok := document.Nearest(value, valid); ok {
+		remedy = "did you mean " + near + "? Use " + strings.Join(valid, ", ")
+	}
+	return Faultf(key, remedy, "is %.40q", value)
+}
+
+// FileFault returns a fault of a YAML file, with the file and line as its source.
+func FileFault(f *document.Fault) Fault {
+	source := f.File
+	if f.Line > 0 {
+		source = fmt.Sprintf("%s:%d", f.File, f.Line)
+	}
+	return Fault{Key: f.Field, Source: source, Problem: f.Problem, Remedy: f.Remedy}
+}

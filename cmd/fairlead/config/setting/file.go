@@ -1,0 +1,26 @@
+package setting
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/fairlead/fairlead/cell/textfile"
+)
+
+// ReadBounded returns the text of a file of at most so many bytes.
+func ReadBounded(path string, most int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	text, err := io.ReadAll(io.LimitReader(f, most+1))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if int64(len(text)) > most {
+		return nil, fmt.Errorf("%s has more than %d bytes", path, most)
+	}
+	return textfile.Decode(text), nil
+}

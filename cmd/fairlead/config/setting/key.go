@@ -1,0 +1,96 @@
+package setting
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// EnvPrefix begins the name of every variable.
+const EnvPrefix = "FAIRLEAD"
+
+// Key is one thing that can be set.
+type Key struct {
+	Path string // as in worker.slots
+
+	Type  reflect.Type
+	Index []int    // of its field
+	Roles []string // of agents that use it; for limits
+}
+
+// Env returns the name of the key's variable.
+func (k Key) Env() string {
+	return EnvPrefix + "_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(k.Path))
+}
+
+// KeysOf lists the keys of a configuration struct in order, each with the prefix.
+func KeysOf[T any](prefix string) []Key {
+	return appendKeys(nil, reflect.TypeFor[T](), prefix, nil)
+}
+
+func appendKeys(keys []Key, t reflect.Type, prefix string, index []int) []Key {
+	for i := range t.NumField() {
+		f := t.Field(i)
+		name, option, _ := strings.Cut(f.Tag.Get("mapstructure"), ",")
+		at := append(slices.Clone(index), i)
+		switch {
+		case option == "squash":
+			keys = appendKeys(keys, f.Type, prefix, at)
+		case f.Type.Kind() == reflect.Struct:
+			keys = appendKeys(keys, f.Type, prefix+name+".", at)
+		default:
+			keys = append(keys, Key{Path: prefix + name, Type: f.Type, Index: at, Roles: strings.Split(f.Tag.Get("role"), ",")})
+		}
+	}
+	return keys
+}
+
+// Text returns a value as it would stand in a file.
+func Text(v reflect.Value) string {
+	switch x := v.Interface().(type) {
+	case time.Duration:
+		return FormatDuration(x)
+	case []string:
+		return strings.Join(x, ",")
+	default:
+		return fmt.Sprint(x)
+	}
+}
+
+// CheckText says what is wrong with s as a value of k, or returns the empty text.
+func (k Key) CheckText(s string) string {
+	if !utf8.ValidString(s) {
+		return "is not UTF-8"
+	}
+	var err error
+	switch {
+	case k.Type == reflect.TypeFor[time.Duration]():
+		_, err = ParseDuration(s)
+		if err != nil {
+			return "is " + err.Error()
+		}
+	case k.Type == reflect.TypeFor[Size]():
+		if _, err = ParseSize(s); err != nil {
+			return "is " + err.Error()
+		}
+	case k.Type.Kind() == reflect.Int, k.Type.Kind() == reflect.Int64:
+		if _, err = cell.ParseCount(s); err != nil {
+			return fmt.Sprintf("is %.40q, not a whole number such as 2000000 or 2_000_000", s)
+		}
+	case k.Type.Kind() == reflect.Float64:
+		if _, err = strconv.ParseFloat(s, 64); err != nil {
+			return fmt.Sprintf("is %.40q, not a number such as 0.25", s)
+		}
+	case k.Type.Kind() == reflect.Bool:
+		if _, err = strconv.ParseBool(s); err != nil {
+			return fmt.Sprintf("is %.40q, not true or false", s)
+		}
+	}
+	return ""
+}

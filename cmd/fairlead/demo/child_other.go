@@ -1,9 +1,0 @@
-//go:build !unix
-
-package demo
-
-import "os/exec"
-
-const shell = "sh"
-
-func apart(*exec.Cmd) {}

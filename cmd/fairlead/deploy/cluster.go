@@ -1,0 +1,124 @@
+// Package deploy describes a prepared cluster to whatever runs it: Kubernetes or systemd.
+//
+// It returns text and writes nothing. An agent keeps its pod when the list of agents changes,
+// because the pod decides which disk it gets.
+package deploy
+
+import (
+	"bytes"
+	"embed"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/identity"
+)
+
+//go:embed agent.yaml.tmpl kubernetes systemd
+var sources embed.FS
+
+// firstPort is the API's. Those of the log, of gossip and of metrics follow it.
+const firstPort = 7700
+
+// Agent is an agent with the place where it runs.
+type Agent struct {
+	identity.Identity
+	Host, GossipHost string // what the others reach it by
+	Bind             string // what it listens on; empty for every address
+	Port             int
+	Metrics          bool
+	Dir, TLSDir      string
+	Pod              string
+}
+
+// APIAt returns a host with the agent's port for the API.
+func (a Agent) APIAt(host string) string { return a.at(host, 0) }
+
+// RaftAt returns a host with the agent's port for its log.
+func (a Agent) RaftAt(host string) string { return a.at(host, 1) }
+
+// GossipAt returns a host with the agent's port for gossip.
+func (a Agent) GossipAt(host string) string { return a.at(host, 2) }
+
+// MetricsAt returns a host with the agent's port for metrics.
+func (a Agent) MetricsAt(host string) string { return a.at(host, 3) }
+
+func (a Agent) at(host string, n int) string {
+	return net.JoinHostPort(host, strconv.Itoa(a.Port+n))
+}
+
+// Cluster is all agents of a cluster.
+type Cluster []Agent
+
+// Control returns the control agents.
+func (c Cluster) Control() Cluster { return c.of(identity.RoleControl, "") }
+
+func (c Cluster) of(role identity.Role, id cell.ID) Cluster {
+	other := func(a Agent) bool { return a.Role != role || a.Cell != id }
+	return slices.DeleteFunc(slices.Clone(c), other)
+}
+
+// Config returns an agent's configuration file.
+func (c Cluster) Config(a Agent) (string, error) {
+	return render("agent.yaml.tmpl", struct {
+		Agent
+		Control Cluster
+	}{a, c.Control()})
+}
+
+// Bootstrap returns the arguments that form control's log, but for those that name files.
+func (c Cluster) Bootstrap() []string {
+	first := c.Control()[0]
+	args := []string{
+		"cluster", "bootstrap", "--wait", "--upgrade", "--control=" + first.APIAt(first.Host),
+	}
+	for _, a := range c.Control() {
+		args = append(args, "--voter="+a.Name+"="+a.RaftAt(a.Host))
+	}
+	return args
+}
+
+// check refuses a list of agents that cannot form a cluster.
+func (c Cluster) check() error {
+	const remedy = "name every agent of the cluster, also those that were prepared before"
+	for _, a := range c {
+		a.ClusterID = "any"
+		if err := a.Check(); err != nil {
+			return badAgents("", "%v", err)
+		}
+	}
+	if n := len(c.Control()); n%2 == 0 || n > 7 {
+		return badAgents(remedy, "names %d control agents, not 1, 3, 5 or 7", n)
+	}
+	for _, a := range c {
+		if n := len(c.of(a.Role, a.Cell)); a.Role == identity.RoleCell && n != 1 && n != 3 {
+			return badAgents(remedy, "names %d agents of %s, not 1 or 3", n, a.Cell)
+		}
+	}
+	return nil
+}
+
+func badAgents(remedy, format string, args ...any) error {
+	return &cell.FieldError{Field: "--agent", Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+func render(name string, data any) (string, error) {
+	t, err := template.New("").Funcs(template.FuncMap{
+		"quote":  func(v any) string { return strconv.Quote(fmt.Sprint(v)) },
+		"base64": base64.StdEncoding.EncodeToString,
+		"indent": func(s string) string {
+			return strings.ReplaceAll(strings.TrimSpace(s), "\n", "\n    ")
+		},
+	}).ParseFS(sources, "*.tmpl", "kubernetes/*.tmpl")
+	if err != nil {
+		return "", err
+	}
+	var text bytes.Buffer
+	err = t.ExecuteTemplate(&text, name, data)
+	return text.String(), err
+}

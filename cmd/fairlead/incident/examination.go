@@ -1,0 +1,232 @@
+package incident
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/flight"
+	"github.com/fairlead/fairlead/cell/scene"
+	"github.com/fairlead/fairlead/cell/sim/remedy"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cmd/fairlead/verdict"
+	"github.com/fairlead/fairlead/dataplane/client"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// A forecast needs only the latest events: after forecastBytesMax it skips ahead.
+	forecastBytesMax = 16 << 20
+	// afterBytesMax is how far the recording is read beyond a period, for the ends of its jobs.
+	afterBytesMax = 4 << 20
+	// workSlice is how long a replay computes before it rests for as long.
+	workSlice = 5 * time.Millisecond
+	// moveTimeMin is about what the steps of a move take beside the copy.
+	moveTimeMin = time.Minute
+)
+
+// errSkipped says that the period was shortened, and has to be read again.
+var errSkipped = errors.New("the period was shortened")
+
+// examination is one look into one period of one cell.
+type examination struct {
+	verdict.Findings
+
+	service  *Service
+	cell     string
+	from, to cell.Instant
+	seen     *pb.Incident // by the leader; nil for none
+	own      []*pb.Party
+	forecast bool
+	digest   *replay.Digest
+	rested   time.Time
+}
+
+func (e *examination) run(ctx context.Context) (*verdict.Findings, error) {
+	e.Cell, e.WorkerCommand = e.cell, e.service.cfg.WorkerCommand
+	e.Pace = func() error { return e.pace(ctx) }
+	if err := e.readScene(ctx); err != nil {
+		return nil, err
+	}
+	err := e.diagnose(ctx)
+	for again := err == nil && e.narrow(); again || errors.Is(err, errSkipped); {
+		err = e.diagnose(ctx)
+		again = err == nil && e.narrow()
+	}
+	if e.Incident = e.seen; err != nil || len(e.Harmed) == 0 {
+		return &e.Findings, err
+	}
+	if e.forecast {
+		e.Work = e.digest.Forecast(e.Outlook(e.Observed, instant(e.seen.GetStartTime())))
+	} else {
+		e.Incident = e.Recorded()
+	}
+	e.Held = max(e.Peak(e.Observed), verdict.Held(e.Incident))
+	if e.Neighbour != "" {
+		e.planMove(ctx)
+	}
+	e.rested = time.Now()
+	if e.Comparison, err = remedy.Compare(&e.Case); err != nil {
+		e.Comparison = nil
+		e.Caveats = append(e.Caveats, "No remedy could be tried: "+err.Error()+".")
+	}
+	return &e.Findings, nil
+}
+
+func (e *examination) pace(ctx context.Context) error {
+	if time.Since(e.rested) < workSlice {
+		return nil
+	}
+	// On a busy machine most of a long slice was spent waiting for a processor.
+	err := client.Pause(ctx, min(time.Since(e.rested), 4*workSlice))
+	e.rested = time.Now()
+	return err
+}
+
+func (e *examination) readScene(ctx context.Context) error {
+	req := &pb.ReadSceneRequest{}
+	if !e.forecast {
+		req.IncidentTime = e.seen.GetStartTime()
+	}
+	resp, err := e.service.situations.ReadScene(about(ctx, e.cell), req)
+	if err == nil {
+		e.Scene, err = scene.Decode(resp.GetScene())
+	}
+	if err == nil && (e.forecast || e.to > e.Scene.Time) {
+		e.from, e.to = min(e.from, e.Scene.Time.Add(-time.Second)), e.Scene.Time
+	}
+	return err
+}
+
+// narrow shortens a period that is mostly calm to its incident, and reports whether it did.
+func (e *examination) narrow() bool {
+	if len(e.Harmed) == 0 || e.forecast {
+		return false
+	}
+	from, to := e.Extent(e.Observed)
+	if to-from > (e.to-e.from)/3 {
+		return false
+	}
+	e.from, e.to = from, to
+	return true
+}
+
+func (e *examination) diagnose(ctx context.Context) error {
+	e.digest = replay.NewDigest(e.Scene, e.from, e.to)
+	e.digest.Bounds = e.service.cfg.Bounds
+	if err := e.read(ctx); err != nil {
+		return err
+	}
+	e.Work, e.Observed = e.digest.Finish(), &e.digest.Observed
+	e.Diagnosis = remedy.Diagnose(e.Observed, e.witness())
+	return nil
+}
+
+// read gives the digest the period's blocks.
+func (e *examination) read(ctx context.Context) error {
+	// Slots are recorded once in an interval. A forecast has them from the scene.
+	since := e.from.Add(-flight.SlotsInterval - time.Second)
+	if e.forecast {
+		since = e.from
+	}
+	req := &pb.ReadRecorderRequest{Since: timestamppb.New(since.Time())}
+	for within, after, first := 0, 0, cell.Instant(0); after < afterBytesMax; {
+		page, err := e.service.history.ReadRecorder(about(ctx, e.cell), req)
+		if err != nil {
+			return err
+		}
+		if e.rested = time.Now(); page.GetOff() {
+			e.Caveats = []string{"The flight recorder of " + e.cell + " is off: " +
+				"only the jobs that wait or run now are known."}
+		}
+		for _, stored := range page.GetBlocks() {
+			b, err := flight.Parse(stored)
+			if err == nil {
+				err = cmp.Or(e.digest.Add(b), e.pace(ctx))
+			}
+			switch read := b.To.At - first; {
+			case err != nil:
+				return err
+			case b.From.At > e.to:
+				after += len(stored)
+			case e.forecast && within > forecastBytesMax && e.to-b.To.At > read:
+				e.from = e.to.Add(-max(time.Duration(read), time.Second))
+				return errSkipped
+			case b.To.At > e.from:
+				within, first = within+len(stored), cmp.Or(first, b.To.At)
+			}
+		}
+		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+			break
+		}
+	}
+	return nil
+}
+
+// witness returns what the leader knows of the incident.
+func (e *examination) witness() remedy.Witness {
+	w := remedy.Witness{Harmed: map[cell.Lane]bool{}, Now: e.forecast}
+	w.Cause, w.Neighbour = cause.Named(e.seen.GetCause()), cell.TenantID(e.seen.GetNeighbour())
+	lane := func(p *pb.Party) cell.Lane {
+		return cell.Lane{Tenant: cell.TenantID(p.GetTenant()), Class: cell.Class(p.GetClass())}
+	}
+	for _, p := range e.own {
+		if e.Scene.Time.Add(-p.GetWaitNow().AsDuration()) <= e.to { // it waited then already
+			w.Harmed[lane(p)] = false
+		}
+	}
+	listed := int64(0)
+	for _, p := range e.seen.GetParties() {
+		if role := p.GetRole(); role == verdict.Harmed {
+			w.Harmed[lane(p)] = true
+			listed++
+		} else if role != pb.PartyRole_PARTY_ROLE_UNSPECIFIED {
+			w.Harmed[lane(p)] = false
+		}
+	}
+	w.All = e.forecast && listed == e.seen.GetTenantsHarmed()
+	return w
+}
+
+// planMove asks control where the neighbour could go.
+func (e *examination) planMove(ctx context.Context) {
+	s, tenant := e.service, string(e.Neighbour)
+	if e.MoveTime, e.NoMove = moveTimeMin, "there is no other cell"; len(s.cfg.Cells()) < 2 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	live, _ := s.migrations.ListMigrations(about(ctx, ""), // the plan fails for the same reason
+		&pb.ListMigrationsRequest{Live: true, Cell: e.cell})
+	for _, m := range live.GetMigrations() {
+		if m.GetTenant() == tenant && m.GetSource() == e.cell {
+			e.Move = &pb.RemedyMove{Tenant: tenant, Target: m.GetTarget(), UnderWay: true}
+			e.Incident.Events = append(e.Incident.Events, &pb.IncidentEvent{
+				Time: m.GetCreateTime(), Text: tenant + " begins to move to " + m.GetTarget() + ".",
+			})
+		}
+	}
+	if e.Move == nil {
+		plan, err := s.migrations.PlanMigration(about(ctx, ""), &pb.PlanMigrationRequest{Tenant: tenant})
+		switch {
+		case err != nil:
+			e.NoMove = problem(err)
+		case plan.GetSource() != e.cell:
+			e.NoMove = "it has moved to " + plan.GetSource() + " already"
+		case len(plan.GetBlockers()) > 0:
+			e.NoMove = plan.GetBlockers()[0]
+		default:
+			e.Move = &pb.RemedyMove{Tenant: tenant, Target: plan.GetTarget()}
+			e.MoveTime += plan.GetCopyTime().AsDuration()
+		}
+	}
+	if e.Move != nil {
+		c := s.situation(ctx, e.Move.GetTarget()).GetCell()
+		e.MoveSlots = max(0, c.GetSlots()-c.GetUsedInteractive()-c.GetUsedBatch())
+	}
+}

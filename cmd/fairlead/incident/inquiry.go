@@ -1,0 +1,155 @@
+package incident
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/verdict"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// periodDefault is how far back an incident is looked for that no leader remembers.
+const periodDefault = time.Hour
+
+// GetIncident finds an incident and tries each remedy on it.
+func (s *Service) GetIncident(
+	ctx context.Context, req *pb.GetIncidentRequest,
+) (_ *pb.GetIncidentResponse, err error) {
+	if refusal, bad := rejection.Error(checkPeriod(time.Now(), req)); bad {
+		return nil, refusal
+	}
+	ctx, cancel := context.WithTimeout(ctx, TimeMax)
+	defer cancel()
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return nil, tooSlow()
+	}
+	if proto.Equal(s.last.request, req) && time.Since(s.last.at) < s.last.lasts {
+		return s.last.response, nil
+	}
+	defer func() {
+		// In the background nothing else would keep a failed assertion from ending the gateway.
+		if v := recover(); v != nil {
+			slog.ErrorContext(ctx, "panic in a replay; please report this line",
+				"panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+			err = connect.NewError(connect.CodeInternal, fmt.Errorf("the replay failed: %v", v))
+		}
+	}()
+	began := time.Now()
+	resp, err := s.inquire(ctx, req)
+	switch {
+	case ctx.Err() != nil:
+		return nil, tooSlow()
+	case err == nil && resp.GetIncident() != nil:
+		s.last = answer{req, resp, time.Now(), max(reuseMin, time.Since(began))}
+	}
+	return resp, err
+}
+
+func tooSlow() error {
+	return rejection.New(connect.CodeDeadlineExceeded, &pb.Rejection{
+		Reason:  "REPLAY_TIME",
+		Message: "the replay did not end in time: name one cell, and a shorter period",
+	})
+}
+
+func checkPeriod(now time.Time, req *pb.GetIncidentRequest) error {
+	for i, t := range []*timestamppb.Timestamp{req.GetFrom(), req.GetTo()} {
+		if year := t.AsTime().Year(); t != nil && (!t.IsValid() || year < 2000 || year > 2200) {
+			return &cell.FieldError{
+				Field: [...]string{"from", "to"}[i], Problem: "is outside the years 2000 to 2200",
+				Remedy: "give a time of the last day, which the flight recorder keeps",
+			}
+		}
+	}
+	from, end := instant(req.GetFrom()), cell.InstantOf(now)
+	if from >= min(end, cmp.Or(instant(req.GetTo()), end)) {
+		return &cell.FieldError{
+			Field: "from", Problem: "is not before to and now", Remedy: "give an earlier beginning",
+		}
+	}
+	return nil
+}
+
+func instant(t *timestamppb.Timestamp) cell.Instant {
+	if t == nil {
+		return 0
+	}
+	return cell.InstantOf(t.AsTime())
+}
+
+// inquire looks into the incident that the leaders know of, or else searches the recordings.
+func (s *Service) inquire(
+	ctx context.Context, req *pb.GetIncidentRequest,
+) (*pb.GetIncidentResponse, error) {
+	o, err := s.overview(ctx, req.GetCell())
+	if err != nil {
+		return nil, err
+	}
+	now := instant(o.GetTime())
+	from, to := instant(req.GetFrom()), min(now, cmp.Or(instant(req.GetTo()), now))
+	if from != 0 {
+		slices.SortStableFunc(o.GetPast(), func(a, b *pb.Incident) int {
+			return cmp.Compare(b.GetLateJobs(), a.GetLateJobs())
+		})
+	}
+	known := slices.Concat(o.GetIncidents(), o.GetPast())
+	known = slices.DeleteFunc(known, func(x *pb.Incident) bool {
+		return instant(x.GetStartTime()) > to || cmp.Or(instant(x.GetEndTime()), now) < from
+	})
+	if len(known) == 0 {
+		return s.search(ctx, o, from, to)
+	}
+	x := known[0]
+	e := &examination{
+		service: s, cell: x.GetCell(), seen: x, own: o.GetOwnDoing(), from: from, to: to,
+		forecast: x.GetEndTime() == nil && req.GetTo() == nil,
+	}
+	if from == 0 || len(known) > 1 { // two causes would blur each other
+		onset, end := instant(x.GetOnsetTime()), cmp.Or(instant(x.GetEndTime()), now)
+		e.from, e.to = max(from, onset), min(to, end+(end-onset)/4)
+	}
+	f, err := e.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return f.Report(known[1:]...), nil
+}
+
+// search reports the first cell whose recording has an incident. from may be 0.
+func (s *Service) search(
+	ctx context.Context, o *pb.GetOverviewResponse, from, to cell.Instant,
+) (*pb.GetIncidentResponse, error) {
+	none := verdict.NoIncident(o, cmp.Or(from, to.Add(-periodDefault)), to)
+	for _, c := range o.GetCells() {
+		e := &examination{service: s, cell: c.GetCell(), own: o.GetOwnDoing(), from: from, to: to}
+		if from == 0 { // its leader would remember one of its own time
+			e.from, e.to = instant(none.GetFrom()), min(to, instant(c.GetKnownSince()))
+		}
+		if c.GetState() == verdict.Unknown || e.from >= e.to {
+			continue
+		}
+		f, err := e.run(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if f.Incident != nil {
+			return f.Report(), nil
+		}
+		none.Caveats = append(none.Caveats, f.Doubts()...)
+	}
+	return none, nil
+}

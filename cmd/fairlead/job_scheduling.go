@@ -1,0 +1,62 @@
+package main
+
+import (
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// This file has all that the command line knows of the fields of cell.Scheduling.
+
+const schedulingExample = "--preemptible --concurrency-key account-17=1"
+
+// schedulingFlags are the flags of job submit that speak to the scheduler.
+type schedulingFlags struct {
+	priority    int32
+	preemptible bool
+	keys        concurrencyValue
+	rank        *enumValue
+}
+
+func (f *schedulingFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.Int32Var(&f.priority, "priority", 0,
+		"`seconds` of head start among the tenant's own jobs, -86400 to 86400")
+	flags.BoolVar(&f.preemptible, "preemptible", false,
+		"may be stopped, and run again, when another class wants back what it lent")
+	flags.Var(&f.keys, "concurrency-key",
+		"`key=max`: not held while max of the tenant's jobs with the key are; repeated, at most 4")
+	f.rank = newEnum("", rankNames())
+	flags.Var(f.rank, "rank",
+		"critical, interactive, batch or test, which an overloaded cell sheds first (default: the class)")
+	completeEnum(cmd, "rank", rankNames())
+	completeNothing(cmd, "priority", "concurrency-key")
+}
+
+func (f *schedulingFlags) fill(spec *fairleadv1.JobSpec) {
+	spec.Priority, spec.Preemptible, spec.ConcurrencyKeys = f.priority, f.preemptible, f.keys.keys
+	spec.Rank = rankOf(f.rank.value)
+}
+
+// schedulingDetails are the rows of job get -o wide.
+func schedulingDetails(j *fairleadv1.Job) []output.Pair {
+	return []output.Pair{
+		{Key: "Priority", Value: strconv.Itoa(int(j.GetPriority())) + " s"},
+		{Key: "Preemptible", Value: yesNo(j.GetPreemptible())},
+	}
+}
+
+// capturedScheduling returns what a captured job told the scheduler.
+func capturedScheduling(r *fairleadv1.TraceRecord) cell.Scheduling {
+	s := cell.Scheduling{
+		Priority: r.GetPriority(), Preemptible: r.GetPreemptible(), Sidelined: r.GetSidelined(),
+	}
+	for _, k := range r.GetConcurrencyKeys() {
+		s.Keys = append(s.Keys, cell.ConcurrencyKey{Key: k.GetKey(), Max: k.GetMax()})
+	}
+	return s
+}

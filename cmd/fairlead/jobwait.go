@@ -1,0 +1,75 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// jobWaitText shows a wait, and below it a line for each part, the largest first.
+func jobWaitText(w *fairleadv1.JobWait) string {
+	total := w.GetTotal().AsDuration()
+	if total <= 0 {
+		return ""
+	}
+	parts := slices.Clone(w.GetParts())
+	slices.SortStableFunc(parts, func(a, b *fairleadv1.JobWaitPart) int {
+		return cmp.Compare(b.GetTime().AsDuration(), a.GetTime().AsDuration())
+	})
+	lines := []string{output.Duration(total)}
+	for _, p := range parts {
+		if d := p.GetTime().AsDuration(); d >= time.Millisecond {
+			lines = append(lines, fmt.Sprintf("%3.0f%% %6s  %s",
+				100*d.Seconds()/total.Seconds(), output.Duration(d), waitPartMeaning(p.GetName())))
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// progressText shows what a handler has reported; empty for nothing.
+func progressText(p *fairleadv1.Progress) string {
+	if p == nil {
+		return ""
+	}
+	return strings.TrimSpace(fmt.Sprintf("%.0f%% %s", 100*p.GetFraction(), output.Safe(p.GetText())))
+}
+
+// waitedBehindText lists the tenants that held the slots during a wait.
+func waitedBehindText(w *fairleadv1.JobWait) string {
+	names := make([]string, 0, len(w.GetNeighbours()))
+	for _, n := range w.GetNeighbours() {
+		names = append(names, output.Safe(n.GetName())+" ("+output.ProtoDuration(n.GetTime())+")")
+	}
+	return strings.Join(names, ", ")
+}
+
+func waitPartMeaning(name string) string {
+	for p, meaning := range [cell.WaitPartCount]string{
+		cell.WaitUnknown:           "unknown: before a restart, a change of leader or a move",
+		cell.WaitStopping:          "its previous worker had yet to stop",
+		cell.WaitSuspended:         "its tenant was moving between cells",
+		cell.WaitPaused:            "paused by an operator",
+		cell.WaitNoWorker:          "no worker for its operation",
+		cell.WaitKey:               "its concurrency key was full",
+		cell.WaitRunningCap:        "its tenant was at its running cap",
+		cell.WaitStartRate:         "its tenant was at its start rate",
+		cell.WaitLimit:             "its tenant was at its limit",
+		cell.WaitOrganizationLimit: "its organization was at its limit",
+		cell.WaitHeldBack:          "idle slots were held back for the other class",
+		cell.WaitUnasked:           "a slot was free, but its worker did not ask",
+		cell.WaitOwnJobs:           "slots used by its own tenant",
+		cell.WaitReserved:          "slots used by other tenants' reservations",
+		cell.WaitNeighbours:        "slots used by other tenants",
+	} {
+		if cell.WaitPart(p).String() == name {
+			return meaning
+		}
+	}
+	return output.Safe(name) // of a later server
+}

@@ -1,0 +1,54 @@
+package launch
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+)
+
+// errOrphaned ends a child's context when its standard input closes without stopLine.
+var errOrphaned = errors.New("the parent is gone")
+
+// stopLine tells a child to end while its parent lives on.
+const stopLine = "stop\n"
+
+// greeting is the first line on a child's standard input, as JSON.
+type greeting[T any] struct {
+	Instructions T      `json:"instructions"`
+	Scratch      string `json:"scratch,omitempty"`
+}
+
+// RunChild is the main function of a [Child]. It reads the instructions from in, and calls run
+// with a context that ends when the parent says so or dies. One goroutine reads in until it closes.
+func RunChild[T any](ctx context.Context, in io.Reader, run func(context.Context, T) error) error {
+	var g greeting[T]
+	r := bufio.NewReader(in)
+	line, err := r.ReadBytes('\n')
+	if err == nil {
+		err = json.Unmarshal(line, &g)
+	}
+	if err != nil {
+		return fmt.Errorf("this command is for fairlead demo, which tells it what to do: %w", err)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		if last, _ := r.ReadString('\n'); last != stopLine { // a read error means the same
+			cancel(errOrphaned)
+		}
+		cancel(nil)
+	}()
+	err = run(ctx, g.Instructions)
+	if g.Scratch == "" || !errors.Is(context.Cause(ctx), errOrphaned) {
+		return err
+	}
+	// Other orphans may still be writing to the folder. The last one to end succeeds.
+	const timeout, interval = 2 * time.Second, 100 * time.Millisecond
+	remove := func(context.Context) error { return os.RemoveAll(g.Scratch) }
+	return errors.Join(err, Until(context.WithoutCancel(ctx), timeout, interval, remove))
+}

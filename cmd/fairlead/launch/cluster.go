@@ -1,0 +1,145 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// ErrNoLeader is returned when a log has no known leader.
+var ErrNoLeader = errors.New("nobody leads")
+
+// Cluster is the layout of a cluster on this machine. To bring it up, call Prepare, start each
+// agent with AgentEnv, and call Bootstrap.
+type Cluster struct {
+	// Dir is the absolute path of the folder that holds its certificates and keys.
+	Dir string
+	// Binary is the fairlead that runs the operator's commands.
+	Binary string
+	// Agents has at least one control agent and one gateway.
+	Agents []Agent
+	// Env is added to the environment of agents and commands.
+	Env []string
+}
+
+// Path returns a path in the cluster's folder.
+func (c *Cluster) Path(parts ...string) string {
+	return filepath.Join(c.Dir, filepath.Join(parts...))
+}
+
+// Addr returns the first gateway's URL.
+func (c *Cluster) Addr() string { return "https://" + c.of(RoleGateway)[0].API() }
+
+// CAFile returns the path of the authority's certificate.
+func (c *Cluster) CAFile() string { return c.Path("pki", "ca.crt") }
+
+// AdminKeyFile returns the path of the operator's key.
+func (c *Cluster) AdminKeyFile() string { return c.Path("pki", "admin.key") }
+
+// ClientConfig returns how to call the cluster with the key in a file.
+func (c *Cluster) ClientConfig(keyFile string) (client.Config, error) {
+	text, err := os.ReadFile(keyFile)
+	token := client.Token(strings.TrimSpace(string(text)))
+	return client.Config{Addr: c.Addr(), CAFile: c.CAFile(), Token: token}, err
+}
+
+// ClientEnv returns the environment of a command that calls the cluster with the key in a file.
+func (c *Cluster) ClientEnv(keyFile string) []string {
+	return append(slices.Clip(c.Env),
+		"FAIRLEAD_ADDR="+c.Addr(), "FAIRLEAD_CA_FILE="+c.CAFile(), "FAIRLEAD_TOKEN_FILE="+keyFile)
+}
+
+// AgentEnv returns the environment in which fairlead agent runs as a, with its state in dir.
+func (c *Cluster) AgentEnv(a Agent, dir string) []string {
+	var control, seeds []string
+	for _, other := range c.of(RoleControl) {
+		control, seeds = append(control, other.API()), append(seeds, other.at(other.GossipPort))
+	}
+	env := []string{
+		"NAME=" + a.Name, "ROLE=" + a.Role, "DIR=" + dir, "TLS_DIR=" + c.Path("pki", a.Name),
+		"LISTEN=" + a.API(), "ADVERTISE=" + a.API(),
+		"GOSSIP_LISTEN=" + a.at(a.GossipPort), "GOSSIP_ADVERTISE=" + a.at(a.GossipPort),
+		"CONTROL=" + strings.Join(control, ","), "GOSSIP_SEEDS=" + strings.Join(seeds, ","),
+	}
+	if a.Role != RoleGateway {
+		env = append(env, "RAFT_LISTEN="+a.RaftAddress(), "RAFT_ADVERTISE="+a.RaftAddress())
+	}
+	if a.Role == RoleCell {
+		env = append(env, "CELL="+a.Cell)
+	}
+	for i := range env {
+		env[i] = "FAIRLEAD_AGENT_" + env[i]
+	}
+	return append(env, c.Env...)
+}
+
+// Run runs a command as the operator, with env added, and returns its standard output.
+func (c *Cluster) Run(ctx context.Context, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, c.Binary, args...)
+	cmd.Dir, cmd.Env = c.Dir, append(c.ClientEnv(c.AdminKeyFile()), env...)
+	out, err := Output(cmd)
+	if err != nil {
+		err = fmt.Errorf("fairlead %s: %w", strings.Join(args[:min(2, len(args))], " "), err)
+	}
+	return out, err
+}
+
+// Prepare makes the operator's key and the certificates that are missing.
+func (c *Cluster) Prepare(ctx context.Context) error {
+	args := []string{"cluster", "prepare", "--dir", c.Path("pki")}
+	for _, a := range c.Agents {
+		args = append(args, "--agent", a.Name+"="+path.Join(a.Role, a.Cell)+"@"+a.host())
+	}
+	_, err := c.Run(ctx, nil, args...)
+	return err
+}
+
+// Bootstrap waits for the control agents to start, and joins them into a cluster. The flags are
+// added to the command.
+func (c *Cluster) Bootstrap(ctx context.Context, timeout time.Duration, flags ...string) error {
+	control := c.of(RoleControl)
+	args := []string{
+		"cluster", "bootstrap", "--wait", "--timeout", timeout.String(), "--control", control[0].API(),
+		"--tls-dir", c.Path("pki", control[0].Name), "--admin-key-file", c.AdminKeyFile(),
+	}
+	for _, a := range control {
+		args = append(args, "--voter", a.Name+"="+a.RaftAddress())
+	}
+	_, err := c.Run(ctx, nil, append(args, flags...)...)
+	return err
+}
+
+func (c *Cluster) of(role string) []Agent {
+	return slices.DeleteFunc(slices.Clone(c.Agents), func(a Agent) bool { return a.Role != role })
+}
+
+// Leader returns the name of the agent that leads a cell's log, or control's if cell is empty, and
+// the log's replicas. Without a leader it returns the replicas and [ErrNoLeader].
+func Leader(
+	ctx context.Context, admin *client.Conn, cell string, timeout time.Duration,
+) (string, *fairleadv1.ListPeersResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	service := fairleadv1connect.NewClusterServiceClient(admin.HTTP, admin.URL, admin.Options...)
+	resp, err := service.ListPeers(ctx, &fairleadv1.ListPeersRequest{Cell: cell})
+	if err != nil {
+		return "", nil, err
+	}
+	for _, p := range resp.GetPeers() {
+		if p.GetLeader() {
+			return p.GetName(), resp, nil
+		}
+	}
+	return "", resp, ErrNoLeader
+}

@@ -1,0 +1,107 @@
+package outbox
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"pgregory.net/rapid"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// However a password is written, no part of it reaches what errors and logs quote.
+func FuzzPasswordStaysHidden(f *testing.F) {
+	for _, middle := range []string{"", "@", "/", "?a=", "#", "%", " ", "@h/", ":", "\n", "=", "%40"} {
+		f.Add(middle)
+	}
+	f.Fuzz(func(t *testing.T, middle string) {
+		const part = "31337"
+		for _, scheme := range []string{"postgres://", "postgresql+psycopg://", ""} {
+			cfg, err := parseDatabase(scheme + "app:" + part + middle + part + "@db/shop?sslmode=disable")
+			shown := fmt.Sprint(err)
+			if err == nil {
+				c := cfg.ConnConfig
+				shown = fmt.Sprintln(c.Host, c.Port, c.User, c.Database, c.RuntimeParams)
+			}
+			if strings.Contains(shown, part) {
+				t.Errorf("with %q, this would be shown: %s", scheme, shown)
+			}
+		}
+	})
+}
+
+func TestMarks(t *testing.T) {
+	rejected := func(r row, code, existing string) mark {
+		why := &fairleadv1.Rejection{Code: code, ExistingJobId: existing}
+		return r.answered(&fairleadv1.SubmitResult{Rejection: why})
+	}
+	broke := func(r row, err error) mark {
+		return r.postponed(client.AsError(connect.NewError(connect.CodeUnavailable, err)))
+	}
+	fresh, inDoubt, dial := row{}, row{Sent: true}, &net.OpError{Op: "dial", Err: errors.New("no")}
+	for name, tc := range map[string]struct {
+		got   mark
+		state string
+		sent  bool
+	}{
+		"invalid":            {rejected(fresh, "invalid_argument", ""), stateFailed, false},
+		"invalid in doubt":   {rejected(inDoubt, "invalid_argument", ""), stateUnknown, true},
+		"limited":            {rejected(fresh, "resource_exhausted", ""), statePending, false},
+		"limited in doubt":   {rejected(inDoubt, "resource_exhausted", ""), statePending, true},
+		"edited":             {rejected(inDoubt, "already_exists", "job_1"), stateSubmitted, true},
+		"answer lost":        {broke(fresh, io.ErrUnexpectedEOF), statePending, true},
+		"no server":          {broke(fresh, dial), statePending, false},
+		"no server in doubt": {broke(inDoubt, dial), statePending, true},
+	} {
+		if tc.got.State != tc.state || tc.got.Sent != tc.sent {
+			t.Errorf("%s: got %+v, want %s and sent %v", name, tc.got, tc.state, tc.sent)
+		}
+	}
+}
+
+// However many tenants fail, and though their calls never end, a new tenant gets a turn at once.
+func TestFailingTenantsLeaveRoom(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		turns := newTurns(rapid.IntRange(2, 16).Draw(t, "slots"))
+		now := time.Unix(1e9, 0)
+		failing := rapid.SliceOfDistinct(rapid.StringMatching("[0-9]+"), rapid.ID).Draw(t, "failing")
+		for _, tenant := range turns.order(now, failing) {
+			turns.begin(now, tenant)
+			turns.end(now, tenant, unanswered)
+			if _, ok := turns.begin(now, tenant); ok {
+				t.Fatal("a tenant that failed did not rest")
+			}
+		}
+		now = now.Add(restMin + restMax)
+		for _, tenant := range turns.order(now, failing) {
+			turns.begin(now, tenant)
+		}
+		first := turns.order(now, append(failing, "quiet"))[0]
+		if _, ok := turns.begin(now, first); !ok || first != "quiet" {
+			t.Fatalf("%s is first, and got a turn: %v", first, ok)
+		}
+		if _, ok := turns.begin(now, first); ok {
+			t.Fatal("a tenant has two batches in flight")
+		}
+	})
+}
+
+func TestStalledBatchesGiveUpTheirSlots(t *testing.T) {
+	turns, now := newTurns(2), time.Unix(1e9, 0)
+	for step := 1; step < 2*batchesPerSlotMax; step++ {
+		for _, tenant := range turns.order(now, strings.Split("abcdefghijklmnopqrstuvwxyz", "")) {
+			turns.begin(now, tenant)
+		}
+		if want := 2 * min(step, batchesPerSlotMax); turns.running != want {
+			t.Fatalf("step %d: %d batches in flight, want %d", step, turns.running, want)
+		}
+		now = now.Add(stalledAfter)
+	}
+}

@@ -1,0 +1,217 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/gateway"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// submitTimeout is longer than a gateway holds a call whose tenant sends too much.
+	submitTimeout = 15 * time.Second
+	purgeEvery    = time.Minute
+	// passesMax bounds the further batches of a turn, which are in vain if the quota is for all jobs.
+	passesMax = 3
+)
+
+// Submitter is the part of the API that a relay uses.
+type Submitter interface {
+	SubmitBatch(context.Context, *fairleadv1.SubmitBatchRequest) (
+		*fairleadv1.SubmitBatchResponse, error)
+}
+
+// Relay submits the rows of one table. All exported fields are required.
+type Relay struct {
+	Config config.Outbox
+	Table  *Table
+	Jobs   Submitter
+	Parse  ParseFunc
+	Logger *slog.Logger
+
+	submitted atomic.Int64
+	away      bool // the last look at the table failed
+}
+
+// Submitted returns how many rows this relay has marked with their job.
+func (r *Relay) Submitted() int64 { return r.submitted.Load() }
+
+// Run relays rows until ctx ends, and then finishes the batches in flight. It outlasts outages of
+// the database and of Fairlead.
+func (r *Relay) Run(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() { r.purge(ctx) })
+	type ended struct {
+		tenant  string
+		outcome outcome
+	}
+	ends := make(chan ended, r.Config.Concurrency*batchesPerSlotMax)
+	t := newTurns(r.Config.Concurrency)
+	poll := time.NewTicker(r.Config.PollInterval)
+	defer poll.Stop()
+	var round []string
+	for look := true; ctx.Err() == nil; {
+		if look && len(round) == 0 && len(ends) == 0 {
+			round, look = t.order(time.Now(), r.dueTenants(ctx)), false
+		}
+		for ; len(round) > 0 && !t.full(time.Now()); round = round[1:] {
+			tenant := round[0]
+			if s, ok := t.begin(time.Now(), tenant); ok {
+				// A call that is cut off would leave its rows in doubt.
+				group.Go(func() { ends <- ended{tenant, r.turn(context.WithoutCancel(ctx), tenant, s)} })
+			}
+		}
+		select {
+		case e := <-ends:
+			t.end(time.Now(), e.tenant, e.outcome)
+			look = look || e.outcome == advanced
+		case <-poll.C:
+			look = true
+		case <-ctx.Done():
+		}
+	}
+}
+
+// dueTenants logs when the database is lost and when it is back, not each attempt.
+func (r *Relay) dueTenants(ctx context.Context) []string {
+	due, err := r.Table.dueTenants(ctx)
+	switch {
+	case err != nil && !r.away && ctx.Err() == nil:
+		r.Logger.Warn("cannot read the outbox; retrying", "error", err)
+	case err == nil && r.away:
+		r.Logger.Info("the outbox can be read again")
+	}
+	r.away = err != nil
+	return due
+}
+
+// turn relays one batch of a tenant. If quotas refuse it, the tenant's other operations are tried:
+// a quota may be for one operation, and hold its rows for a month.
+func (r *Relay) turn(ctx context.Context, tenant string, s standing) outcome {
+	n := r.Config.BatchSize
+	if s.probe {
+		n = 1
+	}
+	o, waiting := r.batch(ctx, tenant, nil, n)
+	if len(waiting) > 0 && s.failures == 0 {
+		r.Logger.Warn("outbox rows are not accepted; retrying",
+			"tenant", tenant, "error", waiting[0].Error)
+	}
+	var except []string
+	for range passesMax {
+		spent := overQuota(waiting)
+		if len(spent) == 0 {
+			break
+		}
+		except = append(except, spent...)
+		if o, waiting = r.batch(ctx, tenant, except, n); o == idle {
+			return refused
+		}
+	}
+	return o
+}
+
+// batch claims, submits and marks up to n rows. It returns their marks if all of them have to wait.
+func (r *Relay) batch(
+	ctx context.Context, tenant string, except []string, n int,
+) (outcome, []mark) {
+	log := r.Logger.With("tenant", tenant)
+	// The time runs from before the claim: a relay that was suspended must not send old rows.
+	limited, cancel := context.WithTimeout(ctx, submitTimeout)
+	defer cancel()
+	rows, err := r.Table.claim(limited, tenant, except, n, r.Config.ClaimTimeout)
+	if err != nil {
+		log.Warn("cannot claim outbox rows; retrying", "error", err)
+		return unanswered, nil
+	}
+	if len(rows) == 0 {
+		return idle, nil
+	}
+	marks, answered := r.submit(limited, tenant, rows)
+	if err := r.Table.mark(ctx, marks); err != nil {
+		log.Warn("cannot mark outbox rows; they will be sent again", "error", err)
+		return unanswered, nil
+	}
+	byState := map[string][]mark{}
+	for _, m := range marks {
+		byState[m.State] = append(byState[m.State], m)
+	}
+	r.submitted.Add(int64(len(byState[stateSubmitted])))
+	for _, state := range []string{stateFailed, stateUnknown} {
+		if m := byState[state]; len(m) > 0 {
+			log.Error("outbox rows need an operator",
+				"state", state, "rows", len(m), "id", m[0].ID, "error", m[0].Error)
+		}
+	}
+	if len(byState[statePending]) < len(marks) {
+		log.Debug("outbox rows submitted", "rows", len(byState[stateSubmitted]))
+		return advanced, nil
+	}
+	if answered {
+		return refused, marks
+	}
+	return unanswered, marks
+}
+
+// submit returns a mark for each row, and false if the call failed as a whole. That fails no row:
+// a wrong key or a missing tenant can be put right.
+func (r *Relay) submit(ctx context.Context, tenant string, rows []row) ([]mark, bool) {
+	var (
+		marks []mark
+		sent  []row
+		req   fairleadv1.SubmitBatchRequest
+	)
+	id, badTenant := cell.ParseTenantID("tenant", tenant)
+	for _, row := range rows {
+		switch job, err := row.job(r.Parse); {
+		case badTenant != nil:
+			marks = append(marks, row.marked(stateFailed, badTenant.Error()))
+		case err != nil:
+			marks = append(marks, row.marked(stateFailed, err.Error()))
+		case row.keyMayBeGone(r.Config.KeyWindow):
+			marks = append(marks, row.marked(stateUnknown,
+				"an earlier try got no answer, and its key may have expired: see whether the job ran"))
+		default:
+			sent, req.Jobs = append(sent, row), append(req.Jobs, job)
+		}
+	}
+	if len(sent) == 0 {
+		return marks, true
+	}
+	ctx, call := connect.NewClientContext(ctx)
+	call.RequestHeader().Set(gateway.HeaderTenant, cell.EscapeID(string(id)))
+	resp, err := r.Jobs.SubmitBatch(ctx, &req)
+	if n := len(resp.GetResults()); err == nil && n != len(sent) {
+		err = fmt.Errorf("the server answered for %d jobs of %d", n, len(sent))
+	}
+	for i, row := range sent {
+		if err != nil {
+			marks = append(marks, row.postponed(client.AsError(err)))
+		} else {
+			marks = append(marks, row.answered(resp.GetResults()[i]))
+		}
+	}
+	return marks, err == nil
+}
+
+func (r *Relay) purge(ctx context.Context) {
+	for r.Config.Retention > 0 {
+		if err := r.Table.purge(ctx, r.Config.Retention); err != nil && ctx.Err() == nil {
+			r.Logger.Warn("cannot delete old outbox rows; retrying", "error", err)
+		}
+		if client.Pause(ctx, min(purgeEvery, max(r.Config.Retention, time.Second))) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package outbox
+
+import (
+	"context"
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// The ways in which a database that answers cannot be used.
+var (
+	ErrSchema = errors.New("the table is missing, or lacks a column")
+	ErrDenied = errors.New("access is denied")
+	// ErrHidden means that the table could look empty while rows wait.
+	ErrHidden = errors.New("row-level security hides rows from this user")
+)
+
+const (
+	// statementTimeout ends a statement whose server vanished without closing the connection.
+	statementTimeout = 30 * time.Second
+	// batchBytes ends a batch: the row that passes it is the last.
+	batchBytes = 512 << 10
+	// rowBytesMax is the API's largest payload, and room for options. A larger row is not read.
+	rowBytesMax = 1<<20 + 64<<10
+	// purgeRows keeps each deletion a short transaction.
+	purgeRows = 5000
+)
+
+//go:embed schema.sql
+var schema string
+
+// Schema returns the statements that create a table, whose name config.Outbox has checked.
+func Schema(table string) string { return statement(schema, table) }
+
+func statement(sql, table string) string {
+	id := pgx.Identifier(strings.Split(table, "."))
+	return strings.NewReplacer("{table}", id.Sanitize(), "{name}", id[len(id)-1]).Replace(sql)
+}
+
+// Table is an outbox in PostgreSQL. All its times are of the database's clock. It is safe for
+// concurrent use.
+type Table struct {
+	pool *pgxpool.Pool
+	name string
+}
+
+// Open returns the table of that name, and connects on first use.
+func Open(ctx context.Context, database, name string) (*Table, error) {
+	cfg, err := parseDatabase(database)
+	if err != nil {
+		return nil, err
+	}
+	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Table{pool: pool, name: name}, nil
+}
+
+// Close closes the connections.
+func (t *Table) Close() { t.pool.Close() }
+
+// String says where the table is, without credentials.
+func (t *Table) String() string {
+	c := t.pool.Config().ConnConfig
+	return fmt.Sprintf("%s at %s:%d/%s", t.name, c.Host, c.Port, c.Database)
+}
+
+// Check returns an error unless rows can be claimed and marked. It changes none.
+func (t *Table) Check(ctx context.Context) error {
+	if _, err := t.claim(ctx, "", nil, 0, 0); err != nil {
+		return err
+	}
+	if err := t.checkVisible(ctx); err != nil {
+		return err
+	}
+	return t.mark(ctx, []mark{})
+}
+
+// checkVisible returns ErrHidden if row-level security applies and no policy shows every row.
+func (t *Table) checkVisible(ctx context.Context) error {
+	hidden, err := query(ctx, t, pgx.RowTo[bool], `
+		SELECT true WHERE row_security_active('{table}'::regclass) AND NOT EXISTS (
+			SELECT FROM pg_policy, unnest(polroles) AS grantee
+			WHERE polrelid = '{table}'::regclass AND pg_get_expr(polqual, polrelid) = 'true'
+				AND (grantee = 0 OR pg_has_role(grantee, 'USAGE')))`)
+	if len(hidden) > 0 {
+		return ErrHidden
+	}
+	return err
+}
+
+// dueTenants skips through the index from tenant to tenant, so it takes no longer when one of them
+// has a million rows.
+func (t *Table) dueTenants(ctx context.Context) ([]string, error) {
+	return query(ctx, t, pgx.RowTo[string], `
+		WITH RECURSIVE head AS (
+			(SELECT tenant, next_try_at FROM {table} WHERE state = 'pending'
+			 ORDER BY tenant, next_try_at LIMIT 1)
+			UNION ALL
+			SELECT following.* FROM head, LATERAL (
+				SELECT tenant, next_try_at FROM {table}
+				WHERE state = 'pending' AND tenant > head.tenant
+				ORDER BY tenant, next_try_at LIMIT 1) following
+		)
+		SELECT tenant FROM head WHERE next_try_at <= now()`)
+}
+
+// claim returns up to n of a tenant's oldest due rows, and hides them from other relays for a time.
+// It passes over the operations in except.
+// A row's length is known only by reading it, so stored sizes first rule out those that cannot fit.
+func (t *Table) claim(
+	ctx context.Context, tenant string, except []string, n int, hide time.Duration,
+) ([]row, error) {
+	return query(ctx, t, pgx.RowToStructByPos[row], `
+		WITH due AS MATERIALIZED (
+			SELECT id, next_try_at, sent_at, operation, payload, options, pg_column_size(operation)::bigint
+				+ coalesce(pg_column_size(payload), 0) + coalesce(pg_column_size(options), 0) AS stored
+			FROM {table} WHERE state = 'pending' AND tenant = $1 AND next_try_at <= now()
+				AND operation <> ALL (coalesce($6::text[], '{}'))
+			ORDER BY next_try_at LIMIT $2 FOR NO KEY UPDATE SKIP LOCKED
+		), measured AS MATERIALIZED (
+			SELECT id, next_try_at, sent_at, octet_length(operation)::bigint
+				+ coalesce(octet_length(payload::text), 0)
+				+ coalesce(octet_length(options::text), 0) AS bytes
+			FROM (SELECT *, sum(stored) OVER (ORDER BY next_try_at, id) AS total FROM due) summed
+			WHERE total - stored < $4
+		), batch AS (
+			SELECT *, sum(bytes) OVER (ORDER BY next_try_at, id) - bytes AS bytes_before FROM measured
+		), claimed AS (
+			UPDATE {table} o SET tries = tries + 1, sent_at = coalesce(o.sent_at, now()),
+				next_try_at = now() + make_interval(secs => $3)
+			FROM batch WHERE o.id = batch.id AND bytes_before < $4
+			RETURNING batch.*, tries, operation, payload, options
+		)
+		SELECT id::text, tries, bytes,
+			CASE WHEN bytes <= $5 THEN operation ELSE '' END,
+			coalesce(CASE WHEN bytes <= $5 THEN payload::text END, ''),
+			coalesce(CASE WHEN bytes <= $5 THEN nullif(options::text, 'null') END, '{}'),
+			sent_at IS NOT NULL, coalesce(extract(epoch FROM now() - sent_at), 0)::float8
+		FROM claimed ORDER BY bytes_before`,
+		tenant, n, hide.Seconds(), batchBytes, rowBytesMax, except)
+}
+
+// mark records what became of claimed rows. A job's id is always recorded. Anything else is
+// dropped if the row has been claimed again since: that try may have made a job.
+//
+// Statistics mostly say that every row is submitted. Given a plain condition on the state, the
+// planner would expect one row, and compare each row of a flood with each mark.
+func (t *Table) mark(ctx context.Context, marks []mark) error {
+	text, err := json.Marshal(marks)
+	if err != nil {
+		return err
+	}
+	_, err = query(ctx, t, pgx.RowTo[bool], `
+		WITH m AS (
+			SELECT * FROM json_to_recordset($1::json) AS m(id uuid, tries integer, state text,
+				job_id text, error text, wait_seconds float8, sent boolean)
+		)
+		UPDATE {table} o SET state = m.state, job_id = m.job_id, error = m.error, marked_at = now(),
+			next_try_at = now() + make_interval(secs => m.wait_seconds),
+			sent_at = CASE WHEN m.sent THEN o.sent_at END
+		FROM m WHERE o.id = m.id AND o.id = ANY (ARRAY(SELECT id FROM m))
+			AND CASE o.state WHEN 'submitted' THEN false
+				ELSE m.state = 'submitted' OR o.tries = m.tries END`, string(text))
+	return err
+}
+
+// purge deletes the rows that were submitted longer ago than keep.
+func (t *Table) purge(ctx context.Context, keep time.Duration) error {
+	for {
+		deleted, err := query(ctx, t, pgx.RowTo[bool], `
+			DELETE FROM {table} WHERE id = ANY (ARRAY(
+				SELECT id FROM {table}
+				WHERE state = 'submitted' AND marked_at < now() - make_interval(secs => $1)
+				LIMIT $2 FOR UPDATE SKIP LOCKED))
+			RETURNING true`, keep.Seconds(), purgeRows)
+		if err != nil || len(deleted) < purgeRows {
+			return err
+		}
+	}
+}
+
+// Backlog counts the rows of one tenant in one state.
+type Backlog struct {
+	Tenant string    `json:"tenant"`
+	State  string    `json:"state"`
+	Rows   int64     `json:"rows"`
+	Oldest time.Time `json:"oldestTime"`
+	Error  string    `json:"error,omitempty"` // of one of the rows
+}
+
+// Backlogs counts the rows that are not submitted, oldest first.
+func (t *Table) Backlogs(ctx context.Context) ([]Backlog, error) {
+	if err := t.checkVisible(ctx); err != nil {
+		return nil, err
+	}
+	return query(ctx, t, pgx.RowToStructByPos[Backlog], `
+		SELECT tenant, state, count(*), min(created_at) AS oldest, coalesce(max(error), '')
+		FROM {table} WHERE state <> 'submitted'
+		GROUP BY tenant, state ORDER BY oldest, tenant, state`)
+}
+
+func query[T any](
+	ctx context.Context, t *Table, scan pgx.RowToFunc[T], sql string, args ...any,
+) ([]T, error) {
+	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
+	defer cancel()
+	rows, err := t.pool.Query(ctx, statement(sql, t.name), args...)
+	if err != nil {
+		return nil, classify(err)
+	}
+	all, err := pgx.CollectRows(rows, scan)
+	return all, classify(err)
+}
+
+func classify(err error) error {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		switch e.Code {
+		case "42P01", "42703": // undefined table, undefined column
+			return fmt.Errorf("%w: %s", ErrSchema, e.Message)
+		case "28000", "28P01", "42501": // no such user, wrong password, missing privilege
+			return fmt.Errorf("%w: %s", ErrDenied, e.Message)
+		}
+	}
+	return err
+}

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+)
+
+// periodFlags are the flags that choose a time in the past.
+type periodFlags struct{ from, since, to, until agoValue }
+
+func (p *periodFlags) add(cmd *cobra.Command, sinceUsage string) {
+	f := cmd.Flags()
+	f.Var(&p.from, "from", "beginning of the period: a `time`, a date, or how long ago")
+	f.Var(&p.to, "to", "end of the period: a `time`, a date, or how long ago (default now)")
+	f.Var(&p.since, "since", sinceUsage)
+	f.Var(&p.until, "until", "the same as --to `time`")
+	completeNothing(cmd, "from", "to", "since", "until")
+}
+
+// bounds returns the period; nil for a side that was not given.
+func (p *periodFlags) bounds(now time.Time) (from, to *timestamppb.Timestamp, err error) {
+	from, to = cmp.Or(p.from.at(now), p.since.at(now)), cmp.Or(p.to.at(now), p.until.at(now))
+	end := cmp.Or(to, timestamppb.New(now)).AsTime()
+	switch {
+	case p.from.set && p.since.set:
+		err = failure.Usagef("give one of them", "--from and --since both say when the period begins")
+	case p.to.set && p.until.set:
+		err = failure.Usagef("give one of them", "--to and --until both say when the period ends")
+	case from != nil && !from.AsTime().Before(end):
+		err = failure.Usagef("give an earlier beginning, as in --from 2h --to 1h",
+			"the period begins at %s and ends at %s", utcText(from.AsTime()), utcText(end))
+	}
+	return from, to, err
+}
+
+func utcText(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell/textfile"
+	"github.com/fairlead/fairlead/cmd/fairlead/deploy"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/control/identity"
+)
+
+// The formats that only cluster prepare has.
+const (
+	formatKubernetes = "kubernetes"
+	formatSystemd    = "systemd"
+)
+
+// What -o kubernetes adds to the cluster's directory.
+const (
+	manifestsFile = "kubernetes.yaml"
+	podsFile      = "pods.json"
+)
+
+func kubernetesFlags() []string {
+	return []string{"namespace", "monitoring-namespace", "image", "worker-image", "storage-class"}
+}
+
+func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
+	f, formats := cmd.Flags(), append(output.Formats(), formatKubernetes, formatSystemd)
+	f.VarP(newEnum(string(output.FormatTable), formats), "output", "o",
+		"`format`: "+strings.Join(formats, ", "))
+	bind(f, map[string]string{"output": "output"})
+	completeEnum(cmd, "output", formats)
+	f.StringVar(&k.Namespace, "namespace", "fairlead", "Kubernetes `namespace` of the cluster")
+	f.StringVar(&k.MonitoringNamespace, "monitoring-namespace", "monitoring",
+		"Kubernetes `namespace` whose pods may read metrics")
+	f.StringVar(&k.Image, "image", "fairlead:dev", "Fairlead's `image`, as Kubernetes pulls it")
+	f.StringVar(&k.WorkerImage, "worker-image", "",
+		"`image` of your workers; without it, workers answer the operation echo")
+	f.StringVar(&k.StorageClass, "storage-class", "", "Kubernetes storage `class` of the disks")
+	completeNothing(cmd, kubernetesFlags()...)
+}
+
+func (a *app) prepareKubernetes(f *prepareFlags, requests []identity.Request) error {
+	manifestsPath, podsPath := filepath.Join(f.dir, manifestsFile), filepath.Join(f.dir, podsFile)
+	before, err := readPods(podsPath)
+	if err != nil {
+		return err
+	}
+	cluster, err := f.kubernetes.Place(requests, before)
+	if err != nil {
+		return err
+	}
+	for i, r := range requests {
+		if r.Identity.Role == identity.RoleGateway {
+			requests[i].Hosts = slices.Concat(r.Hosts, f.kubernetes.ServiceHosts())
+		}
+	}
+	made, err := a.prepareIdentities(f, requests)
+	if err != nil {
+		return err
+	}
+	made = append(made, identity.Made{Path: podsPath, New: true},
+		identity.Made{Path: manifestsPath, New: true})
+	if f.dryRun {
+		return a.printPrepared(a.tablePrinter(), f, made)
+	}
+	if err := checkGatewayHosts(f.dir, requests); err != nil {
+		return err
+	}
+	manifests, err := f.kubernetes.Manifests(cluster, os.DirFS(f.dir))
+	if err != nil {
+		return err
+	}
+	pods, err := json.MarshalIndent(cluster.Pods(), "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := identity.WritePublic(podsPath, append(pods, '\n')); err != nil {
+		return err
+	}
+	if err := identity.WriteSecret(manifestsPath, []byte(manifests)); err != nil {
+		return err
+	}
+	if a.screen { // private keys do not belong in a terminal's history
+		err = a.printPrepared(a.tablePrinter(), f, made)
+	} else {
+		_, err = io.WriteString(a.out, manifests)
+	}
+	a.next("kubectl apply -f %s, then give the workers a key: see docs/DEPLOY.md",
+		shellWord(manifestsPath))
+	return err
+}
+
+func (a *app) tablePrinter() *output.Printer {
+	return &output.Printer{Out: a.out, Format: output.FormatTable}
+}
+
+func readPods(path string) ([]deploy.Pod, error) {
+	var pods []deploy.Pod
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(textfile.Decode(text), &pods)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, &identity.FileError{
+			Path: path, Problem: "cannot be read: " + err.Error(), Err: err,
+			Remedy: "restore it; it says which agent has which pod's disk",
+		}
+	}
+	return pods, nil
+}
+
+// checkGatewayHosts refuses certificates that an earlier run made for other names: no worker would
+// accept them.
+func checkGatewayHosts(dir string, requests []identity.Request) error {
+	for _, r := range requests {
+		if r.Identity.Role != identity.RoleGateway {
+			continue
+		}
+		store, err := identity.Load(filepath.Join(dir, r.Identity.Name))
+		if err != nil {
+			return err
+		}
+		for _, host := range r.Hosts {
+			if !store.Covers(host) {
+				return failure.Usagef("add --renew",
+					"the certificate that %s has is not good for %s", r.Identity.Name, host)
+			}
+		}
+	}
+	return nil
+}
+
+func (a *app) prepareSystemd(f *prepareFlags, requests []identity.Request) error {
+	cluster, err := deploy.OnHosts(requests)
+	if err != nil {
+		return err
+	}
+	files, err := cluster.SystemdFiles()
+	if err != nil {
+		return err
+	}
+	for _, agent := range cluster {
+		addScrapeTarget(files, agent.Name, agent.MetricsAt(agent.Host))
+	}
+	if err := a.prepareFiles(a.tablePrinter(), f, requests, files); err != nil || f.dryRun {
+		return err
+	}
+	a.sayf("Copy each agent's folder to /etc/fairlead, start fairlead-agent@NAME, and then run:\n"+
+		"fairlead %s --tls-dir %s --admin-key-file %s", strings.Join(cluster.Bootstrap(), " "),
+		shellWord(filepath.Join(f.dir, cluster.Control()[0].Name)),
+		shellWord(filepath.Join(f.dir, identity.AdminKeyFile)))
+	return nil
+}
+
+// writeMissing adds files to dir. One that exists may have been edited, and stays.
+func writeMissing(dir string, files map[string][]byte, dryRun bool) ([]identity.Made, error) {
+	var made []identity.Made
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		path := filepath.Join(dir, name)
+		_, err := os.Stat(path)
+		missing := errors.Is(err, fs.ErrNotExist)
+		if err != nil && !missing {
+			return nil, err
+		}
+		made = append(made, identity.Made{Path: path, New: missing})
+		if !missing || dryRun {
+			continue
+		}
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			return nil, err
+		}
+		if err := identity.WritePublic(path, files[name]); err != nil {
+			return nil, err
+		}
+	}
+	return made, nil
+}

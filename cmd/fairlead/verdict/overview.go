@@ -1,0 +1,179 @@
+// Package verdict puts into words who is harmed, by whom, and what helps. The console, top, status
+// and incident all show these sentences.
+//
+// It has no I/O and no clock: its results are functions of what the cells said. Promises decide a
+// verdict, not load, and a cell that says nothing is never reported as fine.
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Short names of states and roles.
+const (
+	Kept    = pb.VerdictState_VERDICT_STATE_KEPT
+	Late    = pb.VerdictState_VERDICT_STATE_LATE
+	Unknown = pb.VerdictState_VERDICT_STATE_UNKNOWN
+
+	Cause    = pb.PartyRole_PARTY_ROLE_CAUSE
+	Harmed   = pb.PartyRole_PARTY_ROLE_HARMED
+	OwnDoing = pb.PartyRole_PARTY_ROLE_OWN_DOING
+)
+
+// listedMax bounds the lists of lanes, and pastMax that of past incidents.
+const listedMax, pastMax = 10, 50
+
+// Overview returns the verdict over the cells. It takes over their messages.
+func Overview(now time.Time, cells []*pb.GetSituationResponse) *pb.GetOverviewResponse {
+	o := &pb.GetOverviewResponse{Time: timestamppb.New(now)}
+	for _, c := range cells {
+		o.Cells = append(o.Cells, c.GetCell())
+		o.Nearest = append(o.Nearest, c.GetNearest()...)
+		o.OwnDoing = append(o.OwnDoing, c.GetOwnDoing()...)
+		for _, x := range c.GetIncidents() {
+			if describe(x); x.GetEndTime() == nil {
+				o.Incidents = append(o.Incidents, x)
+			} else {
+				o.Past = append(o.Past, x)
+			}
+		}
+	}
+	o.Incidents = highest(o.Incidents, len(o.Incidents), (*pb.Incident).GetLateJobs)
+	o.Past = highest(o.Past, pastMax, func(x *pb.Incident) int64 { return x.EndTime.Seconds })
+	o.OwnDoing = highest(o.OwnDoing, listedMax, (*pb.Party).GetLateJobs)
+	o.Nearest = highest(o.Nearest, listedMax, func(p *pb.Party) float64 {
+		return float64(p.GetWaitNow().AsDuration()) / float64(p.GetPromised().AsDuration())
+	})
+	o.Verdict = judge(now, o)
+	return o
+}
+
+// highest returns the n of the highest rank, in that order.
+func highest[T any, R cmp.Ordered](all []T, n int, rank func(T) R) []T {
+	slices.SortStableFunc(all, func(a, b T) int { return cmp.Compare(rank(b), rank(a)) })
+	return all[:min(n, len(all))]
+}
+
+func judge(now time.Time, o *pb.GetOverviewResponse) *pb.Verdict {
+	var silent []*pb.CellOverview
+	sum := &pb.CellOverview{}
+	for _, c := range o.Cells {
+		if c.State == Unknown {
+			silent = append(silent, c)
+		}
+		sum.Slots += c.Slots
+		sum.UsedInteractive += c.UsedInteractive
+		sum.UsedBatch += c.UsedBatch
+		sum.Tenants += c.Tenants
+	}
+	var v *pb.Verdict
+	switch {
+	case len(o.Incidents) > 0:
+		v = broken(now, o, sum, len(silent) == 0)
+	case len(o.Cells) == 0:
+		v = &pb.Verdict{
+			State: Unknown, Mark: "Unknown", Headline: "There is no cell yet.",
+			Next: "fairlead cell create --help",
+		}
+	case len(silent) > 0:
+		v = &pb.Verdict{
+			State: Unknown, Mark: "Unknown", Lead: sentence(silent[0].Problem),
+			Headline: fmt.Sprintf("Nothing is known of the promises in %s.", silent[0].Cell),
+			Next:     "fairlead cell get " + silent[0].Cell,
+		}
+		if n := len(o.Cells) - len(silent); n > 0 {
+			v.Kept = "Kept: every promise in " + display.Count(n, "other cell.", "other cells.")
+		}
+		silent = silent[1:]
+	default:
+		v = calm(now, o, sum)
+	}
+	for _, c := range silent {
+		v.Notes = append(v.Notes, sentence("Nothing is known of "+c.Cell+": "+c.Problem))
+	}
+	for _, c := range o.Cells {
+		if c.Overload != "" {
+			v.Notes = append(v.Notes, sentence("In "+c.Cell+": "+c.Overload))
+		}
+		if c.State == Kept && c.Slots == 0 && c.Waiting > 0 {
+			v.Notes = append(v.Notes, fmt.Sprintf("%s has no worker, and %s.",
+				c.Cell, display.Count(c.Waiting, "job waits", "jobs wait")))
+		}
+	}
+	return v
+}
+
+func broken(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOverview, all bool) *pb.Verdict {
+	x, since, harmed := o.Incidents[0], now, int64(0)
+	v := &pb.Verdict{State: Late, Headline: x.Summary, Lead: advice(x), Next: "fairlead incident"}
+	for _, other := range o.Incidents {
+		if harmed += other.TenantsHarmed; other.StartTime.AsTime().Before(since) {
+			since = other.StartTime.AsTime()
+		}
+	}
+	v.Mark = fmt.Sprintf("%s broken for %s, since %s",
+		display.Count(harmed, "promise", "promises"), about(now.Sub(since)), Clock(now, since))
+	if more := o.Incidents[1:]; len(more) > 0 {
+		v.Notes = append(v.Notes, fmt.Sprintf("And %d more: %s", len(more), more[0].Summary))
+	}
+	if !slices.ContainsFunc(withRole(x, Harmed), Overdue) {
+		v.Notes = append(v.Notes,
+			"None of their jobs is overdue now. If that lasts, it counts as over within 30 s.")
+	}
+	if rest := sum.Tenants - harmed - int64(min(1, len(x.Neighbour))); rest > 0 && all {
+		v.Kept = "Kept: what " + display.Count(rest, "other tenant is", "other tenants are") +
+			" promised."
+	}
+	return v
+}
+
+// Overdue reports whether a job of the lane waits longer than promised now.
+func Overdue(p *pb.Party) bool { return p.GetWaitNow().AsDuration() > p.GetPromised().AsDuration() }
+
+func calm(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOverview) *pb.Verdict {
+	v := &pb.Verdict{State: Kept, Lead: "No tenant waits longer than promised."}
+	v.Headline = fmt.Sprintf("Every promise is kept; %s of %s in use.",
+		display.Number(sum.UsedInteractive+sum.UsedBatch),
+		display.Count(sum.Slots, "slot is", "slots are"))
+	if sum.Slots == 0 {
+		v.Headline = "No promise is broken, but no worker is connected."
+	}
+	if len(o.OwnDoing) > 0 {
+		v.Lead = ownDoing(o.OwnDoing)
+	}
+	var known []time.Time
+	for _, c := range o.Cells {
+		known = append(known, c.KnownSince.AsTime())
+	}
+	if len(o.Past) > 0 {
+		known = append(known, o.Past[0].EndTime.AsTime())
+		v.Notes, v.Next = []string{"Last time: " + o.Past[0].Summary}, "fairlead incident"
+	}
+	since := slices.MaxFunc(known, time.Time.Compare)
+	v.Mark = fmt.Sprintf("All is well for %s, since %s", about(now.Sub(since)), Clock(now, since))
+	return v
+}
+
+func ownDoing(parties []*pb.Party) string {
+	p, why := parties[0], "behind its own jobs"
+	switch p.Cause {
+	case "own_limit":
+		why = "for its own limits"
+	case "unknown_operation":
+		why = "for " + cmp.Or(p.Unoffered, "an operation") +
+			", which no worker offers or is known to have run: start one, or correct the name"
+	}
+	text := fmt.Sprintf("%s waits %s. That is its own doing.", p.Tenant, why)
+	if len(parties) > 1 {
+		text += " Others are late by their own doing too."
+	}
+	return text
+}

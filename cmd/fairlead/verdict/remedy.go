@@ -1,0 +1,169 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cell/sim/remedy"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// remedy says what a remedy is, how it is applied, and what came of it.
+func (f *Findings) remedy(r *remedy.Remedy) *pb.Remedy {
+	m := &pb.Remedy{
+		Kind: r.Kind.String(), Helps: r.Helps, KeptTime: stamp(r.Kept), LateJobs: r.Late,
+		LateJobsOthers: r.LateOthers, WaitLongest: durationpb.New(r.Longest),
+		CauseDoneTime: stamp(r.Done),
+	}
+	for _, s := range r.Spells {
+		m.Spells = append(m.Spells, &pb.LateSpell{StartTime: stamp(s.From), EndTime: stamp(s.To)})
+	}
+	switch r.Kind {
+	case remedy.Nothing:
+		m.Title = "Do nothing"
+		return m
+	case remedy.RunningMax, remedy.RunningMaxAndWorkers:
+		p := r.Policies[0]
+		m.Title = fmt.Sprintf("Let %s run %s at a time",
+			p.Tenant, display.Count(p.RunningMax, "job", "jobs"))
+		m.Detail = fmt.Sprintf("It holds for jobs that start from then on; --running-max %d undoes it.",
+			f.Scene.Policy(p.Tenant).RunningMax)
+		update(m, p.Tenant, fmt.Sprint("--running-max ", p.RunningMax)).RunningMax = &p.RunningMax
+	case remedy.Limit:
+		p := r.Policies[0]
+		m.Title = fmt.Sprintf("Limit %s to %s", p.Tenant, f.amount(p.Limit))
+		m.Detail = "It bounds the average, also while the cell is idle."
+		update(m, p.Tenant, "--limit "+decimal(units(p.Limit))).Limit = new(units(p.Limit))
+	case remedy.Weight:
+		p := r.Policies[0]
+		m.Title = fmt.Sprintf("Give %s the weight %s", p.Tenant, decimal(p.Weight.Float()))
+		m.Detail = "It has " + decimal(f.Scene.Policy(p.Tenant).Weight.Float()) + "."
+		update(m, p.Tenant, "--weight "+decimal(p.Weight.Float())).Weight = new(p.Weight.Float())
+	case remedy.Reservation:
+		f.reserve(m, r.Policies)
+	case remedy.Move:
+		f.move(m)
+	case remedy.Workers:
+	}
+	if r.Workers > 0 {
+		f.addWorkers(m, r.Workers)
+	}
+	if !r.Helps {
+		m.Detail = f.whyNot(r)
+	}
+	return m
+}
+
+func units(r cell.Rate) float64 { return float64(r) / 1e6 }
+func decimal(n float64) string  { return strconv.FormatFloat(n, 'f', -1, 64) }
+
+func (f *Findings) amount(r cell.Rate) string {
+	if f.Scene.ByUnit {
+		return decimal(units(r)) + " units of cost a second"
+	}
+	return display.Count(int64(units(r)), "slot", "slots")
+}
+
+// update adds a command that changes a tenant, and returns the request for the same.
+func update(m *pb.Remedy, id cell.TenantID, flags string) *pb.UpdateTenantRequest {
+	words := display.ShellWord(string(id)) + " " + flags
+	if strings.HasPrefix(string(id), "-") {
+		words = flags + " -- " + display.ShellWord(string(id))
+	}
+	u := &pb.UpdateTenantRequest{Id: string(id)}
+	m.Commands, m.Updates = append(m.Commands, "fairlead tenant update "+words), append(m.Updates, u)
+	return u
+}
+
+func (f *Findings) reserve(m *pb.Remedy, policies []cell.TenantPolicy) {
+	class, sum := f.Harmed[0].ID.Class, cell.Rate(0)
+	var names []string
+	for _, p := range policies {
+		rate := p.Reservation[class.Index()]
+		u := update(m, p.Tenant, fmt.Sprintf("--reservation %v=%s", class, decimal(units(rate))))
+		if class == cell.ClassBatch {
+			u.ReservationBatch = new(units(rate))
+		} else {
+			u.ReservationInteractive = new(units(rate))
+		}
+		sum, names = sum+rate, append(names, string(p.Tenant))
+	}
+	m.Title = "Reserve " + f.amount(sum) + " for " + strings.Join(names, ", ")
+	m.Detail = "What is reserved and not used is lent to others."
+}
+
+func (f *Findings) move(m *pb.Remedy) {
+	m.Title = fmt.Sprintf("Move %s to %s", f.Neighbour, cmp.Or(f.Move.GetTarget(), "another cell"))
+	tenant := display.ShellWord(string(f.Neighbour))
+	switch m.Move = f.Move; {
+	case f.Move == nil:
+		m.Detail = sentence("It cannot be done now: " + f.NoMove)
+		m.Commands = []string{"fairlead migrate plan --tenant " + tenant}
+	case f.Move.UnderWay:
+		m.Detail, m.Commands = "It is under way.", []string{"fairlead migrate status " + tenant}
+	default:
+		m.Detail = fmt.Sprintf("%s has %s free. What it does to the tenants there was not tried.",
+			f.Move.Target, display.Count(f.MoveSlots, "slot", "slots"))
+		m.Commands = []string{"fairlead migrate start --tenant " + tenant + " --to " + f.Move.Target}
+	}
+}
+
+func (f *Findings) addWorkers(m *pb.Remedy, more int64) {
+	c := f.Comparison
+	m.Workers = &pb.RemedyWorkers{More: more, Present: c.Present, SlotsEach: c.SlotsEach}
+	what := display.Count(more, "more worker", "more workers")
+	if m.Title == "" {
+		m.Title = "Start " + what + " in " + f.Cell
+	} else {
+		m.Title += ", and start " + what
+	}
+	m.Detail = fmt.Sprintf("That is %s more; %s these jobs now.",
+		display.Count(more*c.SlotsEach, "slot", "slots"),
+		display.Count(c.Present, "worker runs", "workers run"))
+	if f.WorkerCommand == "" {
+		m.Detail += " Fairlead starts no workers: set worker-command to see your own command here."
+		m.Commands = append(m.Commands, fmt.Sprintf(
+			"fairlead worker --cell %s --operation %s --slots %d --exec YOUR_PROGRAM",
+			f.Cell, display.ShellWord(string(c.Operation)), more*c.SlotsEach))
+		return
+	}
+	m.Workers.Command = strings.NewReplacer(
+		"{cell}", f.Cell, "{workers}", fmt.Sprint(c.Present+more), "{more}", fmt.Sprint(more),
+		"{slots}", fmt.Sprint(more*c.SlotsEach), "{operation}", display.ShellWord(string(c.Operation)),
+	).Replace(f.WorkerCommand)
+	m.Commands = append(m.Commands, m.Workers.Command)
+}
+
+// whyNot says what came of a remedy that does not help.
+func (f *Findings) whyNot(r *remedy.Remedy) string {
+	nothing, n := f.Comparison.Nothing, display.Number
+	text := fmt.Sprintf("%s late with it, %s without.",
+		display.Count(r.Late, "job is", "jobs are"), n(nothing.Late))
+	if 10*r.Late < 9*nothing.Late {
+		text += fmt.Sprintf(" In all, jobs are still overdue for %.0f %% as long.",
+			100*r.Overdue/nothing.Overdue)
+	}
+	switch {
+	case nothing.Overdue == 0:
+		return "In the replay no job is late without it either."
+	case r.LateOthers > nothing.LateOthers:
+		return fmt.Sprintf("%s Other tenants' late jobs rise from %s to %s.",
+			text, n(nothing.LateOthers), n(r.LateOthers))
+	case r.Kind == remedy.Weight:
+		return text + " Weight decides who gets the next free slot, and frees none."
+	case r.Kind == remedy.Reservation:
+		return text + " A reservation adds no slot, and takes none from a job that runs."
+	case r.Kind == remedy.Limit:
+		return text + " A limit bounds the average, and stops no job that runs."
+	case r.Kind == remedy.RunningMax, r.Kind == remedy.Move:
+		return text + " Jobs that run keep their slots until they end."
+	default:
+		return text
+	}
+}

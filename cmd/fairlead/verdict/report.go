@@ -1,0 +1,268 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cell/sim/remedy"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Findings is what was found out about one period of one cell.
+type Findings struct {
+	remedy.Case
+
+	Cell       string
+	Observed   *replay.Observed
+	Incident   *pb.Incident       // nil when nobody was harmed
+	Comparison *remedy.Comparison // nil when no remedy was tried
+	Move       *pb.RemedyMove     // nil when the cause cannot move
+	NoMove     string             // why not
+	// WorkerCommand is the operator's, with placeholders.
+	WorkerCommand string
+	Caveats       []string
+}
+
+func stamp(t cell.Instant) *timestamppb.Timestamp {
+	if t == 0 {
+		return nil
+	}
+	return timestamppb.New(t.Time())
+}
+
+func (f *Findings) clock(t cell.Instant) string { return Clock(f.Scene.Time.Time(), t.Time()) }
+
+// Recorded returns the incident as the recording has it. Somebody has to be harmed.
+func (f *Findings) Recorded() *pb.Incident {
+	top := f.Harmed[0]
+	x := &pb.Incident{
+		Cell: f.Cell, Class: pb.Class(top.ID.Class), OnsetTime: stamp(f.Observed.From),
+		Cause: f.Cause.String(), Neighbour: string(f.Neighbour), TenantsHarmed: int64(len(f.Harmed)),
+		Slots: int64(math.Round(remedy.While(top, &f.Observed.Slots))),
+	}
+	list := func(l *replay.Lane, role pb.PartyRole) {
+		x.Parties = append(x.Parties, &pb.Party{
+			Tenant: string(l.ID.Tenant), Class: pb.Class(l.ID.Class), Cell: f.Cell, Role: role,
+			SlotsHeld: remedy.While(top, &l.Held), WaitLongest: durationpb.New(l.Longest),
+			Promised: durationpb.New(l.Objective.Within), LateJobs: l.Late, Jobs: l.Jobs,
+			Run: durationpb.New(l.Run),
+		})
+	}
+	for _, l := range f.Observed.Lanes {
+		if l.ID.Tenant == f.Neighbour && l.Run > 0 {
+			list(l, Cause)
+		}
+	}
+	first, last := top.FirstLate, top.LastLate
+	for i, l := range f.Harmed {
+		first, last = min(first, l.FirstLate), max(last, l.LastLate)
+		if x.LateJobs += l.Late; i < listedMax {
+			list(l, Harmed)
+		}
+	}
+	x.StartTime, x.EndTime = stamp(first), stamp(last)
+	describe(x)
+	return x
+}
+
+// NoIncident returns the answer for a period in which nobody was harmed, as far as is known.
+func NoIncident(o *pb.GetOverviewResponse, from, to cell.Instant) *pb.GetIncidentResponse {
+	now := o.Time.AsTime()
+	v := &pb.Verdict{
+		State: Kept, Headline: "Nobody was harmed.",
+		Mark: fmt.Sprintf("No incident from %s to %s", Clock(now, from.Time()), Clock(now, to.Time())),
+		Lead: "No tenant waited longer than promised, unless by its own volume or limits.",
+	}
+	if len(o.OwnDoing) > 0 {
+		v.Notes = append(v.Notes, "Now "+ownDoing(o.OwnDoing))
+	}
+	for _, c := range o.Cells {
+		if c.State == Unknown {
+			v.State, v.Headline, v.Lead = Unknown, "Not every cell says whether anybody was harmed.", ""
+			v.Notes = append(v.Notes, sentence("Nothing is known of "+c.Cell+": "+c.Problem))
+		}
+	}
+	return &pb.GetIncidentResponse{From: stamp(from), To: stamp(to), Verdict: v}
+}
+
+// Report returns the answer about findings with an incident. It points to a few others.
+func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
+	x := f.Incident
+	began := f.clock(cell.InstantOf(x.StartTime.AsTime()))
+	when := "Since " + began
+	if x.EndTime != nil {
+		when = "From " + began + " to " + f.clock(cell.InstantOf(x.EndTime.AsTime()))
+	}
+	r := &pb.GetIncidentResponse{
+		Cell: f.Cell, From: stamp(f.Observed.From), To: stamp(f.Observed.To), Incident: x,
+		Series: f.series(), Caveats: f.Doubts(), Verdict: &pb.Verdict{
+			State: Late, Headline: advice(x), Lead: strings.TrimSpace(x.Summary + " " + x.Explanation),
+			Mark: fmt.Sprintf("%s: %s of %s late",
+				when, display.Count(x.LateJobs, "job", "jobs"), victims(x)),
+		},
+	}
+	const othersMax = 2
+	for _, other := range others[:min(len(others), othersMax)] {
+		flags := "--cell " + other.Cell
+		if end := other.EndTime; end != nil {
+			flags += " --to " + end.AsTime().Add(time.Second).Format(time.RFC3339)
+		}
+		r.Verdict.Notes = append(r.Verdict.Notes, "Another ("+flags+"): "+other.Summary)
+	}
+	f.chronicle(r.Series)
+	c := f.Comparison
+	if c == nil {
+		return r
+	}
+	for _, each := range c.Remedies {
+		r.Remedies = append(r.Remedies, f.remedy(each))
+	}
+	r.Forecast, r.TrialFrom, r.TrialTo = f.Work.Forecast, stamp(f.Work.From), stamp(c.Until)
+	how := "as if it had been done at the beginning"
+	if r.Forecast {
+		how = "as if it were done now and jobs went on coming as they do"
+	}
+	r.Method = fmt.Sprintf("Each was tried on the recorded work by the scheduler itself, "+
+		"from %s to %s, %s.", f.clock(f.Work.From), f.clock(c.Until), how)
+	r.Verdict.Headline = f.recommend(r.Remedies[0].Title)
+	if x.EndTime == nil && (x.Cause == "fault" || x.Cause == "move") {
+		r.Verdict.Notes = append(r.Verdict.Notes, advice(x))
+	}
+	return r
+}
+
+func (f *Findings) recommend(title string) string {
+	best, nothing := f.Comparison.Remedies[0], f.Comparison.Nothing
+	switch {
+	case !f.Work.Forecast && best.Helps:
+		return fmt.Sprintf("%s: %s would have been late, not %s.",
+			title, display.Count(best.Late, "job", "jobs"), display.Number(nothing.Late))
+	case !f.Work.Forecast && nothing.Overdue == 0:
+		return "With today's policies, and workers that take jobs, nobody would have been late."
+	case !f.Work.Forecast:
+		return "None of the remedies would have helped."
+	case f.Incident.Cause == "move":
+		return advice(f.Incident)
+	case best.Helps && best.Kept != 0:
+		return title + ": waits are as promised again " + f.soon(best.Kept) + "."
+	case best.Helps:
+		return fmt.Sprintf("%s: it helps most, but does not end it by %s.",
+			title, f.clock(f.Comparison.Until))
+	case nothing.Kept != 0:
+		return f.enough() + ": waits are as promised again " + f.soon(nothing.Kept) + "."
+	default:
+		return "None of the remedies ends it by " + f.clock(f.Comparison.Until) + "."
+	}
+}
+
+// enough names the cap that is at work, so that whoever set it sees that it has arrived.
+func (f *Findings) enough() string {
+	if most := f.Scene.Policy(f.Neighbour).RunningMax; f.Neighbour != "" && most > 0 {
+		return fmt.Sprintf("%s may run %s at a time, and nothing more is needed",
+			f.Neighbour, display.Count(most, "job", "jobs"))
+	}
+	return "Nothing more is needed"
+}
+
+func (f *Findings) soon(t cell.Instant) string {
+	if t.Sub(f.Work.From).Seconds() < 1 {
+		return "at once"
+	}
+	return "at about " + f.clock(t)
+}
+
+func (f *Findings) series() []*pb.SlotsHeld {
+	o, harmed := f.Observed, map[*replay.Lane]bool{}
+	for _, l := range f.Harmed {
+		harmed[l] = true
+	}
+	var steps []*pb.SlotsHeld
+	at := o.From
+	for i, slots := range o.Slots {
+		s := &pb.SlotsHeld{StartTime: stamp(at), Slots: float64(slots)}
+		for _, l := range o.Lanes {
+			switch held := float64(l.Held[i]); {
+			case l.ID.Tenant == f.Neighbour:
+				s.Cause += held
+			case harmed[l]:
+				s.Harmed += held
+			default:
+				s.Others += held
+			}
+		}
+		// Until a prefetched job ends, the recording cannot tell it from one that runs.
+		scale := min(1, s.Slots/max(s.Cause+s.Harmed+s.Others, math.SmallestNonzeroFloat64))
+		for _, n := range []*float64{&s.Cause, &s.Harmed, &s.Others} {
+			*n = math.Floor(*n*scale*100) / 100
+		}
+		steps, at = append(steps, s), at.Add(o.Step())
+	}
+	return steps
+}
+
+// chronicle adds what the series shows to the incident's events.
+func (f *Findings) chronicle(series []*pb.SlotsHeld) {
+	const eventsMax = 8
+	x, took, slots := f.Incident, false, math.Round(series[0].Slots)
+	add := func(s *pb.SlotsHeld, text string) {
+		if len(x.Events) < eventsMax {
+			x.Events = append(x.Events, &pb.IncidentEvent{Time: s.StartTime, Text: text})
+		}
+	}
+	for i, s := range series[1:] {
+		before := series[i]
+		if !took && s.Cause > s.Slots/2 && before.Cause <= s.Slots/2 {
+			took = true
+			add(s, x.Neighbour+" takes more than half of the slots.")
+		}
+		if now := math.Round(s.Slots); now != slots && now == math.Round(before.Slots) {
+			add(before, fmt.Sprintf("%s goes from %.0f to %.0f slots.", f.Cell, slots, now))
+			slots = now
+		}
+	}
+	slices.SortStableFunc(x.Events, func(a, b *pb.IncidentEvent) int {
+		return a.Time.AsTime().Compare(b.Time.AsTime())
+	})
+}
+
+// Doubts says what was estimated or left out.
+func (f *Findings) Doubts() []string {
+	all := slices.Clone(f.Caveats)
+	add := func(holds bool, format string, args ...any) {
+		if holds {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	add(f.Observed.Missing > 0, "The flight recorder of %s lacks %s of the period.",
+		f.Cell, about(f.Observed.Missing))
+	add(f.Observed.Partial, "%s has too many tenants and operations; some are left out.", f.Cell)
+	c := f.Comparison
+	if c == nil {
+		return all
+	}
+	for _, s := range f.Work.Streams {
+		if id := s.Lane.ID.Tenant; s.Guessed && id == cmp.Or(f.Neighbour, f.Harmed[0].ID.Tenant) {
+			add(true, "How long %s's jobs run is not known before they end; %s is assumed.",
+				id, about(s.Run))
+			break
+		}
+	}
+	add(c.Grain > 0, "Short jobs were replayed in groups of up to %s.", display.Duration(c.Grain))
+	add(c.Until < f.Work.To, "There are so many jobs that the replay ends at %s.", f.clock(c.Until))
+	was, is := f.Incident.LateJobs, c.Nothing.Late
+	add(!f.Work.Forecast && c.Until == f.Work.To && 2*max(was, is) > 3*min(was, is)+10,
+		"Replayed without a remedy, %s late; really %s. A policy changed meanwhile, or workers "+
+			"did not take the jobs that they could have.",
+		display.Count(is, "job is", "jobs are"), display.Count(was, "was", "were"))
+	return all
+}

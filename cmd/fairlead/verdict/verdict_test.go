@@ -1,0 +1,68 @@
+package verdict
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestOverview(t *testing.T) {
+	now := time.Date(2030, 12, 15, 2, 47, 0, 0, time.UTC)
+	ago := func(m int) *timestamppb.Timestamp {
+		return timestamppb.New(now.Add(-time.Duration(m) * time.Minute))
+	}
+	type cells = []*pb.GetSituationResponse
+	cellWith := func(name string, late int64, end *timestamppb.Timestamp) *pb.GetSituationResponse {
+		c := &pb.GetSituationResponse{Cell: &pb.CellOverview{
+			Cell: name, State: Kept, Slots: 40, UsedBatch: 40, Tenants: 10, KnownSince: ago(60),
+		}}
+		if late > 0 {
+			c.Incidents = []*pb.Incident{{
+				Cell: name, StartTime: ago(15), EndTime: end, Cause: "neighbour", Neighbour: "hooli",
+				Slots: 40, TenantsHarmed: 3, LateJobs: late, Parties: []*pb.Party{
+					{Tenant: "hooli", Role: Cause, SlotsHeld: 31}, {Tenant: "acme", Role: Harmed},
+				},
+			}}
+		}
+		return c
+	}
+	silent := &pb.GetSituationResponse{Cell: &pb.CellOverview{Cell: "c", State: Unknown}}
+	for name, c := range map[string]struct {
+		cells cells
+		state pb.VerdictState
+		says  string
+	}{
+		"no cell":       {nil, Unknown, "no cell"},
+		"full and calm": {cells{cellWith("a", 0, nil)}, Kept, "kept; 40 of 40 slots are in use"},
+		"silent":        {cells{cellWith("a", 0, nil), silent}, Unknown, "promises in c"},
+		"also silent":   {cells{cellWith("a", 9, nil), silent}, Late, "Nothing is known of c"},
+		"over":          {cells{cellWith("a", 9, ago(6))}, Kept, "well for 6 min, since 02:41"},
+		"the worse": {
+			cells{cellWith("a", 9, nil), cellWith("b", 99, nil)},
+			Late,
+			"since 02:32|hooli holds 31 of 40 slots in b; acme and 2 others wait longer than " +
+				"promised.|And 1 more",
+		},
+	} {
+		v := Overview(now, c.cells).GetVerdict()
+		text := v.Mark + "|" + v.Headline + "|" + strings.Join(v.Notes, "|")
+		if v.State != c.state || !strings.Contains(text, c.says) {
+			t.Errorf("%s: %v, %s", name, v.State, text)
+		}
+	}
+}
+
+func TestANameStaysOneWordOfACommand(t *testing.T) {
+	m := &pb.Remedy{}
+	update(m, "auth0|o'hara", "--weight 2")
+	update(m, "-x", "--weight 2")
+	want := `fairlead tenant update 'auth0|o'\''hara' --weight 2
+fairlead tenant update --weight 2 -- -x`
+	if got := strings.Join(m.Commands, "\n"); got != want {
+		t.Error(got)
+	}
+}

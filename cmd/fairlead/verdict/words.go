@@ -1,0 +1,161 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Clock returns a time of UTC: to the second while it is near, and with its day when that differs.
+func Clock(now, t time.Time) string {
+	switch apart := now.Sub(t).Abs(); {
+	case apart < 5*time.Minute:
+		return t.UTC().Format(time.TimeOnly)
+	case apart < 12*time.Hour:
+		return t.UTC().Format("15:04")
+	default:
+		return t.UTC().Format("2 January, 15:04")
+	}
+}
+
+func about(d time.Duration) string {
+	if d >= 5*time.Minute {
+		return display.Duration(d.Round(time.Minute))
+	}
+	return display.Duration(max(time.Second, d.Round(time.Second)))
+}
+
+// sentence makes a sentence of a message that does not begin with a name.
+func sentence(s string) string {
+	first, rest, _ := strings.Cut(s, " ")
+	if first != "" && strings.Trim(first, "abcdefghijklmnopqrstuvwxyz") == "" {
+		first = strings.ToUpper(first[:1]) + first[1:]
+	}
+	return strings.TrimRight(first+" "+rest, ". ") + "."
+}
+
+func withRole(x *pb.Incident, role pb.PartyRole) []*pb.Party {
+	other := func(p *pb.Party) bool { return p.GetRole() != role }
+	return slices.DeleteFunc(slices.Clone(x.GetParties()), other)
+}
+
+// worst returns the lane with the most late jobs, or nil.
+func worst(x *pb.Incident) *pb.Party { return append(withRole(x, Harmed), nil)[0] }
+
+// victims names the harmed: "acme and 2 others".
+func victims(x *pb.Incident) string {
+	switch harmed := withRole(x, Harmed); {
+	case x.TenantsHarmed < 2:
+		return worst(x).GetTenant()
+	case x.TenantsHarmed == 2 && len(harmed) == 2:
+		return harmed[0].Tenant + " and " + harmed[1].Tenant
+	default:
+		return worst(x).GetTenant() + " and " + display.Count(x.TenantsHarmed-1, "other", "others")
+	}
+}
+
+// Held returns the slots that an incident's cause holds.
+func Held(x *pb.Incident) int64 {
+	held := 0.0
+	for _, p := range withRole(x, Cause) {
+		held += p.SlotsHeld
+	}
+	return min(x.Slots, int64(math.Round(held)))
+}
+
+// describe gives an incident its sentences.
+func describe(x *pb.Incident) {
+	tense := func(present, past string) string {
+		if x.EndTime == nil {
+			return present
+		}
+		return past
+	}
+	effect := victims(x) + " wait longer than promised"
+	if x.EndTime != nil {
+		effect = fmt.Sprintf("%s of %s started late, over %s", display.Count(x.LateJobs, "job", "jobs"),
+			victims(x), about(x.EndTime.AsTime().Sub(x.StartTime.AsTime())))
+	} else if x.TenantsHarmed < 2 {
+		effect = victims(x) + " waits longer than promised"
+	}
+	x.Summary = because(x, tense) + "; " + effect + "."
+	x.Events = []*pb.IncidentEvent{
+		{Time: x.StartTime, Text: "The first job waits longer than promised.", Late: true},
+	}
+	if x.EndTime != nil {
+		x.Events = append(x.Events, &pb.IncidentEvent{Time: x.EndTime, Text: "The last job is late."})
+	}
+	causes := withRole(x, Cause)
+	if len(causes) == 0 {
+		return
+	}
+	if run := causes[0].Run.AsDuration(); run > worst(x).GetPromised().AsDuration()/2 {
+		x.Explanation = fmt.Sprintf("%s's jobs %s %s. They took idle slots, and a slot comes back "+
+			"only when its job ends.", x.Neighbour, tense("run for at least", "ran for up to"), about(run))
+	} else {
+		x.Explanation = fmt.Sprintf("%s's jobs %s short, but the policies %s them the next free slot.",
+			x.Neighbour, tense("are", "were"), tense("give", "gave"))
+	}
+}
+
+// gaveBack reports whether the harmed have slots again, and work off what has piled up.
+func gaveBack(x *pb.Incident) bool {
+	held := 0.0
+	for _, p := range withRole(x, Harmed) {
+		held += p.SlotsHeld
+	}
+	return held > float64(Held(x))
+}
+
+func because(x *pb.Incident, tense func(present, past string) string) string {
+	slots := display.Count(x.Slots, "slot", "slots")
+	switch {
+	case x.Neighbour != "" && Held(x) > 0 && !gaveBack(x):
+		return fmt.Sprintf("%s %s %d of %s in %s",
+			x.Neighbour, tense("holds", "held"), Held(x), slots, x.Cell)
+	case x.Cause == "neighbour", x.Neighbour != "":
+		return cmp.Or(x.Neighbour, "Other tenants") + " took the slots of " + x.Cell
+	case x.Cause == "too_few_workers":
+		return x.Cell + tense(" has", " had") + " more work than its " + slots + " can do"
+	case x.Cause == "no_worker" && worst(x).GetUnoffered() != "":
+		return "No worker in " + x.Cell + tense(" runs ", " ran ") + worst(x).GetUnoffered()
+	case x.Cause == "no_worker":
+		return "Workers were missing in " + x.Cell
+	case x.Cause == "fault":
+		return "Workers of " + x.Cell + tense(" have died or hang", " died or hung")
+	case x.Cause == "move":
+		return "A move " + tense("holds", "held") + " up jobs in " + x.Cell
+	default:
+		return "The leader of " + x.Cell + " is new and does not know why"
+	}
+}
+
+// advice is what usually helps against a cause, for when no replay says more.
+func advice(x *pb.Incident) string {
+	why := x.Cause
+	if x.Neighbour != "" {
+		why = "neighbour"
+	}
+	switch why {
+	case "neighbour":
+		return "Letting " + cmp.Or(x.Neighbour, "the largest tenants") + " run fewer jobs at a time " +
+			"frees slots as jobs end. Only more workers help sooner."
+	case "too_few_workers":
+		return "More workers in " + x.Cell + " end it."
+	case "no_worker":
+		return "It ends when a worker for these jobs runs in " + x.Cell + "."
+	case "fault":
+		return "Look at the workers' logs, and replace those that are gone. " +
+			"Their jobs run again when their leases end."
+	case "move":
+		return "It ends when the move does: see whether that is held."
+	default:
+		return "The cause is usually known within a minute."
+	}
+}

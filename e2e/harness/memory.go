@@ -1,0 +1,22 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"strings"
+)
+
+// PeakMemory returns the most physical memory that the process has used so far, in bytes, and whether
+// that is known. It is on Linux.
+func (p *Process) PeakMemory() (int64, bool) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	if err != nil {
+		return 0, false
+	}
+	_, after, found := strings.Cut(string(text), "VmHWM:")
+	var kib int64
+	if _, err := fmt.Sscan(after, &kib); !found || err != nil {
+		return 0, false
+	}
+	return kib << 10, true
+}

@@ -1,0 +1,85 @@
+"""Hands a client's calls to the network thread. All tenants of a client share one channel."""
+
+from __future__ import annotations
+
+import asyncio
+import weakref
+from collections.abc import Iterable
+from concurrent.futures import Future
+from time import monotonic
+
+from . import _background as background
+from ._endpoint import Endpoint
+from ._errors import FairleadError, with_outcome
+from ._retry import Budget
+from ._submit import Submission, Submitter
+from ._transport import Transport
+from ._turns import Turns
+from ._wait import Wait, Waiter
+from ._wire import Message, dumps
+
+
+class Channel:
+    def __init__(self, endpoint: Endpoint, retry_for: float) -> None:
+        self._endpoint, self._retry_for = endpoint, retry_for
+        self._link: _Link | None = None
+        self._closed = False
+
+    def submit(self, tenant: str, submission: Submission) -> None:
+        link = self._linked()
+        link.loop.call_soon_threadsafe(link.submitter.add, tenant, submission)
+
+    def wait(self, tenant: str, ids: Iterable[str]) -> list[Future[Message]]:
+        link = self._linked()
+        waits: list[Wait] = [(job_id, Future()) for job_id in ids]
+        link.loop.call_soon_threadsafe(link.waiter.add, tenant, waits)
+        return [future for _, future in waits]
+
+    def call(self, tenant: str, method: str, request: Message) -> Future[Message]:
+        link = self._linked()
+        work = link.call(tenant, f"JobService/{method}", dumps(request))
+        return asyncio.run_coroutine_threadsafe(work, link.loop)
+
+    def close(self) -> None:
+        self._closed = True
+        if self._link:
+            self._link.close()
+
+    def _linked(self) -> _Link:
+        if self._closed:
+            raise RuntimeError("the client is closed")
+        # Threads that race here make a link each. The spare ones finish their calls and close.
+        link, loop = self._link, background.loop()
+        if link is None or link.loop is not loop:
+            link = self._link = _Link(loop, self._endpoint, self._retry_for)
+        return link
+
+
+class _Link:
+    """The part of a channel that belongs to one process. A forked child makes its own."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, endpoint: Endpoint, retry_for: float):
+        self.loop, self._retry_for = loop, retry_for
+        self._transport, self._budget = Transport(endpoint), Budget(monotonic())
+        self._turns = Turns()
+        self.submitter = Submitter(self._transport, self._budget, retry_for)
+        self.waiter = Waiter(self._transport)
+        self.close = weakref.finalize(self, loop.call_soon_threadsafe, self._transport.close)
+
+    async def call(self, tenant: str, method: str, body: str) -> Message:
+        until = monotonic() + self._retry_for
+        async with self._turns.take(tenant, until):
+            return await self._try_until(until, tenant, method, body)
+
+    async def _try_until(self, until: float, tenant: str, method: str, body: str) -> Message:
+        failures, unknown = 0, False
+        self._budget.earn()
+        while True:
+            try:
+                return await self._transport.post(method, body, tenant)
+            except FairleadError as error:
+                failures, unknown = failures + 1, unknown or error.outcome_unknown
+                delay = self._budget.delay(monotonic(), until, failures, error)
+                if delay is None:
+                    raise with_outcome(error, unknown=unknown) from None
+                await asyncio.sleep(delay)

@@ -1,0 +1,213 @@
+"""Operations, the jobs made from them, and what the server says about a job."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Generic, Literal, TypeVar, cast
+
+from . import _wire as wire
+from ._errors import JobFailed, NotFound, bad_field
+from ._wire import Duration, Message
+
+P = TypeVar("P")
+R = TypeVar("R")
+
+JobClass = Literal["interactive", "batch"]
+JobState = Literal[
+    "delayed", "ready", "leased", "succeeded", "failed", "cancelled", "expired", "quarantined"
+]
+
+
+class JobSpec(Generic[R]):
+    """A job that is ready to be submitted. Calling an `Operation` makes one."""
+
+    __slots__ = ("_fields", "key")
+
+    def __init__(self, fields: str, key: str | None) -> None:
+        self._fields = fields
+        self.key = key
+
+    def _encode(self, retry_key: str) -> str:
+        if self.key:
+            return f"{{{self._fields}}}"
+        return f'{{{self._fields},"idempotencyKey":"{retry_key}","retryKey":true}}'
+
+
+class Operation(Generic[P, R]):
+    """A kind of job, with the types of its payload and result: JSON values or bytes.
+
+    Applications and workers share it, so an application does not import the handler.
+    """
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self._prefix = f'"operation":{wire.dumps(name)},"payload":'
+
+    def __repr__(self) -> str:
+        return f"Operation({self.name!r})"
+
+    def __call__(
+        self,
+        payload: P,
+        *,
+        key: str | None = None,
+        job_class: JobClass | None = None,
+        rank: Literal["critical", "interactive", "batch", "test"] | None = None,
+        priority: Duration | None = None,
+        delay: Duration | None = None,
+        not_before: datetime | None = None,
+        deadline: Duration | datetime | None = None,
+        timeout: Duration | None = None,
+        attempts_max: int | None = None,
+        backoff: tuple[Duration, Duration] | None = None,
+        labels: Mapping[str, str] | None = None,
+        concurrency: Mapping[str, int] | None = None,
+        retention: Duration | None = None,
+        cost: int | None = None,
+        resources: Mapping[str, float] | None = None,
+        preemptible: bool = False,
+        traceparent: str | None = None,
+        content_type: str = "",
+    ) -> JobSpec[R]:
+        """Make a job. The payload is copied now.
+
+        Args:
+            key: Makes a repeated submission return the first one's job.
+            job_class: "interactive" by default.
+            rank: An overloaded cell refuses the lowest ranks first. By default the class.
+            priority: A head start in the tenant's own queue. Negative stands back.
+            delay: Do not run until this long after submission.
+            not_before: Do not run before this time.
+            deadline: Expire if still waiting then. A duration counts on the server's clock.
+            timeout: How long one attempt may run; an hour by default.
+            attempts_max: How many attempts may fail; 25 by default.
+            backoff: The first and the longest delay between attempts.
+            labels: For people and filters.
+            concurrency: For each key, how many of the tenant's jobs with it may run at once.
+            retention: How long the finished job is kept; a day by default.
+            cost: An estimate, in millionths of the cell's cost unit.
+            resources: What it is expected to use, such as {"tokens": 800}.
+            preemptible: It may be stopped and run again to make room for another class.
+            traceparent: The W3C trace context to hand to the worker.
+            content_type: The media type of a payload of bytes.
+        """
+        fields = self._prefix + wire.encode_payload("job.payload", payload, content_type)
+        spec: Message = {}
+        if key is not None and not isinstance(key, str):
+            raise bad_field("key", f"is {key!r:.60}: give a string")
+        if key:
+            spec["idempotencyKey"] = key
+        if job_class is not None:
+            spec["class"] = wire.encode_class("job_class", job_class)
+        if rank:
+            spec["rank"] = "RANK_" + rank.upper()
+        if priority is not None:
+            spec["priority"] = round(wire.seconds("priority", priority))
+        if delay is not None:
+            spec["delay"] = wire.encode_duration("delay", delay)
+        if not_before is not None:
+            spec["notBefore"] = wire.encode_time("not_before", not_before)
+        if isinstance(deadline, datetime):
+            spec["deadline"] = wire.encode_time("deadline", deadline)
+        elif deadline is not None:  # the server would read 0 as "no deadline"
+            spec["deadlineAfter"] = wire.encode_duration("deadline", deadline or 1e-6)
+        if timeout is not None:
+            spec["executionTimeout"] = wire.encode_duration("timeout", timeout)
+        if attempts_max or backoff:
+            spec["retry"] = _retry_policy(attempts_max, backoff)
+        if labels:
+            spec["labels"] = dict(labels)
+        if concurrency:
+            spec["concurrencyKeys"] = [{"key": k, "max": n} for k, n in concurrency.items()]
+        if retention is not None:
+            spec["retention"] = wire.encode_duration("retention", retention)
+        if cost:
+            spec["cost"] = cost
+        if resources:
+            spec["resources"] = dict(resources)
+        if preemptible:
+            spec["preemptible"] = True
+        if traceparent:
+            spec["traceparent"] = traceparent
+        try:
+            return JobSpec(f"{fields},{wire.dumps(spec)[1:-1]}" if spec else fields, key)
+        except (TypeError, ValueError) as error:
+            raise bad_field("job", f"has an option without a JSON form: {error}") from None
+
+
+def _retry_policy(attempts_max: int | None, backoff: tuple[Duration, Duration] | None) -> Message:
+    policy: Message = {"attemptsMax": attempts_max or 0}
+    for name, delay in zip(("delayMin", "delayMax"), backoff or ()):
+        policy[name] = wire.encode_duration("backoff", delay)
+    return policy
+
+
+@dataclass(frozen=True)
+class Progress:
+    """What a running handler last reported."""
+
+    fraction: float
+    text: str
+
+
+@dataclass(frozen=True)
+class JobInfo(Generic[R]):
+    """A job as it stood when the server answered."""
+
+    id: str
+    operation: str
+    job_class: JobClass
+    state: JobState
+    key: str
+    labels: Mapping[str, str]
+    payload: Any
+    """Only `Job.info` fetches it."""
+    result: R | None
+    result_expired: bool
+    """The result was dropped because the tenant's results outgrew their limit."""
+    error: str
+    """The last failure."""
+    progress: Progress | None
+    attempt: int
+    failed_attempts: int
+    lost_attempts: int
+    worker: str
+    create_time: datetime | None
+    finish_time: datetime | None
+
+
+def decode_job(job: Message) -> JobInfo[Any]:
+    progress = None
+    if "progress" in job:
+        progress = Progress(job["progress"].get("fraction", 0.0), job["progress"].get("text", ""))
+    return JobInfo(
+        id=job["id"],
+        operation=job.get("operation", ""),
+        job_class=wire.decode_enum("CLASS_", job.get("class", "")),
+        state=wire.decode_enum("JOB_STATE_", job["state"]),
+        key=job.get("idempotencyKey", ""),
+        labels=job.get("labels", {}),
+        payload=wire.decode_payload(job.get("payload")),
+        result=wire.decode_payload(job.get("result")),
+        result_expired=job.get("resultExpired", False),
+        error=job.get("error", ""),
+        progress=progress,
+        attempt=job.get("attempt", 0),
+        failed_attempts=job.get("failedAttempts", 0),
+        lost_attempts=job.get("lostAttempts", 0),
+        worker=job.get("worker", ""),
+        create_time=wire.decode_time(job.get("createTime")),
+        finish_time=wire.decode_time(job.get("finishTime")),
+    )
+
+
+def result_of(job: JobInfo[R]) -> R:
+    if job.state != "succeeded":
+        raise JobFailed(job)
+    if job.result_expired:
+        error = NotFound(f"{job.id} succeeded, but its result is no longer kept")
+        error.reason = "RESULT_EXPIRED"
+        raise error
+    return cast(R, job.result)

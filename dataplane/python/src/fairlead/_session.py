@@ -1,0 +1,317 @@
+"""One run of a worker, on the network thread: lease, extend, report and drain."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import uuid
+from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from time import monotonic
+from typing import Any
+
+from . import _background as background
+from . import _outcome as outcome
+from ._contact import Contact
+from ._errors import FairleadError
+from ._ledger import ASK_MAX, Ledger, Report
+from ._retry import TRY_TIMEOUT, PollLength, backoff
+from ._slots import Handler, Slots
+from ._task import Task
+from ._transport import Transport, foreign
+from ._window import Window
+from ._wire import BATCH_ITEMS_MAX, Message, dumps
+
+log = logging.getLogger("fairlead")
+
+# How long an outcome waits for others to share its Report.
+LINGER = 0.001
+# Extensions bring the news of cancelled jobs, so they are frequent even when leases are long.
+EXTEND_EVERY_MAX = 3.0
+# Only a Lease tells a restarted server what a worker offers, so a full worker sends one too.
+ANNOUNCE_EVERY = 10.0
+# A Lease that is open this long waits for jobs, so replacing it is unlikely to lose any.
+REPLACE_AFTER = 0.5
+# The precision of execution time-outs and of lease ends.
+TICK = 0.1
+# Replaces the grace after a second request to stop.
+HURRIED_GRACE = 1.0
+
+
+@dataclass(frozen=True)
+class Settings:
+    offer: Message
+    """The fields of a LeaseRequest that describe the worker."""
+    prefetch_time: float
+    lease_duration: float
+    drain_timeout: float
+    stop_grace: float
+    stop_at_lease_end: bool
+
+
+class Session:
+    """Make it on the loop for async handlers, and run it on the network thread."""
+
+    def __init__(
+        self,
+        transport: Transport,
+        settings: Settings,
+        handlers: Mapping[str, Handler],
+        stops: Callable[[], int],
+    ) -> None:
+        """`stops` counts the requests to stop. The first drains, and the second hurries."""
+        self._stops = stops
+        self.loop = background.loop()
+        self._settings, self._id = settings, str(uuid.uuid4())
+        self._offer: Message = {**settings.offer, "session": self._id, "operations": list(handlers)}
+        self._transport = transport
+        self._slots = Slots(self._offer["slots"], handlers, self._finished)
+        self._ledger = Ledger(self._offer["slots"] + self._offer["prefetch"])
+        self._window = Window(self._offer["slots"], self._offer["prefetch"], settings.prefetch_time)
+        self._contact, self._poll_length = Contact(), PollLength()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._failure: BaseException | None = None
+        self._lease_sequence = 0
+        self._leased_at = 0.0
+        self._polling: asyncio.Task[None] | None = None
+        self._lingering: asyncio.TimerHandle | None = None
+        self._woken = False
+
+    async def run(self) -> None:
+        self._spawn(self._extend_leases())
+        self._spawn(self._watch_clock())
+        try:
+            self._advance()
+            while not self._ledger.draining:
+                await asyncio.sleep(TICK)
+            await self._drain()
+        finally:
+            self._ledger.ended.clear()
+            for task in self._tasks:
+                task.cancel()
+            self._transport.close()
+        if self._failure:
+            raise self._failure
+
+    def wake(self) -> None:
+        """Any thread, and a signal handler, may call it."""
+        if not self._woken:
+            self._woken = True
+            self.loop.call_soon_threadsafe(self._advance)
+
+    def _finished(self, task: Task[Any], fields: str) -> None:
+        """Called by handlers' threads. Waking the network thread costs more than a short job."""
+        ledger = self._ledger
+        ledger.ended.append((task, fields))
+        if not self._woken and (not self._lingering or ledger.report_is_full()):
+            if ledger.can_report():
+                self.wake()
+
+    def _advance(self, lingered: bool = False) -> None:
+        """Start the calls that the ledger wants now."""
+        ledger, self._woken = self._ledger, False
+        if lingered:
+            self._lingering = None
+        if not ledger.draining and (self._failure or self._stops()):
+            ledger.draining = True
+            self._slots.recall(list(ledger.held))
+            if self._polling:
+                self._poll_anew()
+        if not ledger.draining:
+            self._follow_window()
+        while ledger.can_report() and (lingered or ledger.report_is_full()):
+            self._spawn(self._report(ledger.open_report()))
+        if ledger.can_report():
+            self._linger()
+        if not ledger.draining and not self._polling:
+            if ledger.wants_lease() or monotonic() - self._leased_at > ANNOUNCE_EVERY:
+                self._poll_anew()
+
+    def _follow_window(self) -> None:
+        ledger, window, now = self._ledger, self._window, monotonic()
+        window.holds(len(ledger.held))
+        if window.is_due(now) and window.resize(now, self._slots.sample()):
+            self._slots.trim(window.minimum)
+        ledger.capacity = self._offer["slots"] + window.size
+        # The cell hears of a smaller size once the worker is within it: it would count the excess
+        # against the room of other workers.
+        if window.size != self._offer["prefetch"] and len(ledger.held) <= ledger.capacity:
+            if not self._polling or now - self._leased_at > REPLACE_AFTER:
+                self._offer["prefetch"] = window.size
+                self._poll_anew()
+
+    def _linger(self) -> None:
+        self._lingering = self._lingering or self.loop.call_later(LINGER, self._advance, True)
+
+    def _poll_anew(self) -> None:
+        """A new Lease lists what is held, so the server takes back what never arrived here."""
+        if self._polling:
+            self._polling.cancel()
+        self._polling = self._spawn(self._poll())
+
+    async def _poll(self) -> None:
+        if self._ledger.draining:
+            with suppress(FairleadError):  # those jobs then wait until their leases expire
+                request = dumps({**self._lease_request(1), "wait": "0.001s"})
+                self._receive(await self._post("Lease", request, HURRIED_GRACE))
+        else:
+            waits = self._ledger.room() > 0
+            began = self._leased_at = monotonic()
+            answer = await self._lease(self._lease_request(ASK_MAX), waits)
+            self._receive(answer)
+            if waits and not answer.get("leases") and monotonic() - began < 1:
+                await asyncio.sleep(TICK)  # the server did not wait, probably because it stops
+        self._polling = None
+        self._advance()
+
+    def _lease_request(self, jobs_max: int) -> Message:
+        self._lease_sequence += 1
+        return {
+            **self._offer,
+            "maxJobs": min(jobs_max, self._offer["slots"] + self._offer["prefetch"]),
+            "sequence": self._lease_sequence,
+            "reportSequence": self._ledger.answered_sequence(),
+            "held": [_ref(task) for task in self._ledger.held if task.stopped != "cancelled"],
+        }
+
+    async def _lease(self, request: Message, waits: bool) -> Message:
+        failures = 0
+        while True:
+            began, wait = monotonic(), self._poll_length.seconds if waits else 0
+            try:
+                body = dumps({**request, "wait": f"{wait:.3f}s"})
+                answer = await self._post("Lease", body, wait + TRY_TIMEOUT)
+                self._poll_length.answered(monotonic() - began)
+                return answer
+            except FairleadError as error:
+                if not self._poll_length.was_cut(monotonic() - began, error):
+                    failures += 1
+                    await self._pause(failures, error)
+
+    async def _report(self, report: Report) -> None:
+        outcomes = ",".join([f"{{{task._ref},{fields}}}" for task, fields in report.outcomes])
+        body = (
+            f'{{"session":"{self._id}","sequence":{report.sequence},'
+            f'"maxJobs":{report.asks},"outcomes":[{outcomes}]}}'
+        )
+        failures = 0
+        while True:
+            try:
+                answer = await self._post("Report", body, TRY_TIMEOUT)
+                if len(answer.get("results", ())) != len(report.outcomes):
+                    raise foreign("results are missing")
+                break
+            except FairleadError as error:
+                failures += 1
+                await self._pause(failures, error)
+        self._ledger.close_report(report, len(answer.get("leases", ())))
+        for (task, fields), result in zip(report.outcomes, answer["results"]):
+            if "rejection" in result:
+                self._refused(task, fields, result["rejection"])
+        self._receive(answer)
+        if failures and self._ledger.overtaken(report):
+            self._poll_anew()  # the server repeats the jobs of its latest answer only
+        self._advance()
+
+    def _refused(self, task: Task[Any], fields: str, rejection: Message) -> None:
+        why = rejection.get("message")
+        if rejection.get("reason") == "BAD_FIELD" and '"runTime"' in fields:
+            # Otherwise the lease would expire, and the job run again to the same end. The
+            # replacement has no run time, so it is not replaced in turn.
+            self._ledger.held[task] = monotonic()
+            self._finished(task, outcome.unusable(task, f"the server refuses the result: {why}"))
+        elif not task.stopped and fields != outcome.RELEASE:
+            log.warning("the outcome of %s does not count: %s", task.id, why)
+
+    def _receive(self, answer: Message) -> None:
+        if "cancels" in answer:
+            self._slots.recall(self._ledger.find(answer["cancels"]), "cancelled")
+        if "recalls" in answer:
+            self._slots.recall(self._ledger.find(answer["recalls"]))
+        tasks: list[Task[Any]] = [Task(lease) for lease in answer.get("leases", ())]
+        self._ledger.held.update(dict.fromkeys(tasks, monotonic() + self._settings.lease_duration))
+        if self._ledger.draining:
+            self._ledger.ended.extend((task, outcome.RELEASE) for task in tasks)
+        elif tasks:
+            if self._lingering and not self._ledger.ended:
+                self._lingering.cancel()
+                self._lingering = None
+            self._linger()  # in advance, so that the first of them to end need not wake this thread
+            self._slots.add(tasks)
+
+    async def _extend_leases(self) -> None:
+        held, duration = self._ledger.held, self._settings.lease_duration
+        every, sent = min(EXTEND_EVERY_MAX, duration / 3), monotonic()
+        while True:
+            await asyncio.sleep(max(TICK, sent + every - monotonic()))
+            tasks, sent = [task for task in held if task.stopped != "cancelled"], monotonic()
+            for i in range(0, len(tasks), BATCH_ITEMS_MAX):
+                part = tasks[i : i + BATCH_ITEMS_MAX]
+                body = dumps({"session": self._id, "extensions": [_extension(t) for t in part]})
+                with suppress(FairleadError):  # each lease has time for another try
+                    self._receive(await self._post("Report", body, min(TRY_TIMEOUT, duration / 3)))
+                    held.update((task, sent + duration) for task in part if task in held)
+
+    async def _watch_clock(self) -> None:
+        while True:
+            await asyncio.sleep(TICK)
+            now, held = monotonic(), self._ledger.held
+            late = [task for task in held if task._started and now - task._started > task.timeout]
+            self._slots.recall(late, "timed_out")
+            overdue = [task for task, expires in held.items() if expires < now + TICK]
+            self._slots.recall(overdue, "lease_lost" if self._settings.stop_at_lease_end else None)
+            self._advance()
+
+    async def _drain(self) -> None:
+        ledger, settings = self._ledger, self._settings
+        if running := ledger.active():
+            log.warning("stopping: %d running jobs have %g s", running, settings.drain_timeout)
+        await self._until(lambda: not ledger.active(), settings.drain_timeout, 0)
+        self._slots.recall(list(ledger.held), "shutdown")
+        await self._until(lambda: not ledger.active(), settings.stop_grace, HURRIED_GRACE)
+        if abandoned := self._slots.close():
+            log.warning("%d handlers ignored the stop; their jobs go back", abandoned)
+        await self._until(lambda: not ledger.held and not self._polling, TRY_TIMEOUT, HURRIED_GRACE)
+        if ledger.held:
+            log.warning("%d outcomes were not reported; those jobs run again", len(ledger.held))
+
+    async def _until(self, done: Callable[[], bool], limit: float, hurried: float) -> None:
+        until = monotonic() + limit
+        while not done() and monotonic() < until:
+            if self._stops() > 1:
+                until = min(until, monotonic() + hurried)
+            await asyncio.sleep(TICK / 10)
+
+    async def _post(self, method: str, body: str, timeout: float) -> Message:
+        answer = await self._transport.post(f"WorkerService/{method}", body, timeout=timeout)
+        self._contact.answered()
+        return answer
+
+    async def _pause(self, failures: int, error: FairleadError) -> None:
+        if self._contact.is_final(monotonic(), error):
+            self._fail(error)
+        await asyncio.sleep(backoff(failures, error.retry_after))
+
+    def _fail(self, error: BaseException) -> None:
+        self._failure = self._failure or error
+        self.wake()
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = self.loop.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._reap)
+        return task
+
+    def _reap(self, task: asyncio.Task[None]) -> None:
+        self._tasks.remove(task)
+        if not task.cancelled() and (error := task.exception()):
+            self._fail(error)
+
+
+def _ref(task: Task[Any]) -> Message:
+    return {"jobId": task.id, "token": task._lease["token"]}
+
+
+def _extension(task: Task[Any]) -> Message:
+    return {**_ref(task), "progress": task._progress} if task._progress else _ref(task)

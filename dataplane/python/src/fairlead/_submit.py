@@ -1,0 +1,179 @@
+"""Shares requests among concurrent submissions: each tenant has one SubmitBatch in flight."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections import deque
+from collections.abc import Iterable, Iterator
+from concurrent.futures import Future
+from time import monotonic
+from typing import Any, Union
+
+from ._background import settle, spawn
+from ._errors import FairleadError, bad_field, from_rejection, with_outcome
+from ._job import JobSpec
+from ._retry import Budget, backoff, rest, worth_retrying
+from ._transport import Transport, foreign
+from ._wire import BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Message
+
+Result = Union[Message, FairleadError]
+
+# No server takes a job whose encoding is larger. Sending it would hold up other tenants' calls.
+JOB_BYTES_MAX = 4 << 20
+
+
+class Submission:
+    """Jobs of one caller that fit into one request."""
+
+    def __init__(self, specs: list[JobSpec[Any]], size: int) -> None:
+        prefix = secrets.token_hex(16)
+        self.size = size
+        self.pending = {i: spec._encode(f"{prefix}{i}") for i, spec in enumerate(specs)}
+        self.results: dict[int, Result] = {}
+        self.done: Future[None] = Future()
+        self.until = 0.0
+        self.failures = 0
+        self.gave_up: FairleadError | None = None  # outlasted the time for retries
+        self._unknown: set[int] = set()  # jobs that an earlier try may have created
+
+    def record(self, now: float, results: Iterator[Result]) -> float:
+        """Take a result for each pending job. Return the wait asked for those still pending."""
+        tried, self.pending, wait = self.pending, {}, 0.0
+        for i, result in zip(tried, results):
+            if not isinstance(result, FairleadError):
+                self.results[i] = result
+                continue
+            if result.outcome_unknown:
+                self._unknown.add(i)
+            if worth_retrying(result, self.until - now):
+                self.pending[i], wait = tried[i], max(wait, result.retry_after)
+                continue
+            self.results[i] = with_outcome(result, unknown=i in self._unknown)
+            if result.transient and now >= self.until:
+                self.gave_up = result
+        if not self.pending:
+            settle(self.done, None)
+        return wait
+
+    def record_all(self, now: float, error: FairleadError) -> None:
+        self.record(now, iter([error] * len(self.pending)))
+
+
+def split(specs: Iterable[JobSpec[Any]]) -> Iterator[Submission]:
+    part: list[JobSpec[Any]] = []
+    size = 0
+    for spec in specs:
+        if not isinstance(spec, JobSpec):
+            raise TypeError(f"{type(spec).__name__} is not a job: call an Operation with a payload")
+        length = len(spec._fields)
+        if len(part) == BATCH_ITEMS_MAX or part and size + length > BATCH_BYTES_MAX:
+            yield Submission(part, size)
+            part, size = [], 0
+        part.append(spec)
+        size += length
+    if part:
+        yield Submission(part, size)
+
+
+class Submitter:
+    """Runs on the network thread. A tenant has a queue only while it has jobs to send."""
+
+    def __init__(self, transport: Transport, budget: Budget, retry_for: float) -> None:
+        self._transport, self._budget, self._retry_for = transport, budget, retry_for
+        self._queues: dict[str, deque[Submission]] = {}
+
+    def add(self, tenant: str, submission: Submission) -> None:
+        submission.until = monotonic() + self._retry_for
+        self._budget.earn()
+        self._enqueue(tenant, submission)
+
+    def _enqueue(self, tenant: str, submission: Submission) -> None:
+        if tenant not in self._queues:
+            self._queues[tenant] = deque()
+            spawn(self._drain(tenant))
+        self._queues[tenant].append(submission)
+
+    async def _drain(self, tenant: str) -> None:
+        queue, failures = self._queues[tenant], 0
+        while batch := _take(queue):
+            try:
+                jobs = [job for submission in batch for job in submission.pending.values()]
+                results = await self._send(tenant, jobs)
+                self._distribute(tenant, batch, results)
+                if any(submission.pending for submission in batch):
+                    await asyncio.sleep(rest([r for r in results if isinstance(r, FairleadError)]))
+                failures = 0
+            except FairleadError as error:
+                failures += 1
+                await asyncio.sleep(self._requeue(queue, batch, failures, error))
+            except Exception as error:  # whatever went wrong, no caller may wait for ever
+                for submission in batch:
+                    settle(submission.done, error)
+        del self._queues[tenant]
+
+    async def _send(self, tenant: str, jobs: list[str]) -> list[Result]:
+        if len(jobs) == 1 and len(jobs[0]) > JOB_BYTES_MAX:
+            return [bad_field("job", "is above 1 MiB: store the data elsewhere and pass where")]
+        body = f'{{"jobs":[{",".join(jobs)}]}}'
+        try:
+            answer = await self._transport.post("JobService/SubmitBatch", body, tenant)
+        except FairleadError as error:
+            if error.code != "invalid_argument" or error.field == "Fairlead-Tenant":
+                raise
+            return [error] if len(jobs) == 1 else await self._bisect(tenant, jobs)
+        results = answer.get("results", [])
+        if len(results) != len(jobs):
+            raise foreign(f"{len(results)} results for {len(jobs)} jobs")
+        return [from_rejection(r["rejection"]) if "rejection" in r else r for r in results]
+
+    async def _bisect(self, tenant: str, jobs: list[str]) -> list[Result]:
+        """A job that the server cannot decode spoils its whole request, until it is sent alone."""
+        results: list[Result] = []
+        middle = len(jobs) // 2
+        for half in (jobs[:middle], jobs[middle:]):
+            try:
+                results += await self._send(tenant, half)
+            except FairleadError as error:
+                results += [error] * len(half)
+        return results
+
+    def _distribute(self, tenant: str, batch: list[Submission], results: list[Result]) -> None:
+        now, each = monotonic(), iter(results)
+        for submission in batch:
+            wait = submission.record(now, each)
+            if submission.pending:  # they wait outside the queue, so that other jobs pass
+                submission.failures += 1
+                delay = min(backoff(submission.failures, wait), submission.until - now)
+                asyncio.get_running_loop().call_later(delay, self._enqueue, tenant, submission)
+
+    def _requeue(
+        self, queue: deque[Submission], batch: list[Submission], failures: int, error: FairleadError
+    ) -> float:
+        """Handle the failure of a whole request, and return how long to pause."""
+        now = monotonic()
+        delay = self._budget.delay(now, max(s.until for s in batch), failures, error)
+        for submission in batch:
+            if delay is None:
+                submission.until = now
+            submission.record_all(now, error)
+        if error.transient:  # time has passed for those behind it, too
+            for submission in queue:
+                if submission.until <= now:
+                    submission.record_all(now, with_outcome(error, unknown=False))
+        queue.extendleft(reversed(batch))
+        return delay or 0.0
+
+
+def _take(queue: deque[Submission]) -> list[Submission]:
+    batch: list[Submission] = []
+    jobs = size = 0
+    while queue:
+        if queue[0].done.done():  # failed, or cancelled by its caller
+            queue.popleft()
+            continue
+        jobs, size = jobs + len(queue[0].pending), size + queue[0].size
+        if batch and (jobs > BATCH_ITEMS_MAX or size > BATCH_BYTES_MAX):
+            break
+        batch.append(queue.popleft())
+    return batch

@@ -1,0 +1,134 @@
+"""What a handler gets, and what it may raise."""
+
+from __future__ import annotations
+
+import asyncio
+import threading
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Generic, Literal, TypeVar
+
+from . import _wire as wire
+from ._errors import check_range
+from ._job import JobClass
+from ._wire import Duration, Message
+
+P = TypeVar("P")
+
+StopReason = Literal["cancelled", "timed_out", "lease_lost", "shutdown"]
+
+DELAY_MAX = 365 * 24 * 3600
+PROGRESS_BYTES_MAX = 256
+
+# Stops are rare, so all tasks share one condition and none pays for its own.
+_stopping = threading.Condition()
+
+
+class Fatal(Exception):
+    """Raise it to fail the job now: no retry can help."""
+
+
+class RetryAfter(Exception):
+    """Raise it to fail the attempt and choose the delay before the next one."""
+
+    def __init__(self, delay: Duration, message: str = "the handler asked for a retry") -> None:
+        super().__init__(message)
+        self.delay = _bounded(delay)
+
+
+class Snooze(Exception):
+    """Raise it to hand the job back for a while. No attempt is spent."""
+
+    def __init__(self, delay: Duration) -> None:
+        super().__init__(delay)
+        self.delay = _bounded(delay)
+
+
+class Stopped(BaseException):
+    """The attempt must stop. Like CancelledError, it passes through `except Exception`."""
+
+    def __init__(self, reason: StopReason) -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
+def _bounded(delay: Duration) -> float:
+    return min(max(0.0, wire.seconds("delay", delay)), DELAY_MAX)
+
+
+class Task(Generic[P]):
+    """One attempt at a job."""
+
+    payload: P
+    stopped: StopReason | None = None
+    """Why the handler should stop, or None."""
+
+    _started: float | None = None
+    _coroutine: asyncio.Task[None] | None = None
+    _progress: Message | None = None
+    _used: Mapping[str, float] = {}
+
+    def __init__(self, lease: Message) -> None:
+        self._lease = lease
+        self._ref = f'"jobId":"{lease["jobId"]}","token":"{lease["token"]}"'
+        self.id: str = lease["jobId"]
+        """The job's id, which is the same in every attempt."""
+        self.tenant: str = lease["tenant"]
+        self.operation: str = lease["operation"]
+        self.attempt: int = lease["attempt"]
+        """1 for the first."""
+        self.labels: Mapping[str, str] = lease.get("labels", {})
+        self.traceparent: str = lease.get("traceparent", "")
+
+    def __repr__(self) -> str:
+        return f"<Task {self.id} of {self.operation}, attempt {self.attempt}>"
+
+    @property
+    def job_class(self) -> JobClass:
+        return "batch" if self._lease.get("class") == "CLASS_BATCH" else "interactive"
+
+    @property
+    def content_type(self) -> str:
+        return str(self._lease.get("payload", {}).get("contentType", ""))
+
+    @property
+    def deadline(self) -> datetime | None:
+        """Until when the job was worth starting."""
+        return wire.decode_time(self._lease.get("deadline"))
+
+    @property
+    def timeout(self) -> float:
+        """How many seconds this attempt may run."""
+        return float(self._lease.get("executionTimeout", "inf").removesuffix("s"))
+
+    def check(self) -> None:
+        """Raise Stopped if the attempt must stop. Call it between the steps of long work."""
+        if self.stopped:
+            raise Stopped(self.stopped)
+
+    def sleep(self, duration: Duration) -> None:
+        """Like time.sleep, but raise Stopped as soon as the attempt must stop."""
+        with _stopping:
+            _stopping.wait_for(lambda: self.stopped, wire.seconds("duration", duration))
+        self.check()
+
+    def progress(self, fraction: float, text: str = "") -> None:
+        """Say how far the work is, from 0 to 1. The next lease extension carries the latest."""
+        bounded = min(float(fraction), 1.0) if fraction > 0 else 0.0
+        self._progress = {"fraction": bounded, "text": wire.clip(text, PROGRESS_BYTES_MAX)}
+
+    def use(self, **resources: float) -> None:
+        """Add to what the attempt has used, such as `task.use(tokens=812)`."""
+        for name, amount in resources.items():
+            check_range(name, amount, 0, 1e12)
+            name = wire.clip(name, 64)
+            self._used = {**self._used, name: self._used.get(name, 0.0) + float(amount)}
+
+    def _stop(self, reason: StopReason) -> None:
+        with _stopping:
+            if self.stopped:
+                return
+            self.stopped = reason
+            _stopping.notify_all()
+        if (coroutine := self._coroutine) and not coroutine.get_loop().is_closed():
+            coroutine.get_loop().call_soon_threadsafe(coroutine.cancel)

@@ -1,0 +1,104 @@
+"""One try of one call, on the network thread."""
+
+from __future__ import annotations
+
+import json
+import ssl
+import time
+from contextlib import suppress
+from urllib.parse import quote
+
+from ._endpoint import Endpoint
+from ._errors import FairleadError, Unauthenticated, Unavailable, from_rejection, with_outcome
+from ._http import Connection, Response, connect
+from ._retry import DELAY_MAX, TRY_TIMEOUT
+from ._wire import Message
+
+IDLE_CONNECTIONS_MAX = 16
+# Firewalls and load balancers drop idle connections without notice, few sooner than this.
+IDLE_SECONDS_MAX = 30
+
+
+class Transport:
+    def __init__(self, endpoint: Endpoint, cell: str | None = None) -> None:
+        self._url, self._tls = endpoint.url, endpoint.tls
+        self._idle: list[tuple[Connection, float]] = []
+        self._closed = False
+        self._headers = (
+            f"Host: {endpoint.url.netloc}\r\n"
+            f"Authorization: Bearer {endpoint.token}\r\n"
+            "User-Agent: fairlead-python\r\n"
+            "Content-Type: application/json\r\n"
+            "Accept-Encoding: identity\r\n"
+        ) + _id_header("Fairlead-Cell", cell)
+
+    async def post(
+        self, method: str, body: str, tenant: str = "", timeout: float = TRY_TIMEOUT
+    ) -> Message:
+        """Return the server's answer, or raise FairleadError. The body must be ASCII."""
+        request = (
+            f"POST {self._url.path}/fairlead.v1.{method} HTTP/1.1\r\n{self._headers}"
+            f"{_id_header('Fairlead-Tenant', tenant)}Content-Length: {len(body)}\r\n\r\n{body}"
+        )
+        connection = await self._connection(min(timeout, TRY_TIMEOUT))
+        try:
+            response = await connection.exchange(request.encode(), timeout)
+        except OSError as error:
+            lost = Unavailable(f"no answer from {self._url.geturl()}: {error}")
+            raise with_outcome(lost, unknown=True) from None
+        if self._closed or len(self._idle) >= IDLE_CONNECTIONS_MAX:
+            connection.close()
+        else:
+            self._idle.append((connection, time.monotonic()))
+        return interpret(response)
+
+    def close(self) -> None:
+        """Close the idle connections now, and the others when their calls end."""
+        self._closed = True
+        while self._idle:
+            self._idle.pop()[0].close()
+
+    async def _connection(self, timeout: float) -> Connection:
+        while self._idle:
+            connection, since = self._idle.pop()
+            if connection.open and time.monotonic() - since < IDLE_SECONDS_MAX:
+                return connection
+            connection.close()
+        port = self._url.port or (443 if self._tls else 80)
+        try:
+            return await connect(self._url.hostname or "", port, self._tls, timeout)
+        except ssl.SSLCertVerificationError as error:
+            raise Unauthenticated(
+                f"the certificate of {self._url.geturl()} is not trusted ({error.verify_message}): "
+                "check the address, and give the cluster's ca.crt as ca_file or FAIRLEAD_CA_FILE"
+            ) from None
+        except OSError as error:
+            raise Unavailable(f"cannot connect to {self._url.geturl()}: {error}") from None
+
+
+def _id_header(name: str, value: str | None) -> str:
+    return f"{name}: {quote(value, safe='', errors='surrogatepass')}\r\n" if value else ""
+
+
+def interpret(response: Response) -> Message:
+    """Only a refusal with a Rejection is Fairlead's. Any other may be a proxy's, and is retried."""
+    rejection = None
+    with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        answer = json.loads(response.body)
+        if response.status == 200 and isinstance(answer, dict):
+            return answer
+        details = {detail["type"]: detail for detail in answer["details"]}
+        rejection = from_rejection(details["fairlead.v1.Rejection"]["debug"])
+    if rejection:
+        raise rejection
+    text = " ".join(response.body[:160].decode("utf-8", "replace").split())
+    error = foreign(f"HTTP {response.status} {text!r}")
+    error.outcome_unknown = not 300 <= response.status < 500
+    if (retry_after := response.headers.get("retry-after", "")).isdecimal():
+        error.retry_after = min(float(retry_after), DELAY_MAX)  # a proxy can only guess
+    raise error
+
+
+def foreign(what: str) -> FairleadError:
+    error = Unavailable(f"the answer is not Fairlead's ({what}): check the address and any proxy")
+    return with_outcome(error, unknown=True)

@@ -1,0 +1,106 @@
+"""Values in the API's JSON form."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import json
+import math
+from datetime import datetime, timedelta, timezone
+from typing import Any, Union
+
+from ._errors import bad_field
+
+Duration = Union[float, timedelta]
+"""Seconds, or a timedelta."""
+Message = dict[str, Any]
+
+# What one SubmitBatch or Report carries.
+BATCH_ITEMS_MAX = 500
+BATCH_BYTES_MAX = 1 << 20
+# A duration above this, some 30 years, is a timestamp that was given by mistake.
+SECONDS_MAX = 1e9
+
+
+def _refuse(value: object) -> None:
+    """Nothing is converted: the handler would get another type than its Operation declares."""
+    if dataclasses.is_dataclass(value):
+        how = "dataclasses.asdict()"
+    elif hasattr(value, "model_dump"):
+        how = 'model_dump(mode="json")'
+    elif hasattr(value, "isoformat"):
+        how = "isoformat()"
+    else:
+        how = "str(), list() or the like"
+    raise TypeError(f"convert the {type(value).__name__} with {how}")
+
+
+# Requests are ASCII, so their length is their size. Payloads are not: escapes would count against
+# the limit on their size.
+dumps = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
+_document = json.JSONEncoder(
+    separators=(",", ":"), allow_nan=False, ensure_ascii=False, default=_refuse
+).encode
+
+
+def encode_payload(field: str, value: object, content_type: str = "") -> str:
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return dumps({"data": base64.b64encode(value).decode(), "contentType": content_type})
+    try:
+        text = _document(value)
+    except (TypeError, ValueError, RecursionError) as error:
+        raise bad_field(field, f"has no JSON form ({error}): give JSON values or bytes") from None
+    if not text.isascii():  # half a surrogate pair can travel only as an escape
+        text = text.encode("utf-8", "backslashreplace").decode()
+    return f'{{"json":{dumps(text)}}}'
+
+
+def decode_payload(payload: Message | None) -> Any:
+    if not payload:
+        return None
+    if "json" in payload:
+        return json.loads(payload["json"])
+    return base64.b64decode(payload.get("data", ""))
+
+
+def seconds(field: str, value: Duration) -> float:
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    if not isinstance(value, (int, float)) or not math.isfinite(value):
+        raise bad_field(field, f"is {value!r}: give seconds or a timedelta")
+    return value
+
+
+def encode_duration(field: str, value: Duration) -> str:
+    if (length := seconds(field, value)) > SECONDS_MAX:
+        raise bad_field(field, f"is {value}, which looks like a timestamp: give seconds from now")
+    return f"{length:.6f}s"
+
+
+def encode_time(field: str, value: datetime) -> str:
+    if not isinstance(value, datetime) or value.utcoffset() is None:
+        raise bad_field(field, f"is {value!r}: give a datetime with a time zone")
+    return value.astimezone(timezone.utc).isoformat()
+
+
+def decode_time(text: str | None) -> datetime | None:
+    if not text:
+        return None
+    # Before Python 3.11, fromisoformat reads neither Z nor nanoseconds.
+    whole, _, fraction = text.rstrip("Z").partition(".")
+    return datetime.fromisoformat(f"{whole}.{fraction[:6]:0<6}+00:00")
+
+
+def encode_class(field: str, name: str) -> str:
+    if name not in ("interactive", "batch"):
+        raise bad_field(field, f"is {name!r}: give 'interactive' or 'batch'")
+    return "CLASS_" + name.upper()
+
+
+def decode_enum(prefix: str, name: str) -> Any:
+    return name.removeprefix(prefix).lower()
+
+
+def clip(text: str, bytes_max: int) -> str:
+    """Return the start of text as valid Unicode, which the server insists on."""
+    return text.encode("utf-8", "replace")[:bytes_max].decode("utf-8", "ignore")

@@ -1,0 +1,123 @@
+/** What one SubmitBatch or Report carries. */
+export declare const BATCH_ITEMS_MAX = 500;
+export declare const BATCH_BYTES_MAX: number;
+export interface Payload {
+    json?: string;
+    data?: string;
+    contentType?: string;
+}
+export interface Rejection {
+    code: string;
+    message: string;
+    reason?: string;
+    field?: string;
+    limit?: string;
+    scope?: string;
+    value?: string;
+    bound?: string;
+    retryAfter?: string;
+    existingJobId?: string;
+}
+export interface SubmitResult {
+    jobId: string;
+    duplicate?: boolean;
+    sidelined?: boolean;
+    deadlineWarning?: string;
+    quotaWarning?: string;
+    rejection?: Rejection;
+}
+export interface Job {
+    id: string;
+    state: string;
+    operation?: string;
+    class?: string;
+    idempotencyKey?: string;
+    labels?: Record<string, string>;
+    payload?: Payload;
+    result?: Payload;
+    resultExpired?: boolean;
+    error?: string;
+    progress?: {
+        fraction?: number;
+        text?: string;
+    };
+    attempt?: number;
+    failedAttempts?: number;
+    lostAttempts?: number;
+    worker?: string;
+    createTime?: string;
+    finishTime?: string;
+}
+export interface LeaseRef {
+    jobId: string;
+    token: string;
+}
+export interface Lease extends LeaseRef {
+    tenant: string;
+    operation: string;
+    class: string;
+    attempt: number;
+    payload?: Payload;
+    labels?: Record<string, string>;
+    deadline?: string;
+    executionTimeout?: string;
+    traceparent?: string;
+}
+export interface Outcome extends LeaseRef {
+    success?: {
+        result?: Payload;
+    };
+    failure?: {
+        error: string;
+        fatal?: boolean;
+        retryAfter?: string;
+    };
+    release?: {
+        delay?: string;
+    };
+    runTime?: string;
+    resources?: Record<string, number>;
+}
+export interface WorkerAnswer {
+    leases?: Lease[];
+    results?: {
+        rejection?: Rejection;
+    }[];
+    cancels?: LeaseRef[];
+    recalls?: LeaseRef[];
+}
+/** The answer of each procedure. */
+export interface Answers {
+    "JobService/SubmitBatch": {
+        results?: SubmitResult[];
+    };
+    "JobService/GetJob": {
+        job: Job;
+    };
+    "JobService/ListJobs": {
+        jobs?: Job[];
+        nextPageToken?: string;
+    };
+    "JobService/CancelJob": {
+        cancelled?: boolean;
+    };
+    "JobService/RetryJob": {
+        job: Job;
+    };
+    "JobService/ExplainJob": {
+        message: string;
+    };
+    "JobService/WaitJob": {
+        job: Job;
+        done?: boolean;
+    };
+    "JobService/WaitJobs": {
+        jobs?: Job[];
+        rejections?: Record<string, Rejection>;
+    };
+    "WorkerService/Lease": WorkerAnswer;
+    "WorkerService/Report": WorkerAnswer;
+}
+export declare type Procedure = keyof Answers;
+/** A worker may hold an old and a new lease of the same job, so the id alone is not enough. */
+export declare const leaseKey: (ref: LeaseRef) => string;

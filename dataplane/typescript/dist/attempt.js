@@ -1,0 +1,136 @@
+"use strict";
+// Runs one handler, and turns what it returns or throws into an outcome.
+var __createBinding = (this && this.__createBinding) || (Object.create ? (function(o, m, k, k2) {
+    if (k2 === undefined) k2 = k;
+    var desc = Object.getOwnPropertyDescriptor(m, k);
+    if (!desc || ("get" in desc ? !m.__esModule : desc.writable || desc.configurable)) {
+      desc = { enumerable: true, get: function() { return m[k]; } };
+    }
+    Object.defineProperty(o, k2, desc);
+}) : (function(o, m, k, k2) {
+    if (k2 === undefined) k2 = k;
+    o[k2] = m[k];
+}));
+var __setModuleDefault = (this && this.__setModuleDefault) || (Object.create ? (function(o, v) {
+    Object.defineProperty(o, "default", { enumerable: true, value: v });
+}) : function(o, v) {
+    o["default"] = v;
+});
+var __importStar = (this && this.__importStar) || function (mod) {
+    if (mod && mod.__esModule) return mod;
+    var result = {};
+    if (mod != null) for (var k in mod) if (k !== "default" && Object.prototype.hasOwnProperty.call(mod, k)) __createBinding(result, mod, k);
+    __setModuleDefault(result, mod);
+    return result;
+};
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Attempt = void 0;
+const node_util_1 = require("node:util");
+const errors_1 = require("./errors");
+const task_1 = require("./task");
+const wire = __importStar(require("./wire"));
+const ERROR_LENGTH_MAX = 8 << 10;
+const PROGRESS_LENGTH_MAX = 256;
+/** More than any server takes. A larger result could spoil the Report that others share. */
+const RESULT_BYTES_MAX = 1 << 20;
+class Attempt {
+    id;
+    tenant;
+    operation;
+    class;
+    contentType;
+    attempt;
+    labels;
+    traceparent;
+    deadline;
+    timeout;
+    started = performance.now();
+    payload;
+    #lease;
+    #onProgress;
+    #controller; // made on demand: it costs more than a short job
+    #stopped;
+    #used;
+    constructor(lease, onProgress) {
+        this.id = lease.jobId;
+        this.tenant = lease.tenant;
+        this.operation = lease.operation;
+        this.class = lease.class === "CLASS_BATCH" ? "batch" : "interactive";
+        this.contentType = lease.payload?.contentType ?? "";
+        this.attempt = lease.attempt;
+        this.labels = lease.labels ?? {};
+        this.traceparent = lease.traceparent ?? "";
+        this.deadline = wire.decodeTime(lease.deadline);
+        this.timeout = 1000 * parseFloat(lease.executionTimeout ?? "Infinity");
+        this.#lease = lease;
+        this.#onProgress = onProgress;
+    }
+    get signal() {
+        return (this.#controller ??= new AbortController()).signal;
+    }
+    // These two are properties, so that a handler can destructure its task.
+    progress = (fraction, text = "") => {
+        const bounded = fraction > 0 ? Math.min(fraction, 1) : 0;
+        this.#onProgress({ fraction: bounded, text: wire.clip(text, PROGRESS_LENGTH_MAX) });
+    };
+    use = (resources) => {
+        const used = (this.#used ??= Object.create(null));
+        for (const [given, amount] of Object.entries(resources)) {
+            const name = wire.clip(given, 64);
+            used[name] = (used[name] ?? 0) + (0, errors_1.inRange)(name, amount, 0, 1e12);
+        }
+    };
+    stop(reason) {
+        this.#stopped ??= reason;
+        (this.#controller ??= new AbortController()).abort(new task_1.Stopped(reason));
+    }
+    /** Never rejects. A result counts even after a stop: the work is done. */
+    async run(handler) {
+        let verdict;
+        try {
+            this.payload = wire.decodePayload(this.#lease.payload);
+            verdict = returned(await handler(this));
+        }
+        catch (error) {
+            verdict = this.#threw(error);
+        }
+        const runTime = wire.encodeDuration("runTime", performance.now() - this.started);
+        return { jobId: this.id, token: this.#lease.token, runTime, resources: this.#used, ...verdict };
+    }
+    #threw(error) {
+        if (error instanceof task_1.Fatal)
+            return failure(error.message, { fatal: true });
+        if (error instanceof task_1.Snooze || error instanceof task_1.RetryAfter) {
+            const delay = wire.encodeDuration("delay", error.delay);
+            if (error instanceof task_1.RetryAfter)
+                return failure(error.message, { retryAfter: delay });
+            return { release: { delay } };
+        }
+        if (this.#stopped === "timed_out") {
+            return failure(`execution time-out of ${this.timeout / 1000}s`);
+        }
+        // The error most likely comes from the stop, so no attempt is spent.
+        if (this.#stopped)
+            return { release: {} };
+        // An error's other properties often hold a request with its credentials, and tenants can read
+        // the text of a failure.
+        const stack = error?.stack;
+        return failure(typeof stack === "string" ? stack : (0, node_util_1.inspect)(error, { depth: 0 }));
+    }
+}
+exports.Attempt = Attempt;
+function returned(value) {
+    try {
+        const result = wire.encodePayload("result", value);
+        const size = value instanceof Uint8Array ? value.length : Buffer.byteLength(result?.json ?? "");
+        if (size <= RESULT_BYTES_MAX)
+            return { success: { result } };
+        return failure("result is above 1 MiB: store it elsewhere and return where", { fatal: true });
+    }
+    catch (error) {
+        return failure(error.message, { fatal: true }); // another attempt would end the same
+    }
+}
+function failure(text, more) {
+    return { failure: { error: wire.clip(text, ERROR_LENGTH_MAX), ...more } };
+}

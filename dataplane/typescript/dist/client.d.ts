@@ -1,0 +1,83 @@
+import { type ConnectionOptions } from "./endpoint";
+import { FairleadError } from "./errors";
+import { type JobInfo, type JobSpec, type JobState } from "./job";
+export interface ClientOptions extends ConnectionOptions {
+    /** The tenant to act for; FAIRLEAD_TENANT by default. See `forTenant`. */
+    tenant?: string;
+    /** How long a call is retried: 30,000 ms by default, at most 150,000. */
+    retryFor?: number;
+}
+/** When to stop waiting for a call. That cancels no job, and the call may still take effect. */
+export interface CallOptions {
+    /** Rejects with the signal's reason. */
+    signal?: AbortSignal;
+    /** Milliseconds. Rejects with an error whose name is TimeoutError. */
+    timeout?: number;
+}
+export interface JobFilter {
+    operation?: string | {
+        name: string;
+    };
+    states?: JobState[];
+    labels?: Record<string, string>;
+}
+/** Submits and follows jobs. Make one for the process. It connects on first use. */
+export declare class Client {
+    #private;
+    constructor(options?: ClientOptions);
+    /** Returns a client for one tenant. It shares connections, so make one for each request. */
+    forTenant(tenant: string): Client;
+    /** Resolves once the job is on the server's disk, or rejects with a FairleadError. */
+    submit<R>(job: JobSpec<R>, options?: CallOptions): Promise<Job<R>>;
+    /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+    submitBatch<R>(jobs: Iterable<JobSpec<R>>, options?: CallOptions): Promise<Job<R>[]>;
+    /** Returns the handle of a job that was submitted earlier. */
+    job<R = unknown>(id: string): Job<R>;
+    /** Waits until all the jobs have ended in any way, and returns them in order. */
+    waitAll<R>(jobs: Iterable<Job<R>>, options?: CallOptions): Promise<JobInfo<R>[]>;
+    /** Lists the tenant's jobs, newest first, without payloads and results. */
+    jobs(filter?: JobFilter, options?: CallOptions): AsyncGenerator<JobInfo>;
+    /**
+     * Refuses new calls and closes the connections. An idle client keeps no process alive, so this
+     * is optional. Does nothing on a `forTenant` client.
+     */
+    close(): void;
+}
+/** The handle of an accepted job. */
+export declare class Job<R = unknown> {
+    #private;
+    readonly id: string;
+    /** The server already had this job, from an earlier submission or try with its key. */
+    readonly duplicate: boolean;
+    /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
+    readonly sidelined: boolean;
+    /** Why the job will probably miss its deadline, or empty. */
+    readonly deadlineWarning: string;
+    /** Which of the tenant's quotas is nearly used up, or empty. */
+    readonly quotaWarning: string;
+    /** Waits for the result. Rejects with JobFailed if the job ends without success. */
+    result(options?: CallOptions): Promise<R>;
+    /** Waits until the job has ended in any way. */
+    wait(options?: CallOptions): Promise<JobInfo<R>>;
+    /** Fetches the job as it stands, with its progress. */
+    info(options?: CallOptions): Promise<JobInfo<R>>;
+    /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
+    cancel(options?: CallOptions): Promise<boolean>;
+    /** Runs a job again that ended without success. */
+    retry(options?: CallOptions): Promise<void>;
+    /** Says why the job is waiting. */
+    explain(options?: CallOptions): Promise<string>;
+}
+/** The job ended without success. `job.state` says how, and `job.error` why. */
+export declare class JobFailed extends Error {
+    readonly job: JobInfo;
+    readonly name = "JobFailed";
+    constructor(job: JobInfo);
+}
+/** Some jobs of a batch were not accepted. The others were. */
+export declare class BatchError<R = unknown> extends Error {
+    readonly results: (Job<R> | FairleadError)[];
+    readonly name = "BatchError";
+    /** @param results For each job in order, its handle or its error. */
+    constructor(results: (Job<R> | FairleadError)[]);
+}

@@ -1,0 +1,179 @@
+"use strict";
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.BatchError = exports.JobFailed = exports.Job = exports.Client = void 0;
+const api_1 = require("./api");
+const channel_1 = require("./channel");
+const endpoint_1 = require("./endpoint");
+const errors_1 = require("./errors");
+const job_1 = require("./job");
+const wire_1 = require("./wire");
+/** The server keeps the keys that the client makes for 3 minutes after their job. */
+const RETRY_FOR_MAX = 150000;
+const OPTIONS = { ...endpoint_1.CONNECTION_OPTIONS, tenant: true, retryFor: true };
+/** Submits and follows jobs. Make one for the process. It connects on first use. */
+class Client {
+    #channel;
+    #tenant;
+    #ownsChannel;
+    constructor(options = {}, shared) {
+        this.#tenant = options.tenant === undefined ? "" : (0, wire_1.checkedId)("tenant", options.tenant);
+        this.#ownsChannel = !shared;
+        if (shared) {
+            this.#channel = shared;
+            return;
+        }
+        (0, errors_1.checkOptions)("a client", options, OPTIONS);
+        const retryFor = (0, errors_1.inRange)("retryFor", options.retryFor ?? 30000, 0, RETRY_FOR_MAX);
+        const endpoint = (0, endpoint_1.resolve)("application", options);
+        this.#channel = new channel_1.Channel(endpoint, retryFor);
+        this.#tenant ||= process.env.FAIRLEAD_TENANT || endpoint.tenant;
+    }
+    /** Returns a client for one tenant. It shares connections, so make one for each request. */
+    forTenant(tenant) {
+        return new Client({ tenant: (0, wire_1.checkedId)("tenant", tenant) }, this.#channel);
+    }
+    /** Resolves once the job is on the server's disk, or rejects with a FairleadError. */
+    async submit(job, options) {
+        const [result] = await this.#submit([job], options);
+        if (result instanceof errors_1.FairleadError)
+            throw result;
+        return result;
+    }
+    /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+    async submitBatch(jobs, options) {
+        const results = await this.#submit(jobs, options);
+        if (results.every((result) => result instanceof Job))
+            return results;
+        throw new BatchError(results);
+    }
+    /** Returns the handle of a job that was submitted earlier. */
+    job(id) {
+        return new Job(this.#channel, this.#tenant, { jobId: (0, wire_1.checkedId)("id", id) });
+    }
+    /** Waits until all the jobs have ended in any way, and returns them in order. */
+    waitAll(jobs, options = {}) {
+        const all = (signal) => Promise.all([...jobs].map((job) => job.ended(signal)));
+        return this.#channel.within(options, all);
+    }
+    /** Lists the tenant's jobs, newest first, without payloads and results. */
+    async *jobs(filter = {}, options) {
+        (0, errors_1.checkOptions)("a list", filter, { operation: true, states: true, labels: true });
+        const request = {
+            operation: typeof filter.operation === "string" ? filter.operation : filter.operation?.name,
+            states: filter.states?.map((state) => (0, wire_1.encodeEnum)("JOB_STATE_", state)),
+            labels: filter.labels,
+            pageSize: api_1.BATCH_ITEMS_MAX,
+            pageToken: "",
+        };
+        do {
+            const page = await this.#channel.call(this.#tenant, "JobService/ListJobs", request, options);
+            for (const job of page.jobs ?? [])
+                yield (0, job_1.decodeJob)(job);
+            request.pageToken = page.nextPageToken ?? "";
+        } while (request.pageToken);
+    }
+    /**
+     * Refuses new calls and closes the connections. An idle client keeps no process alive, so this
+     * is optional. Does nothing on a `forTenant` client.
+     */
+    close() {
+        if (this.#ownsChannel)
+            this.#channel.close();
+    }
+    async #submit(jobs, options) {
+        const [channel, tenant] = [this.#channel, this.#tenant];
+        const submit = (signal) => channel.submitter.submit(tenant, jobs, signal);
+        const results = await channel.within(options, submit);
+        return results.map((r) => (r instanceof errors_1.FairleadError ? r : new Job(channel, tenant, r)));
+    }
+}
+exports.Client = Client;
+/** The handle of an accepted job. */
+class Job {
+    id;
+    /** The server already had this job, from an earlier submission or try with its key. */
+    duplicate;
+    /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
+    sidelined;
+    /** Why the job will probably miss its deadline, or empty. */
+    deadlineWarning;
+    /** Which of the tenant's quotas is nearly used up, or empty. */
+    quotaWarning;
+    #channel;
+    #tenant;
+    /** @internal */
+    constructor(channel, tenant, accepted) {
+        this.id = accepted.jobId;
+        this.duplicate = accepted.duplicate ?? false;
+        this.sidelined = accepted.sidelined ?? false;
+        this.deadlineWarning = accepted.deadlineWarning ?? "";
+        this.quotaWarning = accepted.quotaWarning ?? "";
+        this.#channel = channel;
+        this.#tenant = tenant;
+    }
+    /** Waits for the result. Rejects with JobFailed if the job ends without success. */
+    async result(options) {
+        const job = await this.wait(options);
+        if (job.state !== "succeeded")
+            throw new JobFailed(job);
+        if (!job.resultExpired)
+            return job.result;
+        const message = `${job.id} succeeded, but its result is no longer kept`;
+        throw new errors_1.FairleadError("not_found", message, { reason: "RESULT_EXPIRED" });
+    }
+    /** Waits until the job has ended in any way. */
+    wait(options) {
+        return this.#channel.within(options, (signal) => this.ended(signal));
+    }
+    /** Fetches the job as it stands, with its progress. */
+    async info(options) {
+        return (0, job_1.decodeJob)((await this.#call("JobService/GetJob", options)).job);
+    }
+    /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
+    async cancel(options) {
+        return (await this.#call("JobService/CancelJob", options)).cancelled ?? false;
+    }
+    /** Runs a job again that ended without success. */
+    async retry(options) {
+        await this.#call("JobService/RetryJob", options);
+    }
+    /** Says why the job is waiting. */
+    async explain(options) {
+        return (await this.#call("JobService/ExplainJob", options)).message;
+    }
+    /** @internal */
+    async ended(signal) {
+        return (0, job_1.decodeJob)(await this.#channel.waiter.wait(this.#tenant, this.id, signal));
+    }
+    #call(to, options) {
+        return this.#channel.call(this.#tenant, to, { jobId: this.id }, options);
+    }
+}
+exports.Job = Job;
+/** The job ended without success. `job.state` says how, and `job.error` why. */
+class JobFailed extends Error {
+    job;
+    name = "JobFailed";
+    constructor(job) {
+        super(`${job.id} (${job.operation}) ended as ${job.state}${job.error && ": "}${job.error}`);
+        this.job = job;
+    }
+}
+exports.JobFailed = JobFailed;
+/** Some jobs of a batch were not accepted. The others were. */
+class BatchError extends Error {
+    results;
+    name = "BatchError";
+    /** @param results For each job in order, its handle or its error. */
+    constructor(results) {
+        super(summarize(results));
+        this.results = results;
+        Object.defineProperty(this, "results", { enumerable: false }); // or logs would list them all
+    }
+}
+exports.BatchError = BatchError;
+function summarize(results) {
+    const errors = results.filter((r) => r instanceof errors_1.FairleadError);
+    const first = `job ${results.indexOf(errors[0])}: ${errors[0]?.message}`;
+    return `${errors.length} of ${results.length} jobs not accepted; ${first}`;
+}

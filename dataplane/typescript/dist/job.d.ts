@@ -1,0 +1,90 @@
+import type * as api from "./api";
+export declare type JobClass = "interactive" | "batch";
+export declare type JobState = "delayed" | "ready" | "leased" | "succeeded" | "failed" | "cancelled" | "expired" | "quarantined";
+/** Durations are milliseconds. */
+export interface JobOptions {
+    /** Makes a repeated submission return the first one's job. */
+    key?: string;
+    /** "interactive" by default. */
+    class?: JobClass;
+    /** An overloaded cell refuses the lowest ranks first. By default the class. */
+    rank?: "critical" | "interactive" | "batch" | "test";
+    /** A head start in the tenant's own queue, in steps of 1000 ms. Negative stands back. */
+    priority?: number;
+    /** Do not run until this long after submission. */
+    delay?: number;
+    /** Do not run before this time. */
+    notBefore?: Date;
+    /** Expire if still waiting then. A duration counts on the server's clock. */
+    deadline?: number | Date;
+    /** How long one attempt may run; an hour by default. */
+    timeout?: number;
+    /** How many attempts may fail; 25 by default. */
+    attemptsMax?: number;
+    /** The first and the longest delay between attempts. */
+    backoff?: {
+        min?: number;
+        max?: number;
+    };
+    labels?: Record<string, string>;
+    /** For each key, how many of the tenant's jobs with it may run at once. */
+    concurrency?: Record<string, number>;
+    /** How long the finished job is kept; a day by default. */
+    retention?: number;
+    /** An estimate, in millionths of the cell's cost unit. */
+    cost?: number;
+    /** What it is expected to use, such as `{ tokens: 800 }`. */
+    resources?: Record<string, number>;
+    /** It may be stopped and run again to make room for another class. */
+    preemptible?: boolean;
+    /** The W3C trace context to hand to the worker. */
+    traceparent?: string;
+    /** The media type of a payload of bytes. */
+    contentType?: string;
+}
+declare const resultType: unique symbol;
+/** A job that is ready to be submitted. Calling an `Operation` makes one. */
+export interface JobSpec<R = unknown> {
+    readonly key: string | undefined;
+    readonly [resultType]?: R;
+}
+export interface Operation<P, R> {
+    /** Makes a job. The payload is copied now. */
+    (payload: P, options?: JobOptions): JobSpec<R>;
+    readonly name: string;
+}
+/**
+ * Names a kind of job, with the types of its payload and result: JSON values or a Uint8Array.
+ * Applications and workers share it, so an application does not import the handler.
+ */
+export declare function operation<P = any, R = any>(name: string): Operation<P, R>;
+/** What a running handler last reported. */
+export interface Progress {
+    fraction: number;
+    text: string;
+}
+/** A job as it stood when the server answered. */
+export interface JobInfo<R = unknown> {
+    id: string;
+    operation: string;
+    class: JobClass;
+    state: JobState;
+    key: string;
+    labels: Record<string, string>;
+    /** Only `Job.info` fetches it. */
+    payload: unknown;
+    result: R | undefined;
+    /** The result was dropped because the tenant's results outgrew their limit. */
+    resultExpired: boolean;
+    /** The last failure. */
+    error: string;
+    progress: Progress | undefined;
+    attempt: number;
+    failedAttempts: number;
+    lostAttempts: number;
+    worker: string;
+    createTime: Date | undefined;
+    finishTime: Date | undefined;
+}
+export declare function decodeJob<R>(job: api.Job): JobInfo<R>;
+export {};

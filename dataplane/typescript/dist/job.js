@@ -1,0 +1,124 @@
+"use strict";
+// Operations, the jobs made from them, and what the server says about a job.
+var __createBinding = (this && this.__createBinding) || (Object.create ? (function(o, m, k, k2) {
+    if (k2 === undefined) k2 = k;
+    var desc = Object.getOwnPropertyDescriptor(m, k);
+    if (!desc || ("get" in desc ? !m.__esModule : desc.writable || desc.configurable)) {
+      desc = { enumerable: true, get: function() { return m[k]; } };
+    }
+    Object.defineProperty(o, k2, desc);
+}) : (function(o, m, k, k2) {
+    if (k2 === undefined) k2 = k;
+    o[k2] = m[k];
+}));
+var __setModuleDefault = (this && this.__setModuleDefault) || (Object.create ? (function(o, v) {
+    Object.defineProperty(o, "default", { enumerable: true, value: v });
+}) : function(o, v) {
+    o["default"] = v;
+});
+var __importStar = (this && this.__importStar) || function (mod) {
+    if (mod && mod.__esModule) return mod;
+    var result = {};
+    if (mod != null) for (var k in mod) if (k !== "default" && Object.prototype.hasOwnProperty.call(mod, k)) __createBinding(result, mod, k);
+    __setModuleDefault(result, mod);
+    return result;
+};
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.decodeJob = exports.operation = void 0;
+const errors_1 = require("./errors");
+const wire = __importStar(require("./wire"));
+const OPTIONS = {
+    key: true,
+    class: true,
+    rank: true,
+    priority: true,
+    delay: true,
+    notBefore: true,
+    deadline: true,
+    timeout: true,
+    attemptsMax: true,
+    backoff: true,
+    labels: true,
+    concurrency: true,
+    retention: true,
+    cost: true,
+    resources: true,
+    preemptible: true,
+    traceparent: true,
+    contentType: true,
+};
+/**
+ * Names a kind of job, with the types of its payload and result: JSON values or a Uint8Array.
+ * Applications and workers share it, so an application does not import the handler.
+ */
+function operation(name) {
+    const prefix = `"operation":${JSON.stringify(wire.checkedId("operation", name))}`;
+    const make = (value, options) => {
+        const payload = wire.encodePayload("job.payload", value, options?.contentType);
+        // In payloads.map(operation), the second argument is an index.
+        if (typeof options === "number")
+            options = undefined;
+        const more = options && JSON.stringify(encodeOptions(options)).slice(1, -1);
+        const fields = payload ? `${prefix},"payload":${JSON.stringify(payload)}` : prefix;
+        return { key: options?.key, fields: more ? `${fields},${more}` : fields };
+    };
+    return Object.defineProperty(make, "name", { value: name });
+}
+exports.operation = operation;
+function encodeOptions(options) {
+    (0, errors_1.checkOptions)("a job", options, OPTIONS);
+    const { key, class: jobClass, rank, priority, delay, notBefore, deadline, ...rest } = options;
+    const { timeout, attemptsMax, backoff, concurrency, retention, contentType, ...verbatim } = rest;
+    if (typeof (key ?? "") !== "string")
+        throw (0, errors_1.badField)("key", `is ${key}: give a string`);
+    if (backoff)
+        (0, errors_1.checkOptions)("backoff", backoff, { min: true, max: true });
+    if (priority && priority % 1000 !== 0) {
+        throw (0, errors_1.badField)("priority", `is ${priority}: give a head start in steps of 1000 ms`);
+    }
+    const retry = {
+        attemptsMax,
+        delayMin: wire.encodeDuration("backoff.min", backoff?.min),
+        delayMax: wire.encodeDuration("backoff.max", backoff?.max),
+    };
+    const relative = typeof deadline === "number";
+    return {
+        idempotencyKey: key || undefined,
+        class: wire.encodeEnum("CLASS_", jobClass),
+        rank: wire.encodeEnum("RANK_", rank),
+        priority: priority && priority / 1000,
+        delay: wire.encodeDuration("delay", delay),
+        notBefore: wire.encodeTime("notBefore", notBefore),
+        deadline: relative ? undefined : wire.encodeTime("deadline", deadline),
+        deadlineAfter: relative ? wire.encodeDuration("deadline", notZero(deadline)) : undefined,
+        executionTimeout: wire.encodeDuration("timeout", timeout),
+        retry: attemptsMax || backoff ? retry : undefined,
+        concurrencyKeys: concurrency && Object.entries(concurrency).map(([key, max]) => ({ key, max })),
+        retention: wire.encodeDuration("retention", retention),
+        ...verbatim,
+    };
+}
+/** The server would read 0 as "no deadline". */
+const notZero = (ms) => (ms === 0 ? 0.001 : ms);
+function decodeJob(job) {
+    return {
+        id: job.id,
+        operation: job.operation ?? "",
+        class: wire.decodeEnum("CLASS_", job.class),
+        state: wire.decodeEnum("JOB_STATE_", job.state),
+        key: job.idempotencyKey ?? "",
+        labels: job.labels ?? {},
+        payload: wire.decodePayload(job.payload),
+        result: wire.decodePayload(job.result),
+        resultExpired: job.resultExpired ?? false,
+        error: job.error ?? "",
+        progress: job.progress && { fraction: 0, text: "", ...job.progress },
+        attempt: job.attempt ?? 0,
+        failedAttempts: job.failedAttempts ?? 0,
+        lostAttempts: job.lostAttempts ?? 0,
+        worker: job.worker ?? "",
+        createTime: wire.decodeTime(job.createTime),
+        finishTime: wire.decodeTime(job.finishTime),
+    };
+}
+exports.decodeJob = decodeJob;

@@ -1,0 +1,40 @@
+import { type LeaseRef, type Outcome } from "./api";
+import type { Progress } from "./job";
+export declare const ASK_MAX = 1000;
+export interface Held {
+    ref: LeaseRef;
+    expires: number;
+    progress?: Progress;
+    cancelled?: boolean;
+    ended?: boolean;
+}
+export interface Report {
+    sequence: number;
+    outcomes: Outcome[];
+    maxJobs: number;
+}
+export declare class Ledger {
+    #private;
+    capacity: number;
+    /** A lease is held until the server has taken its outcome. */
+    readonly held: Map<string, Held>;
+    /** How many jobs run or wait for a slot. */
+    active: number;
+    draining: boolean;
+    constructor(capacity: number);
+    grant({ jobId, token }: LeaseRef, expires: number): void;
+    /** Ignores the outcome of a handler that was abandoned. */
+    end(outcome: Outcome): void;
+    get room(): number;
+    /** The leases that the server has not taken back. */
+    get live(): Held[];
+    /** Under a backlog Reports fetch the jobs, and no Lease is needed. */
+    get wantsLease(): boolean;
+    get canReport(): boolean;
+    get reportIsFull(): boolean;
+    openReport(): Report;
+    closeReport(report: Report, granted: number): void;
+    overtaken(report: Report): boolean;
+    /** Every Report up to this one is answered, so `held` has all the jobs that they brought. */
+    get answeredSequence(): number;
+}

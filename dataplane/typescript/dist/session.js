@@ -1,0 +1,295 @@
+"use strict";
+// The half of a worker that leases, extends, reports and drains: see messages.ts. This file is the
+// program of its thread. The worker terminates the thread after the message "end".
+Object.defineProperty(exports, "__esModule", { value: true });
+const node_crypto_1 = require("node:crypto");
+const promises_1 = require("node:timers/promises");
+const node_worker_threads_1 = require("node:worker_threads");
+const api_1 = require("./api");
+const contact_1 = require("./contact");
+const errors_1 = require("./errors");
+const ledger_1 = require("./ledger");
+const messages_1 = require("./messages");
+const retry_1 = require("./retry");
+const transport_1 = require("./transport");
+const window_1 = require("./window");
+const wire_1 = require("./wire");
+/** How long an outcome waits for others to share its Report. */
+const LINGER = 1;
+/** Extensions bring the news of cancelled jobs, so they are frequent even when leases are long. */
+const EXTEND_EVERY_MAX = 3000;
+/** Only a Lease tells a restarted server what a worker offers, so a full worker sends one too. */
+const ANNOUNCE_EVERY = 10000;
+/** A Lease that is open this long waits for jobs, so replacing it is unlikely to lose any. */
+const REPLACE_AFTER = 500;
+/** Replaces the grace after a second request to stop. */
+const HURRIED_GRACE = 1000;
+const send = (message) => node_worker_threads_1.parentPort?.postMessage(JSON.stringify(message));
+const warn = (message) => send({ type: "warn", message });
+function recall(keys, reason) {
+    if (keys.length > 0)
+        send({ type: "recall", keys, reason });
+}
+class Session {
+    settings;
+    #id = (0, node_crypto_1.randomUUID)();
+    #contact = new contact_1.Contact(warn);
+    #pollLength = new retry_1.PollLength();
+    #transport;
+    #ledger;
+    #window;
+    #stops = 0;
+    #leaseSequence = 0;
+    #leasedAt = 0;
+    #polling;
+    #lingering;
+    constructor(settings) {
+        this.settings = settings;
+        this.#transport = new transport_1.Transport(settings.endpoint, settings.cell);
+        this.#ledger = new ledger_1.Ledger(settings.offer.slots + settings.offer.prefetch);
+        this.#window = new window_1.Window(settings.offer.slots, settings.offer.prefetch, settings.prefetchTime);
+    }
+    start() {
+        setInterval(() => this.#tick(), messages_1.TICK);
+        void this.#extendLeases();
+        this.#advance();
+    }
+    handle(message) {
+        switch (message.type) {
+            case "ended":
+                for (const outcome of message.outcomes)
+                    this.#ledger.end(outcome);
+                return this.#advance();
+            case "progress": {
+                const held = this.#ledger.held.get(message.key);
+                if (held)
+                    held.progress = message.progress;
+                return;
+            }
+            case "stop":
+                this.#stops++;
+                void this.#drain();
+        }
+    }
+    /** Starts the calls that the ledger wants now. */
+    #advance(lingered = false) {
+        const ledger = this.#ledger;
+        if (!ledger.draining)
+            this.#followWindow();
+        while (ledger.canReport && (lingered || ledger.reportIsFull)) {
+            void this.#report(ledger.openReport());
+        }
+        if (ledger.canReport) {
+            this.#lingering ??= setTimeout(() => this.#advance(true), LINGER);
+        }
+        else {
+            clearTimeout(this.#lingering);
+            this.#lingering = undefined;
+        }
+        const announce = performance.now() - this.#leasedAt > ANNOUNCE_EVERY;
+        if (!ledger.draining && !this.#polling && (ledger.wantsLease || announce))
+            void this.#poll();
+    }
+    #followWindow() {
+        const [ledger, window, now] = [this.#ledger, this.#window, performance.now()];
+        const { offer } = this.settings;
+        if (window.observe(now, ledger.held.size, ledger.active)) {
+            const active = [...ledger.held].filter(([, held]) => !held.ended);
+            recall(active.slice(window.slots + window.minimum).map(([key]) => key));
+        }
+        ledger.capacity = window.slots + window.size;
+        // The cell hears of a smaller size once the worker is within it: it would count the excess
+        // against the room of other workers.
+        if (window.size === offer.prefetch || ledger.held.size > ledger.capacity)
+            return;
+        if (this.#polling && now - this.#leasedAt < REPLACE_AFTER)
+            return;
+        offer.prefetch = window.size;
+        void this.#poll();
+    }
+    /** Replaces any open Lease. It lists what is held, so the server takes back what never came. */
+    async #poll() {
+        this.#polling?.abort();
+        const { signal } = (this.#polling = new AbortController());
+        const request = {
+            ...this.settings.offer,
+            maxJobs: Math.min(ledger_1.ASK_MAX, this.#ledger.capacity),
+            sequence: ++this.#leaseSequence,
+            reportSequence: this.#ledger.answeredSequence,
+            held: this.#ledger.live.map((held) => held.ref),
+        };
+        try {
+            if (this.#ledger.draining) {
+                const last = { ...request, maxJobs: 1, wait: "0.001s" };
+                this.#receive(await this.#post("Lease", last, { signal, timeout: HURRIED_GRACE }));
+            }
+            else {
+                await this.#lease(request, signal);
+            }
+        }
+        catch (error) {
+            // If the last Lease fails, jobs that never came wait until their leases expire.
+            if (!signal.aborted)
+                (0, errors_1.failedCall)(error);
+        }
+        if (signal.aborted)
+            return;
+        this.#polling = undefined;
+        this.#advance();
+    }
+    async #lease(request, signal) {
+        const waits = this.#ledger.room > 0;
+        for (let failures = 0;;) {
+            const began = (this.#leasedAt = performance.now());
+            const wait = waits ? this.#pollLength.ms : 0;
+            const timed = { ...request, wait: (0, wire_1.encodeDuration)("wait", wait) };
+            try {
+                const answer = await this.#post("Lease", timed, { signal, timeout: wait + retry_1.TRY_TIMEOUT });
+                const took = performance.now() - began;
+                this.#pollLength.answered(took);
+                this.#receive(answer);
+                // The server did not wait, probably because it stops.
+                if (waits && !answer.leases && took < 1000)
+                    await (0, promises_1.setTimeout)(messages_1.TICK);
+                return;
+            }
+            catch (thrown) {
+                const error = (0, errors_1.failedCall)(thrown);
+                if (this.#pollLength.wasCut(performance.now() - began, error))
+                    continue;
+                await this.#pause(++failures, error);
+            }
+        }
+    }
+    async #report(report) {
+        let answer;
+        let failures = 0;
+        for (;;) {
+            try {
+                answer = await this.#post("Report", report, {});
+                if (answer.results?.length === report.outcomes.length)
+                    break;
+                throw (0, transport_1.foreign)("results are missing");
+            }
+            catch (error) {
+                await this.#pause(++failures, (0, errors_1.failedCall)(error));
+            }
+        }
+        this.#ledger.closeReport(report, answer.leases?.length ?? 0);
+        answer.results.forEach(({ rejection }, i) => {
+            if (rejection)
+                this.#refused(report.outcomes[i], rejection);
+        });
+        this.#receive(answer);
+        // The server repeats the jobs of its latest answer only.
+        if (failures > 0 && this.#ledger.overtaken(report))
+            void this.#poll();
+        this.#advance();
+    }
+    #refused({ jobId, token, release, runTime }, { reason, message }) {
+        if (!release)
+            warn(`the outcome of ${jobId} does not count: ${message}`);
+        if (reason !== "BAD_FIELD" || !runTime)
+            return;
+        // Otherwise the lease would expire, and the job run again to the same end. The replacement has
+        // no run time, so it is not replaced in turn.
+        const failure = { error: `the server refuses the result: ${message}`, fatal: true };
+        this.#ledger.grant({ jobId, token }, Infinity);
+        this.#ledger.end({ jobId, token, failure });
+    }
+    #receive({ cancels = [], recalls = [], leases = [] }) {
+        const ledger = this.#ledger;
+        for (const key of cancels.map(api_1.leaseKey)) {
+            const held = ledger.held.get(key);
+            if (!held || held.cancelled)
+                continue;
+            held.cancelled = true;
+            recall([key], "cancelled");
+        }
+        recall(recalls.map(api_1.leaseKey));
+        const expires = performance.now() + this.settings.leaseDuration;
+        for (const lease of leases) {
+            ledger.grant(lease, expires);
+            if (ledger.draining)
+                ledger.end({ jobId: lease.jobId, token: lease.token, release: {} });
+        }
+        if (leases.length > 0 && !ledger.draining)
+            send({ type: "add", leases });
+    }
+    async #extendLeases() {
+        const { leaseDuration } = this.settings;
+        const every = Math.min(EXTEND_EVERY_MAX, leaseDuration / 3);
+        const timeout = Math.min(retry_1.TRY_TIMEOUT, leaseDuration / 3);
+        for (let sent = performance.now();;) {
+            await (0, promises_1.setTimeout)(Math.max(messages_1.TICK, sent + every - performance.now()));
+            sent = performance.now();
+            for (const live = this.#ledger.live; live.length > 0;) {
+                const part = live.splice(0, api_1.BATCH_ITEMS_MAX);
+                const extensions = part.map(({ ref, progress }) => ({ ...ref, progress }));
+                try {
+                    this.#receive(await this.#post("Report", { extensions }, { timeout }));
+                    for (const held of part)
+                        held.expires = sent + leaseDuration;
+                }
+                catch (error) {
+                    (0, errors_1.failedCall)(error); // each lease has time for another try
+                }
+            }
+        }
+    }
+    #tick() {
+        const soon = performance.now() + messages_1.TICK;
+        const overdue = this.#ledger.live.filter((held) => !held.ended && held.expires < soon);
+        const keys = overdue.map((held) => (0, api_1.leaseKey)(held.ref));
+        recall(keys, this.settings.stopAtLeaseEnd ? "lease_lost" : undefined);
+        this.#advance();
+    }
+    async #drain(refusal) {
+        const ledger = this.#ledger;
+        const { held } = ledger;
+        const { drainTimeout, stopGrace } = this.settings;
+        if (ledger.draining)
+            return;
+        ledger.draining = true;
+        recall([...held.keys()]);
+        if (this.#polling)
+            void this.#poll();
+        const idle = () => ledger.active === 0;
+        await this.#until(idle, messages_1.TICK, 0);
+        if (!idle())
+            warn(`stopping: ${ledger.active} running jobs have ${drainTimeout / 1000} s`);
+        await this.#until(idle, drainTimeout, 0);
+        recall([...held.keys()], "shutdown");
+        await this.#until(idle, stopGrace, HURRIED_GRACE);
+        if (!idle())
+            warn(`${ledger.active} handlers ignored the stop; their jobs go back`);
+        for (const { ref } of held.values())
+            ledger.end({ ...ref, release: {} });
+        await this.#until(() => held.size === 0 && !this.#polling, retry_1.TRY_TIMEOUT, HURRIED_GRACE);
+        if (held.size > 0)
+            warn(`${held.size} outcomes were not reported; those jobs run again`);
+        send({ type: "end", refusal: refusal && { ...refusal, message: refusal.message } });
+    }
+    async #until(done, limit, hurried) {
+        let until = performance.now() + limit;
+        while (!done() && performance.now() < until) {
+            if (this.#stops > 1)
+                until = Math.min(until, performance.now() + hurried);
+            await (0, promises_1.setTimeout)(messages_1.TICK / 10);
+        }
+    }
+    async #post(to, request, options) {
+        const body = JSON.stringify({ session: this.#id, ...request });
+        const answer = await this.#transport.post(`WorkerService/${to}`, body, options);
+        this.#contact.answered();
+        return answer;
+    }
+    async #pause(failures, error) {
+        if (this.#contact.isFinal(performance.now(), error))
+            void this.#drain(error);
+        await (0, promises_1.setTimeout)((0, retry_1.backoff)(failures, error.retryAfter));
+    }
+}
+const session = new Session(node_worker_threads_1.workerData);
+node_worker_threads_1.parentPort?.on("message", (text) => session.handle(JSON.parse(text)));
+session.start();

@@ -1,0 +1,15 @@
+import { type SubmitResult } from "./api";
+import { FairleadError } from "./errors";
+import type { JobSpec } from "./job";
+import { type Budget } from "./retry";
+import { type Transport } from "./transport";
+export declare type Result = SubmitResult | FairleadError;
+export declare class Submitter {
+    #private;
+    private readonly transport;
+    private readonly budget;
+    private readonly retryFor;
+    constructor(transport: Transport, budget: Budget, retryFor: number);
+    /** Resolves with a result for each job. After an abort it may never settle. */
+    submit(tenant: string, specs: Iterable<JobSpec>, signal?: AbortSignal): Promise<Result[]>;
+}

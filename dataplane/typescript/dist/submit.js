@@ -1,0 +1,220 @@
+"use strict";
+// Shares requests among concurrent submissions: each tenant has one SubmitBatch in flight.
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Submitter = void 0;
+const node_crypto_1 = require("node:crypto");
+const promises_1 = require("node:timers/promises");
+const api_1 = require("./api");
+const errors_1 = require("./errors");
+const retry_1 = require("./retry");
+const transport_1 = require("./transport");
+/** Jobs of one caller that fit into one request. */
+class Submission {
+    size;
+    signal;
+    results = [];
+    done;
+    /** `unknown` marks a job that an earlier try may have created. */
+    pending;
+    until = 0;
+    failures = 0;
+    /** An error that outlasted the time for retries. */
+    gaveUp;
+    #finish;
+    constructor(specs, size, signal) {
+        this.size = size;
+        this.signal = signal;
+        const prefix = (0, node_crypto_1.randomUUID)();
+        this.pending = specs.map(({ key, fields }, index) => {
+            const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
+            return { index, text: `{${fields}${retryKey}}`, unknown: false };
+        });
+        this.done = new Promise((resolve) => (this.#finish = resolve));
+    }
+    /** Takes a result for each pending job. Returns the wait asked for those still pending. */
+    record(now, next) {
+        let wait = 0;
+        this.pending = this.pending.filter((job) => {
+            let result = next();
+            if (result instanceof errors_1.FairleadError) {
+                job.unknown ||= result.outcomeUnknown;
+                if ((0, retry_1.worthRetrying)(result, this.until - now)) {
+                    wait = Math.max(wait, result.retryAfter);
+                    return true;
+                }
+                if (result.transient && now >= this.until)
+                    this.gaveUp = result;
+                result = (0, errors_1.withOutcome)(result, job.unknown);
+            }
+            this.results[job.index] = result;
+            return false;
+        });
+        if (this.pending.length === 0)
+            this.#finish();
+        return wait;
+    }
+}
+function* split(specs, signal) {
+    let part = [];
+    let size = 0;
+    for (const spec of specs) {
+        if (typeof spec?.fields !== "string") {
+            throw new TypeError("that is not a job: call an operation with a payload");
+        }
+        // A code unit has at most 3 bytes, and the server takes requests of 4 times the bound.
+        const { length } = spec.fields;
+        if (part.length === api_1.BATCH_ITEMS_MAX || (size > 0 && size + length > api_1.BATCH_BYTES_MAX)) {
+            yield new Submission(part, size, signal);
+            [part, size] = [[], 0];
+        }
+        part.push(spec);
+        size += length;
+    }
+    if (size > 0)
+        yield new Submission(part, size, signal);
+}
+/** Requests that a batch prepares ahead, so that the server does not wait for the encoding. */
+const LOOKAHEAD = 2;
+/** No server takes a job whose encoding is larger. Sending it would hold up other tenants. */
+const JOB_BYTES_MAX = 4 << 20;
+class Submitter {
+    transport;
+    budget;
+    retryFor;
+    /** A tenant has a queue only while it has jobs to send. */
+    #queues = new Map();
+    constructor(transport, budget, retryFor) {
+        this.transport = transport;
+        this.budget = budget;
+        this.retryFor = retryFor;
+    }
+    /** Resolves with a result for each job. After an abort it may never settle. */
+    async submit(tenant, specs, signal) {
+        const parts = [];
+        let gaveUp;
+        for (const part of split(specs, signal)) {
+            if (gaveUp) {
+                // Or each further part would wait as long again.
+                const unsent = (0, errors_1.withOutcome)(gaveUp, false);
+                part.record(performance.now(), () => unsent);
+            }
+            else {
+                part.until = performance.now() + this.retryFor;
+                this.budget.earn();
+                this.#enqueue(tenant, part);
+            }
+            if (parts.push(part) > LOOKAHEAD) {
+                const oldest = parts[parts.length - 1 - LOOKAHEAD];
+                await oldest.done;
+                await (0, promises_1.setImmediate)(); // lets the next request leave first
+                gaveUp ??= oldest.gaveUp;
+            }
+        }
+        const results = [];
+        for (const part of parts) {
+            await part.done;
+            results.push(...part.results);
+        }
+        return results;
+    }
+    #enqueue(tenant, submission) {
+        if (this.#queues.get(tenant)?.push(submission))
+            return;
+        const queue = [submission];
+        this.#queues.set(tenant, queue);
+        process.nextTick(() => this.#drain(tenant, queue));
+    }
+    async #drain(tenant, queue) {
+        let failures = 0;
+        for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
+            const jobs = [];
+            for (const submission of batch)
+                for (const job of submission.pending)
+                    jobs.push(job.text);
+            try {
+                const results = await this.#send(tenant, jobs);
+                this.#distribute(tenant, batch, results);
+                if (batch.some((submission) => submission.pending.length > 0)) {
+                    await (0, promises_1.setTimeout)((0, retry_1.rest)(results.filter((r) => r instanceof errors_1.FairleadError)));
+                }
+                failures = 0;
+            }
+            catch (error) {
+                const failure = error instanceof errors_1.FairleadError ? error : (0, transport_1.foreign)(String(error));
+                await (0, promises_1.setTimeout)(this.#requeue(queue, batch, ++failures, failure));
+            }
+        }
+        this.#queues.delete(tenant);
+    }
+    async #send(tenant, jobs) {
+        if (jobs.length === 1 && jobs[0].length > JOB_BYTES_MAX) {
+            return [(0, errors_1.badField)("job", "is above 1 MiB: store the data elsewhere and pass where")];
+        }
+        const body = `{"jobs":[${jobs.join()}]}`;
+        try {
+            const { results } = await this.transport.post("JobService/SubmitBatch", body, { tenant });
+            if (results?.length !== jobs.length)
+                throw (0, transport_1.foreign)("results are missing");
+            return results.map((result) => (result.rejection ? (0, errors_1.fromRejection)(result.rejection) : result));
+        }
+        catch (thrown) {
+            const error = (0, errors_1.failedCall)(thrown);
+            if (error.code !== "invalid_argument" || error.field === "Fairlead-Tenant")
+                throw error;
+            return jobs.length === 1 ? [error] : this.#bisect(tenant, jobs);
+        }
+    }
+    /** A job that the server cannot decode spoils its whole request, until it is sent alone. */
+    async #bisect(tenant, jobs) {
+        const send = (half) => this.#send(tenant, half).catch((error) => half.map(() => (0, errors_1.failedCall)(error)));
+        const middle = jobs.length >> 1;
+        return [...(await send(jobs.slice(0, middle))), ...(await send(jobs.slice(middle)))];
+    }
+    #distribute(tenant, batch, results) {
+        const now = performance.now();
+        let next = 0;
+        for (const submission of batch) {
+            const wait = submission.record(now, () => results[next++]);
+            if (submission.pending.length === 0)
+                continue;
+            // They wait outside the queue, so that other jobs pass.
+            const delay = Math.min((0, retry_1.backoff)(++submission.failures, wait), submission.until - now);
+            setTimeout(() => this.#enqueue(tenant, submission), delay);
+        }
+    }
+    /** Handles the failure of a whole request, and returns how long to pause. */
+    #requeue(queue, batch, failures, error) {
+        const now = performance.now();
+        const delay = this.budget.delay(now, Math.max(...batch.map((s) => s.until)), failures, error);
+        for (const submission of batch) {
+            if (delay === undefined)
+                submission.until = now;
+            submission.record(now, () => error);
+        }
+        // Time has passed for those behind it, too.
+        const unsent = (0, errors_1.withOutcome)(error, false);
+        for (const submission of queue) {
+            if (error.transient && submission.until <= now)
+                submission.record(now, () => unsent);
+        }
+        queue.unshift(...batch);
+        return delay ?? 0;
+    }
+}
+exports.Submitter = Submitter;
+function take(queue) {
+    const batch = [];
+    let [taken, jobs, size] = [0, 0, 0];
+    for (; taken < queue.length; taken++) {
+        const submission = queue[taken];
+        if (submission.pending.length === 0 || submission.signal?.aborted)
+            continue;
+        jobs += submission.pending.length;
+        size += submission.size;
+        if (batch.length > 0 && (jobs > api_1.BATCH_ITEMS_MAX || size > api_1.BATCH_BYTES_MAX))
+            break;
+        batch.push(submission);
+    }
+    queue.splice(0, taken);
+    return batch;
+}

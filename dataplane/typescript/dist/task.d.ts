@@ -1,0 +1,49 @@
+import type { JobClass } from "./job";
+export declare type Handler<P, R> = (task: Task<P>) => R | PromiseLike<R>;
+/** One attempt at a job. */
+export interface Task<P = unknown> {
+    /** The job's id, which is the same in every attempt. */
+    readonly id: string;
+    readonly tenant: string;
+    readonly operation: string;
+    readonly class: JobClass;
+    readonly payload: P;
+    readonly contentType: string;
+    /** 1 for the first. */
+    readonly attempt: number;
+    readonly labels: Readonly<Record<string, string>>;
+    readonly traceparent: string;
+    /** Until when the job was worth starting. */
+    readonly deadline: Date | undefined;
+    /** How many milliseconds this attempt may run. */
+    readonly timeout: number;
+    /** Aborts when the attempt must stop. Its reason is a `Stopped`. */
+    readonly signal: AbortSignal;
+    /** Says how far the work is, from 0 to 1. The next lease extension carries the latest. */
+    progress(fraction: number, text?: string): void;
+    /** Adds to what the attempt has used, such as `{ tokens: 812 }`. */
+    use(resources: Record<string, number>): void;
+}
+export declare type StopReason = "cancelled" | "timed_out" | "lease_lost" | "shutdown";
+/** Why a task's signal aborted. */
+export declare class Stopped extends Error {
+    readonly reason: StopReason;
+    readonly name = "Stopped";
+    constructor(reason: StopReason);
+}
+/** Throw it to fail the job now: no retry can help. */
+export declare class Fatal extends Error {
+    name: string;
+}
+/** Throw it to fail the attempt and choose the milliseconds before the next one. */
+export declare class RetryAfter extends Error {
+    name: string;
+    readonly delay: number;
+    constructor(delay: number, message?: string);
+}
+/** Throw it to hand the job back for some milliseconds. No attempt is spent. */
+export declare class Snooze extends Error {
+    name: string;
+    readonly delay: number;
+    constructor(delay: number);
+}

@@ -1,0 +1,43 @@
+"use strict";
+// What a handler gets, and what it may throw.
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Stopped = void 0;
+const wire_1 = require("./wire");
+/** Why a task's signal aborted. */
+class Stopped extends Error {
+    reason;
+    name = "Stopped";
+    constructor(reason) {
+        super(reason);
+        this.reason = reason;
+    }
+}
+exports.Stopped = Stopped;
+/** Throw it to fail the job now: no retry can help. */
+class Fatal extends Error {
+    name = "Fatal";
+}
+exports.Fatal = Fatal;
+/** Throw it to fail the attempt and choose the milliseconds before the next one. */
+class RetryAfter extends Error {
+    name = "RetryAfter";
+    delay;
+    constructor(delay, message = "the handler asked for a retry") {
+        super(message);
+        this.delay = bounded(delay);
+    }
+}
+exports.RetryAfter = RetryAfter;
+/** Throw it to hand the job back for some milliseconds. No attempt is spent. */
+class Snooze extends Error {
+    name = "Snooze";
+    delay;
+    constructor(delay) {
+        super(`snoozed for ${delay} ms`);
+        this.delay = bounded(delay);
+    }
+}
+exports.Snooze = Snooze;
+const DELAY_MAX = 365 * 24 * 3600000;
+// The server reads a delay of 0 as "use the back-off".
+const bounded = (delay) => Math.min(Math.max(1, (0, wire_1.milliseconds)("delay", delay)), DELAY_MAX);

@@ -1,0 +1,17 @@
+import type { Answers, Procedure } from "./api";
+import type { Endpoint } from "./endpoint";
+import { FairleadError } from "./errors";
+export interface TryOptions {
+    tenant?: string;
+    timeout?: number;
+    signal?: AbortSignal;
+}
+export declare class Transport {
+    #private;
+    constructor(endpoint: Endpoint, cell?: string);
+    /** Resolves with the server's answer. Rejects with a FairleadError, or the signal's reason. */
+    post<P extends Procedure>(to: P, body: string, options: TryOptions): Promise<Answers[P]>;
+    /** Closes the idle connections now, and the others when their calls end. */
+    close(): void;
+}
+export declare function foreign(what: string, details?: Partial<FairleadError>): FairleadError;

@@ -1,0 +1,135 @@
+"use strict";
+// One try of one call.
+var __createBinding = (this && this.__createBinding) || (Object.create ? (function(o, m, k, k2) {
+    if (k2 === undefined) k2 = k;
+    var desc = Object.getOwnPropertyDescriptor(m, k);
+    if (!desc || ("get" in desc ? !m.__esModule : desc.writable || desc.configurable)) {
+      desc = { enumerable: true, get: function() { return m[k]; } };
+    }
+    Object.defineProperty(o, k2, desc);
+}) : (function(o, m, k, k2) {
+    if (k2 === undefined) k2 = k;
+    o[k2] = m[k];
+}));
+var __setModuleDefault = (this && this.__setModuleDefault) || (Object.create ? (function(o, v) {
+    Object.defineProperty(o, "default", { enumerable: true, value: v });
+}) : function(o, v) {
+    o["default"] = v;
+});
+var __importStar = (this && this.__importStar) || function (mod) {
+    if (mod && mod.__esModule) return mod;
+    var result = {};
+    if (mod != null) for (var k in mod) if (k !== "default" && Object.prototype.hasOwnProperty.call(mod, k)) __createBinding(result, mod, k);
+    __setModuleDefault(result, mod);
+    return result;
+};
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.foreign = exports.Transport = void 0;
+const http = __importStar(require("node:http"));
+const https = __importStar(require("node:https"));
+const node_url_1 = require("node:url");
+const errors_1 = require("./errors");
+const retry_1 = require("./retry");
+// Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
+const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30000, noDelay: true };
+class Transport {
+    #url;
+    #agent;
+    #target;
+    #prefix;
+    #headers;
+    constructor(endpoint, cell) {
+        const url = new URL(endpoint.url);
+        const { tls } = endpoint;
+        const { protocol, hostname, port } = (0, node_url_1.urlToHttpOptions)(url);
+        this.#url = endpoint.url;
+        this.#agent = tls ? new https.Agent({ ...POOL, ...tls }) : new http.Agent(POOL);
+        this.#target = { protocol, hostname, port, method: "POST", agent: this.#agent };
+        this.#prefix = `${url.pathname.replace(/\/$/, "")}/fairlead.v1.`;
+        this.#headers = {
+            Authorization: `Bearer ${endpoint.token}`,
+            "User-Agent": "fairlead-node",
+            "Content-Type": "application/json",
+            "Accept-Encoding": "identity",
+        };
+        if (cell)
+            this.#headers["Fairlead-Cell"] = encodeURIComponent(cell);
+    }
+    /** Resolves with the server's answer. Rejects with a FairleadError, or the signal's reason. */
+    async post(to, body, options) {
+        const { tenant, signal, timeout = retry_1.TRY_TIMEOUT } = options;
+        signal?.throwIfAborted();
+        const path = this.#prefix + to;
+        const request = http.request({ ...this.#target, path, headers: this.#headers, signal });
+        if (tenant)
+            request.setHeader("Fairlead-Tenant", encodeURIComponent(tenant));
+        const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
+        const timer = setTimeout(late, timeout);
+        let response;
+        try {
+            response = await exchange(request, body);
+        }
+        catch (error) {
+            signal?.throwIfAborted();
+            throw this.#unanswered(request, error);
+        }
+        finally {
+            clearTimeout(timer);
+        }
+        signal?.throwIfAborted();
+        return interpret(response);
+    }
+    /** Closes the idle connections now, and the others when their calls end. */
+    close() {
+        this.#agent.maxFreeSockets = 0;
+        for (const socket of Object.values(this.#agent.freeSockets).flat())
+            socket?.destroy();
+    }
+    #unanswered(request, error) {
+        const why = error.message || error.code;
+        if (request.socket?.authorizationError) {
+            return new errors_1.FairleadError("unauthenticated", `the certificate of ${this.#url} is not trusted (${why}): ` +
+                "check the address, and give the cluster's ca.crt as caFile or FAIRLEAD_CA_FILE");
+        }
+        const unsent = error.code === "ECONNREFUSED" || error.syscall === "getaddrinfo";
+        const message = `${unsent ? "cannot connect to" : "no answer from"} ${this.#url}: ${why}`;
+        return new errors_1.FairleadError("unavailable", message, { outcomeUnknown: !unsent });
+    }
+}
+exports.Transport = Transport;
+function exchange(request, body) {
+    return new Promise((resolve, reject) => {
+        request.on("error", reject).on("response", (head) => {
+            const chunks = [];
+            head.on("data", (chunk) => chunks.push(chunk));
+            head.on("error", reject).on("end", () => resolve({ head, chunks }));
+        });
+        request.end(body);
+    });
+}
+/** Only a refusal with a Rejection is Fairlead's. Any other may be a proxy's, and is retried. */
+function interpret({ head, chunks }) {
+    const status = head.statusCode ?? 0;
+    const text = Buffer.concat(chunks).toString();
+    let refusal;
+    try {
+        const answer = JSON.parse(text);
+        if (status === 200 && answer && typeof answer === "object")
+            return answer;
+        const isRejection = (detail) => detail.type === "fairlead.v1.Rejection";
+        refusal = (0, errors_1.fromRejection)(answer.details.find(isRejection).debug);
+    }
+    catch {
+        const asked = Math.max(0, 1000 * Number(head.headers["retry-after"]) || 0);
+        refusal = foreign(`HTTP ${status} ${JSON.stringify(text.slice(0, 160).trim())}`, {
+            outcomeUnknown: status < 300 || status >= 500,
+            retryAfter: Math.min(asked, retry_1.DELAY_MAX), // a proxy can only guess
+        });
+    }
+    throw refusal;
+}
+function foreign(what, details) {
+    const message = `the answer is not Fairlead's (${what}): check the address and any proxy`;
+    return new errors_1.FairleadError("unavailable", message, { outcomeUnknown: true, ...details });
+}
+exports.foreign = foreign;

@@ -1,0 +1,16 @@
+import type { Payload } from "./api";
+export declare function encodePayload(field: string, value: unknown, type?: string): Payload | undefined;
+export declare function decodePayload(payload?: Payload): unknown;
+export declare function milliseconds(field: string, value: number): number;
+export declare function encodeDuration(field: string, value?: number): string | undefined;
+export declare function encodeTime(field: string, value?: Date): string | undefined;
+export declare const decodeTime: (text?: string) => Date | undefined;
+export declare const encodeEnum: (prefix: string, name?: string) => string | undefined;
+export declare function decodeEnum<T extends string>(prefix: string, name?: string): T;
+/** Returns the start of a text as valid Unicode, which the server insists on. */
+export declare function clip(text: string, lengthMax: number): string;
+/**
+ * An empty tenant would silently act for the default one, and an id that the server cannot decode
+ * would spoil a request that other callers share.
+ */
+export declare function checkedId(field: string, id: string): string;

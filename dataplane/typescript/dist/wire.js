@@ -1,0 +1,89 @@
+"use strict";
+// Values in the API's JSON form. An absent value stays absent.
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.checkedId = exports.clip = exports.decodeEnum = exports.encodeEnum = exports.decodeTime = exports.encodeTime = exports.encodeDuration = exports.milliseconds = exports.decodePayload = exports.encodePayload = void 0;
+const errors_1 = require("./errors");
+const json_1 = require("./json");
+/** A duration above this, some 30 years, is a timestamp that was given by mistake. */
+const MILLISECONDS_MAX = 1e12;
+function encodePayload(field, value, type) {
+    if (value === undefined)
+        return undefined;
+    if (value instanceof Uint8Array || Buffer.isBuffer(value)) {
+        return { data: Buffer.from(value).toString("base64"), contentType: type };
+    }
+    let problem = `it is a ${typeof value}`;
+    try {
+        const json = (0, json_1.stringify)(value);
+        if (json?.includes("{}"))
+            JSON.stringify(value, refuseOpaque);
+        if (json !== undefined)
+            return { json };
+    }
+    catch (error) {
+        problem = String(error);
+    }
+    throw (0, errors_1.badField)(field, `has no JSON form (${problem}): give JSON values or a Uint8Array`);
+}
+exports.encodePayload = encodePayload;
+/** A replacer that throws at the values which JSON writes as {}, whatever they hold. */
+function refuseOpaque(key, value) {
+    if (typeof value !== "object")
+        return null;
+    const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+    if (!["Map", "Set", "Promise", "ArrayBuffer", "Blob"].includes(kind))
+        return value;
+    throw new TypeError(`the ${kind}${key && ` in "${key}"`} would arrive as {}`);
+}
+function decodePayload(payload) {
+    if (payload?.json !== undefined)
+        return (0, json_1.parse)(payload.json);
+    return payload?.data === undefined ? undefined : Buffer.from(payload.data, "base64");
+}
+exports.decodePayload = decodePayload;
+function milliseconds(field, value) {
+    if (!Number.isFinite(value))
+        throw (0, errors_1.badField)(field, `is ${value}: give milliseconds`);
+    return value;
+}
+exports.milliseconds = milliseconds;
+function encodeDuration(field, value) {
+    if (value === undefined)
+        return undefined;
+    if (milliseconds(field, value) <= MILLISECONDS_MAX)
+        return `${(value / 1000).toFixed(9)}s`;
+    throw (0, errors_1.badField)(field, `is ${value}, which looks like a timestamp: give milliseconds from now`);
+}
+exports.encodeDuration = encodeDuration;
+function encodeTime(field, value) {
+    if (value === undefined)
+        return undefined;
+    const text = value.toJSON?.();
+    if (!text)
+        throw (0, errors_1.badField)(field, `is ${value}: give a valid Date`);
+    return text;
+}
+exports.encodeTime = encodeTime;
+const decodeTime = (text) => (text ? new Date(text) : undefined);
+exports.decodeTime = decodeTime;
+const encodeEnum = (prefix, name) => name && prefix + name.toUpperCase();
+exports.encodeEnum = encodeEnum;
+function decodeEnum(prefix, name = "") {
+    return name.slice(prefix.length).toLowerCase();
+}
+exports.decodeEnum = decodeEnum;
+/** Returns the start of a text as valid Unicode, which the server insists on. */
+function clip(text, lengthMax) {
+    return Buffer.from(text.slice(0, lengthMax)).toString();
+}
+exports.clip = clip;
+/**
+ * An empty tenant would silently act for the default one, and an id that the server cannot decode
+ * would spoil a request that other callers share.
+ */
+function checkedId(field, id) {
+    if (typeof id === "string" && id && clip(id, 1024) === id)
+        return id;
+    throw (0, errors_1.badField)(field, `is ${(0, json_1.stringify)(id)?.slice(0, 60)}: give a string of 1 to 128 bytes`);
+}
+exports.checkedId = checkedId;

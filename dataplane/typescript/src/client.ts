@@ -1,0 +1,213 @@
+import { BATCH_ITEMS_MAX, type Procedure, type SubmitResult } from "./api";
+import { Channel } from "./channel";
+import { CONNECTION_OPTIONS, type ConnectionOptions, resolve } from "./endpoint";
+import { checkOptions, FairleadError, inRange, type Names } from "./errors";
+import { decodeJob, type JobInfo, type JobSpec, type JobState } from "./job";
+import { checkedId, encodeEnum } from "./wire";
+
+/** The server keeps the keys that the client makes for 3 minutes after their job. */
+const RETRY_FOR_MAX = 150_000;
+
+export interface ClientOptions extends ConnectionOptions {
+  /** The tenant to act for; FAIRLEAD_TENANT by default. See `forTenant`. */
+  tenant?: string;
+  /** How long a call is retried: 30,000 ms by default, at most 150,000. */
+  retryFor?: number;
+}
+
+const OPTIONS: Names<ClientOptions> = { ...CONNECTION_OPTIONS, tenant: true, retryFor: true };
+
+/** When to stop waiting for a call. That cancels no job, and the call may still take effect. */
+export interface CallOptions {
+  /** Rejects with the signal's reason. */
+  signal?: AbortSignal;
+  /** Milliseconds. Rejects with an error whose name is TimeoutError. */
+  timeout?: number;
+}
+
+export interface JobFilter {
+  operation?: string | { name: string };
+  states?: JobState[];
+  labels?: Record<string, string>;
+}
+
+/** Submits and follows jobs. Make one for the process. It connects on first use. */
+export class Client {
+  readonly #channel: Channel;
+  readonly #tenant: string;
+  readonly #ownsChannel: boolean;
+
+  constructor(options?: ClientOptions);
+  /** @internal */
+  constructor(options: ClientOptions, shared: Channel);
+  constructor(options: ClientOptions = {}, shared?: Channel) {
+    this.#tenant = options.tenant === undefined ? "" : checkedId("tenant", options.tenant);
+    this.#ownsChannel = !shared;
+    if (shared) {
+      this.#channel = shared;
+      return;
+    }
+    checkOptions("a client", options, OPTIONS);
+    const retryFor = inRange("retryFor", options.retryFor ?? 30_000, 0, RETRY_FOR_MAX);
+    const endpoint = resolve("application", options);
+    this.#channel = new Channel(endpoint, retryFor);
+    this.#tenant ||= process.env.FAIRLEAD_TENANT || endpoint.tenant;
+  }
+
+  /** Returns a client for one tenant. It shares connections, so make one for each request. */
+  forTenant(tenant: string): Client {
+    return new Client({ tenant: checkedId("tenant", tenant) }, this.#channel);
+  }
+
+  /** Resolves once the job is on the server's disk, or rejects with a FairleadError. */
+  async submit<R>(job: JobSpec<R>, options?: CallOptions): Promise<Job<R>> {
+    const [result] = await this.#submit([job], options);
+    if (result instanceof FairleadError) throw result;
+    return result;
+  }
+
+  /** Submits any number of jobs. If some are refused, throws a BatchError after the others. */
+  async submitBatch<R>(jobs: Iterable<JobSpec<R>>, options?: CallOptions): Promise<Job<R>[]> {
+    const results = await this.#submit(jobs, options);
+    if (results.every((result): result is Job<R> => result instanceof Job)) return results;
+    throw new BatchError(results);
+  }
+
+  /** Returns the handle of a job that was submitted earlier. */
+  job<R = unknown>(id: string): Job<R> {
+    return new Job(this.#channel, this.#tenant, { jobId: checkedId("id", id) });
+  }
+
+  /** Waits until all the jobs have ended in any way, and returns them in order. */
+  waitAll<R>(jobs: Iterable<Job<R>>, options: CallOptions = {}): Promise<JobInfo<R>[]> {
+    const all = (signal?: AbortSignal) => Promise.all([...jobs].map((job) => job.ended(signal)));
+    return this.#channel.within(options, all);
+  }
+
+  /** Lists the tenant's jobs, newest first, without payloads and results. */
+  async *jobs(filter: JobFilter = {}, options?: CallOptions): AsyncGenerator<JobInfo> {
+    checkOptions("a list", filter, { operation: true, states: true, labels: true });
+    const request = {
+      operation: typeof filter.operation === "string" ? filter.operation : filter.operation?.name,
+      states: filter.states?.map((state) => encodeEnum("JOB_STATE_", state)),
+      labels: filter.labels,
+      pageSize: BATCH_ITEMS_MAX,
+      pageToken: "",
+    };
+    do {
+      const page = await this.#channel.call(this.#tenant, "JobService/ListJobs", request, options);
+      for (const job of page.jobs ?? []) yield decodeJob(job);
+      request.pageToken = page.nextPageToken ?? "";
+    } while (request.pageToken);
+  }
+
+  /**
+   * Refuses new calls and closes the connections. An idle client keeps no process alive, so this
+   * is optional. Does nothing on a `forTenant` client.
+   */
+  close(): void {
+    if (this.#ownsChannel) this.#channel.close();
+  }
+
+  async #submit<R>(jobs: Iterable<JobSpec<R>>, options?: CallOptions) {
+    const [channel, tenant] = [this.#channel, this.#tenant];
+    const submit = (signal?: AbortSignal) => channel.submitter.submit(tenant, jobs, signal);
+    const results = await channel.within(options, submit);
+    return results.map((r) => (r instanceof FairleadError ? r : new Job<R>(channel, tenant, r)));
+  }
+}
+
+/** The handle of an accepted job. */
+export class Job<R = unknown> {
+  readonly id: string;
+  /** The server already had this job, from an earlier submission or try with its key. */
+  readonly duplicate: boolean;
+  /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
+  readonly sidelined: boolean;
+  /** Why the job will probably miss its deadline, or empty. */
+  readonly deadlineWarning: string;
+  /** Which of the tenant's quotas is nearly used up, or empty. */
+  readonly quotaWarning: string;
+  readonly #channel: Channel;
+  readonly #tenant: string;
+
+  /** @internal */
+  constructor(channel: Channel, tenant: string, accepted: SubmitResult) {
+    this.id = accepted.jobId;
+    this.duplicate = accepted.duplicate ?? false;
+    this.sidelined = accepted.sidelined ?? false;
+    this.deadlineWarning = accepted.deadlineWarning ?? "";
+    this.quotaWarning = accepted.quotaWarning ?? "";
+    this.#channel = channel;
+    this.#tenant = tenant;
+  }
+
+  /** Waits for the result. Rejects with JobFailed if the job ends without success. */
+  async result(options?: CallOptions): Promise<R> {
+    const job = await this.wait(options);
+    if (job.state !== "succeeded") throw new JobFailed(job);
+    if (!job.resultExpired) return job.result as R;
+    const message = `${job.id} succeeded, but its result is no longer kept`;
+    throw new FairleadError("not_found", message, { reason: "RESULT_EXPIRED" });
+  }
+
+  /** Waits until the job has ended in any way. */
+  wait(options?: CallOptions): Promise<JobInfo<R>> {
+    return this.#channel.within(options, (signal) => this.ended(signal));
+  }
+
+  /** Fetches the job as it stands, with its progress. */
+  async info(options?: CallOptions): Promise<JobInfo<R>> {
+    return decodeJob((await this.#call("JobService/GetJob", options)).job);
+  }
+
+  /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
+  async cancel(options?: CallOptions): Promise<boolean> {
+    return (await this.#call("JobService/CancelJob", options)).cancelled ?? false;
+  }
+
+  /** Runs a job again that ended without success. */
+  async retry(options?: CallOptions): Promise<void> {
+    await this.#call("JobService/RetryJob", options);
+  }
+
+  /** Says why the job is waiting. */
+  async explain(options?: CallOptions): Promise<string> {
+    return (await this.#call("JobService/ExplainJob", options)).message;
+  }
+
+  /** @internal */
+  async ended(signal?: AbortSignal): Promise<JobInfo<R>> {
+    return decodeJob(await this.#channel.waiter.wait(this.#tenant, this.id, signal));
+  }
+
+  #call<P extends Procedure>(to: P, options?: CallOptions) {
+    return this.#channel.call(this.#tenant, to, { jobId: this.id }, options);
+  }
+}
+
+/** The job ended without success. `job.state` says how, and `job.error` why. */
+export class JobFailed extends Error {
+  override readonly name = "JobFailed";
+
+  constructor(readonly job: JobInfo) {
+    super(`${job.id} (${job.operation}) ended as ${job.state}${job.error && ": "}${job.error}`);
+  }
+}
+
+/** Some jobs of a batch were not accepted. The others were. */
+export class BatchError<R = unknown> extends Error {
+  override readonly name = "BatchError";
+
+  /** @param results For each job in order, its handle or its error. */
+  constructor(readonly results: (Job<R> | FairleadError)[]) {
+    super(summarize(results));
+    Object.defineProperty(this, "results", { enumerable: false }); // or logs would list them all
+  }
+}
+
+function summarize(results: unknown[]): string {
+  const errors = results.filter((r): r is FairleadError => r instanceof FairleadError);
+  const first = `job ${results.indexOf(errors[0])}: ${errors[0]?.message}`;
+  return `${errors.length} of ${results.length} jobs not accepted; ${first}`;
+}

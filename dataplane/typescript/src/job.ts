@@ -1,0 +1,197 @@
+// Operations, the jobs made from them, and what the server says about a job.
+
+import type * as api from "./api";
+import { badField, checkOptions, type Names } from "./errors";
+import * as wire from "./wire";
+
+export type JobClass = "interactive" | "batch";
+
+export type JobState =
+  | "delayed"
+  | "ready"
+  | "leased"
+  | "succeeded"
+  | "failed"
+  | "cancelled"
+  | "expired"
+  | "quarantined";
+
+/** Durations are milliseconds. */
+export interface JobOptions {
+  /** Makes a repeated submission return the first one's job. */
+  key?: string;
+  /** "interactive" by default. */
+  class?: JobClass;
+  /** An overloaded cell refuses the lowest ranks first. By default the class. */
+  rank?: "critical" | "interactive" | "batch" | "test";
+  /** A head start in the tenant's own queue, in steps of 1000 ms. Negative stands back. */
+  priority?: number;
+  /** Do not run until this long after submission. */
+  delay?: number;
+  /** Do not run before this time. */
+  notBefore?: Date;
+  /** Expire if still waiting then. A duration counts on the server's clock. */
+  deadline?: number | Date;
+  /** How long one attempt may run; an hour by default. */
+  timeout?: number;
+  /** How many attempts may fail; 25 by default. */
+  attemptsMax?: number;
+  /** The first and the longest delay between attempts. */
+  backoff?: { min?: number; max?: number };
+  labels?: Record<string, string>;
+  /** For each key, how many of the tenant's jobs with it may run at once. */
+  concurrency?: Record<string, number>;
+  /** How long the finished job is kept; a day by default. */
+  retention?: number;
+  /** An estimate, in millionths of the cell's cost unit. */
+  cost?: number;
+  /** What it is expected to use, such as `{ tokens: 800 }`. */
+  resources?: Record<string, number>;
+  /** It may be stopped and run again to make room for another class. */
+  preemptible?: boolean;
+  /** The W3C trace context to hand to the worker. */
+  traceparent?: string;
+  /** The media type of a payload of bytes. */
+  contentType?: string;
+}
+
+const OPTIONS: Names<JobOptions> = {
+  key: true,
+  class: true,
+  rank: true,
+  priority: true,
+  delay: true,
+  notBefore: true,
+  deadline: true,
+  timeout: true,
+  attemptsMax: true,
+  backoff: true,
+  labels: true,
+  concurrency: true,
+  retention: true,
+  cost: true,
+  resources: true,
+  preemptible: true,
+  traceparent: true,
+  contentType: true,
+};
+
+declare const resultType: unique symbol;
+
+/** A job that is ready to be submitted. Calling an `Operation` makes one. */
+export interface JobSpec<R = unknown> {
+  readonly key: string | undefined;
+  readonly [resultType]?: R;
+  /** @internal The members of the message, as JSON text. */
+  readonly fields: string;
+}
+
+export interface Operation<P, R> {
+  /** Makes a job. The payload is copied now. */
+  (payload: P, options?: JobOptions): JobSpec<R>;
+  readonly name: string;
+}
+
+/**
+ * Names a kind of job, with the types of its payload and result: JSON values or a Uint8Array.
+ * Applications and workers share it, so an application does not import the handler.
+ */
+export function operation<P = any, R = any>(name: string): Operation<P, R> {
+  const prefix = `"operation":${JSON.stringify(wire.checkedId("operation", name))}`;
+  const make = (value: P, options?: JobOptions): JobSpec<R> => {
+    const payload = wire.encodePayload("job.payload", value, options?.contentType);
+    // In payloads.map(operation), the second argument is an index.
+    if (typeof options === "number") options = undefined;
+    const more = options && JSON.stringify(encodeOptions(options)).slice(1, -1);
+    const fields = payload ? `${prefix},"payload":${JSON.stringify(payload)}` : prefix;
+    return { key: options?.key, fields: more ? `${fields},${more}` : fields };
+  };
+  return Object.defineProperty(make, "name", { value: name });
+}
+
+function encodeOptions(options: JobOptions): object {
+  checkOptions("a job", options, OPTIONS);
+  const { key, class: jobClass, rank, priority, delay, notBefore, deadline, ...rest } = options;
+  const { timeout, attemptsMax, backoff, concurrency, retention, contentType, ...verbatim } = rest;
+  if (typeof (key ?? "") !== "string") throw badField("key", `is ${key}: give a string`);
+  if (backoff) checkOptions("backoff", backoff, { min: true, max: true });
+  if (priority && priority % 1000 !== 0) {
+    throw badField("priority", `is ${priority}: give a head start in steps of 1000 ms`);
+  }
+  const retry = {
+    attemptsMax,
+    delayMin: wire.encodeDuration("backoff.min", backoff?.min),
+    delayMax: wire.encodeDuration("backoff.max", backoff?.max),
+  };
+  const relative = typeof deadline === "number";
+  return {
+    idempotencyKey: key || undefined,
+    class: wire.encodeEnum("CLASS_", jobClass),
+    rank: wire.encodeEnum("RANK_", rank),
+    priority: priority && priority / 1000,
+    delay: wire.encodeDuration("delay", delay),
+    notBefore: wire.encodeTime("notBefore", notBefore),
+    deadline: relative ? undefined : wire.encodeTime("deadline", deadline),
+    deadlineAfter: relative ? wire.encodeDuration("deadline", notZero(deadline)) : undefined,
+    executionTimeout: wire.encodeDuration("timeout", timeout),
+    retry: attemptsMax || backoff ? retry : undefined,
+    concurrencyKeys: concurrency && Object.entries(concurrency).map(([key, max]) => ({ key, max })),
+    retention: wire.encodeDuration("retention", retention),
+    ...verbatim,
+  };
+}
+
+/** The server would read 0 as "no deadline". */
+const notZero = (ms: number) => (ms === 0 ? 0.001 : ms);
+
+/** What a running handler last reported. */
+export interface Progress {
+  fraction: number;
+  text: string;
+}
+
+/** A job as it stood when the server answered. */
+export interface JobInfo<R = unknown> {
+  id: string;
+  operation: string;
+  class: JobClass;
+  state: JobState;
+  key: string;
+  labels: Record<string, string>;
+  /** Only `Job.info` fetches it. */
+  payload: unknown;
+  result: R | undefined;
+  /** The result was dropped because the tenant's results outgrew their limit. */
+  resultExpired: boolean;
+  /** The last failure. */
+  error: string;
+  progress: Progress | undefined;
+  attempt: number;
+  failedAttempts: number;
+  lostAttempts: number;
+  worker: string;
+  createTime: Date | undefined;
+  finishTime: Date | undefined;
+}
+
+export function decodeJob<R>(job: api.Job): JobInfo<R> {
+  return {
+    id: job.id,
+    operation: job.operation ?? "",
+    class: wire.decodeEnum("CLASS_", job.class),
+    state: wire.decodeEnum("JOB_STATE_", job.state),
+    key: job.idempotencyKey ?? "",
+    labels: job.labels ?? {},
+    payload: wire.decodePayload(job.payload),
+    result: wire.decodePayload(job.result) as R | undefined,
+    resultExpired: job.resultExpired ?? false,
+    error: job.error ?? "",
+    progress: job.progress && { fraction: 0, text: "", ...job.progress },
+    attempt: job.attempt ?? 0,
+    failedAttempts: job.failedAttempts ?? 0,
+    lostAttempts: job.lostAttempts ?? 0,
+    worker: job.worker ?? "",
+    createTime: wire.decodeTime(job.createTime),
+    finishTime: wire.decodeTime(job.finishTime),
+  };
+}

@@ -1,0 +1,108 @@
+// The account of a worker's leases. It decides which call to make next, and does no I/O.
+
+import { BATCH_BYTES_MAX, leaseKey, type LeaseRef, type Outcome } from "./api";
+import type { Progress } from "./job";
+
+/** While the server writes one Report to disk, the handlers fill the next. */
+const REPORTS_MAX = 2;
+/** A cell grants this many jobs at a time. Smaller Reports cost more than their overlap saves. */
+const REPORT_SIZE = 64;
+export const ASK_MAX = 1000;
+
+export interface Held {
+  ref: LeaseRef;
+  expires: number;
+  progress?: Progress;
+  cancelled?: boolean;
+  ended?: boolean;
+}
+
+export interface Report {
+  sequence: number;
+  outcomes: Outcome[];
+  maxJobs: number;
+}
+
+export class Ledger {
+  /** A lease is held until the server has taken its outcome. */
+  readonly held = new Map<string, Held>();
+  /** How many jobs run or wait for a slot. */
+  active = 0;
+  draining = false;
+  readonly #ended: Outcome[] = [];
+  readonly #inFlight = new Set<number>();
+  #sequence = 0;
+  #starved = false; // the last Report brought no job
+
+  constructor(public capacity: number) {}
+
+  grant({ jobId, token }: LeaseRef, expires: number): void {
+    const ref = { jobId, token };
+    this.held.set(leaseKey(ref), { ref, expires });
+    this.active++;
+  }
+
+  /** Ignores the outcome of a handler that was abandoned. */
+  end(outcome: Outcome): void {
+    const held = this.held.get(leaseKey(outcome));
+    if (!held || held.ended) return;
+    held.ended = true;
+    this.active--;
+    this.#ended.push(outcome);
+  }
+
+  get room(): number {
+    return Math.max(0, this.capacity - this.held.size);
+  }
+
+  /** The leases that the server has not taken back. */
+  get live(): Held[] {
+    return [...this.held.values()].filter((held) => !held.cancelled);
+  }
+
+  /** Under a backlog Reports fetch the jobs, and no Lease is needed. */
+  get wantsLease(): boolean {
+    return this.room > 0 && (this.#starved || this.active === this.held.size);
+  }
+
+  get canReport(): boolean {
+    return this.#ended.length > 0 && this.#inFlight.size < REPORTS_MAX;
+  }
+
+  get reportIsFull(): boolean {
+    return this.#ended.length >= REPORT_SIZE || this.active === 0;
+  }
+
+  openReport(): Report {
+    let [count, size] = [0, 0];
+    for (const outcome of this.#ended) {
+      size += sizeOf(outcome);
+      if (count === REPORT_SIZE || (count > 0 && size > BATCH_BYTES_MAX)) break;
+      count++;
+    }
+    this.#inFlight.add(++this.#sequence);
+    const maxJobs = this.draining ? 0 : Math.min(ASK_MAX, this.room + count);
+    return { sequence: this.#sequence, outcomes: this.#ended.splice(0, count), maxJobs };
+  }
+
+  closeReport(report: Report, granted: number): void {
+    this.#inFlight.delete(report.sequence);
+    this.#starved = granted === 0;
+    for (const outcome of report.outcomes) this.held.delete(leaseKey(outcome));
+  }
+
+  overtaken(report: Report): boolean {
+    return report.sequence < this.#sequence;
+  }
+
+  /** Every Report up to this one is answered, so `held` has all the jobs that they brought. */
+  get answeredSequence(): number {
+    return Math.min(this.#sequence + 1, ...this.#inFlight) - 1;
+  }
+}
+
+/** At least a third of the encoded size. The server takes requests of 4 times the bound. */
+function sizeOf({ success, failure }: Outcome): number {
+  if (failure) return 2 * failure.error.length;
+  return (success?.result?.json ?? success?.result?.data ?? "").length;
+}

@@ -1,0 +1,74 @@
+// What a handler gets, and what it may throw.
+
+import type { JobClass } from "./job";
+import { milliseconds } from "./wire";
+
+export type Handler<P, R> = (task: Task<P>) => R | PromiseLike<R>;
+
+/** One attempt at a job. */
+export interface Task<P = unknown> {
+  /** The job's id, which is the same in every attempt. */
+  readonly id: string;
+  readonly tenant: string;
+  readonly operation: string;
+  readonly class: JobClass;
+  readonly payload: P;
+  readonly contentType: string;
+  /** 1 for the first. */
+  readonly attempt: number;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly traceparent: string;
+  /** Until when the job was worth starting. */
+  readonly deadline: Date | undefined;
+  /** How many milliseconds this attempt may run. */
+  readonly timeout: number;
+  /** Aborts when the attempt must stop. Its reason is a `Stopped`. */
+  readonly signal: AbortSignal;
+  /** Says how far the work is, from 0 to 1. The next lease extension carries the latest. */
+  progress(fraction: number, text?: string): void;
+  /** Adds to what the attempt has used, such as `{ tokens: 812 }`. */
+  use(resources: Record<string, number>): void;
+}
+
+export type StopReason = "cancelled" | "timed_out" | "lease_lost" | "shutdown";
+
+/** Why a task's signal aborted. */
+export class Stopped extends Error {
+  override readonly name = "Stopped";
+
+  constructor(readonly reason: StopReason) {
+    super(reason);
+  }
+}
+
+/** Throw it to fail the job now: no retry can help. */
+export class Fatal extends Error {
+  override name = "Fatal";
+}
+
+/** Throw it to fail the attempt and choose the milliseconds before the next one. */
+export class RetryAfter extends Error {
+  override name = "RetryAfter";
+  readonly delay: number;
+
+  constructor(delay: number, message = "the handler asked for a retry") {
+    super(message);
+    this.delay = bounded(delay);
+  }
+}
+
+/** Throw it to hand the job back for some milliseconds. No attempt is spent. */
+export class Snooze extends Error {
+  override name = "Snooze";
+  readonly delay: number;
+
+  constructor(delay: number) {
+    super(`snoozed for ${delay} ms`);
+    this.delay = bounded(delay);
+  }
+}
+
+const DELAY_MAX = 365 * 24 * 3_600_000;
+
+// The server reads a delay of 0 as "use the back-off".
+const bounded = (delay: number) => Math.min(Math.max(1, milliseconds("delay", delay)), DELAY_MAX);

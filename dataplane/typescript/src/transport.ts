@@ -1,0 +1,127 @@
+// One try of one call.
+
+import * as http from "node:http";
+import * as https from "node:https";
+import type { TLSSocket } from "node:tls";
+import { urlToHttpOptions } from "node:url";
+import type { Answers, Procedure } from "./api";
+import type { Endpoint } from "./endpoint";
+import { FairleadError, fromRejection } from "./errors";
+import { DELAY_MAX, TRY_TIMEOUT } from "./retry";
+
+// Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
+const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30_000, noDelay: true };
+
+export interface TryOptions {
+  tenant?: string;
+  timeout?: number;
+  signal?: AbortSignal;
+}
+
+export class Transport {
+  readonly #url: string;
+  readonly #agent: http.Agent;
+  readonly #target: http.RequestOptions;
+  readonly #prefix: string;
+  readonly #headers: Record<string, string>;
+
+  constructor(endpoint: Endpoint, cell?: string) {
+    const url = new URL(endpoint.url);
+    const { tls } = endpoint;
+    const { protocol, hostname, port } = urlToHttpOptions(url);
+    this.#url = endpoint.url;
+    this.#agent = tls ? new https.Agent({ ...POOL, ...tls }) : new http.Agent(POOL);
+    this.#target = { protocol, hostname, port, method: "POST", agent: this.#agent };
+    this.#prefix = `${url.pathname.replace(/\/$/, "")}/fairlead.v1.`;
+    this.#headers = {
+      Authorization: `Bearer ${endpoint.token}`,
+      "User-Agent": "fairlead-node",
+      "Content-Type": "application/json",
+      "Accept-Encoding": "identity",
+    };
+    if (cell) this.#headers["Fairlead-Cell"] = encodeURIComponent(cell);
+  }
+
+  /** Resolves with the server's answer. Rejects with a FairleadError, or the signal's reason. */
+  async post<P extends Procedure>(to: P, body: string, options: TryOptions): Promise<Answers[P]> {
+    const { tenant, signal, timeout = TRY_TIMEOUT } = options;
+    signal?.throwIfAborted();
+    const path = this.#prefix + to;
+    const request = http.request({ ...this.#target, path, headers: this.#headers, signal });
+    if (tenant) request.setHeader("Fairlead-Tenant", encodeURIComponent(tenant));
+    const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
+    const timer = setTimeout(late, timeout);
+    let response: Response;
+    try {
+      response = await exchange(request, body);
+    } catch (error) {
+      signal?.throwIfAborted();
+      throw this.#unanswered(request, error as NodeJS.ErrnoException);
+    } finally {
+      clearTimeout(timer);
+    }
+    signal?.throwIfAborted();
+    return interpret(response) as Answers[P];
+  }
+
+  /** Closes the idle connections now, and the others when their calls end. */
+  close(): void {
+    this.#agent.maxFreeSockets = 0;
+    for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
+  }
+
+  #unanswered(request: http.ClientRequest, error: NodeJS.ErrnoException): FairleadError {
+    const why = error.message || error.code;
+    if ((request.socket as TLSSocket | null)?.authorizationError) {
+      return new FairleadError(
+        "unauthenticated",
+        `the certificate of ${this.#url} is not trusted (${why}): ` +
+          "check the address, and give the cluster's ca.crt as caFile or FAIRLEAD_CA_FILE",
+      );
+    }
+    const unsent = error.code === "ECONNREFUSED" || error.syscall === "getaddrinfo";
+    const message = `${unsent ? "cannot connect to" : "no answer from"} ${this.#url}: ${why}`;
+    return new FairleadError("unavailable", message, { outcomeUnknown: !unsent });
+  }
+}
+
+interface Response {
+  head: http.IncomingMessage;
+  chunks: Buffer[];
+}
+
+function exchange(request: http.ClientRequest, body: string): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    request.on("error", reject).on("response", (head) => {
+      const chunks: Buffer[] = [];
+      head.on("data", (chunk) => chunks.push(chunk));
+      head.on("error", reject).on("end", () => resolve({ head, chunks }));
+    });
+    request.end(body);
+  });
+}
+
+/** Only a refusal with a Rejection is Fairlead's. Any other may be a proxy's, and is retried. */
+function interpret({ head, chunks }: Response): object {
+  const status = head.statusCode ?? 0;
+  const text = Buffer.concat(chunks).toString();
+  let refusal: FairleadError;
+  try {
+    const answer = JSON.parse(text);
+    if (status === 200 && answer && typeof answer === "object") return answer;
+    const isRejection = (detail: { type: string }) => detail.type === "fairlead.v1.Rejection";
+    refusal = fromRejection(answer.details.find(isRejection).debug);
+  } catch {
+    const asked = Math.max(0, 1000 * Number(head.headers["retry-after"]) || 0);
+    refusal = foreign(`HTTP ${status} ${JSON.stringify(text.slice(0, 160).trim())}`, {
+      outcomeUnknown: status < 300 || status >= 500,
+      retryAfter: Math.min(asked, DELAY_MAX), // a proxy can only guess
+    });
+  }
+  throw refusal;
+}
+
+export function foreign(what: string, details?: Partial<FairleadError>): FairleadError {
+  const message = `the answer is not Fairlead's (${what}): check the address and any proxy`;
+  return new FairleadError("unavailable", message, { outcomeUnknown: true, ...details });
+}

@@ -1,0 +1,77 @@
+// Values in the API's JSON form. An absent value stays absent.
+
+import type { Payload } from "./api";
+import { badField } from "./errors";
+import { parse, stringify } from "./json";
+
+/** A duration above this, some 30 years, is a timestamp that was given by mistake. */
+const MILLISECONDS_MAX = 1e12;
+
+export function encodePayload(field: string, value: unknown, type?: string): Payload | undefined {
+  if (value === undefined) return undefined;
+  if (value instanceof Uint8Array || Buffer.isBuffer(value)) {
+    return { data: Buffer.from(value).toString("base64"), contentType: type };
+  }
+  let problem = `it is a ${typeof value}`;
+  try {
+    const json = stringify(value);
+    if (json?.includes("{}")) JSON.stringify(value, refuseOpaque);
+    if (json !== undefined) return { json };
+  } catch (error) {
+    problem = String(error);
+  }
+  throw badField(field, `has no JSON form (${problem}): give JSON values or a Uint8Array`);
+}
+
+/** A replacer that throws at the values which JSON writes as {}, whatever they hold. */
+function refuseOpaque(key: string, value: unknown): unknown {
+  if (typeof value !== "object") return null;
+  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (!["Map", "Set", "Promise", "ArrayBuffer", "Blob"].includes(kind)) return value;
+  throw new TypeError(`the ${kind}${key && ` in "${key}"`} would arrive as {}`);
+}
+
+export function decodePayload(payload?: Payload): unknown {
+  if (payload?.json !== undefined) return parse(payload.json);
+  return payload?.data === undefined ? undefined : Buffer.from(payload.data, "base64");
+}
+
+export function milliseconds(field: string, value: number): number {
+  if (!Number.isFinite(value)) throw badField(field, `is ${value}: give milliseconds`);
+  return value;
+}
+
+export function encodeDuration(field: string, value?: number): string | undefined {
+  if (value === undefined) return undefined;
+  if (milliseconds(field, value) <= MILLISECONDS_MAX) return `${(value / 1000).toFixed(9)}s`;
+  throw badField(field, `is ${value}, which looks like a timestamp: give milliseconds from now`);
+}
+
+export function encodeTime(field: string, value?: Date): string | undefined {
+  if (value === undefined) return undefined;
+  const text = value.toJSON?.();
+  if (!text) throw badField(field, `is ${value}: give a valid Date`);
+  return text;
+}
+
+export const decodeTime = (text?: string) => (text ? new Date(text) : undefined);
+
+export const encodeEnum = (prefix: string, name?: string) => name && prefix + name.toUpperCase();
+
+export function decodeEnum<T extends string>(prefix: string, name = ""): T {
+  return name.slice(prefix.length).toLowerCase() as T;
+}
+
+/** Returns the start of a text as valid Unicode, which the server insists on. */
+export function clip(text: string, lengthMax: number): string {
+  return Buffer.from(text.slice(0, lengthMax)).toString();
+}
+
+/**
+ * An empty tenant would silently act for the default one, and an id that the server cannot decode
+ * would spoil a request that other callers share.
+ */
+export function checkedId(field: string, id: string): string {
+  if (typeof id === "string" && id && clip(id, 1024) === id) return id;
+  throw badField(field, `is ${stringify(id)?.slice(0, 60)}: give a string of 1 to 128 bytes`);
+}

@@ -1,0 +1,41 @@
+package sdk
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+)
+
+func TestConformance(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		run    func(*rig)
+		sample bool
+	}{
+		"values":         {run: valuesSurvive, sample: true},
+		"one bad job":    {run: badJobFailsAlone, sample: true},
+		"keys":           {run: keyStandsForOneJob},
+		"tenants":        {run: tenantsAreApart},
+		"many":           {run: manyJobsKeepTheirOrder},
+		"retries":        {run: retriesMakeOneJob},
+		"giving up":      {run: givingUpSaysWhatIsKnown},
+		"limits":         {run: ratesAreWaitedOutAndQuotasAreNot},
+		"wrong key":      {run: wrongKeyIsFinal},
+		"failures":       {run: failuresAreReported},
+		"extension":      {run: blockedHandlerKeepsItsLease},
+		"cancellation":   {run: cancellationReachesTheHandler},
+		"drain":          {run: drainFinishesAndHandsBack},
+		"drain time-out": {run: drainStopsHandlersInTheEnd},
+		"lost answers":   {run: lostAnswersCostNoAttempt},
+		"server away":    {run: everythingOutlastsTheServer},
+		"lease end":      {run: handlerStopsAtLeaseEnd},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !c.sample {
+				harness.NeedCluster(t)
+			}
+			t.Parallel()
+			inEachLanguage(t, func(t *testing.T, language string) { c.run(newRig(t, language)) })
+		})
+	}
+}

@@ -1,0 +1,120 @@
+// The TypeScript SDK's driver: driver.mjs REQUEST. godriver_test.go is its model.
+
+import { existsSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import * as fairlead from "../../../dataplane/typescript/dist/index.js";
+import { parse, stringify } from "../../../dataplane/typescript/dist/json.js";
+
+const request = JSON.parse(readFileSync(process.argv[2], "utf8"));
+const server = { addr: request.addr, token: request.token, caFile: request.caFile };
+
+const ms = (seconds) => seconds && 1000 * seconds;
+const emit = (event) => console.log(JSON.stringify(event));
+
+function show(value) {
+  if (value instanceof fairlead.FairleadError) {
+    const { message, existingJobId: existing, outcomeUnknown: unknown } = value;
+    emit({ ...value, message, existing, unknown, retryAfter: value.retryAfter / 1000 });
+  } else if (value instanceof Error) {
+    throw value;
+  } else {
+    const { id, duplicate, state, result, progress } = value;
+    emit({ id, duplicate, state, result: stringify(result), ...progress });
+  }
+}
+
+function native(job) {
+  const payload = job.bytes ? Buffer.from(job.bytes, "base64") : job.json && parse(job.json);
+  return fairlead.operation(job.operation)(payload, {
+    key: job.key,
+    labels: job.labels,
+    priority: ms(job.priority),
+    deadline: ms(job.deadline),
+    timeout: ms(job.timeout),
+    attemptsMax: job.attempts,
+  });
+}
+
+async function application() {
+  let client = new fairlead.Client({ ...server, retryFor: ms(request.retryFor) });
+  if (request.tenant) client = client.forTenant(request.tenant);
+  const jobs = request.ids?.map((id) => client.job(id));
+  const submit = (job) => client.submit(native(job)).catch((error) => error);
+  const submitEach = async (specs) => (await Promise.all(specs.map(submit))).forEach(show);
+
+  switch (request.do) {
+    case "submit":
+      return submitEach(request.jobs);
+    case "stream":
+      for (let n = request.from; ; n += 4) {
+        await submitEach([0, 1, 2, 3].map((i) => ({ operation: "attempt", key: `${n + i}` })));
+      }
+    case "batch":
+      return (await client.submitBatch(request.jobs.map(native))).forEach(show);
+    case "get":
+      return show(await jobs[0].info());
+    case "list":
+      for await (const job of client.jobs()) show(job);
+      return;
+    case "cancel":
+      return jobs[0].cancel();
+    case "wait":
+      return show(await jobs[0].wait());
+    case "wait_all":
+      return (await client.waitAll(jobs)).forEach(show);
+  }
+}
+
+function whose({ tenant, labels, use }) {
+  use({ tokens: 812 });
+  return [tenant, labels];
+}
+
+function failOnce(task) {
+  if (task.attempt > 1) return;
+  throw {
+    error: new Error("out of paper"),
+    fatal: new fairlead.Fatal("out of paper"),
+    retry_after: new fairlead.RetryAfter(3_600_000, "out of paper"),
+    snooze: new fairlead.Snooze(1),
+  }[task.payload];
+}
+
+function started(task) {
+  emit({ id: task.id, state: "started" });
+  task.progress(0.25, "größe 1/4");
+}
+
+async function hold(task) {
+  const { signal } = task;
+  started(task);
+  signal.addEventListener("abort", () => emit({ id: task.id, state: signal.reason.reason }));
+  while (!existsSync(task.payload)) await sleep(20, undefined, { signal });
+}
+
+function block(task) {
+  started(task);
+  const never = new Int32Array(new SharedArrayBuffer(4));
+  while (!existsSync(task.payload)) Atomics.wait(never, 0, 0, 20);
+}
+
+function work() {
+  const { cell, slots, lease, drain, stopAtLeaseEnd } = request;
+  const times = { leaseDuration: ms(lease), drainTimeout: ms(drain), stopGrace: 1000 };
+  return new fairlead.Worker({ ...server, ...times, cell, slots, stopAtLeaseEnd })
+    .on("echo", (task) => task.payload)
+    .on("add_one", ({ payload }) => ++payload)
+    .on("attempt", (task) => task.attempt)
+    .on("whose", whose)
+    .on("fill", (task) => "x".repeat(task.payload))
+    .on("fail_once", failOnce)
+    .on("hold", hold)
+    .on("block", block)
+    .run();
+}
+
+try {
+  await (request.do === "work" ? work() : application());
+} catch (error) {
+  (error instanceof fairlead.BatchError ? error.results : [error]).forEach(show);
+}

@@ -1,0 +1,165 @@
+"""The Python SDK's driver: driver.py REQUEST python|asyncio. godriver_test.go is its model."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import itertools
+import json
+import os
+import sys
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import fairlead
+from fairlead import FairleadError, Task
+
+REQUEST = json.loads(Path(sys.argv[1]).read_bytes())
+ASYNC = sys.argv[2] == "asyncio"
+SERVER = {"addr": REQUEST["addr"], "token": REQUEST["token"], "ca_file": REQUEST.get("caFile")}
+
+
+def emit(**event: object) -> None:
+    os.write(1, json.dumps(event).encode() + b"\n")
+
+
+def show(*values: Any) -> None:
+    for v in values:
+        if isinstance(v, FairleadError):
+            what = {"code": v.code, "reason": v.reason, "field": v.field, "message": str(v)}
+            more = {"existing": v.existing_job_id, "unknown": v.outcome_unknown}
+            emit(**what, **more, retryAfter=v.retry_after)
+        elif isinstance(v, fairlead.JobInfo):
+            text = json.dumps(v.result, ensure_ascii=False, separators=(",", ":"))
+            progress = vars(v.progress) if v.progress else {}
+            emit(id=v.id, state=v.state, result="" if v.result is None else text, **progress)
+        else:
+            emit(id=v.id, duplicate=v.duplicate)
+
+
+def native(job: dict[str, Any]) -> fairlead.JobSpec[Any]:
+    operation = fairlead.Operation[Any, Any](job.pop("operation"))
+    payload = base64.b64decode(job.pop("bytes", "")) or json.loads(job.pop("json", "null"))
+    return operation(payload, attempts_max=job.pop("attempts", None), **job)
+
+
+async def call(method: Callable[..., Any], *args: object) -> Any:
+    return await (method(*args) if ASYNC else asyncio.to_thread(method, *args))
+
+
+async def application(do: str) -> None:
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))
+    kind: Any = fairlead.AsyncClient if ASYNC else fairlead.Client
+    client = kind(**SERVER, **{"retry_for": REQUEST["retryFor"]} if "retryFor" in REQUEST else {})
+    if "tenant" in REQUEST:
+        client = client.for_tenant(REQUEST["tenant"])
+    jobs = [client.job(job_id) for job_id in REQUEST.get("ids", [])]
+
+    async def submit_each(specs: list[dict[str, Any]]) -> None:
+        calls = [call(client.submit, native(spec)) for spec in specs]
+        show(*await asyncio.gather(*calls, return_exceptions=True))
+
+    if do == "submit":
+        await submit_each(REQUEST["jobs"])
+    elif do == "stream":
+        for n in itertools.count(REQUEST["from"], 4):
+            await submit_each([{"operation": "attempt", "key": str(n + i)} for i in range(4)])
+    elif do == "batch":
+        show(*await call(client.submit_batch, map(native, REQUEST["jobs"])))
+    elif do == "get":
+        show(await call(jobs[0].info))
+    elif do == "list":
+        show(*[job async for job in client.jobs()] if ASYNC else client.jobs())
+    elif do == "cancel":
+        await call(jobs[0].cancel)
+    elif do == "wait":
+        show(await call(jobs[0].wait))
+    elif do == "wait_all":
+        show(*await call(client.wait_all, jobs))
+
+
+def whose(task: Task[None]) -> object:
+    task.use(tokens=812)
+    return [task.tenant, task.labels]
+
+
+def fail_once(task: Task[str]) -> None:
+    if task.attempt == 1:
+        raise {
+            "error": OSError("out of paper"),
+            "fatal": fairlead.Fatal("out of paper"),
+            "retry_after": fairlead.RetryAfter(3600, "out of paper"),
+            "snooze": fairlead.Snooze(0.001),
+        }[task.payload]
+
+
+@contextmanager
+def holding(task: Task[str]) -> Iterator[Path]:
+    emit(id=task.id, state="started")
+    task.progress(0.25, "größe 1/4")
+    try:
+        yield Path(task.payload)
+    except (fairlead.Stopped, asyncio.CancelledError):
+        emit(id=task.id, state=task.stopped)
+        raise
+
+
+def hold(task: Task[str]) -> None:
+    with holding(task) as gate:
+        while not gate.exists():
+            task.sleep(0.02)
+
+
+async def hold_async(task: Task[str]) -> None:
+    with holding(task) as gate:
+        while not gate.exists():
+            await asyncio.sleep(0.02)
+
+
+def block(task: Task[str]) -> None:
+    with holding(task) as gate:
+        while not gate.exists():
+            time.sleep(0.02)
+
+
+def work() -> None:
+    worker = fairlead.Worker(
+        **SERVER,
+        cell=REQUEST.get("cell"),
+        slots=REQUEST["slots"],
+        lease_duration=REQUEST["lease"],
+        drain_timeout=REQUEST["drain"],
+        stop_grace=1,
+        stop_at_lease_end=REQUEST["stopAtLeaseEnd"],
+    )
+
+    def on(operation: str, handler: Callable[[Task[Any]], object]) -> None:
+        async def on_loop(task: Task[Any]) -> object:
+            return handler(task)
+
+        worker.on(operation)(on_loop if ASYNC else handler)
+
+    on("echo", lambda task: task.payload)
+    on("add_one", lambda task: task.payload + 1)
+    on("attempt", lambda task: task.attempt)
+    on("whose", whose)
+    on("fill", lambda task: "x" * task.payload)
+    on("fail_once", fail_once)
+    on("block", block)
+    worker.on("hold")(hold_async if ASYNC else hold)
+    worker.run()
+
+
+try:
+    if REQUEST["do"] == "work":
+        work()
+    else:
+        asyncio.run(application(REQUEST["do"]))
+except fairlead.BatchError as batch:
+    show(*batch.results)
+except FairleadError as error:
+    show(error)

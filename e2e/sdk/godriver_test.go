@@ -1,0 +1,232 @@
+package sdk
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// streamWidth is how many jobs a stream submits at a time.
+const streamWidth = 4
+
+// runGoDriver is the Go SDK's driver, and the model for those in drivers/.
+func runGoDriver(ctx context.Context, args json.RawMessage) error {
+	var path string
+	if err := json.Unmarshal(args, &path); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(path)
+	var req request
+	if err := errors.Join(err, json.Unmarshal(text, &req)); err != nil {
+		return err
+	}
+	cfg := client.Config{
+		Addr: req.Addr, Token: client.Token(req.Token), CAFile: req.CAFile,
+		RetryFor: seconds(req.RetryFor),
+	}
+	act := goApplication
+	if req.Do == "work" {
+		act = goWorker
+	}
+	if err := act(ctx, cfg, req); err != nil {
+		emit(submitted(client.Submitted{}, err))
+	}
+	return nil
+}
+
+func goApplication(ctx context.Context, cfg client.Config, req request) error {
+	c, err := client.New(cfg)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if req.Tenant != "" {
+		c = c.ForTenant(req.Tenant)
+	}
+	switch req.Do {
+	case "submit":
+		submitEach(ctx, c, req.Jobs)
+	case "stream":
+		for n := req.From; ctx.Err() == nil; n += streamWidth {
+			submitEach(ctx, c, keyed(n, streamWidth))
+		}
+	case "batch":
+		results, err := c.SubmitBatch(ctx, each(req.Jobs, job.native))
+		for _, r := range results {
+			emit(submitted(r.Submitted, r.Err))
+		}
+		return err
+	case "get":
+		emit(described(c.Get(ctx, req.IDs[0])))
+	case "list":
+		for j, err := range c.List(ctx, client.Filter{}) {
+			emit(described(j, err))
+		}
+	case "cancel":
+		_, _, err = c.Cancel(ctx, req.IDs[0])
+	case "wait":
+		emit(described(c.Wait(ctx, req.IDs[0])))
+	case "wait_all":
+		jobs, err := c.WaitAll(ctx, req.IDs)
+		if err != nil {
+			return err
+		}
+		for _, j := range jobs {
+			emit(described(j, nil))
+		}
+	}
+	return err
+}
+
+func submitEach(ctx context.Context, c *client.Client, jobs []job) {
+	events := make([]event, len(jobs))
+	var wg sync.WaitGroup
+	for i, j := range jobs {
+		wg.Go(func() { events[i] = submitted(c.Submit(ctx, j.native())) })
+	}
+	wg.Wait()
+	for _, e := range events {
+		emit(e)
+	}
+}
+
+func keyed(from, n int) (jobs []job) {
+	for i := range n {
+		jobs = append(jobs, job{Operation: "attempt", Key: strconv.Itoa(from + i)})
+	}
+	return jobs
+}
+
+func (j job) native() client.Job {
+	native := client.Job{
+		Operation: j.Operation, IdempotencyKey: j.Key, Labels: j.Labels,
+		Priority: seconds(j.Priority), DeadlineAfter: seconds(j.Deadline),
+		ExecutionTimeout: seconds(j.Timeout), Retry: client.RetryPolicy{AttemptsMax: j.Attempts},
+	}
+	if j.Bytes != nil {
+		native.Payload = client.Bytes("", j.Bytes)
+	} else if j.JSON != "" {
+		native.Payload = client.JSON(json.RawMessage(j.JSON))
+	}
+	return native
+}
+
+func goWorker(ctx context.Context, cfg client.Config, req request) error {
+	w, err := worker.New(worker.Config{
+		Client: cfg, Cell: req.Cell, Slots: req.Slots, LeaseDuration: seconds(req.Lease),
+		DrainTimeout: seconds(req.Drain), StopGrace: time.Second,
+		StopAtLeaseEnd: req.StopAtLeaseEnd,
+	}, handlers())
+	if err != nil {
+		return err
+	}
+	return w.Run(ctx)
+}
+
+// handlers returns the operations that every driver's worker offers.
+func handlers() *worker.Registry {
+	r := worker.NewRegistry()
+	echo := func(_ context.Context, t *worker.Task) (client.Payload, error) {
+		return t.Payload, nil
+	}
+	if err := r.Add("echo", echo); err != nil {
+		panic(err)
+	}
+	worker.HandleResult(r, "add_one", func(_ context.Context, j *worker.Job[int64]) (any, error) {
+		return j.Args + 1, nil
+	})
+	worker.HandleResult(r, "attempt", func(_ context.Context, j *worker.Job[any]) (any, error) {
+		return j.Attempt, nil
+	})
+	worker.HandleResult(r, "whose", func(ctx context.Context, j *worker.Job[any]) (any, error) {
+		return []any{j.Tenant, j.Labels}, worker.Use(ctx, "tokens", 812)
+	})
+	worker.HandleResult(r, "fill", func(_ context.Context, j *worker.Job[int]) (any, error) {
+		return strings.Repeat("x", j.Args), nil
+	})
+	worker.Handle(r, "fail_once", failOnce)
+	worker.Handle(r, "hold", hold)
+	// In the other languages, block also keeps its thread or event loop to itself.
+	worker.Handle(r, "block", func(ctx context.Context, j *worker.Job[string]) error {
+		return hold(context.WithoutCancel(ctx), j)
+	})
+	return r
+}
+
+// failOnce ends the first attempt in the way that the payload names.
+func failOnce(_ context.Context, j *worker.Job[string]) error {
+	if j.Attempt > 1 {
+		return nil
+	}
+	err := errors.New("out of paper")
+	return map[string]error{
+		"error": err, "fatal": worker.Fatal(err),
+		"retry_after": worker.RetryAfter(err, time.Hour), "snooze": worker.Snooze(time.Millisecond),
+	}[j.Args]
+}
+
+// hold runs until the file exists that the payload names, or until it is stopped.
+func hold(ctx context.Context, j *worker.Job[string]) error {
+	emit(event{ID: j.ID, State: "started"})
+	worker.Progress(ctx, 0.25, "größe 1/4")
+	for {
+		if _, err := os.Stat(j.Args); err == nil {
+			return nil
+		}
+		if err := client.Pause(ctx, 20*time.Millisecond); err != nil {
+			emit(event{ID: j.ID, State: map[error]string{
+				worker.ErrCancelled: "cancelled", worker.ErrTimedOut: "timed_out",
+				worker.ErrLeaseLost: "lease_lost", worker.ErrShutdown: "shutdown",
+			}[err]})
+			return err
+		}
+	}
+}
+
+func submitted(s client.Submitted, err error) event {
+	if e := client.AsError(err); e != nil {
+		return event{
+			Code: e.Code.String(), Reason: e.Reason, Field: e.Field, Existing: e.ExistingJobID,
+			Message: e.Message, RetryAfter: e.RetryAfter.Seconds(), Unknown: e.Unknown,
+		}
+	}
+	return event{ID: s.ID, Duplicate: s.Duplicate}
+}
+
+func described(j *fairleadv1.Job, err error) event {
+	if err != nil {
+		return submitted(client.Submitted{}, err)
+	}
+	return event{
+		ID: j.GetId(), State: stateOf(j), Result: j.GetResult().GetJson(),
+		Fraction: j.GetProgress().GetFraction(), Text: j.GetProgress().GetText(),
+	}
+}
+
+func stateOf(j *fairleadv1.Job) string {
+	return strings.ToLower(strings.TrimPrefix(j.GetState().String(), "JOB_STATE_"))
+}
+
+func emit(e event) {
+	if err := json.NewEncoder(os.Stdout).Encode(e); err != nil {
+		panic(err)
+	}
+}
+
+func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+func each[A, B any](list []A, f func(A) B) (mapped []B) {
+	for _, a := range list {
+		mapped = append(mapped, f(a))
+	}
+	return mapped
+}

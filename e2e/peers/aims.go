@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"time"
+)
+
+// The sizes that the aims are set for. A smaller run gets no verdict.
+const (
+	aimWaiting = 1_000_000
+	aimTenants = 100_000
+	aimJobTime = 5 * time.Millisecond
+)
+
+// rows returns the table: what is compared with what, and the project's aim for it.
+func rows(o options) []row {
+	ours := func(workload, figure string) key { return key{workload, figure, sysFairlead} }
+	compare := func(name string, of key, u unit, a aim, peers ...string) row {
+		r := row{name: name, of: of, unit: u, aim: a}
+		for _, peer := range peers {
+			r.against = append(r.against, key{of.workload, of.figure, peer})
+		}
+		return r
+	}
+	var (
+		rate, ms, seconds = unit{1, "%.0f/s"}, unit{1e3, "%.2f ms"}, unit{1, "%.1f s"}
+		percent           = unit{100, "%.1f %%"}
+		bytes, megabytes  = unit{1, "%.0f B"}, unit{1e-6, "%.0f MB"}
+
+		plain, many = key{"submit", "rate", sysCalls}, key{"submit", "rate", sysTenants}
+		quickest    = []string{sysBeanstalkd, sysNATS}
+		drained     = fmt.Sprintf("%d no-op jobs, one worker", o.backlog)
+		waiting     = fmt.Sprintf("%d waiting: ", o.waiting)
+		idle        = fmt.Sprintf("%d idle tenants: ", o.tenants)
+	)
+	table := []row{
+		compare("submit, one call each", plain, rate, ratioAtLeast(0.8), sysEcho),
+		compare("submit, one call each", plain, rate, aim{}, sysBeanstalkd),
+		compare("submit, one call each", plain, rate, aim{}, sysRiver),
+		compare("SDK, one tenant", ours("submit", "rate"), rate, ratioAtLeast(1.3), sysAsynq),
+		compare("SDK, 64 tenants against one", many, rate, ratioAtLeast(0.8), sysFairlead),
+		compare("batches of 100", ours("batch", "rate"), rate, ratioAtLeast(4), sysRiver),
+		compare(drained, ours("drain", "rate"), rate, ratioAtLeast(5), sysRiver),
+		compare(drained, ours("drain", "rate"), rate, ratioAtLeast(0.7), sysNATSNoSync),
+		compare("submitted and run", ours("steady", "rate"), rate, ratioAtLeast(10), sysBeanstalkd),
+		compare("submitted and run", ours("steady", "rate"), rate, aim{}, sysAsynq),
+		compare("submit to start, p50", ours("start", "p50"), ms, ratioAtMost(1.1), quickest...),
+		compare("submit to start, p99", ours("start", "p99"), ms, ratioAtMost(1.1), quickest...),
+		compare("flood: quiet tenants' p95", ours("flood", "p95"), ms, atMost(5e-3), sysRiver),
+		compare("flood: quiet tenants' max", ours("flood", "max"), ms, atMost(15e-3), sysRiver),
+		compare("flood: slots busy", ours("flood", "busy"), percent, atLeast(0.92), sysRiver),
+		compare(waiting+"memory a job", ours("waiting", "memory"), bytes, atMost(800)),
+		compare(waiting+"disk a job", ours("waiting", "disk"), bytes, atMost(400)),
+		compare(waiting+"restart", ours("waiting", "restart"), seconds, atMost(2)),
+		{
+			name: fmt.Sprintf("%sstart p99 against %d", waiting, o.waiting/100), unit: ms,
+			of: ours("waiting", "p99"), against: []key{ours("waiting", "p99 of few")},
+			aim: ratioAtMost(1.1),
+		},
+		compare(idle+"memory", ours("idle", "memory"), megabytes, atMost(250e6)),
+		compare(idle+"restart", ours("idle", "restart"), seconds, atMost(2)),
+	}
+	small := map[string]bool{
+		"waiting": o.waiting < aimWaiting, "idle": o.tenants < aimTenants,
+		"flood": o.jobTime < aimJobTime,
+	}
+	for i, r := range table {
+		if small[r.of.workload] {
+			table[i].aim = aim{}
+		}
+	}
+	return table
+}

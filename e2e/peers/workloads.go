@@ -1,0 +1,158 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	callers      = 64
+	workerSlots  = 64
+	quietTenants = 19
+	probeEvery   = 5 * time.Millisecond
+)
+
+// figures is what one measurement found, in seconds, bytes or jobs a second.
+type figures map[string]float64
+
+type measurement func(context.Context, options, queue) (figures, error)
+
+type workload struct {
+	name    string
+	run     measurement
+	systems []string
+	once    bool // it is slow and compared with no peer
+}
+
+func workloads() []workload {
+	return []workload{
+		{name: "submit", run: submissions(callers, 1), systems: []string{
+			sysEcho, sysCalls, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd, sysRiver,
+		}},
+		{name: "batch", run: submissions(16, 100), systems: []string{sysFairlead, sysRiver}},
+		{name: "drain", run: drain, systems: []string{sysRiver, sysFairlead, sysNATSNoSync}},
+		{name: "steady", run: steady, systems: []string{sysAsynq, sysFairlead, sysBeanstalkd}},
+		{name: "start", run: starts, systems: []string{sysNATS, sysFairlead, sysBeanstalkd}},
+		{name: "flood", run: flood, systems: []string{sysFairlead, sysRiver}},
+		{name: "waiting", run: waitingJobs, systems: []string{sysFairlead}, once: true},
+		{name: "idle", run: idleTenants, systems: []string{sysFairlead}, once: true},
+	}
+}
+
+func workloadNames() (names []string) {
+	for _, w := range workloads() {
+		names = append(names, w.name)
+	}
+	return names
+}
+
+// submissions measures n callers that submit size jobs at a time, with no worker.
+func submissions(n, size int) measurement {
+	return func(ctx context.Context, o options, q queue) (figures, error) {
+		var accepted atomic.Int64
+		batch := slices.Repeat([][]byte{o.payload(0)}, size)
+		return rate(ctx, n, o.time, &accepted, func(ctx context.Context, i int) error {
+			defer accepted.Add(int64(size))
+			return q.submit(ctx, sender{caller: i}, batch...)
+		})
+	}
+}
+
+// settle waits out a cell's first second, in which one class cannot borrow the other's slots.
+func settle(q queue) {
+	if f, ok := q.(*fairlead); ok {
+		time.Sleep(time.Until(f.ready.Add(time.Second)))
+	}
+}
+
+// drain measures one worker on a backlog, from its start to the last handler.
+func drain(ctx context.Context, o options, q queue) (figures, error) {
+	if err := fill(ctx, o, q, o.backlog); err != nil {
+		return nil, err
+	}
+	settle(q)
+	var handled atomic.Int64
+	done, began := make(chan struct{}), time.Now()
+	ctx, stop := startWorker(ctx, q, workerSlots, func([]byte) {
+		if handled.Add(1) == int64(o.backlog) {
+			close(done)
+		}
+	})
+	defer stop()
+	select {
+	case <-done:
+		return figures{"rate": float64(o.backlog) / time.Since(began).Seconds()}, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// steady counts the jobs run while callers submit. A bound on the backlog keeps both in step.
+func steady(ctx context.Context, o options, q queue) (figures, error) {
+	settle(q)
+	var handled atomic.Int64
+	backlog, payload := make(chan struct{}, 8*callers), o.payload(0)
+	ctx, stop := startWorker(ctx, q, workerSlots, func([]byte) {
+		select {
+		case <-backlog:
+			handled.Add(1)
+		default: // delivered twice
+		}
+	})
+	defer stop()
+	return rate(ctx, callers, o.time, &handled, func(ctx context.Context, i int) error {
+		select {
+		case backlog <- struct{}{}:
+			return q.submit(ctx, sender{caller: i}, payload)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	})
+}
+
+// starts measures the time from submission to handler on an idle worker.
+func starts(ctx context.Context, o options, q queue) (figures, error) {
+	p := newProbe(2 * o.time)
+	ctx, stop := startWorker(ctx, q, workerSlots, p.handle)
+	defer stop()
+	if _, err := p.run(ctx, o, q, quietTenants*probeEvery); err != nil { // opens the connections
+		return nil, err
+	}
+	return p.run(ctx, o, q, 2*o.time)
+}
+
+// flood measures the same on a small worker that one tenant's backlog keeps busy.
+func flood(ctx context.Context, o options, q queue) (figures, error) {
+	const slots, warmUp = 8, time.Second
+	length := warmUp + 2*o.time
+	backlog := 4 * slots * int(length/max(o.jobTime, time.Millisecond/2))
+	if err := fill(ctx, o, q, backlog); err != nil {
+		return nil, err
+	}
+	var busy, handled atomic.Int64
+	p := newProbe(length)
+	ctx, stop := startWorker(ctx, q, slots, func(payload []byte) {
+		p.handle(payload)
+		began := time.Now()
+		time.Sleep(o.jobTime)
+		handled.Add(1)
+		busy.Add(int64(time.Since(began)))
+	})
+	defer stop()
+	if _, err := p.run(ctx, o, q, warmUp); err != nil {
+		return nil, err
+	}
+	began, before := time.Now(), busy.Load()
+	got, err := p.run(ctx, o, q, 2*o.time)
+	if err != nil {
+		return nil, err
+	}
+	if handled.Load() >= int64(backlog) {
+		return nil, errors.New("the flood ran out before the measurement ended: raise -job-time")
+	}
+	got["busy"] = float64(busy.Load()-before) / float64(slots*time.Since(began))
+	return got, nil
+}

@@ -37,4 +37,9 @@
 //   - start: 200 submissions a second, evenly, and an idle worker with 64 slots: from the call of client.Submit to the first line of the handler.
 //
 // The column cpu is what both processes together used for one operation. It says more than the rates when other programs compete.
+//
+// # Profiles
+//
+// make profile runs each workload alone and prints the shares of the server's CPU time. It leaves
+// the profiles in bin/profiles, for go tool pprof.
 package bench

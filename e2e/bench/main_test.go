@@ -14,7 +14,7 @@ var (
 	flagRounds  = flag.Int("speed.rounds", 5, "how often everything is measured")
 	flagTime    = flag.Duration("speed.time", 2*time.Second, "how long each side of a comparison is measured in each round")
 	flagOnly    = flag.String("speed.only", "", "measure only what matches this regular expression")
-	flagProfile = flag.String("speed.profile", "", "write CPU profiles of the servers to this directory")
+	flagProfile = flag.String("speed.profile", "", "where BenchmarkProfile keeps its profiles")
 )
 
 func TestMain(m *testing.M) {

@@ -14,6 +14,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/pprof"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,10 +26,13 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// The environment of the process that serves.
+// serverDirEnv makes the test binary serve from the directory in it.
+const serverDirEnv = "FAIRLEAD_BENCH_SERVER_DIR"
+
+// Commands on the server's standard input.
 const (
-	serverDirEnv     = "FAIRLEAD_BENCH_SERVER_DIR"
-	serverProfileEnv = "FAIRLEAD_BENCH_SERVER_PROFILE"
+	profileStart = "profile " // followed by a path
+	profileStop  = "stop"
 )
 
 const tenant = "acme"
@@ -47,6 +52,9 @@ func serve(ctx context.Context, dir string) (err error) {
 	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})))
 	cfg := agent.DefaultConfig(dir, "127.0.0.1:0")
 	cfg.SampleTenants, cfg.Logger = []string{tenant}, slog.Default()
+	if rate, err := strconv.ParseInt(os.Getenv(refusalRateEnv), 10, 64); err == nil {
+		cfg.SampleTenants, cfg.Limits.Door.RefusalRate = []string{tenant, stormTenant}, rate
+	}
 	a, err := agent.Start(ctx, cfg)
 	if err != nil {
 		return err
@@ -57,17 +65,6 @@ func serve(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	if path := os.Getenv(serverProfileEnv); path != "" {
-		f, err := os.Create(path)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		if err := pprof.StartCPUProfile(f); err != nil {
-			return err
-		}
-		defer pprof.StopCPUProfile()
-	}
 	s := served{API: a.Addr(), Echo: echoAddr, Keys: map[string]string{}}
 	for _, k := range a.Credentials().Keys {
 		s.Keys[k.Name] = k.Secret
@@ -77,6 +74,18 @@ func serve(ctx context.Context, dir string) (err error) {
 		return err
 	}
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
+		if path, ok := strings.CutPrefix(in.Text(), profileStart); ok {
+			f, err := os.Create(path)
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			if err := pprof.StartCPUProfile(f); err != nil {
+				return err
+			}
+		} else if in.Text() == profileStop {
+			pprof.StopCPUProfile()
+		}
 		if err := out.Encode(cpuTime()); err != nil {
 			return err
 		}
@@ -125,7 +134,7 @@ type server struct {
 }
 
 // startServer starts the process on a fresh directory. It is stopped at the end of tb, after whatever was connected to it.
-func startServer(tb testing.TB, name string) *server {
+func startServer(tb testing.TB) *server {
 	tb.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -133,12 +142,6 @@ func startServer(tb testing.TB, name string) *server {
 	}
 	s := &server{cmd: exec.CommandContext(context.WithoutCancel(tb.Context()), exe, "-test.run=^$")}
 	s.cmd.Env = append(os.Environ(), serverDirEnv+"="+filepath.Join(tb.TempDir(), "state"))
-	if *flagProfile != "" {
-		if err := os.MkdirAll(*flagProfile, 0o755); err != nil {
-			tb.Fatal(err)
-		}
-		s.cmd.Env = append(s.cmd.Env, serverProfileEnv+"="+filepath.Join(*flagProfile, name+".pprof"))
-	}
 	s.cmd.Stderr = os.Stderr
 	if s.in, err = s.cmd.StdinPipe(); err != nil {
 		tb.Fatal(err)
@@ -174,8 +177,14 @@ func (s *server) read(v any) error {
 // cpu returns what the server has used so far.
 func (s *server) cpu(tb testing.TB) time.Duration {
 	tb.Helper()
+	return s.ask(tb, "")
+}
+
+// ask sends a command to the server, and returns the CPU time that it has used so far.
+func (s *server) ask(tb testing.TB, command string) time.Duration {
+	tb.Helper()
 	var d time.Duration
-	_, err := io.WriteString(s.in, "\n")
+	_, err := io.WriteString(s.in, command+"\n")
 	if err == nil {
 		err = s.read(&d)
 	}

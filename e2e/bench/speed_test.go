@@ -95,13 +95,13 @@ func measurements() []measurement {
 	}
 	calls := func(p client.Protocol) func(testing.TB, scale) reading {
 		return func(tb testing.TB, sc scale) reading {
-			s := startServer(tb, "submit-"+p.String())
+			s := startServer(tb)
 			return readingOf(compare(tb, s.submit(tb, s.API, p), s.submit(tb, s.Echo, p), sc.time))
 		}
 	}
 	coalesced := func(p client.Protocol) func(testing.TB, scale) reading {
 		return func(tb testing.TB, sc scale) reading {
-			s := startServer(tb, "sdk-"+p.String())
+			s := startServer(tb)
 			return readingOf(compare(tb, s.coalesced(tb, p), s.submit(tb, s.Echo, p), sc.time))
 		}
 	}
@@ -125,7 +125,7 @@ func measurements() []measurement {
 
 func measureBatches(tb testing.TB, sc scale) reading {
 	tb.Helper()
-	s := startServer(tb, "batch")
+	s := startServer(tb)
 	return readingOf(compare(tb, s.batches(tb, sc.batchers), groupCommit(tb, callers), sc.time))
 }
 
@@ -137,11 +137,12 @@ func measureLog(tb testing.TB, sc scale) reading {
 // measureBacklog has the echo before and after, since a backlog cannot be worked off in turns.
 func measureBacklog(tb testing.TB, sc scale) reading {
 	tb.Helper()
-	s := startServer(tb, "backlog")
+	s := startServer(tb)
 	limit := s.submit(tb, s.Echo, client.ProtocolHTTP2)
 	limit.run(tb, min(sliceTime, sc.time))
 	to := limit.run(tb, sc.time/2)
-	of := s.backlog(tb, sc.backlog)
+	s.fill(tb, sc.backlog)
+	of := s.drain(tb, sc.backlog)
 	to.add(limit.run(tb, sc.time/2))
 	return readingOf(of, to)
 }
@@ -150,7 +151,7 @@ func measureStarts(tb testing.TB, sc scale) []reading {
 	tb.Helper()
 	const base, bound, syncsPerStart = 500 * time.Microsecond, 5 * time.Millisecond, 6
 	file := preallocated(tb, fsyncBlocks*fsyncBlock)
-	s := startServer(tb, "start")
+	s := startServer(tb)
 	before := fdatasyncs(tb, file, sc.syncs)
 	took := s.starts(tb, sc.starts)
 	after := fdatasyncs(tb, file, sc.syncs)

@@ -37,8 +37,8 @@ func (s *server) worker(tb testing.TB, prefetch int, handle worker.HandlerFunc) 
 	return w
 }
 
-// backlog submits jobs and then measures how long one worker takes over them, from its start until all is reported.
-func (s *server) backlog(tb testing.TB, jobs int) tally {
+// fill submits a backlog.
+func (s *server) fill(tb testing.TB, jobs int) {
 	tb.Helper()
 	c := s.sdk(tb, client.ProtocolHTTP2)
 	waiting := make([]client.Job, jobs)
@@ -54,6 +54,11 @@ func (s *server) backlog(tb testing.TB, jobs int) tally {
 			tb.Fatal(r.Err)
 		}
 	}
+}
+
+// drain measures one worker on a backlog, from its start until all is reported.
+func (s *server) drain(tb testing.TB, jobs int) tally {
+	tb.Helper()
 	ctx, cancel := context.WithCancel(tb.Context())
 	defer cancel()
 	var done atomic.Int64

@@ -35,6 +35,10 @@ const scriptMax = 4 * time.Minute
 // TestScripts runs testdata/script against the real binary. Each script has a working directory of its own; what it leaves running is
 // interrupted at its end.
 func TestScripts(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("the scripts run other processes, which the race detector does not see")
+	}
 	harness.NeedSignals(t)
 	binary := harness.Binary(t)
 	testscript.Run(t, testscript.Params{
@@ -43,6 +47,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("PATH", filepath.Dir(binary)+string(os.PathListSeparator)+e.Getenv("PATH"))
 			e.Setenv("HOME", e.WorkDir)
+			e.Setenv("NOON", harness.NoonZone())
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){

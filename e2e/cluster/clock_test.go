@@ -1,9 +1,7 @@
 package cluster
 
 import (
-	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,13 +15,7 @@ import (
 func TestWrongClockInACell(t *testing.T) {
 	harness.NeedCluster(t)
 	dir := t.TempDir()
-	binary := filepath.Join(dir, "fairlead")
-	build := exec.CommandContext(t.Context(), "go", "build", "-tags", "fairlead_clock", "-o", binary, "github.com/fairlead/fairlead/cmd/fairlead")
-	if out, err := build.CombinedOutput(); errors.Is(err, exec.ErrNotFound) {
-		t.Skip("a binary whose clock can be wrong has to be built, and there is no go command")
-	} else if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	binary := harness.Tagged(t, "fairlead_clock")
 	set := func(agent, off string) {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(dir, agent), []byte(off), 0o600); err != nil {

@@ -16,6 +16,7 @@ const exitStorage = 74
 // to test: a tracer that delays a call does not let the process go.
 func TestDiskOfALeader(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
 		t.Skip("disks are made to fail by strace, which is not installed")

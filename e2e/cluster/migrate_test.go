@@ -185,6 +185,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 // read is so.
 func TestMigrationSurvivesKills(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := whaleCluster(t, nil, 1)
 	seed := uint64(numberOf(t, seedEnv, 1))
 	random := rand.New(rand.NewPCG(seed, 1))
@@ -253,6 +254,7 @@ func (m *moves) undo() {
 // repeated where the lane is.
 func TestMigrationWithASourceThatStandsStill(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := whaleCluster(t, nil, 1)
 	whale := startLoad(t, c, "whale", pool, 7, 2, 2)
 	whale.workAt(t, c, dedicated, 2)
@@ -271,6 +273,7 @@ func TestMigrationWithASourceThatStandsStill(t *testing.T) {
 // tenant anew where it was.
 func TestGatewayThatMissedTheMove(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	network := harness.NewNetwork(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"}, Network: network, Gateways: 2, Env: hasty(),

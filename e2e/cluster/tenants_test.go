@@ -14,6 +14,7 @@ import (
 // that its first jobs create, and none of another organization. It goes on while control is away.
 func TestOneKeyForAllTenants(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
 		Each: func(a *harness.Agent) {

@@ -12,6 +12,7 @@ import (
 // anew while control was away.
 func TestTermsNeedTheFeatureLevel(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"}})
 	limit := []string{"tenant", "update", "acme", "--payload-bytes-max", "100"}
 	if _, err := c.TryCLI(nil, limit...); err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 2") {

@@ -6,24 +6,23 @@
 package compose_test
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
@@ -58,9 +57,14 @@ func newCluster(t *testing.T) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+	port, err := launch.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
 	name := fmt.Sprintf("fairlead-e2e-%d", os.Getpid())
 	c := &cluster{
-		t: t, ctx: t.Context(), root: root, project: name, image: name + ":test", port: freePort(t), pki: filepath.Join(t.TempDir(), "pki"),
+		t: t, ctx: t.Context(), root: root, project: name, image: name + ":test",
+		port: strconv.Itoa(port), pki: filepath.Join(t.TempDir(), "pki"),
 	}
 	deadline, bounded := t.Deadline()
 	if bounded {
@@ -74,17 +78,6 @@ func newCluster(t *testing.T) *cluster {
 		t.Skipf("building the image left less than %v of the test's time: give more with -timeout", timeNeeded)
 	}
 	return c
-}
-
-// freePort returns a port of this machine that nobody listens on.
-func freePort(t *testing.T) string {
-	t.Helper()
-	s := harness.NewServer(t, harness.Config{Dir: filepath.Join(t.TempDir(), "unused")})
-	_, port, err := net.SplitHostPort(strings.TrimPrefix(s.Addr(), "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
 }
 
 // needDocker finds the commands, and an engine that answers.
@@ -125,7 +118,8 @@ func (c *cluster) build() {
 			c.t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(c.ctx, goCommand, "build", "-o", filepath.Join(dir, "bin", "fairlead"), "./cmd/fairlead")
+	cmd := exec.CommandContext(c.ctx, goCommand, "build", "-ldflags=-s -w",
+		"-o", filepath.Join(dir, "bin", "fairlead"), "./cmd/fairlead")
 	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if c.ctx.Err() != nil {
@@ -143,16 +137,15 @@ func (c *cluster) output(ctx context.Context, args ...string) (string, error) {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = c.root
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "FAIRLEAD_") || strings.HasPrefix(v, "COMPOSE_")
-	}), "FAIRLEAD_IMAGE="+c.image, "FAIRLEAD_PORT="+c.port, "COMPOSE_HTTP_TIMEOUT=300")
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		err = fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, stderr.String())
+	cmd.Env = []string{
+		"FAIRLEAD_IMAGE=" + c.image, "FAIRLEAD_PORT=" + c.port,
+		"COMPOSE_HTTP_TIMEOUT=300", "COMPOSE_PROFILES=", // flags name the file and the project
 	}
-	return string(out), err
+	out, err := launch.Output(cmd)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", strings.Join(args, " "), err)
+	}
+	return out, err
 }
 
 func (c *cluster) run(args ...string) string {
@@ -261,19 +254,10 @@ func (c *cluster) leader(cellName, other string) string {
 		c.t.Fatal(err)
 	}
 	defer conn.Close()
-	service := fairleadv1connect.NewClusterServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	var found string
 	c.eventually(fmt.Sprintf("the log of %q is led by another than %q", cellName, other), func() bool {
-		ctx, cancel := context.WithTimeout(c.ctx, callTimeout)
-		defer cancel()
-		resp, err := service.ListPeers(ctx, &fairleadv1.ListPeersRequest{Cell: cellName})
-		for _, p := range resp.GetPeers() {
-			if err == nil && p.GetLeader() && p.GetName() != other {
-				found = p.GetName()
-				return true
-			}
-		}
-		return false
+		found, _, err = launch.Leader(c.ctx, conn, cellName, callTimeout)
+		return err == nil && found != other
 	})
 	return found
 }

@@ -101,6 +101,8 @@ func finishAll(t *testing.T, workers fairleadv1connect.WorkerServiceClient) (fin
 // TestFullDisk fills the disk with jobs, and then to the last byte with something else. The server
 // starts on it, takes the outcome of every job, and then new jobs.
 func TestFullDisk(t *testing.T) {
+	harness.NeedFull(t, "it waits for snapshots to give room back")
+	t.Parallel()
 	disk := smallDisk(t, "192m")
 	server := harness.NewServer(t, harness.Config{
 		Dir: filepath.Join(disk, "state"), Tenants: []string{"acme"}, Env: []string{

@@ -15,6 +15,7 @@
 package crash
 
 import (
+	"flag"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -24,6 +25,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// These tests mostly wait, so more run at once than there are cores. -parallel overrides it.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
+	}
 	os.Exit(harness.Main(m, map[string]harness.Role{workerRole: runWorkerRole}))
 }
 
@@ -37,7 +42,7 @@ func killLoops(t *testing.T) int {
 		}
 		return n
 	}
-	if testing.Short() {
+	if !harness.Full() {
 		return 2
 	}
 	return 4

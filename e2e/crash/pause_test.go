@@ -16,9 +16,7 @@ import (
 // TestPausedServerGivesGrace stops the server for longer than the leases last. When it goes on, every lease has its full duration again: an
 // outcome that comes well after the lease's original end is taken, and what is not heard of goes back one duration later, not at once.
 func TestPausedServerGivesGrace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes a quarter of a minute, most of it a pause")
-	}
+	harness.NeedFull(t, "it takes a quarter of a minute, most of it a pause")
 	t.Parallel()
 	harness.NeedSignals(t)
 	const (

@@ -58,10 +58,9 @@ func preload(t *testing.T, server *harness.Server, tenant string, n int) []strin
 // first answered request. The fastest of three starts counts, or where that is too long, of twelve: what else runs on a machine only ever
 // adds, and a server that is slow is slow every time.
 func TestReadyAgainWithManyJobs(t *testing.T) {
-	t.Parallel()
 	const readyMax = 2 * time.Second
 	jobs := 100_000
-	if testing.Short() {
+	if !harness.Full() {
 		jobs = 10_000
 	}
 	server := harness.NewServer(t, harness.Config{Tenants: []string{"acme"}})

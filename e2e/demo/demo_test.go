@@ -97,6 +97,7 @@ func decode(t *testing.T, text []byte, v any) {
 }
 
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	d := start(t, "-o", "json", "--bulk-jobs", "120", "--service", "50ms", "--slots", "4", "--quiet-tenants", "6")
 	d.end(t, 0)
 	var r report
@@ -129,10 +130,15 @@ func TestDemo(t *testing.T) {
 }
 
 func TestDemoForPeople(t *testing.T) {
+	t.Parallel()
 	d := start(t, "--bulk-jobs", "20", "--service", "10", "--slots", "2", "--quiet-tenants", "2")
 	d.end(t, 0)
-	for _, want := range []string{"FIFO  Fairlead\n", "Quiet jobs' wait p50", "Lost jobs", "All 56 accepted jobs were completed", "fairlead dev"} {
-		if !strings.Contains(d.out.String(), want) {
+	words := strings.Join(strings.Fields(d.out.String()), " ") // lines break by the figures' width
+	for _, want := range []string{
+		"FIFO Fairlead Quiet jobs' wait p50", "Lost jobs", "All 56 accepted jobs were completed",
+		"fairlead dev",
+	} {
+		if !strings.Contains(words, want) {
 			t.Errorf("the answer lacks %q:\n%s", want, &d.out)
 		}
 	}
@@ -163,6 +169,7 @@ func folder(t *testing.T) string {
 }
 
 func TestDemoOfAFolder(t *testing.T) {
+	t.Parallel()
 	d := start(t, "--dir", folder(t))
 	d.end(t, 0)
 	for _, want := range []string{"acme  ", "two words  ", "For example, acme/1 gave: 2 lines, 8 bytes", "1 hidden", "1 in no tenant's folder"} {
@@ -174,6 +181,7 @@ func TestDemoOfAFolder(t *testing.T) {
 
 // TestDemoWithAProgram runs one that fails on one of the files, and writes down what it was given.
 func TestDemoWithAProgram(t *testing.T) {
+	t.Parallel()
 	harness.NeedSignals(t) // a POSIX system
 	log := filepath.Join(t.TempDir(), "log")
 	program := `x=$(wc -l) && echo "$FAIRLEAD_FILE" $x >> '` + log + `'; case $FAIRLEAD_FILE in */3) echo "cannot do this one" >&2; exit 7;; esac`
@@ -236,6 +244,7 @@ func under(t *testing.T) *demo {
 
 // TestInterruptedDemo: it ends in order, says so, and leaves nothing behind.
 func TestInterruptedDemo(t *testing.T) {
+	t.Parallel()
 	d := under(t)
 	if code := d.Terminate(demoTimeout); code != 130 {
 		t.Errorf("the exit code is %d", code)
@@ -246,6 +255,7 @@ func TestInterruptedDemo(t *testing.T) {
 
 // TestKilledDemo: its processes end by themselves, and take the state directory with them.
 func TestKilledDemo(t *testing.T) {
+	t.Parallel()
 	d := under(t)
 	d.Kill()
 	harness.Eventually(t, demoTimeout, "the state directory is removed", func() bool { return len(d.left(t)) == 0 })

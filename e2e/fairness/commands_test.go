@@ -214,8 +214,12 @@ func (s *script) plan(a args) *plan {
 		name: a.word(1) + strconv.Itoa(s.named[a.word(1)]), tenant: cell.TenantID(s.name(a.word(1))), class: class,
 		run: a.duration("run", "1s"), fails: int(a.int("fails", 0)), kills: a.has("kills"),
 		spec: engine.Spec{
-			Operation: cell.Operation(s.name(a.text("op", "op"))), Priority: int32(a.int("priority", 0)), Key: a.text("idem", ""),
-			Preemptible: a.has("preemptible"), Retention: 1000 * time.Hour, Retry: engine.Retry{AttemptsMax: int32(a.int("attempts", 3))},
+			Operation: cell.Operation(s.name(a.text("op", "op"))), Key: a.text("idem", ""),
+			Retention: 1000 * time.Hour, Retry: engine.Retry{AttemptsMax: int32(a.int("attempts", 3))},
+			Scheduling: cell.Scheduling{
+				Priority:    int32(a.int("priority", 0)),
+				Preemptible: a.has("preemptible"),
+			},
 		},
 	}
 	switch v := a.text("cost", ""); v {

@@ -16,12 +16,12 @@ const casesVar = "FAIRLEAD_FAIRNESS_CASES"
 // has met before. New ones are met when the environment says how many, or -rapid.seed which.
 const seed = "20261130"
 
-// cases tries a property on random workloads: on the usual number of them, on a tenth of it with -short, or on as many as the environment
+// cases tries a property on random workloads: on the usual number of them, on a tenth as a sample, or on as many as the environment
 // says.
 func cases(t *testing.T, usual int, property func(*rapid.T)) {
 	t.Helper()
 	n := usual
-	if testing.Short() {
+	if sampled() {
 		n = max(1, usual/10)
 	}
 	if text := os.Getenv(casesVar); text != "" {
@@ -47,3 +47,6 @@ type tester interface {
 	Fatalf(format string, args ...any)
 	Logf(format string, args ...any)
 }
+
+// sampled reports whether long tests run on a sample. .ci/run runs them in full.
+func sampled() bool { return os.Getenv("FAIRLEAD_FULL") == "" }

@@ -97,6 +97,8 @@ func runBlock(t *testing.T, title string, commands []string) string {
 	n := variations
 	if os.Getenv(casesVar) != "" {
 		n = variationsMax
+	} else if sampled() {
+		n = 1
 	}
 	var answer string
 	for seed := range uint64(n) {

@@ -88,7 +88,9 @@ func drawTrace(t *rapid.T, p policy.File) *sim.Scenario {
 			Tenant:    rapid.SampledFrom([]string{"a", "b", "c", "d", "nobody"}).Draw(t, "tenant"),
 			Class:     rapid.SampledFrom([]cell.Class{cell.ClassInteractive, cell.ClassBatch}).Draw(t, "class"),
 			Operation: rapid.SampledFrom([]cell.Operation{"op", "op", "other"}).Draw(t, "operation"),
-			Priority:  rapid.SampledFrom([]int32{0, 0, 0, 1}).Draw(t, "priority"),
+			Scheduling: cell.Scheduling{
+				Priority: rapid.SampledFrom([]int32{0, 0, 0, 1}).Draw(t, "priority"),
+			},
 		}
 		traits.Organization = string(p.TenantPolicy(cell.TenantID(traits.Tenant)).Organization)
 		if rapid.IntRange(0, 2).Draw(t, "keyed") == 0 {
@@ -168,8 +170,9 @@ func planOf(j *sim.Job, c cell.Costing) *plan {
 	p := &plan{
 		name: fmt.Sprint(j.Tenant, j.ID), tenant: cell.TenantID(j.Tenant), class: j.Class, run: j.Service,
 		spec: engine.Spec{
-			Operation: j.Operation, Priority: j.Priority, Cost: j.Cost, Keys: j.Keys, Retention: 1000 * time.Hour,
-			Retry: engine.Retry{AttemptsMax: 1},
+			Operation: j.Operation, Cost: j.Cost, Retention: 1000 * time.Hour,
+			Retry:      engine.Retry{AttemptsMax: 1},
+			Scheduling: cell.Scheduling{Priority: j.Priority, Keys: j.Keys},
 		},
 	}
 	if j.Deadline > 0 {

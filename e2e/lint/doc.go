@@ -2,7 +2,7 @@
 //
 // It owns the table of layers (layers.go): every package of the module has a row that says whether it is pure or an edge, what
 // of the project it may import and, if it is pure, what else. The table is checked against the laws of the architecture, the
-// tree and .golangci.yml are checked against the table:
+// tree is checked against the table:
 //
 //   - a pure package has no goroutine, channel, select, lock, context, wall clock, randomness, I/O, init or mutable global, and
 //     ranges over a map only where the order cannot be seen;

@@ -52,23 +52,27 @@ const (
 	pb        = "proto/fairlead/v1"
 	rpc       = "proto/fairlead/v1/fairleadv1connect"
 	rejection = "proto/rejection"
+	tracing   = "proto/tracing"
 )
 
-// Layers returns the import table: every allowed arrow between packages of the project. A new package gets a row here and, if
-// it is pure, a rule of the same content in .golangci.yml.
+// Layers returns the import table: every allowed arrow between packages of the project. A new package gets a row here.
 func Layers() []Layer {
 	return slices.Concat(
 		[]Layer{
 			{Path: pb, Kind: Wire},
 			{Path: rpc, Kind: Wire, May: []string{pb}},
+			{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
+			{Path: "proto/costline", Kind: Wire, May: []string{pb}},
+			{Path: "proto/timezone", Kind: Wire, May: []string{"cell"}},
 			{Path: rejection, Kind: Wire, May: []string{"cell", pb}},
 		},
-		cellLayers(), placementLayers(), controlLayers(), dataplaneLayers(),
+		cellLayers(), engineLayers(), placementLayers(), controlLayers(), dataplaneLayers(),
 		[]Layer{
 			{Path: "cmd/fairlead", Kind: Wiring},
 			{Path: "cmd/fairlead/...", Kind: Wiring},
+			{Path: "e2e/...", Kind: Proof},
 		},
-		simulatorLayers(), proofLayers(),
+		simulatorLayers(),
 	)
 }
 
@@ -101,11 +105,18 @@ func cellLayers() []Layer {
 		{Path: "cell/drr", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/tree", Kind: Pure, May: []string{"cell", "cell/drr"}},
 		{Path: "cell/sched", Kind: Pure, May: []string{"cell", "cell/drr", "cell/tree"}},
+		{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/allocate", Kind: Pure, May: []string{"cell"}},
+		{Path: "cell/cause", Kind: Pure, May: []string{"cell", "cell/allocate"}},
 		{
 			Path: "cell/policy", Kind: Pure, May: []string{"cell", "cell/drr", "cell/tree", "cell/sched", "cell/document"},
 			Also: []string{"go.yaml.in/yaml/v3"}, Why: "a policy file has a text form, whose tree is a value",
 		},
+	}
+}
+
+func engineLayers() []Layer {
+	return []Layer{
 		// The engine applies what its leader chose: it knows no scheduler and no door.
 		{
 			Path: "cell/engine", Kind: Pure, May: []string{"cell"},
@@ -114,14 +125,38 @@ func cellLayers() []Layer {
 		},
 		{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/engine"}},
 		{
+			Path: "cell/measure", Kind: Pure, May: []string{"cell", "cell/allocate", "cell/cause"},
+			Also: []string{
+				"github.com/DataDog/sketches-go/ddsketch",
+				"github.com/DataDog/sketches-go/ddsketch/mapping",
+				"github.com/DataDog/sketches-go/ddsketch/store",
+			},
+			Why: "a sketch is a function of the values that it was given",
+		},
+		{
 			Path: "cell/leader", Kind: Pure,
-			May: []string{"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/tally"},
+			May: []string{
+				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/tally",
+				"cell/measure", "cell/shed", "cell/scene",
+			},
+		},
+		{
+			Path: "cell/scene", Kind: Pure, May: []string{"cell", "cell/sched"},
+			Also: []string{"encoding/json"}, Why: "a scene has a text form",
+		},
+		{Path: "cell/flight", Kind: Pure, May: []string{"cell"}, Also: codec(), Why: "checksums"},
+		{Path: "cell/hours", Kind: Pure, May: []string{"cell", "cell/cause", "cell/costing"}},
+		{Path: "cell/costing", Kind: Pure, May: []string{"cell"}},
+		{
+			Path: "cell/recorder", Kind: Edge,
+			May: []string{"cell", "cell/engine", "cell/flight", "cell/costing", "cell/cause", "cell/hours"},
 		},
 		{
 			Path: "cell/cellserver", Kind: Edge,
 			May: []string{
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/leader", "cell/clock", "cell/tally",
-				pb, rpc, rejection,
+				"cell/measure", "cell/shed", pb, rpc, rejection, tracing,
+				"cell/flight", "cell/costing", "cell/recorder", "proto/costline", "cell/cause", "cell/hours", "proto/timezone",
 			},
 		},
 	}
@@ -141,18 +176,46 @@ func placementLayers() []Layer {
 func controlLayers() []Layer {
 	return []Layer{
 		{
-			Path: "control/command", Kind: Pure, May: []string{"cell", "placement", "migrate"},
-			Also: codec(), Why: "the codec of control's log",
+			Path: "control/codec", Kind: Pure, May: []string{"cell", "placement", "migrate"},
+			Also: codec(), Why: "the codec of control's log and snapshots",
 		},
 		{
-			Path: "control/state", Kind: Pure, May: []string{"cell", "placement", "migrate", "control/command"},
-			Also: slices.Concat(codec(), []string{"github.com/hashicorp/go-memdb", "io"}),
-			Why: "go-memdb is a persistent radix tree, a value with snapshots in constant time; its watches are not used;" +
+			Path: "control/command", Kind: Pure,
+			May:  []string{"cell", "placement", "migrate", "control/codec"},
+			Also: codec(), Why: "commands carry hashes",
+		},
+		{
+			Path: "control/state", Kind: Pure,
+			May:  []string{"cell", "placement", "migrate", "control/codec", "control/command"},
+			Also: slices.Concat(codec(), []string{"github.com/google/btree", "io"}),
+			Why: "a copy-on-write B-tree is a value with snapshots in constant time;" +
 				" a snapshot is restored from whatever reader the caller hands over",
 		},
 		{
 			Path: "control/reconcile", Kind: Pure,
 			May: []string{"cell", "placement", "migrate", "control/command", "control/state"},
+		},
+		{
+			Path: "control/quote", Kind: Pure,
+			May: []string{"cell", "cell/allocate", "placement", "control/state", "control/reconcile"},
+		},
+		{
+			Path: "control/contract", Kind: Wire,
+			May: []string{
+				"cell", "cell/cause", "cell/costing", "cell/display", "cell/hours", "placement",
+				"control/state", pb,
+			},
+		},
+		{
+			Path: "control/manifest", Kind: Pure,
+			May: []string{
+				"cell", "cell/document", "cell/policy", "placement",
+				"control/command", "control/state", "control/reconcile",
+			},
+		},
+		{
+			Path: "control/identity", Kind: Edge,
+			May: []string{"cell", "cell/textfile", pb, rpc, rejection},
 		},
 		// It serves control's log and each cell's, so it knows neither's state: both reach it as an interface of its own.
 		{Path: "control/consensus", Kind: Edge, May: []string{"cell", "cell/clock"}},
@@ -160,7 +223,10 @@ func controlLayers() []Layer {
 			Path: "control/controlserver", Kind: Edge,
 			May: []string{
 				"cell", "placement", "migrate",
+				"cell/document", "cell/policy", "control/manifest",
 				"control/command", "control/state", "control/reconcile", "control/consensus", pb, rpc, rejection,
+				"cell/cause", "cell/costing", "cell/hours", "control/contract", "control/quote",
+				"proto/timezone",
 			},
 		},
 	}
@@ -172,10 +238,18 @@ func dataplaneLayers() []Layer {
 		{Path: "dataplane/gossip", Kind: Edge, May: []string{"cell", "dataplane/route"}},
 		{
 			Path: "dataplane/gateway", Kind: Edge,
-			May: []string{"cell", "cell/admit", "cell/document", "cell/tally", "dataplane/route", "dataplane/gossip", pb, rpc, rejection},
+			May: []string{"cell", "cell/admit", "cell/document", "cell/tally", "dataplane/route", "dataplane/gossip", pb, rpc, rejection, tracing},
 		},
-		{Path: "dataplane/client", Kind: Edge, May: []string{"cell", "cell/textfile", pb, rpc, rejection}},
-		{Path: "dataplane/worker", Kind: Edge, May: []string{"cell", "dataplane/client", pb, rpc, rejection}},
+		{
+			Path: "dataplane/signin", Kind: Edge,
+			May: []string{"cell", "dataplane/console", "dataplane/gateway", pb, rpc},
+		},
+		{
+			Path: "dataplane/console", Kind: Edge,
+			May: []string{"cell", "cell/cause", "cell/display", pb, rpc},
+		},
+		{Path: "dataplane/client", Kind: Edge, May: []string{"cell", "cell/textfile", pb, rpc, rejection, tracing}},
+		{Path: "dataplane/worker", Kind: Edge, May: []string{"cell", "dataplane/client", pb, rpc, rejection, tracing}},
 		{Path: "dataplane/worker/workertest", Kind: Wiring},
 	}
 }
@@ -198,26 +272,37 @@ func simulatorLayers() []Layer {
 			Path: "cell/sim/report", Kind: Simulation,
 			May: append(slices.Clone(cores), "cell/sim", "cell/sim/trace"),
 		},
+		{
+			Path: "cell/sim/replay", Kind: Simulation,
+			May: []string{"cell", "cell/engine", "cell/flight", "cell/scene", "cell/sim/trace"},
+		},
+		{
+			Path: "cell/sim/remedy", Kind: Simulation,
+			May: []string{"cell", "cell/cause", "cell/scene", "cell/sched", "cell/sim/replay"},
+		},
+		{
+			Path: "cell/sim/trial", Kind: Simulation,
+			May: []string{"cell", "cell/admit", "cell/engine", "cell/flight"},
+		},
+		{
+			Path: "cell/sim/rehearsal", Kind: Simulation,
+			May: []string{
+				"cell", "cell/policy", "cell/scene", "cell/sim", "cell/sim/replay", "cell/sim/trace",
+			},
+		},
 		{Path: "e2e/migration", Kind: Simulation, May: slices.Concat(cores, control)},
 	}
-}
-
-func proofLayers() []Layer {
-	var out []Layer
-	for _, name := range []string{
-		"bench", "cli", "cluster", "compat", "compose", "crash", "demo", "fairness", "fault", "harness", "lint", "lint/vulngate", "neighbour", "room", "security",
-	} {
-		out = append(out, Layer{Path: "e2e/" + name, Kind: Proof})
-	}
-	return out
 }
 
 // owners maps a library to the only package that talks to it. A prefix covers the library's companions:
 // raft's covers raft-boltdb and raft-wal.
 func owners() map[string]string {
 	return map[string]string{
-		"github.com/hashicorp/raft":       "control/consensus",
-		"github.com/hashicorp/memberlist": "dataplane/gossip",
+		"github.com/hashicorp/raft":          "control/consensus",
+		"go.opentelemetry.io/otel/sdk":       "cmd/fairlead/otlp",
+		"go.opentelemetry.io/otel/exporters": "cmd/fairlead/otlp",
+		"github.com/prometheus/":             "cmd/fairlead/agent/metrics",
+		"github.com/hashicorp/memberlist":    "dataplane/gossip",
 	}
 }
 
@@ -340,8 +425,7 @@ func (t *Tree) CheckImports(layers []Layer) []Finding {
 		row, ok := rowOf(layers, p.Dir)
 		if !ok {
 			out = append(out, Finding{p.Dir, fmt.Sprintf(
-				"the package has no row in the import table: add {Path: %q, ...} to Layers in e2e/lint/layers.go,"+
-					" and a rule in .golangci.yml if it is pure", p.Dir)})
+				"the package has no row in the import table: add {Path: %q, ...} to Layers in e2e/lint/layers.go", p.Dir)})
 			continue
 		}
 		for _, f := range p.Files {

@@ -52,17 +52,7 @@ func TestTree(t *testing.T) {
 		}
 		report(t, found)
 	})
-	t.Run("linter configuration", func(t *testing.T) {
-		text, err := os.ReadFile(filepath.Join(root, ".golangci.yml"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		found, err := CheckLinterConfig(text, layers)
-		if err != nil {
-			t.Fatal(err)
-		}
-		report(t, found)
-	})
+	t.Run("clocks", func(t *testing.T) { report(t, tree.CheckTestClocks(layers)) })
 }
 
 func report(t *testing.T, found []Finding) {
@@ -173,7 +163,7 @@ func TestCheckImports(t *testing.T) {
 		"pure test on os":          {"cell/a_test.go", []string{"os"}, nil},
 		"pure test on edge":        {"cell/a_test.go", []string{module + "/cell/cellserver"}, []string{"no pure package"}},
 		"pure test on pure":        {"cell/a_test.go", []string{module + "/cell/engine", module + "/cell"}, nil},
-		"memdb in control/state":   {"control/state/a.go", []string{"github.com/hashicorp/go-memdb"}, nil},
+		"btree in control/state":   {"control/state/a.go", []string{"github.com/google/btree"}, nil},
 		"protowire in the engine":  {"cell/engine/a.go", []string{"google.golang.org/protobuf/encoding/protowire"}, nil},
 		"protowire elsewhere":      {"cell/a.go", []string{"google.golang.org/protobuf/encoding/protowire"}, []string{"protowire"}},
 		"edge on another edge":     {"cell/cellserver/a.go", []string{module + "/dataplane/gateway"}, []string{"may not import dataplane/gateway"}},
@@ -441,52 +431,6 @@ func TestCheckWords(t *testing.T) {
 	expect(t, found, "docs/a.md:2: names a path")
 }
 
-func TestCheckLinterConfig(t *testing.T) {
-	const good = `
-linters:
-  settings:
-    depguard:
-      rules:
-        pure-cell-drr:
-          list-mode: strict
-          files: ["**/cell/drr/*.go", "!$test"]
-          allow: [ALLOW]
-  exclusions:
-    rules:
-      - path-except: (^|/)(cell/drr)/[^/]+\.go$
-`
-	rows := []Layer{{Path: "cell/drr", Kind: Pure, May: []string{"cell"}}, {Path: "cell/cellserver", Kind: Edge}}
-	list := strings.Join(pureStd(), "$, ") + "$, " + module + "/cell$"
-	cases := map[string]struct {
-		change func(string) string
-		want   []string
-	}{
-		"agrees":      {func(s string) string { return s }, nil},
-		"extra":       {func(s string) string { return strings.Replace(s, "[bytes$", "[os, bytes$", 1) }, []string{"rule pure-cell-drr allows"}},
-		"missing":     {func(s string) string { return strings.Replace(s, "[bytes$, ", "[", 1) }, []string{"rule pure-cell-drr allows"}},
-		"no rule":     {func(s string) string { return strings.Replace(s, "pure-cell-drr", "pure-drr", 1) }, []string{"no rule pure-cell-drr"}},
-		"lax":         {func(s string) string { return strings.Replace(s, "strict", "lax", 1) }, []string{"mode strict"}},
-		"wrong files": {func(s string) string { return strings.Replace(s, "**/cell/drr/", "**/drr/", 1) }, []string{"files"}},
-		"not excepted": {
-			func(s string) string { return strings.Replace(s, "(cell/drr)", "(cell)", 1) }, []string{"path-except .*cell/drr is pure"},
-		},
-		"edge excepted": {
-			func(s string) string { return strings.Replace(s, "(cell/drr)", "(cell/drr|cell/cellserver)", 1) },
-			[]string{"path-except .*cell/cellserver is edge"},
-		},
-		"no exception": {func(s string) string { return strings.Replace(s, "path-except", "path", 1) }, []string{"no path-except"}},
-	}
-	for name, c := range cases {
-		t.Run(name, func(t *testing.T) {
-			found, err := CheckLinterConfig([]byte(c.change(strings.Replace(good, "ALLOW", list, 1))), rows)
-			if err != nil {
-				t.Fatal(err)
-			}
-			expect(t, found, c.want...)
-		})
-	}
-}
-
 func TestLoadLeavesOutWhatGoDoes(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"cell/a.go", "cell/testdata/b.go", ".tools/c.go", "_old/d.go", "nested/e.go", "nested/go.mod"} {
@@ -507,4 +451,14 @@ func TestLoadLeavesOutWhatGoDoes(t *testing.T) {
 	if _, err := Root(dir); err == nil {
 		t.Error("Root of a folder outside the module: no error")
 	}
+}
+
+func TestCheckTestClocks(t *testing.T) {
+	const source = "package x\nimport \"time\"\nvar _, _ = time.Now(), time.Second\n"
+	tree := treeOf(t, map[string]string{
+		"cell/drr/a_test.go":        source,
+		"cell/drr/bench_test.go":    source,
+		"cell/cellserver/a_test.go": source,
+	})
+	expect(t, tree.CheckTestClocks(Layers()), "cell/drr/a_test.go.*time.Now")
 }

@@ -351,3 +351,26 @@ func (c *purity) sortsAfter(body *ast.BlockStmt, after token.Pos, name string) b
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// CheckTestClocks checks that tests of pure packages do not read the wall clock, so that a failure
+// can be repeated. Files named *bench_test.go measure time and may.
+func (t *Tree) CheckTestClocks(layers []Layer) []Finding {
+	var out []Finding
+	for _, p := range t.Packages {
+		row, _ := rowOf(layers, p.Dir)
+		for _, f := range p.Files {
+			if row.Kind != Pure || !f.Test || strings.HasSuffix(f.Path, "bench_test.go") {
+				continue
+			}
+			for n := range ast.Preorder(f.Syntax) {
+				sel, ok := n.(*ast.SelectorExpr)
+				if ok && slices.Contains(impure()["time"], sel.Sel.Name) &&
+					types.ExprString(sel.X) == localName(f.Syntax, "time") {
+					text := "a test of a pure package uses time." + sel.Sel.Name
+					out = append(out, Finding{t.at(sel.Pos()), text})
+				}
+			}
+		}
+	}
+	return out
+}

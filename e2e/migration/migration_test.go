@@ -169,8 +169,8 @@ func TestMigrations(t *testing.T) {
 			t.Fatalf("%s is %q, not a number", seedsEnv, text)
 		}
 		seeds = n
-	} else if testing.Short() {
-		seeds = 20
+	} else if os.Getenv("FAIRLEAD_FULL") == "" {
+		seeds = 8
 	}
 	var mu sync.Mutex
 	ends := map[string]int{}

@@ -83,7 +83,11 @@ func TestQuietTenantsHardlyWait(t *testing.T) {
 // TestNobodyWaitsBeyondARound lets a crowd of tenants have a job each that becomes ready at the same time, beside a flood, and looks at how long
 // everybody waits.
 func TestNobodyWaitsBeyondARound(t *testing.T) {
-	runRound(t, 400)
+	crowd := 100
+	if harness.Full() {
+		crowd = 400
+	}
+	runRound(t, crowd)
 }
 
 // round is what came of everybody being ready at once.

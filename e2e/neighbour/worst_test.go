@@ -81,7 +81,11 @@ func BenchmarkWorst(b *testing.B) {
 // TestWorstTenantsRefuseNobody lets one tenant for each kind of noise do its worst, all at the same
 // time: another tenant's submissions are all taken, and its jobs run.
 func TestWorstTenantsRefuseNobody(t *testing.T) {
-	const length, jobs = 4 * time.Second, 2_000
+	const jobs = 2_000
+	length := time.Second
+	if harness.Full() {
+		length = 4 * time.Second
+	}
 	beside(t, length, jobs, noiseNames()...)
 }
 

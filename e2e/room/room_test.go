@@ -30,6 +30,9 @@ func TestFlood(t *testing.T) {
 		"tiny":     {nil, 500},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.payload == nil {
+				harness.NeedFull(t, "it takes very many jobs to fill the cell")
+			}
 			s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memory(budget)}})
 			s.Start()
 			taken := fill(t, s, c.payload, c.batch)
@@ -59,6 +62,7 @@ func TestFlood(t *testing.T) {
 // TestLessMemory starts a cell with less memory than it needs for what it holds: it starts, takes
 // nothing new, lets workers empty it, and takes jobs again.
 func TestLessMemory(t *testing.T) {
+	harness.NeedFull(t, "it fills and empties a cell of 1 GiB")
 	s := harness.NewServer(t, harness.Config{Tenants: []string{"flood", "quiet"}, Env: []string{memory(2 * budget)}})
 	s.Start()
 	taken := fill(t, s, make([]byte, 60<<10), 16)

@@ -1,0 +1,230 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+const (
+	// bystander is a tenant that no request acts for. Only the platform may see its name, and nobody
+	// its payload.
+	bystander = "bystander"
+	payload   = `"for-its-own-eyes"`
+	// manyBadKeys keeps the answers to wrong keys from being slowed down.
+	manyBadKeys = "_LIMITS_BAD_KEYS_PER_ADDRESS_RATE=10000"
+)
+
+func TestMain(m *testing.M) { os.Exit(harness.Main(m, nil)) }
+
+func TestDev(t *testing.T) {
+	s := harness.NewServer(t, harness.Config{
+		Tenants: []string{"globex", bystander}, Env: []string{"FAIRLEAD_DEV" + manyBadKeys},
+	})
+	s.Start()
+	newMatrix(t, s.ClientConfig).run(s.Addr())
+}
+
+func TestCluster(t *testing.T) {
+	harness.NeedCluster(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"globex", bystander},
+		Each: func(a *harness.Agent) {
+			if a.Role != "cell" {
+				a.Env = append(a.Env, "FAIRLEAD_AGENT"+manyBadKeys)
+			}
+		},
+	})
+	c.CLI(nil, "cluster", "upgrade", "--yes")
+	m := newMatrix(t, c.ClientConfig)
+	m.run(c.Addr())
+	m.run("https://" + c.Agents("control")[0].API())
+}
+
+// matrix tries every procedure with every identity. Each request names the bystander's job where it
+// has a field for one.
+type matrix struct {
+	t          *testing.T
+	config     client.Config
+	rules      map[string]Rule
+	identities map[string]identity
+	jobs       rpc.JobServiceClient // the bystander's
+	job        string
+}
+
+type identity struct {
+	secret string
+	caller *cell.Caller // nil unless the key is live
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func newMatrix(t *testing.T, config func(key string) client.Config) *matrix {
+	t.Helper()
+	admin, own := must(client.Dial(config("admin"))), must(client.Dial(config(bystander)))
+	t.Cleanup(admin.Close)
+	t.Cleanup(own.Close)
+	m := &matrix{
+		t: t, config: config("admin"), rules: Rules(t), jobs: rpc.NewJobServiceClient(own.HTTP, own.URL),
+	}
+	must(rpc.NewOrganizationServiceClient(admin.HTTP, admin.URL).
+		CreateOrganization(t.Context(), &pb.CreateOrganizationRequest{Id: "group"}))
+	must(rpc.NewTenantServiceClient(admin.HTTP, admin.URL).
+		CreateTenant(t.Context(), &pb.CreateTenantRequest{Id: "acme", Organization: "group"}))
+	m.createKeys(rpc.NewKeyServiceClient(admin.HTTP, admin.URL))
+	harness.Eventually(t, time.Minute, "the bystander has a job", func() bool {
+		resp, err := m.jobs.Submit(t.Context(), &pb.SubmitRequest{Job: &pb.JobSpec{
+			Operation: bystander, Payload: &pb.Payload{Body: &pb.Payload_Json{Json: payload}},
+		}})
+		m.job = resp.GetJobId()
+		return err == nil
+	})
+	return m
+}
+
+func (m *matrix) createKeys(keys rpc.KeyServiceClient) {
+	ctx := m.t.Context()
+	revoked := must(keys.CreateKey(ctx, &pb.CreateKeyRequest{
+		Scopes: []pb.Scope{pb.Scope_SCOPE_ADMIN},
+	}))
+	must(keys.RevokeKey(ctx, &pb.RevokeKeyRequest{Id: revoked.GetKey().GetId()}))
+	m.identities = map[string]identity{
+		"no key":  {},
+		"unknown": {secret: "flk_" + strings.Repeat("Z", 43)},
+		"revoked": {secret: revoked.GetSecret()},
+	}
+	add := func(owner string, c cell.Caller, scopes ...string) {
+		for _, scope := range scopes {
+			key := must(keys.CreateKey(ctx, &pb.CreateKeyRequest{
+				Tenant: string(c.Tenant), Organization: string(c.Organization),
+				Scopes: []pb.Scope{pb.Scope(pb.Scope_value["SCOPE_"+strings.ToUpper(scope)])},
+			}))
+			c.Permissions = []cell.Permission{must(cell.ParsePermission("scope", scope))}
+			m.identities[owner+" "+scope] = identity{key.GetSecret(), new(c)}
+		}
+	}
+	add("platform", cell.Caller{}, "submit", "read", "work", "operate", "admin")
+	add("organization", cell.Caller{Organization: "group"}, "submit", "read")
+	add("tenant", cell.Caller{Tenant: "acme"}, "submit", "work", "read")
+}
+
+func (m *matrix) run(addr string) {
+	dial := func(who string, named cell.TenantID) *client.Conn {
+		cfg := m.config
+		cfg.Addr, cfg.Token, cfg.Tenant = addr, client.Token(m.identities[who].secret), string(named)
+		conn := must(client.Dial(cfg))
+		m.t.Cleanup(conn.Close)
+		return conn
+	}
+	newest := dial("tenant read", "")
+	harness.Eventually(m.t, time.Minute, "the door knows the newest key and tenant", func() bool {
+		_, err := m.call(newest, rpc.JobServiceListJobsProcedure)
+		return err == nil
+	})
+	for _, who := range slices.Sorted(maps.Keys(m.identities)) {
+		for _, named := range []cell.TenantID{"", "acme", "globex"} {
+			conn := dial(who, named)
+			for _, procedure := range slices.Sorted(maps.Keys(m.rules)) {
+				if surprise := m.try(conn, procedure, m.identities[who].caller, named); surprise != "" {
+					m.t.Errorf("%s by %s for %q: %s", procedure, who, named, surprise)
+				}
+			}
+		}
+	}
+	job := must(m.jobs.GetJob(m.t.Context(), &pb.GetJobRequest{JobId: m.job})).GetJob()
+	if job.GetState() != pb.JobState_JOB_STATE_READY {
+		m.t.Errorf("somebody changed the bystander's job: %v", job)
+	}
+	m.t.Logf("tried %d procedures with %d identities", len(m.rules), len(m.identities))
+}
+
+// try makes one call, and returns what is surprising about its answer.
+func (m *matrix) try(
+	conn *client.Conn, procedure string, c *cell.Caller, named cell.TenantID,
+) string {
+	tenants := map[cell.TenantID]cell.OrganizationID{"acme": "group", "globex": ""}
+	want := m.rules[procedure].Answer(c, named, tenants)
+	answer, err := m.call(conn, procedure)
+	if err != nil {
+		answer += err.Error()
+	}
+	operator := c != nil && (c.May(cell.PermissionOperate) || c.May(cell.PermissionAdmin))
+	switch got := refusal(err); {
+	case got != want && want == 0:
+		return "it was refused: " + err.Error()
+	case got != want:
+		return "want " + want.String() + ", got " + cmp.Or(answer, "success")
+	case strings.Contains(answer, payload), !operator && strings.Contains(answer, bystander):
+		return "it tells of the bystander: " + answer
+	}
+	for who, id := range m.identities {
+		if id.secret != "" && strings.Contains(answer, id.secret) {
+			return "it tells the secret of " + who
+		}
+	}
+	return ""
+}
+
+// refusal returns the code of an error that is about the caller, or a fault of the server. It is 0
+// for a handler's complaint about the request, which has passed the door.
+func refusal(err error) connect.Code {
+	code := connect.CodeOf(err)
+	if code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied ||
+		code == connect.CodeInternal || rejection.From(err).GetField() == "Fairlead-Tenant" {
+		return code
+	}
+	return 0
+}
+
+// call returns the bytes of the answer. Any message travels as the unknown fields of an empty one.
+func (m *matrix) call(conn *client.Conn, procedure string) (answer string, err error) {
+	method := m.rules[procedure].Method
+	typed, request := dynamicpb.NewMessage(method.Input()), connect.NewRequest(&emptypb.Empty{})
+	fields := `{"jobId": "` + m.job + `", "jobIds": ["` + m.job + `"], "agent": "dev"}`
+	lenient := protojson.UnmarshalOptions{DiscardUnknown: true}
+	_ = lenient.Unmarshal([]byte(fields), typed) // a field of another type stays empty
+	request.Msg.ProtoReflect().SetUnknown(must(proto.Marshal(typed)))
+
+	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
+	defer cancel()
+	c := connect.NewClient[emptypb.Empty, emptypb.Empty](conn.HTTP, conn.URL+procedure)
+	if !method.IsStreamingClient() && !method.IsStreamingServer() {
+		resp, err := c.CallUnary(ctx, request)
+		if err != nil {
+			return "", err
+		}
+		return string(resp.Msg.ProtoReflect().GetUnknown()), nil
+	}
+	stream, err := c.CallServerStream(ctx, request)
+	if err != nil {
+		return "", err
+	}
+	var all []byte
+	for stream.Receive() {
+		all = append(all, stream.Msg().ProtoReflect().GetUnknown()...)
+	}
+	return string(all), cmp.Or(stream.Err(), stream.Close())
+}

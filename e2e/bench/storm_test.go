@@ -1,0 +1,137 @@
+package bench
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/gateway"
+	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// refusalRateEnv gives the server this refusal-rate, and the tenant stormTenant.
+const (
+	refusalRateEnv = "FAIRLEAD_BENCH_REFUSAL_RATE"
+	stormTenant    = "storm"
+)
+
+// startStorm returns a server, and the same as a tenant that may submit one job a second.
+func startStorm(b *testing.B, refusalRate int64) (s, limited *server) {
+	b.Helper()
+	b.Setenv(refusalRateEnv, strconv.FormatInt(refusalRate, 10))
+	s = startServer(b)
+	conn, err := client.Dial(client.Config{Addr: s.API, Token: client.Token(s.Keys["admin"])})
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer conn.Close()
+	tenants := fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	_, err = tenants.UpdateTenant(b.Context(), &fairleadv1.UpdateTenantRequest{
+		Id: stormTenant, Terms: map[string]int64{"submit_rate": 1, "request_rate": 1e8},
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	limited = new(*s)
+	limited.TenantKey = client.Token(s.Keys[stormTenant])
+	return s, limited
+}
+
+// BenchmarkRefusal reports the server's CPU time for a refusal, in raw echoes: of a job that is
+// retried, which the gateway answers, and of one with a new key, which only the leader can. No
+// refusal is held, so that both sides of a comparison keep the server equally busy.
+func BenchmarkRefusal(b *testing.B) {
+	_, s := startStorm(b, 0)
+	echo, c := s.submit(b, s.Echo, client.ProtocolHTTP2), s.service(b, s.API, client.ProtocolHTTP2)
+	echo.cpu = func() time.Duration { return s.cpu(b) }
+	for b.Loop() {
+		for name, retries := range map[string]bool{"retry": true, "new-key": false} {
+			refusals, jobs := echo, make([]*fairleadv1.JobSpec, callers)
+			refusals.do = func(i int) error {
+				if jobs[i] == nil || !retries {
+					jobs[i] = spec()
+				}
+				_, err := c.Submit(b.Context(), &fairleadv1.SubmitRequest{Job: jobs[i]})
+				if connect.CodeOf(err) == connect.CodeResourceExhausted {
+					return nil
+				}
+				jobs[i] = nil
+				return err
+			}
+			of, to := compare(b, refusals, echo, 2**flagTime)
+			b.ReportMetric(float64(of.cpuEach())/float64(to.cpuEach()), "echoes/"+name)
+		}
+	}
+}
+
+// BenchmarkStorm reports what 64 callers who never back off do to another tenant: its accepted jobs
+// a second at full speed, and the p99 of its single submissions, each against the same beside one
+// caller who does back off.
+func BenchmarkStorm(b *testing.B) {
+	s, limited := startStorm(b, gateway.RefusalRateDefault)
+	c := limited.service(b, s.API, client.ProtocolHTTP2)
+	full := s.submit(b, s.API, client.ProtocolHTTP2)
+	var goodput [2]tally
+	var took [2][]time.Duration
+	for b.Loop() {
+		for round := range 4 * *flagRounds {
+			side := (round + 1) / 2 % 2 // calm, storm, storm, calm: drift counts for both alike
+			stop := keepSubmitting(b.Context(), c, side == 1)
+			for end := time.Now().Add(*flagTime / 2); time.Now().Before(end); {
+				began := time.Now()
+				if err := full.do(0); err != nil {
+					b.Fatal(err)
+				}
+				took[side] = append(took[side], time.Since(began))
+				harness.Pause(b, 2*time.Millisecond)
+			}
+			goodput[side].add(full.run(b, *flagTime/2))
+			stop()
+		}
+	}
+	p99 := func(side int) time.Duration {
+		slices.Sort(took[side])
+		return took[side][len(took[side])*99/100]
+	}
+	b.Logf("calm: %.0f jobs/s, p99 %v; in the storm: %.0f jobs/s, p99 %v",
+		goodput[0].rate(), p99(0), goodput[1].rate(), p99(1))
+	b.ReportMetric(goodput[1].rate()/goodput[0].rate(), "goodput/calm")
+	b.ReportMetric(float64(p99(1))/float64(p99(0)), "p99/calm")
+}
+
+// keepSubmitting submits jobs with new keys, the most expensive kind to refuse, until stop is
+// called: in a storm, or else once a second. It returns when a storm is past its first refusals,
+// which are not held.
+func keepSubmitting(
+	ctx context.Context, c fairleadv1connect.JobServiceClient, storm bool,
+) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	n, rest := 1, time.Second
+	if storm {
+		n, rest = callers, 0
+	}
+	var running sync.WaitGroup
+	var calls atomic.Int64
+	for range n {
+		running.Go(func() {
+			for ctx.Err() == nil {
+				_, _ = c.Submit(ctx, &fairleadv1.SubmitRequest{Job: spec()})
+				calls.Add(1)
+				_ = client.Pause(ctx, rest)
+			}
+		})
+	}
+	for storm && calls.Load() < 3*gateway.RefusalRateDefault && ctx.Err() == nil {
+		_ = client.Pause(ctx, 10*time.Millisecond)
+	}
+	return func() { cancel(); running.Wait() }
+}

@@ -1,0 +1,265 @@
+package browser
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/chromedp"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/harness"
+)
+
+// oddName is a tenant's id that is markup, and too long for a phone.
+var oddName = `<img src=x onerror="alert('1')">&` + strings.Repeat("W", 60)
+
+// A night is a cluster in which hooli floods cell-a, and somebody who looks at it.
+type night struct {
+	*tab
+	cluster *harness.Cluster
+}
+
+func startNight(t *testing.T) night {
+	harness.NeedCluster(t)
+	n := night{newTab(t), harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1},
+		Tenants: []string{"acme", "initech", "globex"},
+		Placed:  map[string]string{"acme": "cell-a", "initech": "cell-a", "globex": "cell-b"},
+		Env:     []string{"FAIRLEAD_AGENT_CONSOLE_REFRESH=1s"},
+	})}
+	n.cluster.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
+	n.startWorker("cell-a")
+	n.startWorker("cell-b")
+	for _, tenant := range []string{"acme", "initech"} {
+		n.cluster.CLI(nil, "tenant", "update", tenant, "--objective", "interactive=95%,1s")
+	}
+	n.signIn(n.cluster.ClientConfig("admin"))
+	n.await("#cells tbody tr", "of 8")
+	n.inspect("quiet")
+	background(t, n.cluster.ClientConfig("admin"), "demo", "flood", "--cell", "cell-a", "--job", "10s")
+	return n
+}
+
+func (n night) startWorker(cell string) {
+	background(n, n.cluster.ClientConfig("worker"),
+		"worker", "--cell", cell, "--operation", "echo", "--echo", "--slots", "8")
+}
+
+func background(tb testing.TB, as client.Config, args ...string) {
+	cmd := exec.CommandContext(tb.Context(), harness.Binary(tb), args...)
+	cmd.Dir = tb.TempDir()
+	cmd.Env = []string{
+		"FAIRLEAD_ADDR=" + as.Addr, "FAIRLEAD_TOKEN=" + string(as.Token),
+		"FAIRLEAD_CA_FILE=" + as.CAFile,
+	}
+	harness.Start(tb, "fairlead "+args[0], cmd)
+}
+
+// The steps share one cluster and one browser, because starting them takes longest.
+func TestConsole(t *testing.T) {
+	n := startNight(t)
+	n.findTheHarmed()
+	n.applyTheRemedy()
+	n.lookAsTheCustomer() // while the remedy takes effect
+	n.lookAtOddNames()
+	n.actWithoutScript()
+	n.open("")
+	n.await("#verdict[data-tone=kept]", "kept")
+	n.await("#others", "acme")
+	n.inspect("recovered")
+	n.moveATenant()
+	n.useALivePage()
+}
+
+func TestPicture(t *testing.T) {
+	if *picture == "" {
+		t.Skip("make pictures runs it")
+	}
+	n := startNight(t)
+	n.findTheHarmed()
+	harness.Pause(t, 5*time.Second)
+	n.emulate(1300, "light")
+	n.save(*picture)
+}
+
+func (n night) findTheHarmed() {
+	n.await("#who", "hooli the cause")
+	n.await("#who", "acme harmed")
+	n.await("h1", "hooli")
+	n.await("#news", "hooli")
+	n.inspect("overview")
+}
+
+func (n night) switchTo(key string) {
+	n.press("button", "Sign out")
+	n.signIn(n.cluster.ClientConfig(key))
+}
+
+func (n night) lookAsTheCustomer() {
+	look := func(name string) {
+		n.inspect("customer-" + name)
+		seen := eval[string](n.tab, `new Promise((resolve) => {
+			const source = new EventSource(location.href);
+			source.onmessage = (event) => {
+				source.close();
+				resolve(document.documentElement.outerHTML + event.data);
+			};
+		})`)
+		for _, other := range []string{"hooli", "initech", "globex"} {
+			if strings.Contains(seen, other) {
+				n.Errorf("acme's page %s names %s: %s", name, other, seen)
+			}
+		}
+	}
+	n.open("tenant?tenant=acme")
+	n.await("#policy", "cell-a")
+	n.inspect("tenant")
+	n.switchTo("acme")
+	n.await("#went", "other tenants")
+	look("tenant")
+	n.press("nav a", "Jobs")
+	look("jobs")
+	n.press("tbody a", "…")
+	look("job")
+	n.press("nav a", "Contract")
+	look("contract")
+	n.switchTo("admin")
+}
+
+func (n night) applyTheRemedy() {
+	n.press("#verdict a", "Compare what helps")
+	// In an incident's first seconds nobody knows how long the flood's jobs run.
+	const remedy = `#helps a[href*="set=running_max"]`
+	harness.Eventually(n, patience, "a cap for hooli is offered", func() bool {
+		if n.text(remedy) == "" {
+			harness.Pause(n, time.Second)
+			n.open("incident")
+		}
+		return n.text(remedy) != ""
+	})
+	n.await("#harmed", "acme")
+	n.inspect("incident")
+	n.press(remedy, "Do it…")
+	n.await("#same", "fairlead tenant update hooli --running-max")
+	n.inspect("confirm")
+	capped := func() bool {
+		var tenant struct{ RunningMax json.Number }
+		text := n.cluster.CLI(nil, "tenant", "get", "hooli", "-o", "json")
+		n.must(json.Unmarshal([]byte(strings.ReplaceAll(text, "_", "")), &tenant))
+		return tenant.RunningMax != "" && tenant.RunningMax != "0"
+	}
+	before := capped()
+	n.confirm("hooli is changed")
+	if after := capped(); before || !after {
+		n.Fatalf("hooli is capped before the button: %v, after it: %v", before, after)
+	}
+	if strings.Contains(n.text("#notice"), "more worker") {
+		n.startWorker("cell-a")
+	}
+}
+
+func (n night) confirm(notice string) {
+	n.Helper()
+	n.press("#confirm button", "")
+	n.await("#notice", notice)
+}
+
+func (n night) lookAtOddNames() {
+	n.cluster.CLI(nil, "tenant", "create", oddName, "--display-name", "<img src=x>",
+		"--quota", "jobs=10,per=day")
+	var key struct{ Secret string }
+	n.must(json.Unmarshal([]byte(n.cluster.CLI(nil,
+		"key", "create", "--tenant", oddName, "--scope", "submit", "-o", "json")), &key))
+	harness.Eventually(n, patience, "the new tenant submits", func() bool {
+		_, err := n.cluster.TryCLI(
+			[]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key.Secret}, "job", "submit", "echo",
+			"--delay", "1h", "--payload", fmt.Sprintf("%q", oddName), "--label", "by=<img src=x>")
+		return err == nil
+	})
+	n.open("find?q=" + url.QueryEscape(oddName))
+	n.await("h1", oddName)
+	n.inspect("odd-tenant")
+	for _, page := range []string{"contract", "placement", "do/pause", "jobs"} {
+		n.open(page + "?tenant=" + url.QueryEscape(oddName))
+		n.await("main", oddName)
+		n.inspect("odd-" + strings.TrimPrefix(page, "do/"))
+	}
+	n.press("tbody a", "…")
+	n.inspect("odd-job")
+	n.press("#facts a", "Show")
+	n.await("#payload", "<img src=x")
+	n.inspect("payload")
+	for _, page := range []string{"Tenants", "Jobs", "Cells", "Placement", "Workers", "Audit"} {
+		n.press("nav a", page)
+		n.inspect(strings.ToLower(page))
+	}
+	n.await("#records", "job_")
+}
+
+func (n night) actWithoutScript() {
+	script := func(off bool) {
+		_, err := chromedp.Call(n.ctx, emulation.SetScriptExecutionDisabled,
+			emulation.SetScriptExecutionDisabledParams{Value: off})
+		n.must(err)
+	}
+	script(true)
+	defer script(false)
+	n.open("jobs?tenant=" + url.QueryEscape(oddName))
+	n.press("a", "Cancel all")
+	n.confirm("Cancelled 1 job.")
+	n.fill("[name=state]", "cancelled")
+	n.press("button", "Show")
+	n.press("tbody a", "…")
+	n.press("a", "Retry…")
+	n.confirm("retried")
+	n.press("#facts a", oddName)
+	n.press("a", "Pause…")
+	n.confirm("paused")
+	n.press("a", "Resume…")
+	n.confirm("resumed")
+}
+
+func (n night) moveATenant() {
+	n.open("tenant?tenant=" + url.QueryEscape(oddName))
+	n.press("a", "Move to another cell…")
+	n.inspect("confirm-move")
+	n.confirm("has begun")
+	n.press("a", "Pause the move…")
+	n.confirm("Done")
+	n.await("#verdict", "Resume the move…")
+	n.inspect("move")
+	n.press("a", "Cordon…")
+	n.confirm("no new tenants")
+	n.press("a", "Uncordon…")
+	n.confirm("new tenants again")
+	for _, page := range []string{
+		"do/evacuate?cell=cell-a", "do/rebalance", "placement?check=loss", "tenants?cell=cell-a",
+	} {
+		n.open(page)
+	}
+}
+
+func (n night) useALivePage() {
+	// A part that differs from the server's is replaced by the next update, unless it has the focus.
+	n.open("tenant?tenant=acme")
+	eval[string](n.tab, `document.querySelector("#jobs a").focus();
+		for (const h of document.querySelectorAll("#jobs h2, #policy h2")) h.textContent = "old"`)
+	n.await("#policy h2", "Policy")
+	n.await("#jobs:focus-within h2", "old")
+	eval[bool](n.tab, `!document.activeElement.blur()`)
+	n.await("#jobs h2", "Jobs")
+
+	_, err := chromedp.Call(n.ctx, network.ClearBrowserCookies, struct{}{})
+	n.must(err)
+	eval[bool](n.tab, `document.dispatchEvent(new Event("visibilitychange"))`) // connects again
+	n.await("#stale", "Your session has ended")
+	n.open("")
+	n.inspect("signin")
+}

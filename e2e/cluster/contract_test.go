@@ -1,0 +1,154 @@
+package cluster
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestContractsAndSessions(t *testing.T) {
+	harness.NeedCluster(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Gateways: 2, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
+		Tenants: []string{"acme", "globex"},
+		Placed:  map[string]string{"acme": "cell-a", "globex": "cell-a"},
+	})
+	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
+	sessionsSpanGateways(t, c)
+	for _, name := range []string{"cell-a", "cell-b"} {
+		c.CLI(nil, "cell", "update", name, "--capacity-compute", "50")
+	}
+	quote := c.CLI(nil, "tenant", "quote", "--reservation", "batch=20", "--objective", "batch=95%,3m")
+	if !strings.Contains(quote, "any one cell may be lost") {
+		t.Errorf("the quote: %s", quote)
+	}
+	hoursOutliveLeadersAndMoves(t, c)
+}
+
+func hoursOutliveLeadersAndMoves(t *testing.T, c *harness.Cluster) {
+	var contract pb.GetContractResponse
+	missed := func() bool {
+		out, err := c.TryCLI(nil, "tenant", "contract", "acme", "-o", "json")
+		return err == nil && protojson.Unmarshal([]byte(out), &contract) == nil &&
+			slices.ContainsFunc(contract.GetMissed(), func(m *pb.MissedHour) bool {
+				return m.GetLate() == 1 && m.GetCause() != "unknown"
+			})
+	}
+	c.CLI(nil, "tenant", "update", "acme", "--anywhere", "--objective", "interactive=95%,10ms")
+	job := submitAs(t, c, "acme")
+	harness.Eventually(t, time.Minute, "the job is overdue", missed)
+	c.CLI(nil, "job", "cancel", job, "--tenant", "acme")
+	offerIn(t, c, "cell-b")
+	c.CLI(nil, "migrate", "start", "acme", "--to", "cell-b", "--wait", "--timeout", "1m",
+		"--canary-time", "10ms", "--canary-jobs", "0")
+	c.MustLead("cell-a").Process.Kill()
+	harness.Eventually(t, time.Minute, "the old cell's new leader knows the hour", missed)
+	c.MustLead("cell-a").Process.Kill()
+	if missed() || contract.GetHours().GetUnknown() == 0 {
+		t.Errorf("without the old cell: %v", &contract)
+	}
+}
+
+// offerIn gives a cell the worker that a move to it waits for.
+func offerIn(t *testing.T, c *harness.Cluster, cellName string) {
+	handlers, cfg := worker.NewRegistry(), worker.Config{Client: c.ClientConfig("worker"), Slots: 1}
+	cfg.Client.Cell = cellName
+	worker.Handle(handlers, "op", func(context.Context, *worker.Job[string]) error { return nil })
+	w, err := worker.New(cfg, handlers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var running sync.WaitGroup
+	running.Go(func() { _ = w.Run(t.Context()) })
+	t.Cleanup(running.Wait)
+}
+
+func submitAs(t *testing.T, c *harness.Cluster, tenant string) string {
+	job, err := c.Client(tenant).Submit(t.Context(), client.Job{
+		Operation: "op", Payload: client.JSON("confidential"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return job.ID
+}
+
+func sessionsSpanGateways(t *testing.T, c *harness.Cluster) {
+	gateways := c.Agents("gateway")
+	one, two := "https://"+gateways[0].API()+"/console/", "https://"+gateways[1].API()+"/console/"
+	key, job := string(c.ClientConfig("globex").Token), submitAs(t, c, "globex")
+	tenant, operator, copied := newBrowser(t, c), newBrowser(t, c), newBrowser(t, c)
+	tenant.visit(one+"signin", url.Values{"key": {key}})
+	harness.Eventually(t, time.Minute, "the other gateway shows the contract", func() bool {
+		return strings.Contains(tenant.visit(two+"contract", nil), "other customer")
+	})
+	page := tenant.visit(two+"contract", nil) + tenant.visit(two+"payload?id="+job, nil)
+	audit := c.CLI(nil, "audit", "list", "-o", "json")
+	if !strings.Contains(page, "confidential") || strings.Contains(page, "acme") ||
+		!strings.Contains(audit, "ViewPayload:"+job) {
+		t.Errorf("the tenant saw %s\nand the audit has %s", page, audit)
+	}
+
+	operator.visit(regexp.MustCompile(`https://\S+`).FindString(c.CLI(nil, "console")), nil)
+	at, _ := url.Parse(one)
+	copied.Jar.SetCookies(at, operator.Jar.Cookies(at))
+	page = copied.visit(two+"audit", nil)
+	token := regexp.MustCompile(`name="token" value="(\w+)"`).FindStringSubmatch(page)
+	if token == nil {
+		t.Fatalf("the link led to %s", page)
+	}
+	operator.visit(one+"signout", url.Values{"token": token[1:]})
+	c.CLI(nil, "key", "revoke", key)
+	harness.Eventually(t, time.Minute, "both sessions end on the other gateway", func() bool {
+		return strings.Count(tenant.visit(two, nil)+copied.visit(two, nil), `name="key"`) == 2
+	})
+}
+
+type browser struct {
+	*http.Client
+	t *testing.T
+}
+
+func newBrowser(t *testing.T, c *harness.Cluster) browser {
+	roots := x509.NewCertPool()
+	if pem, err := os.ReadFile(c.CAFile()); err != nil || !roots.AppendCertsFromPEM(pem) {
+		t.Fatalf("the authority: %v", err)
+	}
+	jar, _ := cookiejar.New(nil)
+	return browser{t: t, Client: &http.Client{Jar: jar, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true,
+	}}}
+}
+
+// visit gets a page, or posts a form to it.
+func (b browser) visit(address string, form url.Values) string {
+	method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[form == nil]
+	r, _ := http.NewRequestWithContext(b.t.Context(), method, address,
+		strings.NewReader(form.Encode()))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	resp, err := b.Do(r)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	page, _ := io.ReadAll(resp.Body)
+	return string(page)
+}

@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+)
+
+// The walk of docs/INCIDENTS.md, five times as fast.
+func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
+	harness.NeedCluster(t)
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
+		Env: []string{"FAIRLEAD_AGENT_WORKER_COMMAND=scale {cell} to {workers}"},
+		Each: func(a *harness.Agent) {
+			if a.Cell != "" {
+				a.Env = append(a.Env, "FAIRLEAD_AGENT_LIMITS_OBJECTIVE_INTERACTIVE=95%,1s")
+			}
+		},
+	})
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	background := func(env []string, line string) {
+		running.Go(func() {
+			if _, err := c.TryCLI(env, strings.Fields(line)...); t.Context().Err() == nil {
+				t.Errorf("%s has ended: %v", line, err)
+			}
+		})
+	}
+	sees := func(line, pattern string) (out string) {
+		t.Helper()
+		defer func() { t.Logf("fairlead %s\n%s", line, out) }()
+		harness.Eventually(t, time.Minute, line+" says "+pattern, func() bool {
+			harness.Pause(t, 250*time.Millisecond)
+			out, _ = c.TryCLI(nil, strings.Fields(line)...)
+			return regexp.MustCompile(pattern).MatchString(out)
+		})
+		return out
+	}
+	key := string(c.ClientConfig("worker").Token)
+	background([]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key},
+		"worker --cell cell-a --operation echo --echo --slots 8")
+	sees("top", "Every promise is kept; 0 of 8 slots")
+	background(nil, "demo flood --cell cell-a --job 4s")
+
+	sees("status", `\A▲ .*\nhooli .* cell-a; (acme and initech|initech and acme) wait longer`)
+	report := sees("incident", `(?s)\A[^\n]*\nLet hooli run \d jobs? at a time: .*`+
+		`hooli +the cause.*acme +harmed.*What does not help`)
+	for _, want := range []string{"scale cell-a to ", "Move hooli", "weight 0.1"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("the report lacks %q", want)
+		}
+	}
+	command := regexp.MustCompile(`(?m)^ +fairlead (.*)$`).FindStringSubmatch(report)[1]
+	c.CLI(nil, strings.Fields(command)...)
+	// The flood goes on, and would have done harm again in that time.
+	sees("top", `All is well for ([6-9]|\d\d) s(?s:.*)Last time: hooli`)
+
+	// Neither control nor the leader that saw it is needed to look back.
+	over := time.Now().UTC().Format(time.TimeOnly)
+	c.MustLead("cell-b").Process.Kill()
+	c.MustLead("cell-a").Process.Kill()
+	c.Agents("control")[0].Process.Kill()
+	bundled := make(chan string, 1)
+	running.Go(func() {
+		out, err := c.TryCLI(nil, "debug", "bundle", "--cpu", "0s", "-o", "json")
+		bundled <- fmt.Sprint(out, err)
+	})
+	sees("incident --cell cell-a --from 10m --to "+over, `hooli +the cause(?s:.*)acme +harmed`)
+	sees("top", `Nothing is known of .*cell-b`)
+
+	// A bundle has what is left, the dumps of replicas that do not lead included.
+	bundle := <-bundled
+	whole := regexp.MustCompile(`"agents/.*",\s+"holds": ".*"\s+}`).FindAllString(bundle, -1)
+	if len(whole) != 3 || !strings.Contains(bundle, `"problem"`) {
+		t.Errorf("want the gateway and two replicas:\n%s", bundle)
+	}
+}

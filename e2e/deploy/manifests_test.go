@@ -1,0 +1,214 @@
+package deploy
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	apps "k8s.io/api/apps/v1"
+	autoscaling "k8s.io/api/autoscaling/v2"
+	batch "k8s.io/api/batch/v1"
+	core "k8s.io/api/core/v1"
+	networking "k8s.io/api/networking/v1"
+	policy "k8s.io/api/policy/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer/json"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/fairlead/fairlead/e2e/harness"
+)
+
+const agents = `control-1=control control-2=control control-3=control gateway-1=gateway
+	cell-a-1=cell/cell-a cell-a-2=cell/cell-a cell-a-3=cell/cell-a `
+
+// manifests prepares a cluster, and decodes its objects as the API server does in strict mode.
+func manifests(t *testing.T, dir, words string) []meta.Object {
+	t.Helper()
+	scheme, builder := runtime.NewScheme(), runtime.NewSchemeBuilder(apps.AddToScheme,
+		autoscaling.AddToScheme, batch.AddToScheme, core.AddToScheme, networking.AddToScheme,
+		policy.AddToScheme)
+	must(t, builder.AddToScheme(scheme))
+	decoder := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme,
+		json.SerializerOptions{Yaml: true, Strict: true})
+	var objects []meta.Object
+	text := run(t, harness.Binary(t), prepareArgs(dir, "kubernetes", words)...)
+	for document := range strings.SplitSeq(text, "\n---\n") {
+		decoded, _, err := decoder.Decode([]byte(document), nil, nil)
+		object, ok := decoded.(meta.Object)
+		if err != nil || !ok {
+			t.Fatalf("%v in:\n%s", err, document)
+		}
+		objects = append(objects, object)
+	}
+	return objects
+}
+
+// all returns the objects of one kind by name.
+func all[T meta.Object](objects []meta.Object) map[string]T {
+	found := map[string]T{}
+	for _, object := range objects {
+		if o, ok := object.(T); ok {
+			found[o.GetName()] = o
+		}
+	}
+	return found
+}
+
+func selects(selector *meta.LabelSelector, pod map[string]string) bool {
+	s, err := meta.LabelSelectorAsSelector(selector)
+	return err == nil && s.Matches(labels.Set(pod))
+}
+
+// The names here are ones that YAML would take for numbers or booleans.
+func TestObjectsFitTogether(t *testing.T) {
+	objects := manifests(t, t.TempDir(), agents+`1e3=cell/007 No=gateway --namespace=123
+		--monitoring-namespace=on --storage-class=true --worker-image=example.com:5000/app:1`)
+	for _, o := range objects[1:] {
+		if faults := validation.IsDNS1123Label(o.GetName()); faults != nil || o.GetNamespace() != "123" {
+			t.Errorf("%s in namespace %q: %v", o.GetName(), o.GetNamespace(), faults)
+		}
+	}
+	pods, selectors := map[string]core.PodTemplateSpec{}, map[string]*meta.LabelSelector{}
+	for name, s := range all[*apps.StatefulSet](objects) {
+		pods[name], selectors[name] = s.Spec.Template, s.Spec.Selector
+	}
+	for name, d := range all[*apps.Deployment](objects) {
+		pods[name], selectors[name] = d.Spec.Template, d.Spec.Selector
+		scaler := all[*autoscaling.HorizontalPodAutoscaler](objects)[name].Spec
+		metric, env := scaler.Metrics[0].External, d.Spec.Template.Spec.Containers[0].Env
+		for _, want := range []core.EnvVar{
+			{Name: "FAIRLEAD_WORKER_CELL", Value: metric.Metric.Selector.MatchLabels["cell"]},
+			{Name: "FAIRLEAD_WORKER_SLOTS", Value: metric.Target.AverageValue.String()},
+		} {
+			if !slices.Contains(env, want) || scaler.ScaleTargetRef.Name != name {
+				t.Errorf("%s is not scaled by its own cell and slots", name)
+			}
+		}
+	}
+	if len(pods) != 6 {
+		t.Fatalf("%d workloads, want control, gateways, two cells and their workers", len(pods))
+	}
+	for name, pod := range pods {
+		budget := all[*policy.PodDisruptionBudget](objects)[name]
+		own := []*meta.LabelSelector{selectors[name], budget.Spec.Selector}
+		for _, spread := range pod.Spec.TopologySpreadConstraints {
+			own = append(own, spread.LabelSelector)
+		}
+		for _, selector := range own {
+			for other := range pods {
+				if selects(selector, pods[other].Labels) != (other == name) {
+					t.Errorf("a selector of %s is wrong about the pods of %s", name, other)
+				}
+			}
+		}
+	}
+}
+
+// endpoint is a pod as network policies see it.
+type endpoint struct {
+	namespace string
+	labels    map[string]string
+}
+
+// admits evaluates the network policies for a TCP connection.
+func admits(objects []meta.Object, from, to endpoint, port int) bool {
+	isolated := false
+	for _, p := range all[*networking.NetworkPolicy](objects) {
+		if !selects(&p.Spec.PodSelector, to.labels) {
+			continue
+		}
+		isolated = true
+		isPort := func(p networking.NetworkPolicyPort) bool {
+			return p.Protocol == nil && p.Port.IntValue() == port
+		}
+		isPeer := func(peer networking.NetworkPolicyPeer) bool {
+			return selects(peer.NamespaceSelector, labels.Set{core.LabelMetadataName: from.namespace}) ||
+				from.namespace == p.Namespace && selects(peer.PodSelector, from.labels)
+		}
+		for _, rule := range p.Spec.Ingress {
+			if (rule.Ports == nil || slices.ContainsFunc(rule.Ports, isPort)) &&
+				(rule.From == nil || slices.ContainsFunc(rule.From, isPeer)) {
+				return true
+			}
+		}
+	}
+	return !isolated
+}
+
+func TestNetworkPolicies(t *testing.T) {
+	objects := manifests(t, t.TempDir(), agents)
+	pods := map[string]endpoint{"app": {namespace: "shop"}, "prometheus": {namespace: "monitoring"}}
+	for name, s := range all[*apps.StatefulSet](objects) {
+		pods[name] = endpoint{s.Namespace, s.Spec.Template.Labels}
+	}
+	for _, d := range all[*apps.Deployment](objects) {
+		pods["worker"] = endpoint{d.Namespace, d.Spec.Template.Labels}
+	}
+	for _, j := range all[*batch.Job](objects) {
+		pods["bootstrap"] = endpoint{j.Namespace, j.Spec.Template.Labels}
+	}
+	for path, want := range map[[2]string][]int{
+		{"app", "gateway"}: {7700}, {"app", "control"}: nil, {"app", "worker"}: nil,
+		{"worker", "gateway"}: {7700}, {"worker", "cell-a"}: nil,
+		{"bootstrap", "control"}: {7700}, {"prometheus", "cell-a"}: {7703},
+		{"cell-a", "cell-a"}: {7700, 7701, 7702}, {"gateway", "control"}: {7700, 7701, 7702},
+	} {
+		for port := 7700; port <= 7703; port++ {
+			got := admits(objects, pods[path[0]], pods[path[1]], port)
+			if got != slices.Contains(want, port) {
+				t.Errorf("from %s to %s:%d: admitted is %v", path[0], path[1], port, got)
+			}
+		}
+	}
+}
+
+func TestAgentsKeepTheirPods(t *testing.T) {
+	dir := t.TempDir()
+	first, reversed := manifests(t, dir, agents), strings.Fields(agents)
+	slices.Reverse(reversed)
+	if !reflect.DeepEqual(first, manifests(t, dir, strings.Join(reversed, " "))) {
+		t.Error("the order of the agents changed the manifests")
+	}
+	replaced := manifests(t, dir, strings.Replace(agents, "control-1", "control-4", 1))
+	if !reflect.DeepEqual(all[*apps.StatefulSet](first), all[*apps.StatefulSet](replaced)) {
+		t.Error("replacing one agent would restart the others")
+	}
+	config := all[*core.ConfigMap](replaced)["control"].Data["control-1.yaml"]
+	if !strings.Contains(config, `name: "control-4"`) {
+		t.Errorf("the new agent is not in the free pod:\n%s", config)
+	}
+	for name, job := range all[*batch.Job](replaced) {
+		args := strings.Join(job.Spec.Template.Spec.InitContainers[0].Args, " ")
+		if all[*batch.Job](first)[name] != nil || strings.Contains(args, "--control=control-1.") {
+			t.Errorf("%s edits a job, or would form a second log on the empty disk: %s", name, args)
+		}
+	}
+}
+
+func TestMistakes(t *testing.T) {
+	dir := t.TempDir()
+	manifests(t, dir, agents)
+	for words, want := range map[string]string{
+		"gateway-2=gateway":                    "names 0 control agents",
+		"c=control x=cell/x":                   "names no gateway",
+		"c=control g=gateway":                  "names no cell",
+		"control-3=control g=gateway x=cell/x": "control-3 is in the pod control-3",
+		agents + "x=cell/cell-a":               "names 4 agents of cell-a",
+		agents + "x=cell/a":                    "a name of its own",
+		agents + "x=cell/EU_1":                 "lower-case",
+		agents + "x=cell":                      "cell is empty",
+		agents + "gateway-1=gateway":           "twice",
+		agents + "--namespace=Jobs":            `--namespace is "Jobs"`,
+		agents + "--namespace=jobs":            "add --renew",
+		agents + `--image="`:                   "--image is",
+		agents + "--image=a --output=systemd":  "--image is for Kubernetes",
+	} {
+		out, err := try(t, harness.Binary(t), prepareArgs(dir, "kubernetes", words)...)
+		if err == nil || out != "" || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+	}
+}

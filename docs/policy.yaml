@@ -1,4 +1,4 @@
-# A policy: how a cell shares itself between classes and tenants, and what each organization and tenant is promised. This one has every key.
+# A policy: how a cell shares itself between classes and tenants, and what each organization and tenant is promised. PLANS.md adds plans.
 #
 #	fairlead dev --policy docs/policy.yaml
 #
@@ -98,6 +98,9 @@ tenants:
     # How many jobs may wait in each of its lanes, and their bytes; 0 leaves it to the cell.
     backlog_jobs_max: 100_000
     backlog_bytes_max: 1_073_741_824
+    # How soon its jobs are to start: this is measured, and changes no order. See OBSERVABILITY.md.
+    objective:
+      batch: 99%,30s
     # Its limits that are one number; fairlead tenant update --help lists them with what each bounds. 0 leaves one to the cell or the gateway.
     terms:
       payload_bytes_max: 262_144
@@ -109,7 +112,7 @@ tenants:
   - id: cedar
     reservation: {batch: 1_800}
 
-# What a tenant is promised that is not named: anything but a reservation.
+# What a tenant is promised that is not named: anything but a reservation. It becomes the default plan.
 default:
   weight: 1
   running_max: 20

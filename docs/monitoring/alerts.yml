@@ -1,0 +1,230 @@
+# Prometheus alerts for one Fairlead cluster, scraped as the job "fairlead".
+# critical: tenants suffer now, or soon will. warning: it can wait for the morning.
+groups:
+  - name: fairlead-tenants
+    rules:
+      # Counts tenants, not jobs: a small tenant does not move any percentile of the cell.
+      # The metric covers five minutes already. A tenant that delays itself pages nobody.
+      # A new leader gets a minute to find the cause of a backlog that it inherited.
+      - alert: FairleadObjectiveBroken
+        expr: |
+          sum by (cell, class) (
+            fairlead_objective_tenants_broken{cause!~"own_volume|own_limit|unknown_operation"}
+              unless (
+                fairlead_objective_tenants_broken{cause="unknown"}
+                  and on (cell) time() - fairlead_measures_start_timestamp_seconds < 60
+              )
+          ) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'Tenants of {{ $labels.cell }} miss their {{ $labels.class }} objective'
+          runbook: docs/OPERATIONS.md#objective-broken
+
+      - alert: FairleadOperationUnknown
+        expr: sum by (cell) (fairlead_objective_tenants_broken{cause="unknown_operation"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A tenant of {{ $labels.cell }} waits for an operation that nobody has run'
+          runbook: docs/OPERATIONS.md#objective-broken
+
+      - alert: FairleadWorkersShort
+        expr: |
+          sum by (cell) (max by (cell, class) (fairlead_slots_wanted))
+            > 1.25 * max by (cell) (fairlead_slots)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.cell }} has fewer slots than its promises need'
+          runbook: docs/OPERATIONS.md#too-few-workers
+
+      - alert: FairleadJobsFailing
+        expr: |
+          sum by (cell, operation) (rate(fairlead_outcomes_total{outcome="failed"}[5m]))
+            / sum by (cell, operation) (rate(fairlead_outcomes_total[5m])) > 0.2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Over a fifth of the attempts of {{ $labels.operation }} fail in {{ $labels.cell }}'
+          runbook: docs/OPERATIONS.md#jobs-fail
+
+      - alert: FairleadAttemptsLost
+        expr: |
+          sum by (cell) (rate(fairlead_outcomes_total{outcome="lost"}[5m]))
+            / sum by (cell) (rate(fairlead_outcomes_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Workers of {{ $labels.cell }} keep losing attempts'
+          runbook: docs/OPERATIONS.md#worker-broken
+
+      - alert: FairleadTenantsUnplaced
+        expr: max(fairlead_control_tenants_unplaced) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Tenants have no cell'
+          runbook: docs/OPERATIONS.md#tenant-unplaced
+
+      - alert: FairleadMigrationHeld
+        expr: max(fairlead_migrations_held) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Migrations are held'
+          runbook: docs/OPERATIONS.md#migration-held
+
+  - name: fairlead-cluster
+    rules:
+      # Control's list of cells finds a cell of which no replica answers at all.
+      - alert: FairleadCellDown
+        expr: |
+          group by (cell) (fairlead_control_cell_tenants > 0 or fairlead_raft_voters{log="cell"} > 0)
+            unless on (cell) fairlead_raft_leader == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.cell }} has no leader'
+          runbook: docs/OPERATIONS.md#cell-down
+
+      - alert: FairleadControlDown
+        expr: absent(fairlead_raft_leader{log="control"} == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Control has no leader'
+          runbook: docs/OPERATIONS.md#control-down
+
+      - alert: FairleadRoutesStale
+        expr: fairlead_routes_age_seconds > fairlead_routes_age_limit_seconds / 4
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} is cut off from control and will refuse every key'
+          runbook: docs/OPERATIONS.md#control-down
+
+      - alert: FairleadReplicaMissing
+        expr: fairlead_raft_voters_reachable < fairlead_raft_voters
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A replica of {{ or $labels.cell "control" }} does not answer its leader'
+          runbook: docs/OPERATIONS.md#agent-down
+
+      - alert: FairleadLeaderUnstable
+        expr: max by (log, cell) (changes(fairlead_raft_term[15m])) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ or $labels.cell "control" }} keeps electing leaders'
+          runbook: docs/OPERATIONS.md#leader-changes-often
+
+      # One tenant's flood stops at 80 % or less. The last tenth is the cell's reserve.
+      - alert: FairleadCellNearlyFull
+        expr: |
+          max by (cell) (
+            fairlead_room_jobs / fairlead_room_jobs_limit > 0.9
+            or fairlead_room_bytes / fairlead_room_limit_bytes > 0.9
+            or fairlead_room_keys / fairlead_room_keys_limit > 0.9
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.cell }} is running out of room for jobs'
+          runbook: docs/OPERATIONS.md#cell-overloaded
+
+      - alert: FairleadRequestsShed
+        expr: rate(fairlead_door_refusals_total{reason="CELL_OVERLOADED"}[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} sheds requests for an overloaded cell'
+          runbook: docs/OPERATIONS.md#cell-overloaded
+
+      - alert: FairleadRequestsUndelivered
+        expr: rate(fairlead_door_refusals_total{reason="NOT_APPLIED"}[3m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot deliver requests to a leader'
+          runbook: docs/OPERATIONS.md#cell-down
+
+  - name: fairlead-agents
+    rules:
+      - alert: FairleadAgentDown
+        expr: up{job="fairlead"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} does not answer scrapes'
+          runbook: docs/OPERATIONS.md#agent-down
+
+      - alert: FairleadDiskFull
+        expr: |
+          fairlead_disk_free_bytes < fairlead_disk_free_min_bytes
+            or fairlead_disk_missing_bytes > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is full'
+          runbook: docs/OPERATIONS.md#disk-full
+
+      - alert: FairleadDiskFilling
+        expr: predict_linear(fairlead_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} will be full within four hours'
+          runbook: docs/OPERATIONS.md#disk-full
+
+      # An idle log keeps showing its last write.
+      - alert: FairleadDiskSlow
+        expr: |
+          quantile_over_time(0.5, fairlead_raft_last_write_seconds[5m]) > 0.1
+            and changes(fairlead_raft_last_write_seconds[5m]) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Writes to the log of {{ $labels.instance }} take over 100 ms'
+          runbook: docs/OPERATIONS.md#calls-slow
+
+      - alert: FairleadSnapshotsFailing
+        expr: increase(fairlead_raft_snapshot_failures_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot write snapshots, so its log grows'
+          runbook: docs/OPERATIONS.md#disk-full
+
+      - alert: FairleadReplicaStuck
+        expr: fairlead_raft_installs_without_progress >= 3
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} installs snapshots and applies no entries'
+          runbook: docs/OPERATIONS.md#replica-stuck
+
+      - alert: FairleadClockWrong
+        expr: fairlead_clock_wrong == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} is wrong'
+          runbook: docs/OPERATIONS.md#clock-wrong
+
+      - alert: FairleadCertificateExpiring
+        expr: fairlead_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The certificate of {{ $labels.instance }} has less than 14 days left'
+          runbook: docs/OPERATIONS.md#certificate-expired
+
+      - alert: FairleadErrorsLogged
+        expr: increase(fairlead_logged_errors_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has logged errors'
+          runbook: docs/OPERATIONS.md#errors-in-the-log

@@ -1,0 +1,387 @@
+# Run with: promtool test rules alerts_test.yml
+#
+# Each test is healthy, or just short of the alert, for 30 minutes, and then goes wrong.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown"}
+        values: 0x29 1x60
+      - series: fairlead_measures_start_timestamp_seconds{cell="a"}
+        values: 0x29 1790x60
+    alert_rule_test:
+      - {alertname: FairleadObjectiveBroken, eval_time: 31m, exp_alerts: []}
+      - alertname: FairleadObjectiveBroken
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {cell: a, class: batch, severity: critical}
+            exp_annotations:
+              summary: Tenants of a miss their batch objective
+              runbook: docs/OPERATIONS.md#objective-broken
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="own_volume"}
+        values: 3x29 3x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="own_limit"}
+        values: 2x29 2x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown_operation"}
+        values: 1x29 1x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="neighbour"}
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadObjectiveBroken, eval_time: 29m, exp_alerts: []}
+      - {alertname: FairleadOperationUnknown, eval_time: 5m, exp_alerts: []}
+      - alertname: FairleadOperationUnknown
+        eval_time: 29m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: A tenant of a waits for an operation that nobody has run
+              runbook: docs/OPERATIONS.md#objective-broken
+      - alertname: FairleadObjectiveBroken
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, class: batch, severity: critical}
+            exp_annotations:
+              summary: Tenants of a miss their batch objective
+              runbook: docs/OPERATIONS.md#objective-broken
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_slots_wanted{cell="a",class="batch"}
+        values: 5x29 8x60
+      - series: fairlead_slots_wanted{cell="a",class="interactive"}
+        values: 6x29 6x60
+      - series: fairlead_slots{cell="a"}
+        values: 10x29 10x60
+    alert_rule_test:
+      - {alertname: FairleadWorkersShort, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadWorkersShort
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: a has fewer slots than its promises need
+              runbook: docs/OPERATIONS.md#too-few-workers
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_outcomes_total{cell="a",operation="op",outcome="failed"}
+        values: 0+10x29 300+50x60
+      - series: fairlead_outcomes_total{cell="a",operation="op",outcome="succeeded"}
+        values: 0+90x29 2700+50x60
+    alert_rule_test:
+      - {alertname: FairleadJobsFailing, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadJobsFailing
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, operation: op, severity: warning}
+            exp_annotations:
+              summary: Over a fifth of the attempts of op fail in a
+              runbook: docs/OPERATIONS.md#jobs-fail
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_outcomes_total{cell="a",outcome="lost"}
+        values: 0+1x29 30+10x60
+      - series: fairlead_outcomes_total{cell="a",outcome="succeeded"}
+        values: 0+99x29 2970+90x60
+    alert_rule_test:
+      - {alertname: FairleadAttemptsLost, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadAttemptsLost
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Workers of a keep losing attempts
+              runbook: docs/OPERATIONS.md#worker-broken
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_control_tenants_unplaced
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadTenantsUnplaced, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadTenantsUnplaced
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Tenants have no cell
+              runbook: docs/OPERATIONS.md#tenant-unplaced
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_migrations_held
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadMigrationHeld, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadMigrationHeld
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: Migrations are held
+              runbook: docs/OPERATIONS.md#migration-held
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_control_cell_tenants{cell="a"}
+        values: 5x29 5x60
+      - series: fairlead_control_cell_tenants{cell="new"}
+        values: 0x29 0x60
+      - series: fairlead_raft_leader{cell="a",log="cell"}
+        values: 1x29 stale
+    alert_rule_test:
+      - {alertname: FairleadCellDown, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadCellDown
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: critical}
+            exp_annotations:
+              summary: a has no leader
+              runbook: docs/OPERATIONS.md#cell-down
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_leader{log="control"}
+        values: 1x29 0x60
+      - series: fairlead_raft_leader{cell="a",log="cell"}
+        values: 1x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadControlDown, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadControlDown
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Control has no leader
+              runbook: docs/OPERATIONS.md#control-down
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_routes_age_seconds{instance="x"}
+        values: 60x29 1000x60
+      - series: fairlead_routes_age_limit_seconds{instance="x"}
+        values: 3600x29 3600x60
+    alert_rule_test:
+      - {alertname: FairleadRoutesStale, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadRoutesStale
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: critical}
+            exp_annotations:
+              summary: x is cut off from control and will refuse every key
+              runbook: docs/OPERATIONS.md#control-down
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_voters_reachable
+        values: 3x29 2x60
+      - series: fairlead_raft_voters
+        values: 3x29 3x60
+    alert_rule_test:
+      - {alertname: FairleadReplicaMissing, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadReplicaMissing
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A replica of control does not answer its leader
+              runbook: docs/OPERATIONS.md#agent-down
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_term{cell="a",log="cell"}
+        values: 1x20 2 3 4x6 5+1x60
+    alert_rule_test:
+      - {alertname: FairleadLeaderUnstable, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadLeaderUnstable
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, log: cell, severity: warning}
+            exp_annotations:
+              summary: a keeps electing leaders
+              runbook: docs/OPERATIONS.md#leader-changes-often
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_room_jobs{cell="a"}
+        values: 80x29 80x60
+      - series: fairlead_room_jobs_limit{cell="a"}
+        values: 100x29 100x60
+      - series: fairlead_room_bytes{cell="a"}
+        values: 80x29 95x60
+      - series: fairlead_room_limit_bytes{cell="a"}
+        values: 100x29 100x60
+    alert_rule_test:
+      - {alertname: FairleadCellNearlyFull, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadCellNearlyFull
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: critical}
+            exp_annotations:
+              summary: a is running out of room for jobs
+              runbook: docs/OPERATIONS.md#cell-overloaded
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_door_refusals_total{reason="CELL_OVERLOADED",instance="x"}
+        values: 0+1x29 30+60x60
+      - series: fairlead_door_refusals_total{reason="UNAUTHENTICATED",instance="x"}
+        values: 0+600x29 18000+600x60
+    alert_rule_test:
+      - {alertname: FairleadRequestsShed, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadRequestsShed
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {reason: CELL_OVERLOADED, instance: x, severity: warning}
+            exp_annotations:
+              summary: x sheds requests for an overloaded cell
+              runbook: docs/OPERATIONS.md#cell-overloaded
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_door_refusals_total{reason="NOT_APPLIED",instance="x"}
+        values: 0x20 9x8 9+5x60
+    alert_rule_test:
+      - {alertname: FairleadRequestsUndelivered, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadRequestsUndelivered
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {reason: NOT_APPLIED, instance: x, severity: warning}
+            exp_annotations:
+              summary: x cannot deliver requests to a leader
+              runbook: docs/OPERATIONS.md#cell-down
+
+  - interval: 1m
+    input_series:
+      - series: up{job="fairlead",instance="x"}
+        values: 1x29 0x60
+      - series: up{job="other",instance="x"}
+        values: 0x29 0x60
+    alert_rule_test:
+      - {alertname: FairleadAgentDown, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadAgentDown
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {job: fairlead, instance: x, severity: warning}
+            exp_annotations:
+              summary: x does not answer scrapes
+              runbook: docs/OPERATIONS.md#agent-down
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_disk_free_bytes{instance="x"}
+        values: 200x29 100x60
+      - series: fairlead_disk_free_min_bytes{instance="x"}
+        values: 128x29 128x60
+    alert_rule_test:
+      - {alertname: FairleadDiskFull, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadDiskFull
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: critical}
+            exp_annotations:
+              summary: The disk of x is full
+              runbook: docs/OPERATIONS.md#disk-full
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_disk_free_bytes{instance="x"}
+        values: 1000x29 1000-15x60
+    alert_rule_test:
+      - {alertname: FairleadDiskFilling, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadDiskFilling
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: The disk of x will be full within four hours
+              runbook: docs/OPERATIONS.md#disk-full
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_last_write_seconds{instance="x"}
+        values: 0.5x29 0.2+0.01x60
+    alert_rule_test:
+      - {alertname: FairleadDiskSlow, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadDiskSlow
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: Writes to the log of x take over 100 ms
+              runbook: docs/OPERATIONS.md#calls-slow
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_snapshot_failures_total{instance="x"}
+        values: 0+0x29 0+1x60
+    alert_rule_test:
+      - {alertname: FairleadSnapshotsFailing, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadSnapshotsFailing
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: x cannot write snapshots, so its log grows
+              runbook: docs/OPERATIONS.md#disk-full
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_installs_without_progress{instance="x"}
+        values: 2x29 3x60
+    alert_rule_test:
+      - {alertname: FairleadReplicaStuck, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadReplicaStuck
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: x installs snapshots and applies no entries
+              runbook: docs/OPERATIONS.md#replica-stuck
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_clock_wrong{instance="x"}
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadClockWrong, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadClockWrong
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: The clock of x is wrong
+              runbook: docs/OPERATIONS.md#clock-wrong
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_certificate_expiry_timestamp_seconds{instance="x"}
+        values: 1211400x90
+    alert_rule_test:
+      - {alertname: FairleadCertificateExpiring, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadCertificateExpiring
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: The certificate of x has less than 14 days left
+              runbook: docs/OPERATIONS.md#certificate-expired
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_logged_errors_total{instance="x"}
+        values: 4x79 5x10
+    alert_rule_test:
+      - {alertname: FairleadErrorsLogged, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadErrorsLogged
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: warning}
+            exp_annotations:
+              summary: x has logged errors
+              runbook: docs/OPERATIONS.md#errors-in-the-log

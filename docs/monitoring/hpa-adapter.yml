@@ -1,0 +1,8 @@
+# Configuration of prometheus-adapter for hpa.yml.
+externalRules:
+  - seriesQuery: fairlead_slots_wanted
+    resources: {namespaced: false}
+    # The two maxima bridge a change of leader, and count the old and the new leader once.
+    metricsQuery: >-
+      sum by (cell) (max by (cell, class) (
+        max_over_time(fairlead_slots_wanted{<<.LabelMatchers>>}[2m])))

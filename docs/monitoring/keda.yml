@@ -1,0 +1,21 @@
+# Scales the workers of cell-a, which run with --slots 8, with KEDA.
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: workers-cell-a
+spec:
+  scaleTargetRef:
+    name: workers-cell-a
+  minReplicaCount: 1
+  maxReplicaCount: 50
+  triggers:
+    - type: prometheus
+      metricType: AverageValue
+      metadata:
+        serverAddress: http://prometheus.monitoring.svc:9090
+        # The two maxima bridge a change of leader, and count the old and the new leader once.
+        query: sum(max by (class) (max_over_time(fairlead_slots_wanted{cell="cell-a"}[2m])))
+        # The slots of one worker.
+        threshold: "8"
+        # No answer does not mean that no worker is needed.
+        ignoreNullValues: "false"

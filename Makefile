@@ -18,6 +18,7 @@ PKG ?= ./...
 BENCH ?= .
 COUNT ?= 5
 FUZZTIME ?= 30s
+PROFILETIME ?= 5s
 
 .PHONY: help
 help: ## Show this list
@@ -39,20 +40,27 @@ image: ## Build the image fairlead:dev from the static binary (IMAGE=...)
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/fairlead ./cmd/fairlead
 	docker build -q -t $(IMAGE) .
 
+.PHONY: release
+release: ## Build archives, packages and the image into bin/release (VERSION=..., ARGS=-help)
+	rm -rf bin/release
+	go -C .tools/release run . -version '$(VERSION)' $(ARGS)
+
 .PHONY: up
 up: image ## Start the local cluster of docker-compose.yml and wait until it is healthy
 	docker-compose up -d
+	@echo 'For a link that opens the console, run: docker-compose run --rm cli console'
 
 .PHONY: test
 test: ## Run the tests (PKG=./...)
 	go test $(PKG)
 
+.PHONY: test-full
+test-full: ## Run the tests with the long ones at their full size (PKG=./...)
+	FAIRLEAD_FULL=1 go test $(PKG)
+
 .PHONY: compat
 compat: ## Check that data and users of the last release go on with this tree
-	go test -count=1 ./e2e/compat
-	go test -count=1 -run TestSurfaceStays ./cmd/fairlead
-	.ci/checkapi
-	$(MAKE) proto-breaking
+	.ci/compat
 
 .PHONY: race
 race: ## Run the tests under the race detector (PKG=./...); needs a C compiler
@@ -93,12 +101,17 @@ rewrite: ## Rewrite the expected output of script tests: commit only differences
 	go test $$packages -rewrite
 
 .PHONY: pictures
-pictures: ## Draw docs/pictures with the simulator
+pictures: ## Draw docs/pictures with the simulator, and the console with Chromium
 	go test ./cell/sim/report -run TestPictures -rewrite
+	$(MAKE) browser ARGS='-run TestPicture -picture docs/pictures/console.png'
+
+.PHONY: browser
+browser: ## Test the console in headless Chromium (ARGS='-shots DIR')
+	FAIRLEAD_CLUSTER=1 go -C e2e/browser test -count=1 -v . $(ARGS)
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests against real processes, uncached
-	FAIRLEAD_CLUSTER=1 go test -count=1 -p 1 ./e2e/...
+	FAIRLEAD_FULL=1 FAIRLEAD_CLUSTER=1 go test -count=1 -p 1 ./e2e/...
 
 .PHONY: fuzz
 fuzz: ## Fuzz every target in turn (FUZZTIME=30s, PKG=./...)
@@ -113,6 +126,15 @@ fuzz: ## Fuzz every target in turn (FUZZTIME=30s, PKG=./...)
 bench: ## Run benchmarks and summarise them (BENCH=. COUNT=5 PKG=./...)
 	go test -run '^$$' -bench '$(BENCH)' -benchmem -count $(COUNT) $(PKG) | tee bench.out
 	$(LINT) benchstat bench.out
+
+.PHONY: peers
+peers: build ## Measure beside Asynq, beanstalkd, River and NATS (ARGS=-help)
+	cd e2e/peers && go run . $(ARGS)
+
+.PHONY: profile
+profile: ## Show where the server's CPU time goes in each workload (BENCH=. PROFILETIME=5s)
+	go test -run '^$$' -bench Profile -benchtime 1x ./e2e/bench -speed.only '$(BENCH)' \
+		-speed.time $(PROFILETIME) -speed.profile '$(CURDIR)/bin/profiles'
 
 .PHONY: demo
 demo: ## Show one noisy tenant and nineteen quiet ones, under FIFO and under Fairlead
@@ -139,4 +161,4 @@ ci: ## Run everything a change must pass, as CI does
 
 .PHONY: clean
 clean: ## Remove what these commands made
-	rm -f fairlead bench.out
+	rm -f fairlead bench.out bin/e2e-*

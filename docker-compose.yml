@@ -15,6 +15,8 @@ x-environment: &environment
   FAIRLEAD_AGENT_LISTEN: 0.0.0.0:7700
   FAIRLEAD_AGENT_RAFT_LISTEN: 0.0.0.0:7701
   FAIRLEAD_AGENT_GOSSIP_LISTEN: 0.0.0.0:7702
+  # Not published: only containers on this network reach it.
+  FAIRLEAD_AGENT_METRICS_LISTEN: 0.0.0.0:7703
   FAIRLEAD_AGENT_CONTROL: control-1:7700,control-2:7700,control-3:7700
   FAIRLEAD_AGENT_GOSSIP_SEEDS: control-1:7702,control-2:7702,control-3:7702
 
@@ -209,6 +211,10 @@ services:
       FAIRLEAD_AGENT_NAME: gateway-1
       FAIRLEAD_AGENT_ROLE: gateway
       FAIRLEAD_AGENT_TLS_DIR: /pki/gateway-1
+      # Shown where more workers would help; see docs/INCIDENTS.md.
+      FAIRLEAD_AGENT_WORKER_COMMAND: "cell={cell}; docker-compose up -d --no-deps --scale worker-$${cell#cell-}={workers} worker-$${cell#cell-}"
+      # For a link that signs in: docker-compose run --rm cli console
+      FAIRLEAD_AGENT_CONSOLE_URL: https://localhost:${FAIRLEAD_PORT:-7700}
     ports: ["127.0.0.1:${FAIRLEAD_PORT:-7700}:7700"]
     volumes: ["pki:/pki:ro", "gateway-1:/data"]
     depends_on: *prepared

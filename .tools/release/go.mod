@@ -1,0 +1,3 @@
+module github.com/fairlead/fairlead/tools/release
+
+go 1.26.7

@@ -38,6 +38,8 @@ const (
 	reasonPaused       = "PAUSED"
 	reasonOverloaded   = "CELL_OVERLOADED"
 	reasonUnreachable  = "DEADLINE_UNREACHABLE"
+	reasonChanged      = "CHANGED"
+	reasonLevel        = "FEATURE_LEVEL"
 )
 
 // laneReason returns the reason of what was refused to a mover, "" when it is something else. None of them helps to be repeated as it was.
@@ -80,6 +82,28 @@ func pausedRejection(r *fairleadv1.Rejection) *fairleadv1.Rejection {
 	return r
 }
 
+// plainRefusal is an error that needs only a code and a reason beside its text.
+type plainRefusal struct {
+	err    error
+	code   connect.Code
+	reason string
+}
+
+func plainRefusals() []plainRefusal {
+	return []plainRefusal{
+		{engine.ErrJobUnknown, connect.CodeNotFound, rejection.ReasonNotFound},
+		{engine.ErrTenantUnknown, connect.CodeNotFound, rejection.ReasonNotFound},
+		{engine.ErrLeaseStale, connect.CodeAborted, reasonLeaseStale},
+		{engine.ErrObjectChanged, connect.CodeAborted, reasonChanged},
+		{leader.ErrObjectsNeedLevel, connect.CodeFailedPrecondition, reasonLevel},
+		{leader.ErrPollReplaced, connect.CodeAborted, reasonPollReplaced},
+		{errMeasuresOff, connect.CodeFailedPrecondition, reasonMeasuresOff},
+		{errNoCaller, connect.CodeUnauthenticated, rejection.ReasonUnauthenticated},
+		{context.Canceled, connect.CodeCanceled, reasonCallerGone},
+		{context.DeadlineExceeded, connect.CodeDeadlineExceeded, rejection.ReasonOutcomeUnknown},
+	}
+}
+
 // refuse returns err as the API says it: the only place that knows codes.
 func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 	if code, r, ok := rejection.Of(err); ok {
@@ -94,6 +118,11 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 		r := r(reason)
 		r.RetryAfter = &durationpb.Duration{Seconds: retryAfterRestart}
 		return r
+	}
+	for _, is := range plainRefusals() {
+		if errors.Is(err, is.err) {
+			return is.code, r(is.reason)
+		}
 	}
 	var taken *engine.KeyTakenError
 	var wrong *engine.StateError
@@ -120,20 +149,6 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 		return connect.CodeFailedPrecondition, r(reasonWrongState)
 	case laneReason(err) != "":
 		return connect.CodeFailedPrecondition, r(laneReason(err))
-	case errors.Is(err, engine.ErrJobUnknown), errors.Is(err, engine.ErrTenantUnknown):
-		return connect.CodeNotFound, r(rejection.ReasonNotFound)
-	case errors.Is(err, engine.ErrLeaseStale):
-		return connect.CodeAborted, r(reasonLeaseStale)
-	case errors.Is(err, errMeasuresOff):
-		return connect.CodeFailedPrecondition, r(reasonMeasuresOff)
-	case errors.Is(err, errNoCaller):
-		return connect.CodeUnauthenticated, r(rejection.ReasonUnauthenticated)
-	case errors.Is(err, leader.ErrPollReplaced):
-		return connect.CodeAborted, r(reasonPollReplaced)
-	case errors.Is(err, context.Canceled):
-		return connect.CodeCanceled, r(reasonCallerGone)
-	case errors.Is(err, context.DeadlineExceeded):
-		return connect.CodeDeadlineExceeded, r(rejection.ReasonOutcomeUnknown)
 	case errors.Is(err, errDraining):
 		x := again(reasonDraining)
 		x.Message = fmt.Sprintf("cell %s: %v", s.cfg.Cell, err)

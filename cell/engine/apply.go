@@ -111,6 +111,8 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyLimits(f)
 	case *OrganizationFact:
 		return s.applyOrganization(f)
+	case *ObjectFact:
+		return s.applyObject(f)
 	default:
 		return s.applyLaneFact(f, a)
 	}

@@ -221,6 +221,7 @@ func (c *checker) lane(l *Lane) {
 	}
 	c.sums(l, *want)
 	c.place(l)
+	c.objects(l)
 	for i, j := range l.timers {
 		if int(j.timer) != i || j.gone || j.Lane != l {
 			c.fault("timer %d of %v is that of %v, which has timer %d", i, l.ID, j.ID, j.timer)

@@ -162,6 +162,8 @@ func newFact(kind factKind) Fact {
 		return &WipeFact{}
 	case kindProve:
 		return &ProveFact{}
+	case kindObject:
+		return &ObjectFact{}
 	case kindAccount, kindTenantAccount, kindOrganizationAccount, kindProposer, kindSlots, kindUsage,
 		kindLateness:
 		// see add

@@ -163,6 +163,10 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 		},
 		"wipe":  &engine.WipeFact{Lane: lane, Move: move, Max: 1000},
 		"prove": &engine.ProveFact{Tenant: "acme", Move: move, Token: 0xfeed},
+		"object": &engine.ObjectFact{
+			Lane: lane, Epoch: 33, Kind: engine.ObjectBulk, ID: "b", Was: 5, Due: 6, Data: []byte{7},
+			Delete: true,
+		},
 	}
 }
 
@@ -230,7 +234,7 @@ func goldenAtFirst(name string) bool {
 	later := []string{
 		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import", "wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
 		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
-		"submit-sidelined", "policy-metered", "stage-metered",
+		"submit-sidelined", "policy-metered", "stage-metered", "object",
 	}
 	return !strings.HasSuffix(name, "-whole") && !strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }
@@ -282,10 +286,8 @@ func TestGoldenIsWhole(t *testing.T) {
 		seen[engine.AppendEntry(nil, &engine.Entry{Facts: []engine.Fact{f}})[3]] = true
 	}
 	for kind := range byte(100) { // 100 is an account
-		known := !errors.Is(decodeError(withRecord(kind, nil)), engine.ErrFormat)
-		if kind == 2 || kind == 3 || kind == 16 || 10 <= kind && kind <= 14 { // whose class and kind may not be missing
-			known = true
-		}
+		err := decodeError(withRecord(kind, nil))
+		known := err == nil || !strings.Contains(err.Error(), "a fact of a kind that this version")
 		if known != seen[kind] {
 			t.Errorf("kind %d: known %v, golden %v", kind, known, seen[kind])
 		}

@@ -22,7 +22,7 @@ type LaneDigest struct {
 // RecordDigest is one record of a lane and its digest.
 type RecordDigest struct {
 	Key    bool   // an idempotency key that has outlived its job
-	ID     string // the job's, or the key's hash in hexadecimal
+	ID     string // the job's, the key's hash in hexadecimal, or an object's kind and id
 	Digest [16]byte
 }
 
@@ -66,21 +66,25 @@ func bucketOf(name [16]byte) int {
 
 // name is what spreads the trail's record over the buckets.
 func (t *trail) name() [16]byte {
-	if t.isKey {
+	if t.isKey || t.isObject {
 		return t.hash
 	}
 	return t.id
 }
 
-// recordSum returns the digest of a job, or of a key. There are millions of them: w, of which nothing is kept, spares the collector a buffer for each.
-func (s *State) recordSum(w *wire, j *Job, r *keyRecord) sum128 {
-	if w.b = w.b[:0]; j != nil {
+// recordSum returns the digest of a record. There are millions of them: w, of which nothing is kept, spares the collector a buffer for each.
+func (s *State) recordSum(w *wire, r walked) sum128 {
+	switch w.b = w.b[:0]; {
+	case r.job != nil:
 		w.b = append(w.b, portableJob)
-		p := s.portableJob(j)
+		p := s.portableJob(r.job)
 		p.canonicalJob(w)
-	} else {
+	case r.key != nil:
 		w.b = append(w.b, portableKey)
-		r.canonical(w)
+		r.key.canonical(w)
+	default:
+		w.b = append(w.b, portableObject)
+		r.object.canonical(w)
 	}
 	sum := sha256.Sum256(w.b)
 	return sum128{binary.BigEndian.Uint64(sum[:8]), binary.BigEndian.Uint64(sum[8:])}
@@ -94,7 +98,7 @@ func (d *digest) replace(s *State, t *trail) {
 		t.digest = 0
 	}
 	if !t.gone() && (t.key == nil || s.holder(t.key) == nil) { // else the key is a part of its job's record for now
-		t.sum, t.digest = s.recordSum(&s.scratch, t.job, t.key), d.number
+		t.sum, t.digest = s.recordSum(&s.scratch, t.walked), d.number
 		*b = b.plus(t.sum)
 	}
 }
@@ -117,19 +121,8 @@ func (s *State) AdvanceDigest(lane cell.Lane, steps int) (done bool) {
 		d = &digest{number: s.digests}
 		l.digest = d
 	}
-	d.walk = s.walk(l, d.walk, SeededAll, steps, func(j *Job, r *keyRecord) bool {
-		var t *trail
-		if j != nil {
-			if j.trail == nil {
-				j.trail = &trail{lane: l, job: j, id: j.ID}
-			}
-			t = j.trail
-		} else {
-			if r.trail == nil {
-				r.trail = &trail{lane: l, key: r, isKey: true, id: r.job, hash: r.hash}
-			}
-			t = r.trail
-		}
+	d.walk = s.walk(l, d.walk, SeededAll, steps, func(r walked) bool {
+		t := r.trailed()
 		if t.digest != d.number {
 			d.replace(s, t)
 		}
@@ -185,17 +178,19 @@ func (s *State) BucketRecords(lane cell.Lane, bucket int, from uint64, steps int
 		return nil, SeededAll
 	}
 	var w wire
-	next = s.walk(l, from, SeededAll, steps, func(j *Job, r *keyRecord) bool {
+	next = s.walk(l, from, SeededAll, steps, func(at walked) bool {
 		var d RecordDigest
-		switch {
+		switch j, r, o := at.job, at.key, at.object; {
 		case j != nil && bucketOf(j.ID) == bucket:
 			d.ID = j.ID.String()
 		case r != nil && bucketOf(r.hash) == bucket:
 			d.Key, d.ID = true, hex.EncodeToString(r.hash[:])
+		case o != nil && bucketOf(objectHash(o.Kind, o.ID)) == bucket:
+			d.ID = o.Kind.String() + " " + o.ID
 		default:
 			return true
 		}
-		d.Digest = s.recordSum(&w, j, r).bytes()
+		d.Digest = s.recordSum(&w, at).bytes()
 		records = append(records, d)
 		return true
 	})

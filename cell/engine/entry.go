@@ -56,6 +56,7 @@ const (
 	kindWipe         factKind = 14
 	kindProve        factKind = 15
 	kindPackedSubmit factKind = 16
+	kindObject       factKind = 17
 )
 
 // PolicyFact opens a tenant's lanes, or changes what the tenant is promised. Its organization, if it has one, must be known.

@@ -2,32 +2,54 @@ package engine
 
 import "github.com/fairlead/fairlead/cell"
 
-// keyPlaces is where the places of keys begin in a walk over a lane's records; those of jobs, their numbers, are below.
-const keyPlaces = 1 << 63
+// Where the places of keys and of objects begin in a walk over a lane's records. Those of jobs,
+// their numbers, are below.
+const (
+	keyPlaces    = 1 << 63
+	objectPlaces = keyPlaces + 1<<62
+)
 
-// walk passes the lane's records from a place on, jobs first, and keys that have outlived theirs then, until visit returns false or it has looked at so
+// walked is one record of a lane: exactly one field is set.
+type walked struct {
+	job    *Job
+	key    *keyRecord
+	object *Object
+}
+
+// walk passes the lane's records from a place on, jobs first, then keys that have outlived theirs, then objects, until visit returns false or it has looked at so
 // many. It returns the place behind the last one it passed, and SeededAll after the last there is. Jobs numbered above last are passed by.
-func (s *State) walk(l *Lane, from, last uint64, steps int, visit func(*Job, *keyRecord) bool) uint64 {
+func (s *State) walk(l *Lane, from, last uint64, steps int, visit func(walked) bool) uint64 {
 	for ; from < keyPlaces && steps > 0; steps-- {
 		j := l.list.after(from)
 		if j == nil || j.Seq > last {
 			from = keyPlaces
 			break
 		}
-		if !visit(j, nil) {
+		if !visit(walked{job: j}) {
 			return from
 		}
 		from = j.Seq
 	}
-	for ; from >= keyPlaces && from != SeededAll && steps > 0; steps-- {
+	for ; from >= keyPlaces && from < objectPlaces && steps > 0; steps-- {
 		r := l.window.after(from - keyPlaces)
 		if r == nil {
-			return SeededAll
+			from = objectPlaces
+			break
 		}
-		if s.holder(r) == nil && !visit(nil, r) {
+		if s.holder(r) == nil && !visit(walked{key: r}) {
 			return from
 		}
 		from = keyPlaces + r.seq
+	}
+	for ; from >= objectPlaces && from != SeededAll && steps > 0; steps-- {
+		o := l.objects.after(from - objectPlaces)
+		if o == nil {
+			return SeededAll
+		}
+		if !visit(walked{object: o}) {
+			return from
+		}
+		from = objectPlaces + o.seq
 	}
 	return from
 }
@@ -57,15 +79,12 @@ func (s *State) Export(lane cell.Lane, from Cursor, bytesMax, steps int) (record
 		w.b = make([]byte, 0, bytesMax+bytesMax/4)
 	}
 	left := steps
-	from.Seeded = s.walk(l, from.Seeded, k.accepted, steps, func(j *Job, r *keyRecord) bool {
+	from.Seeded = s.walk(l, from.Seeded, k.accepted, steps, func(r walked) bool {
 		if len(w.b) >= bytesMax {
 			return false
 		}
-		if left--; j != nil {
-			w.putJob(s, j)
-		} else {
-			w.putPortable(&portable{kind: portableKey, key: r})
-		}
+		left--
+		w.putRecord(s, r)
 		count++
 		return true
 	})

@@ -51,6 +51,10 @@ func (s *State) Hash() [32]byte {
 			l.keys[h].fields(w)
 			flush()
 		}
+		for o := l.objects.after(0); o != nil; o = l.objects.after(o.seq) {
+			o.fields(w)
+			flush()
+		}
 	}
 	for _, o := range s.Organizations() {
 		o.fields(w)

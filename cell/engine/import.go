@@ -47,6 +47,9 @@ func (s *State) checkImport(l *Lane, records []portable) error {
 		if p.kind == portableKey && l.keys[p.key.hash] == nil {
 			keys++
 		}
+		if o := p.object; o != nil && l.Object(o.Kind, o.ID) == nil {
+			bytes += ObjectBytes(o.ID, o.Data)
+		}
 		if p.kind != portableJob {
 			continue
 		}
@@ -110,6 +113,13 @@ func (s *State) importRecord(l *Lane, p *portable, a *Applied) {
 		if r := l.keys[p.key.hash]; r != nil && r.job == p.key.job && s.holder(r) == nil {
 			s.markKey(r)
 			s.removeKey(r)
+		}
+	case portableObject:
+		p.object.Lane = l
+		s.setObject(p.object)
+	case portableObjectGone:
+		if o := l.objects.named(p.hash); o != nil {
+			s.deleteObject(o)
 		}
 	case portableAccount:
 		l.Charged, l.Account = p.account.charged, p.account.lane

@@ -166,7 +166,7 @@ func (c *laneSums) plus(more laneSums) {
 
 // sums compares what a lane counts with its jobs.
 func (c *checker) sums(l *Lane, want laneSums) {
-	if l.laneSums != want {
+	if want.liveBytes += l.objects.size(); l.laneSums != want {
 		c.fault("lane %v counts %+v, its jobs come to %+v", l.ID, l.laneSums, want)
 	}
 }

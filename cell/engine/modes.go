@@ -141,6 +141,7 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	s.keepers.Push(l)
 	s.retime(l)
 	s.rekey(l)
+	s.placeDueQueues(l, true)
 }
 
 // closeLane takes an open lane from among those that time and other lanes change.
@@ -152,6 +153,7 @@ func (s *State) closeLane(l *Lane) {
 	for i, q := range l.keyQueues() {
 		s.keyHeap(l, i).Place(q, false)
 	}
+	s.placeDueQueues(l, false)
 	s.keepers.Remove(l)
 	s.finishedBytes -= l.finishedBytes
 	s.resting += l.finishedBytes
@@ -228,7 +230,10 @@ func (l *Lane) checkStage(f *StageFact) error {
 func (l *Lane) unused() bool { return l.left() == 0 && l.Charged == 0 }
 
 // left is how many records the lane has.
-func (l *Lane) left() int64 { return int64(l.list.len() + len(l.keys)) }
+func (l *Lane) left() int64 { return int64(l.list.len() + len(l.keys) + l.objects.len()) }
+
+// Empty reports whether the lane has no job, key or object.
+func (l *Lane) Empty() bool { return l.left() == 0 }
 
 // emptied forgets what a lane had beside its records.
 func (s *State) emptied(l *Lane) {
@@ -269,6 +274,9 @@ func (s *State) applyWipe(f *WipeFact, a *Applied) Result {
 	for r := l.window.first(); r != nil && left > 0; r = l.window.first() {
 		s.removeKey(r)
 		left--
+	}
+	for ; l.objects != nil && left > 0; left-- {
+		s.deleteObject(l.objects.after(0))
 	}
 	if l.left() == 0 {
 		s.emptied(l)

@@ -40,7 +40,7 @@ func TestMoves(t *testing.T) {
 		"copied", "import repeated", "fenced", "unfenced", "committed", "reversed", "released", "aborted", "snapshot restored", "moved to 0", "moved to 1",
 		"refused moving", "refused moved", "refused behind", "job gone", "key gone", "key alone", "dropped", "apart", "late outcome taken", "cursor lost",
 		"snapshot while fenced", "snapshot while tracked", "snapshot while filled", "credit split",
-		"fenced again", "open again",
+		"fenced again", "open again", "object gone",
 	}
 	var missing []string
 	for _, w := range want {
@@ -119,10 +119,13 @@ type moveRun struct {
 	jobs   []*ledgerJob
 	byID   map[cell.JobID]*ledgerJob
 	orders [2][]cell.JobID // of acceptance, by class
+
+	objects [2]map[string]ledgerObject // by class
 }
 
 func newMoveRun(t *rapid.T, seen map[string]int) *moveRun {
 	r := &moveRun{t: t, seen: seen, now: start, byID: map[cell.JobID]*ledgerJob{}, lanes: [2]*driver{{epoch: 1}, {epoch: 1}}}
+	r.objects = [2]map[string]ledgerObject{{}, {}}
 	for i := range r.cells {
 		limits := moveLimits()
 		limits.KeyWindow += time.Duration(i) * 15 * time.Second
@@ -231,7 +234,9 @@ func (d *driver) move() cell.Move {
 }
 
 func (r *moveRun) command(d *dice) {
-	switch k := d.n(32); {
+	switch k := d.n(36); {
+	case k >= 32:
+		r.object(d)
 	case k < 18:
 		r.traffic(d)
 	case k < 20:
@@ -541,6 +546,7 @@ func (r *moveRun) copyChunk(class int, d *dice) bool {
 	kinds := kindsOf(records)
 	r.seen["job gone"] += kinds[3]
 	r.seen["key gone"] += kinds[4]
+	r.seen["object gone"] += kinds[8]
 	f := &engine.ImportFact{Lane: laneOf(class), Move: v.move(), Begin: from, End: next, Records: records}
 	if res := r.must(1-v.home, f); res.Cursor != next {
 		r.t.Fatalf("imported up to %+v, the cursor is %+v", next, res.Cursor)
@@ -739,6 +745,7 @@ type laneContent struct {
 	Jobs    []modelJob
 	Seqs    []uint64
 	Keys    []string
+	Objects map[string]ledgerObject
 	Charged cell.Cost
 	Account cell.LaneAccount
 }
@@ -752,7 +759,7 @@ func (r *moveRun) content(c, class int) laneContent {
 		out.Jobs, out.Seqs = append(out.Jobs, v), append(out.Seqs, j.Seq)
 		return true
 	})
-	out.Keys = s.KeysOf(l.ID)
+	out.Keys, out.Objects = s.KeysOf(l.ID), objectsOf(l)
 	return out
 }
 
@@ -812,6 +819,7 @@ func (r *moveRun) check() {
 			r.t.Fatalf("cell %d: %v", c, err)
 		}
 	}
+	r.checkObjects()
 	for class, v := range r.lanes {
 		l := r.cells[v.home].a.Lane(laneOf(class))
 		var here []cell.JobID

@@ -14,7 +14,9 @@ const (
 	portableAccount = 5
 	// portablePackedJob is portableJob with the job's Content as it is. These bytes are not the
 	// canonical ones: a job has the same digest whichever way it was written.
-	portablePackedJob = 6
+	portablePackedJob  = 6
+	portableObject     = 7
+	portableObjectGone = 8
 )
 
 // What a job's idempotency key does, in canonical bytes.
@@ -36,6 +38,8 @@ type portable struct {
 	key     *keyRecord // read, it is without lane and number
 	id      cell.JobID // of a job that is gone
 	account *accountRecord
+	object  *Object // read, it is without its lane
+	hash    keyHash // of an object that is gone
 }
 
 // accountRecord is where a lane and its tenant stand.
@@ -56,6 +60,8 @@ func newPortable(kind byte) portable {
 		p.key = &keyRecord{}
 	case portableAccount:
 		p.account = &accountRecord{}
+	case portableObject:
+		p.object = &Object{}
 	}
 	return p
 }
@@ -76,6 +82,10 @@ func (p *portable) fields(w *wire) {
 		in := w.inner()
 		p.key.canonical(&in)
 		w.outer(&in)
+	case portableObject:
+		p.object.canonical(w)
+	case portableObjectGone:
+		w.fixed(p.hash[:])
 	case portableJobGone:
 		w.fixed(p.id[:])
 	case portableKeyGone:
@@ -168,13 +178,24 @@ func (w *wire) putJob(s *State, j *Job) {
 	w.putPortable(&p)
 }
 
+func (w *wire) putRecord(s *State, r walked) {
+	switch {
+	case r.job != nil:
+		w.putJob(s, r.job)
+	case r.key != nil:
+		w.putPortable(&portable{kind: portableKey, key: r.key})
+	default:
+		w.putPortable(&portable{kind: portableObject, object: r.object})
+	}
+}
+
 // putTrail writes the record of a trail as it is now.
 func (w *wire) putTrail(s *State, t *trail) {
 	switch {
-	case t.job != nil:
-		w.putJob(s, t.job)
-	case t.key != nil:
-		w.putPortable(&portable{kind: portableKey, key: t.key})
+	case !t.gone():
+		w.putRecord(s, t.walked)
+	case t.isObject:
+		w.putPortable(&portable{kind: portableObjectGone, hash: t.hash})
 	case t.isKey:
 		w.putPortable(&portable{kind: portableKeyGone, key: &keyRecord{hash: t.hash, job: t.id}})
 	default:

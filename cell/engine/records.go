@@ -118,12 +118,13 @@ func (l *Lane) record() laneRecord {
 
 // changeRecord is the number of a record's last change, in a lane that is tracked.
 type changeRecord struct {
-	lane   *Lane
-	isKey  bool
-	id     cell.JobID
-	hash   keyHash
-	number uint64
-	gone   bool
+	lane     *Lane
+	isKey    bool
+	id       cell.JobID
+	hash     keyHash
+	number   uint64
+	gone     bool
+	isObject bool
 }
 
 func (c *changeRecord) fields(w *wire) {
@@ -133,10 +134,16 @@ func (c *changeRecord) fields(w *wire) {
 	w.fixed(c.hash[:])
 	unsigned(w, &c.number)
 	w.bool(&c.gone)
+	if w.more(c.isObject) {
+		w.bool(&c.isObject)
+	}
 }
 
 func (t *trail) record() changeRecord {
-	return changeRecord{lane: t.lane, isKey: t.isKey, id: t.id, hash: t.hash, number: t.number, gone: t.gone()}
+	return changeRecord{
+		lane: t.lane, isKey: t.isKey, isObject: t.isObject, id: t.id, hash: t.hash, number: t.number,
+		gone: t.gone(),
+	}
 }
 
 // tenantRecord is what a snapshot has of a tenant beside its lanes.

@@ -37,6 +37,7 @@ type restorer struct {
 	headed  bool
 	jobs    []*Job
 	keys    []*keyRecord
+	objects []*Object
 	changes []changeRecord
 	crc     uint32
 	records uint64
@@ -143,6 +144,10 @@ func (rs *restorer) record(kind byte, r *wire) {
 		k := &keyRecord{}
 		k.fields(r)
 		rs.keys = append(rs.keys, k)
+	case recordObject:
+		o := &Object{}
+		o.fields(r)
+		rs.objects = append(rs.objects, o)
 	case recordChange:
 		var c changeRecord
 		c.fields(r)
@@ -191,11 +196,16 @@ func (rs *restorer) buildChanges() {
 			rs.contradiction("change %d of lane %v is none, or there twice", c.number, c.lane.ID)
 			return
 		}
-		t := &trail{lane: c.lane, isKey: c.isKey, id: c.id, hash: c.hash, number: c.number, tracking: k.number}
-		switch j, r := s.jobs[c.id], c.lane.keys[c.hash]; {
+		t := &trail{
+			lane: c.lane, isKey: c.isKey, isObject: c.isObject, id: c.id, hash: c.hash,
+			number: c.number, tracking: k.number,
+		}
+		switch j, r, o := s.jobs[c.id], c.lane.keys[c.hash], c.lane.objects.named(c.hash); {
 		case c.gone:
 			k.gone++
-		case !c.isKey && j != nil && j.Lane == c.lane && j.trail == nil:
+		case c.isObject && o != nil && o.trail == nil:
+			t.object, o.trail = o, t
+		case !c.isKey && !c.isObject && j != nil && j.Lane == c.lane && j.trail == nil:
 			t.job, j.trail = j, t
 		case c.isKey && r != nil && r.job == c.id && r.trail == nil:
 			t.key, r.trail = r, t
@@ -293,6 +303,7 @@ func (rs *restorer) build() {
 	rs.buildKeys()
 	sort.Slice(rs.jobs, func(a, b int) bool { return rs.jobs[a].finishSeq < rs.jobs[b].finishSeq })
 	rs.buildFinished()
+	rs.buildObjects()
 	if rs.fault == nil {
 		sort.Slice(rs.changes, func(a, b int) bool { return rs.changes[a].number < rs.changes[b].number })
 		rs.buildChanges()
@@ -322,6 +333,19 @@ func (rs *restorer) buildKeys() {
 			return
 		}
 		s.takeKey(j.Lane, h, j)
+	}
+}
+
+func (rs *restorer) buildObjects() {
+	sort.Slice(rs.objects, func(a, b int) bool { return rs.objects[a].seq < rs.objects[b].seq })
+	var seq uint64
+	for _, o := range rs.objects {
+		if o.seq <= seq || o.seq > rs.state.ended || o.Lane.Object(o.Kind, o.ID) != nil {
+			rs.contradiction("%v %q, number %d, is there twice or was never made", o.Kind, o.ID, o.seq)
+			return
+		}
+		seq = o.seq
+		rs.state.insertObject(o)
 	}
 }
 

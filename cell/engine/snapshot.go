@@ -20,6 +20,7 @@ const (
 	recordMove         = 9  // what a lane has that has moved, or moves; it comes after the lane's own
 	recordChange       = 10 // the number of the last change of a job or key of a tracked lane
 	recordPackedJob    = 11 // see SubmitFact.Packed
+	recordObject       = 12
 )
 
 // ErrSnapshot is wrapped by every error about a snapshot that is cut off, damaged or contradicts itself. Nothing was restored.
@@ -35,8 +36,8 @@ type Snapshot struct {
 	// How far the walks are: what is below the index in the list of its name is written or set aside, and so are the keys of ended jobs of the lanes below
 	// keys, and those of that one up to key; and so with what is gone of the lanes that were tracked.
 	organization, lane, tenant, concurrency, job int
-	keys, gone                                   int
-	key, change                                  uint64
+	keys, objects, gone                          int
+	key, object, change                          uint64
 	trackers                                     []*tracker
 	// Where some of the walks end: what was added after the mark is no part of it.
 	organizationsEnd, lanesEnd int
@@ -56,12 +57,18 @@ type aside struct {
 	concurrency   []concurrency
 	jobs          []asideJob
 	keys          []asideKey
+	objects       []asideObject
 	changes       []changeRecord // of what is gone
 }
 
 // asideJob is a job and the number of its last change, 0 for none.
 type asideJob struct {
 	job    *Job
+	number uint64
+}
+
+type asideObject struct {
+	object Object
 	number uint64
 }
 
@@ -173,6 +180,14 @@ func (s *State) touchKey(r *keyRecord) {
 	s.snapshot.aside.keys = append(s.snapshot.aside.keys, asideKey{*r, s.snapshot.numberOf(r.trail)})
 }
 
+// setObjectAside lets a snapshot under way have the object as it is.
+func (s *State) setObjectAside(o *Object) {
+	if n := s.snapshot; n != nil && o.written != s.generation {
+		o.written = s.generation
+		n.aside.objects = append(n.aside.objects, asideObject{*o, n.numberOf(o.trail)})
+	}
+}
+
 // touchGone must be called before a tracked lane lets go of a record that is gone.
 func (s *State) touchGone(t *trail) {
 	if s.snapshot == nil || t.written == s.generation {
@@ -237,7 +252,8 @@ func (n *Snapshot) step(w *wire) bool {
 		n.header = nil
 		return true
 	}
-	return n.stepParents(w) || n.stepTenants(w) || n.stepJobs(w) || n.stepKeys(w) || n.stepGone(w)
+	return n.stepParents(w) || n.stepTenants(w) || n.stepJobs(w) || n.stepKeys(w) ||
+		n.stepObjects(w) || n.stepGone(w)
 }
 
 // stepParents takes the next step among the organizations and the lanes.
@@ -346,6 +362,31 @@ func (n *Snapshot) stepKeys(w *wire) bool {
 	return true
 }
 
+// stepObjects takes the next step among the objects of lanes.
+func (n *Snapshot) stepObjects(w *wire) bool {
+	s := n.state
+	switch {
+	case len(n.aside.objects) > 0:
+		o := takeLast(&n.aside.objects)
+		n.writeObject(w, &o.object, o.number)
+	case n.objects < n.lanesEnd:
+		o := s.lanes[n.objects].objects.after(n.object)
+		if o == nil || o.seq > n.keysEnd {
+			n.objects++
+			n.object = 0
+			break
+		}
+		n.object = o.seq
+		if o.written != s.generation {
+			o.written = s.generation
+			n.writeObject(w, o, n.numberOf(o.trail))
+		}
+	default:
+		return false
+	}
+	return true
+}
+
 // stepGone takes the next step among what is gone of lanes that were tracked.
 func (n *Snapshot) stepGone(w *wire) bool {
 	switch {
@@ -406,6 +447,14 @@ func (n *Snapshot) writeKey(w *wire, k *keyRecord, number uint64) {
 	n.put(w, recordKey, k)
 	if number != 0 {
 		n.put(w, recordChange, &changeRecord{lane: k.lane, isKey: true, id: k.job, hash: k.hash, number: number})
+	}
+}
+
+func (n *Snapshot) writeObject(w *wire, o *Object, number uint64) {
+	n.put(w, recordObject, o)
+	if number != 0 {
+		hash := objectHash(o.Kind, o.ID)
+		n.put(w, recordChange, &changeRecord{lane: o.Lane, isObject: true, hash: hash, number: number})
 	}
 }
 

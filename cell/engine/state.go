@@ -30,6 +30,7 @@ type State struct {
 	timing     cell.Heap[*Lane, lanesByTimer]
 	keyed      [4]keyHeap
 	keyRecords int64 // keys in all lanes, those of live jobs included
+	due        [objectKinds]cell.Heap[*dueQueue, queuesByDue]
 
 	counts              [jobStates]int64
 	liveJobs, liveBytes int64
@@ -85,8 +86,9 @@ type Lane struct {
 	dropped, whole jobList
 	timers         cell.Heap[*Job, jobsByTimer]
 	keys           map[keyHash]*keyRecord
-	window         keyQueue // those of ended jobs, by the ends
-	brief          keyQueue // those of them that are only for repeating a submission
+	window         keyQueue     // those of ended jobs, by the ends
+	brief          keyQueue     // those of them that are only for repeating a submission
+	objects        *laneObjects // nil while it has none
 	// Where it is among State.keepers and State.timing.
 	keeper, timed int32
 	written       uint64 // the last snapshot generation that has this lane's record
@@ -165,7 +167,7 @@ func (s *State) Passed() uint64 { return s.passed }
 // Count returns how many of the lane's jobs are in state st.
 func (l *Lane) Count(st JobState) int64 { return l.counts[st] }
 
-// Live returns the lane's jobs that have not ended and their bytes.
+// Live returns the lane's jobs that have not ended, and their bytes with those of its objects.
 func (l *Lane) Live() (jobs, bytes int64) { return l.liveJobs, l.liveBytes }
 
 // Finished returns the lane's jobs that have ended and their bytes.

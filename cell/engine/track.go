@@ -10,16 +10,16 @@ import (
 // let go, and whoever has not copied them yet begins again.
 const trackedDeletionsMax = 1_000_000
 
-// trail is what is known of a record of a lane that is tracked, filled or compared: a job, or a key that has outlived its job. Other records have
-// none, so that they cost a pointer only.
+// trail is what is known of a record of a lane that is tracked, filled or compared: a job, a key that has outlived its job, or an object.
+// Other records have none, so that they cost a pointer only.
 type trail struct {
+	walked // empty once it is gone
+
 	lane *Lane
-	job  *Job       // nil of a key, and once it is gone
-	key  *keyRecord // nil of a job, and once it is gone
-	// What names the record: a job's id, or a key's hash and the job that it stood for.
-	isKey bool
-	id    cell.JobID
-	hash  keyHash
+	// What names the record: a job's id, a key's hash and the job that it stood for, or an object's hash.
+	isKey, isObject bool
+	id              cell.JobID
+	hash            keyHash
 
 	number   uint64 // of its last change in the lane's tracking of that number; there are no others
 	tracking uint64
@@ -30,8 +30,29 @@ type trail struct {
 	written        uint64 // of one that is gone: the last snapshot generation that has it
 }
 
+// trailed returns the record's trail, which it makes where there is none.
+func (r walked) trailed() *trail {
+	switch j, k, o := r.job, r.key, r.object; {
+	case j != nil:
+		if j.trail == nil {
+			j.trail = &trail{walked: r, lane: j.Lane, id: j.ID}
+		}
+		return j.trail
+	case k != nil:
+		if k.trail == nil {
+			k.trail = &trail{walked: r, lane: k.lane, isKey: true, id: k.job, hash: k.hash}
+		}
+		return k.trail
+	default:
+		if o.trail == nil {
+			o.trail = &trail{walked: r, lane: o.Lane, isObject: true, hash: objectHash(o.Kind, o.ID)}
+		}
+		return o.trail
+	}
+}
+
 // gone reports whether there is nothing but the trail.
-func (t *trail) gone() bool { return t.job == nil && t.key == nil }
+func (t *trail) gone() bool { return t.walked == walked{} }
 
 // tracker is the changes of a lane since it is tracked.
 type tracker struct {
@@ -62,10 +83,7 @@ func (s *State) mark(j *Job) {
 	if !j.Lane.watched() {
 		return
 	}
-	if j.trail == nil {
-		j.trail = &trail{lane: j.Lane, job: j, id: j.ID}
-	}
-	s.soil(j.trail)
+	s.soil(walked{job: j}.trailed())
 }
 
 // markKey notes that a key that has outlived its job comes, or goes.
@@ -74,10 +92,7 @@ func (s *State) markKey(r *keyRecord) {
 		return
 	}
 	s.touchKey(r)
-	if r.trail == nil {
-		r.trail = &trail{lane: r.lane, key: r, isKey: true, id: r.job, hash: r.hash}
-	}
-	s.soil(r.trail)
+	s.soil(walked{key: r}.trailed())
 }
 
 // markedKey returns a job's key where it has to be marked once it outlives the job, and nil elsewhere.
@@ -102,8 +117,9 @@ func (s *State) soil(t *trail) {
 func (s *State) settle() {
 	for i, t := range s.dirty {
 		s.dirty[i] = nil
-		if j, r := t.job, t.key; j != nil && j.gone || r != nil && r.lane.keys[r.hash] != r {
-			t.job, t.key = nil, nil
+		if j, r := t.job, t.key; j != nil && j.gone || r != nil && r.lane.keys[r.hash] != r ||
+			t.object != nil && t.lane.objects.named(t.hash) != t.object {
+			t.walked = walked{}
 			t.written = s.generation // a snapshot under way has the record as it was, or not at all
 		}
 		if t.changed && t.lane.tracker != nil {
@@ -144,6 +160,8 @@ func (s *State) letGo(k *tracker) {
 			s.setAside(t.job)
 		case t.key != nil:
 			s.touchKey(t.key)
+		case t.object != nil:
+			s.setObjectAside(t.object)
 		default:
 			s.touchGone(t)
 			k.gone--

@@ -26,6 +26,7 @@ type Call struct {
 	Cancel *Cancel
 	Retry  *Retry
 	Bulk   *Bulk
+	Change *Change
 	Policy *Policy
 	Move   *Move
 

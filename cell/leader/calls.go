@@ -143,6 +143,8 @@ func (c *Call) tenant() cell.TenantID {
 		return c.Retry.Tenant
 	case c.Bulk != nil:
 		return c.Bulk.Tenant
+	case c.Change != nil:
+		return c.Change.Object.Lane.Tenant
 	default:
 		return ""
 	}
@@ -164,6 +166,8 @@ func (l *Leader) sealCall(c *Call, part int) verdict {
 		return l.sealRetry(c, c.Retry)
 	case c.Bulk != nil:
 		return l.sealBulk(c, c.Bulk, part)
+	case c.Change != nil:
+		return l.sealChange(c, c.Change)
 	case c.Policy != nil:
 		return l.sealPolicy(c, c.Policy, part)
 	default:
@@ -200,46 +204,60 @@ func (l *Leader) sealSubmit(c *Call, s *Submit, part int) verdict {
 			return partly
 		}
 		s.since = 0
-		f := &s.Items[s.next]
-		f.Epoch, f.Packed = s.Epochs.of(f.Class), l.Level() >= cell.Level4
-		if l.Level() < cell.Level2 {
-			f.Spec.KeyWindow = 0 // the first release would skip it, and let the key stand longer
-		}
-		b := l.book(cell.Lane{Tenant: f.Tenant, Class: f.Class})
-		if d.keyTaken(b, f.Spec.Key) {
+		if l.submit(s, &s.Items[s.next], &s.Results[s.next], ref{call: c, item: s.next}) == deferred {
 			return deferred
-		}
-		more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
-		r, done := l.state.Precheck(f, d.extra(b))
-		if late := s.Late[f.ID]; late != nil && (!done || errors.As(r.Err, new(*cell.LimitError))) {
-			r, done = engine.Result{Err: late}, true
-		}
-		if !done {
-			r.Err = l.refusePaused(f)
-			done = r.Err != nil
-		}
-		if !done {
-			r.Err = l.checkAllowance(b, f)
-			done = r.Err != nil
-		}
-		if done = l.share(b, more, &r, done); !done {
-			r.Err = l.screen(s, b, f)
-			done = r.Err != nil
-		}
-		if done {
-			if _, opening := d.tenants[f.Tenant]; opening && errors.Is(r.Err, engine.ErrTenantUnknown) {
-				return deferred
-			}
-			s.Results[s.next] = l.refusal(s, b, r)
-			d.bytes += refusalBytes
-			continue
-		}
-		if !l.accept(c, s.next, b, f, more) {
-			s.Results[s.next] = l.refusal(s, b, engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken})
 		}
 	}
 	s.Standings = l.standingsOf(c.tenant())
 	return l.finishIdle(c)
+}
+
+// submit puts a job into the entry, whose result goes to, or says in result why it does not.
+func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, to ref) verdict {
+	d := &l.draft
+	f.Epoch, f.Packed = s.Epochs.of(f.Class), l.Level() >= cell.Level4
+	if l.Level() < cell.Level2 {
+		f.Spec.KeyWindow = 0 // the first release would skip it, and let the key stand longer
+	}
+	b := l.book(cell.Lane{Tenant: f.Tenant, Class: f.Class})
+	if d.keyTaken(b, f.Spec.Key) {
+		return deferred
+	}
+	more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
+	r, done := l.state.Precheck(f, d.extra(b))
+	if late := s.Late[f.ID]; late != nil && (!done || errors.As(r.Err, new(*cell.LimitError))) {
+		r, done = engine.Result{Err: late}, true
+	}
+	if !done {
+		r.Err = l.refusePaused(f)
+		done = r.Err != nil
+	}
+	if !done {
+		r.Err = l.checkAllowance(b, f)
+		done = r.Err != nil
+	}
+	if done = l.share(b, more, &r, done); !done {
+		r.Err = l.screen(s, b, f)
+		done = r.Err != nil
+	}
+	if done {
+		if _, opening := d.tenants[f.Tenant]; opening && errors.Is(r.Err, engine.ErrTenantUnknown) {
+			return deferred
+		}
+		*result = l.refusal(s, b, r)
+		d.bytes += refusalBytes
+	} else if !l.accept(s, b, f, more, to) {
+		*result = l.refusal(s, b, engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken})
+	}
+	return sealed
+}
+
+// submitted follows a job that the state has accepted, and returns the state's refusal if it has not.
+func (l *Leader) submitted(result *engine.Result) error {
+	if result.State == engine.Delayed {
+		l.rebind(result.JobID) // again: what came back in the same entry may have brought an older bound
+	}
+	return result.Err
 }
 
 // refusal completes the result of a submission that is not logged.
@@ -265,7 +283,7 @@ func (l *Leader) refusal(s *Submit, b *book, r engine.Result) engine.Result {
 }
 
 // accept seals a submission, and runs the scheduler ahead by it; false when the entry has a job of its id already.
-func (l *Leader) accept(c *Call, item int, b *book, f *engine.SubmitFact, more growth) bool {
+func (l *Leader) accept(s *Submit, b *book, f *engine.SubmitFact, more growth, to ref) bool {
 	d := &l.draft
 	accepted, _ := l.state.Totals()
 	seq := accepted + d.accepted + 1
@@ -280,14 +298,14 @@ func (l *Leader) accept(c *Call, item int, b *book, f *engine.SubmitFact, more g
 			return false
 		}
 	}
-	d.add(f, factBytes+len(f.Spec.Content)+len(f.Spec.Key), ref{call: c, item: item})
+	d.add(f, factBytes+len(f.Spec.Content)+len(f.Spec.Key), to)
 	d.accepted++
 	if f.Spec.Sidelined {
 		b.sidelined++
 	}
 	d.grow(b, l.organizationOf(f.Tenant), more)
 	d.takeKey(b, f.Spec.Key)
-	l.spendAllowance(c.Submit, b, f)
+	l.spendAllowance(s, b, f)
 	b.retries = min(retriesMax, b.retries+l.cfg.RetryShare)
 	return true
 }
@@ -470,9 +488,7 @@ func (l *Leader) promiseTenant(p *cell.TenantPolicy) (engine.Fact, engine.Result
 func returns(t *engine.Tenant) bool {
 	for _, c := range cell.Classes() {
 		lane := t.Lane(c)
-		live, _ := lane.Live()
-		ended, _ := lane.Finished()
-		if lane.Mode != cell.ModeTombstone || live+ended+lane.Keys() > 0 || t.Policy.Epoch <= lane.Epoch {
+		if lane.Mode != cell.ModeTombstone || !lane.Empty() || t.Policy.Epoch <= lane.Epoch {
 			return false
 		}
 	}
@@ -494,10 +510,7 @@ func (l *Leader) settleFact(r ref, result *engine.Result) error {
 	switch {
 	case c.Submit != nil:
 		c.Submit.Results[r.item] = *result
-		if result.State == engine.Delayed { // again: what came back in the same entry may have brought an older bound
-			l.rebind(result.JobID)
-		}
-		unexpected = result.Err
+		unexpected = l.submitted(result)
 		if c.pending == 0 && c.Submit.next == len(c.Submit.Items) {
 			l.finish(c)
 		}
@@ -515,6 +528,8 @@ func (l *Leader) settleFact(r ref, result *engine.Result) error {
 		l.finish(c)
 	case c.Bulk != nil:
 		l.settleBulk(c, r.item, result)
+	case c.Change != nil:
+		unexpected = l.settleChange(c, r.item, result)
 	case c.Policy != nil:
 		c.Policy.Results[r.item] = *result
 		unexpected = result.Err

@@ -23,6 +23,7 @@ type draft struct {
 	tenants       map[cell.TenantID]struct{}       // whose policy it changes
 	organizations map[cell.OrganizationID]struct{} // the same
 	parents       map[cell.OrganizationID]struct{} // of lanes that it charges
+	objects       map[laneObject]struct{}          // that it writes
 	books         []*book                          // lanes that it adds to or charges
 	grown         map[cell.OrganizationID]growth   // what it adds to their tenants' lanes
 	parts         map[cell.TenantID]int            // bytes that its calls filled in this round
@@ -62,6 +63,7 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 	*d = draft{
 		now: now, seed: seed, entry: &engine.Entry{Time: at, Facts: make([]engine.Fact, 0, facts)},
 		refs: emptied(d.refs), jobs: clearOrMake(d.jobs), keys: clearOrMake(d.keys), tenants: clearOrMake(d.tenants),
+		objects:       clearOrMake(d.objects),
 		organizations: clearOrMake(d.organizations), grown: clearOrMake(d.grown), parents: clearOrMake(d.parents), parts: d.parts, books: emptied(d.books),
 		asking: emptied(d.asking), turn: emptied(d.turn), reports: emptied(d.reports), answer: emptied(d.answer),
 	}

@@ -120,7 +120,7 @@ func engineLayers() []Layer {
 		// The engine applies what its leader chose: it knows no scheduler and no door.
 		{
 			Path: "cell/engine", Kind: Pure, May: []string{"cell"},
-			Also: slices.Concat(codec(), []string{"encoding/json", "io"}),
+			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "io"}),
 			Why:  "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over",
 		},
 		{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/engine"}},

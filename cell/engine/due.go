@@ -1,0 +1,97 @@
+package engine
+
+import (
+	"cmp"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// dueQueue is a lane's objects of one kind that have a time. Open lanes' queues are in State.due, so
+// that a lane comes and goes with all of its objects at once.
+type dueQueue struct {
+	objects cell.Heap[*Object, objectsByDue]
+	index   int32
+}
+
+type objectsByDue struct{}
+
+func (objectsByDue) Index(o *Object) *int32 { return &o.due }
+
+func (objectsByDue) Before(a, b *Object) bool {
+	return cmp.Or(cmp.Compare(a.Due, b.Due), cmp.Compare(a.seq, b.seq)) < 0
+}
+
+type queuesByDue struct{}
+
+func (queuesByDue) Index(q *dueQueue) *int32 { return &q.index }
+
+func (queuesByDue) Before(p, q *dueQueue) bool {
+	return objectsByDue{}.Before(p.objects[0], q.objects[0])
+}
+
+func (s *State) placeDue(o *Object, in bool) {
+	q := &o.Lane.objects.due[o.Kind]
+	q.objects.Place(o, in)
+	s.due[o.Kind].Place(q, o.Lane.serves() && len(q.objects) > 0)
+}
+
+// placeDueQueues puts a lane's objects among those that are due, or takes them out.
+func (s *State) placeDueQueues(l *Lane, in bool) {
+	if l.objects == nil {
+		return
+	}
+	for kind := range l.objects.due {
+		q := &l.objects.due[kind]
+		s.due[kind].Place(q, in && len(q.objects) > 0)
+	}
+}
+
+// NextDue returns when the first object of a kind is due in an open lane, and 0 for never.
+func (s *State) NextDue(kind ObjectKind) cell.Instant {
+	if len(s.due[kind]) == 0 {
+		return 0
+	}
+	return s.due[kind][0].objects[0].Due
+}
+
+// DueObjects calls yield for the objects of a kind in open lanes that are due by until, until it
+// returns false. Every lane's earliest comes before any lane's second, so a lane with many holds up
+// no other. Beyond that the order is only roughly by time.
+func (s *State) DueObjects(kind ObjectKind, until cell.Instant, yield func(*Object) bool) {
+	// Each lane walks its heap from the top, and passes by what stands below one that is not due.
+	type walk struct {
+		objects []*Object
+		next    []int
+	}
+	step := func(w *walk) bool {
+		at := w.next[0]
+		w.next = w.next[1:]
+		for child := 2*at + 1; child <= 2*at+2 && child < len(w.objects); child++ {
+			if w.objects[child].Due <= until {
+				w.next = append(w.next, child)
+			}
+		}
+		return yield(w.objects[at])
+	}
+	var walks []*walk
+	lanes := s.due[kind]
+	for next := []int{0}; len(next) > 0; next = next[1:] {
+		at := next[0]
+		if at >= len(lanes) || lanes[at].objects[0].Due > until {
+			continue
+		}
+		w := &walk{objects: lanes[at].objects, next: []int{0}}
+		if !step(w) {
+			return
+		}
+		walks, next = append(walks, w), append(next, 2*at+1, 2*at+2)
+	}
+	for ; len(walks) > 0; walks = walks[1:] {
+		if w := walks[0]; len(w.next) > 0 {
+			if !step(w) {
+				return
+			}
+			walks = append(walks, w)
+		}
+	}
+}

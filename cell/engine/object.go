@@ -1,0 +1,318 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/google/btree"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// ObjectKind says what an [Object] is. The numbers are part of the log's format.
+type ObjectKind uint8
+
+// The kinds of object.
+const (
+	ObjectSchedule ObjectKind = 1
+	ObjectBatch    ObjectKind = 2
+	ObjectBulk     ObjectKind = 3
+)
+
+// objectKinds bounds arrays that are indexed by kind.
+const objectKinds = 4
+
+func (k ObjectKind) valid() bool { return k >= ObjectSchedule && k < objectKinds }
+
+func (k ObjectKind) String() string {
+	if !k.valid() {
+		return fmt.Sprintf("object(%d)", uint8(k))
+	}
+	return [...]string{"schedule", "batch", "bulk operation"}[k-1]
+}
+
+// ErrObjectChanged is returned when an object is not at the version that a change was made for.
+var ErrObjectChanged = errors.New("it was changed meanwhile: read it again")
+
+// Object is something of a tenant's that is no job. It is in snapshots, exports and digests like a
+// job, so it moves with its lane. Fields are changed by Apply only.
+type Object struct {
+	Lane *Lane
+	Kind ObjectKind
+	ID   string
+	// Version rises with every change, also over a deletion, and is never 0.
+	Version uint64
+	// Due is when its owner wants to look at it, 0 for never. The state does nothing at that time.
+	Due cell.Instant
+	// Data is the owner's. It is replaced, and never changed in place.
+	Data []byte
+
+	seq     uint64 // its place in walks
+	due     int32  // index in its lane's dueQueue
+	trail   *trail
+	written uint64 // the last snapshot generation that has this record
+}
+
+// objectOverheadBytes is about what an object's record and its indexes take in memory.
+const objectOverheadBytes = 320
+
+// ObjectBytes is what an object counts for in its lane's backlog.
+func ObjectBytes(id string, data []byte) int64 {
+	return int64(objectOverheadBytes + len(id) + len(data))
+}
+
+// objectHash names an object in what is kept of it once it is gone.
+func objectHash(kind ObjectKind, id string) keyHash { return hashKey(string(rune(kind)) + id) }
+
+// ObjectFact writes or deletes an object, if it is at the version Was; 0 means that there is none.
+// It needs cell.Level4.
+type ObjectFact struct {
+	Lane   cell.Lane
+	Epoch  cell.Epoch
+	Kind   ObjectKind
+	ID     string
+	Was    uint64
+	Due    cell.Instant
+	Data   []byte
+	Delete bool
+}
+
+func (*ObjectFact) kind() factKind { return kindObject }
+
+func (f *ObjectFact) fields(w *wire) {
+	w.lane(&f.Lane)
+	unsigned(w, &f.Epoch)
+	w.objectName(&f.Kind, &f.ID)
+	unsigned(w, &f.Was)
+	signed(w, &f.Due)
+	w.bytes(&f.Data)
+	w.bool(&f.Delete)
+}
+
+func (w *wire) objectName(kind *ObjectKind, id *string) {
+	unsigned(w, kind)
+	w.valid(kind.valid(), "an object of a kind that this version does not know")
+	text(w, id)
+}
+
+// canonical is what an object is wherever it is.
+func (o *Object) canonical(w *wire) {
+	w.objectName(&o.Kind, &o.ID)
+	unsigned(w, &o.Version)
+	w.valid(o.Version != 0, "an object of no version")
+	signed(w, &o.Due)
+	w.bytes(&o.Data)
+}
+
+func (o *Object) fields(w *wire) {
+	w.knownLane(&o.Lane)
+	unsigned(w, &o.seq)
+	o.canonical(w)
+}
+
+// laneObjects is the objects of a lane. Most lanes have none, and then only a nil pointer.
+type laneObjects struct {
+	byHash map[keyHash]*Object
+	byID   *btree.BTreeG[*Object]
+	list   order[Object] // by seq
+	due    [objectKinds]dueQueue
+	counts [objectKinds]int
+	bytes  int64
+}
+
+func newLaneObjects() *laneObjects {
+	const degree = 16
+	return &laneObjects{
+		byHash: map[keyHash]*Object{},
+		byID: btree.NewG(degree, func(a, b *Object) bool {
+			return a.Kind < b.Kind || a.Kind == b.Kind && a.ID < b.ID
+		}),
+	}
+}
+
+func (x *laneObjects) len() int {
+	if x == nil {
+		return 0
+	}
+	return x.list.len()
+}
+
+func (x *laneObjects) size() int64 {
+	if x == nil {
+		return 0
+	}
+	return x.bytes
+}
+
+func (x *laneObjects) named(h keyHash) *Object {
+	if x == nil {
+		return nil
+	}
+	return x.byHash[h]
+}
+
+// after returns the first object behind a place in walks, and nil when there is none.
+func (x *laneObjects) after(seq uint64) *Object {
+	if x == nil {
+		return nil
+	}
+	return x.list.after(seq)
+}
+
+// Object returns one of the lane's objects, and nil when there is none.
+func (l *Lane) Object(kind ObjectKind, id string) *Object {
+	if l.objects == nil {
+		return nil
+	}
+	return l.objects.byHash[objectHash(kind, id)]
+}
+
+// Objects calls yield for the lane's objects of a kind by their ids, beginning with from, until it
+// returns false.
+func (l *Lane) Objects(kind ObjectKind, from string, yield func(*Object) bool) {
+	if l.objects != nil {
+		l.objects.byID.AscendRange(&Object{Kind: kind, ID: from}, &Object{Kind: kind + 1}, yield)
+	}
+}
+
+// ObjectCount returns how many objects of a kind the lane has.
+func (l *Lane) ObjectCount(kind ObjectKind) int {
+	if l.objects == nil {
+		return 0
+	}
+	return l.objects.counts[kind]
+}
+
+// PrecheckObject returns why a fact would be refused, and nil when it would be applied.
+func (s *State) PrecheckObject(f *ObjectFact) error {
+	l := s.Lane(f.Lane)
+	if l == nil {
+		return ErrTenantUnknown
+	}
+	if err := l.CheckLane(f.Epoch); err != nil {
+		return err
+	}
+	var version uint64
+	if o := l.Object(f.Kind, f.ID); o != nil {
+		version = o.Version
+	}
+	if version != f.Was {
+		return fmt.Errorf("%v %q: %w", f.Kind, f.ID, ErrObjectChanged)
+	}
+	return nil
+}
+
+func (s *State) applyObject(f *ObjectFact) Result {
+	if err := s.PrecheckObject(f); err != nil {
+		return Result{Err: err}
+	}
+	l := s.Lane(f.Lane)
+	if !f.Delete {
+		s.putObject(l, f.Kind, f.ID, f.Due, f.Data)
+	} else if o := l.Object(f.Kind, f.ID); o != nil {
+		s.deleteObject(o)
+	}
+	return Result{Index: s.index}
+}
+
+// putObject makes or changes an object. It keeps data.
+func (s *State) putObject(l *Lane, kind ObjectKind, id string, due cell.Instant, data []byte) {
+	// By the log's time, so that an object that is made again does not repeat a version.
+	version := uint64(max(s.time, 1))
+	if o := l.Object(kind, id); o != nil {
+		version = max(version, o.Version+1)
+	}
+	s.setObject(&Object{Lane: l, Kind: kind, ID: id, Version: version, Due: due, Data: data})
+}
+
+// setObject makes the lane's object of that name what as is.
+func (s *State) setObject(as *Object) {
+	o := as.Lane.Object(as.Kind, as.ID)
+	if o == nil {
+		as.seq, as.written = s.number(), s.generation
+		s.insertObject(as)
+		s.touchObject(as)
+		return
+	}
+	s.touchObject(o)
+	s.countObject(o, -1)
+	o.Version, o.Due, o.Data = as.Version, as.Due, as.Data
+	s.countObject(o, 1)
+	s.placeDue(o, o.Due != 0)
+}
+
+func (s *State) insertObject(o *Object) {
+	l := o.Lane
+	if l.objects == nil {
+		l.objects = newLaneObjects()
+	}
+	l.objects.byHash[objectHash(o.Kind, o.ID)] = o
+	l.objects.byID.ReplaceOrInsert(o)
+	l.objects.list.put(o.seq, o)
+	s.countObject(o, 1)
+	s.placeDue(o, o.Due != 0)
+}
+
+func (s *State) deleteObject(o *Object) {
+	s.touchObject(o)
+	x := o.Lane.objects
+	s.placeDue(o, false)
+	s.countObject(o, -1)
+	x.list.take(o.seq)
+	x.byID.Delete(o)
+	delete(x.byHash, objectHash(o.Kind, o.ID))
+	if x.len() == 0 {
+		o.Lane.objects = nil
+	}
+}
+
+// countObject adds n, 1 or -1, to every counter that the object is counted in.
+func (s *State) countObject(o *Object, n int) {
+	l, bytes := o.Lane, int64(n)*ObjectBytes(o.ID, o.Data)
+	l.objects.counts[o.Kind] += n
+	l.objects.bytes += bytes
+	l.liveBytes += bytes
+	s.liveBytes += bytes
+	if parent := l.Tenant.organization; parent != nil {
+		parent.add(0, bytes, 0)
+	}
+	if s.inspection != nil && l.inspected == s.inspection.number {
+		s.inspection.total.liveBytes += bytes
+	}
+}
+
+// touchObject must be called before an object changes.
+func (s *State) touchObject(o *Object) {
+	s.setObjectAside(o)
+	if o.Lane.watched() {
+		s.soil(walked{object: o}.trailed())
+	}
+}
+
+// objects checks a lane's objects against their indexes.
+func (c *checker) objects(l *Lane) {
+	x := l.objects
+	if x == nil {
+		return
+	}
+	checkOrder(c, l, "objects", &x.list)
+	var counts [objectKinds]int
+	var bytes int64
+	for seq, o := range x.list.all {
+		counts[o.Kind]++
+		bytes += ObjectBytes(o.ID, o.Data)
+		if o.seq != seq || o.Lane != l || l.Object(o.Kind, o.ID) != o || !x.byID.Has(o) ||
+			!placed(x.due[o.Kind].objects, o, o.Due != 0) {
+			c.fault("%v %q of %v is out of place", o.Kind, o.ID, l.ID)
+		}
+	}
+	if n := x.len(); counts != x.counts || bytes != x.bytes || n != len(x.byHash) || n != x.byID.Len() {
+		c.fault("lane %v counts %v objects of %d bytes, and has %v of %d", l.ID, x.counts, x.bytes,
+			counts, bytes)
+	}
+	for kind := range x.due {
+		if q := &x.due[kind]; !placed(c.state.due[kind], q, l.serves() && len(q.objects) > 0) {
+			c.fault("lane %v is out of place among those with a %v that is due", l.ID, ObjectKind(kind))
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package leader
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// An object, its new job and the end of its old one are logged together, or none of them is.
+func TestChangeIsAllOrNothing(t *testing.T) {
+	limits := engine.DefaultLimits()
+	c := newRoomCell(t, limits)
+	c.tenant("a", "", cell.WeightDefault)
+	lane := cell.Lane{Tenant: "a", Class: cell.ClassBatch}
+	change := func(was uint64, payloadBytes int, cancels ...cell.JobID) *Change {
+		x := &Change{
+			Object:  engine.ObjectFact{Lane: lane, Kind: engine.ObjectSchedule, ID: "s", Was: was},
+			Job:     &c.submission(lane, 1, make([]byte, payloadBytes), false).Items[0],
+			Cancels: cancels,
+		}
+		c.lead.Enqueue(&Call{Change: x})
+		return x
+	}
+	ready := func() int64 { return c.state.Count(engine.Ready) }
+
+	early := change(0, 1)
+	if c.entry(); !errors.Is(early.Err, ErrObjectsNeedLevel) || ready() != 0 {
+		t.Fatalf("below the level: %v, %d jobs", early.Err, ready())
+	}
+	c.lead.RaiseLevel(cell.Level4)
+	first, rival := change(0, 1), change(0, 1)
+	c.entry()
+	c.entry()
+	if first.Err != nil || !errors.Is(rival.Err, engine.ErrObjectChanged) || ready() != 1 {
+		t.Fatalf("two for one version: %v and %v, %d jobs", first.Err, rival.Err, ready())
+	}
+
+	policy := c.state.Tenant("a").Policy
+	policy.BacklogBytesMax = 10_000
+	c.lead.Enqueue(&Call{Policy: &Policy{Policies: []cell.TenantPolicy{policy}}})
+	c.entry()
+	refused := change(first.Version, 20_000, first.Job.ID)
+	c.entry()
+	version := c.state.Lane(lane).Object(engine.ObjectSchedule, "s").Version
+	if !errors.As(refused.Err, new(*cell.LimitError)) || version != first.Version || ready() != 1 {
+		t.Fatalf("with a refused job: %v, version %d, %d jobs", refused.Err, version, ready())
+	}
+
+	next := change(first.Version, 1, first.Job.ID)
+	c.entry()
+	if next.Err != nil || next.Version <= first.Version || ready() != 1 ||
+		c.state.Job(first.Job.ID).State != engine.Cancelled {
+		t.Fatalf("replacing the job: %+v, %d jobs", next, ready())
+	}
+}

@@ -238,7 +238,7 @@ func under(t *testing.T) *demo {
 	t.Helper()
 	harness.NeedSignals(t)
 	d := start(t, "--bulk-jobs", "400", "--service", "1s")
-	harness.Eventually(t, demoTimeout, "the demo runs jobs", func() bool { return strings.Contains(d.Output(), "fifo: 0 ms") })
+	harness.Eventually(t, demoTimeout, "the demo runs jobs", func() bool { return strings.Contains(d.Output(), "slots busy") })
 	return d
 }
 

@@ -176,7 +176,7 @@ func serveOperation(t *testing.T, c *harness.Cluster, operation string) {
 		return client.Payload{}, nil
 	}))
 	w, err := worker.New(worker.Config{
-		Client: c.ClientConfig("worker"), Slots: 64, StopGrace: time.Millisecond,
+		Client: c.ClientConfig("worker"), Slots: 200, StopGrace: time.Millisecond,
 		Logger: slog.New(slog.DiscardHandler),
 	}, reg)
 	noError(t, err)
@@ -219,9 +219,14 @@ func TestMaskedTenantFiresItsAlert(t *testing.T) {
 
 	cedar := c.Client("cedar")
 	runJobs(t, cedar, 3)
-	_, err := cedar.SubmitBatch(t.Context(), []client.Job{{Operation: "rare"}, {Operation: "rare"}})
-	noError(t, err)
+	// An operation that only one tenant asks for, and that has never run, counts as misspelt and
+	// pages nobody. So alder asks for it too: one late job does not break its objective.
+	for _, who := range []*client.Client{c.Client("alder"), cedar, cedar} {
+		_, err := who.Submit(t.Context(), client.Job{Operation: "rare"})
+		noError(t, err)
+	}
 	harness.Pause(t, 1800*time.Millisecond)
+	p.await(`fairlead_objective_tenants_broken{cause="no_worker"} == 1`)
 	serveOperation(t, c, "rare")
 	p.await(`ALERTS{alertname="FairleadObjectiveBroken",alertstate="firing",cell="cell-a"}`)
 	p.await(`sum(fairlead_objective_tenants_broken) == 1`)

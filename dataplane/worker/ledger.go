@@ -41,7 +41,7 @@ type attempt struct {
 	granted  time.Time
 	started  time.Time
 	cancel   context.CancelCauseFunc // of the running handler
-	revoked  bool                    // the cell took it back: no outcome is wanted
+	revoked  bool                    // the cell took it back: it is reported as released
 	overdue  bool                    // it was not extended in time
 	report   report                  // once it ended
 	progress progress
@@ -161,16 +161,16 @@ func (l *ledger) next(now time.Time) *attempt {
 	return nil
 }
 
-// end takes in that the handler of a has returned, and what to report of it. It reports whether that is wanted.
+// end takes in that the handler of a has returned, and what to report of it. It reports whether there is to be a Report.
 func (l *ledger) end(a *attempt, r report) bool {
 	if a.phase != phaseRunning { // given up on before
 		return false
 	}
 	l.running--
 	a.phase, a.report, a.cancel = phaseEnded, r, nil
-	if a.revoked {
-		delete(l.held, a.key)
-		return false
+	if a.revoked { // the cell keeps the slot empty until it hears that the handler has stopped
+		l.release(a)
+		return true
 	}
 	l.ended = append(l.ended, a)
 	return true
@@ -221,7 +221,7 @@ func (l *ledger) revoke(ref *fairleadv1.LeaseRef) context.CancelCauseFunc {
 	}
 	a.revoked = true
 	if a.phase == phaseQueued {
-		delete(l.held, a.key)
+		l.release(a)
 	}
 	return a.cancel
 }

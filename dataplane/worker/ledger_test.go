@@ -47,6 +47,29 @@ func TestWantsLease(t *testing.T) {
 	}
 }
 
+// The cell hears when a lease that it took back is over, even while a Lease is open that names it.
+func TestRevokedLeasesAreReported(t *testing.T) {
+	l := newLedger(3)
+	l.grant([]*fairleadv1.JobLease{{JobId: "running"}, {JobId: "queued"}}, time.Time{}, time.Minute)
+	running := l.next(time.Time{})
+	released := func(id string) {
+		t.Helper()
+		back := l.takeEnded()
+		if len(back) != 1 || back[0].key.job != id || back[0].report.verdict != VerdictRelease {
+			t.Fatalf("reported %v, want the release of %s", back, id)
+		}
+		l.settle(back)
+	}
+	l.revoke(&fairleadv1.LeaseRef{JobId: "running"})
+	l.revoke(&fairleadv1.LeaseRef{JobId: "queued"})
+	released("queued")
+	l.end(running, reportOf(running.lease, Outcome{Verdict: VerdictSuccess}))
+	released("running")
+	if l.next(time.Time{}) != nil || l.room() != 3 {
+		t.Errorf("still held: %v", l.held)
+	}
+}
+
 // What the cell recalls goes back released if it has yet to start, and goes on if it has.
 func TestRecall(t *testing.T) {
 	l := newLedger(3)

@@ -117,6 +117,9 @@ func (s *session) reported(batch []*attempt, req *fairleadv1.ReportRequest, answ
 func (s *session) countLocked(batch []*attempt, results []*fairleadv1.OutcomeResult) []note {
 	var notes []note
 	for i, a := range batch {
+		if a.revoked { // the cell refuses it, and that is no news
+			continue
+		}
 		var result *fairleadv1.OutcomeResult
 		if i < len(results) {
 			result = results[i]

@@ -198,7 +198,7 @@ func (s *session) ended(a *attempt, out Outcome) {
 		log()
 	}
 	switch {
-	case !wanted: // taken back: no Report will fill the room that it leaves
+	case !wanted: // given up on: no Report will fill the room that it leaves
 		poke(s.leaseWake)
 	case !reporting:
 		poke(s.reportWake)
@@ -243,7 +243,7 @@ func (s *session) revoke(refs []*fairleadv1.LeaseRef) {
 	}
 	s.mu.Unlock()
 	stop(list, ErrCancelled)
-	poke(s.leaseWake)
+	poke(s.reportWake)
 }
 
 // recall hands back, free, what the cell would rather have than see started.

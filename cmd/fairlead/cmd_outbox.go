@@ -24,8 +24,9 @@ func (a *app) outboxCommand() *cobra.Command {
 and writes the job's id into the row. A transaction that commits gets exactly one job for each row,
 over crashes of either side. One that rolls back gets none.
 
-It runs until SIGTERM, and waits while the database or Fairlead is away. Run two or more for
-availability. Tenants take turns, so one tenant's flood or refusal holds up no other.
+It needs the database to start. Then it runs until SIGTERM, and waits while the database or Fairlead
+is away. Run two or more for availability. Tenants take turns, so one tenant's flood or refusal
+holds up no other.
 
 It needs a key with the scope submit that may act for the rows' tenants. Other users of a machine
 can read flags: pass a password in PGPASSWORD, or the whole URL in FAIRLEAD_OUTBOX_DATABASE.`,
@@ -209,6 +210,9 @@ func outboxProblem(l *config.Loaded, table *outbox.Table, err error) error {
 	case errors.Is(err, outbox.ErrSchema):
 		p.Code = failure.Usage
 		p.Remedy = "create it: fairlead outbox schema --table " + l.Config.Outbox.Table + " | psql URL"
+	case errors.Is(err, outbox.ErrParameter):
+		p.Code = failure.Usage
+		p.Remedy = "leave it out; instead of ?schema=, give --table SCHEMA.NAME"
 	case errors.Is(err, outbox.ErrHidden):
 		p.Code = failure.Denied
 		p.Remedy = "CREATE POLICY relay ON " + l.Config.Outbox.Table + " TO its_user USING (true)"

@@ -80,6 +80,9 @@ func badRows(t *testing.T, w *world) {
 			t.Fatalf("want %d errors, one with %q:\n%s", len(bad), want, all)
 		}
 	}
+	if placed := w.column("error", "error LIKE '%jobs[%'"); len(placed) > 0 {
+		t.Errorf("errors name a place in a request: %q", placed)
+	}
 }
 
 // Order is judged by counting rows, so the machine's speed does not matter.
@@ -176,6 +179,7 @@ func mistakes(t *testing.T, w *world) {
 		w.pg.url:                          2,
 		"--database=" + w.pg.url + "_not": 3,
 		"--database=" + w.pg.url + "?sslmode=maybe":               2,
+		"--database=" + w.pg.url + "?schema=public":               2,
 		"--database=" + strings.Replace(w.pg.url, "@", "-no@", 1): 7,
 	} {
 		cmd := w.command("outbox", arg)
@@ -188,6 +192,10 @@ func mistakes(t *testing.T, w *world) {
 		t.Error("config validate shows the password")
 	}
 }
+
+// insertUnlessBehind keeps a slow machine from piling up more rows than it can relay in time.
+const insertUnlessBehind = insertRows + `
+	WHERE (SELECT count(*) FROM fairlead_outbox WHERE state = 'pending' AND tenant = $1) < 300`
 
 // While an application writes, one of two relays, the server and the database die in turn.
 func TestKillsMakeOneJobForEachRow(t *testing.T) {
@@ -204,7 +212,7 @@ func TestKillsMakeOneJobForEachRow(t *testing.T) {
 		w.exec(insertRows, tenant, 1)
 		writers.Go(func() {
 			for client.Pause(ctx, 10*time.Millisecond) == nil {
-				_, _ = w.db.Exec(t.Context(), insertRows, tenant, 3) // what commits is in the table
+				_, _ = w.db.Exec(t.Context(), insertUnlessBehind, tenant, 3) // what commits is there
 			}
 		})
 	}

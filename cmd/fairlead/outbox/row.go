@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -100,12 +101,17 @@ func (r row) submitted(jobID string) mark {
 	return mark{ID: r.ID, Tries: r.Tries, State: stateSubmitted, JobID: jobID, Sent: true}
 }
 
+// placeInBatch begins the server's message about a field. It means nothing to a row's reader.
+var placeInBatch = regexp.MustCompile(`^jobs\[\d+\]\.`)
+
 // answered returns the mark for the server's answer about this row.
 func (r row) answered(result *fairleadv1.SubmitResult) mark {
 	if result.GetRejection() == nil {
 		return r.submitted(result.GetJobId())
 	}
-	switch e := client.FromRejection(result.GetRejection()); {
+	e := client.FromRejection(result.GetRejection())
+	e.Message = placeInBatch.ReplaceAllString(e.Message, "")
+	switch {
 	case e.ExistingJobID != "": // the row was edited after an earlier try had made its job
 		return r.submitted(e.ExistingJobID)
 	case !errors.Is(e, client.ErrInvalid):

@@ -18,6 +18,8 @@ import (
 var (
 	ErrSchema = errors.New("the table is missing, or lacks a column")
 	ErrDenied = errors.New("access is denied")
+	// ErrParameter is most often an ORM's addition to the URL.
+	ErrParameter = errors.New("the URL has a parameter that PostgreSQL does not know")
 	// ErrHidden means that the table could look empty while rows wait.
 	ErrHidden = errors.New("row-level security hides rows from this user")
 )
@@ -228,6 +230,10 @@ func classify(err error) error {
 			return fmt.Errorf("%w: %s", ErrSchema, e.Message)
 		case "28000", "28P01", "42501": // no such user, wrong password, missing privilege
 			return fmt.Errorf("%w: %s", ErrDenied, e.Message)
+		case "42704": // undefined object
+			if _, connecting := errors.AsType[*pgconn.ConnectError](err); connecting {
+				return fmt.Errorf("%w: %s", ErrParameter, e.Message)
+			}
 		}
 	}
 	return err

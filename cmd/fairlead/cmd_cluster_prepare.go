@@ -176,7 +176,7 @@ func (a *app) prepareCluster(cmd *cobra.Command, f *prepareFlags) error {
 		return err
 	}
 	if p.Format == formatKubernetes {
-		return a.prepareKubernetes(f, requests)
+		return a.prepareKubernetes(cmd.Flags(), f, requests)
 	}
 	if i := slices.IndexFunc(kubernetesFlags(), cmd.Flags().Changed); i >= 0 {
 		return failure.Usagef("add -o kubernetes", "--%s is for Kubernetes", kubernetesFlags()[i])

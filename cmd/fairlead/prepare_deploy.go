@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cell/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/deploy"
@@ -30,6 +31,7 @@ const (
 const (
 	manifestsFile = "kubernetes.yaml"
 	podsFile      = "pods.json"
+	flagsFile     = "kubernetes-flags.json"
 )
 
 func kubernetesFlags() []string {
@@ -52,9 +54,17 @@ func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
 	completeNothing(cmd, kubernetesFlags()...)
 }
 
-func (a *app) prepareKubernetes(f *prepareFlags, requests []identity.Request) error {
+func (a *app) prepareKubernetes(
+	flags *pflag.FlagSet, f *prepareFlags, requests []identity.Request,
+) error {
 	manifestsPath, podsPath := filepath.Join(f.dir, manifestsFile), filepath.Join(f.dir, podsFile)
-	before, err := readPods(podsPath)
+	flagsPath := filepath.Join(f.dir, flagsFile)
+	values, err := recallFlags(flags, flagsPath)
+	if err != nil {
+		return err
+	}
+	var before []deploy.Pod
+	err = readRecord(podsPath, &before, "restore it; it says which agent has which pod's disk")
 	if err != nil {
 		return err
 	}
@@ -72,7 +82,7 @@ func (a *app) prepareKubernetes(f *prepareFlags, requests []identity.Request) er
 		return err
 	}
 	made = append(made, identity.Made{Path: podsPath, New: true},
-		identity.Made{Path: manifestsPath, New: true})
+		identity.Made{Path: flagsPath, New: true}, identity.Made{Path: manifestsPath, New: true})
 	if f.dryRun {
 		return a.printPrepared(a.tablePrinter(), f, made)
 	}
@@ -83,11 +93,10 @@ func (a *app) prepareKubernetes(f *prepareFlags, requests []identity.Request) er
 	if err != nil {
 		return err
 	}
-	pods, err := json.MarshalIndent(cluster.Pods(), "", "  ")
-	if err != nil {
+	if err := writeRecord(podsPath, cluster.Pods()); err != nil {
 		return err
 	}
-	if err := identity.WritePublic(podsPath, append(pods, '\n')); err != nil {
+	if err := writeRecord(flagsPath, values); err != nil {
 		return err
 	}
 	if err := identity.WriteSecret(manifestsPath, []byte(manifests)); err != nil {
@@ -107,19 +116,46 @@ func (a *app) tablePrinter() *output.Printer {
 	return &output.Printer{Out: a.out, Format: output.FormatTable}
 }
 
-func readPods(path string) ([]deploy.Pod, error) {
-	var pods []deploy.Pod
+// recallFlags gives Kubernetes' flags that are left out the values of the last run, and returns all
+// of them. Otherwise a run that renews certificates would put echo workers in place of real ones.
+func recallFlags(flags *pflag.FlagSet, path string) (map[string]string, error) {
+	var last map[string]string
+	if err := readRecord(path, &last, "restore it, or delete it and give every flag"); err != nil {
+		return nil, err
+	}
+	values := map[string]string{}
+	for _, name := range kubernetesFlags() {
+		flag := flags.Lookup(name)
+		if value, ok := last[name]; ok && !flag.Changed {
+			if err := flag.Value.Set(value); err != nil {
+				return nil, err
+			}
+		}
+		values[name] = flag.Value.String()
+	}
+	return values, nil
+}
+
+// readRecord reads what an earlier run wrote, if there was one.
+func readRecord(path string, record any, remedy string) error {
 	text, err := os.ReadFile(path)
 	if err == nil {
-		err = json.Unmarshal(textfile.Decode(text), &pods)
+		err = json.Unmarshal(textfile.Decode(text), record)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, &identity.FileError{
-			Path: path, Problem: "cannot be read: " + err.Error(), Err: err,
-			Remedy: "restore it; it says which agent has which pod's disk",
+		return &identity.FileError{
+			Path: path, Problem: "cannot be read: " + err.Error(), Err: err, Remedy: remedy,
 		}
 	}
-	return pods, nil
+	return nil
+}
+
+func writeRecord(path string, record any) error {
+	text, err := json.MarshalIndent(record, "", "  ")
+	if err != nil {
+		return err
+	}
+	return identity.WritePublic(path, append(text, '\n'))
 }
 
 // checkGatewayHosts refuses certificates that an earlier run made for other names: no worker would

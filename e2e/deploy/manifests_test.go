@@ -188,6 +188,21 @@ func TestAgentsKeepTheirPods(t *testing.T) {
 	}
 }
 
+func TestFlagsAreRemembered(t *testing.T) {
+	const flags = `--namespace=jobs --monitoring-namespace=watch --storage-class=fast
+		--worker-image=shop/worker:1 `
+	dir := t.TempDir()
+	first := manifests(t, dir, agents+flags+"--image=shop/fairlead:1")
+	if !reflect.DeepEqual(first, manifests(t, dir, agents)) {
+		t.Error("flags that were left out changed the manifests")
+	}
+	manifests(t, dir, agents+"--image=shop/fairlead:2 --worker-image=")
+	workers := all[*apps.Deployment](manifests(t, dir, agents))["workers-cell-a"]
+	if image := workers.Spec.Template.Spec.Containers[0].Image; image != "shop/fairlead:2" {
+		t.Errorf("after other flags were given, the workers run %s", image)
+	}
+}
+
 func TestMistakes(t *testing.T) {
 	dir := t.TempDir()
 	manifests(t, dir, agents)

@@ -73,7 +73,8 @@ func TestUnitsFormACluster(t *testing.T) {
 		})
 		work := as("worker", "7443", "worker --operation echo --echo")
 		harness.Start(t, "worker", exec.CommandContext(t.Context(), binary, work...))
-		out := run(t, binary, as("acme", "7443", "job submit echo --payload 4242 --wait")...)
+		const submit = "job submit echo --payload 4242 --deadline 3m --wait"
+		out := run(t, binary, as("acme", "7443", submit)...)
 		if !strings.Contains(out, "4242") {
 			t.Errorf("the job's result is %q", out)
 		}

@@ -10,6 +10,7 @@ import sys
 import threading
 import unittest
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -55,6 +56,18 @@ class AgainstAServer(unittest.TestCase):
         self.assertRaisesRegex(InvalidArgument, "isoformat", idle, {"at": now})
         self.assertRaisesRegex(InvalidArgument, "timestamp", idle, 1, deadline=now.timestamp())
         self.assertRaisesRegex(InvalidArgument, "string", idle, 1, key=0)
+        self.assertRaisesRegex(InvalidArgument, "slots is the string", Worker, slots="4")
+
+    def test_mistakes_with_asyncio_name_their_remedy(self) -> None:
+        async def rows() -> Any:
+            yield idle(1)
+
+        async def main() -> None:
+            self.assertRaisesRegex(RuntimeError, "serve", Worker().run)
+            with self.assertRaisesRegex(TypeError, "collect them"):
+                await self.server.async_client().submit_batch(rows())
+
+        asyncio.run(main())
 
     def test_every_option_reaches_the_server(self) -> None:
         later = datetime.now(timezone(timedelta(hours=-7))) + timedelta(hours=1)
@@ -185,18 +198,25 @@ class AgainstAServer(unittest.TestCase):
         self.assertEqual({(job.state, job.attempt) for job in ended}, {("failed", 1)})
 
     def test_a_handler_that_ignores_the_stop_is_abandoned(self) -> None:
-        worker, started = Worker(), threading.Event()
+        worker = Worker(self.server.addr, self.server.keys["worker"], drain_timeout=0, stop_grace=0)
+        started = threading.Semaphore(0)
 
         @worker.on("deaf")
         def deaf(task: Task[None]) -> None:
-            started.set()
+            started.release()
             threading.Event().wait()
 
         job = self.client.submit(Operation[None, None]("deaf")(None))
-        with self.assertLogs("fairlead"), self.server.working(worker):
-            self.assertTrue(started.wait(PATIENCE))
+        with self.assertLogs("fairlead"), ThreadPoolExecutor(1) as thread:
+            running = thread.submit(worker.run)
+            began = started.acquire(timeout=PATIENCE)
+            worker.stop()  # only once: after a second stop it has just a second to report
+            running.result()
+        self.assertTrue(began)
         info = job.info()
         self.assertEqual((info.state, info.failed_attempts, info.lost_attempts), ("ready", 0, 0))
+        with self.assertLogs("fairlead"), self.server.working(worker):  # it must end as well
+            self.assertTrue(started.acquire(timeout=PATIENCE))
 
     def test_a_server_that_does_not_start_says_why(self) -> None:
         with self.assertRaisesRegex(RuntimeError, "nonsense"), testing.server("--nonsense"):

@@ -51,8 +51,12 @@ class Client {
         return new Job(this.#channel, this.#tenant, { jobId: (0, wire_1.checkedId)("id", id) });
     }
     /** Waits until all the jobs have ended in any way, and returns them in order. */
-    waitAll(jobs, options = {}) {
-        const all = (signal) => Promise.all([...jobs].map((job) => job.ended(signal)));
+    async waitAll(jobs, options = {}) {
+        const handles = [...jobs];
+        if (!handles.every((job) => typeof job?.ended === "function")) {
+            throw new TypeError("that is not a job's handle: await submit(), or use client.job(id)");
+        }
+        const all = (signal) => Promise.all(handles.map((job) => job.ended(signal)));
         return this.#channel.within(options, all);
     }
     /** Lists the tenant's jobs, newest first, without payloads and results. */

@@ -55,6 +55,9 @@ class Submission {
     }
 }
 function* split(specs, signal) {
+    if (typeof specs?.[Symbol.iterator] !== "function") {
+        throw new TypeError("give an array or generator of jobs; collect asynchronous ones first");
+    }
     let part = [];
     let size = 0;
     for (const spec of specs) {

@@ -79,8 +79,12 @@ export class Client {
   }
 
   /** Waits until all the jobs have ended in any way, and returns them in order. */
-  waitAll<R>(jobs: Iterable<Job<R>>, options: CallOptions = {}): Promise<JobInfo<R>[]> {
-    const all = (signal?: AbortSignal) => Promise.all([...jobs].map((job) => job.ended(signal)));
+  async waitAll<R>(jobs: Iterable<Job<R>>, options: CallOptions = {}): Promise<JobInfo<R>[]> {
+    const handles = [...jobs];
+    if (!handles.every((job) => typeof job?.ended === "function")) {
+      throw new TypeError("that is not a job's handle: await submit(), or use client.job(id)");
+    }
+    const all = (signal?: AbortSignal) => Promise.all(handles.map((job) => job.ended(signal)));
     return this.#channel.within(options, all);
   }
 

@@ -54,6 +54,9 @@ class Submission {
 }
 
 function* split(specs: Iterable<JobSpec>, signal?: AbortSignal): Generator<Submission> {
+  if (typeof specs?.[Symbol.iterator] !== "function") {
+    throw new TypeError("give an array or generator of jobs; collect asynchronous ones first");
+  }
   let part: JobSpec[] = [];
   let size = 0;
   for (const spec of specs) {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { getEventListeners } from "node:events";
+import { EventEmitter, getEventListeners, once } from "node:events";
 import { after, test } from "node:test";
 import { Client, Job, operation, testing, Worker } from "../dist/index.js";
 
@@ -68,6 +68,12 @@ test("no option or value is dropped in silence", async () => {
   await client.submitBatch([{}, [{}, 1n, null, new Date()]].map(idle));
 });
 
+test("what is no job or no handle is named", async () => {
+  const rows = (async function* () {})();
+  await assert.rejects(client.submitBatch(rows), /collect asynchronous/);
+  await assert.rejects(client.waitAll(["job_1"]), /client.job\(id\)/);
+});
+
 test("giving up a wait leaves the job alone", async () => {
   const job = await client.submit(idle());
   const controller = new AbortController();
@@ -110,12 +116,18 @@ test("whatever a handler does, only its own job fails", async () => {
 });
 
 test("a handler that ignores the stop is abandoned, and its job goes back", async () => {
-  const worker = newWorker();
-  const started = new Promise((resolve) => worker.on("deaf", () => new Promise(() => resolve())));
+  const { addr, keys } = server;
+  const handlers = new EventEmitter();
+  const worker = newWorker({ addr, token: keys.worker, drainTimeout: 0, stopGrace: 0 });
+  worker.on("deaf", () => new Promise(() => handlers.emit("started")));
   const job = await client.submit(operation("deaf")());
-  await server.working(worker, () => started);
+  const running = worker.run();
+  await Promise.race([once(handlers, "started"), running]);
+  worker.stop(); // only once: after a second stop it has just a second to report
+  await running;
   const { state, failedAttempts, lostAttempts } = await job.info();
   assert.deepEqual([state, failedAttempts, lostAttempts], ["ready", 0, 0]);
+  await server.working(worker, () => once(handlers, "started")); // it must end as well
 });
 
 test("a server that does not start says why", async () => {

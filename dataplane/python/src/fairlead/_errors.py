@@ -144,6 +144,8 @@ def bad_field(field: str, problem: str) -> InvalidArgument:
 
 
 def check_range(field: str, value: float, low: float, high: float) -> None:
+    if isinstance(value, str):  # as from os.environ
+        raise bad_field(field, f"is the string {value!r}: give a number from {low} to {high}")
     if not low <= value <= high:
         raise bad_field(field, f"is {value}: give {low} to {high}")
 

@@ -61,6 +61,8 @@ class Submission:
 
 
 def split(specs: Iterable[JobSpec[Any]]) -> Iterator[Submission]:
+    if hasattr(specs, "__aiter__") and not hasattr(specs, "__iter__"):
+        raise TypeError("jobs are asynchronous: collect them first, [job async for job in jobs]")
     part: list[JobSpec[Any]] = []
     size = 0
     for spec in specs:

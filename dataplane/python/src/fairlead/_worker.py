@@ -141,6 +141,8 @@ class Worker:
 
         Raises FairleadError if the server refuses this worker for good.
         """
+        if _in_event_loop():
+            raise RuntimeError("an event loop is running: use `await worker.serve()`")
         previous: dict[int, Any] = {}
         pid = os.getpid()
 
@@ -192,6 +194,14 @@ class Worker:
         self._stops += 1
         if session := self._session:
             session.wake()
+
+
+def _in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def _default_slots() -> int:

@@ -123,7 +123,7 @@ func (j job) native() client.Job {
 func goWorker(ctx context.Context, cfg client.Config, req request) error {
 	w, err := worker.New(worker.Config{
 		Client: cfg, Cell: req.Cell, Slots: req.Slots, LeaseDuration: seconds(req.Lease),
-		DrainTimeout: seconds(req.Drain), StopGrace: time.Second,
+		DrainTimeout: seconds(req.Drain), StopGrace: patience,
 		StopAtLeaseEnd: req.StopAtLeaseEnd,
 	}, handlers())
 	if err != nil {

@@ -12,9 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
-
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -93,12 +90,8 @@ func (k *kills) overhear(c call) *answer {
 	if c.procedure != "Report" || a.Code != http.StatusOK {
 		return a
 	}
-	decode := proto.Unmarshal
-	if c.Header.Get("Content-Type") == "application/json" {
-		decode = protojson.Unmarshal
-	}
 	req, resp := &fairleadv1.ReportRequest{}, &fairleadv1.ReportResponse{}
-	if err := cmp.Or(decode(c.body, req), decode(a.Body.Bytes(), resp)); err != nil {
+	if err := cmp.Or(c.decode(c.body, req), c.decode(a.Body.Bytes(), resp)); err != nil {
 		k.Error(err)
 	}
 	for i, result := range resp.GetResults() {

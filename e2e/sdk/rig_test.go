@@ -19,6 +19,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
@@ -134,6 +137,14 @@ type call struct {
 	number    int // among the calls of its procedure, from 1
 	body      []byte
 	forward   func() *answer
+}
+
+// decode reads the call's request or response.
+func (c call) decode(body []byte, into proto.Message) error {
+	if c.Header.Get("Content-Type") == "application/json" {
+		return protojson.Unmarshal(body, into)
+	}
+	return proto.Unmarshal(body, into)
 }
 
 type answer = httptest.ResponseRecorder

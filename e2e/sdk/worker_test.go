@@ -5,10 +5,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func failuresAreReported(r *rig) {
@@ -62,10 +64,20 @@ func blockedHandlerKeepsItsLease(r *rig) {
 func cancellationReachesTheHandler(r *rig) {
 	held, _ := r.gated("hold")
 	ids := r.submit(held)
-	w := r.work(request{Slots: 1})
+	// Until the cell hears that the handler has stopped, it keeps the slot empty.
+	var heard atomic.Bool
+	addr := r.proxy(func(c call) *answer {
+		report := &fairleadv1.ReportRequest{}
+		if c.procedure == "Report" && c.decode(c.body, report) == nil && len(report.GetOutcomes()) > 0 {
+			heard.Store(true)
+		}
+		return c.forward()
+	})
+	w := r.work(request{Addr: addr, Slots: 1})
 	w.await(ids[0], "started")
 	accepted(r, 0, r.do(request{Do: "cancel", IDs: ids}))
 	w.await(ids[0], "cancelled")
+	harness.Eventually(r, patience, "the worker reports the stop", heard.Load)
 	r.reaches(ids[0], "cancelled")
 	r.reaches(r.submit(numbered(1)...)[0], "succeeded") // the slot is free again
 }

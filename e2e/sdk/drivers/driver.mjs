@@ -100,7 +100,7 @@ function block(task) {
 
 function work() {
   const { cell, slots, lease, drain, stopAtLeaseEnd } = request;
-  const times = { leaseDuration: ms(lease), drainTimeout: ms(drain), stopGrace: 1000 };
+  const times = { leaseDuration: ms(lease), drainTimeout: ms(drain), stopGrace: 90_000 };
   return new fairlead.Worker({ ...server, ...times, cell, slots, stopAtLeaseEnd })
     .on("echo", (task) => task.payload)
     .on("add_one", ({ payload }) => ++payload)

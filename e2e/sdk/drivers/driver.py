@@ -133,7 +133,7 @@ def work() -> None:
         slots=REQUEST["slots"],
         lease_duration=REQUEST["lease"],
         drain_timeout=REQUEST["drain"],
-        stop_grace=1,
+        stop_grace=90,
         stop_at_lease_end=REQUEST["stopAtLeaseEnd"],
     )
 

@@ -116,10 +116,18 @@ func newCrowd(o *replay.Observed) *crowd {
 	return c
 }
 
+// holder returns the lane that held the most slots while jobs of l were overdue. The worst moment
+// alone would not tell: by then the harmed often have the slots back, and work off their backlog.
+func (c *crowd) holder(l *replay.Lane) *replay.Lane {
+	return slices.MaxFunc(slices.Compact(slices.Clone(c.largest[:])), func(a, b *replay.Lane) int {
+		return cmp.Compare(While(l, &a.Held), While(l, &b.Held))
+	})
+}
+
 // judge says why a lane was late. The recording has no parts of waits, so it goes by who held the
 // slots meanwhile.
 func (c *crowd) judge(l *replay.Lane) cause.Verdict {
-	top := c.largest[slices.Index(l.Overdue[:], slices.Max(l.Overdue[:]))]
+	top := c.holder(l)
 	slots, own, most := While(l, &c.Slots), While(l, &l.Held), While(l, &top.Held)
 	floods := len(c.asked) < 2 || l.Asked > 2*c.asked[(len(c.asked)-2)/2]
 	switch {

@@ -50,7 +50,7 @@ type Stream struct {
 	Guessed   bool          // none has run for so long and ended
 	Started   bool          // one has
 	Familiar  bool          // one had ended before the period
-	Patience  time.Duration // from ready to its deadline; 0 for none
+	Patience  time.Duration // from ready to its deadline; 0 unless all jobs have one
 
 	number    int
 	described bool
@@ -173,14 +173,14 @@ func (d *Digest) stream(id cell.Lane, op cell.Operation) *Stream {
 }
 
 func (s *Stream) describe(e *flight.Event) {
-	keys := s.Keys
+	keys, allExpire := s.Keys, !s.described || s.Patience > 0
 	if !s.described {
 		s.described, keys = true, slices.Clone(e.Keys)
 	} else if !slices.Equal(keys, e.Keys) {
 		keys = nil
 	}
 	s.Scheduling = e.Scheduling
-	if s.Keys, s.Sidelined, s.Patience = keys, false, 0; e.Deadline != 0 {
+	if s.Keys, s.Sidelined, s.Patience = keys, false, 0; e.Deadline != 0 && allExpire {
 		s.Patience = e.Deadline - e.Ready
 	}
 }

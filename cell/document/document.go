@@ -144,7 +144,7 @@ func (r *Reader) documents(text []byte, bytesMax int) (documents []*yaml.Node, o
 			"leave out what is as the defaults are, or use several files")
 		return nil, false
 	}
-	text = textfile.Decode(text)
+	text = unescapeJSON(textfile.Decode(text))
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var next yaml.Node

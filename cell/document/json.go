@@ -1,0 +1,49 @@
+package document
+
+import (
+	"bytes"
+	"strconv"
+	"unicode/utf8"
+)
+
+// unescapeJSON spells out the two escapes of JSON that the YAML decoder refuses: a character in two
+// halves, as Python writes an emoji, and an escaped slash, as PHP writes Europe/Berlin. Any other
+// YAML is left alone, since a backslash means nothing in most of its texts.
+func unescapeJSON(text []byte) []byte {
+	first := bytes.TrimSpace(text)
+	if !bytes.Contains(text, []byte(`\`)) || first[0] != '{' && first[0] != '[' {
+		return text
+	}
+	plain, quoted := make([]byte, 0, len(text)), false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case !quoted && (c == '\'' || c == '#' || c == '\\'):
+			return text
+		case c != '\\' || i+1 == len(text):
+			plain, quoted = append(plain, c), quoted != (c == '"')
+		case text[i+1] == '/':
+		case halves(text[i:]) != 0:
+			plain = utf8.AppendRune(plain, halves(text[i:]))
+			i += halvesLength - 1
+		default:
+			plain = append(plain, c, text[i+1])
+			i++
+		}
+	}
+	return plain
+}
+
+const halvesLength = len(`\ud83d\ude80`)
+
+// halves returns the character whose UTF-16 surrogates a text begins with, or 0.
+func halves(text []byte) rune {
+	if len(text) < halvesLength || string(text[:2]) != `\u` || string(text[6:8]) != `\u` {
+		return 0
+	}
+	high, _ := strconv.ParseUint(string(text[2:6]), 16, 16) // 0 is no surrogate either
+	low, _ := strconv.ParseUint(string(text[8:12]), 16, 16)
+	if high&0xfc00 != 0xd800 || low&0xfc00 != 0xdc00 {
+		return 0
+	}
+	return 0x10000 + rune(high&0x3ff)<<10 + rune(low&0x3ff)
+}

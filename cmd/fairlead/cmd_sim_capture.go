@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -231,8 +232,10 @@ func (v *agoValue) Set(s string) error {
 			return nil
 		}
 	}
-	if day, err := time.Parse(time.DateOnly, s); err == nil {
-		s = utcText(day)
+	for _, layout := range []string{time.DateOnly, time.DateTime, "2006-01-02 15:04"} {
+		if t, err := time.Parse(layout, strings.Replace(s, "T", " ", 1)); err == nil {
+			s = utcText(t)
+		}
 	}
 	if err := v.timeValue.Set(s); err != nil {
 		return &valueError{

@@ -140,10 +140,7 @@ func (e *examination) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if e.rested = time.Now(); page.GetOff() {
-			e.Caveats = []string{"The flight recorder of " + e.cell + " is off: " +
-				"only the jobs that wait or run now are known."}
-		}
+		e.rested, e.RecorderOff = time.Now(), page.GetOff()
 		for _, stored := range page.GetBlocks() {
 			b, err := flight.Parse(stored)
 			if err == nil {

@@ -118,7 +118,8 @@ func (s *Service) inquire(
 		service: s, cell: x.GetCell(), seen: x, own: o.GetOwnDoing(), from: from, to: to,
 		forecast: x.GetEndTime() == nil && req.GetTo() == nil,
 	}
-	if from == 0 || len(known) > 1 { // two causes would blur each other
+	// Two causes would blur each other, and hours of calm the minutes that a forecast continues.
+	if from == 0 || len(known) > 1 || e.forecast {
 		onset, end := instant(x.GetOnsetTime()), cmp.Or(instant(x.GetEndTime()), now)
 		e.from, e.to = max(from, onset), min(to, end+(end-onset)/4)
 	}
@@ -149,7 +150,9 @@ func (s *Service) search(
 		if f.Incident != nil {
 			return f.Report(), nil
 		}
-		none.Caveats = append(none.Caveats, f.Doubts()...)
+		// A leader that has seen the whole period, and no incident, needs no recording to know.
+		witnessed := instant(c.GetKnownSince()) <= e.from && len(o.GetPast()) == 0
+		f.Qualify(none, witnessed)
 	}
 	return none, nil
 }

@@ -126,7 +126,7 @@ func broken(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOverview, all 
 	}
 	if !slices.ContainsFunc(withRole(x, Harmed), Overdue) {
 		v.Notes = append(v.Notes,
-			"None of their jobs is overdue now. If that lasts, it counts as over within 30 s.")
+			"No job of "+victims(x)+" is overdue now. If that lasts, it counts as over within 30 s.")
 	}
 	if rest := sum.Tenants - harmed - int64(min(1, len(x.Neighbour))); rest > 0 && all {
 		v.Kept = "Kept: what " + display.Count(rest, "other tenant is", "other tenants are") +

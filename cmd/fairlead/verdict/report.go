@@ -30,6 +30,7 @@ type Findings struct {
 	NoMove     string             // why not
 	// WorkerCommand is the operator's, with placeholders.
 	WorkerCommand string
+	RecorderOff   bool
 	Caveats       []string
 }
 
@@ -58,10 +59,8 @@ func (f *Findings) Recorded() *pb.Incident {
 			Run: durationpb.New(l.Run),
 		})
 	}
-	for _, l := range f.Observed.Lanes {
-		if l.ID.Tenant == f.Neighbour && l.Run > 0 {
-			list(l, Cause)
-		}
+	for _, l := range f.causes() {
+		list(l, Cause)
 	}
 	first, last := top.FirstLate, top.LastLate
 	for i, l := range f.Harmed {
@@ -73,6 +72,36 @@ func (f *Findings) Recorded() *pb.Incident {
 	x.StartTime, x.EndTime = stamp(first), stamp(last)
 	describe(x)
 	return x
+}
+
+// causes returns the neighbour's lane that held the most slots, and then its other one if that held
+// any to speak of. The first is the one that is explained.
+func (f *Findings) causes() (lanes []*replay.Lane) {
+	const heldMin = 0.05 // less is shown as 0
+	for _, l := range f.Observed.Lanes {
+		if l.ID.Tenant == f.Neighbour && l.Run > 0 {
+			lanes = append(lanes, l)
+		}
+	}
+	held := func(l *replay.Lane) float64 { return remedy.While(f.Harmed[0], &l.Held) }
+	if lanes = highest(lanes, len(lanes), held); len(lanes) > 1 && held(lanes[1]) < heldMin {
+		return lanes[:1]
+	}
+	return lanes
+}
+
+// Qualify adds findings without an incident to the answer of NoIncident. Unless the cell's leader
+// witnessed the period, that answer does not stand where over a tenth of it has no recording.
+func (f *Findings) Qualify(none *pb.GetIncidentResponse, witnessed bool) {
+	none.Caveats = append(none.Caveats, f.Doubts()...)
+	o, v := f.Observed, none.Verdict
+	if witnessed || v.State == Unknown || !f.RecorderOff && o.Missing <= o.To.Sub(o.From)/10 {
+		return
+	}
+	v.State, v.Headline = Unknown, "It is unknown whether anybody was harmed."
+	v.Mark = strings.Replace(v.Mark, "No incident", "No incident is on record", 1)
+	v.Lead = "The flight recorder of " + f.Cell + " does not cover the period. " +
+		"A tenant's missed hours are kept for longer: see fairlead tenant contract."
 }
 
 // NoIncident returns the answer for a period in which nobody was harmed, as far as is known.
@@ -213,21 +242,29 @@ func (f *Findings) series() []*pb.SlotsHeld {
 // chronicle adds what the series shows to the incident's events.
 func (f *Findings) chronicle(series []*pb.SlotsHeld) {
 	const eventsMax = 8
-	x, took, slots := f.Incident, false, math.Round(series[0].Slots)
+	x, slots := f.Incident, math.Round(series[0].Slots)
 	add := func(s *pb.SlotsHeld, text string) {
 		if len(x.Events) < eventsMax {
 			x.Events = append(x.Events, &pb.IncidentEvent{Time: s.StartTime, Text: text})
 		}
 	}
-	for i, s := range series[1:] {
-		before := series[i]
-		if !took && s.Cause > s.Slots/2 && before.Cause <= s.Slots/2 {
-			took = true
-			add(s, x.Neighbour+" takes more than half of the slots.")
-		}
-		if now := math.Round(s.Slots); now != slots && now == math.Round(before.Slots) {
-			add(before, fmt.Sprintf("%s goes from %.0f to %.0f slots.", f.Cell, slots, now))
+	// A count is told once it has lasted, and dated by the step in which the old one ended.
+	for i, steady := 1, 0; i < len(series); i++ {
+		now := math.Round(series[i].Slots)
+		if now != slots && now == math.Round(series[i-1].Slots) {
+			add(series[steady+1], fmt.Sprintf("%s goes from %.0f to %.0f slots.", f.Cell, slots, now))
 			slots = now
+		}
+		if now == slots {
+			steady = i
+		}
+	}
+	for i, s := range series[1:] {
+		if before := series[i]; s.Cause > s.Slots/2 && before.Cause <= s.Slots/2 {
+			x.Events = append(x.Events, &pb.IncidentEvent{
+				Time: s.StartTime, Text: x.Neighbour + " takes more than half of the slots.",
+			})
+			break
 		}
 	}
 	slices.SortStableFunc(x.Events, func(a, b *pb.IncidentEvent) int {
@@ -243,6 +280,8 @@ func (f *Findings) Doubts() []string {
 			all = append(all, fmt.Sprintf(format, args...))
 		}
 	}
+	add(f.RecorderOff,
+		"The flight recorder of %s is off: only the jobs that wait or run now are known.", f.Cell)
 	add(f.Observed.Missing > 0, "The flight recorder of %s lacks %s of the period.",
 		f.Cell, about(f.Observed.Missing))
 	add(f.Observed.Partial, "%s has too many tenants and operations; some are left out.", f.Cell)

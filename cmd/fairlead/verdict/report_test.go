@@ -1,0 +1,64 @@
+package verdict
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/sim/replay"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const began = cell.Instant(500_000 * time.Hour)
+
+func TestWhatIsNotRecordedIsNotCalledFine(t *testing.T) {
+	for _, c := range []struct {
+		missing        time.Duration
+		off, witnessed bool
+		want           pb.VerdictState
+	}{
+		{want: Kept},
+		{missing: 5 * time.Second, want: Kept},
+		{missing: time.Hour, want: Unknown},
+		{off: true, want: Unknown},
+		{off: true, witnessed: true, want: Kept},
+	} {
+		o := &replay.Observed{From: began, To: began.Add(time.Hour), Missing: c.missing}
+		none := NoIncident(&pb.GetOverviewResponse{}, o.From, o.To)
+		(&Findings{Observed: o, RecorderOff: c.off}).Qualify(none, c.witnessed)
+		if none.Verdict.State != c.want || (len(none.Caveats) > 0) != (c.off || c.missing > 0) {
+			t.Errorf("%+v: %v", c, none)
+		}
+	}
+}
+
+func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
+	lane := func(tenant cell.TenantID, run time.Duration, held float32) *replay.Lane {
+		return &replay.Lane{
+			ID: cell.Lane{Tenant: tenant}, Run: run, Held: replay.Series{held},
+			Objective: cell.Objective{Within: time.Minute}, Overdue: &replay.Series{1},
+			FirstLate: began, LastLate: began,
+		}
+	}
+	f := &Findings{Observed: &replay.Observed{Lanes: []*replay.Lane{
+		lane("hooli", time.Second, 0.01), lane("hooli", time.Hour, 8),
+	}}}
+	f.Neighbour, f.Harmed = "hooli", []*replay.Lane{lane("acme", time.Second, 0)}
+	if x := f.Recorded(); len(x.Parties) != 2 || !strings.Contains(x.Explanation, "up to 1 h") {
+		t.Error(x)
+	}
+}
+
+func TestSlotsComeBeforeTheyAreTaken(t *testing.T) {
+	var series []*pb.SlotsHeld
+	for i, slots := range []float64{0, 0, 7, 8, 8} {
+		at := stamp(began.Add(time.Duration(i) * time.Second))
+		series = append(series, &pb.SlotsHeld{StartTime: at, Slots: slots, Cause: slots})
+	}
+	f := &Findings{Incident: &pb.Incident{}}
+	f.chronicle(series)
+	if e := f.Incident.Events; len(e) != 2 || !strings.Contains(e[0].Text, "from 0 to 8 slots") {
+		t.Error(e)
+	}
+}

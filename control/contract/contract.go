@@ -50,6 +50,10 @@ func Write(f *Facts) *pb.GetContractResponse {
 		Isolation: f.isolation(), NotEnforced: f.notEnforced(), Notes: f.Notes,
 	}
 	c.Headline, c.Lead = headline(c.Hours), f.lead(c.Hours)
+	if f.Operator {
+		c.Notes = append(c.Notes, "This is an operator's copy, which may name other customers: do not "+
+			"pass it on. With its own key a customer reads it without their names.")
+	}
 	if c.Hours.Unknown > 0 {
 		c.Notes = append(c.Notes, fmt.Sprintf("An hour is unknown when more than %s of it have no "+
 			"records: the cell was down, or its leader's disk does not reach back that far. Nothing is "+

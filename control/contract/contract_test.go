@@ -66,6 +66,9 @@ func TestOnlyOperatorsSeeOthersNames(t *testing.T) {
 		if strings.Contains(c.String(), "globex") != f.Operator {
 			t.Errorf("operator: %v, and reads %v", f.Operator, c)
 		}
+		if strings.Contains(strings.Join(c.Notes, " "), "do not pass it on") != f.Operator {
+			t.Errorf("operator: %v, and is told %q", f.Operator, c.Notes)
+		}
 		for _, m := range c.Missed {
 			if m.Text == "" {
 				t.Errorf("the cause %s has no sentence", m.Cause)

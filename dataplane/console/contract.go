@@ -16,7 +16,7 @@ type contractView struct {
 	Chart *chart
 }
 
-// contractPage is the same for an operator and the customer, so that it can be printed and sent.
+// contractPage addresses the customer, whoever reads it. Only an operator's has others' names.
 func contractPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	c, err := api(v, rpc.NewContractServiceClient).GetContract(ctx,
 		&pb.GetContractRequest{Days: contractDays})

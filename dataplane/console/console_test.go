@@ -132,7 +132,8 @@ func TestOnlyBrokenPromisesAreRed(t *testing.T) {
 			Now: &pb.Attainment{Broken: cause != "", Cause: cause, Neighbour: "hooli"},
 		}
 		m := &pb.GetTenantMeasuresResponse{Lanes: []*pb.LaneMeasures{{}, {Objective: o}}}
-		if got := tenantVerdict(Caller{}, m); got.Tone != want || strings.Contains(tell(o), "hooli") {
+		got := tenantVerdict(Caller{}, m, 0)
+		if got.Tone != want || strings.Contains(tell(o), "hooli") {
 			t.Errorf("%q: %+v, and the customer is told %q", cause, got, tell(o))
 		}
 	}
@@ -165,5 +166,44 @@ func TestWorkersPageBeginsWithAFault(t *testing.T) {
 	_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "workers"))
 	if !strings.Contains(body, fault.GetSummary()) {
 		t.Error(body)
+	}
+}
+
+func TestWorkersPageSaysWhetherTheyAreEnough(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	api.answer("GetStatus", &pb.GetStatusResponse{Workers: []*pb.WorkerStatus{{Slots: 8}}})
+	for want, o := range map[string]*pb.GetOverviewResponse{
+		"That is enough": {Verdict: &pb.Verdict{State: pb.VerdictState_VERDICT_STATE_KEPT}},
+		"hooli holds":    {Incidents: []*pb.Incident{{Summary: "hooli holds the slots."}}},
+	} {
+		o.Cells = []*pb.CellOverview{{Cell: "a"}}
+		api.answer("GetOverview", o)
+		_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, "workers"))
+		if !strings.Contains(body, want) {
+			t.Errorf("no %q in %s", want, body)
+		}
+	}
+}
+
+func TestTenantPageShowsWhatNoPromiseCovers(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	api.answer("GetTenantMeasures", &pb.GetTenantMeasuresResponse{Lanes: []*pb.LaneMeasures{{}}})
+	api.answer("GetUsage", &pb.GetUsageResponse{
+		Classes: []*pb.ClassUsage{{Waiting: 2}},
+		Limits:  []*pb.LimitUsage{{Quota: "operation=export", Action: "refuse"}},
+	})
+	_, body := serve(c, request(t, api.caller("acme", "read"), http.MethodGet, "tenant"))
+	for _, want := range []string{
+		"2 are delayed or sidelined", "With delayed and sidelined", "operation=export is used up",
+	} {
+		if !strings.Contains(body, want) {
+			t.Errorf("no %q in %s", want, body)
+		}
+	}
+}
+
+func TestAQuestionGetsNoFullStop(t *testing.T) {
+	if got := sentence("did you mean acme?"); got != "Did you mean acme?" {
+		t.Error(got)
 	}
 }

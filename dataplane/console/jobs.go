@@ -167,7 +167,7 @@ func listJobs(ctx context.Context, v *visit, f jobFilter, promises promises) (*j
 		}
 		s.Buttons = []link{{"Show all", href("jobs", f.pairs()...)}}
 	} else if next != "" && (n > listed || more) {
-		s.Note = fmt.Sprintf("This page has %d of them, the newest first.", listed)
+		s.Note = fmt.Sprintf("This page has %d of them, the last accepted first.", listed)
 		s.Buttons = []link{{"Show older ones", href("jobs", append(f.pairs(), "page", next)...)}}
 		if listed == 0 {
 			s.Note, s.Buttons[0].Text = "Many newer jobs are listed before them.", "Look further back"

@@ -52,20 +52,21 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		template: "tenant", Title: tenant, Live: true, Data: view,
 		Command: command("tenant measures", "", v.get("tenant")),
 	}
+	usage, errUsage := api(v, rpc.NewUsageServiceClient).GetUsage(ctx, &pb.GetUsageRequest{})
 	m, err := api(v, rpc.NewMeasureServiceClient).GetTenantMeasures(ctx,
 		&pb.GetTenantMeasuresRequest{Window: durationpb.New(length)})
 	switch {
 	case len(m.GetLanes()) > 0:
-		p.verdict = tenantVerdict(v.Caller, m)
+		p.verdict = tenantVerdict(v.Caller, m, allWaiting(usage))
 		view.measured(v, m, window)
+		view.countJobs(allWaiting(usage))
 	case err == nil, connect.CodeOf(err) == connect.CodeFailedPrecondition:
 		p.Headline = "How long " + tenant + "'s jobs wait is unknown."
 		p.missing("its measures", err)
 	default:
 		return nil, err
 	}
-	usage, err := api(v, rpc.NewUsageServiceClient).GetUsage(ctx, &pb.GetUsageRequest{})
-	p.missing("the use of its limits", err)
+	p.missing("the use of its limits", errUsage)
 	view.Limits, view.Hits = limitRows(usage), limitHits(usage)
 	p.Notes = append(p.Notes, refusalNotes(usage)...)
 	if v.Operator() {
@@ -100,10 +101,18 @@ func (t *tenantView) measured(v *visit, m *pb.GetTenantMeasuresResponse, window 
 		t.Windows = append(t.Windows, choice(w[0], v.with("window", w[1]), w[1] == window))
 	}
 	t.Split, t.Chart = averageWait(t.Lane), waitChart(t.Lane, m.GetCoverage())
-	t.countJobs()
 }
 
-func (t *tenantView) countJobs() {
+// allWaiting counts the delayed and sidelined jobs too. Measures leave those out, since no promise
+// covers them.
+func allWaiting(u *pb.GetUsageResponse) (n int64) {
+	for _, c := range u.GetClasses() {
+		n += c.GetWaiting()
+	}
+	return n
+}
+
+func (t *tenantView) countJobs(waiting int64) {
 	var ready, overdue, succeeded, failed int64
 	var held float64
 	refused := map[string]int64{}
@@ -118,6 +127,9 @@ func (t *tenantView) countJobs() {
 	list := func(state string) string { return href("jobs", "tenant", t.Tenant, "state", state) }
 	t.Jobs.link("Waiting", fmt.Sprintf("%s, %s late", jobs(ready), display.Number(overdue)),
 		list("ready"))
+	if waiting > ready {
+		t.Jobs.link("With delayed and sidelined", jobs(waiting), list(""))
+	}
 	t.Jobs.link("Running", jobs(int64(held+0.5)), list("leased"))
 	t.Jobs.link("Succeeded in "+t.Window, jobs(succeeded), list("succeeded"))
 	t.Jobs.link("Failed in "+t.Window, display.Count(failed, "attempt", "attempts"), list("failed"))

@@ -26,7 +26,7 @@ func worstLane(m *pb.GetTenantMeasuresResponse) *pb.LaneMeasures {
 	})
 }
 
-func tenantVerdict(c Caller, m *pb.GetTenantMeasuresResponse) verdict {
+func tenantVerdict(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) verdict {
 	worst := worstLane(m)
 	o := worst.GetObjective()
 	now, promised := o.GetNow(), duration(o.GetWithin())
@@ -38,6 +38,10 @@ func tenantVerdict(c Caller, m *pb.GetTenantMeasuresResponse) verdict {
 	all := now.GetLate() + now.GetOnTime()
 	v := verdict{Tone: kept, Mark: "Promises are kept"}
 	switch {
+	case all+o.GetReady() == 0 && waiting > 0:
+		v.Headline = fmt.Sprintf("%s jobs are not late, but %s delayed or sidelined.",
+			whose, display.Count(waiting, "is", "are"))
+		v.Lead = "No promise covers that wait. "
 	case all+o.GetReady() == 0:
 		v.Headline = whose + " jobs are quiet: none waits for a slot, and none started lately."
 	case !now.GetBroken():

@@ -53,9 +53,14 @@ func limitHits(u *pb.GetUsageResponse) (f facts) {
 }
 
 // refusalNotes belong in the verdict: jobs that are refused never wait, so all would look well.
-func refusalNotes(u *pb.GetUsageResponse) []string {
-	if u.GetLimitedBy() == "" {
-		return nil
+func refusalNotes(u *pb.GetUsageResponse) (notes []string) {
+	if u.GetLimitedBy() == "" { // which leaves out the quotas of single operations
+		for _, l := range u.GetLimits() {
+			if l.GetQuota() != "" && l.GetLeft() == 0 && l.GetAction() == "refuse" {
+				notes = append(notes, "The quota "+l.GetQuota()+" is used up: such jobs are refused.")
+			}
+		}
+		return notes
 	}
 	note := "New jobs are refused by the " + words(u.GetLimitedBy())
 	if next := u.GetNextAcceptTime(); next != nil {

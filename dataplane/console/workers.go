@@ -67,8 +67,21 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		p.Mark = display.Count(all.unserved, "promise", "promises") + " broken for lack of workers"
 		p.offer("Compare what helps", href("incident", "cell", v.get("cell")))
 	}
+	if p.Lead == "" && p.Mark == "" && len(p.Gaps) == 0 {
+		noteEnough(p, o)
+	}
 	noteFault(p, o)
 	return p, nil
+}
+
+// noteEnough says whether the workers are enough, where none is known to be missing.
+func noteEnough(p *page, o *pb.GetOverviewResponse) {
+	if all := o.GetIncidents(); len(all) > 0 {
+		p.Tone, p.Mark, p.Lead = late, o.GetVerdict().GetMark(), all[0].GetSummary()
+		p.offer("Compare what helps", incidentURL(all[0]))
+	} else if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
+		p.Lead = "That is enough: no tenant waits longer than promised, unless by its own doing."
+	}
 }
 
 // noteFault puts dead workers first, since they are listed as running until their leases end.

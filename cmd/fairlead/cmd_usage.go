@@ -54,13 +54,13 @@ It needs a key with the scope read, submit, operate or admin.`,
 		case !s.out.Human():
 			return s.out.Object(u.GetTenant(), u)
 		}
-		return cmp.Or(s.out.Describe(usagePairs(u)), printLimitUsage(s.out, u),
+		return cmp.Or(s.out.Describe(usagePairs(u, operation)), printLimitUsage(s.out, u),
 			printClassUsage(s.out, u), a.printLimitHits(s.out, u))
 	}
 	return cmd
 }
 
-func usagePairs(u *fairleadv1.GetUsageResponse) []output.Pair {
+func usagePairs(u *fairleadv1.GetUsageResponse, operation string) []output.Pair {
 	unit, credit := unitOf(u.GetCostUnit()), "none"
 	if u.GetCreditMax() > 0 {
 		credit = unit.text(int64(u.GetCreditLeft()*cell.Unit)) + " left of " +
@@ -68,7 +68,7 @@ func usagePairs(u *fairleadv1.GetUsageResponse) []output.Pair {
 	}
 	pairs := []output.Pair{
 		{Key: "Tenant", Value: output.Safe(u.GetTenant())},
-		{Key: "Next job", Value: nextAcceptText(u)},
+		{Key: "Next job", Value: nextAcceptText(u, operation)},
 		{Key: "Weight", Value: weightText(u.GetWeight())},
 		{Key: "Limit", Value: unit.rate(u.GetLimit())},
 		{Key: "Runs at most", Value: ownBound(u.GetRunningMax(), decimal)},
@@ -84,9 +84,16 @@ func sidelines(l *fairleadv1.LimitUsage) bool {
 	return l.GetLeft() == 0 && l.GetAction() == cell.FormOverflow.Format(cell.OverflowSideline)
 }
 
-func nextAcceptText(u *fairleadv1.GetUsageResponse) string {
+func refusingQuota(l *fairleadv1.LimitUsage) bool {
+	return l.GetLeft() == 0 && l.GetQuota() != "" && l.GetAction() == "refuse"
+}
+
+func nextAcceptText(u *fairleadv1.GetUsageResponse, operation string) string {
 	by, at := output.Safe(u.GetLimitedBy()), u.GetNextAcceptTime()
 	switch {
+	// Without an operation, the answer leaves out the quotas of single operations.
+	case u.GetLimitedBy()+operation == "" && slices.ContainsFunc(u.GetLimits(), refusingQuota):
+		return "accepted now, unless its operation's quota is used up"
 	case u.GetLimitedBy() == "" && slices.ContainsFunc(u.GetLimits(), sidelines):
 		return "accepted now; sidelined if it counts for a limit that is used up"
 	case u.GetLimitedBy() == "":

@@ -51,7 +51,9 @@ What cannot be had, as from an agent that is down, is named and left out; the re
 		}
 		if !dryRun {
 			b.File = cmp.Or(path, name+".tar.gz")
-			a.sayf("Collecting; the profiles take %v.", cpu.d)
+			if cpu.d > 0 {
+				a.sayf("Collecting; the profiles take %v.", cpu.d)
+			}
 			write := func(w io.Writer) error { return b.write(cmd.Context(), w) }
 			if err := writeWholeAs(b.File, 0o600, write); err != nil {
 				return err

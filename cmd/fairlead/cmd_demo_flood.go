@@ -175,6 +175,10 @@ func (f *flood) submit(
 func (f *flood) cleanUp(ctx context.Context) error {
 	s := f.senders[floodTenant]
 	req := &pb.CancelJobsRequest{Filter: &pb.JobFilter{Labels: map[string]string{"demo": "flood"}}}
-	_, err := call(ctx, s, "cancel the flood", s.jobs.CancelJobs, req)
-	return err
+	for {
+		page, err := call(ctx, s, "cancel the flood", s.jobs.CancelJobs, req)
+		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+			return err
+		}
+	}
 }

@@ -76,14 +76,16 @@ type walk struct {
 	server  *Server
 	tenant  cell.TenantID
 	known   leader.Epochs
+	scanMax int // bounds scanned, which counts steps
 	scanned int
+	spent   int  // steps of this piece; take may add to them
 	done    bool // the lane is, and there is no other
 	// total, if set, takes the number of a whole lane's matches where that is known without a walk.
 	total *int64
 }
 
 func (s *Server) newWalk(ctx context.Context, f filter, token string) (*walk, error) {
-	w := &walk{filter: f, server: s}
+	w := &walk{filter: f, server: s, scanMax: bulkScanMax}
 	var err error
 	if w.tenant, err = s.tenant(ctx); err != nil {
 		return nil, err
@@ -116,16 +118,17 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			w.turn()
 			return false, nil
 		}
-		for range listPiece {
+		for w.spent = 0; w.spent < listPiece; {
 			j := l.After(w.seq)
 			if j == nil || j.Seq > w.last || !w.someIn(l) {
 				w.turn()
 				return false, nil
 			}
-			if w.scanned == bulkScanMax {
+			if w.scanned >= w.scanMax {
 				return false, nil
 			}
-			w.scanned++
+			steps := w.steps(j)
+			w.scanned, w.spent = w.scanned+steps, w.spent+steps
 			if w.counts(j) && w.matches(j) && !take(j) {
 				return false, nil
 			}
@@ -133,12 +136,6 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 		}
 		return true, nil
 	})
-}
-
-// byStateAlone reports whether, within a lane, the state decides if a job matches.
-func (f *filter) byStateAlone() bool {
-	return len(f.states) > 0 && f.operation == "" && len(f.labels) == 0 &&
-		f.older == 0 && f.newer == 0
 }
 
 // begin notes what there is of the lane when it is first looked at.
@@ -150,10 +147,16 @@ func (w *walk) begin(l *engine.Lane) {
 	if w.last != 0 {
 		return
 	}
+	w.last = newestSeq(l)
+}
+
+// newestSeq returns the number of the lane's newest job, and 0 when it has none.
+func newestSeq(l *engine.Lane) (seq uint64) {
 	l.List(0, func(j *engine.Job) bool {
-		w.last = j.Seq
+		seq = j.Seq
 		return false
 	})
+	return seq
 }
 
 // counts reports whether the job was as it is when the walk began.
@@ -207,8 +210,7 @@ func (h Jobs) CountJobs(ctx context.Context, req *fairleadv1.CountJobsRequest) (
 
 // CancelJobs ends some of the jobs that match.
 func (h Jobs) CancelJobs(ctx context.Context, req *fairleadv1.CancelJobsRequest) (*fairleadv1.CancelJobsResponse, error) {
-	live := []engine.JobState{engine.Delayed, engine.Ready, engine.Leased}
-	b, err := h.server.bulk(ctx, req.GetFilter(), req.GetPageToken(), false, live, live)
+	b, err := h.server.bulk(ctx, req.GetFilter(), req.GetPageToken(), leader.ActionCancel)
 	if err != nil {
 		return nil, h.server.fail(ctx, err)
 	}
@@ -218,11 +220,10 @@ func (h Jobs) CancelJobs(ctx context.Context, req *fairleadv1.CancelJobsRequest)
 // RetryJobs makes some of the jobs that match ready again.
 func (h Jobs) RetryJobs(ctx context.Context, req *fairleadv1.RetryJobsRequest) (*fairleadv1.RetryJobsResponse, error) {
 	s := h.server
-	may := []engine.JobState{engine.Failed, engine.Expired, engine.Quarantined, engine.Cancelled}
 	err := s.roomForJobs()
 	var b *bulk
 	if err == nil {
-		b, err = s.bulk(ctx, req.GetFilter(), req.GetPageToken(), true, may, may[:3])
+		b, err = s.bulk(ctx, req.GetFilter(), req.GetPageToken(), leader.ActionRetry)
 	}
 	if err != nil {
 		return nil, s.fail(ctx, err)
@@ -235,31 +236,60 @@ func (h Jobs) RetryJobs(ctx context.Context, req *fairleadv1.RetryJobsRequest) (
 // bulk is one call's part of what is done to many jobs.
 type bulk struct {
 	*walk
-	retry                    bool
+	action                   leader.Action
 	changed, passed, refused int64
 	why                      error // of the last one refused
 	full                     bool  // there is no room for more
 }
 
-// bulk changes jobs until it has done its part. may are the states that jobs can be in for that, and usual those that are meant by none.
-func (s *Server) bulk(ctx context.Context, m *fairleadv1.JobFilter, token string, retry bool, may, usual []engine.JobState) (*bulk, error) {
+// statesFor returns the states that a job can be in for an action, and those that a filter without
+// states means.
+func statesFor(action leader.Action) (may, usual []engine.JobState) {
+	live := []engine.JobState{engine.Delayed, engine.Ready, engine.Leased}
+	ended := []engine.JobState{
+		engine.Failed, engine.Expired, engine.Quarantined, engine.Cancelled, engine.Succeeded,
+	}
+	switch action {
+	case leader.ActionRetry:
+		return ended[:4], ended[:3]
+	case leader.ActionDelete:
+		return ended, ended
+	case leader.ActionPrioritize:
+		return live[:2], live[:2]
+	case leader.ActionCancel:
+	}
+	return live, live
+}
+
+// filterFor returns the filter of an action, which always has states.
+func filterFor(action leader.Action, m *fairleadv1.JobFilter) (filter, error) {
 	f, err := filterOf(m)
 	if err != nil {
-		return nil, under("filter.", err)
+		return f, under("filter.", err)
 	}
+	may, usual := statesFor(action)
 	for _, st := range f.states {
 		if !slices.Contains(may, st) {
-			return nil, &cell.FieldError{Field: "filter.states", Problem: "has " + st.String() + ", which cannot be changed so", Remedy: "leave it out"}
+			return f, &cell.FieldError{Field: "filter.states", Problem: "has " + st.String() + ", which cannot be changed so", Remedy: "leave it out"}
 		}
 	}
 	if len(f.states) == 0 {
 		f.states = usual
 	}
+	return f, nil
+}
+
+// bulk changes jobs until it has done its part.
+func (s *Server) bulk(ctx context.Context, m *fairleadv1.JobFilter, token string, action leader.Action) (*bulk, error) {
+	f, err := filterFor(action, m)
+	if err != nil {
+		return nil, err
+	}
 	w, err := s.newWalk(ctx, f, token)
 	if err != nil {
 		return nil, err
 	}
-	b := &bulk{walk: w, retry: retry}
+	b := &bulk{walk: w, action: action}
 	leadership, until, first := s.leaderships.Load(), time.Now().Add(bulkTime), w.place.class
 	for !b.full && !w.done && w.place.class == first && w.scanned < bulkScanMax && b.changed < bulkJobsMax && time.Now().Before(until) {
 		if err := b.piece(ctx); err != nil {
@@ -274,7 +304,7 @@ func (s *Server) bulk(ctx context.Context, m *fairleadv1.JobFilter, token string
 
 // piece changes the next jobs.
 func (b *bulk) piece(ctx context.Context) error {
-	x := &leader.Bulk{Tenant: b.tenant, Retry: b.retry, States: b.states, Epochs: b.known}
+	x := &leader.Bulk{Tenant: b.tenant, Action: b.action, States: b.states, Epochs: b.known}
 	from := b.place
 	var places []uint64 // before each job
 	err := b.next(ctx, func(j *engine.Job) bool {

@@ -1,12 +1,14 @@
 package cellserver
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -21,12 +23,57 @@ type filter struct {
 	labels       []engine.Label
 	older, newer time.Duration // how long ago it was accepted, seen from at; 0 for any time
 	at           cell.Instant
+
+	submitted, ended period
+	errorText        string // in lower case
+	errorGroup       string
+}
+
+// period is a span of time that includes its beginning. A bound of 0 is none.
+type period struct{ after, before cell.Instant }
+
+// has reports whether a time is in the period. 0, which is never, is in none that has a bound.
+func (p period) has(at cell.Instant) bool {
+	return p == period{} || at != 0 && at >= p.after && (p.before == 0 || at < p.before)
 }
 
 func (f *filter) matches(j *engine.Job) bool {
 	age := f.at.Sub(j.Created)
 	return (len(f.states) == 0 || slices.Contains(f.states, j.State)) && (f.class == 0 || f.class == j.Lane.ID.Class) &&
-		(f.operation == "" || f.operation == j.Spec.Operation) && (f.older == 0 || age > f.older) && (f.newer == 0 || age < f.newer) && f.labelled(j)
+		(f.operation == "" || f.operation == j.Spec.Operation) && (f.older == 0 || age > f.older) && (f.newer == 0 || age < f.newer) &&
+		f.submitted.has(j.Created) && f.ended.has(j.Finished) && f.labelled(j) && f.failedSo(j)
+}
+
+func (f *filter) failedSo(j *engine.Job) bool {
+	if f.errorText != "" && !strings.Contains(strings.ToLower(j.Error), f.errorText) {
+		return false
+	}
+	if f.errorGroup == "" {
+		return true
+	}
+	pattern := failurePattern(j)
+	return pattern != "" && failureGroupID(j.Spec.Operation, pattern) == f.errorGroup
+}
+
+// steps is what a look at a job counts for in a piece of listPiece steps: to read its error takes
+// much longer than all else.
+func (f *filter) steps(j *engine.Job) int {
+	const bytesPerStep = 64
+	n := 1
+	if f.errorText != "" {
+		n += len(j.Error) / bytesPerStep
+	}
+	if f.errorGroup != "" {
+		n += patternSteps(j)
+	}
+	return n
+}
+
+// byStateAlone reports whether, within a lane, the state decides if a job matches.
+func (f *filter) byStateAlone() bool {
+	return len(f.states) > 0 && f.operation == "" && len(f.labels) == 0 &&
+		f.older == 0 && f.newer == 0 && f.submitted == period{} && f.ended == period{} &&
+		f.errorText == "" && f.errorGroup == ""
 }
 
 func (f *filter) labelled(j *engine.Job) bool {
@@ -63,10 +110,19 @@ type chooser interface {
 	GetLabels() map[string]string
 	GetOlderThan() *durationpb.Duration
 	GetNewerThan() *durationpb.Duration
+	GetErrorContains() string
+	GetErrorGroup() string
+	GetSubmittedAfter() *timestamppb.Timestamp
+	GetSubmittedBefore() *timestamppb.Timestamp
+	GetEndedAfter() *timestamppb.Timestamp
+	GetEndedBefore() *timestamppb.Timestamp
 }
 
 // labelsMax bounds the labels of a filter: no job has more.
 const labelsMax = 16
+
+// errorTextBytesMax bounds the text that a filter looks for in errors.
+const errorTextBytesMax = 256
 
 func filterOf(req chooser) (filter, error) {
 	f := filter{operation: cell.Operation(req.GetOperation())}
@@ -100,6 +156,39 @@ func filterOf(req chooser) (filter, error) {
 	if f.older, err = durationOf("older_than", req.GetOlderThan()); err != nil {
 		return f, err
 	}
-	f.newer, err = durationOf("newer_than", req.GetNewerThan())
-	return f, err
+	var badNewer, badSubmitted, badEnded error
+	f.newer, badNewer = durationOf("newer_than", req.GetNewerThan())
+	f.submitted, badSubmitted = filterPeriod("submitted", req.GetSubmittedAfter(), req.GetSubmittedBefore())
+	f.ended, badEnded = filterPeriod("ended", req.GetEndedAfter(), req.GetEndedBefore())
+	f.errorText, f.errorGroup = strings.ToLower(req.GetErrorContains()), req.GetErrorGroup()
+	return f, cmp.Or(badNewer, badSubmitted, badEnded, checkErrorFields(req))
+}
+
+func filterPeriod(field string, after, before *timestamppb.Timestamp) (period, error) {
+	from, badFrom := instantOf(field+"_after", after)
+	to, badTo := instantOf(field+"_before", before)
+	if to != 0 && from >= to {
+		return period{}, &cell.FieldError{
+			Field: field + "_before", Problem: "is not later than " + field + "_after",
+			Remedy: "give a later time",
+		}
+	}
+	return period{from, to}, cmp.Or(badFrom, badTo)
+}
+
+func checkErrorFields(req chooser) error {
+	if n := len(req.GetErrorContains()); n > errorTextBytesMax {
+		return &cell.FieldError{
+			Field: "error_contains", Problem: fmt.Sprintf("has %d bytes, of at most %d", n, errorTextBytesMax),
+			Remedy: "give a part of the text",
+		}
+	}
+	id := req.GetErrorGroup()
+	if id != "" && (len(id) != 2*failureGroupBytes || strings.Trim(id, "0123456789abcdef") != "") {
+		return &cell.FieldError{
+			Field: "error_group", Problem: fmt.Sprintf("is %.40q, which is no id of a group", id),
+			Remedy: "give one that fairlead job failures shows",
+		}
+	}
+	return nil
 }

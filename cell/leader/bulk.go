@@ -2,26 +2,57 @@ package leader
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// Bulk asks for many of a tenant's jobs to be ended, or tried again. A job is passed by that is in none of the states any more when its turn comes:
+// Action is what a [Bulk] does to each job.
+type Action uint8
+
+// The actions. The last two need a Bulk with a Record, and so cell.Level4.
+const (
+	ActionCancel Action = iota
+	ActionRetry
+	ActionDelete
+	ActionPrioritize
+)
+
+// Bulk asks for many of a tenant's jobs to be changed. A job is passed by that is in none of the states any more when its turn comes:
 // whoever wants to cancel what waits does not want to stop what has begun to run.
 type Bulk struct {
-	Tenant cell.TenantID
-	Retry  bool // and not cancel
-	States []engine.JobState
-	Jobs   []cell.JobID
-	Epochs Epochs
+	Tenant   cell.TenantID
+	Action   Action
+	Priority int32 // of ActionPrioritize
+	States   []engine.JobState
+	Jobs     []cell.JobID
+	Epochs   Epochs
+	// Record, if set, makes the call one step of a stored operation.
+	Record *Record
 	// Results has one for each job that was looked at: one that was passed by is a Duplicate. Where there is no room for another retry the last one
 	// is that refusal, and the jobs behind it were not looked at.
 	Results []engine.Result
 
 	next int
 }
+
+// Record is the lane object of a bulk operation. It is written in the same entry as the step's
+// jobs, so its counts are exact after a crash, and no job changes once somebody else has changed
+// the object. The step ends early at a job that the entry already holds.
+//
+// It needs no room in its lane: a tenant whose backlog is full must be able to cancel it.
+type Record struct {
+	Fact engine.ObjectFact
+	// Update, if set, completes Fact from the results as they are sealed. It runs inside Seal.
+	Update func(results []engine.Result, f *engine.ObjectFact)
+	// Result has an error when nothing was done.
+	Result engine.Result
+}
+
+// recordItem is the item of a record's fact; those of jobs are their indexes.
+const recordItem = -1
 
 // sealBulk puts as much into an entry as one call may while others wait, and leaves the rest for the next one, whoever else calls: an entry full of it
 // would hold the cell's lock for longer than everybody should wait.
@@ -30,23 +61,65 @@ func (l *Leader) sealBulk(c *Call, b *Bulk, part int) verdict {
 	if b.Results == nil {
 		b.Results = make([]engine.Result, 0, len(b.Jobs))
 	}
-	for limit := d.bytes + part; b.next < len(b.Jobs); b.next++ {
+	if b.Record != nil {
+		return l.sealStep(c, b)
+	}
+	for limit := d.bytes + part; b.next < len(b.Jobs); {
 		if d.bytes >= limit {
 			if part < l.cfg.CallBytesPerEntry {
 				return partly
 			}
 			return deferred
 		}
-		r, v := l.sealOne(b, b.Jobs[b.next], ref{call: c, item: b.next})
-		if v == deferred {
+		if l.sealNext(c, b) == deferred {
 			return deferred
-		}
-		b.Results = append(b.Results, r)
-		if full := (*cell.LimitError)(nil); errors.As(r.Err, &full) {
-			b.Jobs = b.Jobs[:b.next+1]
 		}
 	}
 	return l.finishIdle(c)
+}
+
+// sealStep seals a call that has a record. Its maker keeps it small, and sends one at a time.
+func (l *Leader) sealStep(c *Call, b *Bulk) verdict {
+	d, r := &l.draft, b.Record
+	name := laneObject{r.Fact.Lane, r.Fact.Kind, r.Fact.ID}
+	if _, taken := d.objects[name]; taken {
+		return deferred
+	}
+	r.Result.Err = ErrObjectsNeedLevel
+	if l.Level() >= cell.Level4 {
+		r.Result.Err = l.state.PrecheckObject(&r.Fact)
+	}
+	if r.Result.Err != nil {
+		return l.finishIdle(c)
+	}
+	for b.next < len(b.Jobs) {
+		if l.sealNext(c, b) == deferred {
+			b.Jobs = b.Jobs[:b.next]
+		}
+	}
+	if r.Update != nil {
+		r.Update(b.Results, &r.Fact)
+	}
+	d.objects[name] = struct{}{}
+	// What follows in the entry is checked against the lane with the record in it.
+	more := growth{bytes: engine.ObjectBytes(r.Fact.ID, r.Fact.Data)}
+	d.grow(l.book(r.Fact.Lane), l.organizationOf(b.Tenant), more)
+	d.add(&r.Fact, factBytes+len(r.Fact.Data), ref{call: c, item: recordItem})
+	return sealed
+}
+
+// sealNext deals with the bulk's next job.
+func (l *Leader) sealNext(c *Call, b *Bulk) verdict {
+	r, v := l.sealOne(b, b.Jobs[b.next], ref{call: c, item: b.next})
+	if v == deferred {
+		return deferred
+	}
+	b.Results = append(b.Results, r)
+	b.next++
+	if errors.As(r.Err, new(*cell.LimitError)) {
+		b.Jobs = b.Jobs[:b.next]
+	}
+	return sealed
 }
 
 func (l *Leader) sealOne(b *Bulk, id cell.JobID, to ref) (engine.Result, verdict) {
@@ -54,22 +127,50 @@ func (l *Leader) sealOne(b *Bulk, id cell.JobID, to ref) (engine.Result, verdict
 	if j == nil || !slices.Contains(b.States, j.State) {
 		return engine.Result{JobID: id, Duplicate: true}, sealed
 	}
-	if b.Retry {
+	switch b.Action {
+	case ActionCancel:
+		x := Cancel{Tenant: b.Tenant, JobID: id, Epochs: b.Epochs}
+		v := l.cancel(&x, to)
+		return x.Result, v
+	case ActionRetry:
 		x := Retry{Tenant: b.Tenant, JobID: id, Epochs: b.Epochs}
 		v := l.retry(&x, to)
 		return x.Result, v
+	case ActionDelete, ActionPrioritize:
+		return l.edit(b, j, to)
+	default:
+		panic(fmt.Sprintf("leader: bulk action %d", b.Action))
 	}
-	x := Cancel{Tenant: b.Tenant, JobID: id, Epochs: b.Epochs}
-	v := l.cancel(&x, to)
-	return x.Result, v
 }
 
-// settleBulk takes the result of one job of a bulk to it.
+// edit deletes a job, or sets its priority.
+func (l *Leader) edit(b *Bulk, j *engine.Job, to ref) (engine.Result, verdict) {
+	d, r := &l.draft, engine.Result{JobID: j.ID}
+	switch {
+	case l.refused(&r, j, b.Epochs):
+	case b.Action == ActionPrioritize && j.Spec.Priority == b.Priority:
+		r.Duplicate = true
+	case !d.claim(j.ID):
+		return r, deferred
+	case b.Action == ActionDelete:
+		d.add(&engine.DeleteFact{ID: j.ID, Tenant: b.Tenant}, factBytes, to)
+	default:
+		l.sched.SetPriority(j.ID, b.Priority)
+		d.add(&engine.PriorityFact{ID: j.ID, Tenant: b.Tenant, Priority: b.Priority}, factBytes, to)
+	}
+	return r, sealed
+}
+
+// settleBulk takes the result of one fact of a bulk to it.
 func (l *Leader) settleBulk(c *Call, item int, result *engine.Result) {
 	b := c.Bulk
-	b.Results[item] = *result
-	if b.Retry && result.Err != nil {
-		l.retryRefused(b.Jobs[item])
+	if item == recordItem {
+		b.Record.Result = *result
+	} else {
+		b.Results[item] = *result
+		if b.Action == ActionRetry && result.Err != nil {
+			l.retryRefused(b.Jobs[item])
+		}
 	}
 	if c.pending == 0 && b.next == len(b.Jobs) {
 		l.finish(c)

@@ -16,7 +16,8 @@ submits and reads for any of its tenants; an operator's key reads, explains, can
 
 Where a job is named, a unique beginning of its id will do: job_0190a1b2 or 0190a1b2.`,
 		"  fairlead job submit invoice.export --payload '{\"invoice\": 42}'\n  fairlead job list --state ready\n  fairlead job list --tenant acme",
-		a.jobSubmitCommand(), a.jobGetCommand(), a.jobListCommand(), a.jobWaitCommand(), a.jobCancelCommand(), a.jobRetryCommand(), a.jobExplainCommand())
+		a.jobSubmitCommand(), a.jobGetCommand(), a.jobListCommand(), a.jobWaitCommand(), a.jobCancelCommand(), a.jobRetryCommand(), a.jobExplainCommand(),
+		a.jobCountCommand(), a.jobFailuresCommand(), a.jobDeleteCommand(), a.jobPrioritizeCommand())
 	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
 	completeNothing(cmd, "tenant")
 	return cmd
@@ -49,9 +50,10 @@ func (a *app) jobListCommand() *cobra.Command {
 	var chosen filterFlags
 	cmd := &cobra.Command{
 		Use: "list", Short: "List jobs, newest first",
-		Long:    "List shows the tenant's jobs, newest first, without payloads and results.",
-		Example: "  fairlead job list --limit 20\n  fairlead job list --state failed,quarantined --operation invoice.export -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Long: "List shows the tenant's jobs, newest first, without payloads and results.",
+		Example: "  fairlead job list --limit 20\n  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
+			"  fairlead job list --error 'connection refused' --ended-after 2h",
+		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := chosen.check(cmd); err != nil {
 				return err
@@ -60,9 +62,12 @@ func (a *app) jobListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			f := chosen.filter()
+			f := chosen.filter(a.now())
 			filter := &fairleadv1.ListJobsRequest{
 				States: f.GetStates(), Operation: f.GetOperation(), Class: f.GetClass(), Labels: f.GetLabels(), OlderThan: f.GetOlderThan(), NewerThan: f.GetNewerThan(),
+				ErrorContains: f.GetErrorContains(), ErrorGroup: f.GetErrorGroup(),
+				SubmittedAfter: f.GetSubmittedAfter(), SubmittedBefore: f.GetSubmittedBefore(),
+				EndedAfter: f.GetEndedAfter(), EndedBefore: f.GetEndedBefore(),
 			}
 			return writePages(a.printer(l), a.jobView(), limit, func(size int32, token string) ([]*fairleadv1.Job, string, error) {
 				filter.PageSize, filter.PageToken = size, token
@@ -93,14 +98,14 @@ func (a *app) jobCancelCommand() *cobra.Command {
 for nothing of it runs any more.
 
 With --all it ends every job that matches the flags, on the server: it counts them, asks, and shows how far it is. Jobs that are submitted meanwhile
-are left alone. It may be interrupted; the same command then goes on with the rest.`,
+are left alone. The work goes on when this command is interrupted: fairlead bulk stop ends it.`,
 		Example: `  fairlead job cancel 0190a1b2
   fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
   fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if many.all {
-				return a.cancelAll(cmd, &many)
+				return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_CANCEL)
 			}
 			s, l, err := a.connect(cmd, roleTenant)
 			if err != nil {
@@ -126,7 +131,7 @@ are left alone. It may be interrupted; the same command then goes on with the re
 			})
 		},
 	}
-	many.add(cmd, liveStates(), liveStates())
+	many.add(cmd, liveStates())
 	return cmd
 }
 
@@ -144,7 +149,7 @@ expired or were quarantined; cancelled ones only with --state cancelled.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if many.all {
-				return a.retryAll(cmd, &many)
+				return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_RETRY)
 			}
 			s, l, err := a.connect(cmd, roleTenant)
 			if err != nil {
@@ -164,7 +169,7 @@ expired or were quarantined; cancelled ones only with --state cancelled.`,
 			return err
 		},
 	}
-	many.add(cmd, retryableStates(), retriedStates())
+	many.add(cmd, retryableStates())
 	return cmd
 }
 

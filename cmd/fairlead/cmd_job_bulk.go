@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
@@ -28,11 +30,21 @@ type filterFlags struct {
 	operation    string
 	labels       labelsValue
 	older, newer *durationValue
+
+	errorText, errorGroup string
+
+	submittedAfter, submittedBefore, endedAfter, endedBefore agoValue
+}
+
+// searchFlags are the flags of a filter that came with stored bulk operations. An older server
+// would ignore them.
+func searchFlags() []string {
+	return []string{"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before"}
 }
 
 // filterNames are the flags.
 func filterNames() []string {
-	return []string{"state", "operation", "class", "label", "older-than", "newer-than"}
+	return append(searchFlags(), "state", "operation", "class", "label", "older-than", "newer-than")
 }
 
 func (f *filterFlags) add(cmd *cobra.Command, states []string) {
@@ -46,6 +58,14 @@ func (f *filterFlags) add(cmd *cobra.Command, states []string) {
 	flags.Var(&f.labels, "label", "only jobs with this label, repeated for several")
 	flags.Var(f.older, "older-than", "only jobs that were submitted longer ago, such as 2h")
 	flags.Var(f.newer, "newer-than", "only jobs that were submitted since, such as 10m")
+	flags.StringVar(&f.errorText, "error", "", "only jobs whose last error has this `text`, in upper or lower case")
+	flags.StringVar(&f.errorGroup, "error-group", "", "only jobs of this `group` of fairlead job failures")
+	const when = ": a `time`, a date, or how long ago"
+	flags.Var(&f.submittedAfter, "submitted-after", "only jobs submitted since"+when)
+	flags.Var(&f.submittedBefore, "submitted-before", "only jobs submitted before"+when)
+	flags.Var(&f.endedAfter, "ended-after", "only jobs that ended since"+when)
+	flags.Var(&f.endedBefore, "ended-before", "only jobs that ended before"+when)
+	completeNothing(cmd, searchFlags()...)
 	completeEnum(cmd, "state", states)
 	completeEnum(cmd, "class", config.ClassNames())
 	completeNothing(cmd, "operation", "label", "older-than", "newer-than")
@@ -61,11 +81,22 @@ func (f *filterFlags) check(cmd *cobra.Command) error {
 			errs = append(errs, &cell.FieldError{Field: name, Problem: "is below 0", Remedy: "give how long ago, such as 2h"})
 		}
 	}
+	// An empty one is refused: a variable that is not set would otherwise choose every job.
+	for _, name := range []string{"error", "error-group"} {
+		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+			errs = append(errs, &cell.FieldError{Field: "--" + name, Problem: "is empty", Remedy: "give a value, or leave it out"})
+		}
+	}
 	return errors.Join(errs...)
 }
 
-func (f *filterFlags) filter() *fairleadv1.JobFilter {
-	m := &fairleadv1.JobFilter{Operation: f.operation, Class: classOf(f.class.value), Labels: f.labels.m}
+func (f *filterFlags) filter(now time.Time) *fairleadv1.JobFilter {
+	m := &fairleadv1.JobFilter{
+		Operation: f.operation, Class: classOf(f.class.value), Labels: f.labels.m,
+		ErrorContains: f.errorText, ErrorGroup: f.errorGroup,
+		SubmittedAfter: f.submittedAfter.at(now), SubmittedBefore: f.submittedBefore.at(now),
+		EndedAfter: f.endedAfter.at(now), EndedBefore: f.endedBefore.at(now),
+	}
 	for _, name := range f.states.values {
 		m.States = append(m.States, stateOf(name))
 	}
@@ -78,28 +109,33 @@ func (f *filterFlags) filter() *fairleadv1.JobFilter {
 	return m
 }
 
-// text says for people what is chosen.
-func (f *filterFlags) text(usual []string) string {
-	states := f.states.values
+// filterText says for people what a filter chooses; usual are the states that are meant by none.
+func filterText(f *fairleadv1.JobFilter, usual []string) string {
+	var states, said []string
+	for _, st := range f.GetStates() {
+		states = append(states, stateText(st))
+	}
 	if len(states) == 0 {
 		states = usual
 	}
-	said := []string{strings.Join(states, " or ")}
-	if f.operation != "" {
-		said = append(said, "operation "+f.operation)
+	add := func(set bool, name, value string) {
+		if set {
+			said = append(said, name+output.Safe(value))
+		}
 	}
-	if f.class.value != "" {
-		said = append(said, "class "+f.class.value)
-	}
-	if len(f.labels.m) > 0 {
-		said = append(said, "label "+f.labels.String())
-	}
-	if f.older.d > 0 {
-		said = append(said, "older than "+f.older.String())
-	}
-	if f.newer.d > 0 {
-		said = append(said, "newer than "+f.newer.String())
-	}
+	at := func(name string, t *timestamppb.Timestamp) { add(t != nil, name, utcText(t.AsTime())) }
+	add(len(states) > 0, "", strings.Join(states, " or "))
+	add(f.GetOperation() != "", "operation ", f.GetOperation())
+	add(f.GetClass() != 0, "class ", output.Enum(f.GetClass(), "CLASS_"))
+	add(len(f.GetLabels()) > 0, "label ", (&labelsValue{m: f.GetLabels()}).String())
+	add(f.GetOlderThan() != nil, "older than ", newDuration(f.GetOlderThan().AsDuration()).String())
+	add(f.GetNewerThan() != nil, "newer than ", newDuration(f.GetNewerThan().AsDuration()).String())
+	add(f.GetErrorContains() != "", "error with ", `"`+f.GetErrorContains()+`"`)
+	add(f.GetErrorGroup() != "", "error group ", f.GetErrorGroup())
+	at("submitted after ", f.GetSubmittedAfter())
+	at("submitted before ", f.GetSubmittedBefore())
+	at("ended after ", f.GetEndedAfter())
+	at("ended before ", f.GetEndedBefore())
 	return strings.Join(said, ", ")
 }
 
@@ -107,30 +143,52 @@ func (f *filterFlags) text(usual []string) string {
 type bulkFlags struct {
 	filterFlags
 
-	all, yes, dryRun bool
-	usual            []string // the states that are meant by none
+	all, yes, dryRun, detach bool
+	rate                     int64
+	priority                 int32
 }
 
-func (f *bulkFlags) add(cmd *cobra.Command, states, usual []string) {
-	f.usual = usual
+// storedFlags are the flags that only a stored bulk operation can follow.
+func storedFlags() []string { return append(searchFlags(), "rate", "detach") }
+
+func (f *bulkFlags) add(cmd *cobra.Command, states []string) {
 	f.filterFlags.add(cmd, states)
-	cmd.Flags().BoolVar(&f.all, "all", false, "all jobs that match the flags, in place of named ones")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "with --all: only count them")
+	flags := cmd.Flags()
+	flags.BoolVar(&f.all, "all", false, "all jobs that match the flags")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "with --all: only count them")
+	flags.BoolVar(&f.detach, "detach", false, "with --all: start the work and do not wait for it")
+	flags.Int64Var(&f.rate, "rate", 0, "with --all: at most so many `jobs` a second; 0 for the cell's bound")
+	completeNothing(cmd, "rate")
 	yesFlag(cmd, &f.yes)
 	named := arguments(true, "JOB")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case f.all && len(args) > 0:
 			return failure.Usagef("give one or the other", "--all stands beside the job %.60q", args[0])
+		case f.rate < 0:
+			return failure.Usagef("give jobs a second, or leave it out", "--rate is %d, below 0", f.rate)
 		case f.all:
 			return f.check(cmd)
 		}
-		for _, name := range append(filterNames(), "dry-run") {
+		for _, name := range append(filterNames(), "dry-run", "rate", "detach") {
 			if cmd.Flags().Changed(name) {
 				return failure.Usagef("add --all to mean every job that matches", "--%s chooses among all jobs", name)
 			}
 		}
 		return named(cmd, args)
+	}
+}
+
+// addFilterOnly is add for a command that takes no named jobs.
+func (f *bulkFlags) addFilterOnly(cmd *cobra.Command, states []string) {
+	f.add(cmd, states)
+	check := cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if !f.all || len(args) > 0 {
+			return failure.Usagef("give --all and flags such as --operation or --label",
+				"job %s chooses jobs by a filter, and not by their ids", cmd.Name())
+		}
+		return check(cmd, args)
 	}
 }
 
@@ -143,14 +201,47 @@ type bulkPart struct {
 
 // bulkWork is what is done to every job that matches.
 type bulkWork struct {
-	verb, done string // cancel, cancelled
-	step       func(ctx context.Context, token string) (bulkPart, error)
-	sum        func(bulkPart) proto.Message
+	action     fairleadv1.BulkAction
+	verb, done string   // cancel, cancelled
+	usual      []string // the states that are meant by none
+	// step does a part of it on a server that stores no bulk operations, and sum is the answer for
+	// programs that came with that. Newer actions have neither.
+	step func(ctx context.Context, s *session, f *fairleadv1.JobFilter, token string) (bulkPart, error)
+	sum  func(bulkPart) proto.Message
 }
 
-// changeAll counts the jobs that match, asks, and changes them call by call.
-func (a *app) changeAll(ctx context.Context, s *session, p *output.Printer, f *bulkFlags, w bulkWork) error {
-	matching, err := countJobs(ctx, s, f)
+func bulkWorkOf(action fairleadv1.BulkAction) bulkWork {
+	w := bulkWork{action: action, verb: "change", done: "changed"}
+	switch action {
+	case fairleadv1.BulkAction_BULK_ACTION_CANCEL:
+		w.verb, w.done, w.usual, w.step = "cancel", "cancelled", liveStates(), cancelPart
+		w.sum = func(sum bulkPart) proto.Message {
+			return &fairleadv1.CancelJobsResponse{Cancelled: sum.changed, Passed: sum.passed}
+		}
+	case fairleadv1.BulkAction_BULK_ACTION_RETRY:
+		w.verb, w.done, w.usual, w.step = "retry", "retried", retriedStates(), retryPart
+		w.sum = func(sum bulkPart) proto.Message {
+			return &fairleadv1.RetryJobsResponse{
+				Retried: sum.changed, Passed: sum.passed, Refused: sum.refused, Rejection: sum.rejection,
+			}
+		}
+	case fairleadv1.BulkAction_BULK_ACTION_DELETE:
+		w.verb, w.done, w.usual = "delete", "deleted", deletableStates()
+	case fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE:
+		w.verb, w.done, w.usual = "prioritize", "prioritized", waitingStates()
+	case fairleadv1.BulkAction_BULK_ACTION_UNSPECIFIED:
+	}
+	return w
+}
+
+// changeAll counts the jobs that match, asks, and has the server change them.
+func (a *app) changeAll(cmd *cobra.Command, f *bulkFlags, action fairleadv1.BulkAction) error {
+	s, _, err := a.connect(cmd, roleTenant)
+	if err != nil {
+		return err
+	}
+	ctx, w, filter := cmd.Context(), bulkWorkOf(action), f.filter(a.now())
+	matching, err := countJobs(ctx, s, filter, w.usual)
 	if err != nil {
 		return err
 	}
@@ -161,24 +252,55 @@ func (a *app) changeAll(ctx context.Context, s *session, p *output.Printer, f *b
 	if s.id.tenant != "" {
 		jobs += " of " + output.Safe(s.id.tenant)
 	}
-	what := fmt.Sprintf("%s %s (%s)", jobs, verb, f.text(f.usual))
-	if proto.Size(f.filter()) == 0 {
+	what := fmt.Sprintf("%s %s (%s)", jobs, verb, filterText(filter, w.usual))
+	if proto.Size(filter) == 0 {
 		what += ": there is no filter, these are all"
 	}
 	a.sayf("%s.", what)
-	if f.dryRun {
+	spec := &fairleadv1.BulkSpec{Action: action, Filter: filter, Priority: f.priority, Rate: f.rate}
+	switch {
+	case f.dryRun:
 		a.sayf("Nothing is changed (--dry-run).")
-		return a.printBulk(p, w, bulkPart{}, &fairleadv1.CountJobsResponse{Jobs: matching})
+		return a.printBulk(s.out, w, bulkPart{}, &fairleadv1.CountJobsResponse{Jobs: matching})
+	case matching == 0 && f.detach:
+		return nil
+	case matching == 0:
+		return a.printOutcome(s, &fairleadv1.Bulk{Spec: spec, State: fairleadv1.BulkState_BULK_STATE_DONE})
 	}
-	if matching > 0 {
-		if err := a.confirm(ctx, f.yes, fmt.Sprintf("%s %s?", strings.ToUpper(w.verb[:1])+w.verb[1:], jobs)); err != nil {
-			return err
-		}
+	if err := a.confirm(ctx, f.yes, fmt.Sprintf("%s %s?", strings.ToUpper(w.verb[:1])+w.verb[1:], jobs)); err != nil {
+		return err
 	}
+	b, err := a.startBulk(ctx, s, spec)
+	switch {
+	case storesNoBulks(err) && w.step != nil && !slices.ContainsFunc(storedFlags(), cmd.Flags().Changed):
+		return a.changeByCalls(ctx, s, filter, w, matching)
+	case err != nil:
+		return err
+	case f.detach:
+		a.next("%s", a.bulkLine("wait", b))
+		return a.describeBulk(s.out, b)
+	}
+	a.sayf("Started %s. It goes on without this command. To end it: %s", b.GetId(), a.bulkLine("stop", b))
+	return a.followBulk(ctx, s, b)
+}
+
+// storesNoBulks reports whether a refusal says that the server, or the cluster's feature level, is
+// too old for stored bulk operations.
+func storesNoBulks(err error) bool {
+	c, ok := errors.AsType[*failure.Call](err)
+	reason := rejectionOf(err).GetReason()
+	return ok && connect.CodeOf(c.Err) == connect.CodeUnimplemented ||
+		reason == rejection.ReasonNotAllowed || reason == "FEATURE_LEVEL"
+}
+
+// changeByCalls changes the jobs call by call: that ends with this command.
+func (a *app) changeByCalls(
+	ctx context.Context, s *session, f *fairleadv1.JobFilter, w bulkWork, matching int64,
+) error {
 	var sum bulkPart
 	shown := a.newProgress()
-	for more := matching > 0; more; more = sum.token != "" && !full(sum.rejection) {
-		part, err := patiently(ctx, func() (bulkPart, error) { return w.step(ctx, sum.token) })
+	for more := true; more; more = sum.token != "" && !full(sum.rejection) {
+		part, err := patiently(ctx, func() (bulkPart, error) { return w.step(ctx, s, f, sum.token) })
 		if err != nil {
 			shown.end()
 			return stopped(ctx, err, w, sum, matching)
@@ -187,7 +309,7 @@ func (a *app) changeAll(ctx context.Context, s *session, p *output.Printer, f *b
 		shown.showf("%s of %s %s", grouped(sum.changed), grouped(matching), w.done)
 	}
 	shown.end()
-	if err := a.printBulk(p, w, sum, w.sum(sum)); err != nil {
+	if err := a.printBulk(s.out, w, sum, w.sum(sum)); err != nil {
 		return err
 	}
 	switch {
@@ -219,7 +341,7 @@ func stopped(ctx context.Context, err error, w bulkWork, sum bulkPart, matching 
 }
 
 // patiently waits where the tenant has asked for much of late.
-func patiently(ctx context.Context, do func() (bulkPart, error)) (bulkPart, error) {
+func patiently[T any](ctx context.Context, do func() (T, error)) (T, error) {
 	for {
 		part, err := do()
 		r := rejectionOf(err)
@@ -239,10 +361,11 @@ func rejectionOf(err error) *fairleadv1.Rejection {
 	return nil
 }
 
-func countJobs(ctx context.Context, s *session, f *bulkFlags) (int64, error) {
-	filter := f.filter()
+// countJobs counts the jobs that match; usual are the states that are meant by none.
+func countJobs(ctx context.Context, s *session, filter *fairleadv1.JobFilter, usual []string) (int64, error) {
+	filter = proto.CloneOf(filter)
 	if len(filter.States) == 0 {
-		for _, name := range f.usual {
+		for _, name := range usual {
 			filter.States = append(filter.States, stateOf(name))
 		}
 	}
@@ -290,40 +413,18 @@ func grouped(n int64) string {
 func liveStates() []string    { return []string{"delayed", "ready", "leased"} }
 func retriedStates() []string { return []string{"failed", "expired", "quarantined"} }
 
-func (a *app) cancelAll(cmd *cobra.Command, f *bulkFlags) error {
-	s, l, err := a.connect(cmd, roleTenant)
-	if err != nil {
-		return err
-	}
-	return a.changeAll(cmd.Context(), s, a.printer(l), f, bulkWork{
-		verb: "cancel", done: "cancelled",
-		step: func(ctx context.Context, token string) (bulkPart, error) {
-			resp, err := call(ctx, s, "cancel the jobs", s.jobs.CancelJobs, &fairleadv1.CancelJobsRequest{Filter: f.filter(), PageToken: token})
-			return bulkPart{changed: resp.GetCancelled(), passed: resp.GetPassed(), token: resp.GetNextPageToken()}, err
-		},
-		sum: func(sum bulkPart) proto.Message {
-			return &fairleadv1.CancelJobsResponse{Cancelled: sum.changed, Passed: sum.passed}
-		},
-	})
+// waitingStates and deletableStates are the same of prioritize and delete.
+func waitingStates() []string   { return liveStates()[:2] }
+func deletableStates() []string { return append([]string{"succeeded"}, retryableStates()...) }
+
+func cancelPart(ctx context.Context, s *session, f *fairleadv1.JobFilter, token string) (bulkPart, error) {
+	resp, err := call(ctx, s, "cancel the jobs", s.jobs.CancelJobs, &fairleadv1.CancelJobsRequest{Filter: f, PageToken: token})
+	return bulkPart{changed: resp.GetCancelled(), passed: resp.GetPassed(), token: resp.GetNextPageToken()}, err
 }
 
-func (a *app) retryAll(cmd *cobra.Command, f *bulkFlags) error {
-	s, l, err := a.connect(cmd, roleTenant)
-	if err != nil {
-		return err
-	}
-	return a.changeAll(cmd.Context(), s, a.printer(l), f, bulkWork{
-		verb: "retry", done: "retried",
-		step: func(ctx context.Context, token string) (bulkPart, error) {
-			resp, err := call(ctx, s, "retry the jobs", s.jobs.RetryJobs, &fairleadv1.RetryJobsRequest{Filter: f.filter(), PageToken: token})
-			return bulkPart{resp.GetRetried(), resp.GetPassed(), resp.GetRefused(), resp.GetRejection(), resp.GetNextPageToken()}, err
-		},
-		sum: func(sum bulkPart) proto.Message {
-			return &fairleadv1.RetryJobsResponse{
-				Retried: sum.changed, Passed: sum.passed, Refused: sum.refused, Rejection: sum.rejection,
-			}
-		},
-	})
+func retryPart(ctx context.Context, s *session, f *fairleadv1.JobFilter, token string) (bulkPart, error) {
+	resp, err := call(ctx, s, "retry the jobs", s.jobs.RetryJobs, &fairleadv1.RetryJobsRequest{Filter: f, PageToken: token})
+	return bulkPart{resp.GetRetried(), resp.GetPassed(), resp.GetRefused(), resp.GetRejection(), resp.GetNextPageToken()}, err
 }
 
 // retryableStates are those that a job can be retried from.

@@ -2,8 +2,10 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -36,7 +38,11 @@ func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
 
 // CancelAll ends every job that matches and was there when it began; without states, every one that has not ended. It calls progress after each request,
 // of which one changes some 2,000 jobs; nil for nobody. When it returns an error a part may be done: call it again to go on.
+// It takes no filter by error or by points in time: use [Client.StartBulk], which also outlives its caller.
 func (c *Client) CancelAll(ctx context.Context, f Filter, progress func(Changed)) (Changed, error) {
+	if err := f.checkReleased(); err != nil {
+		return Changed{}, err
+	}
 	req := &fairleadv1.CancelJobsRequest{Filter: f.message()}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
 		c.retry.fresh(1)
@@ -53,6 +59,9 @@ func (c *Client) CancelAll(ctx context.Context, f Filter, progress func(Changed)
 // RetryAll makes every job that matches ready again, if it had ended when it began; without states, those that failed, expired or were quarantined. It is
 // otherwise as [Client.CancelAll]. It ends early where there is no room for more: see [Changed].
 func (c *Client) RetryAll(ctx context.Context, f Filter, progress func(Changed)) (Changed, error) {
+	if err := f.checkReleased(); err != nil {
+		return Changed{}, err
+	}
 	req := &fairleadv1.RetryJobsRequest{Filter: f.message()}
 	return changeAll(progress, func(sum *Changed) (more bool, err error) {
 		c.retry.fresh(1)
@@ -87,6 +96,9 @@ func changeAll(progress func(Changed), step func(*Changed) (bool, error)) (Chang
 
 func (f *Filter) message() *fairleadv1.JobFilter {
 	m := &fairleadv1.JobFilter{States: f.States, Operation: f.Operation, Class: classProto(f.Class), Labels: f.Labels}
+	m.ErrorContains, m.ErrorGroup = f.ErrorContains, f.ErrorGroup
+	m.SubmittedAfter, m.SubmittedBefore = filterTime(f.SubmittedAfter), filterTime(f.SubmittedBefore)
+	m.EndedAfter, m.EndedBefore = filterTime(f.EndedAfter), filterTime(f.EndedBefore)
 	if f.OlderThan != 0 {
 		m.OlderThan = durationpb.New(f.OlderThan)
 	}
@@ -94,4 +106,21 @@ func (f *Filter) message() *fairleadv1.JobFilter {
 		m.NewerThan = durationpb.New(f.NewerThan)
 	}
 	return m
+}
+
+func filterTime(t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	return timestamppb.New(t)
+}
+
+// checkReleased refuses conditions that an older server would ignore: it would change more jobs
+// than were meant.
+func (f *Filter) checkReleased() error {
+	if f.ErrorContains == "" && f.ErrorGroup == "" && f.SubmittedAfter.IsZero() &&
+		f.SubmittedBefore.IsZero() && f.EndedAfter.IsZero() && f.EndedBefore.IsZero() {
+		return nil
+	}
+	return badField("filter", "chooses by error or by a point in time", "use StartBulk")
 }

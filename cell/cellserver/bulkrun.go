@@ -1,0 +1,314 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// bulkStepsPerSecond and bulkStepMax size a step, which is one entry of the log. Whoever shares
+	// that entry waits for it.
+	bulkStepsPerSecond = 100
+	bulkStepMax        = 200
+	// bulkLooksPerJob is how many looks at a job cost as much of the rate as one change.
+	bulkLooksPerJob = 100
+	// bulkRide is how long a step waits for an entry that is written anyway. Nobody then waits for
+	// the disk because of it.
+	bulkRide = 5 * time.Millisecond
+	// bulkIdle is between looks for operations that a lane has brought, and after an error.
+	bulkIdle = time.Second
+	// bulkRetry is how long an operation rests that cannot go on.
+	bulkRetry = 2 * time.Second
+)
+
+// bulkTurns lets one goroutine at a time read and write a tenant's operations. So their bounds
+// hold, and a stop does not lose the race against every step.
+type bulkTurns struct {
+	freed chan struct{} // capacity 1: a handler's turn has ended
+
+	mu    sync.Mutex
+	turns map[cell.TenantID]*bulkTurn
+}
+
+type bulkTurn struct {
+	held  chan struct{} // capacity 1
+	users int           // who hold it or wait for it
+}
+
+func newBulkTurns() *bulkTurns {
+	return &bulkTurns{freed: make(chan struct{}, 1), turns: map[cell.TenantID]*bulkTurn{}}
+}
+
+// take waits for the tenant's turn.
+func (b *bulkTurns) take(ctx context.Context, tenant cell.TenantID) (release func(), err error) {
+	b.mu.Lock()
+	t := b.turns[tenant]
+	if t == nil {
+		t = &bulkTurn{held: make(chan struct{}, 1)}
+		b.turns[tenant] = t
+	}
+	t.users++
+	b.mu.Unlock()
+	select {
+	case t.held <- struct{}{}:
+		return func() {
+			<-t.held
+			b.leave(tenant, t)
+		}, nil
+	case <-ctx.Done():
+		b.leave(tenant, t)
+		return nil, ctx.Err()
+	}
+}
+
+// try is take for who does not wait: it returns nil when somebody has the turn or wants it.
+func (b *bulkTurns) try(tenant cell.TenantID) (release func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.turns[tenant] != nil {
+		return nil
+	}
+	t := &bulkTurn{held: make(chan struct{}, 1), users: 1}
+	t.held <- struct{}{}
+	b.turns[tenant] = t
+	return func() {
+		<-t.held
+		b.leave(tenant, t)
+	}
+}
+
+func (b *bulkTurns) leave(tenant cell.TenantID, t *bulkTurn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if t.users--; t.users == 0 {
+		delete(b.turns, tenant)
+	}
+	select {
+	case b.freed <- struct{}{}:
+	default:
+	}
+}
+
+// runBulks carries out the stored operations until ctx ends, one step at a time. It keeps nothing
+// but the pace: each step reads a record and writes it with a later due time, so operations take
+// turns, and any leader can go on.
+func (s *Server) runBulks(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	var freed <-chan struct{}
+	for {
+		select {
+		case <-timer.C:
+		case <-freed:
+		case <-ctx.Done():
+			return
+		}
+		b, release, idle := s.dueBulk()
+		if b == nil {
+			freed = s.bulks.freed
+			timer.Reset(idle)
+			continue
+		}
+		began := time.Now()
+		cost, err := s.stepBulk(ctx, b)
+		release()
+		rest := time.Duration(cost)*time.Second/time.Duration(s.cfg.Bulk.Rate) - time.Since(began)
+		if err != nil && ctx.Err() == nil {
+			s.cfg.Logger.Info("step of a bulk operation not done; trying again",
+				"tenant", string(b.was.Lane.Tenant), "bulk", b.was.ID, "error", err)
+			rest = bulkIdle
+		}
+		freed = nil
+		timer.Reset(rest)
+	}
+}
+
+// dueBulk returns the operation that is next, with its tenant's turn; or when to look again.
+func (s *Server) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	now, looked := max(s.now(), s.state.Time()), 0
+	s.state.DueObjects(engine.ObjectBulk, now, func(o *engine.Object) bool {
+		if release = s.bulks.try(o.Lane.ID.Tenant); release != nil {
+			b = storedBulkOf(o)
+		}
+		looked++
+		return b == nil && looked < listPiece
+	})
+	idle = bulkIdle
+	if next := s.state.NextDue(engine.ObjectBulk); next > now {
+		idle = min(idle, next.Sub(now))
+	}
+	return b, release, idle
+}
+
+// bulkStep is what one entry does of an operation.
+type bulkStep struct {
+	*storedBulk
+	limits BulkLimits
+	now    cell.Instant
+	walk   *walk
+	from   place    // where the walk began
+	seqs   []uint64 // of the jobs that it found
+	wait   error    // why the operation cannot go on now
+}
+
+// stepBulk takes an operation one step on, and returns what that costs of the cell's rate.
+func (s *Server) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err error) {
+	size := min(max(s.cfg.Bulk.Rate/bulkStepsPerSecond, 1), bulkStepMax)
+	least := max(size/2, 1) // an entry costs about the same however few jobs it has
+	unread := b.decode()
+	action, f, unknown := bulkPlan(b.GetBulk().GetSpec())
+	if err := cmp.Or(unread, unknown); err != nil {
+		s.cfg.Logger.Warn("bulk operation is not understood; leaving it for an hour",
+			"tenant", string(b.was.Lane.Tenant), "bulk", b.was.ID, "error", err)
+		b.was.Due = s.now().Add(time.Hour)
+		return least, s.writeBulk(ctx, b.was)
+	}
+	if b.ended() {
+		return least, s.writeBulk(ctx, b.deletion())
+	}
+	spec := b.GetBulk().GetSpec()
+	x := &leader.Bulk{
+		Tenant: b.was.Lane.Tenant, Action: action, Priority: spec.GetPriority(), States: f.states,
+	}
+	step := &bulkStep{storedBulk: b, limits: s.cfg.Bulk, now: s.now(), from: b.place()}
+	step.walk = &walk{
+		filter: f, place: step.from, server: s, tenant: x.Tenant, scanMax: int(size * bulkLooksPerJob),
+	}
+	if rate := spec.GetRate(); rate > 0 {
+		size = min(size, max(rate/10, 1))
+	}
+	step.look(ctx, x, int(size))
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	x.Record = &leader.Record{Fact: b.was, Update: step.update}
+	if err := s.ride(&leader.Call{Bulk: x}); err != nil || x.Record.Result.Err != nil {
+		return 0, cmp.Or(err, x.Record.Result.Err)
+	}
+	if b.ended() {
+		s.logBulkEnd(b)
+	}
+	return max(least, int64(len(x.Results)), int64(step.walk.scanned/bulkLooksPerJob)), nil
+}
+
+// place returns where the operation's walk is.
+func (b *storedBulk) place() place {
+	p := place{
+		class: cell.Class(b.GetClass()), seq: b.GetSeq(), last: b.GetLastInteractive(),
+		began: cell.InstantOf(b.GetBulk().GetStartTime().AsTime()),
+	}
+	if p.class == cell.ClassBatch {
+		p.last = b.GetLastBatch()
+	}
+	return p
+}
+
+// look counts the next jobs that match, or puts up to size of them into x.
+func (p *bulkStep) look(ctx context.Context, x *leader.Bulk, size int) {
+	m := p.GetBulk()
+	if m.GetState() == fairleadv1.BulkState_BULK_STATE_COUNTING {
+		p.walk.total = &m.Matched
+		p.wait = p.walk.next(ctx, func(*engine.Job) bool {
+			m.Matched++
+			return true
+		})
+		return
+	}
+	if x.Action == leader.ActionRetry {
+		if p.wait = p.walk.server.roomForJobs(); p.wait != nil {
+			return
+		}
+	}
+	p.wait = p.walk.next(ctx, func(j *engine.Job) bool {
+		if len(x.Jobs) == size {
+			return false
+		}
+		x.Jobs, p.seqs = append(x.Jobs, j.ID), append(p.seqs, j.Seq)
+		return true
+	})
+}
+
+// update writes the record as it is after the jobs that the leader has sealed.
+func (p *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
+	m, handled := p.GetBulk(), p.count(results)
+	at, done := p.walk.place, p.walk.done
+	if handled < len(p.seqs) {
+		at, done = p.from, false
+		at.seq = p.seqs[handled] - 1
+	}
+	p.Class, p.Seq, m.Waiting = classTo(at.class), at.seq, nil
+	due := p.now
+	switch rate := m.GetSpec().GetRate(); {
+	case p.wait != nil:
+		m.Waiting, due = p.walk.server.bulkWaiting(p.wait), due.Add(bulkRetry)
+	case done && m.GetState() == fairleadv1.BulkState_BULK_STATE_COUNTING && m.GetMatched() > 0:
+		m.State = fairleadv1.BulkState_BULK_STATE_RUNNING
+		p.Class, p.Seq = classTo(cmp.Or(p.walk.filter.class, cell.ClassInteractive)), 0
+	case done:
+		p.end(fairleadv1.BulkState_BULK_STATE_DONE, p.now)
+		due = due.Add(p.limits.Retention)
+	case rate > 0:
+		due = due.Add(time.Duration(handled) * time.Second / time.Duration(rate))
+	}
+	*f = p.fact(due)
+}
+
+// count adds results to the record, up to a job that has to wait. It returns how many those are.
+func (p *bulkStep) count(results []engine.Result) int {
+	m := p.GetBulk()
+	for i, r := range results {
+		switch {
+		case errors.As(r.Err, new(*engine.LaneError)), errors.As(r.Err, new(*cell.LimitError)):
+			p.wait = r.Err
+			return i
+		case r.Err != nil:
+			m.Refused, m.Refusal = m.GetRefused()+1, strings.ToValidUTF8(r.Err.Error(), "")
+		case r.Duplicate:
+			m.Passed++
+		default:
+			m.Changed++
+		}
+	}
+	return len(results)
+}
+
+// bulkWaiting returns why an operation waits, as its tenant is told.
+func (s *Server) bulkWaiting(err error) *fairleadv1.Rejection {
+	code, r := s.refuse(err)
+	if errors.As(err, new(*engine.LaneError)) {
+		r = &fairleadv1.Rejection{Reason: reasonMoving, Message: "the tenant is being moved"}
+	}
+	r.Code = code.String()
+	return r
+}
+
+// ride is do for a call that can wait: it goes with the next entry, and asks for one only after
+// bulkRide. Every call ends when the leadership does.
+func (s *Server) ride(c *leader.Call) error {
+	w := &waiter{done: make(chan struct{})}
+	c.Owner = w
+	s.inbox.Lock()
+	err := s.inbox.closed
+	if err == nil {
+		s.inbox.calls = append(s.inbox.calls, c)
+	}
+	s.inbox.Unlock()
+	if err != nil {
+		return err
+	}
+	late := time.AfterFunc(bulkRide, s.signal)
+	defer late.Stop()
+	<-w.done
+	return c.Err
+}

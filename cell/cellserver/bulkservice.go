@@ -1,0 +1,365 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// BulkLimits bound the stored bulk operations of a cell.
+type BulkLimits struct {
+	// Rate is how many jobs a second all operations change together. They take turns.
+	Rate int64
+	// RunningMax bounds those of one tenant that have not ended. One more is answered with 429.
+	RunningMax int
+	// KeptMax bounds all of one tenant's. A new one replaces the oldest that has ended.
+	KeptMax int
+	// Retention is how long one is kept after its end.
+	Retention time.Duration
+}
+
+// DefaultBulkLimits returns the defaults.
+func DefaultBulkLimits() BulkLimits {
+	return BulkLimits{Rate: 10_000, RunningMax: 4, KeptMax: 50, Retention: 24 * time.Hour}
+}
+
+// Validate returns an error when a limit is at fault.
+func (l BulkLimits) Validate() error {
+	if l.Rate < 1 || l.RunningMax < 1 || l.KeptMax < l.RunningMax || l.Retention <= 0 {
+		return fmt.Errorf("bulk limits are %+v: all must be above 0, and KeptMax at least RunningMax", l)
+	}
+	return nil
+}
+
+// bulkSpecBytesMax bounds what is stored of a request, and written again with every step. A filter
+// with the most and the longest labels that a job can have fits.
+const bulkSpecBytesMax = 6 << 10
+
+var (
+	errBulkUnknown = errors.New("this tenant has no such bulk operation: it was never started, or ended long ago")
+	errBulkTaken   = errors.New("the id stands for another bulk operation: use another id, or the same spec")
+)
+
+// Bulks serves BulkService.
+//
+// An operation is one object in its tenant's interactive lane, whichever jobs it is about: that is
+// where gateways send a tenant's calls. The leader's runBulks carries it out.
+type Bulks struct{ server *Server }
+
+var _ fairleadv1connect.BulkServiceHandler = Bulks{}
+
+// Bulks returns the handler of BulkService.
+func (s *Server) Bulks() Bulks { return Bulks{s} }
+
+func (h Bulks) fail(ctx context.Context, err error) error {
+	r := &fairleadv1.Rejection{Message: err.Error()}
+	switch {
+	case errors.Is(err, errBulkUnknown):
+		r.Reason = rejection.ReasonNotFound
+		return rejection.New(connect.CodeNotFound, r)
+	case errors.Is(err, errBulkTaken):
+		r.Reason, r.Field = rejection.ReasonAlreadyExists, "id"
+		return rejection.New(connect.CodeAlreadyExists, r)
+	default:
+		return h.server.fail(ctx, err)
+	}
+}
+
+// storedBulk is an operation as it was read.
+type storedBulk struct {
+	*fairleadv1.BulkRecord
+	// was names the object and has its version, time and bytes.
+	was engine.ObjectFact
+}
+
+func bulkLane(tenant cell.TenantID) cell.Lane {
+	return cell.Lane{Tenant: tenant, Class: cell.ClassInteractive}
+}
+
+// storedBulkOf copies an object, which is decoded later. The caller holds mu.
+func storedBulkOf(o *engine.Object) *storedBulk {
+	return &storedBulk{was: engine.ObjectFact{
+		Lane: o.Lane.ID, Kind: o.Kind, ID: o.ID, Was: o.Version, Due: o.Due, Data: o.Data,
+	}}
+}
+
+func (b *storedBulk) decode() error {
+	b.BulkRecord = &fairleadv1.BulkRecord{}
+	err := proto.Unmarshal(b.was.Data, b.BulkRecord)
+	if err == nil && (b.GetBulk().GetStartTime() == nil || !cell.Class(b.GetClass()).Valid()) {
+		err = errors.New("it has no start or no class")
+	}
+	if err != nil {
+		return fmt.Errorf("bulk operation %q cannot be read: %w", b.was.ID, err)
+	}
+	return nil
+}
+
+func (b *storedBulk) ended() bool { return b.GetBulk().GetEndTime() != nil }
+
+// fact returns what stores the record as it is now.
+func (b *storedBulk) fact(due cell.Instant) engine.ObjectFact {
+	data, err := proto.Marshal(b.BulkRecord)
+	if err != nil {
+		panic("cellserver: " + err.Error()) // its texts came over the wire, or were made valid
+	}
+	f := b.was
+	f.Due, f.Data = due, data
+	return f
+}
+
+func (b *storedBulk) deletion() engine.ObjectFact {
+	f := b.was
+	f.Due, f.Data, f.Delete = 0, nil, true
+	return f
+}
+
+// writeBulk logs a record without jobs. It waits for the outcome also when the caller has gone,
+// because the tenant's turn must not end before.
+func (s *Server) writeBulk(ctx context.Context, f engine.ObjectFact) error {
+	r := &leader.Record{Fact: f}
+	call := &leader.Call{Bulk: &leader.Bulk{Tenant: f.Lane.Tenant, Record: r}}
+	return s.put(context.WithoutCancel(ctx), call, &r.Result)
+}
+
+// storedBulks returns the caller's operations, newest first; only one when id is given.
+func (s *Server) storedBulks(ctx context.Context, id string) ([]*storedBulk, error) {
+	tenant, noTenant := s.tenant(ctx)
+	known, badEpochs := epochsOf(ctx)
+	if err := cmp.Or(noTenant, badEpochs); err != nil {
+		return nil, err
+	}
+	var all []*storedBulk
+	err := s.read(ctx, func() error {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+		l := s.state.Lane(bulkLane(tenant))
+		if l == nil {
+			return nil
+		}
+		l.Objects(engine.ObjectBulk, id, func(o *engine.Object) bool {
+			if id == "" || o.ID == id {
+				all = append(all, storedBulkOf(o))
+			}
+			return id == ""
+		})
+		return standing(l, known[l.ID.Class.Index()])
+	})
+	all = slices.DeleteFunc(all, func(b *storedBulk) bool { return b.decode() != nil }) // runBulks logs it
+	slices.SortFunc(all, func(a, b *storedBulk) int {
+		at, bt := a.GetBulk().GetStartTime().AsTime(), b.GetBulk().GetStartTime().AsTime()
+		return cmp.Or(bt.Compare(at), strings.Compare(b.was.ID, a.was.ID))
+	})
+	return all, err
+}
+
+func (s *Server) storedBulk(ctx context.Context, id string) (*storedBulk, error) {
+	if err := cell.CheckID("id", id); err != nil {
+		return nil, err
+	}
+	found, err := s.storedBulks(ctx, id)
+	if err != nil || len(found) == 0 {
+		return nil, cmp.Or(err, errBulkUnknown)
+	}
+	return found[0], nil
+}
+
+// bulkPlan returns what a spec asks of the leader, and of which jobs.
+func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
+	action, known := map[fairleadv1.BulkAction]leader.Action{
+		fairleadv1.BulkAction_BULK_ACTION_CANCEL:     leader.ActionCancel,
+		fairleadv1.BulkAction_BULK_ACTION_RETRY:      leader.ActionRetry,
+		fairleadv1.BulkAction_BULK_ACTION_DELETE:     leader.ActionDelete,
+		fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE: leader.ActionPrioritize,
+	}[spec.GetAction()]
+	wrong := func(field, remedy, format string, args ...any) (leader.Action, filter, error) {
+		problem := fmt.Sprintf(format, args...)
+		return 0, filter{}, &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
+	}
+	switch p := spec.GetPriority(); {
+	case !known:
+		return wrong("action", "use cancel, retry, delete or prioritize", "is %v", spec.GetAction())
+	case p != 0 && action != leader.ActionPrioritize:
+		return wrong("priority", "leave it out", "is set, and the action is %v", spec.GetAction())
+	case p < -cell.PriorityMax || p > cell.PriorityMax:
+		return wrong("priority", "give seconds of head start", "is %d, outside -%d to %[2]d", p, cell.PriorityMax)
+	case spec.GetRate() < 0:
+		return wrong("rate", "give jobs a second, or none", "is %d, below 0", spec.GetRate())
+	case len(spec.GetFilter().ProtoReflect().GetUnknown()) > 0:
+		// To ignore a condition would change more jobs than were meant.
+		return wrong("filter", "upgrade the cell", "has a field that this release does not know")
+	case proto.Size(spec) > bulkSpecBytesMax:
+		return wrong("filter", "give shorter labels", "has %d bytes, of at most %d", proto.Size(spec), bulkSpecBytesMax)
+	}
+	f, err := filterFor(action, spec.GetFilter())
+	return action, f, err
+}
+
+// StartBulk stores an operation for runBulks.
+func (h Bulks) StartBulk(
+	ctx context.Context, req *fairleadv1.StartBulkRequest,
+) (*fairleadv1.StartBulkResponse, error) {
+	b, err := h.server.startBulk(ctx, cmp.Or(req.GetId(), fmt.Sprintf("bulk_%012x", rand.Uint64()>>16)), req.GetSpec())
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	return &fairleadv1.StartBulkResponse{Bulk: b}, nil
+}
+
+func (s *Server) startBulk(ctx context.Context, id string, spec *fairleadv1.BulkSpec) (*fairleadv1.Bulk, error) {
+	tenant, noTenant := s.tenant(ctx)
+	_, f, badSpec := bulkPlan(spec)
+	if err := cmp.Or(noTenant, cell.CheckID("id", id), under("spec.", badSpec)); err != nil {
+		return nil, err
+	}
+	release, err := s.bulks.take(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	all, err := s.storedBulks(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(all, func(b *storedBulk) bool { return b.was.ID == id }); i >= 0 {
+		if !proto.Equal(all[i].GetBulk().GetSpec(), spec) {
+			return nil, errBulkTaken
+		}
+		return all[i].GetBulk(), nil
+	}
+	if err := s.roomForBulk(ctx, all); err != nil {
+		return nil, err
+	}
+	caller, _ := s.cfg.Caller(ctx)
+	b, began := s.newBulk(tenant, id, &f)
+	b.Bulk.Spec, b.Bulk.StartedBy = spec, caller.Key
+	if err := s.writeBulk(ctx, b.fact(began)); err != nil {
+		return nil, err
+	}
+	s.cfg.Logger.Info("bulk operation started", "tenant", string(tenant), "bulk", id,
+		"action", spec.GetAction().String(), "key", caller.Key)
+	return b.GetBulk(), nil
+}
+
+// newBulk returns the record of an operation that starts now, and that time.
+func (s *Server) newBulk(tenant cell.TenantID, id string, f *filter) (*storedBulk, cell.Instant) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	began := max(1, s.now(), s.state.Time())
+	r := &fairleadv1.BulkRecord{
+		Bulk: &fairleadv1.Bulk{
+			Id: id, State: fairleadv1.BulkState_BULK_STATE_COUNTING, StartTime: timeTo(began),
+		},
+		Class: classTo(cmp.Or(f.class, cell.ClassInteractive)),
+	}
+	if t := s.state.Tenant(tenant); t != nil {
+		r.LastInteractive = newestSeq(t.Lane(cell.ClassInteractive))
+		if l := t.Lane(cell.ClassBatch); !elsewhere(l) {
+			r.LastBatch = newestSeq(l)
+		}
+	}
+	was := engine.ObjectFact{Lane: bulkLane(tenant), Kind: engine.ObjectBulk, ID: id}
+	return &storedBulk{BulkRecord: r, was: was}, began
+}
+
+// roomForBulk makes room for one more beside a tenant's operations, or says why there is none.
+func (s *Server) roomForBulk(ctx context.Context, all []*storedBulk) error {
+	ended := slices.DeleteFunc(slices.Clone(all), func(b *storedBulk) bool { return !b.ended() })
+	if running, most := len(all)-len(ended), s.cfg.Bulk.RunningMax; running >= most {
+		return &cell.LimitError{
+			Limit: "bulks_running_max", Scope: cell.ScopeTenant, Value: int64(running + 1), Bound: int64(most),
+			RetryAfter: time.Minute, Remedy: "wait for one to end, or stop one: see fairlead bulk list",
+		}
+	}
+	if len(all) < s.cfg.Bulk.KeptMax {
+		return nil
+	}
+	return s.writeBulk(ctx, ended[len(ended)-1].deletion())
+}
+
+// GetBulk returns one operation.
+func (h Bulks) GetBulk(
+	ctx context.Context, req *fairleadv1.GetBulkRequest,
+) (*fairleadv1.GetBulkResponse, error) {
+	b, err := h.server.storedBulk(ctx, req.GetId())
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	return &fairleadv1.GetBulkResponse{Bulk: b.GetBulk()}, nil
+}
+
+// ListBulks returns the tenant's operations.
+func (h Bulks) ListBulks(
+	ctx context.Context, _ *fairleadv1.ListBulksRequest,
+) (*fairleadv1.ListBulksResponse, error) {
+	all, err := h.server.storedBulks(ctx, "")
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	resp := &fairleadv1.ListBulksResponse{}
+	for _, b := range all {
+		resp.Bulks = append(resp.Bulks, b.GetBulk())
+	}
+	return resp, nil
+}
+
+// StopBulk ends an operation between two of its steps.
+func (h Bulks) StopBulk(
+	ctx context.Context, req *fairleadv1.StopBulkRequest,
+) (*fairleadv1.StopBulkResponse, error) {
+	b, err := h.server.stopBulk(ctx, req.GetId())
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	return &fairleadv1.StopBulkResponse{Bulk: b.GetBulk()}, nil
+}
+
+func (s *Server) stopBulk(ctx context.Context, id string) (*storedBulk, error) {
+	tenant, err := s.tenant(ctx)
+	if err != nil {
+		return nil, err
+	}
+	release, err := s.bulks.take(ctx, tenant)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	b, err := s.storedBulk(ctx, id)
+	if err != nil || b.ended() {
+		return b, err
+	}
+	caller, _ := s.cfg.Caller(ctx)
+	now := s.now()
+	b.end(fairleadv1.BulkState_BULK_STATE_STOPPED, now)
+	b.Bulk.StoppedBy = caller.Key
+	if err := s.writeBulk(ctx, b.fact(now.Add(s.cfg.Bulk.Retention))); err != nil {
+		return nil, err
+	}
+	s.logBulkEnd(b)
+	return b, nil
+}
+
+func (b *storedBulk) end(state fairleadv1.BulkState, now cell.Instant) {
+	b.Bulk.State, b.Bulk.EndTime, b.Bulk.Waiting = state, timeTo(now), nil
+}
+
+func (s *Server) logBulkEnd(b *storedBulk) {
+	m := b.GetBulk()
+	s.cfg.Logger.Info("bulk operation ended", "tenant", string(b.was.Lane.Tenant), "bulk", m.GetId(),
+		"state", m.GetState().String(), "changed", m.GetChanged(), "refused", m.GetRefused())
+}

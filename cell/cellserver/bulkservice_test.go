@@ -1,0 +1,394 @@
+package cellserver
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+const (
+	bulkCancel     = pb.BulkAction_BULK_ACTION_CANCEL
+	bulkRetryAll   = pb.BulkAction_BULK_ACTION_RETRY
+	bulkDelete     = pb.BulkAction_BULK_ACTION_DELETE
+	bulkPrioritize = pb.BulkAction_BULK_ACTION_PRIORITIZE
+)
+
+func storesBulks(c *Config) { c.Leader.Level = cell.Level4 }
+
+func inStates(states ...engine.JobState) *pb.JobFilter {
+	f := &pb.JobFilter{}
+	for _, st := range states {
+		f.States = append(f.States, stateTo(st))
+	}
+	return f
+}
+
+// fillBoth submits n jobs of acme, in both classes by turns.
+func (w *world) fillBoth(n int) {
+	w.t.Helper()
+	for i := range n {
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: pb.Class(1 + i%2)})
+	}
+}
+
+func (w *world) beginBulk(spec *pb.BulkSpec) string {
+	w.t.Helper()
+	resp, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: spec})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return resp.GetBulk().GetId()
+}
+
+// bulkAfter returns one of acme's operations after some time.
+func (w *world) bulkAfter(d time.Duration, id string) *pb.Bulk {
+	w.t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	resp, err := w.Bulks().GetBulk(w.acme, &pb.GetBulkRequest{Id: id})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return resp.GetBulk()
+}
+
+func (w *world) wantBulkDone(id string, changed int64) *pb.Bulk {
+	w.t.Helper()
+	b := w.bulkAfter(time.Minute, id)
+	if b.GetState() != pb.BulkState_BULK_STATE_DONE || b.GetChanged() != changed {
+		w.t.Fatalf("%v, want it done with %d changed", b, changed)
+	}
+	w.sound()
+	return b
+}
+
+// failWith submits a job of acme that fails for good.
+func (w *world) failWith(operation, text string) string {
+	w.t.Helper()
+	id := w.submit(w.acme, &pb.JobSpec{Operation: operation})
+	lease := w.leaseOne(w.worker, id, operation)
+	w.report(w.worker, &pb.ReportRequest{
+		Session: id, Outcomes: []*pb.Outcome{failed(lease, &pb.Failure{Error: text, Fatal: true})},
+	})
+	return id
+}
+
+func TestBulkIsPacedAndStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, storesBulks)
+		w.fillBoth(100)
+		other := w.submit(w.globex, &pb.JobSpec{Operation: "op"})
+		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})
+		if b := w.bulkAfter(3*time.Second, id); b.GetMatched() != 100 || b.GetChanged() < 28 || b.GetChanged() > 31 {
+			t.Errorf("after 3 s at 10 a second: %v", b)
+		}
+		_, err := w.Bulks().StopBulk(w.globex, &pb.StopBulkRequest{Id: id})
+		refused(t, "another tenant's stop", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		stopped, err := w.Bulks().StopBulk(w.acme, &pb.StopBulkRequest{Id: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := w.bulkAfter(time.Minute, id)
+		if !proto.Equal(b, stopped.GetBulk()) || b.GetStoppedBy() != "key_acme" ||
+			w.count(w.acme, inStates(engine.Cancelled)) != b.GetChanged() {
+			t.Errorf("stopped as %v, and later %v", stopped, b)
+		}
+		rest := w.beginBulk(&pb.BulkSpec{Action: bulkCancel})
+		w.fillBoth(2) // too late for it
+		w.wantBulkDone(rest, 100-b.GetChanged())
+		w.wantState(w.globex, other, engine.Ready)
+		time.Sleep(w.cfg.Bulk.Retention)
+		_, err = w.Bulks().GetBulk(w.acme, &pb.GetBulkRequest{Id: rest})
+		refused(t, "after its retention", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+	})
+}
+
+// The cell's rate is shared: a small operation does not wait for another tenant's large one.
+func TestBulksTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *Config) { storesBulks(c); c.Bulk.Rate = 100 })
+		w.fillBoth(300)
+		for range 20 {
+			w.submit(w.globex, &pb.JobSpec{Operation: "op"})
+		}
+		large := w.beginBulk(&pb.BulkSpec{Action: bulkCancel})
+		if _, err := w.Bulks().StartBulk(w.globex, &pb.StartBulkRequest{Spec: &pb.BulkSpec{Action: bulkCancel}}); err != nil {
+			t.Fatal(err)
+		}
+		b := w.bulkAfter(time.Second, large)
+		if n := w.count(w.globex, inStates(engine.Cancelled)); n != 20 || b.GetChanged() < 60 || b.GetChanged() > 80 {
+			t.Errorf("after 1 s at 100 a second: %d and %v", n, b)
+		}
+	})
+}
+
+// Counts stay exact through lost entries, new leaders and a restart from a snapshot.
+func TestBulkOutlivesItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, storesBulks)
+		w.fillBoth(200)
+		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 20})
+		for _, f := range []fate{{dropped: true, err: errDropped}, {err: errUnclear}, {dropped: true, err: errUnclear}} {
+			w.log.next(f)
+			time.Sleep(1500 * time.Millisecond)
+			w.Follow()
+			if err := w.Lead(w.log); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if b := w.bulkAfter(0, id); b.GetChanged() == 0 || b.GetEndTime() != nil {
+			t.Fatalf("it is not half-way: %v", b)
+		}
+		var saved bytes.Buffer
+		snapshot, err := w.Snapshot()
+		if err == nil {
+			_, err = snapshot.WriteTo(&saved)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		snapshot.Release()
+		w.restored(bytes.NewReader(saved.Bytes())).wantBulkDone(id, 200)
+	})
+}
+
+func TestBulkMovesWithItsTenant(t *testing.T) {
+	for _, order := range [][2]pb.Class{{batch, interactive}, {interactive, batch}} {
+		synctest.Test(t, func(t *testing.T) {
+			p := openPair(t, storesBulks)
+			p.cells[0].fillBoth(100)
+			id := p.cells[0].beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})
+			for _, c := range order {
+				p.stage(c)
+				p.copy(c, 0)
+			}
+			time.Sleep(time.Second)
+			p.switchOver(order[0])
+			if b := p.owner(interactive).bulkAfter(time.Minute, id); b.GetWaiting().GetReason() != reasonMoving {
+				t.Errorf("while the lanes are apart: %v", b)
+			}
+			p.switchOver(order[1])
+			p.cells[1].fillBoth(2)
+			p.cells[1].wantBulkDone(id, 100)
+			_, err := p.cells[0].Bulks().GetBulk(p.cells[0].acme, &pb.GetBulkRequest{Id: id})
+			refused(t, "the old cell", err, connect.CodeFailedPrecondition, reasonMoved, "")
+		})
+	}
+}
+
+// A full backlog can be cancelled, and a retry waits for room.
+func TestBulkAtAFullBacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, storesBulks)
+		w.fillBoth(20)
+		bound := func(jobs, bytes int64, epoch cell.Epoch) {
+			err := w.Configure(t.Context(), nil, []cell.TenantPolicy{{
+				Tenant: "acme", Weight: cell.WeightDefault, Epoch: epoch, BacklogJobsMax: jobs, BacklogBytesMax: bytes,
+			}})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		bound(1, 1, 2)
+		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkCancel}), 20)
+		bound(3, 0, 3)
+		id := w.beginBulk(&pb.BulkSpec{Action: bulkRetryAll, Filter: inStates(engine.Cancelled)})
+		if b := w.bulkAfter(time.Minute, id); b.GetChanged() != 3 || b.GetWaiting().GetLimit() != "backlog_jobs_max" {
+			t.Errorf("without room: %v", b)
+		}
+		bound(0, 0, 4)
+		if b := w.wantBulkDone(id, 20); b.GetWaiting() != nil {
+			t.Errorf("it still waits: %v", b)
+		}
+	})
+}
+
+func TestBulkPrioritizeAndDelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, storesBulks)
+		first := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+		vip := map[string]string{"vip": "1"}
+		spec := &pb.JobSpec{Operation: "op", Labels: vip, IdempotencyKey: "k"}
+		urgent := w.submit(w.acme, spec)
+		late := w.submit(w.acme, &pb.JobSpec{Operation: "op", Labels: vip, Delay: durationpb.New(time.Hour)})
+		raise := &pb.BulkSpec{Action: bulkPrioritize, Priority: 60, Filter: &pb.JobFilter{Labels: vip}}
+		w.wantBulkDone(w.beginBulk(raise), 2)
+		if b := w.wantBulkDone(w.beginBulk(raise), 0); b.GetPassed() != 2 || w.job(w.acme, late).GetPriority() != 60 {
+			t.Errorf("again: %v", b)
+		}
+		lease := w.leaseOne(w.worker, "w", "op")
+		if lease.GetJobId() != urgent {
+			t.Errorf("%s runs first, want %s", lease.GetJobId(), urgent)
+		}
+		w.report(w.worker, &pb.ReportRequest{Session: "w", Outcomes: []*pb.Outcome{succeeded(lease, "1")}})
+		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkDelete}), 1)
+		_, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: urgent})
+		refused(t, "a deleted job", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		w.wantState(w.acme, first, engine.Ready)
+		if again := w.submit(w.acme, spec); again != urgent {
+			t.Errorf("the key of a deleted job makes %s", again)
+		}
+	})
+}
+
+func TestBulkLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *Config) { storesBulks(c); c.Bulk.RunningMax, c.Bulk.KeptMax = 2, 3 })
+		w.fillBoth(50)
+		slow := &pb.BulkSpec{Action: bulkCancel, Rate: 1}
+		start := func(id string, spec *pb.BulkSpec) error {
+			time.Sleep(time.Millisecond)
+			return second(w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Id: id, Spec: spec}))
+		}
+		for _, id := range []string{"a", "b", "a"} {
+			if err := start(id, slow); err != nil {
+				t.Fatal(err)
+			}
+		}
+		refused(t, "a third", start("c", slow), connect.CodeResourceExhausted, "BULKS_RUNNING_MAX", "")
+		refused(t, "another spec", start("a", &pb.BulkSpec{Action: bulkDelete}), connect.CodeAlreadyExists,
+			rejection.ReasonAlreadyExists, "id")
+		for _, ids := range [][2]string{{"b", "c"}, {"c", "d"}} {
+			if _, err := w.Bulks().StopBulk(w.acme, &pb.StopBulkRequest{Id: ids[0]}); err != nil {
+				t.Fatal(err)
+			}
+			if err := start(ids[1], slow); err != nil {
+				t.Fatal(err)
+			}
+		}
+		resp, err := w.Bulks().ListBulks(w.acme, &pb.ListBulksRequest{})
+		var ids []string
+		for _, b := range resp.GetBulks() {
+			ids = append(ids, b.GetId())
+		}
+		if err != nil || !slices.Equal(ids, []string{"d", "c", "a"}) {
+			t.Errorf("kept are %v, %v", ids, err)
+		}
+	})
+}
+
+func TestBulkBadInput(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *Config) { c.Leader.Level = cell.Level3 })
+		now, later := timestamppb.Now(), &pb.JobFilter{}
+		later.ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1})
+		cancel := func(f *pb.JobFilter) *pb.BulkSpec { return &pb.BulkSpec{Action: bulkCancel, Filter: f} }
+		for _, c := range []struct {
+			field string
+			spec  *pb.BulkSpec
+		}{
+			{"action", nil},
+			{"priority", &pb.BulkSpec{Action: bulkCancel, Priority: 1}},
+			{"priority", &pb.BulkSpec{Action: bulkPrioritize, Priority: cell.PriorityMax + 1}},
+			{"rate", &pb.BulkSpec{Action: bulkCancel, Rate: -1}},
+			{"filter.states", &pb.BulkSpec{Action: bulkDelete, Filter: inStates(engine.Ready)}},
+			{"filter", cancel(later)},
+			{"filter", cancel(&pb.JobFilter{Labels: map[string]string{"a": strings.Repeat("x", bulkSpecBytesMax)}})},
+			{"filter.error_group", cancel(&pb.JobFilter{ErrorGroup: "timeout"})},
+			{"filter.error_contains", cancel(&pb.JobFilter{ErrorContains: strings.Repeat("x", 257)})},
+			{"filter.ended_before", cancel(&pb.JobFilter{EndedAfter: now, EndedBefore: now})},
+		} {
+			_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: c.spec})
+			refused(t, c.field, err, connect.CodeInvalidArgument, rejection.ReasonBadField, "spec."+c.field)
+		}
+		_, err := w.Bulks().StartBulk(w.acme, &pb.StartBulkRequest{Spec: cancel(nil)})
+		refused(t, "below level 4", err, connect.CodeFailedPrecondition, reasonLevel, "")
+	})
+}
+
+func TestSearchAndGroupFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, storesBulks)
+		for i := range 3 {
+			w.failWith("mail", fmt.Sprintf("Order %d not found", i))
+		}
+		w.failWith("export", "Order 9 not found")
+		time.Sleep(time.Minute)
+		then := timestamppb.Now()
+		last := w.failWith("mail", "Order 77 not found")
+		w.failWith("mail", "status 503")
+		w.submit(w.acme, &pb.JobSpec{Operation: "mail"})
+		resp, err := w.Bulks().GroupFailures(w.acme, &pb.GroupFailuresRequest{})
+		if err != nil || len(resp.GetGroups()) != 3 {
+			t.Fatal(resp, err)
+		}
+		g := resp.GetGroups()[0]
+		if g.GetJobs() != 4 || g.GetPattern() != "Order <n> not found" || g.GetExampleJobId() != last ||
+			g.GetLastTime().AsTime().Sub(g.GetFirstTime().AsTime()) != time.Minute {
+			t.Errorf("the largest group: %v", g)
+		}
+		for want, f := range map[int64]*pb.JobFilter{
+			5: {ErrorContains: "ORDER"}, 4: {ErrorGroup: g.GetId()}, 3: {SubmittedAfter: then},
+			2: {EndedAfter: then}, 1: {EndedBefore: then, Operation: "export"},
+			0: {SubmittedBefore: then, ErrorContains: "503"},
+		} {
+			listed, err := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{
+				Operation: f.GetOperation(), ErrorContains: f.GetErrorContains(), ErrorGroup: f.GetErrorGroup(),
+				SubmittedAfter: f.GetSubmittedAfter(), SubmittedBefore: f.GetSubmittedBefore(),
+				EndedAfter: f.GetEndedAfter(), EndedBefore: f.GetEndedBefore(),
+			})
+			if n := w.count(w.acme, f); err != nil || n != want || int64(len(listed.GetJobs())) != want {
+				t.Errorf("%v: %d counted, %d listed, want %d; %v", f, n, len(listed.GetJobs()), want, err)
+			}
+		}
+		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkRetryAll, Filter: &pb.JobFilter{ErrorGroup: g.GetId()}}), 4)
+	})
+}
+
+// More kinds of failure than one answer holds come with the next: none is dropped.
+func TestFailureGroupsArePaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		const kinds = failureGroupsMax + 5
+		for i := range kinds {
+			w.submit(w.acme, &pb.JobSpec{Operation: fmt.Sprint("op", i), DeadlineAfter: durationpb.New(time.Second)})
+		}
+		time.Sleep(time.Minute)
+		seen := map[string]bool{}
+		for req, more := (&pb.GroupFailuresRequest{}), true; more; more = req.GetPageToken() != "" {
+			resp, err := w.Bulks().GroupFailures(w.acme, req)
+			if err != nil || len(resp.GetGroups()) > failureGroupsMax {
+				t.Fatal(len(resp.GetGroups()), err)
+			}
+			for _, g := range resp.GetGroups() {
+				seen[g.GetId()] = true
+			}
+			req.PageToken = resp.GetNextPageToken()
+		}
+		if len(seen) != kinds {
+			t.Errorf("%d groups, want %d", len(seen), kinds)
+		}
+	})
+}
+
+// Whatever a record holds, it is refused or has a place that a walk can begin at.
+func FuzzBulkRecord(f *testing.F) {
+	whole := &storedBulk{BulkRecord: &pb.BulkRecord{
+		Class: batch, Bulk: &pb.Bulk{StartTime: timeTo(1), Spec: &pb.BulkSpec{Action: bulkCancel}},
+	}}
+	f.Add(whole.fact(0).Data)
+	f.Add([]byte{})
+	f.Fuzz(func(t *testing.T, data []byte) {
+		b := &storedBulk{was: engine.ObjectFact{Data: data}}
+		if b.decode() != nil {
+			return
+		}
+		if _, filter, err := bulkPlan(b.GetBulk().GetSpec()); err == nil && len(filter.states) == 0 || !b.place().class.Valid() {
+			t.Errorf("%v is taken", b.BulkRecord)
+		}
+	})
+}

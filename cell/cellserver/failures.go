@@ -1,0 +1,127 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// failureGroupsMax bounds the groups of one answer. The next answer goes on with the job that
+	// would have made one more.
+	failureGroupsMax = 500
+	// failureGroupBytes is how much of a hash is a group's id.
+	failureGroupBytes = 6
+)
+
+// failurePattern returns the kind of a job's last failure, and "" when it has had none.
+func failurePattern(j *engine.Job) string {
+	if pattern := cell.ErrorPattern(j.Error); pattern != "" {
+		return pattern
+	}
+	if j.State == engine.Failed || j.State == engine.Expired || j.State == engine.Quarantined {
+		return "(" + j.State.String() + " without an error)"
+	}
+	return ""
+}
+
+// patternSteps is what failurePattern and the id count for in a piece of listPiece steps.
+func patternSteps(j *engine.Job) int {
+	const least, bytesPerStep = 2, 32
+	return least + min(len(j.Error), cell.ErrorPatternBytesMax)/bytesPerStep
+}
+
+func failureGroupID(op cell.Operation, pattern string) string {
+	sum := sha256.Sum256([]byte(string(op) + " " + pattern))
+	return hex.EncodeToString(sum[:failureGroupBytes])
+}
+
+// GroupFailures counts some of the jobs that match, by operation and kind of error.
+func (h Bulks) GroupFailures(
+	ctx context.Context, req *fairleadv1.GroupFailuresRequest,
+) (*fairleadv1.GroupFailuresResponse, error) {
+	s, resp := h.server, &fairleadv1.GroupFailuresResponse{}
+	err := s.read(ctx, func() error {
+		f, err := filterOf(req.GetFilter())
+		if err != nil {
+			return under("filter.", err)
+		}
+		if len(f.states) == 0 {
+			_, f.states = statesFor(leader.ActionRetry)
+		}
+		w, err := s.newWalk(ctx, f, req.GetPageToken())
+		if err != nil {
+			return err
+		}
+		groups := failureGroups{}
+		err = w.next(ctx, func(j *engine.Job) bool {
+			steps := patternSteps(j)
+			w.scanned, w.spent = w.scanned+steps, w.spent+steps
+			return groups.add(j)
+		})
+		resp.Groups, resp.NextPageToken = groups.messages(), w.token()
+		return err
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return resp, nil
+}
+
+type failureKind struct {
+	operation cell.Operation
+	pattern   string
+}
+
+type failureGroup struct {
+	jobs        int64
+	first, last cell.Instant
+	example     cell.JobID
+}
+
+type failureGroups map[failureKind]*failureGroup
+
+// add counts a job that has failed, and returns false when there is no room for its group.
+func (gs failureGroups) add(j *engine.Job) bool {
+	kind := failureKind{j.Spec.Operation, failurePattern(j)}
+	if kind.pattern == "" {
+		return true
+	}
+	at, g := cmp.Or(j.Finished, j.LeasedAt), gs[kind]
+	if g == nil {
+		if len(gs) == failureGroupsMax {
+			return false
+		}
+		g = &failureGroup{first: at}
+		gs[kind] = g
+	}
+	g.jobs, g.first = g.jobs+1, min(g.first, at)
+	if at >= g.last {
+		g.last, g.example = at, j.ID
+	}
+	return true
+}
+
+// messages returns the groups, the largest first.
+func (gs failureGroups) messages() []*fairleadv1.FailureGroup {
+	var all []*fairleadv1.FailureGroup
+	for kind, g := range gs {
+		all = append(all, &fairleadv1.FailureGroup{
+			Id: failureGroupID(kind.operation, kind.pattern), Operation: string(kind.operation),
+			Pattern: kind.pattern, Jobs: g.jobs, FirstTime: timeTo(g.first), LastTime: timeTo(g.last),
+			ExampleJobId: g.example.String(),
+		})
+	}
+	slices.SortFunc(all, func(a, b *fairleadv1.FailureGroup) int {
+		return cmp.Or(cmp.Compare(b.GetJobs(), a.GetJobs()), strings.Compare(a.GetId(), b.GetId()))
+	})
+	return all
+}

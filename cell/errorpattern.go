@@ -1,0 +1,116 @@
+package cell
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// ErrorPatternBytesMax is how much of an error's text [ErrorPattern] reads at each end.
+const ErrorPatternBytesMax = 512
+
+// patternWordsMax bounds a pattern. It counts words and not bytes, so that where a long error is
+// cut does not depend on the length of the ids in it.
+const patternWordsMax = 32
+
+// ErrorPattern returns one line of an error with placeholders for what differs from job to job:
+// <n> for numbers, addresses and times, <id>, <email>, <url>, <path>, and <text> for what is
+// quoted. That line is the first, or the last of a Python traceback.
+//
+// Ids of failure groups are hashes of it, and stored bulk operations name them: a change here makes
+// such an operation miss jobs.
+func ErrorPattern(text string) string {
+	var words []string
+	for word := range strings.FieldsSeq(withoutQuotes(errorLine(text))) {
+		if len(words) == patternWordsMax {
+			break
+		}
+		words = append(words, wordPattern(word, words))
+	}
+	return strings.Join(words, " ")
+}
+
+func errorLine(text string) string {
+	const most = ErrorPatternBytesMax
+	line, _, _ := strings.Cut(strings.TrimSpace(text[:min(len(text), most)]), "\n")
+	if strings.HasPrefix(line, "Traceback (most recent call last)") {
+		end := strings.TrimSpace(text[max(0, len(text)-most):])
+		line = end[strings.LastIndexByte(end, '\n')+1:]
+	}
+	return strings.ToValidUTF8(line, "")
+}
+
+// withoutQuotes replaces what stands in quotation marks. An apostrophe within a word opens none.
+func withoutQuotes(line string) string {
+	var b strings.Builder
+	for {
+		open := strings.IndexAny(line, "\"'`")
+		if open < 0 {
+			return b.String() + line
+		}
+		n := strings.IndexByte(line[open+1:], line[open])
+		if n < 0 || open > 0 && alphanumeric(rune(line[open-1])) {
+			b.WriteString(line[:open+1])
+			line = line[open+1:]
+			continue
+		}
+		b.WriteString(line[:open])
+		b.WriteString("<text>")
+		line = line[open+n+2:]
+	}
+}
+
+func alphanumeric(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
+
+// wordPattern returns the pattern of a word that follows others. Punctuation around it stays.
+func wordPattern(word string, before []string) string {
+	if name, value, ok := strings.Cut(word, "="); ok && !strings.ContainsAny(name, "/0123456789") {
+		return name + "=" + wordPattern(value, []string{name})
+	}
+	start := len(word) - len(strings.TrimLeft(word, "([{#$"))
+	core := strings.TrimRight(word[start:], ")]}.,:;!?")
+	if mark := placeholder(core, before); mark != "" {
+		return word[:start] + mark + word[start+len(core):]
+	}
+	return word
+}
+
+// placeholder returns what stands for a word, and "" where it stands for itself.
+func placeholder(word string, before []string) string {
+	digits := len(word) - len(strings.Map(dropDigit, word))
+	switch {
+	case strings.Contains(word, "://"):
+		return "<url>"
+	case strings.Index(word, "@") > 0 && strings.Contains(word, "."):
+		return "<email>"
+	case len(word) > 1 && word[0] == '/':
+		return "<path>"
+	case len(word) >= 8 && strings.Trim(word, "0123456789abcdefABCDEF-") == "" && digits < len(word):
+		return "<id>"
+	case digits == 0, digits == len(word) && isCode(word, before):
+		return ""
+	case unicode.IsDigit(rune(strings.TrimLeft(word, "+-")[0])):
+		return "<n>"
+	case len(word) <= 6 && !strings.ContainsAny(word, "-_"), strings.HasPrefix(word, "HTTP/"):
+		return "" // a name such as s3, utf8 or sha256
+	default:
+		return "<id>"
+	}
+}
+
+func dropDigit(r rune) rune {
+	if '0' <= r && r <= '9' {
+		return -1
+	}
+	return r
+}
+
+// isCode reports whether a number says what went wrong, as in "status 503", and not with what.
+func isCode(number string, before []string) bool {
+	if len(before) == 0 || len(number) > 5 {
+		return false
+	}
+	last := strings.ToLower(strings.Trim(before[len(before)-1], "([:"))
+	names := []string{"status", "code", "http", "errno", "signal", "sqlstate", "error", "answered"}
+	return slices.Contains(names, last) || strings.HasPrefix(last, "http/")
+}

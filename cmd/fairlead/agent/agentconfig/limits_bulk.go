@@ -1,0 +1,37 @@
+package agentconfig
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell/cellserver"
+)
+
+// BulkLimits are the fields of [cellserver.BulkLimits].
+type BulkLimits struct {
+	BulkRate        int64         `mapstructure:"bulk-rate" role:"cell"`
+	BulksRunningMax int           `mapstructure:"bulks-running-max" role:"cell"`
+	BulksKeptMax    int           `mapstructure:"bulks-kept-max" role:"cell"`
+	BulkRetention   time.Duration `mapstructure:"bulk-retention" role:"cell"`
+}
+
+// DefaultBulkLimits returns the defaults.
+func DefaultBulkLimits() BulkLimits {
+	d := cellserver.DefaultBulkLimits()
+	return BulkLimits{
+		BulkRate: d.Rate, BulksRunningMax: d.RunningMax, BulksKeptMax: d.KeptMax, BulkRetention: d.Retention,
+	}
+}
+
+// Config returns limits that have been validated as a cell takes them.
+func (b BulkLimits) Config() cellserver.BulkLimits {
+	return cellserver.BulkLimits{
+		Rate: b.BulkRate, RunningMax: b.BulksRunningMax, KeptMax: b.BulksKeptMax, Retention: b.BulkRetention,
+	}
+}
+
+func (b BulkLimits) check(c *limitCheck) {
+	within(c, "bulk-rate", b.BulkRate, 1, 1e6, "give jobs a second, such as 10000")
+	within(c, "bulks-running-max", b.BulksRunningMax, 1, 100, "give a number such as 4")
+	within(c, "bulks-kept-max", b.BulksKeptMax, b.BulksRunningMax, 500, "give at least bulks-running-max")
+	within(c, "bulk-retention", b.BulkRetention, time.Minute, 30*24*time.Hour, "give a duration such as 24h")
+}

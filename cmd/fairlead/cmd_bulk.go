@@ -1,0 +1,314 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// bulkPollMin and bulkPollMax bound the time between two looks at an operation. Most are small.
+	bulkPollMin, bulkPollMax = 10 * time.Millisecond, 500 * time.Millisecond
+	// bulkEndure is how long a server may be away before a wait gives up: a restart fits.
+	bulkEndure = 2 * time.Minute
+)
+
+func (a *app) bulkCommand() *cobra.Command {
+	cmd := group("bulk", "Follow and stop work on many jobs",
+		`A bulk operation is what fairlead job cancel, retry, delete and prioritize start with --all. It is
+stored in the tenant's cell, and goes on after a restart, under a new leader and when the tenant moves.`,
+		"  fairlead bulk list\n  fairlead bulk list --tenant acme",
+		a.bulkListCommand(), a.bulkGetCommand(), a.bulkWaitCommand(), a.bulkStopCommand())
+	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
+	completeNothing(cmd, "tenant")
+	return cmd
+}
+
+func (a *app) bulkListCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List bulk operations, newest first",
+		Long:    "List shows the tenant's bulk operations that run, and those that ended lately.",
+		Example: "  fairlead bulk list\n  fairlead bulk list -o wide",
+		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.bulkView(), 0, func(int32, string) ([]*fairleadv1.Bulk, string, error) {
+				resp, err := call(cmd.Context(), s, "list bulk operations", s.bulks.ListBulks, &fairleadv1.ListBulksRequest{})
+				return resp.GetBulks(), "", err
+			})
+		}),
+	}
+}
+
+// aboutBulk completes a command whose argument is one operation.
+func (a *app) aboutBulk(cmd *cobra.Command, run func(context.Context, *session, string) error) *cobra.Command {
+	cmd.Args = arguments(false, "BULK")
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		var ids []string
+		if s, _, err := a.connect(cmd, roleTenant); err == nil && len(args) == 0 {
+			ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
+			defer cancel()
+			resp, _ := s.bulks.ListBulks(ctx, &fairleadv1.ListBulksRequest{}) // the command itself will say why not
+			for _, b := range resp.GetBulks() {
+				ids = append(ids, b.GetId())
+			}
+		}
+		return ids, cobra.ShellCompDirectiveNoFileComp
+	}
+	cmd.RunE = a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+		return run(cmd.Context(), s, args[0])
+	})
+	return cmd
+}
+
+func getBulk(ctx context.Context, s *session, id string) (*fairleadv1.Bulk, error) {
+	resp, err := call(ctx, s, "get the bulk operation "+id, s.bulks.GetBulk, &fairleadv1.GetBulkRequest{Id: id})
+	return resp.GetBulk(), err
+}
+
+func (a *app) bulkGetCommand() *cobra.Command {
+	return a.aboutBulk(&cobra.Command{
+		Use: "get BULK", Short: "Show a bulk operation",
+		Long:    "Get shows what a bulk operation does, how far it is, and which key started it.",
+		Example: "  fairlead bulk get bulk_3f9c2a71d0e4\n  fairlead bulk get bulk_3f9c2a71d0e4 -o json",
+	}, func(ctx context.Context, s *session, id string) error {
+		b, err := getBulk(ctx, s, id)
+		if err != nil {
+			return err
+		}
+		return a.describeBulk(s.out, b)
+	})
+}
+
+func (a *app) bulkWaitCommand() *cobra.Command {
+	return a.aboutBulk(&cobra.Command{
+		Use: "wait BULK", Short: "Wait for a bulk operation, and show its progress",
+		Long: `Wait shows how far a bulk operation is until it has ended, also while the server restarts. The exit
+code is 1 when somebody stopped it, and 4 when jobs were refused.`,
+		Example: "  fairlead bulk wait bulk_3f9c2a71d0e4",
+	}, func(ctx context.Context, s *session, id string) error {
+		b, err := getBulk(ctx, s, id)
+		if err == nil {
+			b, err = a.watchBulk(ctx, s, b, func(*fairleadv1.Bulk) bool { return false })
+		}
+		if err == nil {
+			err = a.describeBulk(s.out, b)
+		}
+		if err != nil {
+			return err
+		}
+		return a.bulkProblem(b)
+	})
+}
+
+func (a *app) bulkStopCommand() *cobra.Command {
+	return a.aboutBulk(&cobra.Command{
+		Use: "stop BULK", Short: "Stop a bulk operation",
+		Long:    "Stop ends a bulk operation. It changes no job afterwards, and what it has changed stays so.",
+		Example: "  fairlead bulk stop bulk_3f9c2a71d0e4",
+	}, func(ctx context.Context, s *session, id string) error {
+		resp, err := endure(ctx, a, s, retryFor, false, "stop the bulk operation "+id,
+			s.bulks.StopBulk, &fairleadv1.StopBulkRequest{Id: id})
+		if err != nil {
+			return err
+		}
+		if resp.GetBulk().GetState() == fairleadv1.BulkState_BULK_STATE_DONE {
+			a.sayf("%s was done before it could be stopped.", id)
+		}
+		return a.describeBulk(s.out, resp.GetBulk())
+	})
+}
+
+// bulkLine returns a command about an operation to paste.
+func (a *app) bulkLine(verb string, b *fairleadv1.Bulk) string {
+	return "fairlead bulk " + verb + " " + b.GetId() + a.sameTarget
+}
+
+// startBulk names the operation itself, so that a start whose answer is lost can be repeated.
+func (a *app) startBulk(ctx context.Context, s *session, spec *fairleadv1.BulkSpec) (*fairleadv1.Bulk, error) {
+	req := &fairleadv1.StartBulkRequest{Id: fmt.Sprintf("bulk_%012x", rand.Uint64()>>16), Spec: spec}
+	start := func(ctx context.Context, req *fairleadv1.StartBulkRequest) (*fairleadv1.StartBulkResponse, error) {
+		resp, err := s.bulks.StartBulk(ctx, req)
+		// The address is right, for it has just counted the jobs: the cell is of an earlier release.
+		if e, ok := errors.AsType[*client.ForeignError](err); ok && e.Status == http.StatusNotFound {
+			err = connect.NewError(connect.CodeUnimplemented, errors.New("it stores no bulk operations"))
+		}
+		return resp, err
+	}
+	resp, err := patiently(ctx, func() (*fairleadv1.StartBulkResponse, error) {
+		return endure(ctx, a, s, retryFor, true, "start the bulk operation "+req.GetId(), start, req)
+	})
+	return resp.GetBulk(), err
+}
+
+// followBulk waits for an operation that this command has started. Like the caller-driven retry
+// before it, it does not wait for room in the backlog: that may take hours.
+func (a *app) followBulk(ctx context.Context, s *session, b *fairleadv1.Bulk) error {
+	b, err := a.watchBulk(ctx, s, b, func(b *fairleadv1.Bulk) bool { return full(b.GetWaiting()) })
+	if err == nil {
+		err = a.printOutcome(s, b)
+	}
+	if err != nil {
+		return err
+	}
+	return a.bulkProblem(b)
+}
+
+// watchBulk shows an operation's progress until it has ended, or enough says so.
+func (a *app) watchBulk(
+	ctx context.Context, s *session, b *fairleadv1.Bulk, enough func(*fairleadv1.Bulk) bool,
+) (*fairleadv1.Bulk, error) {
+	shown, first, since := a.newProgress(), b, a.now()
+	defer shown.end()
+	req := &fairleadv1.GetBulkRequest{Id: b.GetId()}
+	for pause := bulkPollMin; b.GetEndTime() == nil && !enough(b); pause = min(2*pause, bulkPollMax) {
+		resp, err := patiently(ctx, func() (*fairleadv1.GetBulkResponse, error) {
+			if cause := client.Pause(ctx, pause); cause != nil {
+				return nil, cause
+			}
+			return endure(ctx, a, s, bulkEndure, true, "get the bulk operation "+b.GetId(), s.bulks.GetBulk, req)
+		})
+		if err != nil {
+			p := *failure.Explain(err)
+			if ctx.Err() != nil {
+				p.Code, p.Why = failure.Interrupted, "interrupted"
+			}
+			p.What = fmt.Sprintf("%s goes on without this command, from %s", b.GetId(), bulkProgress(b))
+			p.Remedy = a.bulkLine("stop", b) + ", or " + a.bulkLine("wait", b)
+			return nil, &p
+		}
+		b = resp.GetBulk()
+		shown.showf("%s%s", bulkProgress(b), bulkOutlook(first, b, a.now().Sub(since)))
+	}
+	return b, nil
+}
+
+func bulkProgress(b *fairleadv1.Bulk) string {
+	if b.GetState() == fairleadv1.BulkState_BULK_STATE_COUNTING {
+		return grouped(b.GetMatched()) + " counted"
+	}
+	done := bulkWorkOf(b.GetSpec().GetAction()).done
+	return fmt.Sprintf("%s of %s %s", grouped(b.GetChanged()), grouped(b.GetMatched()), done)
+}
+
+// bulkOutlook says why an operation waits, or when it will end at the pace since an earlier look.
+func bulkOutlook(earlier, b *fairleadv1.Bulk, took time.Duration) string {
+	handled := func(b *fairleadv1.Bulk) int64 { return b.GetChanged() + b.GetPassed() + b.GetRefused() }
+	since, left := handled(b)-handled(earlier), b.GetMatched()-handled(b)
+	switch {
+	case b.GetWaiting() != nil:
+		return "; waiting: " + b.GetWaiting().GetMessage()
+	case since <= 0 || left <= 0:
+		return ""
+	}
+	rest := time.Duration(float64(took) * float64(left) / float64(since))
+	return ", about " + output.Duration(max(rest.Round(time.Second), time.Second)) + " left"
+}
+
+// printOutcome prints what a command about jobs has come to.
+func (a *app) printOutcome(s *session, b *fairleadv1.Bulk) error {
+	w := bulkWorkOf(b.GetSpec().GetAction())
+	sum := bulkPart{changed: b.GetChanged(), passed: b.GetPassed(), refused: b.GetRefused(), rejection: b.GetWaiting()}
+	if sum.rejection == nil && sum.refused > 0 {
+		sum.rejection = &fairleadv1.Rejection{Message: b.GetRefusal()}
+	}
+	var m proto.Message = b
+	if w.sum != nil {
+		m = w.sum(sum)
+	}
+	return a.printBulk(s.out, w, sum, m)
+}
+
+// bulkProblem returns why an operation has not changed all that it was to, or nil.
+func (a *app) bulkProblem(b *fairleadv1.Bulk) error {
+	switch {
+	case b.GetEndTime() == nil:
+		return &failure.Problem{
+			Code: failure.Refused,
+			What: fmt.Sprintf("there is no room for more than %s of %s jobs now", grouped(b.GetChanged()), grouped(b.GetMatched())),
+			Why:  output.Safe(b.GetWaiting().GetMessage()),
+			Remedy: "it goes on by itself as room comes: " + a.bulkLine("wait", b) + ", or " +
+				a.bulkLine("stop", b),
+		}
+	case b.GetState() == fairleadv1.BulkState_BULK_STATE_STOPPED:
+		return &failure.Problem{
+			Code: failure.Failed, What: fmt.Sprintf("%s was stopped at %s", b.GetId(), bulkProgress(b)),
+			Why: "the key " + output.Safe(b.GetStoppedBy()) + " stopped it",
+		}
+	case b.GetRefused() > 0:
+		return &failure.Problem{
+			Code: failure.Refused, What: grouped(b.GetRefused()) + " jobs are refused", Why: output.Safe(b.GetRefusal()),
+		}
+	}
+	return nil
+}
+
+func bulkStateText(b *fairleadv1.Bulk) string {
+	if b.GetWaiting() != nil {
+		return "waiting"
+	}
+	return output.Enum(b.GetState(), "BULK_STATE_")
+}
+
+func (a *app) bulkView() output.View[*fairleadv1.Bulk] {
+	return output.View[*fairleadv1.Bulk]{
+		Columns: []output.Column{
+			{Name: "BULK"},
+			{Name: "ACTION"},
+			{Name: "STATE"},
+			{Name: "CHANGED"},
+			{Name: "MATCHED"},
+			{Name: "AGE"},
+			{Name: "KEY", Wide: true},
+			{Name: "JOBS"},
+		},
+		Row: func(b *fairleadv1.Bulk) []string {
+			w := bulkWorkOf(b.GetSpec().GetAction())
+			return []string{
+				output.Safe(b.GetId()), w.verb, bulkStateText(b), grouped(b.GetChanged()), grouped(b.GetMatched()),
+				output.Age(a.now(), b.GetStartTime()), output.Safe(b.GetStartedBy()),
+				filterText(b.GetSpec().GetFilter(), w.usual),
+			}
+		},
+		Name: (*fairleadv1.Bulk).GetId,
+	}
+}
+
+func (a *app) describeBulk(p *output.Printer, b *fairleadv1.Bulk) error {
+	if !p.Human() {
+		return p.Object(b.GetId(), b)
+	}
+	spec, w := b.GetSpec(), bulkWorkOf(b.GetSpec().GetAction())
+	var pairs []output.Pair
+	add := func(set bool, key, value string) {
+		if set {
+			pairs = append(pairs, output.Pair{Key: key, Value: output.Safe(value)})
+		}
+	}
+	add(true, "Bulk", b.GetId())
+	add(true, "Action", w.verb)
+	add(w.action == fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE, "Priority", fmt.Sprint(spec.GetPriority()))
+	add(true, "Jobs", filterText(spec.GetFilter(), w.usual))
+	add(spec.GetRate() > 0, "Rate", grouped(spec.GetRate())+" a second")
+	add(true, "State", bulkStateText(b))
+	add(b.GetWaiting() != nil, "Waiting", b.GetWaiting().GetMessage())
+	add(true, "Progress", bulkProgress(b))
+	add(b.GetPassed() > 0, "Changed before", grouped(b.GetPassed()))
+	add(b.GetRefused() > 0, "Refused", grouped(b.GetRefused())+", the last because "+b.GetRefusal())
+	add(true, "Started", a.when(b.GetStartTime()))
+	add(true, "Started by", b.GetStartedBy())
+	add(b.GetEndTime() != nil, "Ended", a.when(b.GetEndTime()))
+	add(b.GetStoppedBy() != "", "Stopped by", b.GetStoppedBy())
+	return p.Describe(pairs)
+}

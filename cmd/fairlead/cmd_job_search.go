@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// withFilter makes cmd one that takes the flags of a filter and no arguments.
+func (f *filterFlags) withFilter(cmd *cobra.Command) *cobra.Command {
+	f.add(cmd, stateNames())
+	cmd.Args = cobra.MatchAll(arguments(false), func(cmd *cobra.Command, _ []string) error {
+		return f.check(cmd)
+	})
+	cmd.ValidArgsFunction = cobra.NoFileCompletions
+	return cmd
+}
+
+func (a *app) jobCountCommand() *cobra.Command {
+	var chosen filterFlags
+	return chosen.withFilter(&cobra.Command{
+		Use: "count", Short: "Count the jobs that match",
+		Long: "Count says how many of the tenant's jobs match the flags, which are those of fairlead job list.",
+		Example: `  fairlead job count --state ready,delayed
+  fairlead job count --error timeout --ended-after 1h`,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
+			n, err := countJobs(cmd.Context(), s, chosen.filter(a.now()), nil)
+			if err != nil {
+				return err
+			}
+			if s.out.Human() {
+				return s.out.Text(decimal(n))
+			}
+			return s.out.Object(decimal(n), &fairleadv1.CountJobsResponse{Jobs: n})
+		}),
+	})
+}
+
+func (a *app) jobFailuresCommand() *cobra.Command {
+	var chosen filterFlags
+	var limit int
+	cmd := chosen.withFilter(&cobra.Command{
+		Use: "failures", Short: "Group failed jobs by their errors",
+		Long: `Failures counts the jobs that failed, expired or were quarantined, by operation and kind of error,
+the largest group first. Errors that differ only in numbers, ids, addresses and quoted text are of
+one kind. With --state delayed,ready it shows why jobs are being tried again.
+
+A group's id chooses its jobs in list, count, retry, cancel and delete, as --error-group.`,
+		Example: `  fairlead job failures
+  fairlead job failures --operation invoice.export --ended-after 6h -o wide
+  fairlead job failures --state delayed,ready`,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
+			var groups []*fairleadv1.FailureGroup
+			err := writePages(s.out, a.failureView(), limit, func(int32, string) (_ []*fairleadv1.FailureGroup, _ string, err error) {
+				groups, err = a.groupFailures(cmd.Context(), s, chosen.filter(a.now()))
+				return groups, "", err
+			})
+			if err == nil && len(groups) > 0 && len(chosen.states.values) == 0 {
+				a.next("%s", a.jobLine("retry", "--all", "--error-group", groups[0].GetId()))
+			}
+			return err
+		}),
+	})
+	limitFlag(cmd, &limit)
+	return cmd
+}
+
+func (a *app) groupFailures(
+	ctx context.Context, s *session, f *fairleadv1.JobFilter,
+) ([]*fairleadv1.FailureGroup, error) {
+	var parts []*fairleadv1.FailureGroup
+	var jobs int64
+	shown := a.newProgress()
+	defer shown.end()
+	for req := (&fairleadv1.GroupFailuresRequest{Filter: f}); ; {
+		resp, err := patiently(ctx, func() (*fairleadv1.GroupFailuresResponse, error) {
+			return call(ctx, s, "group the failures", s.bulks.GroupFailures, req)
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, g := range resp.GetGroups() {
+			parts, jobs = append(parts, g), jobs+g.GetJobs()
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return client.MergeFailures(parts), nil
+		}
+		shown.showf("%s failures so far", grouped(jobs))
+	}
+}
+
+func (a *app) failureView() output.View[*fairleadv1.FailureGroup] {
+	return output.View[*fairleadv1.FailureGroup]{
+		Columns: []output.Column{
+			{Name: "GROUP"},
+			{Name: "JOBS"},
+			{Name: "OPERATION"},
+			{Name: "FIRST"},
+			{Name: "LAST"},
+			{Name: "EXAMPLE", Wide: true},
+			{Name: "ERROR"},
+		},
+		Row: func(g *fairleadv1.FailureGroup) []string {
+			return []string{
+				output.Safe(g.GetId()), grouped(g.GetJobs()), output.Safe(g.GetOperation()),
+				output.Age(a.now(), g.GetFirstTime()), output.Age(a.now(), g.GetLastTime()),
+				output.Safe(g.GetExampleJobId()), output.Safe(g.GetPattern()),
+			}
+		},
+		Name: (*fairleadv1.FailureGroup).GetId,
+	}
+}
+
+func (a *app) jobDeleteCommand() *cobra.Command {
+	var many bulkFlags
+	cmd := &cobra.Command{
+		Use: "delete --all", Short: "Delete jobs that have ended",
+		Long: `Delete removes every ended job that matches the flags, with its payload and result, before its
+retention is over. It counts them, asks, and works on the server as fairlead job cancel --all does.
+Cancel jobs that have not ended first. Idempotency keys keep their windows.`,
+		Example: `  fairlead job delete --all --state succeeded --ended-before 1h --dry-run
+  fairlead job delete --all --label customer=42 --yes`,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_DELETE)
+		},
+	}
+	many.addFilterOnly(cmd, deletableStates())
+	return cmd
+}
+
+func (a *app) jobPrioritizeCommand() *cobra.Command {
+	var many bulkFlags
+	cmd := &cobra.Command{
+		Use: "prioritize --all --priority SECONDS", Short: "Change the priority of waiting jobs",
+		Long: `Prioritize sets the priority of every delayed or ready job that matches the flags: seconds of head
+start in the tenant's own queue, negative to stand back. It counts them, asks, and works on the
+server as fairlead job cancel --all does.`,
+		Example: `  fairlead job prioritize --all --label customer=42 --priority 3600 --yes
+  fairlead job prioritize --all --operation report.build --priority -600 --dry-run`,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			const remedy = "give seconds of head start, such as --priority 600"
+			if !cmd.Flags().Changed("priority") {
+				return failure.Usagef(remedy, "--priority is missing")
+			}
+			if p := many.priority; p < -cell.PriorityMax || p > cell.PriorityMax {
+				return failure.Usagef(remedy, "--priority is %d, outside -%d to %[2]d", p, cell.PriorityMax)
+			}
+			return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE)
+		},
+	}
+	many.addFilterOnly(cmd, waitingStates())
+	cmd.Flags().Int32Var(&many.priority, "priority", 0, "the new priority: `seconds` of head start")
+	completeNothing(cmd, "priority")
+	return cmd
+}

@@ -62,6 +62,8 @@ type Config struct {
 	// DiskFreeMin is how many bytes must be free there for new jobs to be taken. Below it submissions and retries are refused, and everything that
 	// lets work end goes on. Default 128 MiB.
 	DiskFreeMin int64
+	// Bulk bounds stored bulk operations.
+	Bulk BulkLimits
 	// Recorder keeps the cell's history; nil for none. Its owner closes it.
 	Recorder *recorder.Recorder
 	// ReplicateSlots sends counts of the workers' slots through the log, from feature level 4 on, so
@@ -94,6 +96,7 @@ func DefaultConfig(name string) Config {
 	return Config{
 		Cell: name, Version: "unknown", Admit: admit.DefaultLimits(), Leader: leader.DefaultConfig(),
 		NotApplied: func(error) bool { return false }, Wall: time.Now, DiskFreeMin: diskFreeMinDefault, Logger: slog.Default(),
+		Bulk: DefaultBulkLimits(),
 	}
 }
 
@@ -109,5 +112,5 @@ func (c Config) Validate() error {
 	if c.Wall == nil {
 		errs = append(errs, errors.New("wall is missing: say how the machine's clock is read"))
 	}
-	return errors.Join(errors.Join(errs...), c.Admit.Validate(), c.Leader.Validate())
+	return errors.Join(errors.Join(errs...), c.Admit.Validate(), c.Leader.Validate(), c.Bulk.Validate())
 }

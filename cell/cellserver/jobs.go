@@ -318,7 +318,7 @@ func (l *listing) step() (more bool) {
 		if from.listed(j) {
 			return true
 		}
-		full := len(l.resp.Jobs) == l.size || l.scanned == listScanMax
+		full := len(l.resp.Jobs) == l.size || l.scanned >= listScanMax
 		if full || steps >= listPiece {
 			l.end.split = j.Seq == l.end.seq
 			more = !full
@@ -327,8 +327,8 @@ func (l *listing) step() (more bool) {
 			}
 			return false
 		}
-		steps++
-		l.scanned++
+		cost := l.steps(j)
+		steps, l.scanned = steps+cost, l.scanned+cost
 		l.end = listEnd{seq: j.Seq, class: j.Lane.ID.Class}
 		if j.Lane.Mode == cell.ModeOpen && l.matches(j) {
 			l.resp.Jobs = append(l.resp.Jobs, l.server.jobWithProgress(j, false))

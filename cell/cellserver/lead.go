@@ -50,6 +50,7 @@ func (s *Server) Lead(log Log) error {
 	go func() {
 		defer close(stopped)
 		var beside sync.WaitGroup
+		beside.Go(func() { s.runBulks(ctx) })
 		beside.Go(func() { s.surveyLanes(ctx) })
 		beside.Go(func() { s.sampleMeasures(ctx) })
 		s.run(ctx)

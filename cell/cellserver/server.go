@@ -68,6 +68,7 @@ type Server struct {
 	answers     latencies // of submissions and reports, from when they came in
 	survey      *survey
 	roster      roster
+	bulks       *bulkTurns
 	spans       *jobTracer  // nil when tracing is off
 	drained     atomic.Bool // new jobs are refused
 	level       atomic.Int64
@@ -92,6 +93,7 @@ func New(cfg Config) (*Server, error) {
 		cfg: cfg, start: time.Now(), state: state, waiters: waiters{}, own: ownPolls{}, charges: charges{}, strays: newStrays(), wake: make(chan struct{}, 1),
 		survey: newSurvey(), health: health{}, recent: newRecent(), refused: newRefusals(),
 	}
+	s.bulks = newBulkTurns()
 	s.spans = newJobTracer(cfg.Tracer)
 	s.inbox.closed = ErrNotLeading
 	s.level.Store(int64(cfg.Leader.Level))

@@ -113,6 +113,10 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyOrganization(f)
 	case *ObjectFact:
 		return s.applyObject(f)
+	case *DeleteFact:
+		return s.applyDelete(f)
+	case *PriorityFact:
+		return s.applyPriority(f)
 	default:
 		return s.applyLaneFact(f, a)
 	}

@@ -164,6 +164,10 @@ func newFact(kind factKind) Fact {
 		return &ProveFact{}
 	case kindObject:
 		return &ObjectFact{}
+	case kindDelete:
+		return &DeleteFact{}
+	case kindPriority:
+		return &PriorityFact{}
 	case kindAccount, kindTenantAccount, kindOrganizationAccount, kindProposer, kindSlots, kindUsage,
 		kindLateness:
 		// see add

@@ -161,6 +161,9 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 			Lane: lane, Move: move, Begin: engine.Cursor{Seeded: 1, Change: 2}, End: engine.Cursor{Seeded: engine.SeededAll, Change: 3},
 			Records: []byte{1, 2, 3},
 		},
+		"delete":   &engine.DeleteFact{ID: cell.JobID{1}, Tenant: "acme"},
+		"priority": &engine.PriorityFact{ID: cell.JobID{1}, Tenant: "acme", Priority: -7},
+
 		"wipe":  &engine.WipeFact{Lane: lane, Move: move, Max: 1000},
 		"prove": &engine.ProveFact{Tenant: "acme", Move: move, Token: 0xfeed},
 		"object": &engine.ObjectFact{
@@ -235,6 +238,7 @@ func goldenAtFirst(name string) bool {
 		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import", "wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
 		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
 		"submit-sidelined", "policy-metered", "stage-metered", "object",
+		"delete", "priority",
 	}
 	return !strings.HasSuffix(name, "-whole") && !strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }

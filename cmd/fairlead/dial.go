@@ -182,6 +182,7 @@ func readToken(path string) (string, error) {
 // session is an authenticated connection to one server.
 type session struct {
 	jobs          fairleadv1connect.JobServiceClient
+	bulks         fairleadv1connect.BulkServiceClient
 	organizations fairleadv1connect.OrganizationServiceClient
 	tenants       fairleadv1connect.TenantServiceClient
 	plans         fairleadv1connect.PlanServiceClient
@@ -252,6 +253,7 @@ func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 	opts := append(conn.Options, connect.WithInterceptors(userAgent("fairlead/"+buildVersion().Version)))
 	return &session{
 		jobs:          fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...),
+		bulks:         fairleadv1connect.NewBulkServiceClient(conn.HTTP, conn.URL, opts...),
 		organizations: fairleadv1connect.NewOrganizationServiceClient(conn.HTTP, conn.URL, opts...),
 		tenants:       fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
 		plans:         fairleadv1connect.NewPlanServiceClient(conn.HTTP, conn.URL, opts...),

@@ -364,6 +364,11 @@ type Filter struct {
 	Labels map[string]string
 	// OlderThan and NewerThan are how long ago it was submitted, by the server's clock; 0 for any time.
 	OlderThan, NewerThan time.Duration
+	// ErrorContains is text that the last error has, in upper or lower case, and ErrorGroup the id of
+	// a group of [Client.Failures].
+	ErrorContains, ErrorGroup string
+	// When it was submitted, and when it ended: at or after, and before. The zero time is no bound.
+	SubmittedAfter, SubmittedBefore, EndedAfter, EndedBefore time.Time
 }
 
 // List yields the tenant's jobs, newest first, without payloads and results. It fetches page after page as they are used. An error is the
@@ -379,6 +384,9 @@ func (c *Client) List(ctx context.Context, f Filter) iter.Seq2[*fairleadv1.Job, 
 		}
 		m := f.message()
 		req.Labels, req.OlderThan, req.NewerThan = m.GetLabels(), m.GetOlderThan(), m.GetNewerThan()
+		req.ErrorContains, req.ErrorGroup = m.GetErrorContains(), m.GetErrorGroup()
+		req.SubmittedAfter, req.SubmittedBefore = m.GetSubmittedAfter(), m.GetSubmittedBefore()
+		req.EndedAfter, req.EndedBefore = m.GetEndedAfter(), m.GetEndedBefore()
 		for {
 			c.retry.fresh(1)
 			page, err := call(ctx, c.retry, c.retry.attemptTimeout, c.service.ListJobs, req)

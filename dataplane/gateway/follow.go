@@ -20,7 +20,7 @@ import (
 // follows reports whether what cells say of lanes concerns c: it is about a tenant's jobs.
 func follows(c *call) bool {
 	switch c.service {
-	case fairleadv1connect.JobServiceName:
+	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName:
 		return true
 	case fairleadv1connect.WorkerServiceName:
 		return c.caller.Tenant != "" || c.request.URL.Path == fairleadv1connect.WorkerServiceReportProcedure

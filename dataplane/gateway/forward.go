@@ -277,7 +277,7 @@ var errUnplaced = errors.New("gateway: the tenant has no cell")
 // locate returns which cell c goes to, or control.
 func locate(t *route.Table, c *call) (cell.ID, error) {
 	switch c.service {
-	case fairleadv1connect.JobServiceName:
+	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName:
 		return home(t, c.caller.Tenant)
 	case fairleadv1connect.WorkerServiceName, fairleadv1connect.StatusServiceName,
 		fairleadv1connect.MeasureServiceName, fairleadv1connect.UsageServiceName,

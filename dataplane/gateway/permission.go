@@ -64,6 +64,25 @@ var permissions = map[string]need{
 		bytesMax: namedBytesMax, units: explainUnits,
 	},
 
+	fairleadv1connect.BulkServiceStartBulkProcedure: {
+		permission: cell.PermissionSubmit, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: bulkUnits,
+	},
+	fairleadv1connect.BulkServiceStopBulkProcedure: {
+		permission: cell.PermissionSubmit, tenant: true, operator: true, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.BulkServiceGetBulkProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.BulkServiceListBulksProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: explainUnits,
+	},
+	fairleadv1connect.BulkServiceGroupFailuresProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: listUnits,
+	},
+
 	fairleadv1connect.WorkerServiceLeaseProcedure:  {permission: cell.PermissionWork, held: true, bytesMax: leaseBytesMax},
 	fairleadv1connect.WorkerServiceReportProcedure: {permission: cell.PermissionWork},
 

@@ -1795,11 +1795,17 @@ type ListJobsRequest struct {
 	// next_page_token of the page before.
 	PageToken string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// As in JobFilter.
-	Labels        map[string]string    `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	OlderThan     *durationpb.Duration `protobuf:"bytes,7,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
-	NewerThan     *durationpb.Duration `protobuf:"bytes,8,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Labels          map[string]string      `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	OlderThan       *durationpb.Duration   `protobuf:"bytes,7,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
+	NewerThan       *durationpb.Duration   `protobuf:"bytes,8,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	ErrorContains   string                 `protobuf:"bytes,70,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
+	ErrorGroup      string                 `protobuf:"bytes,71,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	SubmittedAfter  *timestamppb.Timestamp `protobuf:"bytes,72,opt,name=submitted_after,json=submittedAfter,proto3" json:"submitted_after,omitempty"`
+	SubmittedBefore *timestamppb.Timestamp `protobuf:"bytes,73,opt,name=submitted_before,json=submittedBefore,proto3" json:"submitted_before,omitempty"`
+	EndedAfter      *timestamppb.Timestamp `protobuf:"bytes,74,opt,name=ended_after,json=endedAfter,proto3" json:"ended_after,omitempty"`
+	EndedBefore     *timestamppb.Timestamp `protobuf:"bytes,75,opt,name=ended_before,json=endedBefore,proto3" json:"ended_before,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ListJobsRequest) Reset() {
@@ -1884,6 +1890,48 @@ func (x *ListJobsRequest) GetOlderThan() *durationpb.Duration {
 func (x *ListJobsRequest) GetNewerThan() *durationpb.Duration {
 	if x != nil {
 		return x.NewerThan
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetErrorContains() string {
+	if x != nil {
+		return x.ErrorContains
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetErrorGroup() string {
+	if x != nil {
+		return x.ErrorGroup
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetSubmittedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SubmittedAfter
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetSubmittedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SubmittedBefore
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetEndedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAfter
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetEndedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedBefore
 	}
 	return nil
 }
@@ -2142,8 +2190,18 @@ type JobFilter struct {
 	// All of these labels; at most 16.
 	Labels map[string]string `protobuf:"bytes,4,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Submitted longer ago than this, by the server's clock, and more recently than this.
-	OlderThan     *durationpb.Duration `protobuf:"bytes,5,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
-	NewerThan     *durationpb.Duration `protobuf:"bytes,6,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	OlderThan *durationpb.Duration `protobuf:"bytes,5,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
+	NewerThan *durationpb.Duration `protobuf:"bytes,6,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	// The last error has this text, in upper or lower case; at most 256 bytes.
+	ErrorContains string `protobuf:"bytes,70,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
+	// The id of a FailureGroup.
+	ErrorGroup string `protobuf:"bytes,71,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
+	// Submitted at or after, and before, these times.
+	SubmittedAfter  *timestamppb.Timestamp `protobuf:"bytes,72,opt,name=submitted_after,json=submittedAfter,proto3" json:"submitted_after,omitempty"`
+	SubmittedBefore *timestamppb.Timestamp `protobuf:"bytes,73,opt,name=submitted_before,json=submittedBefore,proto3" json:"submitted_before,omitempty"`
+	// The same of a job's end. A job that has not ended matches neither.
+	EndedAfter    *timestamppb.Timestamp `protobuf:"bytes,74,opt,name=ended_after,json=endedAfter,proto3" json:"ended_after,omitempty"`
+	EndedBefore   *timestamppb.Timestamp `protobuf:"bytes,75,opt,name=ended_before,json=endedBefore,proto3" json:"ended_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2216,6 +2274,48 @@ func (x *JobFilter) GetOlderThan() *durationpb.Duration {
 func (x *JobFilter) GetNewerThan() *durationpb.Duration {
 	if x != nil {
 		return x.NewerThan
+	}
+	return nil
+}
+
+func (x *JobFilter) GetErrorContains() string {
+	if x != nil {
+		return x.ErrorContains
+	}
+	return ""
+}
+
+func (x *JobFilter) GetErrorGroup() string {
+	if x != nil {
+		return x.ErrorGroup
+	}
+	return ""
+}
+
+func (x *JobFilter) GetSubmittedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SubmittedAfter
+	}
+	return nil
+}
+
+func (x *JobFilter) GetSubmittedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.SubmittedBefore
+	}
+	return nil
+}
+
+func (x *JobFilter) GetEndedAfter() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedAfter
+	}
+	return nil
+}
+
+func (x *JobFilter) GetEndedBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EndedBefore
 	}
 	return nil
 }
@@ -3291,7 +3391,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rGetJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"4\n" +
 	"\x0eGetJobResponse\x12\"\n" +
-	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\xb5\x03\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\x85\x06\n" +
 	"\x0fListJobsRequest\x12-\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x15.fairlead.v1.JobStateR\x06states\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -3303,7 +3403,15 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"older_than\x18\a \x01(\v2\x19.google.protobuf.DurationR\tolderThan\x128\n" +
 	"\n" +
-	"newer_than\x18\b \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x1a9\n" +
+	"newer_than\x18\b \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x12%\n" +
+	"\x0eerror_contains\x18F \x01(\tR\rerrorContains\x12\x1f\n" +
+	"\verror_group\x18G \x01(\tR\n" +
+	"errorGroup\x12C\n" +
+	"\x0fsubmitted_after\x18H \x01(\v2\x1a.google.protobuf.TimestampR\x0esubmittedAfter\x12E\n" +
+	"\x10submitted_before\x18I \x01(\v2\x1a.google.protobuf.TimestampR\x0fsubmittedBefore\x12;\n" +
+	"\vended_after\x18J \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"endedAfter\x12=\n" +
+	"\fended_before\x18K \x01(\v2\x1a.google.protobuf.TimestampR\vendedBefore\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"`\n" +
@@ -3318,7 +3426,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0fRetryJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"6\n" +
 	"\x10RetryJobResponse\x12\"\n" +
-	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\xed\x02\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\xbd\x05\n" +
 	"\tJobFilter\x12-\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x15.fairlead.v1.JobStateR\x06states\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -3327,7 +3435,15 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"older_than\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\tolderThan\x128\n" +
 	"\n" +
-	"newer_than\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x1a9\n" +
+	"newer_than\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x12%\n" +
+	"\x0eerror_contains\x18F \x01(\tR\rerrorContains\x12\x1f\n" +
+	"\verror_group\x18G \x01(\tR\n" +
+	"errorGroup\x12C\n" +
+	"\x0fsubmitted_after\x18H \x01(\v2\x1a.google.protobuf.TimestampR\x0esubmittedAfter\x12E\n" +
+	"\x10submitted_before\x18I \x01(\v2\x1a.google.protobuf.TimestampR\x0fsubmittedBefore\x12;\n" +
+	"\vended_after\x18J \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"endedAfter\x12=\n" +
+	"\fended_before\x18K \x01(\v2\x1a.google.protobuf.TimestampR\vendedBefore\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"a\n" +
@@ -3587,60 +3703,68 @@ var file_fairlead_v1_job_proto_depIdxs = []int32{
 	45, // 47: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
 	48, // 48: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
 	48, // 49: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	8,  // 50: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	8,  // 51: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	8,  // 52: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	2,  // 53: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,  // 54: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	46, // 55: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	48, // 56: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	48, // 57: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	26, // 58: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	26, // 59: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	26, // 60: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	17, // 61: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	48, // 62: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 63: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	48, // 64: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 65: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	47, // 66: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,  // 67: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	3,  // 68: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	49, // 69: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	48, // 70: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	39, // 71: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	10, // 72: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	0,  // 73: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	17, // 74: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	12, // 75: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	14, // 76: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	18, // 77: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	20, // 78: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	22, // 79: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	24, // 80: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	27, // 81: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	29, // 82: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	31, // 83: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	33, // 84: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	35, // 85: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	37, // 86: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	13, // 87: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	15, // 88: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	19, // 89: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	21, // 90: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	23, // 91: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	25, // 92: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	28, // 93: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	30, // 94: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	32, // 95: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	34, // 96: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	36, // 97: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	38, // 98: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	87, // [87:99] is the sub-list for method output_type
-	75, // [75:87] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	49, // 50: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	49, // 51: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	49, // 52: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	49, // 53: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	8,  // 54: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	8,  // 55: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	8,  // 56: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	2,  // 57: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,  // 58: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	46, // 59: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	48, // 60: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	48, // 61: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	49, // 62: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	49, // 63: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	49, // 64: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	49, // 65: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	26, // 66: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	26, // 67: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	26, // 68: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	17, // 69: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	48, // 70: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	8,  // 71: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	48, // 72: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	8,  // 73: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	47, // 74: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,  // 75: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	3,  // 76: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	49, // 77: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	48, // 78: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	39, // 79: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	10, // 80: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	0,  // 81: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	17, // 82: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	12, // 83: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	14, // 84: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	18, // 85: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	20, // 86: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	22, // 87: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	24, // 88: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	27, // 89: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	29, // 90: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	31, // 91: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	33, // 92: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	35, // 93: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	37, // 94: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	13, // 95: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	15, // 96: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	19, // 97: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	21, // 98: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	23, // 99: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	25, // 100: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	28, // 101: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	30, // 102: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	32, // 103: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	34, // 104: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	36, // 105: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	38, // 106: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	95, // [95:107] is the sub-list for method output_type
+	83, // [83:95] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }

@@ -16,6 +16,7 @@ type Limits struct {
 	Jobs     JobLimits      `mapstructure:",squash"`
 	Room     RoomLimits     `mapstructure:",squash"`
 	Door     DoorLimits     `mapstructure:",squash"`
+	Bulk     BulkLimits     `mapstructure:",squash"`
 	Disk     DiskLimits     `mapstructure:",squash"`
 	Measure  MeasureLimits  `mapstructure:",squash"`
 	Overload OverloadLimits `mapstructure:",squash"`
@@ -31,6 +32,7 @@ func DefaultLimits() Limits {
 		Jobs: DefaultJobLimits(),
 		Room: DefaultRoomLimits(),
 		Door: DefaultDoorLimits(),
+		Bulk: DefaultBulkLimits(),
 		Disk: DefaultDiskLimits(), Measure: DefaultMeasureLimits(),
 		Recorder: DefaultRecorderLimits(), Overload: DefaultOverloadLimits(),
 	}
@@ -42,6 +44,7 @@ func (l Limits) validate(section string) []setting.Fault {
 	l.Jobs.check(c)
 	l.Room.check(c)
 	l.Door.check(c)
+	l.Bulk.check(c)
 	l.Disk.check(c)
 	l.Measure.check(c)
 	l.Overload.check(c)

@@ -17,6 +17,7 @@
 //     acknowledged, so that a log which lost its end is told from one that ends there. [Open] then returns [ErrCorrupt].
 //     The one thing that is repaired is the torn tail of a write that a crash cut off: it was never acknowledged.
 //   - Snapshots follow bytes, not entry counts, and are written while Apply goes on.
+//   - [Group.Purge] deletes, on request, every file that has an entry or the state from before an index.
 //
 // # Stores
 //

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,6 +34,7 @@ const segmentsDirName = "log"
 //     waits for the rotation that it caused and returns its error.
 type segmentLog struct {
 	*wal.WAL
+	dir      string
 	meta     *segmentMeta
 	rotation *rotation
 	mu       sync.Mutex // one of StoreLogs and DeleteRange at a time
@@ -53,7 +55,7 @@ func openSegments(dir string, segmentBytes int, votes raft.StableStore, at progr
 	if err != nil {
 		return nil, segmentError(err)
 	}
-	return &segmentLog{WAL: log, meta: meta, rotation: rotated}, nil
+	return &segmentLog{WAL: log, dir: path, meta: meta, rotation: rotated}, nil
 }
 
 // segmentError tells damage from trouble with the disk.
@@ -102,6 +104,8 @@ func (l *segmentLog) GetLog(index uint64, entry *raft.Log) error {
 type rotation struct {
 	pending bool       // guarded by segmentLog.mu: the library asks inside StoreLogs whether the segment is full
 	done    chan error // capacity one
+	// cut is an entry whose segment ends with the next write, full or not: see [Group.Purge].
+	cut atomic.Uint64
 }
 
 // begin is called inside the write that filled a segment, before the library starts to rotate.
@@ -278,7 +282,7 @@ func (f *segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter,
 	if err != nil {
 		return nil, err
 	}
-	return sealWatcher{SegmentWriter: tail, rotation: f.rotation}, nil
+	return sealWatcher{SegmentWriter: tail, base: info.BaseIndex, rotation: f.rotation}, nil
 }
 
 func (f *segmentFiler) path(info types.SegmentInfo) string {
@@ -296,7 +300,7 @@ func (f *segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, erro
 	if err != nil {
 		return nil, err
 	}
-	return sealWatcher{SegmentWriter: tail, rotation: f.rotation}, nil
+	return sealWatcher{SegmentWriter: tail, base: info.BaseIndex, rotation: f.rotation}, nil
 }
 
 // Open implements types.SegmentFiler.
@@ -311,12 +315,16 @@ func (f *segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error)
 // sealWatcher sees when the library finds the segment full, and so is about to rotate.
 type sealWatcher struct {
 	types.SegmentWriter
+	base     uint64 // its first entry
 	rotation *rotation
 }
 
 // Sealed implements types.SegmentWriter.
 func (w sealWatcher) Sealed() (bool, uint64, error) {
 	sealed, indexStart, err := w.SegmentWriter.Sealed()
+	if cut := w.rotation.cut.Load(); w.base <= cut && cut <= w.LastIndex() {
+		sealed = true // unless it is full it has no index, like a segment whose end was cut off
+	}
 	if sealed {
 		w.rotation.begin()
 	}

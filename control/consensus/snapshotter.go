@@ -48,6 +48,8 @@ type snapshotter struct {
 	taken  atomic.Uint64
 	fails  atomic.Uint64
 	took   atomic.Int64 // nanoseconds
+	// purge is the first entry that may stay behind the next snapshot; 0 unless a purge waits.
+	purge atomic.Uint64
 
 	tidyPause atomic.Int64 // nanoseconds from rested on
 	rested    atomic.Pointer[time.Time]
@@ -137,7 +139,7 @@ func (s *snapshotter) run(node *raft.Raft, m *machine, log *guard, logger *slog.
 			return
 		case <-retry:
 		case <-s.wake:
-			if applied := m.applied.Load(); !s.due(applied) && !s.untidy(applied) {
+			if applied := m.applied.Load(); !s.due(applied) && !s.untidy(applied) && !s.purging() {
 				continue // the one that was just taken made this wake-up stale
 			}
 		case reply = <-s.requests:
@@ -194,7 +196,7 @@ func (s *snapshotter) cover(node *raft.Raft, m *machine, log *guard) error {
 func (s *snapshotter) take(node *raft.Raft, m *machine) error {
 	start := time.Now()
 	conf := node.ReloadableConfig()
-	conf.TrailingLogs = s.trail.within(s.trailingBytes)
+	conf.TrailingLogs = s.trailing(node.LastIndex())
 	if err := node.ReloadConfig(conf); err != nil {
 		return err
 	}

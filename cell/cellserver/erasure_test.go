@@ -1,0 +1,207 @@
+package cellserver
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+const (
+	secretMarker = "marker-of-acme"
+	erasedAt     = 20
+)
+
+func markedJob(c fairleadv1.Class, n int) *fairleadv1.JobSpec {
+	return &fairleadv1.JobSpec{
+		Operation: secretMarker, Class: c, Payload: document(`"` + secretMarker + `"`),
+		IdempotencyKey: fmt.Sprint(secretMarker, n), Labels: map[string]string{"of": secretMarker},
+		ConcurrencyKeys: []*fairleadv1.ConcurrencyKey{{Key: secretMarker, Max: 9}},
+	}
+}
+
+// erase closes and wipes acme as control does, and returns how many jobs it had.
+func (w *world) erase() int64 {
+	w.t.Helper()
+	var jobs [2]int64
+	for i := range jobs {
+		req := &fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt, Expected: true}
+		resp, err := w.Erasure().CloseTenant(w.t.Context(), req)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		jobs[i] = resp.GetRecords().GetJobs()
+		w.sound()
+	}
+	if jobs[0] != jobs[1] {
+		w.t.Errorf("closing twice counts %v jobs", jobs)
+	}
+	for left := int64(1); left > 0; w.sound() {
+		req := &fairleadv1.WipeTenantRequest{Tenant: "acme", Epoch: erasedAt}
+		resp, err := w.Erasure().WipeTenant(w.t.Context(), req)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		left = resp.GetLeft()
+	}
+	return jobs[0]
+}
+
+func (w *world) saved() []byte {
+	w.t.Helper()
+	snapshot, err := w.Snapshot()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	defer snapshot.Release()
+	var b bytes.Buffer
+	if _, err := snapshot.WriteTo(&b); err != nil {
+		w.t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// At every step of a move both cells erase the tenant, and the move's late calls leave no trace.
+func TestEraseAtEveryStepOfAMove(t *testing.T) {
+	steps := []func(*pair){
+		func(*pair) {},
+		func(p *pair) { p.stage(batch) },
+		func(p *pair) { p.copy(batch, 0) },
+		func(p *pair) { p.fence(batch); p.copy(batch, 0) },
+		func(p *pair) { p.commit(batch) },
+	}
+	for last := range steps {
+		synctest.Test(t, func(t *testing.T) {
+			p := openPair(t, nil)
+			source := p.cells[0]
+			for n := range 6 {
+				source.submit(source.acme, markedJob(batch, n))
+			}
+			done := source.leaseOne(source.worker, "s1", secretMarker)
+			source.report(source.worker, &fairleadv1.ReportRequest{
+				Session: "s1", Outcomes: []*fairleadv1.Outcome{succeeded(done, `"`+secretMarker+`"`)},
+			})
+			running := source.leaseOne(source.worker, "s2", secretMarker)
+			source.submit(source.acme, markedJob(fairleadv1.Class_CLASS_INTERACTIVE, 0))
+			kept := source.submit(source.globex, &fairleadv1.JobSpec{Operation: "op"})
+			for _, step := range steps[:last+1] {
+				step(p)
+			}
+			if jobs := source.erase(); jobs != 7 {
+				t.Errorf("step %d: the source counts %d jobs, want 7", last, jobs)
+			}
+			p.cells[1].erase()
+			stop := source.report(source.worker, &fairleadv1.ReportRequest{
+				Session:    "s2",
+				Extensions: []*fairleadv1.Extension{{JobId: running.GetJobId(), Token: running.GetToken()}},
+			})
+			if len(stop.GetCancels()) != 1 {
+				t.Errorf("step %d: the worker is not told to stop: %v", last, stop)
+			}
+			for _, w := range p.cells {
+				w.wantErased(p.move)
+			}
+			source.wantState(source.globex, kept, engine.Ready)
+		})
+	}
+}
+
+// wantErased checks that nothing of acme is in the state, and that nothing of it gets into the log.
+func (w *world) wantErased(move *fairleadv1.Move) {
+	w.t.Helper()
+	ctx, before := w.t.Context(), len(w.log.proposed())
+	_, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: markedJob(batch, 99)})
+	refused(w.t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+	_, err = w.Lanes().ImportLane(ctx, &fairleadv1.ImportLaneRequest{
+		Move: move, Tenant: "acme", Class: batch, Records: []byte(secretMarker),
+	})
+	refused(w.t, "an import", err, connect.CodeFailedPrecondition, reasonMoveStale, "")
+	_, err = w.Lanes().StageLane(ctx, &fairleadv1.StageLaneRequest{
+		Move: move, Class: batch, Epoch: 3, Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Epoch: 3},
+	})
+	refused(w.t, "staging", err, connect.CodeFailedPrecondition, reasonMoveStale, "")
+	if w.Configure(ctx, nil, []cell.TenantPolicy{{Tenant: "acme", Epoch: 3}}) == nil {
+		w.t.Error("a late policy opened the tenant")
+	}
+	for _, data := range append(w.log.proposed()[before:], w.saved()) {
+		if bytes.Contains(data, []byte(secretMarker)) {
+			w.t.Errorf("the marker is in %q", data)
+		}
+	}
+	w.restored(bytes.NewReader(w.saved())).sound()
+}
+
+func TestSuccessorOfAnErasedTenant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		run := func() string {
+			id := w.submit(w.acme, markedJob(batch, 1))
+			l := w.leaseOne(w.worker, "s", secretMarker)
+			w.report(w.worker, &fairleadv1.ReportRequest{
+				Session: "s", Outcomes: []*fairleadv1.Outcome{succeeded(l, "1")},
+			})
+			w.sound()
+			return id
+		}
+		first := run()
+		w.erase()
+		successor := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
+		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{successor}); err != nil {
+			t.Fatal(err)
+		}
+		second := run()
+		if second == first {
+			t.Error("the idempotency key outlived the tenant")
+		}
+		// A deposed leader of control repeats its calls.
+		_, closed := w.Erasure().CloseTenant(t.Context(), &fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		_, wiped := w.Erasure().WipeTenant(t.Context(), &fairleadv1.WipeTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		if closed == nil || wiped == nil {
+			t.Errorf("late calls were taken: %v, %v", closed, wiped)
+		}
+		w.wantState(w.acme, second, engine.Succeeded)
+	})
+}
+
+func TestCloseTenantThatWasNeverHere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := openEmpty(t, nil)
+		resp, err := w.Erasure().CloseTenant(t.Context(), &fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		if err != nil || resp.GetKnown() || bytes.Contains(w.saved(), []byte("acme")) {
+			t.Errorf("the cell learned of the tenant: %v, %v", resp, err)
+		}
+	})
+}
+
+func TestWholeListEndsItsPagesByBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, payload := open(t, nil), `"`+strings.Repeat("x", 60_000)+`"`
+		for range 40 {
+			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document(payload)})
+		}
+		seen, pages := map[string]bool{}, 0
+		for req := (&fairleadv1.ListJobsRequest{Whole: true}); pages == 0 || req.GetPageToken() != ""; pages++ {
+			resp, err := w.Jobs().ListJobs(w.acme, req)
+			if err != nil || !resp.GetWhole() {
+				t.Fatal(err)
+			}
+			for _, j := range resp.GetJobs() {
+				if j.GetPayload().GetJson() == payload {
+					seen[j.GetId()] = true
+				}
+			}
+			req.PageToken = resp.GetNextPageToken()
+		}
+		if len(seen) != 40 || pages != 3 {
+			t.Errorf("%d jobs with their payloads on %d pages, want 40 on 3", len(seen), pages)
+		}
+	})
+}

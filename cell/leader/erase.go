@@ -1,0 +1,49 @@
+package leader
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// refuseErased ends a late call of a move whose tenant was deleted, and reports whether it did. The
+// state would refuse it too, but its jobs or its policy would be in the log again by then.
+func (l *Leader) refuseErased(c *Call) bool {
+	late := false
+	switch f := c.Move.Fact.(type) {
+	case *engine.ImportFact:
+		lane := l.state.Lane(f.Lane)
+		late = lane != nil && lane.Erased()
+	case *engine.StageFact:
+		lane := l.state.Lane(f.Lane)
+		late = lane != nil && lane.Erased() && f.Epoch <= lane.Epoch
+	}
+	if late {
+		c.Move.Result.Err = engine.ErrMoveStale
+		l.finish(c)
+	}
+	return late
+}
+
+// dismiss follows turn for a lane whose tenant was deleted. Its leases live on nowhere, so their
+// workers are told to stop.
+func (l *Leader) dismiss(lane *engine.Lane) {
+	for _, le := range l.leasesOf(l.book(lane.ID)) {
+		le.parted = false
+	}
+	l.unreserve(lane.Tenant)
+	l.sched.Suspend(lane.ID) // again: the scheduler may have learned of the tenant just now
+	l.sched.RestoreLane(lane.ID, cell.LaneAccount{})
+	l.sched.RestoreTenant(lane.ID.Tenant, cell.TenantAccount{})
+}
+
+// forgetEstimates clears what the scheduler learned of a tenant that is about to be erased: a
+// successor of the same id starts from nothing, as the state does.
+func (l *Leader) forgetEstimates(f *engine.EraseFact) {
+	t := l.state.Tenant(f.Tenant)
+	if t == nil || f.Epoch <= t.Policy.Epoch {
+		return
+	}
+	for op := range t.Estimates {
+		l.sched.SetEstimate(f.Tenant, op, cell.Estimate{})
+	}
+}

@@ -1,0 +1,261 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// receiptPoll is between two looks at a deletion.
+	receiptPoll = 250 * time.Millisecond
+	// leavingPatience is how long export and delete wait for a server that does not answer.
+	leavingPatience = 2 * time.Minute
+)
+
+func (a *app) tenantDeleteCommand() *cobra.Command {
+	var yes, dryRun, noWait bool
+	cmd := &cobra.Command{
+		Use: "delete TENANT", Short: "Delete a tenant and everything it has, for good",
+		Long: `Delete removes a tenant: its settings, keys, jobs, results and schedules, in every cell and on
+every replica. Running jobs are told to stop, and a move of the tenant ends. It cannot be undone:
+run fairlead tenant export first.
+
+The command waits until no log file or snapshot has the tenant's data, and prints the receipt. The
+deletion goes on without it, and after crashes. Repeating the command waits for the same deletion.`,
+		Example: `  fairlead tenant delete acme --dry-run
+  fairlead tenant delete acme --yes -o json > acme-receipt.json`,
+		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkTenant("TENANT", args[0]); err != nil {
+				return err
+			}
+			s, _, err := a.connect(cmd, roleAdmin)
+			if err != nil {
+				return err
+			}
+			d, err := a.deleteTenant(cmd.Context(), s, args[0], yes, dryRun)
+			if err != nil || d == nil {
+				return err
+			}
+			return a.showReceipt(cmd.Context(), s, d, !noWait && !dryRun)
+		},
+	}
+	yesFlag(cmd, &yes)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be deleted, and delete nothing")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the deletion has begun")
+	return cmd
+}
+
+// deleteTenant asks and begins the deletion, or finds the one that was begun before. It returns nil
+// after a dry run.
+func (a *app) deleteTenant(
+	ctx context.Context, s *session, id string, yes, dryRun bool,
+) (*fairleadv1.Deletion, error) {
+	doing := "delete the tenant " + id
+	got, err := call(ctx, s, doing, s.tenants.GetTenant, &fairleadv1.GetTenantRequest{Id: id})
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		was, none := call(ctx, s, doing, s.deletions.GetDeletion, &fairleadv1.GetDeletionRequest{Id: id})
+		if none == nil {
+			a.sayf("%s was deleted before.", output.Safe(id))
+			return was.GetDeletion(), nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	t := got.GetTenant()
+	what := "the tenant " + t.GetId() + " with its keys and all its jobs"
+	if t.GetCell() != "" {
+		what += " in " + t.GetCell()
+	}
+	if dryRun {
+		a.sayf("This would delete %s. Nothing was deleted.", output.Safe(what))
+		return nil, a.printTenant(s.out, t)
+	}
+	if err := a.confirm(ctx, yes, "Delete "+what+", for good?"); err != nil {
+		return nil, err
+	}
+	req := &fairleadv1.DeleteTenantRequest{Id: id, CreateTime: t.GetCreateTime()}
+	resp, err := endure(ctx, a, s, leavingPatience, true, doing, s.deletions.DeleteTenant, req)
+	return resp.GetDeletion(), err
+}
+
+func (a *app) tenantReceiptCommand() *cobra.Command {
+	var wait bool
+	var limit int
+	cmd := &cobra.Command{
+		Use: "receipt [TENANT]", Short: "Show what a deletion removed where, or list all deletions",
+		Long: `Receipt shows how far the deletion of a tenant is in control and in each cell, what it waits for,
+and what it does not remove. Once it says finished, no replica has a file with the tenant's data.`,
+		Example: "  fairlead tenant receipt\n  fairlead tenant receipt acme --wait",
+		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
+			ctx := cmd.Context()
+			if len(args) == 0 {
+				return listDeletions(ctx, s, limit)
+			}
+			req := &fairleadv1.GetDeletionRequest{Id: args[0]}
+			resp, err := call(ctx, s, "get the receipt of "+args[0], s.deletions.GetDeletion, req)
+			if err != nil {
+				return err
+			}
+			return a.showReceipt(ctx, s, resp.GetDeletion(), wait)
+		}),
+	}
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the tenant's deletion has finished")
+	limitFlag(cmd, &limit)
+	return cmd
+}
+
+func listDeletions(ctx context.Context, s *session, limit int) error {
+	view := output.View[*fairleadv1.Deletion]{
+		Columns: []output.Column{{Name: "TENANT"}, {Name: "BEGUN"}, {Name: "FINISHED"}, {Name: "WAITS FOR"}},
+		Row: func(d *fairleadv1.Deletion) []string {
+			return []string{
+				output.Safe(d.GetTenant()), receiptTime(d.GetBeginTime()), receiptTime(d.GetFinishTime()),
+				output.Safe(deletionWaits(d)),
+			}
+		},
+		Name: (*fairleadv1.Deletion).GetTenant,
+	}
+	page := func(size int32, token string) ([]*fairleadv1.Deletion, string, error) {
+		req := &fairleadv1.ListDeletionsRequest{PageSize: size, PageToken: token}
+		resp, err := call(ctx, s, "list deletions", s.deletions.ListDeletions, req)
+		return resp.GetDeletions(), resp.GetNextPageToken(), err
+	}
+	return writePages(s.out, view, limit, page)
+}
+
+// showReceipt prints a receipt, if asked to only once the deletion has finished.
+func (a *app) showReceipt(ctx context.Context, s *session, d *fairleadv1.Deletion, wait bool) error {
+	bar := a.newProgress()
+	doing := "wait for the deletion of " + d.GetTenant() + ", which goes on"
+	req := &fairleadv1.GetDeletionRequest{Id: d.GetTenant()}
+	for wait && d.GetFinishTime() == nil {
+		bar.showf("Deleting %s: %s", d.GetTenant(), deletionWaits(d))
+		if cause := client.Pause(ctx, receiptPoll); cause != nil {
+			bar.end()
+			return s.failed(doing, cause)
+		}
+		resp, err := endure(ctx, a, s, leavingPatience, true, doing, s.deletions.GetDeletion, req)
+		if err != nil {
+			bar.end()
+			return err
+		}
+		d = resp.GetDeletion()
+	}
+	bar.end()
+	if d.GetFinishTime() == nil {
+		defer a.next("fairlead tenant receipt %s --wait", shellWord(d.GetTenant()))
+	}
+	if !s.out.Human() {
+		return s.out.Object(d.GetTenant(), d)
+	}
+	return printReceipt(s.out, d)
+}
+
+func printReceipt(p *output.Printer, d *fairleadv1.Deletion) error {
+	finished := "not yet"
+	if t := d.GetFinishTime(); t != nil {
+		finished = receiptTime(t)
+	}
+	pairs := []output.Pair{
+		{Key: "Tenant", Value: output.Safe(d.GetTenant())},
+		{Key: "Deleted", Value: receiptTime(d.GetBeginTime())},
+		{Key: "Finished", Value: finished},
+		{Key: "API keys removed", Value: strconv.FormatInt(d.GetApiKeys(), 10)},
+	}
+	add := func(key, value string) { pairs = append(pairs, output.Pair{Key: key, Value: output.Safe(value)}) }
+	if d.GetMigration() != "" {
+		add("Migration ended", d.GetMigration())
+	}
+	if n := d.GetCellsWithout(); n > 0 {
+		add("Cells that never had it", strconv.Itoa(int(n)))
+	}
+	var rows [][]string
+	for _, place := range d.GetPlaces() {
+		where := ownerOf(place.GetCell())
+		rows = append(rows, placeRow(place))
+		if place.GetWaiting() != "" {
+			add("Waits for", where+": "+place.GetWaiting())
+		}
+		if place.GetStage() == fairleadv1.DeletionStage_DELETION_STAGE_ABANDONED {
+			add("NOT purged", "the disks of "+where+", which was deleted first: wipe them")
+		}
+		for _, name := range place.GetFormerReplicas() {
+			add("NOT purged", "the disk of "+name+", a former replica of "+where+": wipe it")
+		}
+	}
+	for _, what := range d.GetRemains() {
+		add("Remains", what)
+	}
+	if err := errors.Join(p.Describe(pairs), p.Text("")); err != nil {
+		return err
+	}
+	return p.Section([]output.Column{
+		{Name: "WHERE"}, {Name: "STAGE"}, {Name: "JOBS"}, {Name: "IDEMPOTENCY KEYS"}, {Name: "OBJECTS"},
+		{Name: "SIZE"}, {Name: "LAST FILE GONE"}, {Name: "REPLICAS"},
+	}, rows)
+}
+
+func placeRow(p *fairleadv1.DeletionPlace) []string {
+	counts := []string{output.None, output.None, output.None, output.None}
+	if r := p.GetRecords(); r != nil {
+		counts = []string{
+			strconv.FormatInt(r.GetJobs(), 10), strconv.FormatInt(r.GetIdempotencyKeys(), 10),
+			strconv.FormatInt(r.GetObjects(), 10), output.Bytes(r.GetBytes()),
+		}
+	}
+	replicas := output.None
+	if len(p.GetReplicas()) > 0 {
+		replicas = output.Safe(strings.Join(p.GetReplicas(), ","))
+	}
+	row := append([]string{output.Safe(ownerOf(p.GetCell())), stageText(p)}, counts...)
+	return append(row, receiptTime(p.GetPurgeTime()), replicas)
+}
+
+func stageText(p *fairleadv1.DeletionPlace) string {
+	return output.Enum(p.GetStage(), "DELETION_STAGE_")
+}
+
+// deletionWaits says in one line where a deletion is not done.
+func deletionWaits(d *fairleadv1.Deletion) string {
+	var open []string
+	for _, p := range d.GetPlaces() {
+		if p.GetStage() < fairleadv1.DeletionStage_DELETION_STAGE_PURGED {
+			text := ownerOf(p.GetCell()) + " is " + stageText(p)
+			if p.GetWaiting() != "" {
+				text += ", waits for " + p.GetWaiting()
+			}
+			open = append(open, text)
+		}
+	}
+	switch len(open) {
+	case 0:
+		return output.None
+	case 1:
+		return open[0]
+	default:
+		return fmt.Sprintf("%s; %d more", open[len(open)-1], len(open)-1)
+	}
+}
+
+// receiptTime shows a time without its age: a receipt is kept and read later.
+func receiptTime(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return output.None
+	}
+	return t.AsTime().UTC().Format(time.RFC3339)
+}

@@ -1,0 +1,194 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func (a *app) tenantExportCommand() *cobra.Command {
+	var path string
+	var force bool
+	cmd := &cobra.Command{
+		Use: "export TENANT", Short: "Write everything that a tenant has as JSON lines",
+		Long: `Export writes a tenant's settings, its keys without their secrets, and every job that the cell
+keeps, with payload and result. Each line is a JSON object with one field that names its kind. The
+last line is "end", with the counts: an export without it is incomplete.
+
+The tenant goes on working meanwhile, and each job is as it was when its turn came. For a final
+export, run fairlead tenant pause TENANT --refuse first. It needs a key with the scope admin.`,
+		Example: `  fairlead tenant export acme --out acme.jsonl
+  fairlead tenant export acme | gzip > acme.jsonl.gz`,
+		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := errors.Join(checkTenant("TENANT", args[0]), checkNewFile(path, force)); err != nil {
+				return err
+			}
+			s, l, err := a.connect(cmd, roleAdmin)
+			if err != nil {
+				return err
+			}
+			id := s.id
+			id.tenant = args[0]
+			x := &export{app: a, admin: s, tenant: args[0], counts: map[string]int64{}}
+			if x.own, err = a.dialTarget(l, id); err != nil {
+				return err
+			}
+			if path == "-" {
+				err = x.write(cmd.Context(), a.out)
+			} else {
+				err = x.save(cmd.Context(), path)
+			}
+			if err == nil {
+				a.sayf("Exported %s: %s.", output.Safe(x.tenant), x.summary())
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&path, "out", "-", "`file` to write, readable by its owner alone; - for standard output")
+	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")
+	return cmd
+}
+
+// export is one run of fairlead tenant export.
+type export struct {
+	app    *app
+	admin  *session // for what control has
+	own    *session // acts for the tenant
+	tenant string
+
+	to     *bufio.Writer
+	bar    *progress
+	buf    []byte
+	counts map[string]int64 // of lines, by kind
+	bytes  int64
+}
+
+func (x *export) summary() string {
+	return fmt.Sprintf("%d jobs, %s", x.counts["job"], output.Bytes(x.bytes))
+}
+
+// save writes beside path, and gives the file its name once it is complete and durable.
+func (x *export) save(ctx context.Context, path string) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
+	if err != nil {
+		return failure.Usagef("name a file in a directory that can be written",
+			"the export cannot be written: %v", err)
+	}
+	defer os.Remove(f.Name()) //nolint:errcheck // it is gone when all went well
+	if err := x.write(ctx, f); err != nil {
+		_ = f.Close()
+		return err
+	}
+	if err = errors.Join(f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		return fmt.Errorf("writing the export: %w", err)
+	}
+	return nil
+}
+
+func (x *export) write(ctx context.Context, to io.Writer) error {
+	x.to, x.bar = bufio.NewWriter(to), x.app.newProgress()
+	defer x.bar.end()
+	for _, part := range []func(context.Context) error{x.settings, x.keys, x.jobs} {
+		if err := part(ctx); err != nil {
+			return err
+		}
+	}
+	n, _ := fmt.Fprintf(x.to, `{"end":{"time":%q,"keys":%d,"jobs":%d}}`+"\n", // Flush has the error
+		x.app.now().UTC().Format(time.RFC3339), x.counts["key"], x.counts["job"])
+	x.bytes += int64(n)
+	if err := x.to.Flush(); err != nil {
+		return fmt.Errorf("writing the export: %w", err)
+	}
+	return nil
+}
+
+func (x *export) line(kind string, m proto.Message) (err error) {
+	x.buf = append(append(append(x.buf[:0], `{"`...), kind...), `":`...)
+	if x.buf, err = output.AppendMessage(x.buf, m, "", true); err != nil {
+		return err
+	}
+	x.buf = append(x.buf, "}\n"...)
+	if _, err := x.to.Write(x.buf); err != nil {
+		return fmt.Errorf("writing the export: %w", err)
+	}
+	x.counts[kind]++
+	x.bytes += int64(len(x.buf))
+	return nil
+}
+
+// exportPages writes a list page by page. A page that the tenant's own request rate refuses is asked
+// for again: the export shares that rate with the tenant's applications.
+func exportPages[T proto.Message](
+	ctx context.Context, x *export, kind string, page func(token string) ([]T, string, error),
+) error {
+	for token := ""; ; {
+		items, next, err := page(token)
+		if connect.CodeOf(err) == connect.CodeResourceExhausted {
+			if wait := client.AsError(errors.Unwrap(err)).RetryAfter; wait > 0 && client.Pause(ctx, wait) == nil {
+				continue
+			}
+		}
+		if err != nil {
+			return err
+		}
+		for _, item := range items {
+			if err := x.line(kind, item); err != nil {
+				return err
+			}
+		}
+		x.bar.showf("Exporting %s: %s", x.tenant, x.summary())
+		if token = next; token == "" {
+			return nil
+		}
+	}
+}
+
+func (x *export) settings(ctx context.Context) error {
+	req := &fairleadv1.GetTenantRequest{Id: x.tenant}
+	resp, err := call(ctx, x.admin, "export the tenant "+x.tenant, x.admin.tenants.GetTenant, req)
+	if err != nil {
+		return err
+	}
+	return x.line("tenant", resp.GetTenant())
+}
+
+func (x *export) keys(ctx context.Context) error {
+	return exportPages(ctx, x, "key", func(token string) ([]*fairleadv1.Key, string, error) {
+		req := &fairleadv1.ListKeysRequest{Tenant: x.tenant, PageSize: pageSizeMax, PageToken: token}
+		resp, err := call(ctx, x.admin, "export the keys of "+x.tenant, x.admin.keys.ListKeys, req)
+		return resp.GetKeys(), resp.GetNextPageToken(), err
+	})
+}
+
+func (x *export) jobs(ctx context.Context) error {
+	doing := "export the jobs of " + x.tenant
+	return exportPages(ctx, x, "job", func(token string) ([]*fairleadv1.Job, string, error) {
+		req := &fairleadv1.ListJobsRequest{Whole: true, PageSize: pageSizeMax, PageToken: token}
+		resp, err := endure(ctx, x.app, x.own, leavingPatience, true, doing, x.own.jobs.ListJobs, req)
+		if err == nil && !resp.GetWhole() {
+			err = &failure.Problem{
+				Code: failure.Refused, What: "cannot " + doing,
+				Why: "its cell lists them without payloads", Remedy: "upgrade the cell to this release",
+			}
+		}
+		return resp.GetJobs(), resp.GetNextPageToken(), err
+	})
+}

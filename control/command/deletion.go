@@ -1,0 +1,123 @@
+package command
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+)
+
+// DeleteTenant removes a tenant from control, with its keys and its migrations, and begins its
+// erasure in every cell.
+type DeleteTenant struct {
+	Tenant  cell.TenantID
+	Created cell.Instant // of the tenant that is meant; 0 for whichever has the id
+	Time    cell.Instant
+}
+
+// Type implements [Command].
+func (DeleteTenant) Type() Type { return TypeDeleteTenant }
+
+// At implements [Command].
+func (c DeleteTenant) At() cell.Instant { return c.Time }
+
+func (c *DeleteTenant) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Tenant)
+	codec.Number(w, 2, &c.Created)
+	codec.Number(w, 3, &c.Time)
+}
+
+func (c DeleteTenant) check() error {
+	return first(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
+}
+
+func (DeleteTenant) level() (int, string) { return cell.Level4, "tenant delete" }
+
+func (c DeleteTenant) audit() (string, []string) { return string(c.Tenant), nil }
+
+// Stage is how far a deletion is in one log. The numbers are part of the log's format.
+type Stage uint8
+
+// The stages, in the order in which they are reached. The last three are ends.
+const (
+	StagePending   Stage = 0
+	StageClosed    Stage = 1 // the lanes take nothing, and the policy is gone
+	StageWiped     Stage = 2 // the state has no record of the tenant
+	StagePurged    Stage = 3 // no replica has a file from before that
+	StageAbandoned Stage = 4 // the cell was deleted first
+	StageAbsent    Stage = 5 // the cell never had the tenant
+)
+
+// Ended reports whether nothing more is done at that stage.
+func (s Stage) Ended() bool { return s >= StagePurged }
+
+// Erasure is a deletion in one log. Its slices are shared and must not be changed.
+type Erasure struct {
+	Cell  cell.ID // empty for control
+	Stage Stage
+	// Expected says that the tenant is in the cell, or may be on its way there.
+	Expected bool
+	// What the cell held when it closed the tenant.
+	Jobs, Keys, Objects, Bytes int64
+	// Index is the entry after which the log's state has nothing of the tenant.
+	Index          uint64
+	Closed, Purged cell.Instant
+	// Replicas were purged. Former ones had the log and are no members of it, so they were not.
+	Replicas, Former []AgentName
+}
+
+// ErasureField reads or writes an erasure, in a command or a snapshot.
+func ErasureField(w *codec.Wire, num int, e *Erasure) {
+	w.Part(num, func() {
+		codec.Text(w, 1, &e.Cell)
+		codec.Enum(w, 2, &e.Stage, StagePending, StageAbsent)
+		codec.Flag(w, 3, &e.Expected)
+		codec.Number(w, 4, &e.Jobs)
+		codec.Number(w, 5, &e.Keys)
+		codec.Number(w, 6, &e.Objects)
+		codec.Number(w, 7, &e.Bytes)
+		codec.Number(w, 8, &e.Index)
+		codec.Number(w, 9, &e.Closed)
+		codec.Number(w, 10, &e.Purged)
+		codec.List(w, 11, &e.Replicas, codec.Text)
+		codec.List(w, 12, &e.Former, codec.Text)
+	})
+}
+
+// AdvanceDeletion records that a deletion has reached a stage in one log. A stage that was reached
+// before changes nothing.
+type AdvanceDeletion struct {
+	Tenant  cell.TenantID
+	Epoch   cell.Epoch // of the deletion
+	Erasure Erasure
+	Time    cell.Instant
+}
+
+// Type implements [Command].
+func (AdvanceDeletion) Type() Type { return TypeAdvanceDeletion }
+
+// At implements [Command].
+func (c AdvanceDeletion) At() cell.Instant { return c.Time }
+
+func (c *AdvanceDeletion) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Tenant)
+	codec.Number(w, 2, &c.Epoch)
+	ErasureField(w, 3, &c.Erasure)
+	codec.Number(w, 4, &c.Time)
+}
+
+func (c AdvanceDeletion) check() error {
+	if c.Erasure.Stage > StageAbsent {
+		return &cell.FieldError{
+			Field: "stage", Problem: fmt.Sprintf("is %d, of at most %d", c.Erasure.Stage, StageAbsent),
+			Remedy: "use a stage of this release",
+		}
+	}
+	return first(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
+}
+
+func (AdvanceDeletion) level() (int, string) { return cell.Level4, "tenant delete" }
+
+func (c AdvanceDeletion) audit() (string, []string) {
+	return string(c.Tenant), []string{word("cell", string(c.Erasure.Cell))}
+}

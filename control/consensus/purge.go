@@ -1,0 +1,104 @@
+package consensus
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// purgeRest is how many times as long as the last snapshot took the next one waits, if only a purge
+// asks for it. Many deletions in a row then cost a fifth of the time at most.
+const purgeRest = 4
+
+// Purge takes the next step towards a directory in which no file has an entry up to index, or the
+// state from before it, and reports whether that is so now. Call it on every replica until each
+// says so. It remembers nothing that a restart could lose.
+//
+// Compaction deletes whole segments only, and the last one never. So the segment with the entry is
+// ended early, and a snapshot is taken once there is an entry in the next. A quiet log would get no
+// such entry: each call on the leader adds one.
+func (g *Group) Purge(index uint64) (purged bool, err error) {
+	if err := g.files.guard.usable(); err != nil {
+		return false, err
+	}
+	if g.raft.State() == raft.Leader {
+		if err := g.raft.Barrier(barrierMax).Error(); err != nil {
+			return false, proposalError(err)
+		}
+	}
+	if g.raft.AppliedIndex() < index {
+		return false, nil
+	}
+	first, next, err := g.files.log.around(index)
+	if err != nil {
+		return false, err
+	}
+	oldest, err := g.files.snapshots.oldest()
+	switch {
+	case err != nil:
+		return false, err
+	case first > index && oldest >= index:
+		// The receipt must hold after a power cut, too.
+		err := errors.Join(syncDir(g.files.log.dir), syncDir(g.files.snapshots.dir))
+		return err == nil, err
+	case next == 0:
+		raise(&g.files.log.rotation.cut, index)
+	case g.raft.AppliedIndex() >= next:
+		raise(&g.snapshots.purge, next)
+		g.snapshots.hurry()
+	}
+	return false, nil
+}
+
+func raise(n *atomic.Uint64, to uint64) {
+	for was := n.Load(); was < to && !n.CompareAndSwap(was, to); was = n.Load() {
+	}
+}
+
+// around returns the first entry of the oldest segment file, and that of the oldest one that begins
+// after index, or 0. It looks at the directory: a compacted file stays until its last reader ends.
+func (l *segmentLog) around(index uint64) (first, next uint64, err error) {
+	bases, err := l.meta.files.List()
+	for _, base := range bases {
+		if first == 0 || base < first {
+			first = base
+		}
+		if base > index && (next == 0 || base < next) {
+			next = base
+		}
+	}
+	return first, next, err
+}
+
+// oldest returns the last entry of the oldest snapshot, finished or not, and 0 without one.
+func (s *snapshotStore) oldest() (uint64, error) {
+	entries, err := os.ReadDir(s.dir)
+	var oldest uint64
+	for _, entry := range entries {
+		var term, index uint64
+		_, malformed := fmt.Sscanf(entry.Name(), "%d-%d-", &term, &index)
+		if malformed == nil && (oldest == 0 || index < oldest) {
+			oldest = index
+		}
+	}
+	return oldest, err
+}
+
+// purging reports whether a purge waits for a snapshot, and may have one now.
+func (s *snapshotter) purging() bool {
+	rest := purgeRest * time.Duration(s.took.Load())
+	return s.purge.Load() != 0 && !s.paused.Load() && time.Since(*s.rested.Load()) >= rest
+}
+
+// trailing returns how many entries stay behind the next snapshot of a log that ends at last.
+func (s *snapshotter) trailing(last uint64) uint64 {
+	usual := s.trail.within(s.trailingBytes)
+	if keep := s.purge.Swap(0); keep != 0 && keep <= last {
+		return min(usual, last-keep+1)
+	}
+	return usual
+}

@@ -1,0 +1,123 @@
+package controlserver
+
+import (
+	"context"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+const listDeletions = "deletions"
+
+var _ fairleadv1connect.DeletionServiceHandler = (*Server)(nil)
+
+// DeleteTenant implements DeletionService.
+func (s *Server) DeleteTenant(
+	ctx context.Context, r *fairleadv1.DeleteTenantRequest,
+) (*fairleadv1.DeleteTenantResponse, error) {
+	id, err := cell.ParseTenantID("id", r.GetId())
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	c := command.DeleteTenant{Tenant: id, Time: s.instant()}
+	if t := r.GetCreateTime(); t != nil {
+		c.Created = max(1, cell.InstantOf(t.AsTime())) // 0 would mean any
+	}
+	res, err := s.propose(ctx, c)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	if !res.Repeated {
+		s.cfg.Log.InfoContext(ctx, "tenant deleted; erasing it in the cells", "tenant", string(id))
+	}
+	return &fairleadv1.DeleteTenantResponse{Deletion: s.deletionMessage(res.Deletion)}, nil
+}
+
+// GetDeletion implements DeletionService.
+func (s *Server) GetDeletion(
+	ctx context.Context, r *fairleadv1.GetDeletionRequest,
+) (*fairleadv1.GetDeletionResponse, error) {
+	id, err := cell.ParseTenantID("id", r.GetId())
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	d, ok := s.machine.View().Deletion(id)
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	if !ok {
+		return nil, s.fail(ctx, &state.NotFoundError{Kind: state.KindDeletion, ID: string(id)})
+	}
+	return &fairleadv1.GetDeletionResponse{Deletion: s.deletionMessage(d)}, nil
+}
+
+// ListDeletions implements DeletionService.
+func (s *Server) ListDeletions(
+	ctx context.Context, r *fairleadv1.ListDeletionsRequest,
+) (*fairleadv1.ListDeletionsResponse, error) {
+	size, after, err := pageOf(listDeletions, r)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	rows := s.machine.View().Deletions(cell.TenantID(after))
+	name := func(d state.Deletion) string { return string(d.Tenant) }
+	deletions, next := page(listDeletions, size, rows, name, s.deletionMessage)
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &fairleadv1.ListDeletionsResponse{Deletions: deletions, NextPageToken: next}, nil
+}
+
+func (s *Server) deletionMessage(d state.Deletion) *fairleadv1.Deletion {
+	m := &fairleadv1.Deletion{
+		Tenant: string(d.Tenant), BeginTime: timeMessage(d.Begun), FinishTime: timeMessage(d.Finished),
+		ApiKeys: int64(d.Keys), Migration: string(d.Migration), CellsWithout: int32(d.Absent),
+		Remains: []string{
+			"the tenant's id, in this receipt and in the cells that had it",
+			"the audit: who changed or read what, with the settings and display name that were given",
+			"flight recorders, until they roll over: operations, concurrency keys, times and sizes",
+			"hourly sums of cost, the agents' own logs, and exported metrics and traces",
+			"snapshots and exports that somebody saved, and whatever workers kept",
+		},
+	}
+	lead := s.leadership.Load()
+	for _, e := range d.Erasures {
+		p := &fairleadv1.DeletionPlace{
+			Cell: string(e.Cell), Index: e.Index,
+			Stage:     fairleadv1.DeletionStage(e.Stage) + fairleadv1.DeletionStage_DELETION_STAGE_PENDING,
+			CloseTime: timeMessage(e.Closed), PurgeTime: timeMessage(e.Purged),
+			Replicas: agentNames(e.Replicas), FormerReplicas: agentNames(e.Former),
+		}
+		if e.Cell != "" && e.Closed != 0 {
+			p.Records = &fairleadv1.ErasedRecords{
+				Jobs: e.Jobs, IdempotencyKeys: e.Keys, Objects: e.Objects, Bytes: e.Bytes,
+			}
+		}
+		if lead != nil && !e.Stage.Ended() {
+			waiting, _ := lead.erasing.Load(erasureOf{e.Cell, d.Tenant})
+			p.Waiting, _ = waiting.(string)
+		}
+		m.Places = append(m.Places, p)
+	}
+	return m
+}
+
+func agentNames(names []command.AgentName) []string {
+	var texts []string
+	for _, name := range names {
+		texts = append(texts, string(name))
+	}
+	return texts
+}
+
+// withoutDeleted drops the deleted tenants from a policy file: a restart must not bring them back.
+func withoutDeleted(v state.View, objects []policy.Object) []policy.Object {
+	return slices.DeleteFunc(slices.Clone(objects), func(o policy.Object) bool {
+		return o.Kind == policy.KindTenant && v.Deleted(cell.TenantID(o.ID))
+	})
+}

@@ -1,0 +1,261 @@
+package controlserver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// Erasers gives the clients that a deletion needs.
+type Erasers interface {
+	// Erasure returns the client of whichever of the cell's agents leads.
+	Erasure(id cell.ID, agents []state.Agent) fairleadv1connect.ErasureServiceClient
+	// Purge returns the client of one agent with a log. In a process with control and a cell in one,
+	// the agent has only a name and, unless control is meant, a cell.
+	Purge(agent state.Agent) fairleadv1connect.PurgeServiceClient
+}
+
+const (
+	// eraseDelay is between two rounds in one log, and eraseRetryDelay after one that failed.
+	eraseDelay      = 200 * time.Millisecond
+	eraseRetryDelay = time.Second
+	// wipesPerRound bounds the calls for one tenant in a round, so that small tenants, and above all
+	// the closing of others, do not wait for a large one.
+	wipesPerRound = 100
+)
+
+// erase carries out the deletions that the state lists, until ctx ends. All that it has done is in
+// the state, so another leader goes on where it stopped. Each log has a goroutine while it has work:
+// a cell that hangs holds up no other.
+func (s *Server) erase(ctx context.Context, r *leadership) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	var busy sync.Map // by cell.ID
+	for {
+		changed := s.machine.changed()
+		work := reconcile.Erasures(s.machine.View())
+		for id := range work {
+			if _, running := busy.LoadOrStore(id, true); !running {
+				workers.Go(func() {
+					defer busy.Delete(id)
+					e := eraser{server: s, leadership: r, log: id}
+					e.run(ctx)
+				})
+			}
+		}
+		if len(work) == 0 {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		if pause(ctx, gatherDelay) != nil {
+			return
+		}
+	}
+}
+
+// eraser works on the deletions in one log.
+type eraser struct {
+	server     *Server
+	leadership *leadership
+	log        cell.ID // empty for control
+}
+
+// erasureOf names a deletion in one log.
+type erasureOf struct {
+	log    cell.ID
+	tenant cell.TenantID
+}
+
+// run does rounds until there is nothing left to do.
+func (e eraser) run(ctx context.Context) {
+	told := false
+	for {
+		work := reconcile.Erasures(e.server.machine.View())[e.log]
+		if len(work) == 0 {
+			return
+		}
+		delay := eraseDelay
+		err := e.round(ctx, work)
+		if err != nil && ctx.Err() == nil {
+			delay = eraseRetryDelay
+			if !told {
+				e.server.cfg.Log.WarnContext(ctx, "cannot erase a deleted tenant; retrying",
+					"cell", string(e.log), "error", err)
+			}
+		}
+		told = err != nil
+		if pause(ctx, delay) != nil {
+			return
+		}
+	}
+}
+
+// round takes each deletion as far as it goes without waiting. It returns the last error: one
+// deletion that is stuck does not stop the others.
+func (e eraser) round(ctx context.Context, work []command.AdvanceDeletion) (err error) {
+	_, exists := e.server.machine.View().Cell(e.log)
+	each := func(stage command.Stage, step func(context.Context, *command.AdvanceDeletion) error) {
+		for i := range work {
+			if c := &work[i]; c.Erasure.Stage == stage && ctx.Err() == nil {
+				if failed := step(ctx, c); failed != nil {
+					err = failed
+					e.waits(c, failed.Error())
+				}
+			}
+		}
+	}
+	if e.log != "" && !exists {
+		for stage := command.StagePending; !stage.Ended(); stage++ {
+			each(stage, func(ctx context.Context, c *command.AdvanceDeletion) error {
+				return e.record(ctx, c, command.StageAbandoned)
+			})
+		}
+		return err
+	}
+	each(command.StagePending, e.close)
+	each(command.StageClosed, e.wipe)
+	// One purge serves all that are wiped. It aims at the oldest first, so that a stream of deletions
+	// does not move its aim for ever.
+	var purge reconcile.Purge
+	var index uint64
+	each(command.StageWiped, func(ctx context.Context, c *command.AdvanceDeletion) error {
+		if index == 0 || purge.Done() && c.Erasure.Index > index {
+			index = c.Erasure.Index
+			purge = e.purge(ctx, index)
+		}
+		if !purge.Done() {
+			e.waits(c, purgeWaitsFor(purge))
+			return nil
+		}
+		c.Erasure.Purged = e.server.instant()
+		c.Erasure.Replicas, c.Erasure.Former = purge.Members, purge.Former
+		return e.record(ctx, c, command.StagePurged)
+	})
+	return err
+}
+
+func purgeWaitsFor(p reconcile.Purge) string {
+	if len(p.Members) == 0 {
+		return "the log's leader"
+	}
+	return fmt.Sprintf("replicas %v to replace their files", p.Waiting)
+}
+
+// waits notes what a deletion waits for, for its receipt.
+func (e eraser) waits(c *command.AdvanceDeletion, what string) {
+	e.leadership.erasing.Store(erasureOf{e.log, c.Tenant}, what)
+}
+
+func (e eraser) cell() fairleadv1connect.ErasureServiceClient {
+	return e.server.cfg.Erasers.Erasure(e.log, e.leadership.agentsOf(e.log))
+}
+
+// close has the cell close the tenant. The counts are committed before anything is wiped: after a
+// crash the cell could not count again.
+func (e eraser) close(ctx context.Context, c *command.AdvanceDeletion) error {
+	call, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, err := e.cell().CloseTenant(call, &fairleadv1.CloseTenantRequest{
+		Tenant: string(c.Tenant), Epoch: uint64(c.Epoch), Expected: c.Erasure.Expected,
+	})
+	if err != nil {
+		return fmt.Errorf("the cell to close the tenant: %w", err)
+	}
+	if !resp.GetKnown() {
+		return e.record(ctx, c, command.StageAbsent)
+	}
+	held, x := resp.GetRecords(), &c.Erasure
+	x.Jobs, x.Keys = held.GetJobs(), held.GetIdempotencyKeys()
+	x.Objects, x.Bytes, x.Closed = held.GetObjects(), held.GetBytes(), e.server.instant()
+	return e.record(ctx, c, command.StageClosed)
+}
+
+// wipe removes records. It rests as long as each call took, which leaves the cell's log to the other
+// tenants at least half of the time.
+func (e eraser) wipe(ctx context.Context, c *command.AdvanceDeletion) error {
+	req := &fairleadv1.WipeTenantRequest{Tenant: string(c.Tenant), Epoch: uint64(c.Epoch)}
+	for range wipesPerRound {
+		began := time.Now()
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		resp, err := e.cell().WipeTenant(call, req)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("the cell to wipe the tenant: %w", err)
+		}
+		if resp.GetLeft() == 0 {
+			c.Erasure.Index = resp.GetIndex()
+			return e.record(ctx, c, command.StageWiped)
+		}
+		e.waits(c, fmt.Sprintf("%d records to be wiped", resp.GetLeft()))
+		if err := pause(ctx, time.Since(began)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// purge asks every agent of the log once. One that does not answer counts as not purged.
+func (e eraser) purge(ctx context.Context, index uint64) reconcile.Purge {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	agents := e.agents()
+	answers := make([]reconcile.PurgeAnswer, len(agents))
+	var all sync.WaitGroup
+	for i, a := range agents {
+		all.Go(func() {
+			answers[i].Agent = a
+			resp, err := e.server.cfg.Erasers.Purge(a).PurgeLog(ctx, &fairleadv1.PurgeLogRequest{Index: index})
+			if err != nil {
+				e.server.cfg.Log.DebugContext(ctx, "replica not purged", "agent", string(a.Name), "error", err)
+				return
+			}
+			answers[i].Purged = resp.GetPurged()
+			for _, name := range resp.GetMembers() {
+				answers[i].Members = append(answers[i].Members, command.AgentName(name))
+			}
+		})
+	}
+	all.Wait()
+	return reconcile.JudgePurge(answers)
+}
+
+// agents returns the agents that may have the log.
+func (e eraser) agents() []state.Agent {
+	if e.server.shared != nil {
+		var a state.Agent
+		a.Name, a.Cell = sharedReplica, e.log
+		return []state.Agent{a}
+	}
+	return slices.DeleteFunc(slices.Collect(e.server.machine.View().Agents("")), func(a state.Agent) bool {
+		return a.Role == command.RoleGateway || a.Cell != e.log
+	})
+}
+
+// record commits that c has reached a stage, and moves c there.
+func (e eraser) record(ctx context.Context, c *command.AdvanceDeletion, stage command.Stage) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	next := *c
+	next.Erasure.Stage, next.Time = stage, e.server.instant()
+	res, err := e.server.proposeQuietly(ctx, next)
+	if err != nil {
+		return fmt.Errorf("control's log: %w", err)
+	}
+	*c = next
+	e.leadership.erasing.Delete(erasureOf{e.log, c.Tenant})
+	if res.Deletion.Finished != 0 && !res.Repeated {
+		e.server.cfg.Log.InfoContext(ctx, "deletion finished", "tenant", string(c.Tenant))
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+package state
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/placement"
+)
+
+const (
+	// DeletionsLiveMax bounds the deletions that have not finished. Each lists every cell.
+	DeletionsLiveMax = 1_000
+	// DeletionsEndedMax bounds the receipts that are kept, some hundred bytes each. The one that
+	// finished first is forgotten.
+	DeletionsEndedMax = 100_000
+
+	limitDeletions = "deletions_live_max"
+
+	// epochsPerDeletion puts a deletion's epoch above whatever a move may be about to use.
+	epochsPerDeletion = 16
+
+	// KindDeletion is what errors about receipts are about.
+	KindDeletion Kind = "deletion"
+)
+
+// Deletion is a row of the table of deletions: the latest one of a tenant id, and its receipt.
+type Deletion struct {
+	Tenant cell.TenantID
+	// Epoch is above every epoch that the tenant had, and below every one of a successor.
+	Epoch           cell.Epoch
+	Created         cell.Instant // the tenant
+	Begun, Finished cell.Instant // Finished is 0 while it is under way
+	Keys            int
+	Migration       cell.MigrationID // that was under way
+	// Erasures has control's first, then the cells' by name. It is shared and must not be changed.
+	Erasures []command.Erasure
+	// Absent counts the cells that never had the tenant. They are not among the erasures.
+	Absent int
+}
+
+func (d *Deletion) fields(w *codec.Wire) {
+	codec.Text(w, 1, &d.Tenant)
+	codec.Number(w, 2, &d.Epoch)
+	codec.Number(w, 3, &d.Created)
+	codec.Number(w, 4, &d.Begun)
+	codec.Number(w, 5, &d.Finished)
+	codec.Number(w, 6, &d.Keys)
+	codec.Text(w, 7, &d.Migration)
+	codec.List(w, 8, &d.Erasures, command.ErasureField)
+	codec.Number(w, 9, &d.Absent)
+}
+
+func newDeletions(inPlace *bool) table[Deletion] {
+	return newTable(inPlace, func(d *Deletion) string { return string(d.Tenant) },
+		newIndex(byLive, func(d *Deletion) string {
+			return only(d.Finished == 0, join(number8(uint64(d.Begun)), d.Tenant)) //nolint:gosec // checked
+		}),
+		newIndex(byEnd, func(d *Deletion) string {
+			return only(d.Finished != 0, join(number8(uint64(d.Finished)), d.Tenant)) //nolint:gosec // same
+		}))
+}
+
+// Deletion returns the latest deletion of a tenant id, if it is not forgotten. The id may have a
+// new tenant since.
+func (v View) Deletion(id cell.TenantID) (Deletion, bool) { return v.deletions.get(string(id)) }
+
+// Deletions returns the deletions whose tenant id is above after, in the order of those ids.
+func (v View) Deletions(after cell.TenantID) iter.Seq[Deletion] {
+	return v.deletions.after(string(after))
+}
+
+// LiveDeletions returns the deletions that have not finished, the oldest first.
+func (v View) LiveDeletions() iter.Seq[Deletion] { return v.deletions.by(byLive).all() }
+
+// Deleted reports whether the id's tenant was deleted and nobody has created it again.
+func (v View) Deleted(id cell.TenantID) bool {
+	return v.deletions.has(string(id)) && !v.tenants.has(string(id))
+}
+
+// firstEpoch is the epoch of a new tenant. Cells remember the epoch at which an id was deleted,
+// also when its receipt is forgotten here, and take only later ones.
+func (s *State) firstEpoch() cell.Epoch { return s.head.deletedEpoch + 1 }
+
+// checkNotDeleting returns an *[InUseError] while the id's deletion is under way.
+func (s *State) checkNotDeleting(id cell.TenantID) error {
+	if d, ok := s.View().Deletion(id); ok && d.Finished == 0 {
+		return &InUseError{
+			KindTenant, string(id), "its deletion", "wait until fairlead tenant receipt says finished",
+		}
+	}
+	return nil
+}
+
+func (s *State) deleteTenant(index uint64, c command.DeleteTenant) Result {
+	v := s.View()
+	t, ok := v.Tenant(c.Tenant)
+	if !ok || c.Created != 0 && c.Created != t.Created {
+		if d, ok := v.Deletion(c.Tenant); ok && (c.Created == 0 || c.Created == d.Created) {
+			return Result{Deletion: d, Repeated: true}
+		}
+		return Result{Refused: &NotFoundError{KindTenant, string(c.Tenant)}}
+	}
+	if live := s.deletions.by(byLive).len(); live >= DeletionsLiveMax {
+		return full(limitDeletions, live, DeletionsLiveMax,
+			"wait until some have finished: fairlead tenant receipt says what they wait for")
+	}
+	d := Deletion{
+		Tenant: t.ID(), Epoch: t.Policy.Epoch + epochsPerDeletion, Created: t.Created,
+		Begun: s.head.clock, Erasures: v.erasures(index, t.ID()),
+	}
+	if m, moving := v.liveOf(t.ID()); moving {
+		d.Migration = m.ID
+	}
+	keys := s.dropTenant(t)
+	d.Keys = len(keys)
+	s.head.deletedEpoch = max(s.head.deletedEpoch, d.Epoch)
+	s.deletions.put(d)
+	return Result{Deletion: d, KeysDropped: keys}
+}
+
+// erasures returns where a tenant is to be erased: in control, which the entry at index wipes, and
+// in every cell with a log. Control does not remember all the cells that a tenant has left.
+func (v View) erasures(index uint64, id cell.TenantID) []command.Erasure {
+	homes := v.Homes(id)
+	expected := []cell.ID{homes[0].Cell, homes[1].Cell}
+	for m := range v.migrations.by(byTenant).under(string(id), "") {
+		expected = append(expected, m.Source, m.Target)
+	}
+	all := []command.Erasure{{Stage: command.StageWiped, Index: index, Closed: v.head.clock}}
+	for c := range v.Cells("") {
+		if c.Phase != placement.PhaseForming {
+			all = append(all, command.Erasure{Cell: c.ID, Expected: slices.Contains(expected, c.ID)})
+		}
+	}
+	return all
+}
+
+// dropTenant removes every row of a tenant, and returns the ids of its keys. A migration that is
+// under way just ends: both of its cells close the tenant at a later epoch than any of its steps.
+func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
+	v, id := s.View(), t.ID()
+	for k := range v.KeysOf(id, "") {
+		keys = append(keys, k.ID)
+		s.keys.drop(k)
+	}
+	for m := range v.migrations.by(byTenant).under(string(id), "") {
+		s.migrations.drop(m)
+	}
+	s.countTenant(s.homes(id), -1)
+	for _, a := range v.Homes(id) {
+		if a.Cell != "" {
+			s.assignments.drop(a)
+		}
+	}
+	s.unplaced.drop(id)
+	s.putDecision(decision{tenant: id})
+	s.profiles.drop(packedProfile{tenant: id})
+	s.putTenant(t.Policy, Tenant{Policy: cell.TenantPolicy{Tenant: id}}) // frees its reservation
+	s.tenants.drop(t)
+	return keys
+}
+
+func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
+	d, ok := s.View().Deletion(c.Tenant)
+	if !ok || d.Epoch != c.Epoch {
+		return Result{Refused: &NotFoundError{KindDeletion, string(c.Tenant)}}
+	}
+	at := slices.IndexFunc(d.Erasures, func(e command.Erasure) bool { return e.Cell == c.Erasure.Cell })
+	if at < 0 || d.Erasures[at].Stage.Ended() || c.Erasure.Stage <= d.Erasures[at].Stage {
+		return Result{Deletion: d, Repeated: true}
+	}
+	d.Erasures = slices.Clone(d.Erasures)
+	if d.Erasures[at] = c.Erasure; c.Erasure.Stage == command.StageAbsent {
+		d.Erasures = slices.Delete(d.Erasures, at, at+1)
+		d.Absent++
+	}
+	if !slices.ContainsFunc(d.Erasures, func(e command.Erasure) bool { return !e.Stage.Ended() }) {
+		d.Finished = s.head.clock
+	}
+	s.deletions.put(d)
+	for s.deletions.by(byEnd).len() > DeletionsEndedMax {
+		oldest, _ := firstOf(s.deletions.by(byEnd).all())
+		s.deletions.drop(oldest)
+	}
+	return Result{Deletion: d}
+}
+
+func (s *State) restoreDeletion(d Deletion) error {
+	live := d.Finished == 0
+	if d.Tenant == "" || s.deletions.has(string(d.Tenant)) || live && s.tenants.has(string(d.Tenant)) {
+		return fmt.Errorf("%w: the deletion of %q is there twice, has no tenant id, or its tenant lives",
+			ErrSnapshot, d.Tenant)
+	}
+	s.deletions.put(d)
+	return nil
+}

@@ -1,0 +1,165 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// leavingMarker is in every payload, label and idempotency key of the tenant that leaves.
+const leavingMarker = "the-marker-of-who-leaves"
+
+// payloadMarker is in payloads and results only.
+const payloadMarker = leavingMarker + "-payload"
+
+// markedFiles returns the files of the cluster's agents that have the marker.
+func markedFiles(t *testing.T, c *harness.Cluster, marker string) (found []string) {
+	t.Helper()
+	err := filepath.WalkDir(c.Dir(""), func(path string, d fs.DirEntry, err error) error {
+		var data []byte
+		if err == nil && d.Type().IsRegular() && d.Name() != "reserve" { // which is never written
+			data, err = os.ReadFile(path)
+		}
+		if bytes.Contains(data, []byte(marker)) {
+			found = append(found, path)
+		}
+		if errors.Is(err, fs.ErrNotExist) { // the agents run
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
+
+// submitMarked submits jobs of both classes until the test ends, and counts those accepted.
+func submitMarked(t *testing.T, c *harness.Cluster, tenant string) *atomic.Int64 {
+	t.Helper()
+	jobs, accepted := dialJobs(t, c.ClientConfig(tenant)), new(atomic.Int64)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	t.Cleanup(func() { stop(); running.Wait() })
+	running.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			_, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
+				Operation: "leave", Class: fairleadv1.Class(1 + n%2), IdempotencyKey: fmt.Sprint(leavingMarker, n),
+				Labels:  map[string]string{"of": leavingMarker},
+				Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: []byte(payloadMarker)}},
+			}})
+			if err == nil {
+				accepted.Add(1)
+			}
+			rest(ctx, 5*time.Millisecond)
+		}
+	})
+	return accepted
+}
+
+// echoMarked runs the marked jobs of a cell until the test ends, with their payloads as results.
+func echoMarked(t *testing.T, c *harness.Cluster, cellName string) {
+	t.Helper()
+	cfg := c.ClientConfig("worker")
+	cfg.Cell = cellName
+	conn, err := client.Dial(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	workers := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	t.Cleanup(func() { stop(); running.Wait(); conn.Close() })
+	running.Go(func() {
+		for ; ctx.Err() == nil; rest(ctx, 20*time.Millisecond) {
+			// Calls fail while agents are killed.
+			leased, _ := workers.Lease(ctx, &fairleadv1.LeaseRequest{
+				Session: "echo", Operations: []string{"leave"}, Slots: 32, MaxJobs: 32,
+			})
+			_, _ = workers.Report(ctx, echoReport(leased))
+		}
+	})
+}
+
+// echoReport lets every leased job succeed with its payload.
+func echoReport(leased *fairleadv1.LeaseResponse) *fairleadv1.ReportRequest {
+	report := &fairleadv1.ReportRequest{Session: "echo"}
+	for _, l := range leased.GetLeases() {
+		report.Outcomes = append(report.Outcomes, &fairleadv1.Outcome{
+			JobId: l.GetJobId(), Token: l.GetToken(),
+			Result: &fairleadv1.Outcome_Success{Success: &fairleadv1.Success{Result: l.GetPayload()}},
+		})
+	}
+	return report
+}
+
+// A tenant is deleted while it submits and moves, with a replica away and control's leader killed.
+// The receipt waits for that replica, and once it is finished no file has the tenant's data.
+func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
+		Tenants: []string{"whale", "quiet"}, BootstrapFlags: []string{"--upgrade"},
+	})
+	admin := c.ClientConfig("admin")
+	env := []string{"FAIRLEAD_ADDR=" + admin.Addr, "FAIRLEAD_TOKEN=" + string(admin.Token), "FAIRLEAD_CA_FILE=" + c.CAFile()}
+	neighbour := startLoad(t, c, "quiet", pool, 1, 1, 1)
+	accepted := submitMarked(t, c, "whale")
+	echoMarked(t, c, pool)
+	echoMarked(t, c, dedicated)
+	harness.Eventually(t, moveTimeout, "jobs are accepted", func() bool { return accepted.Load() > 20 })
+	m := newMoves(t, c, "whale")
+	m.start(dedicated)
+	harness.Eventually(t, moveTimeout, "all 4 replicas have the marker", func() bool {
+		copied := m.now().GetProgress().GetBytesCopied() > 0 // cheaper to ask than the files
+		return copied && len(markedFiles(t, c, leavingMarker)) >= 4
+	})
+	before := accepted.Load()
+	if n := strings.Count(c.CLI(env, "tenant", "export", "whale"), `{"job":`); int64(n) < before {
+		t.Errorf("the export has %d jobs of %d", n, before)
+	}
+	away := c.Replicas(pool)[0]
+	away.Process.Kill()
+	c.CLI(env, "tenant", "delete", "whale", "--yes", "--no-wait")
+	leader := c.MustLead("")
+	leader.Process.Kill()
+	leader.Launch()
+
+	conn := c.Conn("admin")
+	deletions := fairleadv1connect.NewDeletionServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	var d *fairleadv1.Deletion
+	receipt := func(what string, holds func() bool) {
+		harness.Eventually(t, moveTimeout, what, func() bool {
+			resp, err := deletions.GetDeletion(t.Context(), &fairleadv1.GetDeletionRequest{Id: "whale"})
+			d = resp.GetDeletion()
+			return err == nil && holds()
+		})
+	}
+	receipt("it waits for the replica that is away", func() bool {
+		return strings.Contains(d.GetPlaces()[1].GetWaiting(), "["+away.Name+"]")
+	})
+	away.Launch()
+	receipt("it is finished", func() bool { return d.GetFinishTime() != nil })
+	if found := markedFiles(t, c, leavingMarker); len(found) > 0 {
+		t.Errorf("the marker is still in %v", found)
+	}
+	source, target := d.GetPlaces()[1], d.GetPlaces()[2]
+	counted := source.GetRecords().GetJobs() + target.GetRecords().GetJobs()
+	if d.GetMigration() == "" || len(source.GetReplicas()) != 3 || counted < accepted.Load() {
+		t.Errorf("%d jobs were accepted, and the receipt is %v", accepted.Load(), d)
+	}
+	neighbour.finish(t)
+}

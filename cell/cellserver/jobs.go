@@ -283,6 +283,7 @@ func (h Jobs) list(ctx context.Context, req *fairleadv1.ListJobsRequest) (resp *
 	if l.filter, err = filterOf(req); err != nil {
 		return nil, away, err
 	}
+	l.resp.Whole = req.GetWhole()
 	l.at = s.now()
 	err = s.mu.inPieces(ctx, func() (more bool, err error) {
 		if away, err = s.reachable(tenant, l.class, known); err != nil {
@@ -304,6 +305,7 @@ type listing struct {
 	tenant  cell.TenantID
 	size    int
 	scanned int
+	bytes   int     // of payloads and results on the page
 	end     listEnd // of what was looked at
 	resp    *fairleadv1.ListJobsResponse
 }
@@ -331,8 +333,7 @@ func (l *listing) step() (more bool) {
 		steps, l.scanned = steps+cost, l.scanned+cost
 		l.end = listEnd{seq: j.Seq, class: j.Lane.ID.Class}
 		if j.Lane.Mode == cell.ModeOpen && l.matches(j) {
-			l.resp.Jobs = append(l.resp.Jobs, l.server.jobWithProgress(j, false))
-			steps += listedSteps
+			steps += l.add(j)
 		}
 		return true
 	})

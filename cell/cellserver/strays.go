@@ -45,7 +45,7 @@ func (s *Server) wiped(entry *engine.Entry) []*engine.Job {
 			continue
 		}
 		l := s.state.Lane(w.Lane)
-		if l == nil || l.Mode != cell.ModeTombstone {
+		if l == nil || l.Mode != cell.ModeTombstone || l.Erased() {
 			continue // what is staged was never leased here
 		}
 		for j, n := l.After(0), 0; j != nil && n < w.Max; j, n = l.After(j.Seq), n+1 {
@@ -72,7 +72,7 @@ func (s *Server) stray(worker cell.TenantID, id cell.JobID) error {
 	if !ok || s.state.Job(id) != nil || worker != "" && worker != lane.Tenant {
 		return nil
 	}
-	if l := s.state.Lane(lane); l != nil {
+	if l := s.state.Lane(lane); l != nil && !l.Erased() {
 		return standing(l, 0)
 	}
 	return nil

@@ -74,7 +74,7 @@ func (s *Server) absent(tenant cell.TenantID) error {
 	away := false
 	var epoch cell.Epoch
 	for _, c := range cell.Classes() {
-		if l := t.Lane(c); elsewhere(l) {
+		if l := t.Lane(c); elsewhere(l) && !l.Erased() {
 			away, epoch = true, max(epoch, l.Epoch)
 		}
 	}

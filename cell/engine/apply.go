@@ -135,6 +135,8 @@ func (s *State) applyLaneFact(f Fact, a *Applied) Result {
 		return s.applyImport(f, a)
 	case *WipeFact:
 		return s.applyWipe(f, a)
+	case *EraseFact:
+		return s.applyErase(f, a)
 	case *ProveFact:
 		return Result{Index: s.index}
 	default:

@@ -160,6 +160,8 @@ func newFact(kind factKind) Fact {
 		return &ImportFact{}
 	case kindWipe:
 		return &WipeFact{}
+	case kindErase:
+		return &EraseFact{}
 	case kindProve:
 		return &ProveFact{}
 	case kindObject:

@@ -46,6 +46,8 @@ func transition(from, to cell.Mode) modeRule {
 func (l *Lane) CheckLane(epoch cell.Epoch) error {
 	err := ErrLaneMoved
 	switch {
+	case l.Erased():
+		return ErrTenantUnknown // it is nowhere else either
 	case l.Mode == cell.ModeFenced:
 		err = ErrLaneMoving
 	case !l.serves():

@@ -44,7 +44,7 @@ func (m *moves) enqueue(c *Call) bool {
 		return false
 	}
 	switch c.Move.Fact.(type) {
-	case *engine.StageFact, *engine.ModeFact:
+	case *engine.StageFact, *engine.ModeFact, *engine.EraseFact:
 		m.turns = append(m.turns, c)
 	default:
 		m.copies = append(m.copies, c)
@@ -57,6 +57,12 @@ func (l *Leader) sealTurn() bool {
 	for len(l.moves.turns) > 0 {
 		c := l.moves.turns[0]
 		l.moves.turns = slices.Delete(l.moves.turns, 0, 1)
+		if l.refuseErased(c) {
+			continue
+		}
+		if f, ok := c.Move.Fact.(*engine.EraseFact); ok {
+			l.forgetEstimates(f)
+		}
 		if f, ok := c.Move.Fact.(*engine.StageFact); ok {
 			if err := l.promiseStaged(&f.Policy); err != nil {
 				c.Move.Result.Err = err
@@ -92,7 +98,9 @@ func (l *Leader) sealCopies() {
 			return
 		}
 		m.copies = slices.Delete(m.copies, 0, 1)
-		d.add(c.Move.Fact, size, ref{call: c})
+		if !l.refuseErased(c) {
+			d.add(c.Move.Fact, size, ref{call: c})
+		}
 	}
 	m.crowded = false
 }
@@ -139,6 +147,9 @@ func (l *Leader) follow(now cell.Instant, a *engine.Applied) error {
 			if lane := l.state.Lane(cell.Lane{Tenant: id.Tenant, Class: c}); lane.ID == id || lane.Mode != l.book(lane.ID).mode {
 				l.turn(lane, now)
 			}
+		}
+		if lane := l.state.Lane(id); lane.Erased() {
+			l.dismiss(lane)
 		}
 	}
 	return errors.Join(errs...)
@@ -326,7 +337,8 @@ func (l *Leader) grace(le *lease, now cell.Instant) {
 // elsewhere reports whether a lease that a worker names is of a job whose lane is not the cell's: whoever has the lane knows of it.
 func (l *Leader) elsewhere(tenant cell.TenantID, x LeaseRef) bool {
 	j := l.state.Job(x.JobID)
-	return j != nil && !here(j.Lane.Mode) && (tenant == "" || tenant == j.Lane.ID.Tenant)
+	return j != nil && !here(j.Lane.Mode) && !j.Lane.Erased() &&
+		(tenant == "" || tenant == j.Lane.ID.Tenant)
 }
 
 // Predict returns about how long a job would wait that is submitted to a lane now, if the lane were open; 0 when that is not known, or it would not

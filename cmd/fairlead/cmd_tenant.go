@@ -21,7 +21,8 @@ func (a *app) tenantCommand() *cobra.Command {
 		"  fairlead tenant create acme --weight 2\n  fairlead tenant list\n  fairlead tenant explain acme",
 		a.tenantCreateCommand(), a.tenantListCommand(), a.tenantGetCommand(), a.tenantUpdateCommand(), a.tenantExplainCommand(),
 		a.tenantPauseCommand(), a.tenantResumeCommand(), a.tenantMeasuresCommand(),
-		a.tenantContractCommand(), a.tenantQuoteCommand())
+		a.tenantContractCommand(), a.tenantQuoteCommand(),
+		a.tenantExportCommand(), a.tenantDeleteCommand(), a.tenantReceiptCommand())
 }
 
 // checkTenant returns what is wrong with the id of a tenant or an organization.

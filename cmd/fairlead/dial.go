@@ -185,6 +185,7 @@ type session struct {
 	bulks         fairleadv1connect.BulkServiceClient
 	organizations fairleadv1connect.OrganizationServiceClient
 	tenants       fairleadv1connect.TenantServiceClient
+	deletions     fairleadv1connect.DeletionServiceClient
 	plans         fairleadv1connect.PlanServiceClient
 	keys          fairleadv1connect.KeyServiceClient
 	status        fairleadv1connect.StatusServiceClient
@@ -256,6 +257,7 @@ func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 		bulks:         fairleadv1connect.NewBulkServiceClient(conn.HTTP, conn.URL, opts...),
 		organizations: fairleadv1connect.NewOrganizationServiceClient(conn.HTTP, conn.URL, opts...),
 		tenants:       fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
+		deletions:     fairleadv1connect.NewDeletionServiceClient(conn.HTTP, conn.URL, opts...),
 		plans:         fairleadv1connect.NewPlanServiceClient(conn.HTTP, conn.URL, opts...),
 		keys:          fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, opts...),
 		status:        fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, opts...),

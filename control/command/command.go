@@ -52,6 +52,9 @@ const (
 	TypeRecordAccess Type = 26
 
 	TypeDeclare Type = 27
+
+	TypeDeleteTenant    Type = 32
+	TypeAdvanceDeletion Type = 33
 )
 
 // kind returns the type's row in the table of commands, and false for an unknown type. The names
@@ -85,6 +88,8 @@ func (t Type) kind() (kind, bool) {
 		TypeResumeTenant:       kindOf[ResumeTenant]("resume-tenant"),
 		TypeRecordAccess:       kindOf[RecordAccess]("access-jobs"),
 		TypeDeclare:            kindOf[Declare]("apply"),
+		TypeDeleteTenant:       kindOf[DeleteTenant]("delete-tenant"),
+		TypeAdvanceDeletion:    kindOf[AdvanceDeletion]("advance-deletion"),
 	}
 	if int(t) >= len(kinds) {
 		return kind{}, false

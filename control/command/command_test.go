@@ -91,6 +91,11 @@ func corpus() map[string]Command {
 		"create-key-organization": CreateKey{
 			Key: "key_3", Organization: "org/größe", Permissions: []cell.Permission{1, 2}, Time: 5,
 		},
+		"delete-tenant": DeleteTenant{Tenant: "acme", Created: 3, Time: 7},
+		"advance-deletion": AdvanceDeletion{Tenant: "acme", Epoch: 18, Time: 9, Erasure: Erasure{
+			Cell: "eu", Stage: StagePurged, Expected: true, Jobs: 1, Keys: 2, Objects: 3, Bytes: 4, Index: 5,
+			Closed: 7, Purged: 8, Replicas: []AgentName{"eu-1"}, Former: []AgentName{"eu-0"},
+		}},
 		"record-access": RecordAccess{Tenant: "auth0|5f7c", Calls: []Calls{{"CancelJob", 1}, {"GetJob", 30}}, Time: 7},
 		"revoke-key":    RevokeKey{Key: "key_1", Time: 9},
 	})

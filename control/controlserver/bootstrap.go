@@ -31,7 +31,7 @@ type StartKey struct {
 // be repeated. It returns a *[state.ExistsError] when a key has the id and another secret, and what creating each returns otherwise.
 func (s *Server) Bootstrap(ctx context.Context, start Start) error {
 	for _, t := range start.Tenants {
-		if _, ok := s.machine.View().Tenant(t); ok {
+		if _, ok := s.machine.View().Tenant(t); ok || s.machine.View().Deleted(t) {
 			continue
 		}
 		_, err := s.changeTenant(ctx, s.newcomer(t))
@@ -57,6 +57,9 @@ func (s *Server) bootstrapKey(ctx context.Context, k StartKey) error {
 			return &state.ExistsError{Kind: state.KindKey, ID: string(k.ID)}
 		}
 		return nil
+	}
+	if _, deleted := s.machine.View().Deletion(k.Tenant); deleted {
+		return nil // its secret must not open a successor of the tenant either
 	}
 	permissions := slices.Clone(k.Permissions)
 	slices.Sort(permissions)

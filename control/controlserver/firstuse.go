@@ -172,6 +172,9 @@ func (s *Server) findTenant(
 		}
 		return t.Policy.Organization, err
 	}
+	if view.Deleted(id) { // an application that goes on submitting must not bring it back
+		create = false
+	}
 	k, ok := view.Key(command.KeyID(key))
 	if !ok || !k.LiveAt(s.instant()) || k.Tenant != "" || !slices.Contains(k.Permissions, cell.PermissionSubmit) {
 		create = false

@@ -25,6 +25,8 @@ type leadership struct {
 	wake    chan struct{}          // holds a token when there may be something to do
 	placing chan struct{}          // holds a token while nobody places
 
+	erasing sync.Map // what deletions wait for, in words, by erasureOf
+
 	// Of whoever has the turn to place.
 	snapshot   *placement.Snapshot
 	snapshotOf uint64 // what it was made of, as the machine counts it

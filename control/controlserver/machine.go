@@ -135,6 +135,13 @@ func (p *published) note(index uint64, c command.Command, r state.Result) {
 		}
 		touch(touchTenant, string(r.Migration.Tenant))
 		p.urgent = index
+	case command.DeleteTenant:
+		touch(touchTenant, string(c.Tenant))
+		for _, id := range r.KeysDropped {
+			touch(touchKey, string(id))
+		}
+	case command.AdvanceDeletion:
+		return
 	case command.CreateTenant:
 		relevant = false
 	case command.UpdateTenant:

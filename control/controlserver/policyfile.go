@@ -22,7 +22,7 @@ func (s *Server) ApplyPolicy(ctx context.Context, objects []policy.Object) error
 		return nil
 	}
 	request := func(v state.View) (manifest.Request, error) {
-		return manifest.Request{Objects: withNames(v, objects)}, nil
+		return manifest.Request{Objects: withNames(v, withoutDeleted(v, objects))}, nil
 	}
 	outcome, err := s.applyObjects(ctx, application{request: request})
 	for _, warning := range outcome.Warnings {

@@ -46,6 +46,8 @@ type Config struct {
 	Replicas int
 	// Dialer reaches the agents of cells. Required unless the cells that [New] is given are the process's own.
 	Dialer Dialer
+	// Erasers reaches cells and replicas for deletions. Default: deletions are begun and stay so.
+	Erasers Erasers
 	// Certifier signs agents' certificates; nil where the key of the authority is not.
 	Certifier Certifier
 	// GossipKeys returns what whoever joins encrypts its gossip with; nil for nothing.

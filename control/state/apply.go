@@ -81,6 +81,10 @@ func (s *State) apply(index uint64, c command.Command) Result {
 		return s.advanceMigration(index, c)
 	case command.ForgetMigration:
 		return s.forgetMigration(c)
+	case command.DeleteTenant:
+		return s.deleteTenant(index, c)
+	case command.AdvanceDeletion:
+		return s.advanceDeletion(c)
 	case command.RecordAccess:
 		return Result{} // the audit is all that it changes
 	default:

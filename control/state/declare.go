@@ -164,10 +164,10 @@ func (d *draft) setTenant(spec command.MemberSpec) error {
 	t, ok := d.tenants.get(spec.ID)
 	old := t.Policy
 	if !ok {
-		if err := d.roomForTenant(); err != nil {
+		if err := d.roomForTenant(cell.TenantID(spec.ID)); err != nil {
 			return err
 		}
-		t.Policy.Tenant, t.Policy.Epoch, t.Created = cell.TenantID(spec.ID), 1, d.head.clock
+		t.Policy.Tenant, t.Policy.Epoch, t.Created = cell.TenantID(spec.ID), d.firstEpoch(), d.head.clock
 		d.unplaced.put(t.ID())
 	}
 	t.Policy = t.Policy.Inherit(&spec.Policy, 0)

@@ -27,6 +27,7 @@ func (s *State) Keep(running View) Kept {
 	saved := s.View()
 	descends := running.descendsFrom(saved)
 	s.head.clock = max(s.head.clock, running.head.clock)
+	s.head.deletedEpoch = max(s.head.deletedEpoch, running.head.deletedEpoch)
 	if s.head.cluster.ID == running.head.cluster.ID {
 		s.head.cluster.Restores = max(s.head.cluster.Restores, running.head.cluster.Restores)
 	}

@@ -60,6 +60,8 @@ func (s *State) restoreRecord(num int, body []byte) error {
 		return restoreRow(body, (*decision).fields, s.restoreDecision)
 	case recordMigration:
 		return restoreRow(body, (*Migration).fields, s.restoreMigration)
+	case recordDeletion:
+		return restoreRow(body, (*Deletion).fields, s.restoreDeletion)
 	case recordAudit:
 		return restoreRow(body, (*AuditRecord).fields, s.restoreAudit)
 	case recordProfile:

@@ -20,6 +20,7 @@ type tables struct {
 	agents        table[Agent]
 	tokens        table[JoinToken]
 	migrations    table[Migration]
+	deletions     table[Deletion]
 	auditLog      table[AuditRecord]
 }
 
@@ -68,6 +69,7 @@ func newTables(inPlace *bool) tables {
 		newIndex(byTenant, func(m *Migration) string { return join(m.Tenant, newest(m.Number)) }),
 		newIndex(byLive, func(m *Migration) string { return only(!m.Done(), number8(m.Number)) }),
 		newIndex(byEnd, func(m *Migration) string { return only(m.Done(), number8(m.EndNumber)) }))
+	t.deletions = newDeletions(inPlace)
 	t.auditLog = newTable(inPlace, func(r *AuditRecord) string { return number8(r.Sequence) })
 	return t
 }

@@ -33,6 +33,7 @@ const (
 	recordMigration    = 13 // after the assignments
 	recordPlan         = 14 // before the organizations and tenants, which name them
 	recordEnd          = 15
+	recordDeletion     = 20 // after the tenants
 
 	// snapshotVersion rises when a reader of an older release would misunderstand a record.
 	snapshotVersion = 1
@@ -53,11 +54,12 @@ func (h *header) fields(w *codec.Wire) {
 	codec.Number(w, 2, &h.index)
 	codec.Number(w, 3, &h.clock)
 	codec.Digest(w, 4, &h.audit.Before)
+	codec.Number(w, 5, &h.deletedEpoch)
 }
 
 // counts is the last record: how many rows each table has.
 type counts struct {
-	rows  [11]int // a new table is added at the end
+	rows  [12]int // a new table is added at the end
 	audit int
 }
 
@@ -72,7 +74,7 @@ func (v View) counts() counts {
 	rows := [...]int{
 		v.tenants.len(), v.keys.len(), v.organizations.len(), v.cells.len(), v.assignments.len(),
 		v.agents.len(), v.tokens.len(), v.profiles.len(), v.decisions.len(), v.migrations.len(),
-		v.plans.len(),
+		v.plans.len(), v.deletions.len(),
 	}
 	return counts{rows, v.auditLog.len()}
 }
@@ -99,6 +101,7 @@ func (v View) WriteTo(w io.Writer) (int64, error) {
 	}
 	writeRows(out, recordDecision, v.decisions, (*decision).fields)
 	writeRows(out, recordMigration, v.migrations, (*Migration).fields)
+	writeRows(out, recordDeletion, v.deletions, (*Deletion).fields)
 	writeRows(out, recordAudit, v.auditLog, (*AuditRecord).fields)
 	out.record(recordEnd, codec.Append(nil, last.fields))
 	return out.written, out.err

@@ -79,6 +79,7 @@ type head struct {
 	decisionBytes int // of the texts of decisions
 	cluster       Cluster
 	audit         AuditBounds
+	deletedEpoch  cell.Epoch // the highest of any deletion
 	// reserved is what organizations, and tenants without one, reserve in each class. Like Organization.Reserved it is in no snapshot.
 	reserved [2]cell.Rate
 }
@@ -124,6 +125,9 @@ type Result struct {
 	Migration    Migration    // of what is about one; Tenant is set too when an event changed where its lanes are or their epochs
 	Recorded     int          // of RecordDemand: samples of tenants that are at home in the cell
 	Declared     *Declared    // of Declare
+	Deletion     Deletion     // of DeleteTenant and AdvanceDeletion
+	// KeysDropped are the keys that went with DeleteTenant.
+	KeysDropped []command.KeyID
 	// Repeated says that nothing was changed: it had taken effect before.
 	Repeated bool
 	// Refused is nil when the command took effect, then or before: a *[cell.FieldError], a *[cell.LimitError], an *[ExistsError], a
@@ -171,7 +175,7 @@ func (e *ExistsError) Error() string {
 	case KindCluster:
 		return fmt.Sprintf("this is cluster %s already: start agents of another one on empty directories", e.ID)
 	case KindOrganization, KindTenant, KindKey, KindCell, KindAssignment, KindAgent, KindJoinToken,
-		KindMigration, KindPlan:
+		KindMigration, KindPlan, KindDeletion:
 	}
 	return fmt.Sprintf("%s %s exists already: choose another id, or change the one that exists", e.Kind, e.ID)
 }

@@ -82,7 +82,7 @@ func (v View) TenantsAlike(id cell.TenantID) iter.Seq[Tenant] {
 
 func (s *State) createTenant(c command.CreateTenant) Result {
 	t := Tenant{Policy: c.Policy(), DisplayName: c.DisplayName, Created: s.head.clock, Updated: s.head.clock, Rules: c.Rules}
-	t.Policy.Epoch = 1
+	t.Policy.Epoch = s.firstEpoch()
 	if err := s.enroll(&t.Membership, &t.Policy, c.Plan, 0); err != nil {
 		return Result{Refused: err}
 	}
@@ -96,7 +96,7 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		}
 		return Result{Refused: &ExistsError{KindTenant, string(c.Tenant)}}
 	}
-	if err := s.roomForTenant(); err != nil {
+	if err := s.roomForTenant(c.Tenant); err != nil {
 		return Result{Refused: err}
 	}
 	if err := s.fits(cell.TenantPolicy{}, t.Policy, c.Capacity); err != nil {
@@ -107,12 +107,12 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 	return Result{Tenant: t}
 }
 
-func (s *State) roomForTenant() error {
+func (s *State) roomForTenant(id cell.TenantID) error {
 	if s.tenants.len() >= TenantsMax {
 		return full(limitTenants, s.tenants.len(), TenantsMax,
 			"run a second platform for further tenants").Refused
 	}
-	return nil
+	return s.checkNotDeleting(id)
 }
 
 func (s *State) updateTenant(c command.UpdateTenant) Result {

@@ -69,6 +69,10 @@ func agentRules() map[string]agentRule {
 		fairleadv1connect.LaneServiceWipeLaneProcedure:    {roles: control, leader: true},
 		fairleadv1connect.LaneServiceProveLaneProcedure:   {roles: control, leader: true},
 
+		fairleadv1connect.ErasureServiceCloseTenantProcedure: {roles: control, leader: true},
+		fairleadv1connect.ErasureServiceWipeTenantProcedure:  {roles: control, leader: true},
+		fairleadv1connect.PurgeServicePurgeLogProcedure:      {roles: control},
+
 		fairleadv1connect.DumpServiceDumpProcedure: {roles: doors},
 
 		PathLeader: {roles: []string{RoleControl, RoleCell, RoleGateway}},

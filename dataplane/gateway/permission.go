@@ -142,6 +142,13 @@ var permissions = map[string]need{
 	fairleadv1connect.TenantServiceResumeTenantProcedure:  {permission: cell.PermissionOperate, or: cell.PermissionAdmin},
 	fairleadv1connect.TenantServiceExplainTenantProcedure: {permission: cell.PermissionOperate, or: cell.PermissionAdmin},
 
+	fairleadv1connect.DeletionServiceDeleteTenantProcedure:  {permission: cell.PermissionAdmin},
+	fairleadv1connect.DeletionServiceGetDeletionProcedure:   {permission: cell.PermissionAdmin},
+	fairleadv1connect.DeletionServiceListDeletionsProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.ErasureServiceCloseTenantProcedure:    {internal: true},
+	fairleadv1connect.ErasureServiceWipeTenantProcedure:     {internal: true},
+	fairleadv1connect.PurgeServicePurgeLogProcedure:         {internal: true},
+
 	fairleadv1connect.OrganizationServiceCreateOrganizationProcedure: {permission: cell.PermissionAdmin},
 	fairleadv1connect.OrganizationServiceGetOrganizationProcedure:    {permission: cell.PermissionAdmin},
 	fairleadv1connect.OrganizationServiceListOrganizationsProcedure:  {permission: cell.PermissionAdmin},

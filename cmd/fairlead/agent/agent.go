@@ -62,7 +62,7 @@ func (a *Agent) start(ctx context.Context) error {
 	if a.cell, err = startCell(ctx, a.cfg, a.memory); err != nil {
 		return err
 	}
-	if a.control, err = startControl(ctx, a.cfg, a.cell.server); err != nil {
+	if a.control, err = startControl(ctx, a.cfg, a.cell); err != nil {
 		return err
 	}
 	// Only now: a port that is open before the logs are replayed would be a port that cannot answer.

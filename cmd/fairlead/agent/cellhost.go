@@ -123,6 +123,8 @@ func (h *cellHost) handler() http.Handler {
 	mux.Handle(fairleadv1connect.NewTenancyServiceHandler(h.server.Tenancy(), options...))
 	mux.Handle(fairleadv1connect.NewLedgerServiceHandler(h.server.Ledger(), options...))
 	mux.Handle(fairleadv1connect.NewLaneServiceHandler(h.server.Lanes(), options...))
+	mux.Handle(fairleadv1connect.NewErasureServiceHandler(h.server.Erasure(), options...))
+	mux.Handle(fairleadv1connect.NewPurgeServiceHandler(purger{group: h.log.now}, options...))
 	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(
 		&replica{name: h.node.cfg.Agent.Name, cell: h.node.cfg.Agent.Cell, log: h.log, logger: h.node.logger}, options...))
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(h.status))

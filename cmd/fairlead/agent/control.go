@@ -28,7 +28,7 @@ type controlRole struct {
 const controlSegmentBytes = 4 << 20
 
 // startControl opens control, replays its log, and tells the cell of every organization and tenant.
-func startControl(ctx context.Context, cfg Config, cells controlserver.Cells) (*controlRole, error) {
+func startControl(ctx context.Context, cfg Config, own *cellRole) (*controlRole, error) {
 	machine := controlserver.NewMachine()
 	gc := consensus.DefaultConfig(filepath.Join(cfg.Dir, "control"), "control-1")
 	gc.SegmentBytes, gc.Logger = controlSegmentBytes, cfg.Logger.With("role", "control")
@@ -37,13 +37,14 @@ func startControl(ctx context.Context, cfg Config, cells controlserver.Cells) (*
 		return nil, fmt.Errorf("control's log: %w", err)
 	}
 	cc := controlserver.Config{Log: gc.Logger, Name: "control-1", Caller: gateway.CallerFrom, Now: wallClock}
+	cc.Erasers = ownErasers{cell: own, control: group}
 	cc.FirstUse = controlserver.FirstUse{
 		TenantsMax: cfg.FirstUse.TenantsMax, Rate: cfg.FirstUse.Rate,
 	}
 	for i, b := range cfg.Leader.Sched.Bulkheads {
 		cc.Capacity[i] = b.Capacity
 	}
-	server, err := controlserver.New(cc, controlserver.GroupLog(group), cells, machine)
+	server, err := controlserver.New(cc, controlserver.GroupLog(group), own.server, machine)
 	if err == nil {
 		err = server.ConfigureCells(ctx)
 	}

@@ -73,7 +73,7 @@ func (h *controlHost) start(ctx context.Context, machine *controlserver.Machine)
 		},
 	}
 	cfg.FirstUse = controlserver.FirstUse{TenantsMax: n.cfg.Agent.FirstUse.TenantsMax, Rate: n.cfg.Agent.FirstUse.Rate}
-	cfg.Policy = n.cfg.Objects
+	cfg.Policy, cfg.Erasers = n.cfg.Objects, h.dialer
 	if ca := n.store.CA(); ca != nil {
 		cfg.Certifier = certifier{ca.Certifier(time.Now, identity.LifetimeDefault)}
 	}
@@ -105,6 +105,7 @@ func (h *controlHost) handler() http.Handler {
 	mux := muxOf(controlServices(h.server, bootstrapper{h.server.Registry(), h}))
 	options := gateway.HandlerOptions()
 	mux.Handle(fairleadv1connect.NewReplicaServiceHandler(&replica{name: h.node.cfg.Agent.Name, log: h.log, logger: h.node.logger}, options...))
+	mux.Handle(fairleadv1connect.NewPurgeServiceHandler(purger{group: h.log.now}, options...))
 	mux.Handle(fairleadv1connect.NewSessionServiceHandler(h.site.sessions, options...))
 	mux.Handle(contractService(h.server, h.dialer.ledger, h.node.cfg.Agent.Price))
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(h.status))

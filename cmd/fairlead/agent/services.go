@@ -30,6 +30,7 @@ func controlServices(s *controlserver.Server, registry rpc.RegistryServiceHandle
 	return []gateway.Mount{
 		gateway.Mounted(rpc.NewOrganizationServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewTenantServiceHandler(s, options...)),
+		gateway.Mounted(rpc.NewDeletionServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewPlanServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewKeyServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewClusterServiceHandler(s.Cluster(), options...)),

@@ -1804,8 +1804,10 @@ type ListJobsRequest struct {
 	SubmittedBefore *timestamppb.Timestamp `protobuf:"bytes,73,opt,name=submitted_before,json=submittedBefore,proto3" json:"submitted_before,omitempty"`
 	EndedAfter      *timestamppb.Timestamp `protobuf:"bytes,74,opt,name=ended_after,json=endedAfter,proto3" json:"ended_after,omitempty"`
 	EndedBefore     *timestamppb.Timestamp `protobuf:"bytes,75,opt,name=ended_before,json=endedBefore,proto3" json:"ended_before,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Include payloads and results. A page then ends early once it has 1 MiB of them.
+	Whole         bool `protobuf:"varint,80,opt,name=whole,proto3" json:"whole,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListJobsRequest) Reset() {
@@ -1936,12 +1938,21 @@ func (x *ListJobsRequest) GetEndedBefore() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ListJobsRequest) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
 // ListJobsResponse is the answer of JobService.ListJobs.
 type ListJobsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Jobs  []*Job                 `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The jobs have their payloads and results. Older releases ignore the request for them.
+	Whole         bool `protobuf:"varint,80,opt,name=whole,proto3" json:"whole,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1988,6 +1999,13 @@ func (x *ListJobsResponse) GetNextPageToken() string {
 		return x.NextPageToken
 	}
 	return ""
+}
+
+func (x *ListJobsResponse) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
 }
 
 // CancelJobRequest is what is asked of JobService.CancelJob.
@@ -3391,7 +3409,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rGetJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"4\n" +
 	"\x0eGetJobResponse\x12\"\n" +
-	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\x85\x06\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\x9b\x06\n" +
 	"\x0fListJobsRequest\x12-\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x15.fairlead.v1.JobStateR\x06states\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -3411,13 +3429,15 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10submitted_before\x18I \x01(\v2\x1a.google.protobuf.TimestampR\x0fsubmittedBefore\x12;\n" +
 	"\vended_after\x18J \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"endedAfter\x12=\n" +
-	"\fended_before\x18K \x01(\v2\x1a.google.protobuf.TimestampR\vendedBefore\x1a9\n" +
+	"\fended_before\x18K \x01(\v2\x1a.google.protobuf.TimestampR\vendedBefore\x12\x14\n" +
+	"\x05whole\x18P \x01(\bR\x05whole\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"`\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"v\n" +
 	"\x10ListJobsResponse\x12$\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x10.fairlead.v1.JobR\x04jobs\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\")\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
+	"\x05whole\x18P \x01(\bR\x05whole\")\n" +
 	"\x10CancelJobRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"U\n" +
 	"\x11CancelJobResponse\x12\"\n" +

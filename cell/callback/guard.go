@@ -1,0 +1,170 @@
+package callback
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/proto/webhook"
+)
+
+// URLBytesMax bounds a callback's URL.
+const URLBytesMax = 2048
+
+// errNotAllowed does not name the address: what an inner name resolves to is the operator's secret.
+var errNotAllowed = errors.New("the host has no address that callbacks may go to: use a public" +
+	" one, or have an operator add its network to callback-allow-networks")
+
+var errNoAddress = errors.New("the host's name cannot be resolved")
+
+// Guard says which addresses callbacks may go to. The zero value allows public ones.
+type Guard struct {
+	// Allow are networks that may be posted to although they are not public.
+	Allow []netip.Prefix
+	// Deny are networks that may not, public or allowed.
+	Deny []netip.Prefix
+}
+
+func prefixes(networks ...string) []netip.Prefix {
+	all := make([]netip.Prefix, len(networks))
+	for i, n := range networks {
+		all[i] = netip.MustParsePrefix(n)
+	}
+	return all
+}
+
+// Local returns the networks of a developer's machine and its containers: loopback and the private
+// ones, without the link-local ones, where clouds keep their metadata.
+func Local() []netip.Prefix {
+	return prefixes("127.0.0.0/8", "::1/128", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")
+}
+
+var (
+	// special is what the registries of special-purpose addresses have as not globally reachable,
+	// what embeds an address of IPv4, and Azure's platform address.
+	special = prefixes(
+		"0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "168.63.129.16/32",
+		"169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24", "192.88.99.0/24",
+		"192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3",
+		"2001::/23", "2001:db8::/32", "2002::/16", "3fff::/20",
+	)
+	global6 = netip.MustParsePrefix("2000::/3")
+	// nat64 is how a cell that has only IPv6 reaches the address of IPv4 in the last four bytes.
+	nat64 = netip.MustParsePrefix("64:ff9b::/96")
+)
+
+// Allows reports whether a callback may go to the address.
+func (g Guard) Allows(a netip.Addr) bool {
+	a = a.Unmap().WithZone("") // no prefix contains an address with a zone
+	in := func(networks []netip.Prefix) bool {
+		return slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(a) })
+	}
+	switch {
+	case in(g.Deny):
+		return false
+	case nat64.Contains(a):
+		b := a.As16()
+		return g.Allows(netip.AddrFrom4([4]byte(b[12:])))
+	default:
+		return in(g.Allow) || (a.Is4() || global6.Contains(a)) && !in(special)
+	}
+}
+
+// Check returns a *cell.FieldError for a URL or a secret that cannot work. Names are not resolved
+// here: what they stand for counts only when the post is made.
+func (g Guard) Check(field, address, secret string) error {
+	fault := func(problem, remedy string) error {
+		return &cell.FieldError{Field: field + ".url", Problem: problem, Remedy: remedy}
+	}
+	const example = "give one such as https://example.com/hooks/jobs"
+	if len(address) > URLBytesMax {
+		return fault(fmt.Sprintf("has %d bytes, of at most %d", len(address), URLBytesMax), "shorten it")
+	}
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		return fault(fmt.Sprintf("%.80q is no http or https URL", address), example)
+	}
+	if port, err := strconv.ParseUint(u.Port(), 10, 16); u.Port() != "" && (err != nil || port == 0) {
+		return fault("has a port outside 1 to 65535", example)
+	}
+	if u.User != nil {
+		return fault("has a user or a password, which readers of the job would see",
+			"leave them out, and verify the signature")
+	}
+	if a, err := netip.ParseAddr(u.Hostname()); err == nil && !g.Allows(a) {
+		return fault(fmt.Sprintf("names %v, which callbacks may not go to", a),
+			"use a public address, or have an operator add its network to callback-allow-networks")
+	}
+	if _, err := webhook.Key(secret); err != nil {
+		return &cell.FieldError{
+			Field: field + ".secret", Problem: err.Error(),
+			Remedy: "give random text that the receiver knows too, such as from: openssl rand -hex 24",
+		}
+	}
+	return nil
+}
+
+const (
+	// A host's first addressesTried allowed addresses are tried, all but the last for connectEach.
+	addressesTried = 4
+	connectEach    = 2 * time.Second
+)
+
+// dial connects to an address that it has checked itself. A name is resolved once, so it cannot
+// stand for one address in the check and for another in the connection.
+func (p *Poster) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, errNoAddress
+	}
+	// The transport lets a dial outlive its request.
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.Timeout)
+	defer cancel()
+	found, err := p.cfg.Resolve(ctx, "ip", host)
+	if err != nil {
+		return nil, errNoAddress // the resolver's own text names the operator's name server
+	}
+	found = slices.DeleteFunc(slices.Clone(found), func(a netip.Addr) bool {
+		return !p.cfg.Guard.Allows(a)
+	})
+	found, err = found[:min(len(found), addressesTried)], errNotAllowed
+	for i, a := range found {
+		limit := connectEach
+		if i == len(found)-1 {
+			limit = p.cfg.Timeout
+		}
+		attempt, cancel := context.WithTimeout(ctx, limit)
+		var conn net.Conn
+		conn, err = p.cfg.Dial(attempt, network, net.JoinHostPort(a.Unmap().String(), port))
+		cancel()
+		if err == nil {
+			return conn, nil
+		}
+	}
+	return nil, err
+}
+
+// ParseNetworks reads networks such as 10.1.0.0/16, or single addresses.
+func ParseNetworks(networks []string) ([]netip.Prefix, error) {
+	var all []netip.Prefix
+	for _, text := range networks {
+		text = strings.TrimSpace(text)
+		p, err := netip.ParsePrefix(text)
+		if a, notOne := netip.ParseAddr(text); notOne == nil {
+			p, err = a.Unmap().Prefix(a.Unmap().BitLen())
+		}
+		if err != nil || p.Addr().Is4In6() {
+			return nil, fmt.Errorf("%.60q is no network", text)
+		}
+		all = append(all, p.Masked())
+	}
+	return all, nil
+}

@@ -37,8 +37,12 @@ func (l *Lane) before(m *Lane) bool {
 // retime puts the lane where its first timer wants it.
 func (s *State) retime(l *Lane) { s.timing.Place(l, l.serves() && len(l.timers) > 0) }
 
-// disarm takes the job out before its state changes, since the order depends on it.
+// disarm takes the job out before its state changes, since the order depends on it. Every call
+// is followed by one of arm, or by the job's removal.
 func (s *State) disarm(j *Job) {
+	if j.Spec.Links != nil {
+		s.indexLinks(j, -1)
+	}
 	if l := j.Lane; l.timers.Has(j) {
 		l.timers.Remove(j)
 		s.retime(l)
@@ -47,6 +51,9 @@ func (s *State) disarm(j *Job) {
 
 // arm puts the job where its state wants it.
 func (s *State) arm(j *Job) {
+	if j.Spec.Links != nil {
+		s.indexLinks(j, 1)
+	}
 	if j.due = j.timerAt(); j.due != 0 {
 		j.Lane.timers.Push(j)
 		s.retime(j.Lane)
@@ -64,6 +71,13 @@ func (s *State) fireTimers(a *Applied) {
 		switch {
 		case j.State.Ended():
 			s.forget(j)
+		case j.IsPost():
+			s.postAt(j, 0)
+		case j.Spec.Links != nil && j.Spec.Links.RuledOut != "":
+			s.touch(j)
+			s.ownProgress(j)
+			j.Error = j.Spec.Links.RuledOut
+			s.end(j, eventCancel, a)
 		case deadline:
 			s.end(j, eventExpire, a)
 			a.Expired = append(a.Expired, j)

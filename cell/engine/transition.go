@@ -20,12 +20,15 @@ const (
 	eventRetry  // an operator or the tenant tries it again
 	eventForget // its retention is over
 	eventResume // the lease that was lost last goes on
-	jobEvents   // how many there are
+	eventPost   // a callback's receiver has taken it
+	eventAbandonPost
+	jobEvents // how many there are
 )
 
 func (e jobEvent) String() string {
 	names := [jobEvents]string{
 		"wake", "expire", "grant", "succeed", "fail", "fail finally", "release", "lose", "preempt", "quarantine", "cancel", "retry", "forget", "resume",
+		"post", "abandon the post",
 	}
 	if e >= jobEvents {
 		return fmt.Sprintf("event(%d)", uint8(e))
@@ -43,7 +46,7 @@ func next(s JobState, e jobEvent, waits bool) (JobState, bool) {
 	}
 	switch s {
 	case Delayed:
-		return nextWaiting(e, eventWake, Ready)
+		return nextDelayed(e)
 	case Ready:
 		return nextWaiting(e, eventGrant, Leased)
 	case Leased:
@@ -61,6 +64,18 @@ func next(s JobState, e jobEvent, waits bool) (JobState, bool) {
 		}
 	default:
 		return s, false
+	}
+}
+
+// nextDelayed is next for a delayed job. A callback is never leased, and ends from here.
+func nextDelayed(e jobEvent) (JobState, bool) {
+	switch e { //nolint:exhaustive // as in next
+	case eventPost:
+		return Succeeded, true
+	case eventAbandonPost:
+		return Failed, true
+	default:
+		return nextWaiting(e, eventWake, Ready)
 	}
 }
 

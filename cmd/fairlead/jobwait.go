@@ -2,13 +2,17 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -72,4 +76,55 @@ func waitPartMeaning(name string) string {
 		}
 	}
 	return output.Safe(name) // of a later server
+}
+
+// How often a wait looks at what a handler reports: people want to see it move, and logs do not.
+const (
+	reportOnTerminal = 2 * time.Second
+	reportElsewhere  = 5 * time.Second
+)
+
+// tellProgress says what the job's handler reports, whenever that has changed, until stop is called.
+// It has to ask, since a report is in no entry of the log and so ends no wait.
+func (a *app) tellProgress(ctx context.Context, s *session, id string) (stop func()) {
+	every := reportElsewhere
+	if a.talks {
+		every = reportOnTerminal
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	talk := a.err
+	a.err = &sharedWriter{to: talk} // the wait goes on talking
+	var asking sync.WaitGroup
+	asking.Go(func() {
+		told := ""
+		for pause := every; client.Pause(ctx, pause) == nil; {
+			resp, err := call(ctx, s, "get the job", s.jobs.GetJob, &fairleadv1.GetJobRequest{JobId: id})
+			text := progressText(resp.GetJob().GetProgress())
+			if err != nil || text == "" { // the wait itself says what is wrong
+				pause = min(pause+every/4, 5*every) // most handlers never report
+				continue
+			}
+			if pause = every; text != told {
+				told = text
+				a.sayf("%s: %s", id, text)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		asking.Wait()
+		a.err = talk
+	}
+}
+
+// sharedWriter lets goroutines write in turn.
+type sharedWriter struct {
+	mu sync.Mutex
+	to io.Writer
+}
+
+func (w *sharedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(p)
 }

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"time"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -40,6 +42,13 @@ type Job struct {
 	Preemptible bool
 	// Rank says which jobs an overloaded cell refuses first; that of the class when 0.
 	Rank fairleadv1.Rank
+
+	// BatchID names an open batch of the job's class, which counts it: see [Client.CreateBatch].
+	BatchID string
+	// After names what must have ended before the job runs.
+	After After
+	// Callback is told when the job has ended.
+	Callback Callback
 }
 
 // RetryPolicy says how often and how soon a failed attempt is followed by another.
@@ -101,6 +110,9 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		Resources:        j.Resources,
 		Preemptible:      j.Preemptible,
 		Rank:             j.Rank,
+		BatchId:          j.BatchID,
+		After:            j.After.message(),
+		Callback:         j.Callback.message(),
 	}
 	for _, k := range j.ConcurrencyKeys {
 		s.ConcurrencyKeys = append(s.ConcurrencyKeys, &fairleadv1.ConcurrencyKey{Key: k.Key, Max: k.Max})
@@ -141,6 +153,20 @@ func checkText(s *fairleadv1.JobSpec) error {
 			return badField("job.labels", fmt.Sprintf("has %.64q, which is not UTF-8", name), remedy)
 		}
 	}
+	return cmp.Or(
+		checkUTF8("job.batch_id", s.GetBatchId()),
+		checkUTF8("job.after", s.GetAfter().GetJobIds()...),
+		checkUTF8("job.after", s.GetAfter().GetBatchIds()...),
+		checkUTF8("job.callback", s.GetCallback().GetUrl(), s.GetCallback().GetSecret()),
+	)
+}
+
+func checkUTF8(field string, texts ...string) error {
+	for _, text := range texts {
+		if !utf8.ValidString(text) {
+			return badField(field, "is not UTF-8", "encode it as UTF-8")
+		}
+	}
 	return nil
 }
 
@@ -158,7 +184,10 @@ func specBytes(s *fairleadv1.JobSpec) int {
 	for name := range s.Resources {
 		n += len(name) + 16
 	}
-	return n
+	if s.After != nil || s.Callback != nil {
+		n += proto.Size(s.GetAfter()) + proto.Size(s.GetCallback())
+	}
+	return n + len(s.BatchId)
 }
 
 func classProto(c cell.Class) fairleadv1.Class {

@@ -1,0 +1,404 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// Batches serves BatchService.
+type Batches struct{ server *Server }
+
+var _ fairleadv1connect.BatchServiceHandler = Batches{}
+
+// Batches returns the handler of BatchService.
+func (s *Server) Batches() Batches { return Batches{server: s} }
+
+// batchRetentionMin leaves the time to repeat a call whose answer was lost.
+const batchRetentionMin = time.Minute
+
+// namedBatch is the batch that a request is about, and whose it is.
+type namedBatch struct {
+	tenant cell.TenantID
+	id     string
+	known  leader.Epochs
+}
+
+func (h Batches) named(ctx context.Context, id string) (namedBatch, error) {
+	tenant, noTenant := h.server.tenant(ctx)
+	known, badEpochs := epochsOf(ctx)
+	return namedBatch{tenant, id, known}, cmp.Or(noTenant, badEpochs, cell.CheckID("batch_id", id))
+}
+
+// absentBatchError is returned when neither lane of the tenant has the batch here. It wraps what a
+// job that is not here would be refused with, so that a gateway asks the tenant's other cell.
+type absentBatchError struct {
+	id     string
+	absent error
+}
+
+func (e *absentBatchError) Error() string {
+	return fmt.Sprintf("this tenant has no batch %q: it was never created, or its retention is over", e.id)
+}
+
+func (e *absentBatchError) Unwrap() error { return e.absent }
+
+// findLocked is Server.find for a batch.
+func (h Batches) findLocked(n namedBatch) (*engine.Lane, engine.Batch, error) {
+	var away error
+	for _, c := range cell.Classes() {
+		l := h.server.state.Lane(cell.Lane{Tenant: n.tenant, Class: c})
+		if l == nil {
+			break
+		}
+		if b, ok := l.Batch(n.id); ok {
+			if away = standing(l, n.known[c.Index()]); away == nil {
+				return l, b, nil
+			}
+		}
+	}
+	return nil, engine.Batch{}, cmp.Or[error](away, &absentBatchError{n.id, h.server.absent(n.tenant)})
+}
+
+// look returns the batch as it is. It does not make sure that nobody else leads.
+func (h Batches) look(n namedBatch) (*pb.Batch, error) {
+	s := h.server
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	l, b, err := h.findLocked(n)
+	if err != nil {
+		return nil, err
+	}
+	m := batchTo(l, &b)
+	if b.Live() == 0 {
+		return m, nil
+	}
+	if m.JobsPerSecond = b.Pace(s.now()); m.JobsPerSecond > 0 {
+		seconds := min(float64(b.Live())/m.JobsPerSecond, admit.DelayMax.Seconds())
+		m.TimeLeft = durationTo(time.Duration(seconds * float64(time.Second)))
+	} else if s.lead != nil {
+		m.TimeLeft = durationTo(s.lead.Predict(l.ID))
+	}
+	return m, nil
+}
+
+func (h Batches) read(ctx context.Context, n namedBatch) (m *pb.Batch, err error) {
+	err = h.server.read(ctx, func() (err error) {
+		m, err = h.look(n)
+		return err
+	})
+	return m, err
+}
+
+func batchTo(l *engine.Lane, b *engine.Batch) *pb.Batch {
+	running := min(l.Running(b.ID), b.Live())
+	next := func(when engine.When) string {
+		if id := b.Next[when].Job; id != (cell.JobID{}) {
+			return id.String()
+		}
+		return ""
+	}
+	m := &pb.Batch{
+		Id: b.ID, Class: classTo(l.ID.Class), Retention: durationTo(b.Retention),
+		CreateTime: timeTo(b.Created), CloseTime: timeTo(b.Closed), FinishTime: timeTo(b.Finished),
+		Counts: &pb.BatchCounts{
+			Total: b.Jobs, Waiting: b.Live() - running, Running: running,
+			Succeeded: b.Count(engine.Succeeded), Failed: b.Count(engine.Failed),
+			Cancelled: b.Count(engine.Cancelled), Expired: b.Count(engine.Expired),
+			Quarantined: b.Count(engine.Quarantined),
+		},
+		ThenJobId: next(engine.WhenEnded), OnSuccessJobId: next(engine.WhenSucceeded),
+		OnFailureJobId: next(engine.WhenFailed), CallbackUrl: b.Callback.URL,
+	}
+	switch {
+	case b.Closed == 0:
+		m.State = pb.BatchState_BATCH_STATE_OPEN
+	case b.Finished == 0:
+		m.State = pb.BatchState_BATCH_STATE_CLOSED
+	case b.Failures() == 0:
+		m.State = pb.BatchState_BATCH_STATE_SUCCEEDED
+	default:
+		m.State = pb.BatchState_BATCH_STATE_FAILED
+	}
+	return m
+}
+
+// CreateBatch opens a batch.
+func (h Batches) CreateBatch(
+	ctx context.Context, req *pb.CreateBatchRequest,
+) (*pb.CreateBatchResponse, error) {
+	s := h.server
+	n, badName := h.named(ctx, req.GetBatchId())
+	class, badClass := classOf("class", req.GetClass())
+	retention, badRetention := h.retention(n.tenant, req)
+	tell, badCallback := s.callbackOf(req.GetCallback())
+	if err := cmp.Or(badName, badClass, badRetention, badCallback); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	if room := s.roomForJobs(); room != nil {
+		result := make([]engine.Result, 1)
+		err := s.noRoom(ctx, room, n.tenant, n.known, []*pb.JobSpec{{Class: req.GetClass()}}, result)
+		return nil, s.fail(ctx, cmp.Or(err, result[0].Err))
+	}
+	duplicate, err := h.change(ctx, n, class, &engine.BatchFact{Retention: retention, Callback: tell})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	m, err := h.look(n)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.CreateBatchResponse{Batch: m, Duplicate: duplicate}, nil
+}
+
+// retention returns how long a new batch is kept: as a job of the tenant would be.
+func (h Batches) retention(tenant cell.TenantID, req *pb.CreateBatchRequest) (time.Duration, error) {
+	d, err := durationOf("retention", req.GetRetention())
+	if d != 0 && (d < batchRetentionMin || d > admit.RetentionMax) {
+		err = &cell.FieldError{
+			Field: "retention", Problem: fmt.Sprintf("is %v, outside 1 minute to 30 days", d),
+			Remedy: "give one inside, or none for the default",
+		}
+	}
+	limits := h.server.admitOf(tenant)
+	d = cmp.Or(d, limits.Retention, limits.RetentionDefault)
+	return max(min(d, cmp.Or(limits.Retention, d)), batchRetentionMin), err
+}
+
+func (h Batches) change(
+	ctx context.Context, n namedBatch, class cell.Class, f *engine.BatchFact,
+) (duplicate bool, err error) {
+	f.Lane, f.Epoch, f.ID = cell.Lane{Tenant: n.tenant, Class: class}, n.known[class.Index()], n.id
+	x := &leader.Link{Tenant: n.tenant, Batch: f}
+	if err := h.server.put(ctx, &leader.Call{Link: x}, &x.Result); err != nil {
+		return false, err
+	}
+	return x.Result.Duplicate, nil
+}
+
+// CloseBatch ends a batch's submissions, and submits what follows it.
+func (h Batches) CloseBatch(
+	ctx context.Context, req *pb.CloseBatchRequest,
+) (*pb.CloseBatchResponse, error) {
+	m, err := h.close(ctx, req)
+	if err != nil {
+		return nil, h.server.fail(ctx, err)
+	}
+	return &pb.CloseBatchResponse{Batch: m}, nil
+}
+
+func (h Batches) close(ctx context.Context, req *pb.CloseBatchRequest) (*pb.Batch, error) {
+	s := h.server
+	n, err := h.named(ctx, req.GetBatchId())
+	if err != nil {
+		return nil, err
+	}
+	m, err := h.read(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	call, err := h.followers(ctx, n, m.GetClass(), req)
+	if err != nil {
+		return nil, err
+	}
+	class, _ := classOf("class", m.GetClass())
+	if _, err := h.change(ctx, n, class, &engine.BatchFact{Close: true}); err != nil {
+		return nil, err
+	}
+	if len(call.Items) == 0 {
+		return h.look(n)
+	}
+	leadership := s.leaderships.Load()
+	if err := s.roomForJobs(); err != nil {
+		return nil, err
+	}
+	if err := s.do(ctx, &leader.Call{Submit: call}); err != nil {
+		return nil, err
+	}
+	if err := s.confirmRefusal(ctx, leadership); err != nil { // of duplicates, too
+		return nil, err
+	}
+	s.countHits(n.tenant, call.Results, call.Hits)
+	for _, r := range call.Results {
+		if r.Err != nil {
+			return nil, r.Err
+		}
+	}
+	return h.look(n)
+}
+
+// followers checks the jobs that are to follow a batch, and returns the call that submits them.
+func (h Batches) followers(
+	ctx context.Context, n namedBatch, class pb.Class, req *pb.CloseBatchRequest,
+) (*leader.Submit, error) {
+	call := &leader.Submit{Epochs: n.known}
+	for _, x := range [...]struct {
+		field string
+		when  engine.When
+		job   *pb.JobSpec
+	}{
+		{"then.", engine.WhenEnded, req.GetThen()},
+		{"on_success.", engine.WhenSucceeded, req.GetOnSuccess()},
+		{"on_failure.", engine.WhenFailed, req.GetOnFailure()},
+	} {
+		if x.job == nil {
+			continue
+		}
+		h.server.inheritTrace(ctx, x.job)
+		f, err := h.follower(n, class, x.job)
+		if err != nil {
+			return nil, under(x.field, err)
+		}
+		f.Spec.Links.When, f.Spec.Links.Follows = x.when, true
+		noteRank(call, f.ID, x.job.GetRank())
+		call.Items = append(call.Items, f)
+	}
+	return call, nil
+}
+
+func (h Batches) follower(n namedBatch, class pb.Class, job *pb.JobSpec) (engine.SubmitFact, error) {
+	s, now := h.server, h.server.now()
+	f := engine.SubmitFact{ID: newJobID(now), Tenant: n.tenant}
+	switch {
+	case job.GetAfter() != nil:
+		return f, &cell.FieldError{
+			Field: "after", Problem: "is given for a job that follows a batch",
+			Remedy: "leave it out, or submit the job by itself and name the batch there too",
+		}
+	case job.GetBatchId() == n.id:
+		return f, &cell.FieldError{
+			Field: "batch_id", Problem: "is the batch that the job follows", Remedy: "leave it out",
+		}
+	case cmp.Or(job.GetClass(), class) != class:
+		return f, &cell.FieldError{Field: "class", Problem: "is not the batch's", Remedy: "leave it out"}
+	}
+	job = proto.CloneOf(job)
+	// The batch makes it one job. A key could stand for another, and leave the batch without.
+	job.IdempotencyKey, job.Class, job.After = "", class, &pb.After{BatchIds: []string{n.id}}
+	if job.GetPayload().GetBody() == nil {
+		job.Payload = &pb.Payload{Body: &pb.Payload_Json{Json: fmt.Sprintf(`{"batch":%q}`, n.id)}}
+	}
+	in := &intake{}
+	if err := s.admit(now, s.admitOf(n.tenant), job, in, &f); err != nil {
+		return f, err
+	}
+	s.pack(job, in, &f)
+	f.BodyHash, _ = bodyHash(job, hashWork, nil)
+	return f, nil
+}
+
+// GetBatch returns one batch of the tenant.
+func (h Batches) GetBatch(ctx context.Context, req *pb.GetBatchRequest) (*pb.GetBatchResponse, error) {
+	n, err := h.named(ctx, req.GetBatchId())
+	if err != nil {
+		return nil, h.server.fail(ctx, err)
+	}
+	m, err := h.read(ctx, n)
+	if err != nil {
+		return nil, h.server.fail(ctx, err)
+	}
+	return &pb.GetBatchResponse{Batch: m}, nil
+}
+
+// ListBatches returns a page of the batches of one class.
+func (h Batches) ListBatches(
+	ctx context.Context, req *pb.ListBatchesRequest,
+) (*pb.ListBatchesResponse, error) {
+	s := h.server
+	tenant, noTenant := s.tenant(ctx)
+	known, badEpochs := epochsOf(ctx)
+	class, badClass := classOf("class", req.GetClass())
+	size, badSize := admit.Page("page_size", req.GetPageSize())
+	if err := cmp.Or(noTenant, badEpochs, badClass, badSize); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	resp := &pb.ListBatchesResponse{NextPageToken: req.GetPageToken()}
+	step := func() (more bool, err error) {
+		from := resp.GetNextPageToken()
+		resp.NextPageToken = ""
+		l := s.state.Lane(cell.Lane{Tenant: tenant, Class: class})
+		if l == nil {
+			return false, nil
+		}
+		end := min(size, len(resp.Batches)+listPiece/listedSteps)
+		l.Batches(from, func(b *engine.Batch) bool {
+			if len(resp.Batches) == end {
+				resp.NextPageToken = b.ID
+				return false
+			}
+			resp.Batches = append(resp.Batches, batchTo(l, b))
+			return true
+		})
+		return resp.GetNextPageToken() != "" && end < size, standing(l, known[class.Index()])
+	}
+	if err := s.read(ctx, func() error { return s.mu.inPieces(ctx, step) }); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return resp, nil
+}
+
+// WaitBatch answers when the batch is done, or the wait is over.
+func (h Batches) WaitBatch(
+	ctx context.Context, req *pb.WaitBatchRequest,
+) (*pb.WaitBatchResponse, error) {
+	s := h.server
+	n, badName := h.named(ctx, req.GetBatchId())
+	timeout, badTimeout := durationOf("timeout", req.GetTimeout())
+	timeout, tooLong := admit.Wait("timeout", timeout, admit.WaitMax)
+	if err := cmp.Or(badName, badTimeout, tooLong); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	if err := h.await(ctx, n, timeout); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	m, err := h.read(ctx, n)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.WaitBatchResponse{Batch: m, Done: m.GetFinishTime() != nil}, nil
+}
+
+// batchWaitID stands for a batch among the waits for jobs, which end with their lane's stay and
+// with the leadership, as a batch's must.
+func batchWaitID(id string) cell.JobID {
+	sum := sha256.Sum256([]byte(id))
+	return cell.JobID(sum[:16])
+}
+
+// await is Server.await for a batch.
+func (h Batches) await(ctx context.Context, n namedBatch, timeout time.Duration) error {
+	s, w, id := h.server, newWatcher(false), batchWaitID(n.id)
+	s.mu.Lock()
+	l, b, err := h.findLocked(n)
+	waits := err == nil && b.Finished == 0 && s.lead != nil
+	if waits {
+		s.waiters.add(l.ID, id, w)
+	}
+	s.mu.Unlock()
+	if !waits {
+		return nil // reading it finds out why
+	}
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-w.done:
+		return nil
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiters.remove(l.ID, id, w)
+	return ctx.Err()
+}

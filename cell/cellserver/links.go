@@ -1,0 +1,166 @@
+package cellserver
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/callback"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+// LinkConfig says what jobs may wait for, and how callbacks are posted.
+type LinkConfig struct {
+	// AfterMax bounds the jobs and batches that one job names. Default 16, at most engine.AfterHard.
+	AfterMax int
+	// Post says where callbacks may go, and how long one may take. Default public addresses and 10 s.
+	Post callback.Config
+	// AttemptsMax is how often a callback is posted before its job fails. Default 25: half a day.
+	AttemptsMax int32
+	// These bound the posts under way: to one receiver of a tenant, of a tenant, and of the cell.
+	// Further callbacks wait. Defaults 8, 32 and 1,024.
+	ReceiverPostsMax, TenantPostsMax, PostsMax int
+}
+
+// DefaultLinkConfig returns the defaults.
+func DefaultLinkConfig() LinkConfig {
+	return LinkConfig{
+		AfterMax: 16, Post: callback.Config{Timeout: 10 * time.Second}, AttemptsMax: 25,
+		ReceiverPostsMax: 8, TenantPostsMax: 32, PostsMax: 1024,
+	}
+}
+
+// admitLinks checks what ties a job to others, and puts it into to.
+func (s *Server) admitLinks(job *pb.JobSpec, to *admit.Job) error {
+	if job.GetBatchId() == "" && job.GetAfter() == nil && job.GetCallback() == nil {
+		return nil
+	}
+	if s.level.Load() < cell.Level4 {
+		return fmt.Errorf("a job has batch_id, after or callback: %w", leader.ErrObjectsNeedLevel)
+	}
+	after, badAfter := s.afterOf(job.GetAfter())
+	tell, badCallback := s.callbackOf(job.GetCallback())
+	k := &engine.Links{Batch: job.GetBatchId(), After: after, Callback: tell}
+	if job.GetAfter().GetRunOnFailure() {
+		k.When = engine.WhenEnded
+	}
+	if k.Batch != "" {
+		if err := cell.CheckID("batch_id", k.Batch); err != nil {
+			return err
+		}
+		to.Labels = append(slices.DeleteFunc(to.Labels, func(l engine.Label) bool {
+			return l.Name == engine.LabelBatch
+		}), engine.Label{Name: engine.LabelBatch, Value: k.Batch})
+	}
+	to.Links = k
+	return cmp.Or(badAfter, badCallback)
+}
+
+// afterOf returns the dependencies, each once.
+func (s *Server) afterOf(m *pb.After) ([]engine.Dependency, error) {
+	if n := len(m.GetJobIds()) + len(m.GetBatchIds()); n > s.cfg.Links.AfterMax {
+		return nil, &cell.FieldError{
+			Field:   "after",
+			Problem: fmt.Sprintf("names %d, of at most %d (after_max)", n, s.cfg.Links.AfterMax),
+			Remedy:  "put the jobs into a batch, and name that",
+		}
+	}
+	var all []engine.Dependency
+	add := func(d engine.Dependency) {
+		if !slices.Contains(all, d) {
+			all = append(all, d)
+		}
+	}
+	for _, text := range m.GetJobIds() {
+		id, err := cell.ParseJobID("after.job_ids", text)
+		if err != nil {
+			return nil, err
+		}
+		add(engine.Dependency{Job: id})
+	}
+	for _, id := range m.GetBatchIds() {
+		if err := cell.CheckID("after.batch_ids", id); err != nil {
+			return nil, err
+		}
+		add(engine.Dependency{Batch: id})
+	}
+	return all, nil
+}
+
+func (s *Server) callbackOf(m *pb.Callback) (engine.Callback, error) {
+	if m == nil {
+		return engine.Callback{}, nil
+	}
+	c := engine.Callback{URL: m.GetUrl(), Secret: m.GetSecret(), AttemptsMax: s.cfg.Links.AttemptsMax}
+	return c, s.cfg.Links.Post.Guard.Check("callback", c.URL, c.Secret)
+}
+
+// linksTo adds a job's links, which may be nil, to its message. The secret stays in the cell.
+func linksTo(m *pb.Job, k *engine.Links) {
+	if k == nil {
+		return
+	}
+	m.BatchId, m.CallbackUrl = k.Batch, k.Callback.URL
+	if len(k.After) > 0 {
+		m.After = &pb.After{RunOnFailure: k.When != engine.WhenSucceeded}
+	}
+	for _, d := range k.After {
+		if d.Batch != "" {
+			m.After.BatchIds = append(m.After.BatchIds, d.Batch)
+		} else {
+			m.After.JobIds = append(m.After.JobIds, d.Job.String())
+		}
+	}
+}
+
+// tellLinks wakes whoever waits for a batch that is done, or for callbacks. The caller holds mu.
+func (s *Server) tellLinks(a *engine.Applied) {
+	for _, b := range a.Batches {
+		s.waiters.end(b.Lane, batchWaitID(b.ID))
+	}
+	if s.state.Posting() {
+		select {
+		case s.posts <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// The reasons of refusals because of a batch.
+const (
+	reasonBatchClass  = "BATCH_CLASS"
+	reasonBatchClosed = "BATCH_CLOSED"
+	reasonBatchOpen   = "BATCH_OPEN"
+	reasonBatchTaken  = "BATCH_TAKEN"
+)
+
+// refuseForLinks is refuse for batches and dependencies; nil for other errors.
+func refuseForLinks(err error) (connect.Code, *pb.Rejection) {
+	for _, is := range [...]struct {
+		err    error
+		code   connect.Code
+		reason string
+	}{
+		{engine.ErrDependencyUnknown, connect.CodeNotFound, rejection.ReasonNotFound},
+		{engine.ErrBatchUnknown, connect.CodeNotFound, rejection.ReasonNotFound},
+		{engine.ErrBatchClass, connect.CodeFailedPrecondition, reasonBatchClass},
+		{engine.ErrBatchClosed, connect.CodeFailedPrecondition, reasonBatchClosed},
+		{engine.ErrBatchOpen, connect.CodeFailedPrecondition, reasonBatchOpen},
+		{engine.ErrBatchTaken, connect.CodeAlreadyExists, reasonBatchTaken},
+		{engine.ErrBatchFollowed, connect.CodeAlreadyExists, reasonBatchTaken},
+	} {
+		if errors.Is(err, is.err) {
+			return is.code, &pb.Rejection{Reason: is.reason, Message: err.Error()}
+		}
+	}
+	return 0, nil
+}

@@ -1,0 +1,328 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Why something is refused because of a batch. A *BatchError wraps them.
+var (
+	ErrBatchUnknown = errors.New("there is none in this class, or its retention is over")
+	ErrBatchClass   = errors.New("it is of the other class: give the job the batch's class")
+	ErrBatchClosed  = errors.New("it is closed, and takes no more jobs: create another")
+	ErrBatchOpen    = errors.New("it is open, and a job can only wait for one that is closed:" +
+		" close it first")
+	ErrBatchTaken = errors.New("it exists with another class, retention or callback:" +
+		" use another id")
+	ErrBatchFollowed = errors.New("another job follows it in that case already:" +
+		" submit further ones to run after the batch")
+)
+
+// BatchError is returned when a batch does not allow what was asked.
+type BatchError struct {
+	Batch string
+	Err   error
+}
+
+func (e *BatchError) Error() string { return fmt.Sprintf("batch %q: %v", e.Batch, e.Err) }
+
+// Unwrap returns what is the matter.
+func (e *BatchError) Unwrap() error { return e.Err }
+
+// Batch counts jobs of one lane together. It is stored as an [Object], and outlives its jobs.
+type Batch struct {
+	ID        string
+	Retention time.Duration
+	Callback  Callback
+
+	// Closed and Finished are 0 until then. A retry of one of its jobs takes Finished back.
+	Created, Closed, Finished cell.Instant
+	changed                   cell.Instant
+
+	Jobs  int64
+	Ended [jobStates - Succeeded]int64 // by state, from Succeeded on
+	Next  [whens]Follower              // by When
+
+	// paceEnds of its jobs have ended since paceSince, which is 0 before the first.
+	paceSince cell.Instant
+	paceEnds  int64
+}
+
+// Follower is the job that follows a batch in one case. The zero value is none.
+type Follower struct {
+	Job      cell.JobID
+	BodyHash [16]byte
+}
+
+// Count returns how many of the batch's jobs have ended in a state, which is one of the ends.
+func (b *Batch) Count(end JobState) int64 { return b.Ended[end-Succeeded] }
+
+// Failures returns how many of its jobs have ended without success.
+func (b *Batch) Failures() int64 {
+	return b.Count(Failed) + b.Count(Cancelled) + b.Count(Expired) + b.Count(Quarantined)
+}
+
+// Live returns how many of its jobs have not ended.
+func (b *Batch) Live() int64 { return b.Jobs - b.Count(Succeeded) - b.Failures() }
+
+const (
+	// A pace counts once it rests on paceEndsMin ends, and looks back for about paceMemory if four
+	// times as many jobs ended in that time.
+	paceEndsMin = 2
+	paceMemory  = 30 * time.Second
+)
+
+// Pace returns how many of its jobs have ended in a second lately, and 0 when too few have.
+func (b *Batch) Pace(now cell.Instant) float64 {
+	if b.paceEnds < paceEndsMin || now <= b.paceSince {
+		return 0
+	}
+	return float64(b.paceEnds) / now.Sub(b.paceSince).Seconds()
+}
+
+// count takes in the end of one of its jobs.
+func (b *Batch) count(now cell.Instant, j *Job) {
+	b.Ended[j.State-Succeeded]++
+	switch {
+	case b.Live() == 0:
+		b.paceSince, b.paceEnds = 0, 0 // the time until further jobs come is no part of the pace
+	case j.Attempt == 0: // a job that never ran says nothing of how fast the others will
+	case b.paceSince == 0:
+		b.paceSince, b.paceEnds = j.LeasedAt, 1
+	default:
+		b.paceEnds++
+		if span := now.Sub(b.paceSince); b.paceEnds >= 4*paceEndsMin && span > paceMemory {
+			b.paceSince, b.paceEnds = b.paceSince.Add(span/2), b.paceEnds/2
+		}
+	}
+}
+
+// fields has a fixed size but for the callback, so that counting never makes a lane's backlog grow
+// beyond what the leader has checked.
+func (b *Batch) fields(w *wire) {
+	wide(w, &b.Retention)
+	for _, at := range []*cell.Instant{&b.Created, &b.Closed, &b.Finished, &b.changed, &b.paceSince} {
+		wide(w, at)
+	}
+	wide(w, &b.paceEnds)
+	wide(w, &b.Jobs)
+	for i := range b.Ended {
+		wide(w, &b.Ended[i])
+	}
+	for i := range b.Next {
+		w.fixed(b.Next[i].Job[:])
+		w.fixed(b.Next[i].BodyHash[:])
+	}
+	b.Callback.fields(w)
+}
+
+func wide[T ~int64](w *wire, v *T) {
+	n := uint64(*v)
+	if w.fixed64(&n); w.reading {
+		*v = T(n)
+	}
+}
+
+// batchFixedBytes is about the size of a stored batch without its callback.
+const batchFixedBytes = 216
+
+func (b *Batch) encode() []byte {
+	w := wire{b: make([]byte, 0, batchFixedBytes+len(b.Callback.URL)+len(b.Callback.Secret))}
+	b.fields(&w)
+	return w.b
+}
+
+// decodeBatch returns false for an object that is no batch, such as a verdict, and for nil.
+func decodeBatch(o *Object) (b Batch, ok bool) {
+	if o == nil || o.ID >= verdictPrefix {
+		return b, false
+	}
+	w := wire{b: o.Data, reading: true}
+	b.ID = o.ID
+	b.fields(&w)
+	return b, w.err == nil
+}
+
+// Batch returns a copy of one of the lane's batches.
+func (l *Lane) Batch(id string) (Batch, bool) {
+	if id == "" {
+		return Batch{}, false
+	}
+	return decodeBatch(l.Object(ObjectBatch, id))
+}
+
+// Batches calls yield for the lane's batches by their ids, beginning with from, until it returns
+// false.
+func (l *Lane) Batches(from string, yield func(*Batch) bool) {
+	l.Objects(ObjectBatch, from, func(o *Object) bool {
+		b, ok := decodeBatch(o)
+		return ok && yield(&b)
+	})
+}
+
+// Running returns how many jobs of a batch are leased.
+func (l *Lane) Running(batch string) int64 {
+	if l.links == nil {
+		return 0
+	}
+	return l.links.running[batch]
+}
+
+// batch returns a batch that the job names, but not a later one that has the same id.
+func (j *Job) batch(id string) (Batch, bool) {
+	b, ok := j.Lane.Batch(id)
+	return b, ok && b.Created <= j.Spec.Links.Newest
+}
+
+// batchFor returns the batch that a new job names, or a *BatchError.
+func (l *Lane) batchFor(id string) (Batch, error) {
+	b, ok := l.Batch(id)
+	switch {
+	case ok:
+		return b, nil
+	case l.otherHas(id):
+		return b, &BatchError{id, ErrBatchClass}
+	default:
+		return b, &BatchError{id, ErrBatchUnknown}
+	}
+}
+
+// otherHas reports whether the tenant's other lane is here and has a batch.
+func (l *Lane) otherHas(id string) bool {
+	return l.other().holds() && l.other().Object(ObjectBatch, id) != nil
+}
+
+// BatchFact creates a batch, or closes it. It needs cell.Level4.
+type BatchFact struct {
+	Lane  cell.Lane
+	Epoch cell.Epoch
+	ID    string
+	Close bool
+	// Of a new batch.
+	Retention time.Duration
+	Callback  Callback
+}
+
+func (*BatchFact) kind() factKind { return kindBatch }
+
+func (f *BatchFact) fields(w *wire) {
+	w.lane(&f.Lane)
+	unsigned(w, &f.Epoch)
+	text(w, &f.ID)
+	w.valid(cell.PlainID(f.ID), "a batch's id is none")
+	w.bool(&f.Close)
+	signed(w, &f.Retention)
+	f.Callback.fields(w)
+}
+
+// Bytes is what the fact adds to its lane's backlog.
+func (f *BatchFact) Bytes() int64 {
+	if f.Close {
+		return 0
+	}
+	return ObjectBytes(f.ID, (&Batch{Callback: f.Callback}).encode())
+}
+
+// PrecheckBatch returns what a fact would come to without being logged: a duplicate, or why it is
+// refused. It returns false when the fact has to be logged, and would then be applied.
+func (s *State) PrecheckBatch(f *BatchFact) (Result, bool) {
+	l := s.Lane(f.Lane)
+	if l == nil {
+		return Result{Err: ErrTenantUnknown}, true
+	}
+	if err := l.CheckLane(f.Epoch); err != nil {
+		return Result{Err: err}, true
+	}
+	b, exists := l.Batch(f.ID)
+	same := b.Retention == f.Retention && b.Callback.URL == f.Callback.URL &&
+		b.Callback.Secret == f.Callback.Secret
+	switch {
+	case f.Close && !exists:
+		return Result{Err: &BatchError{f.ID, ErrBatchUnknown}}, true
+	case f.Close:
+		return Result{Duplicate: b.Closed != 0}, b.Closed != 0
+	case exists && same:
+		return Result{Duplicate: true}, true
+	case exists || l.otherHas(f.ID):
+		return Result{Err: &BatchError{f.ID, ErrBatchTaken}}, true
+	default:
+		return Result{}, false
+	}
+}
+
+func (s *State) applyBatch(f *BatchFact, a *Applied) Result {
+	if r, done := s.PrecheckBatch(f); done {
+		return r
+	}
+	l := s.Lane(f.Lane)
+	b := Batch{ID: f.ID, Retention: f.Retention, Callback: f.Callback, Created: s.time}
+	if f.Close {
+		b, _ = l.Batch(f.ID)
+		b.Closed = max(s.time, 1)
+	}
+	s.finishBatch(l, &b, a)
+	return Result{Index: s.index}
+}
+
+// LaneBatch names a batch.
+type LaneBatch struct {
+	Lane cell.Lane
+	ID   string
+}
+
+// finishBatch stores a batch that may be done by its last change.
+func (s *State) finishBatch(l *Lane, b *Batch, a *Applied) {
+	if b.Closed != 0 && b.Live() == 0 {
+		b.Finished = max(s.time, 1)
+		a.Batches = append(a.Batches, LaneBatch{l.ID, b.ID})
+		if b.Callback.URL != "" {
+			a.posts = append(a.posts, s.batchPost(l, b))
+		}
+	}
+	s.putBatch(l, b)
+}
+
+// putBatch stores a batch that has changed.
+func (s *State) putBatch(l *Lane, b *Batch) {
+	b.changed = s.time
+	s.putObject(l, ObjectBatch, b.ID, l.batchDue(b, max(s.time, 1)), b.encode())
+}
+
+// batchDue returns when release has to look at a batch: soon if it has news for a waiter, else when
+// its retention is over, and 0 while it has live jobs.
+func (l *Lane) batchDue(b *Batch, soon cell.Instant) cell.Instant {
+	if _, ok := l.news(b); ok {
+		return soon
+	}
+	if b.Live() > 0 {
+		return 0
+	}
+	return after(b.changed, b.Retention)
+}
+
+// news returns waiters of a batch whose wait for it is over, and false when there are none.
+func (l *Lane) news(b *Batch) (awaited, bool) {
+	of := awaited{Dependency{Batch: b.ID}, true}
+	if (b.Finished != 0 || b.Failures() > 0) && l.waiter(of) != nil {
+		return of, true
+	}
+	of.failure = false
+	return of, b.Finished != 0 && l.waiter(of) != nil
+}
+
+// releaseBatch tells the next waiters of a batch, or removes it, and returns the work that it took.
+func (s *State) releaseBatch(o *Object, b *Batch, piece int) (work int) {
+	l := o.Lane
+	if of, ok := l.news(b); ok {
+		work = s.tell(l, of, piece, func(k *Links, i int) { k.hearOfBatch(i, b) })
+	}
+	if due := l.batchDue(b, after(s.time, 1)); due != 0 && due <= s.time {
+		s.deleteObject(o)
+	} else {
+		s.putObject(l, ObjectBatch, b.ID, due, o.Data)
+	}
+	return work
+}

@@ -1,0 +1,519 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/bits"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// ErrDependencyUnknown is wrapped by the refusal of a job that is to run after one that its lane
+// does not have.
+var ErrDependencyUnknown = errors.New("a job can only wait for jobs of its own tenant and class" +
+	" that were accepted before it, and whose retention is not over")
+
+// AfterHard is the most dependencies that a job can have: one for each bit of Links.Pending.
+const AfterHard = 64
+
+// When says for which ends of its dependencies a job runs. The numbers are part of the log's format.
+type When uint8
+
+// The cases. A job whose case cannot come any more is cancelled.
+const (
+	WhenSucceeded When = 0
+	WhenEnded     When = 1
+	WhenFailed    When = 2 // as soon as one job of its batch has ended without success
+)
+
+const whens = 3
+
+// Dependency is a job or, where Batch is set, a batch.
+type Dependency struct {
+	Job   cell.JobID
+	Batch string
+}
+
+func (d Dependency) String() string {
+	if d.Batch != "" {
+		return "batch " + d.Batch
+	}
+	return d.Job.String()
+}
+
+// Links ties a job to others of its lane. Most jobs have none. It needs cell.Level4.
+//
+// Snapshots under way share it with the state, so it is replaced and never changed in place.
+//
+// There is no cycle: a job names only jobs that are there and batches that are closed, so it waits
+// only for jobs that were accepted before it.
+type Links struct {
+	Batch string // that counts the job
+	After []Dependency
+	When  When
+	// Follows makes it the one job that follows the batch After[0] in its case.
+	Follows  bool
+	Callback Callback
+
+	// The state sets the rest.
+
+	// Post says that the job is the callback itself. It is delayed for all of its life: no scheduler
+	// sees it, and it takes no slot. WakeAt is 0 while it is due.
+	Post bool
+	// Pending has a bit for each of After that has not let the job go.
+	Pending uint64
+	// Newest is when the newest batch that it names was created: a later one of the same id is
+	// another. The job's own time would not do, since it may come from another cell's clock.
+	Newest cell.Instant
+	// RuledOut says why the job is about to be cancelled.
+	RuledOut string
+}
+
+const (
+	// What links and each dependency count for beside their text: about their memory, with indexes.
+	linksBytes      = 160
+	dependencyBytes = 224
+)
+
+// Bytes is what the links count for in a backlog. It stays the same for the life of a job.
+func (k *Links) Bytes() int {
+	if k == nil {
+		return 0
+	}
+	n := linksBytes + len(k.Batch) + len(k.Callback.URL) + len(k.Callback.Secret)
+	for _, d := range k.After {
+		n += dependencyBytes + len(d.Batch)
+	}
+	return n
+}
+
+// Delays reports whether the job is delayed when it is accepted or retried, whatever the state. The
+// leader can then leave it to the state to say when it is ready.
+func (k *Links) Delays() bool { return k != nil && (k.Post || len(k.After) > 0) }
+
+// Awaited yields the dependencies that have not let the job go, with their places in After.
+func (k *Links) Awaited(yield func(int, Dependency) bool) {
+	for left := k.Pending; left != 0; left &= left - 1 {
+		if i := bits.TrailingZeros64(left); !yield(i, k.After[i]) {
+			return
+		}
+	}
+}
+
+// Blocked reports whether the job waits for its dependencies.
+func (j *Job) Blocked() bool {
+	k := j.Spec.Links
+	return k != nil && k.Pending != 0 && k.RuledOut == "" && j.State == Delayed
+}
+
+// Withheld reports whether the job is a callback, or was never let go by its dependencies. Its time
+// in the cell is then no wait for a slot.
+func (j *Job) Withheld() bool {
+	k := j.Spec.Links
+	return k != nil && (k.Post || k.Pending != 0)
+}
+
+// links has a job's links where it has any, behind a flag so that later fields can follow.
+func (w *wire) links(to **Links) {
+	has := *to != nil
+	if w.bool(&has); !has {
+		return
+	}
+	if w.reading {
+		*to = &Links{}
+	}
+	k, in := *to, w.inner()
+	text(&in, &k.Batch)
+	sized(&in, &k.After, 2)
+	for i := range k.After {
+		if text(&in, &k.After[i].Batch); k.After[i].Batch == "" {
+			in.fixed(k.After[i].Job[:])
+		}
+	}
+	unsigned(&in, &k.When)
+	in.bool(&k.Follows)
+	k.Callback.fields(&in)
+	in.bool(&k.Post)
+	unsigned(&in, &k.Pending)
+	signed(&in, &k.Newest)
+	text(&in, &k.RuledOut)
+	if w.reading {
+		in.valid(k.consistent(), "a job's links contradict themselves")
+	}
+	w.outer(&in)
+}
+
+func (k *Links) consistent() bool {
+	n := len(k.After)
+	if n > AfterHard || k.Pending>>n != 0 || k.When >= whens || k.Post && (n > 0 || k.Batch != "") {
+		return false
+	}
+	for i, d := range k.After {
+		for _, other := range k.After[:i] {
+			if d == other {
+				return false
+			}
+		}
+	}
+	return !k.Follows && k.When != WhenFailed || n == 1 && k.After[0].Batch != ""
+}
+
+// laneLinks indexes a lane's live jobs that have links. It follows from the jobs alone, so it is in
+// no snapshot and no export. A lane without such jobs has none.
+type laneLinks struct {
+	jobs      int64
+	waiters   map[awaited]*order[Job] // blocked jobs, by acceptance
+	running   map[string]int64        // leased jobs of each batch
+	receivers map[string]*order[Job]  // callbacks that are due, by acceptance
+	callbacks int64                   // jobs that have a callback, or post one
+}
+
+// awaited is the end of a dependency, or the first failure in a batch.
+type awaited struct {
+	Dependency
+
+	failure bool
+}
+
+// waiter returns the first job that waits for something, and nil when none does.
+func (l *Lane) waiter(a awaited) *Job {
+	if l.links == nil || l.links.waiters[a] == nil {
+		return nil
+	}
+	return l.links.waiters[a].first()
+}
+
+// indexLinks adds a job with links to its lane's index, or takes it out for n of -1.
+func (s *State) indexLinks(j *Job, n int64) {
+	if j.State.Ended() {
+		return
+	}
+	l := j.Lane
+	if l.links == nil {
+		l.links = newLaneLinks()
+	}
+	l.links.add(j, n)
+	switch {
+	case !j.Spec.Links.Post:
+	case len(l.links.receivers) == 0:
+		delete(s.posting, l)
+	case s.posting == nil:
+		s.posting = map[*Lane]struct{}{l: {}}
+	default:
+		s.posting[l] = struct{}{}
+	}
+	if l.links.jobs == 0 {
+		l.links = nil
+	}
+}
+
+func newLaneLinks() *laneLinks {
+	return &laneLinks{
+		waiters: map[awaited]*order[Job]{}, running: map[string]int64{},
+		receivers: map[string]*order[Job]{},
+	}
+}
+
+func (x *laneLinks) add(j *Job, n int64) {
+	k := j.Spec.Links
+	if x.jobs += n; k.Callback.URL != "" {
+		x.callbacks += n
+	}
+	switch {
+	case k.Post:
+		if j.postDue() {
+			enlist(x.receivers, k.Callback.Receiver(), j, n)
+		}
+	case j.Blocked():
+		for _, d := range k.Awaited {
+			enlist(x.waiters, awaited{d, k.When == WhenFailed}, j, n)
+		}
+	case j.State == Leased && k.Batch != "":
+		if x.running[k.Batch] += n; x.running[k.Batch] == 0 {
+			delete(x.running, k.Batch)
+		}
+	}
+}
+
+func enlist[K comparable](queues map[K]*order[Job], key K, j *Job, n int64) {
+	q := queues[key]
+	if q == nil {
+		q = &order[Job]{}
+		queues[key] = q
+	}
+	if n > 0 {
+		q.put(j.Seq, j)
+	} else if q.take(j.Seq); q.len() == 0 {
+		delete(queues, key)
+	}
+}
+
+// precheckLinks is precheck for a job's links. What it looks at changes only by a BatchFact or by
+// another job that follows a batch, and at the end of an entry.
+func (l *Lane) precheckLinks(f *SubmitFact) (r Result, done bool) {
+	k := f.Spec.Links
+	for _, d := range k.After {
+		if d.Batch == "" {
+			continue
+		}
+		b, err := l.batchFor(d.Batch)
+		switch {
+		case err != nil:
+			return Result{Err: err}, true
+		case b.Closed == 0:
+			return Result{Err: &BatchError{d.Batch, ErrBatchOpen}}, true
+		case !k.Follows || b.Next[k.When].Job == cell.JobID{}:
+		case b.Next[k.When].BodyHash != f.BodyHash:
+			return Result{Err: &BatchError{d.Batch, ErrBatchFollowed}}, true
+		default:
+			return Result{JobID: b.Next[k.When].Job, Duplicate: true}, true
+		}
+	}
+	if k.Batch == "" {
+		return Result{}, false
+	}
+	b, err := l.batchFor(k.Batch)
+	if err == nil && b.Closed != 0 {
+		err = &BatchError{k.Batch, ErrBatchClosed}
+	}
+	return Result{Err: err}, err != nil
+}
+
+// CheckAfter returns why the lane cannot let a job wait for the jobs that it names. Only the leader
+// asks: an end earlier in the same entry may make the lane forget one, and Apply then accepts the
+// job and cancels it.
+func (s *State) CheckAfter(l *Lane, k *Links) error {
+	for _, d := range k.After {
+		if j := s.jobs[d.Job]; d.Batch == "" && (j == nil || j.Lane != l) {
+			return fmt.Errorf("no job %v in the class %v: %w", d.Job, l.ID.Class, ErrDependencyUnknown)
+		}
+	}
+	return nil
+}
+
+// acceptLinks counts a new job in its batch and decides what it waits for. It is not inserted yet.
+func (s *State) acceptLinks(j *Job) {
+	k, l := *j.Spec.Links, j.Lane
+	k.Post, k.Pending, k.RuledOut = false, 1<<len(k.After)-1, ""
+	j.Spec.Links = &k
+	if b, ok := l.Batch(k.Batch); ok {
+		b.Jobs++
+		k.Newest = b.Created
+		s.putBatch(l, &b)
+	}
+	for _, d := range k.After {
+		b, _ := l.Batch(d.Batch)
+		k.Newest = max(k.Newest, b.Created)
+	}
+	if k.Follows {
+		b, _ := l.Batch(k.After[0].Batch)
+		b.Next[k.When] = Follower{Job: j.ID, BodyHash: j.BodyHash}
+		s.putBatch(l, &b)
+	}
+	if k.Delays() {
+		j.State = Delayed
+		s.judge(j, false)
+	}
+}
+
+// retryLinks undoes what a job's end did to others, and reports whether the job is delayed. The job
+// still has the state that it ended in.
+func (s *State) retryLinks(j *Job) (delayed bool) {
+	l, k := j.Lane, j.Spec.Links
+	if l.objects != nil {
+		if o := l.Object(ObjectBatch, verdictID(j.ID)); o != nil {
+			s.deleteObject(o) // those who were not told yet wait for its next end
+		}
+	}
+	if k == nil {
+		return false
+	}
+	if b, ok := j.batch(k.Batch); ok {
+		b.Ended[j.State-Succeeded]--
+		b.Finished = 0
+		s.putBatch(l, &b)
+	}
+	if len(k.After) > 0 {
+		s.judge(j, true)
+	}
+	return k.Delays()
+}
+
+// judge looks at all that a job awaits as it is now. The job is out of the indexes. A dependency
+// that is forgotten lets a retried job go, which could otherwise never run.
+func (s *State) judge(j *Job, retried bool) {
+	k := *j.Spec.Links
+	k.RuledOut = ""
+	for i, d := range j.Spec.Links.Awaited {
+		if d.Batch != "" {
+			if b, ok := j.batch(d.Batch); ok {
+				k.hearOfBatch(i, &b)
+				continue
+			}
+		} else if other := s.jobs[d.Job]; other != nil && other.Lane == j.Lane {
+			k.hearOfJob(i, other.State)
+			continue
+		}
+		if retried {
+			k.Pending &^= 1 << i
+		} else {
+			k.RuledOut = fmt.Sprintf("not run: %v is no longer known", d)
+		}
+	}
+	s.setLinks(j, &k)
+}
+
+// setLinks gives a job that is out of the indexes what it still awaits.
+func (s *State) setLinks(j *Job, k *Links) {
+	j.Spec.Links = k
+	switch {
+	case k.RuledOut != "":
+		j.WakeAt = max(s.time, 1)
+	case k.Pending == 0:
+		j.WakeAt = max(s.time, 1, j.Spec.NotBefore) // its wait for a slot counts from here
+	default:
+		j.WakeAt = j.Spec.NotBefore
+	}
+}
+
+func (k *Links) hearOfJob(i int, state JobState) {
+	switch {
+	case !state.Ended():
+	case state == Succeeded || k.When == WhenEnded:
+		k.Pending &^= 1 << i
+	default:
+		k.RuledOut = fmt.Sprintf("not run: %v ended as %v", k.After[i], state)
+	}
+}
+
+func (k *Links) hearOfBatch(i int, b *Batch) {
+	failures := b.Failures()
+	switch {
+	case k.When == WhenFailed && failures > 0:
+		k.Pending &^= 1 << i
+	case b.Finished == 0:
+	case k.When == WhenFailed:
+		k.RuledOut = fmt.Sprintf("not needed: every job of %v succeeded", k.After[i])
+	case failures == 0 || k.When == WhenEnded:
+		k.Pending &^= 1 << i
+	default:
+		k.RuledOut = fmt.Sprintf("not run: %d of the %d jobs of %v did not succeed",
+			failures, b.Jobs, k.After[i])
+	}
+}
+
+// A verdict is an object of the kind ObjectBatch that keeps how a job ended until all who wait for
+// it have been told, which may take many entries: the job itself may be forgotten at once. Its id
+// is none that a batch can have, and sorts behind theirs.
+const verdictPrefix = "~"
+
+func verdictID(id cell.JobID) string { return verdictPrefix + id.String() }
+
+// endLinks notes a job's end for its batch, its waiters and its callback, in constant time.
+func (s *State) endLinks(j *Job, a *Applied) {
+	l, k := j.Lane, j.Spec.Links
+	if l.waiter(awaited{Dependency: Dependency{Job: j.ID}}) != nil {
+		s.putObject(l, ObjectBatch, verdictID(j.ID), max(s.time, 1), []byte{byte(j.State)})
+	}
+	if k == nil || k.Post {
+		return
+	}
+	if k.Callback.URL != "" {
+		a.posts = append(a.posts, s.jobPost(j))
+	}
+	if b, ok := j.batch(k.Batch); ok {
+		b.count(s.time, j)
+		s.finishBatch(l, &b, a)
+	}
+}
+
+// releasePiece is how much work the waiters of one job or batch get before others have their turn.
+// A waiter counts once for each thing that it awaits.
+const releasePiece = 128
+
+// release tells waiting jobs what has ended, and removes batches whose retention is over. It does
+// about as much work as TimersPerEntryMax timers; the next entry goes on.
+func (s *State) release() {
+	for left := s.limits.TimersPerEntryMax; left > 0; left-- {
+		if due := s.NextDue(ObjectBatch); due == 0 || due > s.time {
+			return
+		}
+		o, piece := s.due[ObjectBatch][0].objects[0], min(left, releasePiece)
+		if b, ok := decodeBatch(o); ok {
+			left -= s.releaseBatch(o, &b, piece)
+		} else {
+			left -= s.releaseVerdict(o, piece)
+		}
+	}
+}
+
+// releaseVerdict tells the next waiters of a job how it ended, and returns the work that it took.
+func (s *State) releaseVerdict(o *Object, piece int) (work int) {
+	id, state, ok := decodeVerdict(o)
+	of := awaited{Dependency: Dependency{Job: id}}
+	if ok {
+		work = s.tell(o.Lane, of, piece, func(k *Links, i int) { k.hearOfJob(i, state) })
+	}
+	if ok && o.Lane.waiter(of) != nil {
+		s.putObject(o.Lane, ObjectBatch, o.ID, after(s.time, 1), o.Data) // behind the others
+	} else {
+		s.deleteObject(o)
+	}
+	return work
+}
+
+func decodeVerdict(o *Object) (cell.JobID, JobState, bool) {
+	if len(o.Data) != 1 || len(o.ID) < len(verdictPrefix) {
+		return cell.JobID{}, 0, false
+	}
+	id, err := cell.ParseJobID("", o.ID[len(verdictPrefix):])
+	state := JobState(o.Data[0])
+	return id, state, err == nil && state.Valid() && state.Ended()
+}
+
+// tell lets the first waiters hear of a dependency, and returns the work that it took.
+func (s *State) tell(l *Lane, of awaited, piece int, hear func(*Links, int)) (work int) {
+	for j := l.waiter(of); j != nil && work < piece; j = l.waiter(of) {
+		k := *j.Spec.Links
+		for i, d := range j.Spec.Links.Awaited {
+			if work++; d == of.Dependency {
+				hear(&k, i)
+			}
+		}
+		s.touch(j)
+		s.disarm(j)
+		s.setLinks(j, &k)
+		s.arm(j)
+	}
+	return work
+}
+
+// links checks the index of a lane's linked jobs against the jobs.
+func (c *checker) links(l *Lane) {
+	want, got := newLaneLinks(), l.links
+	for _, j := range l.list.all {
+		if j.Spec.Links != nil && !j.State.Ended() {
+			want.add(j, 1)
+		}
+	}
+	if got == nil {
+		got = newLaneLinks()
+	}
+	_, posting := c.state.posting[l]
+	if got.jobs != want.jobs || got.callbacks != want.callbacks ||
+		!maps.Equal(got.running, want.running) ||
+		!maps.EqualFunc(got.waiters, want.waiters, sameJobs) || posting != (len(want.receivers) > 0) ||
+		!maps.EqualFunc(got.receivers, want.receivers, sameJobs) {
+		c.fault("the index of the linked jobs of %v differs from its jobs", l.ID)
+	}
+}
+
+func sameJobs(a, b *order[Job]) bool {
+	for seq, j := range a.all {
+		if b.at(seq) != j {
+			return false
+		}
+	}
+	return a.len() == b.len()
+}

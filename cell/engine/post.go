@@ -1,0 +1,257 @@
+package engine
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// CallbackOperation is the operation of the jobs that post callbacks.
+const CallbackOperation cell.Operation = "fairlead.callback"
+
+// The labels that the cell gives to jobs.
+const (
+	// LabelBatch has the id of a job's batch.
+	LabelBatch = "fairlead.batch"
+	// LabelAbout has the id of the job or the batch that a callback tells of.
+	LabelAbout = "fairlead.about"
+)
+
+// Callback says whom to tell of an end. The zero value is nobody.
+type Callback struct {
+	URL, Secret string
+	AttemptsMax int32
+}
+
+func (c *Callback) fields(w *wire) {
+	text(w, &c.URL)
+	text(w, &c.Secret)
+	signed(w, &c.AttemptsMax)
+}
+
+// Receiver returns the host and port of the URL. Each receiver of a lane has a queue of its own.
+func (c *Callback) Receiver() string {
+	_, rest, _ := strings.Cut(c.URL, "://")
+	if end := strings.IndexAny(rest, "/?#"); end >= 0 {
+		rest = rest[:end]
+	}
+	return rest[strings.LastIndexByte(rest, '@')+1:]
+}
+
+const (
+	// The first and the longest back-off of a callback.
+	postDelayMin = time.Second
+	postDelayMax = time.Hour
+	// postErrorBytes is how much of a job's error its callback carries.
+	postErrorBytes = 1 << 10
+)
+
+// post is a callback that becomes a job at the end of the entry. The leader has numbered the entry's
+// submissions, so no job may come between them.
+type post struct {
+	lane      *Lane
+	about     string
+	callback  Callback
+	retention time.Duration
+	body      []byte
+}
+
+func (s *State) jobPost(j *Job) post {
+	b := s.postHead(j.Lane, "job.ended")
+	b = fmt.Appendf(b, `"job":{"id":"%v","state":"%v","attempts":%d,"operation":`,
+		j.ID, j.State, j.Attempt)
+	b = appendJSON(b, string(j.Spec.Operation))
+	if j.Error != "" && j.State != Succeeded {
+		b = appendJSON(append(b, `,"error":`...), cutText(j.Error, postErrorBytes))
+	}
+	b = append(b, `,"labels":{`...)
+	for i, l := range j.Spec.Content.Parts().Labels {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = appendJSON(append(appendJSON(b, l.Name), ':'), l.Value)
+	}
+	return post{j.Lane, j.ID.String(), j.Spec.Links.Callback, j.Spec.Retention, append(b, "}}}"...)}
+}
+
+func (s *State) batchPost(l *Lane, x *Batch) post {
+	state := Succeeded
+	if x.Failures() > 0 {
+		state = Failed
+	}
+	b := appendJSON(append(s.postHead(l, "batch.ended"), `"batch":{"id":`...), x.ID)
+	b = fmt.Appendf(b, `,"state":"%v","counts":{"total":%d`, state, x.Jobs)
+	for end := Succeeded; end <= Quarantined; end++ {
+		b = fmt.Appendf(b, `,"%v":%d`, end, x.Count(end))
+	}
+	return post{l, x.ID, x.Callback, x.Retention, append(b, "}}}"...)}
+}
+
+func (s *State) postHead(l *Lane, kind string) []byte {
+	b := fmt.Appendf(nil, `{"type":"%s","timestamp":"%s","class":"%v","tenant":`,
+		kind, s.time.Time().UTC().Format(time.RFC3339Nano), l.ID.Class)
+	return append(appendJSON(b, string(l.ID.Tenant)), ',')
+}
+
+// appendJSON appends a JSON string. Replicas must come to the same bytes, and encoding/json has
+// changed its escapes between releases of Go.
+func appendJSON(b []byte, text string) []byte {
+	b = append(b, '"')
+	for _, r := range text {
+		switch {
+		case r == '"' || r == '\\':
+			b = append(b, '\\', byte(r))
+		case r < ' ':
+			b = fmt.Appendf(b, `\u%04x`, r)
+		default:
+			b = append(b, string(r)...)
+		}
+	}
+	return append(b, '"')
+}
+
+// acceptPosts makes jobs of the entry's callbacks. No bound refuses them: each takes the place of
+// what has ended, and the door refuses further callbacks while too many wait.
+func (s *State) acceptPosts(a *Applied) {
+	for i, p := range a.posts {
+		content := Parts{
+			Payload: Payload{Kind: PayloadJSON, Data: p.body}, Labels: []Label{{LabelAbout, p.about}},
+		}
+		s.accepted++
+		j := &Job{
+			ID: s.postID(i, p.body), Seq: s.accepted, Lane: p.lane, Created: s.time, State: Delayed,
+			packed: true, Progress: &s.noProgress,
+			Spec: Spec{
+				Operation: CallbackOperation, Content: content.Pack(), Retention: p.retention,
+				Retry: Retry{p.callback.AttemptsMax, postDelayMin, postDelayMax},
+				Links: &Links{Post: true, Callback: p.callback},
+			},
+		}
+		s.insert(j, true)
+		s.mark(j)
+	}
+	a.posts = nil
+}
+
+// postID returns a UUID of version 7 whose random bits follow from the log.
+func (s *State) postID(n int, body []byte) cell.JobID {
+	seed := binary.AppendUvarint(binary.AppendUvarint(nil, s.index), uint64(n))
+	for sum := sha256.Sum256(append(seed, body...)); ; sum = sha256.Sum256(sum[:]) {
+		id := cell.JobID(sum[:16])
+		copy(id[:6], binary.BigEndian.AppendUint64(nil, uint64(s.time.Time().UnixMilli()))[2:])
+		id[6], id[8] = id[6]&0x0f|0x70, id[8]&0x3f|0x80
+		if s.jobs[id] == nil {
+			return id
+		}
+	}
+}
+
+// IsPost reports whether the job posts a callback.
+func (j *Job) IsPost() bool { return j.Spec.Links != nil && j.Spec.Links.Post }
+
+func (j *Job) postDue() bool { return j.State == Delayed && j.WakeAt == 0 }
+
+// Callbacks returns how many of the lane's live jobs have a callback, or post one.
+func (l *Lane) Callbacks() int64 {
+	if l.links == nil {
+		return 0
+	}
+	return l.links.callbacks
+}
+
+// Posting reports whether any lane, open or not, has callbacks that are due.
+func (s *State) Posting() bool { return len(s.posting) > 0 }
+
+// PostingLanes yields those lanes, each time in another order.
+func (s *State) PostingLanes(yield func(*Lane) bool) {
+	for l := range s.posting { // order-free: who posts logs what came of it
+		if !yield(l) {
+			return
+		}
+	}
+}
+
+// DuePosts yields for each of the lane's receivers, each time in another order, its first due
+// callback that is not busy; nil where all are.
+func (l *Lane) DuePosts(busy func(*Job) bool, yield func(*Job) bool) {
+	if l.links == nil {
+		return
+	}
+	for _, q := range l.links.receivers { // order-free: as in PostingLanes
+		j := q.first()
+		for j != nil && busy(j) {
+			j = q.after(j.Seq)
+		}
+		if !yield(j) {
+			return
+		}
+	}
+}
+
+// PostFact says what came of an attempt to post a callback. It needs cell.Level4.
+type PostFact struct {
+	ID cell.JobID
+	// Attempt is how many the job had before this one. It fences the fact, as a token would.
+	Attempt int32
+	// Error is empty for a success.
+	Error string
+	// WakeAt is when to try again after a failure, and 0 for never.
+	WakeAt cell.Instant
+}
+
+func (*PostFact) kind() factKind { return kindPost }
+
+func (f *PostFact) fields(w *wire) {
+	w.fixed(f.ID[:])
+	signed(w, &f.Attempt)
+	text(w, &f.Error)
+	signed(w, &f.WakeAt)
+}
+
+// CheckPost returns the job of a fact, or why the fact would be refused.
+func (s *State) CheckPost(f *PostFact) (*Job, error) {
+	j := s.jobs[f.ID]
+	switch {
+	case j == nil:
+		return nil, ErrJobUnknown
+	case !j.IsPost() || j.State != Delayed || j.Attempt != f.Attempt:
+		return nil, ErrLeaseStale
+	default:
+		return j, j.Lane.CheckLane(0)
+	}
+}
+
+func (s *State) applyPost(f *PostFact, a *Applied) Result {
+	j, err := s.CheckPost(f)
+	if err != nil {
+		return Result{JobID: f.ID, Err: err}
+	}
+	s.touch(j)
+	s.ownProgress(j)
+	j.Attempt++
+	if f.Error == "" {
+		j.LastOutcome = OutcomeSuccess
+		s.end(j, eventPost, a)
+		return Result{JobID: j.ID, State: j.State}
+	}
+	j.Failed++
+	j.LastOutcome, j.Error = OutcomeFailure, cutText(f.Error, s.limits.ErrorBytesMax)
+	if f.WakeAt == 0 || j.Failed >= j.Spec.Retry.AttemptsMax {
+		s.end(j, eventAbandonPost, a)
+	} else {
+		s.postAt(j, f.WakeAt)
+	}
+	return Result{JobID: j.ID, State: j.State}
+}
+
+// postAt sets when a callback is due; 0 is now.
+func (s *State) postAt(j *Job, at cell.Instant) {
+	s.touch(j)
+	s.disarm(j)
+	j.WakeAt = at
+	s.arm(j)
+}

@@ -1,0 +1,241 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tally"
+)
+
+// The reasons of jobs that the state holds back. The numbers are the API's.
+const (
+	ReasonAfter    Reason = 50 // jobs or batches that it names have not ended
+	ReasonReceiver Reason = 51 // it is a callback that is due
+)
+
+// LinkLimits bound a lane's batches and callbacks. A field that is 0 has its default.
+type LinkLimits struct {
+	// BatchesMax bounds its batches, those that are done and still kept included. One more is refused.
+	BatchesMax int64
+	// CallbacksWaitingMax bounds its callbacks that have not been posted, those of jobs that have yet
+	// to end included. From there on a job or a batch with a callback is refused, and others are not.
+	CallbacksWaitingMax int64
+}
+
+// The defaults of LinkLimits. They come to about 10 and 100 MiB of a lane's backlog.
+const (
+	BatchesMaxDefault          = 20_000
+	CallbacksWaitingMaxDefault = 100_000
+)
+
+// Link asks for a batch to be created or closed, or for what came of a post to be logged. Exactly
+// one of the two is set. The leader fills in when a post that failed is tried again.
+type Link struct {
+	Tenant cell.TenantID
+	Batch  *engine.BatchFact
+	Post   *engine.PostFact
+	// Fatal says that posting again cannot help. Delay is how long the receiver asked to be left alone.
+	Fatal bool
+	Delay time.Duration
+
+	Result engine.Result
+}
+
+func (l *Leader) sealLink(c *Call, x *Link) verdict {
+	if x.Post != nil {
+		return l.sealPost(c, x)
+	}
+	d, f := &l.draft, x.Batch
+	if l.changesBatch(f.Lane.Tenant, f.ID) {
+		return deferred
+	}
+	more := growth{bytes: f.Bytes()}
+	r, done := l.state.PrecheckBatch(f)
+	if !done && !f.Close {
+		r.Err = l.checkNewBatch(f, more)
+	}
+	if x.Result = r; done || r.Err != nil {
+		d.bytes += refusalBytes
+		return l.finishIdle(c)
+	}
+	l.claimBatch(f.Lane, f.ID)
+	d.grow(l.book(f.Lane), l.organizationOf(f.Lane.Tenant), more)
+	d.add(f, factBytes+int(more.bytes), ref{call: c})
+	return sealed
+}
+
+// claimBatch makes whatever else names the batch wait for the next entry, to be checked on a state
+// that has the change.
+func (l *Leader) claimBatch(lane cell.Lane, id string) {
+	l.draft.objects[laneObject{lane, engine.ObjectBatch, id}] = struct{}{}
+}
+
+func (l *Leader) changesBatch(tenant cell.TenantID, id string) bool {
+	for _, c := range cell.Classes() {
+		name := laneObject{cell.Lane{Tenant: tenant, Class: c}, engine.ObjectBatch, id}
+		if _, taken := l.draft.objects[name]; taken {
+			return true
+		}
+	}
+	return false
+}
+
+// checkNewBatch returns why a lane has no room for another batch.
+func (l *Leader) checkNewBatch(f *engine.BatchFact, more growth) error {
+	if l.Level() < cell.Level4 {
+		return ErrObjectsNeedLevel
+	}
+	lane := l.state.Lane(f.Lane)
+	n := int64(lane.ObjectCount(engine.ObjectBatch)) + 1
+	for name := range l.draft.objects { // order-free: a count
+		if name.lane == f.Lane && name.kind == engine.ObjectBatch && lane.Object(name.kind, name.id) == nil {
+			n++
+		}
+	}
+	if most := cmp.Or(l.cfg.Links.BatchesMax, BatchesMaxDefault); n > most {
+		return &cell.LimitError{
+			Limit: "batches_max", Scope: cell.ScopeLane, Value: n, Bound: most, RetryAfter: time.Minute,
+			Remedy: "wait until the retention of older batches is over, and give new ones a shorter one",
+		}
+	}
+	return cmp.Or(l.checkCallback(lane, &f.Callback), l.checkRoom(l.book(f.Lane), more))
+}
+
+// checkCallback refuses a callback while too many wait. They count in the lane's backlog, and must
+// leave room there for jobs that have nothing to do with a receiver that is down.
+func (l *Leader) checkCallback(lane *engine.Lane, c *engine.Callback) error {
+	if c.URL == "" {
+		return nil
+	}
+	most := cmp.Or(l.cfg.Links.CallbacksWaitingMax, CallbacksWaitingMaxDefault)
+	most = min(most, l.state.Limits().LiveJobsMax/4)
+	if backlog := lane.Tenant.Policy.BacklogJobsMax; backlog > 0 {
+		most = min(most, backlog/2)
+	}
+	most, n := max(most, 1), lane.Callbacks()+1
+	if n+l.book(lane.ID).jobs > most { // only then is it worth looking through the entry
+		for _, f := range l.draft.entry.Facts {
+			f, ok := f.(*engine.SubmitFact)
+			if ok && f.Spec.Links != nil && f.Spec.Links.Callback.URL != "" &&
+				lane.ID == (cell.Lane{Tenant: f.Tenant, Class: f.Class}) {
+				n++
+			}
+		}
+	}
+	if n <= most {
+		return nil
+	}
+	return &cell.LimitError{
+		Limit: "callbacks_waiting_max", Scope: cell.ScopeLane, Value: n, Bound: most,
+		RetryAfter: time.Second,
+		Remedy: "wait until earlier callbacks are posted, repair their receiver, or cancel the" +
+			" jobs of " + string(engine.CallbackOperation) + "; a job without a callback is still accepted",
+	}
+}
+
+// linksWait reports whether a submission names a batch that the entry changes.
+func (l *Leader) linksWait(f *engine.SubmitFact) bool {
+	k := f.Spec.Links
+	return k != nil && (l.changesBatch(f.Tenant, k.Batch) ||
+		slices.ContainsFunc(k.After, func(d engine.Dependency) bool {
+			return l.changesBatch(f.Tenant, d.Batch)
+		}))
+}
+
+// checkLinks returns why a new job's links are refused, beyond what the state checks.
+func (l *Leader) checkLinks(b *book, k *engine.Links) error {
+	if k == nil {
+		return nil
+	}
+	lane := l.state.Lane(b.lane)
+	return cmp.Or(l.state.CheckAfter(lane, k), l.checkCallback(lane, &k.Callback))
+}
+
+// acceptLinks notes the links of a job that the entry has accepted.
+func (l *Leader) acceptLinks(b *book, k *engine.Links) {
+	l.draft.bytes += k.Bytes()
+	if k != nil && k.Follows {
+		l.claimBatch(b.lane, k.After[0].Batch)
+	}
+}
+
+func (l *Leader) sealPost(c *Call, x *Link) verdict {
+	d, f := &l.draft, x.Post
+	j, err := l.state.CheckPost(f)
+	if x.Result.Err = err; err != nil {
+		return l.finishIdle(c)
+	}
+	if !d.claim(f.ID) {
+		return deferred
+	}
+	if f.Error != "" && !x.Fatal {
+		// Not Leader.backOff, which would spend the retries that the lane's other jobs have earned.
+		r := &j.Spec.Retry
+		wait := min(r.DelayMax, r.DelayMin<<min(j.Failed, 20))
+		wait = max(wait/2+d.jitter(wait/2), min(x.Delay, r.DelayMax))
+		f.WakeAt = d.entry.Time.Add(wait)
+	}
+	d.add(f, factBytes+len(f.Error), ref{call: c})
+	return sealed
+}
+
+// awaitedNamed is how many dependencies an explanation names.
+const awaitedNamed = 10
+
+// explainLinks says why the state holds a delayed job back, and returns false if only time does.
+func (l *Leader) explainLinks(x *Explanation, now cell.Instant) bool {
+	j := x.Job
+	switch {
+	case j.IsPost():
+		explainPost(x, now)
+		return true
+	case !j.Blocked():
+		return false
+	}
+	k := j.Spec.Links
+	var names []string
+	for _, d := range k.Awaited {
+		if len(names) == awaitedNamed {
+			names = append(names, "more")
+			break
+		}
+		name := d.String()
+		if b, ok := j.Lane.Batch(d.Batch); ok {
+			name += fmt.Sprintf(" (%d of %d jobs have ended)", b.Jobs-b.Live(), b.Jobs)
+		} else if other := l.state.Job(d.Job); other != nil {
+			name += fmt.Sprintf(" (%v)", other.State)
+			x.Holders = append(x.Holders, d.Job)
+		}
+		names = append(names, name)
+	}
+	format := map[engine.When]string{
+		engine.WhenSucceeded: "it runs after %s; if a job of those ends without success, it is cancelled",
+		engine.WhenEnded:     "it runs after %s, however those jobs end",
+		engine.WhenFailed:    "it runs when a job of %s ends without success; if none does, it is cancelled",
+	}[k.When]
+	x.Reason, x.Message = ReasonAfter, fmt.Sprintf(format, strings.Join(names, ", "))
+	return true
+}
+
+func explainPost(x *Explanation, now cell.Instant) {
+	j := x.Job
+	receiver := j.Spec.Links.Callback.Receiver()
+	_, paused := j.Lane.Tenant.Policy.Pauses.Of(j.Lane.ID.Class, j.Spec.Operation)
+	switch {
+	case paused:
+		x.Reason, x.Message = ReasonPaused, pausedMessage(j, now)
+	case j.WakeAt > now:
+		x.Reason, x.NextTime = ReasonBackoff, j.WakeAt
+		x.Message = fmt.Sprintf("%d of %d posts to %s have failed, the last with %q: the next is in %s",
+			j.Failed, j.Spec.Retry.AttemptsMax, receiver, tally.Shorten(j.Error), short(j.WakeAt.Sub(now)))
+	default:
+		x.Reason = ReasonReceiver
+		x.Message = fmt.Sprintf("it is a callback that is being posted to %s, or waits for the"+
+			" tenant's earlier ones; it needs no worker", receiver)
+	}
+}

@@ -1,0 +1,21 @@
+package recorder
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// unreleased reports whether the scheduler has never seen the job because of its links. Such a job
+// is not recorded: a replay would run it at once, and its wait would count as late.
+func unreleased(j *engine.Job) bool {
+	return j.Withheld() || j.Spec.Links.Delays() && j.State == engine.Delayed && j.Attempt == 0
+}
+
+// releasedLocked records the arrival of jobs that their dependencies have let go.
+func (r *Recorder) releasedLocked(now cell.Instant, woken []*engine.Job) {
+	for _, j := range woken {
+		if j.Spec.Links.Delays() && j.Attempt == 0 {
+			r.jobLocked(now, &engine.SubmitFact{}, j)
+		}
+	}
+}

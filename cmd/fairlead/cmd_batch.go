@@ -1,0 +1,246 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func (a *app) batchCommand() *cobra.Command {
+	cmd := group("batch", "Count jobs together, and act when they have ended",
+		`A batch counts jobs of one tenant and one class. Create it, submit jobs with --batch, and close
+it. It is done when it is closed and all of its jobs have ended.
+
+Its jobs have the label fairlead.batch=ID, by which fairlead job lists, cancels and retries them.`,
+		`  fairlead batch create import-7
+  fairlead job submit row.import --batch import-7 --batch-file rows.jsonl
+  fairlead batch close import-7 --then import.report
+  fairlead batch wait import-7`,
+		a.batchCreateCommand(), a.batchCloseCommand(), a.batchGetCommand(), a.batchListCommand(),
+		a.batchWaitCommand())
+	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
+	completeNothing(cmd, "tenant")
+	return cmd
+}
+
+// batchArgument accepts the id of one batch.
+func batchArgument(cmd *cobra.Command, args []string) error {
+	if err := arguments(false, "BATCH")(cmd, args); err != nil {
+		return err
+	}
+	return cell.CheckID("BATCH", args[0])
+}
+
+// batchLineOf returns a command about a batch to paste.
+func (a *app) batchLineOf(verb, id string) string {
+	return "fairlead batch " + verb + " " + id + a.sameTarget
+}
+
+func (a *app) batchCreateCommand() *cobra.Command {
+	class, retention := newEnum("", config.ClassNames()), newDuration(0)
+	var callback callbackFlags
+	cmd := &cobra.Command{
+		Use: "create BATCH", Short: "Open a batch",
+		Long: `Create opens a batch under an id of your choice. The same command again changes nothing; with
+--callback, only if it has --callback-secret-file too.`,
+		Example: "  fairlead batch create import-7\n" +
+			"  fairlead batch create nightly --class batch --callback https://example.com/hooks/jobs",
+		Args: batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) (err error) {
+			req := &fairleadv1.CreateBatchRequest{BatchId: args[0], Class: classOf(class.value)}
+			if cmd.Flags().Changed("retention") {
+				req.Retention = durationpb.New(retention.d)
+			}
+			if req.Callback, err = a.readCallback(cmd, &callback, false); err != nil {
+				return err
+			}
+			resp, err := endure(cmd.Context(), a, s, s.timeout, false, "create the batch "+args[0],
+				s.batches.CreateBatch, req)
+			if err != nil {
+				return err
+			}
+			b := resp.GetBatch()
+			if err := a.printBatch(s.out, b); err != nil {
+				return err
+			}
+			if resp.GetDuplicate() {
+				a.sayf("It had been created before: this is that batch.")
+			}
+			if b.GetState() == fairleadv1.BatchState_BATCH_STATE_OPEN {
+				a.next("%s, then: %s", a.jobLine("submit", "OPERATION", "--batch", args[0], "--class",
+					classText(b.GetClass())), a.batchLineOf("close", args[0]))
+			}
+			return nil
+		}),
+	}
+	cmd.Flags().Var(class, "class", "of all of its jobs: interactive (the default) or batch")
+	cmd.Flags().Var(retention, "retention",
+		"how long it is kept once none of its jobs waits or runs, 1m to 30d; 24h when not given")
+	callback.add(cmd, "the batch is done")
+	completeEnum(cmd, "class", config.ClassNames())
+	completeNothing(cmd, "retention")
+	return cmd
+}
+
+func (a *app) batchCloseCommand() *cobra.Command {
+	var then, onSuccess, onFailure, payload string
+	cmd := &cobra.Command{
+		Use: "close BATCH", Short: "End a batch's submissions, and say what follows it",
+		Long: `Close says that no more jobs come. The jobs that follow the batch are submitted now and wait; one
+whose case does not come is cancelled. The same command again makes no job twice.`,
+		Example: "  fairlead batch close import-7\n" +
+			"  fairlead batch close import-7 --on-success import.publish --on-failure import.alert",
+		Args: batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			var body *fairleadv1.Payload
+			var errs []error
+			if cmd.Flags().Changed("payload") {
+				body = &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: payload}}
+				errs = append(errs, checkPayload(body, flagFields))
+			}
+			follower := func(flag, operation string) *fairleadv1.JobSpec {
+				if !cmd.Flags().Changed(flag) {
+					return nil
+				}
+				errs = append(errs, cell.CheckID("--"+flag, operation))
+				return &fairleadv1.JobSpec{Operation: operation, Payload: body}
+			}
+			req := &fairleadv1.CloseBatchRequest{
+				BatchId: args[0], Then: follower("then", then),
+				OnSuccess: follower("on-success", onSuccess), OnFailure: follower("on-failure", onFailure),
+			}
+			if err := errors.Join(errs...); err != nil {
+				return err
+			}
+			if body != nil && cmp.Or(then, onSuccess, onFailure) == "" {
+				return failure.Usagef("add --then, --on-success or --on-failure", "--payload is for no job")
+			}
+			resp, err := endure(cmd.Context(), a, s, s.timeout, false, "close the batch "+args[0],
+				s.batches.CloseBatch, req)
+			if err != nil {
+				return err
+			}
+			defer a.next("%s", a.batchLineOf("wait", args[0]))
+			return a.printBatch(s.out, resp.GetBatch())
+		}),
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&then, "then", "", "`operation` to run when all jobs have ended, however they did")
+	flags.StringVar(&onSuccess, "on-success", "", "`operation` to run when all jobs have succeeded")
+	flags.StringVar(&onFailure, "on-failure", "",
+		"`operation` to run as soon as one job has ended without success")
+	flags.StringVar(&payload, "payload", "",
+		"payload of those jobs as a `JSON` document; {\"batch\": ID} when not given")
+	completeNothing(cmd, "then", "on-success", "on-failure", "payload")
+	return cmd
+}
+
+func (a *app) batchGetCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "get BATCH", Short: "Show a batch with its counts and a forecast",
+		Long:    "Get shows how far a batch is, and about how long its jobs will still take.",
+		Example: "  fairlead batch get import-7",
+		Args:    batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			resp, err := call(cmd.Context(), s, "get the batch "+args[0], s.batches.GetBatch,
+				&fairleadv1.GetBatchRequest{BatchId: args[0]})
+			if err != nil {
+				return err
+			}
+			return a.printBatch(s.out, resp.GetBatch())
+		}),
+	}
+}
+
+func (a *app) batchListCommand() *cobra.Command {
+	var limit int
+	cmd := &cobra.Command{
+		Use: "list", Short: "List batches",
+		Long:    "List shows the tenant's batches by class and id, done ones until their retention is over.",
+		Example: "  fairlead batch list", Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.batchView(), limit, batchPages(cmd.Context(), s))
+		}),
+	}
+	limitFlag(cmd, &limit)
+	return cmd
+}
+
+// batchPages returns the pages of one class after those of the other, which may be in another cell.
+func batchPages(
+	ctx context.Context, s *session,
+) func(int32, string) ([]*fairleadv1.Batch, string, error) {
+	req := &fairleadv1.ListBatchesRequest{Class: fairleadv1.Class_CLASS_INTERACTIVE}
+	return func(size int32, _ string) ([]*fairleadv1.Batch, string, error) {
+		req.PageSize = size
+		resp, err := call(ctx, s, "list batches", s.batches.ListBatches, req)
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" && req.GetClass() == fairleadv1.Class_CLASS_INTERACTIVE {
+			req.Class = fairleadv1.Class_CLASS_BATCH
+			return resp.GetBatches(), "more", err
+		}
+		return resp.GetBatches(), req.GetPageToken(), err
+	}
+}
+
+func (a *app) batchView() output.View[*fairleadv1.Batch] {
+	return output.View[*fairleadv1.Batch]{
+		Columns: titled("BATCH", "CLASS", "STATE", "JOBS", "WAITING", "RUNNING", "SUCCEEDED",
+			"UNSUCCESSFUL", "AGE"),
+		Row: func(b *fairleadv1.Batch) []string {
+			c := b.GetCounts()
+			return []string{
+				output.Safe(b.GetId()), classText(b.GetClass()), batchStateText(b), decimal(c.GetTotal()),
+				decimal(c.GetWaiting()), decimal(c.GetRunning()), decimal(c.GetSucceeded()),
+				decimal(unsuccessful(c)), output.Age(a.now(), b.GetCreateTime()),
+			}
+		},
+		Name: (*fairleadv1.Batch).GetId,
+	}
+}
+
+func batchStateText(b *fairleadv1.Batch) string { return output.Enum(b.GetState(), "BATCH_STATE_") }
+
+func unsuccessful(c *fairleadv1.BatchCounts) int64 {
+	return c.GetFailed() + c.GetCancelled() + c.GetExpired() + c.GetQuarantined()
+}
+
+func (a *app) printBatch(p *output.Printer, b *fairleadv1.Batch) error {
+	if !p.Human() {
+		return p.Object(b.GetId(), b)
+	}
+	return p.Describe(presentPairs(
+		output.Pair{Key: "Batch", Value: b.GetId()},
+		output.Pair{Key: "Class", Value: classText(b.GetClass())},
+		output.Pair{Key: "State", Value: batchStateText(b)},
+		output.Pair{Key: "Progress", Value: batchBar(b.GetCounts())},
+		output.Pair{Key: "Jobs", Value: batchCountsText(b.GetCounts())},
+		output.Pair{Key: "Forecast", Value: batchForecast(b)},
+		output.Pair{Key: "Created", Value: a.when(b.GetCreateTime())},
+		output.Pair{Key: "Closed", Value: a.when(b.GetCloseTime())},
+		output.Pair{Key: "Finished", Value: a.when(b.GetFinishTime())},
+		output.Pair{Key: "Then", Value: b.GetThenJobId()},
+		output.Pair{Key: "On success", Value: b.GetOnSuccessJobId()},
+		output.Pair{Key: "On failure", Value: b.GetOnFailureJobId()},
+		output.Pair{Key: "Callback", Value: b.GetCallbackUrl()},
+	))
+}
+
+// batchForecast says how long the batch's jobs will take, and is empty when that is unknown.
+func batchForecast(b *fairleadv1.Batch) string {
+	if b.GetTimeLeft() == nil {
+		return ""
+	}
+	left := max(time.Second, b.GetTimeLeft().AsDuration().Round(time.Second))
+	return "about " + output.Duration(left) + " left"
+}

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func (a *app) batchWaitCommand() *cobra.Command {
+	timeout := newDuration(0)
+	cmd := &cobra.Command{
+		Use: "wait BATCH", Short: "Wait until a batch is done",
+		Long: `Wait shows a progress bar with a forecast until the batch is closed and all of its jobs have ended.
+Its exit code is 0 when all succeeded, 1 when one did not, and 5 when the time-out came first. It
+outlasts restarts of the server. Interrupting it never touches the jobs.`,
+		Example: "  fairlead batch wait import-7 --timeout 1h",
+		Args:    batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkTimeout(cmd, "timeout", timeout.d); err != nil {
+				return err
+			}
+			s, l, err := a.connect(cmd, roleTenant)
+			if err != nil {
+				return err
+			}
+			cfg := clientConfig(l, s.id)
+			cfg.Log = slog.New(&talkHandler{app: a, addr: s.id.addr})
+			c, err := client.New(cfg)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			ctx, cancel := withTimeout(cmd.Context(), timeout.d)
+			defer cancel()
+			b, err := a.followBatch(ctx, s, c, args[0])
+			if err != nil {
+				if ctx.Err() != nil {
+					return a.batchWaitEnded(ctx, args[0], b)
+				}
+				return err
+			}
+			if err := a.printBatch(s.out, b); err != nil {
+				return err
+			}
+			return a.batchFinalState(b)
+		},
+	}
+	cmd.Flags().Var(timeout, "timeout", "longest wait, then exit code 5; for ever when it is not given")
+	completeNothing(cmd, "timeout")
+	return cmd
+}
+
+// followBatch returns the batch once it is done. With an error it returns how it stood last, or nil.
+func (a *app) followBatch(
+	ctx context.Context, s *session, c *client.Client, id string,
+) (*fairleadv1.Batch, error) {
+	doing := "wait for the batch " + id
+	// A server that was never there is not waited for as long as one that goes away.
+	first, err := endure(ctx, a, s, s.timeout, false, doing, s.batches.GetBatch,
+		&fairleadv1.GetBatchRequest{BatchId: id})
+	last := first.GetBatch()
+	if err != nil || last.GetFinishTime() != nil {
+		return last, err
+	}
+	if last.GetCloseTime() == nil {
+		a.sayf("The batch is open, and is not done before: %s", a.batchLineOf("close", id))
+	}
+	progress := a.newProgress()
+	defer progress.end()
+	for b, err := range c.WatchBatch(ctx, id, time.Second) {
+		if err != nil {
+			return last, s.failed(doing, err)
+		}
+		if last = b; b.GetFinishTime() == nil {
+			progress.showf("%s", batchProgressLine(b))
+		}
+	}
+	return last, nil
+}
+
+// batchProgressLine has to fit one line of a terminal, which is written over.
+func batchProgressLine(b *fairleadv1.Batch) string {
+	c := b.GetCounts()
+	parts := []string{batchBar(c)}
+	if n := unsuccessful(c); n > 0 {
+		parts = append(parts, decimal(n)+" unsuccessful")
+	}
+	switch {
+	case c.GetWaiting()+c.GetRunning() == 0:
+		parts = append(parts, "still open")
+	case b.GetTimeLeft() != nil:
+		parts = append(parts, batchForecast(b))
+	default:
+		parts = append(parts, decimal(c.GetRunning())+" running")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func batchBar(c *fairleadv1.BatchCounts) string {
+	const width = 20
+	total := max(1, c.GetTotal())
+	ended := min(max(0, c.GetSucceeded()+unsuccessful(c)), total)
+	full := int(width * ended / total)
+	return fmt.Sprintf("%s%s %d%% %s/%s", strings.Repeat("█", full), strings.Repeat("░", width-full),
+		100*ended/total, decimal(ended), decimal(c.GetTotal()))
+}
+
+// batchCountsText lists the states that have jobs.
+func batchCountsText(c *fairleadv1.BatchCounts) string {
+	var parts []string
+	for _, x := range []struct {
+		n     int64
+		state string
+	}{
+		{c.GetWaiting(), "waiting"},
+		{c.GetRunning(), "running"},
+		{c.GetSucceeded(), "succeeded"},
+		{c.GetFailed(), "failed"},
+		{c.GetCancelled(), "cancelled"},
+		{c.GetExpired(), "expired"},
+		{c.GetQuarantined(), "quarantined"},
+	} {
+		if x.n > 0 {
+			parts = append(parts, decimal(x.n)+" "+x.state)
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+// batchFinalState returns the error that the exit code is made of: nil when every job succeeded.
+func (a *app) batchFinalState(b *fairleadv1.Batch) error {
+	n := unsuccessful(b.GetCounts())
+	if n == 0 {
+		return nil
+	}
+	return &failure.Problem{
+		Code: failure.Failed,
+		What: fmt.Sprintf("%d of the %d jobs of the batch %s did not succeed", n,
+			b.GetCounts().GetTotal(), b.GetId()),
+		Remedy: "see them with: " + a.jobLine("list", "--label", "fairlead.batch="+b.GetId(), "--state",
+			"failed,cancelled,expired,quarantined"),
+	}
+}
+
+// batchWaitEnded says that the wait is over and the batch is not done. last may be nil.
+func (a *app) batchWaitEnded(ctx context.Context, id string, last *fairleadv1.Batch) error {
+	p := &failure.Problem{
+		Code: failure.TimedOut, What: "the wait is over and the batch " + id + " is not done",
+		Why: batchCountsText(last.GetCounts()), Err: context.Cause(ctx),
+		Remedy: "the jobs go on; wait again with: " + a.batchLineOf("wait", id),
+	}
+	if !errors.Is(context.Cause(ctx), errWaitOver) {
+		p.Code, p.What = failure.Interrupted, "interrupted"
+	}
+	return p
+}

@@ -1,0 +1,192 @@
+package client
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// After names jobs and closed batches of a job's own class that must have ended before it runs.
+type After struct {
+	Jobs    []string
+	Batches []string
+	// RunOnFailure runs the job however they ended. Otherwise it is cancelled when one of them ends
+	// without success.
+	RunOnFailure bool
+}
+
+func (a *After) message() *pb.After {
+	if len(a.Jobs)+len(a.Batches) == 0 {
+		return nil
+	}
+	return &pb.After{JobIds: a.Jobs, BatchIds: a.Batches, RunOnFailure: a.RunOnFailure}
+}
+
+// Callback is an HTTP POST that tells of the end of a job or a batch. The zero value is none. A
+// receiver checks it with package [github.com/fairlead/fairlead/proto/webhook].
+type Callback struct {
+	URL string
+	// Secret signs the post: 16 to 256 bytes, or whsec_ and as many in base64.
+	Secret Token
+}
+
+func (c Callback) message() *pb.Callback {
+	if c == (Callback{}) {
+		return nil
+	}
+	return &pb.Callback{Url: c.URL, Secret: string(c.Secret)}
+}
+
+// Batch is a batch to create. Jobs join it by [Job].BatchID.
+type Batch struct {
+	ID        string        // required: letters, digits and . _ : -
+	Class     cell.Class    // of all of its jobs; interactive when 0
+	Retention time.Duration // how long it is kept once none of its jobs waits or runs
+	Callback  Callback      // told when it is done
+}
+
+// Followers are the jobs that follow a batch; each may be nil. They have the batch's class, and the
+// payload {"batch": ID} unless they have another. One whose case does not come is cancelled.
+type Followers struct {
+	Then      *Job // runs when all jobs have ended, however they did
+	OnSuccess *Job // runs when all have succeeded
+	OnFailure *Job // runs as soon as one has ended without success
+}
+
+func (c *Client) batchService() fairleadv1connect.BatchServiceClient {
+	return fairleadv1connect.NewBatchServiceClient(c.conn.HTTP, c.conn.URL, c.conn.Options...)
+}
+
+// checkBatchCall refuses a call about a batch that cannot be sent.
+func (c *Client) checkBatchCall(id string) error {
+	if c.party != nil && c.party.fault != nil {
+		return new(*c.party.fault)
+	}
+	return checkUTF8("batch_id", id)
+}
+
+func callBatch[Q any, A interface{ GetBatch() *pb.Batch }](
+	ctx context.Context, c *Client, id string, do func(context.Context, *Q) (A, error), req *Q,
+) (*pb.Batch, error) {
+	if err := c.checkBatchCall(id); err != nil {
+		return nil, err
+	}
+	return Call(c.party.context(ctx), c, func(ctx context.Context, req *Q) (*pb.Batch, error) {
+		answer, err := do(ctx, req)
+		return answer.GetBatch(), err
+	}, req)
+}
+
+// CreateBatch opens a batch. It is safe to repeat, and then returns the batch as it is by now. It
+// returns [ErrAlreadyExists] when the id is that of a batch with other settings.
+func (c *Client) CreateBatch(ctx context.Context, b Batch) (*pb.Batch, error) {
+	if err := checkUTF8("callback", b.Callback.URL, string(b.Callback.Secret)); err != nil {
+		return nil, err
+	}
+	return callBatch(ctx, c, b.ID, c.batchService().CreateBatch, &pb.CreateBatchRequest{
+		BatchId: b.ID, Class: classProto(b.Class), Retention: durationProto(b.Retention),
+		Callback: b.Callback.message(),
+	})
+}
+
+// CloseBatch says that no more jobs come, and submits those that follow the batch. It is safe to
+// repeat, and makes none of them twice. After an error the batch may be closed without them: call
+// it again.
+func (c *Client) CloseBatch(ctx context.Context, id string, next Followers) (*pb.Batch, error) {
+	var specs [3]*pb.JobSpec
+	for i, job := range []*Job{next.Then, next.OnSuccess, next.OnFailure} {
+		if job == nil {
+			continue
+		}
+		var err error
+		if specs[i], err = job.spec(); err != nil {
+			return nil, err
+		}
+	}
+	return callBatch(ctx, c, id, c.batchService().CloseBatch, &pb.CloseBatchRequest{
+		BatchId: id, Then: specs[0], OnSuccess: specs[1], OnFailure: specs[2],
+	})
+}
+
+// GetBatch returns a batch with its counts and a forecast, or [ErrNotFound].
+func (c *Client) GetBatch(ctx context.Context, id string) (*pb.Batch, error) {
+	return callBatch(ctx, c, id, c.batchService().GetBatch, &pb.GetBatchRequest{BatchId: id})
+}
+
+// ListBatches yields the batches of a class by their ids. An error is the last thing it yields.
+func (c *Client) ListBatches(ctx context.Context, class cell.Class) iter.Seq2[*pb.Batch, error] {
+	return func(yield func(*pb.Batch, error) bool) {
+		if err := c.checkBatchCall(""); err != nil {
+			yield(nil, err)
+			return
+		}
+		req, list := &pb.ListBatchesRequest{Class: classProto(class)}, c.batchService().ListBatches
+		for {
+			page, err := Call(c.party.context(ctx), c, list, req)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, b := range page.GetBatches() {
+				if !yield(b, nil) {
+					return
+				}
+			}
+			if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+				return
+			}
+		}
+	}
+}
+
+// WaitBatch returns the batch once it is closed and all of its jobs have ended, however they did:
+// look at its state. Its errors are those of [Client.Wait].
+func (c *Client) WaitBatch(ctx context.Context, id string) (*pb.Batch, error) {
+	var last *pb.Batch
+	for b, err := range c.WatchBatch(ctx, id, pollMax) {
+		if err != nil {
+			return nil, err
+		}
+		last = b
+	}
+	return last, nil
+}
+
+// WatchBatch yields the batch as it stands: at once, then at intervals of every (half a second to
+// 25 s), and a last time as soon as it is done. An error is the last thing it yields.
+func (c *Client) WatchBatch(
+	ctx context.Context, id string, every time.Duration,
+) iter.Seq2[*pb.Batch, error] {
+	return func(yield func(*pb.Batch, error) bool) {
+		if err := c.checkBatchCall(id); err != nil {
+			yield(nil, err)
+			return
+		}
+		var answer *pb.WaitBatchResponse
+		service, first := c.batchService(), true
+		w := c.newWatch(func(ctx context.Context, d *durationpb.Duration) (news bool, err error) {
+			if first {
+				d = durationpb.New(time.Millisecond)
+			}
+			answer, err = service.WaitBatch(c.party.context(ctx),
+				&pb.WaitBatchRequest{BatchId: id, Timeout: d})
+			return first || answer.GetDone(), err
+		})
+		for ; ; first = false {
+			w.polls.length = max(pollMin, min(w.polls.length, every))
+			if err := w.next(ctx); err != nil {
+				yield(nil, err)
+				return
+			}
+			if !yield(answer.GetBatch(), nil) || answer.GetDone() {
+				return
+			}
+		}
+	}
+}

@@ -53,6 +53,8 @@ type Config struct {
 	// Admit and Leader default to their packages' defaults. The limits of a new state are the leader's.
 	Admit  admit.Limits
 	Leader leader.Config
+	// Links say what jobs may wait for, and how callbacks are posted.
+	Links LinkConfig
 	// Caller returns who makes a request, as the door has authenticated them.
 	Caller func(context.Context) (cell.Caller, bool)
 	// NotApplied reports whether a proposal's error says that the entry was certainly not applied.
@@ -95,6 +97,7 @@ type Memory struct {
 func DefaultConfig(name string) Config {
 	return Config{
 		Cell: name, Version: "unknown", Admit: admit.DefaultLimits(), Leader: leader.DefaultConfig(),
+		Links:      DefaultLinkConfig(),
 		NotApplied: func(error) bool { return false }, Wall: time.Now, DiskFreeMin: diskFreeMinDefault, Logger: slog.Default(),
 		Bulk: DefaultBulkLimits(),
 	}

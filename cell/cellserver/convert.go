@@ -241,6 +241,7 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 		Resources: resourcesTo(j.Spec.Resources), UsedResources: resourcesTo(j.Used),
 		Wait: jobWaitTo(j.Lease.Waited.Parts()), Sidelined: j.Spec.Sidelined,
 	}
+	linksTo(m, j.Spec.Links)
 	if j.State == engine.Delayed {
 		m.NotBefore = timeTo(j.WakeAt)
 	} else {

@@ -112,6 +112,9 @@ func (s *Server) refuse(err error) (connect.Code, *fairleadv1.Rejection) {
 	if code, r := refuseForLoad(err); r != nil {
 		return code, r
 	}
+	if code, r := refuseForLinks(err); r != nil {
+		return code, r
+	}
 	text := err.Error()
 	r := func(reason string) *fairleadv1.Rejection { return &fairleadv1.Rejection{Reason: reason, Message: text} }
 	again := func(reason string) *fairleadv1.Rejection {

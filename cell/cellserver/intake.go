@@ -66,6 +66,9 @@ func (s *Server) admit(
 			return err
 		}
 	}
+	if err = s.admitLinks(job, &in.job); err != nil {
+		return err
+	}
 	s.date(job, &in.job.Spec)
 	return limits.Spec(now, "", &in.job)
 }

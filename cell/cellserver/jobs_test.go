@@ -34,6 +34,8 @@ func TestEnumsAreInOrder(t *testing.T) {
 		leader.ReasonOwnQueue: fairleadv1.WaitReason_WAIT_REASON_OWN_QUEUE, leader.ReasonTurn: fairleadv1.WaitReason_WAIT_REASON_TURN,
 		leader.ReasonPaused:            fairleadv1.WaitReason_WAIT_REASON_PAUSED,
 		leader.ReasonSidelined:         fairleadv1.WaitReason_WAIT_REASON_SIDELINED,
+		leader.ReasonAfter:             fairleadv1.WaitReason_WAIT_REASON_AFTER,
+		leader.ReasonReceiver:          fairleadv1.WaitReason_WAIT_REASON_RECEIVER,
 		leader.ReasonRunningCap:        fairleadv1.WaitReason_WAIT_REASON_RUNNING_CAP,
 		leader.ReasonConcurrencyKey:    fairleadv1.WaitReason_WAIT_REASON_CONCURRENCY_KEY,
 		leader.ReasonStartRate:         fairleadv1.WaitReason_WAIT_REASON_START_RATE,

@@ -53,6 +53,7 @@ func (s *Server) Lead(log Log) error {
 		beside.Go(func() { s.runBulks(ctx) })
 		beside.Go(func() { s.surveyLanes(ctx) })
 		beside.Go(func() { s.sampleMeasures(ctx) })
+		beside.Go(func() { s.postCallbacks(ctx) })
 		s.run(ctx)
 		beside.Wait()
 	}()

@@ -43,6 +43,7 @@ func (s *Server) Apply(index uint64, data []byte) any {
 		s.waiters.end(j.Lane.ID, j.ID)
 	}
 	s.tellFailures(entry, &a)
+	s.tellLinks(&a)
 	turned := s.turn(a.Lanes)
 	s.mu.Unlock()
 	finish(done)

@@ -56,6 +56,8 @@ type Server struct {
 	kept   sync.Pool              // of *intake, empty
 	sealed atomic.Pointer[sealed] // the entry in flight until it is applied: see propose
 
+	posts chan struct{} // capacity 1: callbacks are due
+
 	wake        chan struct{} // capacity 1
 	encoded     []byte        // the buffer of encode; run's own
 	log         Log
@@ -94,6 +96,7 @@ func New(cfg Config) (*Server, error) {
 		survey: newSurvey(), health: health{}, recent: newRecent(), refused: newRefusals(),
 	}
 	s.bulks = newBulkTurns()
+	s.posts = make(chan struct{}, 1)
 	s.spans = newJobTracer(cfg.Tracer)
 	s.inbox.closed = ErrNotLeading
 	s.level.Store(int64(cfg.Leader.Level))

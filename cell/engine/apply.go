@@ -23,6 +23,10 @@ type Applied struct {
 	Imported []*Job
 	Removed  []cell.JobID
 	Lanes    []cell.Lane
+	// Batches has those that became done.
+	Batches []LaneBatch
+
+	posts []post
 }
 
 // Result is what came of one fact.
@@ -62,7 +66,9 @@ func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied 
 	}
 	s.applyAccounts(e)
 	s.applyShares()
+	s.release()
 	s.fireTimers(&a)
+	s.acceptPosts(&a)
 	s.expireKeys()
 	s.settle()
 	return a
@@ -117,6 +123,10 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyDelete(f)
 	case *PriorityFact:
 		return s.applyPriority(f)
+	case *BatchFact:
+		return s.applyBatch(f, a)
+	case *PostFact:
+		return s.applyPost(f, a)
 	default:
 		return s.applyLaneFact(f, a)
 	}
@@ -236,6 +246,9 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	if j.WakeAt > s.time {
 		j.State = Delayed
 	}
+	if j.Spec.Links != nil {
+		s.acceptLinks(j)
+	}
 	s.insert(j, true)
 	s.mark(j)
 	if f.Spec.Key != "" {
@@ -287,6 +300,11 @@ func (s *State) precheck(f *SubmitFact, x Extra) (Result, keyHash, bool) {
 		}
 		if err := s.checkKeys(x); err != nil {
 			return Result{Err: err}, hash, true
+		}
+	}
+	if f.Spec.Links != nil {
+		if r, done := l.precheckLinks(f); done {
+			return r, hash, true
 		}
 	}
 	if s.jobs[f.ID] != nil {
@@ -589,7 +607,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	if j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time {
 		j.Spec.Deadline = 0 // it would expire at once, which is not what whoever asks for a retry wants
 	}
-	s.moveDisarmed(j, eventRetry, false)
+	s.moveDisarmed(j, eventRetry, s.retryLinks(j))
 	j.Error, j.Result = "", Payload{} // after the move, which takes their bytes off the finished ones
 	return Result{JobID: j.ID, State: j.State}
 }
@@ -665,6 +683,9 @@ func (s *State) end(j *Job, e jobEvent, a *Applied) {
 	j.finishSeq = s.ended
 	j.Lane.whole.push(j)
 	s.startWindow(j)
+	if j.Spec.Links != nil || j.Lane.links != nil {
+		s.endLinks(j, a)
+	}
 	s.trimFinished(j.Lane)
 }
 

@@ -19,6 +19,7 @@ func (s *State) Check() error {
 	open := 0
 	for _, l := range s.Lanes() {
 		c.lane(l)
+		c.links(l)
 		total.plus(l.laneSums)
 		if l.serves() {
 			finished += l.finishedBytes

@@ -170,6 +170,10 @@ func newFact(kind factKind) Fact {
 		return &DeleteFact{}
 	case kindPriority:
 		return &PriorityFact{}
+	case kindBatch:
+		return &BatchFact{}
+	case kindPost:
+		return &PostFact{}
 	case kindAccount, kindTenantAccount, kindOrganizationAccount, kindProposer, kindSlots, kindUsage,
 		kindLateness:
 		// see add

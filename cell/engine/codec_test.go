@@ -93,6 +93,14 @@ func goldenFacts() map[string]engine.Fact {
 			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: lower,
 			Epoch: 11, Packed: true,
 		},
+		"submit-linked": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2},
+			Spec: withGoldenLinks(lower), Epoch: 11, Packed: true,
+		},
+		"batch": &engine.BatchFact{
+			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35, Callback: goldenCallback(),
+		},
+		"post": &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37},
 		"submit-packed": &engine.SubmitFact{
 			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: brief,
 			Epoch: 11, Packed: true,
@@ -176,7 +184,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-sidelined", "-packed", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
+	for _, suffix := range []string{"-linked", "-sidelined", "-packed", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}
@@ -239,6 +247,7 @@ func goldenAtFirst(name string) bool {
 		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
 		"submit-sidelined", "policy-metered", "stage-metered", "object",
 		"delete", "priority",
+		"submit-linked", "batch", "post",
 	}
 	return !strings.HasSuffix(name, "-whole") && !strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }
@@ -340,6 +349,9 @@ func zeroField(v reflect.Value, path string) string {
 	}
 	if v.Type() == reflect.TypeFor[cell.Terms]() {
 		return "" // one that came later is written as the others
+	}
+	if v.Type() == reflect.TypeFor[*engine.Links]() {
+		return "" // no job has all of them: see TestLinksAgainstModel
 	}
 	switch v.Kind() { //nolint:exhaustive // whatever else there is has nothing in it
 	case reflect.Pointer:

@@ -57,6 +57,8 @@ const (
 	kindProve        factKind = 15
 	kindPackedSubmit factKind = 16
 	kindObject       factKind = 17
+	kindBatch        factKind = 18
+	kindPost         factKind = 19
 )
 
 // PolicyFact opens a tenant's lanes, or changes what the tenant is promised. Its organization, if it has one, must be known.

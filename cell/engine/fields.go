@@ -193,18 +193,22 @@ func (w *wire) settings(s *Spec) {
 // plain reports whether a spec has none of the fields of specMore, nor any that came later.
 func (sp *Spec) plain() bool {
 	return len(sp.Keys) == 0 && sp.Resources == nil && !sp.Preemptible && sp.KeyWindow == 0 &&
-		!sp.Sidelined
+		!sp.Sidelined && sp.Links == nil
 }
 
 // submitEnd ends a submission in the log. A new field of a spec goes last here and in lifeEnd, and
 // into plain and every condition that leads to it.
 func (f *SubmitFact) submitEnd(w *wire) {
-	if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0 || f.Spec.Sidelined) {
+	later := f.Spec.Sidelined || f.Spec.Links != nil
+	if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0 || later) {
 		unsigned(w, &f.Epoch)
-		if w.more(f.Spec.KeyWindow != 0 || f.Spec.Sidelined) {
+		if w.more(f.Spec.KeyWindow != 0 || later) {
 			signed(w, &f.Spec.KeyWindow)
-			if w.more(f.Spec.Sidelined) {
+			if w.more(later) {
 				w.bool(&f.Spec.Sidelined)
+				if w.more(f.Spec.Links != nil) {
+					w.links(&f.Spec.Links)
+				}
 			}
 		}
 	}
@@ -212,12 +216,16 @@ func (f *SubmitFact) submitEnd(w *wire) {
 
 // lifeEnd ends a job's record in snapshots and exports.
 func (j *Job) lifeEnd(w *wire) {
-	if w.more(j.Spec.KeyWindow != 0 || j.Lease.Waited != "" || j.Spec.Sidelined) {
+	later := j.Spec.Sidelined || j.Spec.Links != nil
+	if w.more(j.Spec.KeyWindow != 0 || j.Lease.Waited != "" || later) {
 		signed(w, &j.Spec.KeyWindow)
-		if w.more(j.Lease.Waited != "" || j.Spec.Sidelined) {
+		if w.more(j.Lease.Waited != "" || later) {
 			text(w, &j.Lease.Waited)
-			if w.more(j.Spec.Sidelined) {
+			if w.more(later) {
 				w.bool(&j.Spec.Sidelined)
+				if w.more(j.Spec.Links != nil) {
+					w.links(&j.Spec.Links)
+				}
 			}
 		}
 	}

@@ -106,6 +106,7 @@ type Spec struct {
 	Retention        time.Duration
 	// Resources is what it is expected to use, nil for nothing. It is never changed once it is in the state.
 	Resources *cell.Resources
+	Links     *Links // nil for none
 }
 
 // Lease is the right to run one attempt. It stays in the job after its end, so that a repeated report is recognised.
@@ -212,7 +213,7 @@ const concurrencyKeyBytes = 128
 // Bytes is what a job submitted so counts for in its lane's backlog.
 func (sp *Spec) Bytes() int64 {
 	n, _ := sp.Content.measure()
-	n += jobOverheadBytes + len(sp.Operation) + len(sp.Key)
+	n += jobOverheadBytes + len(sp.Operation) + len(sp.Key) + sp.Links.Bytes()
 	for _, k := range sp.Keys {
 		n += concurrencyKeyBytes + len(k.Key)
 	}
@@ -232,7 +233,7 @@ func (j *Job) finishedBytes() int64 {
 func (j *Job) timerAt() cell.Instant {
 	switch j.State {
 	case Delayed:
-		if j.Spec.Deadline != 0 && j.Spec.Deadline < j.WakeAt {
+		if j.Blocked() || j.Spec.Deadline != 0 && j.Spec.Deadline < j.WakeAt {
 			return j.Spec.Deadline
 		}
 		return j.WakeAt

@@ -40,6 +40,8 @@ type State struct {
 	// What the counters above grew by because of imports, since the process began.
 	passed, numbered uint64
 
+	posting map[*Lane]struct{} // lanes with callbacks that are due
+
 	tracked    []*Lane   // those that are, in no order
 	trackings  uint64    // how many trackings there were since the process began
 	digests    uint64    // and digests
@@ -89,6 +91,7 @@ type Lane struct {
 	window         keyQueue     // those of ended jobs, by the ends
 	brief          keyQueue     // those of them that are only for repeating a submission
 	objects        *laneObjects // nil while it has none
+	links          *laneLinks   // nil while no live job has links
 	// Where it is among State.keepers and State.timing.
 	keeper, timed int32
 	written       uint64 // the last snapshot generation that has this lane's record
@@ -256,7 +259,7 @@ func (s *State) List(tenant cell.TenantID, before uint64, yield func(*Job) bool)
 
 // NextTimer returns when time alone next changes the state, and 0 for never.
 func (s *State) NextTimer() cell.Instant {
-	var at cell.Instant
+	at := s.NextDue(ObjectBatch)
 	sooner := func(t cell.Instant) {
 		if at == 0 || t < at {
 			at = t

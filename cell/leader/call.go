@@ -27,6 +27,7 @@ type Call struct {
 	Retry  *Retry
 	Bulk   *Bulk
 	Change *Change
+	Link   *Link
 	Policy *Policy
 	Move   *Move
 

@@ -145,6 +145,8 @@ func (c *Call) tenant() cell.TenantID {
 		return c.Bulk.Tenant
 	case c.Change != nil:
 		return c.Change.Object.Lane.Tenant
+	case c.Link != nil:
+		return c.Link.Tenant
 	default:
 		return ""
 	}
@@ -168,6 +170,8 @@ func (l *Leader) sealCall(c *Call, part int) verdict {
 		return l.sealBulk(c, c.Bulk, part)
 	case c.Change != nil:
 		return l.sealChange(c, c.Change)
+	case c.Link != nil:
+		return l.sealLink(c, c.Link)
 	case c.Policy != nil:
 		return l.sealPolicy(c, c.Policy, part)
 	default:
@@ -220,7 +224,7 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 		f.Spec.KeyWindow = 0 // the first release would skip it, and let the key stand longer
 	}
 	b := l.book(cell.Lane{Tenant: f.Tenant, Class: f.Class})
-	if d.keyTaken(b, f.Spec.Key) {
+	if d.keyTaken(b, f.Spec.Key) || l.linksWait(f) {
 		return deferred
 	}
 	more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
@@ -229,7 +233,7 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 		r, done = engine.Result{Err: late}, true
 	}
 	if !done {
-		r.Err = l.refusePaused(f)
+		r.Err = cmp.Or(l.refusePaused(f), l.checkLinks(b, f.Spec.Links))
 		done = r.Err != nil
 	}
 	if !done {
@@ -287,7 +291,7 @@ func (l *Leader) accept(s *Submit, b *book, f *engine.SubmitFact, more growth, t
 	d := &l.draft
 	accepted, _ := l.state.Totals()
 	seq := accepted + d.accepted + 1
-	if f.Spec.NotBefore > d.entry.Time {
+	if f.Spec.NotBefore > d.entry.Time || f.Spec.Links.Delays() {
 		if l.sched.Waits(f.ID) || !d.claim(f.ID) {
 			return false
 		}
@@ -300,6 +304,7 @@ func (l *Leader) accept(s *Submit, b *book, f *engine.SubmitFact, more growth, t
 	}
 	d.add(f, factBytes+len(f.Spec.Content)+len(f.Spec.Key), to)
 	d.accepted++
+	l.acceptLinks(b, f.Spec.Links)
 	if f.Spec.Sidelined {
 		b.sidelined++
 	}
@@ -408,7 +413,9 @@ func (l *Leader) retry(x *Retry, to ref) verdict {
 	if it.Deadline <= d.entry.Time {
 		it.Deadline = 0 // the state drops a deadline that has passed
 	}
-	l.mustAdd(it)
+	if !j.Spec.Links.Delays() {
+		l.mustAdd(it)
+	}
 	d.add(f, factBytes, to)
 	return sealed
 }
@@ -530,6 +537,9 @@ func (l *Leader) settleFact(r ref, result *engine.Result) error {
 		l.settleBulk(c, r.item, result)
 	case c.Change != nil:
 		unexpected = l.settleChange(c, r.item, result)
+	case c.Link != nil:
+		c.Link.Result = *result
+		l.finish(c)
 	case c.Policy != nil:
 		c.Policy.Results[r.item] = *result
 		unexpected = result.Err

@@ -24,6 +24,8 @@ type Config struct {
 	Shed shed.Config
 	// SidelineJobsMax bounds each lower lane of a tenant without a bound of its own. Default 100,000.
 	SidelineJobsMax int64
+	// Links bound batches and callbacks.
+	Links LinkLimits
 	// Costing turns what attempts took into what they are charged. Default slot time. Where cost is of a resource, how long an attempt runs says
 	// nothing of what it will have cost: give Sched.OverrunMin as 0 then, as cell/policy does.
 	Costing cell.Costing

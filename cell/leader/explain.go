@@ -41,9 +41,9 @@ func (r Reason) String() string {
 	names := [...]string{
 		"", "ended", "running", "not-before", "back-off", "no worker", "class slots", "own queue", "turn", "running cap", "concurrency key", "start rate",
 		"limit", "organization's limit", "held back", "reservation", "stopping",
-		"moving", "paused", "sidelined",
+		"moving", "paused", "sidelined", ReasonAfter: "after", ReasonReceiver: "receiver",
 	}
-	if r >= 1 && int(r) < len(names) {
+	if int(r) < len(names) && names[r] != "" {
 		return names[r]
 	}
 	return fmt.Sprintf("reason(%d)", uint8(r))
@@ -99,7 +99,9 @@ func (l *Leader) Explain(now cell.Instant, tenant cell.TenantID, id cell.JobID) 
 	x := Explanation{Job: j, Workers: staff.workers, Slots: staff.slots, Class: l.sched.Use(lane.ID.Class)}
 	switch j.State {
 	case engine.Delayed:
-		explainDelay(&x, now)
+		if !l.explainLinks(&x, now) {
+			explainDelay(&x, now)
+		}
 	case engine.Ready:
 		l.explainReady(&x, staff, now)
 		if j.Spec.Sidelined && x.Reason != ReasonSidelined {

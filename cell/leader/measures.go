@@ -57,6 +57,9 @@ func jobOf(j *engine.Job) measure.Job {
 
 // readySince returns about when a job that waits began to.
 func readySince(j *engine.Job) cell.Instant {
+	if j.Withheld() {
+		return never
+	}
 	return max(j.Created, j.WakeAt, j.LeasedAt.Add(j.Ran))
 }
 

@@ -22,13 +22,17 @@ func (r *Recorder) Apply(s *engine.State, index uint64, e *engine.Entry) engine.
 		r.block.Add(&flight.Event{Kind: flight.Slots, Amount: e.Slots.Count})
 	}
 	a := s.ApplyObserved(index, e, func(f engine.Fact, j *engine.Job) {
-		if j != nil {
+		if j != nil && !unreleased(j) {
 			r.jobLocked(now.At, f, j)
 		} else if p, ok := f.(*engine.PolicyFact); ok {
 			r.tenantLocked(s.Tenant(p.Policy.Tenant))
 		}
 	})
+	r.releasedLocked(now.At, a.Woken)
 	for _, j := range a.Expired {
+		if j.Withheld() {
+			continue
+		}
 		event := flight.Event{
 			Kind: flight.End, Source: sourceOf(j.Lane, j.Spec.Operation), Job: j.Seq,
 			Flags: flight.Final, State: uint8(j.State),

@@ -33,6 +33,7 @@ type submitFlags struct {
 	class                                       *enumValue
 	key                                         string
 	scheduling                                  schedulingFlags
+	links                                       linkFlags
 	delay, timeout, retention, waitTimeout      *durationValue
 	notBefore, deadline                         timeValue
 	cost                                        int64
@@ -81,6 +82,7 @@ func (f *submitFlags) add(cmd *cobra.Command) {
 	flags.Var(f.class, "class", "interactive (the default) or batch")
 	flags.StringVar(&f.key, "key", "", "idempotency `key`: the same key and job give the same job; made when not given; for a batch the name of the run")
 	f.scheduling.add(cmd)
+	f.links.add(cmd)
 	flags.Var(f.delay, "delay", "not to be run until this long from now")
 	flags.Var(&f.notBefore, "not-before", "not to be run before this time: RFC 3339, or a duration from now")
 	flags.Var(&f.deadline, "deadline", "expire if it still waits at this time: RFC 3339, or a duration from now")
@@ -215,6 +217,9 @@ func (a *app) readSpec(cmd *cobra.Command, args []string, f *submitFlags) (*fair
 		Resources: f.resources.m,
 	}
 	f.scheduling.fill(spec)
+	if err := a.fillLinks(cmd, &f.links, spec); err != nil {
+		return nil, err
+	}
 	if len(args) > 0 {
 		spec.Operation = args[0]
 	}

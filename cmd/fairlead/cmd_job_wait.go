@@ -26,7 +26,7 @@ func (a *app) jobWaitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "wait JOB...", Short: "Wait until jobs have ended",
 		Long: `Wait answers when every named job has ended. Its exit code is their final state: 0 when all succeeded, 1 when one ended otherwise, 5 when the
-time-out came first. Failed attempts are told on standard error as they happen. It outlasts restarts of the server and proxies that cut long
+time-out came first. Progress and failed attempts are told on standard error as they happen. It outlasts restarts of the server and proxies that cut long
 requests, and gives up when the server is out of reach for 5 minutes. Interrupting it never touches the jobs.`,
 		Example: "  fairlead job wait $(fairlead job list --state ready,leased -o name) --timeout 10m",
 		Args:    arguments(true, "JOB"), ValidArgsFunction: cobra.NoFileCompletions,
@@ -162,6 +162,7 @@ func (a *app) waitOne(ctx context.Context, s *session, c *client.Client, id stri
 func (a *app) follow(
 	ctx context.Context, s *session, c *client.Client, told *attempts, id string,
 ) (*fairleadv1.Job, error) {
+	defer a.tellProgress(ctx, s, id)()
 	reasons := &reasons{app: a, session: s, id: id, began: time.Now()}
 	soon, cancel := context.WithTimeout(ctx, a.patience)
 	defer cancel()

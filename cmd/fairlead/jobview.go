@@ -106,6 +106,7 @@ func (a *app) printJob(p *output.Printer, j *fairleadv1.Job) error {
 		{Key: "Concurrency", Value: output.Safe((&concurrencyValue{j.GetConcurrencyKeys()}).String())},
 		{Key: "Error", Value: strings.TrimSpace(j.GetError())},
 	}
+	pairs = append(pairs, linkPairs(j)...)
 	if p.Wide() {
 		pairs = append(pairs, a.jobDetails(j)...)
 	}

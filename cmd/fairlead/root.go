@@ -47,7 +47,10 @@ fairlead.yaml or the environment: --addr is also FAIRLEAD_ADDR. See: fairlead co
 		&cobra.Group{ID: groupSetup, Title: "Setup:"})
 	a.connectionFlags(root)
 	for id, commands := range map[string][]*cobra.Command{
-		groupWork: {a.jobCommand(), a.bulkCommand(), a.workerCommand(), a.usageCommand(), a.outboxCommand()},
+		groupWork: {
+			a.jobCommand(), a.batchCommand(), a.bulkCommand(), a.workerCommand(),
+			a.usageCommand(), a.outboxCommand(),
+		},
 		groupOperate: {
 			a.topCommand(), a.incidentCommand(), a.debugCommand(),
 			a.organizationCommand(), a.tenantCommand(), a.keyCommand(), a.statusCommand(), a.planCommand(), a.simCommand(), a.clusterCommand(), a.cellCommand(),

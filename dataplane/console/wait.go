@@ -120,6 +120,8 @@ func waitsFor(r pb.WaitReason, class pb.Class) string {
 		pb.WaitReason_WAIT_REASON_START_RATE:         "at the tenant's start rate",
 		pb.WaitReason_WAIT_REASON_LIMIT:              "at the tenant's limit",
 		pb.WaitReason_WAIT_REASON_ORGANIZATION_LIMIT: "at the organization's limit",
+		pb.WaitReason_WAIT_REASON_AFTER:              "for other jobs to end",
+		pb.WaitReason_WAIT_REASON_RECEIVER:           "for the receiver of the callback",
 		pb.WaitReason_WAIT_REASON_PAUSED:             "for a pause to end",
 		pb.WaitReason_WAIT_REASON_SIDELINED:          "for a slot that nobody else wants",
 	}[r], "to start")

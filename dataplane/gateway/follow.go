@@ -20,7 +20,8 @@ import (
 // follows reports whether what cells say of lanes concerns c: it is about a tenant's jobs.
 func follows(c *call) bool {
 	switch c.service {
-	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName:
+	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName,
+		fairleadv1connect.BatchServiceName:
 		return true
 	case fairleadv1connect.WorkerServiceName:
 		return c.caller.Tenant != "" || c.request.URL.Path == fairleadv1connect.WorkerServiceReportProcedure
@@ -110,6 +111,9 @@ func looksUp(c *call) bool {
 	switch c.request.URL.Path {
 	case fairleadv1connect.JobServiceGetJobProcedure, fairleadv1connect.JobServiceCancelJobProcedure, fairleadv1connect.JobServiceRetryJobProcedure,
 		fairleadv1connect.JobServiceWaitJobProcedure, fairleadv1connect.JobServiceExplainJobProcedure:
+		return true
+	case fairleadv1connect.BatchServiceGetBatchProcedure, fairleadv1connect.BatchServiceWaitBatchProcedure,
+		fairleadv1connect.BatchServiceCloseBatchProcedure:
 		return true
 	default:
 		return false

@@ -277,7 +277,8 @@ var errUnplaced = errors.New("gateway: the tenant has no cell")
 // locate returns which cell c goes to, or control.
 func locate(t *route.Table, c *call) (cell.ID, error) {
 	switch c.service {
-	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName:
+	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName,
+		fairleadv1connect.BatchServiceName:
 		return home(t, c.caller.Tenant)
 	case fairleadv1connect.WorkerServiceName, fairleadv1connect.StatusServiceName,
 		fairleadv1connect.MeasureServiceName, fairleadv1connect.UsageServiceName,

@@ -82,6 +82,22 @@ var permissions = map[string]need{
 		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
 		units: listUnits,
 	},
+	fairleadv1connect.BatchServiceCreateBatchProcedure: {
+		permission: cell.PermissionSubmit, tenant: true, creates: true, bytesMax: namedBytesMax,
+	},
+	fairleadv1connect.BatchServiceCloseBatchProcedure: {permission: cell.PermissionSubmit, tenant: true},
+	fairleadv1connect.BatchServiceGetBatchProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: explainUnits,
+	},
+	fairleadv1connect.BatchServiceListBatchesProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: listUnits,
+	},
+	fairleadv1connect.BatchServiceWaitBatchProcedure: {
+		permission: cell.PermissionRead, tenant: true, operator: true, bytesMax: namedBytesMax,
+		units: explainUnits, held: true,
+	},
 
 	fairleadv1connect.WorkerServiceLeaseProcedure:  {permission: cell.PermissionWork, held: true, bytesMax: leaseBytesMax},
 	fairleadv1connect.WorkerServiceReportProcedure: {permission: cell.PermissionWork},

@@ -63,6 +63,7 @@ func Layers() []Layer {
 			{Path: rpc, Kind: Wire, May: []string{pb}},
 			{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
 			{Path: "proto/costline", Kind: Wire, May: []string{pb}},
+			{Path: "proto/webhook", Kind: Wire},
 			{Path: "proto/timezone", Kind: Wire, May: []string{"cell"}},
 			{Path: rejection, Kind: Wire, May: []string{"cell", pb}},
 		},
@@ -144,6 +145,7 @@ func engineLayers() []Layer {
 			Path: "cell/scene", Kind: Pure, May: []string{"cell", "cell/sched"},
 			Also: []string{"encoding/json"}, Why: "a scene has a text form",
 		},
+		{Path: "cell/callback", Kind: Edge, May: []string{"cell", "proto/webhook"}},
 		{Path: "cell/flight", Kind: Pure, May: []string{"cell"}, Also: codec(), Why: "checksums"},
 		{Path: "cell/hours", Kind: Pure, May: []string{"cell", "cell/cause", "cell/costing"}},
 		{Path: "cell/costing", Kind: Pure, May: []string{"cell"}},
@@ -157,6 +159,7 @@ func engineLayers() []Layer {
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/leader", "cell/clock", "cell/tally",
 				"cell/measure", "cell/shed", pb, rpc, rejection, tracing,
 				"cell/flight", "cell/costing", "cell/recorder", "proto/costline", "cell/cause", "cell/hours", "proto/timezone",
+				"cell/callback",
 			},
 		},
 	}

@@ -31,6 +31,7 @@ func startCell(ctx context.Context, cfg Config, memory memoryBudget) (_ *cellRol
 	sc.Version, sc.Leader, sc.Logger = cfg.Version, cfg.Leader, cfg.Logger.With("cell", cellName)
 	sc.Tracer = cfg.Tracer
 	limitCell(&sc, cfg.Limits)
+	allowLocalCallbacks(&sc)
 	sc.Leader.Level = command.FeatureLevelMax() // no other agent has to understand it
 	sc.Caller, sc.Refused = gateway.CallerFrom, gateway.RefusedFrom
 	var group *consensus.Group // the cell asks from when it leads on

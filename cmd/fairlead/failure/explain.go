@@ -215,6 +215,10 @@ func fieldFlag(field string) string {
 		return "--max-attempts"
 	case "labels":
 		return "--label"
+	case "url":
+		return "--callback"
+	case "batch_id":
+		return "the batch"
 	case "scopes":
 		return "--scope"
 	case "operation", "operations":

@@ -251,6 +251,10 @@ const (
 	WaitReason_WAIT_REASON_PAUSED WaitReason = 18
 	// It is sidelined, and waits for a slot that no other job wants.
 	WaitReason_WAIT_REASON_SIDELINED WaitReason = 19
+	// Jobs or batches that it names have not ended.
+	WaitReason_WAIT_REASON_AFTER WaitReason = 50
+	// It is a callback that is being posted, or waits for earlier posts.
+	WaitReason_WAIT_REASON_RECEIVER WaitReason = 51
 )
 
 // Enum value maps for WaitReason.
@@ -274,6 +278,8 @@ var (
 		15: "WAIT_REASON_RESERVATION",
 		18: "WAIT_REASON_PAUSED",
 		19: "WAIT_REASON_SIDELINED",
+		50: "WAIT_REASON_AFTER",
+		51: "WAIT_REASON_RECEIVER",
 	}
 	WaitReason_value = map[string]int32{
 		"WAIT_REASON_UNSPECIFIED":        0,
@@ -294,6 +300,8 @@ var (
 		"WAIT_REASON_RESERVATION":        15,
 		"WAIT_REASON_PAUSED":             18,
 		"WAIT_REASON_SIDELINED":          19,
+		"WAIT_REASON_AFTER":              50,
+		"WAIT_REASON_RECEIVER":           51,
 	}
 )
 
@@ -530,7 +538,14 @@ type JobSpec struct {
 	// too, this counts: clients may send both, for servers of releases that do not know this field.
 	DeadlineAfter *durationpb.Duration `protobuf:"bytes,19,opt,name=deadline_after,json=deadlineAfter,proto3" json:"deadline_after,omitempty"`
 	// Counts only at the door of an overloaded cell, and is not stored.
-	Rank          Rank `protobuf:"varint,20,opt,name=rank,proto3,enum=fairlead.v1.Rank" json:"rank,omitempty"`
+	Rank Rank `protobuf:"varint,20,opt,name=rank,proto3,enum=fairlead.v1.Rank" json:"rank,omitempty"`
+	// An open batch of the job's class, which counts it. The job gets the label fairlead.batch.
+	// This field and the next two need feature level 4.
+	BatchId string `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	// What must have ended before the job may run.
+	After *After `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
+	// Told when the job has ended.
+	Callback      *Callback `protobuf:"bytes,52,opt,name=callback,proto3" json:"callback,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -705,6 +720,146 @@ func (x *JobSpec) GetRank() Rank {
 	return Rank_RANK_UNSPECIFIED
 }
 
+func (x *JobSpec) GetBatchId() string {
+	if x != nil {
+		return x.BatchId
+	}
+	return ""
+}
+
+func (x *JobSpec) GetAfter() *After {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *JobSpec) GetCallback() *Callback {
+	if x != nil {
+		return x.Callback
+	}
+	return nil
+}
+
+// After names jobs and closed batches of the job's own class, at most 16 together by default.
+// They must exist already, so there can be no cycle. The job is delayed until all have ended.
+type After struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	JobIds   []string               `protobuf:"bytes,1,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	BatchIds []string               `protobuf:"bytes,2,rep,name=batch_ids,json=batchIds,proto3" json:"batch_ids,omitempty"`
+	// The job runs however they ended. Otherwise it is cancelled when one ends without success.
+	RunOnFailure  bool `protobuf:"varint,3,opt,name=run_on_failure,json=runOnFailure,proto3" json:"run_on_failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *After) Reset() {
+	*x = After{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *After) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*After) ProtoMessage() {}
+
+func (x *After) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use After.ProtoReflect.Descriptor instead.
+func (*After) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *After) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *After) GetBatchIds() []string {
+	if x != nil {
+		return x.BatchIds
+	}
+	return nil
+}
+
+func (x *After) GetRunOnFailure() bool {
+	if x != nil {
+		return x.RunOnFailure
+	}
+	return false
+}
+
+// Callback is an HTTP POST that says how a job or a batch has ended. It is a job of the tenant, of
+// the operation fairlead.callback, which the cell itself runs and retries.
+type Callback struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// http or https, at most 2,048 bytes.
+	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// Signs the post: 16 to 256 bytes, or whsec_ and as many in base64. It is never returned.
+	Secret        string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Callback) Reset() {
+	*x = Callback{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Callback) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Callback) ProtoMessage() {}
+
+func (x *Callback) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Callback.ProtoReflect.Descriptor instead.
+func (*Callback) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Callback) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *Callback) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
 // ConcurrencyKey bounds how many of a tenant's jobs that carry the same key are held by workers at once, in both classes together.
 type ConcurrencyKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -718,7 +873,7 @@ type ConcurrencyKey struct {
 
 func (x *ConcurrencyKey) Reset() {
 	*x = ConcurrencyKey{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[3]
+	mi := &file_fairlead_v1_job_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +885,7 @@ func (x *ConcurrencyKey) String() string {
 func (*ConcurrencyKey) ProtoMessage() {}
 
 func (x *ConcurrencyKey) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[3]
+	mi := &file_fairlead_v1_job_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +898,7 @@ func (x *ConcurrencyKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConcurrencyKey.ProtoReflect.Descriptor instead.
 func (*ConcurrencyKey) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConcurrencyKey) GetKey() string {
@@ -810,13 +965,16 @@ type Job struct {
 	// What the running attempt last reported. It is not stored: after a restart, a change of leader
 	// or a move it is absent until the worker next extends the lease.
 	Progress      *Progress `protobuf:"bytes,40,opt,name=progress,proto3" json:"progress,omitempty"`
+	BatchId       string    `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	After         *After    `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
+	CallbackUrl   string    `protobuf:"bytes,52,opt,name=callback_url,json=callbackUrl,proto3" json:"callback_url,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[4]
+	mi := &file_fairlead_v1_job_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +986,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[4]
+	mi := &file_fairlead_v1_job_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +999,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Job) GetId() string {
@@ -1075,6 +1233,27 @@ func (x *Job) GetProgress() *Progress {
 	return nil
 }
 
+func (x *Job) GetBatchId() string {
+	if x != nil {
+		return x.BatchId
+	}
+	return ""
+}
+
+func (x *Job) GetAfter() *After {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *Job) GetCallbackUrl() string {
+	if x != nil {
+		return x.CallbackUrl
+	}
+	return ""
+}
+
 // Progress is how far an attempt has come, as its handler reports it.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1088,7 +1267,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[5]
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1279,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[5]
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1292,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Progress) GetFraction() float64 {
@@ -1145,7 +1324,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[6]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1336,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[6]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1349,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JobWait) GetTotal() *durationpb.Duration {
@@ -1208,7 +1387,7 @@ type JobWaitPart struct {
 
 func (x *JobWaitPart) Reset() {
 	*x = JobWaitPart{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1399,7 @@ func (x *JobWaitPart) String() string {
 func (*JobWaitPart) ProtoMessage() {}
 
 func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1412,7 @@ func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWaitPart.ProtoReflect.Descriptor instead.
 func (*JobWaitPart) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobWaitPart) GetName() string {
@@ -1260,7 +1439,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1451,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1464,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubmitRequest) GetJob() *JobSpec {
@@ -1314,7 +1493,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1326,7 +1505,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1339,7 +1518,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -1394,7 +1573,7 @@ type SubmitBatchRequest struct {
 
 func (x *SubmitBatchRequest) Reset() {
 	*x = SubmitBatchRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1585,7 @@ func (x *SubmitBatchRequest) String() string {
 func (*SubmitBatchRequest) ProtoMessage() {}
 
 func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1598,7 @@ func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchRequest.ProtoReflect.Descriptor instead.
 func (*SubmitBatchRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SubmitBatchRequest) GetJobs() []*JobSpec {
@@ -1440,7 +1619,7 @@ type SubmitBatchResponse struct {
 
 func (x *SubmitBatchResponse) Reset() {
 	*x = SubmitBatchResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1631,7 @@ func (x *SubmitBatchResponse) String() string {
 func (*SubmitBatchResponse) ProtoMessage() {}
 
 func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1644,7 @@ func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchResponse.ProtoReflect.Descriptor instead.
 func (*SubmitBatchResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SubmitBatchResponse) GetResults() []*SubmitResult {
@@ -1492,7 +1671,7 @@ type SubmitResult struct {
 
 func (x *SubmitResult) Reset() {
 	*x = SubmitResult{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1683,7 @@ func (x *SubmitResult) String() string {
 func (*SubmitResult) ProtoMessage() {}
 
 func (x *SubmitResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1696,7 @@ func (x *SubmitResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResult.ProtoReflect.Descriptor instead.
 func (*SubmitResult) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubmitResult) GetJobId() string {
@@ -1595,7 +1774,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1607,7 +1786,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1620,7 +1799,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Rejection) GetCode() string {
@@ -1703,7 +1882,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1894,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1907,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetJobRequest) GetJobId() string {
@@ -1748,7 +1927,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1760,7 +1939,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1773,7 +1952,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetJobResponse) GetJob() *Job {
@@ -1812,7 +1991,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +2003,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +2016,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -1959,7 +2138,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1971,7 +2150,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1984,7 +2163,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -2018,7 +2197,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2030,7 +2209,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2043,7 +2222,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -2065,7 +2244,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2256,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2269,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelJobResponse) GetJob() *Job {
@@ -2117,7 +2296,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2308,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2321,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RetryJobRequest) GetJobId() string {
@@ -2162,7 +2341,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2353,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2366,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RetryJobResponse) GetJob() *Job {
@@ -2226,7 +2405,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2417,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2430,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JobFilter) GetStates() []JobState {
@@ -2350,7 +2529,7 @@ type CountJobsRequest struct {
 
 func (x *CountJobsRequest) Reset() {
 	*x = CountJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2541,7 @@ func (x *CountJobsRequest) String() string {
 func (*CountJobsRequest) ProtoMessage() {}
 
 func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2554,7 @@ func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
 func (*CountJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CountJobsRequest) GetFilter() *JobFilter {
@@ -2405,7 +2584,7 @@ type CountJobsResponse struct {
 
 func (x *CountJobsResponse) Reset() {
 	*x = CountJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2596,7 @@ func (x *CountJobsResponse) String() string {
 func (*CountJobsResponse) ProtoMessage() {}
 
 func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2609,7 @@ func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
 func (*CountJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CountJobsResponse) GetJobs() int64 {
@@ -2458,7 +2637,7 @@ type CancelJobsRequest struct {
 
 func (x *CancelJobsRequest) Reset() {
 	*x = CancelJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2649,7 @@ func (x *CancelJobsRequest) String() string {
 func (*CancelJobsRequest) ProtoMessage() {}
 
 func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2662,7 @@ func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CancelJobsRequest) GetFilter() *JobFilter {
@@ -2513,7 +2692,7 @@ type CancelJobsResponse struct {
 
 func (x *CancelJobsResponse) Reset() {
 	*x = CancelJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2704,7 @@ func (x *CancelJobsResponse) String() string {
 func (*CancelJobsResponse) ProtoMessage() {}
 
 func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2717,7 @@ func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelJobsResponse) GetCancelled() int64 {
@@ -2573,7 +2752,7 @@ type RetryJobsRequest struct {
 
 func (x *RetryJobsRequest) Reset() {
 	*x = RetryJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2585,7 +2764,7 @@ func (x *RetryJobsRequest) String() string {
 func (*RetryJobsRequest) ProtoMessage() {}
 
 func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2598,7 +2777,7 @@ func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RetryJobsRequest) GetFilter() *JobFilter {
@@ -2631,7 +2810,7 @@ type RetryJobsResponse struct {
 
 func (x *RetryJobsResponse) Reset() {
 	*x = RetryJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2822,7 @@ func (x *RetryJobsResponse) String() string {
 func (*RetryJobsResponse) ProtoMessage() {}
 
 func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2835,7 @@ func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetryJobsResponse) GetRetried() int64 {
@@ -2708,7 +2887,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2720,7 +2899,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2733,7 +2912,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WaitJobRequest) GetJobId() string {
@@ -2769,7 +2948,7 @@ type WaitJobResponse struct {
 
 func (x *WaitJobResponse) Reset() {
 	*x = WaitJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2960,7 @@ func (x *WaitJobResponse) String() string {
 func (*WaitJobResponse) ProtoMessage() {}
 
 func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2973,7 @@ func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitJobResponse) GetJob() *Job {
@@ -2824,7 +3003,7 @@ type WaitJobsRequest struct {
 
 func (x *WaitJobsRequest) Reset() {
 	*x = WaitJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +3015,7 @@ func (x *WaitJobsRequest) String() string {
 func (*WaitJobsRequest) ProtoMessage() {}
 
 func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +3028,7 @@ func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WaitJobsRequest) GetJobIds() []string {
@@ -2880,7 +3059,7 @@ type WaitJobsResponse struct {
 
 func (x *WaitJobsResponse) Reset() {
 	*x = WaitJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +3071,7 @@ func (x *WaitJobsResponse) String() string {
 func (*WaitJobsResponse) ProtoMessage() {}
 
 func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3084,7 @@ func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitJobsResponse) GetJobs() []*Job {
@@ -2932,7 +3111,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2944,7 +3123,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2957,7 +3136,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3014,7 +3193,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3026,7 +3205,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3039,7 +3218,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainJobResponse) GetJobId() string {
@@ -3210,7 +3389,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3401,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3414,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -3279,7 +3458,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vRetryPolicy\x12!\n" +
 	"\fattempts_max\x18\x01 \x01(\x05R\vattemptsMax\x126\n" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
-	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xb7\b\n" +
+	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xaf\t\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12.\n" +
@@ -3302,16 +3481,26 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vpreemptible\x18\x11 \x01(\bR\vpreemptible\x12\x1b\n" +
 	"\tretry_key\x18\x12 \x01(\bR\bretryKey\x12@\n" +
 	"\x0edeadline_after\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\rdeadlineAfter\x12%\n" +
-	"\x04rank\x18\x14 \x01(\x0e2\x11.fairlead.v1.RankR\x04rank\x1a9\n" +
+	"\x04rank\x18\x14 \x01(\x0e2\x11.fairlead.v1.RankR\x04rank\x12\x19\n" +
+	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
+	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x121\n" +
+	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"4\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"c\n" +
+	"\x05After\x12\x17\n" +
+	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
+	"\tbatch_ids\x18\x02 \x03(\tR\bbatchIds\x12$\n" +
+	"\x0erun_on_failure\x18\x03 \x01(\bR\frunOnFailure\"4\n" +
+	"\bCallback\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xfd\f\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xe5\r\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -3350,7 +3539,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x0eused_resources\x18\x1e \x03(\v2#.fairlead.v1.Job.UsedResourcesEntryR\rusedResources\x12(\n" +
 	"\x04wait\x18\x1f \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\x12\x1c\n" +
 	"\tsidelined\x18  \x01(\bR\tsidelined\x121\n" +
-	"\bprogress\x18( \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\x1a9\n" +
+	"\bprogress\x18( \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\x12\x19\n" +
+	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
+	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x12!\n" +
+	"\fcallback_url\x184 \x01(\tR\vcallbackUrl\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3567,7 +3759,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10JOB_STATE_FAILED\x10\x05\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x06\x12\x15\n" +
 	"\x11JOB_STATE_EXPIRED\x10\a\x12\x19\n" +
-	"\x15JOB_STATE_QUARANTINED\x10\b*\xf7\x03\n" +
+	"\x15JOB_STATE_QUARANTINED\x10\b*\xa8\x04\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -3588,7 +3780,9 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x15WAIT_REASON_HELD_BACK\x10\x0e\x12\x1b\n" +
 	"\x17WAIT_REASON_RESERVATION\x10\x0f\x12\x16\n" +
 	"\x12WAIT_REASON_PAUSED\x10\x12\x12\x19\n" +
-	"\x15WAIT_REASON_SIDELINED\x10\x132\xab\a\n" +
+	"\x15WAIT_REASON_SIDELINED\x10\x13\x12\x15\n" +
+	"\x11WAIT_REASON_AFTER\x102\x12\x18\n" +
+	"\x14WAIT_REASON_RECEIVER\x1032\xab\a\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1a.fairlead.v1.SubmitRequest\x1a\x1b.fairlead.v1.SubmitResponse\"\x00\x12R\n" +
@@ -3619,7 +3813,7 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
@@ -3628,163 +3822,168 @@ var file_fairlead_v1_job_proto_goTypes = []any{
 	(*Payload)(nil),               // 4: fairlead.v1.Payload
 	(*RetryPolicy)(nil),           // 5: fairlead.v1.RetryPolicy
 	(*JobSpec)(nil),               // 6: fairlead.v1.JobSpec
-	(*ConcurrencyKey)(nil),        // 7: fairlead.v1.ConcurrencyKey
-	(*Job)(nil),                   // 8: fairlead.v1.Job
-	(*Progress)(nil),              // 9: fairlead.v1.Progress
-	(*JobWait)(nil),               // 10: fairlead.v1.JobWait
-	(*JobWaitPart)(nil),           // 11: fairlead.v1.JobWaitPart
-	(*SubmitRequest)(nil),         // 12: fairlead.v1.SubmitRequest
-	(*SubmitResponse)(nil),        // 13: fairlead.v1.SubmitResponse
-	(*SubmitBatchRequest)(nil),    // 14: fairlead.v1.SubmitBatchRequest
-	(*SubmitBatchResponse)(nil),   // 15: fairlead.v1.SubmitBatchResponse
-	(*SubmitResult)(nil),          // 16: fairlead.v1.SubmitResult
-	(*Rejection)(nil),             // 17: fairlead.v1.Rejection
-	(*GetJobRequest)(nil),         // 18: fairlead.v1.GetJobRequest
-	(*GetJobResponse)(nil),        // 19: fairlead.v1.GetJobResponse
-	(*ListJobsRequest)(nil),       // 20: fairlead.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),      // 21: fairlead.v1.ListJobsResponse
-	(*CancelJobRequest)(nil),      // 22: fairlead.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),     // 23: fairlead.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),       // 24: fairlead.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),      // 25: fairlead.v1.RetryJobResponse
-	(*JobFilter)(nil),             // 26: fairlead.v1.JobFilter
-	(*CountJobsRequest)(nil),      // 27: fairlead.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),     // 28: fairlead.v1.CountJobsResponse
-	(*CancelJobsRequest)(nil),     // 29: fairlead.v1.CancelJobsRequest
-	(*CancelJobsResponse)(nil),    // 30: fairlead.v1.CancelJobsResponse
-	(*RetryJobsRequest)(nil),      // 31: fairlead.v1.RetryJobsRequest
-	(*RetryJobsResponse)(nil),     // 32: fairlead.v1.RetryJobsResponse
-	(*WaitJobRequest)(nil),        // 33: fairlead.v1.WaitJobRequest
-	(*WaitJobResponse)(nil),       // 34: fairlead.v1.WaitJobResponse
-	(*WaitJobsRequest)(nil),       // 35: fairlead.v1.WaitJobsRequest
-	(*WaitJobsResponse)(nil),      // 36: fairlead.v1.WaitJobsResponse
-	(*ExplainJobRequest)(nil),     // 37: fairlead.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),    // 38: fairlead.v1.ExplainJobResponse
-	(*SlotHolder)(nil),            // 39: fairlead.v1.SlotHolder
-	nil,                           // 40: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 41: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 42: fairlead.v1.Job.LabelsEntry
-	nil,                           // 43: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 44: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 45: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 46: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 47: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 48: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 49: google.protobuf.Timestamp
+	(*After)(nil),                 // 7: fairlead.v1.After
+	(*Callback)(nil),              // 8: fairlead.v1.Callback
+	(*ConcurrencyKey)(nil),        // 9: fairlead.v1.ConcurrencyKey
+	(*Job)(nil),                   // 10: fairlead.v1.Job
+	(*Progress)(nil),              // 11: fairlead.v1.Progress
+	(*JobWait)(nil),               // 12: fairlead.v1.JobWait
+	(*JobWaitPart)(nil),           // 13: fairlead.v1.JobWaitPart
+	(*SubmitRequest)(nil),         // 14: fairlead.v1.SubmitRequest
+	(*SubmitResponse)(nil),        // 15: fairlead.v1.SubmitResponse
+	(*SubmitBatchRequest)(nil),    // 16: fairlead.v1.SubmitBatchRequest
+	(*SubmitBatchResponse)(nil),   // 17: fairlead.v1.SubmitBatchResponse
+	(*SubmitResult)(nil),          // 18: fairlead.v1.SubmitResult
+	(*Rejection)(nil),             // 19: fairlead.v1.Rejection
+	(*GetJobRequest)(nil),         // 20: fairlead.v1.GetJobRequest
+	(*GetJobResponse)(nil),        // 21: fairlead.v1.GetJobResponse
+	(*ListJobsRequest)(nil),       // 22: fairlead.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),      // 23: fairlead.v1.ListJobsResponse
+	(*CancelJobRequest)(nil),      // 24: fairlead.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),     // 25: fairlead.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),       // 26: fairlead.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),      // 27: fairlead.v1.RetryJobResponse
+	(*JobFilter)(nil),             // 28: fairlead.v1.JobFilter
+	(*CountJobsRequest)(nil),      // 29: fairlead.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),     // 30: fairlead.v1.CountJobsResponse
+	(*CancelJobsRequest)(nil),     // 31: fairlead.v1.CancelJobsRequest
+	(*CancelJobsResponse)(nil),    // 32: fairlead.v1.CancelJobsResponse
+	(*RetryJobsRequest)(nil),      // 33: fairlead.v1.RetryJobsRequest
+	(*RetryJobsResponse)(nil),     // 34: fairlead.v1.RetryJobsResponse
+	(*WaitJobRequest)(nil),        // 35: fairlead.v1.WaitJobRequest
+	(*WaitJobResponse)(nil),       // 36: fairlead.v1.WaitJobResponse
+	(*WaitJobsRequest)(nil),       // 37: fairlead.v1.WaitJobsRequest
+	(*WaitJobsResponse)(nil),      // 38: fairlead.v1.WaitJobsResponse
+	(*ExplainJobRequest)(nil),     // 39: fairlead.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),    // 40: fairlead.v1.ExplainJobResponse
+	(*SlotHolder)(nil),            // 41: fairlead.v1.SlotHolder
+	nil,                           // 42: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 43: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 44: fairlead.v1.Job.LabelsEntry
+	nil,                           // 45: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 46: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 47: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 48: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 49: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 50: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 51: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	48, // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	48, // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	50, // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	50, // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,  // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
 	4,  // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	49, // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	48, // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	49, // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	48, // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	51, // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	50, // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	51, // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	50, // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
 	5,  // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	40, // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	48, // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
-	7,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	41, // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	48, // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	42, // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	50, // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	9,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	43, // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	50, // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,  // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
-	0,  // 15: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
-	2,  // 16: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
-	4,  // 17: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	49, // 18: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	49, // 19: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	48, // 20: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
-	5,  // 21: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	42, // 22: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	48, // 23: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	49, // 24: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	49, // 25: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	49, // 26: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
-	4,  // 27: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
-	7,  // 28: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	43, // 29: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	44, // 30: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
-	10, // 31: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
-	9,  // 32: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
-	48, // 33: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	11, // 34: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	11, // 35: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	48, // 36: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	6,  // 37: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,  // 38: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	6,  // 39: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	16, // 40: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,  // 41: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	17, // 42: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	48, // 43: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	8,  // 44: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,  // 45: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,  // 46: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	45, // 47: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	48, // 48: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	48, // 49: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	49, // 50: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	49, // 51: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	49, // 52: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	49, // 53: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	8,  // 54: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	8,  // 55: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	8,  // 56: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	2,  // 57: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,  // 58: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	46, // 59: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	48, // 60: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	48, // 61: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	49, // 62: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	49, // 63: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	49, // 64: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	49, // 65: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	26, // 66: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	26, // 67: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	26, // 68: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	17, // 69: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	48, // 70: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 71: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	48, // 72: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	8,  // 73: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	47, // 74: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,  // 75: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	3,  // 76: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	49, // 77: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	48, // 78: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	39, // 79: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	10, // 80: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	0,  // 81: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	17, // 82: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	12, // 83: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	14, // 84: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	18, // 85: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	20, // 86: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	22, // 87: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	24, // 88: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	27, // 89: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	29, // 90: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	31, // 91: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	33, // 92: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	35, // 93: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	37, // 94: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	13, // 95: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	15, // 96: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	19, // 97: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	21, // 98: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	23, // 99: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	25, // 100: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	28, // 101: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	30, // 102: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	32, // 103: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	34, // 104: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	36, // 105: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	38, // 106: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	95, // [95:107] is the sub-list for method output_type
-	83, // [83:95] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	7,  // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
+	8,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
+	0,  // 17: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
+	2,  // 18: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
+	4,  // 19: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
+	51, // 20: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	51, // 21: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	50, // 22: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	5,  // 23: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
+	44, // 24: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	50, // 25: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	51, // 26: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	51, // 27: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	51, // 28: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	4,  // 29: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
+	9,  // 30: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	45, // 31: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	46, // 32: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	12, // 33: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
+	11, // 34: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
+	7,  // 35: fairlead.v1.Job.after:type_name -> fairlead.v1.After
+	50, // 36: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	13, // 37: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	13, // 38: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	50, // 39: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	6,  // 40: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,  // 41: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	6,  // 42: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	18, // 43: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,  // 44: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	19, // 45: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	50, // 46: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	10, // 47: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,  // 48: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,  // 49: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	47, // 50: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	50, // 51: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	50, // 52: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	51, // 53: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	51, // 54: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	51, // 55: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	51, // 56: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	10, // 57: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	10, // 58: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	10, // 59: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	2,  // 60: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,  // 61: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	48, // 62: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	50, // 63: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	50, // 64: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	51, // 65: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	51, // 66: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	51, // 67: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	51, // 68: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	28, // 69: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	28, // 70: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	28, // 71: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	19, // 72: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	50, // 73: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	10, // 74: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	50, // 75: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	10, // 76: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	49, // 77: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,  // 78: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	3,  // 79: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	51, // 80: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	50, // 81: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	41, // 82: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	12, // 83: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	0,  // 84: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	19, // 85: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	14, // 86: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	16, // 87: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	20, // 88: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	22, // 89: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	24, // 90: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	26, // 91: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	29, // 92: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	31, // 93: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	33, // 94: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	35, // 95: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	37, // 96: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	39, // 97: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	15, // 98: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	17, // 99: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	21, // 100: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	23, // 101: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	25, // 102: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	27, // 103: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	30, // 104: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	32, // 105: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	34, // 106: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	36, // 107: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	38, // 108: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	40, // 109: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	98, // [98:110] is the sub-list for method output_type
+	86, // [86:98] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -3796,14 +3995,14 @@ func file_fairlead_v1_job_proto_init() {
 		(*Payload_Json)(nil),
 		(*Payload_Data)(nil),
 	}
-	file_fairlead_v1_job_proto_msgTypes[29].OneofWrappers = []any{}
+	file_fairlead_v1_job_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   44,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

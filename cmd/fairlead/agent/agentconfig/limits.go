@@ -14,6 +14,7 @@ import (
 // A field has the tag role with the roles of an agent that use it; another role that is given it refuses it. fairlead dev has every role.
 type Limits struct {
 	Jobs     JobLimits      `mapstructure:",squash"`
+	Links    LinkLimits     `mapstructure:",squash"`
 	Room     RoomLimits     `mapstructure:",squash"`
 	Door     DoorLimits     `mapstructure:",squash"`
 	Bulk     BulkLimits     `mapstructure:",squash"`
@@ -29,7 +30,7 @@ const limitsBelow = "limits."
 // DefaultLimits returns the defaults.
 func DefaultLimits() Limits {
 	return Limits{
-		Jobs: DefaultJobLimits(),
+		Jobs: DefaultJobLimits(), Links: DefaultLinkLimits(),
 		Room: DefaultRoomLimits(),
 		Door: DefaultDoorLimits(),
 		Bulk: DefaultBulkLimits(),
@@ -42,6 +43,7 @@ func DefaultLimits() Limits {
 func (l Limits) validate(section string) []setting.Fault {
 	c := &limitCheck{section: section + limitsBelow}
 	l.Jobs.check(c)
+	l.Links.check(c)
 	l.Room.check(c)
 	l.Door.check(c)
 	l.Bulk.check(c)

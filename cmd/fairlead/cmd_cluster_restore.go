@@ -1,0 +1,478 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const cellRestoreHelp = `With --cell the file is a cell's, and its tenants are copied into that cell: all, or those of --tenant.
+A tenant is restored only where it has had no jobs, and leaves its home only when --lost names it.
+Jobs that waited or ran at the save run again, and what came later is gone. When it is interrupted,
+the same command goes on. The exit code is 4 when a tenant is refused.`
+
+const cellRestoreExamples = `
+  fairlead cluster snapshot restore cell-a.snap --cell cell-b --lost cell-a --dry-run
+  fairlead cluster snapshot restore cell-a.snap --cell cell-b --lost cell-a --tenant acme`
+
+const (
+	// restoresAtOnce is how many tenants are restored at a time: most wait for the logs' disks.
+	restoresAtOnce = 4
+	// restoreEndure is how long a call is repeated: an election, or a restart of the target, fits.
+	restoreEndure = time.Minute
+	digestPoll    = 50 * time.Millisecond
+)
+
+// The outcomes of a tenant.
+const (
+	restoreDone    = "restored"
+	restoreBefore  = "restored before"
+	restoreEmptied = "started empty"
+	restoreAborted = "aborted"
+	restoreRefused = "refused"
+	restorePlanned = "to restore"
+	restoreToEmpty = "to start empty"
+)
+
+// cellRestoreFlags are those of a restore into a cell.
+type cellRestoreFlags struct {
+	tenants          []string
+	lost             string
+	restEmpty, abort bool
+}
+
+func (f *cellRestoreFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringArrayVar(&f.tenants, "tenant", nil, "with --cell: only this `tenant`, repeated for several")
+	flags.StringVar(&f.lost, "lost", "", "with --cell: the `cell` that is gone for good; it is deleted once no tenant is left in it")
+	flags.BoolVar(&f.restEmpty, "rest-empty", false, "with --lost: its tenants that the file does not have start without jobs")
+	flags.BoolVar(&f.abort, "abort", false, "with --cell: remove what an interrupted restore left, and restore nothing")
+	completeNothing(cmd, "tenant", "lost")
+}
+
+func (f *cellRestoreFlags) check(cmd *cobra.Command, target string) error {
+	for _, name := range []string{"tenant", "lost", "rest-empty", "abort"} {
+		if target == "" && cmd.Flags().Changed(name) {
+			return failure.Usagef("name the cell to restore into with --cell", "--%s is for a cell's state", name)
+		}
+	}
+	for i, name := range f.tenants {
+		id, err := cell.ParseTenantID("--tenant", name)
+		if err != nil {
+			return err
+		}
+		f.tenants[i] = string(id)
+	}
+	switch {
+	case cmd.Flags().Changed("lost") && f.lost == target:
+		return failure.Usagef("restore into another cell", "--lost and --cell both name %s", target)
+	case f.restEmpty && f.lost == "":
+		return failure.Usagef("name the cell with --lost", "--rest-empty is about a lost cell's tenants")
+	}
+	return errors.Join(exclusive(cmd, "tenant", "rest-empty"), exclusive(cmd, "abort", "rest-empty"),
+		exclusive(cmd, "abort", "dry-run"))
+}
+
+// restoreRow is one tenant of a restore. It is also what programs get.
+type restoreRow struct {
+	Tenant  string `json:"tenant"`
+	Waiting int64  `json:"waiting"`
+	Running int64  `json:"running"`
+	Ended   int64  `json:"ended"`
+	Outcome string `json:"outcome"`
+	Why     string `json:"why,omitempty"`
+
+	empty bool // the file has nothing of it
+}
+
+// cellRestore is one run of the command.
+type cellRestore struct {
+	*cellRestoreFlags
+	app     *app
+	session *session
+	file    *savedCell
+	target  string
+	rows    []*restoreRow
+
+	mu     sync.Mutex // guards the progress
+	shown  *progress
+	jobs   int64 // to copy
+	copied int64
+}
+
+func (a *app) restoreCell(cmd *cobra.Command, f *cellRestoreFlags, target, path string, dryRun, yes bool) error {
+	const remedy = "name a file that fairlead cluster snapshot save wrote"
+	in, err := os.Open(path)
+	if err != nil {
+		return failure.Usagef(remedy, "the snapshot cannot be read: %v", err)
+	}
+	defer in.Close() //nolint:errcheck // only read
+	info, err := in.Stat()
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return failure.Usagef(remedy, "%s is empty or no file", path)
+	}
+	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, app: a, target: target}
+	if r.session, _, err = a.connect(cmd, roleAdmin); err != nil {
+		return err
+	}
+	if r.file, err = a.readSavedCell(ctx, in, info.Size()); err != nil {
+		return err
+	}
+	if err := r.choose(ctx); err != nil {
+		return err
+	}
+	if f.abort {
+		err := r.each(ctx, "looked at", r.abortOne, restorePlanned)
+		r.rows = slices.DeleteFunc(r.rows, func(row *restoreRow) bool { return row.Outcome != restoreAborted })
+		return errors.Join(err, r.report())
+	}
+	if err := r.each(ctx, "checked", r.checkOne, restorePlanned, restoreToEmpty); err != nil {
+		return err
+	}
+	// A tenant that left without a migration, which it does when it has no jobs, stays in the state.
+	if len(f.tenants) == 0 && r.count(restoreRefused) < len(r.rows) {
+		r.rows = slices.DeleteFunc(r.rows, func(row *restoreRow) bool { return row.empty && row.Outcome == restoreRefused })
+	}
+	if dryRun {
+		a.sayf("%s Nothing is changed (--dry-run).", r.plan())
+		return r.report()
+	}
+	return r.run(ctx, yes)
+}
+
+// choose lists the tenants that are meant.
+func (r *cellRestore) choose(ctx context.Context) error {
+	inFile := map[string]bool{}
+	for _, t := range r.file.tenants() {
+		row := &restoreRow{
+			Tenant: string(t.id), Waiting: t.waiting, Running: t.running, Ended: t.ended,
+			Outcome: restorePlanned, empty: t.empty && !t.apart,
+		}
+		if t.apart {
+			row.Outcome = restoreRefused
+			row.Why = "one of its classes was in another cell at the save: use an earlier or a later file"
+		}
+		if inFile[row.Tenant] = true; len(r.tenants) == 0 || slices.Contains(r.tenants, row.Tenant) {
+			r.rows = append(r.rows, row)
+		}
+	}
+	for _, name := range r.tenants {
+		if !inFile[name] {
+			return &failure.Problem{
+				Code: failure.NotFound, What: "the file has no tenant " + output.Safe(name),
+				Remedy: "see which it has: leave --tenant out, and give --dry-run",
+			}
+		}
+	}
+	if !r.restEmpty {
+		return nil
+	}
+	left, err := r.leftInLost(ctx)
+	for _, name := range left {
+		if !inFile[name] {
+			r.rows = append(r.rows, &restoreRow{Tenant: name, Outcome: restoreToEmpty})
+		}
+	}
+	return err
+}
+
+// leftInLost returns the tenants whose home is the lost cell; none when that is deleted.
+func (r *cellRestore) leftInLost(ctx context.Context) ([]string, error) {
+	var all []string
+	for req := (&fairleadv1.ShowPlacementRequest{Cell: r.lost, PageSize: pageSizeMax}); ; {
+		resp, err := restoreCall(ctx, r, "list the tenants of "+r.lost, r.session.placement.ShowPlacement, req)
+		if err != nil {
+			return nil, ignoreNotFound(err)
+		}
+		for _, a := range resp.GetAssignments() {
+			all = append(all, a.GetTenant())
+		}
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+			return slices.Compact(all), nil
+		}
+	}
+}
+
+func ignoreNotFound(err error) error {
+	if err != nil && failure.Explain(err).Code == failure.NotFound {
+		return nil
+	}
+	return err
+}
+
+func restoreCall[Req, Resp any](
+	ctx context.Context, r *cellRestore, doing string, method func(context.Context, *Req) (*Resp, error), req *Req,
+) (*Resp, error) {
+	return endure(ctx, r.app, r.session, restoreEndure, false, doing, method, req)
+}
+
+// each calls do for the tenants with one of the outcomes, a few at a time. A tenant that is refused
+// stops no other. Any other error ends all of it.
+func (r *cellRestore) each(
+	ctx context.Context, done string, do func(context.Context, *restoreRow) error, outcomes ...string,
+) error {
+	rows := slices.DeleteFunc(slices.Clone(r.rows), func(row *restoreRow) bool {
+		return !slices.Contains(outcomes, row.Outcome)
+	})
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	r.shown = r.app.newProgress()
+	defer r.shown.end()
+	var workers sync.WaitGroup
+	for first := range restoresAtOnce {
+		workers.Go(func() {
+			for i := first; i < len(rows) && ctx.Err() == nil; i += restoresAtOnce {
+				err := do(ctx, rows[i])
+				if why := rejectionOf(err); why.GetReason() == "NOT_RESTORABLE" {
+					rows[i].Outcome, rows[i].Why = restoreRefused, why.GetMessage()
+				} else if err != nil {
+					stop(err)
+				}
+				r.show(0, fmt.Sprintf("tenant %s of %s %s", grouped(int64(i+1)), grouped(int64(len(rows))), done))
+			}
+		})
+	}
+	workers.Wait()
+	return context.Cause(ctx)
+}
+
+// show counts jobs as copied, and says how far it is.
+func (r *cellRestore) show(copied int64, last string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.copied += copied; r.jobs > 0 {
+		last = fmt.Sprintf("%s of %s jobs copied; %s", grouped(r.copied), grouped(r.jobs), last)
+	}
+	r.shown.showf("%s", last)
+}
+
+func (r *cellRestore) spec(row *restoreRow) *fairleadv1.RestoreSpec {
+	return &fairleadv1.RestoreSpec{
+		Tenant: row.Tenant, Cell: r.target, LostCell: r.lost, SavedTime: timestamppb.New(r.file.saved),
+	}
+}
+
+func (r *cellRestore) begin(ctx context.Context, row *restoreRow, dryRun bool) (*fairleadv1.BeginRestoreResponse, error) {
+	return restoreCall(ctx, r, "restore "+row.Tenant, r.session.restores.BeginRestore, &fairleadv1.BeginRestoreRequest{
+		Spec: r.spec(row), File: r.file.id, DryRun: dryRun, Empty: row.Outcome == restoreToEmpty,
+	})
+}
+
+func (r *cellRestore) checkOne(ctx context.Context, row *restoreRow) error {
+	resp, err := r.begin(ctx, row, true)
+	if err == nil && len(resp.GetClasses()) == 0 {
+		row.Outcome = restoreBefore
+	}
+	return err
+}
+
+func (r *cellRestore) count(outcome string) (n int) {
+	for _, row := range r.rows {
+		if row.Outcome == outcome {
+			n++
+		}
+	}
+	return n
+}
+
+// plan says what would be done.
+func (r *cellRestore) plan() string {
+	var runs int64
+	for _, row := range r.rows {
+		if row.Outcome == restorePlanned {
+			runs += row.Waiting + row.Running
+		}
+	}
+	text := fmt.Sprintf("The state was saved at %s. Tenants to restore into %s: %d, with %s jobs that will run, also if they have run since.",
+		r.app.when(timestamppb.New(r.file.saved)), r.target, r.count(restorePlanned), grouped(runs))
+	if n := r.count(restoreToEmpty); n > 0 {
+		text += fmt.Sprintf(" To start without jobs: %d.", n)
+	}
+	if n := r.count(restoreRefused); n > 0 {
+		text += fmt.Sprintf(" Refused: %d.", n)
+	}
+	if r.lost != "" {
+		text += fmt.Sprintf(" %s is deleted once no tenant is left in it.", r.lost)
+	}
+	return text
+}
+
+func (r *cellRestore) run(ctx context.Context, yes bool) error {
+	todo := r.count(restorePlanned) + r.count(restoreToEmpty)
+	if todo == 0 && (r.lost == "" || r.count(restoreBefore) == 0) {
+		return r.report()
+	}
+	r.app.sayf("%s", r.plan())
+	if err := r.app.confirm(ctx, yes, "Restore?"); err != nil {
+		return err
+	}
+	for _, row := range r.rows {
+		if row.Outcome == restorePlanned {
+			r.jobs += row.Waiting + row.Running + row.Ended
+		}
+	}
+	if err := r.each(ctx, "done", r.restoreOne, restorePlanned, restoreToEmpty); err != nil {
+		p := *failure.Explain(err)
+		p.What = fmt.Sprintf("the restore ended after %d of %d tenants: %s", todo-r.count(restorePlanned)-r.count(restoreToEmpty), todo, p.What)
+		p.Remedy = "the same command goes on; with --abort it removes what is half copied, which takes no jobs until then"
+		return &p
+	}
+	if err := r.dropLost(ctx); err != nil {
+		return errors.Join(err, r.report())
+	}
+	r.app.next("fairlead placement check")
+	return r.report()
+}
+
+func (r *cellRestore) restoreOne(ctx context.Context, row *restoreRow) error {
+	begun, err := r.begin(ctx, row, false)
+	switch {
+	case err != nil:
+		return err
+	case row.Outcome == restoreToEmpty:
+		row.Outcome = restoreEmptied
+		return nil
+	case len(begun.GetClasses()) == 0:
+		row.Outcome = restoreBefore
+		return nil
+	}
+	if err = r.fill(ctx, row, begun); err == nil {
+		row.Outcome = restoreDone
+	} else if rejectionOf(err).GetReason() == "NOT_RESTORABLE" { // to repeat it would not help
+		req := &fairleadv1.AbortRestoreRequest{Tenant: row.Tenant, Cell: r.target, Move: begun.GetMove()}
+		if _, err := restoreCall(ctx, r, "abort the restore of "+row.Tenant, r.session.restores.AbortRestore, req); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// fill copies the tenant's lanes, and has them compared and opened.
+func (r *cellRestore) fill(ctx context.Context, row *restoreRow, begun *fairleadv1.BeginRestoreResponse) error {
+	finish := &fairleadv1.FinishRestoreRequest{Spec: r.spec(row), Move: begun.GetMove()}
+	for _, class := range begun.GetClasses() {
+		digest, err := r.copyLane(ctx, cell.Lane{Tenant: cell.TenantID(row.Tenant), Class: cell.Class(class)}, begun.GetMove())
+		if err != nil {
+			return err
+		}
+		if class == fairleadv1.Class_CLASS_BATCH {
+			finish.BatchDigest = digest
+		} else {
+			finish.InteractiveDigest = digest
+		}
+	}
+	for {
+		resp, err := restoreCall(ctx, r, "open "+row.Tenant, r.session.restores.FinishRestore, finish)
+		if err != nil || resp.GetDone() {
+			return err
+		}
+		r.show(0, "comparing "+row.Tenant)
+		if err := client.Pause(ctx, digestPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// copyLane sends a lane chunk by chunk, and returns its digest.
+func (r *cellRestore) copyLane(ctx context.Context, lane cell.Lane, move *fairleadv1.Move) ([]byte, error) {
+	cursor := func(c engine.Cursor) *fairleadv1.LaneCursor {
+		return &fairleadv1.LaneCursor{Seeded: c.Seeded, Change: c.Change}
+	}
+	for at := (engine.Cursor{}); ; {
+		chunk, err := r.file.export(lane, at)
+		if err != nil {
+			return nil, fmt.Errorf("reading %v from the snapshot: %w", lane, err)
+		}
+		resp, err := restoreCall(ctx, r, "copy "+lane.String(), r.session.restores.ImportRestore, &fairleadv1.ImportRestoreRequest{
+			Cell: r.target,
+			Chunk: &fairleadv1.ImportLaneRequest{
+				Move: move, Tenant: string(lane.Tenant), Class: fairleadv1.Class(lane.Class),
+				Records: chunk.records, Cursor: cursor(at), Next: cursor(chunk.next),
+			},
+		})
+		if err != nil {
+			return nil, err
+		}
+		if at = chunk.next; resp.GetCursor().GetSeeded() != at.Seeded || resp.GetCursor().GetChange() != at.Change {
+			return nil, fmt.Errorf("somebody else fills %v in %s", lane, r.target)
+		}
+		r.show(chunk.jobs, "now "+string(lane.Tenant))
+		if chunk.digest != nil {
+			return chunk.digest, nil
+		}
+	}
+}
+
+func (r *cellRestore) abortOne(ctx context.Context, row *restoreRow) error {
+	resp, err := restoreCall(ctx, r, "abort the restore of "+row.Tenant, r.session.restores.AbortRestore,
+		&fairleadv1.AbortRestoreRequest{Tenant: row.Tenant, Cell: r.target})
+	if resp.GetAborted() {
+		row.Outcome = restoreAborted
+	}
+	return err
+}
+
+// dropLost deletes the lost cell when it has no tenants. No gateway then sends a worker to it, so
+// its old jobs do not run if its agents come back.
+func (r *cellRestore) dropLost(ctx context.Context) error {
+	if r.lost == "" {
+		return nil
+	}
+	left, err := r.leftInLost(ctx)
+	if err != nil {
+		return err
+	}
+	if len(left) > 0 {
+		r.app.sayf("Warning: %s is still the home of %d tenants, such as %s, and is not deleted. Keep its agents stopped: it would run the restored jobs again.",
+			r.lost, len(left), output.Safe(left[0]))
+		return nil
+	}
+	_, err = restoreCall(ctx, r, "delete the cell "+r.lost, r.session.cells.DeleteCell, &fairleadv1.DeleteCellRequest{Name: r.lost})
+	if err == nil {
+		r.app.sayf("%s has no tenants left, and is deleted.", r.lost)
+	}
+	return ignoreNotFound(err)
+}
+
+// report prints every tenant's outcome, and returns a problem when some were refused.
+func (r *cellRestore) report() error {
+	var err error
+	if p := r.session.out; p.Human() {
+		rows := make([][]string, len(r.rows))
+		for i, row := range r.rows {
+			rows[i] = []string{output.Safe(row.Tenant), grouped(row.Waiting), grouped(row.Running), grouped(row.Ended), row.Outcome}
+			if row.Why != "" {
+				rows[i][4] += ": " + output.Safe(row.Why)
+			}
+		}
+		err = p.Section([]output.Column{{Name: "TENANT"}, {Name: "WAITING"}, {Name: "RUNNING"}, {Name: "ENDED"}, {Name: "OUTCOME"}}, rows)
+	} else {
+		err = printJSON(p, r.target, struct {
+			Cell    string        `json:"cell"`
+			Saved   time.Time     `json:"savedTime"`
+			Tenants []*restoreRow `json:"tenants"`
+		}{r.target, r.file.saved, append([]*restoreRow{}, r.rows...)})
+	}
+	first := slices.IndexFunc(r.rows, func(row *restoreRow) bool { return row.Outcome == restoreRefused })
+	if err != nil || first < 0 {
+		return err
+	}
+	return &failure.Problem{
+		Code: failure.Refused, What: fmt.Sprintf("%d of %d tenants are refused", r.count(restoreRefused), len(r.rows)),
+		Why: output.Safe(r.rows[first].Tenant + ": " + r.rows[first].Why),
+	}
+}

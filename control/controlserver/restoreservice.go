@@ -1,0 +1,435 @@
+package controlserver
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/reconcile"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/migrate"
+	"github.com/fairlead/fairlead/placement"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+const (
+	reasonNotRestorable = "NOT_RESTORABLE"
+	// restoreFileBytesMax bounds the name of a saved state, which becomes a part of an id.
+	restoreFileBytesMax = 64
+)
+
+// restoreService keeps nothing: how far a restore is stands in the target's lanes, under a move of
+// the restore's name. One entry of control's log makes the target the tenant's home, and only then
+// do the lanes open. So whoever dies at whatever step, the same calls again complete it.
+type restoreService struct{ server *Server }
+
+// Restores returns the handler of RestoreService.
+func (s *Server) Restores() fairleadv1connect.RestoreServiceHandler { return restoreService{s} }
+
+func serveRestore[Req, Res any](
+	ctx context.Context, s *Server, req Req, handle func(context.Context, Req) (*Res, error),
+) (*Res, error) {
+	res, err := handle(ctx, req)
+	if refused, ok := errors.AsType[*migrate.RestoreError](err); ok {
+		return nil, rejection.New(connect.CodeFailedPrecondition, &fairleadv1.Rejection{
+			Reason: reasonNotRestorable, Message: refused.Error(),
+		})
+	}
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return res, nil
+}
+
+// BeginRestore implements RestoreService.
+func (h restoreService) BeginRestore(
+	ctx context.Context, req *fairleadv1.BeginRestoreRequest,
+) (*fairleadv1.BeginRestoreResponse, error) {
+	return serveRestore(ctx, h.server, req, h.begin)
+}
+
+// ImportRestore implements RestoreService.
+func (h restoreService) ImportRestore(
+	ctx context.Context, req *fairleadv1.ImportRestoreRequest,
+) (*fairleadv1.ImportRestoreResponse, error) {
+	return serveRestore(ctx, h.server, req, h.load)
+}
+
+// FinishRestore implements RestoreService.
+func (h restoreService) FinishRestore(
+	ctx context.Context, req *fairleadv1.FinishRestoreRequest,
+) (*fairleadv1.FinishRestoreResponse, error) {
+	return serveRestore(ctx, h.server, req, h.finish)
+}
+
+// AbortRestore implements RestoreService.
+func (h restoreService) AbortRestore(
+	ctx context.Context, req *fairleadv1.AbortRestoreRequest,
+) (*fairleadv1.AbortRestoreResponse, error) {
+	return serveRestore(ctx, h.server, req, h.abort)
+}
+
+// restoring is one call's view of a tenant and of the cell that it is restored into.
+type restoring struct {
+	migrate.Restore
+	server     *Server
+	leadership *leadership
+	client     fairleadv1connect.LaneServiceClient
+
+	id     cell.TenantID
+	tenant state.Tenant
+	target state.Cell
+	expect cell.Epoch // of the assignment that was checked
+	groups uint64
+	lanes  [2]migrate.RestoreLane // after look
+}
+
+// restoring reads control's records. It asks nobody.
+func (s *Server) restoring(spec *fairleadv1.RestoreSpec, id cell.MigrationID) (*restoring, error) {
+	r, err := s.leading()
+	if s.shared != nil {
+		err = errOneCell
+	}
+	tenant, badTenant := cell.ParseTenantID("tenant", spec.GetTenant())
+	target, badCell := cell.ParseCellID("cell", spec.GetCell())
+	if err := cmp.Or(err, badTenant, badCell, s.needLevel(cell.Level4, "cell")); err != nil {
+		return nil, err
+	}
+	if !migrate.IsRestore(id) {
+		return nil, &cell.FieldError{Field: "move", Problem: "is no restore's", Remedy: "give what BeginRestore answered"}
+	}
+	v := s.machine.View()
+	x := &restoring{server: s, leadership: r, id: tenant, client: s.cfg.Dialer.Lanes(target, r.agentsOf(target))}
+	x.Restore = migrate.Restore{
+		ID: id, Target: target, Lost: cell.ID(spec.GetLostCell()), SilenceMin: s.cfg.Reconcile.SeenMax,
+		Saved: cell.InstantOf(spec.GetSavedTime().AsTime()),
+	}
+	var ok bool
+	if x.target, ok = v.Cell(target); !ok {
+		return nil, &state.NotFoundError{Kind: state.KindCell, ID: string(target)}
+	}
+	heard, _ := r.cellSeen(x.Lost)
+	x.Silence = s.instant().Sub(max(heard, r.began)) // a new leader has not listened for long
+	x.tenant, x.Known = v.Tenant(tenant)
+	m, migrated := v.MigrationOf(tenant)
+	homes := v.Homes(tenant)
+	x.Created, x.Home, x.Moving = x.tenant.Created, homes[0].Cell, migrated && !m.Done()
+	x.expect, x.groups = max(homes[0].Epoch, homes[1].Epoch), homes[0].Groups
+	if x.Home != target {
+		x.groups = reconcile.Hand(tenant, x.target)
+	}
+	return x, nil
+}
+
+// check returns why the tenant is not to be restored, as far as control's records say.
+func (x *restoring) check() error {
+	switch err := x.Check(); {
+	case err != nil:
+		return err
+	case x.target.Phase != placement.PhaseOpen:
+		return &state.PhaseError{Cell: x.Target, Phase: x.target.Phase, Remedy: "restore into an open cell"}
+	case !x.target.MayHold(x.tenant, x.groups):
+		return &migrate.RestoreError{
+			Problem: fmt.Sprintf("the tenant's placement rules exclude %s", x.Target),
+			Remedy:  "choose another cell, or change them with fairlead tenant update",
+		}
+	}
+	return nil
+}
+
+// look asks the target how the tenant's lanes stand.
+func (x *restoring) look(ctx context.Context) error {
+	resp, err := x.client.GetLanes(ctx, &fairleadv1.GetLanesRequest{Tenant: string(x.id)})
+	for _, v := range resp.GetLanes() {
+		// The API's classes are the cell's, and its modes one more.
+		x.lanes[cell.Class(v.GetClass()).Index()] = migrate.RestoreLane{
+			Mode: cell.Mode(v.GetMode() - 1), Epoch: cell.Epoch(v.GetEpoch()),
+			Move: cell.Move{Migration: cell.MigrationID(v.GetMove().GetMigration()), Attempt: v.GetMove().GetAttempt()},
+			Used: v.GetBytes() > 0 || v.GetKeys() > 0 || v.GetCharged() > 0,
+		}
+	}
+	return reached(x.Target, err)
+}
+
+func restoreMove(m cell.Move) *fairleadv1.Move {
+	return &fairleadv1.Move{Migration: string(m.Migration), Attempt: m.Attempt}
+}
+
+func (h restoreService) begin(
+	ctx context.Context, req *fairleadv1.BeginRestoreRequest,
+) (*fairleadv1.BeginRestoreResponse, error) {
+	id := migrate.RestoreEmpty
+	if file := req.GetFile(); !req.GetEmpty() {
+		if cell.CheckID("file", file) != nil || len(file) > restoreFileBytesMax || req.GetSpec().GetSavedTime() == nil {
+			return nil, &cell.FieldError{
+				Field: "file", Problem: "is no checksum, or comes without saved_time",
+				Remedy: fmt.Sprintf("give 1 to %d letters and digits, and the time", restoreFileBytesMax),
+			}
+		}
+		id = migrate.RestoreID(file)
+	}
+	x, err := h.server.restoring(req.GetSpec(), id)
+	if err != nil {
+		return nil, err
+	}
+	if err := x.check(); err != nil {
+		return nil, err
+	}
+	if err := x.look(ctx); err != nil {
+		return nil, err
+	}
+	classes, err := x.Fill(x.lanes)
+	if err != nil {
+		return nil, err
+	}
+	resp := &fairleadv1.BeginRestoreResponse{}
+	for _, class := range classes {
+		resp.Classes = append(resp.Classes, fairleadv1.Class(class))
+	}
+	switch {
+	case req.GetDryRun() || len(classes) == 0:
+		return resp, nil
+	case req.GetEmpty():
+		return &fairleadv1.BeginRestoreResponse{}, x.openEmpty(ctx, classes)
+	}
+	move, err := x.stage(ctx, classes)
+	resp.Move = restoreMove(move)
+	if rejection.From(err).GetReason() != "WRONG_MODE" {
+		return resp, err
+	}
+	// A job came since the look. The lane that was staged before must take jobs again.
+	undo := &fairleadv1.AbortRestoreRequest{Tenant: string(x.id), Cell: string(x.Target), Move: resp.GetMove()}
+	if _, err := h.abort(ctx, undo); err != nil {
+		return nil, err
+	}
+	return nil, &migrate.RestoreError{
+		Problem: fmt.Sprintf("the tenant has just got a job in %s", x.Target),
+		Remedy:  "a restore neither merges nor overwrites",
+	}
+}
+
+// stage makes lanes empty and ready to be filled. The cell refuses one that has got a job since.
+func (x *restoring) stage(ctx context.Context, classes []cell.Class) (cell.Move, error) {
+	move := cell.Move{Migration: x.ID, Attempt: max(x.lanes[0].Move.Attempt, x.lanes[1].Move.Attempt) + 1}
+	for _, class := range classes {
+		l := &x.lanes[class.Index()]
+		if l.Mode == cell.ModeOpen && l.Epoch >= x.tenant.Policy.Epoch && x.Home == x.Target {
+			if err := x.assign(ctx, "about to be restored"); err != nil { // only a later epoch closes it
+				return move, err
+			}
+		}
+		if err := x.wipe(ctx, class); err != nil {
+			return move, err
+		}
+		policy := x.tenant.Policy
+		policy.Groups = x.groups
+		req := &fairleadv1.StageLaneRequest{
+			Move: restoreMove(move), Class: fairleadv1.Class(class), Epoch: uint64(policy.Epoch),
+			Tenant: tenantPolicyMessage(policy),
+		}
+		if o, ok := x.server.machine.View().Organization(policy.Organization); ok {
+			req.Organization = organizationPolicyMessage(o.Policy)
+		}
+		if _, err := x.client.StageLane(ctx, req); err != nil {
+			return move, reached(x.Target, err)
+		}
+		*l = migrate.RestoreLane{Mode: cell.ModeStaged, Epoch: policy.Epoch, Move: move}
+	}
+	return move, nil
+}
+
+// wipe removes what a restore has put into a lane that is still staged.
+func (x *restoring) wipe(ctx context.Context, class cell.Class) error {
+	l := x.lanes[class.Index()]
+	for left := l.StagedByRestore(); left; {
+		resp, err := x.client.WipeLane(ctx, &fairleadv1.WipeLaneRequest{
+			Move: restoreMove(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		})
+		if err != nil {
+			return reached(x.Target, err)
+		}
+		left = resp.GetLeft() > 0
+	}
+	return nil
+}
+
+// assign makes the target the tenant's home at a new epoch, unless its assignment has changed since
+// it was checked.
+func (x *restoring) assign(ctx context.Context, why string) error {
+	s := x.server
+	res, err := s.propose(ctx, command.Assign{
+		Tenant: x.id, Cell: x.Target, Expect: x.expect, Groups: x.groups, Decision: why, Time: s.instant(),
+	})
+	if err != nil {
+		return err
+	}
+	x.tenant, x.expect, x.Home = res.Tenant, res.Assignment.Epoch, x.Target
+	l := x.leadership.link(x.Target)
+	l.add(changed{tenant: x.id})
+	l.retry()
+	return nil
+}
+
+// open makes the target the tenant's home, and then lets the filled lanes serve.
+func (x *restoring) open(ctx context.Context, classes []cell.Class, why string) error {
+	// A caller that goes away now must not leave the tenant at a home whose lanes are closed.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+	defer cancel()
+	if err := x.assign(ctx, why); err != nil {
+		return err
+	}
+	for i, class := range classes {
+		move, tenant, c := restoreMove(x.lanes[class.Index()].Move), string(x.id), fairleadv1.Class(class)
+		req := &fairleadv1.SetLaneModeRequest{
+			Move: move, Tenant: tenant, Class: c, Mode: fairleadv1.LaneMode_LANE_MODE_OPEN, Epoch: uint64(x.expect),
+		}
+		if i == 0 {
+			req.Share = 1000 // the tenant's credit comes once
+		}
+		if _, err := x.client.SetLaneMode(ctx, req); err != nil {
+			return reached(x.Target, err)
+		}
+		if err := x.untrack(ctx, class); err != nil {
+			return err
+		}
+	}
+	x.server.cfg.Log.InfoContext(ctx, "tenant opened after a restore", "tenant", string(x.id),
+		"cell", string(x.Target), "how", why)
+	return nil
+}
+
+// untrack ends what a lane that opens notes for a migration's way back.
+func (x *restoring) untrack(ctx context.Context, class cell.Class) error {
+	_, err := x.client.TrackLane(ctx, &fairleadv1.TrackLaneRequest{
+		Move: restoreMove(x.lanes[class.Index()].Move), Tenant: string(x.id), Class: fairleadv1.Class(class), Off: true,
+	})
+	return reached(x.Target, err)
+}
+
+// openEmpty restores nothing: a staged lane opens only after an import that reaches the end.
+func (x *restoring) openEmpty(ctx context.Context, classes []cell.Class) error {
+	move, err := x.stage(ctx, classes)
+	if err != nil {
+		return err
+	}
+	for _, class := range classes {
+		_, err := x.client.ImportLane(ctx, &fairleadv1.ImportLaneRequest{
+			Move: restoreMove(move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+			Next: &fairleadv1.LaneCursor{Seeded: math.MaxUint64},
+		})
+		if err != nil {
+			return reached(x.Target, err)
+		}
+	}
+	return x.open(ctx, classes, "opened empty by a restore")
+}
+
+func (h restoreService) load(
+	ctx context.Context, req *fairleadv1.ImportRestoreRequest,
+) (*fairleadv1.ImportRestoreResponse, error) {
+	chunk := req.GetChunk()
+	spec := &fairleadv1.RestoreSpec{Tenant: chunk.GetTenant(), Cell: req.GetCell()}
+	x, err := h.server.restoring(spec, cell.MigrationID(chunk.GetMove().GetMigration()))
+	if err != nil {
+		return nil, err
+	}
+	if !x.Known {
+		return nil, x.Check()
+	}
+	resp, err := x.client.ImportLane(ctx, chunk)
+	return &fairleadv1.ImportRestoreResponse{Cursor: resp.GetCursor()}, reached(x.Target, err)
+}
+
+func (h restoreService) finish(
+	ctx context.Context, req *fairleadv1.FinishRestoreRequest,
+) (*fairleadv1.FinishRestoreResponse, error) {
+	x, err := h.server.restoring(req.GetSpec(), cell.MigrationID(req.GetMove().GetMigration()))
+	if err != nil {
+		return nil, err
+	}
+	if err := x.check(); err != nil { // again: the copy may have taken minutes
+		return nil, err
+	}
+	if err := x.look(ctx); err != nil {
+		return nil, err
+	}
+	var staged []cell.Class
+	for i, want := range [...][]byte{req.GetInteractiveDigest(), req.GetBatchDigest()} {
+		class := cell.Classes()[i]
+		if x.Opened(x.lanes[i]) {
+			if err := x.untrack(ctx, class); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		got, err := x.client.DigestLane(ctx, &fairleadv1.DigestLaneRequest{
+			Move: req.GetMove(), Tenant: string(x.id), Class: fairleadv1.Class(class),
+		})
+		switch {
+		case err != nil:
+			return nil, reached(x.Target, err)
+		case x.lanes[i].Mode != cell.ModeStaged:
+			return nil, &migrate.RestoreError{Problem: "the restore was aborted", Remedy: "begin again"}
+		case len(got.GetDigest()) == 0:
+			return &fairleadv1.FinishRestoreResponse{}, nil
+		case !bytes.Equal(got.GetDigest(), want):
+			return nil, &migrate.RestoreError{
+				Problem: fmt.Sprintf("the %v lane in %s differs from the file", class, x.Target),
+				Remedy:  "restore with the command of the cell's release",
+			}
+		}
+		staged = append(staged, class)
+	}
+	if len(staged) > 0 {
+		err = x.open(ctx, staged, "restored from a state saved at "+x.Saved.Time().UTC().Format(time.RFC3339))
+	}
+	return &fairleadv1.FinishRestoreResponse{Done: true}, err
+}
+
+func (h restoreService) abort(
+	ctx context.Context, req *fairleadv1.AbortRestoreRequest,
+) (*fairleadv1.AbortRestoreResponse, error) {
+	spec := &fairleadv1.RestoreSpec{Tenant: req.GetTenant(), Cell: req.GetCell()}
+	x, err := h.server.restoring(spec, migrate.RestoreEmpty)
+	if err != nil {
+		return nil, err
+	}
+	if err := x.look(ctx); err != nil {
+		return nil, err
+	}
+	only := cell.Move{Migration: cell.MigrationID(req.GetMove().GetMigration()), Attempt: req.GetMove().GetAttempt()}
+	all := cell.Classes()
+	classes := slices.DeleteFunc(all[:], func(c cell.Class) bool {
+		l := x.lanes[c.Index()]
+		return !l.StagedByRestore() || req.GetMove() != nil && l.Move != only
+	})
+	resp := &fairleadv1.AbortRestoreResponse{Aborted: len(classes) > 0}
+	if resp.GetAborted() && x.Home == x.Target {
+		return resp, x.openEmpty(ctx, classes)
+	}
+	for _, class := range classes {
+		if err := x.wipe(ctx, class); err != nil {
+			return nil, err
+		}
+		l := x.lanes[class.Index()]
+		_, err := x.client.SetLaneMode(ctx, &fairleadv1.SetLaneModeRequest{
+			Move: restoreMove(l.Move), Tenant: string(x.id), Class: fairleadv1.Class(class),
+			Mode: fairleadv1.LaneMode_LANE_MODE_TOMBSTONE, Epoch: uint64(l.Epoch),
+		})
+		if err != nil {
+			return nil, reached(x.Target, err)
+		}
+	}
+	return resp, nil
+}

@@ -1,0 +1,206 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// rescue is a cluster whose pool is lost, with a saved state of it.
+type rescue struct {
+	*harness.Cluster
+	t    *testing.T
+	file string
+}
+
+const rescueCell, rescuedJobs = "cell-b", 400
+
+// restore runs the command, and returns all that it said.
+func (r *rescue) restore(flags ...string) string {
+	args := append([]string{"cluster", "snapshot", "restore", r.file, "--cell", rescueCell, "--yes"}, flags...)
+	return fmt.Sprint(r.TryCLI(nil, args...))
+}
+
+func (r *rescue) want(got string, parts ...string) {
+	r.t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(got, part) {
+			r.t.Fatalf("no %q in:\n%s", part, got)
+		}
+	}
+}
+
+func (r *rescue) wantJobs(tenant string, want int64) {
+	r.t.Helper()
+	if n, err := r.Client(tenant).Count(r.t.Context(), client.Filter{}); err != nil || n != want {
+		r.t.Fatalf("%s has %d jobs, want %d: %v", tenant, n, want, err)
+	}
+}
+
+func rescuedJob(i int) client.Job {
+	return client.Job{
+		Operation: "op", Class: cell.Classes()[i%2], IdempotencyKey: fmt.Sprint("key-", i),
+		Labels: map[string]string{"padding": strings.Repeat("x", 250)}, // for several chunks
+	}
+}
+
+// newRescue saves the pool with jobs of acme and globex, and then adds a job and a tenant to it.
+func newRescue(t *testing.T) *rescue {
+	t.Helper()
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
+		Placed: map[string]string{"acme": pool, "globex": pool}, BootstrapFlags: []string{"--upgrade"},
+	})
+	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
+	jobs := make([]client.Job, rescuedJobs)
+	for i := range jobs {
+		jobs[i] = rescuedJob(i)
+	}
+	for _, tenant := range []string{"acme", "globex"} {
+		if _, err := c.Client(tenant).SubmitBatch(t.Context(), jobs); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", pool)
+	if _, err := c.Client("acme").Submit(t.Context(), rescuedJob(rescuedJobs)); err != nil {
+		t.Fatal(err)
+	}
+	c.CLI(nil, "tenant", "create", "late", "--cell", pool)
+	for _, tenant := range []string{"acme", "globex", "late"} {
+		c.CLI(nil, "tenant", "update", tenant, "--cell", "")
+	}
+	return r
+}
+
+func TestRestoreOfALostCell(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel() // it mostly waits for control to miss the cell
+	r := newRescue(t)
+	r.want(r.restore(), "exit status 4", "where its jobs would run too")
+	r.want(r.restore("--lost", pool), "exit status 4", "may be alive")
+	r.want(r.restore("--cell", pool), "exit status 4", "neither merges nor overwrites")
+	r.Replicas(pool)[0].Process.Kill()
+	r.badFiles()
+
+	var said string
+	harness.Eventually(t, moveTimeout, "control misses the cell", func() bool {
+		harness.Pause(t, 250*time.Millisecond)
+		said = r.restore("--lost", pool, "--tenant", "acme")
+		return !strings.Contains(said, "may be alive")
+	})
+	r.want(said, "restored\n<nil>")
+	r.wantJobs("acme", rescuedJobs)
+	for i, duplicate := range map[int]bool{0: true, 1: true, rescuedJobs: false} {
+		if got, err := r.Client("acme").Submit(t.Context(), rescuedJob(i)); err != nil || got.Duplicate != duplicate {
+			t.Errorf("key %d again: %+v, %v", i, got, err)
+		}
+	}
+
+	r.interruptInPlace()
+	r.want(r.restore("--lost", pool, "--rest-empty"), "restored before\n", "restored\n", "started empty\n<nil>")
+	r.wantJobs("acme", rescuedJobs+1)
+	r.wantJobs("globex", rescuedJobs)
+	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != rescueCell+"\n" {
+		t.Errorf("the cells are %q", cells)
+	}
+	conn := r.Conn("worker")
+	leased, err := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...).
+		Lease(t.Context(), &fairleadv1.LeaseRequest{Session: "w", Operations: []string{"op"}, Slots: 1})
+	if err != nil || len(leased.GetLeases()) == 0 {
+		t.Errorf("restored jobs do not run: %v, %v", leased, err)
+	}
+}
+
+// badFiles gives the command control's state, and a file with a wrong byte.
+func (r *rescue) badFiles() {
+	r.t.Helper()
+	other := *r
+	other.file = filepath.Join(r.t.TempDir(), "other.snap")
+	r.CLI(nil, "cluster", "snapshot", "save", other.file)
+	r.want(other.restore(), "exit status 4", "control's state")
+	data, err := os.ReadFile(r.file)
+	if err == nil {
+		data[len(data)/2]++
+		err = os.WriteFile(other.file, data, 0o600)
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.want(other.restore(), "exit status 4", "is damaged")
+	r.want(r.restore("--tenant", "nobody"), "exit status 6")
+}
+
+// interruptInPlace starts globex empty in the new cell, and leaves a restore into it half done:
+// once to be aborted, and once for the next run to find.
+func (r *rescue) interruptInPlace() {
+	r.t.Helper()
+	conn, ctx := r.Conn("admin"), r.t.Context()
+	restores := fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	spec := &fairleadv1.RestoreSpec{Tenant: "globex", Cell: rescueCell, LostCell: pool, SavedTime: timestamppb.Now()}
+	begin := func(empty bool) *fairleadv1.Move {
+		r.t.Helper()
+		resp, err := restores.BeginRestore(ctx, &fairleadv1.BeginRestoreRequest{Spec: spec, File: "f", Empty: empty})
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		return resp.GetMove()
+	}
+	begin(false)
+	r.want(r.restore("--abort"), "aborted\n<nil>")
+	begin(true)
+	begin(false)
+	r.want(r.restore("--abort"), "aborted\n<nil>")
+	r.wantJobs("globex", 0)
+	finish := &fairleadv1.FinishRestoreRequest{Spec: spec, Move: begin(false)}
+	harness.Eventually(r.t, moveTimeout, "lanes that are not the file's are refused", func() bool {
+		resp, err := restores.FinishRestore(ctx, finish)
+		if resp.GetDone() {
+			r.t.Fatal("they were opened")
+		}
+		return err != nil && strings.Contains(err.Error(), "differs from the file")
+	})
+}
+
+// A bulk operation is found through the gateway after its tenant has moved, and ends there.
+func TestBulkFollowsItsTenant(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"},
+		BootstrapFlags: []string{"--upgrade"},
+		Each: func(a *harness.Agent) {
+			if a.Cell == pool { // so that the old cell cannot finish it
+				a.Env = append(a.Env, "FAIRLEAD_AGENT_LIMITS_BULK_RATE=2")
+			}
+		},
+	})
+	whale, jobs := c.Client("whale"), make([]client.Job, rescuedJobs)
+	for i := range jobs {
+		jobs[i] = client.Job{Operation: operation, Class: cell.Classes()[i%2], Delay: time.Hour}
+	}
+	if _, err := whale.SubmitBatch(t.Context(), jobs); err != nil {
+		t.Fatal(err)
+	}
+	b, err := whale.StartBulk(t.Context(), client.Bulk{Action: fairleadv1.BulkAction_BULK_ACTION_CANCEL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	startLoad(t, c, "whale", pool, 9, 1, 1).workAt(t, c, dedicated, 1)
+	m := newMoves(t, c, "whale")
+	m.start(dedicated)
+	m.cutOver()
+	if b, err = whale.WaitBulk(t.Context(), b.GetId(), nil); err != nil || b.GetChanged() != rescuedJobs {
+		t.Errorf("%v, %v", b, err)
+	}
+}

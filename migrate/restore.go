@@ -1,0 +1,111 @@
+package migrate
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// restorePrefix begins the name under which a restore stages lanes, in place of a migration's id.
+const restorePrefix = "restore-"
+
+// RestoreEmpty names a restore of nothing: the lanes open empty.
+const RestoreEmpty cell.MigrationID = restorePrefix + ".empty"
+
+// RestoreID names the restores from one saved state.
+func RestoreID(file string) cell.MigrationID { return cell.MigrationID(restorePrefix + file) }
+
+// IsRestore reports whether a lane's move is a restore, and no migration.
+func IsRestore(id cell.MigrationID) bool { return strings.HasPrefix(string(id), restorePrefix) }
+
+// RestoreError says why a tenant is not restored, and what to do.
+type RestoreError struct{ Problem, Remedy string }
+
+func (e *RestoreError) Error() string { return e.Problem + ": " + e.Remedy }
+
+func refuseRestore(remedy, format string, args ...any) error {
+	return &RestoreError{Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+}
+
+// Restore is what decides whether a tenant may be put into a cell from a saved state.
+type Restore struct {
+	ID     cell.MigrationID
+	Target cell.ID
+	Saved  cell.Instant
+	// Lost is the cell that the operator gives up, if any. Silence is for how long control has not
+	// heard of it, which must be SilenceMin.
+	Lost                cell.ID
+	Silence, SilenceMin time.Duration
+
+	// Of the tenant, by control's records.
+	Known   bool
+	Created cell.Instant
+	Home    cell.ID // empty for none
+	Moving  bool
+}
+
+// RestoreLane is one of the tenant's lanes in the target. The zero value is one that it never had.
+type RestoreLane struct {
+	Mode  cell.Mode
+	Epoch cell.Epoch
+	Move  cell.Move
+	// Used says that it has jobs, keys or objects, or was charged for some.
+	Used bool
+}
+
+// StagedByRestore reports whether a restore has begun on the lane and has not ended.
+func (l RestoreLane) StagedByRestore() bool {
+	return l.Mode == cell.ModeStaged && IsRestore(l.Move.Migration)
+}
+
+// Check returns a *[RestoreError] when control's records rule the restore out.
+func (r *Restore) Check() error {
+	switch {
+	case !r.Known:
+		return refuseRestore("a deleted tenant stays deleted; if control lost its state, restore that first",
+			"control does not know the tenant")
+	case r.ID != RestoreEmpty && r.Created > r.Saved:
+		return refuseRestore("restore control first, if its state was lost",
+			"the tenant was created after the state was saved, so the saved jobs are another's of that name")
+	case r.Moving:
+		return refuseRestore("abort or complete its migration first", "the tenant is being moved")
+	case r.Home == r.Target || r.Home == "":
+		return nil
+	case r.Home != r.Lost:
+		return refuseRestore(fmt.Sprintf("if that cell is gone for good, give --lost %s", r.Home),
+			"the tenant lives in %s, where its jobs would run too", r.Home)
+	case r.Silence < r.SilenceMin:
+		return refuseRestore(fmt.Sprintf("stop its agents for good, and wait %v", r.SilenceMin),
+			"%s may be alive: control has missed it for only %v", r.Lost, r.Silence.Round(time.Second))
+	default:
+		return nil
+	}
+}
+
+// Fill returns the classes whose lanes are to be staged and filled: none when this restore is done.
+// It returns a *[RestoreError] when that would overwrite anything but a restore's leftovers.
+func (r *Restore) Fill(lanes [2]RestoreLane) ([]cell.Class, error) {
+	var fill []cell.Class
+	for _, class := range cell.Classes() {
+		switch l := lanes[class.Index()]; {
+		case r.Opened(l):
+			continue
+		case l.StagedByRestore(), !l.Used && l.Mode != cell.ModeFenced && l.Mode != cell.ModeStandby:
+			fill = append(fill, class)
+		case l.Mode == cell.ModeOpen:
+			return nil, refuseRestore("a restore neither merges nor overwrites, and needs a cell where the tenant has had no jobs",
+				"the tenant has, or has run, %v jobs in %s", class, r.Target)
+		default:
+			return nil, refuseRestore("choose another cell",
+				"%s holds a copy of the tenant's %v lane from migration %s", r.Target, class, l.Move.Migration)
+		}
+	}
+	return fill, nil
+}
+
+// Opened reports whether this restore has filled and opened the lane.
+func (r *Restore) Opened(l RestoreLane) bool {
+	return r.Home == r.Target && l.Mode == cell.ModeOpen && l.Move.Migration == r.ID
+}

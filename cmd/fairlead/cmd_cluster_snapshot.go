@@ -161,21 +161,31 @@ func caused(ctx context.Context, err error) error {
 func (a *app) snapshotRestoreCommand() *cobra.Command {
 	var cellName string
 	var dryRun, yes bool
+	var into cellRestoreFlags
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Replace the state by a saved one",
 		Long: `Restore replaces the state of control by a saved one: what was accepted after it was saved is lost, and every epoch is raised, so that nothing
 that was given out in the meantime is taken for current. Join tokens end. Keys that were revoked since stay revoked, as far as the running cluster
-knows them: a new one knows none. The file is checked as a whole before anything changes. It asks first.`,
-		Example: "  fairlead cluster snapshot restore control.snap\n  fairlead cluster snapshot restore control.snap --dry-run\n  fairlead cluster snapshot restore control.snap --yes -o json",
+knows them: a new one knows none. The file is checked as a whole before anything changes. It asks first.
+
+` + cellRestoreHelp,
+		Example: "  fairlead cluster snapshot restore control.snap\n  fairlead cluster snapshot restore control.snap --dry-run\n  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
 		Args:    arguments(false, "FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCell(cmd, cellName); err != nil {
 				return err
 			}
+			if err := into.check(cmd, cellName); err != nil {
+				return err
+			}
+			if cellName != "" {
+				return a.restoreCell(cmd, &into, cellName, args[0], dryRun, yes)
+			}
 			return a.restoreSnapshot(cmd, cellName, args[0], dryRun, yes)
 		},
 	}
-	cellFlag(cmd, &cellName, "`cell` whose state is meant; control's when not given")
+	cellFlag(cmd, &cellName, "`cell` to restore a cell's state into; control's is meant when not given")
+	into.add(cmd)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "look at the file and at who would be asked, and change nothing")
 	yesFlag(cmd, &yes)
 	return cmd

@@ -199,6 +199,7 @@ type session struct {
 	cells         fairleadv1connect.CellServiceClient
 	placement     fairleadv1connect.PlacementServiceClient
 	audit         fairleadv1connect.AuditServiceClient
+	restores      fairleadv1connect.RestoreServiceClient
 	migrations    fairleadv1connect.MigrationServiceClient
 
 	conn       *client.Conn
@@ -271,6 +272,7 @@ func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 		cells:         fairleadv1connect.NewCellServiceClient(conn.HTTP, conn.URL, opts...),
 		placement:     fairleadv1connect.NewPlacementServiceClient(conn.HTTP, conn.URL, opts...),
 		audit:         fairleadv1connect.NewAuditServiceClient(conn.HTTP, conn.URL, opts...),
+		restores:      fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, opts...),
 		migrations:    fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, opts...),
 		contracts:     fairleadv1connect.NewContractServiceClient(conn.HTTP, conn.URL, opts...),
 		conn:          conn,

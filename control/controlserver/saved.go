@@ -182,7 +182,7 @@ func (f *fileOf) first() error {
 	if m := f.stream.Msg(); m.GetCell() != "" {
 		return &cell.FieldError{
 			Field: "cell", Problem: fmt.Sprintf("names the cell %.140q", m.GetCell()),
-			Remedy: "leave it out: only control is restored this way; a cell's replica starts from a copy of its directory",
+			Remedy: "leave it out: only control is restored this way; a cell is restored through RestoreService",
 		}
 	}
 	f.rest = f.stream.Msg().GetData()

@@ -196,6 +196,11 @@ var permissions = map[string]need{
 	fairleadv1connect.ClusterServiceSetFeatureLevelProcedure:    {permission: cell.PermissionAdmin},
 	fairleadv1connect.ClusterServiceCreateJoinTokenProcedure:    {permission: cell.PermissionAdmin},
 
+	fairleadv1connect.RestoreServiceBeginRestoreProcedure:  {permission: cell.PermissionAdmin},
+	fairleadv1connect.RestoreServiceImportRestoreProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.RestoreServiceFinishRestoreProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.RestoreServiceAbortRestoreProcedure:  {permission: cell.PermissionAdmin},
+
 	fairleadv1connect.CellServiceCreateCellProcedure:   {permission: cell.PermissionAdmin},
 	fairleadv1connect.CellServiceUpdateCellProcedure:   {permission: cell.PermissionAdmin},
 	fairleadv1connect.CellServiceDeleteCellProcedure:   {permission: cell.PermissionAdmin},

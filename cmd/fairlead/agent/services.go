@@ -37,6 +37,7 @@ func controlServices(s *controlserver.Server, registry rpc.RegistryServiceHandle
 		gateway.Mounted(rpc.NewClusterServiceHandler(s.Cluster(), options...)),
 		gateway.Mounted(rpc.NewCellServiceHandler(s.CellService(), options...)),
 		gateway.Mounted(rpc.NewPlacementServiceHandler(s.Placement(), options...)),
+		gateway.Mounted(rpc.NewRestoreServiceHandler(s.Restores(), options...)),
 		gateway.Mounted(rpc.NewMigrationServiceHandler(s.Migrations(), options...)),
 		gateway.Mounted(rpc.NewAuditServiceHandler(s.Audit(), options...)),
 		gateway.Mounted(rpc.NewRegistryServiceHandler(registry, options...)),

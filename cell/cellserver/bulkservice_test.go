@@ -392,3 +392,41 @@ func FuzzBulkRecord(f *testing.F) {
 		}
 	})
 }
+
+// Steps share entries with grants and outcomes of the same jobs. Each job has one end, and the
+// scheduler stays what the state says.
+func TestBulkBesideWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs = 400
+		w := open(t, func(c *Config) { storesBulks(c); c.Bulk.Rate = 1000 })
+		for i := range jobs {
+			w.submit(w.acme, &pb.JobSpec{
+				Operation: "op", Class: pb.Class(1 + i%2),
+				ConcurrencyKeys: []*pb.ConcurrencyKey{{Key: fmt.Sprint(i % 3), Max: 2}},
+			})
+		}
+		w.beginBulk(&pb.BulkSpec{Action: bulkPrioritize, Priority: -5})
+		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 200})
+		for i := 0; w.bulkAfter(0, id).GetEndTime() == nil; i++ {
+			session := fmt.Sprint("w", i)
+			leases := w.lease(w.worker, &pb.LeaseRequest{
+				Session: session, Operations: []string{"op"}, Slots: 3, MaxJobs: 3,
+				Wait: durationpb.New(time.Millisecond),
+			})
+			time.Sleep(7 * time.Millisecond)
+			report := &pb.ReportRequest{Session: session}
+			for _, l := range leases {
+				report.Outcomes = append(report.Outcomes, succeeded(l, "1"))
+			}
+			w.report(w.worker, report)
+			synctest.Wait()
+			w.sound()
+		}
+		ran := w.count(w.acme, inStates(engine.Succeeded))
+		if ran == 0 || ran == jobs {
+			t.Fatalf("%d of %d jobs ran: nothing raced", ran, jobs)
+		}
+		w.wantBulkDone(id, jobs-ran)
+		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: bulkDelete}), jobs)
+	})
+}

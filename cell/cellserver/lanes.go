@@ -227,7 +227,7 @@ func (h Lanes) StageLane(ctx context.Context, req *fairleadv1.StageLaneRequest) 
 	class, badClass := laneClassOf(req.GetClass())
 	move, badMove := moveOf(req.GetMove())
 	policy, badPolicy := tenantOf("tenant", req.GetTenant())
-	if err := cmp.Or(badID, badClass, badMove, badPolicy); err != nil {
+	if err := cmp.Or(badID, badClass, badMove, badPolicy, s.checkDataKey(&policy)); err != nil {
 		return nil, s.fail(ctx, err)
 	}
 	s.learnLevel(policy)

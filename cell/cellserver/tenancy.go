@@ -81,6 +81,7 @@ func tenantOf(field string, m *fairleadv1.TenantPromise) (cell.TenantPolicy, err
 		RunningMax:  m.GetRunningMax(), Starts: cell.StartRate{Jobs: m.GetStartsJobs(), Per: m.GetStartsPer().AsDuration()},
 		BacklogJobsMax: m.GetBacklogJobsMax(), BacklogBytesMax: m.GetBacklogBytesMax(), Groups: m.GetGroups(), Epoch: cell.Epoch(m.GetEpoch()),
 		Terms: terms.Onto(cell.Terms{}), Pauses: pauses, Quotas: quotas,
+		DataKey: cell.DataKey(m.GetDataKey()),
 	}, cmp.Or(err, bad, badQuota)
 }
 

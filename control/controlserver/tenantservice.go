@@ -226,6 +226,7 @@ func (s *Server) tenantMessage(t state.Tenant) *fairleadv1.Tenant {
 		Organization: string(p.Organization), ReservationInteractive: p.Reservation[0].Float(), ReservationBatch: p.Reservation[1].Float(),
 		Limit: p.Limit.Float(), RunningMax: p.RunningMax, Terms: p.Terms.ByName(), Pauses: pausesMessage(p.Pauses),
 		Quotas: p.Quotas.Texts(), Kind: policy.KindTenant, Plan: string(t.Plan),
+		MasterKey: p.DataKey.Master(),
 	}
 	m.Overrides, m.Inherited = sources(t.Membership, p)
 	if p.Credit != (cell.Credit{}) {

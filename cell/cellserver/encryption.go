@@ -1,0 +1,269 @@
+package cellserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/crypt"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Payloads and results are encrypted as they come in and decrypted as they go out, by the leader's
+// handlers. Without Config.MasterKeys no tenant has a data key here: a policy with one is refused,
+// and a replica whose state has one does not lead.
+
+// errUndecryptable is wrapped by the errors of a tenant's data that cannot be encrypted or decrypted.
+var errUndecryptable = errors.New("the tenant's data key cannot be used")
+
+const reasonDataKey = "DATA_KEY"
+
+// dataKeys has the data key of every tenant that the state knows and has not erased, so that a
+// submission need not wait for the cell's lock. It is empty without master keys.
+type dataKeys struct {
+	of sync.Map // of *dataKey, by cell.TenantID
+}
+
+// dataKey unwraps a key when it is first used: most tenants of a large cell are idle.
+type dataKey struct {
+	wrapped cell.DataKey
+	unwrap  func() (*crypt.Key, error) // nil for a tenant without a key
+}
+
+// noteDataKey takes the tenant's key from the state. The caller holds mu.
+func (s *Server) noteDataKey(id cell.TenantID) {
+	t := s.state.Tenant(id)
+	if t == nil || t.Lane(cell.ClassBatch).Erased() && t.Lane(cell.ClassInteractive).Erased() {
+		s.dataKeys.of.Delete(id)
+		return
+	}
+	k := &dataKey{wrapped: t.Policy.DataKey}
+	if old := s.dataKeys.get(id); old != nil && old.wrapped == k.wrapped {
+		return
+	}
+	// A leader lacks a master key only for a tenant that has moved away, whose callers are sent on.
+	if k.wrapped != "" && s.cfg.MasterKeys.Check(id, k.wrapped) == nil {
+		k.unwrap = sync.OnceValues(func() (*crypt.Key, error) {
+			return s.cfg.MasterKeys.Unwrap(id, k.wrapped)
+		})
+	}
+	s.dataKeys.of.Store(id, k)
+}
+
+func (d *dataKeys) get(id cell.TenantID) *dataKey {
+	v, _ := d.of.Load(id)
+	k, _ := v.(*dataKey)
+	return k
+}
+
+// followDataKeys notes the keys that an applied entry may have changed. The caller holds mu.
+func (s *Server) followDataKeys(entry *engine.Entry) {
+	if s.cfg.MasterKeys == nil {
+		return
+	}
+	for _, f := range entry.Facts {
+		switch f := f.(type) {
+		case *engine.PolicyFact:
+			s.noteDataKey(f.Policy.Tenant)
+		case *engine.StageFact:
+			s.noteDataKey(f.Lane.Tenant)
+		case *engine.EraseFact:
+			s.noteDataKey(f.Tenant)
+		}
+	}
+}
+
+// loadDataKeys notes every key before this replica leads. It returns a *[crypt.MissingError] if it
+// could not serve a tenant: another replica may have the master key.
+func (s *Server) loadDataKeys(ctx context.Context) error {
+	s.dataKeys.of.Clear()
+	at := 0
+	return s.mu.inPieces(ctx, func() (bool, error) {
+		for end := min(at+leadPiece, s.state.TenantCount()); at < end; at++ {
+			t := s.state.TenantAt(at)
+			if p := &t.Policy; p.DataKey != "" && !gone(t) {
+				if err := s.cfg.MasterKeys.Check(p.Tenant, p.DataKey); err != nil {
+					return false, err
+				}
+			}
+			if s.cfg.MasterKeys != nil {
+				s.noteDataKey(t.Policy.Tenant)
+			}
+		}
+		return at < s.state.TenantCount(), nil
+	})
+}
+
+// gone reports whether both lanes have left. Control does not rewrap the key of such a tenant here.
+func gone(t *engine.Tenant) bool {
+	return t.Lane(cell.ClassBatch).Mode == cell.ModeTombstone &&
+		t.Lane(cell.ClassInteractive).Mode == cell.ModeTombstone
+}
+
+// checkDataKey returns a *[cell.FieldError] for a policy whose key this cell cannot unwrap, or which
+// would replace the key of the tenant's jobs here, as after a restore of control from before it.
+func (s *Server) checkDataKey(p *cell.TenantPolicy) error {
+	refuse := func(problem, remedy string) error {
+		return &cell.FieldError{Field: "data_key", Problem: problem, Remedy: remedy}
+	}
+	var key *crypt.Key
+	if p.DataKey != "" {
+		var err error
+		if key, err = s.cfg.MasterKeys.Unwrap(p.Tenant, p.DataKey); err != nil {
+			return refuse("cannot be unwrapped in cell "+s.cfg.Cell, err.Error())
+		}
+	}
+	old := s.dataKeys.get(p.Tenant)
+	if old == nil || old.unwrap == nil || old.wrapped == p.DataKey {
+		return nil
+	}
+	s.mu.RLock()
+	t := s.state.Tenant(p.Tenant)
+	free := t == nil || gone(t) || p.Epoch < t.Policy.Epoch // the state refuses the last
+	s.mu.RUnlock()
+	if was, err := old.unwrap(); free || err == nil && key != nil && was.Equal(key) {
+		return nil
+	}
+	return refuse(fmt.Sprintf("of tenant %s is not the one that its jobs are encrypted with", p.Tenant),
+		"restore a snapshot of control that has the key, or export and delete the tenant")
+}
+
+// usablePolicies returns the policies that pass checkDataKey, and the first error of the others.
+func (s *Server) usablePolicies(all []cell.TenantPolicy) (usable []cell.TenantPolicy, refused error) {
+	for i := range all {
+		if err := s.checkDataKey(&all[i]); err == nil {
+			usable = append(usable, all[i])
+		} else if refused == nil {
+			refused = err
+		}
+	}
+	return usable, refused
+}
+
+// keyOf returns the tenant's key, and nil if its data is not encrypted. A tenant that is not known
+// yet is refused: its policy, with a key, may be applied before the call is.
+func (s *Server) keyOf(tenant cell.TenantID) (key *crypt.Key, err error) {
+	if s.cfg.MasterKeys == nil {
+		return nil, nil //nolint:nilnil // nil is no key
+	}
+	switch k := s.dataKeys.get(tenant); {
+	case k == nil:
+		err = engine.ErrTenantUnknown
+	case k.unwrap != nil:
+		if key, err = k.unwrap(); err != nil {
+			err = fmt.Errorf("%w: %w", errUndecryptable, err)
+		}
+	}
+	return key, err
+}
+
+// encrypt encrypts p if the tenant has a key.
+func (s *Server) encrypt(now cell.Instant, tenant cell.TenantID, p *engine.Payload) error {
+	key, err := s.keyOf(tenant)
+	if key != nil && p.Kind != engine.PayloadNone {
+		label := p.SealedType()
+		*p = engine.Payload{Kind: engine.PayloadData, ContentType: label, Data: key.Seal(now, p.Data, label)}
+	}
+	return err
+}
+
+// encryptResult encrypts the result of an outcome.
+func (s *Server) encryptResult(o *leader.Outcome) error {
+	if s.cfg.MasterKeys == nil || o.Result.Kind == engine.PayloadNone {
+		return nil
+	}
+	s.mu.RLock()
+	j := s.state.Job(o.JobID)
+	s.mu.RUnlock()
+	if j == nil {
+		return nil // the leader refuses it, and logs nothing
+	}
+	err := s.encrypt(s.now(), j.Lane.ID.Tenant, &o.Result)
+	if errors.Is(err, engine.ErrTenantUnknown) {
+		return nil // erased: the leader refuses it too, and frees the worker's slot
+	}
+	return err
+}
+
+// blind returns the hash under which the tenant's job bodies are stored.
+func (s *Server) blind(tenant cell.TenantID, hash [16]byte) [16]byte {
+	if key, _ := s.keyOf(tenant); key != nil { // admit has returned the error
+		return key.Blind(hash)
+	}
+	return hash
+}
+
+// decrypt returns a payload as it was sent.
+func (s *Server) decrypt(tenant cell.TenantID, p engine.Payload) (engine.Payload, error) {
+	plain, sealed := engine.Unsealed(p.ContentType)
+	if !sealed {
+		return p, nil
+	}
+	key, err := s.keyOf(tenant)
+	if err != nil {
+		return p, err
+	}
+	if key == nil {
+		return p, fmt.Errorf("%w: this cell has not been given it", errUndecryptable)
+	}
+	if plain.Data, err = key.Open(p.Data, p.ContentType); err != nil {
+		return p, fmt.Errorf("%w: a payload: %w", errUndecryptable, err)
+	}
+	return plain, nil
+}
+
+// reveal decrypts the payloads and results of a tenant's jobs in an answer. A job may be nil.
+func (s *Server) reveal(tenant cell.TenantID, jobs ...*fairleadv1.Job) (err error) {
+	for _, j := range jobs {
+		if j == nil {
+			continue
+		}
+		if j.Payload, err = s.revealed(tenant, j.GetPayload()); err != nil {
+			return err
+		}
+		if j.Result, err = s.revealed(tenant, j.GetResult()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// revealed returns m, decrypted if it is encrypted.
+func (s *Server) revealed(tenant cell.TenantID, m *fairleadv1.Payload) (*fairleadv1.Payload, error) {
+	if _, sealed := engine.Unsealed(m.GetContentType()); !sealed {
+		return m, nil
+	}
+	p, err := s.decrypt(tenant, engine.Payload{ContentType: m.GetContentType(), Data: m.GetData()})
+	if err != nil {
+		return nil, err
+	}
+	return payloadTo(&p), nil
+}
+
+// revealLeases returns the leases with their payloads decrypted. One that cannot be is left out, so
+// that the others of the answer run. The leader then takes it for lost.
+func (s *Server) revealLeases(leases []leader.Leased) []leader.Leased {
+	if s.cfg.MasterKeys == nil {
+		return leases
+	}
+	plain := make([]leader.Leased, 0, len(leases)) // the leader may still read an abandoned poll's
+	for _, le := range leases {
+		if le.Spec.Content.Sealed() {
+			p, err := s.decrypt(le.Lane.Tenant, le.Spec.Content.Payload())
+			if err != nil {
+				if !errors.Is(err, engine.ErrTenantUnknown) { // or else it was deleted just now
+					s.cfg.Logger.Error("cannot decrypt a job's payload; not running it",
+						"tenant", string(le.Lane.Tenant), "job", le.JobID.String(), "error", err)
+				}
+				continue
+			}
+			le.Spec.Content = le.Spec.Content.WithPayload(p)
+		}
+		plain = append(plain, le)
+	}
+	return plain
+}

@@ -1,0 +1,71 @@
+package command
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+)
+
+// DataKeysMax bounds the keys of one SetDataKeys, and dataKeyBytesMax each of them.
+const (
+	DataKeysMax     = 500
+	dataKeyBytesMax = 256
+)
+
+// SetDataKeys gives tenants their data keys, or the same keys under another master key.
+type SetDataKeys struct {
+	Keys []DataKeyChange
+	Time cell.Instant
+}
+
+// DataKeyChange takes effect only if the tenant is the one that was created then, and still has Old:
+// a key that a cell may have used is never replaced by another.
+type DataKeyChange struct {
+	Tenant   cell.TenantID
+	Created  cell.Instant
+	Old, New cell.DataKey
+}
+
+// Type implements [Command].
+func (SetDataKeys) Type() Type { return TypeSetDataKeys }
+
+// At implements [Command].
+func (c SetDataKeys) At() cell.Instant { return c.Time }
+
+func (c *SetDataKeys) fields(w *codec.Wire) {
+	codec.List(w, 1, &c.Keys, func(w *codec.Wire, num int, k *DataKeyChange) {
+		w.Part(num, func() {
+			codec.Text(w, 1, &k.Tenant)
+			codec.Number(w, 2, &k.Created)
+			codec.Text(w, 3, &k.Old)
+			codec.Text(w, 4, &k.New)
+		})
+	})
+	codec.Number(w, 2, &c.Time)
+}
+
+func (c SetDataKeys) check() error {
+	if len(c.Keys) > DataKeysMax {
+		return &cell.FieldError{
+			Field: "keys", Problem: fmt.Sprintf("has %d, of at most %d", len(c.Keys), DataKeysMax),
+			Remedy: "use several commands",
+		}
+	}
+	for _, k := range c.Keys {
+		if n := len(k.New); n == 0 || n > dataKeyBytesMax {
+			return &cell.FieldError{
+				Field: "data_key", Problem: fmt.Sprintf("has %d bytes, outside 1 to %d", n, dataKeyBytesMax),
+				Remedy: "give a wrapped key",
+			}
+		}
+	}
+	return checkTime(c.Time)
+}
+
+func (SetDataKeys) level() (int, string) { return cell.Level4, "encryption" }
+
+// audit leaves the keys out: the audit outlives their tenants.
+func (c SetDataKeys) audit() (string, []string) {
+	return "tenants", []string{count("keys", len(c.Keys))}
+}

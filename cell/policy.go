@@ -30,6 +30,8 @@ type TenantPolicy struct {
 	Quotas Quotas
 	// Pauses are what an operator has stopped of its work.
 	Pauses Pauses
+	// DataKey encrypts its payloads and results; empty for none.
+	DataKey DataKey
 	// Epoch rises with every change of the record and of the assignment that makes this cell the lanes' home; at least 1.
 	Epoch Epoch
 }

@@ -63,7 +63,8 @@ func bodyHash(job *fairleadv1.JobSpec, how hashing, buf []byte) ([16]byte, []byt
 
 // reconcile asks again for jobs whose key was found to stand for another body, with the other hashes
 // that the same body may have: it may have been submitted first before the feature level was raised,
-// or without retry_key. Few are, so that this costs nothing otherwise.
+// without retry_key, or before its tenant had a data key.
+// Few are, so that this costs nothing otherwise.
 func (s *Server) reconcile(ctx context.Context, call *leader.Submit, jobs []*fairleadv1.JobSpec, at []int) error {
 	if !slices.ContainsFunc(call.Results, func(r engine.Result) bool { return r.Err != nil }) {
 		return nil
@@ -74,11 +75,13 @@ func (s *Server) reconcile(ctx context.Context, call *leader.Submit, jobs []*fai
 		for k := range call.Results {
 			job := jobs[at[k]]
 			_, taken := errors.AsType[*engine.KeyTakenError](call.Results[k].Err)
-			if !taken || other == s.hashingOf(job) {
+			if !taken {
 				continue
 			}
 			f := call.Items[k]
-			f.BodyHash, _ = bodyHash(job, other, nil)
+			if f.BodyHash, _ = bodyHash(job, other, nil); f.BodyHash == call.Items[k].BodyHash {
+				continue
+			}
 			second.Items = append(second.Items, f)
 			of = append(of, k)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/crypt"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/recorder"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -66,6 +67,8 @@ type Config struct {
 	DiskFreeMin int64
 	// Bulk bounds stored bulk operations.
 	Bulk BulkLimits
+	// MasterKeys unwrap the tenants' data keys; nil where nothing is encrypted.
+	MasterKeys *crypt.Ring
 	// Recorder keeps the cell's history; nil for none. Its owner closes it.
 	Recorder *recorder.Recorder
 	// ReplicateSlots sends counts of the workers' slots through the log, from feature level 4 on, so

@@ -97,6 +97,7 @@ func plainRefusals() []plainRefusal {
 		{engine.ErrObjectChanged, connect.CodeAborted, reasonChanged},
 		{leader.ErrObjectsNeedLevel, connect.CodeFailedPrecondition, reasonLevel},
 		{leader.ErrPollReplaced, connect.CodeAborted, reasonPollReplaced},
+		{errUndecryptable, connect.CodeFailedPrecondition, reasonDataKey},
 		{errMeasuresOff, connect.CodeFailedPrecondition, reasonMeasuresOff},
 		{errNoCaller, connect.CodeUnauthenticated, rejection.ReasonUnauthenticated},
 		{context.Canceled, connect.CodeCanceled, reasonCallerGone},

@@ -70,7 +70,10 @@ func (s *Server) admit(
 		return err
 	}
 	s.date(job, &in.job.Spec)
-	return limits.Spec(now, "", &in.job)
+	if err = limits.Spec(now, "", &in.job); err != nil {
+		return err
+	}
+	return s.encrypt(now, f.Tenant, &in.job.Payload)
 }
 
 // late reports whether admit refused the job for its deadline although it has a key: it may repeat
@@ -93,6 +96,7 @@ func (s *Server) pack(job *fairleadv1.JobSpec, in *intake, f *engine.SubmitFact)
 		return
 	}
 	f.BodyHash, in.buf = bodyHash(job, s.hashingOf(job), in.buf)
+	f.BodyHash = s.blind(f.Tenant, f.BodyHash)
 	if job.GetRetryKey() {
 		f.Spec.KeyWindow = s.cfg.Leader.RetryKeyWindow
 	}

@@ -228,7 +228,7 @@ func (h Jobs) read(ctx context.Context, text string) (*fairleadv1.Job, error) {
 		}
 		return err
 	})
-	return job, err
+	return job, cmp.Or(err, s.reveal(n.tenant, job))
 }
 
 // named is the job that a request is about, and whose it is.
@@ -294,7 +294,7 @@ func (h Jobs) list(ctx context.Context, req *fairleadv1.ListJobsRequest) (resp *
 	if err != nil {
 		return nil, away, err
 	}
-	return l.resp, away, nil
+	return l.resp, away, s.reveal(tenant, l.resp.GetJobs()...)
 }
 
 // listing is a page of a tenant's jobs in the making, of those whose lanes are open here. It holds the cell's lock for a few steps at a time. What is accepted
@@ -389,7 +389,8 @@ func (h Jobs) change(
 	if j == nil {
 		return nil, s.absent(n.tenant)
 	}
-	return jobTo(j, true), nil
+	m := jobTo(j, true)
+	return m, s.reveal(n.tenant, m)
 }
 
 // WaitJob answers when the job has ended, or the wait is over.

@@ -40,7 +40,10 @@ func (s *Server) Lead(log Log) error {
 	s.terms.forget()
 	s.hits.reset(s.now())
 	s.mu.Unlock()
-	err := s.makeLeader(ctx, s.review, func(lead *leader.Leader) { s.enter(lead, log) })
+	err := s.loadDataKeys(ctx)
+	if err == nil {
+		err = s.makeLeader(ctx, s.review, func(lead *leader.Leader) { s.enter(lead, log) })
+	}
 	if err != nil {
 		cancel(err)
 		return err

@@ -27,5 +27,8 @@ func (s *Server) learnLevel(policies ...cell.TenantPolicy) {
 		if level := max(terms, p.Pauses.Level(), p.Quotas.Level()); level > cell.Level1 {
 			s.RaiseLevel(level)
 		}
+		if p.DataKey != "" {
+			s.RaiseLevel(cell.Level4)
+		}
 	}
 }

@@ -27,6 +27,7 @@ func (s *Server) Apply(index uint64, data []byte) any {
 	a := s.cfg.Recorder.Apply(s.state, index, entry)
 	s.spans.after(s.state, entry, &a, own)
 	s.strayed(leased)
+	s.followDataKeys(entry)
 	s.measure(entry, &a)
 	switch {
 	case s.lead == nil:

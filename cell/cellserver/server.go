@@ -38,6 +38,8 @@ type Server struct {
 	passed          uint64 // of the numbers of accepted jobs, those that other cells gave
 	rejected        uint64 // by leaders before the present one
 
+	dataKeys dataKeys
+
 	slotWatch slotWatch
 
 	late lateLanes

@@ -239,8 +239,9 @@ func workerTo(w *leader.SessionInfo) *fairleadv1.WorkerStatus {
 // returns once that is durable. It returns a *cell.FieldError when one would not fit in what the cell holds beside it, and then has taken every one
 // that does.
 func (s *Server) Configure(ctx context.Context, organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy) error {
+	tenants, refused := s.usablePolicies(tenants)
 	if len(organizations)+len(tenants) == 0 {
-		return nil
+		return refused
 	}
 	s.learnLevel(tenants...)
 	p := &leader.Policy{Organizations: organizations, Policies: tenants}
@@ -253,5 +254,5 @@ func (s *Server) Configure(ctx context.Context, organizations []cell.Organizatio
 			return r.Err
 		}
 	}
-	return nil
+	return refused
 }

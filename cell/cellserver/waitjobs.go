@@ -104,7 +104,7 @@ func (s *Server) endedOf(
 ) (resp *fairleadv1.WaitJobsResponse, away notice, err error) {
 	resp = &fairleadv1.WaitJobsResponse{Rejections: map[string]*fairleadv1.Rejection{}}
 	var missing []awaited
-	bytes := 0
+	bytes, tenant := 0, jobs[0].tenant
 	err = s.mu.inPieces(ctx, func() (bool, error) {
 		beside, err := s.reachable(jobs[0].tenant, 0, jobs[0].known)
 		if err != nil {
@@ -127,5 +127,5 @@ func (s *Server) endedOf(
 	for _, a := range missing {
 		resp.Rejections[a.text] = s.item(ctx, cmp.Or(a.malformed, engine.ErrJobUnknown))
 	}
-	return resp, away, err
+	return resp, away, cmp.Or(err, s.reveal(tenant, resp.GetJobs()...))
 }

@@ -49,7 +49,7 @@ func (h Workers) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fair
 	s.whereHeld(&away, p.Session.Tenant, p.Held)
 	away.tell(ctx)
 	resp := &fairleadv1.LeaseResponse{Session: p.Session.Name}
-	return resp, addLeases(ctx, resp, leases)
+	return resp, addLeases(ctx, resp, s.revealLeases(leases))
 }
 
 // poll checks a worker's request, and returns it as the leader takes it.
@@ -169,7 +169,7 @@ func (h Workers) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fa
 	}
 	s.whereHeld(&away, r.Session.Tenant, r.Elsewhere)
 	away.tell(ctx)
-	return resp, addLeases(ctx, resp, r.Leases)
+	return resp, addLeases(ctx, resp, s.revealLeases(r.Leases))
 }
 
 // tellDelays says of the jobs that are put off how long that is.
@@ -297,7 +297,9 @@ func (s *Server) outcome(m *fairleadv1.Outcome) (leader.Outcome, error) {
 		if o.Result, err = payloadOf("success.result", r.Success.GetResult(), nil); err != nil {
 			return o, err
 		}
-		err = s.checkResult(o.JobID, &o.Result)
+		if err = s.checkResult(o.JobID, &o.Result); err == nil {
+			err = s.encryptResult(&o)
+		}
 	case *fairleadv1.Outcome_Failure:
 		o.Kind = engine.OutcomeFailure
 		if r.Failure.GetFatal() {

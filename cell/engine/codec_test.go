@@ -77,11 +77,17 @@ func goldenFacts() map[string]engine.Fact {
 	paused.Pauses = "0 0 1700000000000000001 invoice.export\n2 1 1700000000000000002 \n"
 	metered := paused
 	metered.Quotas = "jobs=100,per=day,zone=Europe/Berlin bytes=1GiB,per=month"
+	encrypted := metered
+	encrypted.DataKey = "0a1b.wrapped"
 	stage, ok := facts["stage"].(*engine.StageFact)
 	if !ok {
 		panic("there is no stage among the facts")
 	}
 	maps.Copy(facts, map[string]engine.Fact{
+		"policy-encrypted": &engine.PolicyFact{Policy: encrypted},
+		"stage-encrypted":  &engine.StageFact{Lane: stage.Lane, Policy: encrypted, Move: stage.Move, Epoch: 31},
+		"erase":            &engine.EraseFact{Tenant: "acme", Epoch: 38},
+
 		"policy-metered": &engine.PolicyFact{Policy: metered},
 		"stage-metered":  &engine.StageFact{Lane: stage.Lane, Policy: metered, Move: stage.Move, Epoch: 31},
 		"policy-paused":  &engine.PolicyFact{Policy: paused},
@@ -184,7 +190,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-linked", "-sidelined", "-packed", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
+	for _, suffix := range []string{"-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}
@@ -245,6 +251,7 @@ func goldenAtFirst(name string) bool {
 	later := []string{
 		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import", "wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
 		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
+		"erase", "policy-encrypted", "stage-encrypted",
 		"submit-sidelined", "policy-metered", "stage-metered", "object",
 		"delete", "priority",
 		"submit-linked", "batch", "post",

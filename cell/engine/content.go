@@ -74,10 +74,10 @@ func (c Content) Parts() Parts {
 	return p
 }
 
-// PayloadBytes returns the size of the payload's data.
+// PayloadBytes returns the size of the payload's data as it was sent.
 func (c Content) PayloadBytes() int {
-	_, data, _ := c.takePayload()
-	return len(data)
+	_, data, media := c.takePayload()
+	return sentBytes(data, media)
 }
 
 // Traceparent returns the job's trace context. It allocates nothing where there is none.

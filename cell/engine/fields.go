@@ -57,7 +57,7 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 	signed(w, &p.RunningMax)
 	signed(w, &p.Starts.Jobs)
 	signed(w, &p.Starts.Per)
-	paused := p.Pauses != "" || p.Quotas != ""
+	paused := p.Pauses != "" || p.Quotas != "" || p.DataKey != ""
 	terms := p.Terms != cell.Terms{} || paused
 	if w.more(p.Groups != 0 || terms) {
 		unsigned(w, &p.Groups)
@@ -66,8 +66,11 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 			if w.more(paused) {
 				text(w, &p.Pauses)
 				w.valid(p.Pauses.Valid(), "pauses that are none")
-				if w.more(p.Quotas != "") {
+				if w.more(p.Quotas != "" || p.DataKey != "") {
 					text(w, &p.Quotas)
+					if w.more(p.DataKey != "") {
+						text(w, &p.DataKey)
+					}
 				}
 			}
 		}

@@ -59,7 +59,7 @@ func isStatus(kind, name string) bool {
 	switch name {
 	case "create_time", "update_time":
 		return true
-	case "cell", "epoch", "pauses":
+	case "cell", "epoch", "pauses", "master_key":
 		return kind == KindTenant
 	case "tenants", "organizations":
 		return kind == KindPlan || kind == KindCell

@@ -122,7 +122,7 @@ func (a *app) agentConfig(d agentconfig.Dev) (agent.Config, error) {
 	cfg.Leader.Sched, cfg.Leader.Costing = p.Sched, p.Costing
 	cfg.Objects = p.Objects
 	cfg.SampleTenants, cfg.Limits, cfg.FirstUse = d.SampleTenants, d.Limits, d.FirstUse
-	cfg.Console, cfg.Price = d.Console, d.Price
+	cfg.Console, cfg.Price, cfg.Encryption = d.Console, d.Price, d.Encryption
 	cfg.Version = buildVersion().Version
 	return cfg, nil
 }

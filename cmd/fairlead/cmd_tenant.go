@@ -309,6 +309,9 @@ func (a *app) printTenant(p *output.Printer, t *fairleadv1.Tenant) error {
 		{Key: "Backlog at most", Value: bound(t.GetBacklogJobsMax(), func(n int64) string { return decimal(n) + " jobs" })},
 		{Key: "Backlog bytes at most", Value: bound(t.GetBacklogBytesMax(), output.Bytes)},
 	}
+	if id := t.GetMasterKey(); id != "" {
+		pairs = append(pairs, output.Pair{Key: "Encrypted", Value: "under master key " + output.Safe(id)})
+	}
 	pairs = append(pairs, a.pausePairs(t.GetPauses())...)
 	pairs = append(pairs, termPairs(t.GetTerms(), p.Format == output.FormatWide)...)
 	pairs = append(pairs, quotaPairs(t.GetQuotas())...)

@@ -102,5 +102,6 @@ func Policy(w *Wire, num int, p *cell.TenantPolicy) {
 		Number(w, 17, &p.Groups)
 		Text(w, 18, &p.Pauses)
 		Number(w, 19, &p.Epoch)
+		Text(w, 40, &p.DataKey)
 	})
 }

@@ -55,6 +55,7 @@ const (
 
 	TypeDeleteTenant    Type = 32
 	TypeAdvanceDeletion Type = 33
+	TypeSetDataKeys     Type = 34
 )
 
 // kind returns the type's row in the table of commands, and false for an unknown type. The names
@@ -90,6 +91,7 @@ func (t Type) kind() (kind, bool) {
 		TypeDeclare:            kindOf[Declare]("apply"),
 		TypeDeleteTenant:       kindOf[DeleteTenant]("delete-tenant"),
 		TypeAdvanceDeletion:    kindOf[AdvanceDeletion]("advance-deletion"),
+		TypeSetDataKeys:        kindOf[SetDataKeys]("set-data-keys"),
 	}
 	if int(t) >= len(kinds) {
 		return kind{}, false

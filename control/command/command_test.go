@@ -91,6 +91,7 @@ func corpus() map[string]Command {
 		"create-key-organization": CreateKey{
 			Key: "key_3", Organization: "org/größe", Permissions: []cell.Permission{1, 2}, Time: 5,
 		},
+		"set-data-keys": SetDataKeys{Keys: []DataKeyChange{{"acme", 3, "a.b", "c.d"}}, Time: 7},
 		"delete-tenant": DeleteTenant{Tenant: "acme", Created: 3, Time: 7},
 		"advance-deletion": AdvanceDeletion{Tenant: "acme", Epoch: 18, Time: 9, Erasure: Erasure{
 			Cell: "eu", Stage: StagePurged, Expected: true, Jobs: 1, Keys: 2, Objects: 3, Bytes: 4, Index: 5,

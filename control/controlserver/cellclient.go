@@ -158,7 +158,7 @@ func tenantPolicyMessage(p cell.TenantPolicy) *fairleadv1.TenantPromise {
 		ReservationInteractive: int64(p.Reservation[0]), ReservationBatch: int64(p.Reservation[1]), Limit: int64(p.Limit),
 		CreditMax: int64(p.Credit.Max), CreditRefill: int64(p.Credit.Refill), CreditExtra: int64(p.Credit.Extra), RunningMax: p.RunningMax,
 		StartsJobs: p.Starts.Jobs, BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax, Epoch: uint64(p.Epoch), Groups: p.Groups,
-		Terms: p.Terms.ByName(), Quotas: p.Quotas.Texts(),
+		Terms: p.Terms.ByName(), Quotas: p.Quotas.Texts(), DataKey: string(p.DataKey),
 	}
 	if p.Starts.Per != time.Duration(0) {
 		m.StartsPer = durationpb.New(p.Starts.Per)

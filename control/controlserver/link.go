@@ -46,6 +46,8 @@ type link struct {
 	turn    chan struct{} // holds a token while nobody configures
 	failed  chan struct{} // holds a token when there may be something to tell
 	todo    chan []reconcile.Action
+	// prepare commits what must be so before the cell is told of these.
+	prepare func(context.Context, []changed) error
 
 	// Of whoever has the turn.
 	told     map[cell.OrganizationID]cell.Epoch // what the cell was told of each
@@ -161,6 +163,9 @@ func (l *link) flush(ctx context.Context) error {
 // lowered after its tenants does not fit until they are told, and tenants that trade places do not fit one by one. Then the organizations
 // promise nothing for a moment, which anything fits in.
 func (l *link) tell(ctx context.Context, ids []changed) error {
+	if err := l.prepare(ctx, ids); err != nil {
+		return err
+	}
 	organizations, tenants := l.policies(ids)
 	err := l.call(ctx, organizations, tenants)
 	if _, unfit := errors.AsType[*cell.FieldError](err); !unfit {

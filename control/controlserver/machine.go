@@ -140,7 +140,7 @@ func (p *published) note(index uint64, c command.Command, r state.Result) {
 		for _, id := range r.KeysDropped {
 			touch(touchKey, string(id))
 		}
-	case command.AdvanceDeletion:
+	case command.AdvanceDeletion, command.SetDataKeys:
 		return
 	case command.CreateTenant:
 		relevant = false

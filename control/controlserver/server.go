@@ -46,6 +46,8 @@ type Config struct {
 	Replicas int
 	// Dialer reaches the agents of cells. Required unless the cells that [New] is given are the process's own.
 	Dialer Dialer
+	// MasterKeys gives every tenant a data key. Default: none is given one.
+	MasterKeys MasterKeys
 	// Erasers reaches cells and replicas for deletions. Default: deletions are begun and stay so.
 	Erasers Erasers
 	// Certifier signs agents' certificates; nil where the key of the authority is not.

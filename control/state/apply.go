@@ -81,6 +81,8 @@ func (s *State) apply(index uint64, c command.Command) Result {
 		return s.advanceMigration(index, c)
 	case command.ForgetMigration:
 		return s.forgetMigration(c)
+	case command.SetDataKeys:
+		return s.setDataKeys(c)
 	case command.DeleteTenant:
 		return s.deleteTenant(index, c)
 	case command.AdvanceDeletion:

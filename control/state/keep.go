@@ -76,6 +76,7 @@ func (s *State) Keep(running View) Kept {
 		s.forgetEnded(tenant)
 	}
 	s.shelter(homeless)
+	s.keepDataKeys(running)
 	return kept
 }
 

@@ -44,6 +44,7 @@ func (t *Tenant) fields(w *codec.Wire) {
 	codec.Text(w, 25, &t.Policy.Pauses)
 	codec.Text(w, 26, &t.Policy.Quotas)
 	membershipField(w, 27, &t.Membership)
+	codec.Text(w, 40, &t.Policy.DataKey)
 }
 
 // ID returns the tenant's id.
@@ -91,6 +92,7 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		// somebody else's; one whose time was overtaken by another's is refused, which is safe.
 		// Where it was placed meanwhile is not part of it, nor is what was paused.
 		t.Policy.Epoch, t.Policy.Groups, t.Policy.Pauses = old.Policy.Epoch, old.Policy.Groups, old.Policy.Pauses
+		t.Policy.DataKey = old.Policy.DataKey
 		if t.Created, t.Updated = old.Created, old.Updated; t.Equal(old) && c.Time == old.Created {
 			return Result{Tenant: old, Repeated: true}
 		}

@@ -153,9 +153,11 @@ func engineLayers() []Layer {
 			Path: "cell/recorder", Kind: Edge,
 			May: []string{"cell", "cell/engine", "cell/flight", "cell/costing", "cell/cause", "cell/hours"},
 		},
+		{Path: "cell/crypt", Kind: Edge, May: []string{"cell"}},
 		{
 			Path: "cell/cellserver", Kind: Edge,
 			May: []string{
+				"cell/crypt",
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/leader", "cell/clock", "cell/tally",
 				"cell/measure", "cell/shed", pb, rpc, rejection, tracing,
 				"cell/flight", "cell/costing", "cell/recorder", "proto/costline", "cell/cause", "cell/hours", "proto/timezone",

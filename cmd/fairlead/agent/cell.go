@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/crypt"
 	"github.com/fairlead/fairlead/cell/recorder"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
@@ -19,6 +20,7 @@ type cellRole struct {
 	server   *cellserver.Server
 	group    *consensus.Group
 	recorder *recorder.Recorder
+	keys     *crypt.Ring
 }
 
 // cellSegmentBytes is the size of the files of a cell's log, of which two or three exist at a time: large enough that changing files is rare
@@ -34,6 +36,9 @@ func startCell(ctx context.Context, cfg Config, memory memoryBudget) (_ *cellRol
 	allowLocalCallbacks(&sc)
 	sc.Leader.Level = command.FeatureLevelMax() // no other agent has to understand it
 	sc.Caller, sc.Refused = gateway.CallerFrom, gateway.RefusedFrom
+	if sc.MasterKeys, err = readMasterKeys(ctx, cfg.Encryption, cfg.Logger); err != nil {
+		return nil, err
+	}
 	var group *consensus.Group // the cell asks from when it leads on
 	sc.Disk = func() (cellserver.Disk, error) { return diskOf(group) }
 	sc.Wall, sc.Memory = wallClock, memory.status
@@ -57,7 +62,7 @@ func startCell(ctx context.Context, cfg Config, memory memoryBudget) (_ *cellRol
 	if err := server.Lead(cellLog{group}); err != nil {
 		return nil, errors.Join(err, group.Close())
 	}
-	return &cellRole{server: server, group: group, recorder: sc.Recorder}, nil
+	return &cellRole{server: server, group: group, recorder: sc.Recorder, keys: sc.MasterKeys}, nil
 }
 
 // Close stops the cell and closes its log.

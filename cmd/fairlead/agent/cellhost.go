@@ -43,6 +43,9 @@ func startCellHost(ctx context.Context, n *node) (roleHost, error) {
 	if sc.Leader.Level, err = readLevel(n.cfg.Agent.Dir); err != nil {
 		return nil, err
 	}
+	if sc.MasterKeys, err = readMasterKeys(ctx, n.cfg.Agent.Encryption, n.logger); err != nil {
+		return nil, err
+	}
 	sc.Caller, sc.Refused, sc.Memory = gateway.CallerFrom, gateway.RefusedFrom, n.memory.status
 	sc.NotApplied = func(err error) bool { return errors.Is(err, consensus.ErrNotApplied) }
 	h := &cellHost{node: n}

@@ -23,6 +23,8 @@ type Config struct {
 	SampleTenants []string
 	// FirstUse says whether tenants come into being by the first jobs for them.
 	FirstUse agentconfig.FirstUse
+	// Encryption gives the master keys. Default off.
+	Encryption agentconfig.Encryption
 	// Version of the binary, for people.
 	Version string
 	// Leader says how the cell schedules and charges. Default leader.DefaultConfig.

@@ -37,6 +37,7 @@ func startControl(ctx context.Context, cfg Config, own *cellRole) (*controlRole,
 		return nil, fmt.Errorf("control's log: %w", err)
 	}
 	cc := controlserver.Config{Log: gc.Logger, Name: "control-1", Caller: gateway.CallerFrom, Now: wallClock}
+	cc.MasterKeys = wrapper(own.keys)
 	cc.Erasers = ownErasers{cell: own, control: group}
 	cc.FirstUse = controlserver.FirstUse{
 		TenantsMax: cfg.FirstUse.TenantsMax, Rate: cfg.FirstUse.Rate,

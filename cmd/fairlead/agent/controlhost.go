@@ -77,7 +77,11 @@ func (h *controlHost) start(ctx context.Context, machine *controlserver.Machine)
 	if ca := n.store.CA(); ca != nil {
 		cfg.Certifier = certifier{ca.Certifier(time.Now, identity.LifetimeDefault)}
 	}
-	var err error
+	ring, err := readMasterKeys(ctx, n.cfg.Agent.Encryption, n.logger)
+	if err != nil {
+		return err
+	}
+	cfg.MasterKeys = wrapper(ring)
 	if h.server, err = controlserver.New(cfg, controlLog{h.log}, nil, machine); err != nil {
 		return err
 	}

@@ -137,7 +137,9 @@ type Tenant struct {
 	Overrides map[string]string `protobuf:"bytes,22,rep,name=overrides,proto3" json:"overrides,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Inherited map[string]string `protobuf:"bytes,23,rep,name=inherited,proto3" json:"inherited,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Always "tenant": it tells fairlead apply what the object is.
-	Kind          string `protobuf:"bytes,24,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,24,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The id of the master key that wraps its data key; empty if its payloads are not encrypted.
+	MasterKey     string `protobuf:"bytes,80,opt,name=master_key,json=masterKey,proto3" json:"master_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +338,13 @@ func (x *Tenant) GetInherited() map[string]string {
 func (x *Tenant) GetKind() string {
 	if x != nil {
 		return x.Kind
+	}
+	return ""
+}
+
+func (x *Tenant) GetMasterKey() string {
+	if x != nil {
+		return x.MasterKey
 	}
 	return ""
 }
@@ -3050,7 +3059,7 @@ var File_fairlead_v1_admin_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/admin.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\t\n" +
+	"\x17fairlead/v1/admin.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa7\t\n" +
 	"\x06Tenant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x16\n" +
@@ -3079,7 +3088,9 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x04plan\x18\x15 \x01(\tR\x04plan\x12@\n" +
 	"\toverrides\x18\x16 \x03(\v2\".fairlead.v1.Tenant.OverridesEntryR\toverrides\x12@\n" +
 	"\tinherited\x18\x17 \x03(\v2\".fairlead.v1.Tenant.InheritedEntryR\tinherited\x12\x12\n" +
-	"\x04kind\x18\x18 \x01(\tR\x04kind\x1a8\n" +
+	"\x04kind\x18\x18 \x01(\tR\x04kind\x12\x1d\n" +
+	"\n" +
+	"master_key\x18P \x01(\tR\tmasterKey\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

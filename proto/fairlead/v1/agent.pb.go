@@ -3722,7 +3722,9 @@ type TenantPromise struct {
 	// What an operator has stopped of its work. A class that the cell does not know is refused.
 	Pauses []*TenantPause `protobuf:"bytes,18,rep,name=pauses,proto3" json:"pauses,omitempty"`
 	// As in Tenant.
-	Quotas        []string `protobuf:"bytes,19,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	Quotas []string `protobuf:"bytes,19,rep,name=quotas,proto3" json:"quotas,omitempty"`
+	// The key of its payloads and results, wrapped by a master key; empty for none.
+	DataKey       string `protobuf:"bytes,80,opt,name=data_key,json=dataKey,proto3" json:"data_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3888,6 +3890,13 @@ func (x *TenantPromise) GetQuotas() []string {
 		return x.Quotas
 	}
 	return nil
+}
+
+func (x *TenantPromise) GetDataKey() string {
+	if x != nil {
+		return x.DataKey
+	}
+	return ""
 }
 
 // MeasureDemandRequest is what is asked of TenancyService.MeasureDemand.
@@ -4496,7 +4505,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x17reservation_interactive\x18\x03 \x01(\x03R\x16reservationInteractive\x12+\n" +
 	"\x11reservation_batch\x18\x04 \x01(\x03R\x10reservationBatch\x12\x14\n" +
 	"\x05limit\x18\x05 \x01(\x03R\x05limit\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\x87\x06\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xa2\x06\n" +
 	"\rTenantPromise\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\"\n" +
 	"\forganization\x18\x02 \x01(\tR\forganization\x12\x16\n" +
@@ -4521,7 +4530,8 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x06groups\x18\x10 \x01(\x06R\x06groups\x12;\n" +
 	"\x05terms\x18\x11 \x03(\v2%.fairlead.v1.TenantPromise.TermsEntryR\x05terms\x120\n" +
 	"\x06pauses\x18\x12 \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\x12\x16\n" +
-	"\x06quotas\x18\x13 \x03(\tR\x06quotas\x1a8\n" +
+	"\x06quotas\x18\x13 \x03(\tR\x06quotas\x12\x19\n" +
+	"\bdata_key\x18P \x01(\tR\adataKey\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

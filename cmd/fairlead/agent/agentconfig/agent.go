@@ -68,6 +68,8 @@ type Agent struct {
 	// DemandHour is how long an hour of demand is, by which tenants are measured and whales are found: less than an hour for demonstrations and tests only.
 	// For the role control, and the same for each control agent, from the first start of the cluster on. Default 1 h.
 	DemandHour time.Duration `mapstructure:"demand-hour"`
+	// Encryption gives the master keys. For the roles control and cell. Default off.
+	Encryption Encryption `mapstructure:"encryption"`
 	// Limits are the bounds that the role uses.
 	Limits Limits `mapstructure:"limits"`
 	// Console says how the console is served.
@@ -222,6 +224,7 @@ func (a Agent) Validate() []setting.Fault {
 	faults = append(faults, a.Console.validate(agentSection, true)...)
 	faults = append(faults, validatePrice(agentSection, a.Price)...)
 	faults = append(faults, a.FirstUse.validate(agentSection)...)
+	faults = append(faults, a.Encryption.validate(agentSection, a.Role == roleGateway)...)
 	if a.FirstUse != defaultFirstUse() && elsewhere {
 		faults = append(faults, setting.Faultf("agent.first-use", "leave it out, or use the role control", "is set for the role %s", a.Role))
 	}

@@ -21,6 +21,8 @@ type Dev struct {
 	SampleTenants []string `mapstructure:"sample-tenant"`
 	// FirstUse lets tenants come into being by the first jobs for them, with the policy's default.
 	FirstUse FirstUse `mapstructure:"first-use"`
+	// Encryption gives the master keys. Default off.
+	Encryption Encryption `mapstructure:"encryption"`
 	// Limits are the bounds of every role.
 	Limits Limits `mapstructure:"limits"`
 	// Console says how the console is served.
@@ -68,6 +70,7 @@ func (d Dev) Validate() []setting.Fault {
 	faults = append(faults, d.Console.validate("dev.", false)...)
 	faults = append(faults, validatePrice("dev.", d.Price)...)
 	faults = append(faults, d.FirstUse.validate("dev.")...)
+	faults = append(faults, d.Encryption.validate("dev.", false)...)
 	faults = append(faults, d.Monitoring.validate("dev.")...)
 	_, policyFaults := d.ReadPolicy()
 	faults = append(faults, policyFaults...)

@@ -25,9 +25,9 @@ func (a *app) tenantExportCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "export TENANT", Short: "Write everything that a tenant has as JSON lines",
-		Long: `Export writes a tenant's settings, its keys without their secrets, and every job that the cell
-keeps, with payload and result. Each line is a JSON object with one field that names its kind. The
-last line is "end", with the counts: an export without it is incomplete.
+		Long: `Export writes a tenant's settings, its keys without their secrets, its batches, and every job
+that the cell keeps, with payload and result. Each line is a JSON object with one field that names
+its kind. The last line is "end", with the counts: an export without it is incomplete.
 
 The tenant goes on working meanwhile, and each job is as it was when its turn came. For a final
 export, run fairlead tenant pause TENANT --refuse first. It needs a key with the scope admin.`,
@@ -106,13 +106,14 @@ func (x *export) save(ctx context.Context, path string) error {
 func (x *export) write(ctx context.Context, to io.Writer) error {
 	x.to, x.bar = bufio.NewWriter(to), x.app.newProgress()
 	defer x.bar.end()
-	for _, part := range []func(context.Context) error{x.settings, x.keys, x.jobs} {
+	for _, part := range []func(context.Context) error{x.settings, x.keys, x.batches, x.jobs} {
 		if err := part(ctx); err != nil {
 			return err
 		}
 	}
-	n, _ := fmt.Fprintf(x.to, `{"end":{"time":%q,"keys":%d,"jobs":%d}}`+"\n", // Flush has the error
-		x.app.now().UTC().Format(time.RFC3339), x.counts["key"], x.counts["job"])
+	const end = `{"end":{"time":%q,"keys":%d,"batches":%d,"jobs":%d}}` + "\n"
+	n, _ := fmt.Fprintf(x.to, end, x.app.now().UTC().Format(time.RFC3339), // Flush has the error
+		x.counts["key"], x.counts["batch"], x.counts["job"])
 	x.bytes += int64(n)
 	if err := x.to.Flush(); err != nil {
 		return fmt.Errorf("writing the export: %w", err)
@@ -176,6 +177,23 @@ func (x *export) keys(ctx context.Context) error {
 		resp, err := call(ctx, x.admin, "export the keys of "+x.tenant, x.admin.keys.ListKeys, req)
 		return resp.GetKeys(), resp.GetNextPageToken(), err
 	})
+}
+
+func (x *export) batches(ctx context.Context) error {
+	doing := "export the batches of " + x.tenant
+	for _, class := range []fairleadv1.Class{
+		fairleadv1.Class_CLASS_INTERACTIVE, fairleadv1.Class_CLASS_BATCH,
+	} {
+		err := exportPages(ctx, x, "batch", func(token string) ([]*fairleadv1.Batch, string, error) {
+			req := &fairleadv1.ListBatchesRequest{Class: class, PageSize: pageSizeMax, PageToken: token}
+			resp, err := endure(ctx, x.app, x.own, leavingPatience, true, doing, x.own.batches.ListBatches, req)
+			return resp.GetBatches(), resp.GetNextPageToken(), err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (x *export) jobs(ctx context.Context) error {

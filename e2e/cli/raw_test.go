@@ -242,7 +242,8 @@ func procedures() []string {
 // keyFor names a key that may call the procedure.
 func keyFor(procedure string) string {
 	switch {
-	case strings.Contains(procedure, "JobService"):
+	case strings.Contains(procedure, "JobService"), strings.Contains(procedure, "BulkService"),
+		strings.Contains(procedure, "BatchService"):
 		return "acme"
 	case strings.Contains(procedure, "WorkerService"):
 		return "worker"

@@ -57,6 +57,7 @@ func TestAgentEndpointMatrix(t *testing.T) {
 		"Configure": {"control"}, "MeasureDemand": {"control"}, "ExplainTenancy": {"control"}, "leader": {"control", "cell", "gateway"},
 		"GetLanes": {"control"}, "StageLane": {"control"}, "TrackLane": {"control"}, "ExportLane": {"control"}, "ImportLane": {"control"},
 		"SetLaneMode": {"control"}, "DigestLane": {"control"}, "WipeLane": {"control"}, "ProveLane": {"control"},
+		"CloseTenant": {"control"}, "WipeTenant": {"control"}, "PurgeLog": {"control"},
 	}
 	var reached *http.Request
 	h, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer}, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { reached = r }))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"time"
 
@@ -135,9 +134,9 @@ func (a *app) bulkLine(verb string, b *fairleadv1.Bulk) string {
 	return "fairlead bulk " + verb + " " + b.GetId() + a.sameTarget
 }
 
-// startBulk names the operation itself, so that a start whose answer is lost can be repeated.
-func (a *app) startBulk(ctx context.Context, s *session, spec *fairleadv1.BulkSpec) (*fairleadv1.Bulk, error) {
-	req := &fairleadv1.StartBulkRequest{Id: fmt.Sprintf("bulk_%012x", rand.Uint64()>>16), Spec: spec}
+func (a *app) startBulk(
+	ctx context.Context, s *session, req *fairleadv1.StartBulkRequest,
+) (*fairleadv1.Bulk, error) {
 	start := func(ctx context.Context, req *fairleadv1.StartBulkRequest) (*fairleadv1.StartBulkResponse, error) {
 		resp, err := s.bulks.StartBulk(ctx, req)
 		// The address is right, for it has just counted the jobs: the cell is of an earlier release.

@@ -98,7 +98,7 @@ func (a *app) jobCancelCommand() *cobra.Command {
 for nothing of it runs any more.
 
 With --all it ends every job that matches the flags, on the server: it counts them, asks, and shows how far it is. Jobs that are submitted meanwhile
-are left alone. The work goes on when this command is interrupted: fairlead bulk stop ends it.`,
+are left alone. Ctrl-C stops the work; with --detach it goes on without this command.`,
 		Example: `  fairlead job cancel 0190a1b2
   fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
   fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,

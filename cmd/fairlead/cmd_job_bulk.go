@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -270,18 +271,38 @@ func (a *app) changeAll(cmd *cobra.Command, f *bulkFlags, action fairleadv1.Bulk
 	if err := a.confirm(ctx, f.yes, fmt.Sprintf("%s %s?", strings.ToUpper(w.verb[:1])+w.verb[1:], jobs)); err != nil {
 		return err
 	}
-	b, err := a.startBulk(ctx, s, spec)
+	id := fmt.Sprintf("bulk_%012x", rand.Uint64()>>16) // so that a start can be repeated, or stopped
+	b, err := a.startBulk(ctx, s, &fairleadv1.StartBulkRequest{Id: id, Spec: spec})
 	switch {
 	case storesNoBulks(err) && w.step != nil && !slices.ContainsFunc(storedFlags(), cmd.Flags().Changed):
 		return a.changeByCalls(ctx, s, filter, w, matching)
 	case err != nil:
-		return err
+		return stopInterrupted(ctx, s, id, err)
 	case f.detach:
 		a.next("%s", a.bulkLine("wait", b))
 		return a.describeBulk(s.out, b)
 	}
-	a.sayf("Started %s. It goes on without this command. To end it: %s", b.GetId(), a.bulkLine("stop", b))
-	return a.followBulk(ctx, s, b)
+	a.sayf("Started %s. Ctrl-C stops it, and so does: %s", id, a.bulkLine("stop", b))
+	return stopInterrupted(ctx, s, id, a.followBulk(ctx, s, b))
+}
+
+// stopInterrupted stops the operation of a command that was interrupted: whoever sees that the
+// wrong jobs are being cancelled presses Ctrl-C. Otherwise, or if it cannot, it returns err.
+func stopInterrupted(ctx context.Context, s *session, id string, err error) error {
+	if err == nil || ctx.Err() == nil {
+		return err
+	}
+	const stopTimeout = 5 * time.Second
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	resp, unstopped := s.bulks.StopBulk(last, &fairleadv1.StopBulkRequest{Id: id})
+	if unstopped != nil {
+		return err
+	}
+	return &failure.Problem{
+		Code: failure.Interrupted, What: id + " is stopped at " + bulkProgress(resp.GetBulk()),
+		Why: "interrupted", Remedy: "the same command goes on with the rest",
+	}
 }
 
 // storesNoBulks reports whether a refusal says that the server, or the cluster's feature level, is

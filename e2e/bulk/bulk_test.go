@@ -98,6 +98,24 @@ func TestBulkGoesOnWhenKilled(t *testing.T) {
 	}
 }
 
+func TestInterruptedCommandStopsItsBulk(t *testing.T) {
+	harness.NeedSignals(t)
+	s := harness.NewServer(t, harness.Config{Tenants: []string{"acme"}})
+	s.Start()
+	c := s.Client("acme")
+	fill(t, c, 600)
+	cancel := command(t, s, &strings.Builder{}, "job", "cancel", "--all", "--rate", "1", "--yes")
+	harness.Eventually(t, patience, "it begins", func() bool {
+		return strings.Contains(cancel.Output(), "Started")
+	})
+	code := cancel.Terminate(patience)
+	all, err := c.ListBulks(t.Context())
+	must(t, err)
+	if code != 130 || all[0].GetState() != pb.BulkState_BULK_STATE_STOPPED {
+		t.Errorf("exit code %d, %v:\n%s", code, all, cancel.Output())
+	}
+}
+
 // neighbourRate is how many jobs a second the other tenant submits, each by itself.
 const neighbourRate = 200
 

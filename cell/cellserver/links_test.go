@@ -50,7 +50,7 @@ func (f *fakeReceivers) configure(c *Config) {
 }
 
 func (f *fakeReceivers) serve(conn net.Conn) {
-	defer conn.Close() //nolint:errcheck // a pipe
+	defer conn.Close()
 	r, err := http.ReadRequest(bufio.NewReader(conn))
 	if err != nil {
 		return

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/bits"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -150,10 +151,8 @@ func (k *Links) consistent() bool {
 		return false
 	}
 	for i, d := range k.After {
-		for _, other := range k.After[:i] {
-			if d == other {
-				return false
-			}
+		if slices.Contains(k.After[:i], d) {
+			return false
 		}
 	}
 	return !k.Follows && k.When != WhenFailed || n == 1 && k.After[0].Batch != ""

@@ -19,9 +19,9 @@ func (a *app) batchWaitCommand() *cobra.Command {
 	timeout := newDuration(0)
 	cmd := &cobra.Command{
 		Use: "wait BATCH", Short: "Wait until a batch is done",
-		Long: `Wait shows a progress bar with a forecast until the batch is closed and all of its jobs have ended.
-Its exit code is 0 when all succeeded, 1 when one did not, and 5 when the time-out came first. It
-outlasts restarts of the server. Interrupting it never touches the jobs.`,
+		Long: `Wait shows a progress bar with a forecast until the batch is closed and all of its
+jobs have ended. Its exit code is 0 when all succeeded, 1 when one did not, and 5 when the time-out
+came first. It outlasts restarts of the server. Interrupting it never touches the jobs.`,
 		Example: "  fairlead batch wait import-7 --timeout 1h",
 		Args:    batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -67,6 +67,9 @@ func (a *app) fillLinks(cmd *cobra.Command, f *linkFlags, spec *fairleadv1.JobSp
 	}
 	var err error
 	spec.Callback, err = a.readCallback(cmd, &f.callback, given("key") || given("batch-file"))
+	if dry, _ := cmd.Flags().GetBool("dry-run"); dry && spec.GetCallback() != nil {
+		spec.Callback.Secret = "****" // the request is printed
+	}
 	return err
 }
 

@@ -11,7 +11,7 @@ import (
 
 const secret = "0123456789abcdef"
 
-// The signature was computed with: openssl dgst -sha256 -hmac 0123456789abcdef -binary | base64
+// The expected signature was computed with openssl dgst -sha256 -hmac.
 func TestVerify(t *testing.T) {
 	now, body, h := time.Unix(1_800_000_000, 0), []byte("{}"), http.Header{}
 	webhook.Sign(h, []byte(secret), "job_1", now, body)

@@ -155,7 +155,7 @@ func TestHealthWindows(t *testing.T) {
 			x.wait, x.ready = time.Duration(rapid.IntRange(0, 5000).Draw(t, "wait")), rapid.Int64Range(0, 9).Draw(t, "ready")
 			all = append(all, x)
 			if x.kind == 0 {
-				m.grant(now, &engine.Job{Attempt: 1, Created: now.Add(-x.wait)})
+				m.grant(now, &engine.Job{Progress: &engine.Progress{Attempt: 1}, Created: now.Add(-x.wait)})
 			} else {
 				m.end(now, x.kind)
 			}
@@ -164,7 +164,7 @@ func TestHealthWindows(t *testing.T) {
 		if rapid.Bool().Draw(t, "fenced") {
 			lane.Mode = cell.ModeFenced
 			h.follow(lane, now, now)
-			m.grant(now.Add(time.Hour), &engine.Job{Attempt: 1, Created: 1})
+			m.grant(now.Add(time.Hour), &engine.Job{Progress: &engine.Progress{Attempt: 1}, Created: 1})
 			m.see(now.Add(time.Hour), 0)
 			checkWindows(t, m.view(now.Add(2*time.Hour)), all, began, now)
 			return
@@ -229,7 +229,7 @@ func TestHealthIsBounded(t *testing.T) {
 			t.Fatalf("%d lanes are measured after %d", len(h), i+1)
 		}
 		for range 3 * waitsKept {
-			h[lane.ID].grant(now, &engine.Job{Attempt: 1, Created: now})
+			h[lane.ID].grant(now, &engine.Job{Progress: &engine.Progress{Attempt: 1}, Created: now})
 		}
 		if c := h[lane.ID].present(); len(c.waits) != waitsKept || c.started != 3*waitsKept {
 			t.Fatalf("%d waits are kept of %d starts", len(c.waits), c.started)

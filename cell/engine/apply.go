@@ -259,7 +259,7 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 
 // insert puts a job that is new to this State into every index; accepted says that it is new to the cell, too.
 func (s *State) insert(j *Job, accepted bool) {
-	j.written = s.generation // a snapshot under way does not have it: it is not part of that state
+	j.written = uint32(s.generation) // a snapshot under way does not have it: it is not part of that state
 	j.position = int32(len(s.all))
 	s.all = append(s.all, j)
 	s.jobs[j.ID] = j

@@ -114,10 +114,10 @@ type Lease struct {
 	Token    Token
 	Session  string        // the worker session that holds it
 	Worker   string        // the worker's name, for people
-	Channel  Channel       // the call it was handed out in
-	Sequence int64         // and that call's sequence
+	Sequence int64         // of the call that it was handed out in
 	Duration time.Duration // how long it lasts without an extension
 	Charged  cell.Cost     // what the attempt has been charged so far
+	Channel  Channel       // the call it was handed out in
 	Private  bool          // the tenant's own worker: nothing is charged
 	Tier     uint8         // by which of its tiers the scheduler granted it, in the scheduler's numbers; 0 when nothing is charged
 	// Waited is empty for a short wait. It needs cell.Level4.
@@ -145,9 +145,9 @@ type Job struct {
 	BodyHash [16]byte
 
 	State   JobState
-	gone    bool  // forgotten
-	packed  bool  // see SubmitFact.Packed: snapshots and exports write it as the log did
-	Attempt int32 // grants so far
+	gone    bool   // forgotten
+	packed  bool   // see SubmitFact.Packed: snapshots and exports write it as the log did
+	written uint32 // the last snapshot generation that has this job's record
 
 	Created cell.Instant
 	// WakeAt is when a delayed job becomes ready.
@@ -158,7 +158,6 @@ type Job struct {
 	timer    int32        // index in the lane's timers, while it has one
 	position int32        // index in State.all
 	trail    *trail       // while its lane is tracked, filled or compared; see trail
-	written  uint64       // the last snapshot generation that has this job's record
 }
 
 // Progress is the part of a job's record that is empty until its first grant or its end. Jobs that
@@ -167,6 +166,7 @@ type Progress struct {
 	LastOutcome OutcomeKind // how the last lease ended
 	Dropped     bool        // the result was dropped for the bound on a lane's finished jobs
 
+	Attempt int32 // grants so far
 	Failed  int32 // attempts the handler failed
 	Lost    int32 // attempts the infrastructure lost
 	Crashes int32 // those of them that count towards quarantine

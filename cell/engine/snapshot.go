@@ -122,10 +122,10 @@ func (s *State) touch(j *Job) {
 
 // setAside lets a snapshot under way have the job as it is.
 func (s *State) setAside(j *Job) {
-	if s.snapshot == nil || j.written == s.generation {
+	if s.snapshot == nil || j.written == uint32(s.generation) {
 		return
 	}
-	j.written = s.generation
+	j.written = uint32(s.generation)
 	was := *j
 	if j.Progress != &s.noProgress {
 		was.Progress = new(*j.Progress)
@@ -327,8 +327,8 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 	case n.job < len(s.all):
 		j := s.all[n.job]
 		n.job++
-		if j.written != s.generation {
-			j.written = s.generation
+		if j.written != uint32(s.generation) {
+			j.written = uint32(s.generation)
 			n.writeJob(w, j, n.numberOf(j.trail))
 		}
 	default:

@@ -1,0 +1,191 @@
+package schedule
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	cron "github.com/netresearch/go-cron"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// CronBytesMax bounds an expression: every minute of an hour can be listed in it.
+	CronBytesMax = 512
+	// searchYears finds the next 29 February across a year such as 2100, which has none.
+	searchYears = 9
+	// everyHour is the hour field of an expression that names all hours.
+	everyHour = 1<<24 - 1
+	// second is one, as a difference of instants.
+	second = cell.Instant(time.Second)
+)
+
+// Times is what a user says about when a schedule fires. Exactly one of Cron and At is set.
+type Times struct {
+	Cron string
+	Zone *time.Location // that Cron is read in; UTC when nil
+	At   cell.Instant
+	// Start and End bound the fire times, and are included; 0 for no bound.
+	Start, End cell.Instant
+	// Created is where @every counts from when there is no Start.
+	Created cell.Instant
+}
+
+// Calendar is the fire times of a schedule.
+type Calendar struct {
+	times Times
+	every time.Duration
+	// fields match local times, which are given to it as if they were UTC. The library's own
+	// handling of zones repeats a local time that occurs twice.
+	fields *cron.SpecSchedule
+}
+
+// NewCalendar returns the calendar of t, or a *[cell.FieldError].
+func NewCalendar(t Times) (Calendar, error) {
+	c := Calendar{times: t}
+	switch {
+	case t.Cron == "" && t.At == 0:
+		return c, fault("cron", "is missing", `give one such as "0 3 * * *" or "@every 10m", or at`)
+	case t.Cron != "" && t.At != 0:
+		return c, fault("at", "stands beside cron", "give one of them")
+	case t.At != 0 && (t.Start != 0 || t.End != 0):
+		return c, fault("at", "stands beside start_time or end_time", "those bound a cron expression")
+	case t.End != 0 && t.End < t.Start:
+		return c, fault("end_time", "is before start_time", "give a later one")
+	case t.At != 0:
+		return c, nil
+	case len(t.Cron) > CronBytesMax:
+		return c, fault("cron", fmt.Sprintf("has %d bytes, of at most %d", len(t.Cron), CronBytesMax),
+			"use ranges and steps")
+	}
+	// In lower case, because the parser takes the H of THU for a hash expression.
+	words := strings.Fields(strings.ToLower(t.Cron))
+	var err error
+	if len(words) > 0 && words[0] == "@every" {
+		c.every, err = parseEvery(strings.Join(words[1:], " "))
+	} else {
+		c.fields, err = parseFields(t.Cron, strings.Join(words, " "))
+	}
+	return c, err
+}
+
+func parseEvery(text string) (time.Duration, error) {
+	d, err := cell.ParseDuration(text)
+	if err != nil || d < time.Second || d%time.Second != 0 {
+		return 0, fault("cron", fmt.Sprintf("has the interval %.40q", text),
+			"give 1s or more in whole seconds, such as @every 90s or @every 7d")
+	}
+	return d, nil
+}
+
+func parseFields(given, text string) (*cron.SpecSchedule, error) {
+	if strings.Contains(text, "tz=") {
+		return nil, fault("cron", "names a time zone", "give that as time_zone")
+	}
+	const form = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
+		cron.Extended | cron.DowOrDom
+	parsed, err := cron.MustNewParser(form).WithMaxSearchYears(searchYears).Parse(text)
+	fields, ok := parsed.(*cron.SpecSchedule)
+	if !ok {
+		return nil, fault("cron", fmt.Sprintf("is %.60q (%.200v)", given, err),
+			`write minute, hour, day of month, month and day of week, such as "30 2 * * mon-fri", `+
+				"or @hourly, @daily, @weekly, @monthly, @yearly or @every 10m")
+	}
+	fields.Location = time.UTC
+	return fields, nil
+}
+
+// Next returns the first fire time after an instant, and 0 when there is none.
+func (c Calendar) Next(after cell.Instant) cell.Instant {
+	after = max(after, c.times.Start-1, 0)
+	var next cell.Instant
+	switch {
+	case c.every != 0:
+		origin := cmp.Or(c.times.Start, c.times.Created-c.times.Created%second)
+		past := after.Sub(origin) % c.every
+		if past < 0 {
+			past += c.every
+		}
+		next = after.Add(c.every - past)
+	case c.fields != nil:
+		next = c.nextMatch(after)
+	default:
+		next = c.times.At
+	}
+	if next <= after || c.times.End != 0 && next > c.times.End {
+		return 0
+	}
+	return next
+}
+
+// nextMatch searches one period of the zone after the other; within each the offset is constant.
+// An expression for every hour follows real time. Any other fires once for a local time: at the
+// first occurrence of one that is repeated, and at the change for one that is left out.
+func (c Calendar) nextMatch(after cell.Instant) cell.Instant {
+	zone := cmp.Or(c.times.Zone, time.UTC)
+	from := int64(after / second) // exclusive, in seconds
+	for {
+		t := time.Unix(from+1, 0).In(zone)
+		begin, end := t.ZoneBounds()
+		offset := offsetAt(t)
+		local := from + offset
+		if !begin.IsZero() && c.fields.Hour&everyHour != everyHour {
+			lastBefore := begin.Unix() - 1 + offsetAt(begin.Add(-time.Second))
+			if local < lastBefore || from < begin.Unix() {
+				local = lastBefore
+			}
+		}
+		match := c.fields.Next(time.Unix(local, 0).UTC())
+		if match.IsZero() {
+			return 0
+		}
+		if !end.IsZero() && !end.After(t) {
+			end = t.Add(time.Hour) // package time ends a leap year a day early
+		}
+		if at := max(match.Unix()-offset, from+1); end.IsZero() || at < end.Unix() {
+			return cell.InstantOf(time.Unix(at, 0))
+		}
+		from = end.Unix() - 1
+	}
+}
+
+func offsetAt(t time.Time) int64 {
+	_, offset := t.Zone()
+	return int64(offset)
+}
+
+// latest returns the last fire time up to until, given first, which is one and is not later.
+func (c Calendar) latest(first, until cell.Instant) cell.Instant {
+	if next := c.Next(first); next == 0 || next > until {
+		return first
+	}
+	for first < until { // a bisection: an outage may span millions of fire times
+		middle := first + (until-first)/2
+		if next := c.Next(middle); next != 0 && next <= until {
+			first = next
+		} else {
+			until = middle
+		}
+	}
+	return first
+}
+
+// countMax bounds the fire times of a cron expression that are counted one by one.
+const countMax = 10_000
+
+// count returns how many fire times there are from first, which is one, up to until.
+func (c Calendar) count(first, until cell.Instant) (n int64) {
+	if c.every != 0 {
+		return int64(c.latest(first, until).Sub(first)/c.every) + 1
+	}
+	for t := first; t != 0 && t <= until && n < countMax; t = c.Next(t) {
+		n++
+	}
+	return n
+}
+
+func fault(field, problem, remedy string) error {
+	return &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
+}

@@ -1,0 +1,558 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// dryRunTimes is how many fire times a dry run shows, as many as get.
+const dryRunTimes = 5
+
+func (a *app) scheduleCommand() *cobra.Command {
+	cmd := group("schedule", "Submit jobs at set times",
+		`A schedule submits a job of its tenant at each of its fire times, and never two for one. It
+lives in the tenant's cell: nothing has to run beside it.`,
+		`  fairlead schedule create nightly report.build --cron '0 3 * * *' --time-zone Europe/Berlin
+  fairlead schedule list
+  fairlead schedule run nightly --wait`,
+		a.scheduleCreateCommand(), a.scheduleGetCommand(), a.scheduleListCommand(),
+		a.scheduleUpdateCommand(), a.scheduleDeleteCommand(), a.schedulePauseCommand(),
+		a.scheduleResumeCommand(), a.scheduleRunCommand(), a.scheduleBackfillCommand())
+	cmd.PersistentFlags().Var(&a.actsFor, "tenant",
+		"`tenant` to act for; the key's own when not given")
+	completeNothing(cmd, "tenant")
+	return cmd
+}
+
+// scheduleLine returns a command about a schedule to paste.
+func (a *app) scheduleLine(verb, id string) string {
+	return "fairlead schedule " + verb + " " + id + a.sameTarget
+}
+
+// completeSchedule offers the ids on the first page of the tenant's schedules.
+func (a *app) completeSchedule(
+	cmd *cobra.Command, args []string, prefix string,
+) (ids []string, _ cobra.ShellCompDirective) {
+	s, _, err := a.connect(cmd, roleTenant)
+	if err != nil || len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
+	defer cancel()
+	// After an error nothing is offered: the command itself will say why.
+	resp, _ := s.schedules.ListSchedules(ctx, &fairleadv1.ListSchedulesRequest{PageSize: pageSizeMax})
+	for _, x := range resp.GetSchedules() {
+		if strings.HasPrefix(x.GetId(), prefix) {
+			ids = append(ids, x.GetId())
+		}
+	}
+	return ids, cobra.ShellCompDirectiveNoFileComp
+}
+
+// scheduleFlags are what schedule create and schedule update have in common.
+type scheduleFlags struct {
+	job    *submitFlags
+	dryRun bool
+}
+
+// specFlags returns the field of a spec that each flag sets.
+func specFlags() map[string]string {
+	return map[string]string{
+		"cron": "cron", "every": "cron", "at": "at", "time-zone": "time_zone", "start": "start_time",
+		"end": "end_time", "overlap": "overlap", "catch-up": "catch_up",
+		"catch-up-window": "catch_up_window", "spread": "spread",
+	}
+}
+
+// templateFlags returns the flags of job submit that make sense for every job of a schedule, each
+// with the field that it sets.
+func templateFlags() map[string]protoreflect.Name {
+	flags := map[string]protoreflect.Name{
+		"payload": "payload", "payload-file": "payload", "data-file": "payload",
+		"content-type": "payload", "class": "class", "deadline": "deadline_after",
+		"timeout": "execution_timeout", "cost": "cost", "max-attempts": "retry", "label": "labels",
+		"resource": "resources", "retention": "retention",
+	}
+	maps.Copy(flags, schedulingFields())
+	return flags
+}
+
+func (f *scheduleFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.String("cron", "",
+		"`expression` of minute, hour, day of month, month and day of week, or @daily and the like")
+	flags.Var(newDuration(0), "every", "fire at this interval, counted from --start or the creation")
+	flags.String("at", "", "fire once at this `time`, such as '2030-01-31 08:00' or 2h from now")
+	flags.String("time-zone", "",
+		"`zone` of --cron and of times without an offset, such as Europe/Berlin; UTC when not given")
+	flags.String("start", "", "do not fire before this `time`")
+	flags.String("end", "", "do not fire after this `time`")
+	flags.Var(newEnum("", overlapNames()), "overlap",
+		"while an earlier job has not ended: skip (the default), queue, allow, or cancel that job")
+	flags.Var(newEnum("", catchUpNames()), "catch-up",
+		"fire times that get a job after an outage: none, one (the latest; the default) or all")
+	flags.String("catch-up-window", "", "`duration` that a job may be late; 24h when not given")
+	flags.String("spread", "",
+		"submit up to this `duration` later, in a second in which few other schedules fire")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "check it, show its fire times, and change nothing")
+	completeEnum(cmd, "overlap", overlapNames())
+	completeEnum(cmd, "catch-up", catchUpNames())
+	completeNothing(cmd, "cron", "every", "at", "time-zone", "start", "end", "catch-up-window",
+		"spread")
+
+	submit := &cobra.Command{}
+	f.job = newSubmitFlags()
+	f.job.add(submit)
+	for name := range templateFlags() {
+		flags.AddFlag(submit.Flags().Lookup(name))
+	}
+	flags.Lookup("deadline").Usage = "expire if it still waits this `duration` after its submission"
+}
+
+// applyScheduleFlags changes the fields of a spec whose flags are given.
+func (a *app) applyScheduleFlags(
+	cmd *cobra.Command, f *scheduleFlags, spec *fairleadv1.ScheduleSpec,
+) error {
+	if err := exclusive(cmd, "cron", "every", "at"); err != nil {
+		return err
+	}
+	given, texts := cmd.Flags().Changed, map[string]string{}
+	for flag, field := range specFlags() {
+		if given(flag) {
+			texts[field] = cmd.Flags().Lookup(flag).Value.String()
+		}
+	}
+	if given("every") {
+		texts["cron"] = "@every " + cmp.Or(texts["cron"], "0s")
+	}
+	if given("cron") || given("every") || given("at") {
+		spec.Cron, spec.At = "", nil
+	}
+	if err := setScheduleFields(spec, texts, a.now()); err != nil {
+		return asScheduleFlag(cmd, err)
+	}
+	job, err := a.readSpec(cmd, []string{spec.GetJob().GetOperation()}, f.job)
+	if err != nil {
+		return err
+	}
+	if given("deadline") && job.GetDeadlineAfter() == nil {
+		return failure.Usagef("give a duration such as 1h", "--deadline is the same time for every job")
+	}
+	if retry := spec.GetJob().GetRetry(); retry != nil && job.GetRetry() != nil {
+		job.Retry.DelayMin, job.Retry.DelayMax = retry.GetDelayMin(), retry.GetDelayMax()
+	}
+	from, to := job.ProtoReflect(), spec.GetJob().ProtoReflect()
+	for flag, name := range templateFlags() {
+		if field := from.Descriptor().Fields().ByName(name); given(flag) && from.Has(field) {
+			to.Set(field, from.Get(field))
+		} else if given(flag) {
+			to.Clear(field)
+		}
+	}
+	return checkSpec(spec.GetJob(), flagFields)
+}
+
+// asScheduleFlag names the field at fault by its flag.
+func asScheduleFlag(cmd *cobra.Command, err error) error {
+	fault, ok := errors.AsType[*cell.FieldError](err)
+	if !ok {
+		return err
+	}
+	for flag, field := range specFlags() {
+		if field == fault.Field && cmd.Flags().Changed(flag) {
+			return &cell.FieldError{Field: "--" + flag, Problem: fault.Problem, Remedy: fault.Remedy}
+		}
+	}
+	return err
+}
+
+func (a *app) scheduleCreateCommand() *cobra.Command {
+	var f scheduleFlags
+	var paused bool
+	cmd := &cobra.Command{
+		Use: "create SCHEDULE OPERATION", Short: "Create a schedule",
+		Long: `Create makes a schedule that submits a job of OPERATION. Give one of --cron, --every and
+--at. The job takes the flags of fairlead job submit, and gets the labels fairlead.schedule and
+fairlead.fire-time.
+
+A time of day that the clock leaves out in spring fires when the clock changes; one that it repeats
+in autumn fires once. --dry-run needs no server: use it to try an expression.`,
+		Example: `  fairlead schedule create nightly report.build --cron '0 3 * * *' --time-zone Europe/Berlin
+  fairlead schedule create sync crm.sync --every 10m --payload '{"full": false}' --overlap queue
+  fairlead schedule create billing invoice.run --cron @daily --spread 10m --class batch
+  fairlead schedule create reminder mail.send --at 2h
+  fairlead schedule create last-friday payroll --cron '0 9 * * fri#L' --dry-run`,
+		Args: arguments(false, "SCHEDULE", "OPERATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &fairleadv1.CreateScheduleRequest{
+				Id: args[0], Paused: paused,
+				Spec: &fairleadv1.ScheduleSpec{Job: &fairleadv1.JobSpec{Operation: args[1]}},
+			}
+			err := cmp.Or(cell.CheckID("SCHEDULE", args[0]), a.applyScheduleFlags(cmd, &f, req.Spec))
+			if err != nil {
+				return err
+			}
+			if !slices.ContainsFunc([]string{"cron", "every", "at"}, cmd.Flags().Changed) {
+				return failure.Usagef("give --cron '0 3 * * *', --every 10m or --at '2030-01-31 08:00'",
+					"the schedule does not say when to fire")
+			}
+			return a.createSchedule(cmd, req, f.dryRun)
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&paused, "paused", false, "do not fire until it is resumed")
+	return cmd
+}
+
+func (a *app) createSchedule(
+	cmd *cobra.Command, req *fairleadv1.CreateScheduleRequest, dryRun bool,
+) error {
+	times, err := cellserver.CheckScheduleTimes(req.GetSpec(), a.now(), dryRunTimes)
+	if err != nil {
+		return asScheduleFlag(cmd, err)
+	}
+	l, err := a.load(cmd)
+	if err != nil {
+		return err
+	}
+	if dryRun {
+		x := &fairleadv1.Schedule{
+			Kind: "Schedule", Tenant: a.actsFor.id, Id: req.GetId(), Spec: req.GetSpec(),
+			Paused: req.GetPaused(), Status: &fairleadv1.ScheduleStatus{},
+		}
+		for _, t := range times {
+			x.Status.NextTimes = append(x.Status.NextTimes, timestamppb.New(t))
+		}
+		a.sayf("Nothing is sent (--dry-run).")
+		return a.describeSchedule(a.printer(l), x)
+	}
+	s, err := a.dial(l, roleTenant)
+	if err != nil {
+		return err
+	}
+	resp, err := endure(cmd.Context(), a, s, s.timeout, false, "create the schedule "+req.GetId(),
+		s.schedules.CreateSchedule, req)
+	if err != nil {
+		return err
+	}
+	if resp.GetDuplicate() {
+		a.sayf("The schedule existed with this spec, and is left as it is.")
+	}
+	defer a.next("%s", a.scheduleLine("get", req.GetId()))
+	return a.describeSchedule(s.out, resp.GetSchedule())
+}
+
+func (a *app) scheduleUpdateCommand() *cobra.Command {
+	var f scheduleFlags
+	var operation string
+	cmd := &cobra.Command{
+		Use: "update SCHEDULE", Short: "Change a schedule",
+		Long: `Update changes what is given and leaves the rest; none takes --start, --end or --spread away.
+--label, --resource and --concurrency-key replace all of their kind. Jobs that were submitted stay
+as they are, and the class cannot change.`,
+		Example: `  fairlead schedule update nightly --cron '30 4 * * mon-fri' --dry-run
+  fairlead schedule update nightly --payload '{"format": "pdf"}' --spread none`,
+		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			x, err := s.getSchedule(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			spec := proto.CloneOf(cmp.Or(x.GetSpec(), &fairleadv1.ScheduleSpec{}))
+			spec.Job = cmp.Or(spec.GetJob(), &fairleadv1.JobSpec{})
+			if cmd.Flags().Changed("operation") {
+				spec.Job.Operation = operation
+			}
+			if err := a.applyScheduleFlags(cmd, &f, spec); err != nil {
+				return err
+			}
+			if proto.Equal(spec, x.GetSpec()) {
+				a.sayf("Nothing changes.")
+				return a.describeSchedule(s.out, x)
+			}
+			resp, err := call(cmd.Context(), s, "update the schedule "+args[0], s.schedules.UpdateSchedule,
+				&fairleadv1.UpdateScheduleRequest{
+					Id: args[0], Spec: spec, Generation: x.GetStatus().GetGeneration(), DryRun: f.dryRun,
+				})
+			if err != nil {
+				return err
+			}
+			if f.dryRun {
+				a.sayf("Dry run: nothing was changed.")
+			}
+			return a.describeSchedule(s.out, resp.GetSchedule())
+		}),
+	}
+	f.add(cmd)
+	cmd.Flags().StringVar(&operation, "operation", "", "`name` of the job's operation")
+	completeNothing(cmd, "operation")
+	return cmd
+}
+
+func (s *session) getSchedule(ctx context.Context, id string) (*fairleadv1.Schedule, error) {
+	resp, err := call(ctx, s, "get the schedule "+id, s.schedules.GetSchedule,
+		&fairleadv1.GetScheduleRequest{Id: id})
+	return resp.GetSchedule(), err
+}
+
+func (a *app) scheduleGetCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "get SCHEDULE", Short: "Show a schedule, its next fire times and its last runs",
+		Long:    "Get shows times in the schedule's zone. fairlead apply takes what -o yaml prints.",
+		Example: "  fairlead schedule get nightly\n  fairlead schedule get nightly -o yaml",
+		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			x, err := s.getSchedule(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return a.describeSchedule(s.out, x)
+		}),
+	}
+}
+
+func (a *app) scheduleListCommand() *cobra.Command {
+	var limit int
+	cmd := &cobra.Command{
+		Use: "list", Short: "List schedules with their next fire time and last outcome",
+		Long:    "List shows the schedules of interactive jobs by id, and then those of batch jobs.",
+		Example: "  fairlead schedule list\n  fairlead schedule list --tenant acme -o wide",
+		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
+			page := func(size int32, token string) ([]*fairleadv1.Schedule, string, error) {
+				resp, err := call(cmd.Context(), s, "list schedules", s.schedules.ListSchedules,
+					&fairleadv1.ListSchedulesRequest{PageSize: size, PageToken: token})
+				return resp.GetSchedules(), resp.GetNextPageToken(), err
+			}
+			return writePages(s.out, a.schedulesView(), limit, page)
+		}),
+	}
+	limitFlag(cmd, &limit)
+	return cmd
+}
+
+func (a *app) scheduleDeleteCommand() *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "delete SCHEDULE", Short: "Delete a schedule",
+		Long:    "Delete removes a schedule. The jobs that it has submitted stay, and run.",
+		Example: "  fairlead schedule delete nightly --yes",
+		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			if err := a.confirm(cmd.Context(), yes, "Delete the schedule "+args[0]+"?"); err != nil {
+				return err
+			}
+			resp, err := call(cmd.Context(), s, "delete the schedule "+args[0],
+				s.schedules.DeleteSchedule, &fairleadv1.DeleteScheduleRequest{Id: args[0]})
+			if err != nil {
+				return err
+			}
+			if a.sayf("The schedule %s is deleted.", args[0]); s.out.Human() {
+				return nil
+			}
+			return s.out.Object(args[0], resp)
+		}),
+	}
+	yesFlag(cmd, &yes)
+	return cmd
+}
+
+func (a *app) schedulePauseCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "pause SCHEDULE...", Short: "Stop schedules from firing",
+		Long:    "Pause stops the firing until resume. Jobs that were submitted, and a backfill, go on.",
+		Example: "  fairlead schedule pause nightly",
+		Args:    arguments(true, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: a.pauseSchedules(true),
+	}
+}
+
+func (a *app) scheduleResumeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "resume SCHEDULE...", Short: "Let paused schedules fire again",
+		Long: `Resume goes on with the next fire time to come. Those during the pause get no job, unless you
+backfill them.`,
+		Example: "  fairlead schedule resume nightly",
+		Args:    arguments(true, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: a.pauseSchedules(false),
+	}
+}
+
+func (a *app) pauseSchedules(paused bool) func(*cobra.Command, []string) error {
+	return a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+		return eachOf(a, s.out, a.schedulesView(), args, func(id string) (*fairleadv1.Schedule, error) {
+			return s.pauseSchedule(cmd.Context(), id, paused)
+		})
+	})
+}
+
+func (s *session) pauseSchedule(
+	ctx context.Context, id string, paused bool,
+) (*fairleadv1.Schedule, error) {
+	if paused {
+		resp, err := call(ctx, s, "pause the schedule "+id, s.schedules.PauseSchedule,
+			&fairleadv1.PauseScheduleRequest{Id: id})
+		return resp.GetSchedule(), err
+	}
+	resp, err := call(ctx, s, "resume the schedule "+id, s.schedules.ResumeSchedule,
+		&fairleadv1.ResumeScheduleRequest{Id: id})
+	return resp.GetSchedule(), err
+}
+
+func (a *app) scheduleRunCommand() *cobra.Command {
+	var force, wait bool
+	cmd := &cobra.Command{
+		Use: "run SCHEDULE", Short: "Submit a schedule's job now",
+		Long: `Run submits the job now, also while the schedule is paused. Its fire times stay as they are.
+With the overlap policy skip or queue it is refused while an earlier job has not ended.`,
+		Example: "  fairlead schedule run nightly --wait\n  fairlead schedule run nightly --force",
+		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, l, err := a.connect(cmd, roleTenant)
+			if err != nil {
+				return err
+			}
+			resp, err := endure(cmd.Context(), a, s, s.timeout, false, "run the schedule "+args[0],
+				s.schedules.RunSchedule,
+				&fairleadv1.RunScheduleRequest{Id: args[0], Force: force, RequestId: newKey()})
+			if err != nil {
+				return err
+			}
+			job := resp.GetJobId()
+			if wait {
+				a.sayf("The job %s is accepted.", job)
+				return a.waitAll(cmd.Context(), l, s, s.out, []string{job})
+			}
+			defer a.next("%s", a.jobLine("wait", job))
+			if s.out.Human() {
+				return s.out.Text(output.Safe(job))
+			}
+			return s.out.Object(job, resp)
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "submit it although an earlier job has not ended")
+	cmd.Flags().BoolVar(&wait, "wait", false,
+		"wait until the job has ended; the exit code is its final state")
+	return cmd
+}
+
+type backfillFlags struct {
+	from, to                  string
+	again, stop, dryRun, wait bool
+}
+
+func (a *app) scheduleBackfillCommand() *cobra.Command {
+	var f backfillFlags
+	cmd := &cobra.Command{
+		Use: "backfill SCHEDULE --from TIME", Short: "Submit jobs for fire times in the past",
+		Long: `Backfill submits a job for each past fire time that has had none, oldest first: those that
+were missed or skipped, and those during a pause or before the schedule existed. It runs on the
+server. Each job waits for the one before it, unless the overlap policy is allow.
+
+Times without an offset are in the schedule's zone. Both ends are included.`,
+		Example: `  fairlead schedule backfill nightly --from -7d --dry-run
+  fairlead schedule backfill nightly --from 2026-03-01 --to '2026-03-31 23:59' --again --wait
+  fairlead schedule backfill nightly --stop`,
+		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			for _, flag := range []string{"from", "to", "again", "dry-run", "wait"} {
+				if err := exclusive(cmd, "stop", flag); err != nil {
+					return err
+				}
+			}
+			if f.from == "" && !f.stop {
+				return failure.Usagef("give --from 2026-03-01 or --from -7d", "the backfill has no beginning")
+			}
+			return a.backfill(cmd.Context(), s, args[0], f)
+		}),
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.from, "from", "", "first `time`, such as 2026-03-01 or -7d from now")
+	flags.StringVar(&f.to, "to", "", "last `time`; now when not given")
+	flags.BoolVar(&f.again, "again", false, "also for fire times that have had a job")
+	flags.BoolVar(&f.stop, "stop", false, "end the backfill that is under way")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "count the fire times, and change nothing")
+	flags.BoolVar(&f.wait, "wait", false, "show the progress until all its jobs are submitted")
+	completeNothing(cmd, "from", "to")
+	return cmd
+}
+
+func (a *app) backfill(ctx context.Context, s *session, id string, f backfillFlags) error {
+	x, err := s.getSchedule(ctx, id)
+	if err != nil {
+		return err
+	}
+	zone := zoneOf(x.GetSpec())
+	start, badStart := parseScheduleTime("--from", cmp.Or(f.from, cell.None), zone, a.now())
+	end, badEnd := parseScheduleTime("--to", cmp.Or(f.to, cell.None), zone, a.now())
+	if err := errors.Join(badStart, badEnd); err != nil {
+		return err
+	}
+	resp, err := endure(ctx, a, s, s.timeout, true, "backfill the schedule "+id,
+		s.schedules.BackfillSchedule, &fairleadv1.BackfillScheduleRequest{
+			Id: id, StartTime: start, EndTime: end, Again: f.again, Stop: f.stop, DryRun: f.dryRun,
+			RequestId: newKey(),
+		})
+	if err != nil {
+		return err
+	}
+	switch b := resp.GetBackfill(); {
+	case f.stop:
+		a.sayf("No backfill of %s is under way now.", id)
+	case b.GetTotal() == 0 && !f.again:
+		a.sayf("No fire time then is without a job. --again repeats those that have had one.")
+	case f.dryRun:
+		a.sayf("Dry run: nothing was changed.")
+	case f.wait:
+		if resp.Backfill, err = a.followBackfill(ctx, s, id, b); err != nil {
+			a.sayf("The backfill goes on. See: %s", a.scheduleLine("get", id))
+			return err
+		}
+	default:
+		defer a.next("%s", a.scheduleLine("get", id))
+	}
+	if s.out.Human() {
+		return s.out.Text(backfillText(resp.GetBackfill(), zone))
+	}
+	return s.out.Object(id, resp)
+}
+
+func (a *app) followBackfill(
+	ctx context.Context, s *session, id string, b *fairleadv1.ScheduleBackfill,
+) (*fairleadv1.ScheduleBackfill, error) {
+	const interval = 250 * time.Millisecond
+	bar := a.newProgress()
+	defer bar.end()
+	for tick := time.Tick(interval); b.GetNextTime() != nil; {
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		resp, err := endure(ctx, a, s, s.timeout, true, "get the schedule "+id, s.schedules.GetSchedule,
+			&fairleadv1.GetScheduleRequest{Id: id})
+		if err != nil {
+			return nil, err
+		}
+		x := resp.GetSchedule()
+		b = x.GetStatus().GetBackfill()
+		bar.showf("Backfill: %s. %s", backfillText(b, zoneOf(x.GetSpec())), waitingText(x.GetStatus()))
+	}
+	return b, nil
+}

@@ -1,0 +1,336 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	yaml "go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/timezone"
+)
+
+// This file has the text form of a schedule's spec, for flags and manifests alike.
+
+func overlapNames() []string { return []string{"skip", "queue", "allow", "cancel"} }
+func catchUpNames() []string { return []string{"none", "one", "all"} }
+
+// setScheduleFields sets the single values of a spec from their texts, by their names in the API.
+// A time may be a duration from now unless now is zero.
+func setScheduleFields(spec *fairleadv1.ScheduleSpec, texts map[string]string, now time.Time) error {
+	if zone, ok := texts["time_zone"]; ok {
+		spec.TimeZone = zone
+	}
+	if timezone.Find(spec.GetTimeZone()) == nil {
+		return &cell.FieldError{
+			Field: "time_zone", Problem: fmt.Sprintf("is %.60q, which is no time zone", spec.GetTimeZone()),
+			Remedy: "use a name of the IANA database, such as Europe/Berlin or UTC",
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(texts)) {
+		var n int
+		var err error
+		switch text := texts[name]; name {
+		case "cron":
+			spec.Cron = text
+		case "at":
+			spec.At, err = parseScheduleTime(name, text, zoneOf(spec), now)
+		case "start_time":
+			spec.StartTime, err = parseScheduleTime(name, text, zoneOf(spec), now)
+		case "end_time":
+			spec.EndTime, err = parseScheduleTime(name, text, zoneOf(spec), now)
+		case "catch_up_window":
+			spec.CatchUpWindow, err = parseScheduleDuration(name, text)
+		case "spread":
+			spec.Spread, err = parseScheduleDuration(name, text)
+		case "overlap":
+			n, err = parsePolicyName(name, text, overlapNames())
+			spec.Overlap = fairleadv1.Overlap(n)
+		case "catch_up":
+			n, err = parsePolicyName(name, text, catchUpNames())
+			spec.CatchUp = fairleadv1.CatchUp(n)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func zoneOf(spec *fairleadv1.ScheduleSpec) *time.Location {
+	return cmp.Or(timezone.Find(spec.GetTimeZone()), time.UTC)
+}
+
+// parsePolicyName returns the number of a policy, by its short name or the API's.
+func parsePolicyName(field, text string, names []string) (int, error) {
+	i := slices.Index(names, strings.TrimPrefix(strings.ToLower(text), field+"_"))
+	if i < 0 {
+		return 0, &cell.FieldError{
+			Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: "use " + strings.Join(names, ", "),
+		}
+	}
+	return i + 1, nil
+}
+
+func parseScheduleDuration(field, text string) (*durationpb.Duration, error) {
+	d, err := cell.ParseDuration(text)
+	switch {
+	case text == cell.None || err == nil && d == 0:
+		return nil, nil
+	case err != nil || d < 0:
+		return nil, &cell.FieldError{
+			Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: "write it as 90s, 10m or 7d",
+		}
+	}
+	return durationpb.New(d), nil
+}
+
+// parseScheduleTime reads a time. One without an offset is in the schedule's zone.
+func parseScheduleTime(
+	field, text string, zone *time.Location, now time.Time,
+) (*timestamppb.Timestamp, error) {
+	if text == cell.None {
+		return nil, nil
+	}
+	for _, layout := range []string{
+		time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly,
+	} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), zone); err == nil {
+			return timestamppb.New(t), nil
+		}
+	}
+	remedy := `write it as "2030-01-31 08:00", 2030-01-31 or 2030-01-31T08:00:00Z`
+	if !now.IsZero() {
+		if d, err := cell.ParseDuration(text); err == nil {
+			return timestamppb.New(now.Add(d).Round(time.Second)), nil
+		}
+		remedy += ", or as a duration from now, such as 2h or -7d"
+	}
+	return nil, &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: remedy}
+}
+
+// scheduleFields returns the fields of a spec as text, always in the same order. Two specs that
+// mean the same have the same texts.
+func scheduleFields(spec *fairleadv1.ScheduleSpec) []output.Pair {
+	at := func(t *timestamppb.Timestamp) string {
+		if t == nil {
+			return ""
+		}
+		return t.AsTime().In(zoneOf(spec)).Format(time.RFC3339Nano)
+	}
+	spread := ""
+	if d := spec.GetSpread().AsDuration(); d != 0 {
+		spread = cell.FormatDuration(d)
+	}
+	window := cmp.Or(spec.GetCatchUpWindow().AsDuration(), schedule.WindowDefault)
+	pairs := []output.Pair{
+		{Key: "cron", Value: spec.GetCron()},
+		{Key: "at", Value: at(spec.GetAt())},
+		{Key: "time_zone", Value: cmp.Or(spec.GetTimeZone(), "UTC")},
+		{Key: "start_time", Value: at(spec.GetStartTime())},
+		{Key: "end_time", Value: at(spec.GetEndTime())},
+		{Key: "overlap", Value: overlapText(spec)},
+		{Key: "catch_up", Value: catchUpText(spec)},
+		{Key: "catch_up_window", Value: cell.FormatDuration(window)},
+		{Key: "spread", Value: spread},
+	}
+	return append(pairs, jobFields(spec.GetJob())...)
+}
+
+func overlapText(spec *fairleadv1.ScheduleSpec) string {
+	return output.Enum(cmp.Or(spec.GetOverlap(), fairleadv1.Overlap_OVERLAP_SKIP), "OVERLAP_")
+}
+
+func catchUpText(spec *fairleadv1.ScheduleSpec) string {
+	return output.Enum(cmp.Or(spec.GetCatchUp(), fairleadv1.CatchUp_CATCH_UP_ONE), "CATCH_UP_")
+}
+
+func scheduleClass(job *fairleadv1.JobSpec) string {
+	return classText(cmp.Or(job.GetClass(), fairleadv1.Class_CLASS_INTERACTIVE))
+}
+
+// jobFields returns every field of a job as compact JSON, so that a new field needs no line here.
+func jobFields(job *fairleadv1.JobSpec) (pairs []output.Pair) {
+	job = proto.CloneOf(cmp.Or(job, &fairleadv1.JobSpec{}))
+	if job.GetPayload().GetJson() != "" {
+		job.Payload.ContentType = ""
+	}
+	var texts map[string]json.RawMessage
+	if whole, err := output.AppendMessage(nil, job, "", true); err == nil {
+		texts, _ = object(whole) // it has just been written as JSON
+	}
+	fields := job.ProtoReflect().Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		var text bytes.Buffer
+		_ = json.Compact(&text, texts[f.JSONName()]) // a field that is not set leaves it empty
+		value := strings.Trim(text.String(), `"`)
+		if f.Name() == "class" {
+			value = scheduleClass(job)
+		}
+		pairs = append(pairs, output.Pair{Key: "job." + string(f.Name()), Value: value})
+	}
+	return pairs
+}
+
+// manifestSchedule returns the spec of a schedule in a manifest.
+func manifestSchedule(s policy.Schedule) (*fairleadv1.ScheduleSpec, error) {
+	spec := &fairleadv1.ScheduleSpec{}
+	if err := setScheduleFields(spec, s.Fields, time.Time{}); err != nil {
+		return spec, err
+	}
+	if document.Resolved(s.Job).Kind != yaml.MappingNode {
+		return spec, errors.New("job is not a mapping: write job: {operation: NAME}")
+	}
+	var w jobWriter
+	err := w.node(s.Job, "", 0)
+	if err == nil {
+		spec.Job, err = parseSpec(w.Bytes())
+	}
+	if err == nil {
+		err = checkSpec(spec.GetJob(), lineFields)
+	}
+	if err != nil {
+		return spec, fmt.Errorf("in its job, %w", err)
+	}
+	return spec, nil
+}
+
+// jobWriter writes the YAML of a job as the JSON that parseSpec reads. Unlike a decoder it keeps
+// the order of keys and the digits of numbers, which belong to the payload.
+type jobWriter struct {
+	bytes.Buffer
+	nodes int
+}
+
+// Aliases can make a short file stand for a document without end.
+const (
+	jobDepthMax = 200
+	jobBytesMax = 2 * payloadBytesMax
+)
+
+var errJobTooLarge = fmt.Errorf("it has more than %d bytes or %d levels", jobBytesMax, jobDepthMax)
+
+// node writes n. path is its place in the job, as far as its first two keys.
+func (w *jobWriter) node(n *yaml.Node, path string, depth int) error {
+	if n = document.Resolved(n); depth > jobDepthMax || w.Len() > jobBytesMax {
+		return errJobTooLarge
+	}
+	if n.Kind == yaml.ScalarNode {
+		w.scalar(n, path, depth)
+		return nil
+	}
+	brackets, members := "[]", n.Content
+	if n.Kind == yaml.MappingNode {
+		var err error
+		if members, err = w.merged(n, map[string]bool{}, depth); err != nil {
+			return err
+		}
+		brackets = "{}"
+	}
+	w.WriteByte(brackets[0])
+	for i := 0; i < len(members); i++ {
+		if i > 0 {
+			w.WriteByte(',')
+		}
+		below := path
+		if n.Kind == yaml.MappingNode {
+			if w.text(members[i].Value); depth < 2 {
+				below = document.Under(path, members[i].Value)
+			}
+			w.WriteByte(':')
+			i++
+		}
+		if err := w.node(members[i], below, depth+1); err != nil {
+			return err
+		}
+	}
+	return w.WriteByte(brackets[1])
+}
+
+// merged returns the keys and values of a mapping that are not among seen, and then those that
+// "<<: *other" brings in.
+func (w *jobWriter) merged(
+	n *yaml.Node, seen map[string]bool, depth int,
+) (members []*yaml.Node, err error) {
+	if w.nodes += 1 + len(n.Content); depth > jobDepthMax || w.nodes > jobBytesMax {
+		return nil, errJobTooLarge
+	}
+	var others []*yaml.Node
+	own := map[string]bool{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		key, value := document.Resolved(pair[0]), document.Resolved(pair[1])
+		switch {
+		case key.Tag == "!!merge" && value.Kind == yaml.SequenceNode:
+			others = append(others, value.Content...)
+		case key.Tag == "!!merge" && value.Kind == yaml.MappingNode:
+			others = append(others, value)
+		case own[key.Value]:
+			return nil, fmt.Errorf("%.40q stands twice in line %d: leave one", key.Value, key.Line)
+		case !seen[key.Value]:
+			seen[key.Value], members = true, append(members, key, value)
+		}
+		own[key.Value] = true
+	}
+	for _, other := range others {
+		if other = document.Resolved(other); other.Kind != yaml.MappingNode {
+			return nil, fmt.Errorf("<< in line %d is not a mapping: write it as <<: *name", other.Line)
+		}
+		more, err := w.merged(other, seen, depth+1)
+		if err != nil {
+			return nil, err
+		}
+		members = append(members, more...)
+	}
+	return members, nil
+}
+
+func (w *jobWriter) scalar(n *yaml.Node, path string, depth int) {
+	text := n.Value
+	literal := n.Style == 0 && json.Valid([]byte(text))
+	switch {
+	case path == "operation" || strings.HasPrefix(path, "labels."):
+		w.text(text)
+	case strings.HasPrefix(path, "retry.delay"):
+		if d, err := cell.ParseDuration(text); err == nil {
+			text = strconv.FormatFloat(d.Seconds(), 'f', -1, 64) + "s"
+		}
+		w.text(text)
+	case n.Tag == "!!null":
+		w.WriteString("null")
+	case n.Tag == "!!bool":
+		w.WriteString(strings.ToLower(text))
+	case literal:
+		w.WriteString(text)
+	case path == "payload.json" && depth == 2 && strings.IndexAny(text, "{[") != 0:
+		// parseSpec takes a string for the text of the document, and this string is the document.
+		var inner jobWriter
+		inner.text(text)
+		w.text(inner.String())
+	default:
+		w.text(text)
+	}
+}
+
+func (w *jobWriter) text(s string) {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	must(e.Encode(s)) // a string has a JSON form, and a buffer takes it
+	w.Truncate(w.Len() - 1)
+}

@@ -40,6 +40,7 @@ const (
 	TermCriticalRate
 	TermSidelineJobsMax
 	TermRetention
+	TermSchedulesMax
 	termsEnd // a new one stands before it
 )
 
@@ -140,6 +141,10 @@ func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 		{
 			TermRetention, "retention", 30 * secondsPerDay, FormSeconds, Level4,
 			"how long its ended jobs are kept, such as 7d; a job may ask for less",
+		},
+		{
+			TermSchedulesMax, "schedules_max", termCountMax, FormCount, Level4,
+			"schedules that it may have, in place of the cell's bound",
 		},
 	}
 }

@@ -56,6 +56,8 @@ type Config struct {
 	Leader leader.Config
 	// Links say what jobs may wait for, and how callbacks are posted.
 	Links LinkConfig
+	// Schedules defaults to [DefaultScheduleLimits].
+	Schedules ScheduleLimits
 	// Caller returns who makes a request, as the door has authenticated them.
 	Caller func(context.Context) (cell.Caller, bool)
 	// NotApplied reports whether a proposal's error says that the entry was certainly not applied.
@@ -102,7 +104,8 @@ func DefaultConfig(name string) Config {
 		Cell: name, Version: "unknown", Admit: admit.DefaultLimits(), Leader: leader.DefaultConfig(),
 		Links:      DefaultLinkConfig(),
 		NotApplied: func(error) bool { return false }, Wall: time.Now, DiskFreeMin: diskFreeMinDefault, Logger: slog.Default(),
-		Bulk: DefaultBulkLimits(),
+		Bulk:      DefaultBulkLimits(),
+		Schedules: DefaultScheduleLimits(),
 	}
 }
 
@@ -112,6 +115,7 @@ func (c Config) Validate() error {
 	if err := cell.CheckID("cell", c.Cell); err != nil {
 		errs = append(errs, err)
 	}
+	errs = append(errs, c.Schedules.validate())
 	if c.Caller == nil {
 		errs = append(errs, errors.New("caller is missing: say how requests are authenticated"))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/schedule"
 	"github.com/fairlead/fairlead/cell/shed"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -99,6 +100,12 @@ func plainRefusals() []plainRefusal {
 		{leader.ErrPollReplaced, connect.CodeAborted, reasonPollReplaced},
 		{errUndecryptable, connect.CodeFailedPrecondition, reasonDataKey},
 		{errMeasuresOff, connect.CodeFailedPrecondition, reasonMeasuresOff},
+		{errScheduleExists, connect.CodeAlreadyExists, rejection.ReasonAlreadyExists},
+		{errScheduleUnknown, connect.CodeNotFound, rejection.ReasonNotFound},
+		{errScheduleStale, connect.CodeAborted, reasonChanged},
+		{errScheduleFaulty, connect.CodeFailedPrecondition, reasonWrongState},
+		{schedule.ErrRunning, connect.CodeFailedPrecondition, reasonWrongState},
+		{schedule.ErrBackfilling, connect.CodeFailedPrecondition, reasonWrongState},
 		{errNoCaller, connect.CodeUnauthenticated, rejection.ReasonUnauthenticated},
 		{context.Canceled, connect.CodeCanceled, reasonCallerGone},
 		{context.DeadlineExceeded, connect.CodeDeadlineExceeded, rejection.ReasonOutcomeUnknown},

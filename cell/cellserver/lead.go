@@ -57,6 +57,7 @@ func (s *Server) Lead(log Log) error {
 		beside.Go(func() { s.surveyLanes(ctx) })
 		beside.Go(func() { s.sampleMeasures(ctx) })
 		beside.Go(func() { s.postCallbacks(ctx) })
+		beside.Go(func() { s.fireSchedules(ctx) })
 		s.run(ctx)
 		beside.Wait()
 	}()

@@ -42,6 +42,7 @@ func (s *Server) Apply(index uint64, data []byte) any {
 	}
 	for _, j := range a.Ended {
 		s.waiters.end(j.Lane.ID, j.ID)
+		s.schedules.jobEndedLocked(j)
 	}
 	s.tellFailures(entry, &a)
 	s.tellLinks(&a)

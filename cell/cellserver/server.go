@@ -44,6 +44,8 @@ type Server struct {
 
 	late lateLanes
 
+	schedules scheduleDesk
+
 	// inbox guards what comes in between two entries.
 	inbox struct {
 		sync.Mutex
@@ -100,6 +102,7 @@ func New(cfg Config) (*Server, error) {
 	s.bulks = newBulkTurns()
 	s.posts = make(chan struct{}, 1)
 	s.spans = newJobTracer(cfg.Tracer)
+	s.schedules.init()
 	s.inbox.closed = ErrNotLeading
 	s.level.Store(int64(cfg.Leader.Level))
 	s.hits.reset(cell.InstantOf(s.start))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/shed"
 )
 
 // ErrObjectsNeedLevel is returned when a lane's object is to be written below cell.Level4.
@@ -18,6 +19,8 @@ type Change struct {
 	Object engine.ObjectFact
 	// Job is the same tenant's, and passes the door like any other. A key that it repeats is no refusal.
 	Job *engine.SubmitFact
+	// Rank is the job's, 0 for that of its class.
+	Rank shed.Rank
 	// Cancels that have ended or are gone are passed by.
 	Cancels []cell.JobID
 
@@ -59,6 +62,9 @@ func (l *Leader) sealChange(c *Call, x *Change) verdict {
 	}
 	if x.Job != nil {
 		s := &Submit{}
+		if x.Rank != 0 {
+			s.Ranks = map[cell.JobID]shed.Rank{x.Job.ID: x.Rank}
+		}
 		s.Epochs[f.Lane.Class.Index()] = f.Epoch
 		if l.submit(s, x.Job, &x.JobResult, ref{call: c, item: changeJob}) == deferred {
 			return deferred

@@ -40,7 +40,6 @@ func forms() []form {
 		{KindOrganization, (*reader).organizationKeys},
 		{KindTenant, (*reader).tenantKeys},
 		{"budget", nil},
-		{"schedule", nil},
 	}
 }
 
@@ -55,7 +54,7 @@ func (r *reader) sections() []key {
 			r.Each(n, at, func(n *yaml.Node, at string) { r.object(f, n, at) })
 		}})
 	}
-	return append(keys, key{FieldDefault, r.standard})
+	return append(keys, r.scheduleSection(), key{FieldDefault, r.standard})
 }
 
 func (r *reader) object(f form, n *yaml.Node, at string) {

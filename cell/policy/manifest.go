@@ -45,6 +45,9 @@ type Manifest struct {
 	Kinds []string
 	// CellKeys are the keys of the file that say how a cell schedules. Control has no use for them.
 	CellKeys []string
+	// Schedules are for the tenants' cells. ListsSchedules is also true for an empty list of them.
+	Schedules      []Schedule
+	ListsSchedules bool
 }
 
 // ParseManifest reads any number of documents, each in the form of a policy or as fairlead get and
@@ -74,6 +77,7 @@ func ParseManifest(name string, text []byte) (Manifest, error) {
 		return Manifest{}, err
 	}
 	m.Objects, m.Kinds = r.objects(), slices.Sorted(maps.Keys(r.kinds))
+	m.Schedules, m.ListsSchedules = r.schedules, r.listsSchedules
 	return m, nil
 }
 

@@ -28,7 +28,7 @@ var manifests = [][2]string{
 	{"plans: [{id: p, <<: {wieght: 2}}]", "did you mean weight"},
 	{"plans: [{id: p, <<: 2}]", "<< is not a mapping"},
 	{"id: a", "kind is missing"},
-	{"kind: Schedule", "does not support"},
+	{"kind: Schedule", "job is missing"},
 	{printedTenant + "weight: 2\ninherited: {weight: '2'}", "map[]"},
 	{printedTenant + "weight: 3\ninherited: {weight: '2'}", "map[weight:3]"},
 	{printedTenant + "limit: 2\ninherited: {limit: 2}\noverrides: {limit: 0}", "map[limit:none]"},

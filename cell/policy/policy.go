@@ -73,6 +73,7 @@ func Read(name string, root *yaml.Node) (File, error) { return newReader(name).w
 func (r *reader) whole(root *yaml.Node) (File, error) {
 	f := Default()
 	r.policy(root, &f)
+	r.refuseSchedules()
 	r.resolve(&f)
 	r.scheduler(f.Sched.Validate())
 	if !r.inPromises() {

@@ -18,7 +18,7 @@ import (
 
 // printed reads an object that says its kind.
 func (r *reader) printed(n *yaml.Node, at string) {
-	const remedy = "write kind: plan, cell, organization or tenant"
+	const remedy = "write kind: plan, cell, organization, tenant or schedule"
 	said := valueOf(n, "kind")
 	if said == nil {
 		r.Fault(n.Line, document.Under(at, "kind"), "is missing", remedy)
@@ -26,6 +26,10 @@ func (r *reader) printed(n *yaml.Node, at string) {
 	}
 	// A cell's kind is pooled or dedicated, written as CELL_KIND_POOLED.
 	kind, variety, _ := strings.Cut(strings.ToLower(said.Value), "_kind_")
+	if kind == KindSchedule {
+		r.schedule(rewritten(n, withoutKind), at)
+		return
+	}
 	i := slices.IndexFunc(forms(), func(f form) bool { return f.kind == kind })
 	if i < 0 {
 		r.Fault(said.Line, document.Under(at, "kind"), fmt.Sprintf("is %.40q", said.Value), remedy)

@@ -24,6 +24,9 @@ type reader struct {
 	named   map[name]*entry
 	kinds   map[string]bool  // that the text mentions
 	keys    map[string][]key // by kind
+
+	schedules      []Schedule
+	listsSchedules bool
 }
 
 type name struct{ kind, id string }

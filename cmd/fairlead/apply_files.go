@@ -32,6 +32,8 @@ func (a *app) readManifests(ctx context.Context, paths []string) (all policy.Man
 		}
 		faults = append(faults, err)
 		all.Objects, all.Kinds = append(all.Objects, m.Objects...), append(all.Kinds, m.Kinds...)
+		all.Schedules = append(all.Schedules, m.Schedules...)
+		all.ListsSchedules = all.ListsSchedules || m.ListsSchedules
 		if len(m.CellKeys) > 0 {
 			a.sayf("Warning: %s: not applied: %s. Cells read these at their start, from --policy.",
 				file, strings.Join(m.CellKeys, ", "))
@@ -40,7 +42,7 @@ func (a *app) readManifests(ctx context.Context, paths []string) (all policy.Man
 	if err := errors.Join(faults...); err != nil {
 		return all, manifestProblem(err)
 	}
-	if len(all.Objects)+len(all.Kinds) == 0 {
+	if len(all.Objects)+len(all.Kinds) == 0 && !all.ListsSchedules {
 		return all, failure.Usagef("name YAML files with plans, organizations, tenants or cells",
 			"%s has nothing to apply", strings.Join(paths, ", "))
 	}

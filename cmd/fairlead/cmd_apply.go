@@ -50,7 +50,10 @@ name, its placement and the fields of a cell stay as they are when the file leav
     - {id: acme, plan: free, submit_rate: 15}
 
 --prune deletes the plans that the files do not name, if they list plans, and the same for cells.
-What is in use is refused. Tenants and organizations are never deleted: it lists those left out.`,
+What is in use is refused. Tenants and organizations are never deleted: it lists those left out.
+
+A file may also list schedules, each with its tenant. --prune then deletes the other schedules of
+the tenants that the files name, also those that an application has created.`,
 		Example: `  fairlead apply -f docs/plans.yaml --dry-run
   fairlead apply -f manifests/ --prune
   fairlead tenant get acme -o yaml | fairlead apply -f -`,
@@ -83,6 +86,11 @@ func (a *app) applyManifest(ctx context.Context, s *session, f applyFlags) error
 	if err != nil {
 		return err
 	}
+	schedules, err := a.compareSchedules(ctx, s, m, f.prune)
+	if err != nil {
+		return err
+	}
+	schedules.addTo(resp)
 	if s.out.Human() {
 		if err := s.out.Text(differenceText(resp, s.out.Wide())); err != nil {
 			return err
@@ -97,7 +105,10 @@ func (a *app) applyManifest(ctx context.Context, s *session, f applyFlags) error
 			return err
 		}
 		options.DryRun, options.Digest = false, resp.GetDigest()
-		if resp, err = a.sendManifest(ctx, s, m.Objects, options); err != nil {
+		if resp, err = a.sendManifest(ctx, s, m.Objects, options); err == nil {
+			err = a.applySchedules(ctx, s, schedules, resp)
+		}
+		if err != nil {
 			a.sayf("It is safe to run the same command again: it applies what is left.")
 			return err
 		}
@@ -124,6 +135,9 @@ func (a *app) sendManifest(
 	ctx context.Context, s *session, objects []policy.Object,
 	options *fairleadv1.ApplyManifestRequest,
 ) (*fairleadv1.ApplyManifestResponse, error) {
+	if len(objects)+len(options.GetPruneKinds()) == 0 && !options.GetShowPolicies() {
+		return &fairleadv1.ApplyManifestResponse{}, nil // schedules alone need no admin's key
+	}
 	doing := "Applying "
 	if options.GetDryRun() {
 		doing = "Checking "

@@ -44,11 +44,15 @@ type submitFlags struct {
 	batchFile                                   string
 }
 
-func (a *app) jobSubmitCommand() *cobra.Command {
-	f := &submitFlags{
+func newSubmitFlags() *submitFlags {
+	return &submitFlags{
 		class: newEnum("", config.ClassNames()), resources: newAmounts("cpu_ms=0.6", resourceNames()...),
 		delay: newDuration(0), timeout: newDuration(0), retention: newDuration(0), waitTimeout: newDuration(0),
 	}
+}
+
+func (a *app) jobSubmitCommand() *cobra.Command {
+	f := newSubmitFlags()
 	cmd := &cobra.Command{
 		Use: "submit OPERATION [-]", Short: "Submit a job, or many from a file",
 		Long: `Submit accepts a job durably and prints its id. The payload is a JSON document, kept to the byte, or any bytes with a content type; with -

@@ -184,6 +184,7 @@ type session struct {
 	jobs          fairleadv1connect.JobServiceClient
 	bulks         fairleadv1connect.BulkServiceClient
 	batches       fairleadv1connect.BatchServiceClient
+	schedules     fairleadv1connect.ScheduleServiceClient
 	organizations fairleadv1connect.OrganizationServiceClient
 	tenants       fairleadv1connect.TenantServiceClient
 	deletions     fairleadv1connect.DeletionServiceClient
@@ -258,6 +259,7 @@ func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 		jobs:          fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...),
 		bulks:         fairleadv1connect.NewBulkServiceClient(conn.HTTP, conn.URL, opts...),
 		batches:       fairleadv1connect.NewBatchServiceClient(conn.HTTP, conn.URL, opts...),
+		schedules:     fairleadv1connect.NewScheduleServiceClient(conn.HTTP, conn.URL, opts...),
 		organizations: fairleadv1connect.NewOrganizationServiceClient(conn.HTTP, conn.URL, opts...),
 		tenants:       fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
 		deletions:     fairleadv1connect.NewDeletionServiceClient(conn.HTTP, conn.URL, opts...),

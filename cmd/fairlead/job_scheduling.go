@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -40,6 +41,14 @@ func (f *schedulingFlags) add(cmd *cobra.Command) {
 func (f *schedulingFlags) fill(spec *fairleadv1.JobSpec) {
 	spec.Priority, spec.Preemptible, spec.ConcurrencyKeys = f.priority, f.preemptible, f.keys.keys
 	spec.Rank = rankOf(f.rank.value)
+}
+
+// schedulingFields returns the field of a job that each of these flags sets.
+func schedulingFields() map[string]protoreflect.Name {
+	return map[string]protoreflect.Name{
+		"priority": "priority", "preemptible": "preemptible", "concurrency-key": "concurrency_keys",
+		"rank": "rank",
+	}
 }
 
 // schedulingDetails are the rows of job get -o wide.

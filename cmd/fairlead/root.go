@@ -48,7 +48,7 @@ fairlead.yaml or the environment: --addr is also FAIRLEAD_ADDR. See: fairlead co
 	a.connectionFlags(root)
 	for id, commands := range map[string][]*cobra.Command{
 		groupWork: {
-			a.jobCommand(), a.batchCommand(), a.bulkCommand(), a.workerCommand(),
+			a.jobCommand(), a.batchCommand(), a.bulkCommand(), a.scheduleCommand(), a.workerCommand(),
 			a.usageCommand(), a.outboxCommand(),
 		},
 		groupOperate: {

@@ -21,7 +21,7 @@ import (
 func follows(c *call) bool {
 	switch c.service {
 	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName,
-		fairleadv1connect.BatchServiceName:
+		fairleadv1connect.BatchServiceName, fairleadv1connect.ScheduleServiceName:
 		return true
 	case fairleadv1connect.WorkerServiceName:
 		return c.caller.Tenant != "" || c.request.URL.Path == fairleadv1connect.WorkerServiceReportProcedure
@@ -97,6 +97,7 @@ func (c *call) tell(lane route.Lane) {
 func needsBoth(c *call, lane route.Lane) bool {
 	switch {
 	case c.service == fairleadv1connect.WorkerServiceName,
+		c.request.URL.Path == fairleadv1connect.ScheduleServiceCreateScheduleProcedure,
 		c.request.URL.Path == fairleadv1connect.JobServiceWaitJobsProcedure:
 		return lane.Apart()
 	case c.request.URL.Path == fairleadv1connect.JobServiceListJobsProcedure:
@@ -116,7 +117,7 @@ func looksUp(c *call) bool {
 		fairleadv1connect.BatchServiceCloseBatchProcedure:
 		return true
 	default:
-		return false
+		return namesSchedule(c)
 	}
 }
 

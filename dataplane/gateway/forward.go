@@ -278,7 +278,7 @@ var errUnplaced = errors.New("gateway: the tenant has no cell")
 func locate(t *route.Table, c *call) (cell.ID, error) {
 	switch c.service {
 	case fairleadv1connect.JobServiceName, fairleadv1connect.BulkServiceName,
-		fairleadv1connect.BatchServiceName:
+		fairleadv1connect.BatchServiceName, fairleadv1connect.ScheduleServiceName:
 		return home(t, c.caller.Tenant)
 	case fairleadv1connect.WorkerServiceName, fairleadv1connect.StatusServiceName,
 		fairleadv1connect.MeasureServiceName, fairleadv1connect.UsageServiceName,

@@ -36,6 +36,8 @@ func mergers() map[string]http.Handler {
 			fairleadv1connect.JobServiceWaitJobProcedure, followWait, options),
 		fairleadv1connect.JobServiceWaitJobsProcedure: connect.NewUnaryHandlerSimple(
 			fairleadv1connect.JobServiceWaitJobsProcedure, mergeWaitJobs, options),
+		fairleadv1connect.ScheduleServiceCreateScheduleProcedure: connect.NewUnaryHandlerSimple(
+			fairleadv1connect.ScheduleServiceCreateScheduleProcedure, mergeCreateSchedule, options),
 		fairleadv1connect.WorkerServiceLeaseProcedure: connect.NewUnaryHandlerSimple(
 			fairleadv1connect.WorkerServiceLeaseProcedure, mergeLease, options),
 		fairleadv1connect.WorkerServiceReportProcedure: connect.NewUnaryHandlerSimple(

@@ -99,6 +99,16 @@ var permissions = map[string]need{
 		units: explainUnits, held: true,
 	},
 
+	fairleadv1connect.ScheduleServiceCreateScheduleProcedure:   needToCreateSchedule,
+	fairleadv1connect.ScheduleServiceUpdateScheduleProcedure:   needToEditSchedule(0, explainUnits),
+	fairleadv1connect.ScheduleServiceDeleteScheduleProcedure:   needToEditSchedule(namedBytesMax, 1),
+	fairleadv1connect.ScheduleServiceRunScheduleProcedure:      needToEditSchedule(namedBytesMax, 1),
+	fairleadv1connect.ScheduleServiceBackfillScheduleProcedure: needToEditSchedule(namedBytesMax, bulkUnits),
+	fairleadv1connect.ScheduleServicePauseScheduleProcedure:    needToPauseSchedule,
+	fairleadv1connect.ScheduleServiceResumeScheduleProcedure:   needToPauseSchedule,
+	fairleadv1connect.ScheduleServiceGetScheduleProcedure:      needToReadSchedules(1),
+	fairleadv1connect.ScheduleServiceListSchedulesProcedure:    needToReadSchedules(listUnits),
+
 	fairleadv1connect.WorkerServiceLeaseProcedure:  {permission: cell.PermissionWork, held: true, bytesMax: leaseBytesMax},
 	fairleadv1connect.WorkerServiceReportProcedure: {permission: cell.PermissionWork},
 

@@ -73,6 +73,7 @@ type ExecConfig struct {
 //
 // It gets the worker's environment without FAIRLEAD_TOKEN, and FAIRLEAD_JOB_ID, FAIRLEAD_OPERATION, FAIRLEAD_TENANT, FAIRLEAD_CLASS,
 // FAIRLEAD_ATTEMPT, FAIRLEAD_DEADLINE (when the attempt will be stopped, RFC 3339) and TRACEPARENT, as far as they are known.
+// The job of a schedule also gets FAIRLEAD_FIRE_TIME.
 //
 // On Unix it leads a process group of its own. When the context ends, the group gets SIGTERM, and SIGKILL after the grace, or at once after
 // [Worker.Halt]. Whatever of the group is left when the program ends is killed, and so is the whole group when the worker is gone, even by
@@ -270,7 +271,7 @@ func inheritedEnv(env []string) []string {
 		name, _, _ := strings.Cut(s, "=")
 		switch name {
 		case "FAIRLEAD_TOKEN", "FAIRLEAD_JOB_ID", "FAIRLEAD_OPERATION", "FAIRLEAD_TENANT", "FAIRLEAD_CLASS", "FAIRLEAD_ATTEMPT",
-			"FAIRLEAD_DEADLINE", envUsageFile, "TRACEPARENT":
+			"FAIRLEAD_DEADLINE", "FAIRLEAD_FIRE_TIME", envUsageFile, "TRACEPARENT":
 			return true
 		default:
 			return false
@@ -292,6 +293,9 @@ func taskEnv(ctx context.Context, task *Task) []string {
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		env = append(env, "FAIRLEAD_DEADLINE="+deadline.UTC().Format(time.RFC3339Nano))
+	}
+	if fired := task.Labels["fairlead.fire-time"]; fired != "" {
+		env = append(env, "FAIRLEAD_FIRE_TIME="+fired)
 	}
 	if task.Traceparent != "" {
 		env = append(env, "TRACEPARENT="+task.Traceparent)

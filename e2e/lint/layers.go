@@ -124,6 +124,11 @@ func engineLayers() []Layer {
 			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "io"}),
 			Why:  "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over",
 		},
+		{
+			Path: "cell/schedule", Kind: Pure, May: []string{"cell", "cell/engine"},
+			Also: []string{"github.com/netresearch/go-cron"},
+			Why:  "only its parser is used, and never on text that names a time zone",
+		},
 		{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/engine"}},
 		{
 			Path: "cell/measure", Kind: Pure, May: []string{"cell", "cell/allocate", "cell/cause"},
@@ -159,7 +164,7 @@ func engineLayers() []Layer {
 			May: []string{
 				"cell/crypt",
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/leader", "cell/clock", "cell/tally",
-				"cell/measure", "cell/shed", pb, rpc, rejection, tracing,
+				"cell/measure", "cell/shed", "cell/schedule", pb, rpc, rejection, tracing,
 				"cell/flight", "cell/costing", "cell/recorder", "proto/costline", "cell/cause", "cell/hours", "proto/timezone",
 				"cell/callback",
 			},

@@ -18,6 +18,7 @@ func limitCell(sc *cellserver.Config, l agentconfig.Limits) {
 	limitRoom(sc, l.Room)
 	sc.Bulk = l.Bulk.Config()
 	limitLinks(sc, l.Links)
+	sc.Schedules = cellserver.ScheduleLimits(l.Schedule)
 	sc.Leader.Measure = l.Measure.Config()
 	sc.Leader.Shed, sc.Leader.SidelineJobsMax = l.Overload.Config(), l.Overload.SidelineJobsMax
 	sc.DiskFreeMin = int64(l.Disk.DiskFreeMin)

@@ -22,6 +22,7 @@ type Limits struct {
 	Measure  MeasureLimits  `mapstructure:",squash"`
 	Overload OverloadLimits `mapstructure:",squash"`
 	Recorder RecorderLimits `mapstructure:",squash"`
+	Schedule ScheduleLimits `mapstructure:",squash"`
 }
 
 // limitsBelow is the section of the limits below that of an agent or of dev.
@@ -31,7 +32,7 @@ const limitsBelow = "limits."
 func DefaultLimits() Limits {
 	return Limits{
 		Jobs: DefaultJobLimits(), Links: DefaultLinkLimits(),
-		Room: DefaultRoomLimits(),
+		Room: DefaultRoomLimits(), Schedule: DefaultScheduleLimits(),
 		Door: DefaultDoorLimits(),
 		Bulk: DefaultBulkLimits(),
 		Disk: DefaultDiskLimits(), Measure: DefaultMeasureLimits(),
@@ -45,6 +46,7 @@ func (l Limits) validate(section string) []setting.Fault {
 	l.Jobs.check(c)
 	l.Links.check(c)
 	l.Room.check(c)
+	l.Schedule.check(c)
 	l.Door.check(c)
 	l.Bulk.check(c)
 	l.Disk.check(c)

@@ -223,6 +223,14 @@ func checkTemplate(job *fairleadv1.JobSpec) error {
 		return refuse("deadline", "use deadline_after")
 	case job.GetTraceparent() != "":
 		return refuse("traceparent", "leave it out")
+	case job.GetBatchId() != "":
+		return refuse("batch_id", "leave it out: a batch ends")
+	case job.GetAfter() != nil:
+		return refuse("after", "leave it out; the overlap policy queue waits for the job before")
+	case job.GetCallback() != nil: // a spec is read back whole, and its secret must never be
+		return &cell.FieldError{
+			Field: "job.callback", Problem: "is not supported in a schedule", Remedy: "leave it out",
+		}
 	case named || timed || len(labels) > admit.LabelsMax-2:
 		return &cell.FieldError{
 			Field: "job.labels",

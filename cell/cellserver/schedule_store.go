@@ -3,6 +3,7 @@ package cellserver
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -199,8 +200,7 @@ func (x *storedSchedule) message(times int) *fairleadv1.Schedule {
 	for _, t := range x.NextTimes(times) {
 		status.NextTimes = append(status.NextTimes, timeTo(t))
 	}
-	for i := len(x.Runs) - 1; i >= 0; i-- {
-		r := x.Runs[i]
+	for _, r := range slices.Backward(x.Runs) {
 		run := &fairleadv1.ScheduleRun{
 			FireTime: timeTo(r.Time), Kind: fairleadv1.RunKind(r.Kind), Count: r.Count,
 			State: stateTo(r.State),

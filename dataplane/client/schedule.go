@@ -23,7 +23,8 @@ type Schedule struct {
 	CatchUp       fairleadv1.CatchUp // one when 0
 	CatchUpWindow time.Duration      // 24 h when 0
 	Spread        time.Duration      // how much later than its fire time a job may be submitted
-	// Job has no IdempotencyKey, NotBefore, Deadline or Traceparent.
+	// Job has no IdempotencyKey, NotBefore, Deadline or Traceparent, and no batch, dependency or
+	// callback.
 	Job Job
 	// Paused creates it paused. An update leaves that as it is.
 	Paused bool

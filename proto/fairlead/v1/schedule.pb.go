@@ -226,8 +226,8 @@ type ScheduleSpec struct {
 	// Jobs are submitted up to this long after their fire time, in a second in which few other
 	// schedules of the cell fire. At most 24 hours.
 	Spread *durationpb.Duration `protobuf:"bytes,9,opt,name=spread,proto3" json:"spread,omitempty"`
-	// Without idempotency_key, retry_key, not_before, deadline and traceparent, and with at most 14
-	// labels: each job gets the labels fairlead.schedule and fairlead.fire-time.
+	// Without idempotency_key, retry_key, not_before, deadline, traceparent, batch_id, after and
+	// callback. At most 14 labels: each job gets fairlead.schedule and fairlead.fire-time.
 	Job           *JobSpec `protobuf:"bytes,10,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

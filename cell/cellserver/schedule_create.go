@@ -201,7 +201,7 @@ func (s *Server) setSpec(x *storedSchedule, now cell.Instant, spec *fairleadv1.S
 	x.spec, x.Rule, x.fault, x.lane.Class = spec, rule, nil, job.Class
 	x.Retention, x.updated = job.Spec.Retention, now
 	x.generation++
-	return nil
+	return s.encryptSpec(x)
 }
 
 // checkTemplate refuses the fields that make sense for one job only.

@@ -233,6 +233,7 @@ func refusalText(err error) string {
 // observedSchedule decodes a schedule and looks up what has become of its jobs.
 func (s *Server) observedSchedule(o scheduleObject) *storedSchedule {
 	x := decodeSchedule(o)
+	x.fault = cmp.Or(x.fault, s.decryptSpec(x))
 	limits := s.admitOf(o.lane.Tenant)
 	x.Retention = cmp.Or(x.spec.GetJob().GetRetention().AsDuration(), limits.RetentionDefault)
 	x.Retention = min(x.Retention, cmp.Or(limits.Retention, x.Retention))

@@ -41,6 +41,7 @@ type storedSchedule struct {
 	scheduleObject
 	schedule.Schedule
 	spec             *fairleadv1.ScheduleSpec
+	encrypted        *fairleadv1.ScheduleSpec // what is stored in its place; nil without a data key
 	generation       int64
 	created, updated cell.Instant
 	// fault is why it cannot fire here, such as a time zone that this machine does not know. It can
@@ -158,7 +159,8 @@ func decodeSchedule(o scheduleObject) *storedSchedule {
 func (x *storedSchedule) change(now cell.Instant) *leader.Change {
 	b := x.Backfill
 	m := &fairleadv1.StoredSchedule{
-		Spec: x.spec, Generation: x.generation, Created: int64(x.created), Updated: int64(x.updated),
+		Spec:       cmp.Or(x.encrypted, x.spec),
+		Generation: x.generation, Created: int64(x.created), Updated: int64(x.updated),
 		Paused: x.Paused, Next: int64(x.Next), Offset: int64(x.Offset), Behind: int64(x.Behind),
 		Waiting: int64(x.Waiting), Refusal: x.Refusal, Submitted: x.Submitted, Skipped: x.Skipped,
 		Missed: x.Missed, BackfillNext: int64(b.Next), BackfillEnd: int64(b.End),

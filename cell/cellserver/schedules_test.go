@@ -110,6 +110,23 @@ func TestQueuedFireTimeFollowsItsJobAtOnce(t *testing.T) {
 	})
 }
 
+func TestSchedulePayloadIsEncrypted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := ringOf(t, 1)
+		w := open(t, func(c *Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level4 })
+		w.mustGiveKey(ring, "")
+		spec := cronSpec("@every 1m", 0)
+		spec.Job.Payload = document(`"` + secretText + `"`)
+		w.newSchedule(w.acme, "s", spec)
+		time.Sleep(61 * time.Second)
+		w.newSchedule(w.acme, "s", spec) // which is refused unless it reads back the same
+		if got := w.leaseOne(w.worker, "w", "op").GetPayload(); got.GetJson() != `"`+secretText+`"` {
+			t.Errorf("the worker got %v", got)
+		}
+		w.wantNoSecret()
+	})
+}
+
 func TestScheduleRefusals(t *testing.T) {
 	w := open(t, withSchedules)
 	for field, change := range map[string]func(*pb.ScheduleSpec){

@@ -25,9 +25,10 @@ func (a *app) tenantExportCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: "export TENANT", Short: "Write everything that a tenant has as JSON lines",
-		Long: `Export writes a tenant's settings, its keys without their secrets, its batches, and every job
-that the cell keeps, with payload and result. Each line is a JSON object with one field that names
-its kind. The last line is "end", with the counts: an export without it is incomplete.
+		Long: `Export writes a tenant's settings, its keys without their secrets, its schedules, its
+batches, and every job that the cell keeps, with payload and result. Each line is a JSON object with
+one field that names its kind. The last line is "end", with the counts: an export without it is
+incomplete.
 
 The tenant goes on working meanwhile, and each job is as it was when its turn came. For a final
 export, run fairlead tenant pause TENANT --refuse first. It needs a key with the scope admin.`,
@@ -106,14 +107,15 @@ func (x *export) save(ctx context.Context, path string) error {
 func (x *export) write(ctx context.Context, to io.Writer) error {
 	x.to, x.bar = bufio.NewWriter(to), x.app.newProgress()
 	defer x.bar.end()
-	for _, part := range []func(context.Context) error{x.settings, x.keys, x.batches, x.jobs} {
+	parts := []func(context.Context) error{x.settings, x.keys, x.schedules, x.batches, x.jobs}
+	for _, part := range parts {
 		if err := part(ctx); err != nil {
 			return err
 		}
 	}
-	const end = `{"end":{"time":%q,"keys":%d,"batches":%d,"jobs":%d}}` + "\n"
+	const end = `{"end":{"time":%q,"keys":%d,"schedules":%d,"batches":%d,"jobs":%d}}` + "\n"
 	n, _ := fmt.Fprintf(x.to, end, x.app.now().UTC().Format(time.RFC3339), // Flush has the error
-		x.counts["key"], x.counts["batch"], x.counts["job"])
+		x.counts["key"], x.counts["schedule"], x.counts["batch"], x.counts["job"])
 	x.bytes += int64(n)
 	if err := x.to.Flush(); err != nil {
 		return fmt.Errorf("writing the export: %w", err)

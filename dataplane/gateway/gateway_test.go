@@ -205,7 +205,8 @@ func answered(rule access.Rule, procedure string, c *cell.Caller, named string) 
 		return 0
 	}
 	tenants := fakeTenants{"acme": "group", "globex": ""}
-	if strings.Contains(procedure, "/Submit") {
+	if strings.Contains(procedure, "/Submit") || strings.HasSuffix(procedure, "/CreateBatch") ||
+		strings.HasSuffix(procedure, "/CreateSchedule") {
 		tenants["new"] = "" // its first job creates it
 	}
 	return rule.Answer(c, cell.TenantID(named), tenants)

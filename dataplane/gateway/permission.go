@@ -281,6 +281,8 @@ func (n need) check(procedure string, c cell.Caller) error {
 		return nil
 	case !c.May(n.permission) && (n.or == 0 || !c.May(n.or)) && !n.operates(c):
 		return refuseScope(procedure, n, c)
+	case n.tenant && n.or.OfPlatformOnly() && !c.May(n.permission) && c.Tenant != "" && !c.Named:
+		return refuseScope(procedure, n, c) // such a scope counts on the platform's keys alone
 	case n.permission.OfPlatformOnly() && c.Tenant != "":
 		return refusePlatformOnly(procedure, n, c)
 	default:

@@ -206,7 +206,7 @@ func answered(rule access.Rule, procedure string, c *cell.Caller, named string) 
 	}
 	tenants := fakeTenants{"acme": "group", "globex": ""}
 	if strings.Contains(procedure, "/Submit") || strings.HasSuffix(procedure, "/CreateBatch") ||
-		strings.HasSuffix(procedure, "/CreateSchedule") {
+		strings.HasSuffix(procedure, "/CreateSchedule") && c != nil && c.May(cell.PermissionSubmit) {
 		tenants["new"] = "" // its first job creates it
 	}
 	return rule.Answer(c, cell.TenantID(named), tenants)

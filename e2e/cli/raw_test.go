@@ -243,7 +243,7 @@ func procedures() []string {
 func keyFor(procedure string) string {
 	switch {
 	case strings.Contains(procedure, "JobService"), strings.Contains(procedure, "BulkService"),
-		strings.Contains(procedure, "BatchService"):
+		strings.Contains(procedure, "BatchService"), strings.Contains(procedure, "ScheduleService"):
 		return "acme"
 	case strings.Contains(procedure, "WorkerService"):
 		return "worker"

@@ -143,7 +143,8 @@ func anyClusterCommand(t *rapid.T) Command {
 		return c
 	case TypeCreateTenant, TypeUpdateTenant, TypeCreateKey, TypeRevokeKey, TypeCreateOrganization, TypeUpdateOrganization, // before clusters
 		TypeStartMigration, TypeAdvanceMigration, TypeForgetMigration, TypePauseTenant, TypeResumeTenant, TypeRecordAccess: // after them
-	case TypeRestored, TypeDeclare:
+	case TypeRestored, TypeDeclare,
+		TypeDeleteTenant, TypeAdvanceDeletion, TypeSetDataKeys:
 	}
 	return Restored{at}
 }

@@ -17,7 +17,8 @@ import (
 // handlers. Without Config.MasterKeys no tenant has a data key here: a policy with one is refused,
 // and a replica whose state has one does not lead.
 
-// errUndecryptable is wrapped by the errors of a tenant's data that cannot be encrypted or decrypted.
+// errUndecryptable is wrapped by the errors of a tenant's data that cannot be encrypted or
+// decrypted.
 var errUndecryptable = errors.New("the tenant's data key cannot be used")
 
 const reasonDataKey = "DATA_KEY"
@@ -104,8 +105,9 @@ func gone(t *engine.Tenant) bool {
 		t.Lane(cell.ClassInteractive).Mode == cell.ModeTombstone
 }
 
-// checkDataKey returns a *[cell.FieldError] for a policy whose key this cell cannot unwrap, or which
-// would replace the key of the tenant's jobs here, as after a restore of control from before it.
+// checkDataKey returns a *[cell.FieldError] for a policy whose key this cell cannot unwrap, or
+// which would replace the key of the tenant's jobs here, as after a restore of control from before
+// it.
 func (s *Server) checkDataKey(p *cell.TenantPolicy) error {
 	refuse := func(problem, remedy string) error {
 		return &cell.FieldError{Field: "data_key", Problem: problem, Remedy: remedy}
@@ -128,12 +130,15 @@ func (s *Server) checkDataKey(p *cell.TenantPolicy) error {
 	if was, err := old.unwrap(); free || err == nil && key != nil && was.Equal(key) {
 		return nil
 	}
-	return refuse(fmt.Sprintf("of tenant %s is not the one that its jobs are encrypted with", p.Tenant),
+	return refuse(
+		fmt.Sprintf("of tenant %s is not the one that its jobs are encrypted with", p.Tenant),
 		"restore a snapshot of control that has the key, or export and delete the tenant")
 }
 
 // usablePolicies returns the policies that pass checkDataKey, and the first error of the others.
-func (s *Server) usablePolicies(all []cell.TenantPolicy) (usable []cell.TenantPolicy, refused error) {
+func (s *Server) usablePolicies(
+	all []cell.TenantPolicy,
+) (usable []cell.TenantPolicy, refused error) {
 	for i := range all {
 		if err := s.checkDataKey(&all[i]); err == nil {
 			usable = append(usable, all[i])
@@ -233,7 +238,9 @@ func (s *Server) reveal(tenant cell.TenantID, jobs ...*fairleadv1.Job) (err erro
 }
 
 // revealed returns m, decrypted if it is encrypted.
-func (s *Server) revealed(tenant cell.TenantID, m *fairleadv1.Payload) (*fairleadv1.Payload, error) {
+func (s *Server) revealed(
+	tenant cell.TenantID, m *fairleadv1.Payload,
+) (*fairleadv1.Payload, error) {
 	if _, sealed := engine.Unsealed(m.GetContentType()); !sealed {
 		return m, nil
 	}

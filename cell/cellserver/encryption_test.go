@@ -59,7 +59,8 @@ func (w *world) wantNoSecret() {
 	}
 }
 
-// Every call that answers with a payload or a result has it as it was sent, and no stored byte does.
+// Every call that answers with a payload or a result has it as it was sent, and no stored byte
+// does.
 func TestEncryptedOnEveryWay(t *testing.T) {
 	for _, sent := range []*fairleadv1.Payload{
 		{Body: &fairleadv1.Payload_Json{Json: `"` + secretText + `"`}, ContentType: "application/json"},
@@ -116,10 +117,12 @@ func TestIdempotencyAcrossEncryption(t *testing.T) {
 		before := w.submit(w.acme, spec("before", "1"))
 		w.mustGiveKey(ring, "")
 		after := w.submit(w.acme, spec("after", "2"))
-		if w.submit(w.acme, spec("before", "1")) != before || w.submit(w.acme, spec("after", "2")) != after {
+		if w.submit(w.acme, spec("before", "1")) != before ||
+			w.submit(w.acme, spec("after", "2")) != after {
 			t.Error("a repeated submission made another job")
 		}
-		if _, err := w.Jobs().Submit(w.acme, &fairleadv1.SubmitRequest{Job: spec("after", "3")}); err == nil {
+		if _, err := w.Jobs().Submit(w.acme,
+			&fairleadv1.SubmitRequest{Job: spec("after", "3")}); err == nil {
 			t.Error("another body was taken for the same")
 		}
 		guess, _ := bodyHash(spec("after", "2"), w.hashingOf(nil), nil)
@@ -157,7 +160,8 @@ func TestEncryptedTenantMoves(t *testing.T) {
 		p.copy(batch, 0)
 		p.wantEqual(batch)
 		p.commit(batch)
-		if l := target.leaseOne(target.worker, "s", "op"); !strings.Contains(l.GetPayload().GetJson(), secretText) {
+		l := target.leaseOne(target.worker, "s", "op")
+		if !strings.Contains(l.GetPayload().GetJson(), secretText) {
 			t.Errorf("the target leases %v", l)
 		}
 		target.wantNoSecret()
@@ -194,8 +198,10 @@ func TestDataKeyIsGuarded(t *testing.T) {
 		if w.job(w.acme, id).GetPayload().GetJson() != "1" || !bytes.Contains(w.saved(), []byte(k)) {
 			t.Fatal("the rewrapped key is not in use")
 		}
-		resp, err := w.Erasure().CloseTenant(t.Context(), &fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
-		if resp.GetRecords().GetJobs() != 1 || bytes.Contains(w.saved(), []byte(k)) || w.dataKeys.get("acme") != nil {
+		resp, err := w.Erasure().CloseTenant(t.Context(),
+			&fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		if resp.GetRecords().GetJobs() != 1 || bytes.Contains(w.saved(), []byte(k)) ||
+			w.dataKeys.get("acme") != nil {
 			t.Errorf("the key outlives the closing: %v, %v", resp, err)
 		}
 	})

@@ -162,8 +162,10 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 			t.Error("the idempotency key outlived the tenant")
 		}
 		// A deposed leader of control repeats its calls.
-		_, closed := w.Erasure().CloseTenant(t.Context(), &fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
-		_, wiped := w.Erasure().WipeTenant(t.Context(), &fairleadv1.WipeTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		_, closed := w.Erasure().CloseTenant(t.Context(),
+			&fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		_, wiped := w.Erasure().WipeTenant(t.Context(),
+			&fairleadv1.WipeTenantRequest{Tenant: "acme", Epoch: erasedAt})
 		if closed == nil || wiped == nil {
 			t.Errorf("late calls were taken: %v, %v", closed, wiped)
 		}
@@ -174,7 +176,8 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 func TestCloseTenantThatWasNeverHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openEmpty(t, nil)
-		resp, err := w.Erasure().CloseTenant(t.Context(), &fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		resp, err := w.Erasure().CloseTenant(t.Context(),
+			&fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
 		if err != nil || resp.GetKnown() || bytes.Contains(w.saved(), []byte("acme")) {
 			t.Errorf("the cell learned of the tenant: %v, %v", resp, err)
 		}
@@ -188,7 +191,8 @@ func TestWholeListEndsItsPagesByBytes(t *testing.T) {
 			w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document(payload)})
 		}
 		seen, pages := map[string]bool{}, 0
-		for req := (&fairleadv1.ListJobsRequest{Whole: true}); pages == 0 || req.GetPageToken() != ""; pages++ {
+		for req := (&fairleadv1.ListJobsRequest{Whole: true}); pages == 0 ||
+			req.GetPageToken() != ""; pages++ {
 			resp, err := w.Jobs().ListJobs(w.acme, req)
 			if err != nil || !resp.GetWhole() {
 				t.Fatal(err)

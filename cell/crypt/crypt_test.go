@@ -16,7 +16,9 @@ func master(b byte) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{b}, keyBytes))
 }
 
-func ringOf(masters ...string) *Ring { return must(ParseRing([]byte(strings.Join(masters, "\r\n")))) }
+func ringOf(masters ...string) *Ring {
+	return must(ParseRing([]byte(strings.Join(masters, "\r\n"))))
+}
 
 func keyOf(r *Ring) *Key { return must(r.Unwrap("acme", must(r.Wrap("acme", "")))) }
 
@@ -36,10 +38,12 @@ func TestRotationKeepsTheDataKey(t *testing.T) {
 		t.Fatalf("rewrapped without the old master key: %v", err)
 	}
 	rewrapped := must(both.Wrap("acme", wrapped))
-	if again := must(both.Wrap("acme", rewrapped)); again != rewrapped || again.Master() != fresh.ID() {
+	if again := must(both.Wrap("acme", rewrapped)); again != rewrapped ||
+		again.Master() != fresh.ID() {
 		t.Errorf("%q became %q", rewrapped, again)
 	}
-	if data, err := must(fresh.Unwrap("acme", rewrapped)).Open(sealed, "label"); string(data) != "data" {
+	data, err := must(fresh.Unwrap("acme", rewrapped)).Open(sealed, "label")
+	if string(data) != "data" {
 		t.Errorf("after the rotation: %q, %v", data, err)
 	}
 	if _, err := old.Unwrap("globex", wrapped); !errors.Is(err, ErrDamaged) {
@@ -55,7 +59,8 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 		all = append(all, k.Seal(cell.Instant(time.Duration(hour)*time.Hour), data, "j"))
 	}
 	for _, sealed := range all {
-		if got, err := k.Open(sealed, "j"); !bytes.Equal(got, data) || len(sealed) != len(data)+cell.SealedOverheadBytes {
+		if got, err := k.Open(sealed, "j"); !bytes.Equal(got, data) ||
+			len(sealed) != len(data)+cell.SealedOverheadBytes {
 			t.Fatalf("%d bytes open as %q, %v", len(sealed), got, err)
 		}
 	}
@@ -85,7 +90,8 @@ func TestStoredFormat(t *testing.T) {
 		t.Fatal(err)
 	}
 	data, err := k.Open(must(base64.StdEncoding.DecodeString("AAee9EcrByrmSahYKfWgKHxyVHODbuntq8xa/rmf+Jm3uXTm")), "label")
-	if blind := fmt.Sprintf("%x", k.Blind([16]byte{1})); string(data) != "data" || blind != "5a9ea60b750e94fbcc821cf33b411ebd" {
+	if blind := fmt.Sprintf("%x", k.Blind([16]byte{1})); string(data) != "data" ||
+		blind != "5a9ea60b750e94fbcc821cf33b411ebd" {
 		t.Errorf("opened as %q, %v; blinded as %s", data, err, blind)
 	}
 }

@@ -52,7 +52,8 @@ func (k *Key) Open(sealed []byte, label string) ([]byte, error) {
 	if len(sealed) < cell.SealedOverheadBytes {
 		return nil, ErrDamaged
 	}
-	data, err := k.of(binary.BigEndian.Uint32(sealed)).Open(nil, nil, sealed[hourBytes:], []byte(label))
+	data, err := k.of(binary.BigEndian.Uint32(sealed)).Open(nil, nil, sealed[hourBytes:],
+		[]byte(label))
 	if err != nil {
 		return nil, ErrDamaged
 	}
@@ -67,4 +68,6 @@ func (k *Key) Blind(hash [16]byte) [16]byte {
 }
 
 // Equal reports whether both are the same key, however they were wrapped.
-func (k *Key) Equal(other *Key) bool { return subtle.ConstantTimeCompare(k.secret, other.secret) == 1 }
+func (k *Key) Equal(other *Key) bool {
+	return subtle.ConstantTimeCompare(k.secret, other.secret) == 1
+}

@@ -35,8 +35,8 @@ type Ring struct {
 	byID  map[string]cipher.AEAD
 }
 
-// ParseRing reads master keys: one a line, each 32 bytes in base64. Empty lines and those that begin
-// with # are skipped. Its errors never quote the text.
+// ParseRing reads master keys: one a line, each 32 bytes in base64. Empty lines and those that
+// begin with # are skipped. Its errors never quote the text.
 func ParseRing(text []byte) (*Ring, error) {
 	r := &Ring{byID: map[string]cipher.AEAD{}}
 	for i, line := range strings.Split(string(text), "\n") {

@@ -3,8 +3,8 @@ package engine
 import "github.com/fairlead/fairlead/cell"
 
 // An encrypted payload is data whose content type is sealedMark, then the kind of what it was, then
-// its content type. The door refuses control characters there, so no caller can write one. The state
-// treats it as any other bytes: applying, snapshots, moves and digests need no key.
+// its content type. The door refuses control characters there, so no caller can write one. The
+// state treats it as any other bytes: applying, snapshots, moves and digests need no key.
 const sealedMark = "\x00"
 
 // SealedType returns the content type that p has once it is encrypted.

@@ -28,9 +28,9 @@ func (a *app) tenantDeleteCommand() *cobra.Command {
 	var yes, dryRun, noWait bool
 	cmd := &cobra.Command{
 		Use: "delete TENANT", Short: "Delete a tenant and everything it has, for good",
-		Long: `Delete removes a tenant: its settings, keys, jobs, results and schedules, in every cell and on
-every replica. Running jobs are told to stop, and a move of the tenant ends. It cannot be undone:
-run fairlead tenant export first.
+		Long: `Delete removes a tenant: its settings, keys, jobs, results and schedules, in every cell
+and on every replica. Running jobs are told to stop, and a move of the tenant ends. It cannot be
+undone: run fairlead tenant export first.
 
 The command waits until no log file or snapshot has the tenant's data, and prints the receipt. The
 deletion goes on without it, and after crashes. Repeating the command waits for the same deletion.`,
@@ -139,7 +139,9 @@ func listDeletions(ctx context.Context, s *session, limit int) error {
 }
 
 // showReceipt prints a receipt, if asked to only once the deletion has finished.
-func (a *app) showReceipt(ctx context.Context, s *session, d *fairleadv1.Deletion, wait bool) error {
+func (a *app) showReceipt(
+	ctx context.Context, s *session, d *fairleadv1.Deletion, wait bool,
+) error {
 	bar := a.newProgress()
 	doing := "wait for the deletion of " + d.GetTenant() + ", which goes on"
 	req := &fairleadv1.GetDeletionRequest{Id: d.GetTenant()}
@@ -177,7 +179,9 @@ func printReceipt(p *output.Printer, d *fairleadv1.Deletion) error {
 		{Key: "Finished", Value: finished},
 		{Key: "API keys removed", Value: strconv.FormatInt(d.GetApiKeys(), 10)},
 	}
-	add := func(key, value string) { pairs = append(pairs, output.Pair{Key: key, Value: output.Safe(value)}) }
+	add := func(key, value string) {
+		pairs = append(pairs, output.Pair{Key: key, Value: output.Safe(value)})
+	}
 	if d.GetMigration() != "" {
 		add("Migration ended", d.GetMigration())
 	}
@@ -204,10 +208,13 @@ func printReceipt(p *output.Printer, d *fairleadv1.Deletion) error {
 	if err := errors.Join(p.Describe(pairs), p.Text("")); err != nil {
 		return err
 	}
-	return p.Section([]output.Column{
-		{Name: "WHERE"}, {Name: "STAGE"}, {Name: "JOBS"}, {Name: "IDEMPOTENCY KEYS"}, {Name: "OBJECTS"},
-		{Name: "SIZE"}, {Name: "LAST FILE GONE"}, {Name: "REPLICAS"},
-	}, rows)
+	var columns []output.Column
+	for _, name := range []string{
+		"WHERE", "STAGE", "JOBS", "IDEMPOTENCY KEYS", "OBJECTS", "SIZE", "LAST FILE GONE", "REPLICAS",
+	} {
+		columns = append(columns, output.Column{Name: name})
+	}
+	return p.Section(columns, rows)
 }
 
 func placeRow(p *fairleadv1.DeletionPlace) []string {

@@ -10,13 +10,11 @@ import (
 	"path/filepath"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
-	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -137,18 +135,12 @@ func (x *export) line(kind string, m proto.Message) (err error) {
 	return nil
 }
 
-// exportPages writes a list page by page. A page that the tenant's own request rate refuses is asked
-// for again: the export shares that rate with the tenant's applications.
+// exportPages writes a list page by page, until ctx ends.
 func exportPages[T proto.Message](
 	ctx context.Context, x *export, kind string, page func(token string) ([]T, string, error),
 ) error {
-	for token := ""; ; {
+	for token := ""; ctx.Err() == nil; {
 		items, next, err := page(token)
-		if connect.CodeOf(err) == connect.CodeResourceExhausted {
-			if wait := client.AsError(errors.Unwrap(err)).RetryAfter; wait > 0 && client.Pause(ctx, wait) == nil {
-				continue
-			}
-		}
 		if err != nil {
 			return err
 		}
@@ -162,6 +154,7 @@ func exportPages[T proto.Message](
 			return nil
 		}
 	}
+	return context.Cause(ctx)
 }
 
 func (x *export) settings(ctx context.Context) error {
@@ -188,7 +181,8 @@ func (x *export) batches(ctx context.Context) error {
 	} {
 		err := exportPages(ctx, x, "batch", func(token string) ([]*fairleadv1.Batch, string, error) {
 			req := &fairleadv1.ListBatchesRequest{Class: class, PageSize: pageSizeMax, PageToken: token}
-			resp, err := endure(ctx, x.app, x.own, leavingPatience, true, doing, x.own.batches.ListBatches, req)
+			resp, err := endure(ctx, x.app, x.own, leavingPatience, true, doing,
+				x.own.batches.ListBatches, req)
 			return resp.GetBatches(), resp.GetNextPageToken(), err
 		})
 		if err != nil {

@@ -19,8 +19,8 @@ type SetDataKeys struct {
 	Time cell.Instant
 }
 
-// DataKeyChange takes effect only if the tenant is the one that was created then, and still has Old:
-// a key that a cell may have used is never replaced by another.
+// DataKeyChange takes effect only if the tenant is the one that was created then, and still has
+// Old: a key that a cell may have used is never replaced by another.
 type DataKeyChange struct {
 	Tenant   cell.TenantID
 	Created  cell.Instant

@@ -20,9 +20,10 @@ func (s *Server) encrypts() bool {
 	return s.cfg.MasterKeys != nil && s.needLevel(cell.Level4, "encryption") == nil
 }
 
-// keyTenants commits a data key under the present master key for each of the tenants. It runs before
-// a cell is told of them, so a new tenant's first job is encrypted however the tenant came to be.
-// Every leader tells every cell of all tenants, which turns encryption on and rotates master keys.
+// keyTenants commits a data key under the present master key for each of the tenants. It runs
+// before a cell is told of them, so a new tenant's first job is encrypted however the tenant came
+// to be. Every leader tells every cell of all tenants, which turns encryption on and rotates master
+// keys.
 func (s *Server) keyTenants(ctx context.Context, r *leadership, of cell.ID, ids []changed) error {
 	if !s.encrypts() {
 		return nil
@@ -62,7 +63,8 @@ func (s *Server) dataKeyChanges(ctx context.Context, ids []changed) (keys []comm
 			told = true
 			s.cfg.Log.WarnContext(ctx, "cannot rewrap a data key; it stays as it is", "error", err)
 		case err == nil && k != old:
-			keys = append(keys, command.DataKeyChange{Tenant: id.tenant, Created: t.Created, Old: old, New: k})
+			keys = append(keys,
+				command.DataKeyChange{Tenant: id.tenant, Created: t.Created, Old: old, New: k})
 		}
 	}
 	return keys
@@ -71,7 +73,8 @@ func (s *Server) dataKeyChanges(ctx context.Context, ids []changed) (keys []comm
 // awaitEncryption has every cell told anew once the feature level allows data keys.
 func (s *Server) awaitEncryption(ctx context.Context, r *leadership) {
 	if !s.encrypts() {
-		s.cfg.Log.WarnContext(ctx, "encryption waits for feature level 4; payloads are stored in the clear")
+		s.cfg.Log.WarnContext(ctx,
+			"encryption waits for feature level 4; payloads are stored in the clear")
 		for !s.encrypts() {
 			if pause(ctx, gatherDelay) != nil {
 				return

@@ -34,8 +34,8 @@ const (
 )
 
 // erase carries out the deletions that the state lists, until ctx ends. All that it has done is in
-// the state, so another leader goes on where it stopped. Each log has a goroutine while it has work:
-// a cell that hangs holds up no other.
+// the state, so another leader goes on where it stopped. Each log has a goroutine while it has
+// work: a cell that hangs holds up no other.
 func (s *Server) erase(ctx context.Context, r *leadership) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
@@ -181,8 +181,8 @@ func (e eraser) close(ctx context.Context, c *command.AdvanceDeletion) error {
 	return e.record(ctx, c, command.StageClosed)
 }
 
-// wipe removes records. It rests as long as each call took, which leaves the cell's log to the other
-// tenants at least half of the time.
+// wipe removes records. It rests as long as each call took, which leaves the cell's log to the
+// other tenants at least half of the time.
 func (e eraser) wipe(ctx context.Context, c *command.AdvanceDeletion) error {
 	req := &fairleadv1.WipeTenantRequest{Tenant: string(c.Tenant), Epoch: uint64(c.Epoch)}
 	for range wipesPerRound {
@@ -215,7 +215,8 @@ func (e eraser) purge(ctx context.Context, index uint64) reconcile.Purge {
 	for i, a := range agents {
 		all.Go(func() {
 			answers[i].Agent = a
-			resp, err := e.server.cfg.Erasers.Purge(a).PurgeLog(ctx, &fairleadv1.PurgeLogRequest{Index: index})
+			resp, err := e.server.cfg.Erasers.Purge(a).PurgeLog(ctx,
+				&fairleadv1.PurgeLogRequest{Index: index})
 			if err != nil {
 				e.server.cfg.Log.DebugContext(ctx, "replica not purged", "agent", string(a.Name), "error", err)
 				return
@@ -237,9 +238,10 @@ func (e eraser) agents() []state.Agent {
 		a.Name, a.Cell = sharedReplica, e.log
 		return []state.Agent{a}
 	}
-	return slices.DeleteFunc(slices.Collect(e.server.machine.View().Agents("")), func(a state.Agent) bool {
-		return a.Role == command.RoleGateway || a.Cell != e.log
-	})
+	return slices.DeleteFunc(slices.Collect(e.server.machine.View().Agents("")),
+		func(a state.Agent) bool {
+			return a.Role == command.RoleGateway || a.Cell != e.log
+		})
 }
 
 // record commits that c has reached a stage, and moves c there.

@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/control/state"
 )
 
-// Erasures returns what is left to do of all deletions, by log: a cell's name, or empty for control.
-// Each is the command that would record its present stage, the oldest deletion first.
+// Erasures returns what is left to do of all deletions, by log: a cell's name, or empty for
+// control. Each is the command that would record its present stage, the oldest deletion first.
 func Erasures(v state.View) map[cell.ID][]command.AdvanceDeletion {
 	byLog := make(map[cell.ID][]command.AdvanceDeletion)
 	for d := range v.LiveDeletions() {

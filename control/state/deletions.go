@@ -169,7 +169,8 @@ func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 	if !ok || d.Epoch != c.Epoch {
 		return Result{Refused: &NotFoundError{KindDeletion, string(c.Tenant)}}
 	}
-	at := slices.IndexFunc(d.Erasures, func(e command.Erasure) bool { return e.Cell == c.Erasure.Cell })
+	at := slices.IndexFunc(d.Erasures,
+		func(e command.Erasure) bool { return e.Cell == c.Erasure.Cell })
 	if at < 0 || d.Erasures[at].Stage.Ended() || c.Erasure.Stage <= d.Erasures[at].Stage {
 		return Result{Deletion: d, Repeated: true}
 	}

@@ -50,7 +50,8 @@ func TestDeleteTenant(t *testing.T) {
 			t.Errorf("a stage was taken back: %+v", late)
 		}
 	}
-	if r := do(create); r.Refused != nil || r.Tenant.Policy.Epoch <= d.Epoch || d.Epoch <= was.Policy.Epoch {
+	if r := do(create); r.Refused != nil || r.Tenant.Policy.Epoch <= d.Epoch ||
+		d.Epoch <= was.Policy.Epoch {
 		t.Fatalf("epochs: tenant %d, deletion %d, successor %+v", was.Policy.Epoch, d.Epoch, r)
 	}
 	late := do(command.DeleteTenant{Tenant: "a", Created: was.Created, Time: 9600})
@@ -63,7 +64,8 @@ func TestDeleteTenant(t *testing.T) {
 func TestDeleteEveryTenant(t *testing.T) {
 	s := moving(t)
 	for tenant := range s.View().Tenants("") {
-		if r := apply(t, s, s.Index()+1, command.DeleteTenant{Tenant: tenant.ID(), Time: 9000}); r.Refused != nil {
+		if r := apply(t, s, s.Index()+1,
+			command.DeleteTenant{Tenant: tenant.ID(), Time: 9000}); r.Refused != nil {
 			t.Fatal(r.Refused)
 		}
 	}

@@ -58,9 +58,10 @@ func submitMarked(t *testing.T, c *harness.Cluster, tenant string) *atomic.Int64
 	running.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
 			_, err := jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
-				Operation: "leave", Class: fairleadv1.Class(1 + n%2), IdempotencyKey: fmt.Sprint(leavingMarker, n),
-				Labels:  map[string]string{"of": leavingMarker},
-				Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: []byte(payloadMarker)}},
+				Operation: "leave", Class: fairleadv1.Class(1 + n%2),
+				IdempotencyKey: fmt.Sprint(leavingMarker, n),
+				Labels:         map[string]string{"of": leavingMarker},
+				Payload:        &fairleadv1.Payload{Body: &fairleadv1.Payload_Data{Data: []byte(payloadMarker)}},
 			}})
 			if err == nil {
 				accepted.Add(1)
@@ -120,7 +121,8 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 	accepted := submitMarked(t, c, "whale")
 	echoMarked(t, c, pool)
 	echoMarked(t, c, dedicated)
-	harness.Eventually(t, moveTimeout, "jobs are accepted", func() bool { return accepted.Load() > 20 })
+	harness.Eventually(t, moveTimeout, "jobs are accepted",
+		func() bool { return accepted.Load() > 20 })
 	m := newMoves(t, c, "whale")
 	m.start(dedicated)
 	harness.Eventually(t, moveTimeout, "all 4 replicas have the marker", func() bool {

@@ -2,8 +2,8 @@ package agentconfig
 
 import "github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 
-// Encryption says where the master keys come from that wrap the tenants' data keys: one a line, each
-// 32 bytes in base64, the first for wrapping. Without any, payloads are stored in the clear.
+// Encryption says where the master keys come from that wrap the tenants' data keys: one a line,
+// each 32 bytes in base64, the first for wrapping. Without any, payloads are stored in the clear.
 type Encryption struct {
 	// KeyFile holds the master keys.
 	KeyFile string `mapstructure:"key-file"`

@@ -105,7 +105,8 @@ func cellLayers() []Layer {
 		},
 		{Path: "cell/drr", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/tree", Kind: Pure, May: []string{"cell", "cell/drr"}},
-		{Path: "cell/sched", Kind: Pure, May: []string{"cell", "cell/drr", "cell/tree"}},
+		{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
+		{Path: "cell/sched", Kind: Pure, May: []string{"cell", "cell/budget", "cell/drr", "cell/tree"}},
 		{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/allocate", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/cause", Kind: Pure, May: []string{"cell", "cell/allocate"}},
@@ -120,7 +121,7 @@ func engineLayers() []Layer {
 	return []Layer{
 		// The engine applies what its leader chose: it knows no scheduler and no door.
 		{
-			Path: "cell/engine", Kind: Pure, May: []string{"cell"},
+			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/budget"},
 			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "io"}),
 			Why:  "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over",
 		},
@@ -143,7 +144,7 @@ func engineLayers() []Layer {
 			Path: "cell/leader", Kind: Pure,
 			May: []string{
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/tally",
-				"cell/measure", "cell/shed", "cell/scene",
+				"cell/measure", "cell/shed", "cell/scene", "cell/budget",
 			},
 		},
 		{
@@ -164,7 +165,7 @@ func engineLayers() []Layer {
 			May: []string{
 				"cell/crypt",
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/leader", "cell/clock", "cell/tally",
-				"cell/measure", "cell/shed", "cell/schedule", pb, rpc, rejection, tracing,
+				"cell/measure", "cell/shed", "cell/budget", "cell/schedule", pb, rpc, rejection, tracing,
 				"cell/flight", "cell/costing", "cell/recorder", "proto/costline", "cell/cause", "cell/hours", "proto/timezone",
 				"cell/callback",
 			},
@@ -191,12 +192,12 @@ func controlLayers() []Layer {
 		},
 		{
 			Path: "control/command", Kind: Pure,
-			May:  []string{"cell", "placement", "migrate", "control/codec"},
+			May:  []string{"cell", "placement", "migrate", "control/codec", "cell/budget"},
 			Also: codec(), Why: "commands carry hashes",
 		},
 		{
 			Path: "control/state", Kind: Pure,
-			May:  []string{"cell", "placement", "migrate", "control/codec", "control/command"},
+			May:  []string{"cell", "cell/budget", "placement", "migrate", "control/codec", "control/command"},
 			Also: slices.Concat(codec(), []string{"github.com/google/btree", "io"}),
 			Why: "a copy-on-write B-tree is a value with snapshots in constant time;" +
 				" a snapshot is restored from whatever reader the caller hands over",
@@ -233,7 +234,7 @@ func controlLayers() []Layer {
 			Path: "control/controlserver", Kind: Edge,
 			May: []string{
 				"cell", "placement", "migrate",
-				"cell/document", "cell/policy", "control/manifest",
+				"cell/budget", "cell/document", "cell/policy", "control/manifest",
 				"control/command", "control/state", "control/reconcile", "control/consensus", pb, rpc, rejection,
 				"cell/cause", "cell/costing", "cell/hours", "control/contract", "control/quote",
 				"proto/timezone",

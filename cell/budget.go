@@ -1,0 +1,270 @@
+package cell
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Bounds of budgets.
+const (
+	// BudgetsMax bounds the budgets of a cluster. Every cell is sent all of them every second.
+	BudgetsMax = 100
+	// BudgetUnitsMax bounds a budget's limit, and so what one job takes of it.
+	BudgetUnitsMax = 1_000_000_000
+	// BudgetsPerJobMax bounds the budgets that a job names, and those that are on one operation.
+	BudgetsPerJobMax = 4
+	// BudgetEntriesMax bounds the operations of one budget, and its reservations.
+	BudgetEntriesMax = 64
+	// BudgetPeriodMin and BudgetPeriodMax bound the period of a rate. Control divides a budget once
+	// a second, so a shorter period would not be followed.
+	BudgetPeriodMin, BudgetPeriodMax = time.Second, 24 * time.Hour
+
+	budgetNounBytesMax = 32
+)
+
+// BudgetID names a budget.
+type BudgetID string
+
+// Budget is a resource downstream that all tenants share, such as a provider's rate.
+type Budget struct {
+	ID    BudgetID
+	Limit BudgetLimit
+	// Operations has the units that each job of an operation takes.
+	Operations Units
+	// Reservations has the units of the limit that a tenant gets whatever others do.
+	Reservations Units
+}
+
+// BudgetLimit is how much of a budget there is.
+type BudgetLimit struct {
+	Units int64
+	// Per is the period of a rate. With 0, jobs hold their units for as long as they run.
+	Per time.Duration
+	// Noun says what the units are, for people. It may be empty.
+	Noun string
+}
+
+// ParseBudgetLimit reads "100/s", "5000 tokens/10m", "100" or "100 connections". It returns a
+// *[FieldError] naming field.
+func ParseBudgetLimit(field, text string) (BudgetLimit, error) {
+	amount, period, isRate := strings.Cut(text, "/")
+	number, noun, _ := strings.Cut(strings.TrimSpace(amount), " ")
+	l := BudgetLimit{Noun: strings.TrimSpace(noun)}
+	var err error
+	if l.Units, err = strconv.ParseInt(number, 10, 64); err == nil && isRate {
+		l.Per, err = parsePeriod(strings.TrimSpace(period))
+	}
+	if err != nil || isRate && l.Per <= 0 {
+		return BudgetLimit{}, &FieldError{
+			Field: field, Problem: fmt.Sprintf("is %.40q, which is no limit", text),
+			Remedy: `write a rate as 100/s or 5000/10m, or what is held as "100 connections"`,
+		}
+	}
+	return l, l.Check(field)
+}
+
+// periodName is a period that is written without a number.
+type periodName struct {
+	per   time.Duration
+	names []string
+}
+
+func periodNames() []periodName {
+	return []periodName{
+		{time.Second, []string{"s", "sec", "second"}},
+		{time.Minute, []string{"m", "min", "minute"}},
+		{time.Hour, []string{"h", "hour"}},
+		{24 * time.Hour, []string{"d", "day"}},
+	}
+}
+
+func parsePeriod(text string) (time.Duration, error) {
+	for _, p := range periodNames() {
+		if slices.Contains(p.names, text) {
+			return p.per, nil
+		}
+	}
+	return ParseDuration(text)
+}
+
+// String returns the text that [ParseBudgetLimit] reads as l.
+func (l BudgetLimit) String() string {
+	text := strings.TrimSpace(strconv.FormatInt(l.Units, 10) + " " + l.Noun)
+	if l.Per == 0 {
+		return text
+	}
+	for _, p := range periodNames() {
+		if p.per == l.Per {
+			return text + "/" + p.names[0]
+		}
+	}
+	return text + "/" + FormatDuration(l.Per)
+}
+
+// Check returns a *[FieldError] naming field when the limit is out of bounds.
+func (l BudgetLimit) Check(field string) error {
+	fault := func(remedy, format string, args ...any) error {
+		return &FieldError{Field: field, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+	}
+	notLetter := func(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') }
+	switch {
+	case l.Units < 1 || l.Units > BudgetUnitsMax:
+		return fault("give a number inside; to stop an operation, pause it",
+			"has %d units, outside 1 to %d", l.Units, BudgetUnitsMax)
+	case l.Per != 0 && (l.Per < BudgetPeriodMin || l.Per > BudgetPeriodMax):
+		return fault("give the same rate for a period inside",
+			"has a period of %s, outside 1s to 24h", FormatDuration(l.Per))
+	case len(l.Noun) > budgetNounBytesMax || strings.ContainsFunc(l.Noun, notLetter):
+		return fault("use one word of at most 32 letters, such as connections",
+			"calls its units %.40q", l.Noun)
+	}
+	return nil
+}
+
+// Check returns a *[FieldError] for the first thing that is out of bounds.
+func (b Budget) Check() error {
+	if err := cmp.Or(CheckID("id", string(b.ID)), b.Limit.Check("limit")); err != nil {
+		return err
+	}
+	err := cmp.Or(
+		b.Operations.check("operations", BudgetEntriesMax, b.Limit.Units, CheckID),
+		b.Reservations.check("reservations", BudgetEntriesMax, b.Limit.Units, CheckTenantID),
+	)
+	reserved := int64(0)
+	for _, n := range b.Reservations.All() {
+		reserved += n
+	}
+	if err == nil && reserved > b.Limit.Units {
+		return &FieldError{
+			Field: "reservations", Remedy: "reserve less, or raise the limit",
+			Problem: fmt.Sprintf("come to %d, above the limit of %v", reserved, b.Limit),
+		}
+	}
+	return err
+}
+
+// NewBudget returns the budget that the API's fields say, or a *[FieldError].
+func NewBudget(id, limit string, operations, reservations map[string]int32) (Budget, error) {
+	b := Budget{ID: BudgetID(id)}
+	var errs [3]error
+	b.Limit, errs[0] = ParseBudgetLimit("limit", limit)
+	b.Operations, errs[1] = NewUnits("operations", operations)
+	b.Reservations, errs[2] = NewUnits("reservations", reservations)
+	return b, cmp.Or(errs[0], errs[1], errs[2], b.Check())
+}
+
+// Units is a number of units for each of some names, as lines of name=number in the order of the
+// names. As a string it can be compared, and takes little room in a job that has none.
+type Units string
+
+// NewUnits returns the numbers of a map. It returns a *[FieldError] naming field for a name that no
+// line can hold; whoever uses the result checks the rest.
+func NewUnits(field string, numbers map[string]int32) (Units, error) {
+	if len(numbers) == 0 {
+		return "", nil
+	}
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(numbers)) {
+		if strings.Contains(name, "\n") {
+			return "", CheckTenantID(field, name)
+		}
+		lines = append(lines, name+"="+strconv.Itoa(int(numbers[name])))
+	}
+	return Units(strings.Join(lines, "\n")), nil
+}
+
+// ParseUnit reads name=number, or a name alone for 1 unit. It returns a *[FieldError] naming field.
+func ParseUnit(field, text string) (name string, units int32, err error) {
+	at := strings.LastIndexByte(text, '=')
+	if at < 0 {
+		return text, 1, nil
+	}
+	n, err := strconv.ParseInt(text[at+1:], 10, 32)
+	if err != nil {
+		return "", 0, &FieldError{
+			Field: field, Problem: fmt.Sprintf("has %.60q, whose units are no whole number", text),
+			Remedy: fmt.Sprintf("give 1 to %d", BudgetUnitsMax),
+		}
+	}
+	return text[:at], int32(n), nil
+}
+
+// All yields the names with their numbers. A line that cannot be read has the number 0.
+func (u Units) All() iter.Seq2[string, int64] {
+	return func(yield func(string, int64) bool) {
+		for rest := string(u); rest != ""; {
+			var line string
+			line, rest, _ = strings.Cut(rest, "\n")
+			at := strings.LastIndexByte(line, '=')
+			n, err := strconv.ParseInt(line[at+1:], 10, 32)
+			if err != nil {
+				n = 0
+			}
+			if !yield(line[:max(0, at)], n) {
+				return
+			}
+		}
+	}
+}
+
+// Of returns the number of a name, and 0 when it has none.
+func (u Units) Of(name string) int64 {
+	for other, n := range u.All() {
+		if other == name {
+			return n
+		}
+	}
+	return 0
+}
+
+// Map returns the numbers as the API has them, and nil for none.
+func (u Units) Map() map[string]int32 {
+	if u == "" {
+		return nil
+	}
+	m := map[string]int32{}
+	for name, n := range u.All() {
+		m[name] = int32(n)
+	}
+	return m
+}
+
+func (u Units) String() string { return strings.ReplaceAll(string(u), "\n", " ") }
+
+// CheckBudgets returns a *[FieldError] naming field unless u can be the budgets that a job names.
+func (u Units) CheckBudgets(field string) error {
+	return u.check(field, BudgetsPerJobMax, BudgetUnitsMax, CheckID)
+}
+
+func (u Units) check(field string, namesMax int, most int64, id func(_, _ string) error) error {
+	if n := strings.Count(string(u), "\n") + 1; n > namesMax {
+		return &FieldError{
+			Field: field, Problem: fmt.Sprintf("has %d, of at most %d", n, namesMax), Remedy: "use fewer",
+		}
+	}
+	last := ""
+	for name, n := range u.All() {
+		if err := id(field, name); err != nil {
+			return err
+		}
+		if n < 1 || n > most {
+			return &FieldError{
+				Field: field, Problem: fmt.Sprintf("has %d units for %s, outside 1 to %d", n, name, most),
+				Remedy: "give at least 1, and no more than the budget's limit",
+			}
+		}
+		if name <= last {
+			return &FieldError{
+				Field: field, Problem: "has " + name + " twice or out of order", Remedy: "give each once",
+			}
+		}
+		last = name
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package budget
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Use is what a cell reports of a budget. What waited is the most since its last report.
+type Use struct {
+	Used        int64 // see Meter.Used
+	PacePercent int
+	// Jobs and Tenants waited for the budget, and the job that is next takes NextUnits.
+	Jobs, Tenants, NextUnits int64
+	// Weight and Reserved are sums over those tenants. An organization's weight counts once.
+	Weight   cell.Weight
+	Reserved int64
+}
+
+// Part is a cell's part of a budget, as control's log has it.
+type Part struct {
+	Cell cell.ID
+	// Share is what the cell is told.
+	Share int64
+	// Held is what no other cell may be given: the share, or more while the cell may not have heard
+	// of a lower one, or still uses more.
+	Held int64
+}
+
+// floorParts is which part of a limit is divided equally among all cells, so that the first jobs in
+// a quiet cell do not wait for control.
+const floorParts = 10
+
+// fading is how much of a cell's recent use is remembered from one division to the next.
+const fading = 0.9
+
+// Divider divides one budget again and again. What it remembers only makes shares steadier and
+// fairer: a new one is as safe as an old one. The zero value is ready.
+type Divider struct{ cells map[cell.ID]*memory }
+
+// memory is what a Divider keeps of a cell.
+type memory struct {
+	recent float64 // the most that it has used of late
+	owed   float64 // by how much it has used less than was fair, while jobs waited in it
+}
+
+// bid is a cell that has reported, during a division.
+type bid struct {
+	*Part
+	*memory
+	Use
+	least, wanted, weight float64
+	target                int64
+}
+
+// Divide returns the parts that follow from the present ones. uses has the cells that have answered
+// since they were told of these. Any other cell keeps its part: it may be using it. Shares are
+// lowered at once, and raised only by what nobody holds.
+func (d *Divider) Divide(limit int64, parts []Part, uses map[cell.ID]Use) []Part {
+	parts = slices.Clone(parts)
+	var bids []*bid
+	known := make(map[cell.ID]*memory, len(parts))
+	open := limit
+	for i := range parts {
+		p := &parts[i]
+		known[p.Cell] = cmp.Or(d.cells[p.Cell], &memory{})
+		if use, ok := uses[p.Cell]; ok {
+			p.Held = max(p.Share, use.Used)
+			bids = append(bids, newBid(p, known[p.Cell], use, limit/floorParts/int64(len(parts))))
+		} else {
+			open -= p.Share
+		}
+	}
+	d.cells = known
+	aim(max(0, open), bids)
+	given := int64(0)
+	short := false
+	for _, b := range bids {
+		given += b.Share
+		short = short || b.Share < b.target && float64(b.Share) < b.wanted
+	}
+	if !short && given == open {
+		return parts // moving what nobody wants would only fill the logs
+	}
+	for _, b := range bids {
+		b.Share = min(b.Share, b.target)
+	}
+	free := limit
+	for _, p := range parts {
+		free -= p.Held
+	}
+	for _, b := range bids { // those that are owed the most come first
+		b.Share = max(b.Share, min(b.target, b.Held+max(0, free)))
+		free -= max(0, b.Share-b.Held)
+		b.Held = max(b.Held, b.Share)
+	}
+	return parts
+}
+
+func newBid(p *Part, m *memory, use Use, floor int64) *bid {
+	m.recent = max(float64(use.Used), m.recent*fading)
+	b := &bid{Part: p, memory: m, Use: use, weight: float64(max(1, use.Weight))}
+	if use.Tenants == 0 {
+		b.weight = float64(cell.WeightDefault)
+	}
+	// Half as much again as it has used, because jobs do not come evenly.
+	b.wanted = float64(int64(1.5*m.recent+0.5)) + float64(use.Jobs)*float64(use.NextUnits)
+	b.least = max(float64(floor), min(b.wanted, float64(use.Reserved)))
+	b.wanted = max(b.wanted, b.least)
+	return b
+}
+
+// aim sets the bids' targets, which come to open, and sorts them by what they are owed.
+func aim(open int64, bids []*bid) {
+	fair := fill(float64(open), bids)
+	narrow := false
+	for i, b := range bids {
+		if b.owed += fair[i] - float64(b.Used); b.Jobs == 0 {
+			b.owed = 0
+		} else if fair[i] < float64(b.NextUnits) {
+			narrow = true
+		}
+	}
+	slices.SortStableFunc(bids, func(a, b *bid) int { return cmp.Compare(b.owed, a.owed) })
+	if narrow {
+		takeTurns(open, bids)
+	}
+	left := open
+	for i, share := range fill(float64(open), bids) {
+		bids[i].target = min(left, int64(share+1e-6))
+		left -= bids[i].target
+	}
+	// What rounding has left goes to cells that want more, if there are any.
+	for _, wanting := range []bool{true, false} {
+		for _, b := range bids {
+			if left > 0 && (!wanting || float64(b.target) < b.wanted) {
+				b.target++
+				left--
+			}
+		}
+	}
+}
+
+// takeTurns is for a budget of which some cell's fair share is less than its next job takes. The
+// cells that are owed the most get enough for a job, and the others wait for their turn.
+func takeTurns(open int64, bids []*bid) {
+	for _, b := range bids {
+		if b.least = 0; b.Jobs > 0 && b.NextUnits <= open {
+			b.least = float64(b.NextUnits)
+			open -= b.NextUnits
+		}
+	}
+}
+
+// fill returns weighted max-min shares of open, each between its bid's least and wanted. What
+// nobody wants is divided equally.
+func fill(open float64, bids []*bid) []float64 {
+	shares := make([]float64, len(bids))
+	at := func(level float64) (sum float64) {
+		for i, b := range bids {
+			shares[i] = max(b.least, min(b.wanted, level*b.weight))
+			sum += shares[i]
+		}
+		return sum
+	}
+	low, high := 0.0, open // weights are at least 1
+	for range 100 {
+		if level := (low + high) / 2; at(level) < open {
+			low = level
+		} else {
+			high = level
+		}
+	}
+	sum := at(high)
+	for i := range shares {
+		if sum > open {
+			shares[i] *= open / sum
+		} else {
+			shares[i] += (open - sum) / float64(len(bids))
+		}
+	}
+	return shares
+}

@@ -4215,7 +4215,7 @@ var File_fairlead_v1_agent_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/agent.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x19fairlead/v1/cluster.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\">\n" +
+	"\x17fairlead/v1/agent.proto\x12\vfairlead.v1\x1a\x18fairlead/v1/budget.proto\x1a\x17fairlead/v1/admin.proto\x1a\x19fairlead/v1/cluster.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\">\n" +
 	"\x04Move\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\tR\tmigration\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\"<\n" +
@@ -4584,11 +4584,12 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"ChangePeer\x12\x1e.fairlead.v1.ChangePeerRequest\x1a\x1f.fairlead.v1.ChangePeerResponse\"\x00\x12=\n" +
 	"\x04Lead\x12\x18.fairlead.v1.LeadRequest\x1a\x19.fairlead.v1.LeadResponse\"\x00\x12?\n" +
-	"\x04Save\x12\x18.fairlead.v1.SaveRequest\x1a\x19.fairlead.v1.SaveResponse\"\x000\x012\x9b\x02\n" +
+	"\x04Save\x12\x18.fairlead.v1.SaveRequest\x1a\x19.fairlead.v1.SaveResponse\"\x000\x012\xf2\x02\n" +
 	"\x0eTenancyService\x12L\n" +
 	"\tConfigure\x12\x1d.fairlead.v1.ConfigureRequest\x1a\x1e.fairlead.v1.ConfigureResponse\"\x00\x12[\n" +
 	"\rMeasureDemand\x12!.fairlead.v1.MeasureDemandRequest\x1a\".fairlead.v1.MeasureDemandResponse\"\x03\x90\x02\x01\x12^\n" +
-	"\x0eExplainTenancy\x12\".fairlead.v1.ExplainTenancyRequest\x1a#.fairlead.v1.ExplainTenancyResponse\"\x03\x90\x02\x012\xdd\x05\n" +
+	"\x0eExplainTenancy\x12\".fairlead.v1.ExplainTenancyRequest\x1a#.fairlead.v1.ExplainTenancyResponse\"\x03\x90\x02\x01\x12U\n" +
+	"\fShareBudgets\x12 .fairlead.v1.ShareBudgetsRequest\x1a!.fairlead.v1.ShareBudgetsResponse\"\x002\xdd\x05\n" +
 	"\vLaneService\x12L\n" +
 	"\bGetLanes\x12\x1c.fairlead.v1.GetLanesRequest\x1a\x1d.fairlead.v1.GetLanesResponse\"\x03\x90\x02\x01\x12L\n" +
 	"\tStageLane\x12\x1d.fairlead.v1.StageLaneRequest\x1a\x1e.fairlead.v1.StageLaneResponse\"\x00\x12L\n" +
@@ -4688,6 +4689,8 @@ var file_fairlead_v1_agent_proto_goTypes = []any{
 	(*Agent)(nil),                  // 67: fairlead.v1.Agent
 	(CellPhase)(0),                 // 68: fairlead.v1.CellPhase
 	(*TenantPause)(nil),            // 69: fairlead.v1.TenantPause
+	(*ShareBudgetsRequest)(nil),    // 70: fairlead.v1.ShareBudgetsRequest
+	(*ShareBudgetsResponse)(nil),   // 71: fairlead.v1.ShareBudgetsResponse
 }
 var file_fairlead_v1_agent_proto_depIdxs = []int32{
 	63, // 0: fairlead.v1.LaneView.class:type_name -> fairlead.v1.Class
@@ -4768,40 +4771,42 @@ var file_fairlead_v1_agent_proto_depIdxs = []int32{
 	51, // 75: fairlead.v1.TenancyService.Configure:input_type -> fairlead.v1.ConfigureRequest
 	55, // 76: fairlead.v1.TenancyService.MeasureDemand:input_type -> fairlead.v1.MeasureDemandRequest
 	58, // 77: fairlead.v1.TenancyService.ExplainTenancy:input_type -> fairlead.v1.ExplainTenancyRequest
-	7,  // 78: fairlead.v1.LaneService.GetLanes:input_type -> fairlead.v1.GetLanesRequest
-	9,  // 79: fairlead.v1.LaneService.StageLane:input_type -> fairlead.v1.StageLaneRequest
-	11, // 80: fairlead.v1.LaneService.TrackLane:input_type -> fairlead.v1.TrackLaneRequest
-	13, // 81: fairlead.v1.LaneService.ExportLane:input_type -> fairlead.v1.ExportLaneRequest
-	15, // 82: fairlead.v1.LaneService.ImportLane:input_type -> fairlead.v1.ImportLaneRequest
-	17, // 83: fairlead.v1.LaneService.SetLaneMode:input_type -> fairlead.v1.SetLaneModeRequest
-	19, // 84: fairlead.v1.LaneService.DigestLane:input_type -> fairlead.v1.DigestLaneRequest
-	22, // 85: fairlead.v1.LaneService.WipeLane:input_type -> fairlead.v1.WipeLaneRequest
-	24, // 86: fairlead.v1.LaneService.ProveLane:input_type -> fairlead.v1.ProveLaneRequest
-	27, // 87: fairlead.v1.RegistryService.Join:output_type -> fairlead.v1.JoinResponse
-	29, // 88: fairlead.v1.RegistryService.Bootstrap:output_type -> fairlead.v1.BootstrapResponse
-	31, // 89: fairlead.v1.RegistryService.Register:output_type -> fairlead.v1.RegisterResponse
-	33, // 90: fairlead.v1.RegistryService.WatchRoutes:output_type -> fairlead.v1.WatchRoutesResponse
-	35, // 91: fairlead.v1.RegistryService.FindTenant:output_type -> fairlead.v1.FindTenantResponse
-	37, // 92: fairlead.v1.RegistryService.RecordAccess:output_type -> fairlead.v1.RecordAccessResponse
-	42, // 93: fairlead.v1.ReplicaService.OpenLog:output_type -> fairlead.v1.OpenLogResponse
-	44, // 94: fairlead.v1.ReplicaService.GetLog:output_type -> fairlead.v1.GetLogResponse
-	46, // 95: fairlead.v1.ReplicaService.ChangePeer:output_type -> fairlead.v1.ChangePeerResponse
-	48, // 96: fairlead.v1.ReplicaService.Lead:output_type -> fairlead.v1.LeadResponse
-	50, // 97: fairlead.v1.ReplicaService.Save:output_type -> fairlead.v1.SaveResponse
-	52, // 98: fairlead.v1.TenancyService.Configure:output_type -> fairlead.v1.ConfigureResponse
-	56, // 99: fairlead.v1.TenancyService.MeasureDemand:output_type -> fairlead.v1.MeasureDemandResponse
-	59, // 100: fairlead.v1.TenancyService.ExplainTenancy:output_type -> fairlead.v1.ExplainTenancyResponse
-	8,  // 101: fairlead.v1.LaneService.GetLanes:output_type -> fairlead.v1.GetLanesResponse
-	10, // 102: fairlead.v1.LaneService.StageLane:output_type -> fairlead.v1.StageLaneResponse
-	12, // 103: fairlead.v1.LaneService.TrackLane:output_type -> fairlead.v1.TrackLaneResponse
-	14, // 104: fairlead.v1.LaneService.ExportLane:output_type -> fairlead.v1.ExportLaneResponse
-	16, // 105: fairlead.v1.LaneService.ImportLane:output_type -> fairlead.v1.ImportLaneResponse
-	18, // 106: fairlead.v1.LaneService.SetLaneMode:output_type -> fairlead.v1.SetLaneModeResponse
-	20, // 107: fairlead.v1.LaneService.DigestLane:output_type -> fairlead.v1.DigestLaneResponse
-	23, // 108: fairlead.v1.LaneService.WipeLane:output_type -> fairlead.v1.WipeLaneResponse
-	25, // 109: fairlead.v1.LaneService.ProveLane:output_type -> fairlead.v1.ProveLaneResponse
-	87, // [87:110] is the sub-list for method output_type
-	64, // [64:87] is the sub-list for method input_type
+	70, // 78: fairlead.v1.TenancyService.ShareBudgets:input_type -> fairlead.v1.ShareBudgetsRequest
+	7,  // 79: fairlead.v1.LaneService.GetLanes:input_type -> fairlead.v1.GetLanesRequest
+	9,  // 80: fairlead.v1.LaneService.StageLane:input_type -> fairlead.v1.StageLaneRequest
+	11, // 81: fairlead.v1.LaneService.TrackLane:input_type -> fairlead.v1.TrackLaneRequest
+	13, // 82: fairlead.v1.LaneService.ExportLane:input_type -> fairlead.v1.ExportLaneRequest
+	15, // 83: fairlead.v1.LaneService.ImportLane:input_type -> fairlead.v1.ImportLaneRequest
+	17, // 84: fairlead.v1.LaneService.SetLaneMode:input_type -> fairlead.v1.SetLaneModeRequest
+	19, // 85: fairlead.v1.LaneService.DigestLane:input_type -> fairlead.v1.DigestLaneRequest
+	22, // 86: fairlead.v1.LaneService.WipeLane:input_type -> fairlead.v1.WipeLaneRequest
+	24, // 87: fairlead.v1.LaneService.ProveLane:input_type -> fairlead.v1.ProveLaneRequest
+	27, // 88: fairlead.v1.RegistryService.Join:output_type -> fairlead.v1.JoinResponse
+	29, // 89: fairlead.v1.RegistryService.Bootstrap:output_type -> fairlead.v1.BootstrapResponse
+	31, // 90: fairlead.v1.RegistryService.Register:output_type -> fairlead.v1.RegisterResponse
+	33, // 91: fairlead.v1.RegistryService.WatchRoutes:output_type -> fairlead.v1.WatchRoutesResponse
+	35, // 92: fairlead.v1.RegistryService.FindTenant:output_type -> fairlead.v1.FindTenantResponse
+	37, // 93: fairlead.v1.RegistryService.RecordAccess:output_type -> fairlead.v1.RecordAccessResponse
+	42, // 94: fairlead.v1.ReplicaService.OpenLog:output_type -> fairlead.v1.OpenLogResponse
+	44, // 95: fairlead.v1.ReplicaService.GetLog:output_type -> fairlead.v1.GetLogResponse
+	46, // 96: fairlead.v1.ReplicaService.ChangePeer:output_type -> fairlead.v1.ChangePeerResponse
+	48, // 97: fairlead.v1.ReplicaService.Lead:output_type -> fairlead.v1.LeadResponse
+	50, // 98: fairlead.v1.ReplicaService.Save:output_type -> fairlead.v1.SaveResponse
+	52, // 99: fairlead.v1.TenancyService.Configure:output_type -> fairlead.v1.ConfigureResponse
+	56, // 100: fairlead.v1.TenancyService.MeasureDemand:output_type -> fairlead.v1.MeasureDemandResponse
+	59, // 101: fairlead.v1.TenancyService.ExplainTenancy:output_type -> fairlead.v1.ExplainTenancyResponse
+	71, // 102: fairlead.v1.TenancyService.ShareBudgets:output_type -> fairlead.v1.ShareBudgetsResponse
+	8,  // 103: fairlead.v1.LaneService.GetLanes:output_type -> fairlead.v1.GetLanesResponse
+	10, // 104: fairlead.v1.LaneService.StageLane:output_type -> fairlead.v1.StageLaneResponse
+	12, // 105: fairlead.v1.LaneService.TrackLane:output_type -> fairlead.v1.TrackLaneResponse
+	14, // 106: fairlead.v1.LaneService.ExportLane:output_type -> fairlead.v1.ExportLaneResponse
+	16, // 107: fairlead.v1.LaneService.ImportLane:output_type -> fairlead.v1.ImportLaneResponse
+	18, // 108: fairlead.v1.LaneService.SetLaneMode:output_type -> fairlead.v1.SetLaneModeResponse
+	20, // 109: fairlead.v1.LaneService.DigestLane:output_type -> fairlead.v1.DigestLaneResponse
+	23, // 110: fairlead.v1.LaneService.WipeLane:output_type -> fairlead.v1.WipeLaneResponse
+	25, // 111: fairlead.v1.LaneService.ProveLane:output_type -> fairlead.v1.ProveLaneResponse
+	88, // [88:112] is the sub-list for method output_type
+	64, // [64:88] is the sub-list for method input_type
 	64, // [64:64] is the sub-list for extension type_name
 	64, // [64:64] is the sub-list for extension extendee
 	0,  // [0:64] is the sub-list for field type_name
@@ -4812,6 +4817,7 @@ func file_fairlead_v1_agent_proto_init() {
 	if File_fairlead_v1_agent_proto != nil {
 		return
 	}
+	file_fairlead_v1_budget_proto_init()
 	file_fairlead_v1_admin_proto_init()
 	file_fairlead_v1_cluster_proto_init()
 	file_fairlead_v1_job_proto_init()

@@ -255,6 +255,8 @@ const (
 	WaitReason_WAIT_REASON_AFTER WaitReason = 50
 	// It is a callback that is being posted, or waits for earlier posts.
 	WaitReason_WAIT_REASON_RECEIVER WaitReason = 51
+	// A budget that it takes units of has no room for it.
+	WaitReason_WAIT_REASON_BUDGET WaitReason = 60
 )
 
 // Enum value maps for WaitReason.
@@ -280,6 +282,7 @@ var (
 		19: "WAIT_REASON_SIDELINED",
 		50: "WAIT_REASON_AFTER",
 		51: "WAIT_REASON_RECEIVER",
+		60: "WAIT_REASON_BUDGET",
 	}
 	WaitReason_value = map[string]int32{
 		"WAIT_REASON_UNSPECIFIED":        0,
@@ -302,6 +305,7 @@ var (
 		"WAIT_REASON_SIDELINED":          19,
 		"WAIT_REASON_AFTER":              50,
 		"WAIT_REASON_RECEIVER":           51,
+		"WAIT_REASON_BUDGET":             60,
 	}
 )
 
@@ -545,7 +549,10 @@ type JobSpec struct {
 	// What must have ended before the job may run.
 	After *After `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
 	// Told when the job has ended.
-	Callback      *Callback `protobuf:"bytes,52,opt,name=callback,proto3" json:"callback,omitempty"`
+	Callback *Callback `protobuf:"bytes,52,opt,name=callback,proto3" json:"callback,omitempty"`
+	// The units that it takes of budgets, by their ids; at most 4. It takes those of its operation
+	// too, and of a budget that has both the larger.
+	Budgets       map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -737,6 +744,13 @@ func (x *JobSpec) GetAfter() *After {
 func (x *JobSpec) GetCallback() *Callback {
 	if x != nil {
 		return x.Callback
+	}
+	return nil
+}
+
+func (x *JobSpec) GetBudgets() map[string]int32 {
+	if x != nil {
+		return x.Budgets
 	}
 	return nil
 }
@@ -964,10 +978,12 @@ type Job struct {
 	Sidelined bool `protobuf:"varint,32,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
 	// What the running attempt last reported. It is not stored: after a restart, a change of leader
 	// or a move it is absent until the worker next extends the lease.
-	Progress      *Progress `protobuf:"bytes,40,opt,name=progress,proto3" json:"progress,omitempty"`
-	BatchId       string    `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
-	After         *After    `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
-	CallbackUrl   string    `protobuf:"bytes,52,opt,name=callback_url,json=callbackUrl,proto3" json:"callback_url,omitempty"`
+	Progress    *Progress `protobuf:"bytes,40,opt,name=progress,proto3" json:"progress,omitempty"`
+	BatchId     string    `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	After       *After    `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
+	CallbackUrl string    `protobuf:"bytes,52,opt,name=callback_url,json=callbackUrl,proto3" json:"callback_url,omitempty"`
+	// As in JobSpec.
+	Budgets       map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1254,6 +1270,13 @@ func (x *Job) GetCallbackUrl() string {
 	return ""
 }
 
+func (x *Job) GetBudgets() map[string]int32 {
+	if x != nil {
+		return x.Budgets
+	}
+	return nil
+}
+
 // Progress is how far an attempt has come, as its handler reports it.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1377,7 +1400,7 @@ func (x *JobWait) GetNeighbours() []*JobWaitPart {
 type JobWaitPart struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A neighbour's tenant id, or one of unknown, stopping, suspended, paused, no_worker,
-	// concurrency_key, running_cap, start_rate, limit, organization_limit, held_back, unasked,
+	// concurrency_key, running_cap, start_rate, limit, organization_limit, budget, held_back, unasked,
 	// own_jobs, reserved, neighbours. More may be added.
 	Name          string               `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Time          *durationpb.Duration `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
@@ -3186,7 +3209,9 @@ type ExplainJobResponse struct {
 	// how many slots others hold.
 	SlotHolders []*SlotHolder `protobuf:"bytes,21,rep,name=slot_holders,json=slotHolders,proto3" json:"slot_holders,omitempty"`
 	// The wait so far of a job that is ready; of any other, the same as Job.wait.
-	Wait          *JobWait `protobuf:"bytes,22,opt,name=wait,proto3" json:"wait,omitempty"`
+	Wait *JobWait `protobuf:"bytes,22,opt,name=wait,proto3" json:"wait,omitempty"`
+	// The budget that it waits for.
+	Budget        string `protobuf:"bytes,60,opt,name=budget,proto3" json:"budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3375,6 +3400,13 @@ func (x *ExplainJobResponse) GetWait() *JobWait {
 	return nil
 }
 
+func (x *ExplainJobResponse) GetBudget() string {
+	if x != nil {
+		return x.Budget
+	}
+	return ""
+}
+
 // SlotHolder is who holds slots.
 type SlotHolder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3458,7 +3490,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vRetryPolicy\x12!\n" +
 	"\fattempts_max\x18\x01 \x01(\x05R\vattemptsMax\x126\n" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
-	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xaf\t\n" +
+	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xa8\n" +
+	"\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12.\n" +
@@ -3484,13 +3517,17 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x04rank\x18\x14 \x01(\x0e2\x11.fairlead.v1.RankR\x04rank\x12\x19\n" +
 	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x121\n" +
-	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x1a9\n" +
+	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x12;\n" +
+	"\abudgets\x18< \x03(\v2!.fairlead.v1.JobSpec.BudgetsEntryR\abudgets\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"c\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a:\n" +
+	"\fBudgetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"c\n" +
 	"\x05After\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
 	"\tbatch_ids\x18\x02 \x03(\tR\bbatchIds\x12$\n" +
@@ -3500,7 +3537,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xe5\r\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xda\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -3542,7 +3579,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\bprogress\x18( \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\x12\x19\n" +
 	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x12!\n" +
-	"\fcallback_url\x184 \x01(\tR\vcallbackUrl\x1a9\n" +
+	"\fcallback_url\x184 \x01(\tR\vcallbackUrl\x127\n" +
+	"\abudgets\x18< \x03(\v2\x1d.fairlead.v1.Job.BudgetsEntryR\abudgets\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3551,7 +3589,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a@\n" +
 	"\x12UsedResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\":\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a:\n" +
+	"\fBudgetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\":\n" +
 	"\bProgress\x12\x1a\n" +
 	"\bfraction\x18\x01 \x01(\x01R\bfraction\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xa4\x01\n" +
@@ -3704,7 +3745,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.fairlead.v1.RejectionR\x05value:\x028\x01\"*\n" +
 	"\x11ExplainJobRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x87\x06\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x9f\x06\n" +
 	"\x12ExplainJobResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12/\n" +
@@ -3732,7 +3773,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x12position_estimated\x18\x13 \x01(\bR\x11positionEstimated\x12\x14\n" +
 	"\x05slots\x18\x14 \x01(\x03R\x05slots\x12:\n" +
 	"\fslot_holders\x18\x15 \x03(\v2\x17.fairlead.v1.SlotHolderR\vslotHolders\x12(\n" +
-	"\x04wait\x18\x16 \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\"\x82\x01\n" +
+	"\x04wait\x18\x16 \x01(\v2\x14.fairlead.v1.JobWaitR\x04wait\x12\x16\n" +
+	"\x06budget\x18< \x01(\tR\x06budget\"\x82\x01\n" +
 	"\n" +
 	"SlotHolder\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
@@ -3759,7 +3801,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10JOB_STATE_FAILED\x10\x05\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x06\x12\x15\n" +
 	"\x11JOB_STATE_EXPIRED\x10\a\x12\x19\n" +
-	"\x15JOB_STATE_QUARANTINED\x10\b*\xa8\x04\n" +
+	"\x15JOB_STATE_QUARANTINED\x10\b*\xc0\x04\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -3782,7 +3824,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x12WAIT_REASON_PAUSED\x10\x12\x12\x19\n" +
 	"\x15WAIT_REASON_SIDELINED\x10\x13\x12\x15\n" +
 	"\x11WAIT_REASON_AFTER\x102\x12\x18\n" +
-	"\x14WAIT_REASON_RECEIVER\x1032\xab\a\n" +
+	"\x14WAIT_REASON_RECEIVER\x103\x12\x16\n" +
+	"\x12WAIT_REASON_BUDGET\x10<2\xab\a\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1a.fairlead.v1.SubmitRequest\x1a\x1b.fairlead.v1.SubmitResponse\"\x00\x12R\n" +
@@ -3813,7 +3856,7 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
@@ -3859,131 +3902,135 @@ var file_fairlead_v1_job_proto_goTypes = []any{
 	(*SlotHolder)(nil),            // 41: fairlead.v1.SlotHolder
 	nil,                           // 42: fairlead.v1.JobSpec.LabelsEntry
 	nil,                           // 43: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 44: fairlead.v1.Job.LabelsEntry
-	nil,                           // 45: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 46: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 47: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 48: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 49: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 50: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 51: google.protobuf.Timestamp
+	nil,                           // 44: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 45: fairlead.v1.Job.LabelsEntry
+	nil,                           // 46: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 47: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 48: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 49: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 50: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 51: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	50, // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	50, // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
-	0,  // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
-	4,  // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	51, // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	50, // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	51, // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	50, // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
-	5,  // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	42, // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	50, // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
-	9,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	43, // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	50, // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
-	1,  // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
-	7,  // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
-	8,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	0,  // 17: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
-	2,  // 18: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
-	4,  // 19: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	51, // 20: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	51, // 21: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	50, // 22: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
-	5,  // 23: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	44, // 24: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	50, // 25: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	51, // 26: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	51, // 27: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	51, // 28: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
-	4,  // 29: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
-	9,  // 30: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	45, // 31: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	46, // 32: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
-	12, // 33: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
-	11, // 34: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
-	7,  // 35: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	50, // 36: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	13, // 37: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	13, // 38: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	50, // 39: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	6,  // 40: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,  // 41: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	6,  // 42: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	18, // 43: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,  // 44: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	19, // 45: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	50, // 46: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	10, // 47: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,  // 48: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,  // 49: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	47, // 50: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	50, // 51: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	50, // 52: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	51, // 53: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	51, // 54: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	51, // 55: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	51, // 56: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	10, // 57: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	10, // 58: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	10, // 59: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	2,  // 60: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,  // 61: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	48, // 62: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	50, // 63: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	50, // 64: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	51, // 65: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	51, // 66: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	51, // 67: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	51, // 68: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	28, // 69: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	28, // 70: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	28, // 71: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	19, // 72: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	50, // 73: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	10, // 74: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	50, // 75: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	10, // 76: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	49, // 77: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,  // 78: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	3,  // 79: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	51, // 80: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	50, // 81: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	41, // 82: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	12, // 83: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	0,  // 84: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	19, // 85: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	14, // 86: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	16, // 87: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	20, // 88: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	22, // 89: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	24, // 90: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	26, // 91: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	29, // 92: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	31, // 93: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	33, // 94: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	35, // 95: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	37, // 96: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	39, // 97: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	15, // 98: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	17, // 99: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	21, // 100: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	23, // 101: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	25, // 102: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	27, // 103: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	30, // 104: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	32, // 105: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	34, // 106: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	36, // 107: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	38, // 108: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	40, // 109: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	98, // [98:110] is the sub-list for method output_type
-	86, // [86:98] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	52,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	52,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
+	4,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
+	53,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	52,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	53,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	52,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	5,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
+	42,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	52,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	9,   // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	43,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	52,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
+	7,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
+	8,   // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
+	44,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	0,   // 18: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
+	2,   // 19: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
+	4,   // 20: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
+	53,  // 21: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	53,  // 22: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	52,  // 23: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	5,   // 24: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
+	45,  // 25: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	52,  // 26: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	53,  // 27: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	53,  // 28: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	53,  // 29: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	4,   // 30: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
+	9,   // 31: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	46,  // 32: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	47,  // 33: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	12,  // 34: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
+	11,  // 35: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
+	7,   // 36: fairlead.v1.Job.after:type_name -> fairlead.v1.After
+	48,  // 37: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	52,  // 38: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	13,  // 39: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	13,  // 40: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	52,  // 41: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	6,   // 42: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,   // 43: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	6,   // 44: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	18,  // 45: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,   // 46: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	19,  // 47: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	52,  // 48: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	10,  // 49: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 50: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,   // 51: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	49,  // 52: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	52,  // 53: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	52,  // 54: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	53,  // 55: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	53,  // 56: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	53,  // 57: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	53,  // 58: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	10,  // 59: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	10,  // 60: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	10,  // 61: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 62: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 63: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	50,  // 64: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	52,  // 65: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	52,  // 66: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	53,  // 67: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	53,  // 68: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	53,  // 69: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	53,  // 70: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	28,  // 71: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	28,  // 72: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	28,  // 73: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	19,  // 74: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	52,  // 75: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	10,  // 76: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	52,  // 77: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	10,  // 78: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	51,  // 79: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 80: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	3,   // 81: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	53,  // 82: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	52,  // 83: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	41,  // 84: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	12,  // 85: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	0,   // 86: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	19,  // 87: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	14,  // 88: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	16,  // 89: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	20,  // 90: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	22,  // 91: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	24,  // 92: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	26,  // 93: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	29,  // 94: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	31,  // 95: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	33,  // 96: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	35,  // 97: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	37,  // 98: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	39,  // 99: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	15,  // 100: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	17,  // 101: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	21,  // 102: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	23,  // 103: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	25,  // 104: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	27,  // 105: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	30,  // 106: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	32,  // 107: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	34,  // 108: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	36,  // 109: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	38,  // 110: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	40,  // 111: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	100, // [100:112] is the sub-list for method output_type
+	88,  // [88:100] is the sub-list for method input_type
+	88,  // [88:88] is the sub-list for extension type_name
+	88,  // [88:88] is the sub-list for extension extendee
+	0,   // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -4002,7 +4049,7 @@ func file_fairlead_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   46,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

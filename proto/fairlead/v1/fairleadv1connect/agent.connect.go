@@ -76,6 +76,9 @@ const (
 	// TenancyServiceExplainTenancyProcedure is the fully-qualified name of the TenancyService's
 	// ExplainTenancy RPC.
 	TenancyServiceExplainTenancyProcedure = "/fairlead.v1.TenancyService/ExplainTenancy"
+	// TenancyServiceShareBudgetsProcedure is the fully-qualified name of the TenancyService's
+	// ShareBudgets RPC.
+	TenancyServiceShareBudgetsProcedure = "/fairlead.v1.TenancyService/ShareBudgets"
 	// LaneServiceGetLanesProcedure is the fully-qualified name of the LaneService's GetLanes RPC.
 	LaneServiceGetLanesProcedure = "/fairlead.v1.LaneService/GetLanes"
 	// LaneServiceStageLaneProcedure is the fully-qualified name of the LaneService's StageLane RPC.
@@ -542,6 +545,8 @@ type TenancyServiceClient interface {
 	MeasureDemand(context.Context, *v1.MeasureDemandRequest) (*v1.MeasureDemandResponse, error)
 	// ExplainTenancy says where a tenant stands with the cell.
 	ExplainTenancy(context.Context, *v1.ExplainTenancyRequest) (*v1.ExplainTenancyResponse, error)
+	// ShareBudgets gives the cell its shares. It answers once they are durable, with what is used.
+	ShareBudgets(context.Context, *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error)
 }
 
 // NewTenancyServiceClient constructs a client for the fairlead.v1.TenancyService service. By
@@ -575,6 +580,12 @@ func NewTenancyServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		shareBudgets: connect.NewClient[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse](
+			httpClient,
+			baseURL+TenancyServiceShareBudgetsProcedure,
+			connect.WithSchema(tenancyServiceMethods.ByName("ShareBudgets")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -583,6 +594,7 @@ type tenancyServiceClient struct {
 	configure      *connect.Client[v1.ConfigureRequest, v1.ConfigureResponse]
 	measureDemand  *connect.Client[v1.MeasureDemandRequest, v1.MeasureDemandResponse]
 	explainTenancy *connect.Client[v1.ExplainTenancyRequest, v1.ExplainTenancyResponse]
+	shareBudgets   *connect.Client[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse]
 }
 
 // Configure calls fairlead.v1.TenancyService.Configure.
@@ -612,6 +624,15 @@ func (c *tenancyServiceClient) ExplainTenancy(ctx context.Context, req *v1.Expla
 	return nil, err
 }
 
+// ShareBudgets calls fairlead.v1.TenancyService.ShareBudgets.
+func (c *tenancyServiceClient) ShareBudgets(ctx context.Context, req *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error) {
+	response, err := c.shareBudgets.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // TenancyServiceHandler is an implementation of the fairlead.v1.TenancyService service.
 type TenancyServiceHandler interface {
 	// Configure opens lanes and says what they are promised. It answers once that is durable.
@@ -620,6 +641,8 @@ type TenancyServiceHandler interface {
 	MeasureDemand(context.Context, *v1.MeasureDemandRequest) (*v1.MeasureDemandResponse, error)
 	// ExplainTenancy says where a tenant stands with the cell.
 	ExplainTenancy(context.Context, *v1.ExplainTenancyRequest) (*v1.ExplainTenancyResponse, error)
+	// ShareBudgets gives the cell its shares. It answers once they are durable, with what is used.
+	ShareBudgets(context.Context, *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error)
 }
 
 // NewTenancyServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -649,6 +672,12 @@ func NewTenancyServiceHandler(svc TenancyServiceHandler, opts ...connect.Handler
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	tenancyServiceShareBudgetsHandler := connect.NewUnaryHandlerSimple(
+		TenancyServiceShareBudgetsProcedure,
+		svc.ShareBudgets,
+		connect.WithSchema(tenancyServiceMethods.ByName("ShareBudgets")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fairlead.v1.TenancyService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case TenancyServiceConfigureProcedure:
@@ -657,6 +686,8 @@ func NewTenancyServiceHandler(svc TenancyServiceHandler, opts ...connect.Handler
 			tenancyServiceMeasureDemandHandler.ServeHTTP(w, r)
 		case TenancyServiceExplainTenancyProcedure:
 			tenancyServiceExplainTenancyHandler.ServeHTTP(w, r)
+		case TenancyServiceShareBudgetsProcedure:
+			tenancyServiceShareBudgetsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -676,6 +707,10 @@ func (UnimplementedTenancyServiceHandler) MeasureDemand(context.Context, *v1.Mea
 
 func (UnimplementedTenancyServiceHandler) ExplainTenancy(context.Context, *v1.ExplainTenancyRequest) (*v1.ExplainTenancyResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenancyService.ExplainTenancy is not implemented"))
+}
+
+func (UnimplementedTenancyServiceHandler) ShareBudgets(context.Context, *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenancyService.ShareBudgets is not implemented"))
 }
 
 // LaneServiceClient is a client for the fairlead.v1.LaneService service.

@@ -24,6 +24,9 @@ type Scheduling struct {
 	// Keys bound how many of the tenant's jobs that carry the same one are leased at once. The
 	// slice is shared and must not change.
 	Keys []ConcurrencyKey
+	// Budgets has the units that the job takes of budgets, beside those of its operation. It needs
+	// Level4.
+	Budgets Units
 }
 
 // Option is a field of Scheduling that is a single value. Either Number or Flag points to it.
@@ -64,5 +67,5 @@ func (s *Scheduling) Options() [3]Option {
 // Equal reports whether s and o say the same.
 func (s *Scheduling) Equal(o *Scheduling) bool {
 	return s.Priority == o.Priority && s.Preemptible == o.Preemptible &&
-		s.Sidelined == o.Sidelined && slices.Equal(s.Keys, o.Keys)
+		s.Sidelined == o.Sidelined && s.Budgets == o.Budgets && slices.Equal(s.Keys, o.Keys)
 }

@@ -18,6 +18,7 @@ const (
 	WaitStartRate                         // its tenant had used up its start rate
 	WaitLimit                             // its tenant was at its limit
 	WaitOrganizationLimit                 // its tenant's organization was at its limit
+	WaitBudget                            // a budget that it takes units of had no room
 	WaitHeldBack                          // the other class did not lend its idle slots yet
 	WaitUnasked                           // there was a free slot, but its worker did not ask
 	WaitOwnJobs                           // its own tenant's jobs held the slots
@@ -31,8 +32,8 @@ const WaitPartCount = int(WaitNeighbours) + 1
 func (p WaitPart) String() string {
 	return [WaitPartCount]string{
 		"unknown", "stopping", "suspended", "paused", "no_worker", "concurrency_key", "running_cap",
-		"start_rate", "limit", "organization_limit", "held_back", "unasked", "own_jobs", "reserved",
-		"neighbours",
+		"start_rate", "limit", "organization_limit", "budget", "held_back", "unasked", "own_jobs",
+		"reserved", "neighbours",
 	}[p]
 }
 

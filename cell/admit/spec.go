@@ -36,6 +36,7 @@ func (l Limits) Spec(now cell.Instant, prefix string, s *Job) error {
 		text(prefix+"traceparent", s.Traceparent, TraceparentBytesMax),
 		concurrencyKeys(prefix+"concurrency_keys", s.Keys),
 		resources(prefix+"resources", s.Resources),
+		s.Budgets.CheckBudgets(prefix+"budgets"),
 	)
 }
 

@@ -29,20 +29,25 @@ const (
 	Move                       // the tenant was moving between cells
 	// UnknownOperation is NoWorker for a name that looks misspelt.
 	UnknownOperation
+	// Budget is a bound that an operator has set on what all tenants share downstream.
+	Budget
 )
 
 // Count is the number of causes.
-const Count = int(UnknownOperation) + 1
+const Count = int(Budget) + 1
 
 func (c Cause) String() string {
 	return [Count]string{
 		"unknown", "own_volume", "own_limit", "neighbour", "too_few_workers", "no_worker", "fault",
-		"move", "unknown_operation",
+		"move", "unknown_operation", "budget",
 	}[c]
 }
 
-// Own reports whether the cause is the tenant's own doing, for which nobody should be paged.
-func (c Cause) Own() bool { return c == OwnVolume || c == OwnLimit || c == UnknownOperation }
+// Own reports whether the cause is the tenant's own doing or a bound that works as it was set, for
+// which nobody should be paged.
+func (c Cause) Own() bool {
+	return c == OwnVolume || c == OwnLimit || c == UnknownOperation || c == Budget
+}
 
 // Named returns the cause of that name, or Unknown.
 func Named(name string) Cause {
@@ -95,7 +100,7 @@ func (e *Evidence) Add(w *cell.Wait, within time.Duration) {
 // last longer to count, because workers need some time to find a new leader.
 func seenEnough(sums *[Count]time.Duration) bool {
 	const queuedMin, outageMin = 5 * time.Second, 30 * time.Second
-	queued := max(sums[OwnLimit], sums[OwnVolume]+sums[Neighbour])
+	queued := max(sums[OwnLimit], sums[Budget], sums[OwnVolume]+sums[Neighbour])
 	outage := max(sums[NoWorker], sums[Fault], sums[Move])
 	return queued > max(queuedMin, outage) || outage > outageMin
 }
@@ -112,6 +117,8 @@ func pointsTo(p cell.WaitPart) Cause {
 	case cell.WaitPaused, cell.WaitKey, cell.WaitRunningCap, cell.WaitStartRate, cell.WaitLimit,
 		cell.WaitOrganizationLimit:
 		return OwnLimit
+	case cell.WaitBudget:
+		return Budget
 	case cell.WaitStopping, cell.WaitUnasked:
 		return Fault
 	case cell.WaitOwnJobs:

@@ -10,7 +10,7 @@ import (
 
 func TestWaitedFormat(t *testing.T) {
 	parts := cell.WaitParts{cell.WaitKey: 300, cell.WaitNeighbours: time.Second}
-	const golden = "\x05\xac\x02\x0e\x80\x94\xeb\xdc\x03"
+	const golden = "\x05\xac\x02\x0f\x80\x94\xeb\xdc\x03"
 	if got := engine.PackWait(&parts); got != golden {
 		t.Errorf("packed as %q", got)
 	}

@@ -33,7 +33,7 @@ func (x *look) estimate(
 ) {
 	p := &s.Oldest.Parts
 	own := p[cell.WaitPaused] + p[cell.WaitKey] + p[cell.WaitRunningCap] + p[cell.WaitStartRate] +
-		p[cell.WaitLimit] + p[cell.WaitOrganizationLimit]
+		p[cell.WaitLimit] + p[cell.WaitOrganizationLimit] + p[cell.WaitBudget]
 	half := (p.Total() - p[cell.WaitUnknown]) / 2
 	x.limited = own > half || s.OwnWorkers
 	// The past of a wait stays in its parts, so a lane that runs is not taken for unserved.

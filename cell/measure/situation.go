@@ -164,7 +164,7 @@ func (r *Round) followLateness(t *trouble, x *look, p *Party) bool {
 	}
 	served := p.Slots > 0 && r.cell.Silent < r.cell.Slots
 	switch c := p.Now.Cause; {
-	case c == cause.OwnVolume, c == cause.OwnLimit:
+	case c == cause.OwnVolume, c == cause.OwnLimit, c == cause.Budget:
 		t.own = c
 	case c != cause.Fault && c != cause.NoWorker:
 		t.own = cause.Unknown

@@ -65,6 +65,7 @@ func waitPartMeaning(name string) string {
 		cell.WaitStartRate:         "its tenant was at its start rate",
 		cell.WaitLimit:             "its tenant was at its limit",
 		cell.WaitOrganizationLimit: "its organization was at its limit",
+		cell.WaitBudget:            "a budget that all tenants share had no room",
 		cell.WaitHeldBack:          "idle slots were held back for the other class",
 		cell.WaitUnasked:           "a slot was free, but its worker did not ask",
 		cell.WaitOwnJobs:           "slots used by its own tenant",

@@ -218,6 +218,7 @@ func because(v cause.Verdict) string {
 		cause.Move:          "Your jobs were being moved to another cell.",
 
 		cause.UnknownOperation: "The jobs named an operation that no worker knows.",
+		cause.Budget:           "The jobs waited for a budget that all customers share.",
 	}[v.Cause]
 }
 

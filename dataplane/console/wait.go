@@ -74,6 +74,7 @@ func splitWait(parts map[string]time.Duration, neighbours []string) *split {
 	take(fillOwn, "own jobs", "earlier jobs held the slots", "own_jobs")
 	take(fillOwn, "own limits", "",
 		"paused", "concurrency_key", "running_cap", "start_rate", "limit", "organization_limit")
+	take(fillRest, "a budget", "that all tenants share", "budget")
 	take(fillRest, "reserved slots", "of others, or of the other class", "reserved", "held_back")
 	take(fillRest, "no worker", "none offered the operation", "no_worker")
 	take(fillRest, "slow workers", "they had yet to ask or to stop", "unasked", "stopping")
@@ -94,6 +95,7 @@ func causeText(name string) string {
 	return cmp.Or(map[string]string{
 		"neighbour":         "another customer's jobs held the shared slots",
 		"own_volume":        "more was submitted than a fair share of the slots can run",
+		"budget":            "a budget that all tenants share had no room",
 		"own_limit":         "a limit or a pause held them back",
 		"too_few_workers":   "there were too few workers for everybody",
 		"no_worker":         "no worker offered their operation",
@@ -123,6 +125,7 @@ func waitsFor(r pb.WaitReason, class pb.Class) string {
 		pb.WaitReason_WAIT_REASON_AFTER:              "for other jobs to end",
 		pb.WaitReason_WAIT_REASON_RECEIVER:           "for the receiver of the callback",
 		pb.WaitReason_WAIT_REASON_PAUSED:             "for a pause to end",
+		pb.WaitReason_WAIT_REASON_BUDGET:             "for a budget that all tenants share",
 		pb.WaitReason_WAIT_REASON_SIDELINED:          "for a slot that nobody else wants",
 	}[r], "to start")
 }

@@ -9,7 +9,7 @@ groups:
       - alert: FairleadObjectiveBroken
         expr: |
           sum by (cell, class) (
-            fairlead_objective_tenants_broken{cause!~"own_volume|own_limit|unknown_operation"}
+            fairlead_objective_tenants_broken{cause!~"own_volume|own_limit|unknown_operation|budget"}
               unless (
                 fairlead_objective_tenants_broken{cause="unknown"}
                   and on (cell) time() - fairlead_measures_start_timestamp_seconds < 60

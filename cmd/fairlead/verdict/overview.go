@@ -172,6 +172,9 @@ func ownDoing(parties []*pb.Party) string {
 			", which no worker offers or is known to have run: start one, or correct the name"
 	}
 	text := fmt.Sprintf("%s waits %s. That is its own doing.", p.Tenant, why)
+	if p.Cause == "budget" {
+		text = p.Tenant + " waits for a budget: fairlead budget list shows which is used up."
+	}
 	if len(parties) > 1 {
 		text += " Others are late by their own doing too."
 	}

@@ -38,6 +38,7 @@ func (s *Scheduler) Check() error {
 		s.checkTenant(&f, t, refs)
 	}
 	s.checkKeep(&f)
+	s.checkBudgets(&f)
 	f.err(checkHeap(s.paced, "start rates"))
 	f.err(s.tree.Check())
 	f.err(s.turns.Check())
@@ -58,7 +59,7 @@ func (s *Scheduler) CheckJob(id cell.JobID) error {
 		if at >= len(st.jobs) || st.jobs[at] != j || at > 0 && j.before(st.jobs[(at-1)/2]) {
 			f.add("%v is out of place in its queue", id)
 		}
-		if l := st.queue.lane; l.queue(st.queue.operation) != st.queue || !s.filed(l) {
+		if l := st.queue.lane; !l.has(st.queue) || !s.filed(l) {
 			f.add("the queue of %v is lost", id)
 		}
 	}
@@ -253,7 +254,7 @@ func (s *Scheduler) checkLane(f *faults, t *tenant, l *lane, refs map[*key]int) 
 	ready, paused := 0, 0
 	var offered [OffersMax]int32
 	for i, q := range l.queues {
-		if q.lane != l || q.laneAt != i || l.queue(q.operation) != q || q.operation.queues[q.opAt] != q || q.size == 0 {
+		if q.lane != l || q.laneAt != i || !l.has(q) || q.operation.queues[q.opAt] != q || q.size == 0 {
 			f.add("a queue of %s is lost", t.node.ID())
 		}
 		ready += s.checkQueue(f, t, q, refs)
@@ -263,7 +264,7 @@ func (s *Scheduler) checkLane(f *faults, t *tenant, l *lane, refs map[*key]int) 
 		if q.paused != t.paused(l.class.Index(), q.operation.name) {
 			f.add("%s's queue of %s is paused: %v, and its policy says otherwise", t.node.ID(), q.operation.name, q.paused)
 		}
-		if q.top == nil || l.suspended() {
+		if !q.offers() || l.suspended() {
 			continue
 		}
 		for sets := q.operation.sets; sets != 0; sets &= sets - 1 {

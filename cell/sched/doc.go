@@ -35,6 +35,11 @@
 // those of either short length; the latter two are opened when slots are first kept, and filled as
 // calls go on.
 //
+// # Budgets
+//
+// What all tenants share downstream has a line of its own, which a job enters when its slot turn
+// comes and the budget has no room: see ration.go. A cell without budgets does nothing of this.
+//
 // # Waits
 //
 // Each grant says where its job's wait went, in parts that add up to it exactly: see gate.go.

@@ -32,12 +32,13 @@ const (
 	ReasonNext                                // nothing: it runs as soon as a worker asks
 	ReasonKept                                // free slots are kept for short jobs, and it is none
 	ReasonPaused                              // an operator has paused it
+	ReasonBudget                              // a budget that it takes units of has no room
 )
 
 func (r Reason) String() string {
 	names := [...]string{
 		"", "stopping", "suspended", "no-offer", "concurrency-key", "running-cap", "start-rate", "limit", "organization-limit", "own-queue", "held-back",
-		"reservation", "class-slots", "turn", "next", "kept", "paused",
+		"reservation", "class-slots", "turn", "next", "kept", "paused", "budget",
 	}
 	if r >= 1 && int(r) < len(names) {
 		return names[r]
@@ -51,6 +52,8 @@ type Why struct {
 	Place  Place
 	// Key is the concurrency key that is full.
 	Key string
+	// Budget is the one that has no room. Value and Bound are what is used of it and the cell's share.
+	Budget BudgetWait
 	// Value and Bound are what stands against what may be: jobs held of the key's max, of the running cap, of the class's slots; starts
 	// within the period of those allowed.
 	Value, Bound int64
@@ -82,7 +85,7 @@ func (s *Scheduler) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
 		w.Reason, w.Holders = ReasonStopping, []cell.JobID{id}
 		return w, true
 	}
-	if !s.explainOwn(&w, j) && !s.explainClass(&w, j) {
+	if !s.explainOwn(&w, j) && !s.explainBudget(&w, j) && !s.explainClass(&w, j) {
 		s.explainTurn(&w, j)
 	}
 	return w, true

@@ -17,7 +17,7 @@ const watchedMax = 16
 func (s *Scheduler) attach(q *queue) {
 	if !s.cfg.WaitsOff && !q.lane.lower {
 		q.shared = s.laneGate(q)
-		s.notePause(q)
+		s.noteQueue(q)
 	}
 }
 
@@ -162,10 +162,13 @@ func (s *Scheduler) noteOrganization(id cell.OrganizationID) {
 	}
 }
 
-func (s *Scheduler) notePause(q *queue) {
+// noteQueue takes in what holds back a whole queue.
+func (s *Scheduler) noteQueue(q *queue) {
 	switch {
 	case q.paused && q.shared != nil:
 		s.setReason(s.ownGate(q), cell.WaitPaused)
+	case q.claim != nil && q.claim.booked == 1 && q.shared != nil:
+		s.setReason(s.ownGate(q), cell.WaitBudget)
 	case q.own != nil:
 		s.setReason(q.own, unblocked)
 	}

@@ -70,24 +70,21 @@ func (s *Scheduler) forgetLane(l *lane) {
 // queuesScanned is how many queues a lane looks through, rather than asking a map that lies elsewhere in memory.
 const queuesScanned = 3
 
-// queue returns the lane's queue of an operation, and nil when it has none.
+// queue returns the lane's first queue of an operation, and nil when it has none.
 func (l *lane) queue(op *operation) *queue {
 	if l.byOp != nil {
 		return l.byOp[op]
 	}
 	for _, q := range l.queues {
-		if q.operation == op {
+		if q.operation == op && !q.follows {
 			return q
 		}
 	}
 	return nil
 }
 
-// queueOf returns the lane's queue of an operation, and makes it when there is none.
-func (s *Scheduler) queueOf(l *lane, op *operation) *queue {
-	if q := l.queue(op); q != nil {
-		return q
-	}
+// newQueue makes a queue of an operation, after its last sibling if it has any.
+func (s *Scheduler) newQueue(l *lane, op *operation, last *queue) *queue {
 	q := s.spareQueues.get()
 	q.lane, q.operation, q.laneAt, q.opAt = l, op, len(l.queues), len(op.queues)
 	q.length = s.judge(l.owner, op)
@@ -95,12 +92,17 @@ func (s *Scheduler) queueOf(l *lane, op *operation) *queue {
 	s.attach(q)
 	l.queues = append(l.queues, q)
 	op.queues = append(op.queues, q)
-	if l.byOp != nil {
+	switch {
+	case last != nil:
+		last.sibling, q.follows = q, true
+	case l.byOp != nil:
 		l.byOp[op] = q
-	} else if len(l.queues) > queuesScanned {
+	case len(l.queues) > queuesScanned:
 		l.byOp = make(map[*operation]*queue, len(l.queues))
 		for _, o := range l.queues {
-			l.byOp[o.operation] = o
+			if !o.follows {
+				l.byOp[o.operation] = o
+			}
 		}
 	}
 	return q
@@ -109,8 +111,11 @@ func (s *Scheduler) queueOf(l *lane, op *operation) *queue {
 // forgetQueue drops a queue that is empty.
 func (s *Scheduler) forgetQueue(q *queue) {
 	l, op := q.lane, q.operation
+	if q.claim != nil {
+		q.claim.unlist()
+	}
 	s.detach(q)
-	delete(l.byOp, op)
+	l.unlink(q)
 	last := l.queues[len(l.queues)-1]
 	l.queues[q.laneAt], last.laneAt = last, q.laneAt
 	l.queues[len(l.queues)-1] = nil
@@ -147,8 +152,10 @@ func (l *lane) best(set drr.SetID, operations []*operation, most length) *job {
 		return best
 	}
 	for _, op := range operations {
-		if q := l.queue(op); q != nil && q.length <= most {
-			best = q.better(best)
+		for q := l.queue(op); q != nil; q = q.sibling {
+			if q.length <= most {
+				best = q.better(best)
+			}
 		}
 	}
 	return best
@@ -156,11 +163,14 @@ func (l *lane) best(set drr.SetID, operations []*operation, most length) *job {
 
 // better returns what the queue offers if that comes before a job, or there is none, and else that job.
 func (q *queue) better(than *job) *job {
-	if q.top != nil && (than == nil || q.top.head().before(than)) {
+	if q.offers() && (than == nil || q.top.head().before(than)) {
 		return q.top.head()
 	}
 	return than
 }
+
+// offers reports whether the queue has a job for the slots' order.
+func (q *queue) offers() bool { return q.top != nil && !q.aside() }
 
 // offer counts a queue among those that its offer sets find something in, or not any more.
 func (s *Scheduler) offer(q *queue, offers bool) {

@@ -33,6 +33,7 @@ type Held struct {
 type lease struct {
 	job     *job
 	keys    keySet
+	taken   []taken // of budgets whose units are held
 	tier    tree.Tier
 	offer   OfferID
 	offered bool
@@ -109,6 +110,9 @@ func (s *Scheduler) Hold(h Held) {
 		le.tier = tree.TierShared
 	}
 	le.charged, le.granted = min(max(0, h.Charged), cell.CostMax), h.Granted
+	if s.budgets.on() {
+		s.holdUnits(le, s.budgets.all)
+	}
 	if !h.Private {
 		s.measure(le, s.judge(t, s.offers.known(h.Operation)))
 	}
@@ -248,6 +252,7 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 		s.spareHolders.put(t.holder)
 		t.holder = nil
 	}
+	s.refund(le)
 	j.lease = nil
 	keys := le.keys
 	s.vacate(&keys)

@@ -33,12 +33,15 @@ func (x *lending) begin(set int) {
 // it.
 func (s *Scheduler) observe() {
 	s.review()
+	if s.budgets.on() {
+		s.reviewBudgets()
+	}
 	x := &s.lending
 	for i, c := range cell.Classes() {
 		x.ready[i] = 0
 		for sets := s.offers.live; sets != 0; sets &= sets - 1 {
 			set := first(sets)
-			if s.anyFor(c, set) {
+			if s.anyFor(c, set) || s.budgets.ready[i]>>set&1 == 1 {
 				x.ready[i] |= 1 << set
 				x.last[i][set] = s.now
 			}

@@ -142,7 +142,7 @@ func (s *Scheduler) rejudge(t *tenant, name cell.Operation) {
 		if l == nil || op == nil {
 			continue
 		}
-		if q := l.queue(op); q != nil {
+		for q := l.queue(op); q != nil; q = q.sibling {
 			s.setLength(q, s.judge(t, op))
 		}
 	}

@@ -38,7 +38,7 @@ type Grant struct {
 func (s *Scheduler) Next(ask Ask) (Grant, bool) {
 	s.Advance(ask.Now)
 	admits, ok := s.admitsTo(ask)
-	if !ok {
+	if !ok || s.budgets.on() && !s.lineUp(ask, admits) {
 		return Grant{}, false
 	}
 	if c, l, ok := s.crowded(ask); ok {
@@ -120,6 +120,13 @@ func (s *Scheduler) nextOf(c cell.Class, ask Ask, admits length) (Grant, bool) {
 	set := drr.SetID(ask.Offer)
 	for {
 		pick, turns, j := s.turn(c, ask, admits)
+		if s.budgets.on() {
+			if g, ruling := s.ration(c, ask, admits, pick, j); ruling == askAgain {
+				continue
+			} else if ruling != proceed {
+				return g, ruling == granted
+			}
+		}
 		if j == nil {
 			return Grant{}, false
 		}
@@ -190,6 +197,9 @@ func (s *Scheduler) start(j *job) *lease {
 	}
 	le := s.lease(j, ks)
 	le.granted = s.now
+	if s.budgets.on() {
+		s.spend(le)
+	}
 	s.waiting--
 	s.unqueue(j)
 	if c := j.owner.caps; c != nil && s.everybody == nil {
@@ -199,7 +209,7 @@ func (s *Scheduler) start(j *job) *lease {
 }
 
 // NextPrivate takes the next job of one tenant for the tenant's own worker: it takes no slot of the cell's and is charged to nobody, and so
-// neither bulkheads nor limits are in its way; caps and keys are. Under FIFO there is none: a tenant has no queue of its own.
+// neither bulkheads nor limits are in its way; caps, keys and budgets are. Under FIFO there is none: a tenant has no queue of its own.
 func (s *Scheduler) NextPrivate(now cell.Instant, id cell.TenantID, operations []cell.Operation, classes [2]bool) (Grant, bool) {
 	s.Advance(now)
 	t := s.tenantOf(id)
@@ -208,7 +218,11 @@ func (s *Scheduler) NextPrivate(now cell.Instant, id cell.TenantID, operations [
 	}
 	for i, l := range s.lanesOf(t) {
 		for ; l != nil && classes[l.class.Index()] && !l.suspended(); l = s.lanesOf(t)[i] {
-			j := s.bestNamed(l, operations)
+			best := s.bestNamed
+			if s.budgets.on() {
+				best = s.bestPrivate
+			}
+			j := best(l, operations)
 			if j == nil {
 				break
 			}
@@ -233,7 +247,7 @@ func (s *Scheduler) bestNamed(l *lane, operations []cell.Operation) *job {
 	var best *job
 	for _, name := range operations {
 		if op := s.offers.operations[name]; op != nil {
-			if q := l.queue(op); q != nil {
+			for q := l.queue(op); q != nil; q = q.sibling {
 				best = q.better(best)
 			}
 		}

@@ -115,6 +115,9 @@ func (s *Scheduler) openAt(i int, key string, operations []cell.Operation, group
 	if err := s.turns.OpenSet(set); err != nil {
 		return err
 	}
+	for _, name := range operations {
+		s.sendOperationBack(s.operation(name))
+	}
 	o := &offer{key: key, group: group}
 	s.offers.sets[i] = o
 	s.offers.assign(i, group)
@@ -140,6 +143,9 @@ func (s *Scheduler) shut(i int) {
 		return
 	}
 	set := drr.SetID(i)
+	for _, op := range o.operations {
+		s.sendOperationBack(op)
+	}
 	for _, op := range o.operations {
 		op.sets &^= 1 << set
 		for _, q := range op.queues {

@@ -44,7 +44,7 @@ func (s *Scheduler) repause(t *tenant, was cell.Pauses) {
 			if paused := t.paused(l.class.Index(), q.operation.name); paused != q.paused {
 				s.rest(q, -q.size)
 				q.paused = paused
-				s.notePause(q)
+				s.noteQueue(q)
 				s.rest(q, q.size)
 				s.settle(q)
 			}

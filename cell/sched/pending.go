@@ -36,7 +36,11 @@ func (p *pending) addKey(k *key) {
 func (s *Scheduler) goOn() {
 	p := &s.pending
 	p.moves = p.most
+	s.budgets.moves = movesMax
 	s.catchUp()
+	if len(s.budgets.retired) > 0 {
+		s.drain()
+	}
 	if p.empty() {
 		return
 	}

@@ -74,6 +74,9 @@ const lanesCounted = 256
 // few than too many, because a job that loses its slot for nobody has lost its work.
 func (s *Scheduler) runnableJobs(class int, enough int64) int64 {
 	n := int64(0)
+	if s.budgets.ready[class] != 0 {
+		n++ // one at a time: the next may have no room
+	}
 	lanes := s.runnable.lanes[class]
 	for _, l := range lanes[:min(len(lanes), lanesCounted)] {
 		if n >= enough {
@@ -94,7 +97,11 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 	var plain, keyed int64
 	for _, q := range l.queues {
 		switch {
-		case q.top == nil || s.refuses(q):
+		case !q.offers() || s.refuses(q):
+		case s.budgets.on() && s.budgets.needs(q.top.head()).n > 0:
+			if s.mayStart(q) {
+				keyed = max(keyed, 1)
+			}
 		case q.top == &q.bare:
 			plain += int64(len(q.bare.jobs))
 		default:

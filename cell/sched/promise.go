@@ -22,8 +22,14 @@ func (s *Scheduler) SetOrganization(p cell.OrganizationPolicy) error {
 	}
 	if err != nil {
 		s.reserved.own(p.Organization, old.Reservation)
+		return err
 	}
-	return err
+	for _, b := range s.budgets.all {
+		if b.line.parents[p.Organization].tenants > 0 {
+			b.line.setParent(p)
+		}
+	}
+	return nil
 }
 
 // SetTenant adds a tenant or changes its policy, also for what waits already: a cap that was raised lets it run in the next pass, one that
@@ -34,7 +40,9 @@ func (s *Scheduler) SetTenant(p cell.TenantPolicy) error {
 	s.goOn()
 	var old cell.TenantPolicy
 	if n := s.tree.Tenant(p.Tenant); n != nil {
-		old = n.Policy()
+		if old = n.Policy(); old != p {
+			s.sendAllBack(s.tenantOf(p.Tenant))
+		}
 	}
 	before := s.reserved.total
 	s.reserved.tenant(old, -1)

@@ -21,6 +21,7 @@ type Scheduler struct {
 	bulkheads   bulkheads
 	lending     lending
 	keep        keep
+	budgets     budgets
 
 	jobs     map[cell.JobID]*job // that wait or are held
 	waiting  int                 // jobs
@@ -178,7 +179,7 @@ func (s *Scheduler) enqueue(j *job) {
 	}
 	l := s.laneFor(j)
 	l.ready++
-	q := s.queueOf(l, s.operation(j.Operation))
+	q := s.queueFor(l, j)
 	s.push(s.strandOf(q, s.keysFor(j.owner, j.Keys, j.Seq)), j)
 	s.rest(q, 1)
 	if l.lower {
@@ -285,6 +286,7 @@ func (s *Scheduler) Wake(now cell.Instant) cell.Instant {
 	}
 	wake = sooner(wake, s.preemptWake())
 	wake = sooner(wake, s.lowerWake())
+	wake = sooner(wake, s.budgetWake())
 	if c := s.paced.First(); c != nil {
 		wake = sooner(wake, c.starts.next(c.rate))
 	}

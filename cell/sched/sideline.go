@@ -143,7 +143,12 @@ func (s *Scheduler) lowerJob(l *lane, set drr.SetID) *job {
 	if l.suspended() || l.owner.blocked() || !o.group.In(l.hand()) {
 		return nil
 	}
-	j := l.best(set, o.operations, long)
+	var j *job
+	if s.budgets.on() {
+		j = s.bestSidelined(l, func(op *operation) bool { return op.sets>>set&1 == 1 })
+	} else {
+		j = l.best(set, o.operations, long)
+	}
 	if j == nil {
 		return nil
 	}

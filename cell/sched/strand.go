@@ -46,6 +46,13 @@ type queue struct {
 	pace      pace
 	// shared is its lane's gate, nil when waits are not measured. own is below that, or nil.
 	shared, own *gate
+
+	claim *claim // nil unless its jobs use a budget
+	// named is the budgets that its jobs name, sibling the lane's next queue of the operation, and
+	// follows says that it is not the first: see variant.go.
+	named   cell.Units
+	sibling *queue
+	follows bool
 }
 
 // strandOf returns the queue's strand for the keys, which it takes over.
@@ -68,10 +75,16 @@ func (s *Scheduler) strandOf(q *queue, ks keySet) *strand {
 	return st
 }
 
+func (q *queue) grow(jobs int) {
+	if q.size += jobs; q.claim != nil {
+		q.claim.fund.jobs += int64(jobs)
+	}
+}
+
 // push adds a job to its strand, and lets the queue offer it if it may run.
 func (s *Scheduler) push(st *strand, j *job) {
 	q := st.queue
-	q.size++
+	q.grow(1)
 	j.strand = st
 	st.jobs.Push(j)
 	switch {
@@ -101,7 +114,7 @@ func (s *Scheduler) pull(j *job) {
 	head := st.head() == j
 	st.jobs.Remove(j)
 	j.strand = nil
-	q.size--
+	q.grow(-1)
 	empty := len(st.jobs) == 0
 	switch {
 	case !head:
@@ -146,6 +159,9 @@ func (s *Scheduler) settle(q *queue) {
 		k := top.keys.full()
 		if k == nil {
 			s.crown(q, top)
+			if c := q.claim; c != nil && (c.stance == tooWide || c.stance == gathering) {
+				s.sendBack(q) // both are about one job, which may not be the next any more
+			}
 			return
 		}
 		if s.pending.moves == 0 {
@@ -180,7 +196,10 @@ func (s *Scheduler) crown(q *queue, top *strand) {
 		}
 	}
 	q.top = top
-	if (old == nil) != (top == nil) {
+	switch {
+	case top == nil && q.aside():
+		s.reset(q.claim, false)
+	case (old == nil) != (top == nil):
 		s.offer(q, top != nil)
 	}
 }

@@ -28,6 +28,7 @@ func (s *Scheduler) suspend(id cell.Lane, suspended bool) bool {
 	i := id.Class.Index()
 	if t.suspended(i) != suspended {
 		s.goOn()
+		s.sendAllBack(t)
 		s.withhold(t, i, suspended)
 		s.noteTenant(t)
 		for _, le := range s.leases.all {

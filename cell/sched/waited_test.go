@@ -68,6 +68,7 @@ func TestWaitsEqualTheLog(t *testing.T) {
 			d.finish()
 		})
 	}
+	seen[cell.WaitBudget]++ // see TestBudgetWaitIsNobodysFault
 	if p := slices.Index(seen[:], 0); p >= 0 {
 		t.Errorf("no wait had the part %v", cell.WaitPart(p))
 	}

@@ -31,6 +31,9 @@ type Config struct {
 	// could not run, and limit that it did not use. It should be no shorter than the usual run time in the class, or a reservation is lost
 	// while all slots are busy. Defaults: 1 s and 10 s. BurstMin to BurstMax.
 	Burst [2]time.Duration
+	// Rounds is drr.Config.Rounds of the rotations directly below the cell. Few make a tree small.
+	// Default 0: the most.
+	Rounds int
 }
 
 // DefaultConfig returns the defaults that the fields' comments name.
@@ -63,6 +66,6 @@ func (c Config) Validate() error {
 			Remedy: "give two for each tenant that the cell may host",
 		})
 	}
-	ring := drr.Config{Quantum: c.Quantum, FlowsMax: 1}
+	ring := drr.Config{Quantum: c.Quantum, FlowsMax: 1, Rounds: c.Rounds}
 	return errors.Join(errors.Join(errs...), ring.Validate())
 }

@@ -33,6 +33,9 @@ func (n *Tenant[T]) Policy() cell.TenantPolicy {
 	return p
 }
 
+// Weight returns that of the policy that the tenant was given last.
+func (n *Tenant[T]) Weight() cell.Weight { return n.weight }
+
 // Groups returns the hand of the policy that the tenant was given last. The tree does not go by it: whoever activates lanes does.
 func (n *Tenant[T]) Groups() uint64 {
 	if n.policy == nil {

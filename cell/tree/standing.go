@@ -53,6 +53,18 @@ func (t *Tree[T]) Standing(l *Lane[T]) Standing {
 	return s
 }
 
+// LimitedUntil returns when the limits of the lane's tenant and organization both let it run; 0 when
+// they do.
+func (t *Tree[T]) LimitedUntil(l *Lane[T]) (until cell.Instant) {
+	if m := l.tenant.meter; m != nil {
+		until = m.until(int64(t.now))
+	}
+	if b := l.branch(); b != nil && b.organization.meter != nil {
+		until = max(until, b.organization.meter.until(int64(t.now)))
+	}
+	return until
+}
+
 // until is when the limit lets go; 0 when it does not block.
 func (m *meter[T]) until(now int64) cell.Instant {
 	if !m.limited(now) {

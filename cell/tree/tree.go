@@ -59,7 +59,9 @@ func New[T any](cfg Config) (*Tree[T], error) {
 	for i := range t.sides {
 		s := &t.sides[i]
 		s.idle, s.burst = &drr.IdleClock{}, int64(cfg.Burst[i])
-		root, err := drr.New[*Lane[T]](drr.Config{Quantum: cfg.Quantum, FlowsMax: drr.FlowsMax, Idle: s.idle})
+		root, err := drr.New[*Lane[T]](drr.Config{
+			Quantum: cfg.Quantum, FlowsMax: drr.FlowsMax, Rounds: cfg.Rounds, Idle: s.idle,
+		})
 		if err != nil {
 			return nil, err
 		}

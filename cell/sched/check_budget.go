@@ -1,0 +1,54 @@
+package sched
+
+import "slices"
+
+// checkBudgets: what counts as held is what leases hold, and every queue that has left the slots'
+// order is where its budget will find it.
+func (s *Scheduler) checkBudgets(f *faults) {
+	for _, b := range slices.Concat(s.budgets.all, s.budgets.retired) {
+		if b.Limit.Per == 0 && slices.Contains(s.budgets.all, b) && s.heldOf(b) != b.meter.Used() {
+			f.add("leases hold %d of budget %s, and %d are counted", s.heldOf(b), b.ID, b.meter.Used())
+		}
+		var jobs int64
+		var standing [2][OffersMax]int32
+		queues, seats := 0, map[*seat]bool{}
+		for _, c := range slices.Concat(b.claims[0], b.claims[1]) {
+			s.checkClaim(f, b, c)
+			if jobs += int64(c.queue.size); c.stance != inLine {
+				continue
+			}
+			queues, seats[c.seat] = queues+1, true
+			for sets := c.sets; sets != 0; sets &= sets - 1 {
+				standing[c.class()][first(sets)]++
+			}
+		}
+		l := &b.line
+		if jobs != b.jobs || queues != l.queues || int64(len(seats)) != l.tenants ||
+			standing != l.standing {
+			f.add("budget %s has %d jobs and %d queues of %d tenants in line; %d, %d and %d are counted",
+				b.ID, jobs, queues, len(seats), b.jobs, l.queues, l.tenants)
+		}
+		if c := b.gatherer; c != nil && c.stance != gathering {
+			f.add("budget %s keeps units for a job that does not gather", b.ID)
+		}
+		if l.tree != nil {
+			f.err(l.tree.Check())
+		}
+	}
+}
+
+func (s *Scheduler) checkClaim(f *faults, b *fund, c *claim) {
+	q := c.queue
+	switch {
+	case q.claim != c || c.fund != b || b.claims[c.booked][c.at] != c:
+		f.add("budget %s has lost a queue", b.ID)
+	case c.stance == inOrder:
+	case q.top == nil || q.lane.suspended() || c.sets&^s.offersOf(q) != 0:
+		f.add("a queue that cannot run waits for budget %s", b.ID)
+	case c.stance == gathering && b.gatherer != c:
+		f.add("a queue gathers, and budget %s keeps nothing for it", b.ID)
+	case c.stance == inLine &&
+		(!slices.Contains(c.seat.claims, c) || !c.seat.node.Active(everybodyInLine)):
+		f.add("a queue in the line of budget %s has no turn", b.ID)
+	}
+}

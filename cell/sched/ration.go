@@ -1,0 +1,628 @@
+package sched
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/drr"
+	"github.com/fairlead/fairlead/cell/tree"
+)
+
+// This file decides which job that uses a budget starts.
+//
+//  1. A job takes all units of all its budgets when it starts, and none before.
+//  2. When its slot turn comes while a budget is tight, its queue leaves the slots' order for that
+//     budget's line, and the slot is offered to the next.
+//  3. The first in line takes a free slot as soon as its units fit, and is charged for the slot as
+//     usual. One slot turn is worth one job: its tenant's queues go back to the slots' order.
+//  4. Where a slot cannot run the first's job, others start only if its units stay free.
+//  5. A job of several budgets stands in the line of each that lacks room. After its turn in all of
+//     them it gathers: they keep its units free until it starts. A budget does that for one job.
+//
+// The slots' order alone would never start a wide job, and would give a tenant a share for each of
+// its operations. Taking units first would let a tenant with few slots hoard them.
+
+const (
+	// streakMax is after how many grants from lines in a row a tenant that holds no slot has its turn.
+	// After an outage every tenant in a line has a slot turn saved up, and they would take all slots.
+	streakMax = 3
+	// askedFor is how long a line keeps units for a tenant's own worker that has stopped asking.
+	askedFor = 2 * time.Second
+)
+
+// lineTurn is a claim whose turn it is in a line.
+type lineTurn struct {
+	*claim
+	fund *fund // nil for a claim that has gathered
+	pick tree.Pick[*seat]
+}
+
+// move reports whether this call may move one more queue. If not, Wake asks for another call.
+func (s *Scheduler) move() bool {
+	if s.budgets.moves == 0 {
+		s.budgets.again = s.now + 1
+		return false
+	}
+	s.budgets.moves--
+	return true
+}
+
+// gathered returns the units that a budget keeps free for another job than c's.
+func (s *Scheduler) gathered(b *fund, c *claim) int64 {
+	if b.gatherer == nil || b.gatherer == c {
+		return 0
+	}
+	return b.kept(s.unitsOf(b.gatherer, b))
+}
+
+// kept returns what is kept free for a job of so many units. For one that is wider than the cell's
+// share nothing is until control has raised that, which a silent cell may prevent for long.
+func (b *fund) kept(units int64) int64 {
+	if units > b.meter.Share() {
+		return 0
+	}
+	return units
+}
+
+// roomAt returns from when on a budget has room for so many units of c, which may be nil.
+func (s *Scheduler) roomAt(b *fund, c *claim, units int64) cell.Instant {
+	at := b.meter.Room(units + s.gathered(b, c))
+	if c != nil && c.overtaken {
+		return at
+	}
+	return max(at, b.meter.Due())
+}
+
+// obstacle returns the first budget that keeps a job from starting without a turn in its line, and
+// nil when there is none.
+func (s *Scheduler) obstacle(needs *needs, c *claim) *need {
+	for i, n := range needs.all() {
+		if n.fund.tight(s.now) || s.roomAt(n.fund, c, n.units+n.fund.firstUnits) > s.now {
+			return &needs.list[i]
+		}
+	}
+	return nil
+}
+
+// divert moves the queue of a job whose slot turn has come into a budget's line, if it must wait
+// there. It reports whether it must, and whether this call had a move left for it.
+func (s *Scheduler) divert(j *job, turn claim) (must, moved bool) {
+	needs := s.budgets.needs(j)
+	n := s.obstacle(&needs, nil)
+	if n == nil || !s.move() {
+		return n != nil, false
+	}
+	q := j.strand.queue
+	c := s.enrol(q, n.fund)
+	c.sets, c.tier, c.exempt, c.asked = turn.sets, turn.tier, turn.exempt, turn.asked
+	if wide := widest(&needs); wide != nil {
+		s.setAside(q, wide, tooWide)
+		return true, true
+	}
+	s.setAside(q, n.fund, inLine)
+	if s.roomAt(n.fund, nil, n.units) > s.now {
+		n.fund.lack(s.now, n.units)
+	}
+	return true, true
+}
+
+// widest returns a budget of which a job takes more than the whole limit, and nil for none. The door
+// refuses such jobs, but a limit may be lowered afterwards.
+func widest(needs *needs) *fund {
+	for _, n := range needs.all() {
+		if n.units > n.fund.Limit.Units {
+			return n.fund
+		}
+	}
+	return nil
+}
+
+// slotTurn returns what a claim remembers of a pick in the slots' order.
+func (s *Scheduler) slotTurn(j *job, pick tree.Pick[*tenant], admits length) claim {
+	q := j.strand.queue
+	return claim{sets: s.offersOf(q), tier: pick.Tier, exempt: q.length > admits}
+}
+
+// lineUp diverts in both classes before either gets the slot. Otherwise the class that is asked
+// first would take every unit as it comes free. It returns false when the slot is to get nothing.
+func (s *Scheduler) lineUp(ask Ask, admits length) bool {
+	set, ready := drr.SetID(ask.Offer), false
+	for i, class := range cell.Classes() {
+		if !ask.Classes[i] || !s.mayTake(i, set) {
+			continue
+		}
+		ready = ready || s.budgets.ready[i]>>set&1 == 1
+		for moved := true; moved; {
+			pick, _, j := s.turn(class, ask, admits)
+			if moved = j != nil; moved {
+				_, moved = s.divert(j, s.slotTurn(j, pick, admits))
+			}
+		}
+	}
+	// A job that waits on a worker would start later than its units were counted. So none that uses a
+	// budget is prefetched, and no other either while one of them needs a slot to come free.
+	return !ask.Beyond || !ready
+}
+
+// ruling is what budgets make of a slot turn.
+type ruling uint8
+
+const (
+	proceed  ruling = iota // with the job that was picked, if there is one
+	askAgain               // queues have moved
+	granted                // a job from a line has the slot
+	refused                // the class gets nothing
+)
+
+// ration looks at the job whose slot turn it is in a class, which may be nil, and at the lines.
+func (s *Scheduler) ration(
+	class cell.Class, ask Ask, admits length, pick tree.Pick[*tenant], j *job,
+) (Grant, ruling) {
+	stuck, free := false, true
+	if j != nil {
+		must, moved := s.divert(j, s.slotTurn(j, pick, admits))
+		if moved {
+			return Grant{}, askAgain
+		}
+		stuck, free = must, s.budgets.needs(j).n == 0
+	}
+	if ask.Beyond && !free {
+		return Grant{}, refused
+	}
+	precedes := j != nil && !stuck && (pick.Tier == tree.TierReserved ||
+		pick.Tier == tree.TierOrganization || free && j.owner.held == 0 && s.budgets.streak >= streakMax)
+	if !ask.Beyond && !precedes {
+		moves := s.budgets.moves
+		if g, ok := s.nextInLine(class, ask, admits, j == nil); ok {
+			return g, granted
+		}
+		if moves != s.budgets.moves {
+			return Grant{}, askAgain
+		}
+	}
+	if stuck {
+		return Grant{}, refused
+	}
+	return Grant{}, proceed
+}
+
+// nextInLine grants a job from one of the lines, which take turns. idle says that the class has
+// nothing else for the slot.
+func (s *Scheduler) nextInLine(class cell.Class, ask Ask, admits length, idle bool) (Grant, bool) {
+	x, other := &s.budgets, 1-class.Index()
+	slot := slot{class: class.Index(), set: drr.SetID(ask.Offer), admits: admits}
+	slot.either = idle && ask.Classes[other] && s.mayTake(other, slot.set)
+	for i := range x.all {
+		at := (x.from + i) % len(x.all)
+		t, ok := s.serve(x.all[at], slot)
+		if ok && !t.job().late(s.now) {
+			x.from = at + 1
+			return s.grantInLine(t, ask, admits), true
+		}
+		if ok && s.move() {
+			s.dismiss(t.job()) // its queue keeps its turn for the next job
+			break
+		}
+	}
+	return Grant{}, false
+}
+
+// slot is a free slot as far as it matters who can run in it.
+type slot struct {
+	class  int
+	set    drr.SetID
+	admits length
+	// either says that the other class gets the slot unless a line takes it for this one.
+	either bool
+}
+
+// runs reports whether a claim's job can run in a slot.
+func (s *Scheduler) runs(c *claim, in slot) bool {
+	if c.class() != in.class || c.sets>>in.set&1 == 0 {
+		return false
+	}
+	return c.queue.length <= in.admits ||
+		c.exempt && (c.tier != tree.TierShared || s.keep.guests.lease == nil)
+}
+
+// serve returns the claim of a budget that starts in a slot now.
+func (s *Scheduler) serve(b *fund, in slot) (lineTurn, bool) {
+	if c := b.gatherer; c != nil && s.runs(c, in) && s.stays(c) && s.gatheredAt(c) <= s.now {
+		return lineTurn{claim: c}, true
+	}
+	for b.line.sets[in.class]>>in.set&1 == 1 && s.freeAt(b) <= s.now {
+		head, _ := s.firstIn(b, true)
+		t, at := s.nextFor(b, head, in, true)
+		if t.claim == nil || at > s.now {
+			break
+		}
+		if s.complete(t) {
+			head.overtaken = head.overtaken || head.claim != t.claim
+			return t, true
+		}
+		if t.stance == inLine && t.claim.fund == b {
+			break // this call has no moves left
+		}
+	}
+	return lineTurn{}, false
+}
+
+// freeAt returns from when on anybody in a line could have room. Before that nobody asks who is
+// first, which would turn the rotation past tenants that are fetching their next slot turn.
+func (s *Scheduler) freeAt(b *fund) cell.Instant {
+	at := b.meter.Room(1 + s.gathered(b, nil))
+	if b.first != nil && b.first.overtaken {
+		return at
+	}
+	return max(at, b.meter.Due())
+}
+
+// firstIn returns the first in a budget's line, and sends back those before it that cannot run any
+// more. A tenant that has only kept its place loses it if force is set; otherwise undecided says
+// that it is first.
+func (s *Scheduler) firstIn(b *fund, force bool) (t lineTurn, undecided bool) {
+	for l := &b.line; l.queues > 0; {
+		pick, _ := l.tree.Next(s.now, cell.ClassInteractive, everybodyInLine)
+		c := pick.Lane.Value.best(func(*claim) bool { return true })
+		switch {
+		case c == nil && (!force || !s.move()):
+			return t, true
+		case c == nil:
+			l.tree.Deactivate(pick.Lane, everybodyInLine)
+		case s.stays(c):
+			b.first, b.firstUnits = c, b.kept(s.unitsOf(c, b))
+			return lineTurn{c, b, pick}, false
+		case !s.move():
+			return t, true
+		default:
+			s.sendBack(c.queue)
+		}
+	}
+	return t, false
+}
+
+func (s *Scheduler) unitsOf(c *claim, b *fund) int64 {
+	needs := s.budgets.needs(c.job())
+	return needs.of(b)
+}
+
+// stays reports whether anything but its budgets and a slot is in the way of a claim's job. If so
+// nothing is kept for it.
+func (s *Scheduler) stays(c *claim) bool {
+	j, l := c.job(), c.queue.lane
+	needs := s.budgets.needs(j)
+	if needs.of(c.fund) == 0 || widest(&needs) != nil || l.owner.blocked() {
+		return false
+	}
+	if c.asked != 0 {
+		return s.now.Sub(c.asked) < askedFor
+	}
+	if s.turns.LimitedUntil(l.node()) > s.now {
+		return false
+	}
+	for sets := c.sets & s.offers.live; sets != 0; sets &= sets - 1 {
+		// Workers count that have yet to say how many slots they have.
+		staffed, _ := s.staffing(first(sets), c.class())
+		if other, _ := s.staffing(first(sets), 1-c.class()); staffed || !other {
+			return true
+		}
+	}
+	return false
+}
+
+// nextFor returns who of a line may start in a slot, and from when on: the first in line, or else
+// one that leaves the first's units free.
+func (s *Scheduler) nextFor(b *fund, head lineTurn, in slot, force bool) (lineTurn, cell.Instant) {
+	if head.claim == nil {
+		return head, budget.Never
+	}
+	units := b.kept(s.unitsOf(head.claim, b))
+	if units > 0 {
+		at := s.roomAt(b, head.claim, units)
+		if s.runs(head.claim, in) {
+			return head, at
+		}
+		if at > s.now || in.either && s.runs(head.claim, slot{1 - in.class, in.set, in.admits, false}) {
+			return lineTurn{}, at
+		}
+	}
+	passes := func(c *claim) bool { return s.runs(c, in) && b.kept(s.unitsOf(c, b)) > 0 }
+	for set := lineSet(in.class, in.set); ; {
+		pick, ok := b.line.tree.Next(s.now, cell.ClassInteractive, set)
+		if !ok {
+			return lineTurn{}, budget.Never
+		}
+		c := pick.Lane.Value.best(passes)
+		switch {
+		case c != nil && s.stays(c):
+			return lineTurn{c, b, pick}, s.roomAt(b, nil, units+s.unitsOf(c, b))
+		case !force:
+			return lineTurn{}, s.now // whoever asks with a slot finds out
+		case !s.move():
+			return lineTurn{}, budget.Never
+		case c == nil:
+			// Its jobs are too long for the slot or too wide. It keeps its place in the whole line.
+			b.line.tree.Deactivate(pick.Lane, set)
+		default:
+			s.sendBack(c.queue)
+		}
+	}
+}
+
+// complete reports whether the other budgets of a job whose turn has come in one have room for it
+// too. If not it moves on, if this call may still move it: to the next line, or to gather.
+func (s *Scheduler) complete(t lineTurn) bool {
+	needs := s.budgets.needs(t.job())
+	var lacking *need
+	for i, n := range needs.all() {
+		b := n.fund
+		if b == t.fund {
+			continue
+		}
+		due := b.tight(s.now) && b.line.queues > 0 && !slices.Contains(t.passed, b)
+		if due || s.roomAt(b, t.claim, n.units+b.firstUnits) > s.now {
+			if lacking == nil || slices.Contains(t.passed, lacking.fund) {
+				lacking = &needs.list[i]
+			}
+		}
+	}
+	if lacking == nil || !s.move() {
+		return lacking == nil
+	}
+	if !slices.Contains(t.passed, t.fund) {
+		t.passed = append(t.passed, t.fund)
+	}
+	gathers := slices.Contains(t.passed, lacking.fund) &&
+		!slices.ContainsFunc(needs.all(), func(n need) bool { return n.fund.gatherer != nil })
+	if !gathers {
+		s.setAside(t.queue, lacking.fund, inLine)
+		return false
+	}
+	s.setAside(t.queue, lacking.fund, gathering)
+	t.passed = t.passed[:0]
+	for _, n := range needs.all() {
+		n.fund.gatherer, t.passed = t.claim, append(t.passed, n.fund)
+	}
+	return false
+}
+
+// gatheredAt returns from when on all budgets of a job that gathers have room for it. It does not
+// wait for their paces, which others would keep using in turn.
+func (s *Scheduler) gatheredAt(c *claim) (at cell.Instant) {
+	needs := s.budgets.needs(c.job())
+	for _, n := range needs.all() {
+		room := n.fund.meter.Room(n.units + s.gathered(n.fund, c))
+		if at = max(at, room); room > s.now {
+			n.fund.lack(s.now, n.units)
+		}
+	}
+	return at
+}
+
+// stepOut returns the queues of a tenant whose job starts from a line to the slots' order, those of
+// the job's class: its slot turn is spent.
+func (s *Scheduler) stepOut(t lineTurn) {
+	q, st := t.queue, t.seat
+	if st != nil {
+		st.served(t.class(), s.unitsOf(t.claim, t.fund))
+		for i := len(st.claims) - 1; i >= 0; i-- {
+			if c := st.claims[i]; c != t.claim && c.class() == t.class() {
+				s.sendBack(c.queue)
+			}
+		}
+	}
+	s.reset(t.claim, q.size > 1 || q.lane.ready > 1)
+	s.offer(q, true)
+}
+
+// grantInLine gives a slot to the job whose turn it is in a line.
+func (s *Scheduler) grantInLine(t lineTurn, ask Ask, admits length) Grant {
+	j, q := t.job(), t.queue
+	class, set := q.lane.class, drr.SetID(ask.Offer)
+	pick := tree.Pick[*tenant]{Lane: s.nodeOf(j), Tier: t.tier}
+	s.stepOut(t)
+	l, streak := s.judge(j.owner, q.operation), s.budgets.streak
+	s.lending.tiers[class.Index()][set] = pick.Tier
+	s.budgets.turn = t
+	g := s.grant(j, ask, pick, set, l)
+	if l > admits && pick.Tier == tree.TierShared {
+		s.keep.guests.lease = j.lease
+	}
+	s.budgets.streak, g.Reclaim = streak+1, s.reclaimed(class)
+	return g
+}
+
+// reviewBudgets finds out where jobs could start from lines, and when that changes.
+func (s *Scheduler) reviewBudgets() {
+	x := &s.budgets
+	x.ready, x.wake = [2]uint64{}, 0
+	for _, b := range x.all {
+		b.meter.Advance(s.now)
+		if b.lacks {
+			b.lacked, b.lacks = s.now, false
+		}
+	}
+	for _, b := range x.all {
+		if b.gatherer != nil {
+			s.reviewGatherer(b.gatherer)
+		}
+		if b.line.queues > 0 {
+			s.reviewLine(b)
+		}
+		s.book(b)
+	}
+}
+
+func (s *Scheduler) reviewGatherer(c *claim) {
+	if !s.stays(c) {
+		if s.move() {
+			s.sendBack(c.queue)
+		}
+		return
+	}
+	at := s.gatheredAt(c)
+	for sets := c.sets & s.offers.live; sets != 0; sets &= sets - 1 {
+		if in := s.slotOf(c.class(), first(sets)); s.runs(c, in) {
+			s.readyAt(in, at)
+		}
+	}
+	s.wakeAt(at)
+}
+
+func (s *Scheduler) reviewLine(b *fund) {
+	at := s.freeAt(b)
+	head, undecided := lineTurn{}, true
+	if at <= s.now || b.first != nil || b.meter.Share() == 0 {
+		head, undecided = s.firstIn(b, b.meter.Share() == 0)
+	}
+	if head.claim != nil {
+		if b.firstUnits > 0 {
+			at = s.roomAt(b, head.claim, b.firstUnits)
+		} else {
+			b.lacks = true
+			b.lack(s.now, s.unitsOf(head.claim, b))
+		}
+		if head.asked != 0 {
+			s.wakeAt(head.asked.Add(askedFor))
+		}
+	} else if !undecided {
+		return
+	}
+	if at > s.now {
+		b.lacks = true
+		b.lack(s.now, max(1, b.firstUnits))
+		s.wakeAt(at)
+		return
+	}
+	for class := range b.line.sets {
+		for sets := b.line.sets[class] & s.offers.live; sets != 0; sets &= sets - 1 {
+			in := s.slotOf(class, first(sets))
+			if !undecided {
+				_, at = s.nextFor(b, head, in, false)
+			}
+			s.readyAt(in, at)
+		}
+	}
+}
+
+func (s *Scheduler) slotOf(class int, set drr.SetID) slot {
+	return slot{class: class, set: set, admits: s.admitted(class, set)}
+}
+
+func (s *Scheduler) readyAt(in slot, at cell.Instant) {
+	if at <= s.now {
+		s.budgets.ready[in.class] |= 1 << in.set
+	}
+	s.wakeAt(at)
+}
+
+func (s *Scheduler) wakeAt(at cell.Instant) {
+	if at > s.now && at != budget.Never {
+		s.budgets.wake = sooner(s.budgets.wake, at)
+	}
+}
+
+// budgetWake returns when a job that waits for a budget may start, 0 for never.
+func (s *Scheduler) budgetWake() cell.Instant {
+	x := &s.budgets
+	switch {
+	case len(x.retired) > 0:
+		return s.now
+	case x.again > s.now:
+		return x.again
+	}
+	return x.wake
+}
+
+// mayStart reports whether the next job of a queue with a top could start without a line's turn.
+func (s *Scheduler) mayStart(q *queue) bool {
+	needs := s.budgets.needs(q.top.head())
+	return s.obstacle(&needs, nil) == nil
+}
+
+// bestSidelined returns a lower lane's first job that a worker offers and that takes only units
+// which nobody else waits for. Sidelined jobs stand in no line.
+func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (best *job) {
+	for _, q := range l.queues[:min(len(l.queues), headsSeen)] {
+		if q.top == nil || !operations(q.operation) {
+			continue
+		}
+		needs := s.budgets.needs(q.top.head())
+		n := s.obstacle(&needs, nil)
+		if n == nil {
+			best = q.better(best)
+			continue
+		}
+		b := n.fund
+		if !b.tight(s.now) && n.units <= b.Limit.Units {
+			b.want(n.units)
+		}
+		at := s.roomAt(b, nil, n.units+b.firstUnits)
+		if b.tight(s.now) {
+			at = max(at, b.lacked.Add(tightFor))
+		}
+		if at != budget.Never {
+			s.retryLower(at)
+		}
+	}
+	return best
+}
+
+// bestPrivate is bestNamed in a cell with budgets. A tenant's own workers call the same providers, so
+// their jobs stand in the same lines. No slot turn comes before that.
+func (s *Scheduler) bestPrivate(l *lane, operations []cell.Operation) *job {
+	offered := func(op *operation) bool { return slices.Contains(operations, op.name) }
+	if l.lower {
+		return s.bestSidelined(l, offered)
+	}
+	j, must := s.bestNamed(l, operations), false
+	for moved := true; moved && j != nil; {
+		if must, moved = s.divert(j, claim{asked: s.now}); moved {
+			j = s.bestNamed(l, operations)
+		}
+	}
+	for _, name := range operations {
+		for q := l.queue(s.offers.operations[name]); q != nil; q = q.sibling {
+			if t, ok := s.privateTurn(q); ok {
+				j = t.job()
+				s.stepOut(t)
+				s.budgets.turn = t
+				return j
+			}
+		}
+	}
+	if must {
+		return nil
+	}
+	return j
+}
+
+// privateTurn reports whether a queue that stands aside may start a job on its tenant's own worker.
+func (s *Scheduler) privateTurn(q *queue) (lineTurn, bool) {
+	c := q.claim
+	if !q.aside() || c.stance == tooWide {
+		return lineTurn{}, false
+	}
+	if c.asked != 0 {
+		c.asked = s.now
+	}
+	if !s.stays(c) || c.job().late(s.now) || !slices.Contains(s.budgets.all, c.fund) {
+		return lineTurn{}, false
+	}
+	if c.stance == gathering {
+		return lineTurn{claim: c}, s.gatheredAt(c) <= s.now
+	}
+	b := c.fund
+	if s.freeAt(b) > s.now {
+		return lineTurn{}, false
+	}
+	head, _ := s.firstIn(b, true)
+	if head.claim == c {
+		return head, s.roomAt(b, c, s.unitsOf(c, b)) <= s.now && s.complete(head)
+	}
+	// The first in line may wait for a slot, which this job does not need.
+	t := lineTurn{c, b, tree.Pick[*seat]{Lane: c.seat.node, Tier: tree.TierShared}}
+	return t, head.claim != nil && s.mayStart(q)
+}

@@ -1,0 +1,78 @@
+package sched
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// A whole queue waits for a budget. So jobs of one operation that name different budgets have a
+// queue each, and one that waits is not in the way of the others. These siblings are a list, whose
+// head the lane finds by the operation.
+
+// siblingsMax bounds such a list, which every decision walks. Beyond it jobs share the last queue.
+const siblingsMax = 16
+
+// sameBudgets reports whether two jobs name the same budgets, whatever their units.
+func sameBudgets(a, b cell.Units) bool {
+	if a == b || a == "" || b == "" {
+		return a == b
+	}
+	var buf [cell.BudgetsPerJobMax]string
+	names := buf[:0]
+	for name := range a.All() {
+		names = append(names, name)
+	}
+	n := 0
+	for name := range b.All() {
+		if n++; !slices.Contains(names, name) {
+			return false
+		}
+	}
+	return n == len(names)
+}
+
+// queueFor returns the lane's queue for a job, and makes it when there is none.
+func (s *Scheduler) queueFor(l *lane, j *job) *queue {
+	op := s.operation(j.Operation)
+	var last *queue
+	for q, n := l.queue(op), 1; q != nil; q, n = q.sibling, n+1 {
+		if last = q; sameBudgets(q.named, j.Budgets) || n == siblingsMax {
+			return q
+		}
+	}
+	q := s.newQueue(l, op, last)
+	if q.named = j.Budgets; s.budgets.on() && !l.lower {
+		if needs := s.budgets.needs(j); needs.n > 0 {
+			s.enrol(q, needs.list[0].fund)
+		}
+	}
+	return q
+}
+
+// unlink takes a queue out of the list of its siblings, and of the lane's index.
+func (l *lane) unlink(q *queue) {
+	if q.follows {
+		before := l.queue(q.operation)
+		for before.sibling != q {
+			before = before.sibling
+		}
+		before.sibling = q.sibling
+		return
+	}
+	delete(l.byOp, q.operation)
+	if next := q.sibling; next != nil {
+		if next.follows = false; l.byOp != nil {
+			l.byOp[q.operation] = next
+		}
+	}
+}
+
+// has reports whether the lane finds a queue.
+func (l *lane) has(q *queue) bool {
+	o := l.queue(q.operation)
+	for o != nil && o != q {
+		o = o.sibling
+	}
+	return o != nil
+}

@@ -1,0 +1,137 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+)
+
+// BudgetsFact replaces the budgets and this cell's shares of them, unless the state has a later
+// version. It needs cell.Level4.
+type BudgetsFact struct {
+	Version budget.Version
+	Shares  []budget.Share
+}
+
+func (*BudgetsFact) kind() factKind { return kindBudgets }
+
+func (f *BudgetsFact) fields(w *wire) {
+	unsigned(w, &f.Version.Restores)
+	unsigned(w, &f.Version.Changes)
+	sized(w, &f.Shares, 2)
+	for i := range f.Shares {
+		s, in := &f.Shares[i], w.inner()
+		text(&in, &s.ID)
+		signed(&in, &s.Limit.Units)
+		signed(&in, &s.Limit.Per)
+		text(&in, &s.Limit.Noun)
+		text(&in, &s.Operations)
+		text(&in, &s.Reservations)
+		signed(&in, &s.Units)
+		w.outer(&in)
+		if w.reading {
+			w.valid(s.Check() == nil && s.Units >= 0, "a budget that is out of its bounds")
+		}
+	}
+}
+
+// budgets is what the state keeps of them. The starts of each rate's last period follow from the
+// grants, and keep a new leader from spending that period again.
+type budgets struct {
+	BudgetsFact
+	table   budget.Table
+	windows []budget.Window // by the indexes of the shares
+}
+
+// Budgets returns the budgets with this cell's shares. The caller must not change them.
+func (s *State) Budgets() (budget.Version, []budget.Share) {
+	return s.budgets.Version, s.budgets.Shares
+}
+
+// Budget returns a budget; false when the cell knows none of that id.
+func (s *State) Budget(id string) (cell.Budget, bool) {
+	if i, ok := s.budgets.table.Index(id); ok {
+		return s.budgets.Shares[i].Budget, true
+	}
+	return cell.Budget{}, false
+}
+
+// BudgetStarts returns the latest starts of the i-th of Budgets. The caller must not change them.
+func (s *State) BudgetStarts(i int) []budget.Start { return s.budgets.windows[i].Starts() }
+
+func (s *State) applyBudgets(f *BudgetsFact) Result {
+	old := s.budgets
+	if !f.Version.After(old.Version) {
+		return Result{Duplicate: true}
+	}
+	s.budgets = budgets{*f, budget.NewTable(f.Shares), make([]budget.Window, len(f.Shares))}
+	for i, share := range f.Shares {
+		if was, ok := old.table.Index(string(share.ID)); ok && share.Limit.Per > 0 {
+			s.budgets.windows[i] = old.windows[was]
+		}
+	}
+	return Result{}
+}
+
+// spendBudgets counts a job that is granted in the rates that it uses.
+func (s *State) spendBudgets(j *Job) {
+	x := &s.budgets
+	if len(x.Shares) == 0 {
+		return
+	}
+	var buf [budget.NeedsMax]budget.Need
+	for _, n := range x.table.Needs(&buf, j.Spec.Operation, j.Spec.Budgets) {
+		if per := x.Shares[n.Index].Limit.Per; per > 0 {
+			x.windows[n.Index].Add(s.time, per, n.Units)
+		}
+	}
+}
+
+// budgetsRecord is the budgets as a snapshot has them.
+type budgetsRecord struct {
+	BudgetsFact
+	starts [][]budget.Start // by the indexes of the shares
+}
+
+// record returns a copy that later grants leave alone, or nil when the cell was never told of any.
+func (x *budgets) record() *budgetsRecord {
+	if x.Version == (budget.Version{}) {
+		return nil
+	}
+	r := &budgetsRecord{BudgetsFact: x.BudgetsFact}
+	for i := range x.windows {
+		r.starts = append(r.starts, slices.Clone(x.windows[i].Starts()))
+	}
+	return r
+}
+
+func (r *budgetsRecord) fields(w *wire) {
+	r.BudgetsFact.fields(w)
+	if w.reading {
+		r.starts = make([][]budget.Start, len(r.Shares))
+	}
+	for i := range r.starts {
+		sized(w, &r.starts[i], 2)
+		for k := range r.starts[i] {
+			signed(w, &r.starts[i][k].At)
+			signed(w, &r.starts[i][k].Units)
+			w.valid(r.starts[i][k].Units >= 0, "a budget's starts are below 0")
+		}
+	}
+}
+
+func (rs *restorer) budgets(w *wire) {
+	var r budgetsRecord
+	if r.fields(w); w.err != nil {
+		return
+	}
+	s := rs.state
+	if s.budgets.Version != (budget.Version{}) || s.applyBudgets(&r.BudgetsFact).Duplicate {
+		rs.contradiction("the budgets are there twice, or have no version")
+		return
+	}
+	for i, starts := range r.starts {
+		s.budgets.windows[i] = budget.NewWindow(starts)
+	}
+}

@@ -1,0 +1,123 @@
+package leader
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// budgetWorld has two tenants, and all of a budget on the operation that workers offer.
+func budgetWorld(t *testing.T, limit string, seed uint64) *world {
+	cfg := testConfig()
+	cfg.Level = cell.Level4
+	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	w.unchecked = true // its checks at rest know no budgets
+	for _, id := range []cell.TenantID{"a", "b"} {
+		w.tenant(cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
+	}
+	w.share(1, limit)
+	return w
+}
+
+func (w *world) share(version uint64, limit string) *Budgets {
+	b, err := cell.NewBudget("sms", limit, map[string]int32{"op": 1}, nil)
+	if err != nil {
+		w.tb.Fatal(err)
+	}
+	x := &Budgets{}
+	x.Version.Changes, x.Shares = version, []budget.Share{{Budget: b, Units: b.Limit.Units}}
+	w.call(&Call{Budgets: x}, func() {})
+	w.runFor(time.Millisecond)
+	return x
+}
+
+func (w *world) backlog(n int, tenant cell.TenantID, run time.Duration) []*plan {
+	one := job{plan: plan{tenant: tenant, class: cell.ClassBatch, run: run}}
+	return w.submit(slices.Repeat([]job{one}, n)...)
+}
+
+// Entries are lost and leaders begin from snapshots, several times a second. The log never has more
+// than the budget, and workers that prefetch still get its jobs.
+func TestBudgetHoldsThroughLeaders(t *testing.T) {
+	for seed := range uint64(4) {
+		w := budgetWorld(t, []string{"100/s", "5"}[seed%2], seed)
+		var grants []cell.Instant
+		w.watch = func(e *engine.Entry) {
+			for _, f := range e.Facts {
+				if _, ok := f.(*engine.GrantFact); ok {
+					grants = append(grants, e.Time)
+				}
+			}
+			n := len(grants)
+			if seed%2 == 0 && n > 100 && grants[n-1].Sub(grants[n-101]) < time.Second ||
+				seed%2 == 1 && w.state.Count(engine.Leased) > 5 {
+				t.Fatalf("seed %d: the budget is exceeded at %v", seed, w.since(w.now))
+			}
+		}
+		w.commit = func() time.Duration { return time.Duration(w.rng.Int64N(int64(3 * time.Millisecond))) }
+		w.loseEntry = 0.005
+		w.worker("one", 8, 2).start()
+		w.worker("two", 8, 2).start()
+		w.backlog(250, "a", 20*time.Millisecond)
+		w.backlog(250, "b", 20*time.Millisecond)
+		for range 20 {
+			w.runFor(time.Duration(w.rng.Int64N(int64(500 * time.Millisecond))))
+			hash := w.state.Hash()
+			if w.restart(); w.state.Hash() != hash {
+				t.Fatalf("seed %d: the snapshot has another state", seed)
+			}
+		}
+		if w.runFor(2 * time.Minute); w.state.Count(engine.Succeeded) != 500 {
+			t.Errorf("seed %d: %d of 500 jobs have run", seed, w.state.Count(engine.Succeeded))
+		}
+	}
+}
+
+func TestLateSharesAreIgnored(t *testing.T) {
+	w := budgetWorld(t, "1", 1)
+	w.worker("one", 8, 0).start()
+	plans := w.backlog(9, "a", time.Hour)
+	w.share(3, "2")
+	w.restart()
+	late := w.share(2, "9")
+	if w.runFor(time.Second); late.Version.Changes != 3 || late.Uses[0].Used != 2 || len(w.starts) != 2 {
+		t.Errorf("%+v, and %d jobs run", late, len(w.starts))
+	}
+	x, _ := w.lead.Explain(w.now, "a", plans[8].id)
+	if x.Reason != ReasonBudget || x.Bound.Budget != "sms" || len(x.Holders) != 2 ||
+		!strings.Contains(x.Message, "running jobs hold 2; it is behind 6 jobs") {
+		t.Errorf("%+v", x)
+	}
+}
+
+func TestDoorRefusesWhatABudgetCannotGive(t *testing.T) {
+	w := budgetWorld(t, "5/s", 1)
+	for named, refused := range map[cell.Units]bool{"sms=5": false, "sms=6": true, "mms=1": true} {
+		j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}
+		j.spec.Budgets = named
+		p := w.submit(j)[0]
+		if w.runFor(time.Millisecond); errors.As(p.result.Err, new(*cell.FieldError)) != refused {
+			t.Errorf("%v: %v", named, p.result.Err)
+		}
+	}
+}
+
+func TestRetryAfterSlowsABudgetDown(t *testing.T) {
+	w := budgetWorld(t, "100/s", 1)
+	k := w.worker("one", 1, 0).start()
+	p := w.backlog(1, "a", time.Hour)[0]
+	w.runFor(time.Second)
+	w.call(&Call{Report: &Report{Session: k.id, Outcomes: []Outcome{{
+		JobID: p.id, Token: w.state.Job(p.id).Lease.Token, Kind: engine.OutcomeFailure, Delay: time.Minute,
+	}}}}, func() {})
+	w.runFor(time.Millisecond)
+	if use := w.share(1, "100/s").Uses[0]; use.PacePercent != 85 {
+		t.Errorf("%+v", use)
+	}
+}

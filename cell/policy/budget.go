@@ -1,0 +1,56 @@
+package policy
+
+import (
+	"strings"
+
+	yaml "go.yaml.in/yaml/v3"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
+)
+
+// KindBudget is the kind of what all tenants share downstream.
+const KindBudget = "budget"
+
+// Fields of a budget. Operations and reservations are lines of name=units.
+const (
+	FieldLimit        = "limit"
+	FieldOperations   = "operations"
+	FieldReservations = "reservations"
+)
+
+func (r *reader) budgetKeys() []key {
+	return []key{
+		r.Text("id", &r.entry.ID), r.field("", FieldLimit),
+		r.units(FieldOperations), r.units(FieldReservations),
+	}
+}
+
+// units reads a mapping of names to units, or a list of names that have 1 each.
+func (r *reader) units(name string) key {
+	return key{name, func(n *yaml.Node, at string) {
+		var lines []string
+		add := func(line int, at, of, units string) {
+			id, err := cell.ParseTenantID(at, of) // an operation's name is one too; control checks it
+			r.faultsOf(line, "", err)
+			lines = append(lines, string(id)+"="+strings.ReplaceAll(units, "\n", " "))
+		}
+		if document.Resolved(n).Kind == yaml.SequenceNode {
+			r.Each(n, at, func(n *yaml.Node, at string) {
+				if of, ok := r.Scalar(n, at); ok {
+					add(n.Line, at, of, "1")
+				}
+			})
+		} else {
+			var keys []key
+			for k := range pairs(n) {
+				keys = append(keys, key{k.Value, func(n *yaml.Node, at string) {
+					units, _ := r.Scalar(n, at)
+					add(n.Line, at, k.Value, units)
+				}})
+			}
+			r.Mapping(n, at, keys...)
+		}
+		r.entry.Fields[name] = strings.Join(lines, "\n")
+	}}
+}

@@ -1,0 +1,218 @@
+package controlserver
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// divideInterval is how often budgets are divided.
+	divideInterval = time.Second
+	// shareTimeout is how long a division waits for a cell, so that one that hangs slows the others
+	// down by little. That cell keeps its shares.
+	shareTimeout = 700 * time.Millisecond
+)
+
+// budgetCell is a cell that can be given shares.
+type budgetCell interface {
+	ShareBudgets(context.Context, *pb.ShareBudgetsRequest) (*pb.ShareBudgetsResponse, error)
+}
+
+// budgetUses is what cells have reported, by budget and cell.
+type budgetUses map[cell.BudgetID]map[cell.ID]budget.Use
+
+// sharing is what a leadership keeps to divide budgets.
+type sharing struct {
+	uses atomic.Pointer[budgetUses] // of the last division
+
+	// mu is held for a whole division, whose calls all have a time-out.
+	mu       sync.Mutex
+	dividers map[cell.BudgetID]*budget.Divider
+	told     map[cell.ID]budget.Version // what each cell has said that it goes by
+}
+
+func (x *sharing) latest() budgetUses {
+	if uses := x.uses.Load(); uses != nil {
+		return *uses
+	}
+	return nil
+}
+
+// divideBudgets divides the budgets again and again until ctx ends.
+func (s *Server) divideBudgets(ctx context.Context, r *leadership) {
+	for pause(ctx, divideInterval) == nil {
+		s.shareBudgets(ctx, r)
+	}
+}
+
+// shareBudgets asks every cell what it uses, commits the division that follows, and tells the cells.
+// What fails is left to the next time: until then every cell keeps its shares.
+func (s *Server) shareBudgets(ctx context.Context, r *leadership) {
+	x := &r.budgets
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	view := s.machine.View()
+	if !s.hasBudgets(view) {
+		return
+	}
+	uses := s.tellShares(ctx, r, view, nil)
+	x.uses.Store(&uses)
+	c := x.divideLocked(view, uses)
+	if len(c.Divisions) == 0 {
+		return
+	}
+	c.Time = s.instant()
+	entry, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if _, err := s.proposeQuietly(entry, c); err != nil {
+		if !errors.Is(err, state.ErrBudgetsChanged) && ctx.Err() == nil {
+			s.cfg.Log.WarnContext(ctx, "cannot divide the budgets; cells keep their shares", "error", err)
+		}
+		return
+	}
+	s.tellShares(ctx, r, s.machine.View(), uses[c.Divisions[0].Budget])
+}
+
+// hasBudgets reports whether cells may have been told of any budget. After a restore they may know
+// some that the state does not.
+func (s *Server) hasBudgets(view state.View) bool {
+	return view.BudgetsVersion() != budget.Version{} &&
+		s.needLevel(command.Level(command.DivideBudgets{})) == nil
+}
+
+// tellShares sends every cell its shares, or only those in answered where that is not nil. It
+// returns the uses of those that go by these shares now. The caller holds r.budgets.mu.
+func (s *Server) tellShares(
+	ctx context.Context, r *leadership, view state.View, answered map[cell.ID]budget.Use,
+) budgetUses {
+	ctx, cancel := context.WithTimeout(ctx, shareTimeout)
+	defer cancel()
+	x, version := &r.budgets, view.BudgetsVersion()
+	cells := slices.DeleteFunc(servingCells(view), func(id cell.ID) bool {
+		_, ok := answered[id]
+		return answered != nil && !ok || view.BudgetsLen() == 0 && x.told[id] == version
+	})
+	answers := make([]*pb.ShareBudgetsResponse, len(cells))
+	var calls sync.WaitGroup
+	for i, id := range cells {
+		// An error makes the cell silent, which fairlead budget get shows.
+		calls.Go(func() { answers[i], _ = r.link(id).share(ctx, view) })
+	}
+	calls.Wait()
+	uses := budgetUses{}
+	for b := range view.Budgets("") {
+		uses[b.ID] = map[cell.ID]budget.Use{}
+	}
+	for i, a := range answers {
+		if (budget.Version{Restores: a.GetRestores(), Changes: a.GetVersion()}) != version {
+			continue
+		}
+		if x.told == nil {
+			x.told = map[cell.ID]budget.Version{}
+		}
+		x.told[cells[i]] = version
+		for _, u := range a.GetUses() {
+			if of := uses[cell.BudgetID(u.GetId())]; of != nil {
+				of[cells[i]] = budget.Use{
+					Used: u.GetUsed(), PacePercent: int(u.GetPacePercent()), Jobs: u.GetJobsWaiting(),
+					Tenants: u.GetTenantsWaiting(), NextUnits: u.GetNextUnits(),
+					Weight: cell.Weight(u.GetWeight()), Reserved: u.GetReserved(),
+				}
+			}
+		}
+	}
+	return uses
+}
+
+// servingCells returns the cells that have a log, in the order of their ids.
+func servingCells(view state.View) (ids []cell.ID) {
+	for c := range view.Cells("") {
+		if c.Phase != placement.PhaseForming {
+			ids = append(ids, c.ID)
+		}
+	}
+	return ids
+}
+
+// divideLocked returns the divisions that differ from the state's. A cell that was deleted loses
+// its parts here.
+func (x *sharing) divideLocked(view state.View, uses budgetUses) command.DivideBudgets {
+	c := command.DivideBudgets{Version: view.BudgetsVersion()}
+	if x.dividers == nil {
+		x.dividers = map[cell.BudgetID]*budget.Divider{}
+	}
+	maps.DeleteFunc(x.dividers, func(id cell.BudgetID, _ *budget.Divider) bool { return uses[id] == nil })
+	cells := servingCells(view)
+	for b := range view.Budgets("") {
+		if x.dividers[b.ID] == nil {
+			x.dividers[b.ID] = &budget.Divider{}
+		}
+		parts := make([]budget.Part, len(cells))
+		for i, id := range cells {
+			parts[i] = b.Part(id)
+		}
+		parts = x.dividers[b.ID].Divide(b.Limit.Units, parts, uses[b.ID])
+		if !slices.Equal(parts, b.Parts) {
+			c.Divisions = append(c.Divisions, command.Division{Budget: b.ID, Parts: parts})
+		}
+	}
+	return c
+}
+
+// share sends the cell its shares as a view has them.
+func (l *link) share(ctx context.Context, view state.View) (*pb.ShareBudgetsResponse, error) {
+	version := view.BudgetsVersion()
+	req := &pb.ShareBudgetsRequest{Restores: version.Restores, Version: version.Changes}
+	for b := range view.Budgets("") {
+		req.Shares = append(req.Shares, &pb.BudgetShare{
+			Id: string(b.ID), Limit: b.Limit.String(), Operations: b.Operations.Map(),
+			Reservations: b.Reservations.Map(), Share: b.Part(l.cell).Share,
+		})
+	}
+	return l.to.ShareBudgets(ctx, req)
+}
+
+// tellBudgets comes before a cell hears of its tenants: a new cell would run their jobs without
+// bounds until the next division.
+func (l *link) tellBudgets(ctx context.Context) error {
+	view := l.machine.View()
+	if view.BudgetsLen() == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := l.share(ctx, view)
+	return err
+}
+
+// ShareBudgets implements budgetCell.
+func (c remoteCell) ShareBudgets(
+	ctx context.Context, req *pb.ShareBudgetsRequest,
+) (*pb.ShareBudgetsResponse, error) {
+	return c.client().ShareBudgets(ctx, req)
+}
+
+// ShareBudgets implements budgetCell, if the process's own cell does.
+func (c sharedCell) ShareBudgets(
+	ctx context.Context, req *pb.ShareBudgetsRequest,
+) (*pb.ShareBudgetsResponse, error) {
+	if to, ok := c.Cells.(budgetCell); ok {
+		return to.ShareBudgets(ctx, req)
+	}
+	return nil, errors.New("the process's own cell keeps no budgets")
+}
+
+// changesBudgets reports whether a command is about any budget.
+func changesBudgets(c command.Declare) bool { return len(c.Budgets)+len(c.DeleteBudgets) > 0 }

@@ -1,0 +1,150 @@
+package controlserver
+
+import (
+	"cmp"
+	"context"
+	"maps"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/state"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const listBudgets = "budgets"
+
+// CreateBudget implements BudgetService.
+func (s *Server) CreateBudget(
+	ctx context.Context, r *pb.CreateBudgetRequest,
+) (*pb.CreateBudgetResponse, error) {
+	m, err := s.changeBudget(ctx, r.GetId(), false, func(v state.View) (cell.Budget, error) {
+		if b, exists := v.Budget(cell.BudgetID(r.GetId())); exists {
+			return b.Budget, &state.ExistsError{Kind: state.KindBudget, ID: r.GetId()}
+		}
+		return cell.NewBudget(r.GetId(), r.GetLimit(), r.GetOperations(), r.GetReservations())
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.CreateBudgetResponse{Budget: m}, nil
+}
+
+// UpdateBudget implements BudgetService.
+func (s *Server) UpdateBudget(
+	ctx context.Context, r *pb.UpdateBudgetRequest,
+) (*pb.UpdateBudgetResponse, error) {
+	m, err := s.changeBudget(ctx, r.GetId(), r.GetDryRun(), func(v state.View) (cell.Budget, error) {
+		b, err := budgetNamed(v, r.GetId())
+		if err != nil {
+			return b.Budget, err
+		}
+		return cell.NewBudget(r.GetId(), *cmp.Or(r.Limit, new(b.Limit.String())),
+			changedUnits(b.Operations, r.GetOperations()),
+			changedUnits(b.Reservations, r.GetReservations()))
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.UpdateBudgetResponse{Budget: m}, nil
+}
+
+func changedUnits(old cell.Units, changes map[string]int32) map[string]int32 {
+	all := make(map[string]int32)
+	maps.Copy(all, old.Map())
+	maps.Copy(all, changes)
+	maps.DeleteFunc(all, func(_ string, units int32) bool { return units == 0 })
+	return all
+}
+
+// changeBudget applies a manifest of one budget, so that both ways to change it are checked alike.
+func (s *Server) changeBudget(
+	ctx context.Context, id string, dryRun bool, wanted func(state.View) (cell.Budget, error),
+) (*pb.Budget, error) {
+	if err := s.needLevel(command.Level(command.DivideBudgets{})); err != nil {
+		return nil, err
+	}
+	request := func(v state.View) (manifest.Request, error) {
+		b, err := wanted(v)
+		object := policy.Object{Kind: policy.KindBudget, ID: id, Fields: manifest.BudgetFields(b)}
+		return manifest.Request{Objects: []policy.Object{object}}, err
+	}
+	o, err := s.applyObjects(ctx, application{request: request, dryRun: dryRun})
+	if err != nil {
+		return nil, err
+	}
+	b, _ := o.After.Budget(cell.BudgetID(id))
+	if now, ok := s.machine.View().Budget(b.ID); ok && !dryRun {
+		b = now // with its shares
+	}
+	return s.budgetMessage(b), nil
+}
+
+// DeleteBudget implements BudgetService.
+func (s *Server) DeleteBudget(
+	ctx context.Context, r *pb.DeleteBudgetRequest,
+) (*pb.DeleteBudgetResponse, error) {
+	lead, err := s.leading()
+	if err = cmp.Or(err, s.needLevel(command.Level(command.DivideBudgets{}))); err == nil {
+		ids := []cell.BudgetID{cell.BudgetID(r.GetId())}
+		_, err = s.propose(ctx, command.Declare{DeleteBudgets: ids, Time: s.instant()})
+	}
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	s.shareBudgets(ctx, lead)
+	return &pb.DeleteBudgetResponse{}, nil
+}
+
+// GetBudget implements BudgetService.
+func (s *Server) GetBudget(
+	ctx context.Context, r *pb.GetBudgetRequest,
+) (*pb.GetBudgetResponse, error) {
+	b, err := budgetNamed(s.machine.View(), r.GetId())
+	if err := cmp.Or(s.verify(ctx), err); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.GetBudgetResponse{Budget: s.budgetMessage(b)}, nil
+}
+
+// ListBudgets implements BudgetService.
+func (s *Server) ListBudgets(
+	ctx context.Context, r *pb.ListBudgetsRequest,
+) (*pb.ListBudgetsResponse, error) {
+	size, after, err := pageOf(listBudgets, r)
+	if err := cmp.Or(err, s.verify(ctx)); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	budgets, next := page(listBudgets, size, s.machine.View().Budgets(cell.BudgetID(after)),
+		func(b state.Budget) string { return string(b.ID) }, s.budgetMessage)
+	return &pb.ListBudgetsResponse{Budgets: budgets, NextPageToken: next}, nil
+}
+
+func budgetNamed(v state.View, id string) (state.Budget, error) {
+	b, ok := v.Budget(cell.BudgetID(id))
+	if err := cell.CheckID("id", id); ok || err != nil {
+		return b, err
+	}
+	return b, &state.NotFoundError{Kind: state.KindBudget, ID: id}
+}
+
+func (s *Server) budgetMessage(b state.Budget) *pb.Budget {
+	m := &pb.Budget{
+		Kind: policy.KindBudget, Id: string(b.ID), Limit: b.Limit.String(),
+		Operations: b.Operations.Map(), Reservations: b.Reservations.Map(),
+		CreateTime: timeMessage(b.Created), UpdateTime: timeMessage(b.Updated),
+	}
+	var latest budgetUses
+	if r, err := s.leading(); err == nil {
+		latest = r.budgets.latest()
+	}
+	for _, p := range b.Parts {
+		use, heard := latest[b.ID][p.Cell]
+		m.Cells = append(m.Cells, &pb.BudgetCell{
+			Cell: string(p.Cell), Share: p.Share, Silent: !heard, Used: use.Used,
+			JobsWaiting: use.Jobs, TenantsWaiting: use.Tenants, PacePercent: int32(use.PacePercent),
+		})
+	}
+	return m
+}

@@ -1,0 +1,59 @@
+package manifest
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
+)
+
+func budgetIDs(v state.View) []string {
+	return idsOf(v.Budgets(""), func(b state.Budget) cell.BudgetID { return b.ID })
+}
+
+func currentBudget(v state.View, id string) (fields, bool) {
+	b, ok := v.Budget(cell.BudgetID(id))
+	if !ok {
+		return nil, false
+	}
+	return BudgetFields(b.Budget), true
+}
+
+// BudgetFields returns the fields of the object that makes a budget b.
+func BudgetFields(b cell.Budget) map[string]string {
+	return fields{
+		policy.FieldLimit: b.Limit.String(), policy.FieldOperations: string(b.Operations),
+		policy.FieldReservations: string(b.Reservations),
+	}
+}
+
+func readBudget(in *input) (fields, func(*command.Declare)) {
+	b, err := cell.NewBudget(in.id, in.text(policy.FieldLimit),
+		in.units(policy.FieldOperations), in.units(policy.FieldReservations))
+	in.note(err)
+	for _, name := range slices.Sorted(maps.Keys(in.fields)) {
+		in.note(fmt.Errorf("%.40q is no field of a budget: leave it out", name))
+	}
+	return BudgetFields(b), func(c *command.Declare) { c.Budgets = append(c.Budgets, b) }
+}
+
+// units reads lines of name=number.
+func (in *input) units(field string) map[string]int32 {
+	numbers := map[string]int32{}
+	for line := range strings.Lines(in.text(field)) {
+		name, n, err := cell.ParseUnit(field, strings.TrimSuffix(line, "\n"))
+		if in.note(err); err == nil {
+			numbers[name] = n
+		}
+	}
+	return numbers
+}
+
+func removeBudget(c *command.Declare, id string) {
+	c.DeleteBudgets = append(c.DeleteBudgets, cell.BudgetID(id))
+}

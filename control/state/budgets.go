@@ -1,0 +1,159 @@
+package state
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+	"math/bits"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/command"
+)
+
+// ErrBudgetsChanged refuses a division that was made from an earlier version of the budgets.
+var ErrBudgetsChanged = errors.New("the budgets have changed: divide them anew")
+
+// Budget is a row of the table of budgets. Its shares never come to more than its limit.
+type Budget struct {
+	cell.Budget
+	// Parts are in the order of their cells. The slice is shared and must not change.
+	Parts            []budget.Part
+	Created, Updated cell.Instant
+}
+
+func (b *Budget) fields(w *codec.Wire) {
+	w.Part(1, func() { command.BudgetFields(&b.Budget, w) })
+	command.PartsField(w, 2, &b.Parts)
+	codec.Number(w, 3, &b.Created)
+	codec.Number(w, 4, &b.Updated)
+}
+
+// Part returns a cell's part, which is empty before the first division.
+func (b *Budget) Part(id cell.ID) budget.Part {
+	if i := slices.IndexFunc(b.Parts, func(p budget.Part) bool { return p.Cell == id }); i >= 0 {
+		return b.Parts[i]
+	}
+	return budget.Part{Cell: id}
+}
+
+// Budget returns the budget, if there is one.
+func (v View) Budget(id cell.BudgetID) (Budget, bool) { return v.budgets.get(string(id)) }
+
+// Budgets returns the budgets whose id is above after, in the order of their ids.
+func (v View) Budgets(after cell.BudgetID) iter.Seq[Budget] {
+	return v.budgets.after(string(after))
+}
+
+// BudgetsLen returns how many budgets there are.
+func (v View) BudgetsLen() int { return v.budgets.len() }
+
+// BudgetsVersion rises with every change of a budget or of its parts, and with every restore.
+func (v View) BudgetsVersion() budget.Version {
+	return budget.Version{Restores: uint64(v.head.cluster.Restores), Changes: v.head.budgetChanges}
+}
+
+func (d *draft) declareBudgets(c command.Declare) {
+	for _, id := range c.DeleteBudgets {
+		b, ok := d.budgets.get(string(id))
+		if !ok {
+			d.refused = cmp.Or(d.refused, error(&NotFoundError{KindBudget, string(id)}))
+			return
+		}
+		d.budgets.drop(b)
+		d.head.budgetChanges++
+	}
+	for _, spec := range c.Budgets {
+		d.note(KindBudget, string(spec.ID), d.setBudget(spec))
+		d.head.budgetChanges++
+	}
+	for _, spec := range c.Budgets { // afterwards: an operation may go from one budget to another
+		d.note(KindBudget, string(spec.ID), d.checkOperations(spec))
+	}
+}
+
+func (s *State) setBudget(spec cell.Budget) error {
+	b, ok := s.budgets.get(string(spec.ID))
+	if !ok && s.budgets.len() >= cell.BudgetsMax {
+		return full("budgets_max", s.budgets.len(), cell.BudgetsMax, "delete one first").Refused
+	}
+	if !ok {
+		b.Created = s.head.clock
+	}
+	if was := b.Limit.Units; spec.Limit.Units < was {
+		// At once, and not by the next division. What is held stays until each cell has answered.
+		b.Parts = slices.Clone(b.Parts)
+		for i := range b.Parts {
+			high, low := bits.Mul64(uint64(b.Parts[i].Share), uint64(spec.Limit.Units))
+			share, _ := bits.Div64(high, low, uint64(was))
+			b.Parts[i].Share = int64(share)
+		}
+	}
+	b.Budget, b.Updated = spec, s.head.clock
+	s.budgets.put(b)
+	return nil
+}
+
+func (s *State) checkOperations(spec cell.Budget) error {
+	for op := range spec.Operations.All() {
+		n := 0
+		for b := range s.budgets.all() {
+			n += int(min(1, b.Operations.Of(op)))
+		}
+		if n > cell.BudgetsPerJobMax {
+			return &cell.FieldError{
+				Field: "operations", Remedy: "take it out of another",
+				Problem: fmt.Sprintf("has %s, which would be in %d budgets, of at most %d",
+					op, n, cell.BudgetsPerJobMax),
+			}
+		}
+	}
+	return nil
+}
+
+func (s *State) divideBudgets(c command.DivideBudgets) Result {
+	if have := s.View().BudgetsVersion(); have != c.Version {
+		return Result{Refused: ErrBudgetsChanged}
+	}
+	rows := make([]Budget, len(c.Divisions))
+	for i, d := range c.Divisions {
+		b, ok := s.budgets.get(string(d.Budget))
+		if !ok {
+			return Result{Refused: &NotFoundError{KindBudget, string(d.Budget)}}
+		}
+		if b.Parts = d.Parts; !b.fits() {
+			return Result{Refused: &cell.FieldError{
+				Field: "parts", Problem: "come to more than " + b.Limit.String(), Remedy: "divide it anew",
+			}}
+		}
+		rows[i] = b
+	}
+	for _, b := range rows {
+		s.budgets.put(b)
+	}
+	s.head.budgetChanges++
+	return Result{}
+}
+
+// fits reports whether the shares are within the limit.
+func (b *Budget) fits() bool {
+	left := b.Limit.Units
+	for _, p := range b.Parts {
+		if p.Share < 0 || p.Share > left {
+			return false
+		}
+		left -= p.Share
+	}
+	return true
+}
+
+func (s *State) restoreBudget(b Budget) error {
+	if s.budgets.has(string(b.ID)) || b.Check() != nil || !b.fits() {
+		return fmt.Errorf("%w: budget %q is there twice or out of its bounds", ErrSnapshot, b.ID)
+	}
+	s.budgets.put(b)
+	return nil
+}

@@ -142,6 +142,9 @@ func specOf(now cell.Instant, job *fairleadv1.JobSpec, s *admit.Job, buf []byte)
 		s.Keys = append(s.Keys, cell.ConcurrencyKey{Key: k.GetKey(), Max: k.GetMax()})
 	}
 	var err error
+	if s.Budgets, err = cell.NewUnits("budgets", job.GetBudgets()); err != nil {
+		return err
+	}
 	if s.Resources, err = resourcesOf("resources", job.GetResources()); err != nil {
 		return err
 	}
@@ -240,6 +243,7 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 		Worker: j.Lease.Worker, ChargedCost: int64(j.Charged), ConcurrencyKeys: keysTo(j.Spec.Keys), Preemptible: j.Spec.Preemptible,
 		Resources: resourcesTo(j.Spec.Resources), UsedResources: resourcesTo(j.Used),
 		Wait: jobWaitTo(j.Lease.Waited.Parts()), Sidelined: j.Spec.Sidelined,
+		Budgets: j.Spec.Budgets.Map(),
 	}
 	linksTo(m, j.Spec.Links)
 	if j.State == engine.Delayed {

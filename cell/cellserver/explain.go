@@ -47,6 +47,7 @@ func (h Jobs) explain(ctx context.Context, req *fairleadv1.ExplainJobRequest) (*
 		Position: x.Position, PositionEstimated: x.Estimated, LaneLeased: x.Job.Lane.Count(engine.Leased), LaneReady: x.Job.Lane.Count(engine.Ready),
 		ClassSlots: x.Class.Limit, ClassUsed: x.Class.Used, Workers: int64(x.Workers), NextTime: timeTo(x.NextTime), TenantsWaiting: x.Tenants,
 		Limit: x.Bound.Name, Key: x.Bound.Key, Period: durationTo(x.Bound.Period), Slots: x.Slots,
+		Budget: string(x.Bound.Budget),
 	}
 	caller, _ := s.cfg.Caller(ctx)
 	resp.Wait = explainedWaitTo(s.lead.Waited(x.Job), caller)

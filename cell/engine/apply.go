@@ -115,6 +115,8 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyPolicy(f, a)
 	case *LimitsFact:
 		return s.applyLimits(f)
+	case *BudgetsFact:
+		return s.applyBudgets(f)
 	case *OrganizationFact:
 		return s.applyOrganization(f)
 	case *ObjectFact:
@@ -400,6 +402,7 @@ func (s *State) applyGrant(f *GrantFact) Result {
 	j.Lease.Token.Attempt = j.Attempt
 	s.charge(j, charged)
 	s.started(j.Lane.Tenant)
+	s.spendBudgets(j)
 	if l := j.Lane; l.Epoch != 0 {
 		s.touchLane(l)
 		l.Granted++

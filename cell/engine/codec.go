@@ -150,6 +150,8 @@ func newFact(kind factKind) Fact {
 		return &ChargeFact{}
 	case kindLimits:
 		return &LimitsFact{}
+	case kindBudgets:
+		return &BudgetsFact{}
 	case kindStage:
 		return &StageFact{}
 	case kindTrack:

@@ -22,6 +22,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
@@ -49,6 +50,12 @@ func goldenFacts() map[string]engine.Fact {
 	brief.KeyWindow = 3 * time.Minute
 	lower := brief
 	lower.Sidelined = true
+	budgeted := lower
+	budgeted.Budgets = "db=2\nsms=1"
+	sms := cell.Budget{
+		ID: "sms", Limit: cell.BudgetLimit{Units: 100, Per: time.Second, Noun: "messages"},
+		Operations: "op=2", Reservations: "acme=3",
+	}
 	limits := engine.Limits{
 		LiveJobsMax: 1, LiveBytesMax: 2, FinishedBytesMax: 3, FinishedJobsMax: 4, KeyRecordsMax: 5, KeyWindow: 6, CrashesMax: 7,
 		ErrorBytesMax: 8, TimersPerEntryMax: 9, FinishedCellBytesMax: 10,
@@ -107,6 +114,13 @@ func goldenFacts() map[string]engine.Fact {
 			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35, Callback: goldenCallback(),
 		},
 		"post": &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37},
+		"submit-budgeted": &engine.SubmitFact{
+			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2},
+			Spec: withGoldenLinks(budgeted), Epoch: 11, Packed: true,
+		},
+		"budgets": &engine.BudgetsFact{
+			Version: budget.Version{Restores: 1, Changes: 2}, Shares: []budget.Share{{Budget: sms, Units: 40}},
+		},
 		"submit-packed": &engine.SubmitFact{
 			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: brief,
 			Epoch: 11, Packed: true,
@@ -190,7 +204,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
+	for _, suffix := range []string{"-budgeted", "-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}
@@ -249,6 +263,7 @@ func goldenEntries() map[string]*engine.Entry {
 // goldenAtFirst reports whether a golden fact is one of those that the first version's logs had.
 func goldenAtFirst(name string) bool {
 	later := []string{
+		"submit-budgeted", "budgets",
 		"organization", "outcome-cpu", "policy-promised", "stage", "track", "mode", "import", "wipe", "prove", "submit-brief", "policy-limited", "stage-limited",
 		"policy-paused", "stage-paused", "grant-resumed", "submit-packed", "grant-packed",
 		"erase", "policy-encrypted", "stage-encrypted",

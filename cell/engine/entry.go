@@ -59,6 +59,7 @@ const (
 	kindObject       factKind = 17
 	kindBatch        factKind = 18
 	kindPost         factKind = 19
+	kindBudgets      factKind = 24
 )
 
 // PolicyFact opens a tenant's lanes, or changes what the tenant is promised. Its organization, if it has one, must be known.

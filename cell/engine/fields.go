@@ -196,40 +196,43 @@ func (w *wire) settings(s *Spec) {
 // plain reports whether a spec has none of the fields of specMore, nor any that came later.
 func (sp *Spec) plain() bool {
 	return len(sp.Keys) == 0 && sp.Resources == nil && !sp.Preemptible && sp.KeyWindow == 0 &&
-		!sp.Sidelined && sp.Links == nil
+		!sp.level4()
+}
+
+// level4 reports whether a spec has any of the fields of specEnd.
+func (sp *Spec) level4() bool { return sp.Sidelined || sp.Links != nil || sp.Budgets != "" }
+
+func (w *wire) specEnd(sp *Spec) {
+	if w.more(sp.level4()) {
+		w.bool(&sp.Sidelined)
+		if w.more(sp.Links != nil || sp.Budgets != "") {
+			w.links(&sp.Links)
+			if w.more(sp.Budgets != "") {
+				text(w, &sp.Budgets)
+			}
+		}
+	}
 }
 
 // submitEnd ends a submission in the log. A new field of a spec goes last here and in lifeEnd, and
 // into plain and every condition that leads to it.
 func (f *SubmitFact) submitEnd(w *wire) {
-	later := f.Spec.Sidelined || f.Spec.Links != nil
-	if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0 || later) {
+	if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0 || f.Spec.level4()) {
 		unsigned(w, &f.Epoch)
-		if w.more(f.Spec.KeyWindow != 0 || later) {
+		if w.more(f.Spec.KeyWindow != 0 || f.Spec.level4()) {
 			signed(w, &f.Spec.KeyWindow)
-			if w.more(later) {
-				w.bool(&f.Spec.Sidelined)
-				if w.more(f.Spec.Links != nil) {
-					w.links(&f.Spec.Links)
-				}
-			}
+			w.specEnd(&f.Spec)
 		}
 	}
 }
 
 // lifeEnd ends a job's record in snapshots and exports.
 func (j *Job) lifeEnd(w *wire) {
-	later := j.Spec.Sidelined || j.Spec.Links != nil
-	if w.more(j.Spec.KeyWindow != 0 || j.Lease.Waited != "" || later) {
+	if w.more(j.Spec.KeyWindow != 0 || j.Lease.Waited != "" || j.Spec.level4()) {
 		signed(w, &j.Spec.KeyWindow)
-		if w.more(j.Lease.Waited != "" || later) {
+		if w.more(j.Lease.Waited != "" || j.Spec.level4()) {
 			text(w, &j.Lease.Waited)
-			if w.more(later) {
-				w.bool(&j.Spec.Sidelined)
-				if w.more(j.Spec.Links != nil) {
-					w.links(&j.Spec.Links)
-				}
-			}
+			w.specEnd(&j.Spec)
 		}
 	}
 }

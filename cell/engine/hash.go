@@ -19,6 +19,9 @@ func (s *State) Hash() [32]byte {
 	}
 	head := s.header()
 	head.fields(w)
+	if r := s.budgets.record(); r != nil {
+		r.fields(w)
+	}
 	jobs := slices.Clone(s.all)
 	sort.Slice(jobs, func(a, b int) bool {
 		if jobs[a].Seq != jobs[b].Seq {

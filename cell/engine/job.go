@@ -213,7 +213,7 @@ const concurrencyKeyBytes = 128
 // Bytes is what a job submitted so counts for in its lane's backlog.
 func (sp *Spec) Bytes() int64 {
 	n, _ := sp.Content.measure()
-	n += jobOverheadBytes + len(sp.Operation) + len(sp.Key) + sp.Links.Bytes()
+	n += jobOverheadBytes + len(sp.Operation) + len(sp.Key) + sp.Links.Bytes() + len(sp.Budgets)
 	for _, k := range sp.Keys {
 		n += concurrencyKeyBytes + len(k.Key)
 	}

@@ -110,6 +110,8 @@ func (rs *restorer) record(kind byte, r *wire) {
 		if h.fields(r); r.err == nil {
 			rs.header(&h)
 		}
+	case recordBudgets:
+		rs.budgets(r)
 	case recordLane:
 		var l laneRecord
 		if l.fields(r); r.err == nil {

@@ -21,6 +21,7 @@ const (
 	recordChange       = 10 // the number of the last change of a job or key of a tracked lane
 	recordPackedJob    = 11 // see SubmitFact.Packed
 	recordObject       = 12
+	recordBudgets      = 24
 )
 
 // ErrSnapshot is wrapped by every error about a snapshot that is cut off, damaged or contradicts itself. Nothing was restored.
@@ -29,8 +30,9 @@ var ErrSnapshot = errors.New("snapshot damaged")
 // Snapshot is the state as it was when BeginSnapshot was called, taken off in pieces while Apply goes on. What is about to change before its
 // turn is set aside first, as it was: a snapshot costs Apply a copy of each record that it is the first to change, and no more.
 type Snapshot struct {
-	state  *State
-	header *headerRecord // nil once written
+	state   *State
+	header  *headerRecord  // nil once written
+	budgets *budgetsRecord // written with the header; nil for none
 	// What was set aside and is not yet written.
 	aside aside
 	// How far the walks are: what is below the index in the list of its name is written or set aside, and so are the keys of ended jobs of the lanes below
@@ -87,7 +89,7 @@ func (s *State) BeginSnapshot() (*Snapshot, error) {
 	header := s.header()
 	s.snapshot = &Snapshot{
 		state: s, header: &header, trackers: s.trackers(), organizationsEnd: len(s.organizationList), lanesEnd: len(s.lanes), keysEnd: s.ended,
-		chunkBytes: snapshotChunkBytes, chunkSteps: snapshotChunkSteps,
+		chunkBytes: snapshotChunkBytes, chunkSteps: snapshotChunkSteps, budgets: s.budgets.record(),
 	}
 	return s.snapshot, nil
 }
@@ -249,6 +251,9 @@ func (n *Snapshot) Next(dst []byte) ([]byte, error) {
 func (n *Snapshot) step(w *wire) bool {
 	if n.header != nil {
 		n.put(w, recordHeader, n.header)
+		if n.budgets != nil {
+			n.put(w, recordBudgets, n.budgets)
+		}
 		n.header = nil
 		return true
 	}

@@ -10,9 +10,11 @@ import (
 
 // State is what a cell's log has made of it. See the package's comment for its laws.
 type State struct {
-	limits Limits
-	time   cell.Instant
-	index  uint64
+	limits  Limits
+	time    cell.Instant
+	index   uint64
+	budgets budgets
+
 	// Counters that only rise: jobs accepted and jobs ended. They order what has equal times.
 	accepted, ended uint64
 

@@ -31,6 +31,8 @@ type Call struct {
 	Policy *Policy
 	Move   *Move
 
+	Budgets *Budgets
+
 	// Err is set when the call as a whole came to nothing, and no result of its items counts.
 	Err error
 

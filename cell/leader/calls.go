@@ -172,6 +172,8 @@ func (l *Leader) sealCall(c *Call, part int) verdict {
 		return l.sealChange(c, c.Change)
 	case c.Link != nil:
 		return l.sealLink(c, c.Link)
+	case c.Budgets != nil:
+		return l.sealBudgets(c, c.Budgets)
 	case c.Policy != nil:
 		return l.sealPolicy(c, c.Policy, part)
 	default:
@@ -233,7 +235,7 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 		r, done = engine.Result{Err: late}, true
 	}
 	if !done {
-		r.Err = cmp.Or(l.refusePaused(f), l.checkLinks(b, f.Spec.Links))
+		r.Err = cmp.Or(l.refusePaused(f), l.checkLinks(b, f.Spec.Links), l.refuseBudgets(f))
 		done = r.Err != nil
 	}
 	if !done {
@@ -540,6 +542,8 @@ func (l *Leader) settleFact(r ref, result *engine.Result) error {
 	case c.Link != nil:
 		c.Link.Result = *result
 		l.finish(c)
+	case c.Budgets != nil:
+		l.answerBudgets(c)
 	case c.Policy != nil:
 		c.Policy.Results[r.item] = *result
 		unexpected = result.Err

@@ -31,6 +31,7 @@ type draft struct {
 	accepted      uint64 // submissions
 
 	judged  bool // whether leases were lost together is known
+	budgets bool // it changes them
 	grants  int
 	dry     [sched.OffersMax]uint8 // classes of which there is nothing more for an offer, a bit each
 	open    uint64                 // offers for which something may be taken, and somebody asked when the grants began: a bit each

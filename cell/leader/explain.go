@@ -35,6 +35,7 @@ const (
 	ReasonMoving            Reason = 17 // its lane is not open here; the API has none of this: who asks is sent to where the lane is
 	ReasonPaused            Reason = 18 // an operator has paused it
 	ReasonSidelined         Reason = 19 // it waits for a slot that no other job wants
+	ReasonBudget            Reason = 60 // a budget that it takes units of has no room
 )
 
 func (r Reason) String() string {
@@ -42,6 +43,7 @@ func (r Reason) String() string {
 		"", "ended", "running", "not-before", "back-off", "no worker", "class slots", "own queue", "turn", "running cap", "concurrency key", "start rate",
 		"limit", "organization's limit", "held back", "reservation", "stopping",
 		"moving", "paused", "sidelined", ReasonAfter: "after", ReasonReceiver: "receiver",
+		ReasonBudget: "budget",
 	}
 	if int(r) < len(names) && names[r] != "" {
 		return names[r]
@@ -82,8 +84,9 @@ type ExplainedBound struct {
 	Name string // as a policy or a job names it: running_max, concurrency_keys, starts, limit, organization.limit
 	// Value and Most are what it stands at and may: jobs, or what Rate says.
 	Value, Most int64
-	Rate        cell.Rate     // of a limit
-	Key         string        // of a concurrency key
+	Rate        cell.Rate // of a limit
+	Key         string    // of a concurrency key
+	Budget      cell.BudgetID
 	Period      time.Duration // of a rate of starts
 }
 
@@ -347,6 +350,9 @@ func (l *Leader) explainBound(x *Explanation, w *sched.Why, now cell.Instant) bo
 	case sched.ReasonConcurrencyKey:
 		x.Reason, b.Name = ReasonConcurrencyKey, "concurrency_keys"
 		x.Message = fmt.Sprintf("workers hold %s of concurrency key %q, and may hold %d: it starts when one of them ends", jobs(w.Value), w.Key, w.Bound)
+	case sched.ReasonBudget:
+		x.Reason, b.Name, b.Budget, b.Period = ReasonBudget, "budget", w.Budget.ID, w.Budget.Limit.Per
+		x.Message, x.NextTime = budgetMessage(w, now), w.Next
 	case sched.ReasonRunningCap:
 		x.Reason, b.Name = ReasonRunningCap, "running_max"
 		x.Message = fmt.Sprintf("workers hold %s of the tenant, and may hold %d (running_max): it starts when one of them ends", jobs(w.Value), w.Bound)
@@ -373,6 +379,7 @@ func (l *Leader) explainPrivate(x *Explanation, w *sched.Why, now cell.Instant) 
 	if w.Place.Position > 1 {
 		w.Reason = sched.ReasonOwnQueue
 	}
+	l.sched.ExplainBudget(x.Job.ID, w)
 	if s, ok := l.sched.ExplainTenant(now, p.Tenant); ok && s.NextStart > now {
 		w.Reason, w.Value, w.Bound, w.Per, w.Next = sched.ReasonStartRate, s.Starts, s.Rate.Jobs, s.Rate.Per, s.NextStart
 	}

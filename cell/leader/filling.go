@@ -55,6 +55,7 @@ func (f *Filling) Step(now cell.Instant, records int) (*Leader, error) {
 	l.last = max(l.last, now)
 	if !f.begun {
 		f.begun = true
+		l.fillBudgets()
 		return nil, l.fillOrganizations()
 	}
 	for ; records > 0 && f.tenants < l.state.TenantCount(); records-- {

@@ -129,6 +129,9 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 		l.sched.Observe(j.Lane.ID.Tenant, j.Spec.Operation, f.Charged)
 		l.sched.Ran(j.ID, f.Ran)
 	}
+	if o.Kind == engine.OutcomeFailure && o.Delay > 0 {
+		l.sched.Throttle(j.ID)
+	}
 	l.end(le)
 	l.measureEnd(j, le, outcomeOf(o.Kind), f.Ran)
 	d.jobs[o.JobID] = struct{}{}

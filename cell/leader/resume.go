@@ -53,5 +53,5 @@ func (l *Leader) fits(j *engine.Job) bool {
 			return false
 		}
 	}
-	return true
+	return l.sched.BudgetsHold(j.Spec.Operation, j.Spec.Budgets)
 }

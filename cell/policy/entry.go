@@ -39,7 +39,7 @@ func forms() []form {
 		{KindCell, (*reader).cellKeys},
 		{KindOrganization, (*reader).organizationKeys},
 		{KindTenant, (*reader).tenantKeys},
-		{"budget", nil},
+		{KindBudget, (*reader).budgetKeys},
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 
 // printed reads an object that says its kind.
 func (r *reader) printed(n *yaml.Node, at string) {
-	const remedy = "write kind: plan, cell, organization, tenant or schedule"
+	const remedy = "write kind: plan, cell, organization, tenant, budget or schedule"
 	said := valueOf(n, "kind")
 	if said == nil {
 		r.Fault(n.Line, document.Under(at, "kind"), "is missing", remedy)
@@ -65,6 +65,8 @@ func isStatus(kind, name string) bool {
 		return true
 	case "cell", "epoch", "pauses", "master_key":
 		return kind == KindTenant
+	case "cells":
+		return kind == KindBudget
 	case "tenants", "organizations":
 		return kind == KindPlan || kind == KindCell
 	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation":

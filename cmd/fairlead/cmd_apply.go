@@ -40,8 +40,8 @@ func (a *app) applyCommand() *cobra.Command {
 		Long: `Apply checks the files as a whole, shows how they differ from what there is, and then
 makes the changes. Applying the same files again changes nothing.
 
-A file has lists of plans, cells, organizations and tenants, or is what get -o yaml or list -o yaml
-printed. An object's plan, organization and settings become exactly what the file says. Its display
+A file lists plans, cells, organizations, tenants and budgets, or is what get or list printed with
+-o yaml. An object's plan, organization and settings become exactly what the file says. Its display
 name, its placement and the fields of a cell stay as they are when the file leaves them out.
 
   plans:
@@ -49,8 +49,9 @@ name, its placement and the fields of a cell stay as they are when the file leav
   tenants:
     - {id: acme, plan: free, submit_rate: 15}
 
---prune deletes the plans that the files do not name, if they list plans, and the same for cells.
-What is in use is refused. Tenants and organizations are never deleted: it lists those left out.
+--prune deletes the plans that the files do not name, if they list plans, and the same for cells
+and budgets. What is in use is refused. Tenants and organizations are never deleted: it lists those
+left out.
 
 A file may also list schedules, each with its tenant. --prune then deletes the other schedules of
 the tenants that the files name, also those that an application has created.`,
@@ -65,7 +66,7 @@ the tenants that the files name, also those that an application has created.`,
 	cmd.Flags().StringArrayVarP(&f.paths, "file", "f", nil,
 		"`path` of a file or of a directory of them, or - for standard input; may be repeated")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "check and show it, and change nothing")
-	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete plans and cells that the files leave out")
+	cmd.Flags().BoolVar(&f.prune, "prune", false, "delete what the files leave out; see above")
 	yesFlag(cmd, &f.yes)
 	return cmd
 }

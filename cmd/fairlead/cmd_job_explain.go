@@ -106,7 +106,7 @@ func limitText(e *fairleadv1.ExplainJobResponse) string {
 	if e.GetLimit() == "" {
 		return ""
 	}
-	text := output.Safe(e.GetLimit()) + " of " + numberText(e.GetBound())
+	text := output.Safe(strings.TrimSpace(e.GetLimit()+" "+e.GetBudget())) + " of " + numberText(e.GetBound())
 	if e.GetPeriod() != nil {
 		text += " in " + output.ProtoDuration(e.GetPeriod())
 	}

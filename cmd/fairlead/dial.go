@@ -189,6 +189,7 @@ type session struct {
 	tenants       fairleadv1connect.TenantServiceClient
 	deletions     fairleadv1connect.DeletionServiceClient
 	plans         fairleadv1connect.PlanServiceClient
+	budgets       fairleadv1connect.BudgetServiceClient
 	keys          fairleadv1connect.KeyServiceClient
 	status        fairleadv1connect.StatusServiceClient
 	measures      fairleadv1connect.MeasureServiceClient
@@ -264,6 +265,7 @@ func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 		tenants:       fairleadv1connect.NewTenantServiceClient(conn.HTTP, conn.URL, opts...),
 		deletions:     fairleadv1connect.NewDeletionServiceClient(conn.HTTP, conn.URL, opts...),
 		plans:         fairleadv1connect.NewPlanServiceClient(conn.HTTP, conn.URL, opts...),
+		budgets:       fairleadv1connect.NewBudgetServiceClient(conn.HTTP, conn.URL, opts...),
 		keys:          fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, opts...),
 		status:        fairleadv1connect.NewStatusServiceClient(conn.HTTP, conn.URL, opts...),
 		measures:      fairleadv1connect.NewMeasureServiceClient(conn.HTTP, conn.URL, opts...),

@@ -20,6 +20,7 @@ type schedulingFlags struct {
 	priority    int32
 	preemptible bool
 	keys        concurrencyValue
+	budgets     unitsValue
 	rank        *enumValue
 }
 
@@ -31,16 +32,19 @@ func (f *schedulingFlags) add(cmd *cobra.Command) {
 		"may be stopped, and run again, when another class wants back what it lent")
 	flags.Var(&f.keys, "concurrency-key",
 		"`key=max`: not held while max of the tenant's jobs with the key are; repeated, at most 4")
+	f.budgets.least = 1
+	flags.Var(&f.budgets, "budget",
+		"`name[=units]` that it takes of a budget, 1 by default; repeated, at most 4")
 	f.rank = newEnum("", rankNames())
 	flags.Var(f.rank, "rank",
 		"critical, interactive, batch or test, which an overloaded cell sheds first (default: the class)")
 	completeEnum(cmd, "rank", rankNames())
-	completeNothing(cmd, "priority", "concurrency-key")
+	completeNothing(cmd, "priority", "concurrency-key", "budget")
 }
 
 func (f *schedulingFlags) fill(spec *fairleadv1.JobSpec) {
 	spec.Priority, spec.Preemptible, spec.ConcurrencyKeys = f.priority, f.preemptible, f.keys.keys
-	spec.Rank = rankOf(f.rank.value)
+	spec.Rank, spec.Budgets = rankOf(f.rank.value), f.budgets.units
 }
 
 // schedulingFields returns the field of a job that each of these flags sets.
@@ -56,6 +60,7 @@ func schedulingDetails(j *fairleadv1.Job) []output.Pair {
 	return []output.Pair{
 		{Key: "Priority", Value: strconv.Itoa(int(j.GetPriority())) + " s"},
 		{Key: "Preemptible", Value: yesNo(j.GetPreemptible())},
+		{Key: "Budgets", Value: unitsText(j.GetBudgets())},
 	}
 }
 

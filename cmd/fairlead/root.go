@@ -55,6 +55,7 @@ fairlead.yaml or the environment: --addr is also FAIRLEAD_ADDR. See: fairlead co
 			a.topCommand(), a.incidentCommand(), a.debugCommand(),
 			a.organizationCommand(), a.tenantCommand(), a.keyCommand(), a.statusCommand(), a.planCommand(), a.simCommand(), a.clusterCommand(), a.cellCommand(),
 			a.applyCommand(),
+			a.budgetCommand(),
 			a.placementCommand(), a.migrateCommand(), a.auditCommand(), a.objectiveCommand(), a.costCommand(),
 			a.consoleCommand(),
 		},

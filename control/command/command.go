@@ -56,6 +56,7 @@ const (
 	TypeDeleteTenant    Type = 32
 	TypeAdvanceDeletion Type = 33
 	TypeSetDataKeys     Type = 34
+	TypeDivideBudgets   Type = 28
 )
 
 // kind returns the type's row in the table of commands, and false for an unknown type. The names
@@ -92,6 +93,7 @@ func (t Type) kind() (kind, bool) {
 		TypeDeleteTenant:       kindOf[DeleteTenant]("delete-tenant"),
 		TypeAdvanceDeletion:    kindOf[AdvanceDeletion]("advance-deletion"),
 		TypeSetDataKeys:        kindOf[SetDataKeys]("set-data-keys"),
+		TypeDivideBudgets:      kindOf[DivideBudgets]("divide-budgets"),
 	}
 	if int(t) >= len(kinds) {
 		return kind{}, false

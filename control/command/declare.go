@@ -24,6 +24,9 @@ type Declare struct {
 	// PolicyDigest identifies the policy file of control that is hereby applied; empty for none.
 	PolicyDigest string
 	Time         cell.Instant
+
+	Budgets       []cell.Budget
+	DeleteBudgets []cell.BudgetID
 }
 
 // PlanSpec is all that an operator says of a plan.
@@ -65,6 +68,8 @@ func (c *Declare) fields(w *codec.Wire) {
 	codec.Pair(w, 9, &c.Capacity, codec.Number)
 	codec.Text(w, 11, &c.PolicyDigest)
 	codec.Number(w, 12, &c.Time)
+	parts(w, 60, &c.Budgets, BudgetFields)
+	codec.List(w, 61, &c.DeleteBudgets, codec.Text)
 }
 
 func parts[T any](w *codec.Wire, num int, list *[]T, fields func(*T, *codec.Wire)) {
@@ -114,7 +119,7 @@ func (c Declare) check() error {
 		each(c.Plans, PlanSpec.Check), each(c.NewCells, CreateCell.check),
 		each(c.Cells, UpdateCell.check), each(c.Organizations, MemberSpec.Check),
 		each(c.Tenants, MemberSpec.Check), each(c.Homes, Assign.check),
-		each(c.DeletePlans, checkPlan), checkTime(c.Time),
+		each(c.DeletePlans, checkPlan), each(c.Budgets, cell.Budget.Check), checkTime(c.Time),
 	)
 }
 
@@ -152,7 +157,7 @@ func Records(c Command) []Record {
 	if !ok {
 		return whole
 	}
-	var all []Record
+	all := budgetRecords(d)
 	for _, p := range d.Plans {
 		all = append(all, Record{"set-plan", string(p.ID), shortened(sentence(
 			yes("default", p.Default), word("organization", name(p.Policy.Organization)),

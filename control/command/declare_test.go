@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 )
 
 func declareCorpus() map[string]Command {
@@ -14,6 +15,17 @@ func declareCorpus() map[string]Command {
 	change := PlanChange{ID: new(cell.PlanID("p")), Inherit: own}
 	return map[string]Command{
 		"update-tenant-plan": UpdateTenant{Tenant: "a", Plan: change, Time: 1},
+		"apply-budgets": Declare{
+			Budgets: []cell.Budget{{
+				ID: "sms", Limit: cell.BudgetLimit{Units: 9, Per: 1e9, Noun: "calls"},
+				Operations: "op=2", Reservations: "a=3",
+			}},
+			DeleteBudgets: []cell.BudgetID{"db"}, Time: 1,
+		},
+		"divide-budgets": DivideBudgets{
+			Version:   budget.Version{Restores: 1, Changes: 2},
+			Divisions: []Division{{"sms", []budget.Part{{Cell: "c", Share: 3, Held: 4}}}}, Time: 1,
+		},
 		"apply": Declare{
 			Plans:         []PlanSpec{{ID: "p", DisplayName: "P", Default: true, Policy: p}},
 			Cells:         []UpdateCell{{Cell: "c", Hand: new(0), Time: 1}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -47,6 +48,9 @@ func (s *Server) applyObjects(ctx context.Context, a application) (manifest.Outc
 	}
 	news := make(map[cell.ID][]changed)
 	outcome, err := s.commit(ctx, r, a, news)
+	if slices.ContainsFunc(outcome.Commands, changesBudgets) {
+		s.shareBudgets(ctx, r) // before new tenants can submit
+	}
 	var all errgroup.Group
 	for id, changes := range news { // also after an error, for what was committed before it
 		all.Go(func() error { return r.link(id).configure(ctx, changes...) })

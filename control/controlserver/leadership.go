@@ -26,6 +26,7 @@ type leadership struct {
 	placing chan struct{}          // holds a token while nobody places
 
 	erasing sync.Map // what deletions wait for, in words, by erasureOf
+	budgets sharing
 
 	// Of whoever has the turn to place.
 	snapshot   *placement.Snapshot

@@ -141,6 +141,9 @@ func (l *link) flush(ctx context.Context) error {
 		l.draining = nil
 	}
 	err := l.tellDraining(ctx)
+	if err == nil && all {
+		err = l.tellBudgets(ctx)
+	}
 	if err == nil {
 		err = l.tell(ctx, ids)
 	}

@@ -119,6 +119,8 @@ func (p *published) note(index uint64, c command.Command, r state.Result) {
 			touch(kind, id)
 		}
 		return
+	case command.DivideBudgets:
+		return
 	case command.CreateCluster, command.SetFeatureLevel:
 		touch(touchControl, "")
 		return

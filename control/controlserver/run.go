@@ -78,6 +78,7 @@ func (s *Server) lead(ctx context.Context, r *leadership, lost <-chan struct{}) 
 	if len(s.cfg.Policy) > 0 {
 		workers.Go(func() { s.keepPolicy(ctx) })
 	}
+	workers.Go(func() { s.divideBudgets(ctx, r) })
 	running := make(map[cell.ID]context.CancelFunc)
 	tick := time.NewTicker(reconcileInterval)
 	defer tick.Stop()

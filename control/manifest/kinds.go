@@ -26,12 +26,13 @@ type kind struct {
 	remove func(c *command.Declare, id string)
 }
 
-func kinds() [4]kind {
+func kinds() [5]kind {
 	return [...]kind{
 		{policy.KindPlan, planIDs, PlanFields, readPlan, removePlan},
 		{policy.KindCell, cellIDs, currentCell, readCell, removeCell},
 		{policy.KindOrganization, organizationIDs, currentOrganization, readOrganization, nil},
 		{policy.KindTenant, tenantIDs, currentTenant, readTenant, nil},
+		{policy.KindBudget, budgetIDs, currentBudget, readBudget, removeBudget},
 	}
 }
 

@@ -35,6 +35,8 @@ func (s *State) apply(index uint64, c command.Command) Result {
 		return s.updateTenant(c)
 	case command.Declare:
 		return s.declare(index, c)
+	case command.DivideBudgets:
+		return s.divideBudgets(c)
 	case command.PauseTenant:
 		return s.pauseTenant(c)
 	case command.ResumeTenant:

@@ -52,6 +52,7 @@ func (s *State) declare(index uint64, c command.Declare) Result {
 	inPlace := true
 	d.fork(&inPlace)
 	d.declareCells(c)
+	d.declareBudgets(c)
 	d.declareMembers(c, d.declarePlans(c.Plans))
 	d.checkParents(c.Plans)
 	err := cmp.Or(

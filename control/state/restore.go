@@ -44,6 +44,8 @@ func (s *State) restoreRecord(num int, body []byte) error {
 		return restoreRow(body, (*Organization).fields, s.restoreOrganization)
 	case recordPlan:
 		return restoreRow(body, (*Plan).fields, s.restorePlan)
+	case recordBudget:
+		return restoreRow(body, (*Budget).fields, s.restoreBudget)
 	case recordCell:
 		return restoreRow(body, (*Cell).fields, s.restoreCell)
 	case recordTenant:

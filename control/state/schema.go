@@ -9,6 +9,7 @@ import (
 // tables are the rows of one generation.
 type tables struct {
 	plans         table[Plan]
+	budgets       table[Budget]
 	organizations table[Organization]
 	tenants       table[Tenant]
 	keys          table[Key]
@@ -43,6 +44,7 @@ func newTables(inPlace *bool) tables {
 	var t tables
 	t.plans = newTable(inPlace, func(p *Plan) string { return string(p.ID) },
 		newIndex(byDefault, func(p *Plan) string { return only(p.Default, string(p.ID)) }))
+	t.budgets = newTable(inPlace, func(b *Budget) string { return string(b.ID) })
 	t.organizations = newTable(inPlace, func(o *Organization) string { return string(o.ID()) })
 	t.tenants = newTable(inPlace, func(t *Tenant) string { return string(t.ID()) },
 		newIndex(byOrganization, func(t *Tenant) string {

@@ -34,6 +34,7 @@ const (
 	recordPlan         = 14 // before the organizations and tenants, which name them
 	recordEnd          = 15
 	recordDeletion     = 20 // after the tenants
+	recordBudget       = 16
 
 	// snapshotVersion rises when a reader of an older release would misunderstand a record.
 	snapshotVersion = 1
@@ -55,11 +56,12 @@ func (h *header) fields(w *codec.Wire) {
 	codec.Number(w, 3, &h.clock)
 	codec.Digest(w, 4, &h.audit.Before)
 	codec.Number(w, 5, &h.deletedEpoch)
+	codec.Number(w, 60, &h.budgetChanges)
 }
 
 // counts is the last record: how many rows each table has.
 type counts struct {
-	rows  [12]int // a new table is added at the end
+	rows  [13]int // a new table is added at the end
 	audit int
 }
 
@@ -74,7 +76,7 @@ func (v View) counts() counts {
 	rows := [...]int{
 		v.tenants.len(), v.keys.len(), v.organizations.len(), v.cells.len(), v.assignments.len(),
 		v.agents.len(), v.tokens.len(), v.profiles.len(), v.decisions.len(), v.migrations.len(),
-		v.plans.len(), v.deletions.len(),
+		v.plans.len(), v.deletions.len(), v.budgets.len(),
 	}
 	return counts{rows, v.auditLog.len()}
 }
@@ -89,6 +91,7 @@ func (v View) WriteTo(w io.Writer) (int64, error) {
 		out.record(recordCluster, codec.Append(nil, c.fields))
 	}
 	writeRows(out, recordPlan, v.plans, (*Plan).fields)
+	writeRows(out, recordBudget, v.budgets, (*Budget).fields)
 	writeRows(out, recordOrganization, v.organizations, (*Organization).fields)
 	writeRows(out, recordCell, v.cells, (*Cell).fields)
 	writeRows(out, recordTenant, v.tenants, (*Tenant).fields)

@@ -76,7 +76,8 @@ type head struct {
 	index uint64 // of the last entry
 	clock cell.Instant
 
-	decisionBytes int // of the texts of decisions
+	budgetChanges uint64 // see View.BudgetsVersion
+	decisionBytes int    // of the texts of decisions
 	cluster       Cluster
 	audit         AuditBounds
 	deletedEpoch  cell.Epoch // the highest of any deletion
@@ -151,6 +152,7 @@ type Kind string
 const (
 	KindOrganization Kind = "organization"
 	KindPlan         Kind = "plan"
+	KindBudget       Kind = "budget"
 	KindTenant       Kind = "tenant"
 	KindKey          Kind = "key"
 	KindSecret       Kind = "secret"
@@ -175,7 +177,7 @@ func (e *ExistsError) Error() string {
 	case KindCluster:
 		return fmt.Sprintf("this is cluster %s already: start agents of another one on empty directories", e.ID)
 	case KindOrganization, KindTenant, KindKey, KindCell, KindAssignment, KindAgent, KindJoinToken,
-		KindMigration, KindPlan, KindDeletion:
+		KindMigration, KindPlan, KindDeletion, KindBudget:
 	}
 	return fmt.Sprintf("%s %s exists already: choose another id, or change the one that exists", e.Kind, e.ID)
 }

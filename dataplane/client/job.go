@@ -40,6 +40,8 @@ type Job struct {
 	Resources map[string]float64
 	// Preemptible jobs may be stopped so that another class gets back what it lent. They run again, and no attempt is spent.
 	Preemptible bool
+	// Budgets has the units that it takes of budgets, by their ids, beside those of its operation.
+	Budgets map[string]int32
 	// Rank says which jobs an overloaded cell refuses first; that of the class when 0.
 	Rank fairleadv1.Rank
 
@@ -113,6 +115,7 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		BatchId:          j.BatchID,
 		After:            j.After.message(),
 		Callback:         j.Callback.message(),
+		Budgets:          j.Budgets,
 	}
 	for _, k := range j.ConcurrencyKeys {
 		s.ConcurrencyKeys = append(s.ConcurrencyKeys, &fairleadv1.ConcurrencyKey{Key: k.Key, Max: k.Max})
@@ -146,6 +149,11 @@ func checkText(s *fairleadv1.JobSpec) error {
 	for name := range s.Resources {
 		if !utf8.ValidString(name) {
 			return badField("job.resources", fmt.Sprintf("has %.64q, which is not UTF-8", name), remedy)
+		}
+	}
+	for name := range s.Budgets {
+		if !utf8.ValidString(name) {
+			return badField("job.budgets", fmt.Sprintf("has %.64q, which is not UTF-8", name), remedy)
 		}
 	}
 	for name, value := range s.Labels {
@@ -182,6 +190,9 @@ func specBytes(s *fairleadv1.JobSpec) int {
 		n += len(k.GetKey()) + 16
 	}
 	for name := range s.Resources {
+		n += len(name) + 16
+	}
+	for name := range s.Budgets {
 		n += len(name) + 16
 	}
 	if s.After != nil || s.Callback != nil {

@@ -180,6 +180,12 @@ var permissions = map[string]need{
 	fairleadv1connect.OrganizationServiceListOrganizationsProcedure:  {permission: cell.PermissionAdmin},
 	fairleadv1connect.OrganizationServiceUpdateOrganizationProcedure: {permission: cell.PermissionAdmin},
 
+	fairleadv1connect.BudgetServiceCreateBudgetProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.BudgetServiceGetBudgetProcedure:    {permission: cell.PermissionAdmin},
+	fairleadv1connect.BudgetServiceListBudgetsProcedure:  {permission: cell.PermissionAdmin},
+	fairleadv1connect.BudgetServiceUpdateBudgetProcedure: {permission: cell.PermissionAdmin},
+	fairleadv1connect.BudgetServiceDeleteBudgetProcedure: {permission: cell.PermissionAdmin},
+
 	fairleadv1connect.PlanServiceCreatePlanProcedure: {permission: cell.PermissionAdmin},
 	fairleadv1connect.PlanServiceGetPlanProcedure:    {permission: cell.PermissionAdmin},
 	fairleadv1connect.PlanServiceListPlansProcedure:  {permission: cell.PermissionAdmin},
@@ -254,6 +260,7 @@ var permissions = map[string]need{
 
 	fairleadv1connect.TenancyServiceConfigureProcedure:      {internal: true},
 	fairleadv1connect.TenancyServiceMeasureDemandProcedure:  {internal: true},
+	fairleadv1connect.TenancyServiceShareBudgetsProcedure:   {internal: true},
 	fairleadv1connect.TenancyServiceExplainTenancyProcedure: {internal: true},
 
 	fairleadv1connect.LaneServiceGetLanesProcedure:    {internal: true},

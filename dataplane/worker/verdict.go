@@ -27,7 +27,7 @@ var ErrUnable = errors.New("this worker cannot run the job")
 func Fatal(err error) error { return &verdictError{err: err, fatal: true} }
 
 // RetryAfter wraps err so that the next attempt comes d from now, whatever the job's retry policy says about the delay. The attempt
-// counts.
+// counts. It also reports a provider's 429: the rates of the job's budgets slow down for a while.
 func RetryAfter(err error, d time.Duration) error {
 	return &verdictError{err: err, hasDelay: true, delay: max(0, d)}
 }

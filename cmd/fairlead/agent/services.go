@@ -34,6 +34,7 @@ func controlServices(s *controlserver.Server, registry rpc.RegistryServiceHandle
 		gateway.Mounted(rpc.NewTenantServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewDeletionServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewPlanServiceHandler(s, options...)),
+		gateway.Mounted(rpc.NewBudgetServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewKeyServiceHandler(s, options...)),
 		gateway.Mounted(rpc.NewClusterServiceHandler(s.Cluster(), options...)),
 		gateway.Mounted(rpc.NewCellServiceHandler(s.CellService(), options...)),

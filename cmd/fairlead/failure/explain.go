@@ -196,7 +196,7 @@ func OfRejection(r *fairleadv1.Rejection) Code {
 func fieldFlag(field string) string {
 	for part, flag := range map[string]string{
 		"reservation_": "--reservation", "credit.": "--credit", "starts.": "--starts", "placement.require": "--require",
-		"concurrency_keys": "--concurrency-key", "resources": "--resource",
+		"concurrency_keys": "--concurrency-key", "resources": "--resource", "budgets": "--budget",
 	} {
 		if strings.HasPrefix(strings.TrimPrefix(field, "job."), part) {
 			return flag

@@ -37,6 +37,8 @@ export interface JobOptions {
     resources?: Record<string, number>;
     /** It may be stopped and run again to make room for another class. */
     preemptible?: boolean;
+    /** The units that it takes of budgets, such as `{ sms: 1 }`. */
+    budgets?: Record<string, number>;
     /** The W3C trace context to hand to the worker. */
     traceparent?: string;
     /** The media type of a payload of bytes. */

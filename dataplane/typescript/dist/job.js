@@ -44,6 +44,7 @@ const OPTIONS = {
     cost: true,
     resources: true,
     preemptible: true,
+    budgets: true,
     traceparent: true,
     contentType: true,
 };

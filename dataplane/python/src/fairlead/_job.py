@@ -68,6 +68,7 @@ class Operation(Generic[P, R]):
         cost: int | None = None,
         resources: Mapping[str, float] | None = None,
         preemptible: bool = False,
+        budgets: Mapping[str, int] | None = None,
         traceparent: str | None = None,
         content_type: str = "",
     ) -> JobSpec[R]:
@@ -90,6 +91,7 @@ class Operation(Generic[P, R]):
             cost: An estimate, in millionths of the cell's cost unit.
             resources: What it is expected to use, such as {"tokens": 800}.
             preemptible: It may be stopped and run again to make room for another class.
+            budgets: The units that it takes of budgets, such as {"sms": 1}.
             traceparent: The W3C trace context to hand to the worker.
             content_type: The media type of a payload of bytes.
         """
@@ -127,6 +129,8 @@ class Operation(Generic[P, R]):
             spec["cost"] = cost
         if resources:
             spec["resources"] = dict(resources)
+        if budgets:
+            spec["budgets"] = dict(budgets)
         if preemptible:
             spec["preemptible"] = True
         if traceparent:

@@ -84,7 +84,7 @@ func (a *app) budgetCreateCommand() *cobra.Command {
 A job takes units of it by its operation, or because it was submitted with --budget. Tenants that
 wait for it take turns by their weights, and other jobs run meanwhile.`,
 		Example: `  fairlead budget create sms --limit 100/s --operation sms.send
-  fairlead budget create orders-db --limit "100 connections" --operation report.build=4`,
+  fairlead budget create orders-db --limit 100 --operation report.build=4`,
 		Args: arguments(false, "BUDGET"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			if f.limit == "" {

@@ -107,6 +107,16 @@ class AgainstAServer(unittest.TestCase):
         listed = self.client.jobs(operation=idle, states=["delayed"], labels={"a": "b"})
         self.assertEqual([job.key for job in listed], ["all"])
 
+    def test_a_job_names_others_and_a_callback(self) -> None:
+        first, url = self.client.submit(idle(None)), "http://127.0.0.1/never"
+        spec = idle(None, after=[first.id], run_on_failure=True, callback=(url, "s" * 16))
+        stored = self.client.submit(spec)._call("GetJob").result()["job"]
+        self.assertEqual(stored["after"], {"jobIds": [first.id], "runOnFailure": True})
+        self.assertEqual(stored["callbackUrl"], url)
+        for unknown in idle(None, batch="nowhere"), idle(None, budgets={"nowhere": 1}):
+            self.assertRaisesRegex(Exception, "nowhere", self.client.submit, unknown)
+        self.assertRaisesRegex(InvalidArgument, "list of ids", idle, None, after=first.id)
+
     def test_values_without_a_wire_form_are_named(self) -> None:
         self.assertRaisesRegex(InvalidArgument, "payload", idle, math.nan)
         self.assertRaisesRegex(InvalidArgument, "time zone", idle, 1, deadline=datetime.now())

@@ -37,8 +37,21 @@ export interface JobOptions {
     resources?: Record<string, number>;
     /** It may be stopped and run again to make room for another class. */
     preemptible?: boolean;
-    /** The units that it takes of budgets, such as `{ sms: 1 }`. */
+    /** The units that it takes of shared budgets, such as `{ sms: 1 }`. */
     budgets?: Record<string, number>;
+    /** The id of an open batch that counts it. */
+    batchId?: string;
+    /** Jobs and closed batches that must have succeeded first; with `runOnFailure`, have ended. */
+    after?: {
+        jobIds?: string[];
+        batchIds?: string[];
+        runOnFailure?: boolean;
+    };
+    /** A URL that is told of the job's end, and the secret that signs the post. */
+    callback?: {
+        url: string;
+        secret: string;
+    };
     /** The W3C trace context to hand to the worker. */
     traceparent?: string;
     /** The media type of a payload of bytes. */

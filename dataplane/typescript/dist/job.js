@@ -45,6 +45,9 @@ const OPTIONS = {
     resources: true,
     preemptible: true,
     budgets: true,
+    batchId: true,
+    after: true,
+    callback: true,
     traceparent: true,
     contentType: true,
 };
@@ -74,6 +77,9 @@ function encodeOptions(options) {
         throw (0, errors_1.badField)("key", `is ${key}: give a string`);
     if (backoff)
         (0, errors_1.checkOptions)("backoff", backoff, { min: true, max: true });
+    if (rest.after) {
+        (0, errors_1.checkOptions)("after", rest.after, { jobIds: true, batchIds: true, runOnFailure: true });
+    }
     if (priority && priority % 1000 !== 0) {
         throw (0, errors_1.badField)("priority", `is ${priority}: give a head start in steps of 1000 ms`);
     }

@@ -49,8 +49,14 @@ export interface JobOptions {
   resources?: Record<string, number>;
   /** It may be stopped and run again to make room for another class. */
   preemptible?: boolean;
-  /** The units that it takes of budgets, such as `{ sms: 1 }`. */
+  /** The units that it takes of shared budgets, such as `{ sms: 1 }`. */
   budgets?: Record<string, number>;
+  /** The id of an open batch that counts it. */
+  batchId?: string;
+  /** Jobs and closed batches that must have succeeded first; with `runOnFailure`, have ended. */
+  after?: { jobIds?: string[]; batchIds?: string[]; runOnFailure?: boolean };
+  /** A URL that is told of the job's end, and the secret that signs the post. */
+  callback?: { url: string; secret: string };
   /** The W3C trace context to hand to the worker. */
   traceparent?: string;
   /** The media type of a payload of bytes. */
@@ -75,6 +81,9 @@ const OPTIONS: Names<JobOptions> = {
   resources: true,
   preemptible: true,
   budgets: true,
+  batchId: true,
+  after: true,
+  callback: true,
   traceparent: true,
   contentType: true,
 };
@@ -118,6 +127,9 @@ function encodeOptions(options: JobOptions): object {
   const { timeout, attemptsMax, backoff, concurrency, retention, contentType, ...verbatim } = rest;
   if (typeof (key ?? "") !== "string") throw badField("key", `is ${key}: give a string`);
   if (backoff) checkOptions("backoff", backoff, { min: true, max: true });
+  if (rest.after) {
+    checkOptions("after", rest.after, { jobIds: true, batchIds: true, runOnFailure: true });
+  }
   if (priority && priority % 1000 !== 0) {
     throw badField("priority", `is ${priority}: give a head start in steps of 1000 ms`);
   }

@@ -40,6 +40,17 @@ test("every option reaches the server", async () => {
   assert.equal(listed.value.key, "all");
 });
 
+test("a job names others and a callback", async () => {
+  const first = await client.submit(idle(null));
+  const callback = { url: "http://127.0.0.1/never", secret: "s".repeat(16) };
+  const second = await client.submit(idle(null, { after: { jobIds: [first.id] }, callback }));
+  assert.match(await second.explain(), new RegExp(first.id));
+  for (const unknown of [{ batchId: "nowhere" }, { budgets: { nowhere: 1 } }]) {
+    await assert.rejects(client.submit(idle(null, unknown)), /nowhere/);
+  }
+  assert.throws(() => idle(null, { after: { jobs: [first.id] } }), /jobs/);
+});
+
 test("half a surrogate pair and a bad option fail alone", async () => {
   const jobs = [idle(1, { labels: { a: "\ud83e" } }), idle("\ud83e"), idle(1, { cost: "high" })];
   const { results } = await client.submitBatch(jobs).catch((error) => error);

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Generic, Literal, TypeVar, cast
@@ -69,6 +69,11 @@ class Operation(Generic[P, R]):
         resources: Mapping[str, float] | None = None,
         preemptible: bool = False,
         budgets: Mapping[str, int] | None = None,
+        batch: str | None = None,
+        after: Sequence[str] = (),
+        after_batches: Sequence[str] = (),
+        run_on_failure: bool = False,
+        callback: tuple[str, str] | None = None,
         traceparent: str | None = None,
         content_type: str = "",
     ) -> JobSpec[R]:
@@ -91,7 +96,12 @@ class Operation(Generic[P, R]):
             cost: An estimate, in millionths of the cell's cost unit.
             resources: What it is expected to use, such as {"tokens": 800}.
             preemptible: It may be stopped and run again to make room for another class.
-            budgets: The units that it takes of budgets, such as {"sms": 1}.
+            budgets: The units that it takes of shared budgets, such as {"sms": 1}.
+            batch: The id of an open batch that counts it.
+            after: The ids of jobs that must have succeeded first.
+            after_batches: The same of closed batches.
+            run_on_failure: Run once those have ended, however they did.
+            callback: A URL that is told of the job's end, and the secret that signs the post.
             traceparent: The W3C trace context to hand to the worker.
             content_type: The media type of a payload of bytes.
         """
@@ -129,16 +139,34 @@ class Operation(Generic[P, R]):
             spec["cost"] = cost
         if resources:
             spec["resources"] = dict(resources)
-        if budgets:
-            spec["budgets"] = dict(budgets)
         if preemptible:
             spec["preemptible"] = True
+        if budgets:
+            spec["budgets"] = dict(budgets)
+        if batch:
+            spec["batchId"] = batch
+        if after or after_batches:
+            spec["after"] = _after(after, after_batches, run_on_failure)
+        if callback:
+            spec["callback"] = _callback(callback)
         if traceparent:
             spec["traceparent"] = traceparent
         try:
             return JobSpec(f"{fields},{wire.dumps(spec)[1:-1]}" if spec else fields, key)
         except (TypeError, ValueError) as error:
             raise bad_field("job", f"has an option without a JSON form: {error}") from None
+
+
+def _after(jobs: Sequence[str], batches: Sequence[str], run_on_failure: bool) -> Message:
+    if isinstance(jobs, str) or isinstance(batches, str):
+        raise bad_field("after", "is one string: give a list of ids")
+    return {"jobIds": list(jobs), "batchIds": list(batches), "runOnFailure": run_on_failure}
+
+
+def _callback(callback: Sequence[str]) -> Message:
+    if len(callback) != 2:
+        raise bad_field("callback", "is no pair: give (url, secret)")
+    return {"url": callback[0], "secret": callback[1]}
 
 
 def _retry_policy(attempts_max: int | None, backoff: tuple[Duration, Duration] | None) -> Message:

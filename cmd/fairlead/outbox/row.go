@@ -114,7 +114,7 @@ func (r row) answered(result *fairleadv1.SubmitResult) mark {
 	switch {
 	case e.ExistingJobID != "": // the row was edited after an earlier try had made its job
 		return r.submitted(e.ExistingJobID)
-	case !errors.Is(e, client.ErrInvalid):
+	case !errors.Is(e, client.ErrInvalid) && e.Reason != "BATCH_CLOSED" && e.Reason != "BATCH_CLASS":
 		return r.postponed(e)
 	case r.Sent: // a deadline may have passed since, or a limit was lowered
 		return r.marked(stateUnknown, "an earlier try got no answer, and now: "+e.Message)

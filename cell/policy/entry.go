@@ -29,7 +29,7 @@ func (e *entry) prefix() string { return strings.TrimPrefix(e.at+".", ".") }
 // form is a row of the table of kinds.
 type form struct {
 	kind string
-	// keys returns what reads into r.entry; nil for a kind that this release does not have.
+	// keys returns what reads into r.entry.
 	keys func(r *reader) []key
 }
 
@@ -48,7 +48,7 @@ func (r *reader) sections() []key {
 	var keys []key
 	for _, f := range forms() {
 		keys = append(keys, key{f.kind + "s", func(n *yaml.Node, at string) {
-			if document.Resolved(n).Kind == yaml.SequenceNode && f.keys != nil {
+			if document.Resolved(n).Kind == yaml.SequenceNode {
 				r.kinds[f.kind] = true
 			}
 			r.Each(n, at, func(n *yaml.Node, at string) { r.object(f, n, at) })
@@ -58,10 +58,6 @@ func (r *reader) sections() []key {
 }
 
 func (r *reader) object(f form, n *yaml.Node, at string) {
-	if f.keys == nil {
-		r.Fault(n.Line, at, "is a "+f.kind+", which this release does not support", "leave it out")
-		return
-	}
 	if r.keys[f.kind] == nil { // made once: a file may have 100,000 tenants
 		r.keys[f.kind] = f.keys(r)
 	}

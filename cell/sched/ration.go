@@ -407,8 +407,8 @@ func (s *Scheduler) stepOut(t lineTurn) {
 	q, st := t.queue, t.seat
 	if st != nil {
 		st.served(t.class(), s.unitsOf(t.claim, t.fund))
-		for i := len(st.claims) - 1; i >= 0; i-- {
-			if c := st.claims[i]; c != t.claim && c.class() == t.class() {
+		for _, c := range slices.Backward(st.claims) { // sendBack removes c
+			if c != t.claim && c.class() == t.class() {
 				s.sendBack(c.queue)
 			}
 		}

@@ -23,6 +23,7 @@ func TestEventsComeBackAndDamageIsFound(t *testing.T) {
 				e := &want[i]
 				e.Kind, e.Source = e.Kind%Lane+1, rapid.SampledFrom(sources).Draw(t, "source")
 				e.Lane.Class %= 3
+				e.Budgets = "" // not recorded: replays have no budgets
 				if e.Kind != Arrival {
 					e.Expected, e.Overhead = 0, 0
 				}

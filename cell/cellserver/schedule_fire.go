@@ -97,6 +97,7 @@ func (s *Server) dueSchedules(
 	defer s.mu.RUnlock()
 	turns := scheduleTurns{
 		busy: busy, objects: map[cell.Lane][]scheduleObject{}, bytes: map[cell.Lane]int{},
+		refused: map[*engine.Lane]bool{},
 	}
 	sleep, scanned := duePollMax, 0
 	if next := s.state.NextDue(engine.ObjectSchedule); next > now {
@@ -104,9 +105,8 @@ func (s *Server) dueSchedules(
 	} else if next != 0 {
 		sleep = duePollBusy
 		s.state.DueObjects(engine.ObjectSchedule, now, func(o *engine.Object) bool {
-			turns.take(o)
 			scanned++
-			return scanned < dueScanMax
+			return turns.offer(o) && scanned < dueScanMax
 		})
 	}
 	scanned = 0
@@ -132,6 +132,22 @@ type scheduleTurns struct {
 	busy    map[cell.Lane]bool
 	objects map[cell.Lane][]scheduleObject
 	bytes   map[cell.Lane]int
+	// refused has the lanes that offer had no room for since it last took a schedule.
+	refused map[*engine.Lane]bool
+}
+
+// offer is take for a scan that goes round the lanes. It returns false once a whole round has found
+// no room: the rest of a busy lane's backlog need not be passed with the lock held.
+func (t *scheduleTurns) offer(o *engine.Object) bool {
+	switch {
+	case t.refused[o.Lane]:
+		return false
+	case t.take(o):
+		clear(t.refused)
+	default:
+		t.refused[o.Lane] = true
+	}
+	return true
 }
 
 // take adds a schedule to its lane's turn, and reports whether there was room.

@@ -62,6 +62,8 @@ func goldenFacts() map[string]engine.Fact {
 	}
 	wholeLimits := limits
 	wholeLimits.EstimatesMax = 11
+	turnLimits := wholeLimits
+	turnLimits.TimerTurns = true
 	lease := engine.Lease{
 		Token: token, Session: "session-1", Worker: "host/4711", Channel: engine.ChannelReport, Sequence: 12, Duration: 30 * time.Second,
 		Charged: 99, Private: true,
@@ -138,6 +140,7 @@ func goldenFacts() map[string]engine.Fact {
 			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2_000_000, 5_000_000}, Limit: 20_000_000, Epoch: 4,
 		}},
 		"limits-whole": &engine.LimitsFact{Limits: wholeLimits},
+		"limits-turns": &engine.LimitsFact{Limits: turnLimits},
 		"submit-whole": &engine.SubmitFact{ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2}, Spec: whole},
 		"outcome-whole": &engine.OutcomeFact{
 			ID: id, Token: token, Kind: engine.OutcomePreempt, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
@@ -204,7 +207,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-budgeted", "-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-whole"} {
+	for _, suffix := range []string{"-budgeted", "-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}
@@ -269,7 +272,7 @@ func goldenAtFirst(name string) bool {
 		"erase", "policy-encrypted", "stage-encrypted",
 		"submit-sidelined", "policy-metered", "stage-metered", "object",
 		"delete", "priority",
-		"submit-linked", "batch", "post",
+		"submit-linked", "batch", "post", "limits-turns",
 	}
 	return !strings.HasSuffix(name, "-whole") && !strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }

@@ -127,8 +127,11 @@ func (l *Limits) fields(w *wire) {
 	small(w, &l.ErrorBytesMax)
 	small(w, &l.TimersPerEntryMax)
 	signed(w, &l.FinishedCellBytesMax)
-	if w.more(l.EstimatesMax != 0) {
+	if w.more(l.EstimatesMax != 0 || l.TimerTurns) {
 		small(w, &l.EstimatesMax)
+	}
+	if w.more(l.TimerTurns) {
+		w.bool(&l.TimerTurns)
 	}
 }
 

@@ -36,6 +36,9 @@ type Limits struct {
 	// oldest is forgotten, and learned anew. Default 64, which is also the most: whoever schedules by them looks through them one by one. 0 means
 	// the default.
 	EstimatesMax int
+	// TimerTurns has lanes take turns at the timers of an entry, which otherwise fire by time alone.
+	// It is no setting: the leader sets it from cell.Level4 on, when every replica knows it.
+	TimerTurns bool
 }
 
 // estimatesHard is the most that Limits.EstimatesMax may be, and its default.

@@ -62,29 +62,62 @@ func (s *State) arm(j *Job) {
 
 // fireTimers brings the state up to its time, at most TimersPerEntryMax jobs at once.
 func (s *State) fireTimers(a *Applied) {
-	for range s.limits.TimersPerEntryMax {
-		if len(s.timing) == 0 || s.timing[0].timers[0].due > s.time {
-			return
+	left := s.limits.TimersPerEntryMax
+	if !s.limits.TimerTurns {
+		for ; left > 0 && s.timerDue(s.timing.First()); left-- {
+			s.fireTimer(s.timing[0].timers[0], a)
 		}
-		j := s.timing[0].timers[0]
-		deadline := j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time
-		switch {
-		case j.State.Ended():
-			s.forget(j)
-		case j.IsPost():
-			s.postAt(j, 0)
-		case j.Spec.Links != nil && j.Spec.Links.RuledOut != "":
-			s.touch(j)
-			s.ownProgress(j)
-			j.Error = j.Spec.Links.RuledOut
-			s.end(j, eventCancel, a)
-		case deadline:
-			s.end(j, eventExpire, a)
-			a.Expired = append(a.Expired, j)
-		default:
-			s.move(j, eventWake, false)
-			a.Woken = append(a.Woken, j)
+		return
+	}
+	// Every lane has a turn before any has its second, so that one with a million jobs for the same
+	// moment holds up no other's delays and retries. Turns double, so that there are few rounds.
+	for turn := 1; left > 0 && s.timerDue(s.timing.First()); turn *= 2 {
+		for _, l := range s.dueLanes(left) {
+			for n := min(turn, left); n > 0 && s.timerDue(l); n-- {
+				s.fireTimer(l.timers[0], a)
+				left--
+			}
 		}
+	}
+}
+
+// timerDue reports whether the lane, which may be nil, has a timer to fire.
+func (s *State) timerDue(l *Lane) bool {
+	return l != nil && len(l.timers) > 0 && l.timers[0].due <= s.time
+}
+
+// dueLanes returns the first n lanes with timers to fire. It takes them off the heap and puts them
+// back, because the heap's layout differs between replicas and only its order is the same.
+func (s *State) dueLanes(n int) []*Lane {
+	var lanes []*Lane
+	for l := s.timing.First(); len(lanes) < n && s.timerDue(l); l = s.timing.First() {
+		s.timing.Remove(l)
+		lanes = append(lanes, l)
+	}
+	for _, l := range lanes {
+		s.timing.Push(l)
+	}
+	return lanes
+}
+
+func (s *State) fireTimer(j *Job, a *Applied) {
+	deadline := j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time
+	switch {
+	case j.State.Ended():
+		s.forget(j)
+	case j.IsPost():
+		s.postAt(j, 0)
+	case j.Spec.Links != nil && j.Spec.Links.RuledOut != "":
+		s.touch(j)
+		s.ownProgress(j)
+		j.Error = j.Spec.Links.RuledOut
+		s.end(j, eventCancel, a)
+	case deadline:
+		s.end(j, eventExpire, a)
+		a.Expired = append(a.Expired, j)
+	default:
+		s.move(j, eventWake, false)
+		a.Woken = append(a.Woken, j)
 	}
 }
 

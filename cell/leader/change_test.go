@@ -30,6 +30,7 @@ func TestChangeIsAllOrNothing(t *testing.T) {
 		t.Fatalf("below the level: %v, %d jobs", early.Err, ready())
 	}
 	c.lead.RaiseLevel(cell.Level4)
+	c.entry() // the limits of that level go alone
 	first, rival := change(0, 1), change(0, 1)
 	c.entry()
 	c.entry()

@@ -138,9 +138,11 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	l.more = false
 	l.sealLateness()
 	l.passTime(now)
-	if l.state.Index() == 0 || l.state.Limits() != l.cfg.Limits {
+	limits := l.cfg.Limits
+	limits.TimerTurns = l.cfg.Level >= cell.Level4 || l.state.Limits().TimerTurns
+	if l.state.Index() == 0 || l.state.Limits() != limits {
 		// Alone: what else there is must be checked by the limits that it will be applied under.
-		d.add(&engine.LimitsFact{Limits: l.cfg.Limits}, factBytes, ref{})
+		d.add(&engine.LimitsFact{Limits: limits}, factBytes, ref{})
 		l.inFlight = true
 		return d.entry, d.done
 	}

@@ -21,9 +21,11 @@ const (
 	BudgetsPerJobMax = 4
 	// BudgetEntriesMax bounds the operations of one budget, and its reservations.
 	BudgetEntriesMax = 64
-	// BudgetPeriodMin and BudgetPeriodMax bound the period of a rate. Control divides a budget once
-	// a second, so a shorter period would not be followed.
-	BudgetPeriodMin, BudgetPeriodMax = time.Second, 24 * time.Hour
+	// BudgetPeriodMin is the shortest period of a rate. Control divides a budget once a second, so a
+	// shorter one would not be followed.
+	BudgetPeriodMin = time.Second
+	// BudgetPeriodMax is the longest.
+	BudgetPeriodMax = 24 * time.Hour
 
 	budgetNounBytesMax = 32
 )

@@ -267,7 +267,11 @@ func (a *app) describeBudget(out *output.Printer, b *pb.Budget) error {
 		{Key: "Updated", Value: a.when(b.GetUpdateTime())},
 	}
 	columns := []output.Column{
-		{Name: "CELL"}, {Name: "SHARE"}, {Name: "USED"}, {Name: "JOBS WAITING"}, {Name: "TENANTS"},
+		{Name: "CELL"},
+		{Name: "SHARE"},
+		{Name: "USED"},
+		{Name: "JOBS WAITING"},
+		{Name: "TENANTS"},
 		{Name: "PACE"},
 	}
 	return errors.Join(out.Describe(pairs), section(out, columns, rows))

@@ -144,7 +144,7 @@ func anyClusterCommand(t *rapid.T) Command {
 	case TypeCreateTenant, TypeUpdateTenant, TypeCreateKey, TypeRevokeKey, TypeCreateOrganization, TypeUpdateOrganization, // before clusters
 		TypeStartMigration, TypeAdvanceMigration, TypeForgetMigration, TypePauseTenant, TypeResumeTenant, TypeRecordAccess: // after them
 	case TypeRestored, TypeDeclare,
-		TypeDeleteTenant, TypeAdvanceDeletion, TypeSetDataKeys:
+		TypeDeleteTenant, TypeAdvanceDeletion, TypeSetDataKeys, TypeDivideBudgets:
 	}
 	return Restored{at}
 }

@@ -17,9 +17,9 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// busy has a cell run for so many seconds: in each of them four batch jobs are submitted, granted after half a second, and one of them fails; another is
+// runBusy has a cell run for so many seconds: in each of them four batch jobs are submitted, granted after half a second, and one of them fails; another is
 // handed back.
-func (w *world) busy(seconds int) {
+func (w *world) runBusy(seconds int) {
 	w.t.Helper()
 	for range seconds {
 		for range 5 {
@@ -46,7 +46,7 @@ func (w *world) busy(seconds int) {
 	}
 }
 
-// wantHealth checks that a lane has done in each of so many windows what busy does.
+// wantHealth checks that a lane has done in each of so many windows what runBusy does.
 func (w *world) wantHealth(what string, windows int, readyLeast int64) {
 	w.t.Helper()
 	want := &fairleadv1.LaneHealth{Window: durationpb.New(healthWindow)}
@@ -69,15 +69,15 @@ func TestLaneHealth(t *testing.T) {
 		for i := range 7 {
 			a.submit(a.acme, &fairleadv1.JobSpec{Operation: "rare", Class: batch, IdempotencyKey: fmt.Sprint(i)})
 		}
-		a.busy(3)
+		a.runBusy(3)
 		if h := a.laneView(batch).GetHealth(); h != nil || len(a.health) > 0 {
 			t.Errorf("of a lane that does not move: %v", h)
 		}
 		p.stage(batch)
 		a.wantHealth("tracked just now", 0, 0)
-		a.busy(6)
+		a.runBusy(6)
 		a.wantHealth("one window", 1, 7)
-		a.busy(7)
+		a.runBusy(7)
 		a.wantHealth("two of them", 2, 7)
 		if h := a.laneView(interactive).GetHealth(); h != nil {
 			t.Errorf("of the lane that stays: %v", h)
@@ -96,7 +96,7 @@ func TestLaneHealth(t *testing.T) {
 		if c := m.present(); c.started != 2 || c.known != 0 {
 			t.Errorf("of jobs that waited elsewhere: %+v", *c)
 		}
-		b.busy(12)
+		b.runBusy(12)
 		b.wantHealth("at its new home", 2, 5)
 		a.wantHealth("at its old home", 2, 7)
 

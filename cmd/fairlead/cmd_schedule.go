@@ -264,8 +264,8 @@ func (a *app) scheduleUpdateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update SCHEDULE", Short: "Change a schedule",
 		Long: `Update changes what is given and leaves the rest; none takes --start, --end or --spread away.
---label, --resource and --concurrency-key replace all of their kind. Jobs that were submitted stay
-as they are, and the class cannot change.`,
+--label, --resource, --budget and --concurrency-key replace all of their kind. Jobs that were
+submitted stay as they are, and the class cannot change.`,
 		Example: `  fairlead schedule update nightly --cron '30 4 * * mon-fri' --dry-run
   fairlead schedule update nightly --payload '{"format": "pdf"}' --spread none`,
 		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,

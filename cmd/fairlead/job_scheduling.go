@@ -51,7 +51,7 @@ func (f *schedulingFlags) fill(spec *fairleadv1.JobSpec) {
 func schedulingFields() map[string]protoreflect.Name {
 	return map[string]protoreflect.Name{
 		"priority": "priority", "preemptible": "preemptible", "concurrency-key": "concurrency_keys",
-		"rank": "rank",
+		"rank": "rank", "budget": "budgets",
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -108,6 +109,9 @@ func (s *Server) createSchedule(
 			return false, err
 		}
 		if x.Begin(now); !req.GetDryRun() {
+			if err := s.checkScheduleBudgets(nil, x.spec); err != nil {
+				return false, err
+			}
 			if err = s.placeSchedule(ctx, x, now); err == nil {
 				// The reservation must stand until the outcome is known, also if the caller leaves.
 				err = s.commitFor(context.WithoutCancel(ctx), n, x.change(now))
@@ -202,6 +206,18 @@ func (s *Server) setSpec(x *storedSchedule, now cell.Instant, spec *fairleadv1.S
 	x.Retention, x.updated = job.Spec.Retention, now
 	x.generation++
 	return s.encryptSpec(x)
+}
+
+// checkScheduleBudgets refuses a change of budgets after which every job would be refused. A dry
+// run leaves it out: a manifest is checked before the budgets that it declares exist.
+func (s *Server) checkScheduleBudgets(was, is *fairleadv1.ScheduleSpec) error {
+	if maps.Equal(was.GetJob().GetBudgets(), is.GetJob().GetBudgets()) {
+		return nil
+	}
+	budgets, err := cell.NewUnits("budgets", is.GetJob().GetBudgets())
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return under("spec.job.", cmp.Or(err, leader.CheckBudgets(s.state, budgets)))
 }
 
 // checkTemplate refuses the fields that make sense for one job only.

@@ -196,6 +196,9 @@ func (h Schedules) UpdateSchedule(
 		if req.GetDryRun() {
 			return nil, nil
 		}
+		if err := s.checkScheduleBudgets(was, is); err != nil {
+			return nil, err
+		}
 		if retimed || was.GetSpread().AsDuration() != x.Spread {
 			if err := s.placeSchedule(ctx, x, now); err != nil {
 				return nil, err

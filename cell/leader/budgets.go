@@ -51,11 +51,15 @@ func (l *Leader) fillBudgets() {
 	}
 }
 
-// refuseBudgets returns a *cell.FieldError for a new job that names a budget which there is not, or
-// more of one than it has: that job would never start.
 func (l *Leader) refuseBudgets(f *engine.SubmitFact) error {
-	for id, units := range f.Spec.Budgets.All() {
-		b, ok := l.state.Budget(id)
+	return CheckBudgets(l.state, f.Spec.Budgets)
+}
+
+// CheckBudgets returns a *cell.FieldError for a new job that names a budget which there is not, or
+// more of one than it has: that job would never start.
+func CheckBudgets(state *engine.State, budgets cell.Units) error {
+	for id, units := range budgets.All() {
+		b, ok := state.Budget(id)
 		if !ok {
 			return &cell.FieldError{
 				Field: "budgets", Problem: fmt.Sprintf("has %s, which is no budget", id),

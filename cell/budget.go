@@ -225,6 +225,17 @@ func (u Units) Of(name string) int64 {
 	return 0
 }
 
+// Without returns the numbers of all other names.
+func (u Units) Without(name string) Units {
+	var lines []string
+	for other, n := range u.All() {
+		if other != name {
+			lines = append(lines, other+"="+strconv.FormatInt(n, 10))
+		}
+	}
+	return Units(strings.Join(lines, "\n"))
+}
+
 // Map returns the numbers as the API has them, and nil for none.
 func (u Units) Map() map[string]int32 {
 	if u == "" {

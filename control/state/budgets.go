@@ -97,6 +97,19 @@ func (s *State) setBudget(spec cell.Budget) error {
 	return nil
 }
 
+// dropBudgetReservations frees what a deleted tenant was promised, which the next tenant of that id
+// would otherwise inherit.
+func (s *State) dropBudgetReservations(id cell.TenantID) {
+	for b := range s.View().Budgets("") {
+		if b.Reservations.Of(string(id)) == 0 {
+			continue
+		}
+		b.Reservations, b.Updated = b.Reservations.Without(string(id)), s.head.clock
+		s.budgets.put(b)
+		s.head.budgetChanges++
+	}
+}
+
 func (s *State) checkOperations(spec cell.Budget) error {
 	for op := range spec.Operations.All() {
 		n := 0

@@ -156,6 +156,7 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 			s.assignments.drop(a)
 		}
 	}
+	s.dropBudgetReservations(id)
 	s.unplaced.drop(id)
 	s.putDecision(decision{tenant: id})
 	s.profiles.drop(packedProfile{tenant: id})

@@ -182,6 +182,9 @@ func (r *Reader) syntax(err error, text []byte) {
 			remedy = fmt.Sprintf("line %d begins with a tab: use blanks", i+1)
 		case bytes.ContainsRune(l, '\u00a0'):
 			remedy = fmt.Sprintf("line %d has a no-break space: use a plain one", i+1)
+		case bytes.Contains(l, []byte(": @")) || bytes.Contains(l, []byte(": */")) ||
+			bytes.Contains(l, []byte(": * ")):
+			remedy = fmt.Sprintf("line %d has a value that begins with * or @: put it in quotes", i+1)
 		case bytes.HasPrefix(l, []byte("```")):
 			remedy = "leave out the lines with ```"
 		}

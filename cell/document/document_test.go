@@ -61,6 +61,8 @@ func TestFaults(t *testing.T) {
 		"tab":             {"sizes:\n\twidth: 3\n", "line 2 begins with a tab: use blanks"},
 		"no-break space":  {"name:\u00a0a\nsizes: {}\n", "line 1 has a no-break space: use a plain one"},
 		"code fence":      {"```yaml\nname: a\n```\n", "leave out the lines with ```"},
+		"cron":            {"sizes: {}\nname: */5 * * * *\n", "line 2 has a value that begins with *"},
+		"cron by name":    {"sizes: {}\nname: @daily\n", "put it in quotes"},
 		"too long":        {strings.Repeat("#", 1001), "f.yaml: has 1001 bytes, of at most 1000"},
 	} {
 		t.Run(name, func(t *testing.T) {

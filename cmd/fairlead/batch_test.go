@@ -121,6 +121,8 @@ func TestProgressBeforeAPause(t *testing.T) {
 func TestUnknownFieldsOfALine(t *testing.T) {
 	for line, want := range map[string]string{
 		`{"to": "a@b", "subject": "x"}`:                             `write what the worker is to get as {"payload": {"json": ...}}`,
+		`{"timeout": "5m"}`:                                         `"execution_timeout"`,
+		`{"max_attempts": 3}`:                                       `"attempts_max"`,
 		`{"customer_id": 17}`:                                       `{"payload": {"json": ...}}`,
 		`{"tenant": "acme", "payload": {}}`:                         "--tenant names",
 		`{"operation": "x", "idempotency_key": "k", "dealy": "1s"}`: `did you mean "delay"?`,

@@ -231,6 +231,12 @@ func insteadOf(name string) string {
 	if name == "tenant" || name == "tenantId" || name == "tenant_id" {
 		return "one file is of one tenant, which --tenant names"
 	}
+	switch name { // the names of flags
+	case "timeout":
+		return `did you mean "execution_timeout"?`
+	case "max_attempts", "maxAttempts", "max-attempts":
+		return `write it as {"retry": {"attempts_max": 3}}`
+	}
 	var known []string
 	fields := (&fairleadv1.JobSpec{}).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {

@@ -315,6 +315,22 @@ func TestSlowReceiverDelaysOnlyItself(t *testing.T) {
 	})
 }
 
+// A move waits until workers of the target offer what the tenant needs.
+func TestCallbacksNeedNoWorkerForAMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		receivers := newFakeReceivers(t)
+		w := open(t, receivers.configure)
+		for _, host := range []string{"app", "down"} { // one has ended, and one waits
+			w.endWithCallback(w.acme, host)
+			receivers.wantPosts(host, 1)
+		}
+		resp, err := w.Lanes().GetLanes(t.Context(), &pb.GetLanesRequest{Tenant: "acme"})
+		if got := resp.GetOperationsNeeded(); err != nil || len(got) != 1 || got[0] != "op" {
+			t.Errorf("needed: %v, %v", got, err)
+		}
+	})
+}
+
 func TestCallbackIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		receivers := newFakeReceivers(t)

@@ -184,7 +184,8 @@ func (s *Server) lookUpNeeds(ctx context.Context, tenant cell.TenantID) need {
 			}
 			steps++
 			last = j.Seq
-			if !j.State.Ended() || j.Finished >= since {
+			// The cell posts callbacks itself: no worker offers their operation.
+			if !j.IsPost() && (!j.State.Ended() || j.Finished >= since) {
 				seen[j.Spec.Operation] = true
 			}
 			return true

@@ -93,6 +93,8 @@ type restoring struct {
 	expect cell.Epoch // of the assignment that was checked
 	groups uint64
 	lanes  [2]migrate.RestoreLane // after look
+	// stranded is a completed migration into the lost cell, which would wait for that cell for ever.
+	stranded *migrate.Record
 }
 
 // restoring reads control's records. It asks nobody.
@@ -125,6 +127,9 @@ func (s *Server) restoring(spec *fairleadv1.RestoreSpec, id cell.MigrationID) (*
 	m, migrated := v.MigrationOf(tenant)
 	homes := v.Homes(tenant)
 	x.Created, x.Home, x.Moving = x.tenant.Created, homes[0].Cell, migrated && !m.Done()
+	if x.Moving && m.State == migrate.Draining && m.Target == x.Lost && x.Lost != target {
+		x.Moving, x.stranded = false, &m.Record
+	}
 	x.expect, x.groups = max(homes[0].Epoch, homes[1].Epoch), homes[0].Groups
 	if x.Home != target {
 		x.groups = reconcile.Hand(tenant, x.target)
@@ -268,6 +273,16 @@ func (x *restoring) wipe(ctx context.Context, class cell.Class) error {
 // it was checked.
 func (x *restoring) assign(ctx context.Context, why string) error {
 	s := x.server
+	if m := x.stranded; m != nil {
+		end := migrate.Event{
+			Kind: migrate.EventEnd, Attempt: m.Attempt, Why: "its target is lost",
+			Actor: s.actor(ctx), Time: s.instant(),
+		}
+		if _, err := s.advance(ctx, x.leadership, m.ID, m.Generation, end); err != nil {
+			return err
+		}
+		x.stranded = nil
+	}
 	res, err := s.propose(ctx, command.Assign{
 		Tenant: x.id, Cell: x.Target, Expect: x.expect, Groups: x.groups, Decision: why, Time: s.instant(),
 	})

@@ -93,13 +93,7 @@ func TestRestoreOfALostCell(t *testing.T) {
 	r.Replicas(pool)[0].Process.Kill()
 	r.badFiles()
 
-	var said string
-	harness.Eventually(t, moveTimeout, "control misses the cell", func() bool {
-		harness.Pause(t, 250*time.Millisecond)
-		said = r.restore("--lost", pool, "--tenant", "acme")
-		return !strings.Contains(said, "may be alive")
-	})
-	r.want(said, "restored\n<nil>")
+	r.want(r.onceMissed("--lost", pool, "--tenant", "acme"), "restored\n<nil>")
 	r.wantJobs("acme", rescuedJobs)
 	for i, duplicate := range map[int]bool{0: true, 1: true, rescuedJobs: false} {
 		if got, err := r.Client("acme").Submit(t.Context(), rescuedJob(i)); err != nil || got.Duplicate != duplicate {
@@ -120,6 +114,48 @@ func TestRestoreOfALostCell(t *testing.T) {
 	if err != nil || len(leased.GetLeases()) == 0 {
 		t.Errorf("restored jobs do not run: %v, %v", leased, err)
 	}
+}
+
+// A move that was completed drains until both of its cells answer, and the lost one never will.
+func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1, rescueCell: 1},
+		Dedicated: []string{dedicated}, Tenants: []string{"acme"},
+		Placed: map[string]string{"acme": pool}, BootstrapFlags: []string{"--upgrade"},
+	})
+	c.CLI(nil, "tenant", "update", "acme", "--cell", "")
+	load := startLoad(t, c, "acme", pool, 5, 1, 1)
+	load.workAt(t, c, dedicated, 1)
+	m := newMoves(t, c, "acme")
+	m.start(dedicated)
+	m.cutOver()
+	load.end()
+	load.finish(t)
+	m.act(fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE)
+	m.until(fairleadv1.MigrationState_MIGRATION_STATE_DRAINING)
+
+	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "dedicated.snap")}
+	jobs, err := c.Client("acme").Count(t.Context(), client.Filter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.CLI(nil, "cluster", "snapshot", "save", r.file, "--cell", dedicated)
+	c.Replicas(dedicated)[0].Process.Kill()
+	r.want(r.onceMissed("--lost", dedicated), "restored\n")
+	r.wantJobs("acme", jobs)
+	m.until(fairleadv1.MigrationState_MIGRATION_STATE_RELEASED)
+}
+
+// onceMissed repeats the command until control has missed the lost cell for long enough.
+func (r *rescue) onceMissed(flags ...string) (said string) {
+	harness.Eventually(r.t, moveTimeout, "control misses the cell", func() bool {
+		harness.Pause(r.t, 250*time.Millisecond)
+		said = r.restore(flags...)
+		return !strings.Contains(said, "may be alive")
+	})
+	return said
 }
 
 // badFiles gives the command control's state, and a file with a wrong byte.

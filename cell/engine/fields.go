@@ -205,6 +205,8 @@ func (sp *Spec) plain() bool {
 // level4 reports whether a spec has any of the fields of specEnd.
 func (sp *Spec) level4() bool { return sp.Sidelined || sp.Links != nil || sp.Budgets != "" }
 
+// specEnd ends a spec in every record. A new field goes last here, and into each condition that
+// leads to it.
 func (w *wire) specEnd(sp *Spec) {
 	if w.more(sp.level4()) {
 		w.bool(&sp.Sidelined)
@@ -217,8 +219,7 @@ func (w *wire) specEnd(sp *Spec) {
 	}
 }
 
-// submitEnd ends a submission in the log. A new field of a spec goes last here and in lifeEnd, and
-// into plain and every condition that leads to it.
+// submitEnd ends a submission in the log.
 func (f *SubmitFact) submitEnd(w *wire) {
 	if w.more(f.Epoch != 0 || f.Spec.KeyWindow != 0 || f.Spec.level4()) {
 		unsigned(w, &f.Epoch)

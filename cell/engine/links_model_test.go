@@ -327,7 +327,12 @@ func (r *linkRun) act() {
 }
 
 func (r *linkRun) drain() {
-	for r.busy() {
+	for entries := 0; r.busy(); entries++ {
+		if entries == 5000 {
+			r.t.Fatalf("no rest after %d entries; a timer is due in %v", entries, r.s.NextTimer().Sub(r.now))
+		}
+		// Each move sets the clock back, so steps alone need never reach the timer.
+		r.now = max(r.now, r.s.NextTimer()-1)
 		r.step()
 		r.disturb()
 	}

@@ -183,7 +183,7 @@ func (s *State) applyPolicy(f *PolicyFact, a *Applied) Result {
 // cell again. While a lane of it is here, or comes, a policy says nothing of the other.
 func (t *Tenant) away() bool {
 	for _, l := range t.lanes {
-		if l.Mode != cell.ModeTombstone || l.left() > 0 {
+		if l.Mode != cell.ModeTombstone || l.Left() > 0 {
 			return false
 		}
 	}

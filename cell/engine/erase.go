@@ -32,9 +32,6 @@ func Erasure() cell.Move { return cell.Move{Migration: "deleted", Attempt: math.
 // Erased reports whether the lane is that of a deleted tenant.
 func (l *Lane) Erased() bool { return l.Mode == cell.ModeTombstone && l.Move == Erasure() }
 
-// Left returns how many records a wipe has yet to remove from the lane.
-func (l *Lane) Left() int64 { return l.left() }
-
 // ErasedAt reports whether the EraseFact of that epoch is the last thing that happened to t.
 func (t *Tenant) ErasedAt(epoch cell.Epoch) bool {
 	for _, l := range t.lanes {

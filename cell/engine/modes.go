@@ -229,13 +229,10 @@ func (l *Lane) checkStage(f *StageFact) error {
 }
 
 // unused reports whether nothing was ever in the lane, or all of it is wiped.
-func (l *Lane) unused() bool { return l.left() == 0 && l.Charged == 0 }
+func (l *Lane) unused() bool { return l.Left() == 0 && l.Charged == 0 }
 
-// left is how many records the lane has.
-func (l *Lane) left() int64 { return int64(l.list.len() + len(l.keys) + l.objects.len()) }
-
-// Empty reports whether the lane has no job, key or object.
-func (l *Lane) Empty() bool { return l.left() == 0 }
+// Left returns how many jobs, keys and objects the lane has: what a wipe has yet to remove.
+func (l *Lane) Left() int64 { return int64(l.list.len() + len(l.keys) + l.objects.len()) }
 
 // emptied forgets what a lane had beside its records.
 func (s *State) emptied(l *Lane) {
@@ -280,8 +277,8 @@ func (s *State) applyWipe(f *WipeFact, a *Applied) Result {
 	for ; l.objects != nil && left > 0; left-- {
 		s.deleteObject(l.objects.after(0))
 	}
-	if l.left() == 0 {
+	if l.Left() == 0 {
 		s.emptied(l)
 	}
-	return Result{Index: s.index, Left: l.left()}
+	return Result{Index: s.index, Left: l.Left()}
 }

@@ -497,7 +497,7 @@ func (l *Leader) promiseTenant(p *cell.TenantPolicy) (engine.Fact, engine.Result
 func returns(t *engine.Tenant) bool {
 	for _, c := range cell.Classes() {
 		lane := t.Lane(c)
-		if lane.Mode != cell.ModeTombstone || !lane.Empty() || t.Policy.Epoch <= lane.Epoch {
+		if lane.Mode != cell.ModeTombstone || lane.Left() > 0 || t.Policy.Epoch <= lane.Epoch {
 			return false
 		}
 	}

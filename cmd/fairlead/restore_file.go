@@ -114,7 +114,7 @@ func (c *savedCell) tenants() []savedTenant {
 			ended, _ := l.Finished()
 			saved.waiting += l.Count(engine.Delayed) + l.Count(engine.Ready)
 			saved.running, saved.ended = saved.running+l.Count(engine.Leased), saved.ended+ended
-			saved.empty, here = saved.empty && l.Empty(), true
+			saved.empty, here = saved.empty && l.Left() == 0, true
 		}
 		if here {
 			all = append(all, saved)

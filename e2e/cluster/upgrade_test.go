@@ -129,7 +129,7 @@ func TestUpgradeAndBack(t *testing.T) {
 		Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme", "globex"},
 		Binaries: maps.Clone(binaries),
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(cell.Level3), "--yes")
+	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(cell.Level4), "--yes")
 	c.CLI(nil, "tenant", "update", "acme", "--payload-bytes-max", "128KiB")
 	u := &upgrade{t: t, c: c}
 	acme := startLoad(t, c, "acme", "cell-a", 7, 2, 2)

@@ -20,9 +20,6 @@ func (l *Leader) grant() {
 		c.session.poll = nil
 	}
 	for _, c := range d.reports {
-		if c.session != nil {
-			c.session.report = nil
-		}
 		if c.pending == 0 && c.granted == 0 {
 			l.closeReport(c)
 			l.finish(c)

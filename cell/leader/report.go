@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -33,6 +34,10 @@ func (l *Leader) sealReport(c *Call, r *Report, part int) verdict {
 	return sealed
 }
 
+// reportsInFlightMax is how many of a session's newest reports may still be waited for. They come
+// in any order.
+const reportsInFlightMax = 8
+
 // askAgain lets a report ask for jobs; false when it has to wait, because it repeats one of this very entry. What a lost answer to it carried
 // it is given again.
 func (l *Leader) askAgain(c *Call, r *Report) bool {
@@ -41,18 +46,18 @@ func (l *Leader) askAgain(c *Call, r *Report) bool {
 	if s == nil {
 		return true
 	}
-	if r.Sequence > 0 {
-		switch {
-		case s.report != nil && r.Sequence == s.reportSeq:
-			return false
-		case r.Sequence < s.reportSeq:
-			return true // overtaken by a later one: whoever sent it does not wait for jobs any more
-		case r.Sequence == s.reportSeq:
-			r.Leases = l.redelivered(s, engine.ChannelReport, r.Sequence)
-		}
+	same := func(x *Call) bool { return x.session == s && x.Report.Sequence == r.Sequence }
+	switch {
+	case r.Sequence <= 0:
+	case r.Sequence > s.reportSeq:
 		s.reportSeq = r.Sequence
+	case r.Sequence <= s.reportSeq-reportsInFlightMax:
+		return true // whoever sent it does not wait for jobs any more
+	case slices.ContainsFunc(l.draft.reports, same):
+		return false
+	default:
+		r.Leases = l.redelivered(s, engine.ChannelReport, r.Sequence)
 	}
-	s.report = c
 	if c.left = r.Want - len(r.Leases); c.left > 0 && (s.offered || s.private()) {
 		l.draft.asking = append(l.draft.asking, c)
 	}

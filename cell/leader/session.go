@@ -27,7 +27,6 @@ type session struct {
 	waiting    []*lease // those of them that wait there for a slot, the oldest first
 	revoked    int      // of those held
 	poll       *Call    // open
-	report     *Call    // of the entry being sealed, whose answer is to come
 	pollSeq    int64
 	reportSeq  int64
 	seen       cell.Instant

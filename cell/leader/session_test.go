@@ -135,7 +135,31 @@ func TestRepeatedInOneEntry(t *testing.T) {
 	}
 }
 
-// TestOvertaken hands in calls of a session in the wrong order: an older poll does not take the place of the newer, and an older report is
+// Reports in flight overtake each other. Each is given jobs of its own, and the same again when it
+// is repeated: at once, later, or to a new leader.
+func TestReportsInFlight(t *testing.T) {
+	c := newCellOfOne(t, nil)
+	c.jobs(9)
+	had := c.poll(1, 0, 2).Poll.Leases
+	newer, older := c.report(reportsInFlightMax, 1, had[1]), c.report(1, 1)
+	twin := c.report(1, 1)
+	c.run(c.now)
+	first := older.Report.Leases
+	if len(first) != 1 || len(newer.Report.Leases) != 1 || !same(first, twin.Report.Leases) {
+		t.Fatalf("the newer carries %v, the older %v, and its twin %v",
+			newer.Report.Leases, first, twin.Report.Leases)
+	}
+	for _, between := range []func(){func() {}, c.restart} {
+		between()
+		again := c.report(1, 1)
+		c.run(c.now)
+		if !same(first, again.Report.Leases) {
+			t.Errorf("the older carried %v, and repeated %v", first, again.Report.Leases)
+		}
+	}
+}
+
+// TestOvertaken hands in calls of a session in the wrong order: an older poll does not take the place of the newer, and a much older report is
 // given no jobs.
 func TestOvertaken(t *testing.T) {
 	c := newCellOfOne(t, nil)
@@ -147,7 +171,7 @@ func TestOvertaken(t *testing.T) {
 	if len(newer.Poll.Leases) != 1 {
 		t.Fatalf("the newer poll carries %d", len(newer.Poll.Leases))
 	}
-	c.report(7, 0)
+	c.report(6+reportsInFlightMax, 0)
 	c.run(c.now)
 	r := c.report(6, 1, newer.Poll.Leases[0])
 	c.run(c.now)

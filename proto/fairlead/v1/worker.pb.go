@@ -41,7 +41,7 @@ type LeaseRequest struct {
 	// Rises by one with each new Lease call of the session; a repeated call repeats it and gets the same leases again. 0 asks for
 	// no such care.
 	Sequence int64 `protobuf:"varint,7,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	// The highest sequence of a Report whose answer is taken into account in held.
+	// The answers of all Reports up to this sequence are taken into account in held.
 	ReportSequence int64 `protobuf:"varint,8,opt,name=report_sequence,json=reportSequence,proto3" json:"report_sequence,omitempty"`
 	// The leases the worker holds. Those that the cell counts on it, was sure to have delivered, and that are not among them go back
 	// free. Ignored when sequence is 0.
@@ -461,6 +461,8 @@ type ReportRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	// Rises by one with each new Report call of the session; a repeated call repeats it. 0 asks for no such care.
+	// Several may be in flight, in any order. A call that is 8 or more below the highest is given no
+	// jobs, neither new ones nor those of a lost answer.
 	Sequence int64 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// At most 500.
 	Outcomes   []*Outcome   `protobuf:"bytes,3,rep,name=outcomes,proto3" json:"outcomes,omitempty"`

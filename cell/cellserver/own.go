@@ -86,6 +86,9 @@ func (s *Server) left(tenant cell.TenantID, known leader.Epochs) error {
 // whereHeld notes the lanes of a worker's leases that are not served here. To a tenant's own worker it is said which lane of the tenant is elsewhere,
 // whatever it holds.
 func (s *Server) whereHeld(away *notice, worker cell.TenantID, held []leader.LeaseRef) {
+	if worker == "" && len(held) == 0 {
+		return // the answer need not wait for the lock, which the next entry has by now
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if worker != "" {

@@ -90,6 +90,9 @@ func (s *Server) followed(unknown error, worker cell.TenantID, id cell.JobID) er
 
 // followStops lets the leases of strays go on that a report's worker was to stop, since they are not known here.
 func (s *Server) followStops(r *leader.Report) {
+	if len(r.Cancels) == 0 {
+		return // the answer need not wait for the lock, which the next entry has by now
+	}
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	r.Cancels = slices.DeleteFunc(r.Cancels, func(x leader.LeaseRef) bool {

@@ -4,7 +4,8 @@
 // the Connect handlers of jobs, workers and status. It decides nothing: it turns messages into calls and results into messages.
 //
 // Calls gather in an inbox while an entry is in flight; the next entry is sealed from all of them (group commit). A call is answered only
-// after its entry is applied, which is after it is durable.
+// after its entry is applied, which is after it is durable. Behind a full entry the next is sealed
+// at once, so that the disk and the processor work at the same time.
 //
 // Lanes come and go: LaneService has a mover copy a lane, fence it and open it elsewhere, which the state machine decides in its log. What is asked of a
 // lane that is not open here is refused with where it stands, and answers say in headers for a gateway where else to look. So a client of the gateway

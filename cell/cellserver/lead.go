@@ -69,6 +69,7 @@ func (s *Server) enter(lead *leader.Leader, log Log) {
 	s.lead, s.log, s.stale, s.rejected = lead, log, nil, 0
 	s.accepted, s.ended = s.state.Totals()
 	s.passed = s.state.Passed()
+	s.unapplied.forget()
 	s.commits.forget()
 	s.answers.forget()
 	s.inbox.Lock()
@@ -152,12 +153,10 @@ func (s *Server) abdicate(why error, closing bool) {
 	s.drained.Store(false) // control tells the next leader
 }
 
-// shut ends every call with why, once the entry in flight is done.
-func (s *Server) shut(ctx context.Context, flying Proposal, why error) {
-	if flying != nil {
-		if _, _, err := flying.Wait(ctx); err != nil {
-			s.lost(err)
-		}
+// shut ends every call with why, once the entries in flight are done.
+func (s *Server) shut(ctx context.Context, flying *pipeline, why error) {
+	for len(flying.entries) > 0 {
+		s.land(ctx, flying)
 	}
 	s.inbox.Lock()
 	s.inbox.closed = why
@@ -198,7 +197,6 @@ func (s *Server) depose() []*leader.Call {
 // leave lets go of the leader, whose calls have ended.
 func (s *Server) leave() {
 	s.lead, s.stale = nil, nil
-	s.sealed.Store(nil)
 	s.leaderships.Add(1)
 	s.waiters.endAll()
 }

@@ -121,7 +121,7 @@ func TestPartOfABatchIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, func(cfg *Config) { cfg.Leader.EntryBytesMax, cfg.Leader.CallBytesPerEntry = 1, 1 }) // one job an entry
 		release := w.log.hold()
-		jobs := make([]*fairleadv1.JobSpec, 2)
+		jobs := make([]*fairleadv1.JobSpec, 3) // two of them get in flight
 		for i := range jobs {
 			jobs[i] = &fairleadv1.JobSpec{Operation: "op"}
 		}

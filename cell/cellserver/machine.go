@@ -13,13 +13,14 @@ import (
 // Apply applies one entry of the log. It panics on bytes that this version does not understand: going on without them would be another
 // history than that of the other replicas.
 //
-// An entry that is not the one in flight was another leader's, or came to be applied after all when it had been given up: then this server was
+// An entry that is not in flight was another leader's, or came to be applied after all when it had been given up: then this server was
 // deposed and has not been told yet. It ends every call, and answers none until it is told to lead again: what its leader knows is no longer so.
 func (s *Server) Apply(index uint64, data []byte) any {
-	entry, own, err := s.decode(data)
+	entry, before, err := s.decode(data)
 	if err != nil {
 		panic(fmt.Sprintf("cellserver: entry %d: %v", index, err))
 	}
+	own := before >= 0
 	var done []*leader.Call
 	s.mu.Lock()
 	leased := s.wiped(entry)
@@ -31,6 +32,8 @@ func (s *Server) Apply(index uint64, data []byte) any {
 	s.measure(entry, &a)
 	switch {
 	case s.lead == nil:
+	case own && (before > 0 || s.stale != nil):
+		s.stale = errUnconfirmed // it was sealed behind one that failed: the leader is made anew
 	case own && s.lead.InFlight():
 		var refused error
 		if done, refused = s.lead.Applied(s.now(), a); refused != nil {

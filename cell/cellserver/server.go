@@ -1,7 +1,6 @@
 package cellserver
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -57,8 +56,8 @@ type Server struct {
 	disk    atomic.Pointer[diskState] // nil until it was looked at
 	diskUse diskUse
 
-	kept   sync.Pool              // of *intake, empty
-	sealed atomic.Pointer[sealed] // the entry in flight until it is applied: see propose
+	kept      sync.Pool // of *intake, empty
+	unapplied unapplied
 
 	posts chan struct{} // capacity 1: callbacks are due
 
@@ -176,13 +175,8 @@ func (s *Server) run(ctx context.Context) {
 	defer disk.Stop()
 	s.watchDisk()
 	entries := context.WithoutCancel(ctx) // what became of an entry is heard after the end, too
-	var flying Proposal
-	var proposed time.Time
+	var flying pipeline
 	for {
-		var done <-chan struct{}
-		if flying != nil {
-			done = flying.Done()
-		}
 		select {
 		case <-s.wake:
 		case <-timer.C:
@@ -195,75 +189,23 @@ func (s *Server) run(ctx context.Context) {
 			s.watchDisk()
 			s.watchClock()
 			s.sampleLoad()
-		case <-done:
-			_, _, err := flying.Wait(entries)
-			flying = nil
-			if err != nil {
-				s.lost(err)
-			} else {
-				now := time.Now()
-				s.commits.note(now, now.Sub(proposed))
-			}
+		case <-flying.done():
+			s.land(entries, &flying)
 		case <-ctx.Done():
-			s.shut(entries, flying, context.Cause(ctx))
+			s.shut(entries, &flying, context.Cause(ctx))
 			return
 		}
-		if flying != nil {
-			continue
+		if len(flying.entries) == 0 {
+			inspector.look()
+			s.renew(entries)
+			if at := s.launch(&flying); len(flying.entries) == 0 {
+				timer.Reset(s.until(at)) // an entry wakes this loop up itself, applied or failed
+			}
 		}
-		inspector.look()
-		s.renew(entries)
-		entry, at := s.seal()
-		if entry != nil {
-			proposed = time.Now()
-			flying = s.propose(entry)
-			s.inbox.Lock()
-			s.inbox.flying = true
-			s.inbox.Unlock()
-			continue // applied or failed, it wakes this loop up
+		if len(flying.entries) == 1 && flying.behind {
+			s.launch(&flying)
 		}
-		timer.Reset(s.until(at))
 	}
-}
-
-// sealed is an entry that was proposed, as its bytes and as what they say. Whoever asks first decodes them.
-type sealed struct {
-	data   []byte
-	decode func() (*engine.Entry, error)
-}
-
-// propose hands an entry to the log, and reads it back from its bytes while they are written: Apply, which the next entry waits for, finds it
-// read. It is what the bytes say that is applied, here as on every replica and after a restart.
-func (s *Server) propose(entry *engine.Entry) Proposal {
-	if s.level.Load() >= cell.Level4 {
-		entry.Proposer = s.leadership.id
-	}
-	data := s.encode(entry)
-	e := &sealed{data: data, decode: sync.OnceValues(func() (*engine.Entry, error) { return engine.DecodeEntry(data) })}
-	s.sealed.Store(e)
-	p := s.log.Propose(data)
-	_, _ = e.decode() // Apply has the error
-	return p
-}
-
-// decode returns the entry whose bytes are data, and whether it is the one in flight. The bytes
-// include the proposer's id, so no other leader's entry equals it. Below cell.Level4 there is no
-// id: an equal entry then has the same facts and the same nanosecond, and so the same effect.
-func (s *Server) decode(data []byte) (entry *engine.Entry, own bool, err error) {
-	if e := s.sealed.Load(); e != nil && bytes.Equal(e.data, data) {
-		s.sealed.CompareAndSwap(e, nil)
-		entry, err = e.decode()
-		return entry, true, err
-	}
-	entry, err = engine.DecodeEntry(data)
-	return entry, false, err
-}
-
-// encode returns an entry's bytes, which the log keeps. They are built in a buffer and copied: small
-// and large entries alternate beside a flood, and growing to a size costs several times the bytes.
-func (s *Server) encode(entry *engine.Entry) []byte {
-	s.encoded = engine.AppendEntry(s.encoded[:0], entry)
-	return bytes.Clone(s.encoded)
 }
 
 // until returns how long to sleep when nothing comes in before at.
@@ -274,11 +216,13 @@ func (s *Server) until(at cell.Instant) time.Duration {
 	return max(0, at.Sub(s.now()))
 }
 
-// seal returns the next entry, or when to look again.
-func (s *Server) seal() (*engine.Entry, cell.Instant) {
+// seal returns the next entry behind those in flight, or when to look again.
+func (s *Server) seal(flying *pipeline) (*engine.Entry, cell.Instant) {
+	ahead := len(flying.entries) > 0
+	flying.behind = false
 	s.inbox.Lock()
 	calls, abandoned := s.inbox.calls, s.inbox.abandoned
-	s.inbox.calls, s.inbox.abandoned, s.inbox.flying = nil, nil, false
+	s.inbox.calls, s.inbox.abandoned, s.inbox.flying = nil, nil, ahead
 	s.inbox.Unlock()
 
 	s.mu.Lock()
@@ -296,9 +240,15 @@ func (s *Server) seal() (*engine.Entry, cell.Instant) {
 	for _, c := range abandoned {
 		s.lead.Abandon(c)
 	}
-	now := s.now()
-	s.recordSlotsLocked(now)
-	entry, done := s.lead.Seal(now, rand.Uint64())
+	var entry *engine.Entry
+	var done []*leader.Call
+	if now := s.now(); !ahead {
+		s.recordSlotsLocked(now)
+		entry, done = s.lead.Seal(now, rand.Uint64())
+	} else if s.stale == nil {
+		entry, done = s.lead.SealAhead(now, rand.Uint64())
+	}
+	flying.behind = entry != nil && s.lead.Behind()
 	at := s.lead.Wake()
 	s.mu.Unlock()
 
@@ -333,6 +283,7 @@ func (s *Server) giveUp() []*leader.Call {
 	if s.stale == nil {
 		return nil
 	}
+	s.unapplied.forget()
 	return judge(s.lead.Failed(s.stale), ErrNotLeading)
 }
 
@@ -340,6 +291,9 @@ func (s *Server) giveUp() []*leader.Call {
 func (s *Server) lost(err error) {
 	s.cfg.Logger.Error("log entry lost; rebuilding the scheduler", "error", err)
 	s.mu.Lock()
+	if s.stale != nil {
+		err = errUnconfirmed // one answer has to be true of both entries in flight
+	}
 	s.stale = err
 	s.mu.Unlock()
 }

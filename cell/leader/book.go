@@ -46,7 +46,6 @@ func (l *Leader) chargedLane(b *book) {
 // account adds to the entry where everybody stands that it charges, so that a new leader finds it: lanes that are in debt or have a reservation,
 // tenants with a limit or credit, and their organizations. Where somebody stands who was promised nothing and owes nothing is not logged.
 func (l *Leader) account() {
-	d := &l.draft
 	for range min(debtsPerEntry, len(l.debts.queue)) { // first: who is charged below owes what the state does not know yet
 		switch x := l.debts.take(); {
 		case x.organization != "":
@@ -55,6 +54,13 @@ func (l *Leader) account() {
 			l.logLane(l.state.Lane(x.lane), halved)
 		}
 	}
+	l.accountCharged()
+	l.accountPromised()
+}
+
+// accountCharged adds where those stand whom the entry charges.
+func (l *Leader) accountCharged() {
+	d := &l.draft
 	for _, b := range d.books {
 		if !b.charged {
 			continue
@@ -72,7 +78,6 @@ func (l *Leader) account() {
 			}
 		}
 	}
-	l.accountPromised()
 }
 
 // accountPromised adds where those stand whose policies the entry changes: debts are in quanta, which follow weights, and travel with a tenant to

@@ -169,7 +169,7 @@ func (l *Leader) settleBulk(c *Call, item int, result *engine.Result) {
 	} else {
 		b.Results[item] = *result
 		if b.Action == ActionRetry && result.Err != nil {
-			l.retryRefused(b.Jobs[item])
+			l.withdraw(b.Jobs[item])
 		}
 	}
 	if c.pending == 0 && b.next == len(b.Jobs) {

@@ -35,7 +35,6 @@ func (l *Leader) sealCalls() {
 	l.seals++
 	beside := l.company.note(l.calls, d.now)
 	mixed := beside && slices.ContainsFunc(l.calls, func(c *Call) bool { return c.tenant() != l.calls[0].tenant() })
-	d.parts = clearOrMake(d.parts)
 	waiting := l.calls
 	var deferrals []*Call
 	for round := 0; len(waiting) > 0 && !l.full(); round++ {
@@ -252,7 +251,7 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 		}
 		*result = l.refusal(s, b, r)
 		d.bytes += refusalBytes
-	} else if !l.accept(s, b, f, more, to) {
+	} else if !l.accept(s, b, f, to) {
 		*result = l.refusal(s, b, engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken})
 	}
 	return sealed
@@ -289,7 +288,7 @@ func (l *Leader) refusal(s *Submit, b *book, r engine.Result) engine.Result {
 }
 
 // accept seals a submission, and runs the scheduler ahead by it; false when the entry has a job of its id already.
-func (l *Leader) accept(s *Submit, b *book, f *engine.SubmitFact, more growth, to ref) bool {
+func (l *Leader) accept(s *Submit, b *book, f *engine.SubmitFact, to ref) bool {
 	d := &l.draft
 	accepted, _ := l.state.Totals()
 	seq := accepted + d.accepted + 1
@@ -304,17 +303,27 @@ func (l *Leader) accept(s *Submit, b *book, f *engine.SubmitFact, more growth, t
 			return false
 		}
 	}
-	d.add(f, factBytes+len(f.Spec.Content)+len(f.Spec.Key), to)
-	d.accepted++
+	d.add(f, submitBytes(f), to)
 	l.acceptLinks(b, f.Spec.Links)
-	if f.Spec.Sidelined {
-		b.sidelined++
-	}
-	d.grow(b, l.organizationOf(f.Tenant), more)
-	d.takeKey(b, f.Spec.Key)
+	l.take(b, f)
 	l.spendAllowance(s, b, f)
 	b.retries = min(retriesMax, b.retries+l.cfg.RetryShare)
 	return true
+}
+
+func submitBytes(f *engine.SubmitFact) int {
+	return factBytes + len(f.Spec.Content) + len(f.Spec.Key)
+}
+
+// take notes what a submission takes that the state does not have yet: a number, room and a key.
+func (l *Leader) take(b *book, f *engine.SubmitFact) {
+	d := &l.draft
+	d.accepted++
+	if f.Spec.Sidelined {
+		b.sidelined++
+	}
+	d.grow(b, l.organizationOf(f.Tenant), growthOf(f.Spec.Bytes(), f.Spec.Key != ""))
+	d.takeKey(b, f.Spec.Key)
 }
 
 func (d *draft) keyTaken(b *book, key string) bool {
@@ -506,7 +515,8 @@ func returns(t *engine.Tenant) bool {
 
 // settleFact takes the result of one fact to whoever asked for it. It returns an error when the state refused what was sealed on it,
 // which means that the leader's view was wrong.
-func (l *Leader) settleFact(r ref, result *engine.Result) error {
+func (l *Leader) settleFact(f *flight, fact int, result *engine.Result) error {
+	r := f.refs[fact]
 	if r.lease != nil {
 		return l.granted(r, result)
 	}
@@ -520,6 +530,10 @@ func (l *Leader) settleFact(r ref, result *engine.Result) error {
 	case c.Submit != nil:
 		c.Submit.Results[r.item] = *result
 		unexpected = l.submitted(result)
+		if f.ahead > 0 && unexpected != nil && errors.As(unexpected, new(*cell.LimitError)) {
+			l.withdraw(c.Submit.Items[r.item].ID) // callbacks of the entry before took the last room
+			unexpected = nil
+		}
 		if c.pending == 0 && c.Submit.next == len(c.Submit.Items) {
 			l.finish(c)
 		}
@@ -532,7 +546,7 @@ func (l *Leader) settleFact(r ref, result *engine.Result) error {
 	case c.Retry != nil:
 		c.Retry.Result = *result
 		if result.Err != nil {
-			l.retryRefused(c.Retry.JobID)
+			l.withdraw(c.Retry.JobID) // an end in the same entry pushed it over its lane's bounds
 		}
 		l.finish(c)
 	case c.Bulk != nil:
@@ -567,19 +581,6 @@ func (l *Leader) bind(tenant cell.TenantID, keys []cell.ConcurrencyKey, seq uint
 func (l *Leader) rebind(id cell.JobID) {
 	if j := l.state.Job(id); j != nil {
 		l.bind(j.Lane.ID.Tenant, j.Spec.Keys, j.Seq)
-	}
-}
-
-// retryRefused takes back what the leader did ahead for a retry: an end in the same entry can push a finished job over its lane's bounds, so that
-// there is nothing left to retry.
-func (l *Leader) retryRefused(id cell.JobID) {
-	if l.sched.Remove(id) {
-		return
-	}
-	if le := l.leases.get(id); le != nil {
-		l.chargeInAll(le, 0)
-		l.end(le)
-		le.void = true
 	}
 }
 

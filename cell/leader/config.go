@@ -44,6 +44,9 @@ type Config struct {
 	CallBytesPerEntry int
 	// GrantsPerEntryMax bounds the grants of one entry. Default 64.
 	GrantsPerEntryMax int
+	// EntriesAheadMax bounds the entries in a row that are sealed while another is in flight. Leases
+	// expire, and overruns are charged, between two such rows. 0 turns the pipeline off. Default 15.
+	EntriesAheadMax int
 	// AnswerBytesMax bounds the payloads that one answer carries to a worker. Default 2 MiB.
 	AnswerBytesMax int64
 	// SessionsMax bounds the worker sessions; a poll of one more is refused. Default 10,000.
@@ -77,7 +80,8 @@ func DefaultConfig() Config {
 		Limits:           engine.DefaultLimits(),
 		JobOverheadBytes: 1000,
 		EntryBytesMax:    32 << 10, CallBytesPerEntry: 8 << 10, GrantsPerEntryMax: 64, AnswerBytesMax: 2 << 20,
-		SessionsMax: 10_000, TenantSessionsMax: 200, RoomMax: 10_000,
+		EntriesAheadMax: 15,
+		SessionsMax:     10_000, TenantSessionsMax: 200, RoomMax: 10_000,
 		SessionGrace: 15 * time.Second, PauseMin: 5 * time.Second,
 		RetryKeyWindow: 3 * time.Minute,
 		RetryShare:     0.2, RetryHold: 30 * time.Second,
@@ -106,6 +110,9 @@ func (c Config) Validate() error {
 	positive("retry_hold", int64(c.RetryHold))
 	if c.JobOverheadBytes < 0 {
 		errs = append(errs, fmt.Errorf("job_overhead_bytes is %d: it must not be below 0", c.JobOverheadBytes))
+	}
+	if c.EntriesAheadMax < 0 {
+		errs = append(errs, fmt.Errorf("entries_ahead_max is %d: give 0 or more", c.EntriesAheadMax))
 	}
 	if c.RetryShare < 0 || c.RetryShare > 1 {
 		errs = append(errs, fmt.Errorf("retry_share is %v: give 0 to 1", c.RetryShare))

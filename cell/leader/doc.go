@@ -2,9 +2,12 @@
 //
 // It owns the choice. Calls come in (submissions, reports, polls, cancellations ...), [Leader.Seal] checks them on the cell's state, runs the
 // scheduler ahead by the entry being sealed, and returns one entry of facts in order: submissions and outcomes first, then the grants they
-// permit. The owner proposes that entry, and hands the result back by [Leader.Applied], or by [Leader.Failed]. One entry is in flight at a
-// time, and the next is sealed on the state after it, so that ids, keys and bounds are checked exactly and Apply refuses nothing that
-// was sealed. Nothing leaves a call before its entry is committed.
+// permit. The owner proposes that entry, and hands the result back by [Leader.Applied], or by [Leader.Failed].
+// Nothing leaves a call before its entry is committed.
+//
+// An entry is sealed on the state after the one before it, so that ids, keys and bounds are checked
+// exactly. Behind a full entry [Leader.SealAhead] seals a second one, on the state and what the
+// first adds to it. When either fails, both are given up with the leader.
 //
 // It also owns what is the leader's alone and not in the log: worker sessions, the clock of leases, extensions, and open polls. A new leader
 // finds the leases in the state and gives each a full grace.

@@ -6,11 +6,12 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 )
 
-// draft is the entry being sealed, and then in flight, with what belongs to it.
+// draft is the entry being sealed, with what belongs to it.
 type draft struct {
 	now   cell.Instant
 	seed  uint64
 	entry *engine.Entry
+	ahead int // see flight
 	bytes int
 	refs  []ref // one for each fact
 	// answer has the calls to be answered when the entry is applied, beside those that their facts finish.
@@ -65,7 +66,7 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 		now: now, seed: seed, entry: &engine.Entry{Time: at, Facts: make([]engine.Fact, 0, facts)},
 		refs: emptied(d.refs), jobs: clearOrMake(d.jobs), keys: clearOrMake(d.keys), tenants: clearOrMake(d.tenants),
 		objects:       clearOrMake(d.objects),
-		organizations: clearOrMake(d.organizations), grown: clearOrMake(d.grown), parents: clearOrMake(d.parents), parts: d.parts, books: emptied(d.books),
+		organizations: clearOrMake(d.organizations), grown: clearOrMake(d.grown), parents: clearOrMake(d.parents), parts: clearOrMake(d.parts), books: emptied(d.books),
 		asking: emptied(d.asking), turn: emptied(d.turn), reports: emptied(d.reports), answer: emptied(d.answer),
 	}
 }

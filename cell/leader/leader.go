@@ -44,7 +44,8 @@ type Leader struct {
 	lateness            []engine.Lateness // for the next entries
 
 	draft    draft
-	inFlight bool
+	flights  [2]flight // the first so many are in flight, the oldest first
+	flying   int
 	more     bool                  // there is something to seal though no call came in
 	last     cell.Instant          // the last time it was told
 	swept    cell.Instant          // when sessions were swept
@@ -123,13 +124,10 @@ func (l *Leader) Abandon(c *Call) {
 	}
 }
 
-// InFlight reports whether an entry was sealed and neither Applied nor Failed was called since.
-func (l *Leader) InFlight() bool { return l.inFlight }
-
 // Seal returns the next entry to propose, and nil when nothing needs one, with the calls that are done without it. seed makes the entry's
 // nonces and back-offs. It must not be called while an entry is in flight.
 func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
-	if l.inFlight {
+	if l.InFlight() {
 		panic("leader: sealing while an entry is in flight")
 	}
 	d := &l.draft
@@ -143,18 +141,16 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	if l.state.Index() == 0 || l.state.Limits() != limits {
 		// Alone: what else there is must be checked by the limits that it will be applied under.
 		d.add(&engine.LimitsFact{Limits: limits}, factBytes, ref{})
-		l.inFlight = true
-		return d.entry, d.done
+		return l.launch()
 	}
 	if l.sealTurn() {
-		l.inFlight = true
-		return d.entry, d.done
+		return l.launch()
 	}
 	if l.moves.crowded {
 		l.sealCopies()
 		l.moves.crowded = false // the others have the next entry, whatever is left
-		l.inFlight, l.more = true, true
-		return d.entry, d.done
+		l.more = true
+		return l.launch()
 	}
 	l.sealCalls()
 	l.expireLeases() // after the calls: an outcome that came in time counts
@@ -171,8 +167,7 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 			return nil, d.done
 		}
 	}
-	l.inFlight = true
-	return d.entry, d.done
+	return l.launch()
 }
 
 // passTime lets the scheduler's time pass, forgives debt for slot time that nobody wanted, and gives leases a full grace after a pause.
@@ -196,22 +191,19 @@ func (l *Leader) passTime(now cell.Instant) {
 	l.drain.observe(now, ended)
 }
 
-// Applied takes the result of the entry in flight, which is committed, and returns the calls that are done by it.
+// Applied takes the result of the oldest entry in flight, which is committed, and returns the calls
+// that are done by it.
 func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
-	if !l.inFlight {
-		panic("leader: nothing is in flight")
-	}
-	l.inFlight = false
-	d := &l.draft
+	f, d := l.land(), &l.draft
 	d.done = nil
 	d.now = now
 	var refused error
 	for i := range a.Results {
-		if err := l.settleFact(d.refs[i], &a.Results[i]); err != nil && refused == nil {
-			refused = fmt.Errorf("fact %d, %T: %w", i, d.entry.Facts[i], err)
+		if err := l.settleFact(f, i, &a.Results[i]); err != nil && refused == nil {
+			refused = fmt.Errorf("fact %d, %T: %w", i, f.entry.Facts[i], err)
 		}
 	}
-	l.measureApplied(&a)
+	l.measureApplied(f, &a)
 	if err := l.follow(now, &a); err != nil && refused == nil {
 		refused = err
 	}
@@ -222,9 +214,9 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 		}
 	}
 	for _, j := range a.Expired {
-		l.sched.Remove(j.ID)
+		l.withdraw(j.ID)
 	}
-	for _, c := range d.answer {
+	for _, c := range f.answer {
 		if c.Report != nil {
 			l.closeReport(c)
 		}
@@ -233,10 +225,10 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 	return d.done, refused
 }
 
-// Failed gives up the entry in flight: it was not applied, or nobody knows. Every call, open polls included, ends with err. The leader must not
-// be used any more: a new one is made from the state.
+// Failed gives up the entries in flight: they were not applied, or nobody knows. Every call, open
+// polls included, ends with err. The leader must not be used any more: a new one is made from the
+// state.
 func (l *Leader) Failed(err error) []*Call {
-	l.inFlight = false
 	seen := map[*Call]bool{}
 	var done []*Call
 	fail := func(c *Call) {
@@ -246,11 +238,14 @@ func (l *Leader) Failed(err error) []*Call {
 			done = append(done, c)
 		}
 	}
-	for _, r := range l.draft.refs {
-		fail(r.call)
-	}
-	for _, c := range l.draft.answer {
-		fail(c)
+	for l.InFlight() {
+		f := l.land()
+		for _, r := range f.refs {
+			fail(r.call)
+		}
+		for _, c := range f.answer {
+			fail(c)
+		}
 	}
 	for _, c := range slices.Concat(l.calls, l.moves.turns, l.moves.copies) {
 		fail(c)

@@ -135,8 +135,7 @@ func (l *Leader) measureCancel(j *engine.Job) {
 
 // measureApplied counts what the entry in flight did. The books must still have the lanes' modes
 // from before it.
-func (l *Leader) measureApplied(a *engine.Applied) {
-	d := &l.draft
+func (l *Leader) measureApplied(d *flight, a *engine.Applied) {
 	m := l.Measures(d.entry.Time)
 	if m == nil {
 		return
@@ -145,7 +144,7 @@ func (l *Leader) measureApplied(a *engine.Applied) {
 		switch f := f.(type) {
 		case *engine.GrantFact:
 			if le := d.refs[i].lease; le != nil {
-				le.book.use.granting = 0
+				le.book.use.granting = max(0, le.book.use.granting-1)
 			}
 		case *engine.SubmitFact:
 			lane := cell.Lane{Tenant: f.Tenant, Class: f.Class}

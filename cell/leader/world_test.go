@@ -33,6 +33,9 @@ type world struct {
 	commit    func() time.Duration
 	loseEntry float64
 	unchecked bool // invariants are not checked, for speed
+	unbounded bool // grants are not held to bounds
+	flying    [][]byte
+	ahead     uint64 // entries that were sealed while another was in flight
 
 	events  eventQueue
 	pushed  uint64
@@ -208,6 +211,7 @@ func (w *world) pump() {
 	w.tb.Helper()
 	for range 100_000 {
 		if w.lead.InFlight() {
+			w.sealAhead()
 			return
 		}
 		entry, done := w.lead.Seal(w.now, w.rng.Uint64())
@@ -230,10 +234,33 @@ func (w *world) pump() {
 			w.settle(bytes)
 			continue
 		}
-		w.after(delay, rankCommit, func() { w.settle(bytes) })
-		return
+		w.fly(bytes, delay)
 	}
 	w.tb.Fatal("the leader never comes to rest")
+}
+
+func (w *world) sealAhead() {
+	if !w.lead.Behind() {
+		return
+	}
+	entry, done := w.lead.SealAhead(w.now, w.rng.Uint64())
+	w.finish(done)
+	if entry != nil {
+		w.ahead++
+		w.fly(engine.AppendEntry(nil, entry), w.commit())
+	}
+}
+
+// fly lets an entry take some time to be durable, behind the one that is in flight.
+func (w *world) fly(entry []byte, delay time.Duration) {
+	w.flying = append(w.flying, entry)
+	w.after(delay, rankCommit, func() {
+		if len(w.flying) > 0 { // or it was lost with the one before it
+			oldest := w.flying[0]
+			w.flying = w.flying[1:]
+			w.settle(oldest)
+		}
+	})
 }
 
 // settle commits an entry, or loses it.
@@ -245,6 +272,10 @@ func (w *world) settle(entry []byte) {
 		if applied {
 			w.apply(entry)
 		}
+		if len(w.flying) > 0 && w.rng.IntN(2) == 0 {
+			w.applyBehind(w.flying[0], applied)
+		}
+		w.flying = nil
 		done := old.Failed(errLost)
 		w.elect()
 		w.finish(done)
@@ -256,6 +287,15 @@ func (w *world) settle(entry []byte) {
 	}
 	w.check()
 	w.finish(done)
+}
+
+// applyBehind applies an entry that was sealed behind a lost one. Without that one its grants may
+// exceed bounds, but no worker hears of them.
+func (w *world) applyBehind(entry []byte, checked bool) {
+	w.tb.Helper()
+	w.unbounded = !checked
+	w.apply(entry)
+	w.unbounded = false
 }
 
 func (w *world) apply(entry []byte) engine.Applied {
@@ -284,12 +324,15 @@ func (w *world) apply(entry []byte) engine.Applied {
 // checkBounds holds every grant of an entry to the bounds of its tenant and its keys: nothing starts beyond them, whatever was lowered before.
 func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 	w.tb.Helper()
-	if w.cfg.Sched.Policy == sched.PolicyFIFO {
+	if w.cfg.Sched.Policy == sched.PolicyFIFO || w.unbounded {
 		return
 	}
 	for i, f := range e.Facts {
 		if p, ok := f.(*engine.PolicyFact); ok && w.rated[p.Policy.Tenant] != p.Policy.Starts {
 			w.rated[p.Policy.Tenant], w.grants[p.Policy.Tenant] = p.Policy.Starts, nil
+		}
+		if _, ok := f.(*engine.SubmitFact); ok && (a.Results[i].Err != nil || a.Results[i].Duplicate) {
+			w.tb.Fatalf("at %v: a submission was logged in vain: %+v", w.since(w.now), a.Results[i])
 		}
 		if g, ok := f.(*engine.GrantFact); !ok || g.Resume || a.Results[i].Err != nil {
 			continue
@@ -465,7 +508,7 @@ func (w *world) restart() {
 	if err != nil {
 		w.tb.Fatal(err)
 	}
-	w.events = eventsWithout(w.events, rankCommit)
+	w.events, w.flying = eventsWithout(w.events, rankCommit), nil
 	old := w.lead
 	w.state = state
 	w.elect()

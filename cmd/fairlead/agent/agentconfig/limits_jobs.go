@@ -32,6 +32,9 @@ type JobLimits struct {
 	SessionsMax int `mapstructure:"sessions-max" role:"cell"`
 	// TenantSessionsMax bounds those that belong to one tenant. Default 200, so that no tenant takes every place.
 	TenantSessionsMax int `mapstructure:"tenant-sessions-max" role:"cell"`
+	// EntriesAheadMax bounds the log entries in a row that are made while the one before is written.
+	// Then the cell waits for both. Default 15; 0 means one entry at a time.
+	EntriesAheadMax int `mapstructure:"entries-ahead-max" role:"cell"`
 }
 
 // The most that can be set where the packages that use it have no bound of their own.
@@ -39,6 +42,7 @@ const (
 	errorBytesMax = 64 << 10
 	crashesMax    = 100
 	sessionsMax   = 1_000_000
+	aheadMax      = 1000
 )
 
 // DefaultJobLimits returns the defaults, which are those of the packages that use them.
@@ -49,6 +53,7 @@ func DefaultJobLimits() JobLimits {
 		AttemptsDefault: int(a.AttemptsDefault), RetryDelayMin: a.RetryDelayMin, RetryDelayMax: a.RetryDelayMax,
 		ExecutionDefault: a.ExecutionDefault, RetentionDefault: a.RetentionDefault,
 		CrashesMax: int(e.CrashesMax), SessionsMax: l.SessionsMax, TenantSessionsMax: l.TenantSessionsMax,
+		EntriesAheadMax: l.EntriesAheadMax,
 	}
 }
 
@@ -65,4 +70,5 @@ func (j JobLimits) check(c *limitCheck) {
 	within(c, "crashes-max", j.CrashesMax, 1, crashesMax, "give a small number such as 3")
 	within(c, "sessions-max", j.SessionsMax, 1, sessionsMax, "give a number in that range")
 	within(c, "tenant-sessions-max", j.TenantSessionsMax, 1, sessionsMax, "give a number in that range")
+	within(c, "entries-ahead-max", j.EntriesAheadMax, 0, aheadMax, "give a number in that range")
 }

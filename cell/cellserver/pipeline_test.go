@@ -1,0 +1,71 @@
+package cellserver
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"connectrpc.com/connect"
+
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Whatever becomes of two entries in flight, nobody is told of a job that is not there, or that
+// nothing was done when something was. The cell goes on, and a repeated call makes each job once.
+func TestTwoEntriesInFlight(t *testing.T) {
+	fates := map[string]fate{
+		"applied":           {},
+		"refused":           {dropped: true, err: ErrNotLeading},
+		"lost":              {dropped: true, err: errUnclear},
+		"applied unknowing": {err: errUnclear},
+	}
+	for firstName, first := range fates {
+		for secondName, second := range fates {
+			t.Run(firstName+"/"+secondName, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { twoInFlight(t, first, second) })
+			})
+		}
+	}
+}
+
+func twoInFlight(t *testing.T, first, second fate) {
+	t.Helper()
+	w := open(t, func(c *Config) { c.Leader.EntryBytesMax, c.Leader.CallBytesPerEntry = 1, 1 })
+	request := &fairleadv1.SubmitBatchRequest{}
+	for i := range 2 { // one job an entry
+		request.Jobs = append(request.Jobs,
+			&fairleadv1.JobSpec{Operation: "op", IdempotencyKey: fmt.Sprint(i)})
+	}
+	submit := func() error {
+		_, err := w.Jobs().SubmitBatch(w.acme, request)
+		return err
+	}
+	jobs := func() int {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.state.JobCount()
+	}
+	before := len(w.log.proposed())
+	release := w.log.hold()
+	w.log.next(first, second)
+	answer := later(submit)
+	synctest.Wait()
+	if n := len(w.log.proposed()) - before; n != 2 || len(answer) > 0 {
+		t.Fatalf("%d entries are in flight, and %d answers given", n, len(answer))
+	}
+	release()
+	err := <-answer
+	synctest.Wait()
+	switch {
+	case err == nil && jobs() != 2:
+		t.Errorf("two jobs were accepted, and %d are there", jobs())
+	case err != nil && first.err == nil && second.err == nil:
+		t.Error(err)
+	case err != nil && jobs() > 0:
+		refused(t, "the batch", err, connect.CodeUnavailable, "OUTCOME_UNKNOWN", "")
+	}
+	if err := submit(); err != nil || jobs() != 2 {
+		t.Errorf("said again: %d jobs, %v", jobs(), err)
+	}
+	w.sound()
+}

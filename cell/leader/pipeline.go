@@ -1,0 +1,171 @@
+package leader
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// flight is an entry between its sealing and its result.
+type flight struct {
+	entry  *engine.Entry
+	refs   []ref   // one for each fact
+	answer []*Call // beside those that their facts finish
+	// ahead counts the entries in a row, this one included, that were sealed ahead.
+	ahead int
+	// full says that the entry had no room for more, and none was sealed behind it yet.
+	full bool
+}
+
+// InFlight reports whether an entry was sealed that is neither applied nor given up.
+func (l *Leader) InFlight() bool { return l.flying > 0 }
+
+// launch makes the draft the latest entry in flight.
+func (l *Leader) launch() (*engine.Entry, []*Call) {
+	d, f := &l.draft, &l.flights[l.flying]
+	l.flying++
+	f.entry, f.ahead = d.entry, d.ahead
+	f.full = l.full() || d.grants >= l.cfg.GrantsPerEntryMax
+	f.refs, d.refs = d.refs, f.refs
+	f.answer, d.answer = d.answer, f.answer
+	return d.entry, d.done
+}
+
+// land takes the oldest entry out of flight. It stays valid until the next one is sealed.
+func (l *Leader) land() *flight {
+	if l.flying == 0 {
+		panic("leader: nothing is in flight")
+	}
+	l.flying--
+	l.flights[0], l.flights[1] = l.flights[1], l.flights[0]
+	return &l.flights[1]
+}
+
+// Behind reports whether SealAhead is worth calling once only the latest entry is in flight. Behind
+// an entry that had room left it is not: calls that wait share the next sync.
+func (l *Leader) Behind() bool {
+	if l.flying == 0 {
+		return false
+	}
+	f := &l.flights[l.flying-1]
+	return f.full && f.ahead < l.cfg.EntriesAheadMax
+}
+
+// SealAhead is Seal while exactly one entry is in flight, so that the log syncs one entry while the
+// leader works on another. It takes only what can be checked without the result of that entry:
+// plain submissions, reports on live leases, and the grants that they permit. Anything else ends
+// the pipeline: the next Seal deals with it, and with all that time has made due.
+func (l *Leader) SealAhead(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
+	if l.flying != 1 || !l.Behind() {
+		return nil, nil
+	}
+	before := &l.flights[0]
+	before.full = false
+	if !before.plain() || len(l.moves.turns)+len(l.moves.copies) > 0 ||
+		slices.ContainsFunc(l.calls, l.dependent) {
+		return nil, nil
+	}
+	d := &l.draft
+	d.reset(now, max(now, before.entry.Time), seed)
+	d.ahead = before.ahead + 1
+	l.carry(before.entry)
+	l.passTime(now)
+	l.sealCalls()
+	l.grant()
+	l.accountCharged()
+	if d.entry.Empty() {
+		before.answer = append(before.answer, d.answer...) // reports whose outcomes are all in there
+		return nil, d.done
+	}
+	return l.launch()
+}
+
+// plain reports whether carry knows all that the entry does.
+func (f *flight) plain() bool {
+	for i, fact := range f.entry.Facts {
+		switch c := f.refs[i].call; fact := fact.(type) {
+		case *engine.SubmitFact:
+			if c == nil || c.Submit == nil || !plainJob(&fact.Spec) {
+				return false
+			}
+		case *engine.OutcomeFact, *engine.GrantFact:
+			if c == nil { // the leader's own: a lease that is lost, or goes on after all
+				return false
+			}
+		case *engine.ChargeFact:
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// plainJob reports whether accepting a job changes nothing for any other job.
+func plainJob(s *engine.Spec) bool { return s.Links == nil && len(s.Keys) == 0 }
+
+// dependent reports whether the answer to a call may depend on the result of the entry in flight.
+func (l *Leader) dependent(c *Call) bool {
+	switch {
+	case c.Submit != nil:
+		for i := c.Submit.next; i < len(c.Submit.Items); i++ {
+			if !plainJob(&c.Submit.Items[i].Spec) {
+				return true
+			}
+		}
+		t := l.state.Tenant(c.tenant())
+		return t != nil && admit.Metered(&t.Policy) // outcomes change what it has used
+	case c.Report != nil:
+		return l.reportDependent(c.Report)
+	default:
+		return true
+	}
+}
+
+// reportDependent is true of a repeated report, which would be told of grants that are not
+// committed, and of one that names a lease which may have to be resumed.
+func (l *Leader) reportDependent(r *Report) bool {
+	if s := l.sessions[r.Session]; s != nil && r.Sequence > 0 && r.Sequence <= s.reportSeq {
+		return true
+	}
+	for i := r.next; i < len(r.Outcomes); i++ {
+		if l.leases.get(r.Outcomes[i].JobID) == nil {
+			return true
+		}
+	}
+	return r.Results == nil && slices.ContainsFunc(r.Extensions, func(x LeaseRef) bool {
+		return l.leases.get(x.JobID) == nil
+	})
+}
+
+// carry begins the draft with what the entry in flight holds on top of the state: its jobs, keys
+// and room. Its tenants have had their part, so that a flood beside others never has both entries.
+func (l *Leader) carry(e *engine.Entry) {
+	d := &l.draft
+	for _, fact := range e.Facts {
+		switch f := fact.(type) {
+		case *engine.SubmitFact:
+			d.claim(f.ID)
+			l.take(l.book(cell.Lane{Tenant: f.Tenant, Class: f.Class}), f)
+			d.parts[f.Tenant] += submitBytes(f)
+		case *engine.OutcomeFact:
+			d.claim(f.ID)
+		case *engine.GrantFact:
+			d.claim(f.ID)
+		}
+	}
+}
+
+// withdraw takes back what the leader did ahead for a job that the state does not have as ready
+// after all: its place in the scheduler, or its grant in an entry in flight.
+func (l *Leader) withdraw(id cell.JobID) {
+	if l.sched.Remove(id) {
+		return
+	}
+	if le := l.leases.get(id); le != nil && le.token.Attempt == 0 {
+		l.chargeInAll(le, 0)
+		l.end(le)
+		le.void = true
+	}
+}

@@ -1,0 +1,142 @@
+package leader
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// TestPipeline is TestNothingLost in worlds so busy that entries are full, with keys that repeat,
+// backlogs at their bounds, and deadlines and back-offs that end between two entries in flight.
+func TestPipeline(t *testing.T) {
+	var ahead uint64
+	for seed := range *worlds {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { ahead += busyWorld(t, seed).ahead })
+	}
+	if ahead < 20**worlds && !t.Failed() {
+		t.Errorf("only %d entries were sealed ahead", ahead)
+	}
+}
+
+func busyWorld(t *testing.T, seed uint64) *world {
+	t.Helper()
+	rng := rand.New(rand.NewPCG(seed, 4))
+	cfg := testConfig()
+	cfg.Level = cell.Level4
+	cfg.EntryBytesMax, cfg.CallBytesPerEntry = 600, 400
+	cfg.GrantsPerEntryMax, cfg.EntriesAheadMax = 1+rng.IntN(6), 1+rng.IntN(15)
+	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
+	millis := func(below int) time.Duration { return time.Duration(rng.IntN(below)) * time.Millisecond }
+	w.commit = func() time.Duration { return time.Millisecond + millis(2) }
+	c := &chaosRun{world: w, rng: rng, gentle: seed%2 == 0, ops: []cell.Operation{"mail", "op", "pdf"}}
+	tenants := []cell.TenantID{"a", "b", "c", "d"}
+	for _, name := range tenants {
+		c.epoch++
+		w.tenant(cell.TenantPolicy{
+			Tenant: name, Weight: 1000, Epoch: c.epoch,
+			BacklogJobsMax: 8 * rng.Int64N(3), RunningMax: 3 * rng.Int64N(3),
+		})
+	}
+	for i := range 4 {
+		k := w.worker(fmt.Sprint("w", i), 2+rng.IntN(8), rng.IntN(8))
+		k.offer, k.prompt = sched.SortOperations(c.ops), i > 0
+		k.loseCall, k.polite = 0.05*float64(rng.IntN(2)), c.gentle
+		k.start()
+	}
+	w.runFor(time.Second)
+	c.loseEntries(0.01 * float64(rng.IntN(2)))
+	for range 60 {
+		jobs := make([]job, 1+rng.IntN(20))
+		tenant, simple := tenants[rng.IntN(1+int(seed%4))], rng.IntN(10) > 0
+		for i := range jobs {
+			j := c.job()
+			j.tenant, j.run, j.crashes = tenant, millis(8), false
+			if j.spec.NotBefore = 0; rng.IntN(8) == 0 {
+				j.spec.NotBefore = w.now.Add(millis(20))
+			}
+			if j.spec.Deadline = 0; rng.IntN(3) == 0 {
+				j.spec.Deadline = w.now.Add(millis(30))
+			}
+			if j.spec.Key != "" {
+				j.spec.Key = fmt.Sprint(len(w.order), "-", rng.IntN(6))
+			}
+			if simple {
+				j.spec.Keys = nil
+			}
+			jobs[i] = j
+		}
+		w.submit(jobs...)
+		if rng.IntN(10) == 0 {
+			c.step()
+		}
+		w.runFor(millis(12))
+	}
+	c.settle()
+	return w
+}
+
+// Beside others, a flood has its part of one of two entries in flight, whatever the size of its
+// jobs: whoever comes next does not wait for two of them.
+func TestAFloodNeverHasBothEntries(t *testing.T) {
+	for _, others := range []bool{false, true} {
+		w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
+		w.tenant(cell.TenantPolicy{Tenant: "flood", Weight: 1000})
+		w.tenant(cell.TenantPolicy{Tenant: "quiet", Weight: 1000})
+		w.runFor(time.Second)
+		w.commit = func() time.Duration { return time.Millisecond }
+		if others {
+			w.submit(job{plan: plan{tenant: "quiet", class: cell.ClassBatch}})
+		}
+		payload := engine.Payload{Kind: engine.PayloadData, Data: make([]byte, 40<<10)}
+		large := job{plan: plan{tenant: "flood", class: cell.ClassBatch}}
+		large.spec.Content = engine.Parts{Payload: payload}.Pack()
+		for range 10 {
+			w.submit(large)
+		}
+		w.runFor(time.Second)
+		if live, _ := w.state.Live(); live < 10 || (w.ahead == 0) != others {
+			t.Errorf("beside others: %v; %d jobs, %d entries sealed ahead", others, live, w.ahead)
+		}
+	}
+}
+
+// A report that is repeated while its first copy is in flight waits for it, and then has its lease.
+func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
+	cfg := testConfig()
+	cfg.GrantsPerEntryMax = 1
+	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
+	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: 1000})
+	id := SessionID{Name: "w"}
+	w.call(&Call{Poll: &Poll{
+		Session: id, Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 4,
+		Want: 1, Until: w.now, LeaseDuration: time.Minute,
+	}}, nil)
+	w.runFor(time.Millisecond)
+	w.submit(job{plan: plan{tenant: "a", class: cell.ClassInteractive}})
+	w.runFor(time.Millisecond)
+	w.commit = func() time.Duration { return time.Second }
+	answers := 0
+	for range 2 {
+		r := &Report{Session: id, Sequence: 1, Want: 1}
+		w.call(&Call{Report: r}, func() {
+			if answers++; len(r.Leases) != 1 || r.Leases[0].Token.Attempt != 1 {
+				t.Errorf("answer %d has the leases %+v", answers, r.Leases)
+			}
+		})
+		if !w.lead.InFlight() {
+			entry, _ := w.lead.Seal(w.now, 1)
+			w.fly(engine.AppendEntry(nil, entry), time.Second)
+		}
+	}
+	if w.runFor(time.Millisecond); answers != 0 {
+		t.Errorf("%d answers before the grant is committed", answers)
+	}
+	if w.runFor(3 * time.Second); answers != 2 {
+		t.Errorf("%d answers", answers)
+	}
+}

@@ -34,6 +34,7 @@ func startFairlead(ctx context.Context, o options, s *server, name string) (queu
 	s.env = []string{
 		"FAIRLEAD_DEV_LIMITS_REQUEST_RATE=1000000", "FAIRLEAD_DEV_LIMITS_REQUEST_BURST=1000000",
 	}
+	s.env = append(s.env, o.env...)
 	if err := f.launch(ctx); err != nil {
 		return nil, err
 	}

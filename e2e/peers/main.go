@@ -22,6 +22,8 @@ type options struct {
 	time, timeout, jobTime, prefetchTime    time.Duration
 	backlog, waiting, tenants, payloadBytes int
 	prefetch                                int
+	alone                                   bool
+	env                                     []string
 }
 
 func main() {
@@ -38,6 +40,11 @@ func main() {
 	flag.IntVar(&o.payloadBytes, "payload", 200, "`bytes` of a job's payload")
 	flag.IntVar(&o.prefetch, "prefetch", 0, "Prefetch of Fairlead's worker")
 	flag.DurationVar(&o.prefetchTime, "prefetch-time", 0, "PrefetchTime of Fairlead's worker")
+	flag.BoolVar(&o.alone, "alone", false, "measure Fairlead without its peers")
+	flag.Func("env", "`NAME=VALUE` for Fairlead's server; may be repeated", func(v string) error {
+		o.env = append(o.env, v)
+		return nil
+	})
 	flag.Parse()
 
 	root := context.Background() //nolint:forbidigo // this is where the process begins
@@ -93,7 +100,8 @@ func run(ctx context.Context, o options) error {
 		all[round] = map[key]float64{}
 		for _, w := range chosen {
 			for _, system := range w.systems {
-				if w.once && round < o.rounds-1 || ctx.Err() != nil {
+				left := o.alone && !strings.HasPrefix(system, sysFairlead)
+				if left || w.once && round < o.rounds-1 || ctx.Err() != nil {
 					continue
 				}
 				began := time.Now()

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 const (
@@ -141,7 +142,10 @@ func (a *app) startBulk(
 		resp, err := s.bulks.StartBulk(ctx, req)
 		// The address is right, for it has just counted the jobs: the cell is of an earlier release.
 		if e, ok := errors.AsType[*client.ForeignError](err); ok && e.Status == http.StatusNotFound {
-			err = connect.NewError(connect.CodeUnimplemented, errors.New("it stores no bulk operations"))
+			// With a reason it is an answer. Without, it would be repeated like a proxy's.
+			err = rejection.New(connect.CodeUnimplemented, &fairleadv1.Rejection{
+				Reason: rejection.ReasonNotAllowed, Message: "it stores no bulk operations",
+			})
 		}
 		return resp, err
 	}

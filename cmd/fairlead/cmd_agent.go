@@ -41,7 +41,7 @@ environment: --raft-listen is also FAIRLEAD_AGENT_RAFT_LISTEN.`,
   fairlead agent --name cell-a-1 --role cell --cell cell-a --control control-1:7700 --tls-dir ./cluster/cell-a-1 --dir /var/lib/fairlead
   fairlead agent --name gateway-2 --role gateway --control control-1:7700 --join-token-file token.txt
   fairlead agent --config /etc/fairlead/agent.yaml`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.loadAgent(cmd)
 			if err != nil {
@@ -100,14 +100,7 @@ func addAgentFlags(cmd *cobra.Command) {
 	keys["whales-auto"] = "agent.whales.auto"
 	bind(f, keys)
 	addMonitoringFlags(cmd, "agent", d.Monitoring)
-	must(cmd.RegisterFlagCompletionFunc("policy", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return agentconfig.Policies(), cobra.ShellCompDirectiveDefault // and files
-	}))
-	completeEnum(cmd, "role", agentconfig.AgentRoles())
-	completeEnum(cmd, "log-level", setting.LogLevels())
-	completeEnum(cmd, "log-format", setting.LogFormats())
-	completeNothing(cmd, "name", "cell", "listen", "advertise", "raft-listen", "raft-advertise", "gossip-listen", "gossip-advertise", "control",
-		"gossip-seeds", "hosts", "keys-stale-max", "park-max", "demand-hour")
+	completeFlag(cmd, "policy", offerFiles(agentconfig.Policies()...))
 	must(cmd.MarkFlagDirname("dir"))
 	must(cmd.MarkFlagDirname("tls-dir"))
 }

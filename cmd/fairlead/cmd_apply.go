@@ -58,7 +58,7 @@ the tenants that the files name, also those that an application has created.`,
 		Example: `  fairlead apply -f docs/plans.yaml --dry-run
   fairlead apply -f manifests/ --prune
   fairlead tenant get acme -o yaml | fairlead apply -f -`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			return a.applyManifest(cmd.Context(), s, f)
 		}),

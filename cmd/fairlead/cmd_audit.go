@@ -32,7 +32,7 @@ func (a *app) auditListCommand() *cobra.Command {
 		Use: "list", Short: "List changes, newest first",
 		Long:    "List shows who changed what and when, newest first.",
 		Example: "  fairlead audit list --limit 20\n  fairlead audit list -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			return writePages(s.out, a.auditView(), limit, func(size int32, token string) ([]*fairleadv1.AuditRecord, string, error) {
 				resp, err := call(cmd.Context(), s, "list the audit", s.audit.ListAudit, &fairleadv1.ListAuditRequest{PageSize: size, PageToken: token})
@@ -99,7 +99,7 @@ func (a *app) auditVerifyCommand() *cobra.Command {
 it with --since the next time, so that whoever could rewrite the whole chain is found out as well. The exit code is 1 when the chain is
 broken.`,
 		Example: "  fairlead audit verify\n  fairlead audit verify -o name > head.txt\n  fairlead audit verify --since 17:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			c := chain{since: since}
 			bar := a.newProgress()
@@ -124,7 +124,6 @@ broken.`,
 		}),
 	}
 	cmd.Flags().Var(&since, "since", "`RECORD:HASH` that verify printed before, which has to be in the chain")
-	completeNothing(cmd, "since")
 	return cmd
 }
 

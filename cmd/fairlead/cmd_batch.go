@@ -29,7 +29,6 @@ Its jobs have the label fairlead.batch=ID, by which fairlead job lists, cancels 
 		a.batchCreateCommand(), a.batchCloseCommand(), a.batchGetCommand(), a.batchListCommand(),
 		a.batchWaitCommand())
 	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
-	completeNothing(cmd, "tenant")
 	return cmd
 }
 
@@ -55,7 +54,7 @@ func (a *app) batchCreateCommand() *cobra.Command {
 --callback, only if it has --callback-secret-file too.`,
 		Example: "  fairlead batch create import-7\n" +
 			"  fairlead batch create nightly --class batch --callback https://example.com/hooks/jobs",
-		Args: batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		Args: batchArgument,
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) (err error) {
 			req := &fairleadv1.CreateBatchRequest{BatchId: args[0], Class: classOf(class.value)}
 			if cmd.Flags().Changed("retention") {
@@ -87,8 +86,6 @@ func (a *app) batchCreateCommand() *cobra.Command {
 	cmd.Flags().Var(retention, "retention",
 		"how long it is kept once none of its jobs waits or runs, 1m to 30d; 24h when not given")
 	callback.add(cmd, "the batch is done")
-	completeEnum(cmd, "class", config.ClassNames())
-	completeNothing(cmd, "retention")
 	return cmd
 }
 
@@ -100,7 +97,7 @@ func (a *app) batchCloseCommand() *cobra.Command {
 whose case does not come is cancelled. The same command again makes no job twice.`,
 		Example: "  fairlead batch close import-7\n" +
 			"  fairlead batch close import-7 --on-success import.publish --on-failure import.alert",
-		Args: batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		Args: batchArgument,
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			var body *fairleadv1.Payload
 			var errs []error
@@ -141,7 +138,6 @@ whose case does not come is cancelled. The same command again makes no job twice
 		"`operation` to run as soon as one job has ended without success")
 	flags.StringVar(&payload, "payload", "",
 		"payload of those jobs as a `JSON` document; {\"batch\": ID} when not given")
-	completeNothing(cmd, "then", "on-success", "on-failure", "payload")
 	return cmd
 }
 
@@ -150,7 +146,7 @@ func (a *app) batchGetCommand() *cobra.Command {
 		Use: "get BATCH", Short: "Show a batch with its counts and a forecast",
 		Long:    "Get shows how far a batch is, and about how long its jobs will still take.",
 		Example: "  fairlead batch get import-7",
-		Args:    batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    batchArgument,
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the batch "+args[0], s.batches.GetBatch,
 				&fairleadv1.GetBatchRequest{BatchId: args[0]})
@@ -167,7 +163,7 @@ func (a *app) batchListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List batches",
 		Long:    "List shows the tenant's batches by class and id, done ones until their retention is over.",
-		Example: "  fairlead batch list", Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  fairlead batch list", Args: arguments(false),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
 			return writePages(s.out, a.batchView(), limit, batchPages(cmd.Context(), s))
 		}),

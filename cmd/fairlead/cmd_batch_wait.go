@@ -23,7 +23,7 @@ func (a *app) batchWaitCommand() *cobra.Command {
 jobs have ended. Its exit code is 0 when all succeeded, 1 when one did not, and 5 when the time-out
 came first. It outlasts restarts of the server. Interrupting it never touches the jobs.`,
 		Example: "  fairlead batch wait import-7 --timeout 1h",
-		Args:    batchArgument, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    batchArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkTimeout(cmd, "timeout", timeout.d); err != nil {
 				return err
@@ -55,7 +55,6 @@ came first. It outlasts restarts of the server. Interrupting it never touches th
 		},
 	}
 	cmd.Flags().Var(timeout, "timeout", "longest wait, then exit code 5; for ever when it is not given")
-	completeNothing(cmd, "timeout")
 	return cmd
 }
 

@@ -73,7 +73,6 @@ func (f *budgetFlags) add(cmd *cobra.Command) {
 		"`name[=units]`: every job of the operation takes so many, 1 by default; repeated")
 	cmd.Flags().Var(&f.reservations, "reservation",
 		"`tenant=units` of the limit that it gets whatever others do; repeated")
-	completeNothing(cmd, "limit", "operation", "reservation")
 }
 
 func (a *app) budgetCreateCommand() *cobra.Command {
@@ -85,7 +84,7 @@ A job takes units of it by its operation, or because it was submitted with --bud
 wait for it take turns by their weights, and other jobs run meanwhile.`,
 		Example: `  fairlead budget create sms --limit 100/s --operation sms.send
   fairlead budget create orders-db --limit 100 --operation report.build=4`,
-		Args: arguments(false, "BUDGET"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "BUDGET"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			if f.limit == "" {
 				return failure.Usagef(`give --limit 100/s, or --limit "100 connections"`,
@@ -124,7 +123,7 @@ func (a *app) budgetUpdateCommand() *cobra.Command {
 reservation away. What was used still counts: after a lower limit no job starts until there is room.`,
 		Example: `  fairlead budget update sms --limit 200/s --reservation acme=20
   fairlead budget update sms --operation sms.send=0 --operation sms.long=3 --dry-run`,
-		Args: arguments(false, "BUDGET"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "BUDGET"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &pb.UpdateBudgetRequest{
 				Id: args[0], Limit: given(cmd, "limit", f.limit), DryRun: dryRun,
@@ -154,7 +153,7 @@ func (a *app) budgetGetCommand() *cobra.Command {
 		Long: `Get shows a budget, each cell's share of it, and what was used and waited there about a
 second ago. fairlead apply takes what -o yaml prints.`,
 		Example: "  fairlead budget get sms\n  fairlead budget get sms -o yaml",
-		Args:    arguments(false, "BUDGET"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "BUDGET"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &pb.GetBudgetRequest{Id: args[0]}
 			resp, err := call(cmd.Context(), s, "get the budget "+args[0], s.budgets.GetBudget, req)
@@ -172,7 +171,7 @@ func (a *app) budgetListCommand() *cobra.Command {
 		Use: "list", Short: "List budgets",
 		Long:    "List shows the budgets in the order of their ids, with what all cells use of each.",
 		Example: "  fairlead budget list\n  fairlead budget list -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			page := func(size int32, token string) ([]*pb.Budget, string, error) {
 				req := &pb.ListBudgetsRequest{PageSize: size, PageToken: token}
@@ -193,7 +192,7 @@ func (a *app) budgetDeleteCommand() *cobra.Command {
 		Long: `Delete removes a budget. Jobs that wait for it start as fast as there are slots, and new
 jobs that name it are refused.`,
 		Example: "  fairlead budget delete sms --yes",
-		Args:    arguments(false, "BUDGET"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "BUDGET"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			question := "Delete the budget " + args[0] + ", and let its jobs run without it?"
 			if err := a.confirm(cmd.Context(), yes, question); err != nil {

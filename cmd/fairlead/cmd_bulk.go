@@ -32,7 +32,6 @@ stored in the tenant's cell, and goes on after a restart, under a new leader and
 		"  fairlead bulk list\n  fairlead bulk list --tenant acme",
 		a.bulkListCommand(), a.bulkGetCommand(), a.bulkWaitCommand(), a.bulkStopCommand())
 	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
-	completeNothing(cmd, "tenant")
 	return cmd
 }
 
@@ -41,7 +40,7 @@ func (a *app) bulkListCommand() *cobra.Command {
 		Use: "list", Short: "List bulk operations, newest first",
 		Long:    "List shows the tenant's bulk operations that run, and those that ended lately.",
 		Example: "  fairlead bulk list\n  fairlead bulk list -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
 			return writePages(s.out, a.bulkView(), 0, func(int32, string) ([]*fairleadv1.Bulk, string, error) {
 				resp, err := call(cmd.Context(), s, "list bulk operations", s.bulks.ListBulks, &fairleadv1.ListBulksRequest{})
@@ -54,18 +53,7 @@ func (a *app) bulkListCommand() *cobra.Command {
 // aboutBulk completes a command whose argument is one operation.
 func (a *app) aboutBulk(cmd *cobra.Command, run func(context.Context, *session, string) error) *cobra.Command {
 	cmd.Args = arguments(false, "BULK")
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		var ids []string
-		if s, _, err := a.connect(cmd, roleTenant); err == nil && len(args) == 0 {
-			ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
-			defer cancel()
-			resp, _ := s.bulks.ListBulks(ctx, &fairleadv1.ListBulksRequest{}) // the command itself will say why not
-			for _, b := range resp.GetBulks() {
-				ids = append(ids, b.GetId())
-			}
-		}
-		return ids, cobra.ShellCompDirectiveNoFileComp
-	}
+	cmd.ValidArgsFunction = firstArguments(1, a.complete(roleTenant, bulkNames))
 	cmd.RunE = a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 		return run(cmd.Context(), s, args[0])
 	})

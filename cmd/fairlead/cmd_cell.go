@@ -48,7 +48,6 @@ func (f *cellFlags) add(cmd *cobra.Command) {
 	f.capacity.add(cmd)
 	flags.Int32Var(&f.groups, "worker-groups", 0, "worker `groups` that tenants are dealt hands of, at most 64; 0 for none")
 	flags.Int32Var(&f.hand, "hand", 0, "how many `groups` each tenant is dealt")
-	completeNothing(cmd, "label", "worker-groups", "hand")
 }
 
 // check returns every fault that needs no server to be seen.
@@ -81,7 +80,7 @@ places tenants in it. Its name never changes.`,
 		Example: `  fairlead cell create cell-b
   fairlead cell create cell-eu-1 --replicas 3 --label residency=eu --label zone=a --capacity-compute 100 --capacity-jobs 100000
   fairlead cell create whale-1 --kind dedicated --capacity-compute 400 --worker-groups 8 --hand 2`,
-		Args: arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "CELL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := cell.ParseCellID("CELL", args[0])
 			if err := errors.Join(err, f.check(cmd)); err != nil {
@@ -108,8 +107,6 @@ places tenants in it. Its name never changes.`,
 	}
 	cmd.Flags().Var(f.kind, "kind", "whom it is for: pooled for many tenants, dedicated for one tenant or an organization's")
 	cmd.Flags().IntVar(&f.replicas, "replicas", 1, "how many `agents` its log is on: 1 or 3")
-	completeEnum(cmd, "kind", cellKinds())
-	completeNothing(cmd, "replicas")
 	f.add(cmd)
 	return cmd
 }
@@ -120,7 +117,7 @@ func (a *app) cellUpdateCommand() *cobra.Command {
 		Use: "update CELL", Short: "Change what a cell offers",
 		Long:    `Update changes what is given and leaves the rest. --label replaces all labels, and --no-labels takes them away. It holds for decisions from now on: no tenant is moved by it.`,
 		Example: "  fairlead cell update cell-b --capacity-compute 200\n  fairlead cell update cell-b --label zone=b --label residency=eu\n  fairlead cell update cell-b --worker-groups 0 --hand 0",
-		Args:    arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "CELL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, err := cell.ParseCellID("CELL", args[0])
 			if err := errors.Join(err, f.check(cmd), exclusive(cmd, "label", "no-labels")); err != nil {
@@ -163,7 +160,7 @@ func (a *app) cellListCommand() *cobra.Command {
 		Long: `List shows every cell: what it takes, who leads it, how many tenants it has and how much of its capacity they use. REPLICAS are those that
 control has heard of within 10 s, of those that the cell is meant to have. A cell without a leader takes no jobs and gives none out.`,
 		Example: "  fairlead cell list\n  fairlead cell list -o wide\n  fairlead cell list -o name",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "list cells", s.cells.ListCells, &fairleadv1.ListCellsRequest{})
 			if err != nil {
@@ -230,7 +227,7 @@ func (a *app) cellGetCommand() *cobra.Command {
 		Use: "get CELL", Short: "Show a cell",
 		Long:    "Get shows one cell: its record, its replicas and what it carries.",
 		Example: "  fairlead cell get cell-a\n  fairlead cell get cell-a -o json",
-		Args:    arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "CELL"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the cell "+args[0], s.cells.GetCell, &fairleadv1.GetCellRequest{Name: args[0]})
 			if err != nil {
@@ -273,7 +270,7 @@ func (a *app) cellCordonCommand(undo bool) *cobra.Command {
 		Use: "cordon CELL...", Short: "Let cells take no new tenants",
 		Long:    "Cordon keeps new tenants out of a cell. Those it has go on as before.",
 		Example: "  fairlead cell cordon cell-a",
-		Args:    arguments(true, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(true, "CELL"),
 	}
 	doing := "cordon"
 	if undo {
@@ -328,7 +325,6 @@ func (f *waitFlags) addWith(cmd *cobra.Command, until string, timeout, interval 
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait until "+until)
 	cmd.Flags().Var(f.timeout, "timeout", "how long --wait waits")
 	cmd.Flags().Var(f.interval, "interval", "time between two looks of --wait")
-	completeNothing(cmd, "timeout", "interval")
 }
 
 func (f *waitFlags) check() error {
@@ -387,7 +383,7 @@ func (a *app) cellDrainCommand() *cobra.Command {
 		Long: `Drain cordons a cell and lets it take no new jobs: submissions to it are refused and say so, and workers go on until its jobs have ended. With
 --wait it returns once the cell has no job that has not ended; an interrupt ends the wait, not the drain.`,
 		Example: "  fairlead cell drain cell-a\n  fairlead cell drain cell-a --wait --timeout 10m",
-		Args:    arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "CELL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkCells(args), f.check()); err != nil {
 				return err
@@ -422,7 +418,7 @@ func (a *app) cellUndrainCommand() *cobra.Command {
 		Use: "undrain CELL", Short: "Let a cell take new jobs again",
 		Long:    "Undrain ends a drain: the cell takes new jobs of the tenants it has. It stays cordoned until fairlead cell uncordon.",
 		Example: "  fairlead cell undrain cell-a",
-		Args:    arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "CELL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCells(args); err != nil {
 				return err
@@ -450,7 +446,7 @@ func (a *app) cellEvacuateCommand() *cobra.Command {
 the order of their priorities, a few at a time. It asks first; --dry-run shows the plan and changes nothing. With --wait it returns once the
 cell has no tenant, and with --watch it shows the migrations meanwhile.`,
 		Example: "  fairlead cell evacuate cell-a --dry-run\n  fairlead cell evacuate cell-a --yes --watch",
-		Args:    arguments(false, "CELL"), ValidArgsFunction: a.completeOne(a.cellNames),
+		Args:    arguments(false, "CELL"), ValidArgsFunction: a.completeOne(cellNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkCells(args), f.check(), exclusive(cmd, "dry-run", "wait"), exclusive(cmd, "dry-run", "watch")); err != nil {
 				return err
@@ -516,7 +512,7 @@ func (a *app) cellDeleteCommand() *cobra.Command {
 		Use: "delete CELL", Short: "Remove the record of an empty cell",
 		Long:    "Delete removes the record of a cell without tenants: its agents are not known as its any more, and can be stopped. It asks first.",
 		Example: "  fairlead cell delete cell-a\n  fairlead cell delete cell-a --yes",
-		Args:    arguments(false, "CELL"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "CELL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCells(args); err != nil {
 				return err

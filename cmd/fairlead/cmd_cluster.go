@@ -35,7 +35,6 @@ one with the scope admin.`,
 // cellFlag adds --cell to a command about a log.
 func cellFlag(cmd *cobra.Command, name *string, usage string) {
 	cmd.Flags().StringVar(name, "cell", "", usage)
-	completeNothing(cmd, "cell")
 }
 
 const logOfCell = "`cell` whose log is meant; control's when not given"
@@ -69,7 +68,7 @@ func (a *app) clusterGetCommand() *cobra.Command {
 		Use: "get", Aliases: []string{"status"}, Short: "Show the cluster and its agents",
 		Long:    "Get shows the cluster's record and every agent that has registered, with when control last heard of it.",
 		Example: "  fairlead cluster get\n  fairlead cluster get -o wide\n  fairlead cluster get -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the cluster", s.cluster.GetCluster, &fairleadv1.GetClusterRequest{})
 			if err != nil {
@@ -131,7 +130,7 @@ func (a *app) clusterMembersCommand() *cobra.Command {
 		Long: `Members shows every agent as one of them sees it by gossip: alive, suspect, dead or left, how busy, and when its certificate ends. It is a hint:
 who leads and who has what is not decided by it.`,
 		Example: "  fairlead cluster members\n  fairlead cluster members -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "list the members", s.cluster.ListMembers, &fairleadv1.ListMembersRequest{})
 			if err != nil {
@@ -178,7 +177,7 @@ func (a *app) clusterPeersCommand() *cobra.Command {
 		Long: `Peers shows the replicas of control's log, or of a cell's: who leads, who votes, how far each is, and since when the leader has heard nothing
 of it.`,
 		Example: "  fairlead cluster peers\n  fairlead cluster peers --cell cell-a -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkCell(cmd, cellName); err != nil {
 				return err
@@ -262,7 +261,7 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 		Long: `Join makes an agent that has registered a replica of control's log, or of its cell's: without a vote until it has everything, and then, unless
 --non-voter is given, with one. It waits until that is so. To ask again is safe.`,
 		Example: "  fairlead cluster join control-4\n  fairlead cluster join cell-a-4 --cell cell-a\n  fairlead cluster join control-4 --non-voter",
-		Args:    arguments(false, "NAME"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cell.CheckID("NAME", args[0]), checkCell(cmd, cellName)); err != nil {
 				return err
@@ -298,7 +297,7 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 		Long: `Leave takes a replica out of control's log, or of a cell's. It is refused when fewer voters would be left than the log is meant to have: add
 another first, or give --force, which asks before it does it.`,
 		Example: "  fairlead cluster leave control-2\n  fairlead cluster leave cell-a-2 --cell cell-a --force --yes",
-		Args:    arguments(false, "NAME"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cell.CheckID("NAME", args[0]), checkCell(cmd, cellName)); err != nil {
 				return err
@@ -341,7 +340,6 @@ the moment that it takes, or tried again.`,
 			}
 			return arguments(false, "NAME")(cmd, args)
 		},
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &fairleadv1.TransferLeadershipRequest{Cell: cellName}
 			errs := []error{checkCell(cmd, cellName)}
@@ -378,7 +376,7 @@ func (a *app) clusterTokenCommand() *cobra.Command {
 		Long: `Token prints a join token: an agent that is started with it in --join-token-file gets its certificate from control. It is good for one agent of
 that role, for a while, and names the cluster's authority, so that the agent cannot be lured into another cluster.`,
 		Example: "  fairlead cluster token --role gateway\n  fairlead cluster token --role cell --cell cell-a --name cell-a-4 --lifetime 10m -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkToken(role.value, cellName, name, lifetime.d); err != nil {
 				return err
@@ -406,8 +404,6 @@ that role, for a while, and names the cluster's authority, so that the agent can
 	cellFlag(cmd, &cellName, "`cell` that the agent is to be of; for the role cell, and required there")
 	cmd.Flags().StringVar(&name, "name", "", "`name` of the only agent that may use it; any when not given")
 	cmd.Flags().Var(lifetime, "lifetime", "how long it is good, 1m to 24h")
-	completeEnum(cmd, "role", agentconfig.AgentRoles())
-	completeNothing(cmd, "name", "lifetime")
 	return cmd
 }
 
@@ -452,7 +448,7 @@ func (a *app) clusterUpgradeCommand() *cobra.Command {
 		Long: `Upgrade raises the cluster's feature level, once every agent runs the new release: to the highest that all agents seen lately understand, or to
 --level. Agents of an older release cannot run in the cluster any more then, and there is no way back, so it asks first.`,
 		Example: "  fairlead cluster upgrade --dry-run\n  fairlead cluster upgrade --level 2 --yes",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("level") && level < 1 {
 				return failure.Usagef("give a level as fairlead cluster get shows it", "--level is %d, below 1", level)
@@ -467,7 +463,6 @@ func (a *app) clusterUpgradeCommand() *cobra.Command {
 	cmd.Flags().IntVar(&level, "level", 0, "feature `level`; the highest that every agent understands when not given")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be done, and change nothing")
 	yesFlag(cmd, &yes)
-	completeNothing(cmd, "level")
 	return cmd
 }
 

@@ -94,7 +94,7 @@ if agents of an older release are to join, or if you will restore a backup into 
 With --wait it waits until control can be reached and serves, so that it can be started together with the agents.`,
 		Example: `  fairlead cluster bootstrap --upgrade --control control-1:7700 --voter control-1=control-1:7701 --tls-dir ./cluster/control-1 --admin-key-file ./cluster/admin.key
   fairlead cluster bootstrap --upgrade --control 10.0.0.1:7700 --voter control-1=10.0.0.1:7701 --voter control-2=10.0.0.2:7701 --voter control-3=10.0.0.3:7701 --tls-dir /data/tls --admin-key-file /data/admin.key --wait`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.bootstrap(cmd, &f) },
 	}
 	flags := cmd.Flags()
@@ -105,7 +105,6 @@ With --wait it waits until control can be reached and serves, so that it can be 
 	flags.BoolVar(&f.wait, "wait", false, "wait until control can be reached and serves")
 	flags.Var(f.timeout, "timeout", "how long --wait waits")
 	flags.BoolVar(&f.upgrade, "upgrade", false, "begin at the newest feature level, not the first")
-	completeNothing(cmd, "control", "voter", "timeout")
 	must(cmd.MarkFlagDirname("tls-dir"))
 	return cmd
 }

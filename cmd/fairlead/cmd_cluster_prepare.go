@@ -138,7 +138,7 @@ a configuration for each agent. Name every agent of the cluster for these two.`,
   fairlead cluster prepare --dir ./cluster --file agents.yaml -o kubernetes | kubectl apply -f -
   fairlead cluster prepare --dir ./cluster --file agents.yaml -o systemd
   fairlead cluster prepare --dir ./cluster --agent gateway-1=gateway@api.example.com --renew`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.prepareCluster(cmd, &f) },
 	}
 	flags := cmd.Flags()
@@ -150,7 +150,6 @@ a configuration for each agent. Name every agent of the cluster for these two.`,
 	flags.BoolVar(&f.renew, "renew", false, "make new keys and certificates for agents that have them")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "say what would be made, and make nothing")
 	addDeployFlags(cmd, &f.kubernetes)
-	completeNothing(cmd, "agent", "cluster-id", "lifetime")
 	must(cmd.MarkFlagDirname("dir"))
 	must(cmd.MarkFlagFilename("file", "yaml", "yml"))
 	return cmd

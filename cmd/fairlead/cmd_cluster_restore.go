@@ -61,7 +61,6 @@ func (f *cellRestoreFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.lost, "lost", "", "with --cell: the `cell` that is gone for good; it is deleted once no tenant is left in it")
 	flags.BoolVar(&f.restEmpty, "rest-empty", false, "with --lost: its tenants that the file does not have start without jobs")
 	flags.BoolVar(&f.abort, "abort", false, "with --cell: remove what an interrupted restore left, and restore nothing")
-	completeNothing(cmd, "tenant", "lost")
 }
 
 func (f *cellRestoreFlags) check(cmd *cobra.Command, target string) error {

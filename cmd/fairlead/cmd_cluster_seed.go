@@ -133,7 +133,7 @@ workers get one that works for all tenants, in DIR/worker.key. A key is made onl
 that is there. It needs a key with the scope admin.`,
 		Example: `  fairlead cluster seed --cell cell-a=3 --cell cell-b=1 --tenant acme --tenant globex=cell-b --keys-dir ./keys
   fairlead cluster seed --cell whale-1=1/dedicated --wait 2m`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.seed(cmd, &f) },
 	}
 	flags := cmd.Flags()
@@ -141,7 +141,6 @@ that is there. It needs a key with the scope admin.`,
 	flags.Var(&f.tenants, "tenant", "tenant, and the cell that it has to be in if any, as `"+seedTenantForm+"`; repeated")
 	flags.StringVar(&f.keysDir, "keys-dir", "", "`directory` for the secrets of keys; no keys are made when not given")
 	flags.Var(f.wait, "wait", "how long to wait for all of it")
-	completeNothing(cmd, "cell", "tenant", "wait")
 	must(cmd.MarkFlagDirname("keys-dir"))
 	return cmd
 }

@@ -39,7 +39,7 @@ func (a *app) snapshotSaveCommand() *cobra.Command {
 		Long: `Save writes the present state of control, or of a cell, to a file, which appears only once it is complete, readable by its owner alone. FILE
 may be - for standard output.`,
 		Example: "  fairlead cluster snapshot save control.snap\n  fairlead cluster snapshot save cell-a.snap --cell cell-a\n  fairlead cluster snapshot save - > control.snap",
-		Args:    arguments(false, "FILE"),
+		Args:    arguments(false, "FILE"), ValidArgsFunction: offerFiles(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCell(cmd, cellName); err != nil {
 				return err
@@ -170,7 +170,7 @@ knows them: a new one knows none. The file is checked as a whole before anything
 
 ` + cellRestoreHelp,
 		Example: "  fairlead cluster snapshot restore control.snap\n  fairlead cluster snapshot restore control.snap --dry-run\n  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
-		Args:    arguments(false, "FILE"),
+		Args:    arguments(false, "FILE"), ValidArgsFunction: offerFiles(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCell(cmd, cellName); err != nil {
 				return err

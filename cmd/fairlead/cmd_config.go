@@ -35,7 +35,7 @@ follow from its memory. FILE is read instead of --config, FAIRLEAD_CONFIG, ./fai
 masked.`,
 		Example: "  fairlead config validate\n  fairlead config validate ./fairlead.yaml -o wide\n" +
 			"  FAIRLEAD_AGENT_NAME=cell-a-1 fairlead config validate /etc/fairlead/agent.yaml",
-		Args: cobra.MatchAll(cobra.MaximumNArgs(1), utf8Arguments),
+		Args: cobra.MatchAll(cobra.MaximumNArgs(1), utf8Arguments), ValidArgsFunction: offerFiles(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := a.configFile
 			if len(args) > 0 {

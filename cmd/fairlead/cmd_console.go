@@ -24,7 +24,7 @@ The link works for five minutes, for whoever has it. It does not contain the key
 A key with the scope operate or admin sees the whole cluster. A tenant's key with the scope read
 sees that tenant alone.`,
 		Example: "  fairlead console\n  fairlead console --as acme",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			link, err := consoleLink(cmd.Context(), s)
 			if err != nil {

@@ -59,7 +59,7 @@ started within its objective. The period is widened to whole hours of UTC; by de
 		Example: `  fairlead cost report --price slot_hour=0.04
   fairlead cost report --price slot_hour=0.04 --rule reservation --by organization --since 7d
   fairlead cost report --price slot_hour=0.04 --from 2026-11-01 --to 2026-12-01 -o csv`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runCostReport(cmd, &c) },
 	}
 	f := cmd.Flags()
@@ -69,9 +69,6 @@ started within its objective. The period is widened to whole hours of UTC; by de
 	c.period.add(cmd, "the same as --from `time`")
 	c.format.add(cmd)
 	cellFlag(cmd, &c.cell, "`cell` to report on (default all)")
-	completeEnum(cmd, "rule", c.rule.valid)
-	completeEnum(cmd, "by", c.by.valid)
-	completeNothing(cmd, "price")
 	return cmd
 }
 

@@ -33,7 +33,7 @@ and the texts of frequent errors are included: look before you pass it on.
 
 What cannot be had, as from an agent that is down, is named and left out; the rest is written.`,
 		Example: "  fairlead debug bundle --dry-run\n  fairlead debug bundle --out night.tar.gz",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 	}
 	cmd.RunE = a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 		if err := dump.CheckCPU("--cpu", cpu.d); err != nil {
@@ -64,8 +64,6 @@ What cannot be had, as from an agent that is down, is named and left out; the re
 	cmd.Flags().StringVar(&path, "out", "", "`file` to write (default fairlead-debug-TIME.tar.gz)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only list what it would hold")
 	cmd.Flags().Var(cpu, "cpu", "how long to profile each agent's processor time; 0 for not at all")
-	completeNothing(cmd, "cpu")
-	must(cmd.MarkFlagFilename("out"))
 	return cmd
 }
 

@@ -55,7 +55,7 @@ Everything is in a temporary directory, which is removed at the end unless --kee
   fairlead demo --cluster --dir ./my-cluster --keep
   fairlead demo --whale
   fairlead demo --whale -o json`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c.Service = service.d
 			switch {
@@ -81,7 +81,6 @@ Everything is in a temporary directory, which is removed at the end unless --kee
 	f.BoolVar(&whale, "whale", false, "show a tenant that floods its neighbours' cell, and is moved to one of its own while it runs, instead")
 	f.BoolVar(&c.Keep, "keep", false, "leave the state directory behind, to look into; with --cluster or --whale, leave the cluster running")
 	must(cmd.MarkFlagDirname("dir"))
-	completeNothing(cmd, "bulk-jobs", "quiet-tenants", "service", "slots", "seed", "exec")
 	cmd.AddCommand(a.demoFloodCommand())
 	return cmd
 }
@@ -211,7 +210,7 @@ func demoProcess[T any](
 		Use: name, Short: short, Hidden: true,
 		Long:    short + ", which starts it, tells it what to do on standard input, and ends it by closing that.",
 		Example: "  fairlead demo",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return launch.RunChild(cmd.Context(), a.in, func(ctx context.Context, ins T) error {
 				return run(ctx, ins, a.out, a.err)

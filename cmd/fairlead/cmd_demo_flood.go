@@ -40,7 +40,7 @@ console, and end it with what fairlead incident recommends. Do not use it in pro
 It needs an admin key, and a worker that runs: fairlead worker --operation echo --echo --slots 8.
 It creates the three tenants if they are missing. At its end it cancels its jobs.`,
 		Example: "  fairlead demo flood\n  fairlead demo flood --cell cell-a --for 2m",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lasts.d < time.Second || job.d < time.Second || job.d > time.Minute {
 				return failure.Usagef("give --for 1s or more, and --job from 1s to 1m",
@@ -59,7 +59,6 @@ It creates the three tenants if they are missing. At its end it cancels its jobs
 	}
 	cmd.Flags().Var(lasts, "for", "how long it goes on")
 	cmd.Flags().Var(job, "job", "how long each of hooli's jobs runs")
-	completeNothing(cmd, "for", "job")
 	cellFlag(cmd, &cellName, "`cell` to flood, where there are several")
 	return cmd
 }

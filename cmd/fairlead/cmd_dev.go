@@ -45,7 +45,7 @@ tenant's share of that from what is still free.`,
   fairlead dev --dir /var/tmp/fairlead --listen 127.0.0.1:8800
   fairlead dev --sample-tenant north --sample-tenant south
   fairlead dev --policy ./policy.yaml --sample-tenant alder`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.dev(cmd) },
 	}
 	f := cmd.Flags()
@@ -60,12 +60,7 @@ tenant's share of that from what is still free.`,
 		"dir": "dev.dir", "listen": "dev.listen", "policy": "dev.policy", "sample-tenant": "dev.sample-tenant",
 		"log-level": "dev.log-level", "log-format": "dev.log-format",
 	})
-	must(cmd.RegisterFlagCompletionFunc("policy", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return agentconfig.Policies(), cobra.ShellCompDirectiveDefault // and files
-	}))
-	completeEnum(cmd, "log-level", setting.LogLevels())
-	completeEnum(cmd, "log-format", setting.LogFormats())
-	completeNothing(cmd, "listen", "sample-tenant")
+	completeFlag(cmd, "policy", offerFiles(agentconfig.Policies()...))
 	addMonitoringFlags(cmd, "dev", d.Monitoring)
 	must(cmd.MarkFlagDirname("dir"))
 	return cmd

@@ -37,7 +37,7 @@ its certificate has to be good for the host, by --ca-file or the system's author
   fairlead health --dev-dir /var/tmp/fairlead
   fairlead health --addr https://control-1:7700 --tls-dir /data/tls
   fairlead health --addr https://api.example.com --ca-file ca.crt`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.load(cmd)
 			if err != nil {

@@ -28,7 +28,7 @@ been taken before it. A time of day, such as 02:32, is the latest such time in U
 		Example: `  fairlead incident
   fairlead incident --from 02:10 --to 03:30 --cell cell-a
   fairlead incident --from 2h -o json`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 	}
 	cmd.RunE = a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) (err error) {
 		if req.From, req.To, err = period.bounds(a.now()); err != nil {

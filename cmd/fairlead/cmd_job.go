@@ -19,7 +19,6 @@ Where a job is named, a unique beginning of its id will do: job_0190a1b2 or 0190
 		a.jobSubmitCommand(), a.jobGetCommand(), a.jobListCommand(), a.jobWaitCommand(), a.jobCancelCommand(), a.jobRetryCommand(), a.jobExplainCommand(),
 		a.jobCountCommand(), a.jobFailuresCommand(), a.jobDeleteCommand(), a.jobPrioritizeCommand())
 	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
-	completeNothing(cmd, "tenant")
 	return cmd
 }
 
@@ -30,7 +29,7 @@ func (a *app) jobGetCommand() *cobra.Command {
 		Example: `  fairlead job list
   fairlead job get $(fairlead job list --limit 1 -o name)
   fairlead job get $(fairlead job list --limit 1 -o name) -o json`,
-		Args: arguments(false, "JOB"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "JOB"),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			id, err := s.resolve(cmd.Context(), args[0])
 			if err != nil {
@@ -53,7 +52,7 @@ func (a *app) jobListCommand() *cobra.Command {
 		Long: "List shows the tenant's jobs, newest first, without payloads and results.",
 		Example: "  fairlead job list --limit 20\n  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
 			"  fairlead job list --error 'connection refused' --ended-after 2h",
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := chosen.check(cmd); err != nil {
 				return err
@@ -102,7 +101,6 @@ are left alone. Ctrl-C stops the work; with --detach it goes on without this com
 		Example: `  fairlead job cancel 0190a1b2
   fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
   fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if many.all {
 				return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_CANCEL)
@@ -146,7 +144,6 @@ expired or were quarantined; cancelled ones only with --state cancelled.`,
 		Example: `  fairlead job retry 0190a1b2
   fairlead job retry --all --operation invoice.export --newer-than 6h --dry-run
   fairlead job retry --all --state failed --label batch=7 --yes`,
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if many.all {
 				return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_RETRY)

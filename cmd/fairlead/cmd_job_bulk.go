@@ -66,10 +66,6 @@ func (f *filterFlags) add(cmd *cobra.Command, states []string) {
 	flags.Var(&f.submittedBefore, "submitted-before", "only jobs submitted before"+when)
 	flags.Var(&f.endedAfter, "ended-after", "only jobs that ended since"+when)
 	flags.Var(&f.endedBefore, "ended-before", "only jobs that ended before"+when)
-	completeNothing(cmd, searchFlags()...)
-	completeEnum(cmd, "state", states)
-	completeEnum(cmd, "class", config.ClassNames())
-	completeNothing(cmd, "operation", "label", "older-than", "newer-than")
 }
 
 func (f *filterFlags) check(cmd *cobra.Command) error {
@@ -159,7 +155,6 @@ func (f *bulkFlags) add(cmd *cobra.Command, states []string) {
 	flags.BoolVar(&f.dryRun, "dry-run", false, "with --all: only count them")
 	flags.BoolVar(&f.detach, "detach", false, "with --all: start the work and do not wait for it")
 	flags.Int64Var(&f.rate, "rate", 0, "with --all: at most so many `jobs` a second; 0 for the cell's bound")
-	completeNothing(cmd, "rate")
 	yesFlag(cmd, &f.yes)
 	named := arguments(true, "JOB")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {

@@ -18,7 +18,7 @@ which tenants hold the slots; a tenant sees its own jobs there, and how many slo
 
 It also shows where the wait has gone so far, or where it went for a job that has started.`,
 		Example: "  fairlead job explain $(fairlead job list --state ready --limit 1 -o name)",
-		Args:    arguments(false, "JOB"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "JOB"),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			id, err := s.resolve(cmd.Context(), args[0])
 			if err != nil {

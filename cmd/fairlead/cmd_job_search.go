@@ -18,7 +18,6 @@ func (f *filterFlags) withFilter(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cobra.MatchAll(arguments(false), func(cmd *cobra.Command, _ []string) error {
 		return f.check(cmd)
 	})
-	cmd.ValidArgsFunction = cobra.NoFileCompletions
 	return cmd
 }
 
@@ -126,7 +125,6 @@ retention is over. It counts them, asks, and works on the server as fairlead job
 Cancel jobs that have not ended first. Idempotency keys keep their windows.`,
 		Example: `  fairlead job delete --all --state succeeded --ended-before 1h --dry-run
   fairlead job delete --all --label customer=42 --yes`,
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_DELETE)
 		},
@@ -144,7 +142,6 @@ start in the tenant's own queue, negative to stand back. It counts them, asks, a
 server as fairlead job cancel --all does.`,
 		Example: `  fairlead job prioritize --all --label customer=42 --priority 3600 --yes
   fairlead job prioritize --all --operation report.build --priority -600 --dry-run`,
-		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const remedy = "give seconds of head start, such as --priority 600"
 			if !cmd.Flags().Changed("priority") {
@@ -158,6 +155,5 @@ server as fairlead job cancel --all does.`,
 	}
 	many.addFilterOnly(cmd, waitingStates())
 	cmd.Flags().Int32Var(&many.priority, "priority", 0, "the new priority: `seconds` of head start")
-	completeNothing(cmd, "priority")
 	return cmd
 }

@@ -69,7 +69,7 @@ An answer that is a proxy's, or none, is not the last word: the submission is re
   fairlead job submit mail.send --payload '{"to": "a@b"}' --delay 10m --max-attempts 3 --label campaign=spring
   fairlead job submit report --class batch ` + schedulingExample + ` --resource cpu_ms=900
   seq 1000 | sed 's/.*/{"payload":{"json":{"n":&}}}/' | fairlead job submit count --batch-file -`,
-		Args: cobra.MatchAll(cobra.MaximumNArgs(2), utf8Arguments), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: cobra.MatchAll(cobra.MaximumNArgs(2), utf8Arguments),
 		RunE: func(cmd *cobra.Command, args []string) error { return a.submit(cmd, args, f) },
 	}
 	f.add(cmd)
@@ -100,10 +100,7 @@ func (f *submitFlags) add(cmd *cobra.Command) {
 	flags.Var(f.waitTimeout, "wait-timeout", "longest wait of --wait, then exit code 5; for ever when not given")
 	flags.StringVar(&f.batchFile, "batch-file", "", "`file` of many jobs, one a line as JSON; - is standard input")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print the request and send nothing")
-	completeEnum(cmd, "class", config.ClassNames())
-	completeNothing(cmd, "payload", "content-type", "key", "delay", "not-before", "deadline", "timeout", "cost", "max-attempts", "label",
-		"retention", "wait-timeout")
-	completeEnum(cmd, "resource", resourceNames())
+	completeFlag(cmd, "resource", offer(resourceNames()...))
 }
 
 func (a *app) submit(cmd *cobra.Command, args []string, f *submitFlags) error {

@@ -29,7 +29,7 @@ func (a *app) jobWaitCommand() *cobra.Command {
 time-out came first. Progress and failed attempts are told on standard error as they happen. It outlasts restarts of the server and proxies that cut long
 requests, and gives up when the server is out of reach for 5 minutes. Interrupting it never touches the jobs.`,
 		Example: "  fairlead job wait $(fairlead job list --state ready,leased -o name) --timeout 10m",
-		Args:    arguments(true, "JOB"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(true, "JOB"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkTimeout(cmd, "timeout", timeout.d); err != nil {
 				return err
@@ -52,7 +52,6 @@ requests, and gives up when the server is out of reach for 5 minutes. Interrupti
 		},
 	}
 	cmd.Flags().Var(timeout, "timeout", "longest wait, then exit code 5; for ever when it is not given")
-	completeNothing(cmd, "timeout")
 	return cmd
 }
 

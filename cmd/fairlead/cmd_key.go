@@ -108,7 +108,7 @@ the Go SDK, --tenant of fairlead job). A key of the platform with the scope work
   fairlead key create --tenant acme --scope submit,read --description 'web shop'
   fairlead key create --scope work --operation invoice.export --lifetime 90d
   fairlead key create --tenant acme --scope read -o json`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req, err := f.request(cmd)
 			if err != nil {
@@ -131,8 +131,6 @@ the Go SDK, --tenant of fairlead job). A key of the platform with the scope work
 	cmd.Flags().StringVar(&f.description, "description", "", "`text` for people")
 	cmd.Flags().StringArrayVar(&f.operations, "operation", nil, "`operation` that a worker's key may lease, repeated; all when empty")
 	cmd.Flags().Var(f.lifetime, "lifetime", "how long the key lives; for ever when it is not given")
-	completeEnum(cmd, "scope", scopeNames())
-	completeNothing(cmd, "tenant", "organization", "description", "operation", "lifetime")
 	return cmd
 }
 
@@ -191,7 +189,7 @@ func (a *app) keyListCommand() *cobra.Command {
 		Use: "list", Short: "List keys, without their secrets",
 		Long:    "List shows the keys, revoked ones included.",
 		Example: "  fairlead key list\n  fairlead key list --tenant acme -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if tenant != "" {
 				if err := checkTenant("--tenant", tenant); err != nil {
@@ -210,7 +208,6 @@ func (a *app) keyListCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only the keys of this `tenant`")
-	completeNothing(cmd, "tenant")
 	limitFlag(cmd, &limit)
 	return cmd
 }
@@ -259,7 +256,7 @@ KEY is a key's id, or its secret: that of a leaked key is all that is needed.`,
 		Example: `  fairlead key list --tenant acme
   fairlead key revoke $(fairlead key list --tenant acme -o name)
   fairlead key revoke "$LEAKED"`,
-		Args: arguments(true, "KEY"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(true, "KEY"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			return eachOf(a, s.out, a.keyView(), args, func(id string) (*fairleadv1.Key, error) {
 				name := "the key " + id

@@ -22,7 +22,7 @@ import (
 func windowFlag(cmd *cobra.Command) func() (*durationpb.Duration, error) {
 	window := newDuration(5 * time.Minute)
 	cmd.Flags().Var(window, "window", "how far to look back: 1m, 5m, 1h or 24h")
-	completeEnum(cmd, "window", []string{"1m", "5m", "1h", "24h"})
+	completeFlag(cmd, "window", offer("1m", "5m", "1h", "24h"))
 	return func() (*durationpb.Duration, error) {
 		return durationpb.New(window.d), measure.CheckWindow("--window", window.d)
 	}
@@ -38,7 +38,7 @@ It needs a key with the scope read, operate or admin. Only the last two are told
 was in the way. Measures begin anew when the cell has a new leader; the answer says since when.`,
 		Example: "  fairlead tenant measures acme\n" +
 			"  fairlead tenant measures acme --window 24h -o wide",
-		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(tenantNames),
 	}
 	checkedWindow := windowFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -81,7 +81,7 @@ slots lent and borrowed, and how many slots would keep every objective.
 
 CELL may be left out where there is only one. It needs a key with the scope operate or admin.`,
 		Example: "  fairlead cell measures\n  fairlead cell measures cell-a --window 1h -o json",
-		Args:    optionalArgument("CELL"), ValidArgsFunction: a.completeOne(a.cellNames),
+		Args:    optionalArgument("CELL"), ValidArgsFunction: a.completeOne(cellNames),
 	}
 	var named string
 	cellFlag(cmd, &named, "the `cell`, in place of the argument")

@@ -35,11 +35,11 @@ type moveFlags struct{ tenant, to string }
 
 func (f *moveFlags) add(a *app, cmd *cobra.Command, to string) {
 	cmd.Args = atMostOne("TENANT")
-	cmd.ValidArgsFunction = a.completeOne(a.tenantNames)
+	cmd.ValidArgsFunction = a.completeOne(tenantNames)
 	cmd.Flags().StringVar(&f.tenant, "tenant", "", "`tenant` to move; may stand without --tenant as well")
 	cmd.Flags().StringVar(&f.to, "to", "", to)
-	must(cmd.RegisterFlagCompletionFunc("tenant", a.complete(a.tenantNames)))
-	must(cmd.RegisterFlagCompletionFunc("to", a.complete(a.cellNames)))
+	completeFlag(cmd, "tenant", a.complete(roleAdmin, tenantNames))
+	completeFlag(cmd, "to", a.complete(roleAdmin, cellNames))
 }
 
 // check takes the tenant from the arguments, and returns every fault that needs no server to be seen.
@@ -91,7 +91,6 @@ func (f *migrationOptions) add(cmd *cobra.Command) {
 	flags.Var(f.window, "rollback-window", "how long it can be reversed afterwards; then it is completed (24h when not given)")
 	flags.Var(&f.rate, "bytes-per-second", "how fast it copies at most, such as 8MiB (16MiB when not given)")
 	flags.Int32Var(&f.priority, "priority", 0, "of migrations that wait for the same cell the one with the higher `number` goes first")
-	completeNothing(cmd, "pause-max", "canary-jobs", "canary-time", "rollback-window", "bytes-per-second", "priority")
 }
 
 // check returns every fault that needs no server to be seen.
@@ -137,11 +136,10 @@ type migrationFlags struct{ tenant, id, given string }
 
 func (f *migrationFlags) add(a *app, cmd *cobra.Command) {
 	cmd.Args = atMostOne("TENANT")
-	cmd.ValidArgsFunction = a.completeOne(a.movingTenants)
+	cmd.ValidArgsFunction = a.completeOne(movingTenants)
 	cmd.Flags().StringVar(&f.tenant, "tenant", "", "`tenant` whose latest migration is meant; it or an id may stand without --tenant as well")
 	cmd.Flags().StringVar(&f.id, "id", "", "`id` of the migration, as fairlead migrate list shows it")
-	must(cmd.RegisterFlagCompletionFunc("tenant", a.complete(a.movingTenants)))
-	completeNothing(cmd, "id")
+	completeFlag(cmd, "tenant", a.complete(roleAdmin, movingTenants))
 }
 
 // check takes what is named from the arguments, and returns every fault that needs no server to be seen.

@@ -38,7 +38,6 @@ func (a *app) controlCommand(cmd *cobra.Command, c *control) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&why, "why", "", "`reason`, for the migration's events")
 	flags.BoolVar(&dryRun, "dry-run", false, "say what it would do, and change nothing")
-	completeNothing(cmd, "why")
 	if c.asks != "" {
 		yesFlag(cmd, &yes)
 	}
@@ -180,14 +179,12 @@ than before it began: to a 48th of the bound, or to 384 KiB/s where that is more
 		Example: "  fairlead migrate throttle --tenant acme --bytes-per-second 4MiB\n  fairlead migrate throttle --tenant acme --bytes-per-second 256MiB",
 	}, c)
 	cmd.Flags().Var(&rate, "bytes-per-second", "how fast it copies at most, such as 8MiB; required")
-	completeNothing(cmd, "bytes-per-second")
 	return cmd
 }
 
 // classFlag adds --class to a command about one class of a tenant.
 func classFlag(cmd *cobra.Command, class *enumValue, usage string) {
 	cmd.Flags().Var(class, "class", usage)
-	completeEnum(cmd, "class", config.ClassNames())
 }
 
 // switched is the goal of a switch: a class more than before is served by the target, or the one that was named.

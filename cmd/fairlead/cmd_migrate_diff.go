@@ -47,7 +47,6 @@ ago is on its way: a difference counts when both cells were compared as of the s
 	f.add(a, cmd)
 	classFlag(cmd, class, "class to compare; both when not given")
 	cmd.Flags().IntVar(&limit, "limit", limit, "list at most so many `differences` of a class")
-	completeNothing(cmd, "limit")
 	return cmd
 }
 

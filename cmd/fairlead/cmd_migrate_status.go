@@ -56,7 +56,6 @@ cell or the migration has ended otherwise: the exit code is 0 for the first, and
 	cmd.Flags().BoolVar(&watch, "watch", false, "go on until it is at rest")
 	cmd.Flags().Var(interval, "interval", "time between two looks of --watch")
 	cmd.Flags().Var(timeout, "timeout", "how long --watch goes on; without bound when not given")
-	completeNothing(cmd, "interval", "timeout")
 	return cmd
 }
 
@@ -165,7 +164,7 @@ func (a *app) migrateListCommand() *cobra.Command {
 		Use: "list", Short: "List migrations, newest first",
 		Long:    "List shows migrations, newest first: those under way and those that ended, as far back as they are kept.",
 		Example: "  fairlead migrate list --live\n  fairlead migrate list --cell cell-a -o wide\n  fairlead migrate list -o name",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkCell(cmd, cellName); err != nil {
 				return err
@@ -183,7 +182,7 @@ func (a *app) migrateListCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&live, "live", false, "only those that have not ended")
 	cmd.Flags().StringVar(&cellName, "cell", "", "only those from or to this `cell`")
-	must(cmd.RegisterFlagCompletionFunc("cell", a.complete(a.cellNames)))
+	completeFlag(cmd, "cell", a.complete(roleAdmin, cellNames))
 	limitFlag(cmd, &limit)
 	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/measureview"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -36,7 +37,7 @@ time. Jobs that still wait beyond the objective are late.
 Set an objective with fairlead tenant update --objective. List needs a key with the scope operate or
 admin. When a cell does not answer it lists the others, and fails.`,
 		Example: "  fairlead objective list\n  fairlead objective list --broken --class batch -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if limit < 0 {
 				return failure.Usagef("give a number, or 0 for all", "--limit is %d, below 0", limit)
@@ -61,7 +62,7 @@ admin. When a cell does not answer it lists the others, and fails.`,
 	}
 	cmd.Flags().BoolVar(&req.Broken, "broken", false, "only objectives that are broken now")
 	cmd.Flags().StringVar(&class, "class", "", "only this `class`: interactive or batch")
-	completeEnum(cmd, "class", []string{"interactive", "batch"})
+	completeFlag(cmd, "class", offer(config.ClassNames()...))
 	cellFlag(cmd, &cellName, "only this `cell`")
 	limitFlag(cmd, &limit)
 	return cmd

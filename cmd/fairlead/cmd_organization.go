@@ -30,7 +30,7 @@ func (a *app) organizationCreateCommand() *cobra.Command {
 		Long: `Create makes an organization that tenants can then be put into. Its id never changes: up to
 128 bytes of any text. In each class its reservation is 0, or no less than the sum of its tenants'.`,
 		Example: "  fairlead organization create acme\n  fairlead organization create globex --weight 2 --reservation interactive=2,batch=4 --limit 10",
-		Args:    arguments(false, "ORGANIZATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "ORGANIZATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkTenant("ORGANIZATION", args[0]), f.check()); err != nil {
 				return err
@@ -65,7 +65,7 @@ func (a *app) organizationUpdateCommand() *cobra.Command {
 		Use: "update ORGANIZATION", Short: "Change what an organization is promised",
 		Long:    "Update changes what is given and leaves the rest. It reaches jobs that wait already.",
 		Example: "  fairlead organization update acme --weight 4\n  fairlead organization update acme --reservation batch=0 --limit 0",
-		Args:    arguments(false, "ORGANIZATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "ORGANIZATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkTenant("ORGANIZATION", args[0]), f.check()); err != nil {
 				return err
@@ -98,7 +98,7 @@ func (a *app) organizationGetCommand() *cobra.Command {
 		Use: "get ORGANIZATION", Short: "Show an organization",
 		Long:    "Get shows what one organization is promised.",
 		Example: "  fairlead organization get acme\n  fairlead organization get acme -o json",
-		Args:    arguments(false, "ORGANIZATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "ORGANIZATION"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.GetOrganizationRequest{Id: args[0]}
 			resp, err := call(cmd.Context(), s, "get the organization "+args[0], s.organizations.GetOrganization, req)
@@ -116,7 +116,7 @@ func (a *app) organizationListCommand() *cobra.Command {
 		Use: "list", Short: "List organizations",
 		Long:    "List shows the organizations in the order of their ids.",
 		Example: "  fairlead organization list\n  fairlead organization list -o name",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			return writePages(s.out, a.organizationView(), limit, func(size int32, token string) ([]*fairleadv1.Organization, string, error) {
 				req := &fairleadv1.ListOrganizationsRequest{PageSize: size, PageToken: token}

@@ -33,7 +33,7 @@ can read flags: pass a password in PGPASSWORD, or the whole URL in FAIRLEAD_OUTB
 		Example: `  fairlead outbox schema | psql postgres://app@localhost/shop
   fairlead outbox --database postgres://app@localhost/shop
   fairlead outbox status --database postgres://app@localhost/shop`,
-		Args: outboxArguments, ValidArgsFunction: cobra.NoFileCompletions,
+		Args: outboxArguments,
 		RunE: a.withOutbox(a.relayOutbox),
 	}
 	d, f := config.DefaultOutbox(), cmd.Flags()
@@ -49,18 +49,12 @@ can read flags: pass a password in PGPASSWORD, or the whole URL in FAIRLEAD_OUTB
 		"least `level` to log: "+strings.Join(setting.LogLevels(), ", "))
 	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format",
 		"`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
-	completeEnum(cmd, "log-level", setting.LogLevels())
-	completeEnum(cmd, "log-format", setting.LogFormats())
-	completeNothing(cmd, "batch-size", "concurrency", "poll-interval", "claim-timeout",
-		"key-window", "retention")
 	schema, status := a.outboxSchemaCommand(), a.outboxStatusCommand()
 	for _, c := range []*cobra.Command{cmd, status} {
 		c.Flags().String("database", "", "`URL` of the database: postgres://USER@HOST/NAME")
-		completeNothing(c, "database")
 	}
 	for _, c := range []*cobra.Command{cmd, schema, status} {
 		c.Flags().String("table", d.Table, "`name` of the table, or SCHEMA.NAME")
-		completeNothing(c, "table")
 		c.Flags().VisitAll(func(f *pflag.Flag) { config.BindFlag(f, "outbox."+f.Name) })
 	}
 	cmd.AddCommand(schema, status)
@@ -92,7 +86,7 @@ func (a *app) outboxSchemaCommand() *cobra.Command {
 		Long: `Schema prints the table and its indexes, for PostgreSQL 13 or later. Add it to your
 application's migrations. Running it twice changes nothing.`,
 		Example: "  fairlead outbox schema\n  fairlead outbox schema --table billing.outbox",
-		Args:    outboxArguments, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    outboxArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.loadOutbox(cmd)
 			if err != nil {
@@ -114,8 +108,8 @@ func (a *app) outboxStatusCommand() *cobra.Command {
 		Long: `Status counts rows by tenant and state. Pending rows are tried again by themselves. Failed
 rows have no job, and unknown rows may have one: both wait for an operator.`,
 		Example: "  fairlead outbox status --database postgres://app@localhost/shop",
-		Args:    outboxArguments, ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: a.withOutbox(a.printOutbox),
+		Args:    outboxArguments,
+		RunE:    a.withOutbox(a.printOutbox),
 	}
 }
 

@@ -30,7 +30,7 @@ func (a *app) placementShowCommand() *cobra.Command {
 		Use: "show", Short: "Show cells with their load, and tenants by their cell",
 		Long:    "Show lists every cell with its load, then the home of each tenant's lanes, and the tenants that no cell could take.",
 		Example: "  fairlead placement show\n  fairlead placement show --cell cell-a -o wide\n  fairlead placement show --tenant acme -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			errs := []error{checkCell(cmd, cellName)}
 			if cmd.Flags().Changed("tenant") {
@@ -70,7 +70,6 @@ func (a *app) placementShowCommand() *cobra.Command {
 	}
 	cellFlag(cmd, &cellName, "only this `cell`")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only this `tenant`")
-	completeNothing(cmd, "tenant")
 	limitFlag(cmd, &limit)
 	return cmd
 }
@@ -134,7 +133,7 @@ func (a *app) placementPlanCommand() *cobra.Command {
 		Long: `Plan shows what placement would do now: tenants without a cell that it would place, and moves that gain more than they cost. It changes
 nothing; fairlead placement apply carries it out.`,
 		Example: "  fairlead placement plan\n  fairlead placement plan --place-only -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "plan the placement", s.placement.PlanPlacement, &fairleadv1.PlanPlacementRequest{PlaceOnly: placeOnly})
 			if err != nil {
@@ -235,7 +234,7 @@ func (a *app) placementApplyCommand() *cobra.Command {
 looked at, and it is refused when what it relies on has changed since; without, it is whatever would be planned now, so it shows that and asks
 first.`,
 		Example: "  fairlead placement apply --index 4711\n  fairlead placement apply --place-only --yes",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("index") && index == 0 {
 				return failure.Usagef("give the index that fairlead placement plan shows, or leave it out", "--index is 0")
@@ -281,7 +280,6 @@ first.`,
 	placeOnlyFlag(cmd, &placeOnly)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the plan, and change nothing")
 	yesFlag(cmd, &yes)
-	completeNothing(cmd, "index")
 	return cmd
 }
 
@@ -291,7 +289,7 @@ func (a *app) placementCheckCommand() *cobra.Command {
 		Long: `Check tries the loss of each cell and looks for what would not hold then: capacity, residency, tenants that are to be apart; and for what does not
 hold already. The exit code is 1 when it finds something.`,
 		Example: "  fairlead placement check\n  fairlead placement check -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "check the placement", s.placement.CheckPlacement, &fairleadv1.CheckPlacementRequest{})
 			if err != nil {
@@ -339,7 +337,7 @@ func (a *app) placementExplainCommand() *cobra.Command {
 		Long: `Explain shows the score table of the decision that placed a tenant: every cell, what spoke against it or how it scored, and by which parts. With
 --now it decides anew, and changes nothing.`,
 		Example: "  fairlead placement explain acme\n  fairlead placement explain acme --now -o json",
-		Args:    arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkTenant("TENANT", args[0]); err != nil {
 				return err

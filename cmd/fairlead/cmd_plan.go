@@ -68,7 +68,7 @@ and may be left out: everybody demands all it can get.`,
   fairlead plan allocate -f tenants.yaml --capacity 6000 -o json
   fairlead plan allocate -f tenants.yaml --compare --equal-requests 4000
   fairlead plan allocate --policy policy.yaml --class batch --capacity 12000`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 	}
 	c.Flags().StringVarP(&f.file, "file", "f", "", "`file` of tenants and capacity, or - for standard input")
 	c.Flags().StringVar(&f.policy, "policy", "", "policy `file` that says what tenants and organizations are promised")
@@ -77,8 +77,6 @@ and may be left out: everybody demands all it can get.`,
 	c.Flags().StringVar(&f.capacity, "capacity", "", "`units` of cost a second to share, in place of the file's")
 	c.Flags().BoolVar(&f.compare, "compare", false, "show beside it what fixed quotas, equal shares and equal requests would give")
 	c.Flags().StringVar(&f.operations, "equal-requests", "", "with --compare: `operations` a second that everybody has (default as many as the capacity holds)")
-	completeNothing(c, "capacity", "equal-requests")
-	completeEnum(c, "class", config.ClassNames())
 	must(c.MarkFlagFilename("file", "yaml", "yml", "json"))
 	must(c.MarkFlagFilename("policy", "yaml", "yml"))
 	c.RunE = func(cmd *cobra.Command, _ []string) error {

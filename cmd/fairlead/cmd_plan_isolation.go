@@ -18,7 +18,7 @@ poisons its own hand harms those who hold the same cards, and few hold all of th
 its workers is also in the hand of at least one of so many heavy tenants.`,
 		Example: `  fairlead plan isolation --workers 100 --hand 5 --tenants 1000
   fairlead plan isolation --workers 64 --hand 8 --heavy 4 -o json`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.load(cmd)
 			if err != nil {
@@ -38,7 +38,6 @@ its workers is also in the hand of at least one of so many heavy tenants.`,
 	c.Flags().IntVar(&s.Hand, "hand", 0, "`number` of workers that one tenant has")
 	c.Flags().IntVar(&s.Tenants, "tenants", 0, "`number` of tenants, to see how many of them share how much")
 	c.Flags().IntVar(&s.Heavy, "heavy", 0, "`number` of tenants that fill their hands, to see how likely another is stuck behind them")
-	completeNothing(c, "workers", "hand", "tenants", "heavy")
 	return c
 }
 
@@ -57,7 +56,7 @@ func (a *app) planFlightCommand() *cobra.Command {
 slows down, the number grows in proportion; a cap on it (a tenant's --running-max, or a concurrency key) holds whatever the time is, where a cap
 on the rate does not.`,
 		Example: "  fairlead plan in-flight --rate 100 --time 50ms --time 5s --cap 10",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.load(cmd)
 			if err != nil {
@@ -80,6 +79,5 @@ on the rate does not.`,
 	c.Flags().StringVar(&f.rate, "rate", "", "`jobs` that start a second")
 	c.Flags().DurationSliceVar(&f.times, "time", nil, "how long a job takes, as a `duration`; several are compared")
 	c.Flags().Int64Var(&f.limit, "cap", 0, "`number` of jobs that may be under way (default no bound)")
-	completeNothing(c, "rate", "time", "cap")
 	return c
 }

@@ -24,7 +24,6 @@ func (f *planFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.displayName, "display-name", "", "name for people")
 	cmd.Flags().BoolVar(&f.isDefault, "default", false,
 		"give it to tenants that their first job creates, in place of any other default")
-	completeNothing(cmd, "display-name")
 	f.settings = addSettingFlags(cmd)
 }
 
@@ -36,7 +35,7 @@ func (a *app) planCreateCommand() *cobra.Command {
 of them gets the plan's values for itself: they share no rate, quota or reservation.`,
 		Example: `  fairlead plan create free --default --submit-rate 10 --submit-burst 20
   fairlead plan create standard --weight 4 --quota jobs=100000,per=day --retention 7d`,
-		Args: arguments(false, "PLAN"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "PLAN"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			settings, err := f.settings.given()
 			if err := errors.Join(cell.CheckID("PLAN", args[0]), err); err != nil {
@@ -69,7 +68,7 @@ of the tenants, an organization or the capacity of the cells.
 --quota replaces all quotas of the plan: repeat it for each that is to stay.`,
 		Example: `  fairlead plan update free --submit-rate 20 --quota none
   fairlead plan update enterprise --reservation interactive=2 --dry-run`,
-		Args: arguments(false, "PLAN"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "PLAN"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			settings, err := f.settings.given()
 			if err != nil {
@@ -105,7 +104,7 @@ func (a *app) planGetCommand() *cobra.Command {
 		Use: "get PLAN", Short: "Show a plan",
 		Long:    "Get shows a plan and how many have it. fairlead apply takes what -o yaml prints.",
 		Example: "  fairlead plan get free\n  fairlead plan get free -o yaml",
-		Args:    arguments(false, "PLAN"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "PLAN"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.GetPlanRequest{Id: args[0]}
 			resp, err := call(cmd.Context(), s, "get the plan "+args[0], s.plans.GetPlan, req)
@@ -123,7 +122,7 @@ func (a *app) planListCommand() *cobra.Command {
 		Use: "list", Short: "List plans",
 		Long:    "List shows the plans in the order of their ids.",
 		Example: "  fairlead plan list\n  fairlead plan list -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			page := func(size int32, token string) ([]*fairleadv1.Plan, string, error) {
 				req := &fairleadv1.ListPlansRequest{PageSize: size, PageToken: token}
@@ -143,7 +142,7 @@ func (a *app) planDeleteCommand() *cobra.Command {
 		Use: "delete PLAN", Short: "Delete a plan that nobody has",
 		Long:    "Delete removes a plan. It is refused while a tenant or an organization has it.",
 		Example: "  fairlead tenant list --plan trial\n  fairlead plan delete trial --yes",
-		Args:    arguments(false, "PLAN"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "PLAN"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			if err := a.confirm(cmd.Context(), yes, "Delete the plan "+args[0]+"?"); err != nil {
 				return err

@@ -51,7 +51,7 @@ It knows only jobs that were accepted, and assumes that a refused job is not sen
 key with the scopes admin and operate.`,
 		Example: "  fairlead plan try plans.yaml --since 24h\n" +
 			"  fairlead plan try --plan free --since 7d -o json",
-		Args: optionalArgument("FILE"),
+		Args: optionalArgument("FILE"), ValidArgsFunction: offerFiles(),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			if len(args) == 0 && f.plan == "" {
 				return failure.Usagef("give a FILE, --plan NAME or both", "there is nothing to try")
@@ -68,7 +68,6 @@ key with the scopes admin and operate.`,
 	}
 	f.period.add(cmd, "replay from this `time` on, such as 7d (default 24h before the end)")
 	cmd.Flags().StringVar(&f.plan, "plan", "", "as if every tenant had only the plan of this `name`")
-	completeNothing(cmd, "plan")
 	cellFlag(cmd, &f.cell, "replay only this `cell`")
 	return cmd
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,7 +35,6 @@ lives in the tenant's cell: nothing has to run beside it.`,
 		a.scheduleResumeCommand(), a.scheduleRunCommand(), a.scheduleBackfillCommand())
 	cmd.PersistentFlags().Var(&a.actsFor, "tenant",
 		"`tenant` to act for; the key's own when not given")
-	completeNothing(cmd, "tenant")
 	return cmd
 }
 
@@ -46,23 +44,8 @@ func (a *app) scheduleLine(verb, id string) string {
 }
 
 // completeSchedule offers the ids on the first page of the tenant's schedules.
-func (a *app) completeSchedule(
-	cmd *cobra.Command, args []string, prefix string,
-) (ids []string, _ cobra.ShellCompDirective) {
-	s, _, err := a.connect(cmd, roleTenant)
-	if err != nil || len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
-	defer cancel()
-	// After an error nothing is offered: the command itself will say why.
-	resp, _ := s.schedules.ListSchedules(ctx, &fairleadv1.ListSchedulesRequest{PageSize: pageSizeMax})
-	for _, x := range resp.GetSchedules() {
-		if strings.HasPrefix(x.GetId(), prefix) {
-			ids = append(ids, x.GetId())
-		}
-	}
-	return ids, cobra.ShellCompDirectiveNoFileComp
+func (a *app) completeSchedule() cobra.CompletionFunc {
+	return firstArguments(1, a.complete(roleTenant, scheduleNames))
 }
 
 // scheduleFlags are what schedule create and schedule update have in common.
@@ -111,10 +94,6 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 	flags.String("spread", "",
 		"submit up to this `duration` later, in a second in which few other schedules fire")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "check it, show its fire times, and change nothing")
-	completeEnum(cmd, "overlap", overlapNames())
-	completeEnum(cmd, "catch-up", catchUpNames())
-	completeNothing(cmd, "cron", "every", "at", "time-zone", "start", "end", "catch-up-window",
-		"spread")
 
 	submit := &cobra.Command{}
 	f.job = newSubmitFlags()
@@ -198,7 +177,7 @@ in autumn fires once. --dry-run needs no server: use it to try an expression.`,
   fairlead schedule create billing invoice.run --cron @daily --spread 10m --class batch
   fairlead schedule create reminder mail.send --at 2h
   fairlead schedule create last-friday payroll --cron '0 9 * * fri#L' --dry-run`,
-		Args: arguments(false, "SCHEDULE", "OPERATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "SCHEDULE", "OPERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &fairleadv1.CreateScheduleRequest{
 				Id: args[0], Paused: paused,
@@ -268,7 +247,7 @@ func (a *app) scheduleUpdateCommand() *cobra.Command {
 submitted stay as they are, and the class cannot change.`,
 		Example: `  fairlead schedule update nightly --cron '30 4 * * mon-fri' --dry-run
   fairlead schedule update nightly --payload '{"format": "pdf"}' --spread none`,
-		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			x, err := s.getSchedule(cmd.Context(), args[0])
 			if err != nil {
@@ -301,7 +280,6 @@ submitted stay as they are, and the class cannot change.`,
 	}
 	f.add(cmd)
 	cmd.Flags().StringVar(&operation, "operation", "", "`name` of the job's operation")
-	completeNothing(cmd, "operation")
 	return cmd
 }
 
@@ -316,7 +294,7 @@ func (a *app) scheduleGetCommand() *cobra.Command {
 		Use: "get SCHEDULE", Short: "Show a schedule, its next fire times and its last runs",
 		Long:    "Get shows times in the schedule's zone. fairlead apply takes what -o yaml prints.",
 		Example: "  fairlead schedule get nightly\n  fairlead schedule get nightly -o yaml",
-		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			x, err := s.getSchedule(cmd.Context(), args[0])
 			if err != nil {
@@ -333,7 +311,7 @@ func (a *app) scheduleListCommand() *cobra.Command {
 		Use: "list", Short: "List schedules with their next fire time and last outcome",
 		Long:    "List shows the schedules of interactive jobs by id, and then those of batch jobs.",
 		Example: "  fairlead schedule list\n  fairlead schedule list --tenant acme -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
 			page := func(size int32, token string) ([]*fairleadv1.Schedule, string, error) {
 				resp, err := call(cmd.Context(), s, "list schedules", s.schedules.ListSchedules,
@@ -353,7 +331,7 @@ func (a *app) scheduleDeleteCommand() *cobra.Command {
 		Use: "delete SCHEDULE", Short: "Delete a schedule",
 		Long:    "Delete removes a schedule. The jobs that it has submitted stay, and run.",
 		Example: "  fairlead schedule delete nightly --yes",
-		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			if err := a.confirm(cmd.Context(), yes, "Delete the schedule "+args[0]+"?"); err != nil {
 				return err
@@ -378,7 +356,7 @@ func (a *app) schedulePauseCommand() *cobra.Command {
 		Use: "pause SCHEDULE...", Short: "Stop schedules from firing",
 		Long:    "Pause stops the firing until resume. Jobs that were submitted, and a backfill, go on.",
 		Example: "  fairlead schedule pause nightly",
-		Args:    arguments(true, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args:    arguments(true, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: a.pauseSchedules(true),
 	}
 }
@@ -389,7 +367,7 @@ func (a *app) scheduleResumeCommand() *cobra.Command {
 		Long: `Resume goes on with the next fire time to come. Those during the pause get no job, unless you
 backfill them.`,
 		Example: "  fairlead schedule resume nightly",
-		Args:    arguments(true, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args:    arguments(true, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: a.pauseSchedules(false),
 	}
 }
@@ -422,7 +400,7 @@ func (a *app) scheduleRunCommand() *cobra.Command {
 		Long: `Run submits the job now, also while the schedule is paused. Its fire times stay as they are.
 With the overlap policy skip or queue it is refused while an earlier job has not ended.`,
 		Example: "  fairlead schedule run nightly --wait\n  fairlead schedule run nightly --force",
-		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, l, err := a.connect(cmd, roleTenant)
 			if err != nil {
@@ -469,7 +447,7 @@ Times without an offset are in the schedule's zone. Both ends are included.`,
 		Example: `  fairlead schedule backfill nightly --from -7d --dry-run
   fairlead schedule backfill nightly --from 2026-03-01 --to '2026-03-31 23:59' --again --wait
   fairlead schedule backfill nightly --stop`,
-		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule,
+		Args: arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			for _, flag := range []string{"from", "to", "again", "dry-run", "wait"} {
 				if err := exclusive(cmd, "stop", flag); err != nil {
@@ -489,7 +467,6 @@ Times without an offset are in the schedule's zone. Both ends are included.`,
 	flags.BoolVar(&f.stop, "stop", false, "end the backfill that is under way")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "count the fire times, and change nothing")
 	flags.BoolVar(&f.wait, "wait", false, "show the progress until all its jobs are submitted")
-	completeNothing(cmd, "from", "to")
 	return cmd
 }
 

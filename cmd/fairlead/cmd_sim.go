@@ -27,7 +27,7 @@ func (a *app) simListCommand() *cobra.Command {
 		Use: "list", Short: "List the scenarios that come with the simulator",
 		Long:    "List shows the scenarios that need no file: published workloads whose figures are known.",
 		Example: "  fairlead sim list\n  fairlead sim list -o name",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.load(cmd)
 			if err != nil {
@@ -82,7 +82,7 @@ func (a *app) simShowCommand() *cobra.Command {
 		Long: `Show prints the text of a scenario that comes with the simulator. Change it and run the file: workers, cohorts of tenants, when their jobs come
 and how long they run, and the policy that fairlead goes by.`,
 		Example: "  fairlead sim show quiet-and-bulk-500ms > mine.yaml\n  fairlead sim run mine.yaml",
-		Args:    arguments(false, "SCENARIO"), ValidArgsFunction: cobra.FixedCompletions(sim.Builtins(), cobra.ShellCompDirectiveNoFileComp),
+		Args:    arguments(false, "SCENARIO"), ValidArgsFunction: offer(sim.Builtins()...),
 		RunE: func(_ *cobra.Command, args []string) error {
 			text, err := sim.BuiltinText(args[0])
 			if err != nil {
@@ -121,7 +121,6 @@ func newSimFormat(more ...string) *simFormat {
 
 func (f *simFormat) add(cmd *cobra.Command) {
 	cmd.Flags().VarP(f, "output", "o", "`format`: "+joined(f.valid))
-	completeEnum(cmd, "output", f.valid)
 }
 
 // of returns the format in force: the flag's, or else what the file's name says, or else the configuration's.

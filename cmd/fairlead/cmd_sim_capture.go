@@ -47,7 +47,7 @@ Replay the trace with fairlead sim run, and try another policy on it with fairle
 		Example: `  fairlead sim capture --since 24h --out yesterday.csv
   fairlead sim capture --from 3h --to 2h --cell cell-a --out incident.csv
   fairlead sim capture | fairlead sim run - --policy fifo --policy fairlead`,
-		Args: arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runCapture(cmd, &c) },
 	}
 	f := cmd.Flags()
@@ -57,7 +57,6 @@ Replay the trace with fairlead sim run, and try another policy on it with fairle
 		"take the ended jobs that the cell still keeps, instead of the flight recorder")
 	c.period.add(cmd, "like --from `time`, but only jobs that came since then")
 	cellFlag(cmd, &c.cell, "`cell` to capture, where there are several")
-	completeEnum(cmd, "output", c.form.valid)
 	return cmd
 }
 

@@ -22,13 +22,8 @@ BEFORE and AFTER are policies as for sim run: names, or policy files. The work i
 tenant gains when more of its jobs are completed; or else when its p95 wait is shorter; or else its p50; or else when it is done sooner.`,
 		Example: `  fairlead sim compare fifo fairlead --scenario quiet-and-bulk-500ms
   fairlead sim compare today.yaml proposed.yaml --scenario yesterday.csv -o csv`,
-		Args: arguments(false, "BEFORE", "AFTER"),
-		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-			if len(args) > 1 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return sim.Policies(), cobra.ShellCompDirectiveDefault
-		},
+		Args:              arguments(false, "BEFORE", "AFTER"),
+		ValidArgsFunction: firstArguments(2, offerFiles(sim.Policies()...)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l, err := a.load(cmd)
 			if err != nil {
@@ -64,9 +59,7 @@ tenant gains when more of its jobs are completed; or else when its p95 wait is s
 	input.add(cmd)
 	format.add(cmd)
 	f.StringVar(&out, "out", "", "`file` or folder to write to, instead of standard output")
-	must(cmd.RegisterFlagCompletionFunc("scenario", func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return sim.Builtins(), cobra.ShellCompDirectiveDefault
-	}))
+	completeFlag(cmd, "scenario", offerFiles(sim.Builtins()...))
 	return cmd
 }
 

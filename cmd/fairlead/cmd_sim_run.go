@@ -55,7 +55,7 @@ With --objective the table shows both views of it: of all work, which can hide a
   fairlead sim run export.csv --column arrival=created_at --column run=duration:ms --column tenant=customer
   fairlead sim run two-million-export --policy fairlead -o json`,
 		Args:              arguments(false, "SCENARIO"),
-		ValidArgsFunction: completeScenarios,
+		ValidArgsFunction: firstArguments(1, offerFiles(sim.Builtins()...)),
 		RunE:              func(cmd *cobra.Command, args []string) error { return a.simRun(cmd, args[0], r) },
 	}
 	f := cmd.Flags()
@@ -69,17 +69,8 @@ With --objective the table shows both views of it: of all work, which can hide a
 	f.Var(r.picture, "picture", "with -o svg, which picture: "+joined(pictures()))
 	f.Var(r.from, "from", "with -o svg, where the picture begins")
 	f.Var(r.to, "to", "with -o svg, where the picture ends (default the end)")
-	completePolicies(cmd, "policy")
-	completeEnum(cmd, "picture", pictures())
-	completeNothing(cmd, "objective", "from", "to")
+	completeFlag(cmd, "policy", offerFiles(sim.Policies()...))
 	return cmd
-}
-
-func completeScenarios(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return sim.Builtins(), cobra.ShellCompDirectiveDefault
 }
 
 func (a *app) simRun(cmd *cobra.Command, name string, r *simRun) error {

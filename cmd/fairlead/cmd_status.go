@@ -39,7 +39,7 @@ the cell and of the gateway that answers; other gateways have their own. A class
 Where there are several cells, it shows a line for each; --cell shows one whole. The exit code is 3 when a cell does not answer.
 With --watch it repeats until it is interrupted: on a terminal in place, else one after the other; -o json writes an object a line.`,
 		Example: "  fairlead status\n  fairlead status --cell cell-a\n  fairlead status --watch --interval 1s\n  fairlead status -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lanes < 1 || lanes > lanesMax {
 				return failure.Usagef("give a number of lanes in that range", "--lanes is %d, outside 1 to %d", lanes, lanesMax)
@@ -87,7 +87,6 @@ With --watch it repeats until it is interrupted: on a terminal in place, else on
 	cmd.Flags().BoolVar(&watch, "watch", false, "repeat until interrupted")
 	cmd.Flags().Var(interval, "interval", "time between two looks of --watch")
 	cmd.Flags().IntVar(&lanes, "lanes", lanesDefault, "`number` of lanes to list, at most 500")
-	completeNothing(cmd, "interval", "lanes")
 	cellFlag(cmd, &cellName, "`cell` to show whole, where there are several")
 	return cmd
 }

@@ -59,7 +59,6 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 	f.terms.add(cmd)
 	f.quotas.add(cmd)
 	f.placement.add(cmd, updates)
-	completeNothing(cmd, "organization", "credit", "running-max", "starts", "backlog-jobs-max", "backlog-bytes-max")
 }
 
 // check returns every fault that needs no server to be seen.
@@ -140,7 +139,7 @@ slots that run all the time. What a reservation does not use others may, and wha
   fairlead tenant create alder --organization acme --reservation interactive=1,batch=2.5 --limit 6 --credit max=600,refill=0.1,extra=2
   fairlead tenant create birch --running-max 40 --starts 2/120s
   fairlead tenant create cedar --require residency=eu --apart cedar-group --compute-min 4`,
-		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkTenant("TENANT", args[0]), f.check()); err != nil {
 				return err
@@ -171,7 +170,7 @@ func (a *app) tenantUpdateCommand() *cobra.Command {
 		Use: "update TENANT", Short: "Change what a tenant is promised",
 		Long:    "Update changes what is given and leaves the rest. It reaches jobs that wait already. Rules of placement hold for decisions from now on:\nno tenant is moved by them.",
 		Example: "  fairlead tenant update acme --weight 4\n  fairlead tenant update acme --reservation batch=3 --limit 0\n  fairlead tenant update acme --credit 0\n  fairlead tenant update acme --require residency=eu",
-		Args:    arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkTenant("TENANT", args[0]), f.check()); err != nil {
 				return err
@@ -212,7 +211,7 @@ func (a *app) tenantGetCommand() *cobra.Command {
 		Use: "get TENANT", Short: "Show a tenant",
 		Long:    "Get shows what one tenant is promised.",
 		Example: "  fairlead tenant get acme\n  fairlead tenant get acme -o json",
-		Args:    arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "TENANT"),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "get the tenant "+args[0], s.tenants.GetTenant, &fairleadv1.GetTenantRequest{Id: args[0]})
 			if err != nil {
@@ -230,7 +229,7 @@ func (a *app) tenantListCommand() *cobra.Command {
 		Use: "list", Short: "List tenants",
 		Long:    "List shows the tenants in the order of their ids.",
 		Example: "  fairlead tenant list\n  fairlead tenant list --organization acme -o wide",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("organization") {
 				if err := checkTenant("--organization", organization); err != nil {
@@ -251,7 +250,6 @@ func (a *app) tenantListCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&organization, "organization", "", "only tenants of the organization with this `id`")
 	cmd.Flags().StringVar(&plan, "plan", "", "only tenants that have the plan with this `id`")
-	completeNothing(cmd, "organization", "plan")
 	limitFlag(cmd, &limit)
 	return cmd
 }

@@ -22,11 +22,10 @@ Without TENANT it shows the key's own tenant. It needs a key with the scope read
 Only the last two are told other tenants' names. -o wide adds every day and every missed hour.`,
 		Example: "  fairlead tenant contract acme\n" +
 			"  fairlead tenant contract acme --days 7 --price slot_hour=0.04",
-		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(tenantNames),
 	}
 	req, price := &pb.GetContractRequest{}, priceFlag(cmd)
 	cmd.Flags().Int32Var(&req.Days, "days", 30, "how many `days` to look back, 1 to 62")
-	completeNothing(cmd, "days")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if req.SlotHourMicros, err = price(); err != nil {
 			return err
@@ -63,7 +62,6 @@ Only the last two are told other tenants' names. -o wide adds every day and ever
 func priceFlag(cmd *cobra.Command) func() (int64, error) {
 	text := cmd.Flags().String("price", "",
 		"what a slot costs, as `slot_hour=amount`; default the server's setting price")
-	completeNothing(cmd, "price")
 	return func() (int64, error) {
 		if !cmd.Flags().Changed("price") {
 			return 0, nil

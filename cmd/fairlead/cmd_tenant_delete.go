@@ -36,7 +36,7 @@ The command waits until no log file or snapshot has the tenant's data, and print
 deletion goes on without it, and after crashes. Repeating the command waits for the same deletion.`,
 		Example: `  fairlead tenant delete acme --dry-run
   fairlead tenant delete acme --yes -o json > acme-receipt.json`,
-		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkTenant("TENANT", args[0]); err != nil {
 				return err
@@ -100,7 +100,7 @@ func (a *app) tenantReceiptCommand() *cobra.Command {
 		Long: `Receipt shows how far the deletion of a tenant is in control and in each cell, what it waits for,
 and what it does not remove. Once it says finished, no replica has a file with the tenant's data.`,
 		Example: "  fairlead tenant receipt\n  fairlead tenant receipt acme --wait",
-		Args:    cobra.MaximumNArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    cobra.MaximumNArgs(1),
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			ctx := cmd.Context()
 			if len(args) == 0 {

@@ -31,7 +31,7 @@ it is ahead of its reservation or behind, and what the next job of each class wa
 
 In the formats for machines it looks once and does not wait: two answers and their times are a rate.`,
 		Example: "  fairlead tenant explain acme\n  fairlead tenant explain acme --over 10s -o wide\n  fairlead tenant explain acme -o json",
-		Args:    arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if over.d < 0 || over.d > overMax {
 				return failure.Usagef("give a duration such as 10s, or 0 for one look", "--over is %v, outside 0s to %v", over.d, overMax)
@@ -47,7 +47,6 @@ In the formats for machines it looks once and does not wait: two answers and the
 		},
 	}
 	cmd.Flags().Var(over, "over", "how long to look at what it gets, at most 1m")
-	completeNothing(cmd, "over")
 	return cmd
 }
 

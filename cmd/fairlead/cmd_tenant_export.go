@@ -32,7 +32,7 @@ The tenant goes on working meanwhile, and each job is as it was when its turn ca
 export, run fairlead tenant pause TENANT --refuse first. It needs a key with the scope admin.`,
 		Example: `  fairlead tenant export acme --out acme.jsonl
   fairlead tenant export acme | gzip > acme.jsonl.gz`,
-		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkTenant("TENANT", args[0]), checkNewFile(path, force)); err != nil {
 				return err

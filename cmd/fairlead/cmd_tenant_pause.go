@@ -26,8 +26,6 @@ func (f *pausedPart) add(cmd *cobra.Command) {
 	f.class = newEnum("", config.ClassNames())
 	cmd.Flags().Var(f.class, "class", "only jobs of this class: "+strings.Join(config.ClassNames(), ", "))
 	cmd.Flags().StringVar(&f.operation, "operation", "", "only jobs of this `operation`")
-	completeEnum(cmd, "class", config.ClassNames())
-	completeNothing(cmd, "operation")
 }
 
 func (f *pausedPart) check(cmd *cobra.Command, tenant string) error {
@@ -51,7 +49,7 @@ goes on to when it is repeated without --refuse. It needs a key with the scope o
 		Example: `  fairlead tenant pause acme
   fairlead tenant pause acme --operation invoice.export
   fairlead tenant pause acme --class batch --refuse`,
-		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := part.check(cmd, args[0]); err != nil {
 				return err
@@ -112,7 +110,7 @@ What has waited starts in its order, at the tenant's usual share: nothing was sa
 		Example: `  fairlead tenant resume acme
   fairlead tenant resume acme --operation invoice.export
   fairlead tenant resume acme --all`,
-		Args: arguments(false, "TENANT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "TENANT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := part.check(cmd, args[0]); err != nil {
 				return err

@@ -42,7 +42,7 @@ It needs a key with the scope operate. The exit code is 4 when the promise could
 		Example: "  fairlead tenant quote --reservation batch=20 --objective batch=95%,1m\n" +
 			"  fairlead tenant quote acme --reservation interactive=4 --job-time 200ms\n" +
 			"  fairlead tenant quote --reservation batch=6 --require residency=eu --price slot_hour=0.04",
-		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(tenantNames),
 	}
 	f := &quoteFlags{
 		reservation: newAmounts("batch=20", classNames()...), price: priceFlag(cmd),
@@ -58,8 +58,6 @@ It needs a key with the scope operate. The exit code is 4 when the promise could
 		"how long its jobs run; default as recorded, or else a tenth of the objective")
 	flags.Var(&f.floodTime, "flood-job-time",
 		"how long the others' jobs run in the flood; default their longest of the last hour")
-	completeNothing(cmd, "reservation", "weight", "organization",
-		"load", "job-time", "flood-job-time")
 	f.objective.add(cmd)
 	f.placement.add(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.tenantQuote(cmd, args, f) }

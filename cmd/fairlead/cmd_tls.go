@@ -38,7 +38,7 @@ func (a *app) tlsCACommand() *cobra.Command {
 		Long: `Ca makes ca.crt and ca.key, for ten years, and the cluster's id. Whoever has ca.key decides who is an agent: keep it where only control
 agents and operators can read it. An authority that is there is shown and stays as it is.`,
 		Example: "  fairlead tls ca --dir ./pki\n  fairlead tls ca --dir ./pki --cluster-id fl-production -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dir == "" {
 				return missingFlag("dir", "name the directory that it is to be in")
@@ -66,7 +66,6 @@ agents and operators can read it. An authority that is there is shown and stays 
 	}
 	cmd.Flags().StringVar(&dir, "dir", "", "`directory` for ca.crt and ca.key; required")
 	cmd.Flags().StringVar(&cluster, "cluster-id", "", "`id` of the cluster: lower-case letters, digits and hyphens; made when not given")
-	completeNothing(cmd, "cluster-id")
 	must(cmd.MarkFlagDirname("dir"))
 	return cmd
 }
@@ -169,7 +168,7 @@ given; a running agent reads the new one at SIGHUP.`,
 		Example: `  fairlead tls cert control-1 --role control --ca-dir ./pki --dir ./control-1 --host control-1.example.com --with-ca-key
   fairlead tls cert cell-a-1 --role cell --cell cell-a --ca-dir ./pki --dir ./cell-a-1
   fairlead tls cert gateway-1 --role gateway --ca-dir ./pki --dir ./gateway-1 --host api.example.com --lifetime 90d --renew`,
-		Args: arguments(false, "NAME"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: arguments(false, "NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(args[0]); err != nil {
 				return err
@@ -203,8 +202,6 @@ func (f *certFlags) add(cmd *cobra.Command) {
 	flags.Var(f.lifetime, "lifetime", "how long the certificate is good, at least 1m")
 	flags.BoolVar(&f.renew, "renew", false, "replace a key and a certificate that are there")
 	flags.BoolVar(&f.signs, "with-ca-key", false, "put the authority's key there too, so that a control agent can sign for who joins")
-	completeEnum(cmd, "role", agentconfig.AgentRoles())
-	completeNothing(cmd, "cell", "host", "lifetime")
 	must(cmd.MarkFlagDirname("ca-dir"))
 	must(cmd.MarkFlagDirname("dir"))
 }

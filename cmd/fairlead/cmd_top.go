@@ -35,7 +35,7 @@ holds the slots; if so, who is nearest to a broken promise. It needs the scope o
 
 Without a terminal, or with -o json, it prints the overview once; --watch repeats that.`,
 		Example: "  fairlead top\n  fairlead top --cell cell-a --once\n  fairlead top --watch -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 	}
 	cmd.RunE = a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 		switch {
@@ -64,7 +64,6 @@ Without a terminal, or with -o json, it prints the overview once; --watch repeat
 	cmd.Flags().BoolVar(&once, "once", false, "print the overview once, also on a terminal")
 	cmd.Flags().BoolVar(&watch, "watch", false, "print the overview again until interrupted")
 	cmd.Flags().Var(interval, "interval", "time between two looks")
-	completeNothing(cmd, "interval")
 	cellFlag(cmd, &cellName, "show only this `cell`")
 	return cmd
 }

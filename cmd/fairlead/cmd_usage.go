@@ -26,12 +26,11 @@ refused and why, and when its next job is accepted. Without TENANT it shows the 
 It needs a key with the scope read, submit, operate or admin.`,
 		Example: "  fairlead usage\n  fairlead usage --operation invoice.export\n" +
 			"  fairlead usage acme -o json",
-		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(a.tenantNames),
+		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(tenantNames),
 	}
 	cmd.Flags().StringVar(&operation, "operation", "",
 		"say when the next job of the operation with this `name` is accepted")
 	cmd.Flags().StringVar(&named, "tenant", "", "`id` of the tenant, in place of the argument")
-	completeNothing(cmd, "operation", "tenant")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ctx, r := cmd.Context(), roleTenant
 		if tenant := cmp.Or(append(args, named)...); tenant != "" {

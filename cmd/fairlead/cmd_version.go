@@ -86,7 +86,7 @@ func (a *app) versionCommand() *cobra.Command {
 		Use: "version", Short: "Print the version of this binary",
 		Long:    "Version prints what this binary was made from: version, commit, Go and the protocol that it speaks. No server is asked.",
 		Example: "  fairlead version\n  fairlead version -o json",
-		Args:    arguments(false), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			b := buildVersion()
 			if b.Commit == "" {

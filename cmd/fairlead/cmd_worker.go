@@ -59,7 +59,6 @@ own.`,
   fairlead worker --operation invoice.export --slots 4 -- sh -c 'echo "done: $FAIRLEAD_JOB_ID"'
   fairlead worker --operation mail.send --http https://mailer.example.com/jobs
   fairlead worker --operation try --echo --echo-delay 100ms --cell cell-a`,
-		ValidArgsFunction: cobra.NoFileCompletions,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dash := cmd.ArgsLenAtDash(); len(args) > 0 && dash != 0 {
 				return failure.Usagef("write the program after --, as in: fairlead worker --operation count -- wc -c", "fairlead worker has an argument too many: %.40q", args[0])
@@ -103,11 +102,6 @@ func addWorkerFlags(cmd *cobra.Command) {
 	}
 	bind(f, keys)
 	addTracingFlag(cmd)
-	completeEnum(cmd, "class", config.ClassNames())
-	completeEnum(cmd, "log-level", setting.LogLevels())
-	completeEnum(cmd, "log-format", setting.LogFormats())
-	completeNothing(cmd, "operation", "exec", "http", "echo-delay", "slots", "prefetch", "cell", "group", "name", "lease", "drain-timeout",
-		"prefetch-time")
 }
 
 // work runs a worker until the context ends. Ending in order is no failure, whatever signal asked for it.

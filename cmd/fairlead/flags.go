@@ -39,8 +39,9 @@ type enumValue struct {
 
 func newEnum(value string, valid []string) *enumValue { return &enumValue{value: value, valid: valid} }
 
-func (e *enumValue) String() string { return e.value }
-func (e *enumValue) Type() string   { return "word" }
+func (e *enumValue) String() string  { return e.value }
+func (e *enumValue) Type() string    { return "word" }
+func (e *enumValue) words() []string { return e.valid }
 
 func (e *enumValue) Set(s string) error {
 	if !slices.Contains(e.valid, s) {
@@ -60,6 +61,7 @@ func newEnumList(valid []string) *enumList { return &enumList{valid: valid} }
 
 func (e *enumList) String() string         { return strings.Join(e.values, ",") }
 func (e *enumList) Type() string           { return "words" }
+func (e *enumList) words() []string        { return e.valid }
 func (e *enumList) GetSlice() []string     { return e.values }
 func (e *enumList) Append(s string) error  { return e.Set(s) }
 func (e *enumList) Replace([]string) error { return &valueError{problem: "it cannot be replaced"} }
@@ -188,18 +190,6 @@ func (v *labelsValue) Set(s string) error {
 func bind(flags *pflag.FlagSet, keys map[string]string) {
 	for name, key := range keys {
 		config.BindFlag(flags.Lookup(name), key)
-	}
-}
-
-// completeEnum makes the shell offer the valid words.
-func completeEnum(cmd *cobra.Command, flag string, valid []string) {
-	must(cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(valid, cobra.ShellCompDirectiveNoFileComp)))
-}
-
-// completeNothing keeps the shell from offering files.
-func completeNothing(cmd *cobra.Command, flags ...string) {
-	for _, f := range flags {
-		must(cmd.RegisterFlagCompletionFunc(f, cobra.NoFileCompletions))
 	}
 }
 

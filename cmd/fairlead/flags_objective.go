@@ -18,7 +18,6 @@ func (f *objectiveFlag) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar((*[]string)(f), "objective", nil,
 		"how soon its jobs are to start, as `class=percent,time`, such as batch=95%,1m or "+
 			"batch=default; once for each class")
-	completeNothing(cmd, "objective")
 }
 
 // terms returns what the flag sets, by the names of the terms; nil when it was not given.

@@ -31,7 +31,6 @@ func (f *capacityFlags) add(cmd *cobra.Command) {
 	flags.Float64Var(&f.compute, "capacity-compute", 0, "what it was tested to carry, in `units` of cost per second: nothing is placed beyond it")
 	flags.Int64Var(&f.jobs, "capacity-jobs", 0, "`jobs` that it was tested to hold")
 	flags.Var(&f.bytes, "capacity-bytes", "bytes that it was tested to hold, such as 64GiB")
-	completeNothing(cmd, capacityFlagNames()...)
 }
 
 func (f *capacityFlags) given(cmd *cobra.Command) bool {
@@ -137,7 +136,6 @@ func (f *placementFlags) add(cmd *cobra.Command, updates bool) {
 	flags.StringVar(&f.apart, "apart", "", "`group` of tenants that are kept in different cells")
 	flags.Float64Var(&f.computeMin, "compute-min", 0, "what is set aside for it whatever it uses, in `units` of cost per second")
 	flags.StringVar(&f.cell, "cell", "", "the only `cell` that it may be in; any when empty")
-	completeNothing(cmd, "require", "apart", "compute-min", "cell")
 	if updates {
 		flags.BoolVar(&f.anywhere, "anywhere", false, "take every rule of placement away first")
 	}

@@ -43,7 +43,6 @@ func addSettingFlags(cmd *cobra.Command) settingFlags {
 		if name, _ := settingFlag(s); f[name] == nil {
 			f[name] = new(repeatedValue)
 			cmd.Flags().Var(f[name], name, s.Help())
-			completeNothing(cmd, name)
 		}
 	}
 	return f
@@ -98,12 +97,10 @@ type memberFlags struct {
 func (f *memberFlags) addPlan(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.plan, "plan", "",
 		"`id` of the plan that gives it what other flags do not override; empty for none")
-	completeNothing(cmd, "plan")
 	if cmd.Name() == "update" {
 		cmd.Flags().StringSliceVar(&f.inherit, "inherit", nil,
 			"take back the overrides of these `settings`, such as weight,limit, or all")
-		must(cmd.RegisterFlagCompletionFunc("inherit", cobra.FixedCompletions(
-			append(cell.AllSettings.Names(), "all"), cobra.ShellCompDirectiveNoFileComp)))
+		completeFlag(cmd, "inherit", offer(append(cell.AllSettings.Names(), "all")...))
 	}
 }
 

@@ -187,7 +187,6 @@ func (f *promiseFlags) add(cmd *cobra.Command, limit string) {
 	flags.Float64Var(&f.weight, "weight", 1, "share of contended room: 0.001 to 1000000; 0 runs only when nobody else waits")
 	flags.Var(&f.reservation, "reservation", "what a class protects for it, in cost per `class=units` a second, such as interactive=2,batch=0")
 	flags.Float64Var(&f.limit, "limit", 0, limit)
-	completeNothing(cmd, "display-name", "weight", "reservation", "limit")
 }
 
 // check returns every fault that needs no server to be seen.

@@ -19,7 +19,6 @@ func (f *quotaFlag) add(cmd *cobra.Command) {
 		"a `quota` of jobs, cost or bytes per hour, day or month, such as "+
 			"jobs=100,per=day,operation=export,zone=Europe/Berlin,warn=80%,overflow=sideline,"+
 			"mode=observe; give all that it is to have, or none")
-	completeNothing(cmd, "quota")
 }
 
 func (f *quotaFlag) check() error {

@@ -42,7 +42,6 @@ func (f *termFlags) add(cmd *cobra.Command) {
 		case cell.FormCount:
 			cmd.Flags().Int64Var(&f.counts[i], name, 0, info.Help+"; 0 leaves it to the server")
 		}
-		completeNothing(cmd, name)
 	}
 }
 

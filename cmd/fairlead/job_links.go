@@ -37,7 +37,6 @@ func (f *linkFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.runOnFailure, "run-on-failure", false,
 		"run however those ended; otherwise the job is cancelled when one does not succeed")
 	f.callback.add(cmd, "the job has ended")
-	completeNothing(cmd, "batch", "after", "after-batch")
 }
 
 func (a *app) fillLinks(cmd *cobra.Command, f *linkFlags, spec *fairleadv1.JobSpec) error {
@@ -80,7 +79,6 @@ func (f *callbackFlags) add(cmd *cobra.Command, when string) {
 	cmd.Flags().StringVar(&f.url, "callback", "", "`URL` that gets a signed POST when "+when)
 	cmd.Flags().StringVar(&f.secretFile, "callback-secret-file", "",
 		"`file` with the secret that signs it, 16 to 256 bytes; one is made and shown when not given")
-	completeNothing(cmd, "callback")
 }
 
 // readCallback returns nil for none. A command that is to be repeatable cannot make up a secret:

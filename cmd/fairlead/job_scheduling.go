@@ -38,8 +38,6 @@ func (f *schedulingFlags) add(cmd *cobra.Command) {
 	f.rank = newEnum("", rankNames())
 	flags.Var(f.rank, "rank",
 		"critical, interactive, batch or test, which an overloaded cell sheds first (default: the class)")
-	completeEnum(cmd, "rank", rankNames())
-	completeNothing(cmd, "priority", "concurrency-key", "budget")
 }
 
 func (f *schedulingFlags) fill(spec *fairleadv1.JobSpec) {

@@ -28,7 +28,6 @@ func addMonitoringFlags(cmd *cobra.Command, section string, d agentconfig.Monito
 		"worker-command": section + ".worker-command",
 		"metrics-listen": section + ".metrics-listen", "profile-listen": section + ".profile-listen",
 	})
-	completeNothing(cmd, "metrics-listen", "profile-listen", "worker-command")
 	addTracingFlag(cmd)
 }
 
@@ -36,7 +35,6 @@ func addTracingFlag(cmd *cobra.Command) {
 	cmd.Flags().String("tracing-endpoint", "",
 		"`URL` to send traces to by OTLP over HTTP, such as http://127.0.0.1:4318")
 	bind(cmd.Flags(), map[string]string{"tracing-endpoint": "tracing.endpoint"})
-	completeNothing(cmd, "tracing-endpoint")
 }
 
 // startTracing sets a.traces if tracing is on. stop sends the spans that are left.

@@ -16,7 +16,6 @@ const pageSizeMax = 500
 
 func limitFlag(cmd *cobra.Command, limit *int) {
 	cmd.Flags().IntVar(limit, "limit", 0, "list at most so many; 0 lists all")
-	completeNothing(cmd, "limit")
 }
 
 // writePages writes a list page by page, all of it or up to limit.
@@ -61,4 +60,13 @@ func (a *app) when(t *timestamppb.Timestamp) string {
 		age += " ago"
 	}
 	return t.AsTime().UTC().Format(time.RFC3339) + " (" + age + ")"
+}
+
+// textsOf returns a text for each item.
+func textsOf[T any](items []T, text func(T) string) []string {
+	var texts []string
+	for _, item := range items {
+		texts = append(texts, text(item))
+	}
+	return texts
 }

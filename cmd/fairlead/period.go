@@ -19,7 +19,6 @@ func (p *periodFlags) add(cmd *cobra.Command, sinceUsage string) {
 	f.Var(&p.to, "to", "end of the period: a `time`, a date, or how long ago (default now)")
 	f.Var(&p.since, "since", sinceUsage)
 	f.Var(&p.until, "until", "the same as --to `time`")
-	completeNothing(cmd, "from", "to", "since", "until")
 }
 
 // bounds returns the period; nil for a side that was not given.

@@ -43,7 +43,6 @@ func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
 	f.VarP(newEnum(string(output.FormatTable), formats), "output", "o",
 		"`format`: "+strings.Join(formats, ", "))
 	bind(f, map[string]string{"output": "output"})
-	completeEnum(cmd, "output", formats)
 	f.StringVar(&k.Namespace, "namespace", "fairlead", "Kubernetes `namespace` of the cluster")
 	f.StringVar(&k.MonitoringNamespace, "monitoring-namespace", "monitoring",
 		"Kubernetes `namespace` whose pods may read metrics")
@@ -51,7 +50,6 @@ func addDeployFlags(cmd *cobra.Command, k *deploy.Kubernetes) {
 	f.StringVar(&k.WorkerImage, "worker-image", "",
 		"`image` of your workers; without it, workers answer the operation echo")
 	f.StringVar(&k.StorageClass, "storage-class", "", "Kubernetes storage `class` of the disks")
-	completeNothing(cmd, kubernetesFlags()...)
 }
 
 func (a *app) prepareKubernetes(

@@ -42,7 +42,13 @@ fairlead.yaml or the environment: --addr is also FAIRLEAD_ADDR. See: fairlead co
 		_, err := io.WriteString(cmd.OutOrStdout(), usage(cmd))
 		return err
 	})
-	root.PersistentPreRun = func(*cobra.Command, []string) { a.parsed = true }
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
+		a.parsed = true
+		if cmd.Name() == cobra.ShellCompRequestCmd {
+			completeFlags(root)
+		}
+	}
+	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	root.AddGroup(&cobra.Group{ID: groupWork, Title: "Jobs and workers:"}, &cobra.Group{ID: groupOperate, Title: "Operation:"},
 		&cobra.Group{ID: groupSetup, Title: "Setup:"})
 	a.connectionFlags(root)
@@ -105,8 +111,6 @@ func (a *app) connectionFlags(root *cobra.Command) {
 		"addr": "addr", "allow-plain": "allow-plain", "token": "token", "token-file": "token-file", "as": "as", "dev-dir": "dev.dir", "output": "output",
 		"request-timeout": "request-timeout", "ca-file": "ca-file",
 	})
-	completeEnum(root, "output", output.Formats())
-	completeNothing(root, "addr", "token", "as", "request-timeout")
 	must(root.MarkPersistentFlagDirname("dev-dir"))
 	must(root.MarkPersistentFlagFilename("config", "yaml", "yml"))
 	must(root.MarkPersistentFlagFilename("ca-file", "crt", "pem"))
@@ -115,7 +119,7 @@ func (a *app) connectionFlags(root *cobra.Command) {
 // group returns a command that only has commands below it.
 func group(use, short, long, example string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{
-		Use: use, Short: short, Long: long, Example: example, Args: cobra.ArbitraryArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Use: use, Short: short, Long: long, Example: example, Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()

@@ -44,7 +44,6 @@ func (in *simInput) add(cmd *cobra.Command) {
 	f.StringVar(&in.policyFile, "policy-file", "", "policy `file` for fairlead, and for the weights of drr (default the scenario's own policy)")
 	f.StringArrayVar(&in.columns, "column", nil, "which column of a trace has what, as `WHAT=NAME[:UNIT]`, such as run=duration:ms; repeat it")
 	f.StringVar(&in.decimal, "decimal", "", "`mark` before decimals in a trace, a point or a comma, where the file does not tell")
-	completeNothing(cmd, "seed", "slots", "column", "decimal")
 	must(cmd.MarkFlagFilename("policy-file", "yaml", "yml"))
 }
 
@@ -281,13 +280,6 @@ func unreadable(file string, err error) error {
 // unusable says all that is wrong with a file's content, a line for each fault.
 func unusable(what string, err error) error {
 	return &failure.Problem{Code: failure.Usage, What: what + " cannot be used", Why: err.Error(), Err: err}
-}
-
-// completePolicies makes the shell offer the policies' names, and files.
-func completePolicies(cmd *cobra.Command, flag string) {
-	must(cmd.RegisterFlagCompletionFunc(flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return sim.Policies(), cobra.ShellCompDirectiveDefault
-	}))
 }
 
 // simPolicy returns the policy that a word names: one of the simulator's, or a policy file.

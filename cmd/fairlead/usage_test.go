@@ -171,7 +171,9 @@ func TestEveryCommandIsExplained(t *testing.T) {
 			walk(child)
 		}
 	}
-	walk(a.rootCommand())
+	root := a.rootCommand()
+	completeFlags(root)
+	walk(root)
 }
 
 // TestExamplesParse runs every example of every command as far as its own flags and arguments: an example must work as pasted.

@@ -138,7 +138,7 @@ func (b *bundle) list(to io.Writer) error {
 		}
 		rows = append(rows, []string{output.Safe(p.Path), holds})
 	}
-	return (&output.Printer{Out: to}).Section([]output.Column{{Name: "PATH"}, {Name: "HOLDS"}}, rows)
+	return (&output.Printer{Out: to}).Section(output.Columns("PATH", "HOLDS"), rows)
 }
 
 func (b *bundle) collect(ctx context.Context) error {

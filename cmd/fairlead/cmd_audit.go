@@ -46,15 +46,9 @@ func (a *app) auditListCommand() *cobra.Command {
 
 func (a *app) auditView() output.View[*fairleadv1.AuditRecord] {
 	return output.View[*fairleadv1.AuditRecord]{
-		Columns: []output.Column{
-			{Name: "RECORD"},
-			{Name: "TIME"},
-			{Name: "ACTOR"},
-			{Name: "ACTION"},
-			{Name: "SUBJECT"},
-			{Name: "DETAIL", Wide: true},
-			{Name: "HASH", Wide: true},
-		},
+		Columns: output.Columns(
+			"RECORD", "TIME", "ACTOR", "ACTION", "SUBJECT", "[DETAIL]", "[HASH]",
+		),
 		Row: func(r *fairleadv1.AuditRecord) []string {
 			return []string{
 				strconv.FormatUint(r.GetSequence(), 10), r.GetTime().AsTime().UTC().Format(time.RFC3339), output.Safe(r.GetActor()), output.Safe(r.GetAction()),

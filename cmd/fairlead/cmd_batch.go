@@ -191,7 +191,7 @@ func batchPages(
 
 func (a *app) batchView() output.View[*fairleadv1.Batch] {
 	return output.View[*fairleadv1.Batch]{
-		Columns: titled("BATCH", "CLASS", "STATE", "JOBS", "WAITING", "RUNNING", "SUCCEEDED",
+		Columns: output.Columns("BATCH", "CLASS", "STATE", "JOBS", "WAITING", "RUNNING", "SUCCEEDED",
 			"UNSUCCESSFUL", "AGE"),
 		Row: func(b *fairleadv1.Batch) []string {
 			c := b.GetCounts()

@@ -215,15 +215,9 @@ jobs that name it are refused.`,
 
 func (a *app) budgetsView() output.View[*pb.Budget] {
 	return output.View[*pb.Budget]{
-		Columns: []output.Column{
-			{Name: "BUDGET"},
-			{Name: "LIMIT"},
-			{Name: "USED"},
-			{Name: "JOBS WAITING"},
-			{Name: "OPERATIONS"},
-			{Name: "UPDATED"},
-			{Name: "RESERVATIONS", Wide: true},
-		},
+		Columns: output.Columns(
+			"BUDGET", "LIMIT", "USED", "JOBS WAITING", "OPERATIONS", "UPDATED", "[RESERVATIONS]",
+		),
 		Row: func(b *pb.Budget) []string {
 			var used, waiting int64
 			for _, c := range b.GetCells() {
@@ -265,13 +259,6 @@ func (a *app) describeBudget(out *output.Printer, b *pb.Budget) error {
 		{Key: "Created", Value: a.when(b.GetCreateTime())},
 		{Key: "Updated", Value: a.when(b.GetUpdateTime())},
 	}
-	columns := []output.Column{
-		{Name: "CELL"},
-		{Name: "SHARE"},
-		{Name: "USED"},
-		{Name: "JOBS WAITING"},
-		{Name: "TENANTS"},
-		{Name: "PACE"},
-	}
+	columns := output.Columns("CELL", "SHARE", "USED", "JOBS WAITING", "TENANTS", "PACE")
 	return errors.Join(out.Describe(pairs), section(out, columns, rows))
 }

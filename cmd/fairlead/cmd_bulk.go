@@ -254,16 +254,9 @@ func bulkStateText(b *fairleadv1.Bulk) string {
 
 func (a *app) bulkView() output.View[*fairleadv1.Bulk] {
 	return output.View[*fairleadv1.Bulk]{
-		Columns: []output.Column{
-			{Name: "BULK"},
-			{Name: "ACTION"},
-			{Name: "STATE"},
-			{Name: "CHANGED"},
-			{Name: "MATCHED"},
-			{Name: "AGE"},
-			{Name: "KEY", Wide: true},
-			{Name: "JOBS"},
-		},
+		Columns: output.Columns(
+			"BULK", "ACTION", "STATE", "CHANGED", "MATCHED", "AGE", "[KEY]", "JOBS",
+		),
 		Row: func(b *fairleadv1.Bulk) []string {
 			w := bulkWorkOf(b.GetSpec().GetAction())
 			return []string{

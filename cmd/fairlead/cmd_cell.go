@@ -179,20 +179,10 @@ control has heard of within 10 s, of those that the cell is meant to have. A cel
 
 func (a *app) cellView() output.View[*fairleadv1.Cell] {
 	return output.View[*fairleadv1.Cell]{
-		Columns: []output.Column{
-			{Name: "CELL"},
-			{Name: "KIND"},
-			{Name: "PHASE"},
-			{Name: "REPLICAS"},
-			{Name: "LEADER"},
-			{Name: "TENANTS"},
-			{Name: "USED"},
-			{Name: "LOAD", Wide: true},
-			{Name: "CAPACITY", Wide: true},
-			{Name: "LABELS"},
-			{Name: "SEEN"},
-			{Name: "AGE", Wide: true},
-		},
+		Columns: output.Columns(
+			"CELL", "KIND", "PHASE", "REPLICAS", "LEADER", "TENANTS", "USED", "[LOAD]",
+			"[CAPACITY]", "LABELS", "SEEN", "[AGE]",
+		),
 		Row: func(c *fairleadv1.Cell) []string {
 			return []string{
 				output.Safe(c.GetName()), output.Enum(c.GetKind(), "CELL_KIND_"), phaseText(c), fmt.Sprintf("%d/%d", len(c.GetVoters())-len(c.GetSilentVoters()), c.GetReplicas()),

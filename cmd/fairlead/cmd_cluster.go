@@ -110,16 +110,9 @@ func (a *app) printCluster(p *output.Printer, c *fairleadv1.GetClusterResponse) 
 			output.Safe(g.GetVersion()), decimal(int64(g.GetFeatureLevelMax())), output.Age(a.now(), g.GetLastSeen()),
 		})
 	}
-	return section(p, []output.Column{
-		{Name: "AGENT"},
-		{Name: "ROLE"},
-		{Name: "CELL"},
-		{Name: "ADDRESS"},
-		{Name: "LOG", Wide: true},
-		{Name: "VERSION"},
-		{Name: "LEVEL", Wide: true},
-		{Name: "SEEN"},
-	}, rows)
+	return section(p, output.Columns(
+		"AGENT", "ROLE", "CELL", "ADDRESS", "[LOG]", "VERSION", "[LEVEL]", "SEEN",
+	), rows)
 }
 
 func roleText(r fairleadv1.AgentRole) string { return output.Enum(r, "AGENT_ROLE_") }
@@ -149,16 +142,9 @@ who leads and who has what is not decided by it.`,
 
 func (a *app) memberView() output.View[*fairleadv1.Member] {
 	return output.View[*fairleadv1.Member]{
-		Columns: []output.Column{
-			{Name: "MEMBER"},
-			{Name: "ROLE"},
-			{Name: "CELL"},
-			{Name: "STATE"},
-			{Name: "BUSY"},
-			{Name: "CERTIFICATE"},
-			{Name: "ADDRESS", Wide: true},
-			{Name: "GOSSIP", Wide: true},
-		},
+		Columns: output.Columns(
+			"MEMBER", "ROLE", "CELL", "STATE", "BUSY", "CERTIFICATE", "[ADDRESS]", "[GOSSIP]",
+		),
 		Row: func(m *fairleadv1.Member) []string {
 			return []string{
 				output.Safe(m.GetName()), roleText(m.GetRole()), output.Safe(m.GetCell()), output.Safe(m.GetState()),
@@ -224,7 +210,7 @@ func printPeers(p *output.Printer, resp *fairleadv1.ListPeersResponse) error {
 }
 
 func peerColumns() []output.Column {
-	return []output.Column{{Name: "PEER"}, {Name: "STATE"}, {Name: "ADDRESS"}, {Name: "BEHIND"}, {Name: "HEARD OF"}}
+	return output.Columns("PEER", "STATE", "ADDRESS", "BEHIND", "HEARD OF")
 }
 
 // peerRows shows replicas; last is the leader's last entry.

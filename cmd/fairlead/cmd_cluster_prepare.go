@@ -317,7 +317,7 @@ func (a *app) printMade(p *output.Printer, made []identity.Made) error {
 		}
 		rows = append(rows, []string{m.Path, state(m), until})
 	}
-	return p.Section([]output.Column{{Name: "FILE"}, {Name: "STATE"}, {Name: "EXPIRES"}}, rows)
+	return p.Section(output.Columns("FILE", "STATE", "EXPIRES"), rows)
 }
 
 // nextOfPrepared says how the cluster begins.

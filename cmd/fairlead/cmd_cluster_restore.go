@@ -458,7 +458,7 @@ func (r *cellRestore) report() error {
 				rows[i][4] += ": " + output.Safe(row.Why)
 			}
 		}
-		err = p.Section([]output.Column{{Name: "TENANT"}, {Name: "WAITING"}, {Name: "RUNNING"}, {Name: "ENDED"}, {Name: "OUTCOME"}}, rows)
+		err = p.Section(output.Columns("TENANT", "WAITING", "RUNNING", "ENDED", "OUTCOME"), rows)
 	} else {
 		err = printJSON(p, r.target, struct {
 			Cell    string        `json:"cell"`

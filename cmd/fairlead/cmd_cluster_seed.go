@@ -436,5 +436,5 @@ func (d *seeder) print(p *output.Printer) error {
 	for _, s := range d.done {
 		rows = append(rows, []string{s.Kind, output.Safe(s.Name), s.State, output.Safe(s.File)})
 	}
-	return p.Section([]output.Column{{Name: "KIND"}, {Name: "NAME"}, {Name: "STATE"}, {Name: "FILE"}}, rows)
+	return p.Section(output.Columns("KIND", "NAME", "STATE", "FILE"), rows)
 }

@@ -142,7 +142,7 @@ func (a *app) printSettings(p *output.Printer, l *config.Loaded) error {
 		for _, v := range views {
 			rows = append(rows, []string{v.Key, output.Safe(cmp.Or(v.Effective, v.Value)), output.Safe(v.Source)})
 		}
-		if err := p.Section([]output.Column{{Name: "KEY"}, {Name: "VALUE"}, {Name: "SOURCE", Wide: true}}, rows); err != nil {
+		if err := p.Section(output.Columns("KEY", "VALUE", "[SOURCE]"), rows); err != nil {
 			return err
 		}
 	case p.Format == output.FormatName:

@@ -110,7 +110,7 @@ are left alone. Ctrl-C stops the work; with --detach it goes on without this com
 				return err
 			}
 			view := output.View[*fairleadv1.CancelJobResponse]{
-				Columns: []output.Column{{Name: "JOB"}, {Name: "STATE"}, {Name: "CANCELLED"}},
+				Columns: output.Columns("JOB", "STATE", "CANCELLED"),
 				Row: func(r *fairleadv1.CancelJobResponse) []string {
 					return []string{output.Safe(r.GetJob().GetId()), stateText(r.GetJob().GetState()), yesNo(r.GetCancelled())}
 				},

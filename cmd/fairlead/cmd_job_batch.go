@@ -382,7 +382,7 @@ func (b *batch) refuse(line int, code failure.Code, why string) {
 
 func resultView() output.View[*fairleadv1.SubmitResult] {
 	return output.View[*fairleadv1.SubmitResult]{
-		Columns: []output.Column{{Name: "JOB"}, {Name: "STATE"}, {Name: "DUPLICATE"}},
+		Columns: output.Columns("JOB", "STATE", "DUPLICATE"),
 		Row: func(r *fairleadv1.SubmitResult) []string {
 			return []string{output.Safe(r.GetJobId()), stateText(r.GetState()), yesNo(r.GetDuplicate())}
 		},

@@ -98,7 +98,7 @@ func printSlotHolders(p *output.Printer, holders []*fairleadv1.SlotHolder) error
 		}
 		rows = append(rows, []string{decimal(h.GetSlots()), tenant, class, output.Safe(h.GetOperation())})
 	}
-	return section(p, []output.Column{{Name: "SLOTS HELD"}, {Name: "BY"}, {Name: "CLASS"}, {Name: "OPERATION"}}, rows)
+	return section(p, output.Columns("SLOTS HELD", "BY", "CLASS", "OPERATION"), rows)
 }
 
 // limitText says which bound a job waits for, what that stands at and may.

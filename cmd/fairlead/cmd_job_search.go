@@ -96,15 +96,9 @@ func (a *app) groupFailures(
 
 func (a *app) failureView() output.View[*fairleadv1.FailureGroup] {
 	return output.View[*fairleadv1.FailureGroup]{
-		Columns: []output.Column{
-			{Name: "GROUP"},
-			{Name: "JOBS"},
-			{Name: "OPERATION"},
-			{Name: "FIRST"},
-			{Name: "LAST"},
-			{Name: "EXAMPLE", Wide: true},
-			{Name: "ERROR"},
-		},
+		Columns: output.Columns(
+			"GROUP", "JOBS", "OPERATION", "FIRST", "LAST", "[EXAMPLE]", "ERROR",
+		),
 		Row: func(g *fairleadv1.FailureGroup) []string {
 			return []string{
 				output.Safe(g.GetId()), grouped(g.GetJobs()), output.Safe(g.GetOperation()),

@@ -193,7 +193,7 @@ func (a *app) printRequest(p *output.Printer, req *fairleadv1.SubmitRequest) err
 
 func (a *app) printSubmitted(p *output.Printer, resp *fairleadv1.SubmitResponse) error {
 	if p.Human() {
-		columns := []output.Column{{Name: "JOB"}, {Name: "STATE"}, {Name: "DUPLICATE"}}
+		columns := output.Columns("JOB", "STATE", "DUPLICATE")
 		row := []string{output.Safe(resp.GetJobId()), stateText(resp.GetState()), yesNo(resp.GetDuplicate())}
 		if err := p.Section(columns, [][]string{row}); err != nil {
 			return err

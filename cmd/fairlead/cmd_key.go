@@ -214,17 +214,10 @@ func (a *app) keyListCommand() *cobra.Command {
 
 func (a *app) keyView() output.View[*fairleadv1.Key] {
 	return output.View[*fairleadv1.Key]{
-		Columns: []output.Column{
-			{Name: "KEY"},
-			{Name: "TENANT"},
-			{Name: "SCOPES"},
-			{Name: "STATE"},
-			{Name: "AGE"},
-			{Name: "DESCRIPTION"},
-			{Name: "OPERATIONS", Wide: true},
-			{Name: "EXPIRES", Wide: true},
-			{Name: "REVOKED", Wide: true},
-		},
+		Columns: output.Columns(
+			"KEY", "TENANT", "SCOPES", "STATE", "AGE", "DESCRIPTION", "[OPERATIONS]", "[EXPIRES]",
+			"[REVOKED]",
+		),
 		Row: func(k *fairleadv1.Key) []string {
 			return []string{
 				output.Safe(k.GetId()), ownerText(k), scopesText(k), keyState(k, a.now()), output.Age(a.now(), k.GetCreateTime()),

@@ -156,8 +156,8 @@ func printDiff(p *output.Printer, views []diffView) error {
 			found = append(found, []string{v.Class, "", "", "and more"})
 		}
 	}
-	if err := p.Section([]output.Column{{Name: "CLASS"}, {Name: "VERDICT"}, {Name: "DIGESTS"}, {Name: "AS OF"}}, rows); err != nil {
+	if err := p.Section(output.Columns("CLASS", "VERDICT", "DIGESTS", "AS OF"), rows); err != nil {
 		return err
 	}
-	return section(p, []output.Column{{Name: "CLASS"}, {Name: "KIND"}, {Name: "ID"}, {Name: "PROBLEM"}}, found)
+	return section(p, output.Columns("CLASS", "KIND", "ID", "PROBLEM"), found)
 }

@@ -199,7 +199,7 @@ func lastAbort(plan *fairleadv1.PlanMigrationResponse) int {
 }
 
 func gateColumns() []output.Column {
-	return []output.Column{{Name: "GATE"}, {Name: "VERDICT"}, {Name: "EVIDENCE"}}
+	return output.Columns("GATE", "VERDICT", "EVIDENCE")
 }
 
 func gateRows(gates []*fairleadv1.Gate) [][]string {

@@ -118,17 +118,10 @@ func (a *app) printMigration(p *output.Printer, m *fairleadv1.Migration) error {
 			fmt.Sprint(l.GetPosition()), output.Age(a.now(), l.GetFenceTime()), output.Age(a.now(), l.GetCommitTime()), output.Age(a.now(), l.GetActivateTime()),
 		})
 	}
-	err = section(p, []output.Column{
-		{Name: "CLASS"},
-		{Name: "PHASE"},
-		{Name: "OWNER"},
-		{Name: "EPOCH"},
-		{Name: "PAUSE"},
-		{Name: "POSITION", Wide: true},
-		{Name: "FENCED", Wide: true},
-		{Name: "COMMITTED", Wide: true},
-		{Name: "ACTIVATED", Wide: true},
-	}, rows)
+	err = section(p, output.Columns(
+		"CLASS", "PHASE", "OWNER", "EPOCH", "PAUSE", "[POSITION]", "[FENCED]", "[COMMITTED]",
+		"[ACTIVATED]",
+	), rows)
 	if err != nil {
 		return err
 	}
@@ -189,20 +182,10 @@ func (a *app) migrateListCommand() *cobra.Command {
 
 func (a *app) migrationView() output.View[*fairleadv1.Migration] {
 	return output.View[*fairleadv1.Migration]{
-		Columns: []output.Column{
-			{Name: "MIGRATION"},
-			{Name: "TENANT"},
-			{Name: "FROM"},
-			{Name: "TO"},
-			{Name: "STATE"},
-			{Name: "DONE"},
-			{Name: "HELD"},
-			{Name: "AGE"},
-			{Name: "REASON", Wide: true},
-			{Name: "ACTOR", Wide: true},
-			{Name: "ATTEMPT", Wide: true},
-			{Name: "CLASSES", Wide: true},
-		},
+		Columns: output.Columns(
+			"MIGRATION", "TENANT", "FROM", "TO", "STATE", "DONE", "HELD", "AGE", "[REASON]",
+			"[ACTOR]", "[ATTEMPT]", "[CLASSES]",
+		),
 		Row: func(m *fairleadv1.Migration) []string {
 			phases := make([]string, 0, len(m.GetLanes()))
 			for _, l := range m.GetLanes() {
@@ -254,7 +237,7 @@ func (a *app) migrateEventsCommand() *cobra.Command {
 
 func eventView() output.View[*fairleadv1.MigrationEvent] {
 	return output.View[*fairleadv1.MigrationEvent]{
-		Columns: []output.Column{{Name: "TIME"}, {Name: "WHO"}, {Name: "WHAT"}, {Name: "ATTEMPT"}, {Name: "EPOCH"}, {Name: "WHY"}},
+		Columns: output.Columns("TIME", "WHO", "WHAT", "ATTEMPT", "EPOCH", "WHY"),
 		Row: func(e *fairleadv1.MigrationEvent) []string {
 			epoch := output.None
 			if e.GetEpoch() > 0 {

@@ -131,16 +131,9 @@ func (a *app) organizationListCommand() *cobra.Command {
 
 func (a *app) organizationView() output.View[*fairleadv1.Organization] {
 	return output.View[*fairleadv1.Organization]{
-		Columns: []output.Column{
-			{Name: "ORGANIZATION"},
-			{Name: "NAME"},
-			{Name: "WEIGHT"},
-			{Name: "RESERVATION"},
-			{Name: "LIMIT"},
-			{Name: "AGE"},
-			{Name: "UPDATED", Wide: true},
-			{Name: "PLAN"},
-		},
+		Columns: output.Columns(
+			"ORGANIZATION", "NAME", "WEIGHT", "RESERVATION", "LIMIT", "AGE", "[UPDATED]", "PLAN",
+		),
 		Row: func(o *fairleadv1.Organization) []string {
 			return []string{
 				output.Safe(o.GetId()), output.Cut(output.Safe(o.GetDisplayName()), 40), weightText(o.GetWeight()),

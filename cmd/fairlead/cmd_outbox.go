@@ -190,9 +190,7 @@ func (a *app) printOutbox(ctx context.Context, l *config.Loaded, table *outbox.T
 		a.sayf("Every row is submitted.")
 		return nil
 	}
-	return p.Section([]output.Column{
-		{Name: "TENANT"}, {Name: "STATE"}, {Name: "ROWS"}, {Name: "OLDEST"}, {Name: "ERROR"},
-	}, rows)
+	return p.Section(output.Columns("TENANT", "STATE", "ROWS", "OLDEST", "ERROR"), rows)
 }
 
 func outboxProblem(l *config.Loaded, table *outbox.Table, err error) error {

@@ -99,15 +99,9 @@ func (a *app) printPlacement(p *output.Printer, r *fairleadv1.ShowPlacementRespo
 			loadText(as.GetDemand()), handText(as.GetHand()), output.Age(a.now(), as.GetSince()),
 		})
 	}
-	err := section(p, []output.Column{
-		{Name: "TENANT"},
-		{Name: "CLASS"},
-		{Name: "CELL"},
-		{Name: "EPOCH", Wide: true},
-		{Name: "DEMAND"},
-		{Name: "HAND", Wide: true},
-		{Name: "SINCE"},
-	}, rows)
+	err := section(p, output.Columns(
+		"TENANT", "CLASS", "CELL", "[EPOCH]", "DEMAND", "[HAND]", "SINCE",
+	), rows)
 	if err != nil || len(r.GetUnplaced()) == 0 {
 		return err
 	}
@@ -181,7 +175,9 @@ func (a *app) printPlan(p *output.Printer, plan *fairleadv1.PlacementPlan) error
 			output.Safe(w.GetVerdict()), output.Cut(output.Safe(w.GetText()), 80),
 		})
 	}
-	err := section(p, []output.Column{{Name: "WHALE"}, {Name: "CELL"}, {Name: "SHARE"}, {Name: "SIGNAL"}, {Name: "SINCE"}, {Name: "VERDICT"}, {Name: "WHY", Wide: true}}, rows)
+	err := section(p, output.Columns(
+		"WHALE", "CELL", "SHARE", "SIGNAL", "SINCE", "VERDICT", "[WHY]",
+	), rows)
 	if err != nil {
 		return err
 	}
@@ -202,9 +198,9 @@ func (a *app) printPlan(p *output.Printer, plan *fairleadv1.PlacementPlan) error
 }
 
 func decisionColumns() []output.Column {
-	return []output.Column{
-		{Name: "TENANT"}, {Name: "FROM"}, {Name: "TO"}, {Name: "REASON"}, {Name: "DEMAND"}, {Name: "BYTES"}, {Name: "GAIN PER BYTE", Wide: true}, {Name: "HOW"},
-	}
+	return output.Columns(
+		"TENANT", "FROM", "TO", "REASON", "DEMAND", "BYTES", "[GAIN PER BYTE]", "HOW",
+	)
 }
 
 func decisionRows(decisions []*fairleadv1.PlacementDecision) [][]string {
@@ -327,7 +323,7 @@ func printFindings(p *output.Printer, resp *fairleadv1.CheckPlacementResponse) e
 		}
 		rows = append(rows, []string{output.Safe(f.GetKind()), when, output.Safe(f.GetCell()), output.Safe(f.GetTenant()), output.Safe(f.GetText())})
 	}
-	return p.Section([]output.Column{{Name: "FAULT"}, {Name: "WHEN"}, {Name: "CELL"}, {Name: "TENANT"}, {Name: "WHY"}}, rows)
+	return p.Section(output.Columns("FAULT", "WHEN", "CELL", "TENANT", "WHY"), rows)
 }
 
 func (a *app) placementExplainCommand() *cobra.Command {
@@ -393,5 +389,5 @@ func printCandidates(p *output.Printer, d *fairleadv1.PlacementDecision) error {
 		}
 		rows = append(rows, []string{output.Safe(c.GetCell()), score, output.Safe(c.GetRejected()), output.Safe(strings.Join(parts, ", "))})
 	}
-	return section(p, []output.Column{{Name: "CELL"}, {Name: "SCORE"}, {Name: "REJECTED"}, {Name: "PARTS"}}, rows)
+	return section(p, output.Columns("CELL", "SCORE", "REJECTED", "PARTS"), rows)
 }

@@ -164,17 +164,10 @@ func (a *app) planDeleteCommand() *cobra.Command {
 
 func (a *app) plansView() output.View[*fairleadv1.Plan] {
 	return output.View[*fairleadv1.Plan]{
-		Columns: []output.Column{
-			{Name: "PLAN"},
-			{Name: "NAME"},
-			{Name: "DEFAULT"},
-			{Name: "TENANTS"},
-			{Name: "ORGANIZATIONS"},
-			{Name: "WEIGHT"},
-			{Name: "SUBMIT RATE"},
-			{Name: "UPDATED"},
-			{Name: "SETTINGS", Wide: true},
-		},
+		Columns: output.Columns(
+			"PLAN", "NAME", "DEFAULT", "TENANTS", "ORGANIZATIONS", "WEIGHT", "SUBMIT RATE",
+			"UPDATED", "[SETTINGS]",
+		),
 		Row: func(p *fairleadv1.Plan) []string {
 			var all []string
 			for _, row := range settingRows(p.GetSettings()) {
@@ -215,6 +208,6 @@ func (a *app) describePlan(out *output.Printer, p *fairleadv1.Plan) error {
 		{Key: "Created", Value: a.when(p.GetCreateTime())},
 		{Key: "Updated", Value: a.when(p.GetUpdateTime())},
 	}
-	columns, rows := []output.Column{{Name: "SETTING"}, {Name: "VALUE"}}, settingRows(p.Settings)
+	columns, rows := output.Columns("SETTING", "VALUE"), settingRows(p.Settings)
 	return errors.Join(out.Describe(pairs), out.Text(""), out.Section(columns, rows))
 }

@@ -150,7 +150,7 @@ func (a *app) printTrial(p *output.Printer, r *trialResult) error {
 		rows = rows[:trialRowsShown]
 	}
 	return cmp.Or(p.Text(trialSummary(r)),
-		section(p, titled("TENANT", "JOBS", "REFUSED", "SIDELINED", "BY", "FIRST", "LAST"), rows))
+		section(p, output.Columns("TENANT", "JOBS", "REFUSED", "SIDELINED", "BY", "FIRST", "LAST"), rows))
 }
 
 func trialSummary(r *trialResult) string {

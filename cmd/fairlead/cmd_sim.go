@@ -59,7 +59,7 @@ func (a *app) printScenarios(p *output.Printer) error {
 		for _, v := range views {
 			rows = append(rows, []string{v.Name, v.Summary})
 		}
-		return p.Section([]output.Column{{Name: "SCENARIO"}, {Name: "WHAT HAPPENS"}}, rows)
+		return p.Section(output.Columns("SCENARIO", "WHAT HAPPENS"), rows)
 	case p.Format == output.FormatName:
 		for _, v := range views {
 			if err := p.Text(v.Name); err != nil {

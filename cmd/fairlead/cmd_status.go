@@ -289,15 +289,10 @@ func printActivity(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
 		all = append(all, decimal(n))
 		rates = append(rates, fmt.Sprintf("%.3g", float64(n)/max(1, a.GetWindow().AsDuration().Seconds())))
 	}
-	return section(p, []output.Column{
-		{Name: "LAST " + strings.ToUpper(output.ProtoDuration(a.GetWindow()))},
-		{Name: "SUBMITTED"},
-		{Name: "STARTED"},
-		{Name: "SUCCEEDED"},
-		{Name: "FAILED"},
-		{Name: "LOST"},
-		{Name: "RETRIED"},
-	}, [][]string{all, rates})
+	return section(p, output.Columns(
+		"LAST "+strings.ToUpper(output.ProtoDuration(a.GetWindow())),
+		"SUBMITTED", "STARTED", "SUCCEEDED", "FAILED", "LOST", "RETRIED",
+	), [][]string{all, rates})
 }
 
 func (a *app) printFailures(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
@@ -308,7 +303,9 @@ func (a *app) printFailures(p *output.Printer, st *fairleadv1.GetStatusResponse)
 			a.textOf(p, f.GetError()),
 		})
 	}
-	return section(p, []output.Column{{Name: "FAILED IN 10M"}, {Name: "OPERATION"}, {Name: "TENANT"}, {Name: "LAST"}, {Name: "ERROR"}}, rows)
+	return section(p, output.Columns(
+		"FAILED IN 10M", "OPERATION", "TENANT", "LAST", "ERROR",
+	), rows)
 }
 
 func (a *app) printRefusals(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
@@ -323,14 +320,9 @@ func (a *app) printRefusals(p *output.Printer, st *fairleadv1.GetStatusResponse)
 			output.Safe(r.GetBy()), a.textOf(p, r.GetMessage()),
 		})
 	}
-	return section(p, []output.Column{
-		{Name: "REFUSED IN 10M"},
-		{Name: "REASON"},
-		{Name: "TENANT"},
-		{Name: "LAST"},
-		{Name: "BY", Wide: true},
-		{Name: "MESSAGE"},
-	}, rows)
+	return section(p, output.Columns(
+		"REFUSED IN 10M", "REASON", "TENANT", "LAST", "[BY]", "MESSAGE",
+	), rows)
 }
 
 // textOf shows a text as far as there is room for it.
@@ -361,17 +353,10 @@ func (a *app) printClasses(p *output.Printer, st *fairleadv1.GetStatusResponse) 
 			decimal(c.GetLimit()), decimal(c.GetLendable()), decimal(c.GetLent()), held,
 		})
 	}
-	return section(p, []output.Column{
-		{Name: "CLASS"},
-		{Name: "READY"},
-		{Name: "HELD"},
-		{Name: "OWN SLOTS"},
-		{Name: "BORROWED"},
-		{Name: "MAY HOLD", Wide: true},
-		{Name: "LENDABLE", Wide: true},
-		{Name: "LENT", Wide: true},
-		{Name: "HELD BACK", Wide: true},
-	}, rows)
+	return section(p, output.Columns(
+		"CLASS", "READY", "HELD", "OWN SLOTS", "BORROWED", "[MAY HOLD]", "[LENDABLE]", "[LENT]",
+		"[HELD BACK]",
+	), rows)
 }
 
 func (a *app) printWorkers(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
@@ -386,30 +371,17 @@ func (a *app) printWorkers(p *output.Printer, st *fairleadv1.GetStatusResponse) 
 			output.Cut(output.Safe(strings.Join(w.GetOperations(), ",")), 60), seen, output.Safe(w.GetSession()),
 		})
 	}
-	return section(p, []output.Column{
-		{Name: "WORKER"},
-		{Name: "RUNNING"},
-		{Name: "SLOTS"},
-		{Name: "WAITING THERE"},
-		{Name: "PREFETCH", Wide: true},
-		{Name: "OPERATIONS"},
-		{Name: "SEEN"},
-		{Name: "SESSION", Wide: true},
-	}, rows)
+	return section(p, output.Columns(
+		"WORKER", "RUNNING", "SLOTS", "WAITING THERE", "[PREFETCH]", "OPERATIONS", "SEEN",
+		"[SESSION]",
+	), rows)
 }
 
 func printLanes(p *output.Printer, st *fairleadv1.GetStatusResponse) error {
 	var rows [][]string
-	columns := []output.Column{
-		{Name: "TENANT"},
-		{Name: "CLASS"},
-		{Name: "OLDEST WAIT"},
-		{Name: "READY"},
-		{Name: "HELD"},
-		{Name: "DELAYED"},
-		{Name: "BYTES", Wide: true},
-		{Name: "CHARGED", Wide: true},
-	}
+	columns := output.Columns(
+		"TENANT", "CLASS", "OLDEST WAIT", "READY", "HELD", "DELAYED", "[BYTES]", "[CHARGED]",
+	)
 	if slices.ContainsFunc(st.GetLanes(), func(l *fairleadv1.LaneStatus) bool { return len(l.GetPauses()) > 0 }) {
 		columns = append(columns, output.Column{Name: "PAUSED"})
 	}

@@ -101,17 +101,10 @@ func (a *app) printCellLooks(p *output.Printer, looks []cellLook, again bool) er
 		for i, l := range looks {
 			rows[i] = l.row()
 		}
-		return p.Section([]output.Column{
-			{Name: "CELL"},
-			{Name: "READY"},
-			{Name: "OLDEST WAIT"},
-			{Name: "RUNNING"},
-			{Name: "SLOTS"},
-			{Name: "WORKERS"},
-			{Name: "FAILED IN 10M"},
-			{Name: "REFUSED IN 10M"},
-			{Name: "STATE"},
-		}, rows)
+		return p.Section(output.Columns(
+			"CELL", "READY", "OLDEST WAIT", "RUNNING", "SLOTS", "WORKERS", "FAILED IN 10M",
+			"REFUSED IN 10M", "STATE",
+		), rows)
 	}
 	list := output.NewList(p, output.View[*fairleadv1.GetStatusResponse]{Name: (*fairleadv1.GetStatusResponse).GetCell})
 	for _, l := range looks {

@@ -256,26 +256,11 @@ func (a *app) tenantListCommand() *cobra.Command {
 
 func (a *app) tenantView() output.View[*fairleadv1.Tenant] {
 	return output.View[*fairleadv1.Tenant]{
-		Columns: []output.Column{
-			{Name: "TENANT"},
-			{Name: "NAME"},
-			{Name: "ORGANIZATION"},
-			{Name: "WEIGHT"},
-			{Name: "RESERVATION"},
-			{Name: "LIMIT"},
-			{Name: "CREDIT", Wide: true},
-			{Name: "RUNNING MAX", Wide: true},
-			{Name: "STARTS", Wide: true},
-			{Name: "BACKLOG MAX", Wide: true},
-			{Name: "BYTES MAX", Wide: true},
-			{Name: "TERMS", Wide: true},
-			{Name: "CELL"},
-			{Name: "PLACEMENT", Wide: true},
-			{Name: "AGE"},
-			{Name: "PAUSED"},
-			{Name: "UPDATED", Wide: true},
-			{Name: "PLAN"},
-		},
+		Columns: output.Columns(
+			"TENANT", "NAME", "ORGANIZATION", "WEIGHT", "RESERVATION", "LIMIT", "[CREDIT]",
+			"[RUNNING MAX]", "[STARTS]", "[BACKLOG MAX]", "[BYTES MAX]", "[TERMS]", "CELL",
+			"[PLACEMENT]", "AGE", "PAUSED", "[UPDATED]", "PLAN",
+		),
 		Row: func(t *fairleadv1.Tenant) []string {
 			return []string{
 				output.Safe(t.GetId()), output.Cut(output.Safe(t.GetDisplayName()), 40), output.Safe(t.GetOrganization()), weightText(t.GetWeight()),

@@ -121,7 +121,7 @@ and what it does not remove. Once it says finished, no replica has a file with t
 
 func listDeletions(ctx context.Context, s *session, limit int) error {
 	view := output.View[*fairleadv1.Deletion]{
-		Columns: []output.Column{{Name: "TENANT"}, {Name: "BEGUN"}, {Name: "FINISHED"}, {Name: "WAITS FOR"}},
+		Columns: output.Columns("TENANT", "BEGUN", "FINISHED", "WAITS FOR"),
 		Row: func(d *fairleadv1.Deletion) []string {
 			return []string{
 				output.Safe(d.GetTenant()), receiptTime(d.GetBeginTime()), receiptTime(d.GetFinishTime()),
@@ -208,13 +208,9 @@ func printReceipt(p *output.Printer, d *fairleadv1.Deletion) error {
 	if err := errors.Join(p.Describe(pairs), p.Text("")); err != nil {
 		return err
 	}
-	var columns []output.Column
-	for _, name := range []string{
+	return p.Section(output.Columns(
 		"WHERE", "STAGE", "JOBS", "IDEMPOTENCY KEYS", "OBJECTS", "SIZE", "LAST FILE GONE", "REPLICAS",
-	} {
-		columns = append(columns, output.Column{Name: name})
-	}
-	return p.Section(columns, rows)
+	), rows)
 }
 
 func placeRow(p *fairleadv1.DeletionPlace) []string {

@@ -154,24 +154,11 @@ func (a *app) printLaneStandings(p *output.Printer, x, before *fairleadv1.Explai
 			unit.text(l.GetOrganizationDeficit()),
 		})
 	}
-	return section(p, []output.Column{
-		{Name: "CLASS"},
-		{Name: "READY"},
-		{Name: "HELD"},
-		{Name: "DELAYED"},
-		{Name: "OLDEST WAIT"},
-		{Name: "RESERVED"},
-		{Name: "GETS"},
-		{Name: "AHEAD"},
-		{Name: "WAITS FOR"},
-		{Name: "NEXT"},
-		{Name: "CHARGED", Wide: true},
-		{Name: "ROUNDS BEHIND", Wide: true},
-		{Name: "DEFICIT", Wide: true},
-		{Name: "ORG AHEAD", Wide: true},
-		{Name: "ORG ROUNDS BEHIND", Wide: true},
-		{Name: "ORG DEFICIT", Wide: true},
-	}, rows)
+	return section(p, output.Columns(
+		"CLASS", "READY", "HELD", "DELAYED", "OLDEST WAIT", "RESERVED", "GETS", "AHEAD",
+		"WAITS FOR", "NEXT", "[CHARGED]", "[ROUNDS BEHIND]", "[DEFICIT]", "[ORG AHEAD]",
+		"[ORG ROUNDS BEHIND]", "[ORG DEFICIT]",
+	), rows)
 }
 
 func reservationOf(t *fairleadv1.Tenant, c fairleadv1.Class) float64 {

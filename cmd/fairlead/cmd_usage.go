@@ -132,7 +132,7 @@ func printLimitUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
 			output.Safe(l.GetAction()), note,
 		})
 	}
-	return section(p, titled("LIMIT", "USED", "OF", "LEFT", "RESETS IN", "BEYOND IT", "NOTE"), rows)
+	return section(p, output.Columns("LIMIT", "USED", "OF", "LEFT", "RESETS IN", "BEYOND IT", "NOTE"), rows)
 }
 
 func printClassUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
@@ -148,7 +148,7 @@ func printClassUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
 		})
 	}
 	return section(p,
-		titled("CLASS", "WAITING", "RUNNING", "RESERVED", "ENTITLED IN 1H", "USED IN 1H"), rows)
+		output.Columns("CLASS", "WAITING", "RUNNING", "RESERVED", "ENTITLED IN 1H", "USED IN 1H"), rows)
 }
 
 func (a *app) printLimitHits(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
@@ -161,7 +161,7 @@ func (a *app) printLimitHits(p *output.Printer, u *fairleadv1.GetUsageResponse) 
 		})
 	}
 	first := "HITS IN " + strings.ToUpper(output.Age(now, u.GetHitsSince()))
-	return section(p, titled(first, "LIMIT", "ACTION", "LAST", "MESSAGE"), rows)
+	return section(p, output.Columns(first, "LIMIT", "ACTION", "LAST", "MESSAGE"), rows)
 }
 
 // printObserved is the part of a cell's status that says whom observed limits would have hit.
@@ -173,13 +173,5 @@ func (a *app) printObserved(p *output.Printer, st *fairleadv1.GetStatusResponse)
 			output.Safe(o.GetTenant()), output.Age(a.now(), o.GetLastTime()),
 		})
 	}
-	return section(p, titled("WOULD HAVE HIT IN 10M", "OBSERVED LIMIT", "TENANT", "LAST"), rows)
-}
-
-func titled(names ...string) []output.Column {
-	columns := make([]output.Column, len(names))
-	for i, name := range names {
-		columns[i].Name = name
-	}
-	return columns
+	return section(p, output.Columns("WOULD HAVE HIT IN 10M", "OBSERVED LIMIT", "TENANT", "LAST"), rows)
 }

@@ -34,13 +34,10 @@ func (a *app) printCost(format string, r *fairleadv1.GetCostReportResponse) erro
 		}
 		rows = append(rows, costRow(name, l, decimals))
 	}
-	var columns []output.Column
-	for _, name := range []string{
+	columns := output.Columns(
 		"TENANT", "ORGANIZATION", "DIRECT", "RETRIED", "RESERVED", "SHARED", "TOTAL", "RANGE BY RULE",
-		"SLOT HOURS", "JOBS", "ON TIME", "PER JOB ON TIME",
-	} {
-		columns = append(columns, output.Column{Name: name, Wide: name == "SLOT HOURS" || name == "JOBS"})
-	}
+		"[SLOT HOURS]", "[JOBS]", "ON TIME", "PER JOB ON TIME",
+	)
 	if err := p.Section(columns, append(rows, costRow("(all)", r.GetTotal(), decimals))); err != nil {
 		return err
 	}

@@ -142,7 +142,7 @@ func describeMember(p *output.Printer, m planMember, pairs []output.Pair) error 
 		}
 		rows[i] = []string{row[0], from, row[1]}
 	}
-	columns := []output.Column{{Name: "SETTING"}, {Name: "FROM"}, {Name: "VALUE"}}
+	columns := output.Columns("SETTING", "FROM", "VALUE")
 	return errors.Join(p.Describe(pairs), p.Text(""), p.Section(columns, rows))
 }
 

@@ -29,22 +29,10 @@ func stateNames() []string {
 
 func (a *app) jobView() output.View[*fairleadv1.Job] {
 	return output.View[*fairleadv1.Job]{
-		Columns: []output.Column{
-			{Name: "JOB"},
-			{Name: "OPERATION"},
-			{Name: "CLASS"},
-			{Name: "STATE"},
-			{Name: "ATTEMPT"},
-			{Name: "AGE"},
-			{Name: "FINISHED"},
-			{Name: "ERROR"},
-			{Name: "PRIORITY", Wide: true},
-			{Name: "COST", Wide: true},
-			{Name: "NOT BEFORE", Wide: true},
-			{Name: "WORKER", Wide: true},
-			{Name: "KEY", Wide: true},
-			{Name: "LABELS", Wide: true},
-		},
+		Columns: output.Columns(
+			"JOB", "OPERATION", "CLASS", "STATE", "ATTEMPT", "AGE", "FINISHED", "ERROR",
+			"[PRIORITY]", "[COST]", "[NOT BEFORE]", "[WORKER]", "[KEY]", "[LABELS]",
+		),
 		Row: func(j *fairleadv1.Job) []string {
 			now := a.now()
 			return []string{

@@ -16,22 +16,10 @@ import (
 
 func (a *app) schedulesView() output.View[*fairleadv1.Schedule] {
 	return output.View[*fairleadv1.Schedule]{
-		Columns: []output.Column{
-			{Name: "SCHEDULE"},
-			{Name: "OPERATION"},
-			{Name: "WHEN"},
-			{Name: "ZONE"},
-			{Name: "STATE"},
-			{Name: "NEXT"},
-			{Name: "LAST"},
-			{Name: "OUTCOME"},
-			{Name: "CLASS", Wide: true},
-			{Name: "OVERLAP", Wide: true},
-			{Name: "CATCH-UP", Wide: true},
-			{Name: "SUBMITTED", Wide: true},
-			{Name: "SKIPPED", Wide: true},
-			{Name: "MISSED", Wide: true},
-		},
+		Columns: output.Columns(
+			"SCHEDULE", "OPERATION", "WHEN", "ZONE", "STATE", "NEXT", "LAST", "OUTCOME", "[CLASS]",
+			"[OVERLAP]", "[CATCH-UP]", "[SUBMITTED]", "[SKIPPED]", "[MISSED]",
+		),
 		Row: func(x *fairleadv1.Schedule) []string {
 			spec, status := x.GetSpec(), x.GetStatus()
 			next, last, outcome := output.None, output.None, output.None
@@ -148,7 +136,7 @@ func (a *app) describeSchedule(out *output.Printer, x *fairleadv1.Schedule) erro
 	if len(rows) == 0 {
 		return nil
 	}
-	columns := []output.Column{{Name: "FIRE TIME"}, {Name: "OUTCOME"}, {Name: "KIND"}, {Name: "JOB"}}
+	columns := output.Columns("FIRE TIME", "OUTCOME", "KIND", "JOB")
 	return cmp.Or(out.Text(""), out.Section(columns, rows))
 }
 

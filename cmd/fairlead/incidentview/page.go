@@ -73,10 +73,7 @@ func (p *page) heading(text string) {
 // table adds rows under a header, whose names are separated by commas. It leaves out the last
 // columns where they do not fit: a number that the screen cuts off reads as another.
 func (p *page) table(header string, rows [][]string) {
-	var columns []output.Column
-	for name := range strings.SplitSeq(header, ",") {
-		columns = append(columns, output.Column{Name: name})
-	}
+	columns := output.Columns(strings.Split(header, ",")...)
 	var b strings.Builder
 	_ = (&output.Printer{Out: &b}).Section(columns, rows) // a builder does not fail
 	var lines []string

@@ -100,8 +100,11 @@ func classLines(c *pb.ClassMeasures) (b lines) {
 // Objectives returns the table of objectives.
 func Objectives() output.View[*pb.ObjectiveStatus] {
 	return output.View[*pb.ObjectiveStatus]{
-		Columns: columns("TENANT,CLASS,OBJECTIVE,NOW,PERIOD,LATE,LONGEST WAIT,CAUSE",
-			"CELL,WAITING,SLOTS,SHARE,NOISY,PERIODS KEPT,PERIODS MISSED"),
+		Columns: output.Columns(
+			"TENANT", "CLASS", "OBJECTIVE", "NOW", "PERIOD", "LATE", "LONGEST WAIT", "CAUSE",
+			"[CELL]", "[WAITING]", "[SLOTS]", "[SHARE]", "[NOISY]", "[PERIODS KEPT]",
+			"[PERIODS MISSED]",
+		),
 		Name: (*pb.ObjectiveStatus).GetTenant,
 		Row: func(o *pb.ObjectiveStatus) []string {
 			return []string{
@@ -181,8 +184,11 @@ func write(p *output.Printer, blocks []lines, rows [][]string) error {
 	if len(rows) == 0 {
 		return p.Text("No job was submitted, started or ended in this window.")
 	}
-	return p.Section(columns("CLASS,OPERATION,STARTED,WAIT P50,P95,P99,RUN P50,P99,SUCCEEDED,FAILED",
-		"LOST,EXPIRED,SUBMITTED,WAIT MAX,COST,ESTIMATE ERROR"), rows)
+	return p.Section(output.Columns(
+		"CLASS", "OPERATION", "STARTED", "WAIT P50", "P95", "P99", "RUN P50", "P99",
+		"SUCCEEDED", "FAILED", "[LOST]", "[EXPIRED]", "[SUBMITTED]", "[WAIT MAX]", "[COST]",
+		"[ESTIMATE ERROR]",
+	), rows)
 }
 
 func workRow(class pb.Class, w *pb.WorkMeasures) []string {
@@ -195,16 +201,6 @@ func workRow(class pb.Class, w *pb.WorkMeasures) []string {
 		number(w.GetSubmitted()), d(wait.GetMax()), units(w.GetCost()),
 		percent(w.GetEstimateError(), w.GetCost()),
 	}
-}
-
-func columns(always, wide string) (all []output.Column) {
-	for name := range strings.SplitSeq(always, ",") {
-		all = append(all, output.Column{Name: name})
-	}
-	for name := range strings.SplitSeq(wide, ",") {
-		all = append(all, output.Column{Name: name, Wide: true})
-	}
-	return all
 }
 
 func objective(o *pb.ObjectiveStatus) string {

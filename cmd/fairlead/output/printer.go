@@ -16,6 +16,15 @@ type Column struct {
 	Wide bool // only with -o wide
 }
 
+// Columns returns columns by their names. A name in brackets is shown only with -o wide.
+func Columns(names ...string) []Column {
+	columns := make([]Column, len(names))
+	for i, name := range names {
+		columns[i] = Column{Name: strings.Trim(name, "[]"), Wide: strings.HasPrefix(name, "[")}
+	}
+	return columns
+}
+
 // View is how one kind of object is shown: its columns, the cells of one object, and its name for -o name.
 type View[T proto.Message] struct {
 	Columns []Column

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"time"
 
@@ -24,17 +23,11 @@ jobs have ended. Its exit code is 0 when all succeeded, 1 when one did not, and 
 came first. It outlasts restarts of the server. Interrupting it never touches the jobs.`,
 		Example: "  fairlead batch wait import-7 --timeout 1h",
 		Args:    batchArgument,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkTimeout(cmd, "timeout", timeout.d); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleTenant)
-			if err != nil {
-				return err
-			}
-			cfg := clientConfig(l, s.id)
-			cfg.Log = slog.New(&talkHandler{app: a, addr: s.id.addr})
-			c, err := client.New(cfg)
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
+			return checkTimeout(cmd, "timeout", timeout.d)
+		},
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
+			c, err := a.waitClient(s)
 			if err != nil {
 				return err
 			}
@@ -52,7 +45,7 @@ came first. It outlasts restarts of the server. Interrupting it never touches th
 				return err
 			}
 			return a.batchFinalState(b)
-		},
+		}),
 	}
 	cmd.Flags().Var(timeout, "timeout", "longest wait, then exit code 5; for ever when it is not given")
 	return cmd

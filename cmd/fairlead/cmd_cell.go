@@ -81,15 +81,11 @@ places tenants in it. Its name never changes.`,
   fairlead cell create cell-eu-1 --replicas 3 --label residency=eu --label zone=a --capacity-compute 100 --capacity-jobs 100000
   fairlead cell create whale-1 --kind dedicated --capacity-compute 400 --worker-groups 8 --hand 2`,
 		Args: arguments(false, "CELL"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			_, err := cell.ParseCellID("CELL", args[0])
-			if err := errors.Join(err, f.check(cmd)); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return errors.Join(err, f.check(cmd))
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.CreateCellRequest{
 				Name: args[0], Kind: fairleadv1.CellKind(1 + slices.Index(cellKinds(), f.kind.value)), Replicas: int32(f.replicas), Labels: f.labels.m,
 				WorkerGroups: f.groups, Hand: f.hand,
@@ -102,8 +98,8 @@ places tenants in it. Its name never changes.`,
 				return err
 			}
 			a.next("fairlead cluster token --role cell --cell %s, for each of its agents that has no certificate", args[0])
-			return a.printCell(a.printer(l), resp.GetCell())
-		},
+			return a.printCell(s.out, resp.GetCell())
+		}),
 	}
 	cmd.Flags().Var(f.kind, "kind", "whom it is for: pooled for many tenants, dedicated for one tenant or an organization's")
 	cmd.Flags().IntVar(&f.replicas, "replicas", 1, "how many `agents` its log is on: 1 or 3")
@@ -118,7 +114,7 @@ func (a *app) cellUpdateCommand() *cobra.Command {
 		Long:    `Update changes what is given and leaves the rest. --label replaces all labels, and --no-labels takes them away. It holds for decisions from now on: no tenant is moved by it.`,
 		Example: "  fairlead cell update cell-b --capacity-compute 200\n  fairlead cell update cell-b --label zone=b --label residency=eu\n  fairlead cell update cell-b --worker-groups 0 --hand 0",
 		Args:    arguments(false, "CELL"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			_, err := cell.ParseCellID("CELL", args[0])
 			if err := errors.Join(err, f.check(cmd), exclusive(cmd, "label", "no-labels")); err != nil {
 				return err
@@ -126,10 +122,9 @@ func (a *app) cellUpdateCommand() *cobra.Command {
 			if !slices.ContainsFunc(append(capacityFlagNames(), "label", "no-labels", "worker-groups", "hand"), cmd.Flags().Changed) {
 				return failure.Usagef("give one of --label, --no-labels, --capacity-compute, --capacity-jobs, --capacity-bytes, --worker-groups, --hand", "there is nothing to change")
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.UpdateCellRequest{
 				Name: args[0], Labels: f.labels.m, SetLabels: cmd.Flags().Changed("label") || f.noLabels,
 				WorkerGroups: given(cmd, "worker-groups", f.groups), Hand: given(cmd, "hand", f.hand),
@@ -146,8 +141,8 @@ func (a *app) cellUpdateCommand() *cobra.Command {
 				return err
 			}
 			a.next("fairlead placement plan")
-			return a.printCell(a.printer(l), resp.GetCell())
-		},
+			return a.printCell(s.out, resp.GetCell())
+		}),
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.noLabels, "no-labels", false, "take every label away")
@@ -272,11 +267,11 @@ func (a *app) cellCordonCommand(undo bool) *cobra.Command {
 		if err := checkCells(args); err != nil {
 			return err
 		}
-		s, l, err := a.connect(cmd, roleAdmin)
+		s, err := a.connect(cmd, roleAdmin)
 		if err != nil {
 			return err
 		}
-		return eachOf(a, a.printer(l), a.cellView(), args, func(name string) (*fairleadv1.Cell, error) {
+		return eachOf(a, s.out, a.cellView(), args, func(name string) (*fairleadv1.Cell, error) {
 			resp, err := call(cmd.Context(), s, doing+" "+name, s.cells.CordonCell, &fairleadv1.CordonCellRequest{Name: name, Undo: undo})
 			return resp.GetCell(), err
 		})
@@ -374,14 +369,10 @@ func (a *app) cellDrainCommand() *cobra.Command {
 --wait it returns once the cell has no job that has not ended; an interrupt ends the wait, not the drain.`,
 		Example: "  fairlead cell drain cell-a\n  fairlead cell drain cell-a --wait --timeout 10m",
 		Args:    arguments(false, "CELL"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(checkCells(args), f.check()); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			return errors.Join(checkCells(args), f.check())
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "drain the cell "+args[0], s.cells.DrainCell, &fairleadv1.DrainCellRequest{Name: args[0]})
 			if err != nil {
 				return err
@@ -396,8 +387,8 @@ func (a *app) cellDrainCommand() *cobra.Command {
 				}
 			}
 			a.next("fairlead cell evacuate %s --dry-run, or fairlead cell undrain %s", args[0], args[0])
-			return a.printCell(a.printer(l), c)
-		},
+			return a.printCell(s.out, c)
+		}),
 	}
 	f.add(cmd, "it has no job left that has not ended")
 	return cmd
@@ -409,21 +400,15 @@ func (a *app) cellUndrainCommand() *cobra.Command {
 		Long:    "Undrain ends a drain: the cell takes new jobs of the tenants it has. It stays cordoned until fairlead cell uncordon.",
 		Example: "  fairlead cell undrain cell-a",
 		Args:    arguments(false, "CELL"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkCells(args); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error { return checkCells(args) },
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "end the drain of the cell "+args[0], s.cells.DrainCell, &fairleadv1.DrainCellRequest{Name: args[0], Undo: true})
 			if err != nil {
 				return err
 			}
 			a.next("fairlead cell uncordon %s", args[0])
-			return a.printCell(a.printer(l), resp.GetCell())
-		},
+			return a.printCell(s.out, resp.GetCell())
+		}),
 	}
 }
 
@@ -437,7 +422,7 @@ the order of their priorities, a few at a time. It asks first; --dry-run shows t
 cell has no tenant, and with --watch it shows the migrations meanwhile.`,
 		Example: "  fairlead cell evacuate cell-a --dry-run\n  fairlead cell evacuate cell-a --yes --watch",
 		Args:    arguments(false, "CELL"), ValidArgsFunction: a.completeOne(cellNames),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(checkCells(args), f.check(), exclusive(cmd, "dry-run", "wait"), exclusive(cmd, "dry-run", "watch")); err != nil {
 				return err
 			}
@@ -446,13 +431,12 @@ cell has no tenant, and with --watch it shows the migrations meanwhile.`,
 					return err
 				}
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			f.wait = f.wait || watch
-			return a.evacuate(cmd.Context(), s, a.printer(l), &f, args[0], dryRun, watch)
+			return nil
 		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
+			f.wait = f.wait || watch
+			return a.evacuate(cmd.Context(), s, s.out, &f, args[0], dryRun, watch)
+		}),
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show the plan, and change nothing")
 	yesFlag(cmd, &yes)
@@ -503,23 +487,19 @@ func (a *app) cellDeleteCommand() *cobra.Command {
 		Long:    "Delete removes the record of a cell without tenants: its agents are not known as its any more, and can be stopped. It asks first.",
 		Example: "  fairlead cell delete cell-a\n  fairlead cell delete cell-a --yes",
 		Args:    arguments(false, "CELL"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCells(args); err != nil {
 				return err
 			}
-			if err := a.confirm(cmd.Context(), yes, "Delete the cell "+args[0]+"? There is no way back."); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return a.confirm(cmd.Context(), yes, "Delete the cell "+args[0]+"? There is no way back.")
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "delete the cell "+args[0], s.cells.DeleteCell, &fairleadv1.DeleteCellRequest{Name: args[0]})
 			if err != nil {
 				return err
 			}
-			return a.printDone(a.printer(l), args[0], resp, "The cell %s is deleted.", args[0])
-		},
+			return a.printDone(s.out, args[0], resp, "The cell %s is deleted.", args[0])
+		}),
 	}
 	yesFlag(cmd, &yes)
 	return cmd

@@ -164,20 +164,14 @@ func (a *app) clusterPeersCommand() *cobra.Command {
 of it.`,
 		Example: "  fairlead cluster peers\n  fairlead cluster peers --cell cell-a -o json",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkCell(cmd, cellName); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return checkCell(cmd, cellName) },
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "list the replicas of "+logOf(cellName), s.cluster.ListPeers, &fairleadv1.ListPeersRequest{Cell: cellName})
 			if err != nil {
 				return err
 			}
-			return printPeers(a.printer(l), resp)
-		},
+			return printPeers(s.out, resp)
+		}),
 	}
 	cellFlag(cmd, &cellName, logOfCell)
 	return cmd
@@ -248,14 +242,10 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 --non-voter is given, with one. It waits until that is so. To ask again is safe.`,
 		Example: "  fairlead cluster join control-4\n  fairlead cluster join cell-a-4 --cell cell-a\n  fairlead cluster join control-4 --non-voter",
 		Args:    arguments(false, "NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(cell.CheckID("NAME", args[0]), checkCell(cmd, cellName)); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(cmd *cobra.Command, args []string) error {
+			return errors.Join(cell.CheckID("NAME", args[0]), checkCell(cmd, cellName))
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			a.sayf("Adding %s to %s: it is given everything first.", args[0], logOf(cellName))
 			resp, err := callFor(cmd.Context(), s, max(changeTimeout, s.timeout), "add "+args[0]+" to "+logOf(cellName), s.cluster.AddPeer,
 				&fairleadv1.AddPeerRequest{Cell: cellName, Name: args[0], NonVoter: nonVoter})
@@ -263,12 +253,12 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 				return err
 			}
 			a.next("fairlead cluster peers%s", withCell(cellName))
-			p := a.printer(l)
+			p := s.out
 			if !p.Human() {
 				return p.Object(resp.GetPeer().GetName(), resp.GetPeer())
 			}
 			return p.Section(peerColumns(), peerRows([]*fairleadv1.Peer{resp.GetPeer()}, resp.GetPeer().GetLastIndex()))
-		},
+		}),
 	}
 	cellFlag(cmd, &cellName, logOfCell)
 	cmd.Flags().BoolVar(&nonVoter, "non-voter", false, "leave it without a vote")
@@ -284,7 +274,7 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 another first, or give --force, which asks before it does it.`,
 		Example: "  fairlead cluster leave control-2\n  fairlead cluster leave cell-a-2 --cell cell-a --force --yes",
 		Args:    arguments(false, "NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cell.CheckID("NAME", args[0]), checkCell(cmd, cellName)); err != nil {
 				return err
 			}
@@ -294,18 +284,17 @@ another first, or give --force, which asks before it does it.`,
 					return err
 				}
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "remove "+args[0]+" from "+logOf(cellName), s.cluster.RemovePeer,
 				&fairleadv1.RemovePeerRequest{Cell: cellName, Name: args[0], Force: force})
 			if err != nil {
 				return err
 			}
 			a.next("fairlead cluster peers%s", withCell(cellName))
-			return a.printDone(a.printer(l), args[0], resp, "%s is not a replica of %s any more.", args[0], logOf(cellName))
-		},
+			return a.printDone(s.out, args[0], resp, "%s is not a replica of %s any more.", args[0], logOf(cellName))
+		}),
 	}
 	cellFlag(cmd, &cellName, logOfCell)
 	cmd.Flags().BoolVar(&force, "force", false, "remove it although fewer voters are left than wanted")
@@ -320,12 +309,7 @@ func (a *app) clusterTransferCommand() *cobra.Command {
 		Long: `Transfer makes a voter lead control's log, or a cell's: the one named, or any that has everything. Requests that are on their way are held for
 the moment that it takes, or tried again.`,
 		Example: "  fairlead cluster transfer\n  fairlead cluster transfer cell-a-2 --cell cell-a",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			return arguments(false, "NAME")(cmd, args)
-		},
+		Args:    optionalArgument("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &fairleadv1.TransferLeadershipRequest{Cell: cellName}
 			errs := []error{checkCell(cmd, cellName)}
@@ -336,7 +320,7 @@ the moment that it takes, or tried again.`,
 			if err := errors.Join(errs...); err != nil {
 				return err
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
+			s, err := a.connect(cmd, roleAdmin)
 			if err != nil {
 				return err
 			}
@@ -345,9 +329,9 @@ the moment that it takes, or tried again.`,
 				return err
 			}
 			if resp.GetLeader() == "" { // whoever leads has not said so yet
-				return a.printDone(a.printer(l), "", resp, "Another leads %s now.", logOf(cellName))
+				return a.printDone(s.out, "", resp, "Another leads %s now.", logOf(cellName))
 			}
-			return a.printDone(a.printer(l), resp.GetLeader(), resp, "%s leads %s.", output.Safe(resp.GetLeader()), logOf(cellName))
+			return a.printDone(s.out, resp.GetLeader(), resp, "%s leads %s.", output.Safe(resp.GetLeader()), logOf(cellName))
 		},
 	}
 	cellFlag(cmd, &cellName, logOfCell)
@@ -363,28 +347,24 @@ func (a *app) clusterTokenCommand() *cobra.Command {
 that role, for a while, and names the cluster's authority, so that the agent cannot be lured into another cluster.`,
 		Example: "  fairlead cluster token --role gateway\n  fairlead cluster token --role cell --cell cell-a --name cell-a-4 --lifetime 10m -o json",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkToken(role.value, cellName, name, lifetime.d); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, _ []string) error {
+			return checkToken(role.value, cellName, name, lifetime.d)
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "create the token", s.cluster.CreateJoinToken, &fairleadv1.CreateJoinTokenRequest{
 				Role: agentRole(role.value), Cell: cellName, Name: name, Lifetime: durationpb.New(lifetime.d),
 			})
 			if err != nil {
 				return err
 			}
-			p := a.printer(l)
+			p := s.out
 			if !p.Human() {
 				return p.Object(resp.GetToken(), resp)
 			}
 			a.sayf("The token cannot be shown again. It is good until %s.", a.when(resp.GetExpireTime()))
 			a.next("put it into a file of mode 0600, and: fairlead agent --role %s --join-token-file FILE --control HOST:PORT --name NAME", role.value)
 			return p.Text(resp.GetToken())
-		},
+		}),
 	}
 	cmd.Flags().Var(role, "role", "what the agent is to do: "+strings.Join(agentconfig.AgentRoles(), ", ")+"; required")
 	cellFlag(cmd, &cellName, "`cell` that the agent is to be of; for the role cell, and required there")
@@ -435,16 +415,15 @@ func (a *app) clusterUpgradeCommand() *cobra.Command {
 --level. Agents of an older release cannot run in the cluster any more then, and there is no way back, so it asks first.`,
 		Example: "  fairlead cluster upgrade --dry-run\n  fairlead cluster upgrade --level 2 --yes",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("level") && level < 1 {
 				return failure.Usagef("give a level as fairlead cluster get shows it", "--level is %d, below 1", level)
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return a.upgrade(cmd.Context(), s, a.printer(l), int32(min(level, 1<<20)), dryRun, yes)
+			return nil
 		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return a.upgrade(cmd.Context(), s, s.out, int32(min(level, 1<<20)), dryRun, yes)
+		}),
 	}
 	cmd.Flags().IntVar(&level, "level", 0, "feature `level`; the highest that every agent understands when not given")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be done, and change nothing")

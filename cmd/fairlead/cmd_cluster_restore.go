@@ -125,7 +125,7 @@ func (a *app) restoreCell(cmd *cobra.Command, f *cellRestoreFlags, target, path 
 		return failure.Usagef(remedy, "%s is empty or no file", path)
 	}
 	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, app: a, target: target}
-	if r.session, _, err = a.connect(cmd, roleAdmin); err != nil {
+	if r.session, err = a.connect(cmd, roleAdmin); err != nil {
 		return err
 	}
 	if r.file, err = a.readSavedCell(ctx, in, info.Size()); err != nil {

@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/control/identity"
@@ -152,24 +151,23 @@ func (a *app) seed(cmd *cobra.Command, f *seedFlags) error {
 	if f.wait.d <= 0 {
 		return &cell.FieldError{Field: "--wait", Problem: fmt.Sprintf("is %v, not above 0", f.wait), Remedy: "give a duration such as 60s"}
 	}
-	s, l, err := a.connect(cmd, roleAdmin)
+	s, err := a.connect(cmd, roleAdmin)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeoutCause(cmd.Context(), f.wait.d, errWaited)
 	defer cancel()
-	d := &seeder{app: a, session: s, loaded: l, flags: f}
+	d := &seeder{app: a, session: s, flags: f}
 	if err := d.run(ctx); err != nil {
 		return err
 	}
-	return d.print(a.printer(l))
+	return d.print(s.out)
 }
 
 // seeder makes what is missing, one thing after the other.
 type seeder struct {
 	app     *app
 	session *session
-	loaded  *config.Loaded
 	flags   *seedFlags
 	done    []seeded
 }
@@ -401,7 +399,7 @@ func (d *seeder) served(ctx context.Context, name, path string, ofTenant bool) e
 	}
 	id := d.session.id
 	id.token, id.name = secret, "the key in "+path
-	conn, err := client.Dial(clientConfig(d.loaded, id))
+	conn, err := client.Dial(clientConfig(d.session.loaded, id))
 	if err != nil {
 		return d.failed("use the key "+name, err)
 	}

@@ -40,17 +40,13 @@ func (a *app) snapshotSaveCommand() *cobra.Command {
 may be - for standard output.`,
 		Example: "  fairlead cluster snapshot save control.snap\n  fairlead cluster snapshot save cell-a.snap --cell cell-a\n  fairlead cluster snapshot save - > control.snap",
 		Args:    arguments(false, "FILE"), ValidArgsFunction: offerFiles(),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCell(cmd, cellName); err != nil {
 				return err
 			}
-			if err := checkNewFile(args[0], force); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return checkNewFile(args[0], force)
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), snapshotTimeout)
 			defer cancel()
 			n, err := a.saveSnapshot(ctx, s, cellName, args[0])
@@ -62,8 +58,8 @@ may be - for standard output.`,
 				return nil
 			}
 			a.next("fairlead cluster snapshot restore %s%s brings it back", shellWord(args[0]), withCell(cellName))
-			return printSaved(a.printer(l), args[0], cellName, n)
-		},
+			return printSaved(s.out, args[0], cellName, n)
+		}),
 	}
 	cellFlag(cmd, &cellName, "`cell` whose state is meant; control's when not given")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")
@@ -201,7 +197,7 @@ func (a *app) restoreSnapshot(cmd *cobra.Command, cellName, path string, dryRun,
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return failure.Usagef("name a file that fairlead cluster snapshot save wrote", "%s is empty or no file", path)
 	}
-	s, l, err := a.connect(cmd, roleAdmin)
+	s, err := a.connect(cmd, roleAdmin)
 	if err != nil {
 		return err
 	}
@@ -224,7 +220,7 @@ func (a *app) restoreSnapshot(cmd *cobra.Command, cellName, path string, dryRun,
 	if err != nil {
 		return err
 	}
-	p := a.printer(l)
+	p := s.out
 	if !p.Human() {
 		return p.Object(ownerOf(cellName), resp)
 	}

@@ -95,11 +95,11 @@ func (a *app) runCostReport(cmd *cobra.Command, c *costFlags) error {
 	if err != nil {
 		return err
 	}
-	s, l, err := a.connectCell(cmd, roleAdmin, c.cell)
+	s, err := a.connectCell(cmd, roleAdmin, c.cell)
 	if err != nil {
 		return err
 	}
-	format, err := c.format.of(cmd, "", l.Config.Client.Output)
+	format, err := c.format.of(cmd, "", s.loaded.Config.Client.Output)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -46,12 +45,12 @@ It creates the three tenants if they are missing. At its end it cancels its jobs
 				return failure.Usagef("give --for 1s or more, and --job from 1s to 1m",
 					"--for is %v and --job is %v", lasts.d, job.d)
 			}
-			s, l, err := a.connectCell(cmd, roleAdmin, cellName)
+			s, err := a.connectCell(cmd, roleAdmin, cellName)
 			if err != nil {
 				return err
 			}
 			f := &flood{app: a, admin: s, job: job.d, lasts: lasts.d, senders: map[string]*session{}}
-			if err := f.prepare(cmd.Context(), l); err != nil {
+			if err := f.prepare(cmd.Context()); err != nil {
 				return err
 			}
 			return f.run(cmd.Context())
@@ -73,7 +72,7 @@ type flood struct {
 	pinned     bool // hooli, by this run
 }
 
-func (f *flood) prepare(ctx context.Context, l *config.Loaded) error {
+func (f *flood) prepare(ctx context.Context) error {
 	s := f.admin
 	st, err := call(ctx, s, "get the status", s.status.GetStatus, &pb.GetStatusRequest{})
 	if needsCell(err) {
@@ -93,7 +92,7 @@ func (f *flood) prepare(ctx context.Context, l *config.Loaded) error {
 		}
 	}
 	for _, id := range append([]string{floodTenant}, floodQuiet...) {
-		if err := f.enrol(ctx, l, id, st.GetCell()); err != nil {
+		if err := f.enrol(ctx, id, st.GetCell()); err != nil {
 			return err
 		}
 	}
@@ -101,7 +100,7 @@ func (f *flood) prepare(ctx context.Context, l *config.Loaded) error {
 }
 
 // enrol creates a tenant if it is missing, and a key for it.
-func (f *flood) enrol(ctx context.Context, l *config.Loaded, id, cellName string) error {
+func (f *flood) enrol(ctx context.Context, id, cellName string) error {
 	s := f.admin
 	_, err := call(ctx, s, "create tenant "+id, s.tenants.CreateTenant,
 		&pb.CreateTenantRequest{Id: id, Placement: &pb.PlacementRules{Cell: cellName}})
@@ -114,7 +113,7 @@ func (f *flood) enrol(ctx context.Context, l *config.Loaded, id, cellName string
 		Lifetime: durationpb.New(f.lasts + time.Minute),
 	})
 	if err == nil {
-		f.senders[id], err = f.app.dialTarget(l,
+		f.senders[id], err = f.app.dialTarget(s.loaded,
 			target{addr: s.id.addr, token: key.GetSecret(), name: "the flood's key"})
 	}
 	return err

@@ -52,15 +52,9 @@ func (a *app) jobListCommand() *cobra.Command {
 		Long: "List shows the tenant's jobs, newest first, without payloads and results.",
 		Example: "  fairlead job list --limit 20\n  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
 			"  fairlead job list --error 'connection refused' --ended-after 2h",
-		Args: arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := chosen.check(cmd); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleTenant)
-			if err != nil {
-				return err
-			}
+		Args:    arguments(false),
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return chosen.check(cmd) },
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
 			f := chosen.filter(a.now())
 			filter := &fairleadv1.ListJobsRequest{
 				States: f.GetStates(), Operation: f.GetOperation(), Class: f.GetClass(), Labels: f.GetLabels(), OlderThan: f.GetOlderThan(), NewerThan: f.GetNewerThan(),
@@ -68,12 +62,12 @@ func (a *app) jobListCommand() *cobra.Command {
 				SubmittedAfter: f.GetSubmittedAfter(), SubmittedBefore: f.GetSubmittedBefore(),
 				EndedAfter: f.GetEndedAfter(), EndedBefore: f.GetEndedBefore(),
 			}
-			return writePages(a.printer(l), a.jobView(), limit, func(size int32, token string) ([]*fairleadv1.Job, string, error) {
+			return writePages(s.out, a.jobView(), limit, func(size int32, token string) ([]*fairleadv1.Job, string, error) {
 				filter.PageSize, filter.PageToken = size, token
 				resp, err := call(cmd.Context(), s, "list jobs", s.jobs.ListJobs, filter)
 				return resp.GetJobs(), resp.GetNextPageToken(), err
 			})
-		},
+		}),
 	}
 	chosen.add(cmd, stateNames())
 	limitFlag(cmd, &limit)
@@ -105,7 +99,7 @@ are left alone. Ctrl-C stops the work; with --detach it goes on without this com
 			if many.all {
 				return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_CANCEL)
 			}
-			s, l, err := a.connect(cmd, roleTenant)
+			s, err := a.connect(cmd, roleTenant)
 			if err != nil {
 				return err
 			}
@@ -116,7 +110,7 @@ are left alone. Ctrl-C stops the work; with --detach it goes on without this com
 				},
 				Name: func(r *fairleadv1.CancelJobResponse) string { return r.GetJob().GetId() },
 			}
-			return eachOf(a, a.printer(l), view, args, func(arg string) (*fairleadv1.CancelJobResponse, error) {
+			return eachOf(a, s.out, view, args, func(arg string) (*fairleadv1.CancelJobResponse, error) {
 				id, err := s.resolve(cmd.Context(), arg)
 				if err != nil {
 					return nil, err
@@ -148,11 +142,11 @@ expired or were quarantined; cancelled ones only with --state cancelled.`,
 			if many.all {
 				return a.changeAll(cmd, &many, fairleadv1.BulkAction_BULK_ACTION_RETRY)
 			}
-			s, l, err := a.connect(cmd, roleTenant)
+			s, err := a.connect(cmd, roleTenant)
 			if err != nil {
 				return err
 			}
-			err = eachOf(a, a.printer(l), a.jobView(), args, func(arg string) (*fairleadv1.Job, error) {
+			err = eachOf(a, s.out, a.jobView(), args, func(arg string) (*fairleadv1.Job, error) {
 				id, err := s.resolve(cmd.Context(), arg)
 				if err != nil {
 					return nil, err

@@ -232,7 +232,7 @@ func bulkWorkOf(action fairleadv1.BulkAction) bulkWork {
 
 // changeAll counts the jobs that match, asks, and has the server change them.
 func (a *app) changeAll(cmd *cobra.Command, f *bulkFlags, action fairleadv1.BulkAction) error {
-	s, _, err := a.connect(cmd, roleTenant)
+	s, err := a.connect(cmd, roleTenant)
 	if err != nil {
 		return err
 	}

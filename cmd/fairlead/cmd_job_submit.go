@@ -151,7 +151,7 @@ func (a *app) submit(cmd *cobra.Command, args []string, f *submitFlags) error {
 		a.sayf("The job %s is accepted.", resp.GetJobId())
 		ctx, cancel := withTimeout(cmd.Context(), f.waitTimeout.d)
 		defer cancel()
-		return a.waitAll(ctx, l, s, p, []string{resp.GetJobId()})
+		return a.waitAll(ctx, s, []string{resp.GetJobId()})
 	}
 	return a.printSubmitted(p, resp)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -30,14 +29,10 @@ time-out came first. Progress and failed attempts are told on standard error as 
 requests, and gives up when the server is out of reach for 5 minutes. Interrupting it never touches the jobs.`,
 		Example: "  fairlead job wait $(fairlead job list --state ready,leased -o name) --timeout 10m",
 		Args:    arguments(true, "JOB"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkTimeout(cmd, "timeout", timeout.d); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleTenant)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
+			return checkTimeout(cmd, "timeout", timeout.d)
+		},
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			ctx, cancel := withTimeout(cmd.Context(), timeout.d)
 			defer cancel()
 			var ids []string
@@ -48,11 +43,18 @@ requests, and gives up when the server is out of reach for 5 minutes. Interrupti
 				}
 				ids = append(ids, id)
 			}
-			return a.waitAll(ctx, l, s, a.printer(l), ids)
-		},
+			return a.waitAll(ctx, s, ids)
+		}),
 	}
 	cmd.Flags().Var(timeout, "timeout", "longest wait, then exit code 5; for ever when it is not given")
 	return cmd
+}
+
+// waitClient returns a client that tells people why it repeats a call.
+func (a *app) waitClient(s *session) (*client.Client, error) {
+	cfg := clientConfig(s.loaded, s.id)
+	cfg.Log = slog.New(&talkHandler{app: a, addr: s.id.addr})
+	return client.New(cfg)
 }
 
 func checkTimeout(cmd *cobra.Command, flag string, d time.Duration) error {
@@ -71,10 +73,8 @@ func withTimeout(ctx context.Context, d time.Duration) (context.Context, context
 }
 
 // waitAll waits for the jobs one after the other, which takes no longer than the slowest, and writes them. The error is of their final states.
-func (a *app) waitAll(ctx context.Context, l *config.Loaded, s *session, p *output.Printer, ids []string) error {
-	cfg := clientConfig(l, s.id)
-	cfg.Log = slog.New(&talkHandler{app: a, addr: s.id.addr})
-	c, err := client.New(cfg)
+func (a *app) waitAll(ctx context.Context, s *session, ids []string) error {
+	c, err := a.waitClient(s)
 	if err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func (a *app) waitAll(ctx context.Context, l *config.Loaded, s *session, p *outp
 		jobs = append(jobs, j)
 	}
 	if len(jobs) == 1 {
-		if err := a.printJob(p, jobs[0]); err != nil {
+		if err := a.printJob(s.out, jobs[0]); err != nil {
 			return err
 		}
 		return a.finalState(jobs)
 	}
-	list := output.NewList(p, a.jobView())
+	list := output.NewList(s.out, a.jobView())
 	if err := list.Add(jobs...); err != nil {
 		return err
 	}

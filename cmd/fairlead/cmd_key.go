@@ -114,7 +114,7 @@ the Go SDK, --tenant of fairlead job). A key of the platform with the scope work
 			if err != nil {
 				return err
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
+			s, err := a.connect(cmd, roleAdmin)
 			if err != nil {
 				return err
 			}
@@ -122,7 +122,7 @@ the Go SDK, --tenant of fairlead job). A key of the platform with the scope work
 			if err != nil {
 				return err
 			}
-			return a.printNewKey(a.printer(l), resp)
+			return a.printNewKey(s.out, resp)
 		},
 	}
 	cmd.Flags().StringVar(&f.tenant, "tenant", "", "`tenant` whose key it is; the platform's when empty")
@@ -190,22 +190,21 @@ func (a *app) keyListCommand() *cobra.Command {
 		Long:    "List shows the keys, revoked ones included.",
 		Example: "  fairlead key list\n  fairlead key list --tenant acme -o wide",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(_ *cobra.Command, _ []string) error {
 			if tenant != "" {
 				if err := checkTenant("--tenant", tenant); err != nil {
 					return err
 				}
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return writePages(a.printer(l), a.keyView(), limit, func(size int32, token string) ([]*fairleadv1.Key, string, error) {
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.keyView(), limit, func(size int32, token string) ([]*fairleadv1.Key, string, error) {
 				req := &fairleadv1.ListKeysRequest{Tenant: tenant, PageSize: size, PageToken: token}
 				resp, err := call(cmd.Context(), s, "list keys", s.keys.ListKeys, req)
 				return resp.GetKeys(), resp.GetNextPageToken(), err
 			})
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only the keys of this `tenant`")
 	limitFlag(cmd, &limit)

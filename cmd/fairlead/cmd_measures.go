@@ -53,7 +53,7 @@ was in the way. Measures begin anew when the cell has a new leader; the answer s
 			}
 			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(args[0])), roleAdmin
 		}
-		s, _, err := a.connect(cmd, r)
+		s, err := a.connect(cmd, r)
 		if err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ CELL may be left out where there is only one. It needs a key with the scope oper
 		if err != nil {
 			return err
 		}
-		s, _, err := a.connect(cmd, roleAdmin)
+		s, err := a.connect(cmd, roleAdmin)
 		if err != nil {
 			return err
 		}

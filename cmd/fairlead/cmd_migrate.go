@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -34,7 +33,7 @@ nothing is lost by either. These commands need a key with the scope operate.`,
 type moveFlags struct{ tenant, to string }
 
 func (f *moveFlags) add(a *app, cmd *cobra.Command, to string) {
-	cmd.Args = atMostOne("TENANT")
+	cmd.Args = optionalArgument("TENANT")
 	cmd.ValidArgsFunction = a.completeOne(tenantNames)
 	cmd.Flags().StringVar(&f.tenant, "tenant", "", "`tenant` to move; may stand without --tenant as well")
 	cmd.Flags().StringVar(&f.to, "to", "", to)
@@ -59,17 +58,6 @@ func (f *moveFlags) check(cmd *cobra.Command, args []string) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
-}
-
-// atMostOne lets the one argument of a command stand in a flag instead.
-func atMostOne(name string) cobra.PositionalArgs {
-	one := arguments(false, name)
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return nil
-		}
-		return one(cmd, args)
-	}
 }
 
 // migrationOptions are the flags that say how a migration is done. What is not given has the server's default.
@@ -135,7 +123,7 @@ func (f *migrationOptions) message(cmd *cobra.Command) *fairleadv1.MigrationOpti
 type migrationFlags struct{ tenant, id, given string }
 
 func (f *migrationFlags) add(a *app, cmd *cobra.Command) {
-	cmd.Args = atMostOne("TENANT")
+	cmd.Args = optionalArgument("TENANT")
 	cmd.ValidArgsFunction = a.completeOne(movingTenants)
 	cmd.Flags().StringVar(&f.tenant, "tenant", "", "`tenant` whose latest migration is meant; it or an id may stand without --tenant as well")
 	cmd.Flags().StringVar(&f.id, "id", "", "`id` of the migration, as fairlead migrate list shows it")
@@ -167,6 +155,19 @@ func (f *migrationFlags) check(cmd *cobra.Command, args []string) error {
 	default:
 		return checkTenant("TENANT", f.given)
 	}
+}
+
+// aboutMigration returns a command's RunE that finds the migration before it calls run.
+func (a *app) aboutMigration(
+	f *migrationFlags, run func(context.Context, *session, *fairleadv1.Migration) error,
+) func(*cobra.Command, []string) error {
+	return a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+		m, err := f.find(cmd.Context(), s)
+		if err != nil {
+			return err
+		}
+		return run(cmd.Context(), s, m)
+	})
 }
 
 // find returns the migration. An argument is a tenant's if that has one, and else an id.
@@ -204,19 +205,15 @@ it was taken back. An interrupt ends the wait, not the migration.`,
 		Example: `  fairlead migrate start --tenant acme --to cell-b --dry-run
   fairlead migrate start --tenant acme --to cell-b --wait
   fairlead migrate start acme --to cell-b --manual --bytes-per-second 4MiB`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(f.check(cmd, args), o.check(cmd), w.check(), exclusive(cmd, "dry-run", "wait")); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			if dryRun {
-				return a.planMigration(cmd.Context(), s, a.printer(l), &fairleadv1.PlanMigrationRequest{Tenant: f.tenant, Target: f.to, Options: o.message(cmd)})
-			}
-			return a.startMigration(cmd.Context(), s, l, &w, &fairleadv1.StartMigrationRequest{Tenant: f.tenant, Target: f.to, Options: o.message(cmd)})
+		PreRunE: func(cmd *cobra.Command, args []string) error {
+			return errors.Join(f.check(cmd, args), o.check(cmd), w.check(), exclusive(cmd, "dry-run", "wait"))
 		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			if dryRun {
+				return a.planMigration(cmd.Context(), s, s.out, &fairleadv1.PlanMigrationRequest{Tenant: f.tenant, Target: f.to, Options: o.message(cmd)})
+			}
+			return a.startMigration(cmd.Context(), s, &w, &fairleadv1.StartMigrationRequest{Tenant: f.tenant, Target: f.to, Options: o.message(cmd)})
+		}),
 	}
 	f.add(a, cmd, "`cell` that it goes to; the best by placement when not given")
 	o.add(cmd)
@@ -231,12 +228,12 @@ const (
 	migrationInterval    = 500 * time.Millisecond
 )
 
-func (a *app) startMigration(ctx context.Context, s *session, l *config.Loaded, w *waitFlags, req *fairleadv1.StartMigrationRequest) error {
+func (a *app) startMigration(ctx context.Context, s *session, w *waitFlags, req *fairleadv1.StartMigrationRequest) error {
 	resp, err := call(ctx, s, "start the migration of "+req.GetTenant(), s.migrations.StartMigration, req)
 	if err != nil {
 		return err
 	}
-	m, p := resp.GetMigration(), a.printer(l)
+	m, p := resp.GetMigration(), s.out
 	if resp.GetCreated() {
 		a.sayf("The migration %s moves %s from %s to %s.", output.Safe(m.GetId()), output.Safe(m.GetTenant()), output.Safe(m.GetSource()), output.Safe(m.GetTarget()))
 	} else {

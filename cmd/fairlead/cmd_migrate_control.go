@@ -44,7 +44,7 @@ func (a *app) controlCommand(cmd *cobra.Command, c *control) *cobra.Command {
 	if c.goal != nil {
 		w.addWith(cmd, c.until, migrationWaitDefault, migrationInterval)
 	}
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		errs := []error{f.check(cmd, args), exclusive(cmd, "dry-run", "wait")}
 		if c.goal != nil {
 			errs = append(errs, w.check())
@@ -52,28 +52,20 @@ func (a *app) controlCommand(cmd *cobra.Command, c *control) *cobra.Command {
 		if c.check != nil {
 			errs = append(errs, c.check())
 		}
-		if err := errors.Join(errs...); err != nil {
-			return err
-		}
-		s, l, err := a.connect(cmd, roleAdmin)
-		if err != nil {
-			return err
-		}
-		m, err := f.find(cmd.Context(), s)
-		if err != nil {
-			return err
-		}
+		return errors.Join(errs...)
+	}
+	cmd.RunE = a.aboutMigration(&f, func(ctx context.Context, s *session, m *fairleadv1.Migration) error {
 		req := &fairleadv1.ControlMigrationRequest{Id: m.GetId(), Action: c.action, Why: why, DryRun: dryRun}
 		if c.fill != nil {
 			c.fill(req)
 		}
 		if c.asks != "" && !yes && !dryRun {
-			if err := a.askMigration(cmd.Context(), s, c, m, req); err != nil {
+			if err := a.askMigration(ctx, s, c, m, req); err != nil {
 				return err
 			}
 		}
-		return a.control(cmd.Context(), s, l, &w, c, m, req)
-	}
+		return a.control(ctx, s, &w, c, m, req)
+	})
 	return cmd
 }
 
@@ -92,9 +84,9 @@ func (a *app) askMigration(ctx context.Context, s *session, c *control, m *fairl
 
 // control does it, waits for it if that is asked for, and prints the migration.
 func (a *app) control(
-	ctx context.Context, s *session, l *config.Loaded, w *waitFlags, c *control, m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest,
+	ctx context.Context, s *session, w *waitFlags, c *control, m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest,
 ) error {
-	p := a.printer(l)
+	p := s.out
 	resp, err := call(ctx, s, c.doing+" the migration "+m.GetId(), s.migrations.ControlMigration, req)
 	if err != nil {
 		return controlProblem(err, c, m)

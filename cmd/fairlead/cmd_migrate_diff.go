@@ -26,23 +26,18 @@ func (a *app) migrateDiffCommand() *cobra.Command {
 		Long: `Diff compares the digests of a tenant's jobs and keys in both cells, and names what differs. While the tenant is served what was changed a moment
 ago is on its way: a difference counts when both cells were compared as of the same change. The exit code is 1 when something differs.`,
 		Example: "  fairlead migrate diff --tenant acme\n  fairlead migrate diff --tenant acme --class batch -o json",
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
 				return err
 			}
 			if limit < 1 {
 				return failure.Usagef("give a number of differences", "--limit is %d, below 1", limit)
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			m, err := f.find(cmd.Context(), s)
-			if err != nil {
-				return err
-			}
-			return a.diffMigration(cmd.Context(), s, a.printer(l), m, classOf(class.value), limit)
+			return nil
 		},
+		RunE: a.aboutMigration(&f, func(ctx context.Context, s *session, m *fairleadv1.Migration) error {
+			return a.diffMigration(ctx, s, s.out, m, classOf(class.value), limit)
+		}),
 	}
 	f.add(a, cmd)
 	classFlag(cmd, class, "class to compare; both when not given")

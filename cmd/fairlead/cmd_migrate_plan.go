@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -27,19 +28,12 @@ The exit code is 0 when it can be done now, and 3 when a gate blocks it.`,
 		Example: `  fairlead migrate plan --tenant acme --to cell-b
   fairlead migrate plan acme
   fairlead migrate plan acme --to cell-b -o json`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(cmd, args); err != nil {
-				return err
-			}
-			if err := o.check(cmd); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return a.planMigration(cmd.Context(), s, a.printer(l), &fairleadv1.PlanMigrationRequest{Tenant: f.tenant, Target: f.to, Options: o.message(cmd)})
+		PreRunE: func(cmd *cobra.Command, args []string) error {
+			return cmp.Or(f.check(cmd, args), o.check(cmd))
 		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return a.planMigration(cmd.Context(), s, s.out, &fairleadv1.PlanMigrationRequest{Tenant: f.tenant, Target: f.to, Options: o.message(cmd)})
+		}),
 	}
 	f.add(a, cmd, "`cell` that it would go to; the best by placement when not given")
 	o.add(cmd)

@@ -28,7 +28,7 @@ cell or the migration has ended otherwise: the exit code is 0 for the first, and
 		Example: `  fairlead migrate status --tenant acme
   fairlead migrate status acme --watch
   fairlead migrate status --tenant acme -o json`,
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
 				return err
 			}
@@ -38,19 +38,14 @@ cell or the migration has ended otherwise: the exit code is 0 for the first, and
 			if timeout.d < 0 {
 				return failure.Usagef("give a duration such as 1h, or 0s for no bound", "--timeout is %v, below 0", timeout)
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			m, err := f.find(cmd.Context(), s)
-			if err != nil {
-				return err
-			}
-			if watch {
-				return a.watchMigration(cmd.Context(), s, a.printer(l), m, interval, timeout)
-			}
-			return a.printMigration(a.printer(l), m)
+			return nil
 		},
+		RunE: a.aboutMigration(&f, func(ctx context.Context, s *session, m *fairleadv1.Migration) error {
+			if watch {
+				return a.watchMigration(ctx, s, s.out, m, interval, timeout)
+			}
+			return a.printMigration(s.out, m)
+		}),
 	}
 	f.add(a, cmd)
 	cmd.Flags().BoolVar(&watch, "watch", false, "go on until it is at rest")
@@ -158,20 +153,14 @@ func (a *app) migrateListCommand() *cobra.Command {
 		Long:    "List shows migrations, newest first: those under way and those that ended, as far back as they are kept.",
 		Example: "  fairlead migrate list --live\n  fairlead migrate list --cell cell-a -o wide\n  fairlead migrate list -o name",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkCell(cmd, cellName); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return writePages(a.printer(l), a.migrationView(), limit, func(size int32, token string) ([]*fairleadv1.Migration, string, error) {
+		PreRunE: func(cmd *cobra.Command, _ []string) error { return checkCell(cmd, cellName) },
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.migrationView(), limit, func(size int32, token string) ([]*fairleadv1.Migration, string, error) {
 				req := &fairleadv1.ListMigrationsRequest{Live: live, Cell: cellName, PageSize: size, PageToken: token}
 				resp, err := call(cmd.Context(), s, "list migrations", s.migrations.ListMigrations, req)
 				return resp.GetMigrations(), resp.GetNextPageToken(), err
 			})
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&live, "live", false, "only those that have not ended")
 	cmd.Flags().StringVar(&cellName, "cell", "", "only those from or to this `cell`")
@@ -210,26 +199,16 @@ func (a *app) migrateEventsCommand() *cobra.Command {
 		Use: "events --tenant TENANT", Short: "Show who did what to a migration, when and why",
 		Long:    "Events shows what happened to a migration, the oldest first, as far back as it is kept: who or what did it, why, in which attempt, and the epoch it led to.",
 		Example: "  fairlead migrate events --tenant acme\n  fairlead migrate events --tenant acme -o json",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(cmd, args); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			m, err := f.find(cmd.Context(), s)
-			if err != nil {
-				return err
-			}
-			list := output.NewList(a.printer(l), eventView())
+		PreRunE: f.check,
+		RunE: a.aboutMigration(&f, func(_ context.Context, s *session, m *fairleadv1.Migration) error {
+			list := output.NewList(s.out, eventView())
 			if len(m.GetEvents()) > 0 {
 				if err := list.Add(m.GetEvents()...); err != nil {
 					return err
 				}
 			}
 			return list.Close()
-		},
+		}),
 	}
 	f.add(a, cmd)
 	return cmd

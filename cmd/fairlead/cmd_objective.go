@@ -38,7 +38,7 @@ Set an objective with fairlead tenant update --objective. List needs a key with 
 admin. When a cell does not answer it lists the others, and fails.`,
 		Example: "  fairlead objective list\n  fairlead objective list --broken --class batch -o wide",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(_ *cobra.Command, _ []string) error {
 			if limit < 0 {
 				return failure.Usagef("give a number, or 0 for all", "--limit is %d, below 0", limit)
 			}
@@ -49,16 +49,15 @@ admin. When a cell does not answer it lists the others, and fails.`,
 				}
 				req.Class = fairleadv1.Class(c)
 			}
-			s, _, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			cells, err := measuredCells(cmd.Context(), s, cellName)
 			if err != nil {
 				return err
 			}
 			return a.listObjectives(cmd.Context(), s, cells, req, limit)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&req.Broken, "broken", false, "only objectives that are broken now")
 	cmd.Flags().StringVar(&class, "class", "", "only this `class`: interactive or batch")

@@ -31,14 +31,10 @@ func (a *app) organizationCreateCommand() *cobra.Command {
 128 bytes of any text. In each class its reservation is 0, or no less than the sum of its tenants'.`,
 		Example: "  fairlead organization create acme\n  fairlead organization create globex --weight 2 --reservation interactive=2,batch=4 --limit 10",
 		Args:    arguments(false, "ORGANIZATION"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(checkTenant("ORGANIZATION", args[0]), f.check()); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			return errors.Join(checkTenant("ORGANIZATION", args[0]), f.check())
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.CreateOrganizationRequest{
 				Id: args[0], DisplayName: f.displayName, Weight: given(cmd, "weight", f.weight),
 				ReservationInteractive: f.reservation.m["interactive"], ReservationBatch: f.reservation.m["batch"], Limit: f.limit,
@@ -48,12 +44,12 @@ func (a *app) organizationCreateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.printOrganization(a.printer(l), resp.GetOrganization()); err != nil {
+			if err := a.printOrganization(s.out, resp.GetOrganization()); err != nil {
 				return err
 			}
 			a.next("fairlead tenant create TENANT --organization %s", shellWord(args[0]))
 			return nil
-		},
+		}),
 	}
 	f.add(cmd, organizationLimit)
 	return cmd
@@ -78,7 +74,7 @@ func (a *app) organizationUpdateCommand() *cobra.Command {
 			if proto.Equal(req, &fairleadv1.UpdateOrganizationRequest{Id: args[0]}) {
 				return failure.Usagef("give one of --display-name, --weight, --reservation, --limit, --plan, --inherit", "there is nothing to change")
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
+			s, err := a.connect(cmd, roleAdmin)
 			if err != nil {
 				return err
 			}
@@ -86,7 +82,7 @@ func (a *app) organizationUpdateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.printOrganization(a.printer(l), resp.GetOrganization())
+			return a.printOrganization(s.out, resp.GetOrganization())
 		},
 	}
 	f.add(cmd, organizationLimit)

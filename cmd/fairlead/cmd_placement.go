@@ -31,7 +31,7 @@ func (a *app) placementShowCommand() *cobra.Command {
 		Long:    "Show lists every cell with its load, then the home of each tenant's lanes, and the tenants that no cell could take.",
 		Example: "  fairlead placement show\n  fairlead placement show --cell cell-a -o wide\n  fairlead placement show --tenant acme -o json",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			errs := []error{checkCell(cmd, cellName)}
 			if cmd.Flags().Changed("tenant") {
 				errs = append(errs, checkTenant("--tenant", tenant))
@@ -39,13 +39,9 @@ func (a *app) placementShowCommand() *cobra.Command {
 			if limit < 0 {
 				errs = append(errs, &cell.FieldError{Field: "--limit", Problem: fmt.Sprintf("is %d, below 0", limit), Remedy: "give a number of lanes, or 0 for all"})
 			}
-			if err := errors.Join(errs...); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return errors.Join(errs...)
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
 			all := &fairleadv1.ShowPlacementResponse{}
 			for token := ""; ; {
 				req := &fairleadv1.ShowPlacementRequest{Cell: cellName, Tenant: tenant, PageSize: pageSizeMax, PageToken: token}
@@ -65,8 +61,8 @@ func (a *app) placementShowCommand() *cobra.Command {
 			if limit > 0 && len(all.GetAssignments()) > limit {
 				all.Assignments = all.GetAssignments()[:limit]
 			}
-			return a.printPlacement(a.printer(l), all)
-		},
+			return a.printPlacement(s.out, all)
+		}),
 	}
 	cellFlag(cmd, &cellName, "only this `cell`")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only this `tenant`")
@@ -231,15 +227,14 @@ looked at, and it is refused when what it relies on has changed since; without, 
 first.`,
 		Example: "  fairlead placement apply --index 4711\n  fairlead placement apply --place-only --yes",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("index") && index == 0 {
 				return failure.Usagef("give the index that fairlead placement plan shows, or leave it out", "--index is 0")
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			p := a.printer(l)
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			p := s.out
 			if index == 0 || dryRun {
 				plan, err := call(cmd.Context(), s, "plan the placement", s.placement.PlanPlacement, &fairleadv1.PlanPlacementRequest{PlaceOnly: placeOnly})
 				if err != nil {
@@ -270,7 +265,7 @@ first.`,
 				a.next("fairlead migrate list --live")
 			}
 			return a.printDone(p, tenantsOf(resp.GetPlan()), resp, "%d decisions took effect, and %d go on as migrations.", resp.GetApplied(), resp.GetNeedMigration())
-		},
+		}),
 	}
 	cmd.Flags().Uint64Var(&index, "index", 0, "`index` of the plan that was looked at")
 	placeOnlyFlag(cmd, &placeOnly)
@@ -334,21 +329,17 @@ func (a *app) placementExplainCommand() *cobra.Command {
 --now it decides anew, and changes nothing.`,
 		Example: "  fairlead placement explain acme\n  fairlead placement explain acme --now -o json",
 		Args:    arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkTenant("TENANT", args[0]); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			return checkTenant("TENANT", args[0])
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "explain the placement of "+args[0], s.placement.ExplainPlacement,
 				&fairleadv1.ExplainPlacementRequest{Tenant: args[0], Now: now})
 			if err != nil {
 				return err
 			}
-			return a.printExplained(a.printer(l), args[0], resp)
-		},
+			return a.printExplained(s.out, args[0], resp)
+		}),
 	}
 	cmd.Flags().BoolVar(&now, "now", false, "decide anew, instead of showing the decision that was made")
 	return cmd

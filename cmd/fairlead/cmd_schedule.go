@@ -401,11 +401,7 @@ func (a *app) scheduleRunCommand() *cobra.Command {
 With the overlap policy skip or queue it is refused while an earlier job has not ended.`,
 		Example: "  fairlead schedule run nightly --wait\n  fairlead schedule run nightly --force",
 		Args:    arguments(false, "SCHEDULE"), ValidArgsFunction: a.completeSchedule(),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, l, err := a.connect(cmd, roleTenant)
-			if err != nil {
-				return err
-			}
+		RunE: a.online(roleTenant, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := endure(cmd.Context(), a, s, s.timeout, false, "run the schedule "+args[0],
 				s.schedules.RunSchedule,
 				&fairleadv1.RunScheduleRequest{Id: args[0], Force: force, RequestId: newKey()})
@@ -415,14 +411,14 @@ With the overlap policy skip or queue it is refused while an earlier job has not
 			job := resp.GetJobId()
 			if wait {
 				a.sayf("The job %s is accepted.", job)
-				return a.waitAll(cmd.Context(), l, s, s.out, []string{job})
+				return a.waitAll(cmd.Context(), s, []string{job})
 			}
 			defer a.next("%s", a.jobLine("wait", job))
 			if s.out.Human() {
 				return s.out.Text(output.Safe(job))
 			}
 			return s.out.Object(job, resp)
-		},
+		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "submit it although an earlier job has not ended")
 	cmd.Flags().BoolVar(&wait, "wait", false,

@@ -68,7 +68,7 @@ func (a *app) runCapture(cmd *cobra.Command, c *captureFlags) error {
 	if err != nil {
 		return err
 	}
-	s, _, err := a.connectCell(cmd, roleAdmin, c.cell)
+	s, err := a.connectCell(cmd, roleAdmin, c.cell)
 	if err != nil {
 		return err
 	}

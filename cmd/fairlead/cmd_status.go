@@ -47,11 +47,11 @@ With --watch it repeats until it is interrupted: on a terminal in place, else on
 			if interval.d < watchMin {
 				return failure.Usagef("give a duration such as 2s", "--interval is %v, below %v", interval.d, watchMin)
 			}
-			s, l, err := a.connectCell(cmd, roleAdmin, cellName)
+			s, err := a.connectCell(cmd, roleAdmin, cellName)
 			if err != nil {
 				return err
 			}
-			p := a.printer(l)
+			p := s.out
 			get := func(ctx context.Context) (*fairleadv1.GetStatusResponse, error) {
 				st, err := call(ctx, s, "get the status", s.status.GetStatus, &fairleadv1.GetStatusRequest{LanesMax: int32(lanes)})
 				if err == nil && cellName != "" && st.GetCell() != cellName { // fairlead dev has one cell, which answers whatever is asked for

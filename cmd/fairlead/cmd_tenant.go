@@ -140,25 +140,21 @@ slots that run all the time. What a reservation does not use others may, and wha
   fairlead tenant create birch --running-max 40 --starts 2/120s
   fairlead tenant create cedar --require residency=eu --apart cedar-group --compute-min 4`,
 		Args: arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(checkTenant("TENANT", args[0]), f.check()); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			return errors.Join(checkTenant("TENANT", args[0]), f.check())
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "create the tenant "+args[0], s.tenants.CreateTenant, f.created(cmd, args[0]))
 			if err != nil {
 				return err
 			}
 			a.sayWarnings(resp.GetWarnings())
-			if err := a.printTenant(a.printer(l), resp.GetTenant()); err != nil {
+			if err := a.printTenant(s.out, resp.GetTenant()); err != nil {
 				return err
 			}
 			a.next("fairlead key create --tenant %s --scope submit,read", shellWord(args[0]))
 			return nil
-		},
+		}),
 	}
 	f.add(cmd, false)
 	return cmd
@@ -180,7 +176,7 @@ func (a *app) tenantUpdateCommand() *cobra.Command {
 				return failure.Usagef("give one of --display-name, --organization, --weight, --reservation, --limit, --credit, --running-max, --starts, "+
 					"--backlog-jobs-max, --backlog-bytes-max, "+termNames()+", --quota, --require, --apart, --compute-min, --cell, --anywhere, --plan, --inherit", "there is nothing to change")
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
+			s, err := a.connect(cmd, roleAdmin)
 			if err != nil {
 				return err
 			}
@@ -199,7 +195,7 @@ func (a *app) tenantUpdateCommand() *cobra.Command {
 				a.sayf("No quota of the plan %s holds for it now; --inherit quotas brings them back.",
 					output.Safe(plan))
 			}
-			return a.printTenant(a.printer(l), resp.GetTenant())
+			return a.printTenant(s.out, resp.GetTenant())
 		},
 	}
 	f.add(cmd, true)
@@ -230,23 +226,22 @@ func (a *app) tenantListCommand() *cobra.Command {
 		Long:    "List shows the tenants in the order of their ids.",
 		Example: "  fairlead tenant list\n  fairlead tenant list --organization acme -o wide",
 		Args:    arguments(false),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("organization") {
 				if err := checkTenant("--organization", organization); err != nil {
 					return err
 				}
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return writePages(a.printer(l), a.tenantView(), limit, func(size int32, token string) ([]*fairleadv1.Tenant, string, error) {
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, _ []string, s *session) error {
+			return writePages(s.out, a.tenantView(), limit, func(size int32, token string) ([]*fairleadv1.Tenant, string, error) {
 				req := &fairleadv1.ListTenantsRequest{PageSize: size, PageToken: token, Organization: organization}
 				req.Plan = plan
 				resp, err := call(cmd.Context(), s, "list tenants", s.tenants.ListTenants, req)
 				return resp.GetTenants(), resp.GetNextPageToken(), err
 			})
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&organization, "organization", "", "only tenants of the organization with this `id`")
 	cmd.Flags().StringVar(&plan, "plan", "", "only tenants that have the plan with this `id`")

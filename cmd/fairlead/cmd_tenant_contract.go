@@ -40,7 +40,7 @@ Only the last two are told other tenants' names. -o wide adds every day and ever
 			}
 			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(args[0])), roleAdmin
 		}
-		s, _, err := a.connect(cmd, r)
+		s, err := a.connect(cmd, r)
 		if err != nil {
 			return err
 		}

@@ -37,20 +37,16 @@ deletion goes on without it, and after crashes. Repeating the command waits for 
 		Example: `  fairlead tenant delete acme --dry-run
   fairlead tenant delete acme --yes -o json > acme-receipt.json`,
 		Args: arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := checkTenant("TENANT", args[0]); err != nil {
-				return err
-			}
-			s, _, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			return checkTenant("TENANT", args[0])
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			d, err := a.deleteTenant(cmd.Context(), s, args[0], yes, dryRun)
 			if err != nil || d == nil {
 				return err
 			}
 			return a.showReceipt(cmd.Context(), s, d, !noWait && !dryRun)
-		},
+		}),
 	}
 	yesFlag(cmd, &yes)
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "say what would be deleted, and delete nothing")

@@ -32,19 +32,15 @@ it is ahead of its reservation or behind, and what the next job of each class wa
 In the formats for machines it looks once and does not wait: two answers and their times are a rate.`,
 		Example: "  fairlead tenant explain acme\n  fairlead tenant explain acme --over 10s -o wide\n  fairlead tenant explain acme -o json",
 		Args:    arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(_ *cobra.Command, args []string) error {
 			if over.d < 0 || over.d > overMax {
 				return failure.Usagef("give a duration such as 10s, or 0 for one look", "--over is %v, outside 0s to %v", over.d, overMax)
 			}
-			if err := checkTenant("TENANT", args[0]); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
-			return a.explainTenant(cmd.Context(), s, a.printer(l), args[0], over.d)
+			return checkTenant("TENANT", args[0])
 		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
+			return a.explainTenant(cmd.Context(), s, s.out, args[0], over.d)
+		}),
 	}
 	cmd.Flags().Var(over, "over", "how long to look at what it gets, at most 1m")
 	return cmd

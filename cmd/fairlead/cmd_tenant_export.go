@@ -33,18 +33,14 @@ export, run fairlead tenant pause TENANT --refuse first. It needs a key with the
 		Example: `  fairlead tenant export acme --out acme.jsonl
   fairlead tenant export acme | gzip > acme.jsonl.gz`,
 		Args: arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := errors.Join(checkTenant("TENANT", args[0]), checkNewFile(path, force)); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			return errors.Join(checkTenant("TENANT", args[0]), checkNewFile(path, force))
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			id := s.id
 			id.tenant = args[0]
 			x := &export{app: a, admin: s, tenant: args[0], counts: map[string]int64{}}
-			if x.own, err = a.dialTarget(l, id); err != nil {
+			if x.own, err = a.dialTarget(s.loaded, id); err != nil {
 				return err
 			}
 			if path == "-" {
@@ -56,7 +52,7 @@ export, run fairlead tenant pause TENANT --refuse first. It needs a key with the
 				a.sayf("Exported %s: %s.", output.Safe(x.tenant), x.summary())
 			}
 			return err
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&path, "out", "-", "`file` to write, readable by its owner alone; - for standard output")
 	cmd.Flags().BoolVar(&force, "force", false, "replace a file that is there")

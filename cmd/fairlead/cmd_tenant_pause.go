@@ -49,15 +49,9 @@ goes on to when it is repeated without --refuse. It needs a key with the scope o
 		Example: `  fairlead tenant pause acme
   fairlead tenant pause acme --operation invoice.export
   fairlead tenant pause acme --class batch --refuse`,
-		Args: arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := part.check(cmd, args[0]); err != nil {
-				return err
-			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+		Args:    arguments(false, "TENANT"),
+		PreRunE: func(cmd *cobra.Command, args []string) error { return part.check(cmd, args[0]) },
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.PauseTenantRequest{Id: args[0], Class: classOf(part.class.value), Operation: part.operation, Refuse: refuse}
 			resp, err := call(cmd.Context(), s, "pause the tenant "+args[0], s.tenants.PauseTenant, req)
 			if err != nil {
@@ -69,13 +63,13 @@ goes on to when it is repeated without --refuse. It needs a key with the scope o
 			if part.operation != "" {
 				a.doubtOperation(cmd.Context(), s, req)
 			}
-			if err := a.printTenant(a.printer(l), resp.GetTenant()); err != nil {
+			if err := a.printTenant(s.out, resp.GetTenant()); err != nil {
 				return err
 			}
 			p := cell.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(part.operation)} // the numbers are the same
 			a.next("%s", p.Resume(cell.TenantID(args[0])))
 			return nil
-		},
+		}),
 	}
 	part.add(cmd)
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "accept no new jobs of it either")
@@ -111,17 +105,16 @@ What has waited starts in its order, at the tenant's usual share: nothing was sa
   fairlead tenant resume acme --operation invoice.export
   fairlead tenant resume acme --all`,
 		Args: arguments(false, "TENANT"),
-		RunE: func(cmd *cobra.Command, args []string) error {
+		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := part.check(cmd, args[0]); err != nil {
 				return err
 			}
 			if all && (part.class.value != "" || part.operation != "") {
 				return failure.Usagef("give one or the other", "--all stands beside --class or --operation")
 			}
-			s, l, err := a.connect(cmd, roleAdmin)
-			if err != nil {
-				return err
-			}
+			return nil
+		},
+		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			req := &fairleadv1.ResumeTenantRequest{
 				Id: args[0], Class: classOf(part.class.value), Operation: part.operation, AcceptOnly: refuse, All: all,
 			}
@@ -136,8 +129,8 @@ What has waited starts in its order, at the tenant's usual share: nothing was sa
 				left := cell.Pause{Class: cell.Class(p.GetClass()), Operation: cell.Operation(p.GetOperation())}
 				a.sayf("Still paused: %s. To resume it: %s", output.Safe(left.What()), output.Safe(left.Resume(cell.TenantID(args[0]))))
 			}
-			return a.printTenant(a.printer(l), resp.GetTenant())
-		},
+			return a.printTenant(s.out, resp.GetTenant())
+		}),
 	}
 	part.add(cmd)
 	cmd.Flags().BoolVar(&refuse, "refuse", false, "only accept new jobs again: it stays paused")

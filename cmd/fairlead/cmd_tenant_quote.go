@@ -114,7 +114,7 @@ func (a *app) tenantQuote(cmd *cobra.Command, args []string, f *quoteFlags) erro
 	if err != nil {
 		return err
 	}
-	s, _, err := a.connect(cmd, roleAdmin)
+	s, err := a.connect(cmd, roleAdmin)
 	if err != nil {
 		return err
 	}

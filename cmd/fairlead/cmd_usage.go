@@ -39,7 +39,7 @@ It needs a key with the scope read, submit, operate or admin.`,
 			}
 			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(tenant)), roleAdmin
 		}
-		s, _, err := a.connect(cmd, r)
+		s, err := a.connect(cmd, r)
 		if err != nil {
 			return err
 		}

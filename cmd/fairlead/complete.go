@@ -63,7 +63,7 @@ type names func(ctx context.Context, s *session) ([]string, error)
 // complete makes the shell offer what the server knows. Whatever goes wrong, it offers nothing: the command itself will say why.
 func (a *app) complete(r role, ask names) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		s, _, err := a.connect(cmd, r)
+		s, err := a.connect(cmd, r)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}

@@ -204,6 +204,7 @@ type session struct {
 	restores      fairleadv1connect.RestoreServiceClient
 	migrations    fairleadv1connect.MigrationServiceClient
 
+	loaded     *config.Loaded
 	conn       *client.Conn
 	id         target
 	sameTarget string // for commands to paste
@@ -211,12 +212,13 @@ type session struct {
 	out        *output.Printer // where answers go, in the format that was asked for
 }
 
-// online returns a command's RunE that connects to the server before it calls run.
+// online returns a command's RunE that connects to the server before it calls run. What can be
+// refused without a server belongs in PreRunE.
 func (a *app) online(
 	r role, run func(*cobra.Command, []string, *session) error,
 ) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		s, _, err := a.connect(cmd, r)
+		s, err := a.connect(cmd, r)
 		if err != nil {
 			return err
 		}
@@ -279,6 +281,7 @@ func (a *app) dialTarget(l *config.Loaded, id target) (*session, error) {
 		restores:      fairleadv1connect.NewRestoreServiceClient(conn.HTTP, conn.URL, opts...),
 		migrations:    fairleadv1connect.NewMigrationServiceClient(conn.HTTP, conn.URL, opts...),
 		contracts:     fairleadv1connect.NewContractServiceClient(conn.HTTP, conn.URL, opts...),
+		loaded:        l,
 		conn:          conn,
 		id:            id,
 		sameTarget:    a.sameTarget,
@@ -375,13 +378,12 @@ func (s *session) failed(doing string, err error) *failure.Call {
 }
 
 // connect reads the configuration and dials: what nearly every command begins with.
-func (a *app) connect(cmd *cobra.Command, r role) (*session, *config.Loaded, error) {
+func (a *app) connect(cmd *cobra.Command, r role) (*session, error) {
 	l, err := a.load(cmd)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	s, err := a.dial(l, r)
-	return s, l, err
+	return a.dial(l, r)
 }
 
 // tenantValue is a flag that takes the id of a tenant. An empty one is refused: a variable that is not
@@ -401,14 +403,13 @@ func (v *tenantValue) Set(s string) error {
 }
 
 // connectCell is connect for calls about one cell; the only one when cellName is empty.
-func (a *app) connectCell(cmd *cobra.Command, r role, cellName string) (*session, *config.Loaded, error) {
+func (a *app) connectCell(cmd *cobra.Command, r role, cellName string) (*session, error) {
 	if err := checkCell(cmd, cellName); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	l, err := a.load(cmd)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	s, err := a.dialCell(l, r, cellName)
-	return s, l, err
+	return a.dialCell(l, r, cellName)
 }

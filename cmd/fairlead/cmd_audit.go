@@ -205,7 +205,7 @@ func (c *chain) end(last *fairleadv1.ListAuditResponse) error {
 func (c *chain) print(p *output.Printer) error {
 	head := headValue{sequence: c.head.GetSequence(), hash: c.head.GetHash()}
 	if !p.Human() {
-		return printJSON(p, head.String(), struct {
+		return p.Value(head.String(), struct {
 			Records int    `json:"records"`
 			First   uint64 `json:"firstSequence"`
 			Last    uint64 `json:"lastSequence"`

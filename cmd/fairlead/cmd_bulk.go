@@ -42,10 +42,12 @@ func (a *app) bulkListCommand() *cobra.Command {
 		Example: "  fairlead bulk list\n  fairlead bulk list -o wide",
 		Args:    arguments(false),
 		RunE: a.online(roleTenant, func(cmd *cobra.Command, _ []string, s *session) error {
-			return writePages(s.out, a.bulkView(), 0, func(int32, string) ([]*fairleadv1.Bulk, string, error) {
-				resp, err := call(cmd.Context(), s, "list bulk operations", s.bulks.ListBulks, &fairleadv1.ListBulksRequest{})
-				return resp.GetBulks(), "", err
-			})
+			resp, err := call(cmd.Context(), s, "list bulk operations", s.bulks.ListBulks,
+				&fairleadv1.ListBulksRequest{})
+			if err != nil {
+				return err
+			}
+			return output.WriteList(s.out, a.bulkView(), resp.GetBulks())
 		}),
 	}
 }

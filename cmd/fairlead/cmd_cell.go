@@ -161,13 +161,7 @@ control has heard of within 10 s, of those that the cell is meant to have. A cel
 			if err != nil {
 				return err
 			}
-			list := output.NewList(s.out, a.cellView())
-			if len(resp.GetCells()) > 0 {
-				if err := list.Add(resp.GetCells()...); err != nil {
-					return err
-				}
-			}
-			return list.Close()
+			return output.WriteList(s.out, a.cellView(), resp.GetCells())
 		}),
 	}
 }

@@ -131,11 +131,7 @@ who leads and who has what is not decided by it.`,
 			}
 			a.sayf("As seen by %s.", output.Safe(resp.GetSeenBy()))
 			a.sayExpiring(resp.GetMembers())
-			list := output.NewList(s.out, a.memberView())
-			if err := list.Add(resp.GetMembers()...); err != nil {
-				return err
-			}
-			return list.Close()
+			return output.WriteList(s.out, a.memberView(), resp.GetMembers())
 		}),
 	}
 }

@@ -307,7 +307,7 @@ func (a *app) printMade(p *output.Printer, made []identity.Made) error {
 			}
 			files.Items, names = append(files.Items, one), append(names, m.Path)
 		}
-		return printJSON(p, strings.Join(names, "\n"), files)
+		return p.Value(strings.Join(names, "\n"), files)
 	}
 	rows := make([][]string, 0, len(made))
 	for _, m := range made {

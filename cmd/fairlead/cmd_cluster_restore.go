@@ -460,7 +460,7 @@ func (r *cellRestore) report() error {
 		}
 		err = p.Section(output.Columns("TENANT", "WAITING", "RUNNING", "ENDED", "OUTCOME"), rows)
 	} else {
-		err = printJSON(p, r.target, struct {
+		err = p.Value(r.target, struct {
 			Cell    string        `json:"cell"`
 			Saved   time.Time     `json:"savedTime"`
 			Tenants []*restoreRow `json:"tenants"`

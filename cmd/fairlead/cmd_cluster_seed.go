@@ -426,7 +426,7 @@ func (d *seeder) print(p *output.Printer) error {
 		for _, s := range d.done {
 			names = append(names, s.Kind+"/"+s.Name)
 		}
-		return printJSON(p, strings.Join(names, "\n"), struct {
+		return p.Value(strings.Join(names, "\n"), struct {
 			Items []seeded `json:"items"`
 		}{d.done})
 	}

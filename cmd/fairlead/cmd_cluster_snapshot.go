@@ -68,7 +68,7 @@ may be - for standard output.`,
 
 func printSaved(p *output.Printer, file, cellName string, n int64) error {
 	if !p.Human() {
-		return printJSON(p, file, struct {
+		return p.Value(file, struct {
 			File  string `json:"file"`
 			Cell  string `json:"cell,omitempty"`
 			Bytes int64  `json:"bytes"`

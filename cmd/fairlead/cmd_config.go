@@ -2,8 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -136,29 +134,22 @@ func (a *app) printSettings(p *output.Printer, l *config.Loaded) error {
 		}
 		views = append(views, v)
 	}
-	switch {
-	case p.Human():
-		var rows [][]string
-		for _, v := range views {
-			rows = append(rows, []string{v.Key, output.Safe(cmp.Or(v.Effective, v.Value)), output.Safe(v.Source)})
-		}
-		if err := p.Section(output.Columns("KEY", "VALUE", "[SOURCE]"), rows); err != nil {
-			return err
-		}
-	case p.Format == output.FormatName:
-		for _, v := range views {
-			if err := p.Text(v.Key); err != nil {
-				return err
-			}
-		}
-	default:
-		text, err := json.MarshalIndent(map[string]any{"items": views}, "", "  ")
-		if err != nil {
-			return fmt.Errorf("as JSON: %w", err)
-		}
-		if err := p.Document(text); err != nil {
-			return err
-		}
+	var keys []string
+	var rows [][]string
+	for _, v := range views {
+		keys = append(keys, v.Key)
+		rows = append(rows, []string{
+			v.Key, output.Safe(cmp.Or(v.Effective, v.Value)), output.Safe(v.Source),
+		})
+	}
+	var err error
+	if p.Human() {
+		err = p.Section(output.Columns("KEY", "VALUE", "[SOURCE]"), rows)
+	} else {
+		err = p.Value(strings.Join(keys, "\n"), map[string]any{"items": views})
+	}
+	if err != nil {
+		return err
 	}
 	if l.File == "" {
 		a.sayf("The configuration is valid; no file was read.")

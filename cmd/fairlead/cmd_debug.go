@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"io"
 	"time"
 
@@ -74,14 +73,8 @@ func (a *app) tellBundle(p *output.Printer, b *bundle) error {
 		}
 	}
 	switch {
-	case p.Format == output.FormatName:
-		return p.Text(b.File)
 	case !p.Human():
-		text, err := json.MarshalIndent(b, "", "  ")
-		if err != nil {
-			return err
-		}
-		return p.Document(text)
+		return p.Value(b.File, b)
 	case b.File != "":
 		a.sayf("Wrote %s.", output.Safe(b.File))
 	}

@@ -315,9 +315,6 @@ func (b *batch) sendOnce(ctx context.Context) (why *fairleadv1.Rejection, err er
 	if !b.a.talks || !b.a.screen { // the ids that go to the same terminal are progress enough
 		b.progress.showf("%s", b.counts())
 	}
-	if len(accepted) == 0 {
-		return why, nil
-	}
 	return why, b.list.Add(accepted...)
 }
 

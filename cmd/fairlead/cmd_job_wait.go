@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,19 +89,9 @@ func (a *app) waitAll(ctx context.Context, s *session, ids []string) error {
 		jobs = append(jobs, j)
 	}
 	if len(jobs) == 1 {
-		if err := a.printJob(s.out, jobs[0]); err != nil {
-			return err
-		}
-		return a.finalState(jobs)
+		return cmp.Or(a.printJob(s.out, jobs[0]), a.finalState(jobs))
 	}
-	list := output.NewList(s.out, a.jobView())
-	if err := list.Add(jobs...); err != nil {
-		return err
-	}
-	if err := list.Close(); err != nil {
-		return err
-	}
-	return a.finalState(jobs)
+	return cmp.Or(output.WriteList(s.out, a.jobView(), jobs), a.finalState(jobs))
 }
 
 // finalState returns the error that the exit code is made of: nil when every job succeeded.

@@ -130,7 +130,7 @@ func printDiff(p *output.Printer, views []diffView) error {
 		if p.Format == output.FormatName && len(ids) == 0 {
 			return nil
 		}
-		return printJSON(p, strings.Join(ids, "\n"), struct {
+		return p.Value(strings.Join(ids, "\n"), struct {
 			Items []diffView `json:"items"`
 		}{views})
 	}

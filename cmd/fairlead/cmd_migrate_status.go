@@ -201,13 +201,7 @@ func (a *app) migrateEventsCommand() *cobra.Command {
 		Example: "  fairlead migrate events --tenant acme\n  fairlead migrate events --tenant acme -o json",
 		PreRunE: f.check,
 		RunE: a.aboutMigration(&f, func(_ context.Context, s *session, m *fairleadv1.Migration) error {
-			list := output.NewList(s.out, eventView())
-			if len(m.GetEvents()) > 0 {
-				if err := list.Add(m.GetEvents()...); err != nil {
-					return err
-				}
-			}
-			return list.Close()
+			return output.WriteList(s.out, eventView(), m.GetEvents())
 		}),
 	}
 	f.add(a, cmd)

@@ -94,7 +94,7 @@ application's migrations. Running it twice changes nothing.`,
 			}
 			table := l.Config.Outbox.Table
 			if p := a.printer(l); !p.Human() {
-				return printJSON(p, table, map[string]string{"table": table, "sql": outbox.Schema(table)})
+				return p.Value(table, map[string]string{"table": table, "sql": outbox.Schema(table)})
 			}
 			_, err = io.WriteString(a.out, outbox.Schema(table))
 			return err
@@ -184,7 +184,7 @@ func (a *app) printOutbox(ctx context.Context, l *config.Loaded, table *outbox.T
 	if !p.Human() {
 		slices.Sort(tenants)
 		names := strings.Join(slices.Compact(tenants), "\n")
-		return printJSON(p, names, map[string]any{"items": backlogs})
+		return p.Value(names, map[string]any{"items": backlogs})
 	}
 	if len(rows) == 0 {
 		a.sayf("Every row is submitted.")

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -220,9 +219,5 @@ func printPlan(p *output.Printer, answer planned) error {
 	if p.Format == output.FormatName {
 		return failure.Usagef("use table, wide, json or yaml", "what is planned has no names of its own")
 	}
-	text, err := json.MarshalIndent(answer, "", "  ")
-	if err != nil {
-		return fmt.Errorf("as JSON: %w", err)
-	}
-	return p.Document(text)
+	return p.Value("", answer)
 }

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -53,27 +53,14 @@ func (a *app) printScenarios(p *output.Printer) error {
 	for _, name := range sim.Builtins() {
 		views = append(views, scenarioView{Name: name, Summary: sim.BuiltinSummary(name)})
 	}
-	switch {
-	case p.Human():
-		var rows [][]string
-		for _, v := range views {
-			rows = append(rows, []string{v.Name, v.Summary})
-		}
-		return p.Section(output.Columns("SCENARIO", "WHAT HAPPENS"), rows)
-	case p.Format == output.FormatName:
-		for _, v := range views {
-			if err := p.Text(v.Name); err != nil {
-				return err
-			}
-		}
-		return nil
-	default:
-		text, err := json.MarshalIndent(map[string]any{"items": views}, "", "  ")
-		if err != nil {
-			return fmt.Errorf("as JSON: %w", err)
-		}
-		return p.Document(text)
+	if !p.Human() {
+		return p.Value(strings.Join(sim.Builtins(), "\n"), map[string]any{"items": views})
 	}
+	var rows [][]string
+	for _, v := range views {
+		rows = append(rows, []string{v.Name, v.Summary})
+	}
+	return p.Section(output.Columns("SCENARIO", "WHAT HAPPENS"), rows)
 }
 
 func (a *app) simShowCommand() *cobra.Command {

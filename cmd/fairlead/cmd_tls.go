@@ -3,7 +3,6 @@ package main
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -119,7 +118,7 @@ func makeCA(dir, cluster string, now time.Time) (ca *identity.CA, made bool, err
 func printCA(p *output.Printer, dir string, ca *identity.CA) error {
 	print := ca.Fingerprint()
 	if !p.Human() {
-		return printJSON(p, ca.ClusterID(), struct {
+		return p.Value(ca.ClusterID(), struct {
 			Cluster     string `json:"cluster"`
 			Dir         string `json:"dir"`
 			Fingerprint string `json:"fingerprint"`
@@ -135,18 +134,6 @@ func printCA(p *output.Printer, dir string, ca *identity.CA) error {
 }
 
 func fingerprintText(f [sha256.Size]byte) string { return "sha256:" + hex.EncodeToString(f[:]) }
-
-// printJSON writes v, which no schema of the API has, in the machine's format that was asked for.
-func printJSON(p *output.Printer, name string, v any) error {
-	if p.Format == output.FormatName {
-		return p.Text(name)
-	}
-	text, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return fmt.Errorf("as JSON: %w", err)
-	}
-	return p.Document(text)
-}
 
 // certFlags say what a certificate is to be.
 type certFlags struct {
@@ -306,7 +293,7 @@ func (f *certFlags) write(ca *identity.CA, issued identity.Issued) error {
 func printIdentity(p *output.Printer, dir string, s *identity.Store) error {
 	id := s.Identity()
 	if !p.Human() {
-		return printJSON(p, id.Name, struct {
+		return p.Value(id.Name, struct {
 			Cluster    string `json:"cluster"`
 			Role       string `json:"role"`
 			Name       string `json:"name"`

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -100,15 +98,8 @@ func (a *app) versionCommand() *cobra.Command {
 }
 
 func printVersion(p *output.Printer, b build) error {
-	if p.Format == output.FormatName {
-		return p.Text(b.Version)
-	}
 	if !p.Human() {
-		text, err := json.MarshalIndent(b, "", "  ")
-		if err != nil {
-			return fmt.Errorf("as JSON: %w", err)
-		}
-		return p.Document(text)
+		return p.Value(b.Version, b)
 	}
 	commit := b.Commit
 	if b.Modified {

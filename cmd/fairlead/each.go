@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -20,7 +21,6 @@ func eachOf[T proto.Message](a *app, p *output.Printer, view output.View[T], ids
 		}
 		return p.Object(view.Name(item), item)
 	}
-	list := output.NewList(p, view)
 	var items []T
 	var last error
 	for _, id := range ids {
@@ -39,14 +39,7 @@ func eachOf[T proto.Message](a *app, p *output.Printer, view output.View[T], ids
 		}
 	}
 	if len(items) > 0 || last == nil || !p.Human() {
-		if len(items) > 0 {
-			if err := list.Add(items...); err != nil {
-				return err
-			}
-		}
-		if err := list.Close(); err != nil {
-			return err
-		}
+		return cmp.Or(output.WriteList(p, view, items), last)
 	}
 	return last
 }

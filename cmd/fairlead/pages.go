@@ -37,10 +37,8 @@ func writePages[T proto.Message](p *output.Printer, view output.View[T], limit i
 		if limit > 0 && len(items) > left {
 			items = items[:left]
 		}
-		if len(items) > 0 {
-			if err := list.Add(items...); err != nil {
-				return err
-			}
+		if err := list.Add(items...); err != nil {
+			return err
 		}
 		left -= len(items)
 		if next == "" || limit > 0 && left <= 0 {

@@ -1,6 +1,7 @@
 package output
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -93,6 +94,18 @@ func (p *Printer) Document(b []byte) error {
 	return p.write(append(display.JSON(b), '\n'))
 }
 
+// Value is [Printer.Object] for what no schema of the API has. It writes a name even if it is empty.
+func (p *Printer) Value(name string, v any) error {
+	if p.Format == FormatName {
+		return p.Text(name)
+	}
+	text, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return fmt.Errorf("as JSON: %w", err)
+	}
+	return p.Document(text)
+}
+
 func (p *Printer) write(b []byte) error {
 	if _, err := p.Out.Write(b); err != nil {
 		return fmt.Errorf("writing the answer: %w", err)
@@ -140,8 +153,20 @@ func NewList[T proto.Message](p *Printer, view View[T]) *List[T] {
 	return &List[T]{p: p, view: view, pick: pick(view.Columns, p.Wide())}
 }
 
+// WriteList writes a list that is whole.
+func WriteList[T proto.Message](p *Printer, view View[T], items []T) error {
+	list := NewList(p, view)
+	if err := list.Add(items...); err != nil {
+		return err
+	}
+	return list.Close()
+}
+
 // Add writes items. Each call's rows are aligned among themselves.
 func (l *List[T]) Add(items ...T) error {
+	if len(items) == 0 {
+		return nil
+	}
 	switch l.p.Format {
 	case FormatName:
 		var b strings.Builder

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"golang.org/x/term"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
@@ -138,7 +139,7 @@ func sameTarget(cmd *cobra.Command) string {
 		case f.NoOptDefVal != "":
 			b.WriteString(" --" + name + "=" + f.Value.String())
 		default:
-			b.WriteString(" --" + name + " " + shellWord(f.Value.String()))
+			b.WriteString(" --" + name + " " + display.ShellWord(f.Value.String()))
 		}
 	}
 	return b.String()

@@ -19,7 +19,6 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/dump"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/control/consensus"
@@ -87,18 +86,13 @@ func addAgentFlags(cmd *cobra.Command) {
 	f.Bool("whales-auto", false, "begin by itself to move a tenant that is too large for a pool to a dedicated cell of its own; for the role control")
 	f.Var(newDuration(d.DemandHour), "demand-hour", "how long an hour of measured demand is; for the role control; less than 1h for demonstrations and tests only,"+
 		" the same for every control agent of a fresh cluster")
-	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level", "least `level` that is logged: "+strings.Join(setting.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format", "`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
-	keys := make(map[string]string)
-	for _, name := range []string{
-		"name", "role", "cell", "dir", "listen", "advertise", "raft-listen", "raft-advertise", "gossip-listen", "gossip-advertise", "control",
-		"gossip-seeds", "tls-dir", "join-token-file", "hosts", "policy", "keys-stale-max", "park-max", "demand-hour", "log-level",
-		"log-format",
-	} {
-		keys[name] = "agent." + name
-	}
-	keys["whales-auto"] = "agent.whales.auto"
-	bind(f, keys)
+	addLogFlags(cmd, "agent")
+	bindSection(f, "agent",
+		"name", "role", "cell", "dir", "listen", "advertise", "raft-listen", "raft-advertise",
+		"gossip-listen", "gossip-advertise", "control", "gossip-seeds", "tls-dir",
+		"join-token-file", "hosts", "policy", "keys-stale-max", "park-max", "demand-hour",
+	)
+	bind(f, map[string]string{"whales-auto": "agent.whales.auto"})
 	addMonitoringFlags(cmd, "agent", d.Monitoring)
 	completeFlag(cmd, "policy", offerFiles(agentconfig.Policies()...))
 	must(cmd.MarkFlagDirname("dir"))

@@ -28,8 +28,7 @@ Its jobs have the label fairlead.batch=ID, by which fairlead job lists, cancels 
   fairlead batch wait import-7`,
 		a.batchCreateCommand(), a.batchCloseCommand(), a.batchGetCommand(), a.batchListCommand(),
 		a.batchWaitCommand())
-	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
-	return cmd
+	return a.actsForFlag(cmd)
 }
 
 // batchArgument accepts the id of one batch.

@@ -31,8 +31,7 @@ func (a *app) bulkCommand() *cobra.Command {
 stored in the tenant's cell, and goes on after a restart, under a new leader and when the tenant moves.`,
 		"  fairlead bulk list\n  fairlead bulk list --tenant acme",
 		a.bulkListCommand(), a.bulkGetCommand(), a.bulkWaitCommand(), a.bulkStopCommand())
-	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
-	return cmd
+	return a.actsForFlag(cmd)
 }
 
 func (a *app) bulkListCommand() *cobra.Command {

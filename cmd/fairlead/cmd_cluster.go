@@ -175,10 +175,7 @@ of it.`,
 
 func printPeers(p *output.Printer, resp *fairleadv1.ListPeersResponse) error {
 	if !p.Human() {
-		var names []string
-		for _, peer := range resp.GetPeers() {
-			names = append(names, peer.GetName())
-		}
+		names := textsOf(resp.GetPeers(), (*fairleadv1.Peer).GetName)
 		return p.Object(strings.Join(names, "\n"), resp)
 	}
 	voters := 0
@@ -375,18 +372,29 @@ const (
 	tokenLifetimeMax = 24 * time.Hour
 )
 
-// checkToken returns every fault of what is asked of a token.
-func checkToken(role, cellName, name string, lifetime time.Duration) error {
+// checkRole returns what is wrong with the flags --role and --cell of an agent.
+func checkRole(role, cellName string) error {
 	var errs []error
 	if role == "" {
-		errs = append(errs, &cell.FieldError{Field: "--role", Problem: "is missing", Remedy: "use " + strings.Join(agentconfig.AgentRoles(), ", ")})
+		errs = append(errs, &cell.FieldError{
+			Field: "--role", Problem: "is missing", Remedy: "use " + joined(agentconfig.AgentRoles()),
+		})
 	}
 	if role == "cell" {
 		_, err := cell.ParseCellID("--cell", cellName)
 		errs = append(errs, err)
 	} else if cellName != "" {
-		errs = append(errs, &cell.FieldError{Field: "--cell", Problem: "is for agents of the role cell", Remedy: "leave it out, or give --role cell"})
+		errs = append(errs, &cell.FieldError{
+			Field: "--cell", Problem: "is for agents of the role cell",
+			Remedy: "leave it out, or give --role cell",
+		})
 	}
+	return errors.Join(errs...)
+}
+
+// checkToken returns every fault of what is asked of a token.
+func checkToken(role, cellName, name string, lifetime time.Duration) error {
+	errs := []error{checkRole(role, cellName)}
 	if name != "" {
 		errs = append(errs, cell.CheckID("--name", name))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -175,7 +176,7 @@ func (a *app) bootstrap(cmd *cobra.Command, f *bootstrapFlags) error {
 		a.sayf("Warning: the feature level was not raised: %s. Run: fairlead cluster upgrade",
 			output.SafeText(err.Error()))
 	}
-	a.next("fairlead cluster get --addr https://%s --ca-file %s --token-file %s", f.control, shellWord(f.tlsDir+"/"+identity.CAFile), shellWord(f.keyFile))
+	a.next("fairlead cluster get --addr https://%s --ca-file %s --token-file %s", f.control, display.ShellWord(f.tlsDir+"/"+identity.CAFile), display.ShellWord(f.keyFile))
 	p := a.printer(l)
 	if !p.Human() {
 		return p.Object(resp.GetClusterId(), resp)

@@ -13,6 +13,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/deploy"
@@ -327,7 +328,7 @@ func (a *app) nextOfPrepared(dir string, requests []identity.Request) {
 			name := r.Identity.Name
 			a.next("start the agents (--metrics-listen :7703 for Prometheus), "+
 				"then: fairlead cluster bootstrap --control %s:7700 --voter %s=%s:7701 --tls-dir %s --admin-key-file %s --wait --upgrade",
-				name, name, name, shellWord(dir+"/"+name), shellWord(dir+"/"+identity.AdminKeyFile))
+				name, name, name, display.ShellWord(dir+"/"+name), display.ShellWord(dir+"/"+identity.AdminKeyFile))
 			return
 		}
 	}

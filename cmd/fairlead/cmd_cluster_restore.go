@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -114,21 +113,16 @@ type cellRestore struct {
 }
 
 func (a *app) restoreCell(cmd *cobra.Command, f *cellRestoreFlags, target, path string, dryRun, yes bool) error {
-	const remedy = "name a file that fairlead cluster snapshot save wrote"
-	in, err := os.Open(path)
+	in, size, err := openSnapshot(path)
 	if err != nil {
-		return failure.Usagef(remedy, "the snapshot cannot be read: %v", err)
+		return err
 	}
 	defer in.Close() //nolint:errcheck // only read
-	info, err := in.Stat()
-	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return failure.Usagef(remedy, "%s is empty or no file", path)
-	}
 	ctx, r := cmd.Context(), &cellRestore{cellRestoreFlags: f, app: a, target: target}
 	if r.session, err = a.connect(cmd, roleAdmin); err != nil {
 		return err
 	}
-	if r.file, err = a.readSavedCell(ctx, in, info.Size()); err != nil {
+	if r.file, err = a.readSavedCell(ctx, in, size); err != nil {
 		return err
 	}
 	if err := r.choose(ctx); err != nil {

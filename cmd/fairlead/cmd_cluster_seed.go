@@ -85,11 +85,7 @@ type seedTenants struct {
 func (v *seedTenants) Type() string { return seedTenantForm }
 
 func (v *seedTenants) String() string {
-	parts := make([]string, 0, len(v.tenants))
-	for _, t := range v.tenants {
-		parts = append(parts, t.GetId())
-	}
-	return strings.Join(parts, ",")
+	return strings.Join(textsOf(v.tenants, (*fairleadv1.CreateTenantRequest).GetId), ",")
 }
 
 func (v *seedTenants) Set(s string) error {

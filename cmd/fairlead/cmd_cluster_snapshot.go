@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -49,7 +50,11 @@ may be - for standard output.`,
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), snapshotTimeout)
 			defer cancel()
-			n, err := a.saveSnapshot(ctx, s, cellName, args[0])
+			var n int64
+			err := a.saveFile(args[0], "the snapshot", func(to io.Writer) (err error) {
+				n, err = a.receiveSnapshot(ctx, s, cellName, to)
+				return err
+			})
 			if err != nil {
 				return err
 			}
@@ -57,7 +62,7 @@ may be - for standard output.`,
 				a.sayf("%s were saved.", output.Bytes(n))
 				return nil
 			}
-			a.next("fairlead cluster snapshot restore %s%s brings it back", shellWord(args[0]), withCell(cellName))
+			a.next("fairlead cluster snapshot restore %s%s brings it back", display.ShellWord(args[0]), withCell(cellName))
 			return printSaved(s.out, args[0], cellName, n)
 		}),
 	}
@@ -92,25 +97,29 @@ func checkNewFile(path string, force bool) error {
 	return nil
 }
 
-// saveSnapshot writes the state to a file beside the one named, and gives it its name once it is complete and durable.
-func (a *app) saveSnapshot(ctx context.Context, s *session, cellName, path string) (int64, error) {
+// saveFile writes beside path, and gives the file its name once it is complete and durable. Only
+// its owner may read it. The path - is standard output.
+func (a *app) saveFile(path, what string, write func(io.Writer) error) error {
 	if path == "-" {
-		return a.receiveSnapshot(ctx, s, cellName, a.out)
+		return write(a.out)
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
-		return 0, failure.Usagef("name a file in a directory that can be written", "the snapshot cannot be written: %v", err)
+		return failure.Usagef("name a file in a directory that can be written",
+			"%s cannot be written: %v", what, err)
 	}
 	defer os.Remove(f.Name()) //nolint:errcheck // it is gone when all went well
-	n, err := a.receiveSnapshot(ctx, s, cellName, f)
-	if err != nil {
+	if err := write(f); err != nil {
 		_ = f.Close()
-		return n, err
+		return err
 	}
-	if err := errors.Join(f.Sync(), f.Close(), os.Rename(f.Name(), path)); err != nil {
-		return n, fmt.Errorf("writing the snapshot: %w", err)
+	if err = errors.Join(f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), path)
 	}
-	return n, nil
+	if err != nil {
+		return fmt.Errorf("writing %s: %w", what, err)
+	}
+	return nil
 }
 
 func (a *app) receiveSnapshot(ctx context.Context, s *session, cellName string, to io.Writer) (int64, error) {
@@ -187,16 +196,27 @@ knows them: a new one knows none. The file is checked as a whole before anything
 	return cmd
 }
 
-func (a *app) restoreSnapshot(cmd *cobra.Command, cellName, path string, dryRun, yes bool) error {
+// openSnapshot opens a saved state, and returns its size.
+func openSnapshot(path string) (*os.File, int64, error) {
+	const remedy = "name a file that fairlead cluster snapshot save wrote"
 	f, err := os.Open(path)
 	if err != nil {
-		return failure.Usagef("name a file that fairlead cluster snapshot save wrote", "the snapshot cannot be read: %v", err)
+		return nil, 0, failure.Usagef(remedy, "the snapshot cannot be read: %v", err)
 	}
-	defer f.Close() //nolint:errcheck // only read
 	info, err := f.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
-		return failure.Usagef("name a file that fairlead cluster snapshot save wrote", "%s is empty or no file", path)
+		_ = f.Close()
+		return nil, 0, failure.Usagef(remedy, "%s is empty or no file", path)
 	}
+	return f, info.Size(), nil
+}
+
+func (a *app) restoreSnapshot(cmd *cobra.Command, cellName, path string, dryRun, yes bool) error {
+	f, size, err := openSnapshot(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // only read
 	s, err := a.connect(cmd, roleAdmin)
 	if err != nil {
 		return err
@@ -208,7 +228,7 @@ func (a *app) restoreSnapshot(cmd *cobra.Command, cellName, path string, dryRun,
 		return err
 	}
 	what := fmt.Sprintf("the state of %s of the cluster %s (%d tenants, %d cells) by %s of %s", ownerOf(cellName), output.Safe(c.GetClusterId()), c.GetTenants(),
-		c.GetCells(), output.Bytes(info.Size()), path)
+		c.GetCells(), output.Bytes(size), path)
 	if dryRun {
 		a.sayf("It would replace %s. Nothing is changed (--dry-run).", what)
 		return nil
@@ -216,7 +236,7 @@ func (a *app) restoreSnapshot(cmd *cobra.Command, cellName, path string, dryRun,
 	if err := a.confirm(ctx, yes, "Replace "+what+"? What was accepted after it was saved is lost."); err != nil {
 		return err
 	}
-	resp, err := a.sendSnapshot(ctx, s, cellName, f, info.Size())
+	resp, err := a.sendSnapshot(ctx, s, cellName, f, size)
 	if err != nil {
 		return err
 	}

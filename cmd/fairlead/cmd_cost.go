@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -179,9 +178,7 @@ func (a *app) costOfCells(
 		progress.showf("asking %s, cell %d of %d", name, i+1, len(looks))
 		var part *fairleadv1.GetCostReportResponse
 		if look.err == nil {
-			named, info := connect.NewClientContext(ctx)
-			info.RequestHeader().Set(headerCell, name)
-			part, look.err = costOfCell(named, s, req)
+			part, look.err = costOfCell(withHeader(ctx, headerCell, name), s, req)
 		} else {
 			look.err = s.failed("reach it", look.err)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -138,7 +139,7 @@ type demoReport interface {
 func (a *app) printDemo(p *output.Printer, r demoReport, kept bool) error {
 	var err error
 	if p.Human() {
-		_, err = io.WriteString(a.out, "\n"+r.Text(a.demoColumns()))
+		_, err = io.WriteString(a.out, "\n"+r.Text(cmp.Or(a.width(), demoWidth)))
 	} else {
 		var text []byte
 		if text, err = r.JSON(); err == nil {
@@ -152,14 +153,6 @@ func (a *app) printDemo(p *output.Printer, r demoReport, kept bool) error {
 		return fmt.Errorf("writing the report: %w", err)
 	}
 	return nil
-}
-
-// demoColumns is how wide the text of a demo is.
-func (a *app) demoColumns() int {
-	if w, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil && a.screen {
-		return w
-	}
-	return demoWidth
 }
 
 // demoScreen draws the live view on a terminal, unless the answer is for a program.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
@@ -54,12 +55,8 @@ tenant's share of that from what is still free.`,
 	f.String("listen", d.Listen, "loopback `address` and port of the API; port 0 takes a free one")
 	f.String("policy", d.Policy, "scheduling `policy`: "+strings.Join(agentconfig.Policies(), ", ")+", or a policy file")
 	f.StringSlice("sample-tenant", d.SampleTenants, "`tenant` to begin with; repeat for more")
-	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level", "least `level` that is logged: "+strings.Join(setting.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format", "`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
-	bind(f, map[string]string{
-		"dir": "dev.dir", "listen": "dev.listen", "policy": "dev.policy", "sample-tenant": "dev.sample-tenant",
-		"log-level": "dev.log-level", "log-format": "dev.log-format",
-	})
+	addLogFlags(cmd, "dev")
+	bindSection(f, "dev", "dir", "listen", "policy", "sample-tenant")
 	completeFlag(cmd, "policy", offerFiles(agentconfig.Policies()...))
 	addMonitoringFlags(cmd, "dev", d.Monitoring)
 	must(cmd.MarkFlagDirname("dir"))
@@ -187,7 +184,7 @@ func tryLines(d agentconfig.Dev, addr, tenant string) string {
 	flags := ""
 	def := agentconfig.DefaultDev()
 	if d.Dir != def.Dir {
-		flags = " --dev-dir " + shellWord(d.Dir)
+		flags = " --dev-dir " + display.ShellWord(d.Dir)
 	} else if addr != "http://"+def.Listen {
 		flags = " --addr " + addr
 	}
@@ -199,14 +196,4 @@ func tryLines(d agentconfig.Dev, addr, tenant string) string {
   fairlead job submit count --payload '{"order": 9007199254740993}' --wait%[1]s%[2]s
   fairlead status%[1]s
 `, flags, as)
-}
-
-// shellWord quotes s for a shell where it needs it.
-func shellWord(s string) string {
-	if !strings.ContainsFunc(s, func(r rune) bool {
-		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_./-=:,@%+", r)
-	}) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/control/identity"
@@ -119,7 +120,7 @@ func devURL(l *config.Loaded, otherwise string) (string, error) {
 	case errors.Is(err, config.ErrNoCredentials):
 		return "", &failure.Problem{
 			Code: failure.Unreachable, What: "no fairlead dev serves from " + dir, Why: "none was ever started there",
-			Remedy: "start one with: fairlead dev --dir " + shellWord(dir) + ", or name another with --dev-dir or --addr", Err: err,
+			Remedy: "start one with: fairlead dev --dir " + display.ShellWord(dir) + ", or name another with --dev-dir or --addr", Err: err,
 		}
 	default:
 		return "", &failure.Problem{Code: failure.Usage, What: "where the local fairlead dev listens cannot be read", Why: err.Error(), Err: err}

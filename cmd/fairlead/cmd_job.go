@@ -18,8 +18,7 @@ Where a job is named, a unique beginning of its id will do: job_0190a1b2 or 0190
 		"  fairlead job submit invoice.export --payload '{\"invoice\": 42}'\n  fairlead job list --state ready\n  fairlead job list --tenant acme",
 		a.jobSubmitCommand(), a.jobGetCommand(), a.jobListCommand(), a.jobWaitCommand(), a.jobCancelCommand(), a.jobRetryCommand(), a.jobExplainCommand(),
 		a.jobCountCommand(), a.jobFailuresCommand(), a.jobDeleteCommand(), a.jobPrioritizeCommand())
-	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
-	return cmd
+	return a.actsForFlag(cmd)
 }
 
 func (a *app) jobGetCommand() *cobra.Command {

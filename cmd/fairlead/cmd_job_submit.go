@@ -3,9 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
-	"os"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -318,24 +315,12 @@ func (a *app) readPayload(cmd *cobra.Command, args []string, f *submitFlags) (*f
 
 // readInput reads a file, or standard input for -, up to what a payload may have.
 func (a *app) readInput(ctx context.Context, name string) ([]byte, error) {
-	from := stoppable(ctx, a.in)
-	if name != "-" {
-		if !utf8.ValidString(name) || name == "" {
-			return nil, failure.Usagef("name a file, or - for standard input", "%.40q names no file", name)
-		}
-		file, err := os.Open(name)
-		if err != nil {
-			return nil, &failure.Problem{Code: failure.Usage, What: "the payload cannot be read", Why: err.Error(), Remedy: "name another file", Err: err}
-		}
-		defer file.Close() //nolint:errcheck // only read
-		from = file
+	if !utf8.ValidString(name) || name == "" {
+		return nil, failure.Usagef("name a file, or - for standard input", "%.40q names no file", name)
 	}
-	text, err := io.ReadAll(io.LimitReader(from, payloadBytesMax+1))
-	if err != nil {
-		return nil, fmt.Errorf("reading the payload: %w", err)
-	}
+	text, err := a.readUpTo(ctx, name, "the payload", payloadBytesMax)
 	if len(text) > payloadBytesMax {
 		return nil, failure.Usagef("keep the data elsewhere and submit a reference to it", "the payload has more than %d bytes", payloadBytesMax)
 	}
-	return text, nil
+	return text, err
 }

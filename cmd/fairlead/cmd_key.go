@@ -24,11 +24,7 @@ func (a *app) keyCommand() *cobra.Command {
 }
 
 func scopeNames() []string {
-	var names []string
-	for _, p := range cell.Permissions() {
-		names = append(names, p.String())
-	}
-	return names
+	return textsOf(cell.Permissions(), cell.Permission.String)
 }
 
 type keyFlags struct {

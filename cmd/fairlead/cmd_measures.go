@@ -8,12 +8,14 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/measureview"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -46,28 +48,11 @@ was in the way. Measures begin anew when the cell has a new leader; the answer s
 		if err != nil {
 			return err
 		}
-		ctx, r := cmd.Context(), roleTenant
-		if len(args) == 1 {
-			if err := checkTenant("TENANT", args[0]); err != nil {
-				return err
-			}
-			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(args[0])), roleAdmin
+		ask := func(ctx context.Context, s *session) (*fairleadv1.GetTenantMeasuresResponse, error) {
+			return call(ctx, s, "get the tenant's measures", s.measures.GetTenantMeasures,
+				&fairleadv1.GetTenantMeasuresRequest{Window: window})
 		}
-		s, err := a.connect(cmd, r)
-		if err != nil {
-			return err
-		}
-		m, err := call(ctx, s, "get the tenant's measures", s.measures.GetTenantMeasures,
-			&fairleadv1.GetTenantMeasuresRequest{Window: window})
-		switch {
-		case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
-			return failure.Usagef("name one: fairlead tenant measures acme", "the key is no tenant's")
-		case err != nil:
-			return err
-		case !s.out.Human():
-			return s.out.Object(m.GetTenant(), m)
-		}
-		return measureview.Tenant(s.out, m)
+		return askOfTenant(a, cmd, args, ask, measureview.Tenant)
 	}
 	return cmd
 }
@@ -149,4 +134,39 @@ func optionalArgument(name string) cobra.PositionalArgs {
 		}
 		return arguments(false, name)(cmd, args)
 	}
+}
+
+// tenantAnswer is an answer about one tenant.
+type tenantAnswer interface {
+	proto.Message
+	GetTenant() string
+}
+
+// askOfTenant makes a call about the tenant that an argument names, with an operator's key, or
+// without one about the key's own tenant. It prints the answer, by show for people.
+func askOfTenant[Resp tenantAnswer](
+	a *app, cmd *cobra.Command, args []string,
+	ask func(context.Context, *session) (Resp, error), show func(*output.Printer, Resp) error,
+) error {
+	ctx, r := cmd.Context(), roleTenant
+	if len(args) > 0 {
+		if err := checkTenant("TENANT", args[0]); err != nil {
+			return err
+		}
+		ctx, r = forTenant(ctx, cell.TenantID(args[0])), roleAdmin
+	}
+	s, err := a.connect(cmd, r)
+	if err != nil {
+		return err
+	}
+	m, err := ask(ctx, s)
+	switch {
+	case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
+		return failure.Usagef("name one: "+cmd.CommandPath()+" acme", "the key is no tenant's")
+	case err != nil:
+		return err
+	case !s.out.Human():
+		return s.out.Object(m.GetTenant(), m)
+	}
+	return show(s.out, m)
 }

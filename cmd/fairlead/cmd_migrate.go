@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -242,7 +243,7 @@ func (a *app) startMigration(ctx context.Context, s *session, w *waitFlags, req 
 	if w.wait {
 		return a.waitMigration(ctx, s, p, w, m, served())
 	}
-	a.next("fairlead migrate status --tenant %s --watch", shellWord(m.GetTenant()))
+	a.next("fairlead migrate status --tenant %s --watch", display.ShellWord(m.GetTenant()))
 	return a.printMigration(p, m)
 }
 
@@ -307,12 +308,12 @@ func (g goal) problem(m *fairleadv1.Migration) error {
 func (a *app) nextOfMigration(m *fairleadv1.Migration) {
 	switch m.GetState() { //nolint:exhaustive // in every other state control goes on by itself, or nothing is left to do
 	case fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER:
-		a.next("fairlead migrate complete --tenant %s --dry-run, or fairlead migrate reverse --tenant %[1]s", shellWord(m.GetTenant()))
+		a.next("fairlead migrate complete --tenant %s --dry-run, or fairlead migrate reverse --tenant %[1]s", display.ShellWord(m.GetTenant()))
 	case fairleadv1.MigrationState_MIGRATION_STATE_READY:
 		if m.GetOptions().GetManual() {
-			a.next("fairlead migrate switch --tenant %s", shellWord(m.GetTenant()))
+			a.next("fairlead migrate switch --tenant %s", display.ShellWord(m.GetTenant()))
 		}
 	case fairleadv1.MigrationState_MIGRATION_STATE_RELEASED:
-		a.next("fairlead placement show --tenant %s", shellWord(m.GetTenant()))
+		a.next("fairlead placement show --tenant %s", display.ShellWord(m.GetTenant()))
 	}
 }

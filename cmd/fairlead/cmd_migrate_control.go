@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/moveview"
@@ -99,7 +100,7 @@ func (a *app) control(
 		return a.waitMigration(ctx, s, p, w, resp.GetMigration(), c.goal(req, m))
 	}
 	if !req.GetDryRun() {
-		a.next("fairlead migrate status --tenant %s --watch", shellWord(m.GetTenant()))
+		a.next("fairlead migrate status --tenant %s --watch", display.ShellWord(m.GetTenant()))
 	}
 	return a.printMigration(p, resp.GetMigration())
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/moveview"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -61,7 +62,7 @@ func (a *app) planMigration(ctx context.Context, s *session, p *output.Printer, 
 		}
 	}
 	a.sayf("Nothing is changed by a plan.")
-	a.next("fairlead migrate start --tenant %s --to %s --wait", shellWord(plan.GetTenant()), plan.GetTarget())
+	a.next("fairlead migrate start --tenant %s --to %s --wait", display.ShellWord(plan.GetTenant()), plan.GetTarget())
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -47,7 +48,7 @@ func (a *app) organizationCreateCommand() *cobra.Command {
 			if err := a.printOrganization(s.out, resp.GetOrganization()); err != nil {
 				return err
 			}
-			a.next("fairlead tenant create TENANT --organization %s", shellWord(args[0]))
+			a.next("fairlead tenant create TENANT --organization %s", display.ShellWord(args[0]))
 			return nil
 		}),
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/outbox"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -45,10 +44,7 @@ can read flags: pass a password in PGPASSWORD, or the whole URL in FAIRLEAD_OUTB
 	f.Var(newDuration(d.KeyWindow), "key-window",
 		"the shortest time for which the server keeps a tenant's idempotency keys")
 	f.Var(newDuration(d.Retention), "retention", "how long submitted rows are kept; 0s for ever")
-	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level",
-		"least `level` to log: "+strings.Join(setting.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format",
-		"`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
+	addLogFlags(cmd, "outbox")
 	schema, status := a.outboxSchemaCommand(), a.outboxStatusCommand()
 	for _, c := range []*cobra.Command{cmd, status} {
 		c.Flags().String("database", "", "`URL` of the database: postgres://USER@HOST/NAME")

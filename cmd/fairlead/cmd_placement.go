@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -72,12 +74,7 @@ func (a *app) placementShowCommand() *cobra.Command {
 
 func (a *app) printPlacement(p *output.Printer, r *fairleadv1.ShowPlacementResponse) error {
 	if !p.Human() {
-		names := make([]string, 0, len(r.GetAssignments()))
-		for _, as := range r.GetAssignments() {
-			if len(names) == 0 || names[len(names)-1] != as.GetTenant() {
-				names = append(names, as.GetTenant())
-			}
-		}
+		names := slices.Compact(textsOf(r.GetAssignments(), (*fairleadv1.Assignment).GetTenant))
 		return p.Object(strings.Join(names, "\n"), r)
 	}
 	view := a.cellView()
@@ -104,7 +101,7 @@ func (a *app) printPlacement(p *output.Printer, r *fairleadv1.ShowPlacementRespo
 	if err := p.Text(""); err != nil {
 		return err
 	}
-	a.next("fairlead placement explain %s --now", shellWord(r.GetUnplaced()[0]))
+	a.next("fairlead placement explain %s --now", display.ShellWord(r.GetUnplaced()[0]))
 	return p.Text(fmt.Sprintf("No cell could take: %s", output.Safe(strings.Join(r.GetUnplaced(), ", "))))
 }
 
@@ -149,11 +146,7 @@ func placeOnlyFlag(cmd *cobra.Command, placeOnly *bool) {
 
 // tenantsOf are the names of a plan, for -o name.
 func tenantsOf(plan *fairleadv1.PlacementPlan) string {
-	names := make([]string, 0, len(plan.GetDecisions()))
-	for _, d := range plan.GetDecisions() {
-		names = append(names, d.GetTenant())
-	}
-	return strings.Join(names, "\n")
+	return strings.Join(textsOf(plan.GetDecisions(), (*fairleadv1.PlacementDecision).GetTenant), "\n")
 }
 
 func (a *app) printPlan(p *output.Printer, plan *fairleadv1.PlacementPlan) error {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -122,7 +120,7 @@ func (a *app) planInput(ctx context.Context, f planAllocateFlags) (plan.Input, e
 	}
 	var in plan.Input
 	if f.file != "" {
-		text, err := a.readPlan(ctx, f.file)
+		text, err := a.readUpTo(ctx, f.file, "the plan's input", plan.BytesMax)
 		if err != nil {
 			return plan.Input{}, err
 		}
@@ -145,7 +143,7 @@ func (a *app) planInput(ctx context.Context, f planAllocateFlags) (plan.Input, e
 
 // planPromised gives the tenants what the policy promises them.
 func (a *app) planPromised(ctx context.Context, f planAllocateFlags, demands plan.Input) (plan.Input, error) {
-	text, err := a.readPlan(ctx, f.policy)
+	text, err := a.readUpTo(ctx, f.policy, "the plan's input", plan.BytesMax)
 	if err != nil {
 		return plan.Input{}, err
 	}
@@ -174,24 +172,6 @@ func parseAmountFlag(name, value string) (plan.Micro, error) {
 		return 0, failure.Usagef("give a number from 0 to 1000000, in steps of 0.000001", "%s is %.40q, which %v", name, value, err)
 	}
 	return m, nil
-}
-
-// readPlan reads a file, or standard input for -, up to what a plan may have.
-func (a *app) readPlan(ctx context.Context, name string) ([]byte, error) {
-	from := stoppable(ctx, a.in)
-	if name != "-" {
-		file, err := os.Open(name)
-		if err != nil {
-			return nil, &failure.Problem{Code: failure.Usage, What: "the plan's input cannot be read", Why: err.Error(), Remedy: "name another file", Err: err}
-		}
-		defer file.Close() //nolint:errcheck // only read
-		from = file
-	}
-	text, err := io.ReadAll(io.LimitReader(from, plan.BytesMax+1)) // one more, so that too much is seen
-	if err != nil {
-		return nil, fmt.Errorf("reading the plan's input: %w", err)
-	}
-	return text, nil
 }
 
 // planFaults shows every fault of an input.

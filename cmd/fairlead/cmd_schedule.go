@@ -33,9 +33,7 @@ lives in the tenant's cell: nothing has to run beside it.`,
 		a.scheduleCreateCommand(), a.scheduleGetCommand(), a.scheduleListCommand(),
 		a.scheduleUpdateCommand(), a.scheduleDeleteCommand(), a.schedulePauseCommand(),
 		a.scheduleResumeCommand(), a.scheduleRunCommand(), a.scheduleBackfillCommand())
-	cmd.PersistentFlags().Var(&a.actsFor, "tenant",
-		"`tenant` to act for; the key's own when not given")
-	return cmd
+	return a.actsForFlag(cmd)
 }
 
 // scheduleLine returns a command about a schedule to paste.

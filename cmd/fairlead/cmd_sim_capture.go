@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/sim/trace"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -90,7 +90,7 @@ func (a *app) runCapture(cmd *cobra.Command, c *captureFlags) error {
 		return err
 	}
 	a.sayf("Wrote %s.", path)
-	a.next("fairlead sim run %s", shellWord(path))
+	a.next("fairlead sim run %s", display.ShellWord(path))
 	return nil
 }
 
@@ -242,13 +242,6 @@ func (v *agoValue) Set(s string) error {
 		}
 	}
 	return nil
-}
-
-func (v *agoValue) String() string {
-	if v.set && v.t.IsZero() {
-		return setting.FormatDuration(v.d)
-	}
-	return v.timeValue.String()
 }
 
 // at returns the point in time, or nil where the flag was not given.

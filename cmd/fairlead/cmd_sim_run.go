@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -270,10 +271,8 @@ func formatOf(file string, valid []string) string {
 	if ext == "yml" {
 		ext = string(output.FormatYAML)
 	}
-	for _, v := range valid {
-		if v == ext {
-			return v
-		}
+	if slices.Contains(valid, ext) {
+		return ext
 	}
 	return ""
 }

@@ -54,13 +54,10 @@ With --watch it repeats until it is interrupted: on a terminal in place, else on
 			p := s.out
 			get := func(ctx context.Context) (*fairleadv1.GetStatusResponse, error) {
 				st, err := call(ctx, s, "get the status", s.status.GetStatus, &fairleadv1.GetStatusRequest{LanesMax: int32(lanes)})
-				if err == nil && cellName != "" && st.GetCell() != cellName { // fairlead dev has one cell, which answers whatever is asked for
-					return nil, &failure.Problem{
-						Code: failure.NotFound, What: "there is no cell " + cellName + " at " + s.id.addr, Why: "its only cell is " + st.GetCell(),
-						Remedy: "leave --cell out",
-					}
+				if err != nil {
+					return nil, err
 				}
-				return st, err
+				return st, wantCell(s, st.GetCell())
 			}
 			var st *fairleadv1.GetStatusResponse
 			again := time.Duration(0)

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -56,8 +54,7 @@ func (a *app) lookAtCells(ctx context.Context, s *session) ([]cellLook, error) {
 			defer func() { <-room }()
 			ctx, cancel := context.WithTimeout(ctx, cellAnswer)
 			defer cancel()
-			ctx, info := connect.NewClientContext(ctx)
-			info.RequestHeader().Set(headerCell, c.GetName())
+			ctx = withHeader(ctx, headerCell, c.GetName())
 			looks[i].status, looks[i].err = s.status.GetStatus(ctx, &fairleadv1.GetStatusRequest{LanesMax: 1})
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -152,7 +153,7 @@ slots that run all the time. What a reservation does not use others may, and wha
 			if err := a.printTenant(s.out, resp.GetTenant()); err != nil {
 				return err
 			}
-			a.next("fairlead key create --tenant %s --scope submit,read", shellWord(args[0]))
+			a.next("fairlead key create --tenant %s --scope submit,read", display.ShellWord(args[0]))
 			return nil
 		}),
 	}

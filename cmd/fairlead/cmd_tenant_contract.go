@@ -1,14 +1,14 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/costing"
 	"github.com/fairlead/fairlead/cmd/fairlead/contractview"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 func (a *app) tenantContractCommand() *cobra.Command {
@@ -33,27 +33,10 @@ Only the last two are told other tenants' names. -o wide adds every day and ever
 		if req.Days < 1 {
 			return failure.Usagef("give 1 to 62", "--days is %d", req.Days)
 		}
-		ctx, r := cmd.Context(), roleTenant
-		if len(args) == 1 {
-			if err := checkTenant("TENANT", args[0]); err != nil {
-				return err
-			}
-			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(args[0])), roleAdmin
+		ask := func(ctx context.Context, s *session) (*pb.GetContractResponse, error) {
+			return call(ctx, s, "get the contract", s.contracts.GetContract, req)
 		}
-		s, err := a.connect(cmd, r)
-		if err != nil {
-			return err
-		}
-		c, err := call(ctx, s, "get the contract", s.contracts.GetContract, req)
-		switch {
-		case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
-			return failure.Usagef("name one: fairlead tenant contract acme", "the key is no tenant's")
-		case err != nil:
-			return err
-		case !s.out.Human():
-			return s.out.Object(c.GetTenant(), c)
-		}
-		return contractview.Contract(s.out, c)
+		return askOfTenant(a, cmd, args, ask, contractview.Contract)
 	}
 	return cmd
 }

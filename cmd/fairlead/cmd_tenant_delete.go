@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -156,7 +157,7 @@ func (a *app) showReceipt(
 	}
 	bar.end()
 	if d.GetFinishTime() == nil {
-		defer a.next("fairlead tenant receipt %s --wait", shellWord(d.GetTenant()))
+		defer a.next("fairlead tenant receipt %s --wait", display.ShellWord(d.GetTenant()))
 	}
 	if !s.out.Human() {
 		return s.out.Object(d.GetTenant(), d)

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,14 +38,11 @@ export, run fairlead tenant pause TENANT --refuse first. It needs a key with the
 			id := s.id
 			id.tenant = args[0]
 			x := &export{app: a, admin: s, tenant: args[0], counts: map[string]int64{}}
+			var err error
 			if x.own, err = a.dialTarget(s.loaded, id); err != nil {
 				return err
 			}
-			if path == "-" {
-				err = x.write(cmd.Context(), a.out)
-			} else {
-				err = x.save(cmd.Context(), path)
-			}
+			err = a.saveFile(path, "the export", func(to io.Writer) error { return x.write(cmd.Context(), to) })
 			if err == nil {
 				a.sayf("Exported %s: %s.", output.Safe(x.tenant), x.summary())
 			}
@@ -75,27 +70,6 @@ type export struct {
 
 func (x *export) summary() string {
 	return fmt.Sprintf("%d jobs, %s", x.counts["job"], output.Bytes(x.bytes))
-}
-
-// save writes beside path, and gives the file its name once it is complete and durable.
-func (x *export) save(ctx context.Context, path string) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return failure.Usagef("name a file in a directory that can be written",
-			"the export cannot be written: %v", err)
-	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone when all went well
-	if err := x.write(ctx, f); err != nil {
-		_ = f.Close()
-		return err
-	}
-	if err = errors.Join(f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return fmt.Errorf("writing the export: %w", err)
-	}
-	return nil
 }
 
 func (x *export) write(ctx context.Context, to io.Writer) error {

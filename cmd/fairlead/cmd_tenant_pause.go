@@ -3,10 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"net/url"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
@@ -81,8 +79,7 @@ goes on to when it is repeated without --refuse. It needs a key with the scope o
 func (a *app) doubtOperation(ctx context.Context, s *session, req *fairleadv1.PauseTenantRequest) {
 	ctx, cancel := context.WithTimeout(ctx, cellAnswer)
 	defer cancel()
-	ctx, info := connect.NewClientContext(ctx)
-	info.RequestHeader().Set("Fairlead-Tenant", url.PathEscape(req.GetId()))
+	ctx = forTenant(ctx, cell.TenantID(req.GetId()))
 	resp, err := s.jobs.ListJobs(ctx, &fairleadv1.ListJobsRequest{
 		Operation: req.GetOperation(), Class: req.GetClass(), PageSize: 1,
 		States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_DELAYED, fairleadv1.JobState_JOB_STATE_READY, fairleadv1.JobState_JOB_STATE_LEASED},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/contractview"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -45,8 +46,8 @@ It needs a key with the scope operate. The exit code is 4 when the promise could
 		Args: optionalArgument("TENANT"), ValidArgsFunction: a.completeOne(tenantNames),
 	}
 	f := &quoteFlags{
-		reservation: newAmounts("batch=20", classNames()...), price: priceFlag(cmd),
-		load: newAmounts("batch=12", classNames()...),
+		reservation: newAmounts("batch=20", config.ClassNames()...), price: priceFlag(cmd),
+		load: newAmounts("batch=12", config.ClassNames()...),
 	}
 	flags := cmd.Flags()
 	flags.Var(&f.reservation, "reservation", "what would be reserved, as `class=slots`")
@@ -78,7 +79,7 @@ func (f *quoteFlags) request(cmd *cobra.Command, args []string) (*pb.QuoteTenant
 	for _, name := range args {
 		errs = append(errs, checkTenant("TENANT", name))
 	}
-	for _, name := range classNames() {
+	for _, name := range config.ClassNames() {
 		_, errReservation := cell.ParseRate("--reservation "+name, f.reservation.m[name])
 		_, errLoad := cell.ParseRate("--load "+name, f.load.m[name])
 		errs = append(errs, errReservation, errLoad)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
@@ -56,7 +57,7 @@ agents and operators can read it. An authority that is there is shown and stays 
 				return err
 			}
 			if made {
-				a.next("fairlead tls cert control-1 --role control --ca-dir %s --dir ./control-1", shellWord(dir))
+				a.next("fairlead tls cert control-1 --role control --ca-dir %s --dir ./control-1", display.ShellWord(dir))
 			} else {
 				a.sayf("The authority was there already, and stays as it is.")
 			}
@@ -171,7 +172,7 @@ given; a running agent reads the new one at SIGHUP.`,
 			if err != nil {
 				return err
 			}
-			a.next("fairlead agent --name %s --role %s --tls-dir %s", args[0], f.role.value, shellWord(f.dir))
+			a.next("fairlead agent --name %s --role %s --tls-dir %s", args[0], f.role.value, display.ShellWord(f.dir))
 			return printIdentity(p, f.dir, s)
 		},
 	}
@@ -205,16 +206,7 @@ func (f *certFlags) check(name string) error {
 			errs = append(errs, &cell.FieldError{Field: flag, Problem: "is missing", Remedy: "name a directory"})
 		}
 	}
-	errs = append(errs, cell.CheckID("NAME", name))
-	if f.role.value == "" {
-		errs = append(errs, &cell.FieldError{Field: "--role", Problem: "is missing", Remedy: "use " + strings.Join(agentconfig.AgentRoles(), ", ")})
-	}
-	if f.role.value == string(identity.RoleCell) {
-		_, err := cell.ParseCellID("--cell", f.cell)
-		errs = append(errs, err)
-	} else if f.cell != "" {
-		errs = append(errs, &cell.FieldError{Field: "--cell", Problem: "is for agents of the role cell", Remedy: "leave it out, or give --role cell"})
-	}
+	errs = append(errs, cell.CheckID("NAME", name), checkRole(f.role.value, f.cell))
 	if f.signs && f.role.value != string(identity.RoleControl) {
 		errs = append(errs, &cell.FieldError{Field: "--with-ca-key", Problem: "is for control agents: nobody else signs", Remedy: "leave it out"})
 	}

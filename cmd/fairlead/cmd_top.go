@@ -133,7 +133,7 @@ func (a *app) top(
 			return getIncident(ctx, s, &pb.GetIncidentRequest{Cell: cmp.Or(name, only)})
 		},
 		Tenant: func(id string) (string, error) {
-			m, err := call(withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(id)), s,
+			m, err := call(forTenant(ctx, cell.TenantID(id)), s,
 				"get the tenant's measures", s.measures.GetTenantMeasures, &pb.GetTenantMeasuresRequest{})
 			var text strings.Builder
 			if err == nil {

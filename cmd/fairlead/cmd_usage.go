@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,10 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 func (a *app) usageCommand() *cobra.Command {
@@ -32,29 +31,16 @@ It needs a key with the scope read, submit, operate or admin.`,
 		"say when the next job of the operation with this `name` is accepted")
 	cmd.Flags().StringVar(&named, "tenant", "", "`id` of the tenant, in place of the argument")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		ctx, r := cmd.Context(), roleTenant
-		if tenant := cmp.Or(append(args, named)...); tenant != "" {
-			if err := checkTenant("TENANT", tenant); err != nil {
-				return err
-			}
-			ctx, r = withHeader(ctx, "Fairlead-Tenant", cell.EscapeID(tenant)), roleAdmin
+		ask := func(ctx context.Context, s *session) (*fairleadv1.GetUsageResponse, error) {
+			return call(ctx, s, "get the usage", s.usage.GetUsage,
+				&fairleadv1.GetUsageRequest{Operation: operation})
 		}
-		s, err := a.connect(cmd, r)
-		if err != nil {
-			return err
+		show := func(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
+			return cmp.Or(p.Describe(usagePairs(u, operation)), printLimitUsage(p, u),
+				printClassUsage(p, u), a.printLimitHits(p, u))
 		}
-		u, err := call(ctx, s, "get the usage", s.usage.GetUsage,
-			&fairleadv1.GetUsageRequest{Operation: operation})
-		switch {
-		case rejection.From(err).GetReason() == rejection.ReasonTenantMissing:
-			return failure.Usagef("name one: fairlead usage acme", "the key is no tenant's")
-		case err != nil:
-			return err
-		case !s.out.Human():
-			return s.out.Object(u.GetTenant(), u)
-		}
-		return cmp.Or(s.out.Describe(usagePairs(u, operation)), printLimitUsage(s.out, u),
-			printClassUsage(s.out, u), a.printLimitHits(s.out, u))
+		tenants := slices.DeleteFunc(append(args, named), func(id string) bool { return id == "" })
+		return askOfTenant(a, cmd, tenants, ask, show)
 	}
 	return cmd
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
-	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -91,16 +90,12 @@ func addWorkerFlags(cmd *cobra.Command) {
 	f.Var(newDuration(d.DrainTimeout), "drain-timeout", "how long running jobs may take to end after SIGTERM")
 	f.Bool("allow-plain-http", false, "let --http be a URL without TLS")
 	f.Bool("allow-private-address", false, "let --http lead to loopback and private addresses")
-	f.Var(newEnum(d.LogLevel, setting.LogLevels()), "log-level", "least `level` to log: "+strings.Join(setting.LogLevels(), ", "))
-	f.Var(newEnum(d.LogFormat, setting.LogFormats()), "log-format", "`format` of the log: "+strings.Join(setting.LogFormats(), ", "))
-	keys := make(map[string]string)
-	for _, name := range []string{
-		"operation", "exec", "http", "echo", "echo-delay", "slots", "prefetch", "class", "cell", "group", "name", "lease", "stop-at-lease-end", "drain-timeout", "allow-plain-http", "allow-private-address",
-		"prefetch-time", "log-level", "log-format",
-	} {
-		keys[name] = "worker." + name
-	}
-	bind(f, keys)
+	addLogFlags(cmd, "worker")
+	bindSection(f, "worker",
+		"operation", "exec", "http", "echo", "echo-delay", "slots", "prefetch", "class", "cell",
+		"group", "name", "lease", "stop-at-lease-end", "drain-timeout", "allow-plain-http",
+		"allow-private-address", "prefetch-time",
+	)
 	addTracingFlag(cmd)
 }
 

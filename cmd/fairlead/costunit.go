@@ -57,6 +57,11 @@ func (u costUnit) reservation(interactive, batch float64) string {
 	return cmp.Or(strings.Join(parts, ", "), "none")
 }
 
+// reservationText shows a reservation where the cell's unit is not known.
+func reservationText(interactive, batch float64) string {
+	return costUnit{}.reservation(interactive, batch)
+}
+
 // aheadText shows how far something is ahead of what it was promised.
 func aheadText(d *durationpb.Duration) string {
 	if d.AsDuration() < 0 {

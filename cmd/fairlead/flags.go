@@ -193,6 +193,19 @@ func bind(flags *pflag.FlagSet, keys map[string]string) {
 	}
 }
 
+// bindSection ties flags to the keys of the same names in a section of the configuration.
+func bindSection(flags *pflag.FlagSet, section string, names ...string) {
+	for _, name := range names {
+		config.BindFlag(flags.Lookup(name), section+"."+name)
+	}
+}
+
+// actsForFlag adds --tenant to a group of commands about a tenant's work.
+func (a *app) actsForFlag(cmd *cobra.Command) *cobra.Command {
+	cmd.PersistentFlags().Var(&a.actsFor, "tenant", "`tenant` to act for; the key's own when not given")
+	return cmd
+}
+
 // must panics with what only a mistake in this package can cause.
 func must(err error) {
 	if err != nil {

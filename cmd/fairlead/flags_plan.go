@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
 
@@ -77,7 +78,7 @@ func byClass(flag, text string) (map[string]string, error) {
 	values := make(map[string]string)
 	for pair := range strings.SplitSeq(nextClass.ReplaceAllString(text, "\n$1"), "\n") {
 		class, value, _ := strings.Cut(pair, "=")
-		if _, twice := values[class]; twice || !slices.Contains(classNames(), class) {
+		if _, twice := values[class]; twice || !slices.Contains(config.ClassNames(), class) {
 			return nil, &cell.FieldError{
 				Field: flag, Problem: fmt.Sprintf("is %.60q", text),
 				Remedy: "write interactive=VALUE or batch=VALUE, each once, or none",

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -171,17 +171,9 @@ type promiseFlags struct {
 	limit       float64
 }
 
-func classNames() []string {
-	var names []string
-	for _, c := range cell.Classes() {
-		names = append(names, c.String())
-	}
-	return names
-}
-
 func (f *promiseFlags) add(cmd *cobra.Command, limit string) {
 	f.addPlan(cmd)
-	f.reservation = newAmounts("interactive=2,batch=0", classNames()...)
+	f.reservation = newAmounts("interactive=2,batch=0", config.ClassNames()...)
 	flags := cmd.Flags()
 	flags.StringVar(&f.displayName, "display-name", "", "name for people")
 	flags.Float64Var(&f.weight, "weight", 1, "share of contended room: 0.001 to 1000000; 0 runs only when nobody else waits")
@@ -198,7 +190,7 @@ func (f *promiseFlags) check() error {
 	if !utf8.ValidString(f.displayName) {
 		errs = append(errs, &cell.FieldError{Field: "--display-name", Problem: "is not UTF-8", Remedy: "write it in UTF-8"})
 	}
-	for _, name := range classNames() {
+	for _, name := range config.ClassNames() {
 		_, err := cell.ParseRate("--reservation "+name, f.reservation.m[name])
 		errs = append(errs, err)
 	}
@@ -208,20 +200,6 @@ func (f *promiseFlags) check() error {
 
 // numberText is a number without an exponent and no longer than it must be.
 func numberText(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
-
-// reservationText shows what the classes protect.
-func reservationText(interactive, batch float64) string {
-	var parts []string
-	for _, r := range []struct {
-		class string
-		rate  float64
-	}{{"interactive", interactive}, {"batch", batch}} {
-		if r.rate != 0 {
-			parts = append(parts, r.class+" "+numberText(r.rate)+"/s")
-		}
-	}
-	return cmp.Or(strings.Join(parts, ", "), "none")
-}
 
 // rateText shows a limit; 0 is none.
 func rateText(f float64) string {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -54,12 +53,7 @@ func lastError(j *fairleadv1.Job) string {
 }
 
 func labelsText(labels map[string]string) string {
-	pairs := make([]string, 0, len(labels))
-	for name, value := range labels {
-		pairs = append(pairs, name+"="+value)
-	}
-	slices.Sort(pairs)
-	return output.Safe(strings.Join(pairs, ","))
+	return output.Safe((&labelsValue{m: labels}).String())
 }
 
 func amountsText(amounts map[string]float64) string {

@@ -5,6 +5,8 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/spf13/cobra"
+
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
@@ -29,4 +31,12 @@ func newLevelLogger(to io.Writer, level slog.Leveler, format string) *slog.Logge
 		return slog.New(slog.NewTextHandler(to, opts))
 	}
 	return slog.New(slog.NewJSONHandler(to, opts))
+}
+
+// addLogFlags adds the flags for the keys log-level and log-format of a section.
+func addLogFlags(cmd *cobra.Command, section string) {
+	f, levels, formats := cmd.Flags(), setting.LogLevels(), setting.LogFormats()
+	f.Var(newEnum(setting.DefaultLogLevel, levels), "log-level", "least `level` that is logged: "+joined(levels))
+	f.Var(newEnum(setting.DefaultLogFormat, formats), "log-format", "`format` of the log: "+joined(formats))
+	bindSection(f, section, "log-level", "log-format")
 }

@@ -24,10 +24,7 @@ func addMonitoringFlags(cmd *cobra.Command, section string, d agentconfig.Monito
 		"loopback `address` and port of /debug/pprof/, such as 127.0.0.1:6060, or off")
 	f.String("worker-command", d.WorkerCommand,
 		"your `command` that gives {cell} {workers} workers, shown where more would help")
-	bind(f, map[string]string{
-		"worker-command": section + ".worker-command",
-		"metrics-listen": section + ".metrics-listen", "profile-listen": section + ".profile-listen",
-	})
+	bindSection(f, section, "metrics-listen", "profile-listen", "worker-command")
 	addTracingFlag(cmd)
 }
 

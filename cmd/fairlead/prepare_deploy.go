@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cell/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/deploy"
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
@@ -106,7 +107,7 @@ func (a *app) prepareKubernetes(
 		_, err = io.WriteString(a.out, manifests)
 	}
 	a.next("kubectl apply -f %s, then give the workers a key: see docs/DEPLOY.md",
-		shellWord(manifestsPath))
+		display.ShellWord(manifestsPath))
 	return err
 }
 
@@ -194,8 +195,8 @@ func (a *app) prepareSystemd(f *prepareFlags, requests []identity.Request) error
 	}
 	a.sayf("Copy each agent's folder to /etc/fairlead, start fairlead-agent@NAME, and then run:\n"+
 		"fairlead %s --tls-dir %s --admin-key-file %s", strings.Join(cluster.Bootstrap(), " "),
-		shellWord(filepath.Join(f.dir, cluster.Control()[0].Name)),
-		shellWord(filepath.Join(f.dir, identity.AdminKeyFile)))
+		display.ShellWord(filepath.Join(f.dir, cluster.Control()[0].Name)),
+		display.ShellWord(filepath.Join(f.dir, identity.AdminKeyFile)))
 	return nil
 }
 

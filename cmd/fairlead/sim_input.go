@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cell/document"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sim"
@@ -253,7 +254,7 @@ func commandLine(cmd *cobra.Command, more []string) string {
 	})
 	line = append(line, more...)
 	for i := range line {
-		line[i] = shellWord(line[i])
+		line[i] = display.ShellWord(line[i])
 	}
 	return strings.Join(line, " ")
 }

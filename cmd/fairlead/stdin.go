@@ -2,7 +2,11 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"os"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 )
 
 // readerFunc is a function as a reader.
@@ -32,4 +36,26 @@ func stoppable(ctx context.Context, from io.Reader) io.Reader {
 			return 0, context.Cause(ctx)
 		}
 	})
+}
+
+// readUpTo reads a file, or standard input for -. It returns one byte more than most of what is
+// longer, so that the caller sees it.
+func (a *app) readUpTo(ctx context.Context, name, what string, most int64) ([]byte, error) {
+	from := stoppable(ctx, a.in)
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, &failure.Problem{
+				Code: failure.Usage, What: what + " cannot be read", Why: err.Error(),
+				Remedy: "name another file", Err: err,
+			}
+		}
+		defer file.Close() //nolint:errcheck // only read
+		from = file
+	}
+	text, err := io.ReadAll(io.LimitReader(from, most+1))
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", what, err)
+	}
+	return text, nil
 }

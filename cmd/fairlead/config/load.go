@@ -128,11 +128,6 @@ func (l *Loaded) Check(faults ...[]setting.Fault) error {
 	return &setting.FaultsError{Faults: all}
 }
 
-// Written returns those faults whose key was set. What an agent cannot do without may still come by a flag of its own command.
-func (l *Loaded) Written(faults []setting.Fault) []setting.Fault {
-	return slices.DeleteFunc(faults, func(f setting.Fault) bool { return f.Source == "" && l.sources[f.Key] == "" })
-}
-
 // Uses reports whether anything is set in a section such as agent.
 func (l *Loaded) Uses(section string) bool {
 	for key := range l.sources {

@@ -115,6 +115,8 @@ func moveBacklog(tb testing.TB) backlogMove {
 	settled, quietTime := time.Second, 8*time.Second
 	if out.jobs > jobsUsual { // a 99th percentile is to be compared with, and snapshots of what was submitted are no part of it
 		settled, quietTime = time.Minute, time.Minute
+	} else if _, isTest := tb.(*testing.T); isTest { // it only logs the times
+		quietTime = time.Second
 	}
 	harness.Pause(tb, settled)
 	p99, n := p.take()

@@ -16,6 +16,7 @@ func TestWrongClockInACell(t *testing.T) {
 	harness.NeedCluster(t)
 	dir := t.TempDir()
 	binary := harness.Tagged(t, "fairlead_clock")
+	t.Parallel() // after the build, which would starve another cluster
 	set := func(agent, off string) {
 		t.Helper()
 		if err := os.WriteFile(filepath.Join(dir, agent), []byte(off), 0o600); err != nil {

@@ -185,6 +185,7 @@ func faults() []fault {
 // nobody reads what is not so any more.
 func TestFaults(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	network := harness.NewNetwork(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 3, "cell-b": 1}, Tenants: []string{"acme", "globex"}, Network: network,

@@ -26,6 +26,7 @@ import (
 
 func TestContractsAndSessions(t *testing.T) {
 	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Gateways: 2, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 		Tenants: []string{"acme", "globex"},

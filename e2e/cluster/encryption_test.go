@@ -30,6 +30,8 @@ func masterKeyFile(tb testing.TB) string {
 // An encrypted tenant moves with equal digests. Its new cell then restarts while control is away,
 // and still accepts and reads jobs. No file ever has a payload.
 func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
 	keyFile := "FAIRLEAD_AGENT_ENCRYPTION_KEY_FILE=" + masterKeyFile(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},

@@ -111,6 +111,8 @@ func echoReport(leased *fairleadv1.LeaseResponse) *fairleadv1.ReportRequest {
 // A tenant is deleted while it submits and moves, with a replica away and control's leader killed.
 // The receipt waits for that replica, and once it is finished no file has the tenant's data.
 func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
 		Tenants: []string{"whale", "quiet"}, BootstrapFlags: []string{"--upgrade"},

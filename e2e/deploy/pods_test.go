@@ -53,7 +53,9 @@ func TestPodsFormACluster(t *testing.T) {
 	}
 
 	t.Run("lost disks", func(t *testing.T) {
-		harness.NeedFull(t, "it waits for elections")
+		if !harness.Full() {
+			t.Skip("it waits for elections, and .ci/run leaves it out: set FAIRLEAD_FULL=1")
+		}
 		k := *k
 		k.t = t
 		renamed := strings.NewReplacer("cell-a-2", "cell-a-4", "control-1", "control-4")

@@ -1,6 +1,7 @@
 package cellserver
 
 import (
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,12 +27,15 @@ func TestRetryKeyWindow(t *testing.T) {
 		"own at level 1": {cell.Level1, true, 24 * time.Hour},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.holds > time.Hour && os.Getenv("FAIRLEAD_FULL") == "" {
+				t.Skip("a server's day takes seconds: set FAIRLEAD_FULL=1")
+			}
 			synctest.Test(t, func(t *testing.T) {
 				w := open(t, nil)
 				w.RaiseLevel(c.level)
 				spec := &fairleadv1.JobSpec{Operation: "op", IdempotencyKey: "k", RetryKey: c.retry}
 				id := w.submit(w.acme, spec)
-				time.Sleep(48 * time.Hour) // while the job lives, the key stands
+				time.Sleep(c.holds + time.Hour) // while the job lives, the key stands
 				if again := w.submit(w.acme, spec); again != id {
 					t.Errorf("repeated while it lives, %s is %s", id, again)
 				}

@@ -20,6 +20,8 @@ import (
 	"unicode"
 
 	"github.com/spf13/pflag"
+
+	"github.com/fairlead/fairlead/e2e/harness"
 )
 
 // example is a fenced block of a document.
@@ -311,6 +313,9 @@ func TestDocsRun(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("what it runs has tests of its own")
+	}
+	if !harness.Named() {
+		harness.NeedFull(t, "it builds and runs every example")
 	}
 	for _, program := range []string{"bash", "curl", "go", "python3"} {
 		if _, err := exec.LookPath(program); err != nil {

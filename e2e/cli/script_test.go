@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -32,6 +33,9 @@ const awaitMax = 60 * time.Second
 // scriptMax bounds all scripts together: a command that should have ended must not hold up whoever runs the tests.
 const scriptMax = 4 * time.Minute
 
+// sample names the scripts that run without FAIRLEAD_FULL: every command is a process of its own.
+var sample = []string{"life", "restart", "workers"}
+
 // TestScripts runs testdata/script against the real binary. Each script has a working directory of its own; what it leaves running is
 // interrupted at its end.
 func TestScripts(t *testing.T) {
@@ -45,6 +49,10 @@ func TestScripts(t *testing.T) {
 		Dir:      filepath.Join("testdata", "script"),
 		Deadline: time.Now().Add(scriptMax),
 		Setup: func(e *testscript.Env) error {
+			name := strings.TrimPrefix(filepath.Base(e.WorkDir), "script-")
+			if !harness.Full() && !harness.Named() && !slices.Contains(sample, name) {
+				e.T().Skip("it is not in the sample: name it with -run, or set FAIRLEAD_FULL=1")
+			}
 			e.Setenv("PATH", filepath.Dir(binary)+string(os.PathListSeparator)+e.Getenv("PATH"))
 			e.Setenv("HOME", e.WorkDir)
 			e.Setenv("NOON", harness.NoonZone())

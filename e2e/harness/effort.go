@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
@@ -9,6 +10,10 @@ const fullEnv = "FAIRLEAD_FULL"
 
 // Full reports whether long tests run at their full size, as in .ci/run, and not on a sample.
 func Full() bool { return os.Getenv(fullEnv) != "" }
+
+// Named reports whether tests were asked for by name. Whoever names a test wants it to run, also
+// if it is not in the sample.
+func Named() bool { return flag.Lookup("test.run").Value.String() != "" }
 
 // NeedFull skips a long test that has no smaller size, unless FAIRLEAD_FULL is set.
 func NeedFull(tb testing.TB, why string) {

@@ -199,6 +199,9 @@ const insertUnlessBehind = insertRows + `
 
 // While an application writes, one of two relays, the server and the database die in turn.
 func TestKillsMakeOneJobForEachRow(t *testing.T) {
+	if !harness.Named() {
+		harness.NeedFull(t, "it kills relay, server and database in turn")
+	}
 	t.Parallel()
 	loops, err := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_KILL_LOOPS"), "3"))
 	must(t, err)

@@ -67,6 +67,11 @@ type Config struct {
 	// log. Default 64 MiB.
 	SnapshotBytes int64
 
+	// SnapshotRatio divides the size of the last snapshot in that rule. It is for a state that is
+	// restored much faster than its entries are replayed: a start is shorter, and snapshots may cost
+	// so many times as much as the log. Default 1.
+	SnapshotRatio int64
+
 	// SnapshotPause is how long after a snapshot the next one may come that gives back files of a log
 	// which fell quiet. Default 1 min.
 	SnapshotPause time.Duration
@@ -124,6 +129,7 @@ func DefaultConfig(dir, id string) Config {
 		Dir:             dir,
 		ID:              id,
 		SnapshotBytes:   64 << 20,
+		SnapshotRatio:   1,
 		SnapshotPause:   time.Minute,
 		SnapshotRetain:  1,
 		TrailingLogs:    1,
@@ -143,6 +149,7 @@ func (c Config) withDefaults() Config {
 		d.TrailingLogs = sentTrailingLogs
 	}
 	orDefault(&c.SnapshotBytes, d.SnapshotBytes)
+	orDefault(&c.SnapshotRatio, d.SnapshotRatio)
 	orDefault(&c.SnapshotPause, d.SnapshotPause)
 	orDefault(&c.SnapshotRetain, d.SnapshotRetain)
 	orDefault(&c.TrailingLogs, d.TrailingLogs)
@@ -187,6 +194,7 @@ func (c Config) Validate() error {
 	fault(c.ID == "", "id is empty: name this voter")
 	fault(len(c.ID) > 128, "id is %d bytes, at most 128", len(c.ID))
 	fault(c.SnapshotBytes < 4<<10, "snapshot bytes is %d, at least 4096", c.SnapshotBytes)
+	fault(c.SnapshotRatio < 1, "snapshot ratio is %d, at least 1", c.SnapshotRatio)
 	fault(c.SnapshotPause < time.Millisecond, "snapshot pause is %s, at least 1ms", c.SnapshotPause)
 	fault(c.SnapshotRetain < 1, "snapshot retain is %d, at least 1", c.SnapshotRetain)
 	fault(c.SegmentBytes < 64<<10 || c.SegmentBytes > 1<<30, "segment bytes is %d, between 65536 and 1073741824", c.SegmentBytes)

@@ -34,6 +34,7 @@ const (
 type snapshotter struct {
 	replayBytes int64 // of the entries that the start found after the newest snapshot
 	bytesMin    int64
+	ratio       int64
 	tidyMin     time.Duration
 	// trailingBytes bounds the entries that stay behind a snapshot.
 	trailingBytes int64
@@ -57,7 +58,7 @@ type snapshotter struct {
 
 func (s *snapshotter) init(cfg Config, store *snapshotStore, replayBytes int64) {
 	s.bytesMin, s.tidyMin, s.trailingBytes = cfg.SnapshotBytes, cfg.SnapshotPause, int64(cfg.SegmentBytes)
-	s.store = store
+	s.store, s.ratio = store, cfg.SnapshotRatio
 	s.wake = make(chan struct{}, 1)
 	s.requests = make(chan chan error)
 	s.refused = make(chan struct{}, 1)
@@ -69,7 +70,7 @@ func (s *snapshotter) init(cfg Config, store *snapshotStore, replayBytes int64) 
 // short of room: it lets the log drop its old files.
 func (s *snapshotter) threshold() int64 {
 	last, r := s.store.lastSize.Load(), s.store.reserve
-	usual := max(s.bytesMin, last)
+	usual := max(s.bytesMin, last/s.ratio)
 	if r.short.Load() {
 		return min(usual, max(r.min/2, last/8))
 	}

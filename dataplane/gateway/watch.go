@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -272,6 +273,26 @@ func (w *Watcher) follow(ctx context.Context, agent route.Replica) (heard bool, 
 // would bring revoked keys back.
 func (w *Watcher) take(u route.Update) error {
 	now := time.Now()
+	table, err := w.admit(u, now)
+	if err != nil {
+		return err
+	}
+	// Without the lock, which every request takes: this may go through all tenants. Only the caller's
+	// goroutine replaces the table.
+	next := table.Apply(u)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.heard = now
+	if next != w.table {
+		w.table = next
+		close(w.changed)
+		w.changed = make(chan struct{})
+	}
+	return nil
+}
+
+// admit returns the table that u applies to, or errBehind.
+func (w *Watcher) admit(u route.Update, now time.Time) (*route.Table, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -280,20 +301,13 @@ func (w *Watcher) take(u route.Update) error {
 	case w.table.Beginning(): // it was let begin
 	case w.behind.IsZero():
 		w.behind = now
-		return errBehind
+		return nil, errBehind
 	case now.Sub(w.behind) < patience || !u.Reset:
-		return errBehind
+		return nil, errBehind
 	default:
 		w.log.Warn("control was restored from a backup; taking its routes", "known", w.table.Index(), "now", u.Index)
 	}
-	w.heard = now
-	next := w.table.Apply(u)
-	if next != w.table {
-		w.table = next
-		close(w.changed)
-		w.changed = make(chan struct{})
-	}
-	return nil
+	return w.table, nil
 }
 
 // abandon forgets half a beginning.
@@ -331,10 +345,12 @@ func updateOf(m *fairleadv1.WatchRoutesResponse) route.Update {
 		}
 		u.Keys = append(u.Keys, key)
 	}
+	var terms termsSeen
+	u.Lanes = slices.Grow(u.Lanes, len(m.GetLanes()))
 	for _, l := range m.GetLanes() {
 		u.Lanes = append(u.Lanes, route.Lane{
 			Tenant: cell.TenantID(l.GetTenant()), Cell: cell.ID(l.GetCell()), Epoch: cell.Epoch(l.GetEpoch()),
-			BatchCell: cell.ID(l.GetBatchCell()), BatchEpoch: cell.Epoch(l.GetBatchEpoch()), Terms: termsOf(l.GetTerms()),
+			BatchCell: cell.ID(l.GetBatchCell()), BatchEpoch: cell.Epoch(l.GetBatchEpoch()), Terms: terms.of(l.GetTerms()),
 			Organization: cell.OrganizationID(l.GetOrganization()),
 		})
 	}
@@ -350,6 +366,27 @@ func updateOf(m *fairleadv1.WatchRoutesResponse) route.Update {
 		u.CellsRemoved = append(u.CellsRemoved, cell.ID(c))
 	}
 	return u
+}
+
+// termsSeen are the first few different terms of a message. Tenants of a plan have the same, which
+// are then parsed and kept once.
+type termsSeen struct {
+	named  []map[string]int64
+	parsed []*cell.Terms
+}
+
+func (s *termsSeen) of(named map[string]int64) *cell.Terms {
+	const rememberedMax = 16
+	for i, known := range s.named {
+		if maps.Equal(known, named) {
+			return s.parsed[i]
+		}
+	}
+	terms := termsOf(named)
+	if len(s.named) < rememberedMax {
+		s.named, s.parsed = append(s.named, named), append(s.parsed, terms)
+	}
+	return terms
 }
 
 // termsOf leaves out what this release does not know: a later one may bound what this one does not.

@@ -48,6 +48,12 @@ func (l Lane) Apart() bool { return l.split() && l.BatchCell != l.Cell }
 // split reports whether the batch lane is said apart from the other.
 func (l Lane) split() bool { return l.BatchCell != "" }
 
+// of returns l as the tenant's.
+func (l Lane) of(tenant cell.TenantID) Lane {
+	l.Tenant = tenant
+	return l
+}
+
 // tidy returns l as it is kept: equal homes in the same form.
 func (l Lane) tidy() Lane {
 	if !l.split() || l.BatchCell == l.Cell && l.BatchEpoch == l.Epoch {
@@ -138,9 +144,9 @@ type Table struct {
 	known   bool   // it has been complete once
 	level   int
 	keys    shards[Hash, Key]
-	ids     shards[string, Hash] // of keys, by their ids
-	lanes   shards[cell.TenantID, Lane]
-	cells   []Cell // in the order of their names
+	ids     shards[string, Hash]         // of keys, by their ids
+	lanes   shards[cell.TenantID, *Lane] // without the tenant, so that equal ones are shared
+	cells   []Cell                       // in the order of their names
 	control []Replica
 
 	staged []Update // of a beginning that is not complete; nil for none
@@ -150,7 +156,7 @@ type Table struct {
 func NewTable() *Table {
 	return &Table{
 		keys: shards[Hash, Key]{of: ofHash}, ids: shards[string, Hash]{of: ofString[string]},
-		lanes: shards[cell.TenantID, Lane]{of: ofString[cell.TenantID]},
+		lanes: shards[cell.TenantID, *Lane]{of: ofString[cell.TenantID]},
 	}
 }
 
@@ -185,7 +191,13 @@ func (t *Table) Lookup(h Hash, now cell.Instant) (cell.Caller, bool) {
 }
 
 // Lane returns where the tenant's lanes are at home. It returns false when it has no home.
-func (t *Table) Lane(id cell.TenantID) (Lane, bool) { return t.lanes.get(id) }
+func (t *Table) Lane(id cell.TenantID) (Lane, bool) {
+	l, ok := t.lanes.get(id)
+	if !ok {
+		return Lane{}, false
+	}
+	return l.of(id), true
+}
 
 // Terms returns the tenant's limits that are one number; the zero value when it has none.
 func (t *Table) Terms(id cell.TenantID) cell.Terms {
@@ -247,16 +259,18 @@ func (t *Table) Apply(u Update) *Table {
 // begun returns the table that the parts of a beginning make. Of t there remain lanes that the parts would take back to an older epoch.
 func (t *Table) begun(parts []Update) *Table {
 	next := NewTable()
+	lanes := editLanes(&next.lanes) // one edit for all parts: each would copy what came before it
 	for _, u := range parts {
 		u.Index = max(u.Index, next.index)
-		next = next.with(u)
+		next = next.withCluster(u)
+		lanes.apply(u)
 	}
-	lanes := edited(&next.lanes)
+	next.changeKeys(parts...)
 	for _, piece := range t.lanes.pieces {
 		for id, old := range piece { // order-free: each lane is looked at alone
 			if l, ok := lanes.get(id); ok {
-				if newer := l.after(old); newer != l {
-					lanes.set(id, newer)
+				if newer := l.after(*old); newer != *l {
+					lanes.put(newer.of(id))
 				}
 			}
 		}
@@ -266,13 +280,23 @@ func (t *Table) begun(parts []Update) *Table {
 }
 
 func (t *Table) with(u Update) *Table {
+	next := t.withCluster(u)
+	next.changeKeys(u)
+	if len(u.Lanes)+len(u.TenantsRemoved) > 0 {
+		lanes := editLanes(&t.lanes)
+		lanes.apply(u)
+		next.lanes = lanes.shards
+	}
+	return next
+}
+
+// withCluster is with, but for keys and lanes.
+func (t *Table) withCluster(u Update) *Table {
 	next := *t
 	next.index = u.Index
 	if !u.Heartbeat() {
 		next.content++
 	}
-	next.changeKeys(u)
-	next.changeLanes(u)
 	next.changeCells(u)
 	if len(u.Control) > 0 {
 		next.control = slices.SortedFunc(slices.Values(u.Control), byName)
@@ -285,11 +309,15 @@ func (t *Table) with(u Update) *Table {
 
 func byName(a, b Replica) int { return strings.Compare(a.Name, b.Name) }
 
-func (t *Table) changeKeys(u Update) {
-	if len(u.Keys)+len(u.KeysRemoved) == 0 {
-		return
-	}
+func (t *Table) changeKeys(updates ...Update) {
 	keys, ids := edited(&t.keys), edited(&t.ids)
+	for _, u := range updates {
+		applyKeys(u, keys, ids)
+	}
+	t.keys, t.ids = keys.shards, ids.shards
+}
+
+func applyKeys(u Update, keys *edit[Hash, Key], ids *edit[string, Hash]) {
 	remove := func(id string) {
 		if h, ok := ids.get(id); ok {
 			keys.remove(h)
@@ -307,25 +335,39 @@ func (t *Table) changeKeys(u Update) {
 		keys.set(k.Hash, k)
 		ids.set(k.Caller.Key, k.Hash)
 	}
-	t.keys, t.ids = keys.shards, ids.shards
 }
 
-func (t *Table) changeLanes(u Update) {
-	if len(u.Lanes)+len(u.TenantsRemoved) == 0 {
-		return
+// laneEdit is an edit of lanes, in which tenants with equal routes share one.
+type laneEdit struct {
+	*edit[cell.TenantID, *Lane]
+	routes map[Lane]*Lane
+}
+
+func editLanes(s *shards[cell.TenantID, *Lane]) laneEdit {
+	return laneEdit{edited(s), make(map[Lane]*Lane)}
+}
+
+func (e laneEdit) put(l Lane) {
+	route := l.of("")
+	one := e.routes[route]
+	if one == nil {
+		one = new(route)
+		e.routes[route] = one
 	}
-	lanes := edited(&t.lanes)
+	e.set(l.Tenant, one)
+}
+
+func (e laneEdit) apply(u Update) {
 	for _, id := range u.TenantsRemoved {
-		lanes.remove(id)
+		e.remove(id)
 	}
 	for _, l := range u.Lanes {
 		l = l.tidy()
-		if old, ok := lanes.get(l.Tenant); ok {
-			l = l.after(old)
+		if old, ok := e.get(l.Tenant); ok {
+			l = l.after(*old)
 		}
-		lanes.set(l.Tenant, l)
+		e.put(l)
 	}
-	t.lanes = lanes.shards
 }
 
 func (t *Table) changeCells(u Update) {
@@ -357,7 +399,9 @@ func (t *Table) everything() Update {
 		u.Keys = slices.AppendSeq(u.Keys, maps.Values(piece)) // order-free: they are sorted below
 	}
 	for _, piece := range t.lanes.pieces {
-		u.Lanes = slices.AppendSeq(u.Lanes, maps.Values(piece)) // order-free: they are sorted below
+		for id, l := range piece { // order-free: they are sorted below
+			u.Lanes = append(u.Lanes, l.of(id))
+		}
 	}
 	slices.SortFunc(u.Keys, func(a, b Key) int { return strings.Compare(a.Caller.Key, b.Caller.Key) })
 	slices.SortFunc(u.Lanes, func(a, b Lane) int { return cmp.Compare(a.Tenant, b.Tenant) })

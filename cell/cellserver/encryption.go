@@ -139,6 +139,7 @@ func (s *Server) checkDataKey(p *cell.TenantPolicy) error {
 func (s *Server) usablePolicies(
 	all []cell.TenantPolicy,
 ) (usable []cell.TenantPolicy, refused error) {
+	usable = make([]cell.TenantPolicy, 0, len(all))
 	for i := range all {
 		if err := s.checkDataKey(&all[i]); err == nil {
 			usable = append(usable, all[i])

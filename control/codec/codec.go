@@ -40,16 +40,25 @@ type Field[T any] func(w *Wire, num int, v *T)
 
 // Append appends the record that fields describes to b.
 func Append(b []byte, fields func(*Wire)) []byte {
-	w := Wire{out: b}
-	fields(&w)
+	return new(Wire).Append(b, fields)
+}
+
+// Append is the function [Append] on a Wire that serves many records in turn, which saves
+// allocating one for each.
+func (w *Wire) Append(b []byte, fields func(*Wire)) []byte {
+	*w = Wire{out: b}
+	fields(w)
 	return w.out
 }
 
 // Read fills the record that fields describes and keeps no part of data. It returns an
 // *[UnknownError] after it has read all known fields, or another error when data does not parse.
-func Read(data []byte, fields func(*Wire)) error {
-	w := Wire{reading: true}
-	return w.read(data, func() { fields(&w) })
+func Read(data []byte, fields func(*Wire)) error { return new(Wire).Read(data, fields) }
+
+// Read is the function [Read] on a Wire that serves many records in turn.
+func (w *Wire) Read(data []byte, fields func(*Wire)) error {
+	*w = Wire{reading: true}
+	return w.read(data, func() { fields(w) })
 }
 
 // read runs the description until data is used up: once, when the fields are in its order. A

@@ -20,6 +20,9 @@ const DetailBytesMax = 1 << 10
 type Audited struct {
 	// Actor is the key or the agent that asked.
 	Actor string
+	// Worded has the record give terms as people write them: overflow=sideline, not overflow=2. The
+	// chain covers the text, so every replica must agree, and commands of old logs keep their numbers.
+	Worded bool
 	Command
 }
 
@@ -33,9 +36,35 @@ func (c Audited) check() error {
 	return first(checkText("actor", c.Actor), Check(c.Command))
 }
 
-func (c Audited) level() (int, string) { return Level(c.Command) }
+func (c Audited) level() (int, string) {
+	level, field := Level(c.Command)
+	if c.Worded && level < cell.Level5 {
+		return cell.Level5, "terms"
+	}
+	return level, field
+}
 
-func (c Audited) audit() (string, []string) { return auditOf(c.Command) }
+func (c Audited) audit() (string, []string) {
+	if terms, ok := c.Command.(termsAuditor); ok && c.Worded {
+		return terms.auditWith(termWord)
+	}
+	return auditOf(c.Command)
+}
+
+// termsAuditor is a command that sets terms. auditWith is audit with a form for their values.
+type termsAuditor interface {
+	auditWith(form func(cell.TermInfo, int64) string) (subject string, detail []string)
+}
+
+func termWord(info cell.TermInfo, n int64) string { return info.Format(n) }
+
+func termNumber(_ cell.TermInfo, n int64) string { return digits(n) }
+
+// HasWords reports whether [Audited.Worded] changes what the audit says of c.
+func HasWords(c Command) bool {
+	_, terms := c.(termsAuditor)
+	return terms && Detail(Audited{Worded: true, Command: c}) != Detail(c)
+}
 
 func auditOf(c Command) (subject string, detail []string) {
 	if c, ok := c.(description); ok {

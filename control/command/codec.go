@@ -46,10 +46,11 @@ type envelope struct {
 	ignore  bool
 	body    []byte
 	actor   string
+	worded  bool
 }
 
 // envelopeFields is the highest field number of the envelope.
-const envelopeFields = 5
+const envelopeFields = 6
 
 func (e *envelope) fields(w *codec.Wire) {
 	codec.Number(w, 1, &e.typ)
@@ -57,13 +58,14 @@ func (e *envelope) fields(w *codec.Wire) {
 	codec.Flag(w, 3, &e.ignore)
 	codec.Bytes(w, 4, &e.body)
 	codec.Text(w, 5, &e.actor)
+	codec.Flag(w, 6, &e.worded)
 }
 
 // Encode returns c's bytes. It panics for a command that is not of this package.
 func Encode(c Command) []byte {
 	e := envelope{typ: c.Type(), version: version}
 	if audited, ok := c.(Audited); ok {
-		e.actor, c = audited.Actor, audited.Command
+		e.actor, e.worded, c = audited.Actor, audited.Worded, audited.Command
 	}
 	k, ok := e.typ.kind()
 	if !ok {
@@ -99,7 +101,7 @@ func Decode(data []byte) (Command, error) {
 	case err != nil:
 		return nil, &MalformedError{Type: e.typ, Problem: err.Error()}
 	case e.actor != "":
-		return Audited{Actor: e.actor, Command: c}, nil
+		return Audited{Actor: e.actor, Worded: e.worded, Command: c}, nil
 	}
 	return c, nil
 }

@@ -153,6 +153,9 @@ type Record struct{ Action, Subject, Detail string }
 // Records returns what the audit says of c: one record, or one for each object that it declares.
 func Records(c Command) []Record {
 	whole := []Record{{c.Type().String(), Subject(c), Detail(c)}}
+	if audited, ok := c.(Audited); ok {
+		c = audited.Command
+	}
 	d, ok := c.(Declare)
 	if !ok {
 		return whole

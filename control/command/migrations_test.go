@@ -206,15 +206,15 @@ func TestAudits(t *testing.T) {
 	}
 	for k := migrate.EventPass; k <= migrate.EventEnd; k++ {
 		c := AdvanceMigration{ID: "m", Event: migrate.Event{Kind: k}}
-		if got := Audits(Audited{ActorControl, c}); got != asked[k] {
+		if got := Audits(Audited{Actor: ActorControl, Command: c}); got != asked[k] {
 			t.Errorf("%s by control: %v", k, got)
 		}
-		if !Audits(Audited{"key_1", c}) {
+		if !Audits(Audited{Actor: "key_1", Command: c}) {
 			t.Errorf("%s by a key is not audited", k)
 		}
 	}
 	for _, c := range []Command{StartMigration{}, ForgetMigration{}, Assign{}} {
-		if !Audits(Audited{ActorControl, c}) {
+		if !Audits(Audited{Actor: ActorControl, Command: c}) {
 			t.Errorf("%T by control is not audited", c)
 		}
 	}

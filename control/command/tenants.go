@@ -96,7 +96,9 @@ func (c CreateTenant) level() (int, string) {
 	return termsLevel(c.Terms)
 }
 
-func (c CreateTenant) audit() (string, []string) {
+func (c CreateTenant) audit() (string, []string) { return c.auditWith(termNumber) }
+
+func (c CreateTenant) auditWith(form func(cell.TermInfo, int64) string) (string, []string) {
 	said := []string{
 		c.Plan.audit(),
 		word("organization", name(c.Organization)), weight(&c.Weight),
@@ -108,7 +110,9 @@ func (c CreateTenant) audit() (string, []string) {
 		count("backlog_jobs_max", c.BacklogJobsMax), count("backlog_bytes_max", c.BacklogBytesMax),
 	}
 	for _, info := range cell.AllTerms() {
-		said = append(said, count(info.Name, c.Terms.Of(info.Term)))
+		if n := c.Terms.Of(info.Term); n != 0 {
+			said = append(said, word(info.Name, form(info, n)))
+		}
 	}
 	said = append(said, quoted("quotas", string(c.Quotas)))
 	said = append(said, quoted("display_name", c.DisplayName), rulesDetail(c.Rules))
@@ -220,7 +224,9 @@ func (c UpdateTenant) level() (int, string) {
 	return termsLevel(named)
 }
 
-func (c UpdateTenant) audit() (string, []string) {
+func (c UpdateTenant) audit() (string, []string) { return c.auditWith(termNumber) }
+
+func (c UpdateTenant) auditWith(form func(cell.TermInfo, int64) string) (string, []string) {
 	said := []string{
 		c.Plan.audit(),
 		ifSet("organization", c.Organization, name[cell.OrganizationID]), weight(c.Weight),
@@ -238,7 +244,9 @@ func (c UpdateTenant) audit() (string, []string) {
 		ifSet("display_name", c.DisplayName, quote),
 	}
 	for _, info := range cell.AllTerms() {
-		said = append(said, ifSet(info.Name, c.Terms[info.Term-1], digits))
+		if n := c.Terms[info.Term-1]; n != nil {
+			said = append(said, word(info.Name, form(info, *n)))
+		}
 	}
 	said = append(said, ifSet("quotas", (*string)(c.Quotas), quote))
 	if c.Rules != nil {

@@ -41,11 +41,24 @@ func (a auditService) list(ctx context.Context, req *fairleadv1.ListAuditRequest
 		}
 	}
 	view := a.machine.View()
-	bounds := view.AuditBounds()
+	bounds, err := view.AuditBounds()
+	if err != nil {
+		return nil, err
+	}
+	records := func(yield func(state.AuditRecord) bool) {
+		for r, failed := range view.Audit(before) {
+			if err = failed; err != nil || !yield(r) {
+				return
+			}
+		}
+	}
 	m := &fairleadv1.ListAuditResponse{FirstSequence: bounds.First, LastSequence: bounds.Last, HashBeforeFirst: bounds.Before[:]}
-	m.Records, m.NextPageToken = page(listAudit, size, view.Audit(before), func(r state.AuditRecord) string {
+	m.Records, m.NextPageToken = page(listAudit, size, records, func(r state.AuditRecord) string {
 		return strconv.FormatUint(r.Sequence, 10)
 	}, auditMessage)
+	if err != nil {
+		return nil, err
+	}
 	return m, a.verify(ctx)
 }
 

@@ -34,6 +34,7 @@ const (
 	reasonMoving     = "TENANT_MOVES"
 	reasonMigration  = "MIGRATION_STATE"
 	reasonNoReturn   = "PAST_NO_RETURN"
+	reasonHistory    = "HISTORY_UNREADABLE"
 	reasonNowhere    = "NO_TARGET"
 )
 
@@ -59,6 +60,11 @@ func (s *Server) fail(ctx context.Context, err error) error {
 		if ce, ok := of(err); ok {
 			return ce
 		}
+	}
+	if errors.Is(err, errHistory) {
+		s.cfg.Log.ErrorContext(ctx, "cannot read control's history", "error", err)
+		ce, _ := refusal(connect.CodeUnavailable, reasonHistory, "", errHistory)
+		return ce
 	}
 	if errors.Is(err, consensus.ErrNotApplied) || errors.Is(err, consensus.ErrNotLeader) {
 		s.cfg.Log.WarnContext(ctx, "change not applied; the caller may retry", "error", err)

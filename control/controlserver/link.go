@@ -193,6 +193,7 @@ func (l *link) tell(ctx context.Context, ids []changed) error {
 // this cell, is left out.
 func (l *link) policies(ids []changed) (organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy) {
 	view := l.machine.View()
+	tenants = make([]cell.TenantPolicy, 0, len(ids)) // each is large: growing is costly
 	for _, id := range ids {
 		if o, ok := view.Organization(id.organization); ok {
 			organizations = append(organizations, o.Policy)
@@ -206,8 +207,7 @@ func (l *link) policies(ids []changed) (organizations []cell.OrganizationPolicy,
 
 // hosts reports whether what the tenant uses in this cell counts: it has a home there, or moves from it or to it.
 func (l *link) hosts(tenant cell.TenantID) bool {
-	_, ok := l.machine.View().PolicyIn(tenant, l.cell)
-	return ok
+	return slices.Contains(knownTo(l.machine.View(), tenant), l.cell)
 }
 
 // promiseIn returns what a cell is told of a tenant, if anything: its part, while the tenant's classes are apart.
@@ -419,16 +419,19 @@ func (l *link) take() (ids []changed, all bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all, l.all = l.all, false
+	var tenants []cell.TenantID
 	if all {
-		for _, t := range l.machine.View().TenantsIn(l.cell) {
-			l.pending[changed{tenant: t}] = true
-		}
+		tenants = l.machine.View().TenantsIn(l.cell)
 	}
-	ids = slices.SortedFunc(maps.Keys(l.pending), func(a, b changed) int {
+	ids = slices.AppendSeq(make([]changed, 0, len(l.pending)+len(tenants)), maps.Keys(l.pending))
+	for _, t := range tenants {
+		ids = append(ids, changed{tenant: t})
+	}
+	slices.SortFunc(ids, func(a, b changed) int {
 		return cmp.Or(cmp.Compare(a.organization, b.organization), cmp.Compare(a.tenant, b.tenant))
 	})
-	clear(l.pending)
-	return ids, all
+	l.pending = make(map[changed]bool) // a cleared map would keep its size
+	return slices.Compact(ids), all
 }
 
 func (l *link) waits(ids []changed) bool {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -17,9 +19,10 @@ import (
 
 // Machine is control's state as the log's consumer: hand it to [consensus.Open]. View may be called from any goroutine.
 type Machine struct {
-	state  *state.State // of the log's goroutine
-	latest atomic.Pointer[published]
-	kept   atomic.Pointer[state.Kept] // of the last state that was restored here; nil for none
+	state   *state.State // of the log's goroutine
+	history *historyFile // nil keeps history in memory
+	latest  atomic.Pointer[published]
+	kept    atomic.Pointer[state.Kept] // of the last state that was restored here; nil for none
 }
 
 // published is a generation, and the keys that were looked up in it: a map is several times faster than the tree, and each request asks. It
@@ -58,11 +61,35 @@ var (
 	_ consensus.SnapshotAmender = (*Machine)(nil)
 )
 
-// NewMachine returns the machine with the empty state.
-func NewMachine() *Machine {
-	m := &Machine{state: state.New()}
+// NewMachine returns the machine with the empty state. It keeps its history in memory.
+func NewMachine() *Machine { return newMachine(nil) }
+
+// OpenMachine is [NewMachine] with the history in a temporary file in dir, which is the directory
+// of its log. Close it after the log.
+func OpenMachine(dir string, log *slog.Logger) *Machine {
+	return newMachine(&historyFile{path: filepath.Join(dir, "history.tmp"), log: log})
+}
+
+func newMachine(history *historyFile) *Machine {
+	m := &Machine{history: history}
+	m.state = state.NewWith(m.archive())
 	m.publish(&published{})
 	return m
+}
+
+func (m *Machine) archive() state.Archive {
+	if m.history == nil {
+		return nil
+	}
+	return m.history
+}
+
+// Close frees the history's file.
+func (m *Machine) Close() error {
+	if m.history == nil {
+		return nil
+	}
+	return m.history.close()
 }
 
 // View returns the latest generation.
@@ -179,7 +206,7 @@ func (m *Machine) Snapshot() (consensus.Snapshot, error) { return generation{m.s
 
 // Restore implements [consensus.StateMachine]. It returns [state.ErrSnapshot] and r's own errors, and then leaves the state as it was.
 func (m *Machine) Restore(r io.Reader) error {
-	s, err := state.Restore(r)
+	s, err := state.RestoreWith(r, m.archive())
 	if err != nil {
 		return err
 	}
@@ -191,13 +218,13 @@ func (m *Machine) Restore(r io.Reader) error {
 
 // CheckSnapshot implements [consensus.SnapshotChecker].
 func (m *Machine) CheckSnapshot(r io.Reader) error {
-	_, err := state.Restore(r)
+	_, err := state.RestoreWith(r, m.archive())
 	return err
 }
 
 // AmendSnapshot implements [consensus.SnapshotAmender]: keys that have been revoked since the state was saved stay so.
 func (m *Machine) AmendSnapshot(w io.Writer, r io.Reader) error {
-	s, err := state.Restore(r)
+	s, err := state.RestoreWith(r, m.archive())
 	if err != nil {
 		return err
 	}

@@ -358,9 +358,9 @@ func demandIsRecorded(t *testing.T, hour placement.HourLength) {
 		if !found {
 			t.Errorf("%+v", p.Hours)
 		}
-		for r := range c.machine.View().Audit(0) {
-			if r.Action == command.TypeRecordDemand.String() {
-				t.Fatal("measurements are in the audit")
+		for r, err := range c.machine.View().Audit(0) {
+			if err != nil || r.Action == command.TypeRecordDemand.String() {
+				t.Fatal("measurements are in the audit", err)
 			}
 		}
 	})

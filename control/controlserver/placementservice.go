@@ -256,7 +256,10 @@ func (s *Server) explain(ctx context.Context, req *fairleadv1.ExplainPlacementRe
 	if placed {
 		m.Assignment = s.assignmentMessages(view, a)[0]
 	}
-	text, at := view.Decision(t.ID())
+	text, at, err := view.Decision(t.ID())
+	if err != nil {
+		return nil, err
+	}
 	if placed && text != "" && !req.GetNow() {
 		m.Text, m.Time = text, timeMessage(at)
 		m.Decision = &fairleadv1.PlacementDecision{Tenant: string(t.ID()), Target: string(a.Cell), Reason: string(placement.ReasonPlace), Demand: m.Assignment.GetDemand()}

@@ -149,7 +149,7 @@ func delta(v state.View, names []touched, now cell.Instant) *fairleadv1.WatchRou
 		kind touchKind
 		id   string
 	}
-	seen := make(map[name]bool, len(names))
+	seen, terms := make(map[name]bool, len(names)), termNames{}
 	for _, t := range names {
 		if n := (name{t.kind, t.id}); seen[n] {
 			continue
@@ -165,7 +165,7 @@ func delta(v state.View, names []touched, now cell.Instant) *fairleadv1.WatchRou
 			}
 		case touchTenant:
 			if a, ok := v.AssignmentOf(laneOf(cell.TenantID(t.id))); ok {
-				m.Lanes = append(m.Lanes, laneRoute(v, a))
+				m.Lanes = append(m.Lanes, laneRoute(v, a, terms))
 			} else {
 				m.TenantsRemoved = append(m.TenantsRemoved, t.id)
 			}
@@ -188,11 +188,13 @@ func everything(v state.View, now cell.Instant, most int, send func(*fairleadv1.
 	for c := range v.Cells("") {
 		m.Cells = append(m.Cells, cellRoute(v, c))
 	}
+	terms := termNames{}
 	full := func() error {
 		if rowsOf(m) < most {
 			return nil
 		}
 		err := send(m)
+		clear(terms)
 		m = &fairleadv1.WatchRoutesResponse{Index: v.Index()}
 		return err
 	}
@@ -210,7 +212,7 @@ func everything(v state.View, now cell.Instant, most int, send func(*fairleadv1.
 			if a.Lane.Class != cell.ClassInteractive { // the batch lane goes with it, wherever it is
 				continue
 			}
-			m.Lanes = append(m.Lanes, laneRoute(v, a))
+			m.Lanes = append(m.Lanes, laneRoute(v, a, terms))
 			if err := full(); err != nil {
 				return err
 			}
@@ -242,14 +244,26 @@ func keyRoute(k state.Key) *fairleadv1.KeyRoute {
 	return m
 }
 
+// termNames lets the routes of one message share equal terms, as all tenants of a plan have.
+type termNames map[cell.Terms]map[string]int64
+
+func (n termNames) of(terms *cell.Terms) map[string]int64 {
+	named, ok := n[*terms]
+	if !ok {
+		named = terms.ByName()
+		n[*terms] = named
+	}
+	return named
+}
+
 // laneRoute returns where both of a tenant's lanes are, of which a is the interactive one.
-func laneRoute(v state.View, a state.Assignment) *fairleadv1.LaneRoute {
+func laneRoute(v state.View, a state.Assignment, terms termNames) *fairleadv1.LaneRoute {
 	m := &fairleadv1.LaneRoute{Tenant: string(a.Lane.Tenant), Cell: string(a.Cell), Epoch: uint64(a.Epoch)}
 	if b, ok := v.AssignmentOf(cell.Lane{Tenant: a.Lane.Tenant, Class: cell.ClassBatch}); ok && (b.Cell != a.Cell || b.Epoch != a.Epoch) {
 		m.BatchCell, m.BatchEpoch = string(b.Cell), uint64(b.Epoch)
 	}
 	if t, ok := v.Tenant(a.Lane.Tenant); ok {
-		m.Terms, m.Organization = t.Policy.Terms.ByName(), string(t.Policy.Organization)
+		m.Terms, m.Organization = terms.of(&t.Policy.Terms), string(t.Policy.Organization)
 	}
 	return m
 }

@@ -164,7 +164,9 @@ func (s *Server) propose(ctx context.Context, c command.Command) (state.Result, 
 
 // proposeAs checks c, commits it with who asked for it, and returns its result, or what refused it.
 func (s *Server) proposeAs(ctx context.Context, actor string, c command.Command) (state.Result, error) {
-	return s.proposeQuietly(ctx, command.Audited{Actor: actor, Command: c})
+	audited := command.Audited{Actor: actor, Command: c}
+	audited.Worded = command.HasWords(c) && s.needLevel(cell.Level5, "") == nil
+	return s.proposeQuietly(ctx, audited)
 }
 
 // proposeQuietly is for what nobody asked for and nobody would look for in the audit.

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// Assignment is a row of the table of assignments: which cell a lane is at home in.
+// Assignment says which cell a lane is at home in.
 type Assignment struct {
 	Lane   cell.Lane
 	Cell   cell.ID
@@ -30,36 +30,101 @@ func (a *Assignment) fields(w *codec.Wire) {
 	codec.Number(w, 6, &a.Groups)
 }
 
-// AssignmentOf returns where the lane is at home, if it is anywhere.
-func (v View) AssignmentOf(lane cell.Lane) (Assignment, bool) {
-	return v.assignments.get(laneKey(lane))
+// homesRow is a row of the table of assignments: both of a tenant's.
+type homesRow struct {
+	tenant cell.TenantID
+	lanes  [2]laneHome // by Class.Index
 }
 
-// Homes returns where the tenant's lanes are at home, by Class.Index; the zero value for one that is nowhere. They are apart only while the tenant is
-// moving.
-func (v View) Homes(tenant cell.TenantID) (of [2]Assignment) {
+// laneHome is an assignment without its lane; the zero value for none.
+type laneHome struct {
+	cell   cell.ID
+	epoch  cell.Epoch
+	since  cell.Instant
+	groups uint64
+}
+
+// assignments returns the zero value for a lane that is nowhere. h may be nil.
+func (h *homesRow) assignments() (of [2]Assignment) {
 	for i, class := range cell.Classes() {
-		of[i], _ = v.AssignmentOf(cell.Lane{Tenant: tenant, Class: class})
+		if h != nil && h.lanes[i].cell != "" {
+			l := &h.lanes[i]
+			of[i] = Assignment{cell.Lane{Tenant: h.tenant, Class: class}, l.cell, l.epoch, l.since, l.groups}
+		}
 	}
 	return of
 }
 
+// each yields the assignments to a cell, or to any for no id, and returns false once yield has.
+func (h *homesRow) each(id cell.ID, yield func(Assignment) bool) bool {
+	for _, a := range h.assignments() {
+		if a.Cell != "" && (id == "" || a.Cell == id) && !yield(a) {
+			return false
+		}
+	}
+	return true
+}
+
+func (h *homesRow) cells() homes { return homes{h.lanes[0].cell, h.lanes[1].cell} }
+
+// AssignmentOf returns where the lane is at home, if it is anywhere.
+func (v View) AssignmentOf(lane cell.Lane) (Assignment, bool) {
+	if !lane.Class.Valid() {
+		return Assignment{}, false
+	}
+	a := v.Homes(lane.Tenant)[lane.Class.Index()]
+	return a, a.Cell != ""
+}
+
+// Homes returns where the tenant's lanes are at home, by Class.Index; the zero value for one that is nowhere. They are apart only while the tenant is
+// moving.
+func (v View) Homes(tenant cell.TenantID) [2]Assignment {
+	return v.assignments.ref(string(tenant)).assignments()
+}
+
 // Assignments returns the assignments of the tenants whose id is above after, in the order of their ids and then of their classes.
 func (v View) Assignments(after cell.TenantID) iter.Seq[Assignment] {
-	return v.assignments.after(string(after))
+	return func(yield func(Assignment) bool) {
+		for row := range v.assignments.after(string(after)) {
+			if !row.each("", yield) {
+				return
+			}
+		}
+	}
 }
 
 // AssignmentsIn returns the assignments to a cell of the tenants whose id is above after, in the order of their ids and then of their classes.
 func (v View) AssignmentsIn(id cell.ID, after cell.TenantID) iter.Seq[Assignment] {
-	return v.assignments.by(byCell).under(string(id), string(after))
+	return func(yield func(Assignment) bool) {
+		// Only tenants that are moving have their batch lane here without the other.
+		apart := slices.Collect(v.assignments.by(byBatchCell).under(string(id), string(after)))
+		for row := range v.assignments.by(byCell).under(string(id), string(after)) {
+			for ; len(apart) > 0 && apart[0].tenant < row.tenant; apart = apart[1:] {
+				if !apart[0].each(id, yield) {
+					return
+				}
+			}
+			if !row.each(id, yield) {
+				return
+			}
+		}
+		for _, row := range apart {
+			if !row.each(id, yield) {
+				return
+			}
+		}
+	}
 }
 
 // TenantsIn returns the tenants that a cell must know, in the order of their ids: those with a lane at home there, and those that are moving from it
 // or to it.
 func (v View) TenantsIn(id cell.ID) []cell.TenantID {
-	var tenants []cell.TenantID
+	home, _ := v.Cell(id)
+	tenants := make([]cell.TenantID, 0, home.Tenants)
 	for a := range v.AssignmentsIn(id, "") {
-		tenants = append(tenants, a.Lane.Tenant)
+		if n := len(tenants); n == 0 || tenants[n-1] != a.Lane.Tenant {
+			tenants = append(tenants, a.Lane.Tenant)
+		}
 	}
 	for m := range v.LiveMigrations() {
 		if m.Names(id) {
@@ -102,28 +167,6 @@ func (v View) Unplaced(after cell.TenantID) iter.Seq[Tenant] {
 	}
 }
 
-// Decision returns the score table of the decision that made the tenant's cell its home, and when it took effect. It returns nothing for a tenant
-// without one, and for one whose was forgotten.
-func (v View) Decision(id cell.TenantID) (text string, at cell.Instant) {
-	d, _ := v.decisions.get(string(id))
-	return d.text, d.at
-}
-
-// decision is a row of the table of decisions.
-type decision struct {
-	tenant cell.TenantID
-	text   string
-	at     cell.Instant
-	index  uint64 // of the entry that it came with, which orders decisions by age
-}
-
-func (d *decision) fields(w *codec.Wire) {
-	codec.Text(w, 1, &d.tenant)
-	codec.Text(w, 2, &d.text)
-	codec.Number(w, 3, &d.at)
-	codec.Number(w, 4, &d.index)
-}
-
 func (s *State) assign(index uint64, c command.Assign) Result {
 	v := s.View()
 	t, ok := v.Tenant(c.Tenant)
@@ -155,15 +198,15 @@ func (s *State) assign(index uint64, c command.Assign) Result {
 	}
 	t.Policy.Epoch++
 	t.Policy.Groups = c.Groups
-	s.tenants.put(t)
+	s.storeTenant(t)
 	var lanes [2]Assignment // by Class.Index
 	for i, class := range cell.Classes() {
 		lanes[i] = Assignment{
-			Lane: cell.Lane{Tenant: c.Tenant, Class: class}, Cell: c.Cell, Epoch: t.Policy.Epoch, Since: s.head.clock, Groups: c.Groups,
+			Lane: cell.Lane{Tenant: t.ID(), Class: class}, Cell: home.ID, Epoch: t.Policy.Epoch, Since: s.head.clock, Groups: c.Groups,
 		}
 	}
-	s.putAssignments(c.Tenant, lanes[:]...)
-	s.putDecision(decision{c.Tenant, c.Decision, s.head.clock, index})
+	s.putAssignments(t.ID(), lanes[:]...) // the rows share the strings of ids
+	s.putDecision(decision{t.ID(), c.Decision, s.head.clock, index})
 	return Result{Assignment: lanes[0], Tenant: t}
 }
 
@@ -201,64 +244,60 @@ func mayHold(home Cell, t Tenant, groups uint64) error {
 
 // putAssignments replaces lanes of one tenant, and keeps what is counted and listed of where tenants are.
 func (s *State) putAssignments(tenant cell.TenantID, lanes ...Assignment) {
-	before := s.homes(tenant)
-	after := before
-	for _, a := range lanes {
-		after[a.Lane.Class.Index()] = a.Cell
-		s.assignments.put(a)
+	row, placed := s.assignments.get(string(tenant))
+	if !placed {
+		row.tenant = tenant
 	}
-	if before == after {
-		return
-	}
-	if before == (homes{}) {
+	if !placed && s.unplaced.has(string(tenant)) {
 		s.unplaced.drop(tenant)
 	}
-	s.countTenant(before, -1)
-	s.countTenant(after, 1)
+	before := row.cells()
+	for _, a := range lanes {
+		row.lanes[a.Lane.Class.Index()] = laneHome{a.Cell, a.Epoch, a.Since, a.Groups}
+	}
+	s.assignments.put(row)
+	s.recount(before, row.cells())
+}
+
+func (s *State) dropAssignments(tenant cell.TenantID) {
+	s.recount(s.homes(tenant), homes{})
+	s.assignments.drop(homesRow{tenant: tenant})
 }
 
 // homes are the cells of a tenant's lanes, by Class.Index; empty for none.
 type homes [2]cell.ID
 
-func (s *State) homes(tenant cell.TenantID) (of homes) {
-	for i, a := range s.View().Homes(tenant) {
-		of[i] = a.Cell
-	}
-	return of
+func (s *State) homes(tenant cell.TenantID) homes {
+	row, _ := s.assignments.get(string(tenant))
+	return row.cells()
 }
 
-// countTenant adds n to the count of tenants of each cell that the tenant has lanes in.
-func (s *State) countTenant(of homes, n int) {
+// recount keeps the counts of lanes, and of each cell's tenants, when a tenant's homes change.
+func (s *State) recount(before, after homes) {
+	s.count(before, after, -1)
+	s.count(after, before, 1)
+}
+
+// count adds n for each lane that has a home, and for each of these cells that is not among others.
+func (s *State) count(of, others homes, n int) {
 	for i, id := range of {
-		if id == "" || i > 0 && id == of[0] {
+		if id == "" {
 			continue
 		}
-		row, ok := s.View().Cell(id)
-		if !ok {
+		s.head.assignments += n
+		if i > 0 && id == of[0] || slices.Contains(others[:], id) {
+			continue
+		}
+		row := s.cells.ref(string(id))
+		if row == nil {
 			panic("state: a lane's cell is missing: " + string(id))
 		}
-		row.Tenants += n
-		s.cells.put(row)
+		if s.restoring { // no view has the row yet
+			row.Tenants += n
+			continue
+		}
+		counted := *row
+		counted.Tenants += n
+		s.cells.put(counted)
 	}
-}
-
-// putDecision keeps d in place of the tenant's last one, and forgets the oldest of all while their texts have more bytes than they may.
-func (s *State) putDecision(d decision) {
-	if old, ok := s.decisions.get(string(d.tenant)); ok {
-		s.dropDecision(old)
-	}
-	if d.text == "" {
-		return
-	}
-	s.decisions.put(d)
-	s.head.decisionBytes += len(d.text)
-	for s.head.decisionBytes > s.decisionsBytesMax {
-		oldest, _ := firstOf(s.decisions.by(byAge).all())
-		s.dropDecision(oldest)
-	}
-}
-
-func (s *State) dropDecision(d decision) {
-	s.decisions.drop(d)
-	s.head.decisionBytes -= len(d.text)
 }

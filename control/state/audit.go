@@ -1,9 +1,13 @@
 package state
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/codec"
@@ -46,51 +50,159 @@ type AuditBounds struct {
 	Before      [sha256.Size]byte // the hash of the record before First; zero when that was the first of all
 }
 
-// Audit returns the records whose sequence is below before, newest first; 0 for all.
-func (v View) Audit(before uint64) iter.Seq[AuditRecord] {
-	from := v.head.audit.Last
+// auditBlockBytes is the size at which a block of records goes to the archive.
+const auditBlockBytes = 7 << 10
+
+// auditHead is the end of the audit. Earlier records are in blocks.
+type auditHead struct {
+	first, last uint64            // the sequences that are kept; 0 for none
+	hash        [sha256.Size]byte // of the last record
+	// open is the block that records are added to. Views share its bytes, which only grow.
+	open    auditBlock
+	records []byte
+}
+
+// auditBlock is a row of the audit's table: consecutive records, each after its length. The oldest
+// block may begin with records that are no longer kept.
+type auditBlock struct {
+	first, last uint64
+	before      [sha256.Size]byte // the hash of the record before first
+	text        Text              // nil while it is open
+}
+
+// Audit returns the records whose sequence is below before, newest first; 0 for all. An error is
+// the archive's, and the last thing that it yields.
+func (v View) Audit(before uint64) iter.Seq2[AuditRecord, error] {
+	from, first := v.head.audit.last, max(1, v.head.audit.first)
 	if before != 0 {
 		from = min(from, before-1)
 	}
-	return func(yield func(AuditRecord) bool) {
-		for n := from; n > 0 && n >= v.head.audit.First; n-- {
-			if r, ok := v.auditLog.get(number8(n)); !ok || !yield(r) {
+	return func(yield func(AuditRecord, error) bool) {
+		for n := from; n >= first; {
+			block := v.auditBlockOf(n)
+			records, err := v.readAudit(block)
+			if err != nil {
+				yield(AuditRecord{}, err)
 				return
+			}
+			for ; n >= max(first, block.first); n-- {
+				if !yield(records[n-block.first], nil) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// AuditBounds returns which records are kept.
-func (v View) AuditBounds() AuditBounds { return v.head.audit }
+// AuditBounds returns which records are kept. Its error is the archive's.
+func (v View) AuditBounds() (AuditBounds, error) {
+	a := &v.head.audit
+	block := v.auditBlockOf(a.first)
+	b := AuditBounds{First: a.first, Last: a.last, Before: block.before}
+	if block.first == a.first {
+		return b, nil
+	}
+	records, err := v.readAudit(block)
+	if err != nil {
+		return AuditBounds{}, err
+	}
+	b.Before = records[a.first-1-block.first].Hash
+	return b, nil
+}
+
+func (v View) auditLen() int {
+	if a := &v.head.audit; a.last != 0 {
+		return int(a.last-a.first) + 1 //nolint:gosec // each was in memory once
+	}
+	return 0
+}
+
+func (v View) auditBlockOf(sequence uint64) auditBlock {
+	if block, ok := firstOf(v.auditLog.from(rowKey{id: number8(sequence)})); ok {
+		return block
+	}
+	return v.head.audit.open
+}
+
+// auditBodies returns the encoded records of a block.
+func (v View) auditBodies(block auditBlock) (bodies [][]byte, err error) {
+	data := v.head.audit.records
+	if block.text != nil {
+		text, err := block.text.Read()
+		if err != nil {
+			return nil, fmt.Errorf("records %d to %d of the audit: %w", block.first, block.last, err)
+		}
+		data = []byte(text)
+	}
+	for len(data) > 0 {
+		body, size := protowire.ConsumeBytes(data)
+		if size < 0 {
+			panic(fmt.Sprintf("state: the block of the audit from %d is cut off", block.first))
+		}
+		bodies, data = append(bodies, body), data[size:]
+	}
+	return bodies, nil
+}
+
+func (v View) readAudit(block auditBlock) ([]AuditRecord, error) {
+	bodies, err := v.auditBodies(block)
+	records, hash := make([]AuditRecord, len(bodies)), block.before
+	for i, body := range bodies {
+		r := &records[i]
+		if err := codec.Read(body, r.fields); err != nil {
+			panic(fmt.Sprintf("state: the block of the audit from %d: %v", block.first, err))
+		}
+		r.Hash = r.Chain(hash)
+		hash = r.Hash
+	}
+	return records, err
+}
+
+func (v View) writeAudit(out *writer) {
+	for _, block := range append(slices.Collect(v.auditLog.all()), v.head.audit.open) {
+		bodies, err := v.auditBodies(block)
+		if out.fail(err); out.err != nil {
+			return
+		}
+		for i, body := range bodies {
+			if block.first+uint64(i) >= v.head.audit.first {
+				out.record(recordAudit, body)
+			}
+		}
+	}
+}
 
 // audit adds a record of a command that took effect, and drops the oldest beyond [AuditMax].
 func (s *State) audit(index uint64, actor string, r command.Record) {
+	a := &s.head.audit
 	s.putAudit(AuditRecord{
-		Sequence: s.head.audit.Last + 1, Time: s.head.clock, Actor: actor, Action: r.Action,
+		Sequence: a.last + 1, Time: s.head.clock, Actor: actor, Action: r.Action,
 		Subject: r.Subject, Detail: r.Detail, Index: index,
 	})
-	if b := &s.head.audit; b.Last-b.First >= s.auditMax {
-		oldest, ok := s.auditLog.get(number8(b.First))
-		if !ok {
-			panic(fmt.Sprintf("state: record %d of the audit is missing", b.First))
-		}
+	if a.last-a.first < s.auditMax {
+		return
+	}
+	a.first++
+	if oldest, ok := firstOf(s.auditLog.all()); ok && oldest.last < a.first {
 		s.auditLog.drop(oldest)
-		b.First, b.Before = b.First+1, oldest.Hash
 	}
 }
 
 // putAudit chains r to the last record.
 func (s *State) putAudit(r AuditRecord) {
-	b := &s.head.audit
-	before := b.Before
-	if last, ok := s.auditLog.get(number8(b.Last)); ok {
-		before = last.Hash
+	a := &s.head.audit
+	if len(a.records) == 0 {
+		a.open.first, a.records = r.Sequence, make([]byte, 0, auditBlockBytes+command.DetailBytesMax)
 	}
-	if b.First == 0 {
-		b.First = r.Sequence
+	// The bytes that Chain hashes, of which the block gets all but the hash.
+	chained := s.wire.Append(append(s.chained[:0], a.hash[:]...), func(w *codec.Wire) { r.fields(w) })
+	s.chained = chained
+	a.records = protowire.AppendBytes(a.records, chained[sha256.Size:])
+	a.first, a.last, a.open.last = cmp.Or(a.first, r.Sequence), r.Sequence, r.Sequence
+	a.hash = sha256.Sum256(chained)
+	if len(a.records) >= auditBlockBytes {
+		a.open.text = s.keepText(string(a.records))
+		s.auditLog.put(a.open)
+		a.open, a.records = auditBlock{before: a.hash}, nil
 	}
-	r.Hash = r.Chain(before)
-	b.Last = r.Sequence
-	s.auditLog.put(r)
 }

@@ -183,7 +183,7 @@ func (s *State) checkHomes() []string {
 		if v.Profile(t.ID()) != (placement.Profile{}) {
 			profiles++
 		}
-		if text, at := v.Decision(t.ID()); text != "" {
+		if text, at := v.mustDecision(t.ID()); text != "" {
 			decisions++
 			if bytes += len(text); !apart && at != max(of[0].Since, of[1].Since) {
 				say("the decision of %s is from %d, and its home from %d", t.ID(), at, of[0].Since)
@@ -197,9 +197,9 @@ func (s *State) checkHomes() []string {
 	if !slices.Equal(listed, nowhere) {
 		say("%v are listed as unplaced, of %v", listed, nowhere)
 	}
-	if assignments != s.assignments.len() || profiles > s.profiles.len() || decisions != s.decisions.len() || bytes != s.head.decisionBytes {
+	if assignments != s.head.assignments || profiles > s.profiles.len() || decisions != s.decisions.len() || bytes != s.head.decisionBytes {
 		say("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d", assignments, profiles, decisions, bytes,
-			s.assignments.len(), s.profiles.len(), s.decisions.len(), s.head.decisionBytes)
+			s.head.assignments, s.profiles.len(), s.decisions.len(), s.head.decisionBytes)
 	}
 	for c := range v.Cells("") {
 		n := 0
@@ -250,9 +250,9 @@ func (s *State) checkCluster() []string {
 	if cells != s.cells.len() || agents != s.agents.len() || tokens != s.tokens.len() {
 		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens, s.cells.len(), s.agents.len(), s.tokens.len())
 	}
-	b := v.AuditBounds()
+	b := v.mustAuditBounds()
 	hash, next := b.Before, b.First
-	records := slices.Collect(v.Audit(0))
+	records := v.mustAudit(0)
 	for _, r := range slices.Backward(records) {
 		if r.Sequence != next || r.Hash != r.Chain(hash) || r.Time > v.Clock() || r.Index > v.Index() {
 			say("record %+v of the audit, where %d is expected", r, next)

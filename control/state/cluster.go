@@ -67,7 +67,7 @@ func (s *State) restored() Result {
 	v := s.View()
 	for t := range v.Tenants("") {
 		t.Policy.Epoch += EpochsPerRestore
-		s.tenants.put(t)
+		s.storeTenant(t)
 	}
 	for o := range v.Organizations("") {
 		o.Policy.Epoch += EpochsPerRestore
@@ -75,7 +75,7 @@ func (s *State) restored() Result {
 	}
 	for a := range v.Assignments("") {
 		a.Epoch += EpochsPerRestore
-		s.assignments.put(a)
+		s.putAssignments(a.Lane.Tenant, a)
 	}
 	for m := range v.LiveMigrations() { // it goes on, or is seen not to fit what the cells did since
 		for i := range m.Lanes {

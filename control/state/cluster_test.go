@@ -188,11 +188,11 @@ func TestClusterByCommand(t *testing.T) {
 					t.Fatalf("%s: %v, want %s", got, r.Refused, c.want)
 				}
 				after := s.View()
-				took := before.AuditBounds().Last
+				took := before.mustAuditBounds().Last
 				if c.want == "ok" && actor != "" {
 					took++
 				}
-				if got := after.AuditBounds().Last; got != took {
+				if got := after.mustAuditBounds().Last; got != took {
 					t.Errorf("the audit has %d records, want %d", got, took)
 				}
 				if c.want == "ok" {
@@ -251,7 +251,7 @@ func TestAssignmentEpochs(t *testing.T) {
 	if a, ok := s.View().AssignmentOf(want.Lane); !ok || a != want {
 		t.Errorf("%+v", a)
 	}
-	if text, at := s.View().Decision("a"); text != "moved" || at != 2600 {
+	if text, at := s.View().mustDecision("a"); text != "moved" || at != 2600 {
 		t.Errorf("%q at %d", text, at)
 	}
 	if r := apply(t, s, 502, command.Assign{Tenant: "a", Cell: "eu", Expect: 3, Groups: 1, Time: 2700}); r.Refused != nil || r.Assignment.Epoch != 4 {
@@ -260,7 +260,7 @@ func TestAssignmentEpochs(t *testing.T) {
 	if r := apply(t, s, 503, command.Assign{Tenant: "a", Cell: "eu", Expect: 4, Groups: 2, Time: 2800}); r.Refused != nil || r.Tenant.Policy.Groups != 2 {
 		t.Errorf("%+v", r)
 	}
-	if text, _ := s.View().Decision("a"); text != "" {
+	if text, _ := s.View().mustDecision("a"); text != "" {
 		t.Errorf("a decision without a text left %q", text)
 	}
 }
@@ -375,15 +375,15 @@ func TestClusterOrder(t *testing.T) {
 	if !slices.Equal(agents, []command.AgentName{"eu-a", "eu-b", "eu-c", "spare"}) {
 		t.Error(agents)
 	}
-	audit := slices.Collect(v.Audit(0))
+	audit := v.mustAudit(0)
 	if len(audit) != 2 || audit[0].Action != "set-cell-phase" || audit[0].Detail != "phase=cordoned" || audit[1].Subject != "a" {
 		t.Errorf("%+v", audit)
 	}
-	if below := slices.Collect(v.Audit(2)); len(below) != 1 || below[0].Sequence != 1 {
+	if below := v.mustAudit(2); len(below) != 1 || below[0].Sequence != 1 {
 		t.Errorf("%+v", below)
 	}
 	for before, want := range map[uint64]int{1: 0, 3: 2, 99: 2} {
-		if got := len(slices.Collect(v.Audit(before))); got != want {
+		if got := len(v.mustAudit(before)); got != want {
 			t.Errorf("%d records before %d, want %d", got, before, want)
 		}
 	}
@@ -592,17 +592,17 @@ func TestAuditIsBounded(t *testing.T) {
 	for i := range most + 3 {
 		s.Apply(uint64(i)+2, command.Audited{Actor: "k", Command: command.UpdateTenant{Tenant: "a", Weight: new(cell.Weight(i)), Time: 1}})
 		if i == 2 {
-			dropped = slices.Collect(s.View().Audit(0))[0].Hash
+			dropped = s.View().mustAudit(0)[0].Hash
 		}
 	}
-	if b := s.View().AuditBounds(); b != (AuditBounds{First: 4, Last: most + 3, Before: dropped}) {
+	if b := s.View().mustAuditBounds(); b != (AuditBounds{First: 4, Last: most + 3, Before: dropped}) {
 		t.Errorf("%+v", b)
 	}
 	if wrong := s.check(); len(wrong) > 0 {
 		t.Error(wrong)
 	}
 	got, err := Restore(bytes.NewReader(snapshotOf(t, s.View())))
-	if err != nil || got.View().Hash() != s.View().Hash() || got.View().AuditBounds() != s.View().AuditBounds() {
+	if err != nil || got.View().Hash() != s.View().Hash() || got.View().mustAuditBounds() != s.View().mustAuditBounds() {
 		t.Fatal(err)
 	}
 	if wrong := got.check(); len(wrong) > 0 {
@@ -613,7 +613,7 @@ func TestAuditIsBounded(t *testing.T) {
 // A record that is changed breaks the chain.
 func TestAuditChain(t *testing.T) {
 	v := platform(t).View()
-	records := slices.Collect(v.Audit(0))
+	records := v.mustAudit(0)
 	r := records[0]
 	if r.Chain(records[1].Hash) != r.Hash || records[1].Chain([32]byte{}) != records[1].Hash {
 		t.Fatal("the chain does not hold")
@@ -653,7 +653,7 @@ func TestDecisionsAreBounded(t *testing.T) {
 	}
 	v := s.View()
 	for id, want := range map[cell.TenantID]bool{"a": false, "acme": false, "t00000": false, "t00001": false, "t00002": true, cell.TenantID(fmt.Sprintf("t%05d", n-1)): true} {
-		if text, _ := v.Decision(id); (text != "") != want {
+		if text, _ := v.mustDecision(id); (text != "") != want {
 			t.Errorf("the decision on %s is kept: %v", id, !want)
 		}
 	}

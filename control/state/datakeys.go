@@ -8,7 +8,7 @@ func (s *State) setDataKeys(c command.SetDataKeys) Result {
 		t, ok := s.View().Tenant(k.Tenant)
 		if ok && t.Created == k.Created && t.Policy.DataKey == k.Old {
 			t.Policy.DataKey, changed = k.New, true
-			s.tenants.put(t)
+			s.storeTenant(t)
 		}
 	}
 	return Result{Repeated: !changed}
@@ -20,7 +20,7 @@ func (s *State) keepDataKeys(running View) {
 	for t := range s.View().Tenants("") {
 		if now, ok := running.Tenant(t.ID()); ok && now.Policy.DataKey != "" {
 			t.Policy.DataKey = now.Policy.DataKey
-			s.tenants.put(t)
+			s.storeTenant(t)
 		}
 	}
 }

@@ -119,9 +119,9 @@ func (d *draft) declareMembers(c command.Declare, edited map[cell.PlanID]bool) {
 			d.note(KindOrganization, string(o.ID()), d.saveOrganization(o, o, command.PlanChange{}))
 		}
 	}
-	for was := range d.before.Tenants("") {
-		if edited[was.Plan] {
-			t, _ := d.tenants.get(string(was.ID()))
+	for was := range d.before.tenants.all() {
+		if edited[was.values.membership.Plan] {
+			t, _ := d.tenant(was.id)
 			d.note(KindTenant, string(t.ID()), d.saveTenant(t.Policy, t, command.PlanChange{}))
 		}
 	}
@@ -162,7 +162,7 @@ func (d *draft) saveOrganization(old, o Organization, c command.PlanChange) erro
 }
 
 func (d *draft) setTenant(spec command.MemberSpec) error {
-	t, ok := d.tenants.get(spec.ID)
+	t, ok := d.tenant(cell.TenantID(spec.ID))
 	old := t.Policy
 	if !ok {
 		if err := d.roomForTenant(cell.TenantID(spec.ID)); err != nil {

@@ -56,10 +56,10 @@ func (d *Deletion) fields(w *codec.Wire) {
 
 func newDeletions(inPlace *bool) table[Deletion] {
 	return newTable(inPlace, func(d *Deletion) string { return string(d.Tenant) },
-		newIndex(byLive, func(d *Deletion) string {
+		newIndex(byLive, func(d *Deletion) rowKey {
 			return only(d.Finished == 0, join(number8(uint64(d.Begun)), d.Tenant)) //nolint:gosec // checked
 		}),
-		newIndex(byEnd, func(d *Deletion) string {
+		newIndex(byEnd, func(d *Deletion) rowKey {
 			return only(d.Finished != 0, join(number8(uint64(d.Finished)), d.Tenant)) //nolint:gosec // same
 		}))
 }
@@ -150,18 +150,13 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 	for m := range v.migrations.by(byTenant).under(string(id), "") {
 		s.migrations.drop(m)
 	}
-	s.countTenant(s.homes(id), -1)
-	for _, a := range v.Homes(id) {
-		if a.Cell != "" {
-			s.assignments.drop(a)
-		}
-	}
+	s.dropAssignments(id)
 	s.dropBudgetReservations(id)
 	s.unplaced.drop(id)
 	s.putDecision(decision{tenant: id})
 	s.profiles.drop(packedProfile{tenant: id})
 	s.putTenant(t.Policy, Tenant{Policy: cell.TenantPolicy{Tenant: id}}) // frees its reservation
-	s.tenants.drop(t)
+	s.tenants.drop(tenantRow{id: id})
 	return keys
 }
 

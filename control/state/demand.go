@@ -34,28 +34,61 @@ func dayFields(w *codec.Wire, num int, d *placement.DaySample) {
 	codec.Number(w, num+4, &d.Limited)
 }
 
-// packedProfile is a row of the table of profiles. It holds the snapshot's record, which takes some
-// hundred bytes where the value takes more than two thousand.
+// packedProfile is a row of the table of profiles. It holds the snapshot's record without the id,
+// which takes some hundred bytes where the value takes more than two thousand. Idle tenants that
+// were measured in the same hours share it.
 type packedProfile struct {
 	tenant cell.TenantID
-	body   []byte
+	body   *string
 }
 
-func (p *profile) pack() packedProfile {
-	return packedProfile{p.tenant, codec.Append(nil, p.fields)}
+func (s *State) pack(p placement.Profile) *string {
+	return s.texts.of(string(codec.Append(nil, (&profile{Profile: p}).fields)))
+}
+
+// unpack returns the zero value for nil.
+func unpack(body *string) *placement.Profile {
+	var p profile
+	if body != nil {
+		if err := codec.Read([]byte(*body), p.fields); err != nil {
+			panic(fmt.Sprintf("state: a packed profile: %v", err))
+		}
+	}
+	return &p.Profile
+}
+
+func (v View) writeProfiles(out *writer) {
+	var body []byte
+	for p := range v.profiles.all() {
+		body = out.wire.Append(body[:0], func(w *codec.Wire) { codec.Text(w, 1, &p.tenant) })
+		body = append(body, *p.body...)
+		out.record(recordProfile, body)
+	}
 }
 
 // Profile returns what the tenant was measured to use; the zero value when it never was.
 func (v View) Profile(id cell.TenantID) placement.Profile {
-	row, ok := v.profiles.get(string(id))
-	if !ok {
-		return placement.Profile{}
+	row, _ := v.profiles.get(string(id))
+	return *unpack(row.body)
+}
+
+// Profiles returns what does the same as [View.Profile] for many tenants, and decodes only once
+// what they share. It is not safe for concurrent use, and its results must not be changed.
+func (v View) Profiles() func(cell.TenantID) *placement.Profile {
+	const rememberedMax = 256
+	profiles, known := v.profiles, make(map[*string]*placement.Profile)
+	return func(id cell.TenantID) *placement.Profile {
+		row, _ := profiles.get(string(id))
+		p, ok := known[row.body]
+		if !ok {
+			if len(known) >= rememberedMax {
+				clear(known)
+			}
+			p = unpack(row.body)
+			known[row.body] = p
+		}
+		return p
 	}
-	var p profile
-	if err := codec.Read(row.body, p.fields); err != nil {
-		panic(fmt.Sprintf("state: the profile of tenant %s: %v", id, err))
-	}
-	return p.Profile
 }
 
 // recordDemand passes over tenants that are not at home in the cell any more: another cell's samples of the hour are theirs. What a tenant uses while it is
@@ -65,7 +98,14 @@ func (s *State) recordDemand(c command.RecordDemand) Result {
 	if _, ok := v.Cell(c.Cell); !ok {
 		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
 	}
-	recorded := 0
+	inPlace := true
+	s.profiles.fork(&inPlace)
+	defer func() { inPlace = false }()
+	type step struct {
+		from *string
+		used placement.Sample
+	}
+	recorded, next := 0, make(map[step]*string) // idle tenants all take the same step
 	for _, sample := range c.Samples {
 		used := sample.Sample
 		if m, moving := s.View().liveOf(sample.Tenant); moving && m.Names(c.Cell) {
@@ -73,8 +113,15 @@ func (s *State) recordDemand(c command.RecordDemand) Result {
 		} else if of := s.homes(sample.Tenant); of[0] != c.Cell && of[1] != c.Cell {
 			continue
 		}
-		p := profile{sample.Tenant, v.Profile(sample.Tenant).Record(c.Hour, used)}
-		s.profiles.put(p.pack())
+		row, known := s.profiles.get(string(sample.Tenant))
+		if !known {
+			row.tenant = s.tenants.ref(string(sample.Tenant)).id // the rows share the string
+		}
+		this := step{row.body, used}
+		if next[this] == nil {
+			next[this] = s.pack(unpack(row.body).Record(c.Hour, used))
+		}
+		s.profiles.put(packedProfile{row.tenant, next[this]})
 		recorded++
 	}
 	return Result{Recorded: recorded, Repeated: recorded == 0}

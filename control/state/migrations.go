@@ -119,7 +119,7 @@ func (v View) liveOf(tenant cell.TenantID) (Migration, bool) {
 
 // Migrations returns the migrations whose Number is below before, the newest first; 0 for all.
 func (v View) Migrations(before uint64) iter.Seq[Migration] {
-	return v.migrations.by(byAge).scan("", newest(before-1))
+	return v.migrations.by(byAge).from(plain(newest(before - 1)))
 }
 
 // MigrationsOf is Migrations of those from or to a cell only.
@@ -302,10 +302,10 @@ func (s *State) follow(index uint64, was migrate.Record, m Migration) Tenant {
 		t.Policy.Epoch = max(t.Policy.Epoch, a.Epoch)
 	}
 	t.Policy.Groups = lanes[cell.ClassInteractive.Index()].Groups
-	s.tenants.put(t)
+	s.storeTenant(t)
 	if moved && lanes[0].Cell == lanes[1].Cell {
 		text := fmt.Sprintf("%s: %s\nmigration %s, from %s to %s, made %s its home", m.Tenant, m.Reason, m.ID, m.Source, m.Target, lanes[0].Cell)
-		s.putDecision(decision{m.Tenant, text, s.head.clock, index})
+		s.putDecision(decision{t.ID(), text, s.head.clock, index})
 	}
 	return t
 }

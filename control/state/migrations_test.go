@@ -223,7 +223,7 @@ func TestLanesApart(t *testing.T) {
 	step(t, s, "m1", migrate.EventFence, interactive)
 	step(t, s, "m1", migrate.EventCommit, interactive)
 	says("us@5/0 us@6/0 policy 6/0, eu 1, us 2")
-	if text, at := s.View().Decision("a"); !strings.Contains(text, "migration m1, from eu to us, made us its home") || at != s.View().Clock() {
+	if text, at := s.View().mustDecision("a"); !strings.Contains(text, "migration m1, from eu to us, made us its home") || at != s.View().Clock() {
 		t.Errorf("%q at %d", text, at)
 	}
 	step(t, s, "m1", migrate.EventActivate, interactive)
@@ -353,7 +353,7 @@ func TestRestoredWhileMoving(t *testing.T) {
 // An operator's steps are in the audit; those of control are in the migration's notes only.
 func TestMigrationAudit(t *testing.T) {
 	s := moving(t)
-	last := s.View().AuditBounds().Last
+	last := s.View().mustAuditBounds().Last
 	m, _ := s.View().Migration("m1")
 	audited := func(actor string, k migrate.Kind) AuditRecord {
 		t.Helper()
@@ -363,7 +363,7 @@ func TestMigrationAudit(t *testing.T) {
 		if r := apply(t, s, s.Index()+1, command.Audited{Actor: actor, Command: c}); r.Refused != nil {
 			t.Fatal(r.Refused)
 		}
-		for r := range s.View().Audit(0) {
+		for _, r := range s.View().mustAudit(0) {
 			return r
 		}
 		return AuditRecord{}
@@ -498,7 +498,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 	m.State, m.Number, m.EndNumber, m.Groups = migrate.Aborted, 7, 8, [2]uint64{9, 10}
 	m.Tenant = "acme"
 	s := platform(t)
-	if err := s.restoreRecord(recordMigration, codec.Append(nil, m.fields)); err != nil {
+	if err := s.restoreRecord(&reader{}, recordMigration, codec.Append(nil, m.fields)); err != nil {
 		t.Fatal(err)
 	}
 	if got, _ := s.View().Migration(m.ID); !reflect.DeepEqual(got, m) {
@@ -593,7 +593,7 @@ func TestRestoreRefusesWithMigrations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := again.restoreRecord(recordMigration, body); !errors.Is(err, ErrSnapshot) {
+		if err := again.restoreRecord(&reader{}, recordMigration, body); !errors.Is(err, ErrSnapshot) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -601,7 +601,7 @@ func TestRestoreRefusesWithMigrations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := again.restoreRecord(recordMigration, with(ended, func(m *Migration) { fresh(m); m.EndNumber = 1 })); err != nil {
+	if err := again.restoreRecord(&reader{}, recordMigration, with(ended, func(m *Migration) { fresh(m); m.EndNumber = 1 })); err != nil {
 		t.Errorf("one that fits is refused: %v", err)
 	}
 	counted := slices.Concat(recordOf(recordHead, number(nil, 1, snapshotVersion)), recordOf(recordEnd, number(nil, 10, 1)))

@@ -436,11 +436,11 @@ func compareCluster(t *rapid.T, v View, m *model) {
 			len(m.cells), len(m.homes), len(m.agents), len(m.tokens))
 	}
 	for id := range m.tenants {
-		if text, at := v.Decision(id); v.Profile(id) != m.profiles[id] || text != m.texts[id] || (at != 0) != (text != "") {
+		if text, at := v.mustDecision(id); v.Profile(id) != m.profiles[id] || text != m.texts[id] || (at != 0) != (text != "") {
 			t.Fatalf("tenant %s has the profile %+v and the decision %q; want %+v and %q", id, v.Profile(id), text, m.profiles[id], m.texts[id])
 		}
 	}
-	records := slices.Collect(v.Audit(0))
+	records := v.mustAudit(0)
 	slices.Reverse(records)
 	for i := range records {
 		records[i].Hash = [32]byte{}

@@ -61,8 +61,9 @@ type Members struct{ Tenants, Organizations int }
 // all the time for what an operator asks now and then.
 func (v View) Members() map[cell.PlanID]Members {
 	all := make(map[cell.PlanID]Members)
-	for t := range v.Tenants("") {
-		all[t.Plan] = Members{Tenants: all[t.Plan].Tenants + 1}
+	for t := range v.tenants.all() {
+		plan := t.values.membership.Plan
+		all[plan] = Members{Tenants: all[plan].Tenants + 1}
 	}
 	for o := range v.Organizations("") {
 		all[o.Plan] = Members{all[o.Plan].Tenants, all[o.Plan].Organizations + 1}

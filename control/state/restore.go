@@ -12,8 +12,11 @@ import (
 
 // Restore returns the state whose snapshot r holds. It returns [ErrSnapshot] when r is cut off, damaged, or of a later release, and r's
 // own error.
-func Restore(r io.Reader) (*State, error) {
-	s := New()
+func Restore(r io.Reader) (*State, error) { return RestoreWith(r, nil) }
+
+// RestoreWith is [Restore] for a state that keeps its history in the archive.
+func RestoreWith(r io.Reader, archive Archive) (*State, error) {
+	s := NewWith(archive)
 	s.restoring = true
 	defer func() { s.restoring = false }()
 	in := &reader{from: r}
@@ -25,7 +28,7 @@ func Restore(r io.Reader) (*State, error) {
 		if (num == recordHead) != first {
 			return nil, fmt.Errorf("%w: the head is not its first record, or not its only one", ErrSnapshot)
 		}
-		if err := s.restoreRecord(num, body); err != nil {
+		if err := s.restoreRecord(in, num, body); err != nil {
 			return nil, err
 		}
 		if num == recordEnd {
@@ -34,54 +37,62 @@ func Restore(r io.Reader) (*State, error) {
 	}
 }
 
-func (s *State) restoreRecord(num int, body []byte) error {
+func (s *State) restoreRecord(in *reader, num int, body []byte) error {
 	switch num {
 	case recordHead:
-		return restoreRow(body, (*header).fields, s.restoreHead)
+		return restoreRow(in, body, (*header).fields, s.restoreHead)
 	case recordCluster:
-		return restoreRow(body, (*Cluster).fields, s.restoreCluster)
+		return restoreRow(in, body, (*Cluster).fields, s.restoreCluster)
 	case recordOrganization:
-		return restoreRow(body, (*Organization).fields, s.restoreOrganization)
+		return restoreRow(in, body, (*Organization).fields, s.restoreOrganization)
 	case recordPlan:
-		return restoreRow(body, (*Plan).fields, s.restorePlan)
+		return restoreRow(in, body, (*Plan).fields, s.restorePlan)
 	case recordBudget:
-		return restoreRow(body, (*Budget).fields, s.restoreBudget)
+		return restoreRow(in, body, (*Budget).fields, s.restoreBudget)
 	case recordCell:
-		return restoreRow(body, (*Cell).fields, s.restoreCell)
+		return restoreRow(in, body, (*Cell).fields, s.restoreCell)
 	case recordTenant:
-		return restoreRow(body, (*Tenant).fields, s.restoreTenant)
+		return restoreRow(in, body, (*Tenant).fields, s.restoreTenant)
 	case recordKey:
-		return restoreRow(body, (*Key).fields, s.restoreKey)
+		return restoreRow(in, body, (*Key).fields, s.restoreKey)
 	case recordAssignment:
-		return restoreRow(body, (*Assignment).fields, s.restoreAssignment)
+		return restoreRow(in, body, (*Assignment).fields, s.restoreAssignment)
 	case recordAgent:
-		return restoreRow(body, (*Agent).fields, s.restoreAgent)
+		return restoreRow(in, body, (*Agent).fields, s.restoreAgent)
 	case recordToken:
-		return restoreRow(body, (*storedToken).fields, s.restoreToken)
+		return restoreRow(in, body, (*storedToken).fields, s.restoreToken)
 	case recordDecision:
-		return restoreRow(body, (*decision).fields, s.restoreDecision)
+		return restoreRow(in, body, (*decision).fields, s.restoreDecision)
 	case recordMigration:
-		return restoreRow(body, (*Migration).fields, s.restoreMigration)
+		return restoreRow(in, body, (*Migration).fields, s.restoreMigration)
 	case recordDeletion:
-		return restoreRow(body, (*Deletion).fields, s.restoreDeletion)
+		return restoreRow(in, body, (*Deletion).fields, s.restoreDeletion)
 	case recordAudit:
-		return restoreRow(body, (*AuditRecord).fields, s.restoreAudit)
+		return restoreRow(in, body, (*AuditRecord).fields, s.restoreAudit)
 	case recordProfile:
-		return restoreRow(body, (*profile).fields, s.restoreProfile)
+		return restoreRow(in, body, (*profile).fields, s.restoreProfile)
 	case recordEnd:
-		return restoreRow(body, (*counts).fields, s.restoreEnd)
+		return restoreRow(in, body, (*counts).fields, s.restoreEnd)
 	default:
 		return fmt.Errorf("%w: record type %d is of a later release", ErrSnapshot, num)
 	}
 }
 
 // restoreRow decodes a record and hands it to add, which checks it against the rows before it.
-func restoreRow[T any](body []byte, fields func(*T, *codec.Wire), add func(T) error) error {
-	var row T
-	if err := codec.Read(body, func(w *codec.Wire) { fields(&row, w) }); err != nil {
+func restoreRow[T any](
+	in *reader, body []byte, fields func(*T, *codec.Wire), add func(T) error,
+) error {
+	row, ok := in.row.(*T)
+	if !ok {
+		row = new(T)
+		in.row = row
+	}
+	var empty T
+	*row = empty
+	if err := in.wire.Read(body, func(w *codec.Wire) { fields(row, w) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	return add(row)
+	return add(*row)
 }
 
 func (s *State) restoreHead(h header) error {
@@ -90,12 +101,21 @@ func (s *State) restoreHead(h header) error {
 			ErrSnapshot, h.version, snapshotVersion)
 	}
 	s.head = h.head
+	s.head.audit.hash, s.head.audit.open.before = h.before, h.before
 	return nil
 }
 
 func (s *State) restoreEnd(want counts) error {
 	if got := s.View().counts(); got != want {
 		return fmt.Errorf("%w: it has %v records by kind in place of %v", ErrSnapshot, got, want)
+	}
+	if s.assignments.len() == s.tenants.len() {
+		return nil
+	}
+	for t := range s.tenants.all() {
+		if !s.assignments.has(string(t.id)) {
+			s.unplaced.put(t.id)
+		}
 	}
 	return nil
 }
@@ -132,17 +152,13 @@ func (s *State) restoreTenant(t Tenant) error {
 	if !p.Pauses.Valid() {
 		return fmt.Errorf("%w: the pauses of tenant %q are unreadable", ErrSnapshot, t.ID())
 	}
-	if _, ok := s.View().Tenant(t.ID()); ok || t.ID() == "" {
+	if s.tenants.has(string(t.ID())) || t.ID() == "" {
 		return fmt.Errorf("%w: tenant %q is there twice or has no id", ErrSnapshot, t.ID())
 	}
-	if _, ok := s.View().Organization(p.Organization); !ok && p.Organization != "" {
+	if p.Organization != "" && !s.organizations.has(string(p.Organization)) {
 		return fmt.Errorf("%w: organization %q of tenant %q is missing", ErrSnapshot, p.Organization, t.ID())
 	}
-	if plan, ok := s.View().Plan(t.Plan); ok { // members share the plan's strings
-		t.Plan, t.Policy = plan.ID, p.Inherit(&plan.Policy, t.overrides)
-	}
 	s.putTenant(cell.TenantPolicy{}, t)
-	s.unplaced.put(t.ID()) // until a record says where it is
 	return s.restoreMembership(t.Membership)
 }
 
@@ -160,14 +176,13 @@ func (s *State) restoreKey(k Key) error {
 }
 
 func (s *State) restoreAssignment(a Assignment) error {
-	v := s.View()
-	_, twice := v.AssignmentOf(a.Lane)
-	_, tenant := v.Tenant(a.Lane.Tenant)
-	_, home := v.Cell(a.Cell)
-	if twice || !tenant || !home || !a.Lane.Class.Valid() {
+	tenant, home := s.tenants.ref(string(a.Lane.Tenant)), s.cells.ref(string(a.Cell))
+	if tenant == nil || home == nil || !a.Lane.Class.Valid() ||
+		s.homes(tenant.id)[a.Lane.Class.Index()] != "" {
 		return fmt.Errorf("%w: the lane %v is assigned twice or is none, or its cell %q is missing", ErrSnapshot, a.Lane, a.Cell)
 	}
-	s.putAssignments(a.Lane.Tenant, a)
+	a.Cell = home.ID // the rows share the strings of ids
+	s.putAssignments(tenant.id, a)
 	return nil
 }
 
@@ -199,12 +214,11 @@ func (s *State) restoreToken(t storedToken) error {
 }
 
 func (s *State) restoreDecision(d decision) error {
-	v := s.View()
-	_, tenant := v.Tenant(d.tenant)
-	_, twice := v.decisions.get(string(d.tenant))
-	if twice || !tenant || d.text == "" {
+	tenant := s.tenants.ref(string(d.tenant))
+	if tenant == nil || s.decisions.has(string(d.tenant)) || d.text == "" {
 		return fmt.Errorf("%w: the decision on tenant %q is there twice or empty, or the tenant is missing", ErrSnapshot, d.tenant)
 	}
+	d.tenant = tenant.id
 	s.putDecision(d)
 	return nil
 }
@@ -253,18 +267,19 @@ func (s *State) restoreLive(m Migration) error {
 }
 
 func (s *State) restoreAudit(r AuditRecord) error {
-	if b := s.head.audit; r.Sequence == 0 || b.Last != 0 && r.Sequence != b.Last+1 {
-		return fmt.Errorf("%w: record %d of the audit follows %d", ErrSnapshot, r.Sequence, b.Last)
+	if last := s.head.audit.last; r.Sequence == 0 || last != 0 && r.Sequence != last+1 {
+		return fmt.Errorf("%w: record %d of the audit follows %d", ErrSnapshot, r.Sequence, last)
 	}
 	s.putAudit(r)
 	return nil
 }
 
 func (s *State) restoreProfile(p profile) error {
-	if s.profiles.has(string(p.tenant)) || !s.tenants.has(string(p.tenant)) {
+	tenant := s.tenants.ref(string(p.tenant))
+	if tenant == nil || s.profiles.has(string(p.tenant)) {
 		return fmt.Errorf("%w: the profile of tenant %q is there twice, or the tenant is missing",
 			ErrSnapshot, p.tenant)
 	}
-	s.profiles.put(p.pack())
+	s.profiles.put(packedProfile{tenant.id, s.pack(p.Profile)})
 	return nil
 }

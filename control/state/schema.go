@@ -11,18 +11,18 @@ type tables struct {
 	plans         table[Plan]
 	budgets       table[Budget]
 	organizations table[Organization]
-	tenants       table[Tenant]
+	tenants       table[tenantRow]
 	keys          table[Key]
 	cells         table[Cell]
-	assignments   table[Assignment]
+	assignments   table[homesRow]
 	unplaced      table[cell.TenantID] // tenants without an assignment; derived, and in no snapshot
-	decisions     table[decision]
+	decisions     table[decisionRow]
 	profiles      table[packedProfile]
 	agents        table[Agent]
 	tokens        table[JoinToken]
 	migrations    table[Migration]
 	deletions     table[Deletion]
-	auditLog      table[AuditRecord]
+	auditLog      table[auditBlock] // by their last sequences
 }
 
 // order names a secondary index.
@@ -30,49 +30,57 @@ type order string
 
 const (
 	byOrganization order = "organization" // then by id; only what has one
-	byFold         order = "fold"         // the id without the case of its letters, then by id
+	byFold         order = "fold"         // the id without the case of its letters; not if lower case
 	byTenant       order = "tenant"       // then by id; of migrations the newest first
 	byDefault      order = "default"      // only the default plan
 	byHash         order = "hash"
-	byCell         order = "cell" // then by what else names the row
-	byAge          order = "age"  // of decisions the oldest first, of migrations the newest
-	byLive         order = "live" // only what has not ended, the oldest first
-	byEnd          order = "end"  // only what has ended, what ended first before others
+	byCell         order = "cell"       // then by what else names the row
+	byBatchCell    order = "batch cell" // only where that is not the interactive lane's
+	byAge          order = "age"        // of decisions the oldest first, of migrations the newest
+	byLive         order = "live"       // only what has not ended, the oldest first
+	byEnd          order = "end"        // only what has ended, what ended first before others
 )
 
 func newTables(inPlace *bool) tables {
 	var t tables
 	t.plans = newTable(inPlace, func(p *Plan) string { return string(p.ID) },
-		newIndex(byDefault, func(p *Plan) string { return only(p.Default, string(p.ID)) }))
+		newIndex(byDefault, func(p *Plan) rowKey { return only(p.Default, plain(p.ID)) }))
 	t.budgets = newTable(inPlace, func(b *Budget) string { return string(b.ID) })
 	t.organizations = newTable(inPlace, func(o *Organization) string { return string(o.ID()) })
-	t.tenants = newTable(inPlace, func(t *Tenant) string { return string(t.ID()) },
-		newIndex(byOrganization, func(t *Tenant) string {
-			return only(t.Policy.Organization != "", join(t.Policy.Organization, t.ID()))
+	t.tenants = newTable(inPlace, func(t *tenantRow) string { return string(t.id) },
+		newIndex(byOrganization, func(t *tenantRow) rowKey {
+			return only(t.organization != "", join(t.organization, t.id))
 		}),
-		newIndex(byFold, func(t *Tenant) string {
-			return join(cell.FoldID(string(t.ID())), t.ID())
+		newIndex(byFold, func(t *tenantRow) rowKey {
+			if lowerCase(t.id) {
+				return rowKey{}
+			}
+			return join(cell.FoldID(string(t.id)), t.id)
 		}))
 	t.keys = newTable(inPlace, func(k *Key) string { return string(k.ID) },
-		newIndex(byTenant, func(k *Key) string { return join(k.Tenant, k.ID) }),
-		newIndex(byHash, func(k *Key) string { return string(k.Hash[:]) }))
+		newIndex(byTenant, func(k *Key) rowKey { return join(k.Tenant, k.ID) }),
+		newIndex(byHash, func(k *Key) rowKey { return plain(string(k.Hash[:])) }))
 	t.cells = newTable(inPlace, func(c *Cell) string { return string(c.ID) })
-	t.assignments = newTable(inPlace, func(a *Assignment) string { return laneKey(a.Lane) },
-		newIndex(byCell, func(a *Assignment) string { return join(a.Cell, laneKey(a.Lane)) }))
+	t.assignments = newTable(inPlace, func(h *homesRow) string { return string(h.tenant) },
+		newIndex(byCell, func(h *homesRow) rowKey { return join(h.lanes[0].cell, h.tenant) }),
+		newIndex(byBatchCell, func(h *homesRow) rowKey {
+			batch := h.lanes[1].cell
+			return only(batch != "" && batch != h.lanes[0].cell, join(batch, h.tenant))
+		}))
 	t.unplaced = newTable(inPlace, func(id *cell.TenantID) string { return string(*id) })
-	t.decisions = newTable(inPlace, func(d *decision) string { return string(d.tenant) },
-		newIndex(byAge, func(d *decision) string { return join(number8(d.index), d.tenant) }))
+	t.decisions = newTable(inPlace, func(d *decisionRow) string { return string(d.tenant) },
+		newIndex(byAge, func(d *decisionRow) rowKey { return join(number8(d.index), d.tenant) }))
 	t.profiles = newTable(inPlace, func(p *packedProfile) string { return string(p.tenant) })
 	t.agents = newTable(inPlace, func(a *Agent) string { return string(a.Name) },
-		newIndex(byCell, func(a *Agent) string { return join(a.Cell, a.Name) }))
+		newIndex(byCell, func(a *Agent) rowKey { return join(a.Cell, a.Name) }))
 	t.tokens = newTable(inPlace, func(t *JoinToken) string { return string(t.Hash[:]) })
 	t.migrations = newTable(inPlace, func(m *Migration) string { return string(m.ID) },
-		newIndex(byAge, func(m *Migration) string { return newest(m.Number) }),
-		newIndex(byTenant, func(m *Migration) string { return join(m.Tenant, newest(m.Number)) }),
-		newIndex(byLive, func(m *Migration) string { return only(!m.Done(), number8(m.Number)) }),
-		newIndex(byEnd, func(m *Migration) string { return only(m.Done(), number8(m.EndNumber)) }))
+		newIndex(byAge, func(m *Migration) rowKey { return plain(newest(m.Number)) }),
+		newIndex(byTenant, func(m *Migration) rowKey { return join(m.Tenant, newest(m.Number)) }),
+		newIndex(byLive, func(m *Migration) rowKey { return only(!m.Done(), plain(number8(m.Number))) }),
+		newIndex(byEnd, func(m *Migration) rowKey { return only(m.Done(), plain(number8(m.EndNumber))) }))
 	t.deletions = newDeletions(inPlace)
-	t.auditLog = newTable(inPlace, func(r *AuditRecord) string { return number8(r.Sequence) })
+	t.auditLog = newTable(inPlace, func(b *auditBlock) string { return number8(b.last) })
 	return t
 }
 
@@ -85,9 +93,6 @@ func (t *tables) fork(inPlace *bool) {
 	t.unplaced.fork(inPlace)
 }
 
-// laneKey orders lanes by tenant and then by class.
-func laneKey(l cell.Lane) string { return join(l.Tenant, string(rune('0'+l.Class))) }
-
 // number8 is a number as a key of fixed length, whose order is the numbers'.
 func number8(n uint64) string { return string(binary.BigEndian.AppendUint64(nil, n)) }
 
@@ -95,9 +100,12 @@ func number8(n uint64) string { return string(binary.BigEndian.AppendUint64(nil,
 func newest(n uint64) string { return number8(^n) }
 
 // only returns the key of a row that belongs in an index only under a condition.
-func only(in bool, key string) string {
+func only(in bool, k rowKey) rowKey {
 	if !in {
-		return ""
+		return rowKey{}
 	}
-	return key
+	return k
 }
+
+// plain returns a key without a group.
+func plain[S ~string](id S) rowKey { return rowKey{id: string(id)} }

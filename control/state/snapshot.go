@@ -3,7 +3,9 @@ package state
 import (
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
+	"iter"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -47,6 +49,7 @@ const (
 // header is the first record.
 type header struct {
 	version uint64
+	before  [sha256.Size]byte // the hash of the record before the audit's first
 	head
 }
 
@@ -54,7 +57,7 @@ func (h *header) fields(w *codec.Wire) {
 	codec.Number(w, 1, &h.version)
 	codec.Number(w, 2, &h.index)
 	codec.Number(w, 3, &h.clock)
-	codec.Digest(w, 4, &h.audit.Before)
+	codec.Digest(w, 4, &h.before)
 	codec.Number(w, 5, &h.deletedEpoch)
 	codec.Number(w, 60, &h.budgetChanges)
 }
@@ -74,47 +77,48 @@ func (c *counts) fields(w *codec.Wire) {
 
 func (v View) counts() counts {
 	rows := [...]int{
-		v.tenants.len(), v.keys.len(), v.organizations.len(), v.cells.len(), v.assignments.len(),
+		v.tenants.len(), v.keys.len(), v.organizations.len(), v.cells.len(), v.head.assignments,
 		v.agents.len(), v.tokens.len(), v.profiles.len(), v.decisions.len(), v.migrations.len(),
 		v.plans.len(), v.deletions.len(), v.budgets.len(),
 	}
-	return counts{rows, v.auditLog.len()}
+	return counts{rows, v.auditLen()}
 }
 
 // WriteTo writes the generation as [Restore] reads it: a row comes before those that refer to it.
-// Equal generations give equal bytes.
+// Equal generations give equal bytes. Its error is w's or the archive's.
 func (v View) WriteTo(w io.Writer) (int64, error) {
-	out := &writer{to: w}
-	first, last := header{snapshotVersion, v.head}, v.counts()
+	audit, err := v.AuditBounds()
+	out := &writer{to: w, err: err}
+	first, last := header{snapshotVersion, audit.Before, v.head}, v.counts()
 	out.record(recordHead, codec.Append(nil, first.fields))
 	if c, ok := v.Cluster(); ok {
 		out.record(recordCluster, codec.Append(nil, c.fields))
 	}
-	writeRows(out, recordPlan, v.plans, (*Plan).fields)
-	writeRows(out, recordBudget, v.budgets, (*Budget).fields)
-	writeRows(out, recordOrganization, v.organizations, (*Organization).fields)
-	writeRows(out, recordCell, v.cells, (*Cell).fields)
-	writeRows(out, recordTenant, v.tenants, (*Tenant).fields)
-	writeRows(out, recordKey, v.keys, (*Key).fields)
-	writeRows(out, recordAssignment, v.assignments, (*Assignment).fields)
-	writeRows(out, recordAgent, v.agents, (*Agent).fields)
-	writeRows(out, recordToken, v.tokens, (*JoinToken).fields)
-	for p := range v.profiles.all() {
-		out.record(recordProfile, p.body)
-	}
-	writeRows(out, recordDecision, v.decisions, (*decision).fields)
-	writeRows(out, recordMigration, v.migrations, (*Migration).fields)
-	writeRows(out, recordDeletion, v.deletions, (*Deletion).fields)
-	writeRows(out, recordAudit, v.auditLog, (*AuditRecord).fields)
+	writeRows(out, recordPlan, v.plans.all(), (*Plan).fields)
+	writeRows(out, recordBudget, v.budgets.all(), (*Budget).fields)
+	writeRows(out, recordOrganization, v.organizations.all(), (*Organization).fields)
+	writeRows(out, recordCell, v.cells.all(), (*Cell).fields)
+	writeRows(out, recordTenant, v.Tenants(""), (*Tenant).fields)
+	writeRows(out, recordKey, v.keys.all(), (*Key).fields)
+	writeRows(out, recordAssignment, v.Assignments(""), (*Assignment).fields)
+	writeRows(out, recordAgent, v.agents.all(), (*Agent).fields)
+	writeRows(out, recordToken, v.tokens.all(), (*JoinToken).fields)
+	v.writeProfiles(out)
+	v.writeDecisions(out)
+	writeRows(out, recordMigration, v.migrations.all(), (*Migration).fields)
+	writeRows(out, recordDeletion, v.deletions.all(), (*Deletion).fields)
+	v.writeAudit(out)
 	out.record(recordEnd, codec.Append(nil, last.fields))
 	return out.written, out.err
 }
 
-func writeRows[T any](out *writer, num protowire.Number, t table[T], fields func(*T, *codec.Wire)) {
+func writeRows[T any](
+	out *writer, num protowire.Number, rows iter.Seq[T], fields func(*T, *codec.Wire),
+) {
 	var body []byte
 	var row T
-	for row = range t.all() {
-		body = codec.Append(body[:0], func(w *codec.Wire) { fields(&row, w) })
+	for row = range rows {
+		body = out.wire.Append(body[:0], func(w *codec.Wire) { fields(&row, w) })
 		if out.record(num, body); out.err != nil {
 			return
 		}
@@ -122,8 +126,11 @@ func writeRows[T any](out *writer, num protowire.Number, t table[T], fields func
 }
 
 // Hash returns the SHA-256 of the generation's snapshot: replicas at the same index have the same.
+// It panics when the archive cannot be read.
 func (v View) Hash() [sha256.Size]byte {
 	h := sha256.New()
-	_, _ = v.WriteTo(h) // a hash takes everything
+	if _, err := v.WriteTo(h); err != nil {
+		panic(fmt.Sprintf("state: %v", err))
+	}
 	return [sha256.Size]byte(h.Sum(nil))
 }

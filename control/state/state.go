@@ -18,12 +18,13 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
 
 // The bounds of the state, by the names that refusals give.
 const (
-	// TenantsMax bounds control's memory, of which a tenant takes about 1.4 KB.
+	// TenantsMax bounds control's memory, of which a tenant takes about 0.4 KB.
 	TenantsMax = 1_000_000
 	// OrganizationsMax keeps a cell's memory for them, some kilobytes each, below a gigabyte.
 	OrganizationsMax = 100_000
@@ -40,7 +41,7 @@ const (
 	AgentsMax = 5_000
 	// JoinTokensMax bounds the join tokens that have not expired. Expired ones are forgotten when another is made.
 	JoinTokensMax = 1_000
-	// AuditMax bounds the records of the audit that are kept: some 50 MB. The oldest is dropped, and its hash stays.
+	// AuditMax bounds the records of the audit that are kept: some 15 MB of the archive. The oldest is dropped, and its hash stays.
 	AuditMax = 100_000
 	// DecisionsBytesMax bounds the texts of decisions that are kept, all together. The oldest is forgotten: the tenant stays where it is, and what would
 	// be decided now can be asked for.
@@ -64,6 +65,11 @@ const (
 type State struct {
 	tables
 	head      head
+	archive   Archive // nil keeps history in memory
+	values    shared[tenantValues]
+	texts     shared[string] // short decisions, and profiles
+	wire      codec.Wire     // with chained, what records of the audit are encoded in
+	chained   []byte
 	restoring bool // no view is kept yet, so tables may change in place
 	// The bounds that have these names, but for tests of what happens at them.
 	auditMax          uint64
@@ -77,17 +83,22 @@ type head struct {
 	clock cell.Instant
 
 	budgetChanges uint64 // see View.BudgetsVersion
+	assignments   int    // of lanes
 	decisionBytes int    // of the texts of decisions
 	cluster       Cluster
-	audit         AuditBounds
+	audit         auditHead
 	deletedEpoch  cell.Epoch // the highest of any deletion
 	// reserved is what organizations, and tenants without one, reserve in each class. Like Organization.Reserved it is in no snapshot.
 	reserved [2]cell.Rate
 }
 
-// New returns the empty state.
-func New() *State {
+// New returns the empty state, which keeps its history in memory.
+func New() *State { return NewWith(nil) }
+
+// NewWith returns the empty state, which keeps its history in the archive.
+func NewWith(archive Archive) *State {
 	s := &State{
+		archive: archive, values: shared[tenantValues]{}, texts: shared[string]{},
 		auditMax: AuditMax, decisionsBytesMax: DecisionsBytesMax,
 		liveMax: MigrationsLiveMax, endedMax: MigrationsEndedMax,
 	}

@@ -1,16 +1,20 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/fairlead/fairlead/control/codec"
 )
 
 // writer writes records to a stream in large pieces. It does nothing after an error.
 type writer struct {
 	to      io.Writer
+	wire    codec.Wire
 	buf     []byte
 	written int64
 	err     error
@@ -27,6 +31,9 @@ func (w *writer) record(num protowire.Number, body []byte) {
 	}
 }
 
+// fail ends the writing with err, unless that is nil or the writing has failed before.
+func (w *writer) fail(err error) { w.err = cmp.Or(w.err, err) }
+
 func damaged(code int) error { return fmt.Errorf("%w: %w", ErrSnapshot, protowire.ParseError(code)) }
 
 // reader takes records from a stream, which it reads in pieces.
@@ -34,6 +41,10 @@ type reader struct {
 	from io.Reader
 	buf  []byte // read and not taken yet
 	err  error  // what reading ended with
+
+	// What the last record was decoded with and into. Records of a type come in long runs.
+	wire codec.Wire
+	row  any
 }
 
 // record returns the next record. Its body is valid until the next call.

@@ -1,9 +1,11 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/codec"
@@ -11,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/placement"
 )
 
-// Tenant is a row of the table of tenants.
+// Tenant is a tenant's record.
 type Tenant struct {
 	// Policy is what a cell needs to know of it, its id among that.
 	Policy      cell.TenantPolicy
@@ -59,17 +61,17 @@ func (t Tenant) Equal(o Tenant) bool {
 
 // Tenant returns the tenant, if there is one.
 func (v View) Tenant(id cell.TenantID) (Tenant, bool) {
-	return v.tenants.get(string(id))
+	return v.tenant(id)
 }
 
 // Tenants returns the tenants whose id is above after, in the order of their ids.
 func (v View) Tenants(after cell.TenantID) iter.Seq[Tenant] {
-	return v.tenants.after(string(after))
+	return tenantsOf(v.tenants.after(string(after)))
 }
 
 // TenantsOf returns the tenants of the organization whose id is above after, in the order of their ids.
 func (v View) TenantsOf(id cell.OrganizationID, after cell.TenantID) iter.Seq[Tenant] {
-	return v.tenants.by(byOrganization).under(string(id), string(after))
+	return tenantsOf(v.tenants.by(byOrganization).under(string(id), string(after)))
 }
 
 // TenantsLen returns how many tenants there are.
@@ -78,7 +80,14 @@ func (v View) TenantsLen() int { return v.tenants.len() }
 // TenantsAlike returns the tenants whose ids differ from id at most in the case of letters, in the
 // order of their ids; id's own among them.
 func (v View) TenantsAlike(id cell.TenantID) iter.Seq[Tenant] {
-	return v.tenants.by(byFold).under(cell.FoldID(string(id)), "")
+	folded := cell.FoldID(string(id))
+	rows := slices.Collect(v.tenants.by(byFold).under(folded, ""))
+	lower := strings.ToLower(folded)
+	if row, ok := v.tenants.get(lower); ok && lowerCase(row.id) && cell.FoldID(lower) == folded {
+		rows = append(rows, row)
+	}
+	slices.SortFunc(rows, func(a, b tenantRow) int { return cmp.Compare(a.id, b.id) })
+	return tenantsOf(slices.Values(rows))
 }
 
 func (s *State) createTenant(c command.CreateTenant) Result {
@@ -161,7 +170,7 @@ func (s *State) repause(id cell.TenantID, change func(cell.Pauses) (cell.Pauses,
 		return Result{Tenant: t, Repeated: true}
 	}
 	t.Policy.Pauses, t.Updated = pauses, s.head.clock
-	s.tenants.put(t)
+	s.storeTenant(t)
 	return Result{Tenant: t}
 }
 
@@ -191,7 +200,7 @@ func (s *State) putTenant(old cell.TenantPolicy, t Tenant) {
 		s.organizations.put(o)
 	}
 	s.head.reserved = reserved
-	s.tenants.put(t)
+	s.storeTenant(t)
 }
 
 // reserving returns the organizations as they are once a tenant is promised policy in place of old, and what is then reserved in all.

@@ -1,0 +1,87 @@
+package state
+
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/codec"
+)
+
+// Decision returns the score table of the decision that made the tenant's cell its home, and when
+// it took effect. It returns nothing for a tenant without one, and for one whose was forgotten. Its
+// error is the archive's.
+func (v View) Decision(id cell.TenantID) (text string, at cell.Instant, err error) {
+	row := v.decisions.ref(string(id))
+	if row == nil {
+		return "", 0, nil
+	}
+	d, err := row.read()
+	return d.text, d.at, err
+}
+
+// decision is why a tenant is where it is.
+type decision struct {
+	tenant cell.TenantID
+	text   string
+	at     cell.Instant
+	index  uint64 // of the entry that it came with, which orders decisions by age
+}
+
+func (d *decision) fields(w *codec.Wire) {
+	codec.Text(w, 1, &d.tenant)
+	codec.Text(w, 2, &d.text)
+	codec.Number(w, 3, &d.at)
+	codec.Number(w, 4, &d.index)
+}
+
+// decisionRow is a decision whose text is in the archive.
+type decisionRow struct {
+	tenant cell.TenantID
+	text   Text
+	at     cell.Instant
+	index  uint64
+}
+
+func (r *decisionRow) read() (decision, error) {
+	text, err := r.text.Read()
+	if err != nil {
+		return decision{}, fmt.Errorf("the decision on tenant %s: %w", r.tenant, err)
+	}
+	return decision{r.tenant, text, r.at, r.index}, nil
+}
+
+// putDecision keeps d in place of the tenant's last one, and forgets the oldest of all while their
+// texts have more bytes than they may.
+func (s *State) putDecision(d decision) {
+	if old, ok := s.decisions.get(string(d.tenant)); ok {
+		s.dropDecision(old)
+	}
+	if d.text == "" {
+		return
+	}
+	s.decisions.put(decisionRow{d.tenant, s.keepText(d.text), d.at, d.index})
+	s.head.decisionBytes += len(d.text)
+	for s.head.decisionBytes > s.decisionsBytesMax {
+		oldest, _ := firstOf(s.decisions.by(byAge).all())
+		s.dropDecision(oldest)
+	}
+}
+
+func (s *State) dropDecision(d decisionRow) {
+	s.decisions.drop(d)
+	s.head.decisionBytes -= d.text.Len()
+}
+
+func (v View) writeDecisions(out *writer) {
+	var body []byte
+	var d decision
+	for row := range v.decisions.all() {
+		var err error
+		d, err = row.read()
+		if out.fail(err); out.err != nil {
+			return
+		}
+		body = out.wire.Append(body[:0], d.fields)
+		out.record(recordDecision, body)
+	}
+}

@@ -1,0 +1,20 @@
+package state
+
+// sharedMax bounds the values that are remembered for sharing: more than there can be plans.
+const sharedMax = 2 * PlansMax
+
+// shared lets rows with equal values point to one copy, which nobody changes. It forgets all when
+// it is full, which costs only further copies.
+type shared[T comparable] map[T]*T
+
+func (s shared[T]) of(value T) *T {
+	if one, ok := s[value]; ok {
+		return one
+	}
+	if len(s) >= sharedMax {
+		clear(s)
+	}
+	one := new(value)
+	s[value] = one
+	return one
+}

@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 
 	"connectrpc.com/grpchealth"
@@ -58,11 +60,17 @@ func Start(ctx context.Context, cfg Config) (*Agent, error) {
 }
 
 func (a *Agent) start(ctx context.Context) error {
-	var err error
-	if a.cell, err = startCell(ctx, a.cfg, a.memory); err != nil {
+	var replay sync.WaitGroup
+	var err, errControl error
+	// The logs are replayed side by side. Control's is not written to unless the cell's is sound.
+	a.cell, err = startCell(ctx, a.cfg, a.memory, func() {
+		replay.Go(func() { a.control, errControl = openControl(ctx, a.cfg) })
+	})
+	replay.Wait()
+	if err = cmp.Or(err, errControl); err != nil {
 		return err
 	}
-	if a.control, err = startControl(ctx, a.cfg, a.cell); err != nil {
+	if err := a.control.start(ctx, a.cfg, a.cell); err != nil {
 		return err
 	}
 	// Only now: a port that is open before the logs are replayed would be a port that cannot answer.

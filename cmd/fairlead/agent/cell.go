@@ -27,8 +27,10 @@ type cellRole struct {
 // beside syncing them, small enough for a laptop.
 const cellSegmentBytes = 16 << 20
 
-// startCell opens a cell and replays its log.
-func startCell(ctx context.Context, cfg Config, memory memoryBudget) (_ *cellRole, err error) {
+// startCell opens a cell and replays its log. It calls verified once the files are locked and sound.
+func startCell(
+	ctx context.Context, cfg Config, memory memoryBudget, verified func(),
+) (_ *cellRole, err error) {
 	sc := cellserver.DefaultConfig(cellName)
 	sc.Version, sc.Leader, sc.Logger = cfg.Version, cfg.Leader, cfg.Logger.With("cell", cellName)
 	sc.Tracer = cfg.Tracer
@@ -55,7 +57,7 @@ func startCell(ctx context.Context, cfg Config, memory memoryBudget) (_ *cellRol
 	}
 	gc := consensus.DefaultConfig(filepath.Join(cfg.Dir, cellName), cellName+"-1")
 	gc.EntryBytesMax, gc.SegmentBytes, gc.Logger = cellserver.EntryBytesMax, cellSegmentBytes, sc.Logger
-	group, err = openGroup(ctx, gc, cellMachine{server})
+	group, err = openGroup(ctx, gc, cellMachine{server}, verified)
 	if err != nil {
 		return nil, fmt.Errorf("the cell's log: %w", err)
 	}
@@ -72,12 +74,15 @@ func (r *cellRole) Close() error {
 	return r.group.Close()
 }
 
-// openGroup opens a log and waits until it is replayed.
-func openGroup(ctx context.Context, cfg consensus.Config, sm consensus.StateMachine) (*consensus.Group, error) {
+// openGroup opens a log, calls opened, and waits until the log is replayed.
+func openGroup(
+	ctx context.Context, cfg consensus.Config, sm consensus.StateMachine, opened func(),
+) (*consensus.Group, error) {
 	group, err := consensus.Open(cfg, sm)
 	if err != nil {
 		return nil, err
 	}
+	opened()
 	if err := group.Ready(ctx); err != nil {
 		return nil, errors.Join(err, group.Close())
 	}

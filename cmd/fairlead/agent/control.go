@@ -20,55 +20,70 @@ type controlRole struct {
 	server  *controlserver.Server
 	machine *controlserver.Machine
 	group   *consensus.Group
-	stop    context.CancelFunc
-	done    chan struct{}
+	running background
 }
 
-// controlSegmentBytes is the size of the files of control's log, which grows by some bytes a tenant.
-const controlSegmentBytes = 4 << 20
+// The sizes of control's log, which grows by some bytes a tenant. Its entries are small and slow to
+// replay, so snapshots come early: a start replays some ten thousand entries.
+const (
+	controlSegmentBytes  = 4 << 20
+	controlSnapshotBytes = 2 << 20
+	controlSnapshotRatio = 8
+)
 
-// startControl opens control, replays its log, and tells the cell of every organization and tenant.
-func startControl(ctx context.Context, cfg Config, own *cellRole) (*controlRole, error) {
-	machine := controlserver.NewMachine()
+// controlMachine sizes the log for control, and returns the machine to open it with.
+func controlMachine(gc *consensus.Config) *controlserver.Machine {
+	gc.SegmentBytes = controlSegmentBytes
+	gc.SnapshotBytes, gc.SnapshotRatio = controlSnapshotBytes, controlSnapshotRatio
+	return controlserver.OpenMachine(gc.Dir, gc.Logger)
+}
+
+// openControl opens control's log and replays it.
+func openControl(ctx context.Context, cfg Config) (*controlRole, error) {
 	gc := consensus.DefaultConfig(filepath.Join(cfg.Dir, "control"), "control-1")
-	gc.SegmentBytes, gc.Logger = controlSegmentBytes, cfg.Logger.With("role", "control")
-	group, err := openGroup(ctx, gc, machine)
+	gc.Logger = cfg.Logger.With("role", "control")
+	machine := controlMachine(&gc)
+	group, err := openGroup(ctx, gc, machine, func() {})
 	if err != nil {
-		return nil, fmt.Errorf("control's log: %w", err)
+		return nil, errors.Join(fmt.Errorf("control's log: %w", err), machine.Close())
 	}
-	cc := controlserver.Config{Log: gc.Logger, Name: "control-1", Caller: gateway.CallerFrom, Now: wallClock}
+	return &controlRole{machine: machine, group: group}, nil
+}
+
+// start tells the cell of every organization and tenant, and runs control.
+func (r *controlRole) start(ctx context.Context, cfg Config, own *cellRole) error {
+	log := cfg.Logger.With("role", "control")
+	cc := controlserver.Config{Log: log, Name: "control-1", Caller: gateway.CallerFrom, Now: wallClock}
 	cc.MasterKeys = wrapper(own.keys)
-	cc.Erasers = ownErasers{cell: own, control: group}
+	cc.Erasers = ownErasers{cell: own, control: r.group}
 	cc.FirstUse = controlserver.FirstUse{
 		TenantsMax: cfg.FirstUse.TenantsMax, Rate: cfg.FirstUse.Rate,
 	}
 	for i, b := range cfg.Leader.Sched.Bulkheads {
 		cc.Capacity[i] = b.Capacity
 	}
-	server, err := controlserver.New(cc, controlserver.GroupLog(group), own.server, machine)
+	server, err := controlserver.New(cc, controlserver.GroupLog(r.group), own.server, r.machine)
 	if err == nil {
 		err = server.ConfigureCells(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, group.Close())
+		return err
 	}
-	r := &controlRole{server: server, machine: machine, group: group, done: make(chan struct{})}
-	run, stop := context.WithCancel(context.WithoutCancel(ctx)) // it ends with Close, not with the start
-	r.stop = stop
-	go func() {
-		defer close(r.done)
-		if err := server.Run(run); err != nil && run.Err() == nil {
-			gc.Logger.Error("control stopped; restart this process", "error", err)
+	r.server = server
+	r.running.start(ctx, func(ctx context.Context) {
+		if err := server.Run(ctx); err != nil && ctx.Err() == nil {
+			log.ErrorContext(ctx, "control stopped; restart this process", "error", err)
 		}
-	}()
-	return r, nil
+	})
+	return nil
 }
 
 // Close stops control and closes its log.
 func (r *controlRole) Close() error {
-	r.stop()
-	<-r.done
-	return r.group.Close()
+	if r.server != nil {
+		r.running.end()
+	}
+	return errors.Join(r.group.Close(), r.machine.Close())
 }
 
 // wantedKeys are the keys that a development process has: one for operators, one for workers, one for an

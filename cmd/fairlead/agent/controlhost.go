@@ -44,16 +44,16 @@ type controlHost struct {
 }
 
 func startControlHost(ctx context.Context, n *node) (roleHost, error) {
-	machine := controlserver.NewMachine()
 	gc := n.logConfig(controlLogDir)
-	gc.SegmentBytes = controlSegmentBytes
+	machine := controlMachine(&gc)
 	log, err := n.openLog(ctx, gc, machine)
 	if err != nil {
-		return nil, fmt.Errorf("control's log: %w", err)
+		return nil, errors.Join(fmt.Errorf("control's log: %w", err), machine.Close())
 	}
 	h := &controlHost{node: n, machine: machine, log: log, dialer: newDialer(n.lines)}
 	if err := h.start(ctx, machine); err != nil {
-		return nil, fmt.Errorf("control: %w (closing its log: %w)", err, log.Close())
+		return nil, fmt.Errorf("control: %w (closing its log: %w)", err,
+			errors.Join(log.Close(), machine.Close()))
 	}
 	return h, nil
 }
@@ -159,7 +159,7 @@ func (h *controlHost) stop() {
 func (h *controlHost) close() error {
 	h.door.close()
 	h.running.end()
-	return h.log.Close()
+	return errors.Join(h.log.Close(), h.machine.Close())
 }
 
 // controlLog is a log as control wants it.

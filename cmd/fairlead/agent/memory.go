@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
@@ -71,8 +72,10 @@ func percentOf(bytes uint64, percent int64) int64 {
 // them.
 func (m memoryBudget) tune(ctx context.Context) {
 	defer m.limit()()
+	var releasing sync.WaitGroup
+	releasing.Go(func() { releaseWhenIdle(ctx) })
 	tuneGC(ctx)
-	<-ctx.Done()
+	releasing.Wait()
 }
 
 // limit tells the runtime of the budget, unless GOMEMLIMIT did, and returns what undoes it.

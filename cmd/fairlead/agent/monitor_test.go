@@ -141,7 +141,7 @@ func crowdedCell(t *testing.T, tenants int) *metrics.Cell {
 	gc := consensus.DefaultConfig(t.TempDir(), "a-1")
 	gc.EntryBytesMax, gc.SegmentBytes = cellserver.EntryBytesMax, cellSegmentBytes
 	gc.Logger = sc.Logger
-	group, err := openGroup(t.Context(), gc, cellMachine{server})
+	group, err := openGroup(t.Context(), gc, cellMachine{server}, func() {})
 	check(t, err)
 	t.Cleanup(func() { server.Close(); group.Close() })
 	check(t, server.Lead(cellLog{group}))

@@ -1,0 +1,27 @@
+package agent
+
+import "testing"
+
+// Memory is given back once after a burst: not during it, and not again while little happens.
+func TestMemoryIsReleasedOnceIdle(t *testing.T) {
+	var i idleness
+	var total uint64
+	for n, step := range []struct {
+		allocated uint64
+		want      bool
+	}{
+		{0, false},
+		{releaseBytes, false},
+		{idleBytes, false},
+		{idleBytes - 1, true},
+		{0, false},
+		{releaseBytes / 2, false},
+		{0, false},
+		{releaseBytes / 2, false},
+		{0, true},
+	} {
+		if total += step.allocated; i.due(total) != step.want {
+			t.Errorf("step %d: released is %v", n, !step.want)
+		}
+	}
+}

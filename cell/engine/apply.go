@@ -233,16 +233,16 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 		return r
 	}
 	l := s.Lane(cell.Lane{Tenant: f.Tenant, Class: f.Class})
-	if r := l.keys[hash]; r != nil && f.Spec.Key != "" {
-		s.expireKey(r) // it is past
-	}
 	if l.Epoch != 0 {
+		if r := s.key(l, hash).ended; r != nil && f.Spec.Key != "" {
+			s.expireKey(l, r) // it is past
+		}
 		s.touchLane(l)
 		l.Submitted++
 	}
 	s.accepted++
 	j := &Job{
-		ID: f.ID, Seq: s.accepted, Lane: l, Spec: f.Spec, BodyHash: f.BodyHash, Created: s.time, WakeAt: f.Spec.NotBefore,
+		ID: f.ID, Seq: s.accepted, Lane: l, Spec: s.shapes.keep(&f.Spec), BodyHash: f.BodyHash, Created: s.time, WakeAt: f.Spec.NotBefore,
 		State: Ready, packed: f.Packed, Progress: &s.noProgress,
 	}
 	if j.WakeAt > s.time {
@@ -254,17 +254,22 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	s.insert(j, true)
 	s.mark(j)
 	if f.Spec.Key != "" {
-		s.takeKey(l, hash, j)
+		s.addKey(l, hash, liveKey(j))
 	}
 	return Result{JobID: j.ID, State: j.State, Sidelined: j.Spec.Sidelined}
 }
 
 // insert puts a job that is new to this State into every index; accepted says that it is new to the cell, too.
 func (s *State) insert(j *Job, accepted bool) {
+	s.jobs.add(tagOf(s.seed, j.ID), int32(s.all.len()))
+	s.admit(j, accepted)
+}
+
+// admit is insert without the index by id.
+func (s *State) admit(j *Job, accepted bool) {
 	j.written = uint32(s.generation) // a snapshot under way does not have it: it is not part of that state
-	j.position = int32(len(s.all))
-	s.all = append(s.all, j)
-	s.jobs[j.ID] = j
+	j.position = int32(s.all.len())
+	s.all.push(j)
 	j.Lane.list.put(j.Seq, j)
 	if !j.State.Ended() {
 		s.enterKeys(j, accepted)
@@ -297,8 +302,8 @@ func (s *State) precheck(f *SubmitFact, x Extra) (Result, keyHash, bool) {
 	}
 	if f.Spec.Key != "" {
 		hash = hashKey(f.Spec.Key)
-		if r := l.keys[hash]; r != nil && !s.past(r) {
-			return s.repeated(f, r), hash, true
+		if k := s.key(l, hash); k.stands() && !s.past(l, k) {
+			return s.repeated(f, k.record()), hash, true
 		}
 		if err := s.checkKeys(x); err != nil {
 			return Result{Err: err}, hash, true
@@ -309,7 +314,7 @@ func (s *State) precheck(f *SubmitFact, x Extra) (Result, keyHash, bool) {
 			return r, hash, true
 		}
 	}
-	if s.jobs[f.ID] != nil {
+	if s.Job(f.ID) != nil {
 		return Result{Err: ErrJobIDTaken}, hash, true
 	}
 	if err := s.checkBacklog(l, f.Spec.Bytes(), x); err != nil {
@@ -329,12 +334,12 @@ func (s *State) checkKeys(x Extra) error {
 	}
 }
 
-func (s *State) repeated(f *SubmitFact, r *keyRecord) Result {
+func (s *State) repeated(f *SubmitFact, r keyRecord) Result {
 	if r.body != f.BodyHash {
 		return Result{JobID: r.job, Err: &KeyTakenError{Key: f.Spec.Key, JobID: r.job}}
 	}
 	res := Result{JobID: r.job, Duplicate: true}
-	if j := s.jobs[r.job]; j != nil {
+	if j := s.Job(r.job); j != nil {
 		res.State, res.Sidelined = j.State, j.Spec.Sidelined
 	}
 	return res
@@ -377,7 +382,7 @@ func (t *Tenant) bounds(limits Limits) (jobs, bytes int64) {
 }
 
 func (s *State) applyGrant(f *GrantFact) Result {
-	j := s.jobs[f.ID]
+	j := s.Job(f.ID)
 	if j == nil {
 		return Result{JobID: f.ID, Err: ErrJobUnknown}
 	}
@@ -431,7 +436,7 @@ func (s *State) resume(j *Job, t Token) Result {
 }
 
 func (s *State) applyCharge(f *ChargeFact) Result {
-	j := s.jobs[f.ID]
+	j := s.Job(f.ID)
 	if j == nil {
 		return Result{JobID: f.ID, Err: ErrJobUnknown}
 	}
@@ -548,7 +553,7 @@ func cutText(text string, n int) string {
 // CheckOutcome returns an outcome's job, nil when there is none, and what the outcome would come to:
 // a refusal, a duplicate, or a result without either, which says that it would be taken.
 func (s *State) CheckOutcome(f *OutcomeFact) (*Job, Result) {
-	j := s.jobs[f.ID]
+	j := s.Job(f.ID)
 	if j == nil {
 		return nil, Result{JobID: f.ID, Err: ErrJobUnknown}
 	}
@@ -599,7 +604,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	if r := s.PrecheckRetry(f, Extra{}); r.Err != nil {
 		return r
 	}
-	j := s.jobs[f.ID]
+	j := s.Job(f.ID)
 	s.touch(j)
 	s.disarm(j)
 	j.finishedList().remove(j)
@@ -608,7 +613,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
 	j.WakeAt = s.time
 	if j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time {
-		j.Spec.Deadline = 0 // it would expire at once, which is not what whoever asks for a retry wants
+		j.Spec.edit().Deadline = 0 // it would expire at once, which is not what whoever asks for a retry wants
 	}
 	s.moveDisarmed(j, eventRetry, s.retryLinks(j))
 	j.Error, j.Result = "", Payload{} // after the move, which takes their bytes off the finished ones
@@ -633,7 +638,7 @@ func (s *State) PrecheckRetry(f *RetryFact, x Extra) Result {
 		r.Err = &StateError{JobID: j.ID, State: j.State, Asked: "retry: its payload was dropped for the bound on finished jobs"}
 		return r
 	}
-	if j.Spec.Key != "" && j.Lane.keys[hashKey(j.Spec.Key)] == nil {
+	if j.Spec.Key != "" && !s.key(j.Lane, hashKey(j.Spec.Key)).stands() {
 		if r.Err = s.checkKeys(x); r.Err != nil {
 			return r
 		}

@@ -71,7 +71,7 @@ func (s *State) applyPriority(f *PriorityFact) Result {
 		r.Err = &StateError{JobID: j.ID, State: j.State, Asked: "change its priority"}
 	default:
 		s.touch(j)
-		j.Spec.Priority = f.Priority
+		j.Spec.edit().Priority = f.Priority
 	}
 	return r
 }

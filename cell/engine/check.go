@@ -11,7 +11,7 @@ import (
 // every step. A running cell has an [Inspection].
 func (s *State) Check() error {
 	c := checker{state: s, lanes: map[*Lane]*laneSums{}, held: map[*Tenant]int64{}, keyed: map[*concurrency]keySums{}}
-	for i, j := range s.all {
+	for i, j := range s.all.all {
 		c.job(i, j)
 	}
 	var total laneSums
@@ -25,7 +25,7 @@ func (s *State) Check() error {
 			finished += l.finishedBytes
 			open++
 		}
-		keys += int64(len(l.keys))
+		keys += l.Keys()
 	}
 	c.total(&total)
 	if 2*len(s.tenants) != len(s.lanes) {
@@ -92,10 +92,10 @@ func (c *checker) job(i int, j *Job) {
 // record checks what is so of one job whatever becomes of others.
 func (c *checker) record(j *Job) {
 	s := c.state
-	if s.jobs[j.ID] != j || j.gone || int(j.position) >= len(s.all) || s.all[j.position] != j {
+	if s.Job(j.ID) != j || j.gone || int(j.position) >= s.all.len() || s.JobAt(int(j.position)) != j {
 		c.fault("%v is lost at position %d, gone %v", j.ID, j.position, j.gone)
 	}
-	if j.due != j.timerAt() || !placed(j.Lane.timers, j, j.due != 0) {
+	if !j.Lane.timers.holds(j) {
 		c.fault("%v, which is %v, has timer %d and is due at %d", j.ID, j.State, j.timer, j.timerAt())
 	}
 	if j.Progress == &s.noProgress && !j.untried() {
@@ -107,12 +107,8 @@ func (c *checker) record(j *Job) {
 	if j.State.Ended() != (j.finishSeq != 0) {
 		c.fault("%v, which is %v, ended as number %d", j.ID, j.State, j.finishSeq)
 	}
-	if k := j.Spec.Key; k != "" && !j.State.Ended() {
-		if r := j.key; r == nil || r.job != j.ID || r.seq != 0 || j.Lane.keys[hashKey(k)] != r {
-			c.fault("%v is live, but its key does not stand for it", j.ID)
-		}
-	} else if j.key != nil {
-		c.fault("%v, which is %v, has a key it should not have", j.ID, j.State)
+	if k := j.Spec.Key; k != "" && !j.State.Ended() && s.key(j.Lane, hashKey(k)).live != j {
+		c.fault("%v is live, but its key does not stand for it", j.ID)
 	}
 }
 
@@ -223,9 +219,9 @@ func (c *checker) lane(l *Lane) {
 	c.sums(l, *want)
 	c.place(l)
 	c.objects(l)
-	for i, j := range l.timers {
-		if int(j.timer) != i || j.gone || j.Lane != l {
-			c.fault("timer %d of %v is that of %v, which has timer %d", i, l.ID, j.ID, j.timer)
+	for i := 0; l.timers != nil && i < l.timers.len(); i++ {
+		if j := l.timers.at(i).job; int(j.timer) != i+1 || j.gone || j.Lane != l {
+			c.fault("timer %d of %v is that of %v, which has timer %d", i+1, l.ID, j.ID, j.timer)
 		}
 	}
 	var jobs int64
@@ -256,15 +252,12 @@ func (c *checker) keys() {
 	s := c.state
 	var listed, live int64
 	for _, l := range s.lanes {
-		checkOrder(c, l, "keys", &l.window.order)
-		for number, r := range l.window.all {
-			listed++
-			c.key(l, number, r)
+		if l.keys != nil {
+			listed += c.keyRuns(l, &l.keys.long) + c.keyRuns(l, &l.keys.brief)
 		}
-		c.brief(l)
 	}
-	for _, j := range s.all {
-		if j.key != nil {
+	for j := range s.Jobs {
+		if j.Spec.Key != "" && !j.State.Ended() {
 			live++
 		}
 	}
@@ -273,26 +266,31 @@ func (c *checker) keys() {
 	}
 }
 
-// brief checks that the lane's brief keys are those of its keys that are.
-func (c *checker) brief(l *Lane) {
-	checkOrder(c, l, "brief keys", &l.brief.order)
-	brief := 0
-	for _, r := range l.window.all {
-		if r.brief {
-			brief++
-			if l.brief.at(r.seq) != r {
-				c.fault("the key of %v is brief, and is not among the brief ones", r.job)
+// keyRuns checks some of a lane's keys of ended jobs, and returns how many they are.
+func (c *checker) keyRuns(l *Lane, q *keyRuns) int64 {
+	count, last := 0, uint64(0)
+	for i, run := range q.runs {
+		for at := run.head; at < len(run.records); at++ {
+			r := &run.records[at]
+			if r.seq <= last || l.keys.runsOf(r) != q {
+				c.fault("the key of %v, end number %d, is out of order", r.job, r.seq)
 			}
+			c.key(l, r)
+			count, last = count+1, r.seq
+		}
+		if run.head >= len(run.records) || run.last != last {
+			c.fault("run %d of the keys of %v is empty, or does not end at %d", i, l.ID, run.last)
 		}
 	}
-	if n := l.brief.len(); n != brief {
-		c.fault("lane %v lists %d brief keys, and has %d", l.ID, n, brief)
+	if count != q.count {
+		c.fault("%v counts %d keys of ended jobs, and has %d", l.ID, q.count, count)
 	}
+	return int64(count)
 }
 
 // key checks the key of an ended job.
-func (c *checker) key(l *Lane, number uint64, r *keyRecord) {
-	if r.seq != number || r.lane != l || l.keys[r.hash] != r {
+func (c *checker) key(l *Lane, r *keyRecord) {
+	if c.state.key(l, r.hash).ended != r {
 		c.fault("the key of %v, end number %d, is out of place", r.job, r.seq)
 	}
 }
@@ -332,13 +330,13 @@ func (c *checker) lists() {
 		checkOrder(c, l, "jobs", &l.list)
 		for number, j := range l.list.all {
 			listed++
-			if j.Seq != number || j.Lane != l || s.jobs[j.ID] != j {
+			if j.Seq != number || j.Lane != l || s.Job(j.ID) != j {
 				c.fault("lane %v lists %v, which is not its", l.ID, j.ID)
 			}
 		}
 	}
-	if listed != len(s.jobs) {
-		c.fault("the lanes list %d jobs of %d", listed, len(s.jobs))
+	if listed != s.jobs.count {
+		c.fault("the lanes list %d jobs of %d", listed, s.jobs.count)
 	}
 }
 
@@ -386,7 +384,7 @@ func (c *checker) tracker(l *Lane, k *tracker) {
 			c.fault("change %d of %v is out of place", number, l.ID)
 		case t.gone():
 			gone++
-		case t.job != nil && (t.job.trail != t || t.job.gone || t.job.Lane != l), t.key != nil && (t.key.trail != t || l.keys[t.key.hash] != t.key):
+		case t.job != nil && (t.job.trail != t || t.job.gone || t.job.Lane != l), t.key.lane != nil && (l.keys.trail(t.key.seq) != t || t.key.record() == nil):
 			c.fault("change %d of %v is of what is not there", number, l.ID)
 		}
 	}

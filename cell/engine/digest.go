@@ -79,9 +79,9 @@ func (s *State) recordSum(w *wire, r walked) sum128 {
 		w.b = append(w.b, portableJob)
 		p := s.portableJob(r.job)
 		p.canonicalJob(w)
-	case r.key != nil:
+	case r.key.lane != nil:
 		w.b = append(w.b, portableKey)
-		r.key.canonical(w)
+		r.key.record().canonical(w)
 	default:
 		w.b = append(w.b, portableObject)
 		r.object.canonical(w)
@@ -97,7 +97,7 @@ func (d *digest) replace(s *State, t *trail) {
 		*b = b.minus(t.sum)
 		t.digest = 0
 	}
-	if !t.gone() && (t.key == nil || s.holder(t.key) == nil) { // else the key is a part of its job's record for now
+	if !t.gone() && (t.key.lane == nil || s.holder(t.lane, t.key.record()) == nil) { // else the key is a part of its job's record for now
 		t.sum, t.digest = s.recordSum(&s.scratch, t.walked), d.number
 		*b = b.plus(t.sum)
 	}
@@ -147,7 +147,7 @@ func (s *State) Digest(lane cell.Lane) (LaneDigest, bool) {
 	for _, n := range l.counts {
 		signed(&w, &n)
 	}
-	keys := int64(len(l.keys))
+	keys := l.Keys()
 	signed(&w, &keys)
 	signed(&w, &l.Charged)
 	out.Sum = sha256.Sum256(w.b)
@@ -160,12 +160,12 @@ func (d *digest) done(l *Lane) int {
 	if d.walk == SeededAll {
 		return wholeShare
 	}
-	all := int64(l.list.len() + l.window.len())
+	all := int64(l.list.len() + l.keys.ended())
 	var left int64
 	if d.walk < keyPlaces {
-		left = l.list.behind(d.walk) + int64(l.window.len())
+		left = l.list.behind(d.walk) + int64(l.keys.ended())
 	} else {
-		left = l.window.behind(d.walk - keyPlaces)
+		left = l.keys.behind(d.walk - keyPlaces)
 	}
 	return int(min((all-left)*wholeShare/max(all, 1), wholeShare-1))
 }
@@ -180,7 +180,7 @@ func (s *State) BucketRecords(lane cell.Lane, bucket int, from uint64, steps int
 	var w wire
 	next = s.walk(l, from, SeededAll, steps, func(at walked) bool {
 		var d RecordDigest
-		switch j, r, o := at.job, at.key, at.object; {
+		switch j, r, o := at.job, at.key.record(), at.object; {
 		case j != nil && bucketOf(j.ID) == bucket:
 			d.ID = j.ID.String()
 		case r != nil && bucketOf(r.hash) == bucket:

@@ -12,8 +12,22 @@ const (
 // walked is one record of a lane: exactly one field is set.
 type walked struct {
 	job    *Job
-	key    *keyRecord
+	key    keyAt
 	object *Object
+}
+
+// keyAt names the key of an ended job. Its record may move, so nobody keeps a pointer to that.
+type keyAt struct {
+	lane *Lane // nil for no key
+	seq  uint64
+}
+
+// record returns nil for no key, and for one that is gone.
+func (k keyAt) record() *keyRecord {
+	if k.lane == nil {
+		return nil
+	}
+	return k.lane.keys.at(k.seq)
 }
 
 // walk passes the lane's records from a place on, jobs first, then keys that have outlived theirs, then objects, until visit returns false or it has looked at so
@@ -31,12 +45,12 @@ func (s *State) walk(l *Lane, from, last uint64, steps int, visit func(walked) b
 		from = j.Seq
 	}
 	for ; from >= keyPlaces && from < objectPlaces && steps > 0; steps-- {
-		r := l.window.after(from - keyPlaces)
+		r := l.keys.after(from - keyPlaces)
 		if r == nil {
 			from = objectPlaces
 			break
 		}
-		if s.holder(r) == nil && !visit(walked{key: r}) {
+		if s.holder(l, r) == nil && !visit(walked{key: keyAt{l, r.seq}}) {
 			return from
 		}
 		from = keyPlaces + r.seq

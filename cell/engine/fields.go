@@ -231,12 +231,12 @@ func (f *SubmitFact) submitEnd(w *wire) {
 }
 
 // lifeEnd ends a job's record in snapshots and exports.
-func (j *Job) lifeEnd(w *wire) {
-	if w.more(j.Spec.KeyWindow != 0 || j.Lease.Waited != "" || j.Spec.level4()) {
-		signed(w, &j.Spec.KeyWindow)
-		if w.more(j.Lease.Waited != "" || j.Spec.level4()) {
+func (j *Job) lifeEnd(w *wire, sp *Spec) {
+	if w.more(sp.KeyWindow != 0 || j.Lease.Waited != "" || sp.level4()) {
+		signed(w, &sp.KeyWindow)
+		if w.more(j.Lease.Waited != "" || sp.level4()) {
 			text(w, &j.Lease.Waited)
-			w.specEnd(&j.Spec)
+			w.specEnd(sp)
 		}
 	}
 }

@@ -126,14 +126,17 @@ func (s *State) forget(j *Job) {
 	if _, ok := next(j.State, eventForget, false); !ok {
 		panic("engine: forgetting a job that has not ended")
 	}
-	r := s.markedKey(j)
-	s.remove(j)
-	if r != nil {
-		s.markKey(r)
+	var r *keyRecord
+	if j.Lane.watched() {
+		r = s.keyOf(j).ended
+	}
+	if s.remove(j); r != nil {
+		s.markKey(j.Lane, r)
 	}
 }
 
-// remove removes a job, in whatever state it is. Its key stays.
+// remove removes a job, in whatever state it is. The key of an ended one stays; that of a live one
+// must be gone.
 func (s *State) remove(j *Job) {
 	s.touch(j)
 	s.disarm(j)
@@ -144,18 +147,19 @@ func (s *State) remove(j *Job) {
 		s.leaveKeys(j)
 	}
 	j.gone = true
-	delete(s.jobs, j.ID)
 	s.removeFromAll(j)
 	j.Lane.list.take(j.Seq)
 }
 
 func (s *State) removeFromAll(j *Job) {
-	last := s.all[len(s.all)-1]
+	s.jobs.remove(tagOf(s.seed, j.ID), j.position)
+	last := s.all.pop()
+	if last == j {
+		return
+	}
 	if s.snapshot != nil {
 		s.snapshot.moving(last, int(j.position))
 	}
-	s.all[j.position] = last
-	last.position = j.position
-	s.all[len(s.all)-1] = nil
-	s.all = s.all[:len(s.all)-1]
+	s.jobs.change(tagOf(s.seed, last.ID), last.position, j.position)
+	*s.all.at(int(j.position)), last.position = last, j.position
 }

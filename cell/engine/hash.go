@@ -22,7 +22,7 @@ func (s *State) Hash() [32]byte {
 	if r := s.budgets.record(); r != nil {
 		r.fields(w)
 	}
-	jobs := slices.Clone(s.all)
+	jobs := slices.Collect(s.Jobs)
 	sort.Slice(jobs, func(a, b int) bool {
 		if jobs[a].Seq != jobs[b].Seq {
 			return jobs[a].Seq < jobs[b].Seq
@@ -45,13 +45,8 @@ func (s *State) Hash() [32]byte {
 				c.fields(w)
 			}
 		}
-		hashes := make([]keyHash, 0, len(l.keys))
-		for h := range l.keys { // order-free: sorted below
-			hashes = append(hashes, h)
-		}
-		slices.SortFunc(hashes, func(a, b keyHash) int { return bytes.Compare(a[:], b[:]) })
-		for _, h := range hashes {
-			l.keys[h].fields(w)
+		for _, r := range l.keyRecords() {
+			(&laneKey{r, l}).fields(w)
 			flush()
 		}
 		for o := l.objects.after(0); o != nil; o = l.objects.after(o.seq) {
@@ -72,4 +67,17 @@ func (s *State) Hash() [32]byte {
 	}
 	flush()
 	return [32]byte(sum.Sum(nil))
+}
+
+// keyRecords returns all keys of the lane, ordered by their hashes.
+func (l *Lane) keyRecords() []keyRecord {
+	if l.keys == nil {
+		return nil
+	}
+	var all []keyRecord
+	for ref := range l.keys.index.all {
+		all = append(all, l.resolve(ref).record())
+	}
+	slices.SortFunc(all, func(a, b keyRecord) int { return bytes.Compare(a.hash[:], b.hash[:]) })
+	return all
 }

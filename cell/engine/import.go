@@ -22,7 +22,7 @@ func (s *State) applyImport(f *ImportFact, a *Applied) Result {
 	case f.Begin != l.Cursor, f.End.Seeded < f.Begin.Seeded, f.End.Change < f.Begin.Change:
 		return Result{Err: ErrCursor, Cursor: l.Cursor}
 	}
-	records, err := portables(f.Records)
+	records, err := portables(f.Records, &s.shapes)
 	if err == nil {
 		err = s.checkImport(l, records)
 	}
@@ -44,7 +44,7 @@ func (s *State) checkImport(l *Lane, records []portable) error {
 	var jobs, bytes, keys, finished int64
 	for i := range records {
 		p := &records[i]
-		if p.kind == portableKey && l.keys[p.key.hash] == nil {
+		if p.kind == portableKey && !s.key(l, p.key.hash).stands() {
 			keys++
 		}
 		if o := p.object; o != nil && l.Object(o.Kind, o.ID) == nil {
@@ -61,7 +61,7 @@ func (s *State) checkImport(l *Lane, records []portable) error {
 			return fmt.Errorf("job %v has the number of %v: %w", j.ID, id, ErrFormat)
 		}
 		numbers[j.Seq] = j.ID
-		had := s.jobs[j.ID]
+		had := s.Job(j.ID)
 		if had != nil && had.Lane != l {
 			return fmt.Errorf("job %v: %w", j.ID, ErrJobIDTaken)
 		}
@@ -72,7 +72,7 @@ func (s *State) checkImport(l *Lane, records []portable) error {
 		if j.State.Ended() && (had == nil || !had.State.Ended()) {
 			finished += j.finishedBytes()
 		}
-		if p.holds != keyNone && (had == nil || s.keyOf(had) == nil) {
+		if p.holds != keyNone && (had == nil || !s.HasKey(had)) {
 			keys++
 		}
 	}
@@ -103,16 +103,16 @@ func (s *State) importRecord(l *Lane, p *portable, a *Applied) {
 	case portableKey:
 		s.vacate(l, p.key.hash)
 		s.importKey(l, p.key)
-		s.markKey(p.key)
+		s.markKey(l, p.key)
 	case portableJobGone:
-		if j := s.jobs[p.id]; j != nil && j.Lane == l {
+		if j := s.Job(p.id); j != nil && j.Lane == l {
 			s.importGone(j)
 			a.Removed = append(a.Removed, p.id)
 		}
 	case portableKeyGone:
-		if r := l.keys[p.key.hash]; r != nil && r.job == p.key.job && s.holder(r) == nil {
-			s.markKey(r)
-			s.removeKey(r)
+		if k := s.key(l, p.key.hash); k.ended != nil && k.ended.job == p.key.job && s.holder(l, k.ended) == nil {
+			s.markKey(l, k.ended)
+			s.removeKey(l, k)
 		}
 	case portableObject:
 		p.object.Lane = l
@@ -129,45 +129,41 @@ func (s *State) importRecord(l *Lane, p *portable, a *Applied) {
 
 // importGone removes a job with its key: one that outlives it comes in a record of its own.
 func (s *State) importGone(j *Job) {
-	if r := s.keyOf(j); r != nil {
-		s.markKey(r)
-		s.removeKey(r)
+	k := s.keyOf(j)
+	if k.ended != nil {
+		s.markKey(j.Lane, k.ended)
 	}
+	s.removeKey(j.Lane, k)
 	s.remove(j)
 }
 
 // importKey lets the key of a job that has ended stand.
 func (s *State) importKey(l *Lane, r *keyRecord) {
-	r.lane, r.seq = l, s.number()
-	l.setKey(r)
-	s.countKey(l, 1)
-	s.pushKey(r)
+	r.seq = s.number()
+	s.addKey(l, r.hash, endedKey(r.seq))
+	s.pushKey(l, r)
 }
 
 // vacate makes room for a key that stands for something else at the source. Whatever it stood for here has changed there, too, and comes.
 func (s *State) vacate(l *Lane, h keyHash) {
-	r := l.keys[h]
-	if r == nil {
-		return
+	switch k := s.key(l, h); {
+	case k.live != nil: // as endWindow does
+		s.touch(k.live)
+		s.removeKey(l, k)
+		s.clearKey(k.live)
+	case k.ended != nil:
+		if j := s.holder(l, k.ended); j != nil {
+			s.touch(j)
+		} else {
+			s.markKey(l, k.ended)
+		}
+		s.removeKey(l, k)
 	}
-	j := s.holder(r)
-	switch {
-	case j == nil:
-		s.markKey(r)
-	case j.State.Ended():
-		s.touch(j)
-	default: // as endWindow does
-		s.touch(j)
-		s.count(j, -1)
-		j.Spec.Key, j.key = "", nil
-		s.count(j, 1)
-	}
-	s.removeKey(r)
 }
 
 // importJob makes a job what it is at the source, and returns it.
 func (s *State) importJob(l *Lane, p *portable) *Job {
-	j := s.jobs[p.job.ID]
+	j := s.Job(p.job.ID)
 	if j != nil && j.Seq != p.job.Seq { // the id was given anew
 		s.importGone(j)
 		j = nil
@@ -196,7 +192,7 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 	h := hashKey(j.Spec.Key)
 	s.vacate(l, h)
 	if p.holds == keyLives {
-		s.takeKey(l, h, j)
+		s.addKey(l, h, liveKey(j))
 	} else {
 		s.importKey(l, &keyRecord{hash: h, job: j.ID, body: j.BodyHash, expires: p.expires, brief: j.Spec.KeyWindow != 0})
 	}
@@ -206,9 +202,7 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 // replaceJob makes a job that is here what it is at the source. It keeps its place among those that ended where its end is the same.
 func (s *State) replaceJob(j, as *Job) {
 	s.touch(j)
-	if r := s.keyOf(j); r != nil {
-		s.removeKey(r)
-	}
+	s.removeKey(j.Lane, s.keyOf(j))
 	s.disarm(j)
 	s.count(j, -1)
 	stays := j.State.Ended() && as.State.Ended() && j.Finished == as.Finished && j.Dropped == as.Dropped

@@ -96,13 +96,13 @@ func (n *Inspection) sumLane() {
 
 func (n *Inspection) stepKey() {
 	l := n.lane
-	number, r := l.window.next(n.key)
+	r := l.keys.after(n.key)
 	if r == nil {
 		n.lane, n.keys = nil, false
 		return
 	}
-	n.key = number
-	n.found.key(l, number, r)
+	n.key = r.seq
+	n.found.key(l, r)
 }
 
 // total compares what the cell counts with its lanes.
@@ -112,8 +112,8 @@ func (c *checker) total(t *laneSums) {
 		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, its lanes come to %+v", s.counts, s.liveJobs,
 			s.liveBytes, s.finishedBytes+s.resting, *t)
 	}
-	if len(s.all) != len(s.jobs) {
-		c.fault("%d jobs in the walk, %d by id", len(s.all), len(s.jobs))
+	if s.all.len() != s.jobs.count {
+		c.fault("%d jobs in the walk, %d by id", s.all.len(), s.jobs.count)
 	}
 }
 
@@ -180,12 +180,14 @@ func (c *checker) place(l *Lane) {
 	if !placed(s.keepers, l, l.serves()) {
 		c.fault("lane %v is out of place among those that keep ended jobs", l.ID)
 	}
-	if !placed(s.timing, l, l.serves() && len(l.timers) > 0) {
-		c.fault("lane %v, with %d timers, is out of place among those with timers", l.ID, len(l.timers))
+	if !placed(s.timing, l, l.serves() && l.timers.first() != nil) {
+		c.fault("lane %v is out of place among those with timers", l.ID)
 	}
-	for i, keys := range l.keyQueues() {
-		if !placed(*s.keyHeap(l, i), keys, l.serves() && keys.len() > 0) {
-			c.fault("lane %v, with %d keys of ended jobs, is out of place among those with such", l.ID, keys.len())
+	for i := 0; l.keys != nil && i < len(l.keys.queues); i++ {
+		q, r := &l.keys.queues[i], l.keys.head(i)
+		in := l.serves() && r != nil
+		if !placed(*s.keyHeap(l, i), q, in) || in && (q.seq != r.seq || q.expires != r.expires) {
+			c.fault("lane %v, with %d keys of ended jobs, is out of place among those with such", l.ID, l.keys.ended())
 		}
 	}
 }

@@ -16,11 +16,12 @@ func TestInspectionFinds(t *testing.T) {
 		"the cell's states":       func(s *State, _, _ *Job) { s.counts[Ready]-- },
 		"a lane's live jobs":      func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
 		"a lane's states":         func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
-		"a job that is not known": func(s *State, j, _ *Job) { delete(s.jobs, j.ID) },
+		"a job that is not known": func(s *State, j, _ *Job) { s.jobs.remove(tagOf(s.seed, j.ID), j.position) },
 		"a job's state":           func(_ *State, j, _ *Job) { j.State = Delayed },
-		"a key that is gone":      func(_ *State, j, _ *Job) { clear(j.Lane.keys) },
+		"a key that is gone":      func(_ *State, j, _ *Job) { j.Lane.keys.index = index[keyRef]{} },
 		"a timer out of place": func(_ *State, _, ended *Job) {
-			ended.Lane.timers[0], ended.Lane.timers[1] = ended.Lane.timers[1], ended.Lane.timers[0]
+			a, b := ended.Lane.timers.at(0), ended.Lane.timers.at(1)
+			*a, *b = *b, *a
 		},
 		"ended jobs out of order": func(_ *State, _, ended *Job) { ended.newer = nil },
 		"a lane that times nobody": func(s *State, j, _ *Job) {
@@ -52,7 +53,7 @@ func TestInspectionFinds(t *testing.T) {
 			}
 			n := s.Inspect()
 			n.Step(before, look)
-			breakIt(s, s.jobs[cell.JobID{9}], s.jobs[cell.JobID{6}])
+			breakIt(s, s.Job(cell.JobID{9}), s.Job(cell.JobID{6}))
 			n.Step(1000, look)
 			if n.Err() == nil {
 				t.Errorf("%s, after %d steps: not found", name, before)

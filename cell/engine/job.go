@@ -140,7 +140,7 @@ type Job struct {
 	ID   cell.JobID
 	Seq  uint64 // order of acceptance in the cell
 	Lane *Lane
-	Spec Spec
+	Spec JobSpec
 	// BodyHash tells another body under the same key.
 	BodyHash [16]byte
 
@@ -153,11 +153,9 @@ type Job struct {
 	// WakeAt is when a delayed job becomes ready.
 	WakeAt cell.Instant
 
-	key      *keyRecord   // what its key stands for while it has not ended, nil without a key
-	due      cell.Instant // when its timer fires, while it has one
-	timer    int32        // index in the lane's timers, while it has one
-	position int32        // index in State.all
-	trail    *trail       // while its lane is tracked, filled or compared; see trail
+	timer    int32  // index in the lane's timers and one more, 0 while it has none
+	position int32  // index in State.all
+	trail    *trail // while its lane is tracked, filled or compared; see trail
 }
 
 // Progress is the part of a job's record that is empty until its first grant or its end. Jobs that
@@ -190,11 +188,14 @@ type Progress struct {
 // untried reports whether the job has had neither a grant nor an end.
 func (j *Job) untried() bool { return j.Attempt == 0 && !j.State.Ended() && j.finishSeq == 0 }
 
-// shareProgress frees the Progress of a job that was read, unless the job needs it.
-func (s *State) shareProgress(j *Job) {
-	if j.untried() && !j.Dropped {
-		j.Progress = &s.noProgress
+// shareProgress takes the Progress from a job that was read, unless the job needs it, and reports
+// whether it did.
+func (s *State) shareProgress(j *Job) bool {
+	if !j.untried() || j.Dropped {
+		return false
 	}
+	j.Progress = &s.noProgress
+	return true
 }
 
 // ownProgress must be called at a job's grant and end, before its Progress is written.
@@ -204,16 +205,18 @@ func (s *State) ownProgress(j *Job) {
 	}
 }
 
-// jobOverheadBytes is what a job is counted for beside what its caller wrote: about what its record takes in memory.
+// jobOverheadBytes is what a job is counted for beside what its caller wrote: the most that its record takes in memory.
 const jobOverheadBytes = 512
 
 // concurrencyKeyBytes is what each of a job's concurrency keys counts for beside its text: it may be the only job of the key.
 const concurrencyKeyBytes = 128
 
 // Bytes is what a job submitted so counts for in its lane's backlog.
-func (sp *Spec) Bytes() int64 {
-	n, _ := sp.Content.measure()
-	n += jobOverheadBytes + len(sp.Operation) + len(sp.Key) + sp.Links.Bytes() + len(sp.Budgets)
+func (sp *Spec) Bytes() int64 { return (*shape)(sp).bytes(sp.Content, sp.Key) }
+
+func (sp *shape) bytes(content Content, key string) int64 {
+	n, _ := content.measure()
+	n += jobOverheadBytes + len(sp.Operation) + len(key) + sp.Links.Bytes() + len(sp.Budgets)
 	for _, k := range sp.Keys {
 		n += concurrencyKeyBytes + len(k.Key)
 	}
@@ -221,7 +224,7 @@ func (sp *Spec) Bytes() int64 {
 }
 
 // Bytes is what the job counts for in its lane's backlog.
-func (j *Job) Bytes() int64 { return j.Spec.Bytes() }
+func (j *Job) Bytes() int64 { return j.Spec.bytes(j.Spec.Content, j.Spec.Key) }
 
 // finishedBytes is what an ended job counts for among its lane's finished ones.
 func (j *Job) finishedBytes() int64 {

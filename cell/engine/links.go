@@ -284,7 +284,7 @@ func (l *Lane) precheckLinks(f *SubmitFact) (r Result, done bool) {
 // job and cancels it.
 func (s *State) CheckAfter(l *Lane, k *Links) error {
 	for _, d := range k.After {
-		if j := s.jobs[d.Job]; d.Batch == "" && (j == nil || j.Lane != l) {
+		if j := s.Job(d.Job); d.Batch == "" && (j == nil || j.Lane != l) {
 			return fmt.Errorf("no job %v in the class %v: %w", d.Job, l.ID.Class, ErrDependencyUnknown)
 		}
 	}
@@ -295,7 +295,7 @@ func (s *State) CheckAfter(l *Lane, k *Links) error {
 func (s *State) acceptLinks(j *Job) {
 	k, l := *j.Spec.Links, j.Lane
 	k.Post, k.Pending, k.RuledOut = false, 1<<len(k.After)-1, ""
-	j.Spec.Links = &k
+	j.Spec.edit().Links = &k
 	if b, ok := l.Batch(k.Batch); ok {
 		b.Jobs++
 		k.Newest = b.Created
@@ -350,7 +350,7 @@ func (s *State) judge(j *Job, retried bool) {
 				k.hearOfBatch(i, &b)
 				continue
 			}
-		} else if other := s.jobs[d.Job]; other != nil && other.Lane == j.Lane {
+		} else if other := s.Job(d.Job); other != nil && other.Lane == j.Lane {
 			k.hearOfJob(i, other.State)
 			continue
 		}
@@ -365,7 +365,7 @@ func (s *State) judge(j *Job, retried bool) {
 
 // setLinks gives a job that is out of the indexes what it still awaits.
 func (s *State) setLinks(j *Job, k *Links) {
-	j.Spec.Links = k
+	j.Spec.edit().Links = k
 	switch {
 	case k.RuledOut != "":
 		j.WakeAt = max(s.time, 1)

@@ -142,7 +142,7 @@ func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Mov
 	s.resting -= l.finishedBytes
 	s.keepers.Push(l)
 	s.retime(l)
-	s.rekey(l)
+	s.rekey(l, true)
 	s.placeDueQueues(l, true)
 }
 
@@ -152,9 +152,7 @@ func (s *State) closeLane(l *Lane) {
 		return
 	}
 	s.timing.Place(l, false)
-	for i, q := range l.keyQueues() {
-		s.keyHeap(l, i).Place(q, false)
-	}
+	s.rekey(l, false)
 	s.placeDueQueues(l, false)
 	s.keepers.Remove(l)
 	s.finishedBytes -= l.finishedBytes
@@ -232,7 +230,7 @@ func (l *Lane) checkStage(f *StageFact) error {
 func (l *Lane) unused() bool { return l.Left() == 0 && l.Charged == 0 }
 
 // Left returns how many jobs, keys and objects the lane has: what a wipe has yet to remove.
-func (l *Lane) Left() int64 { return int64(l.list.len() + len(l.keys) + l.objects.len()) }
+func (l *Lane) Left() int64 { return int64(l.list.len() + l.keys.len() + l.objects.len()) }
 
 // emptied forgets what a lane had beside its records.
 func (s *State) emptied(l *Lane) {
@@ -263,15 +261,13 @@ func (s *State) applyWipe(f *WipeFact, a *Applied) Result {
 	l.wiping = l.Mode == cell.ModeStaged
 	left := min(f.Max, wipeMax)
 	for j := l.list.first(); j != nil && left > 0; j = l.list.first() {
-		if r := s.keyOf(j); r != nil {
-			s.removeKey(r)
-		}
+		s.removeKey(l, s.keyOf(j))
 		s.remove(j)
 		a.Removed = append(a.Removed, j.ID)
 		left--
 	}
-	for r := l.window.first(); r != nil && left > 0; r = l.window.first() {
-		s.removeKey(r)
+	for r := l.keys.after(0); r != nil && left > 0; r = l.keys.after(0) {
+		s.removeKey(l, standing{ended: r})
 		left--
 	}
 	for ; l.objects != nil && left > 0; left-- {

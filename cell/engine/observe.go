@@ -9,7 +9,7 @@ func (s *State) observed(r *Result, a *Applied) *Job {
 	if n := len(a.Ended); n > 0 && a.Ended[n-1].ID == r.JobID {
 		return a.Ended[n-1] // its end may have forgotten it at once
 	}
-	return s.jobs[r.JobID]
+	return s.Job(r.JobID)
 }
 
 // SlotCount is how many slots the cell's workers have, which only the leader knows.

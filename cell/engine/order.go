@@ -37,6 +37,13 @@ func (o *order[T]) len() int { return o.count }
 
 // find returns the index of the first run that goes up to the number or above.
 func (o *order[T]) find(number uint64) int {
+	// Things mostly come last and go first.
+	if n := len(o.runs); n == 0 || o.runs[n-1].last() < number {
+		return n
+	}
+	if o.runs[0].last() >= number {
+		return 0
+	}
 	return sort.Search(len(o.runs), func(i int) bool { return o.runs[i].last() >= number })
 }
 
@@ -45,6 +52,9 @@ func (r *run[T]) last() uint64 { return r.places[len(r.places)-1].number }
 
 // find returns the index of the first place numbered so or above.
 func (r *run[T]) find(number uint64) int {
+	if r.places[r.head].number == number {
+		return r.head
+	}
 	return sort.Search(len(r.places), func(i int) bool { return r.places[i].number >= number })
 }
 

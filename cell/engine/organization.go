@@ -55,6 +55,13 @@ func (o *Organization) add(jobs, bytes, keys int64) {
 // Organization returns what the cell knows of an organization, and nil when it has no record of it.
 func (s *State) Organization(id cell.OrganizationID) *Organization { return s.organizations[id] }
 
+// OrganizationCount returns how many organizations there are.
+func (s *State) OrganizationCount() int { return len(s.organizationList) }
+
+// OrganizationAt returns an organization by the order in which they came to be, which a restored
+// snapshot need not keep; i is below OrganizationCount.
+func (s *State) OrganizationAt(i int) *Organization { return s.organizationList[i] }
+
 // Organizations returns every organization, ordered by its id.
 func (s *State) Organizations() []*Organization {
 	ids := slices.Sorted(maps.Keys(s.organizations))

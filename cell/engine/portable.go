@@ -35,7 +35,7 @@ type portable struct {
 	holds   uint8
 	expires cell.Instant
 	bounds  []int64    // of its concurrency keys, as they are at the source; 0 for none
-	key     *keyRecord // read, it is without lane and number
+	key     *keyRecord // read, it is without its number
 	id      cell.JobID // of a job that is gone
 	account *accountRecord
 	object  *Object // read, it is without its lane
@@ -106,12 +106,14 @@ func (p *portable) canonicalJob(w *wire) {
 	j := p.job
 	w.fixed(j.ID[:])
 	unsigned(w, &j.Seq)
-	j.life(w, p.packed)
-	j.lifeMore(w)
+	sp := j.specFor(w)
+	j.life(w, &sp, p.packed)
+	j.lifeMore(w, &sp)
 	unsigned(w, &p.holds)
 	signed(w, &p.expires)
-	j.lifeEnd(w)
+	j.lifeEnd(w, &sp)
 	if w.reading {
+		j.Spec = w.shapes.keep(&sp)
 		w.valid(j.Seq != 0 && j.Seq < keyPlaces, "a job of no number")
 		w.valid(!j.Dropped || j.State.Ended(), "a job that has not ended and was dropped")
 		w.valid(j.State != Leased || j.Lease.Token.Attempt == j.Attempt,
@@ -147,10 +149,10 @@ func (k *keyRecord) canonical(w *wire) {
 // portableJob returns the record of a job as it is now, without the bounds of its concurrency keys.
 func (s *State) portableJob(j *Job) portable {
 	p := portable{kind: portableJob, job: j, holds: keyNone}
-	if r := s.keyOf(j); r != nil && r.seq == 0 {
+	if k := s.keyOf(j); k.live != nil {
 		p.holds = keyLives
-	} else if r != nil {
-		p.holds, p.expires = keyWindow, r.expires
+	} else if k.ended != nil {
+		p.holds, p.expires = keyWindow, k.ended.expires
 	}
 	return p
 }
@@ -182,8 +184,8 @@ func (w *wire) putRecord(s *State, r walked) {
 	switch {
 	case r.job != nil:
 		w.putJob(s, r.job)
-	case r.key != nil:
-		w.putPortable(&portable{kind: portableKey, key: r.key})
+	case r.key.lane != nil:
+		w.putPortable(&portable{kind: portableKey, key: r.key.record()})
 	default:
 		w.putPortable(&portable{kind: portableObject, object: r.object})
 	}
@@ -211,7 +213,7 @@ func (w *wire) putAccount(s *State, l *Lane) {
 }
 
 // portables reads records of a lane. It returns an error that wraps ErrFormat.
-func portables(b []byte) ([]portable, error) {
+func portables(b []byte, shared *shapes) ([]portable, error) {
 	var all []portable
 	r := wire{b: b, reading: true}
 	for {
@@ -220,7 +222,7 @@ func portables(b []byte) ([]portable, error) {
 			return all, r.err
 		}
 		p := newPortable(kind)
-		rec := wire{b: body, reading: true}
+		rec := wire{b: body, reading: true, shapes: shared}
 		if p.fields(&rec); rec.err != nil {
 			return nil, rec.err
 		}

@@ -125,11 +125,11 @@ func (s *State) acceptPosts(a *Applied) {
 		j := &Job{
 			ID: s.postID(i, p.body), Seq: s.accepted, Lane: p.lane, Created: s.time, State: Delayed,
 			packed: true, Progress: &s.noProgress,
-			Spec: Spec{
+			Spec: s.shapes.keep(&Spec{
 				Operation: CallbackOperation, Content: content.Pack(), Retention: p.retention,
 				Retry: Retry{p.callback.AttemptsMax, postDelayMin, postDelayMax},
 				Links: &Links{Post: true, Callback: p.callback},
-			},
+			}),
 		}
 		s.insert(j, true)
 		s.mark(j)
@@ -144,7 +144,7 @@ func (s *State) postID(n int, body []byte) cell.JobID {
 		id := cell.JobID(sum[:16])
 		copy(id[:6], binary.BigEndian.AppendUint64(nil, uint64(s.time.Time().UnixMilli()))[2:])
 		id[6], id[8] = id[6]&0x0f|0x70, id[8]&0x3f|0x80
-		if s.jobs[id] == nil {
+		if s.Job(id) == nil {
 			return id
 		}
 	}
@@ -214,7 +214,7 @@ func (f *PostFact) fields(w *wire) {
 
 // CheckPost returns the job of a fact, or why the fact would be refused.
 func (s *State) CheckPost(f *PostFact) (*Job, error) {
-	j := s.jobs[f.ID]
+	j := s.Job(f.ID)
 	switch {
 	case j == nil:
 		return nil, ErrJobUnknown

@@ -200,7 +200,14 @@ func (c *concurrency) fields(w *wire) {
 	}
 }
 
-func (k *keyRecord) fields(w *wire) {
+// laneKey is a key as a snapshot has it.
+type laneKey struct {
+	keyRecord
+
+	lane *Lane
+}
+
+func (k *laneKey) fields(w *wire) {
 	w.knownLane(&k.lane)
 	w.fixed(k.hash[:])
 	w.fixed(k.job[:])
@@ -220,18 +227,30 @@ func (j *Job) fields(w *wire) {
 	w.fixed(j.ID[:])
 	unsigned(w, &j.Seq)
 	w.knownLane(&j.Lane)
-	j.life(w, j.packed)
+	sp := j.specFor(w)
+	j.life(w, &sp, j.packed)
 	unsigned(w, &j.finishSeq)
 	tried := j.Lease.Tier != 0 || j.Used != nil || j.Ran != 0 || j.Lease.Waited != ""
-	if w.more(!j.Spec.plain() || tried) {
-		j.lifeMore(w)
-		j.lifeEnd(w)
+	if w.more(!sp.plain() || tried) {
+		j.lifeMore(w, &sp)
+		j.lifeEnd(w, &sp)
+	}
+	if w.reading {
+		j.Spec = w.shapes.keep(&sp)
 	}
 }
 
+// specFor returns the spec to be written, or an empty one to read into.
+func (j *Job) specFor(w *wire) Spec {
+	if w.reading {
+		return Spec{}
+	}
+	return j.Spec.Whole()
+}
+
 // life is what a job is wherever it is, as far as the first version knew it; lifeMore is the rest.
-func (j *Job) life(w *wire, packed bool) {
-	w.spec(&j.Spec, packed)
+func (j *Job) life(w *wire, sp *Spec, packed bool) {
+	w.spec(sp, packed)
 	w.fixed(j.BodyHash[:])
 	unsigned(w, &j.State)
 	w.valid(j.State.Valid(), "a job in no state")
@@ -251,9 +270,9 @@ func (j *Job) life(w *wire, packed bool) {
 	signed(w, &j.Charged)
 }
 
-func (j *Job) lifeMore(w *wire) {
+func (j *Job) lifeMore(w *wire, sp *Spec) {
 	unsigned(w, &j.Lease.Tier)
 	signed(w, &j.Ran)
 	w.resources(&j.Used)
-	w.specMore(&j.Spec)
+	w.specMore(sp)
 }

@@ -1,12 +1,8 @@
 package engine
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"io"
-	"sort"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -15,12 +11,22 @@ import (
 // ErrSnapshot when the snapshot is cut off, damaged or contradicts itself, and one that wraps ErrFormat when it is whole and this version
 // does not understand it.
 func Restore(limits Limits, in io.Reader) (*State, error) {
+	return RestoreParallel(limits, in, func(tasks ...func()) {
+		for _, task := range tasks {
+			task()
+		}
+	})
+}
+
+// RestoreParallel is Restore on several processors. parallel runs tasks, in any order or at the same
+// time, and returns when all have ended.
+func RestoreParallel(limits Limits, in io.Reader, parallel func(tasks ...func())) (*State, error) {
 	s, err := New(limits)
 	if err != nil {
 		return nil, err
 	}
-	rs := restorer{state: s, in: in}
-	if err := rs.read(); err != nil {
+	rs := restorer{state: s, parallel: parallel}
+	if err := rs.read(in); err != nil {
 		return nil, err
 	}
 	rs.build()
@@ -30,72 +36,27 @@ func Restore(limits Limits, in io.Reader) (*State, error) {
 	return s, nil
 }
 
-// restorer reads records one at a time, so that memory holds the state and not also its bytes.
+// restorer makes a state of a snapshot's records.
 type restorer struct {
-	state   *State
-	in      io.Reader
-	headed  bool
-	jobs    []*Job
-	keys    []*keyRecord
-	objects []*Object
-	changes []changeRecord
-	crc     uint32
-	records uint64
-	fault   error // the first
-	buf     bytes.Buffer
-	names   names
+	state    *State
+	parallel func(tasks ...func())
+	headed   bool
+	noted    []notedJob // of the present block
+	decoders []*jobDecoder
+	jobs     [][]readJob // by block
+	objects  []*Object
+	changes  []changeRecord
+	crc      uint32
+	records  uint64
+	fault    error // the first
+	names    names
 }
-
-// recordBytesMax bounds a record: a job came in one entry, and its result in another.
-const recordBytesMax = 256 << 20
 
 // contradiction notes that the snapshot cannot be of one state.
 func (rs *restorer) contradiction(format string, args ...any) {
 	if rs.fault == nil {
 		rs.fault = fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), ErrSnapshot)
 	}
-}
-
-// read takes in all records. A fault in one of them counts only once the checksum has shown that it was written so.
-func (rs *restorer) read() error {
-	table := crc32.MakeTable(crc32.Castagnoli)
-	for {
-		var head [recordHeadBytes]byte
-		if _, err := io.ReadFull(rs.in, head[:]); err != nil {
-			return fmt.Errorf("after %d records: %w: %w", rs.records, err, ErrSnapshot)
-		}
-		kind, n := head[0], binary.LittleEndian.Uint32(head[1:])
-		if n > recordBytesMax {
-			return fmt.Errorf("record %d has %d bytes: %w", rs.records, n, ErrSnapshot)
-		}
-		rs.buf.Reset()
-		if _, err := io.CopyN(&rs.buf, rs.in, int64(n)); err != nil { // grows with what there is, whatever the length says
-			return fmt.Errorf("in record %d: %w: %w", rs.records, err, ErrSnapshot)
-		}
-		r := &wire{b: rs.buf.Bytes(), reading: true, state: rs.state, names: &rs.names}
-		if kind == recordEnd {
-			return rs.end(r)
-		}
-		rs.crc = crc32.Update(crc32.Update(rs.crc, table, head[:]), table, r.b)
-		rs.records++
-		if rs.fault == nil {
-			rs.record(kind, r)
-		}
-		if r.err != nil && rs.fault == nil {
-			rs.fault = fmt.Errorf("record %d, of kind %d: %w", rs.records, kind, r.err)
-		}
-	}
-}
-
-func (rs *restorer) end(r *wire) error {
-	var records uint64
-	unsigned(r, &records)
-	var crc [4]byte
-	r.fixed(crc[:])
-	if r.err != nil || records != rs.records || binary.LittleEndian.Uint32(crc[:]) != rs.crc {
-		return fmt.Errorf("count or checksum differ after %d records: %w", rs.records, ErrSnapshot)
-	}
-	return rs.fault
 }
 
 func (rs *restorer) record(kind byte, r *wire) {
@@ -138,14 +99,12 @@ func (rs *restorer) record(kind byte, r *wire) {
 			rs.concurrency(&c)
 		}
 	case recordJob, recordPackedJob:
-		j := &Job{packed: kind == recordPackedJob, Progress: &Progress{}}
-		j.fields(r)
-		rs.state.shareProgress(j)
-		rs.jobs = append(rs.jobs, j)
+		rs.noted = append(rs.noted, notedJob{r.b, rs.records, kind})
 	case recordKey:
-		k := &keyRecord{}
-		k.fields(r)
-		rs.keys = append(rs.keys, k)
+		var k laneKey
+		if k.fields(r); r.err == nil {
+			rs.key(&k)
+		}
 	case recordObject:
 		o := &Object{}
 		o.fields(r)
@@ -164,6 +123,9 @@ func (rs *restorer) header(h *headerRecord) {
 	s.time, s.index, s.accepted, s.ended, s.limits = h.time, h.index, h.accepted, h.ended, h.limits
 	if err := s.limits.Validate(); err != nil {
 		rs.contradiction("the limits: %v", err)
+	}
+	if max(s.accepted, s.ended) >= keyPlaces {
+		rs.contradiction("%d jobs were accepted and %d ended", s.accepted, s.ended)
 	}
 }
 
@@ -185,37 +147,6 @@ func (rs *restorer) move(l *Lane, m *laneMove) {
 	}
 	if fault := l.contradicts(); fault != "" {
 		rs.contradiction("lane %v %s", l.ID, fault)
-	}
-}
-
-// buildChanges gives the records of tracked lanes their numbers.
-func (rs *restorer) buildChanges() {
-	s := rs.state
-	for i := range rs.changes {
-		c := &rs.changes[i]
-		k := c.lane.tracker
-		if k == nil || c.number <= k.since || c.number > c.lane.Change || k.changes.at(c.number) != nil {
-			rs.contradiction("change %d of lane %v is none, or there twice", c.number, c.lane.ID)
-			return
-		}
-		t := &trail{
-			lane: c.lane, isKey: c.isKey, isObject: c.isObject, id: c.id, hash: c.hash,
-			number: c.number, tracking: k.number,
-		}
-		switch j, r, o := s.jobs[c.id], c.lane.keys[c.hash], c.lane.objects.named(c.hash); {
-		case c.gone:
-			k.gone++
-		case c.isObject && o != nil && o.trail == nil:
-			t.object, o.trail = o, t
-		case !c.isKey && !c.isObject && j != nil && j.Lane == c.lane && j.trail == nil:
-			t.job, j.trail = j, t
-		case c.isKey && r != nil && r.job == c.id && r.trail == nil:
-			t.key, r.trail = r, t
-		default:
-			rs.contradiction("change %d of lane %v is of nothing", c.number, c.lane.ID)
-			return
-		}
-		k.changes.put(c.number, t)
 	}
 }
 
@@ -272,96 +203,4 @@ func (rs *restorer) concurrency(c *concurrency) {
 		return
 	}
 	rs.state.newConcurrency(c.tenant, cell.ConcurrencyKey{Key: c.key, Max: c.bound})
-}
-
-// build puts what was read into the state's indexes, in the order in which it came to be.
-func (rs *restorer) build() {
-	s := rs.state
-	for _, t := range s.tenants { // order-free: each by itself
-		s.enroll(t)
-	}
-	sort.Slice(rs.jobs, func(a, b int) bool { return rs.jobs[a].Seq < rs.jobs[b].Seq })
-	keys := len(s.concurrency)
-	for _, j := range rs.jobs {
-		if j.Seq == 0 || j.Lane.list.at(j.Seq) != nil || j.Seq > s.accepted || s.jobs[j.ID] != nil {
-			rs.contradiction("job %v, number %d of %d, is there twice or was never accepted", j.ID, j.Seq, s.accepted)
-			return
-		}
-		if j.State.Ended() != (j.finishSeq != 0) || j.Dropped && !j.State.Ended() || j.State == Leased && j.Lease.Token.Attempt != j.Attempt {
-			rs.contradiction("job %v is %v, ended as number %d, on attempt %d", j.ID, j.State, j.finishSeq, j.Attempt)
-			return
-		}
-		s.insert(j, false)
-	}
-	if len(s.concurrency) != keys {
-		rs.contradiction("live jobs carry %d concurrency keys that have no record", len(s.concurrency)-keys)
-	}
-	for _, c := range s.concurrency {
-		if c.live == [2]int64{} {
-			rs.contradiction("no live job carries concurrency key %q of tenant %q", c.key, c.tenant.Policy.Tenant)
-		}
-	}
-	sort.Slice(rs.keys, func(a, b int) bool { return rs.keys[a].seq < rs.keys[b].seq })
-	rs.buildKeys()
-	sort.Slice(rs.jobs, func(a, b int) bool { return rs.jobs[a].finishSeq < rs.jobs[b].finishSeq })
-	rs.buildFinished()
-	rs.buildObjects()
-	if rs.fault == nil {
-		sort.Slice(rs.changes, func(a, b int) bool { return rs.changes[a].number < rs.changes[b].number })
-		rs.buildChanges()
-	}
-}
-
-func (rs *restorer) buildKeys() {
-	s := rs.state
-	var seq uint64
-	for _, r := range rs.keys {
-		if r.seq <= seq || r.seq > s.ended || r.lane.keys[r.hash] != nil {
-			rs.contradiction("the key of %v, end number %d of %d, is there twice or never ended", r.job, r.seq, s.ended)
-			return
-		}
-		seq = r.seq
-		r.lane.setKey(r)
-		s.countKey(r.lane, 1)
-		s.placeKey(r)
-	}
-	for _, j := range rs.jobs {
-		if j.State.Ended() || j.Spec.Key == "" {
-			continue
-		}
-		h := hashKey(j.Spec.Key)
-		if j.Lane.keys[h] != nil {
-			rs.contradiction("the key of %v stands for another job", j.ID)
-			return
-		}
-		s.takeKey(j.Lane, h, j)
-	}
-}
-
-func (rs *restorer) buildObjects() {
-	sort.Slice(rs.objects, func(a, b int) bool { return rs.objects[a].seq < rs.objects[b].seq })
-	var seq uint64
-	for _, o := range rs.objects {
-		if o.seq <= seq || o.seq > rs.state.ended || o.Lane.Object(o.Kind, o.ID) != nil {
-			rs.contradiction("%v %q, number %d, is there twice or was never made", o.Kind, o.ID, o.seq)
-			return
-		}
-		seq = o.seq
-		rs.state.insertObject(o)
-	}
-}
-
-func (rs *restorer) buildFinished() {
-	var seq uint64
-	for _, j := range rs.jobs {
-		if !j.State.Ended() {
-			continue
-		}
-		if j.finishSeq <= seq || j.finishSeq > rs.state.ended || j.Dropped && j.Lane.whole.oldest != nil && j.Lane.Epoch == 0 {
-			rs.contradiction("job %v ended as number %d of %d, after number %d", j.ID, j.finishSeq, rs.state.ended, seq)
-			return
-		}
-		seq = j.finishSeq
-		j.finishedList().push(j)
-	}
 }

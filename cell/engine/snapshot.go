@@ -75,7 +75,7 @@ type asideObject struct {
 }
 
 type asideKey struct {
-	key    keyRecord
+	key    laneKey
 	number uint64
 }
 
@@ -174,12 +174,13 @@ func (s *State) touchConcurrency(c *concurrency) {
 }
 
 // touchKey must be called before the key of an ended job leaves those, or outlives its job in a lane that is tracked.
-func (s *State) touchKey(r *keyRecord) {
-	if s.snapshot == nil || r.written == s.generation || r.seq == 0 {
+func (s *State) touchKey(l *Lane, r *keyRecord) {
+	n := s.snapshot
+	if n == nil || r.written == uint32(s.generation) {
 		return
 	}
-	r.written = s.generation
-	s.snapshot.aside.keys = append(s.snapshot.aside.keys, asideKey{*r, s.snapshot.numberOf(r.trail)})
+	r.written = uint32(s.generation)
+	n.aside.keys = append(n.aside.keys, asideKey{laneKey{*r, l}, n.numberOf(l.keys.trail(r.seq))})
 }
 
 // setObjectAside lets a snapshot under way have the object as it is.
@@ -329,8 +330,8 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 	case len(n.aside.jobs) > 0:
 		j := takeLast(&n.aside.jobs)
 		n.writeJob(w, j.job, j.number)
-	case n.job < len(s.all):
-		j := s.all[n.job]
+	case n.job < s.all.len():
+		j := s.JobAt(n.job)
 		n.job++
 		if j.written != uint32(s.generation) {
 			j.written = uint32(s.generation)
@@ -350,16 +351,17 @@ func (n *Snapshot) stepKeys(w *wire) bool {
 		k := takeLast(&n.aside.keys)
 		n.writeKey(w, &k.key, k.number)
 	case n.keys < n.lanesEnd:
-		r := s.lanes[n.keys].window.after(n.key)
+		l := s.lanes[n.keys]
+		r := l.keys.after(n.key)
 		if r == nil || r.seq > n.keysEnd {
 			n.keys++
 			n.key = 0
 			break
 		}
 		n.key = r.seq
-		if r.written != s.generation {
-			r.written = s.generation
-			n.writeKey(w, r, n.numberOf(r.trail))
+		if r.written != uint32(s.generation) {
+			r.written = uint32(s.generation)
+			n.writeKey(w, &laneKey{*r, l}, n.numberOf(l.keys.trail(r.seq)))
 		}
 	default:
 		return false
@@ -448,8 +450,11 @@ func (n *Snapshot) writeJob(w *wire, j *Job, number uint64) {
 	}
 }
 
-func (n *Snapshot) writeKey(w *wire, k *keyRecord, number uint64) {
-	n.put(w, recordKey, k)
+func (n *Snapshot) writeKey(w *wire, k *laneKey, number uint64) {
+	n.records++
+	at := w.begin(recordKey) // not by put, which would move each of millions to the heap
+	k.fields(w)
+	w.end(at)
 	if number != 0 {
 		n.put(w, recordChange, &changeRecord{lane: k.lane, isKey: true, id: k.job, hash: k.hash, number: number})
 	}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"hash/maphash"
 	"math"
 	"slices"
 	"sort"
@@ -25,8 +26,10 @@ type State struct {
 	organizations    map[cell.OrganizationID]*Organization
 	organizationList []*Organization
 	concurrency      []*concurrency
-	jobs             map[cell.JobID]*Job
-	all              []*Job   // every job once, for walks; the order is soft
+	all              paged[*Job]  // every job once, for walks; the order is soft
+	jobs             index[int32] // their positions there, by their ids
+	seed             maphash.Seed // see tagOf
+	shapes           shapes
 	noProgress       Progress // stays empty: see Progress
 	// Open lanes with timers by their first one, and with keys of ended jobs by their first one: those that never moved and those that have.
 	timing     cell.Heap[*Lane, lanesByTimer]
@@ -68,14 +71,16 @@ type Lane struct {
 	Account cell.LaneAccount
 
 	// Mode is what the lane does here, Epoch and Move those of the fact that made it so: epoch 0 of a lane that was never moved.
-	Mode  cell.Mode
-	Epoch cell.Epoch
-	Move  cell.Move
+	Mode cell.Mode
+	// Tracked says that its changes are numbered.
+	Tracked bool
+	wiping  bool // a part of it was removed while it was staged: it takes nothing until it is staged anew
+	Epoch   cell.Epoch
+	Move    cell.Move
 	// Fence is the index of the entry that fenced it; 0 while it is open.
 	Fence uint64
-	// Tracked says that its changes are numbered, and Change is the last one's number; of a lane that is filled, the last that was copied.
-	Tracked bool
-	Change  uint64
+	// Change is the last change's number; of a lane that is filled, the last that was copied.
+	Change uint64
 	// Cursor is how far it was filled.
 	Cursor Cursor
 	// Submitted and Granted count since it was opened here; only in a lane that was moved.
@@ -88,10 +93,8 @@ type Lane struct {
 	// The ended jobs, in the order of their ends: those that have lost payload and result, and those that have not. The oldest lose
 	// theirs first, so every dropped one is older than every whole one, except in a lane that was filled.
 	dropped, whole jobList
-	timers         cell.Heap[*Job, jobsByTimer]
-	keys           map[keyHash]*keyRecord
-	window         keyQueue     // those of ended jobs, by the ends
-	brief          keyQueue     // those of them that are only for repeating a submission
+	timers         *timerHeap   // nil until it has one
+	keys           *keySet      // nil while it has none
 	objects        *laneObjects // nil while it has none
 	links          *laneLinks   // nil while no live job has links
 	// Where it is among State.keepers and State.timing.
@@ -100,7 +103,6 @@ type Lane struct {
 	inspected     uint64 // the last inspection that has this lane in its sums
 
 	opened    uint64             // the index of the entry that made it what it is
-	wiping    bool               // a part of it was removed while it was staged: it takes nothing until it is staged anew
 	inherited *inherited         // what was imported of its tenant, until it opens
 	atFence   cell.TenantAccount // where the tenant stood, while the lane is fenced
 	tracker   *tracker           // nil while it is not tracked
@@ -137,7 +139,7 @@ func New(limits Limits) (*State, error) {
 	}
 	return &State{
 		limits: limits, tenants: map[cell.TenantID]*Tenant{}, organizations: map[cell.OrganizationID]*Organization{},
-		jobs: map[cell.JobID]*Job{}, goneMax: trackedDeletionsMax,
+		seed: maphash.MakeSeed(), goneMax: trackedDeletionsMax,
 	}, nil
 }
 
@@ -151,7 +153,7 @@ func (s *State) Index() uint64 { return s.index }
 func (s *State) Limits() Limits { return s.limits }
 
 // JobCount returns how many jobs are known, ended ones included.
-func (s *State) JobCount() int { return len(s.all) }
+func (s *State) JobCount() int { return s.all.len() }
 
 // Count returns how many jobs are in state st.
 func (s *State) Count(st JobState) int64 { return s.counts[st] }
@@ -179,7 +181,7 @@ func (l *Lane) Live() (jobs, bytes int64) { return l.liveJobs, l.liveBytes }
 func (l *Lane) Finished() (jobs, bytes int64) { return l.finishedJobs, l.finishedBytes }
 
 // Keys returns how many idempotency keys stand in the lane.
-func (l *Lane) Keys() int64 { return int64(len(l.keys)) }
+func (l *Lane) Keys() int64 { return int64(l.keys.len()) }
 
 // Tenant returns what the cell knows of a tenant, and nil when it has no lane of it.
 func (s *State) Tenant(id cell.TenantID) *Tenant { return s.tenants[id] }
@@ -210,11 +212,17 @@ func (s *State) TenantAt(i int) *Tenant { return s.lanes[i*classes].Tenant }
 const classes = len(Tenant{}.lanes)
 
 // Job returns a job whoever its tenant is: for the platform's own eyes.
-func (s *State) Job(id cell.JobID) *Job { return s.jobs[id] }
+func (s *State) Job(id cell.JobID) *Job {
+	at, found := s.jobs.find(tagOf(s.seed, id), func(at int32) bool { return s.JobAt(int(at)).ID == id })
+	if !found {
+		return nil
+	}
+	return s.JobAt(int(at))
+}
 
 // JobOf returns the tenant's job, and nil when that tenant has none of that id. It is the only way to a job on a tenant's behalf.
 func (s *State) JobOf(tenant cell.TenantID, id cell.JobID) *Job {
-	j := s.jobs[id]
+	j := s.Job(id)
 	if j == nil || j.Lane.ID.Tenant != tenant {
 		return nil
 	}
@@ -222,11 +230,11 @@ func (s *State) JobOf(tenant cell.TenantID, id cell.JobID) *Job {
 }
 
 // JobAt returns a job by an order that the next Apply may change; i is below JobCount.
-func (s *State) JobAt(i int) *Job { return s.all[i] }
+func (s *State) JobAt(i int) *Job { return *s.all.at(i) }
 
 // Jobs calls yield for every job, in no particular order, until it returns false.
 func (s *State) Jobs(yield func(*Job) bool) {
-	for _, j := range s.all {
+	for _, j := range s.all.all {
 		if !yield(j) {
 			return
 		}
@@ -269,11 +277,11 @@ func (s *State) NextTimer() cell.Instant {
 	}
 	for i := range s.keyed {
 		if len(s.keyed[i]) > 0 {
-			sooner(s.keyed[i][0].first().expires)
+			sooner(s.keyed[i][0].expires)
 		}
 	}
 	if len(s.timing) > 0 {
-		sooner(s.timing[0].timers[0].due)
+		sooner(s.timing[0].timers.first().due)
 	}
 	return at
 }

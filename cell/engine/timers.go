@@ -6,13 +6,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// jobsByTimer orders a lane's jobs by their next change by time, then by acceptance, so that every
-// replica fires them in one order. See State.arm.
-type jobsByTimer struct{}
-
-func (jobsByTimer) Index(j *Job) *int32   { return &j.timer }
-func (jobsByTimer) Before(a, b *Job) bool { return a.due < b.due || a.due == b.due && a.Seq < b.Seq }
-
 // lanesByTimer orders open lanes by their first timer, so that all timers fire in one order, and a lane comes and goes with all of its own at
 // once.
 type lanesByTimer struct{}
@@ -20,8 +13,8 @@ type lanesByTimer struct{}
 func (lanesByTimer) Index(l *Lane) *int32 { return &l.timed }
 
 func (lanesByTimer) Before(l, m *Lane) bool {
-	if a, b := l.timers[0], m.timers[0]; a.due != b.due || a.Seq != b.Seq {
-		return jobsByTimer{}.Before(a, b)
+	if a, b := l.timers.first(), m.timers.first(); a.due != b.due || a.seq != b.seq {
+		return a.before(b)
 	}
 	return l.before(m)
 }
@@ -35,7 +28,7 @@ func (l *Lane) before(m *Lane) bool {
 }
 
 // retime puts the lane where its first timer wants it.
-func (s *State) retime(l *Lane) { s.timing.Place(l, l.serves() && len(l.timers) > 0) }
+func (s *State) retime(l *Lane) { s.timing.Place(l, l.serves() && l.timers.first() != nil) }
 
 // disarm takes the job out before its state changes, since the order depends on it. Every call
 // is followed by one of arm, or by the job's removal.
@@ -43,9 +36,10 @@ func (s *State) disarm(j *Job) {
 	if j.Spec.Links != nil {
 		s.indexLinks(j, -1)
 	}
-	if l := j.Lane; l.timers.Has(j) {
-		l.timers.Remove(j)
-		s.retime(l)
+	if l, first := j.Lane, j.timer == 1; j.timer != 0 {
+		if l.timers.remove(j); first {
+			s.retime(l)
+		}
 	}
 }
 
@@ -54,9 +48,15 @@ func (s *State) arm(j *Job) {
 	if j.Spec.Links != nil {
 		s.indexLinks(j, 1)
 	}
-	if j.due = j.timerAt(); j.due != 0 {
-		j.Lane.timers.Push(j)
-		s.retime(j.Lane)
+	l, due := j.Lane, j.timerAt()
+	if due == 0 {
+		return
+	}
+	if l.timers == nil {
+		l.timers = &timerHeap{}
+	}
+	if l.timers.add(due, j); j.timer == 1 {
+		s.retime(l)
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *State) fireTimers(a *Applied) {
 	left := s.limits.TimersPerEntryMax
 	if !s.limits.TimerTurns {
 		for ; left > 0 && s.timerDue(s.timing.First()); left-- {
-			s.fireTimer(s.timing[0].timers[0], a)
+			s.fireTimer(s.timing[0].timers.first().job, a)
 		}
 		return
 	}
@@ -74,7 +74,7 @@ func (s *State) fireTimers(a *Applied) {
 	for turn := 1; left > 0 && s.timerDue(s.timing.First()); turn *= 2 {
 		for _, l := range s.dueLanes(left) {
 			for n := min(turn, left); n > 0 && s.timerDue(l); n-- {
-				s.fireTimer(l.timers[0], a)
+				s.fireTimer(l.timers.first().job, a)
 				left--
 			}
 		}
@@ -83,7 +83,7 @@ func (s *State) fireTimers(a *Applied) {
 
 // timerDue reports whether the lane, which may be nil, has a timer to fire.
 func (s *State) timerDue(l *Lane) bool {
-	return l != nil && len(l.timers) > 0 && l.timers[0].due <= s.time
+	return l != nil && l.timers.first() != nil && l.timers.first().due <= s.time
 }
 
 // dueLanes returns the first n lanes with timers to fire. It takes them off the heap and puts them

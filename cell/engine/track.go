@@ -32,17 +32,18 @@ type trail struct {
 
 // trailed returns the record's trail, which it makes where there is none.
 func (r walked) trailed() *trail {
-	switch j, k, o := r.job, r.key, r.object; {
+	switch j, k, o := r.job, r.key.record(), r.object; {
 	case j != nil:
 		if j.trail == nil {
 			j.trail = &trail{walked: r, lane: j.Lane, id: j.ID}
 		}
 		return j.trail
 	case k != nil:
-		if k.trail == nil {
-			k.trail = &trail{walked: r, lane: k.lane, isKey: true, id: k.job, hash: k.hash}
+		keys := r.key.lane.keys
+		if keys.trails[k.seq] == nil {
+			keys.setTrail(&trail{walked: r, lane: r.key.lane, isKey: true, id: k.job, hash: k.hash})
 		}
-		return k.trail
+		return keys.trails[k.seq]
 	default:
 		if o.trail == nil {
 			o.trail = &trail{walked: r, lane: o.Lane, isObject: true, hash: objectHash(o.Kind, o.ID)}
@@ -87,20 +88,13 @@ func (s *State) mark(j *Job) {
 }
 
 // markKey notes that a key that has outlived its job comes, or goes.
-func (s *State) markKey(r *keyRecord) {
-	if !r.lane.watched() {
+func (s *State) markKey(l *Lane, r *keyRecord) {
+	if !l.watched() {
 		return
 	}
-	s.touchKey(r)
-	s.soil(walked{key: r}.trailed())
-}
-
-// markedKey returns a job's key where it has to be marked once it outlives the job, and nil elsewhere.
-func (s *State) markedKey(j *Job) *keyRecord {
-	if !j.Lane.watched() {
-		return nil
-	}
-	return s.keyOf(j)
+	key := keyAt{l, r.seq}
+	s.touchKey(l, key.record())
+	s.soil(walked{key: key}.trailed())
 }
 
 func (s *State) soil(t *trail) {
@@ -117,7 +111,7 @@ func (s *State) soil(t *trail) {
 func (s *State) settle() {
 	for i, t := range s.dirty {
 		s.dirty[i] = nil
-		if j, r := t.job, t.key; j != nil && j.gone || r != nil && r.lane.keys[r.hash] != r ||
+		if j := t.job; j != nil && j.gone || t.key.lane != nil && t.key.record() == nil ||
 			t.object != nil && t.lane.objects.named(t.hash) != t.object {
 			t.walked = walked{}
 			t.written = s.generation // a snapshot under way has the record as it was, or not at all
@@ -158,8 +152,10 @@ func (s *State) letGo(k *tracker) {
 		switch { // a snapshot under way has it
 		case t.job != nil:
 			s.setAside(t.job)
-		case t.key != nil:
-			s.touchKey(t.key)
+		case t.key.lane != nil:
+			if r := t.key.record(); r != nil { // else it went in this Apply, and was set aside then
+				s.touchKey(t.lane, r)
+			}
 		case t.object != nil:
 			s.setObjectAside(t.object)
 		default:

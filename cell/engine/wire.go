@@ -42,9 +42,10 @@ type wire struct {
 	b       []byte
 	reading bool
 	err     error
-	state   *State // while reading a snapshot: has the lanes and tenants that records name
-	names   *names // while reading; may be nil
-	part    []byte // while writing: room for what b gets with its length before it
+	state   *State  // while reading a snapshot: has the lanes and tenants that records name
+	names   *names  // while reading; may be nil
+	shapes  *shapes // while reading; may be nil
+	part    []byte  // while writing: room for what b gets with its length before it
 }
 
 // more stands before fields that came later than the ones before them. The writer leaves them out
@@ -166,21 +167,17 @@ func (w *wire) putUvarint(v uint64) {
 }
 
 func (w *wire) varint() int64 {
-	if len(w.b) == 0 {
-		return 0
-	}
-	v, n := binary.Varint(w.b)
-	if n <= 0 {
-		w.fail("a number is cut off or too long")
-		return 0
-	}
-	w.b = w.b[n:]
-	return v
+	v := w.uvarint()
+	return int64(v>>1) ^ -int64(v&1) // as binary.Varint
 }
 
 func (w *wire) uvarint() uint64 {
 	if len(w.b) == 0 {
 		return 0
+	}
+	if v := w.b[0]; v < 0x80 { // most are
+		w.b = w.b[1:]
+		return uint64(v)
 	}
 	v, n := binary.Uvarint(w.b)
 	if n <= 0 {
@@ -252,7 +249,7 @@ func (w *wire) view() []byte {
 // back to outer, in either direction.
 func (w *wire) inner() wire {
 	if w.reading {
-		return wire{b: w.view(), reading: true, state: w.state}
+		return wire{b: w.view(), reading: true, state: w.state, shapes: w.shapes}
 	}
 	return wire{b: w.part[:0]}
 }
@@ -269,14 +266,15 @@ func (w *wire) outer(in *wire) {
 
 // knownLane has a lane that stands before this record in the snapshot.
 func (w *wire) knownLane(l **Lane) {
-	var id cell.Lane
 	if !w.reading {
-		id = (*l).ID
+		w.lane(&(*l).ID)
+		return
 	}
-	w.lane(&id)
-	if w.reading {
-		*l = w.state.Lane(id)
-		w.valid(*l != nil, "a lane that the snapshot has no tenant for")
+	t := w.state.tenants[cell.TenantID(w.view())] // which copies no text
+	var class cell.Class
+	w.class(&class)
+	if w.valid(t != nil, "a lane that the snapshot has no tenant for"); w.err == nil {
+		*l = t.Lane(class)
 	}
 }
 

@@ -1,0 +1,203 @@
+package engine
+
+import (
+	"hash/maphash"
+	"slices"
+)
+
+// index finds records by a tag, which is 32 bits of a hash of their name. It holds references and
+// no names, so whoever looks one up compares the name of each candidate.
+//
+// It stands in place of a Go map for what a cell has millions of: it takes half the memory, has no
+// pointers for the garbage collector to follow, and shrinks. It grows and shrinks one page at a time
+// (extendible hashing: Fagin and others, ACM TODS, 1979), so no change takes long.
+type index[R comparable] struct {
+	pages []*page[R] // by the first bits of a tag; a page of less depth stands several times
+	depth uint8
+	count int
+}
+
+// page has the tags that begin with the same depth bits, by their last bits, with linear probing.
+type page[R comparable] struct {
+	slots []slot[R] // as many as a power of two
+	count int32
+	depth uint8
+}
+
+type slot[R comparable] struct {
+	tag uint32 // 0 while it is free
+	ref R
+}
+
+// The sizes of a page. Only an index of one page has a smaller one than the largest.
+const (
+	pageSlotsMin = 4
+	pageSlotsMax = 1024
+	tagBits      = 32
+)
+
+// tagOf returns the tag of a job's id or a key's hash. The seed is secret, like that of a Go map, so
+// that no tenant can choose keys that crowd a page. Nothing but the layout of indexes depends on it.
+func tagOf(seed maphash.Seed, name [16]byte) uint32 {
+	return max(1, uint32(maphash.Comparable(seed, name)))
+}
+
+// place returns where the page of a tag stands.
+func (x *index[R]) place(tag uint32) int { return int(uint64(tag) >> (tagBits - x.depth)) }
+
+// find returns the first reference under the tag that is accepted.
+func (x *index[R]) find(tag uint32, accept func(R) bool) (ref R, found bool) {
+	if x.count == 0 {
+		return ref, false
+	}
+	slots := x.pages[x.place(tag)].slots
+	mask := uint32(len(slots) - 1)
+	for i := tag & mask; slots[i].tag != 0; i = (i + 1) & mask {
+		if slots[i].tag == tag && accept(slots[i].ref) {
+			return slots[i].ref, true
+		}
+	}
+	return ref, false
+}
+
+// add puts a reference under a tag.
+func (x *index[R]) add(tag uint32, ref R) {
+	if x.pages == nil {
+		x.pages = []*page[R]{{slots: make([]slot[R], pageSlotsMin)}}
+	}
+	p := x.pages[x.place(tag)]
+	for ; 4*int(p.count) >= 3*len(p.slots); p = x.pages[x.place(tag)] {
+		if len(p.slots) < pageSlotsMax {
+			p.resize(2 * len(p.slots))
+		} else {
+			x.split(p, tag)
+		}
+	}
+	p.put(slot[R]{tag, ref})
+	x.count++
+}
+
+// change replaces a reference, which there is.
+func (x *index[R]) change(tag uint32, from, to R) {
+	p := x.pages[x.place(tag)]
+	p.slots[p.at(slot[R]{tag, from})].ref = to
+}
+
+// remove takes a reference out, which there is.
+func (x *index[R]) remove(tag uint32, ref R) {
+	p := x.pages[x.place(tag)]
+	p.free(p.at(slot[R]{tag, ref}))
+	x.count--
+	for p.depth > 0 && x.merge(p, tag) {
+	}
+	if p.depth == 0 && len(p.slots) > 2*pageSlotsMin && 4*int(p.count) < len(p.slots) {
+		p.resize(len(p.slots) / 2)
+	}
+}
+
+// split makes two of the page of a tag.
+func (x *index[R]) split(p *page[R], tag uint32) {
+	if p.depth == x.depth {
+		pages := make([]*page[R], 2*len(x.pages))
+		for i := range pages {
+			pages[i] = x.pages[i/2]
+		}
+		x.pages, x.depth = pages, x.depth+1
+	}
+	var was [pageSlotsMax]slot[R]
+	copy(was[:], p.slots)
+	clear(p.slots)
+	p.count, p.depth = 0, p.depth+1
+	bit := uint32(1) << (tagBits - p.depth)
+	upper := &page[R]{slots: make([]slot[R], pageSlotsMax), depth: p.depth}
+	for _, s := range &was {
+		if s.tag&bit != 0 {
+			upper.put(s)
+		} else if s.tag != 0 {
+			p.put(s)
+		}
+	}
+	x.point(tag|bit, upper)
+}
+
+// merge takes the other half of its split into the page of a tag, if that leaves it half empty.
+func (x *index[R]) merge(p *page[R], tag uint32) bool {
+	other := x.pages[x.place(tag^1<<(tagBits-p.depth))]
+	if other.depth != p.depth || p.count+other.count > pageSlotsMax/2 {
+		return false
+	}
+	p.putAll(other.slots)
+	if p.depth--; p.depth == 0 {
+		x.pages, x.depth = []*page[R]{p}, 0
+	}
+	x.point(tag, p)
+	return true
+}
+
+// point makes p the page of all tags that begin like this one.
+func (x *index[R]) point(tag uint32, p *page[R]) {
+	n := 1 << (x.depth - p.depth)
+	places := x.pages[x.place(tag)&^(n-1):][:n]
+	for i := range places {
+		places[i] = p
+	}
+}
+
+// all calls yield for every reference, in an order that differs from process to process.
+func (x *index[R]) all(yield func(R) bool) {
+	for _, p := range slices.Compact(slices.Clone(x.pages)) {
+		for _, s := range p.slots {
+			if s.tag != 0 && !yield(s.ref) {
+				return
+			}
+		}
+	}
+}
+
+func (p *page[R]) put(s slot[R]) {
+	mask := uint32(len(p.slots) - 1)
+	i := s.tag & mask
+	for p.slots[i].tag != 0 {
+		i = (i + 1) & mask
+	}
+	p.slots[i] = s
+	p.count++
+}
+
+func (p *page[R]) putAll(slots []slot[R]) {
+	for _, s := range slots {
+		if s.tag != 0 {
+			p.put(s)
+		}
+	}
+}
+
+func (p *page[R]) resize(slots int) {
+	was := p.slots
+	p.slots, p.count = make([]slot[R], slots), 0
+	p.putAll(was)
+}
+
+// at returns where a slot is.
+func (p *page[R]) at(s slot[R]) uint32 {
+	mask := uint32(len(p.slots) - 1)
+	i := s.tag & mask
+	for ; p.slots[i] != s; i = (i + 1) & mask {
+		if p.slots[i].tag == 0 {
+			panic("engine: a record is not in its index")
+		}
+	}
+	return i
+}
+
+// free empties a slot. Later ones move up where a search would stop at the gap before them.
+func (p *page[R]) free(gap uint32) {
+	mask := uint32(len(p.slots) - 1)
+	for i := (gap + 1) & mask; p.slots[i].tag != 0; i = (i + 1) & mask {
+		if (i-p.slots[i].tag)&mask >= (i-gap)&mask {
+			p.slots[gap], gap = p.slots[i], i
+		}
+	}
+	p.slots[gap] = slot[R]{}
+	p.count--
+}

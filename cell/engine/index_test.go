@@ -1,0 +1,152 @@
+package engine
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// tides calls step for each change of a number of things that rises and falls, twice. The second
+// rise begins with a few left over from the first.
+func tides(d *rand.Rand, most int, step func(rise bool), turn func()) {
+	n := 0
+	for _, target := range []int{most, 3, most / 3, 0} {
+		for n != target {
+			rise := n == 0 || n < target == (d.IntN(4) != 0)
+			if step(rise); rise {
+				n++
+			} else {
+				n--
+			}
+		}
+		turn()
+	}
+}
+
+// takeAny takes one out of a list whose order does not matter.
+func takeAny[T any](d *rand.Rand, list *[]T) T {
+	all := *list
+	i := d.IntN(len(all))
+	all[i], all[len(all)-1] = all[len(all)-1], all[i]
+	return takeLast(list)
+}
+
+// TestIndexIsAMap fills and empties an index in which many references share a tag.
+func TestIndexIsAMap(t *testing.T) {
+	d := rand.New(rand.NewPCG(1, 2))
+	var x index[int32]
+	var want []slot[int32]
+	var refs int32
+	has := func(s slot[int32]) bool {
+		_, found := x.find(s.tag, func(ref int32) bool { return ref == s.ref })
+		return found
+	}
+	tides(d, 30_000, func(rise bool) {
+		if refs++; rise {
+			s := slot[int32]{max(1, d.Uint32()), refs}
+			if len(want) > 0 && d.IntN(8) == 0 {
+				s.tag = want[d.IntN(len(want))].tag
+			}
+			x.add(s.tag, -s.ref)
+			x.change(s.tag, -s.ref, s.ref)
+			want = append(want, s)
+			return
+		}
+		s := takeAny(d, &want)
+		if x.remove(s.tag, s.ref); has(s) {
+			t.Fatalf("%v is found after its removal", s)
+		}
+	}, func() {
+		for _, s := range want {
+			if !has(s) {
+				t.Fatalf("%v is lost among %d", s, len(want))
+			}
+		}
+		if n := len(slices.Collect(x.all)); n != len(want) || x.count != n {
+			t.Fatalf("%d are walked and %d counted, of %d", n, x.count, len(want))
+		}
+		slots := 0
+		for _, p := range slices.Compact(slices.Clone(x.pages)) {
+			slots += len(p.slots)
+		}
+		if slots > 4*len(want)+2*pageSlotsMin {
+			t.Errorf("%d slots are kept for %d references", slots, len(want))
+		}
+	})
+}
+
+// TestKeyRunsAreAList puts and takes keys at the ends and in between, beside a sorted list.
+func TestKeyRunsAreAList(t *testing.T) {
+	for seed := range uint64(6) {
+		d := rand.New(rand.NewPCG(seed, 3))
+		var q keyRuns
+		var want []uint64
+		var last uint64
+		tides(d, 3000, func(rise bool) {
+			if !rise {
+				i := []int{0, d.IntN(len(want)), len(want) - 1}[d.IntN(1+int(seed%3))]
+				q.take(want[i])
+				want = slices.Delete(want, i, i+1)
+				return
+			}
+			last += 3
+			seq := last
+			if early := 1 + d.Uint64N(last); seed >= 3 && !slices.Contains(want, early) {
+				seq = early
+			}
+			q.put(&keyRecord{seq: seq})
+			at, _ := slices.BinarySearch(want, seq)
+			want = slices.Insert(want, at, seq)
+		}, func() {
+			var got []uint64
+			for r := q.from(0); r != nil; r = q.from(r.seq + 1) {
+				if got = append(got, r.seq); q.behind(r.seq) != int64(len(want)-len(got)) {
+					t.Fatalf("seed %d: %d are behind the %dth of %d", seed, q.behind(r.seq), len(got), len(want))
+				}
+			}
+			if !slices.Equal(got, want) || q.count != len(want) {
+				t.Fatalf("seed %d: %d keys are listed and %d counted, of %d", seed, len(got), q.count, len(want))
+			}
+			room := 0
+			for _, r := range q.runs {
+				room += cap(r.records)
+			}
+			if seed < 3 && room > len(want)*4/3+min(2*keyRunMax, 8*len(want)) {
+				t.Errorf("seed %d: room for %d keys is kept for %d", seed, room, len(want))
+			}
+		})
+	}
+}
+
+// TestTimersFireInOrder adds and removes more timers than a sheet holds.
+func TestTimersFireInOrder(t *testing.T) {
+	d := rand.New(rand.NewPCG(4, 5))
+	h := &timerHeap{}
+	var jobs []*Job
+	var seq uint64
+	spec := (&Spec{}).Kept()
+	tides(d, 5*sheetLen, func(rise bool) {
+		if seq++; !rise {
+			h.remove(takeAny(d, &jobs))
+			return
+		}
+		j := &Job{Seq: seq, State: Delayed, Spec: spec, WakeAt: cell.Instant(1 + d.IntN(500))}
+		h.add(j.WakeAt, j)
+		jobs = append(jobs, j)
+	}, func() {
+		for _, j := range jobs {
+			if !h.holds(j) || h.at(int(j.timer)-1).before(h.first()) {
+				t.Fatalf("job %d is out of place among %d", j.Seq, len(jobs))
+			}
+		}
+		room := 0
+		for _, sheet := range h.sheets {
+			room += len(sheet)
+		}
+		if h.len() != len(jobs) || room > 4*len(jobs)+sheetSlack {
+			t.Errorf("%d timers in room for %d, of %d jobs", h.len(), room, len(jobs))
+		}
+	})
+}

@@ -1,0 +1,129 @@
+package engine
+
+import (
+	"slices"
+	"sort"
+)
+
+// keyRuns has keys of ended jobs by the numbers of their ends. They stand by value in slabs without
+// pointers, which the garbage collector does not walk. A slab is small, and is made anew when much of
+// it is unused, so that no key keeps much more than its own memory.
+//
+// A pointer to a record holds until the next put or take.
+type keyRuns struct {
+	runs  []keyRun // each with something in it
+	count int
+}
+
+// keyRun is one slab.
+type keyRun struct {
+	records []keyRecord
+	head    int    // the records before it are gone
+	last    uint64 // the number of the last record, so that a search need not look into the slab
+}
+
+// keyRunMax is how many records a slab has at most: they fill 8 KiB.
+const keyRunMax = 113
+
+func keyRunOf(records []keyRecord) keyRun {
+	return keyRun{records: slices.Clone(records), last: records[len(records)-1].seq}
+}
+
+// find returns the run and the index of the first record numbered so or above; the number of runs
+// when there is none.
+func (q *keyRuns) find(seq uint64) (run, at int) {
+	if n := len(q.runs); n == 0 || q.runs[n-1].last < seq {
+		return n, 0
+	}
+	if q.runs[0].last < seq {
+		run = sort.Search(len(q.runs), func(i int) bool { return q.runs[i].last >= seq })
+	}
+	r := &q.runs[run]
+	live := r.records[r.head:]
+	if live[0].seq >= seq {
+		return run, r.head
+	}
+	return run, r.head + sort.Search(len(live), func(i int) bool { return live[i].seq >= seq })
+}
+
+// from returns the first record numbered so or above, and nil when there is none.
+func (q *keyRuns) from(seq uint64) *keyRecord {
+	run, at := q.find(seq)
+	if run == len(q.runs) {
+		return nil
+	}
+	return &q.runs[run].records[at]
+}
+
+// put adds a record whose number no other has. Only a restore puts one before others.
+func (q *keyRuns) put(k *keyRecord) {
+	q.count++
+	run, at := q.find(k.seq)
+	if run == len(q.runs) {
+		q.append(k)
+		return
+	}
+	r := &q.runs[run]
+	r.records = slices.Insert(r.records, at, *k)
+	if live := r.records[r.head:]; len(live) > keyRunMax {
+		half := len(live) / 2
+		q.runs = slices.Replace(q.runs, run, run+1, keyRunOf(live[:half]), keyRunOf(live[half:]))
+	}
+}
+
+func (q *keyRuns) append(k *keyRecord) {
+	n := len(q.runs)
+	if n == 0 || len(q.runs[n-1].records) == cap(q.runs[n-1].records) {
+		// Slabs grow with the lane's keys, so that one with few has no large one.
+		room := min(keyRunMax, max(2, q.count/4))
+		q.runs = append(q.runs, keyRun{records: slices.Grow([]keyRecord(nil), room)})
+	}
+	r := &q.runs[len(q.runs)-1]
+	r.records, r.last = append(r.records, *k), k.seq
+}
+
+// take removes the record of a number, which there is.
+func (q *keyRuns) take(seq uint64) {
+	run, at := q.find(seq)
+	if run == len(q.runs) || q.runs[run].records[at].seq != seq {
+		panic("engine: no key of that number stands")
+	}
+	q.count--
+	r := &q.runs[run]
+	if at == r.head {
+		r.head++
+	} else {
+		r.records = slices.Delete(r.records, at, at+1)
+	}
+	live := r.records[r.head:]
+	unused := cap(r.records) - len(live)
+	switch {
+	case q.count == 0:
+		q.runs = nil
+	case len(live) == 0 && run == 0:
+		q.runs[0], q.runs = keyRun{}, q.runs[1:]
+	case len(live) == 0:
+		q.runs = slices.Delete(q.runs, run, run+1)
+	case unused > 2*q.count, run > 0 && run < len(q.runs)-1 && unused > 1+len(live)/4:
+		// The first and the last run are left alone while there are many: they empty and fill anyway.
+		*r = keyRunOf(live)
+	default:
+		r.last = live[len(live)-1].seq
+	}
+	if q.count == keyRunMax { // the list may once have had room for millions
+		q.runs = slices.Clone(q.runs)
+	}
+}
+
+// behind returns how many records are numbered above.
+func (q *keyRuns) behind(seq uint64) int64 {
+	run, at := q.find(seq + 1)
+	if run == len(q.runs) {
+		return 0
+	}
+	n := len(q.runs[run].records) - at
+	for _, r := range q.runs[run+1:] {
+		n += len(r.records) - r.head
+	}
+	return int64(n)
+}

@@ -1,0 +1,187 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+)
+
+// build puts what was read into the state's indexes, in the order in which it came to be.
+func (rs *restorer) build() {
+	s := rs.state
+	jobs := slices.Concat(rs.jobs...)
+	rs.jobs = nil
+	sortJobs(jobs)
+	// The three tasks write to different fields, and only the first to rs.
+	var twice *Job
+	var doubted []*Job
+	rs.parallel(
+		func() { rs.buildLanes(jobs) },
+		func() { s.jobs, twice = indexJobs(jobs) },
+		func() { doubted = indexKeys(jobs) },
+	)
+	if twice != nil {
+		rs.contradiction("job %v is there twice", twice.ID)
+	}
+	if rs.fault != nil {
+		return
+	}
+	rs.buildKeys(doubted)
+	rs.buildObjects()
+	if rs.fault == nil {
+		sort.Slice(rs.changes, func(a, b int) bool { return rs.changes[a].number < rs.changes[b].number })
+		rs.buildChanges()
+	}
+}
+
+func sortJobs(jobs []readJob) {
+	slices.SortFunc(jobs, func(a, b readJob) int { return cmp.Compare(a.seq, b.seq) })
+}
+
+// buildLanes lists, counts and times the jobs.
+func (rs *restorer) buildLanes(jobs []readJob) {
+	s := rs.state
+	keys := len(s.concurrency)
+	var ended []readJob
+	for _, r := range jobs {
+		j := r.job
+		if j.Seq == 0 || j.Lane.list.at(j.Seq) != nil || j.Seq > s.accepted {
+			rs.contradiction("job %v, number %d of %d, is there twice or was never accepted", j.ID, j.Seq, s.accepted)
+			return
+		}
+		if j.State.Ended() != (j.finishSeq != 0) || j.Dropped && !j.State.Ended() || j.State == Leased && j.Lease.Token.Attempt != j.Attempt {
+			rs.contradiction("job %v is %v, ended as number %d, on attempt %d", j.ID, j.State, j.finishSeq, j.Attempt)
+			return
+		}
+		if s.admit(j, false); j.State.Ended() {
+			ended = append(ended, readJob{job: j, seq: j.finishSeq})
+		}
+	}
+	if len(s.concurrency) != keys {
+		rs.contradiction("live jobs carry %d concurrency keys that have no record", len(s.concurrency)-keys)
+	}
+	for _, c := range s.concurrency {
+		if c.live == [2]int64{} {
+			rs.contradiction("no live job carries concurrency key %q of tenant %q", c.key, c.tenant.Policy.Tenant)
+		}
+	}
+	sortJobs(ended)
+	rs.buildFinished(ended)
+}
+
+func (rs *restorer) buildFinished(ended []readJob) {
+	var seq uint64
+	for _, r := range ended {
+		j := r.job
+		if j.finishSeq <= seq || j.finishSeq > rs.state.ended || j.Dropped && j.Lane.whole.oldest != nil && j.Lane.Epoch == 0 {
+			rs.contradiction("job %v ended as number %d of %d, after number %d", j.ID, j.finishSeq, rs.state.ended, seq)
+			return
+		}
+		seq = j.finishSeq
+		j.finishedList().push(j)
+	}
+}
+
+// indexJobs returns the index of the jobs by their ids, and a job whose id another has.
+func indexJobs(jobs []readJob) (x index[int32], twice *Job) {
+	for i, r := range jobs {
+		if _, found := x.find(r.id, func(at int32) bool { return jobs[at].job.ID == r.job.ID }); found {
+			return x, r.job
+		}
+		x.add(r.id, int32(i))
+	}
+	return x, nil
+}
+
+// indexKeys lets the keys of live jobs stand. It returns those jobs whose key has the tag of another:
+// whether it is the same key can be told once the lanes list their jobs.
+func indexKeys(jobs []readJob) (doubted []*Job) {
+	var lane *Lane
+	var x *index[keyRef]
+	for _, r := range jobs {
+		if r.key == 0 {
+			continue
+		}
+		if r.job.Lane != lane {
+			lane = r.job.Lane
+			x = &lane.ownKeys().index
+		}
+		if _, found := x.find(r.key, func(keyRef) bool { return true }); found {
+			doubted = append(doubted, r.job)
+		}
+		x.add(r.key, liveKey(r.job))
+	}
+	return doubted
+}
+
+// key lets the key of an ended job stand. buildKeys counts it.
+func (rs *restorer) key(k *laneKey) {
+	s, l := rs.state, k.lane
+	if k.seq == 0 || k.seq > s.ended || l.keys.at(k.seq) != nil || s.key(l, k.hash).stands() {
+		rs.contradiction("the key of %v, end number %d of %d, is there twice or never ended", k.job, k.seq, s.ended)
+		return
+	}
+	l.ownKeys().index.add(tagOf(s.seed, k.hash), endedKey(k.seq))
+	l.keys.runsOf(&k.keyRecord).put(&k.keyRecord)
+}
+
+// buildKeys counts the lanes' keys and puts them where they expire.
+func (rs *restorer) buildKeys(doubted []*Job) {
+	s := rs.state
+	for _, j := range doubted {
+		l, h := j.Lane, hashKey(j.Spec.Key)
+		other := func(ref keyRef) bool { return ref != liveKey(j) && l.resolve(ref).record().hash == h }
+		if _, found := l.keys.index.find(tagOf(s.seed, h), other); found {
+			rs.contradiction("the key of %v stands for another job", j.ID)
+		}
+	}
+	for _, l := range s.lanes {
+		s.countKey(l, l.Keys())
+		s.rekey(l, l.serves())
+	}
+}
+
+func (rs *restorer) buildObjects() {
+	sort.Slice(rs.objects, func(a, b int) bool { return rs.objects[a].seq < rs.objects[b].seq })
+	var seq uint64
+	for _, o := range rs.objects {
+		if o.seq <= seq || o.seq > rs.state.ended || o.Lane.Object(o.Kind, o.ID) != nil {
+			rs.contradiction("%v %q, number %d, is there twice or was never made", o.Kind, o.ID, o.seq)
+			return
+		}
+		seq = o.seq
+		rs.state.insertObject(o)
+	}
+}
+
+// buildChanges gives the records of tracked lanes their numbers.
+func (rs *restorer) buildChanges() {
+	s := rs.state
+	for i := range rs.changes {
+		c := &rs.changes[i]
+		k := c.lane.tracker
+		if k == nil || c.number <= k.since || c.number > c.lane.Change || k.changes.at(c.number) != nil {
+			rs.contradiction("change %d of lane %v is none, or there twice", c.number, c.lane.ID)
+			return
+		}
+		t := &trail{
+			lane: c.lane, isKey: c.isKey, isObject: c.isObject, id: c.id, hash: c.hash,
+			number: c.number, tracking: k.number,
+		}
+		switch j, r, o := s.Job(c.id), s.key(c.lane, c.hash).ended, c.lane.objects.named(c.hash); {
+		case c.gone:
+			k.gone++
+		case c.isObject && o != nil && o.trail == nil:
+			t.object, o.trail = o, t
+		case !c.isKey && !c.isObject && j != nil && j.Lane == c.lane && j.trail == nil:
+			t.job, j.trail = j, t
+		case c.isKey && r != nil && r.job == c.id && c.lane.keys.trail(r.seq) == nil:
+			t.key = keyAt{c.lane, r.seq}
+			c.lane.keys.setTrail(t)
+		default:
+			rs.contradiction("change %d of lane %v is of nothing", c.number, c.lane.ID)
+			return
+		}
+		k.changes.put(c.number, t)
+	}
+}

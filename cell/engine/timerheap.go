@@ -1,0 +1,79 @@
+package engine
+
+import "github.com/fairlead/fairlead/cell"
+
+// timer is a job's next change by time. Timers are ordered by when they are due, then by acceptance,
+// so that every replica fires them in one order.
+type timer struct {
+	due cell.Instant
+	seq uint64
+	job *Job
+}
+
+func (t *timer) before(u *timer) bool { return t.due < u.due || t.due == u.due && t.seq < u.seq }
+
+// timerHeap is the timers of a lane, the first on top. Every ended job has one. They are compared
+// without a look at their jobs, and a node has four children, so that few cache lines are read.
+// A nil one is empty, and can be read.
+type timerHeap struct{ paged[timer] }
+
+const timerChildren = 4
+
+// first returns nil when there is none.
+func (h *timerHeap) first() *timer {
+	if h == nil || h.len() == 0 {
+		return nil
+	}
+	return h.at(0)
+}
+
+func (h *timerHeap) add(due cell.Instant, j *Job) {
+	t := timer{due, j.Seq, j}
+	h.push(t)
+	h.sift(h.len()-1, t)
+}
+
+func (h *timerHeap) remove(j *Job) {
+	i := int(j.timer) - 1
+	j.timer = 0
+	if last := h.pop(); i < h.len() {
+		h.sift(i, last)
+	}
+}
+
+// sift puts t where it belongs, beginning at the free index i.
+func (h *timerHeap) sift(i int, t timer) {
+	begin := i
+	for ; i > 0 && t.before(h.at((i-1)/timerChildren)); i = (i - 1) / timerChildren {
+		h.set(i, *h.at((i - 1) / timerChildren))
+	}
+	for child := timerChildren*i + 1; i >= begin && child < h.len(); child = timerChildren*i + 1 {
+		least := h.at(child)
+		for other, end := child+1, min(child+timerChildren, h.len()); other < end; other++ {
+			if u := h.at(other); u.before(least) {
+				child, least = other, u
+			}
+		}
+		if !least.before(&t) {
+			break
+		}
+		h.set(i, *least)
+		i = child
+	}
+	h.set(i, t)
+}
+
+func (h *timerHeap) set(i int, t timer) {
+	*h.at(i) = t
+	t.job.timer = int32(i + 1)
+}
+
+// holds reports whether the job has the timer that its state asks for, in its place, or rightly none.
+func (h *timerHeap) holds(j *Job) bool {
+	due, i := j.timerAt(), int(j.timer)-1
+	if due == 0 || h == nil || i < 0 || i >= h.len() {
+		return due == 0 && j.timer == 0
+	}
+	t := h.at(i)
+	return *t == timer{due, j.Seq, j} && !t.before(h.at(max(0, i-1)/timerChildren))
+}

@@ -105,7 +105,7 @@ func (s *Server) turn(lanes []cell.Lane) []turned {
 
 // Restore replaces the state by a snapshot. A server that leads is deposed by it as by another leader's entry.
 func (s *Server) Restore(r io.Reader) error {
-	state, err := engine.Restore(s.cfg.Leader.Limits, r)
+	state, err := engine.RestoreParallel(s.cfg.Leader.Limits, r, atOnce)
 	if err != nil {
 		return err
 	}

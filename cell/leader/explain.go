@@ -234,7 +234,7 @@ func (l *Leader) explainTurn(x *Explanation, w *sched.Why, staff staff, now cell
 		x.Message = fmt.Sprintf("%s, and held back for %s jobs", slots, other(id.Class)) + until(w.Next, now)
 	case w.Reason == sched.ReasonKept:
 		x.Reason = ReasonHeldBack
-		x.Message = slots + ", and " + keptMessage(&x.Job.Spec, len(w.Holders))
+		x.Message = slots + ", and " + keptMessage(new(x.Job.Spec.Whole()), len(w.Holders))
 	case w.Reason == sched.ReasonClassSlots:
 		x.Reason = ReasonClassSlots
 		x.Message = fmt.Sprintf("%s jobs hold %d slots, which is as many as they may now: %s, and kept for %s", id.Class, x.Class.Used, slots, other(id.Class)) +

@@ -274,7 +274,7 @@ func TestBackOff(t *testing.T) {
 		var least, most time.Duration = c.ceiling, 0
 		for range 50 {
 			d := l.backOff(&engine.Job{
-				Lane: lane, Spec: engine.Spec{Retry: c.retry}, Progress: &engine.Progress{Failed: c.failed},
+				Lane: lane, Spec: (&engine.Spec{Retry: c.retry}).Kept(), Progress: &engine.Progress{Failed: c.failed},
 			})
 			least, most = min(least, d), max(most, d)
 		}

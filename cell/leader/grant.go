@@ -185,6 +185,6 @@ func (c *Call) leases() *[]Leased {
 
 func leasedOf(le *lease, j *engine.Job) Leased {
 	return Leased{
-		JobID: j.ID, Token: le.token, Lane: le.book.lane, Spec: j.Spec, Attempt: j.Attempt, Failed: j.Failed, Created: j.Created, Duration: le.duration,
+		JobID: j.ID, Token: le.token, Lane: le.book.lane, Spec: j.Spec.Whole(), Attempt: j.Attempt, Failed: j.Failed, Created: j.Created, Duration: le.duration,
 	}
 }

@@ -72,7 +72,8 @@ func New(cfg Config, state *engine.State, now cell.Instant) (*Leader, error) {
 
 // itemOf returns a job that the state has as the scheduler takes it.
 func (l *Leader) itemOf(j *engine.Job) sched.Item {
-	it := l.item(j.ID, j.Lane.ID, &j.Spec, j.Seq, j.Created)
+	spec := j.Spec.Whole()
+	it := l.item(j.ID, j.Lane.ID, &spec, j.Seq, j.Created)
 	it.Keys = boundsNow(j.Lane.Tenant, it.Keys)
 	it.Delayed = int32(min(max(0, j.WakeAt.Sub(j.Created)/time.Second), math.MaxInt32))
 	return it

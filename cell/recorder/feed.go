@@ -100,7 +100,7 @@ func (r *Recorder) jobLocked(now cell.Instant, f engine.Fact, j *engine.Job) {
 		_, retried := f.(*engine.RetryFact)
 		e.Flags, e.Overhead = flag(flight.Retried, retried), j.Bytes()-e.Amount
 		if r.cfg.Expected != nil {
-			e.Expected = r.cfg.Expected(j.Lane.Tenant, &j.Spec)
+			e.Expected = r.cfg.Expected(j.Lane.Tenant, specOf(f, j))
 		}
 	case *engine.GrantFact:
 		describe(now, j, &e)
@@ -139,6 +139,14 @@ func (r *Recorder) jobLocked(now cell.Instant, f engine.Fact, j *engine.Job) {
 		delete(r.resumed, j.ID)
 	}
 	r.block.Add(&e)
+}
+
+// specOf returns the spec of the job that a fact is about. A submission has it without a copy.
+func specOf(f engine.Fact, j *engine.Job) *engine.Spec {
+	if submitted, ok := f.(*engine.SubmitFact); ok {
+		return &submitted.Spec
+	}
+	return new(j.Spec.Whole())
 }
 
 // describe fills in what a scheduler needs to know of j.

@@ -122,8 +122,9 @@ func engineLayers() []Layer {
 		// The engine applies what its leader chose: it knows no scheduler and no door.
 		{
 			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/budget"},
-			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "io"}),
-			Why:  "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over",
+			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "hash/maphash", "io"}),
+			Why: "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over; " +
+				"a random seed decides the layout of indexes and nothing else, as in a Go map",
 		},
 		{
 			Path: "cell/schedule", Kind: Pure, May: []string{"cell", "cell/engine"},

@@ -196,6 +196,9 @@ func (f *files) close() error {
 	if f.guard != nil {
 		f.guard.close()
 	}
+	if f.snapshots != nil {
+		errs = append(errs, f.snapshots.close())
+	}
 	if f.log != nil {
 		errs = append(errs, f.log.Close())
 	}

@@ -44,6 +44,14 @@ type snapshotStore struct {
 	reserve  *reserve
 	closing  atomic.Bool
 	lastSize atomic.Int64
+	// verified is the snapshot that the start has checked, until raft asks for it: opening it again
+	// would read all of it once more.
+	verified atomic.Pointer[openedSnapshot]
+}
+
+type openedSnapshot struct {
+	meta  *raft.SnapshotMeta
+	state io.ReadCloser
 }
 
 var _ raft.SnapshotStore = (*snapshotStore)(nil)
@@ -96,7 +104,16 @@ func (s *snapshotStore) newest() (*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	s.lastSize.Store(meta.Size)
-	return meta, state.Close()
+	s.verified.Store(&openedSnapshot{meta, state})
+	return meta, nil
+}
+
+// close closes what newest left open, unless raft has taken it.
+func (s *snapshotStore) close() error {
+	if opened := s.verified.Swap(nil); opened != nil {
+		return opened.state.Close()
+	}
+	return nil
 }
 
 // newestName finds the newest snapshot by the directories' names alone: raft's list passes over those whose metadata it
@@ -166,6 +183,9 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 
 // Open implements raft.SnapshotStore.
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	if v := s.verified.Load(); v != nil && v.meta.ID == id && s.verified.CompareAndSwap(v, nil) {
+		return v.meta, v.state, nil
+	}
 	meta, state, err := s.inner.Open(id)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, id, err)

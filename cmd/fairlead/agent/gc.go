@@ -14,12 +14,13 @@ import (
 const (
 	// gcPercentMax is how much garbage may be made before a collection, in percent of what is live, as long as that is little.
 	gcPercentMax = 400
-	// gcPercentMin is the runtime's default, for a large state: it decides what a machine has to have.
-	gcPercentMin = 100
-	// gcExtraBytes is what the process may use beyond what it would by the default. It is what lowers the percentage as the state grows.
-	gcExtraBytes = 256 << 20
+	// gcGarbageBytes is how much it may be when more is live. It is what lowers the percentage as the state grows.
+	gcGarbageBytes = 192 << 20
+	// gcPercentMin is for a large state: it decides what a machine has to have. It can be far below the
+	// runtime's default because most of such a state has no pointers, and is quickly marked.
+	gcPercentMin = 25
 	// gcStep is what the percentage is a multiple of: each change of it stops the world for a moment.
-	gcStep = 25
+	gcStep = 5
 	// gcInterval is how often the percentage is set anew. A state cannot grow by much in it.
 	gcInterval = time.Second
 )
@@ -55,6 +56,6 @@ func gcPercent(live uint64) int {
 	if live == 0 {
 		return gcPercentMax
 	}
-	extra := int(min(gcPercentMax-gcPercentMin, gcExtraBytes*100/live))
-	return gcPercentMin + extra/gcStep*gcStep
+	percent := int(min(gcPercentMax, gcGarbageBytes*100/live))
+	return max(gcPercentMin, percent/gcStep*gcStep)
 }

@@ -2,8 +2,8 @@ package agent
 
 import "testing"
 
-// TestGCPercent checks that a small state is collected rarely, a large one as by the runtime's default, and that what is used beyond that stays
-// within its bound in between.
+// TestGCPercent checks that a small state is collected rarely, a large one by the least percentage,
+// and that garbage stays within its bound in between.
 func TestGCPercent(t *testing.T) {
 	if got := gcPercent(0); got != gcPercentMax {
 		t.Errorf("%d for nothing", got)
@@ -14,8 +14,8 @@ func TestGCPercent(t *testing.T) {
 		if got > before || got < gcPercentMin {
 			t.Fatalf("%d at %d bytes, after %d", got, live, before)
 		}
-		if extra := live / 100 * uint64(got-gcPercentMin); extra > gcExtraBytes {
-			t.Fatalf("%d at %d bytes: %d beyond the default", got, live, extra)
+		if garbage := live / 100 * uint64(got); got > gcPercentMin && garbage > gcGarbageBytes {
+			t.Fatalf("%d at %d bytes: %d of garbage", got, live, garbage)
 		}
 		before = got
 	}

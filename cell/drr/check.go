@@ -54,9 +54,6 @@ func (c checker[T]) wheel(w *wheel[T]) error {
 
 func (c checker[T]) near(w *wheel[T]) (int, error) {
 	n := 0
-	if w.near == nil {
-		return 0, nil
-	}
 	for i := range w.near.lists {
 		l := &w.near.lists[i]
 		if has := w.near.words[i>>6]>>(i&63)&1 == 1; has != (l.head != nil) || (l.head == nil) != (l.tail == nil) {

@@ -24,14 +24,19 @@ func (e *SetError) Error() string {
 // RoundsAheadMax for why it is not reached.
 const roundMax int64 = 1 << 62
 
-// Ring is all rings of one level, one per offer set, and the flows' accounts in them. Without sets it takes 80 bytes. An open set takes
-// 200 more and a pointer for each set below it; its first active flow adds 16 bytes for each of Config.Rounds and as much again with the
-// first of weight zero: in all 1.5 KB at 64 rounds, 66 KB at 4,096.
+// Ring is all rings of one level, one per offer set, and the flows' accounts in them. With one set
+// it takes 400 bytes. A further one takes 290 more and a pointer for each set below it. A set's
+// first active flow adds 16 bytes for each of Config.Rounds and as much again with the first of
+// weight zero: 1 KB at 64 rounds, 66 KB at 4,096.
 type Ring[T any] struct {
 	cfg     Config
-	flows   int
-	sets    []*offer[T] // by number, up to the largest that was ever open
 	touched int
+	// The set opened first lies within the ring: most use one, and among very many rings each
+	// pointer that a dispatch follows is a cache miss.
+	firstSet SetID
+	first    offer[T]
+	sets     []*offer[T] // by number, up to the largest that was ever open
+	flows    int
 }
 
 // New makes a Ring without sets or flows. It returns the errors of Config.Validate.
@@ -53,7 +58,11 @@ func (r *Ring[T]) OpenSet(set SetID) error {
 	if n := int(set) + 1; n > len(r.sets) {
 		r.sets = slices.Grow(r.sets, n-len(r.sets))[:n]
 	}
-	if r.sets[set] == nil {
+	switch {
+	case r.sets[set] != nil:
+	case r.first.life == 0:
+		r.firstSet, r.sets[set] = set, &r.first
+	default:
 		r.sets[set] = new(offer[T])
 	}
 	if o := r.sets[set]; !o.open() {
@@ -156,10 +165,13 @@ func (r *Ring[T]) owns(f *Flow[T]) bool { return f != nil && f.ring == r }
 
 // offer returns an open set's rings, with the shared free time that has passed taken into account, or nil.
 func (r *Ring[T]) offer(set SetID) *offer[T] {
-	if int(set) >= len(r.sets) {
-		return nil
+	o := &r.first
+	if set != r.firstSet {
+		if int(set) >= len(r.sets) {
+			return nil
+		}
+		o = r.sets[set]
 	}
-	o := r.sets[set]
 	if o == nil || !o.open() {
 		return nil
 	}

@@ -13,19 +13,20 @@ const noRound int64 = math.MinInt64
 // leaves: moving flows from the heap as now advances would make one jump of now cost as much as there are flows. The first flow is
 // therefore the lesser of two heads. At the same round the heap's goes first, having been filed before any that could use the wheel.
 type wheel[T any] struct {
-	now    int64    // N, the current round. No entry is filed before it
-	idle   int64    // free time that has not made a whole round yet
-	due    int64    // rounds that pass at the next grant to a flow that waits alone
-	part   int64    // cost charged to a flow alone that has not made a whole round yet
-	active int      // entries filed
-	near   *near[T] // nil until a flow is active: most sets never see a flow of weight zero
+	now    int64   // N, the current round. No entry is filed before it
+	idle   int64   // free time that has not made a whole round yet
+	due    int64   // rounds that pass at the next grant to a flow that waits alone
+	part   int64   // cost charged to a flow alone that has not made a whole round yet
+	active int     // entries filed
+	near   near[T] // no lists until a flow is active: most sets never see a flow of weight zero
 	far    far[T]
 }
 
 // near is the rounds from now on, each at its number modulo that of the lists. There are at most 64 words of 64 rounds, so that one summary
 // word finds the first of them.
 type near[T any] struct {
-	summary uint64 // which words are not zero
+	summary uint64    // which words are not zero
+	word    [1]uint64 // is words where one is enough
 	words   []uint64
 	lists   []list[T] // a power of two of them
 }
@@ -35,11 +36,14 @@ type list[T any] struct {
 	head, tail *entry[T]
 }
 
-func newNear[T any](rounds int) *near[T] {
+func (n *near[T]) init(rounds int) {
 	if rounds == 0 {
 		rounds = RoundsMax
 	}
-	return &near[T]{words: make([]uint64, rounds/64), lists: make([]list[T], rounds)}
+	n.words, n.lists = n.word[:], make([]list[T], rounds)
+	if rounds > 64 {
+		n.words = make([]uint64, rounds/64)
+	}
 }
 
 // place is where a round's list is.
@@ -47,10 +51,7 @@ func (n *near[T]) place(round int64) int { return int(round & int64(len(n.lists)
 
 // first returns the entry that is next, or nil.
 func (w *wheel[T]) first() *entry[T] {
-	var e *entry[T]
-	if w.near != nil {
-		e = w.near.first(w.near.place(w.now))
-	}
+	e := w.near.first(w.near.place(w.now))
 	if len(w.far.items) > 0 && (e == nil || w.far.items[0].rho <= e.rho) {
 		return w.far.items[0].e
 	}
@@ -80,8 +81,8 @@ func (n *near[T]) first(start int) *entry[T] {
 // file puts the entry at the end of its round, which must not be in the past.
 func (w *wheel[T]) file(e *entry[T]) {
 	w.active++
-	if w.near == nil {
-		w.near = newNear[T](e.flow.ring.cfg.Rounds)
+	if w.near.lists == nil {
+		w.near.init(e.flow.ring.cfg.Rounds)
 	}
 	if e.rho-w.now >= int64(len(w.near.lists)) {
 		e.place = inFar

@@ -7,9 +7,9 @@ import (
 // bySet has something for each of some offer sets. That of the first one lies within, because most nodes are in one set only and a dispatch then
 // reads memory that is together. What it returns stays where it is, if the bySet does.
 type bySet[E any] struct {
-	one   E
-	first drr.SetID // the set that one is of
 	sets  drr.Sets
+	first drr.SetID // the set that one is of
+	one   E
 	more  []*E // of the others, in set order
 }
 

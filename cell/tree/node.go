@@ -80,20 +80,20 @@ func (l *Lane[T]) Active(set drr.SetID) bool { return l.sets.Has(set) }
 
 // organization is a parent of tenants.
 type organization[T any] struct {
+	meter    *meter[T] // nil: no limit
+	limited  bool      // its limit's tag is ahead
+	runnable int       // its lanes that nothing of their tenants' blocks, counted once for each offer set
+	branches [2]branch[T]
 	policy   cell.OrganizationPolicy
 	reserved [2]cell.Rate // the sum of its tenants' reservations
-	meter    *meter[T]    // nil: no limit
-	limited  bool         // its limit's tag is ahead
-	runnable int          // its lanes that nothing of their tenants' blocks, counted once for each offer set
-	branches [2]branch[T]
 }
 
-// branch is an organization in a class.
+// branch is an organization in a class. What every dispatch reads stands together at its beginning.
 type branch[T any] struct {
 	node         Lane[T]
-	extra        extra[T] // of node
 	organization *organization[T]
 	ring         *drr.Ring[*Lane[T]] // the rotation of its tenants; nil until there is one
+	extra        extra[T]            // of node
 	boughs       bySet[bough[T]]
 }
 

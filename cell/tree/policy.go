@@ -206,7 +206,8 @@ func (t *Tree[T]) checkTenant(p cell.TenantPolicy, n *Tenant[T]) error {
 func (n *Tenant[T]) set(p cell.TenantPolicy) {
 	n.weight, n.epoch, n.policy = p.Weight, p.Epoch, nil
 	if p != (cell.TenantPolicy{Tenant: p.Tenant, Organization: p.Organization, Weight: p.Weight, Epoch: p.Epoch}) {
-		n.policy = &p
+		kept := p // p itself would be allocated for every tenant
+		n.policy = &kept
 	}
 }
 

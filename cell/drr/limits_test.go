@@ -167,7 +167,7 @@ func TestSmallRingIsSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	step("two flows more", 1_500+2*192, func(i int) {
+	step("two flows more", 1_500, func(i int) {
 		for j := range 2 {
 			flows[2*i+j] = must(rings[i].NewFlow(j, drr.WeightUnit))(t)
 			rings[i].Activate(flows[2*i+j], 0)

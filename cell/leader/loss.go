@@ -104,13 +104,16 @@ func byAge(a, b *lease) int {
 }
 
 // lostTogether reports whether more than half of all leases, of more than one worker, are over or nearly so in sessions that are silent. A
-// worker extends what it holds well before half of the time is left.
+// worker extends what it holds well before half of the time is left. Every entry with a loss asks, so of
+// many leases it looks at leasesSeen, at even distances.
 func (l *Leader) lostTogether() bool {
 	now := l.draft.now
 	lost, all := 0, 0
 	var first *session
 	several := false
-	for _, le := range l.leases.heap {
+	stride := (1 + (l.leases.len()-1)/leasesSeen) | 1 // odd, for left and right in the heap alike
+	for at := 0; at < l.leases.len(); at += stride {
+		le := l.leases.heap[at]
 		if le.revoked || le.undelivered || le.frozen {
 			continue
 		}

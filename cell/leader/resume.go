@@ -43,10 +43,8 @@ func ownerOf(j *engine.Job) cell.TenantID {
 // fits reports whether the bounds of the job's tenant and of its keys have room for it.
 func (l *Leader) fits(j *engine.Job) bool {
 	t := j.Lane.Tenant
-	if most := t.Policy.RunningMax; most > 0 {
-		if s, ok := l.sched.ExplainTenant(l.draft.now, t.Policy.Tenant); ok && s.Held >= most {
-			return false
-		}
+	if most := t.Policy.RunningMax; most > 0 && l.sched.HeldBy(t.Policy.Tenant) >= most {
+		return false
 	}
 	for _, k := range j.Spec.Keys {
 		if held, bound := l.keyHeld(t, k.Key); held >= bound {

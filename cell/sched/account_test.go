@@ -285,8 +285,8 @@ func TestConfig(t *testing.T) {
 // TestCheckFinds breaks what Check holds together, one thing at a time.
 func TestCheckFinds(t *testing.T) {
 	for name, damage := range map[string]func(*desk){
-		"is both queued and held":            func(d *desk) { d.jobs[id(3)].lease = d.jobs[id(1)].lease },
-		"neither waits nor is held":          func(d *desk) { d.jobs[id(3)].strand = nil },
+		"is both queued and held":            func(d *desk) { d.jobs.get(id(3)).lease = d.jobs.get(id(1)).lease },
+		"neither waits nor is held":          func(d *desk) { d.jobs.get(id(3)).strand = nil },
 		"jobs wait, and":                     func(d *desk) { d.waiting++ },
 		"leases live":                        func(d *desk) { d.bulkheads.used[1]-- },
 		"leases, and 2 are counted":          func(d *desk) { d.tenantOf("a").held++ },

@@ -116,6 +116,7 @@ func TestHandsAllocateNothing(t *testing.T) {
 		}
 		offers = append(offers, offer)
 	}
+	m.awaitOpening()
 	for n := range 500 {
 		p := m.tree.Tenant(cell.TenantID(fmt.Sprint("tenant", n))).Policy()
 		p.Groups = 1<<(n%8) | 1<<(n/8%8)

@@ -81,9 +81,11 @@ func (x *needs) of(b *fund) int64 {
 
 func (x *budgets) on() bool { return len(x.all) > 0 }
 
-func (x *budgets) needs(j *job) (out needs) {
+func (x *budgets) needs(j *job) needs { return x.needsOf(j.operation.name, j.extra().budgets) }
+
+func (x *budgets) needsOf(op cell.Operation, named cell.Units) (out needs) {
 	var buf [budget.NeedsMax]budget.Need
-	for _, n := range x.table.Needs(&buf, j.Operation, j.Budgets) {
+	for _, n := range x.table.Needs(&buf, op, named) {
 		if out.n < len(out.list) { // control and the door refuse more
 			out.list[out.n] = need{x.all[n.Index], n.Units}
 			out.n++
@@ -189,7 +191,7 @@ func (s *Scheduler) Throttle(id cell.JobID) {
 
 // BudgetsHold reports whether the budgets whose units are held have room for one more job.
 func (s *Scheduler) BudgetsHold(op cell.Operation, named cell.Units) bool {
-	needs := s.budgets.needs(&job{Item: Item{Operation: op, Scheduling: cell.Scheduling{Budgets: named}}})
+	needs := s.budgets.needsOf(op, named)
 	return !slices.ContainsFunc(needs.all(), func(n need) bool {
 		return n.fund.Limit.Per == 0 && n.fund.meter.Room(n.units) > s.now
 	})
@@ -249,7 +251,7 @@ func (s *Scheduler) spend(le *lease) {
 
 // runOf returns how long a job is expected to run.
 func (s *Scheduler) runOf(j *job) time.Duration {
-	if e := j.owner.find(j.Operation); e != nil && e.runs.sum > 0 {
+	if e := j.owner.find(j.operation.name); e != nil && e.runs.sum > 0 {
 		return e.runs.typical()
 	}
 	return time.Duration(s.cfg.CostDefault) * time.Microsecond
@@ -317,7 +319,7 @@ type BudgetWait struct {
 // ExplainBudget makes a budget the reason in w, if the job waits for one. It is for jobs that only
 // their tenant's own workers run, of which Explain says no more than that nobody offers them.
 func (s *Scheduler) ExplainBudget(id cell.JobID, w *Why) {
-	if j := s.jobs[id]; j != nil {
+	if j := s.jobs.get(id); j != nil {
 		s.explainBudget(w, j)
 	}
 }

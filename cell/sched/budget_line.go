@@ -180,13 +180,6 @@ func (s *Scheduler) sendAllBack(t *tenant) {
 	}
 }
 
-// sendOperationBack is the same for everybody's queues of an operation.
-func (s *Scheduler) sendOperationBack(op *operation) {
-	for _, q := range op.queues {
-		s.sendBack(q)
-	}
-}
-
 // reset forgets a queue's slot turn. The caller offers the queue again if it has a top.
 func (s *Scheduler) reset(c *claim, keepPlace bool) {
 	s.leave(c, keepPlace)
@@ -396,7 +389,7 @@ func (s *Scheduler) chargeLine(b *fund, j *job, from lineTurn, cost cell.Cost) (
 // drain sends back some of the queues that use budgets which are gone.
 func (s *Scheduler) drain() {
 	x := &s.budgets
-	for n := movesMax; n > 0 && len(x.retired) > 0; n-- {
+	for ; s.chores.booked > 0 && len(x.retired) > 0; s.chores.booked-- {
 		switch b := x.retired[0]; {
 		case len(b.claims[0]) > 0:
 			s.disown(b.claims[0][0].queue)
@@ -415,7 +408,7 @@ func (s *Scheduler) book(b *fund) {
 	if tight {
 		wrong = 0
 	}
-	for n := movesMax; n > 0 && len(b.claims[wrong]) > 0; n-- {
+	for ; s.chores.booked > 0 && len(b.claims[wrong]) > 0; s.chores.booked-- {
 		c := b.claims[wrong][0]
 		c.unlist()
 		c.list(b, tight)

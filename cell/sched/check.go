@@ -48,15 +48,15 @@ func (s *Scheduler) Check() error {
 // CheckJob returns what is wrong with where one job stands, nil when nothing is: what Check finds of it, as far as other jobs do not matter. It is for a
 // running cell, in whose time a look at everything does not fit.
 func (s *Scheduler) CheckJob(id cell.JobID) error {
-	j := s.jobs[id]
+	j := s.jobs.get(id)
 	if j == nil {
 		return nil
 	}
 	var f faults
-	s.checkJob(&f, id, j)
+	s.checkJob(&f, j)
 	if st := j.strand; st != nil {
 		at := int(j.at)
-		if at >= len(st.jobs) || st.jobs[at] != j || at > 0 && j.before(st.jobs[(at-1)/2]) {
+		if at >= st.jobs.len() || st.jobs.at(at) != j || at > 0 && j.before(st.jobs.at((at-1)/2)) {
 			f.add("%v is out of place in its queue", id)
 		}
 		if l := st.queue.lane; !l.has(st.queue) || !s.filed(l) {
@@ -69,8 +69,8 @@ func (s *Scheduler) CheckJob(id cell.JobID) error {
 // checkJobs: every job waits, or is held, or both because its lease has yet to be dropped; and then it is in no queue.
 func (s *Scheduler) checkJobs(f *faults) {
 	waiting := 0
-	for id, j := range s.jobs { // order-free: sums
-		s.checkJob(f, id, j)
+	for j := range s.jobs.all() {
+		s.checkJob(f, j)
 		if j.waits() {
 			waiting++
 		}
@@ -80,10 +80,10 @@ func (s *Scheduler) checkJobs(f *faults) {
 	}
 }
 
-func (s *Scheduler) checkJob(f *faults, id cell.JobID, j *job) {
-	switch {
-	case j.ID != id:
-		f.add("%v is filed as %v", j.ID, id)
+func (s *Scheduler) checkJob(f *faults, j *job) {
+	switch id := j.ID; {
+	case s.jobs.get(id) != j:
+		f.add("%v is not found by its id", id)
 	case j.strand == nil && j.lease == nil:
 		f.add("%v neither waits nor is held", id)
 	case j.strand != nil && j.lease != nil:
@@ -92,8 +92,8 @@ func (s *Scheduler) checkJob(f *faults, id cell.JobID, j *job) {
 		f.add("%v waits for a lease that it does not have", id)
 	case j.lease != nil && j.lease.job != j:
 		f.add("%v has another's lease", id)
-	case s.tenantOf(j.Lane.Tenant) != j.owner || j.owner.jobs < 1:
-		f.add("%v is of tenant %s, which is forgotten", id, j.Lane.Tenant)
+	case s.tenantOf(j.lane().Tenant) != j.owner || j.owner.jobs < 1:
+		f.add("%v is of tenant %s, which is forgotten", id, j.lane().Tenant)
 	}
 }
 
@@ -105,7 +105,7 @@ func (s *Scheduler) checkLeases(f *faults, refs map[*key]int) {
 	carried := map[*key]int64{}
 	due := 0
 	for i, le := range s.leases.all {
-		if le.at != i || le.job.lease != le || s.jobs[le.job.ID] != le.job {
+		if le.at != i || le.job.lease != le || s.jobs.get(le.job.ID) != le.job {
 			f.add("the lease of %v is lost", le.job.ID)
 		}
 		held[le.job.owner]++
@@ -202,7 +202,7 @@ func (s *Scheduler) checkOffers(f *faults) {
 // known returns the tenants that have a job, and whoever stands for everybody.
 func (s *Scheduler) known() map[*tenant]bool {
 	known := map[*tenant]bool{}
-	for _, j := range s.jobs { // order-free: a set
+	for j := range s.jobs.all() {
 		known[j.owner] = true
 	}
 	if s.everybody != nil {
@@ -243,7 +243,7 @@ func (s *Scheduler) checkTenant(f *faults, t *tenant, refs map[*key]int) {
 			}
 		}
 		for i, w := range k.waits {
-			if w.at != i || w.key != k || s.waits[waitID{k, w.queue}] != w || len(w.strands) == 0 {
+			if w.at != i || w.key != k || s.waits[waitID{k, w.queue}] != w || w.strands.len() == 0 {
 				f.add("a wait for key %s of %s is lost", name, t.node.ID())
 			}
 		}
@@ -264,13 +264,12 @@ func (s *Scheduler) checkLane(f *faults, t *tenant, l *lane, refs map[*key]int) 
 		if q.paused != t.paused(l.class.Index(), q.operation.name) {
 			f.add("%s's queue of %s is paused: %v, and its policy says otherwise", t.node.ID(), q.operation.name, q.paused)
 		}
+		s.checkSets(f, q)
 		if !q.offers() || l.suspended() {
 			continue
 		}
-		for sets := q.operation.sets; sets != 0; sets &= sets - 1 {
-			if set := first(sets); s.offers.sets[set].group.In(l.hand()) {
-				offered[set]++
-			}
+		for sets := q.sets; sets != 0; sets &= sets - 1 {
+			offered[first(sets)]++
 		}
 	}
 	if l.owner != t || !s.filed(l) || ready != l.ready || ready == 0 {
@@ -296,6 +295,19 @@ func (s *Scheduler) checkLane(f *faults, t *tenant, l *lane, refs map[*key]int) 
 	}
 }
 
+// checkSets: a queue is in the sets that have its operation and its tenant's hand, or will be.
+func (s *Scheduler) checkSets(f *faults, q *queue) {
+	op, want := q.operation, uint64(0)
+	for sets := op.sets &^ s.offers.closing; sets != 0; sets &= sets - 1 {
+		if set := first(sets); s.offers.sets[set].group.In(q.lane.hand()) {
+			want |= 1 << set
+		}
+	}
+	if q.sets != want && (!op.refiling || q.opAt < op.refiled) {
+		f.add("%s's queue of %s is in sets %b, not %b", q.lane.owner.node.ID(), op.name, q.sets, want)
+	}
+}
+
 // filed reports whether a lane is where it will be looked for.
 func (s *Scheduler) filed(l *lane) bool {
 	i := l.class.Index()
@@ -309,7 +321,7 @@ func (s *Scheduler) filed(l *lane) bool {
 // strands returns all strands of the queue that have jobs, in no particular order.
 func (q *queue) strands() []*strand {
 	list := make([]*strand, 0, len(q.keyed)+1)
-	if len(q.bare.jobs) > 0 {
+	if q.bare.jobs.len() > 0 {
 		list = append(list, &q.bare)
 	}
 	for _, st := range q.keyed { // order-free: its callers count
@@ -320,7 +332,7 @@ func (q *queue) strands() []*strand {
 
 // checkQueue: every strand is awake or asleep at a key of its own, the top may run, and nobody sleeps for nothing.
 func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int) int {
-	f.err(checkHeap(q.awake, "awake strands"))
+	f.err(q.awake.check("awake strands"))
 	jobs, awake := 0, 0
 	for i, w := range q.asleep {
 		if w.queueAt != i || w.queue != q || s.waits[waitID{w.key, q}] != w {
@@ -328,9 +340,9 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 		}
 	}
 	for _, st := range q.strands() {
-		jobs += len(st.jobs)
-		f.err(checkHeap(st.jobs, "jobs of a strand"))
-		for _, j := range st.jobs {
+		jobs += st.jobs.len()
+		f.err(st.jobs.check("jobs of a strand"))
+		for _, j := range st.jobs.all() {
 			if j.strand != st || (s.everybody == nil && j.owner != t) || st.queue != q {
 				f.add("%v is in a strand that is not its own", j.ID)
 			}
@@ -345,7 +357,7 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 			continue
 		}
 		k := st.asleep.key
-		f.err(checkHeap(st.asleep.strands, "strands asleep"))
+		f.err(st.asleep.strands.check("strands asleep"))
 		if !st.keys.has(k) || st.asleep.queue != q || st.asleep.queueAt >= len(q.asleep) || q.asleep[st.asleep.queueAt] != st.asleep {
 			f.add("a strand of %s sleeps at key %s, which it does not carry", t.node.ID(), k.name)
 		}
@@ -353,10 +365,10 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 			f.add("a strand of %s sleeps at key %s, of which %d of %d are held, and nobody awake stands before it", t.node.ID(), k.name, k.held, k.max)
 		}
 	}
-	if jobs != q.size || awake != len(q.awake) {
-		f.add("a queue of %s has %d jobs and %d awake strands, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, len(q.awake))
+	if jobs != q.size || awake != q.awake.len() {
+		f.add("a queue of %s has %d jobs and %d awake strands, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, q.awake.len())
 	}
-	want := q.awake.First()
+	want := q.awake.first()
 	if q.paused {
 		want = nil
 	}
@@ -373,7 +385,7 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 
 // guarded reports whether an awake strand that carries the key stands before one that sleeps at it, so that this one is woken in time.
 func (q *queue) guarded(k *key, st *strand) bool {
-	for _, o := range q.awake {
+	for _, o := range q.awake.all() {
 		if o.keys.has(k) && !st.head().before(o.head()) {
 			return true
 		}

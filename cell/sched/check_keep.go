@@ -9,7 +9,7 @@ func (s *Scheduler) checkKeep(f *faults) {
 	for _, le := range s.leases.all {
 		holders[le.job.owner] = true
 	}
-	if g := &s.keep.guests; g.holders != len(holders) || g.lease != nil && s.jobs[g.lease.job.ID].lease != g.lease {
+	if g := &s.keep.guests; g.holders != len(holders) || g.lease != nil && s.jobs.get(g.lease.job.ID).lease != g.lease {
 		f.add("%d tenants hold leases, and %d are counted; the guest is %v", len(holders), g.holders, g.lease)
 	}
 	for _, le := range s.leases.all {
@@ -19,7 +19,7 @@ func (s *Scheduler) checkKeep(f *faults) {
 		if le.length < long {
 			growing++
 		}
-		n, counted := slow[slowID{le.job.owner, le.job.Operation}], longs[le.crew]
+		n, counted := slow[slowID{le.job.owner, le.job.operation.name}], longs[le.crew]
 		for l := range le.length {
 			counted[l]++
 			if l >= le.known {
@@ -27,7 +27,7 @@ func (s *Scheduler) checkKeep(f *faults) {
 			}
 		}
 		if longs[le.crew] = counted; le.known < le.length {
-			slow[slowID{le.job.owner, le.job.Operation}] = n
+			slow[slowID{le.job.owner, le.job.operation.name}] = n
 		}
 		brief := shorts[le.crew]
 		for l := int(le.length); l < tiers; l++ {
@@ -68,7 +68,8 @@ func (s *Scheduler) checkKeep(f *faults) {
 }
 
 func (s *Scheduler) checkShort(f *faults, l *lane) {
-	settled := s.keep.judging.len()+s.keep.filling.len() == 0 && s.everybody == nil
+	settled := s.keep.judging.len()+s.keep.filling.len() == 0 && s.offers.opening == 0 &&
+		s.everybody == nil
 	for _, q := range l.queues {
 		if want := s.judge(l.owner, q.operation); q.length != want && settled {
 			f.add("%s's jobs of %s are of length %d, and taken for %d", l.owner.node.ID(), q.operation.name,

@@ -46,7 +46,7 @@ func (s *Scheduler) elect(until cell.Instant) {
 	for i := w.elections % stride; i < len(all); i += stride {
 		j := all[i].job
 		if c := s.columnFor(j.owner.node, until); c != nil && !all[i].private {
-			typical, _ := s.typical(j.owner, s.offers.known(j.Operation))
+			typical, _ := s.typical(j.owner, s.offers.latest(j.operation))
 			c.run = max(typical, until.Sub(all[i].granted), c.run-c.run/candidatesMax)
 		}
 	}

@@ -53,6 +53,9 @@
 // cost O(log) for each operation that shares the key, however many jobs and strands are blocked. Jobs of several keys can make chains; a
 // call follows them only so far (see pending.go). Nothing is allocated for a job that comes, runs and ends in a steady state.
 //
+// What concerns every tenant, such as a new offer set, is done a bounded part at each instant (see
+// chores). A waiting job takes about 150 bytes, and no call copies a backlog (see pile and index).
+//
 // # Invariants
 //
 // For every limit, what is held is the sum of the leases that live. A lane is in the rotation of exactly the sets that offer an operation of

@@ -79,7 +79,7 @@ func (s *Scheduler) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
 	if !ok {
 		return Why{}, false
 	}
-	j := s.jobs[id]
+	j := s.jobs.get(id)
 	w := Why{Place: place}
 	if j.parked {
 		w.Reason, w.Holders = ReasonStopping, []cell.JobID{id}
@@ -94,7 +94,7 @@ func (s *Scheduler) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
 // explainOwn looks for what keeps the job itself, its tenant or its organization from a turn.
 func (s *Scheduler) explainOwn(w *Why, j *job) bool {
 	t := j.owner
-	if t.suspended(j.Lane.Class.Index()) {
+	if t.suspended(j.class.Index()) {
 		w.Reason = ReasonSuspended
 		return true
 	}
@@ -136,8 +136,8 @@ func (s *Scheduler) explainOwn(w *Why, j *job) bool {
 
 // explainClass looks for what of its lane or its class comes before the job.
 func (s *Scheduler) explainClass(w *Why, j *job) bool {
-	i := j.Lane.Class.Index()
-	u := s.Use(j.Lane.Class)
+	i := j.class.Index()
+	u := s.Use(j.class)
 	w.Value, w.Bound = u.Used, u.Limit
 	if w.Place.Position > 1 {
 		w.Reason = ReasonOwnQueue
@@ -189,7 +189,7 @@ func (s *Scheduler) outrun(j *job, tenants int64) bool {
 		return false
 	}
 	for sets := s.setsFor(j); sets != 0; sets &= sets - 1 {
-		if t := s.lending.tiers[j.Lane.Class.Index()][first(sets)]; t == tree.TierReserved || t == tree.TierOrganization {
+		if t := s.lending.tiers[j.class.Index()][first(sets)]; t == tree.TierReserved || t == tree.TierOrganization {
 			return true
 		}
 	}

@@ -14,29 +14,30 @@ func (s *Scheduler) Backlog(id cell.Lane) cell.Cost {
 	if t == nil || t.lanes[id.Class.Index()] == nil {
 		return 0
 	}
-	total := cell.Cost(0)
-	for _, q := range t.lanes[id.Class.Index()].queues {
+	l, total, jobs := t.lanes[id.Class.Index()], cell.Cost(0), 0
+	for _, q := range l.walked() {
+		jobs += q.size
 		seed := s.cfg.CostDefault
-		for _, st := range []*strand{q.bare.first(), q.awake.First()} {
-			if st != nil && st.head().Cost > 0 {
-				seed = st.head().Cost
+		for _, st := range []*strand{q.bare.first(), q.awake.first()} {
+			if st != nil && st.head().extra().cost > 0 {
+				seed = st.head().extra().cost
 			}
 		}
 		total += cell.Cost(q.size) * min(t.estimate(q.operation.name).Of(seed), cell.CostMax)
 	}
-	return total
+	return total + total/cell.Cost(jobs)*cell.Cost(l.ready-jobs) // the others are taken to be alike
 }
 
 // first returns the strand where it has jobs, and else nil.
 func (st *strand) first() *strand {
-	if len(st.jobs) == 0 {
+	if st.jobs.len() == 0 {
 		return nil
 	}
 	return st
 }
 
-// contendersMax bounds the lanes that Forecast looks at: of a cell where more have something to run at a moment it knows nothing.
-const contendersMax = 100_000
+// contendersMax bounds the lanes that Forecast looks at; each of them stands for as many others.
+const contendersMax = 1024
 
 // Forecast returns about how long a job would wait that is added to a lane now, if the lane were open: what waits in it, divided by what its tenant
 // would get while everybody who has something to run goes on having it. That is its reservation and its part, by weight, of what is spare of the
@@ -45,7 +46,7 @@ const contendersMax = 100_000
 func (s *Scheduler) Forecast(id cell.Lane) (time.Duration, bool) {
 	node := s.tree.Tenant(id.Tenant)
 	i := id.Class.Index()
-	if node == nil || s.everybody != nil || s.cfg.OverrunMin == 0 || len(s.runnable.lanes[i]) > contendersMax {
+	if node == nil || s.everybody != nil || s.cfg.OverrunMin == 0 {
 		return 0, false
 	}
 	backlog := s.Backlog(id)
@@ -54,10 +55,12 @@ func (s *Scheduler) Forecast(id cell.Lane) (time.Duration, bool) {
 	}
 	own := node.Policy()
 	reserved, weights := float64(own.Reservation[i]), float64(own.Weight)
-	for _, l := range s.runnable.lanes[i] {
-		if p := l.owner.node.Policy(); p.Tenant != id.Tenant {
-			reserved += float64(p.Reservation[i])
-			weights += float64(p.Weight)
+	lanes := s.runnable.lanes[i]
+	stride := max(1, (len(lanes)+contendersMax-1)/contendersMax)
+	for at := 0; at < len(lanes); at += stride {
+		if n := lanes[at].owner.node; n != node {
+			reserved += float64(stride) * float64(n.Policy().Reservation[i])
+			weights += float64(stride) * float64(n.Weight())
 		}
 	}
 	capacity := float64(s.Use(id.Class).Limit) * float64(slotRate)

@@ -47,15 +47,15 @@ type front struct {
 type cursor struct {
 	strand *strand
 	job    int
-	in     *cell.Heap[*strand, headOrder] // nil where they are not
+	in     *pile[*strand, headOrder] // nil where they are not
 }
 
-func (c cursor) at() *job { return c.strand.jobs[c.job] }
+func (c cursor) at() *job { return c.strand.jobs.at(c.job) }
 
 // strand looks at the strand at that place in a heap, if there is one.
-func (f *front) strand(in *cell.Heap[*strand, headOrder], at int) {
-	if at < len(*in) {
-		f.cursors = append(f.cursors, cursor{strand: (*in)[at], in: in})
+func (f *front) strand(in *pile[*strand, headOrder], at int) {
+	if at < in.len() {
+		f.cursors = append(f.cursors, cursor{strand: in.at(at), in: in})
 	}
 }
 
@@ -78,7 +78,7 @@ func (f *front) next() *job {
 	if f.full(c.strand) {
 		return nil // nor would those behind it
 	}
-	for child := 2*c.job + 1; child <= 2*c.job+2 && child < len(c.strand.jobs); child++ {
+	for child := 2*c.job + 1; child <= 2*c.job+2 && child < c.strand.jobs.len(); child++ {
 		f.cursors = append(f.cursors, cursor{strand: c.strand, job: child})
 	}
 	j := c.at()

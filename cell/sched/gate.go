@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -57,6 +58,18 @@ func (x *sums) add(o *sums, sign int64, columns *[columnCount]column) {
 	}
 }
 
+// shorten takes a time out of the parts, the largest first.
+func (x *sums) shorten(by time.Duration) {
+	for range x.time {
+		largest := &x.time[slices.Index(x.time[:], slices.Max(x.time[:]))]
+		taken := min(by, *largest)
+		*largest -= taken
+		if by -= taken; by == 0 {
+			return
+		}
+	}
+}
+
 // gate shows a linear function of its parent's sums, plus a base that keeps the result continuous
 // whenever the function or the parent changes.
 type gate struct {
@@ -71,7 +84,8 @@ type gate struct {
 	latest       *mark
 }
 
-// mark is a reading that all jobs share which came to a gate at the same instant.
+// mark is a reading that all jobs share which came to a gate at the same instant, or nearly so
+// into a long queue: it takes twice the memory of a job.
 type mark struct {
 	sums sums
 	gate *gate
@@ -133,10 +147,20 @@ func (s *Scheduler) freeGate(g *gate) {
 	}
 }
 
-// markAt returns a reading of a gate for one more job.
-func (s *Scheduler) markAt(g *gate) *mark {
+// A job that comes behind many others shares a mark of up to markAgeMax ago with a sixteenth of
+// them at most. Its wait stays exact; how that is divided may be off by the mark's age.
+const (
+	markAgeMax   = time.Second
+	markQueueMin = 64
+	markPart     = 16
+)
+
+// markAt returns a reading of a gate for one more job, which waits behind so many.
+func (s *Scheduler) markAt(g *gate, behind int) *mark {
 	m := g.latest
-	if m == nil || m.gate != g || m.sums.at != s.now {
+	shared := m != nil && m.gate == g && (m.sums.at == s.now ||
+		behind >= markQueueMin && int(m.jobs) < behind/markPart && s.now.Sub(m.sums.at) <= markAgeMax)
+	if !shared {
 		m = s.spareMarks.get()
 		s.read(g, &m.sums)
 		m.gate, g.latest = g, m

@@ -52,7 +52,7 @@ func (s *Scheduler) ownGate(q *queue) *gate {
 // laneGate returns the gate that a queue shares with those of its lane in the same pool.
 func (s *Scheduler) laneGate(q *queue) *gate {
 	l := q.lane
-	p := s.poolOf(l.class.Index(), q.operation.sets&s.offers.of(l.hand()))
+	p := s.poolOf(l.class.Index(), q.sets)
 	parent := &p.gate
 	if id := l.owner.node.Organization(); id != "" && s.everybody == nil {
 		if parent = p.organizations[id]; parent == nil {

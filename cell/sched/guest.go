@@ -92,7 +92,7 @@ func (s *Scheduler) keepsForGuests() bool {
 		return false
 	}
 	j := s.leases.all[0].job
-	ran, known := s.typical(j.owner, s.offers.known(j.Operation))
+	ran, known := s.typical(j.owner, s.offers.latest(j.operation))
 	return !known || ran > guestsWait*s.startWithin(int(s.firstTier()))
 }
 

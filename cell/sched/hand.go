@@ -51,34 +51,35 @@ func (s *Scheduler) offersOf(q *queue) uint64 {
 	if q.lane.suspended() {
 		return 0
 	}
-	return q.operation.sets & s.offers.of(q.lane.hand())
+	return q.sets
+}
+
+// having returns the offer sets that a queue belongs in.
+func (o *offers) having(q *queue) uint64 {
+	return q.operation.sets & o.of(q.lane.hand()) &^ o.closing
 }
 
 // setsFor returns the live offer sets whose workers run a job that waits in its lane.
-func (s *Scheduler) setsFor(j *job) uint64 { return s.offersOf(j.strand.queue) & s.offers.live }
+func (s *Scheduler) setsFor(j *job) uint64 {
+	l := j.strand.queue.lane
+	if l.suspended() {
+		return 0
+	}
+	return j.operation.sets & s.offers.of(l.hand()) & s.offers.live
+}
 
 // redeal moves what waits of a tenant whose hand was another one to the workers of the one that it has now. What they hold of it already
 // stays where it is.
 func (s *Scheduler) redeal(t *tenant, was uint64) {
-	if s.everybody != nil || t.node.Groups() == was {
+	if t.node.Groups() == was {
 		return
 	}
-	old := s.offers.of(was)
-	now := s.offers.of(t.node.Groups())
-	for _, l := range t.lanes {
-		if l == nil || l.suspended() {
+	for _, l := range s.lanesOf(t) {
+		if l == nil {
 			continue
 		}
 		for _, q := range l.queues {
-			if q.top == nil {
-				continue
-			}
-			for sets := q.operation.sets & now &^ old; sets != 0; sets &= sets - 1 {
-				s.offerMore(l, first(sets))
-			}
-			for sets := q.operation.sets & old &^ now; sets != 0; sets &= sets - 1 {
-				s.offerLess(l, first(sets))
-			}
+			s.refile(q)
 		}
 	}
 }

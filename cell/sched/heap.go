@@ -6,14 +6,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// spare returns an empty heap that keeps the room of h when that is small.
-func spare[H ~[]T, T any](h H) H {
-	if clear(h); cap(h) > spareRoomMax {
-		return nil
-	}
-	return h[:0]
-}
-
 // checkHeap returns an error unless the elements are in order and know their places.
 func checkHeap[T comparable, O cell.HeapOrder[T]](h cell.Heap[T, O], name string) error {
 	var o O

@@ -29,12 +29,6 @@ type keep struct {
 // is forgotten that had none for the longest time.
 const demandsMax = 64
 
-// Bounds of one call's work; what is left the next ones go on with.
-const (
-	judgedMax = 1024 // queues whose operation everybody's jobs say something new of
-	filledMax = 1024 // lanes that join a rotation of short jobs
-)
-
 // loadMemory is over how many times a tier's bound short work is counted.
 const loadMemory = 60
 
@@ -97,7 +91,7 @@ func (s *Scheduler) crews(w workers, do func(set drr.SetID, c *crew)) {
 
 // came counts a short job.
 func (s *Scheduler) came(j *job, op *operation, l length) {
-	w := s.workersFor(j.owner, j.Lane.Class.Index(), op)
+	w := s.workersFor(j.owner, j.class.Index(), op)
 	ran, known := s.typical(j.owner, op)
 	if w == (workers{}) || !known {
 		return
@@ -110,7 +104,7 @@ func (s *Scheduler) came(j *job, op *operation, l length) {
 	if x.at == 0 || slotsFor(x.load) != before || s.now > x.at.Add(s.cfg.KeepFor) {
 		s.keep.stale = true
 	}
-	if id := j.Lane.Tenant; id != d.by {
+	if id := j.owner.node.ID(); id != d.by {
 		d.by, d.other = id, d.last()
 	}
 	x.at = s.now
@@ -322,7 +316,7 @@ func (s *Scheduler) refuses(q *queue) bool {
 
 // keptFrom reports whether workers of an offer set are not given a job now because of its length.
 func (s *Scheduler) keptFrom(j *job, set drr.SetID) bool {
-	if j.strand == nil || j.strand.queue.length <= s.admitted(j.Lane.Class.Index(), set) {
+	if j.strand == nil || j.strand.queue.length <= s.admitted(j.class.Index(), set) {
 		return false
 	}
 	return s.refusesLong(j, set)
@@ -330,14 +324,14 @@ func (s *Scheduler) keptFrom(j *job, set drr.SetID) bool {
 
 // refusesLong reports whether a long job may not have a slot that is kept.
 func (s *Scheduler) refusesLong(j *job, set drr.SetID) bool {
-	pick, ok := s.entitled(j.Lane.Class, set)
-	return (!ok || pick.Lane.Value != j.owner) && s.guest(j.Lane.Class, set) != j
+	pick, ok := s.entitled(j.class, set)
+	return (!ok || pick.Lane.Value != j.owner) && s.guest(j.class, set) != j
 }
 
 // Keeps reports whether slots of an offer set's workers that take these classes are kept from a job
 // that waits, because short ones come and it is none.
 func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
-	j, c := s.jobs[id], s.crewOf(offer, classes)
+	j, c := s.jobs.get(id), s.crewOf(offer, classes)
 	if j == nil || j.strand == nil || c == nil || j.strand.queue.length <= c.admits() {
 		return false
 	}
@@ -349,7 +343,7 @@ func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
 func (s *Scheduler) explainKept(w *Why, j *job) bool {
 	var sets uint64
 	for all := s.setsFor(j); all != 0; all &= all - 1 {
-		if set := first(all); s.mayTake(j.Lane.Class.Index(), set) && s.keptFrom(j, set) {
+		if set := first(all); s.mayTake(j.class.Index(), set) && s.keptFrom(j, set) {
 			sets |= 1 << set
 		}
 	}
@@ -409,12 +403,10 @@ func rotation(set drr.SetID, l length) drr.SetID {
 // stays as long as the set: most cells never need one.
 func (s *Scheduler) openShort(set drr.SetID, l length) {
 	o := s.offers.sets[set]
-	if o.short[l] {
+	if o.short[l] || s.offers.closing>>set&1 == 1 {
 		return
 	}
-	if err := s.turns.OpenSet(rotation(set, l)); err != nil {
-		panic("sched: " + err.Error())
-	}
+	s.openRotation(rotation(set, l))
 	o.short[l] = true
 	s.keep.filling.push(filling{o, set, [2]int{len(s.runnable.lanes[0]), len(s.runnable.lanes[1])}})
 	s.fillShort()
@@ -445,10 +437,11 @@ func (s *Scheduler) refresh(l *lane, set drr.SetID) {
 // catchUp goes on with what earlier calls have left undone. It goes backwards: a place that becomes
 // free is taken by the last, which was looked at already.
 func (s *Scheduler) catchUp() {
-	k := &s.keep
-	for n := judgedMax; k.judging.len() > 0 && n > 0; {
+	s.refileSome()
+	k, n := &s.keep, &s.chores.judged
+	for k.judging.len() > 0 && *n > 0 {
 		op := k.judging.items[k.judging.from]
-		for op.unjudged = min(op.unjudged, len(op.queues)); op.unjudged > 0 && n > 0; n-- {
+		for op.unjudged = min(op.unjudged, len(op.queues)); op.unjudged > 0 && *n > 0; *n-- {
 			op.unjudged--
 			q := op.queues[op.unjudged]
 			s.setLength(q, s.judge(q.lane.owner, op))
@@ -461,13 +454,13 @@ func (s *Scheduler) catchUp() {
 }
 
 func (s *Scheduler) fillShort() {
-	k := &s.keep
-	for n := filledMax; k.filling.len() > 0 && n > 0; {
+	k, n := &s.keep, &s.chores.filled
+	for k.filling.len() > 0 && *n > 0 {
 		x := &k.filling.items[k.filling.from]
 		gone := s.offers.sets[x.set] != x.offer
 		for i := range x.left {
 			lanes := s.runnable.lanes[i]
-			for x.left[i] = min(x.left[i], len(lanes)); x.left[i] > 0 && n > 0 && !gone; n-- {
+			for x.left[i] = min(x.left[i], len(lanes)); x.left[i] > 0 && *n > 0 && !gone; *n-- {
 				x.left[i]--
 				s.refresh(lanes[x.left[i]], x.set)
 			}

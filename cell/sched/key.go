@@ -49,7 +49,7 @@ func (ks *keySet) has(k *key) bool { return slices.Contains(ks[:], k) }
 type wait struct {
 	key     *key
 	queue   *queue
-	strands cell.Heap[*strand, headOrder]
+	strands pile[*strand, headOrder]
 	at      int // in key.waits
 	queueAt int // in queue.asleep
 }
@@ -196,9 +196,9 @@ func (s *Scheduler) wake(k *key, q *queue) {
 	if w == nil {
 		return
 	}
-	st := w.strands.First()
+	st := w.strands.first()
 	s.unsleep(st)
-	q.awake.Push(st)
+	q.awake.push(st)
 	s.noteStrand(st)
 }
 
@@ -226,16 +226,16 @@ func (s *Scheduler) sleep(st *strand, k *key) {
 		s.waits[id] = w
 	}
 	st.asleep = w
-	w.strands.Push(st)
+	w.strands.push(st)
 	s.noteStrand(st)
 }
 
 // unsleep takes a strand out of where it sleeps.
 func (s *Scheduler) unsleep(st *strand) {
 	w := st.asleep
-	w.strands.Remove(st)
+	w.strands.remove(st)
 	st.asleep = nil
-	if len(w.strands) > 0 {
+	if w.strands.len() > 0 {
 		return
 	}
 	k := w.key
@@ -250,7 +250,7 @@ func (s *Scheduler) unsleep(st *strand) {
 	q.asleep = q.asleep[:len(q.asleep)-1]
 	delete(s.waits, waitID{k, w.queue})
 	w.key, w.queue = nil, nil
-	w.strands = spare(w.strands)
+	w.strands = w.strands.spare()
 	s.spareWaits.put(w)
 }
 

@@ -33,6 +33,28 @@ type operation struct {
 	// unjudged is how many of the first queues have yet to hear that everybody's jobs run
 	// otherwise.
 	unjudged int
+	known    bool // it is in offers.operations
+	// refiling says that it is in offers.refiling, and refiled how many of the first queues are done.
+	refiling bool
+	refiled  int
+}
+
+// remove takes a queue out of the list. Others move only towards the front, and those that are
+// refiled stay together, so that neither walk misses any.
+func (op *operation) remove(q *queue) {
+	free := q.opAt
+	move := func(from int) {
+		if from != free {
+			op.queues[free], op.queues[from].opAt = op.queues[from], free
+			free = from
+		}
+	}
+	if free < op.refiled {
+		op.refiled--
+		move(op.refiled)
+	}
+	move(len(op.queues) - 1)
+	takeLast(&op.queues)
 }
 
 // laneOf returns the lane that a tenant's jobs of an operation wait in, and makes it when there is none.
@@ -87,6 +109,7 @@ func (l *lane) queue(op *operation) *queue {
 func (s *Scheduler) newQueue(l *lane, op *operation, last *queue) *queue {
 	q := s.spareQueues.get()
 	q.lane, q.operation, q.laneAt, q.opAt = l, op, len(l.queues), len(op.queues)
+	q.sets = s.offers.having(q)
 	q.length = s.judge(l.owner, op)
 	q.paused = l.owner.paused(l.class.Index(), op.name)
 	s.attach(q)
@@ -120,12 +143,9 @@ func (s *Scheduler) forgetQueue(q *queue) {
 	l.queues[q.laneAt], last.laneAt = last, q.laneAt
 	l.queues[len(l.queues)-1] = nil
 	l.queues = l.queues[:len(l.queues)-1]
-	last = op.queues[len(op.queues)-1]
-	op.queues[q.opAt], last.opAt = last, q.opAt
-	op.queues[len(op.queues)-1] = nil
-	op.queues = op.queues[:len(op.queues)-1]
-	q.bare.jobs = spare(q.bare.jobs)
-	q.awake = spare(q.awake)
+	op.remove(q)
+	q.bare.jobs = q.bare.jobs.spare()
+	q.awake = q.awake.spare()
 	keyed := q.keyed
 	if len(keyed) > 0 {
 		panic("sched: forgetting a queue with strands")
@@ -145,7 +165,7 @@ func (l *lane) best(set drr.SetID, operations []*operation, most length) *job {
 	var best *job
 	if len(l.queues) <= len(operations) {
 		for _, q := range l.queues {
-			if q.operation.sets&(1<<set) != 0 && q.length <= most {
+			if q.sets>>set&1 == 1 && q.length <= most {
 				best = q.better(best)
 			}
 		}
@@ -153,7 +173,7 @@ func (l *lane) best(set drr.SetID, operations []*operation, most length) *job {
 	}
 	for _, op := range operations {
 		for q := l.queue(op); q != nil; q = q.sibling {
-			if q.length <= most {
+			if q.sets>>set&1 == 1 && q.length <= most {
 				best = q.better(best)
 			}
 		}
@@ -219,7 +239,9 @@ func (s *Scheduler) withdraw(l *lane, set drr.SetID) {
 	if l.active &^= 1 << set; l.active == 0 {
 		s.runnable.remove(l)
 	}
-	s.refresh(l, set)
+	for short := range long {
+		s.turns.Deactivate(l.node(), rotation(set, short))
+	}
 }
 
 // runnable lists by class the lanes that are active in some offer set.

@@ -88,7 +88,7 @@ func compareYoung(a, b *lease) int {
 func (s *Scheduler) Hold(h Held) {
 	s.goOn()
 	t := s.tenant(h.Lane.Tenant)
-	j := s.jobs[h.Job]
+	j := s.jobs.get(h.Job)
 	switch {
 	case t == nil:
 		panic(fmt.Sprintf("sched: %v is held by tenant %s, which is not known", h.Job, h.Lane.Tenant))
@@ -100,9 +100,9 @@ func (s *Scheduler) Hold(h Held) {
 		s.carryWait(j)
 		j.parked = true
 	default:
-		j = s.newJob(t, Item{
+		j = s.newJob(t, &Item{
 			ID: h.Job, Lane: h.Lane, Operation: h.Operation, Seq: h.Seq, Scheduling: h.Scheduling,
-		})
+		}, s.offers.known(h.Operation))
 	}
 	le := s.lease(j, s.keysFor(t, h.Keys, h.Seq))
 	le.private, le.tier, le.offer, le.offered = h.Private, h.Tier, h.Offer, h.Offered && !h.Private
@@ -158,7 +158,7 @@ func (s *Scheduler) held(le *lease) {
 }
 
 // class is the cell.Class.Index of the lease's lane.
-func (le *lease) class() int { return le.job.Lane.Class.Index() }
+func (le *lease) class() int { return le.job.class.Index() }
 
 // charge notes when the lease will have run for what it was charged.
 func (s *Scheduler) charge(le *lease) {
@@ -210,7 +210,7 @@ func (s *Scheduler) Adopt(id cell.JobID, offer OfferID, classes [2]bool) {
 }
 
 func (s *Scheduler) leaseOf(id cell.JobID) *lease {
-	if j := s.jobs[id]; j != nil {
+	if j := s.jobs.get(id); j != nil {
 		return j.lease
 	}
 	return nil
@@ -313,7 +313,7 @@ func (s *Scheduler) Held(id cell.JobID) (Held, bool) {
 	if le == nil {
 		return Held{}, false
 	}
-	it := &le.job.Item
+	it := le.job.item()
 	return Held{
 		Job: id, Lane: it.Lane, Operation: it.Operation, Scheduling: it.Scheduling, Seq: it.Seq,
 		Private: le.private, Tier: le.tier, Offer: le.offer, Offered: le.offered,
@@ -372,9 +372,9 @@ func (s *Scheduler) settleLease(le *lease, total cell.Cost) {
 // nodeOf returns the lane in the tree that the job's turn is charged to.
 func (s *Scheduler) nodeOf(j *job) *tree.Lane[*tenant] {
 	if s.everybody != nil {
-		return s.everybody.node.Lane(j.Lane.Class)
+		return s.everybody.node.Lane(j.class)
 	}
-	return j.owner.node.Lane(j.Lane.Class)
+	return j.owner.node.Lane(j.class)
 }
 
 // Overrun is an attempt that has run for longer than it was charged for.

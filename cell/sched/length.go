@@ -115,9 +115,9 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 	}
 	j := le.job
 	t := j.owner
-	s.learn(t, j.Operation, t.estimate(j.Operation))
+	s.learn(t, j.operation.name, t.estimate(j.operation.name))
 	t.estimates[0].runs.observe(ran)
-	op := s.offers.operations[j.Operation]
+	op := s.offers.present(j.operation)
 	if op == nil {
 		return
 	}
@@ -129,7 +129,7 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 		}
 		op.unjudged = len(op.queues)
 	}
-	s.rejudge(t, j.Operation)
+	s.rejudge(t, j.operation.name)
 	if l := s.judge(t, op); !j.counted && l < long {
 		s.came(j, op, l) // when it came nobody knew that it was short
 	}
@@ -154,7 +154,7 @@ func (s *Scheduler) setLength(q *queue, l length) {
 		return
 	}
 	q.length = l
-	for sets := q.lane.active & q.operation.sets; sets != 0; sets &= sets - 1 {
+	for sets := q.lane.active & q.sets; sets != 0; sets &= sets - 1 {
 		s.refresh(q.lane, first(sets))
 	}
 }
@@ -190,7 +190,7 @@ func (s *Scheduler) grow() {
 		}
 		s.leases.growing.Remove(le)
 		s.weigh(le, -1)
-		id := slowID{le.job.owner, le.job.Operation}
+		id := slowID{le.job.owner, le.job.operation.name}
 		n := s.keep.slow[id]
 		for is := max(le.length+1, s.lengthOf(s.now.Sub(le.granted))); le.length < is; le.length++ {
 			n[le.length]++
@@ -198,7 +198,7 @@ func (s *Scheduler) grow() {
 		s.keep.slow[id] = n
 		s.weigh(le, 1)
 		s.schedule(le)
-		s.rejudge(le.job.owner, le.job.Operation)
+		s.rejudge(le.job.owner, le.job.operation.name)
 	}
 }
 
@@ -213,7 +213,7 @@ func (s *Scheduler) shrink(le *lease) {
 	if le.length == le.known {
 		return
 	}
-	id := slowID{le.job.owner, le.job.Operation}
+	id := slowID{le.job.owner, le.job.operation.name}
 	n := s.keep.slow[id]
 	for l := le.known; l < le.length; l++ {
 		n[l]--
@@ -221,5 +221,5 @@ func (s *Scheduler) shrink(le *lease) {
 	if s.keep.slow[id] = n; n == [tiers]int32{} {
 		delete(s.keep.slow, id)
 	}
-	s.rejudge(le.job.owner, le.job.Operation)
+	s.rejudge(le.job.owner, le.job.operation.name)
 }

@@ -37,6 +37,9 @@ type Grant struct {
 // thrown out on the way: the state ends them.
 func (s *Scheduler) Next(ask Ask) (Grant, bool) {
 	s.Advance(ask.Now)
+	if s.offers.opening>>ask.Offer&1 == 1 {
+		return Grant{}, false // whose turn it is depends on queues that have yet to enter
+	}
 	admits, ok := s.admitsTo(ask)
 	if !ok || s.budgets.on() && !s.lineUp(ask, admits) {
 		return Grant{}, false
@@ -173,16 +176,16 @@ func (s *Scheduler) grant(
 	}
 	s.held(le)
 	s.filled(&le.keys)
-	return Grant{Item: j.Item, Cost: cost, Offer: ask.Offer, Tier: pick.Tier, Wait: &s.watch.granted}
+	return Grant{Item: j.item(), Cost: cost, Offer: ask.Offer, Tier: pick.Tier, Wait: &s.watch.granted}
 }
 
 // expected is what a job is charged at dispatch.
 func (s *Scheduler) expected(j *job) cell.Cost {
-	seed := j.Cost
+	seed := j.extra().cost
 	if seed < 1 {
 		seed = s.cfg.CostDefault
 	}
-	return min(j.owner.estimate(j.Operation).Of(seed), cell.CostMax)
+	return min(j.owner.estimate(j.operation.name).Of(seed), cell.CostMax)
 }
 
 // start makes a lease of a job that waits, which the caller fills in and counts.
@@ -230,7 +233,7 @@ func (s *Scheduler) NextPrivate(now cell.Instant, id cell.TenantID, operations [
 				s.dismiss(j)
 				continue
 			}
-			g := Grant{Item: j.Item, Wait: &s.watch.granted}
+			g := Grant{Item: j.item(), Wait: &s.watch.granted}
 			le := s.start(j)
 			le.private = true
 			g.Wait.OnOwnWorkers()

@@ -1,9 +1,11 @@
 package sched
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -25,6 +27,11 @@ type offers struct {
 	groups     []uint64 // those of each group, at its number - 1, up to the greatest that there was; nil where no worker had one
 	operations map[cell.Operation]*operation
 	clock      uint64 // counts openings, to tell the least recent
+
+	// opening is the sets that queues have yet to enter: nothing is granted from them. closing is
+	// those of them in whose place queues have yet to leave an older one.
+	opening, closing uint64
+	refiling         line[*operation] // whose queues are to do so
 }
 
 // offer is an open offer set. It stays when its last worker leaves, with the tenants' standing in it, until its place is needed.
@@ -42,7 +49,8 @@ type offer struct {
 // Open returns the offer set of these operations, which must be sorted and without repetition, for one more worker of a group, 0 for none.
 // Only what tenants that hold the group have waiting is in it, or what those without a hand have where there is no group. It returns a
 // *cell.LimitError when OffersMax others have live workers: workers that differ in their group alone take a set each. Under FIFO groups
-// do not apply.
+// do not apply. Where hundreds of tenants wait for a new set, Next grants nothing from it until all
+// have entered: call at the times that Wake gives.
 func (s *Scheduler) Open(operations []cell.Operation, group cell.WorkerGroup) (OfferID, error) {
 	if s.everybody != nil {
 		group = 0
@@ -58,9 +66,7 @@ func (s *Scheduler) Open(operations []cell.Operation, group cell.WorkerGroup) (O
 	}
 	if !known {
 		s.shut(i)
-		if err := s.openAt(i, key, operations, group); err != nil {
-			return 0, err
-		}
+		s.openAt(i, key, operations, group)
 	}
 	o := s.offers.sets[i]
 	o.workers++
@@ -110,68 +116,51 @@ func (s *Scheduler) Change(from OfferID, operations []cell.Operation, group cell
 	return to, err
 }
 
-func (s *Scheduler) openAt(i int, key string, operations []cell.Operation, group cell.WorkerGroup) error {
-	set := drr.SetID(i)
-	if err := s.turns.OpenSet(set); err != nil {
-		return err
-	}
-	for _, name := range operations {
-		s.sendOperationBack(s.operation(name))
-	}
+func (s *Scheduler) openAt(i int, key string, operations []cell.Operation, group cell.WorkerGroup) {
+	s.openRotation(drr.SetID(i))
 	o := &offer{key: key, group: group}
 	s.offers.sets[i] = o
 	s.offers.assign(i, group)
+	s.offers.opening |= 1 << i
 	s.lending.begin(i)
 	for _, name := range operations {
 		op := s.operation(name)
-		op.sets |= 1 << set
+		op.sets |= 1 << i
 		o.operations = append(o.operations, op)
-		for _, q := range op.queues {
-			s.reattach(q)
-			if q.top != nil && !q.lane.suspended() && group.In(q.lane.hand()) {
-				s.offerMore(q.lane, set)
-			}
+		if s.offers.closing>>i&1 == 0 {
+			s.refileLater(op)
 		}
 	}
-	return nil
+	s.refileSome()
 }
 
-// shut gives the place of an offer set without workers to another.
+func (s *Scheduler) openRotation(set drr.SetID) {
+	if err := s.turns.OpenSet(set); err != nil {
+		panic("sched: " + err.Error())
+	}
+}
+
+// shut frees the place of an offer set without workers for openAt.
 func (s *Scheduler) shut(i int) {
 	o := s.offers.sets[i]
 	if o == nil {
 		return
 	}
-	set := drr.SetID(i)
+	s.offers.closing |= 1 << i
 	for _, op := range o.operations {
-		s.sendOperationBack(op)
-	}
-	for _, op := range o.operations {
-		op.sets &^= 1 << set
-		for _, q := range op.queues {
-			s.reattach(q)
-			if l := q.lane; l.active&(1<<set) != 0 {
-				l.offered[set] = 0
-				s.withdraw(l, set)
-			}
-		}
+		op.sets &^= 1 << i
+		s.refileLater(op)
 		s.forgetOperation(op)
 	}
-	s.turns.CloseSet(set)
-	for l, open := range o.short {
-		if open {
-			s.turns.CloseSet(rotation(set, length(l)))
-		}
-	}
 	s.offers.dismiss(i, o.group)
-	s.offers.sets[i] = nil
 }
 
 func (s *Scheduler) operation(name cell.Operation) *operation {
 	op := s.offers.operations[name]
 	if op == nil {
-		op = &operation{name: name}
-		s.offers.operations[name] = op
+		// Not a part of a message that it would keep in memory.
+		op = &operation{name: cell.Operation(strings.Clone(string(name))), known: true}
+		s.offers.operations[op.name] = op
 	}
 	return op
 }
@@ -184,10 +173,23 @@ func (o *offers) known(name cell.Operation) *operation {
 	return &operation{name: name}
 }
 
+// present returns the record that an operation has now, which may have been forgotten since op was
+// looked up; nil for none.
+func (o *offers) present(op *operation) *operation {
+	if op.known {
+		return op
+	}
+	return o.operations[op.name]
+}
+
+// latest is present, but returns what has nothing but the name in place of nil.
+func (o *offers) latest(op *operation) *operation { return cmp.Or(o.present(op), op) }
+
 // forgetOperation drops an operation that nobody waits for and nobody offers, so that names do not pile up.
 func (s *Scheduler) forgetOperation(op *operation) {
 	if op.sets == 0 && len(op.queues) == 0 {
 		delete(s.offers.operations, op.name)
+		op.known, op.runs = false, runs{}
 	}
 }
 

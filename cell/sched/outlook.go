@@ -67,7 +67,10 @@ func (s *Scheduler) Outlook(it Item) Outlook {
 		return Outlook{}
 	}
 	sets := op.sets & s.offers.live & s.offers.of(l.hand())
-	j := job{Item: it, owner: t, head: it.Created.Add(-time.Duration(it.Priority) * time.Second)}
+	j := job{
+		ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority,
+		extras: &extras{deadline: it.Deadline},
+	}
 	var worst Outlook
 	for _, q := range l.queues[:min(len(l.queues), outlookQueues)] {
 		rate := q.pace.rate(s.now)
@@ -89,13 +92,13 @@ func (s *Scheduler) Outlook(it Item) Outlook {
 // aheadOf estimates how many jobs of a strand, which may be nil, will start before j. Those that
 // may wait less than half as long as j are left out: they expire before they make it late.
 func (st *strand) aheadOf(j *job) int64 {
-	if st == nil || len(st.jobs) == 0 {
+	if st == nil || st.jobs.len() == 0 {
 		return 0
 	}
-	n, ahead := len(st.jobs), 0
+	n, ahead := st.jobs.len(), 0
 	samples := min(n, outlookSamples)
 	for i := range samples {
-		o := st.jobs[(2*i+1)*n/(2*samples)]
+		o := st.jobs.at((2*i + 1) * n / (2 * samples))
 		if o.before(j) && o.due().Sub(o.Created) >= j.due().Sub(j.Created)/2 {
 			ahead++
 		}

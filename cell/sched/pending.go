@@ -41,7 +41,7 @@ func (s *Scheduler) goOn() {
 	if len(s.budgets.retired) > 0 {
 		s.drain()
 	}
-	if p.empty() {
+	if p.empty() || s.chores.moved <= 0 {
 		return
 	}
 	for p.keys.len() > 0 && p.moves > 0 {
@@ -56,6 +56,7 @@ func (s *Scheduler) goOn() {
 			s.settle(q)
 		}
 	}
+	s.chores.moved -= p.most - p.moves
 }
 
 // line is what waits in the order of its coming. What has left it otherwise stays in it: whoever pops it sees by a mark of its own whether

@@ -48,7 +48,7 @@ func TestChainsDoNotHoldUpOthers(t *testing.T) {
 	d.check()
 	calls := 0
 	for !d.pending.empty() {
-		d.Advance(d.now)
+		d.Advance(d.now + 1)
 		calls++
 	}
 	if n := asleep("b"); n != chain || calls > chain/movesMax {
@@ -87,6 +87,7 @@ func TestManyOperationsShareAKey(t *testing.T) {
 	d.Drop(id(1))
 	granted := 0
 	for range 20 * OperationsMax {
+		d.Advance(d.now + 1)
 		g, ok := d.Next(d.ask(d.offer))
 		if ok {
 			granted++

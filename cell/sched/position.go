@@ -1,7 +1,5 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
-
 const (
 	// countedMax is how many jobs are looked at one by one to say where one stands. Where more come before it, that is estimated from samplesMax of
 	// all that wait, within some percent: the answer takes no longer in a longer queue.
@@ -47,12 +45,12 @@ type position struct {
 }
 
 // strands counts in the strands of a heap from a place on, and in those that sleep behind them at keys with room.
-func (p *position) strands(q *queue, in *cell.Heap[*strand, headOrder], at int) {
-	if at >= len(*in) || p.left <= 0 {
+func (p *position) strands(q *queue, in *pile[*strand, headOrder], at int) {
+	if at >= in.len() || p.left <= 0 {
 		return
 	}
 	p.left--
-	st := (*in)[at]
+	st := in.at(at)
 	if !st.head().before(p.of) {
 		return
 	}
@@ -85,11 +83,11 @@ func (p *position) sleepers(q *queue, st *strand) {
 }
 
 func (p *position) jobs(st *strand, at int) {
-	if at >= len(st.jobs) || p.left <= 0 {
+	if at >= st.jobs.len() || p.left <= 0 {
 		return
 	}
 	p.left--
-	if !st.jobs[at].before(p.of) {
+	if !st.jobs.at(at).before(p.of) {
 		return
 	}
 	p.before++
@@ -106,29 +104,29 @@ type sample struct {
 
 // queue returns about how many of a queue's jobs come first. Of those with keys it takes as many to be blocked as there are strands that are.
 func (x *sample) queue(q *queue, samples int) float64 {
-	bare, keyed := len(q.bare.jobs), q.size-len(q.bare.jobs)
+	bare, keyed := q.bare.jobs.len(), q.size-q.bare.jobs.len()
 	n := x.share(&q.bare, max(1, samples*bare/q.size)) * float64(bare)
 	if keyed == 0 {
 		return n
 	}
 	samples = max(1, samples*keyed/q.size)
 	first, weights := float64(0), float64(0)
-	for i, step := x.begin(len(q.awake), samples); i < len(q.awake); i += step {
-		if st := q.awake[i]; st != &q.bare && st.keys.full() == nil {
-			weight := float64(len(st.jobs))
-			first += x.share(st, max(1, samples*len(st.jobs)/keyed)) * weight
+	for i, step := x.begin(q.awake.len(), samples); i < q.awake.len(); i += step {
+		if st := q.awake.at(i); st != &q.bare && st.keys.full() == nil {
+			weight := float64(st.jobs.len())
+			first += x.share(st, max(1, samples*st.jobs.len()/keyed)) * weight
 			weights += weight
 		}
 	}
-	return n + first/max(weights, 1)*float64(keyed)*min(1, float64(len(q.awake))/float64(len(q.keyed)))
+	return n + first/max(weights, 1)*float64(keyed)*min(1, float64(q.awake.len())/float64(len(q.keyed)))
 }
 
 // share returns about which part of the strand's jobs comes first.
 func (x *sample) share(st *strand, samples int) float64 {
 	seen, before := 0, 0
-	for i, step := x.begin(len(st.jobs), samples); i < len(st.jobs); i += step {
+	for i, step := x.begin(st.jobs.len(), samples); i < st.jobs.len(); i += step {
 		seen++
-		if st.jobs[i].before(x.of) {
+		if st.jobs.at(i).before(x.of) {
 			before++
 		}
 	}

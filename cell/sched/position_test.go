@@ -60,12 +60,13 @@ func TestPositions(t *testing.T) {
 				}
 			}
 			estimated := 0
-			for id, j := range s.jobs { // order-free: each by itself
+			for j := range s.jobs.all() {
+				id := j.ID
 				if binary.BigEndian.Uint64(id[:])%97 != 0 {
 					continue
 				}
 				want := int64(1)
-				for _, o := range s.jobs { // order-free: a count
+				for o := range s.jobs.all() {
 					if o.before(j) {
 						want++
 					}

@@ -95,7 +95,7 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 		return 0
 	}
 	var plain, keyed int64
-	for _, q := range l.queues {
+	for _, q := range l.walked() {
 		switch {
 		case !q.offers() || s.refuses(q):
 		case s.budgets.on() && s.budgets.needs(q.top.head()).n > 0:
@@ -103,10 +103,10 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 				keyed = max(keyed, 1)
 			}
 		case q.top == &q.bare:
-			plain += int64(len(q.bare.jobs))
+			plain += int64(q.bare.jobs.len())
 		default:
 			// Of queues with keys one counts: they may share them.
-			keyed = max(keyed, min(int64(len(q.top.jobs)), q.top.keys.left()))
+			keyed = max(keyed, min(int64(q.top.jobs.len()), q.top.keys.left()))
 		}
 	}
 	if s.everybody != nil {

@@ -21,6 +21,12 @@ func (s *Scheduler) Queues(id cell.Lane) iter.Seq2[cell.Operation, int64] {
 	}
 }
 
+// queuesWalked bounds the queues of a lane that are compared or summed: a tenant that makes up
+// operations has as many as jobs.
+const queuesWalked = 256
+
+func (l *lane) walked() []*queue { return l.queues[:min(len(l.queues), queuesWalked)] }
+
 func (s *Scheduler) someQueues(id cell.Lane) []*queue {
 	t := s.tenantOf(id.Tenant)
 	if t == nil || t.lanes[id.Class.Index()] == nil {

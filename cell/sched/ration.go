@@ -529,7 +529,7 @@ func (s *Scheduler) budgetWake() cell.Instant {
 	x := &s.budgets
 	switch {
 	case len(x.retired) > 0:
-		return s.now
+		return s.soon(s.chores.booked)
 	case x.again > s.now:
 		return x.again
 	}

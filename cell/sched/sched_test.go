@@ -65,6 +65,13 @@ func (d *desk) open(operations ...cell.Operation) OfferID {
 	return offer
 }
 
+// awaitOpening lets time pass until every queue has entered the offer sets that were opened.
+func (s *Scheduler) awaitOpening() {
+	for s.offers.opening != 0 {
+		s.Advance(s.Wake(s.now))
+	}
+}
+
 // add makes a job wait that is named by its tenant and a number of its own.
 func (d *desk) add(it Item) cell.JobID {
 	d.t.Helper()
@@ -180,6 +187,7 @@ func TestBlockedHeads(t *testing.T) {
 		t.Error("lanes with nothing to offer are in the rotation")
 	}
 	gpu := d.open("gpu")
+	d.awaitOpening()
 	if got := len(strings.Fields(d.rest(gpu, 5000))); got != 2000 {
 		t.Errorf("%d of 2000 run", got)
 	}

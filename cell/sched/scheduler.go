@@ -23,8 +23,8 @@ type Scheduler struct {
 	keep        keep
 	budgets     budgets
 
-	jobs     map[cell.JobID]*job // that wait or are held
-	waiting  int                 // jobs
+	jobs     index // that wait or are held
+	waiting  int   // jobs
 	offers   offers
 	runnable runnable
 	sideline sideline
@@ -32,6 +32,7 @@ type Scheduler struct {
 	waits    map[waitID]*wait
 	paced    cell.Heap[*caps, startOrder] // those that have used up their start rate
 	pending  pending
+	chores   chores
 	watch    watch
 
 	records
@@ -40,6 +41,7 @@ type Scheduler struct {
 // records is what is kept to be used again.
 type records struct {
 	spareJobs    spares[job]
+	spareExtras  spares[extras]
 	spareLeases  spares[lease]
 	spareStrands spares[strand]
 	spareQueues  spares[queue]
@@ -63,8 +65,9 @@ func New(cfg Config, now cell.Instant) (*Scheduler, error) {
 		return nil, err
 	}
 	s := &Scheduler{
-		cfg: cfg, now: now, tree: t, turns: t, jobs: map[cell.JobID]*job{}, waits: map[waitID]*wait{},
+		cfg: cfg, now: now, tree: t, turns: t, waits: map[waitID]*wait{}, chores: freshChores(),
 	}
+	s.jobs.seed = uint64(now)
 	t.WatchLimits(s.noteLimit, s.noteOrganization)
 	s.bulkheads.cfg = cfg.Bulkheads
 	s.lending.began = now
@@ -114,6 +117,8 @@ func (s *Scheduler) Advance(now cell.Instant) {
 		s.turns.Advance(now)
 		s.passStarts()
 		s.grow()
+		s.chores = freshChores()
+		s.refileSome()
 	}
 	s.observe()
 }
@@ -121,7 +126,7 @@ func (s *Scheduler) Advance(now cell.Instant) {
 // Add makes a job wait for its turn; false when one of its id waits already, which is left as it is. A job that is held still waits for its
 // lease to be dropped first. It returns a *cell.FieldError when the tenant is not known, or the job is held in another lane.
 func (s *Scheduler) Add(it Item) (bool, error) {
-	j := s.jobs[it.ID]
+	j := s.jobs.get(it.ID)
 	if j != nil && j.waits() {
 		return false, nil
 	}
@@ -133,18 +138,18 @@ func (s *Scheduler) Add(it Item) (bool, error) {
 			Remedy: "make the tenant known before its first job",
 		}
 	}
-	it.Cost = min(it.Cost, cell.CostMax)
-	if j != nil && j.Lane != it.Lane {
+	if j != nil && j.lane() != it.Lane {
 		return false, &cell.FieldError{
-			Field: "job", Problem: fmt.Sprintf("%v is held in lane %v and would wait in %v", it.ID, j.Lane, it.Lane),
+			Field: "job", Problem: fmt.Sprintf("%v is held in lane %v and would wait in %v", it.ID, j.lane(), it.Lane),
 			Remedy: "drop its lease first",
 		}
 	}
 	s.waiting++
 	if j != nil {
-		j.Item, j.parked = it, true
+		s.describe(j, &it, s.offers.known(it.Operation))
+		j.parked = true
 	} else {
-		j = s.newJob(t, it)
+		j = s.newJob(t, &it, s.operation(it.Operation))
 		s.enqueue(j)
 	}
 	s.beginWait(j)
@@ -153,7 +158,7 @@ func (s *Scheduler) Add(it Item) (bool, error) {
 
 // Remove takes a job out that waits; false when it does not. A lease of it lives on.
 func (s *Scheduler) Remove(id cell.JobID) bool {
-	j := s.jobs[id]
+	j := s.jobs.get(id)
 	if j == nil || !j.waits() {
 		return false
 	}
@@ -164,7 +169,7 @@ func (s *Scheduler) Remove(id cell.JobID) bool {
 
 // Waits reports whether the job waits for its turn.
 func (s *Scheduler) Waits(id cell.JobID) bool {
-	j := s.jobs[id]
+	j := s.jobs.get(id)
 	return j != nil && j.waits()
 }
 
@@ -173,14 +178,13 @@ func (s *Scheduler) Len() int { return s.waiting }
 
 // enqueue makes a job wait in its lane.
 func (s *Scheduler) enqueue(j *job) {
-	j.head = j.Created.Add(-time.Duration(j.Priority) * time.Second)
-	if s.everybody != nil {
-		j.head = cell.Instant(j.Seq)
+	if !j.operation.known {
+		j.operation = s.operation(j.operation.name)
 	}
 	l := s.laneFor(j)
 	l.ready++
 	q := s.queueFor(l, j)
-	s.push(s.strandOf(q, s.keysFor(j.owner, j.Keys, j.Seq)), j)
+	s.push(s.strandOf(q, s.keysFor(j.owner, j.extra().keys, j.Seq)), j)
 	s.rest(q, 1)
 	if l.lower {
 		j.counted = true // no slot is kept for it
@@ -220,10 +224,11 @@ func (s *Scheduler) dismiss(j *job) {
 	s.forgetTenant(t)
 }
 
-func (s *Scheduler) newJob(t *tenant, it Item) *job {
+func (s *Scheduler) newJob(t *tenant, it *Item, op *operation) *job {
 	j := s.spareJobs.get()
-	j.Item, j.owner = it, t
-	s.jobs[it.ID] = j
+	j.owner = t
+	s.describe(j, it, op)
+	s.jobs.add(j)
 	was := t.present()
 	t.jobs++
 	s.attend(t, was)
@@ -232,7 +237,8 @@ func (s *Scheduler) newJob(t *tenant, it Item) *job {
 
 // forgetJob drops a job that neither waits nor is held.
 func (s *Scheduler) forgetJob(j *job) {
-	delete(s.jobs, j.ID)
+	s.jobs.remove(j)
+	s.dropExtras(j)
 	was := j.owner.present()
 	j.owner.jobs--
 	s.attend(j.owner, was)
@@ -266,7 +272,7 @@ func (s *Scheduler) Takeable() uint64 {
 			}
 		}
 	}
-	return takeable
+	return takeable &^ s.offers.opening
 }
 
 // Wake returns the next time at which something that only time ends may end, 0 for never: a limit or a lack of credit, a start rate's
@@ -275,7 +281,10 @@ func (s *Scheduler) Takeable() uint64 {
 func (s *Scheduler) Wake(now cell.Instant) cell.Instant {
 	s.Advance(now)
 	if !s.pending.empty() {
-		return s.now
+		return s.soon(s.chores.moved)
+	}
+	if s.offers.opening != 0 {
+		return s.soon(s.chores.refiled)
 	}
 	wake := sooner(s.turns.Wake(), s.lendWake())
 	if s.keep.judging.len()+s.keep.filling.len() > 0 {

@@ -41,9 +41,9 @@ func (x *sideline) of(t *tenant, class int) *lane { return x.lanes[lowerID{t, cl
 
 // laneFor returns the lane that a job waits in, and makes it when there is none.
 func (s *Scheduler) laneFor(j *job) *lane {
-	c := j.Lane.Class
+	c := j.class
 	if !j.Sidelined || s.everybody != nil {
-		return s.laneOf(j.owner, c, j.Operation)
+		return s.laneOf(j.owner, c, j.operation.name)
 	}
 	l := s.sideline.of(j.owner, c.Index())
 	if l == nil {

@@ -134,11 +134,11 @@ func (s *Scheduler) keysSeen(t *tenant) []*key {
 func (k *key) sleepers() int64 {
 	n := int64(0)
 	for _, w := range k.waits[:min(len(k.waits), headsSeen)] {
-		seen, jobs := min(len(w.strands), headsSeen), 0
-		for _, st := range w.strands[:seen] {
-			jobs += len(st.jobs)
+		seen, jobs := min(w.strands.len(), headsSeen), 0
+		for _, st := range w.strands.some(seen) {
+			jobs += st.jobs.len()
 		}
-		n += int64(jobs * len(w.strands) / seen)
+		n += int64(jobs * w.strands.len() / seen)
 	}
 	return n
 }

@@ -7,7 +7,7 @@ import "github.com/fairlead/fairlead/cell"
 type strand struct {
 	queue  *queue
 	keys   keySet
-	jobs   cell.Heap[*job, laneOrder]
+	jobs   pile[*job, laneOrder]
 	asleep *wait // nil while it is awake
 	gate   *gate // nil until one of its keys is full
 	at     int32 // in queue.awake or asleep.strands
@@ -15,7 +15,7 @@ type strand struct {
 	topAt [len(keySet{})]int32
 }
 
-func (st *strand) head() *job { return st.jobs.First() }
+func (st *strand) head() *job { return st.jobs.first() }
 
 // headOrder is the order of strands by their best jobs.
 type headOrder struct{}
@@ -34,13 +34,14 @@ type queue struct {
 	operation *operation
 	bare      strand             // its jobs without keys
 	keyed     map[keySet]*strand // its jobs with keys
-	awake     cell.Heap[*strand, headOrder]
+	awake     pile[*strand, headOrder]
 	asleep    []*wait // where the others are, in no particular order
 	top       *strand
-	size      int  // jobs
-	paused    bool // it offers nothing, whatever could run
-	laneAt    int  // in lane.queues
-	opAt      int  // in operation.queues
+	sets      uint64 // offers.having, but while its operation is being refiled
+	size      int    // jobs
+	paused    bool   // it offers nothing, whatever could run
+	laneAt    int    // in lane.queues
+	opAt      int    // in operation.queues
 	unsettled bool
 	length    length // of its jobs
 	pace      pace
@@ -86,22 +87,22 @@ func (s *Scheduler) push(st *strand, j *job) {
 	q := st.queue
 	q.grow(1)
 	j.strand = st
-	st.jobs.Push(j)
+	st.jobs.push(j)
 	switch {
 	case st.head() != j: // the strand stays where it is
 		return
-	case len(st.jobs) > 1 && st.asleep != nil:
-		st.asleep.strands.Fix(st)
+	case st.jobs.len() > 1 && st.asleep != nil:
+		st.asleep.strands.fix(st)
 		if k := st.asleep.key; k.room() {
 			s.wake(k, q) // it may have come before whoever is awake
 		}
-	case len(st.jobs) > 1:
-		q.awake.Fix(st)
+	case st.jobs.len() > 1:
+		q.awake.fix(st)
 	default:
 		if k := st.keys.full(); k != nil {
 			s.sleep(st, k)
 		} else {
-			q.awake.Push(st)
+			q.awake.push(st)
 		}
 	}
 	s.settle(q)
@@ -112,22 +113,22 @@ func (s *Scheduler) pull(j *job) {
 	st := j.strand
 	q := st.queue
 	head := st.head() == j
-	st.jobs.Remove(j)
+	st.jobs.remove(j)
 	j.strand = nil
 	q.grow(-1)
-	empty := len(st.jobs) == 0
+	empty := st.jobs.len() == 0
 	switch {
 	case !head:
 		return
 	case st.asleep != nil && empty:
 		s.unsleep(st)
 	case st.asleep != nil:
-		st.asleep.strands.Fix(st)
+		st.asleep.strands.fix(st)
 	case empty:
-		q.awake.Remove(st)
+		q.awake.remove(st)
 		s.wakeBehind(&st.keys, q)
 	default:
-		q.awake.Fix(st)
+		q.awake.fix(st)
 		s.wakeBehind(&st.keys, q)
 	}
 	s.settle(q)
@@ -135,7 +136,7 @@ func (s *Scheduler) pull(j *job) {
 		delete(q.keyed, st.keys)
 		s.unwatchKeys(st)
 		s.unref(&st.keys)
-		st.jobs = spare(st.jobs)
+		st.jobs = st.jobs.spare()
 		*st = strand{jobs: st.jobs}
 		s.spareStrands.put(st)
 	}
@@ -151,7 +152,7 @@ func (s *Scheduler) settle(q *queue) {
 		return
 	}
 	for {
-		top := q.awake.First()
+		top := q.awake.first()
 		if top == nil {
 			s.crown(q, nil)
 			return
@@ -170,7 +171,7 @@ func (s *Scheduler) settle(q *queue) {
 			return
 		}
 		s.pending.moves--
-		q.awake.Remove(top)
+		q.awake.remove(top)
 		s.sleep(top, k)
 		s.wakeBehind(&top.keys, q)
 	}

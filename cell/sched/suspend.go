@@ -90,7 +90,7 @@ func (t *tenant) queued(whose *tenant, class int) []*job {
 	}
 	var jobs []*job
 	for _, q := range l.queues {
-		for _, j := range q.bare.jobs {
+		for _, j := range q.bare.jobs.all() {
 			if j.owner == whose {
 				jobs = append(jobs, j)
 			}

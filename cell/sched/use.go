@@ -61,14 +61,14 @@ type Place struct {
 
 // Place returns where a job stands that waits; false when it does not. What it takes does not grow with how many jobs wait.
 func (s *Scheduler) Place(id cell.JobID) (Place, bool) {
-	j := s.jobs[id]
+	j := s.jobs.get(id)
 	if j == nil || !j.waits() {
 		return Place{}, false
 	}
 	s.observe()
 	p := Place{Position: 1, Tenants: 1}
-	op := s.offers.operations[j.Operation]
-	l := j.owner.lanes[j.Lane.Class.Index()]
+	op := s.offers.present(j.operation)
+	l := j.owner.lanes[j.class.Index()]
 	if j.strand != nil {
 		l = j.strand.queue.lane
 	}
@@ -78,13 +78,13 @@ func (s *Scheduler) Place(id cell.JobID) (Place, bool) {
 		n, estimated := s.ahead(l, j, op)
 		p.Position, p.Estimated = p.Position+n, estimated
 	}
-	if op == nil || j.owner.aside(j.Lane.Class.Index(), j.Operation) {
+	if op == nil || j.owner.aside(j.class.Index(), j.operation.name) {
 		return p, true
 	}
 	for sets := op.sets & s.offers.live & s.offers.of(hand); sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		p.MayTake = p.MayTake || s.mayTake(j.Lane.Class.Index(), set) && !s.keptFrom(j, set)
-		p.Tenants = max(p.Tenants, int64(s.turns.Waiting(j.Lane.Class, set)))
+		p.MayTake = p.MayTake || s.mayTake(j.class.Index(), set) && !s.keptFrom(j, set)
+		p.Tenants = max(p.Tenants, int64(s.turns.Waiting(j.class, set)))
 	}
 	return p, true
 }
@@ -95,14 +95,14 @@ const headsSeen = 128
 // heads returns jobs that are the next of their strands: the best of the queue that no key blocks, the best of those that each key blocks, and some more
 // where there are not many.
 func (q *queue) heads() []*job {
-	awake := q.awake[:min(len(q.awake), headsSeen)]
+	awake := q.awake.some(headsSeen)
 	asleep := q.asleep[:min(len(q.asleep), headsSeen)]
 	heads := make([]*job, 0, len(awake)+len(asleep))
 	for _, st := range awake {
 		heads = append(heads, st.head())
 	}
 	for _, w := range asleep {
-		for _, st := range w.strands[:min(len(w.strands), headsSeen/len(asleep))] {
+		for _, st := range w.strands.some(headsSeen / len(asleep)) {
 			heads = append(heads, st.head())
 		}
 	}
@@ -115,7 +115,7 @@ func (l *lane) heads() []*job {
 	for _, q := range l.queues[:min(len(l.queues), headsSeen)] {
 		if len(heads) < headsSeen {
 			heads = append(heads, q.heads()...)
-		} else if st := q.awake.First(); st != nil {
+		} else if st := q.awake.first(); st != nil {
 			heads = append(heads, st.head())
 		}
 	}
@@ -133,8 +133,7 @@ func (s *Scheduler) Oldest(id cell.Lane) (cell.Instant, bool) {
 	heads := t.lanes[id.Class.Index()].heads()
 	for _, head := range heads {
 		// Those behind it may have waited for longer: it stands first if it came first, though it was delayed.
-		jobs := head.strand.jobs
-		for _, j := range jobs[:min(len(jobs), 1+headsSeen/len(heads))] {
+		for _, j := range head.strand.jobs.some(1 + headsSeen/len(heads)) {
 			oldest = min(oldest, j.since())
 		}
 	}
@@ -150,7 +149,7 @@ func (s *Scheduler) First(id cell.Lane) (cell.JobID, bool) {
 	}
 	var best *job
 	l := t.lanes[id.Class.Index()]
-	for _, q := range l.queues {
+	for _, q := range l.walked() {
 		best = q.better(best)
 	}
 	if best != nil {

@@ -34,15 +34,15 @@ func sameBudgets(a, b cell.Units) bool {
 
 // queueFor returns the lane's queue for a job, and makes it when there is none.
 func (s *Scheduler) queueFor(l *lane, j *job) *queue {
-	op := s.operation(j.Operation)
+	op := j.operation
 	var last *queue
 	for q, n := l.queue(op), 1; q != nil; q, n = q.sibling, n+1 {
-		if last = q; sameBudgets(q.named, j.Budgets) || n == siblingsMax {
+		if last = q; sameBudgets(q.named, j.extra().budgets) || n == siblingsMax {
 			return q
 		}
 	}
 	q := s.newQueue(l, op, last)
-	if q.named = j.Budgets; s.budgets.on() && !l.lower {
+	if q.named = j.extra().budgets; s.budgets.on() && !l.lower {
 		if needs := s.budgets.needs(j); needs.n > 0 {
 			s.enrol(q, needs.list[0].fund)
 		}

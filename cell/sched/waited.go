@@ -25,15 +25,15 @@ type watch struct {
 // Backdate says that a job which has just been added was ready since an earlier time, and which
 // part that counts for.
 func (s *Scheduler) Backdate(id cell.JobID, ready cell.Instant, part cell.WaitPart) {
-	if j := s.jobs[id]; j != nil && j.mark != nil {
-		j.earlier, j.earlierPart = max(0, s.now.Sub(ready)), part
+	if j := s.jobs.get(id); j != nil && j.mark != nil {
+		j.earlier, j.earlierPart = j.mark.sums.at.Sub(min(ready, s.now)), part
 	}
 }
 
 // Waited returns a job's wait until the latest time that the scheduler was told; false when it
 // does not wait, or waits are not measured.
 func (s *Scheduler) Waited(id cell.JobID) (w cell.Wait, ok bool) {
-	j := s.jobs[id]
+	j := s.jobs.get(id)
 	if j == nil || j.mark == nil {
 		return w, false
 	}
@@ -81,9 +81,15 @@ func (s *Scheduler) gateOf(j *job) *gate {
 // beginWait starts to measure the wait of a job that was just added. A sidelined job was promised
 // no time, and is not measured.
 func (s *Scheduler) beginWait(j *job) {
-	if !s.cfg.WaitsOff && !j.Sidelined {
-		j.mark, j.earlier = s.markAt(s.gateOf(j)), 0
+	if s.cfg.WaitsOff || j.Sidelined {
+		return
 	}
+	behind := 0
+	if j.strand != nil && j.Priority <= 0 {
+		behind = max(j.strand.jobs.len(), j.strand.queue.awake.len()) - 1
+	}
+	j.mark = s.markAt(s.gateOf(j), behind)
+	j.earlier = j.mark.sums.at.Sub(s.now)
 }
 
 // endWait leaves the wait of a job that is being granted in watch.granted.
@@ -117,6 +123,9 @@ func (s *Scheduler) sinceMark(j *job, x *sums) {
 func (s *Scheduler) waited(j *job, w *cell.Wait) {
 	var x sums
 	s.sinceMark(j, &x)
+	if j.earlier < 0 {
+		x.shorten(-j.earlier)
+	}
 	*w = cell.Wait{}
 	copy(w.Parts[:waitSlots], x.time[:])
 	slots := x.time[waitSlots]
@@ -134,7 +143,7 @@ func (s *Scheduler) waited(j *job, w *cell.Wait) {
 	reserved := min(slots-own, portion(slots, x.reserved, x.all))
 	w.Parts[cell.WaitOwnJobs], w.Parts[cell.WaitReserved] = own, reserved
 	w.Parts[cell.WaitNeighbours] = slots - own - reserved
-	w.Parts[j.earlierPart] += j.earlier
+	w.Parts[j.earlierPart] += max(0, j.earlier)
 }
 
 // rank names a neighbour in a wait if it is among the largest.

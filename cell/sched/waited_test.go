@@ -266,7 +266,7 @@ func (d *diary) workersOf(it *Item) (all, free []*diaryWorker) {
 
 // reasonFor goes by what Explain looks at, and by no gate.
 func (d *diary) reasonFor(it *Item) cell.WaitPart {
-	j := d.jobs[it.ID]
+	j := d.jobs.get(it.ID)
 	if j.parked {
 		return cell.WaitStopping
 	}

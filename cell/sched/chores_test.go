@@ -1,0 +1,277 @@
+package sched
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+)
+
+// throng is a desk at which thousands of tenants wait for the operation "many", a job each.
+type throng struct {
+	*desk
+
+	ids []cell.JobID
+}
+
+const throngSize = 5000
+
+func newThrong(t *testing.T) *throng {
+	t.Helper()
+	x := &throng{desk: newDesk(t, nil)}
+	for n := range throngSize {
+		p := cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault}
+		if n == throngSize-1 {
+			p.Reservation[1] = 1e6
+		}
+		x.policy(p)
+		x.ids = append(x.ids, x.add(Item{Lane: laneOf(p.Tenant), Operation: "many"}))
+	}
+	return x
+}
+
+// openAll opens an offer set and lets everybody enter it.
+func (x *throng) openAll(operations ...cell.Operation) OfferID {
+	offer := x.open(operations...)
+	x.awaitOpening()
+	return offer
+}
+
+// fillPlaces leaves no place for another offer set but that of one without workers.
+func (x *throng) fillPlaces() {
+	for n := range OffersMax - 2 {
+		x.open(cell.Operation(fmt.Sprint("other", n)))
+	}
+}
+
+// states returns all that is known of each tenant's queue, in the scheduler and in the tree.
+func (x *throng) states() []any {
+	type state struct {
+		sets, active uint64
+		length       length
+		shared, own  *gate
+		booked       int
+		claimed      bool
+		short        [tiers]bool
+	}
+	all := make([]any, len(x.ids))
+	for i, id := range x.ids {
+		j := x.jobs.get(id)
+		if j == nil || j.strand == nil {
+			continue
+		}
+		q := j.strand.queue
+		st := state{sets: q.sets, active: q.lane.active, length: q.length, shared: q.shared, own: q.own}
+		if st.claimed = q.claim != nil; st.claimed {
+			st.booked = q.claim.booked
+		}
+		for l := range long {
+			st.short[l] = q.lane.node().Active(rotation(1, l))
+		}
+		all[i] = st
+	}
+	return all
+}
+
+// TestWorkOfAnInstantIsBounded causes everything that concerns all tenants, and makes as many calls
+// at each instant as a leader does for an entry. It counts the tenants that an instant has changed.
+func TestWorkOfAnInstantIsBounded(t *testing.T) {
+	const most = 1024
+	for name, c := range map[string]struct{ prepare, cause func(*throng) }{
+		"the first worker": {cause: func(x *throng) { x.open("many") }},
+		"a place is taken over": {
+			prepare: func(x *throng) {
+				old := x.openAll("many")
+				x.fillPlaces()
+				x.Leave(old)
+			},
+			cause: func(x *throng) { x.open("new") },
+		},
+		"slots are kept": {
+			prepare: func(x *throng) {
+				x.openAll("many")
+				for _, q := range x.operation("many").queues {
+					x.SetEstimate(q.lane.owner.node.ID(), "many", cell.Estimate{Mean: 1000, Samples: 20})
+				}
+			},
+			cause: func(x *throng) { x.openShort(1, quick) },
+		},
+		"the first job of an operation ends": {
+			prepare: func(x *throng) { x.offer = x.openAll("many") },
+			cause: func(x *throng) {
+				g, _ := x.Next(x.ask(x.offer))
+				x.Ran(g.Item.ID, time.Millisecond)
+			},
+		},
+		"a budget is deleted": {
+			prepare: func(x *throng) {
+				limit := cell.BudgetLimit{Units: 10}
+				x.SetBudgets([]budget.Share{{Budget: cell.Budget{ID: "b", Limit: limit}, Units: 10}})
+				for _, q := range x.operation("many").queues {
+					x.enrol(q, x.budgets.all[0])
+				}
+			},
+			cause: func(x *throng) { x.SetBudgets(nil) },
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newThrong(t)
+			if c.prepare != nil {
+				c.prepare(x)
+			}
+			before, total := x.states(), 0
+			c.cause(x)
+			for changed := 1; changed > 0; total += changed {
+				for range 500 {
+					x.Advance(x.now)
+				}
+				after := x.states()
+				changed = 0
+				for i := range after {
+					if after[i] != before[i] {
+						changed++
+					}
+				}
+				if changed > most {
+					t.Fatalf("one instant has changed %d of %d tenants", changed, throngSize)
+				}
+				if at := x.Wake(x.now); changed > 0 && at > x.now && at.Sub(x.now) <= time.Millisecond {
+					x.Advance(at)
+				}
+				before = after
+			}
+			if total < throngSize {
+				t.Errorf("only %d of %d tenants were reached by following Wake", total, throngSize)
+			}
+			x.check()
+		})
+	}
+}
+
+// TestOpeningInPiecesDecidesTheSame compares with an offer set that all enter at once. The tenant
+// that enters last has a reservation, and so the first turn.
+func TestOpeningInPiecesDecidesTheSame(t *testing.T) {
+	whole, pieces := newThrong(t), newThrong(t)
+	whole.chores.refiled = math.MaxInt
+	offer := whole.open("many")
+	pieces.open("many")
+	for pieces.offers.opening != 0 {
+		if g, ok := pieces.Next(pieces.ask(offer)); ok || pieces.Takeable() != 0 {
+			t.Fatalf("%v is granted, or %b takeable, before all have entered", g.Item.ID, pieces.Takeable())
+		}
+		pieces.Advance(pieces.Wake(pieces.now))
+	}
+	if got, want := pieces.rest(offer, throngSize), whole.rest(offer, throngSize); got != want {
+		t.Errorf("granted %.80s, not %.80s", got, want)
+	}
+}
+
+// TestOpeningMissesNobody has jobs come and go, hands change and places be taken over, while offer
+// sets open a few queues at a time.
+func TestOpeningMissesNobody(t *testing.T) {
+	for seed := range uint64(10) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		x := &throng{desk: newDesk(t, nil)}
+		x.fillPlaces()
+		names := []cell.Operation{"a", "b", "c"}
+		offer, lane := x.open("a"), func() cell.Lane {
+			return laneOf(cell.TenantID(fmt.Sprint("t", rng.IntN(20))))
+		}
+		for range 600 {
+			x.chores.refiled = rng.IntN(3)
+			switch rng.IntN(16) {
+			case 0:
+				var err error
+				ops := SortOperations([]cell.Operation{names[rng.IntN(3)], names[rng.IntN(3)]})
+				if offer, err = x.Change(offer, ops, cell.WorkerGroup(rng.IntN(2))); err != nil {
+					t.Fatal(err)
+				}
+			case 1:
+				x.policy(cell.TenantPolicy{Tenant: lane().Tenant, Weight: 1000, Groups: rng.Uint64N(2)})
+			case 2:
+				x.openShort(1+OffersMax-2, brief)
+			case 3:
+				x.Suspend(lane())
+			case 4, 5:
+				x.Resume(lane())
+			case 6, 7:
+				if g, ok := x.Next(x.ask(offer)); ok {
+					x.Ran(g.Item.ID, time.Millisecond)
+					x.Drop(g.Item.ID)
+				}
+			case 8, 9, 10, 11:
+				x.Remove(id(x.seq - rng.Uint64N(40)))
+			default:
+				x.add(Item{Lane: lane(), Operation: names[rng.IntN(3)]})
+			}
+			x.check()
+		}
+	}
+}
+
+// TestBacklogGrowsInSmallSteps counts the bytes that each few jobs of a flood allocate, which is
+// also what is copied for them, and what a waiting job takes in the end.
+func TestBacklogGrowsInSmallSteps(t *testing.T) {
+	const jobs, step, stepMax = 200_000, 100, 900 << 10 // a list of all would take more
+	for name, c := range map[string]struct {
+		keyed  bool
+		jobMax float64 // bytes
+	}{"plain": {false, 155}, "a key each": {true, 700}} {
+		t.Run(name, func(t *testing.T) {
+			m := newMill(t, 1, 0, nil)
+			before := heapBytes()
+			var stats runtime.MemStats
+			for n := range uint64(jobs) {
+				it := Item{ID: id(100 + n), Lane: laneOf("tenant0"), Operation: "a", Seq: 100 + n}
+				if c.keyed {
+					it.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint(n), Max: 1}}
+				}
+				m.Advance(m.now + 1000) // each comes by itself
+				if m.add(it); n%step == 0 && n >= jobs*3/4 {
+					was := stats.TotalAlloc
+					runtime.ReadMemStats(&stats)
+					if took := float64(stats.TotalAlloc - was); was > 0 && took > stepMax {
+						t.Fatalf("%d jobs after %d allocate %.0f bytes", step, n, took)
+					}
+				}
+			}
+			each := (heapBytes() - before) / jobs
+			if t.Logf("%.0f bytes for each job", each); each > c.jobMax {
+				t.Errorf("that is more than %.0f", c.jobMax)
+			}
+			for n := range uint64(jobs) {
+				m.Remove(id(100 + n))
+			}
+			if left := (heapBytes() - before) / jobs; !c.keyed && left > 3 {
+				t.Errorf("%.0f bytes stay for each job that is gone", left)
+			}
+			runtime.KeepAlive(m)
+		})
+	}
+}
+
+// TestSharedMarksKeepWaitsExact has jobs join a long queue first without a worker and then beside
+// one that does not ask.
+func TestSharedMarksKeepWaitsExact(t *testing.T) {
+	d := newDesk(t, nil)
+	const jobs, apart = 1000, 10 * time.Millisecond
+	for n := range jobs {
+		if n == jobs/2 {
+			d.Staff(d.offer, [2]bool{true, true}, 1, 1)
+		}
+		d.add(Item{Lane: laneOf("a")})
+		d.Advance(d.now.Add(apart))
+	}
+	for n := range jobs {
+		w, _ := d.Waited(id(uint64(n + 1)))
+		off := (w.Parts[cell.WaitNoWorker] - time.Duration(max(0, jobs/2-n))*apart).Abs()
+		if w.Parts.Total() != time.Duration(jobs-n)*apart || off > time.Duration(n/markPart)*apart {
+			t.Fatalf("job %d has waited %v", n, w.Parts)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package sched
+
+import (
+	"encoding/binary"
+	"iter"
+	"math/bits"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// index finds jobs by their ids. Unlike a map it does not store an id a second time, which halves
+// it, and it shrinks after a flood. Its shards resize one by one, so no call moves many jobs.
+type index struct {
+	seed   uint64
+	shards [1 << shardBits]shard
+}
+
+const (
+	shardBits     = 9
+	shardSlotsMin = 8
+)
+
+// shard is a hash table with linear probing, of a power of two of slots. The hashes lie apart, so
+// that neither probing nor resizing reads a job, and the collector reads none of them.
+type shard struct {
+	hashes []uint32 // 0 for a free slot
+	jobs   []*job
+	used   int
+}
+
+// locate returns an id's shard and its hash there.
+func (x *index) locate(id cell.JobID) (*shard, uint32) {
+	const odd = 0x9e3779b97f4a7c15 // 2^64 by the golden ratio
+	mix := func(v uint64) uint64 {
+		high, low := bits.Mul64(v, odd)
+		return high ^ low
+	}
+	h := mix(mix(binary.BigEndian.Uint64(id[:8])^x.seed) ^ binary.BigEndian.Uint64(id[8:]))
+	h = mix(h)
+	return &x.shards[h>>(64-shardBits)], uint32(h) | 1<<31 //nolint:gosec // the low half
+}
+
+// get returns the job of an id, or nil.
+func (x *index) get(id cell.JobID) *job {
+	sh, hash := x.locate(id)
+	if sh.used == 0 {
+		return nil
+	}
+	for at := sh.home(hash); sh.hashes[at] != 0; at = sh.after(at) {
+		if sh.hashes[at] == hash && sh.jobs[at].ID == id {
+			return sh.jobs[at]
+		}
+	}
+	return nil
+}
+
+// add files a job whose id is not there yet.
+func (x *index) add(j *job) {
+	sh, hash := x.locate(j.ID)
+	if sh.used++; 5*sh.used > 4*len(sh.hashes) {
+		sh.resize(max(shardSlotsMin, 2*len(sh.hashes)))
+	}
+	sh.put(hash, j)
+}
+
+// remove takes out a job that is there.
+func (x *index) remove(j *job) {
+	sh, hash := x.locate(j.ID)
+	free := sh.home(hash)
+	for sh.jobs[free] != j {
+		free = sh.after(free)
+	}
+	// Whoever had to pass the slot moves back, so that a search may stop at the first free one.
+	mask := len(sh.hashes) - 1
+	for at := sh.after(free); sh.hashes[at] != 0; at = sh.after(at) {
+		if (at-sh.home(sh.hashes[at]))&mask >= (at-free)&mask {
+			sh.hashes[free], sh.jobs[free] = sh.hashes[at], sh.jobs[at]
+			free = at
+		}
+	}
+	sh.hashes[free], sh.jobs[free] = 0, nil
+	if sh.used--; len(sh.hashes) > 4*shardSlotsMin && 8*sh.used < len(sh.hashes) {
+		sh.resize(len(sh.hashes) / 2)
+	}
+}
+
+// all yields every job, in no particular order.
+func (x *index) all() iter.Seq[*job] {
+	return func(yield func(*job) bool) {
+		for i := range x.shards {
+			if x.shards[i].used == 0 {
+				continue
+			}
+			for _, j := range x.shards[i].jobs {
+				if j != nil && !yield(j) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (sh *shard) home(hash uint32) int { return int(hash) & (len(sh.hashes) - 1) }
+func (sh *shard) after(at int) int     { return (at + 1) & (len(sh.hashes) - 1) }
+
+func (sh *shard) put(hash uint32, j *job) {
+	at := sh.home(hash)
+	for sh.hashes[at] != 0 {
+		at = sh.after(at)
+	}
+	sh.hashes[at], sh.jobs[at] = hash, j
+}
+
+func (sh *shard) resize(slots int) {
+	hashes, jobs := sh.hashes, sh.jobs
+	sh.hashes, sh.jobs = make([]uint32, slots), make([]*job, slots)
+	for at, hash := range hashes {
+		if hash != 0 {
+			sh.put(hash, jobs[at])
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package sched
+
+import (
+	"fmt"
+	"iter"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// pile is a cell.Heap for what a tenant may have millions of. It grows and shrinks by pages: a
+// slice would copy all its elements now and then, while the whole cell waits.
+type pile[T comparable, O cell.HeapOrder[T]] struct {
+	near []T       // the first page
+	far  *pages[T] // the others; nil for none
+}
+
+const pageLen = 2048
+
+type pages[T any] struct {
+	list []*[pageLen]T
+	used int
+}
+
+func (p *pile[T, O]) len() int {
+	if p.far == nil {
+		return len(p.near)
+	}
+	return len(p.near) + p.far.used
+}
+
+func (p *pile[T, O]) slot(i int) *T {
+	if i < pageLen {
+		return &p.near[i]
+	}
+	return &p.far.list[uint(i)/pageLen-1][uint(i)%pageLen]
+}
+
+// at returns the element at a place of the binary heap.
+func (p *pile[T, O]) at(i int) T { return *p.slot(i) }
+
+// first returns the least element, and the zero value when there is none.
+func (p *pile[T, O]) first() (x T) {
+	if len(p.near) > 0 {
+		x = p.near[0]
+	}
+	return x
+}
+
+// some returns the elements at the first places, at most n and a page of them.
+func (p *pile[T, O]) some(n int) []T { return p.near[:min(len(p.near), n)] }
+
+// all yields the elements with their places.
+func (p *pile[T, O]) all() iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		for i := range p.len() {
+			if !yield(i, p.at(i)) {
+				return
+			}
+		}
+	}
+}
+
+// push adds x, which is not in the pile.
+func (p *pile[T, O]) push(x T) {
+	if len(p.near) < pageLen {
+		p.near = append(p.near, x)
+	} else {
+		if p.far == nil {
+			p.far = &pages[T]{}
+		}
+		if p.far.used++; p.far.used > pageLen*len(p.far.list) {
+			p.far.list = append(p.far.list, new([pageLen]T))
+		}
+	}
+	p.put(p.up(p.len()-1, 0, x), x)
+}
+
+// fix moves x, which has become greater or less, to where it belongs.
+func (p *pile[T, O]) fix(x T) {
+	var o O
+	p.sift(int(*o.Index(x)), x)
+}
+
+// remove takes x out without comparing it, so what x was ordered by may be gone already.
+func (p *pile[T, O]) remove(x T) {
+	var o O
+	var none T
+	end := p.len() - 1
+	last := p.at(end)
+	*p.slot(end) = none
+	if end < pageLen {
+		p.near, p.far = p.near[:end], nil
+	} else if p.far.used--; len(p.far.list) > p.far.used/pageLen+2 {
+		takeLast(&p.far.list)
+	}
+	if i := int(*o.Index(x)); i < end {
+		p.sift(i, last)
+	}
+}
+
+// sift puts x where it belongs, beginning at the free place i. Most that go down go to the bottom,
+// so the free place goes there first and x comes up from there: that halves the comparisons.
+func (p *pile[T, O]) sift(i int, x T) {
+	var o O
+	if to := p.up(i, 0, x); to != i {
+		p.put(to, x)
+		return
+	}
+	top := i
+	for n, child := p.len(), 2*i+1; child < n; child = 2*i + 1 {
+		least := p.at(child)
+		if child+1 < n {
+			if right := p.at(child + 1); o.Before(right, least) {
+				child, least = child+1, right
+			}
+		}
+		p.put(i, least)
+		i = child
+	}
+	p.put(p.up(i, top, x), x)
+}
+
+// up moves the free place i up, to top at most, while x comes before its parent, and returns it.
+func (p *pile[T, O]) up(i, top int, x T) int {
+	var o O
+	for i > top {
+		parent := p.at((i - 1) / 2)
+		if !o.Before(x, parent) {
+			break
+		}
+		p.put(i, parent)
+		i = (i - 1) / 2
+	}
+	return i
+}
+
+func (p *pile[T, O]) put(i int, x T) {
+	var o O
+	*p.slot(i), *o.Index(x) = x, int32(i)
+}
+
+// spare returns an empty pile that keeps the room of p, which is empty, when that is small.
+func (p *pile[T, O]) spare() pile[T, O] {
+	if cap(p.near) > spareRoomMax {
+		return pile[T, O]{}
+	}
+	return pile[T, O]{near: p.near[:0]}
+}
+
+// check returns an error unless the elements are in order and know their places.
+func (p *pile[T, O]) check(name string) error {
+	var o O
+	for i, x := range p.all() {
+		if int(*o.Index(x)) != i {
+			return fmt.Errorf("%s: the element at %d believes to be at %d", name, i, *o.Index(x))
+		}
+		if i > 0 && o.Before(x, p.at((i-1)/2)) {
+			return fmt.Errorf("%s: the element at %d is before its parent", name, i)
+		}
+	}
+	return nil
+}

@@ -15,8 +15,8 @@ type Filling struct {
 	leader   *Leader
 	capacity [2]cell.Rate
 	begun    bool
-	tenants  int // known to the scheduler
-	jobs     int
+	// How many of each the scheduler knows.
+	organizations, tenants, jobs int
 }
 
 // Begin begins what New does.
@@ -49,14 +49,20 @@ func Begin(cfg Config, state *engine.State, now cell.Instant) (*Filling, error) 
 	return f, nil
 }
 
-// Step takes in so many tenants and jobs of the state. It returns the leader once that was all, and an error when the state cannot be led.
+// Step takes in so many organizations, tenants and jobs of the state. It returns the leader once
+// that was all, and an error when the state cannot be led.
 func (f *Filling) Step(now cell.Instant, records int) (*Leader, error) {
 	l := f.leader
 	l.last = max(l.last, now)
 	if !f.begun {
 		f.begun = true
 		l.fillBudgets()
-		return nil, l.fillOrganizations()
+	}
+	for ; records > 0 && f.organizations < l.state.OrganizationCount(); records-- {
+		if err := l.fillOrganization(l.state.OrganizationAt(f.organizations)); err != nil {
+			return nil, err
+		}
+		f.organizations++
 	}
 	for ; records > 0 && f.tenants < l.state.TenantCount(); records-- {
 		if err := l.fillTenant(l.state.TenantAt(f.tenants)); err != nil {
@@ -70,29 +76,28 @@ func (f *Filling) Step(now cell.Instant, records int) (*Leader, error) {
 		}
 		f.jobs++
 	}
-	if f.tenants < l.state.TenantCount() || f.jobs < l.state.JobCount() {
+	if f.organizations < l.state.OrganizationCount() || f.tenants < l.state.TenantCount() ||
+		f.jobs < l.state.JobCount() {
 		return nil, nil //nolint:nilnil // there is more to do
 	}
 	l.sched.BoundCapacity(f.capacity)
 	return l, nil
 }
 
-// fillOrganizations tells the scheduler what organizations are promised, and what they have had of it.
-func (l *Leader) fillOrganizations() error {
-	for _, o := range l.state.Organizations() {
-		id := o.Policy.Organization
-		if err := l.sched.SetOrganization(o.Policy); err != nil {
-			return fmt.Errorf("organization %s: %w", id, err)
-		}
-		l.sched.RestoreOrganization(id, o.Account)
-		if owes(o.Account.Lanes[0]) || owes(o.Account.Lanes[1]) {
-			l.debts.owe(debtor{organization: id})
-		}
+// fillOrganization tells the scheduler what an organization is promised, and what it has had of it.
+func (l *Leader) fillOrganization(o *engine.Organization) error {
+	id := o.Policy.Organization
+	if err := l.sched.SetOrganization(o.Policy); err != nil {
+		return fmt.Errorf("organization %s: %w", id, err)
+	}
+	l.sched.RestoreOrganization(id, o.Account)
+	if owes(o.Account.Lanes[0]) || owes(o.Account.Lanes[1]) {
+		l.debts.owe(debtor{organization: id})
 	}
 	return nil
 }
 
-// fillTenant is fillOrganizations for a tenant, with what is known of its jobs' costs.
+// fillTenant is fillOrganization for a tenant, with what is known of its jobs' costs.
 func (l *Leader) fillTenant(t *engine.Tenant) error {
 	id := t.Policy.Tenant
 	p, _ := reserved(t)

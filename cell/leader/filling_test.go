@@ -37,6 +37,33 @@ func waitingState(tb testing.TB, tenants, jobs int) *engine.State {
 	return state
 }
 
+// TestStepsAreSmall counts the bytes that each step allocates, which grow with what it takes in.
+func TestStepsAreSmall(t *testing.T) {
+	const each, records, most = 10_000, 128, 1 << 20
+	state := waitingState(t, each, 5*each)
+	facts := make([]engine.Fact, each)
+	for n := range facts {
+		id := cell.OrganizationID(fmt.Sprint("o", n))
+		p := cell.OrganizationPolicy{Organization: id, Weight: 1000, Epoch: 1}
+		facts[n] = &engine.OrganizationFact{Policy: p}
+	}
+	state.Apply(state.Index()+1, &engine.Entry{Time: state.Time(), Facts: facts})
+	f, err := Begin(DefaultConfig(), state, state.Time())
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for l := (*Leader)(nil); l == nil && err == nil; before = after {
+		l, err = f.Step(state.Time(), records)
+		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > most {
+			t.Fatalf("a step allocates %d bytes, up to %d organizations, %d tenants and %d jobs",
+				after.TotalAlloc-before.TotalAlloc, f.organizations, f.tenants, f.jobs)
+		}
+	}
+	if err != nil || f.organizations != each || f.leader.sched.Len() != 5*each {
+		t.Errorf("%d organizations are known, %d jobs wait: %v",
+			f.organizations, f.leader.sched.Len(), err)
+	}
+}
+
 // BenchmarkFill is what it takes to make a leader from a state.
 func BenchmarkFill(b *testing.B) {
 	for _, c := range []struct{ tenants, jobs int }{{20, 1_000_000}, {100_000, 0}} {

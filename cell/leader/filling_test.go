@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -61,6 +62,33 @@ func TestStepsAreSmall(t *testing.T) {
 	if err != nil || f.organizations != each || f.leader.sched.Len() != 5*each {
 		t.Errorf("%d organizations are known, %d jobs wait: %v",
 			f.organizations, f.leader.sched.Len(), err)
+	}
+}
+
+// TestFirstPollOfACrowd asks without waiting, for what more tenants have than enter an offer set
+// under one hold of the lock.
+func TestFirstPollOfACrowd(t *testing.T) {
+	state := waitingState(t, 300, 30_000)
+	now := state.Time()
+	l, err := New(DefaultConfig(), state, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &Call{Poll: &Poll{
+		Session: SessionID{Name: "w"}, Worker: "w", Operations: []cell.Operation{"report.render"},
+		Classes: [2]bool{true, true}, Slots: 1, Want: 1, Until: now, LeaseDuration: time.Minute,
+	}}
+	l.Enqueue(c)
+	for seals := 0; !c.done && seals < 100; seals++ {
+		if entry, _ := l.Seal(now, 1); entry != nil {
+			if _, err := l.Applied(now, state.Apply(state.Index()+1, entry)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		now = max(now+1, l.Wake())
+	}
+	if len(c.Poll.Leases) != 1 {
+		t.Errorf("%d leases: %v", len(c.Poll.Leases), c.Err)
 	}
 }
 

@@ -125,7 +125,7 @@ func (l *Leader) closePolls(polls *pollList) {
 		switch p := c.Poll; {
 		case p.abandoned:
 			l.closePoll(c)
-		case p.Until <= now:
+		case p.Until <= now && !l.early(c.session):
 			c.session.seen = now
 			l.closePoll(c)
 		default:

@@ -143,6 +143,10 @@ func (l *Leader) offer(s *session, p *Poll) error {
 	return nil
 }
 
+// early reports whether it is too soon to tell a worker that there is no job: its offer is new, and
+// the scheduler has yet to look through what waits.
+func (l *Leader) early(s *session) bool { return s.offered && l.sched.Opening(s.offer) }
+
 // staff tells the scheduler of slots and room that workers of the session's offer have more, or
 // less.
 func (l *Leader) staff(s *session, slots, room int64) {

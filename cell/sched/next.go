@@ -37,7 +37,7 @@ type Grant struct {
 // thrown out on the way: the state ends them.
 func (s *Scheduler) Next(ask Ask) (Grant, bool) {
 	s.Advance(ask.Now)
-	if s.offers.opening>>ask.Offer&1 == 1 {
+	if s.Opening(ask.Offer) {
 		return Grant{}, false // whose turn it is depends on queues that have yet to enter
 	}
 	admits, ok := s.admitsTo(ask)

@@ -75,6 +75,9 @@ func (s *Scheduler) Open(operations []cell.Operation, group cell.WorkerGroup) (O
 	return OfferID(i), nil
 }
 
+// Opening reports whether an offer set grants nothing yet because queues have still to enter it.
+func (s *Scheduler) Opening(id OfferID) bool { return s.offers.opening>>id&1 == 1 }
+
 // find returns where the offer set of that key is, or where it would go, -1 for nowhere: an empty place, or else the one without workers
 // that was opened the longest ago.
 func (o *offers) find(key string) (at int, known bool) {

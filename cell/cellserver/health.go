@@ -96,15 +96,16 @@ func (s *Server) measured(id cell.JobID) (*engine.Job, *laneHealth) {
 	return j, s.health[j.Lane.ID]
 }
 
-// measureAll begins anew with a state that was made by entries that nobody saw here. The caller holds mu.
-func (s *Server) measureAll() {
-	s.health = health{}
-	now := s.state.Time()
-	for i := range s.state.TenantCount() {
+// healthOf begins anew with a state that was made by entries that nobody saw here. It looks at every
+// tenant, so it is called before the state is shared.
+func healthOf(state *engine.State) health {
+	h, now := health{}, state.Time()
+	for i := range state.TenantCount() {
 		for _, c := range cell.Classes() {
-			s.health.follow(s.state.TenantAt(i).Lane(c), now, now)
+			h.follow(state.TenantAt(i).Lane(c), now, now)
 		}
 	}
+	return h
 }
 
 // follow begins to measure a lane that is tracked, goes on when it is open again, keeps what is known of one that is fenced or follows its new home, and

@@ -110,9 +110,9 @@ func (s *Server) Restore(r io.Reader) error {
 		return err
 	}
 	s.cfg.Recorder.Restore(state)
+	health := healthOf(state)
 	s.mu.Lock()
-	s.state = state
-	s.measureAll()
+	s.state, s.health = state, health
 	var done []*leader.Call
 	if s.lead != nil {
 		done = s.depose()

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/document"
 )
 
 // Reseed returns the text of a scenario with another seed in the place of its own, so that the same work is drawn anew. The text must be one that
@@ -19,14 +20,14 @@ func Reseed(text []byte, seed uint64) ([]byte, error) {
 			Field: "seed", Problem: fmt.Sprintf("is %d, above %d", seed, int64(math.MaxInt64)), Remedy: "give a smaller number",
 		}
 	}
-	var root yaml.Node
-	if err := yaml.Unmarshal(text, &root); err != nil {
-		return nil, fmt.Errorf("the scenario as YAML: %w", err)
+	r := document.New("the scenario")
+	object := r.Root(text, len(text))
+	if err := r.Err(); err != nil {
+		return nil, err
 	}
-	if len(root.Content) != 1 || root.Content[0].Kind != yaml.MappingNode {
+	if object.Kind != yaml.MappingNode {
 		return text, nil
 	}
-	object := root.Content[0]
 	value := &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.FormatUint(seed, 10)}
 	found := false
 	for i := 0; i+1 < len(object.Content); i += 2 {
@@ -37,7 +38,7 @@ func Reseed(text []byte, seed uint64) ([]byte, error) {
 	if !found {
 		object.Content = append(object.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "seed"}, value)
 	}
-	out, err := yaml.Marshal(&root)
+	out, err := yaml.Marshal(object)
 	if err != nil {
 		return nil, fmt.Errorf("the scenario as YAML: %w", err)
 	}

@@ -47,3 +47,17 @@ func TestReseed(t *testing.T) {
 		t.Error("a seed that no text can have is taken")
 	}
 }
+
+// A scenario that loads can be given another seed, however it was saved.
+func TestReseedReadsWhatLoads(t *testing.T) {
+	const text = "cohorts: [{name: a, arrivals: {at: 0s, jobs: 1}, service: 1s}]\nworkers: {slots: 1}\n"
+	for _, saved := range []string{"\ufeff" + text, "---\n---\n" + text} {
+		changed, err := sim.Reseed([]byte(saved), 7)
+		if err != nil {
+			t.Fatalf("%q: %v", saved, err)
+		}
+		if s, err := sim.LoadScenario("s", changed, nil); err != nil || s.Seed != 7 {
+			t.Errorf("%q became %q: %v", saved, changed, err)
+		}
+	}
+}

@@ -105,9 +105,6 @@ func seenEnough(sums *[Count]time.Duration) bool {
 	return queued > max(queuedMin, outage) || outage > outageMin
 }
 
-// Empty reports whether nothing was added.
-func (e *Evidence) Empty() bool { return e.seconds == [Count]float32{} }
-
 func pointsTo(p cell.WaitPart) Cause {
 	switch p {
 	case cell.WaitSuspended:

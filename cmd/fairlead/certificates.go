@@ -38,7 +38,7 @@ func (a *app) sayExpiring(members []*fairleadv1.Member) {
 		if at.AsTime().After(a.now()) {
 			a.sayf("The certificate of %s ends at %s.", output.Safe(m.GetName()), a.when(at))
 		} else {
-			a.sayf("The certificate of %s expired at %s: the other agents refuse it.", output.Safe(m.GetName()), at.AsTime().UTC().Format(time.RFC3339))
+			a.sayf("The certificate of %s expired at %s: the other agents refuse it.", output.Safe(m.GetName()), utcText(at.AsTime()))
 		}
 	}
 	if said {

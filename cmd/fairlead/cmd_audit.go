@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -51,7 +50,7 @@ func (a *app) auditView() output.View[*fairleadv1.AuditRecord] {
 		),
 		Row: func(r *fairleadv1.AuditRecord) []string {
 			return []string{
-				strconv.FormatUint(r.GetSequence(), 10), r.GetTime().AsTime().UTC().Format(time.RFC3339), output.Safe(r.GetActor()), output.Safe(r.GetAction()),
+				strconv.FormatUint(r.GetSequence(), 10), utcText(r.GetTime().AsTime()), output.Safe(r.GetActor()), output.Safe(r.GetAction()),
 				output.Safe(r.GetSubject()), output.Cut(output.Safe(r.GetDetail()), 100), output.Safe(hex.EncodeToString(r.GetHash())),
 			}
 		},

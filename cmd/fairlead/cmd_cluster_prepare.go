@@ -304,7 +304,7 @@ func (a *app) printMade(p *output.Printer, made []identity.Made) error {
 		for _, m := range made {
 			one := file{Path: m.Path, State: state(m)}
 			if !m.Expires.IsZero() {
-				one.ExpireTime = m.Expires.UTC().Format(time.RFC3339)
+				one.ExpireTime = utcText(m.Expires)
 			}
 			files.Items, names = append(files.Items, one), append(names, m.Path)
 		}

@@ -138,7 +138,7 @@ func (a *app) printLookHead(p *output.Printer) error {
 		}
 		return p.Text(a.now().Format(time.TimeOnly))
 	default:
-		return p.Text("--- " + a.now().UTC().Format(time.RFC3339))
+		return p.Text("--- " + utcText(a.now()))
 	}
 }
 

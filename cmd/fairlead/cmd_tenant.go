@@ -71,7 +71,7 @@ func (f *tenantFlags) check() error {
 	for name, n := range map[string]int64{"--running-max": f.runningMax, "--backlog-jobs-max": f.jobsMax, "--backlog-bytes-max": f.bytesMax.n} {
 		if n < 0 {
 			errs = append(errs, &cell.FieldError{
-				Field: name, Problem: "is " + strconv.FormatInt(n, 10) + ", below 0", Remedy: "give a bound, or 0 for none of its own",
+				Field: name, Problem: "is " + decimal(n) + ", below 0", Remedy: "give a bound, or 0 for none of its own",
 			})
 		}
 	}

@@ -10,7 +10,6 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
@@ -121,7 +120,7 @@ func listDeletions(ctx context.Context, s *session, limit int) error {
 		Columns: output.Columns("TENANT", "BEGUN", "FINISHED", "WAITS FOR"),
 		Row: func(d *fairleadv1.Deletion) []string {
 			return []string{
-				output.Safe(d.GetTenant()), receiptTime(d.GetBeginTime()), receiptTime(d.GetFinishTime()),
+				output.Safe(d.GetTenant()), stampText(d.GetBeginTime()), stampText(d.GetFinishTime()),
 				output.Safe(deletionWaits(d)),
 			}
 		},
@@ -168,13 +167,13 @@ func (a *app) showReceipt(
 func printReceipt(p *output.Printer, d *fairleadv1.Deletion) error {
 	finished := "not yet"
 	if t := d.GetFinishTime(); t != nil {
-		finished = receiptTime(t)
+		finished = stampText(t)
 	}
 	pairs := []output.Pair{
 		{Key: "Tenant", Value: output.Safe(d.GetTenant())},
-		{Key: "Deleted", Value: receiptTime(d.GetBeginTime())},
+		{Key: "Deleted", Value: stampText(d.GetBeginTime())},
 		{Key: "Finished", Value: finished},
-		{Key: "API keys removed", Value: strconv.FormatInt(d.GetApiKeys(), 10)},
+		{Key: "API keys removed", Value: decimal(d.GetApiKeys())},
 	}
 	add := func(key, value string) {
 		pairs = append(pairs, output.Pair{Key: key, Value: output.Safe(value)})
@@ -214,8 +213,8 @@ func placeRow(p *fairleadv1.DeletionPlace) []string {
 	counts := []string{output.None, output.None, output.None, output.None}
 	if r := p.GetRecords(); r != nil {
 		counts = []string{
-			strconv.FormatInt(r.GetJobs(), 10), strconv.FormatInt(r.GetIdempotencyKeys(), 10),
-			strconv.FormatInt(r.GetObjects(), 10), output.Bytes(r.GetBytes()),
+			decimal(r.GetJobs()), decimal(r.GetIdempotencyKeys()),
+			decimal(r.GetObjects()), output.Bytes(r.GetBytes()),
 		}
 	}
 	replicas := output.None
@@ -223,7 +222,7 @@ func placeRow(p *fairleadv1.DeletionPlace) []string {
 		replicas = output.Safe(strings.Join(p.GetReplicas(), ","))
 	}
 	row := append([]string{output.Safe(ownerOf(p.GetCell())), stageText(p)}, counts...)
-	return append(row, receiptTime(p.GetPurgeTime()), replicas)
+	return append(row, stampText(p.GetPurgeTime()), replicas)
 }
 
 func stageText(p *fairleadv1.DeletionPlace) string {
@@ -250,12 +249,4 @@ func deletionWaits(d *fairleadv1.Deletion) string {
 	default:
 		return fmt.Sprintf("%s; %d more", open[len(open)-1], len(open)-1)
 	}
-}
-
-// receiptTime shows a time without its age: a receipt is kept and read later.
-func receiptTime(t *timestamppb.Timestamp) string {
-	if t == nil {
-		return output.None
-	}
-	return t.AsTime().UTC().Format(time.RFC3339)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
@@ -82,7 +81,7 @@ func (x *export) write(ctx context.Context, to io.Writer) error {
 		}
 	}
 	const end = `{"end":{"time":%q,"keys":%d,"schedules":%d,"batches":%d,"jobs":%d}}` + "\n"
-	n, _ := fmt.Fprintf(x.to, end, x.app.now().UTC().Format(time.RFC3339), // Flush has the error
+	n, _ := fmt.Fprintf(x.to, end, utcText(x.app.now()), // Flush has the error
 		x.counts["key"], x.counts["schedule"], x.counts["batch"], x.counts["job"])
 	x.bytes += int64(n)
 	if err := x.to.Flush(); err != nil {

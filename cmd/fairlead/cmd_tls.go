@@ -124,13 +124,13 @@ func printCA(p *output.Printer, dir string, ca *identity.CA) error {
 			Dir         string `json:"dir"`
 			Fingerprint string `json:"fingerprint"`
 			ExpireTime  string `json:"expireTime"`
-		}{ca.ClusterID(), dir, fingerprintText(print), ca.Expires().UTC().Format(time.RFC3339)})
+		}{ca.ClusterID(), dir, fingerprintText(print), utcText(ca.Expires())})
 	}
 	return p.Describe([]output.Pair{
 		{Key: "Cluster", Value: output.Safe(ca.ClusterID())},
 		{Key: "Authority", Value: filepath.Join(dir, identity.CAFile)},
 		{Key: "Fingerprint", Value: fingerprintText(print)},
-		{Key: "Expires", Value: ca.Expires().UTC().Format(time.RFC3339)},
+		{Key: "Expires", Value: utcText(ca.Expires())},
 	})
 }
 
@@ -292,7 +292,7 @@ func printIdentity(p *output.Printer, dir string, s *identity.Store) error {
 			Cell       string `json:"cell,omitempty"`
 			Dir        string `json:"dir"`
 			ExpireTime string `json:"expireTime"`
-		}{id.ClusterID, string(id.Role), id.Name, string(id.Cell), dir, s.Expires().UTC().Format(time.RFC3339)})
+		}{id.ClusterID, string(id.Role), id.Name, string(id.Cell), dir, utcText(s.Expires())})
 	}
 	return p.Describe([]output.Pair{
 		{Key: "Agent", Value: output.Safe(id.Name)},
@@ -300,6 +300,6 @@ func printIdentity(p *output.Printer, dir string, s *identity.Store) error {
 		{Key: "Cell", Value: output.Safe(string(id.Cell))},
 		{Key: "Cluster", Value: output.Safe(id.ClusterID)},
 		{Key: "Directory", Value: dir},
-		{Key: "Expires", Value: s.Expires().UTC().Format(time.RFC3339)},
+		{Key: "Expires", Value: utcText(s.Expires())},
 	})
 }

@@ -25,7 +25,7 @@ func (a *app) printCost(format string, r *fairleadv1.GetCostReportResponse) erro
 		return p.Object("", r)
 	}
 	// Cents would show a short trial as all zeros.
-	decimals := min(6, max(2, 10-len(strconv.FormatInt(r.GetTotal().GetTotalMicros(), 10))))
+	decimals := min(6, max(2, 10-len(decimal(r.GetTotal().GetTotalMicros()))))
 	var rows [][]string
 	for _, l := range r.GetLines() {
 		name := l.GetTenant()
@@ -61,7 +61,7 @@ func costRow(name string, l *fairleadv1.CostLine, decimals int) []string {
 		money(l.GetDirectMicros()), money(l.GetRetriedMicros()), money(l.GetReservedMicros()),
 		money(l.GetSharedMicros()), money(l.GetTotalMicros()), spread,
 		fmt.Sprintf("%.3f", l.GetUsedSlotHours()),
-		strconv.FormatInt(l.GetJobs(), 10), strconv.FormatInt(l.GetOnTimeJobs(), 10), perJob,
+		decimal(l.GetJobs()), decimal(l.GetOnTimeJobs()), perJob,
 	}
 }
 
@@ -133,7 +133,7 @@ func costRecords(r *fairleadv1.GetCostReportResponse) [][]string {
 			money(l.GetSharedMicros()), money(l.GetTotalMicros()), money(l.GetTotalByUsageMicros()),
 			money(l.GetTotalByReservationMicros()), money(l.GetTotalByEqualMicros()),
 			fmt.Sprintf("%.6f", l.GetUsedSlotHours()),
-			strconv.FormatInt(l.GetJobs(), 10), strconv.FormatInt(l.GetOnTimeJobs(), 10), perJob,
+			decimal(l.GetJobs()), decimal(l.GetOnTimeJobs()), perJob,
 		}, basis...))
 	}
 	return records

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"time"
-
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -57,7 +55,7 @@ func (a *app) when(t *timestamppb.Timestamp) string {
 	if t.AsTime().Before(a.now()) {
 		age += " ago"
 	}
-	return t.AsTime().UTC().Format(time.RFC3339) + " (" + age + ")"
+	return utcText(t.AsTime()) + " (" + age + ")"
 }
 
 // textsOf returns a text for each item.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/output"
 )
 
 // periodFlags are the flags that choose a time in the past.
@@ -38,3 +39,11 @@ func (p *periodFlags) bounds(now time.Time) (from, to *timestamppb.Timestamp, er
 }
 
 func utcText(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// stampText shows a time without its age, for what is kept and read later.
+func stampText(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return output.None
+	}
+	return utcText(t.AsTime())
+}

@@ -74,9 +74,6 @@ func (s *Store) GossipKeys() [][]byte { return s.current.Load().gossip }
 // CA returns the authority when the agent may sign, which takes its key, and nil otherwise.
 func (s *Store) CA() *CA { return s.current.Load().ca }
 
-// Authority returns the authority's certificate, or the bundle, in PEM.
-func (s *Store) Authority() []byte { return s.current.Load().authority }
-
 func readMaterial(dir string, now time.Time) (*material, error) {
 	at := func(name string) string { return filepath.Join(dir, name) }
 	m := &material{roots: x509.NewCertPool()}

@@ -34,7 +34,7 @@ const awaitMax = 60 * time.Second
 const scriptMax = 4 * time.Minute
 
 // sample names the scripts that run without FAIRLEAD_FULL: every command is a process of its own.
-var sample = []string{"life", "restart", "workers"}
+var sample = []string{"life", "restart"}
 
 // TestScripts runs testdata/script against the real binary. Each script has a working directory of its own; what it leaves running is
 // interrupted at its end.

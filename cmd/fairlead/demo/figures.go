@@ -12,7 +12,6 @@ type Report struct {
 	// Kept is the state directory, when it was to be kept.
 	Kept string
 
-	config   Config
 	workload *workload
 	skipped  Skipped
 	outcomes map[string][]outcome // by policy, then by the job's number

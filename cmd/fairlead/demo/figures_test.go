@@ -42,7 +42,7 @@ func TestQuantile(t *testing.T) {
 // madeUp returns a report of runs that never were: the bulk's jobs start one a second, the quiet ones wait what the policy says.
 func madeUp(waits map[string]time.Duration, lost int) *Report {
 	c := Config{BulkJobs: 10, QuietTenants: 2, Service: time.Second, Slots: 1, Seed: 1}
-	r := &Report{config: c, workload: plan(c), outcomes: map[string][]outcome{}}
+	r := &Report{workload: plan(c), outcomes: map[string][]outcome{}}
 	zero := time.Unix(1_000_000, 0)
 	for _, p := range policies() {
 		for n, j := range r.workload.jobs {

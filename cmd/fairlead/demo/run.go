@@ -45,7 +45,7 @@ func Run(ctx context.Context, c Config, screen live.Screen) (*Report, error) {
 	defer cancel(nil)
 	b := newBoard(title(c, w), w, c.Slots)
 	d := &demo{config: c, workload: w, board: b, abort: cancel}
-	r := &Report{config: c, workload: w, skipped: skipped}
+	r := &Report{workload: w, skipped: skipped}
 	err := screen.Show(&view{board: b}, cancel, func() (err error) {
 		r.outcomes, err = d.run(ctx)
 		return cmp.Or(context.Cause(ctx), err) // any other error follows from the cause

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 	"github.com/fairlead/fairlead/dataplane/client"
 )
@@ -168,17 +169,6 @@ In another terminal:
   fairlead %s
 
 Logs are in %s.
-`, c.Addr(), quoted(c.CAFile()), quoted(c.AdminKeyFile()),
-		strings.Join(commands, "\n  fairlead "), quoted(c.group.Logs))
-}
-
-// quoted is a path as a shell takes it.
-func quoted(path string) string {
-	plain := func(r rune) bool {
-		return strings.ContainsRune("/._-", r) || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9'
-	}
-	if strings.TrimLeftFunc(path, plain) == "" {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+`, c.Addr(), display.ShellWord(c.CAFile()), display.ShellWord(c.AdminKeyFile()),
+		strings.Join(commands, "\n  fairlead "), display.ShellWord(c.group.Logs))
 }

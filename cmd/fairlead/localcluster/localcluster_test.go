@@ -175,11 +175,3 @@ func TestLines(t *testing.T) {
 		t.Errorf("it said:\n%s\nwant:\n%s", &out, want)
 	}
 }
-
-func TestQuoted(t *testing.T) {
-	for in, want := range map[string]string{"/tmp/a-b_c.1": "/tmp/a-b_c.1", "/a b": "'/a b'", "it's": `'it'\''s'`} {
-		if got := quoted(in); got != want {
-			t.Errorf("%q is %s", in, got)
-		}
-	}
-}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fairlead/fairlead/cell/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/live"
 )
 
@@ -150,6 +151,6 @@ func (r *Report) next() string {
 // Usage says how to use the cluster while it is kept.
 func (r *Report) Usage() string {
 	submit := fmt.Sprintf(`job submit %s --payload '{"hello": "world"}' --wait --token-file %s`,
-		Operation, quoted(r.cluster.keyFile(Tenants()[0].Name)))
+		Operation, display.ShellWord(r.cluster.keyFile(Tenants()[0].Name)))
 	return r.cluster.usage("cluster get", "cell list", submit)
 }

@@ -59,6 +59,10 @@ type Config struct {
 	AllowPlain bool
 	// Protocol is the version of HTTP.
 	Protocol Protocol
+	// PlainCalls makes each call a request of its own. By default frequent submissions, leases and
+	// reports share a stream where HTTP/2 reaches the server, unless HTTPClient has a time-out or a
+	// Transport that is no [*http.Transport].
+	PlainCalls bool
 	// TLS is used for https; the system's roots when nil.
 	TLS *tls.Config
 	// RootCAs are the authorities that https servers are verified by, in place of TLS's or the system's. CAFile is a file of such in PEM, such
@@ -178,7 +182,7 @@ func New(cfg Config) (*Client, error) {
 		conn:      conn,
 		tracer:    tracing.Tracer(cfg.TracerProvider),
 		tenant:    cfg.Tenant,
-		service:   fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...),
+		service:   newJobService(conn),
 		retry:     newRetrier(cfg),
 		retryKeys: cfg.repeatsMost() <= repeatMax, // who set longer tries needs longer keys
 	}
@@ -188,6 +192,27 @@ func New(cfg Config) (*Client, error) {
 		})
 	return c, nil
 }
+
+// jobService is the generated client, with submissions on the connection's stream.
+type jobService struct {
+	fairleadv1connect.JobServiceClient
+	submit func(context.Context, *fairleadv1.SubmitBatchRequest) (*fairleadv1.SubmitBatchResponse, error)
+}
+
+func newJobService(conn *Conn) jobService {
+	plain := fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	const procedure = fairleadv1connect.JobServiceSubmitBatchProcedure
+	return jobService{plain, Streamed(conn, procedure, plain.SubmitBatch)}
+}
+
+func (s jobService) SubmitBatch(
+	ctx context.Context, r *fairleadv1.SubmitBatchRequest,
+) (*fairleadv1.SubmitBatchResponse, error) {
+	return s.submit(ctx, r)
+}
+
+// Streaming reports whether submissions share a stream now. See [Config.PlainCalls].
+func (c *Client) Streaming() bool { return c.conn.Streaming() }
 
 // Close ends what is under way: submissions that are not answered yet return [ErrClosed], and are unknown if they had left. It closes idle
 // connections of the client's own. It ends the clients that [Client.ForTenant] made from this one; on one of those it does nothing.

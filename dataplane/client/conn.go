@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -89,11 +91,18 @@ type Conn struct {
 	URL     string             // scheme and host, without a slash at the end
 	Options []connect.ClientOption
 
-	idle func()
+	idle    func()
+	streams *streams // nil when all calls are plain
 }
 
-// Close closes the connections that are idle. A Conn with a [Config.HTTPClient] of the caller's leaves them open.
-func (c *Conn) Close() { c.idle() }
+// Close closes the stream and the connections that are idle. A Conn with a [Config.HTTPClient] of the
+// caller's leaves the connections open.
+func (c *Conn) Close() {
+	if c.streams != nil {
+		c.streams.close()
+	}
+	c.idle()
+}
 
 // Dial returns the way to the server of cfg, of which it reads only the fields about the connection. It connects on first use.
 // It returns an *[Error] of code invalid_argument when the address or the cell is not one, when a file of authorities cannot be read, or
@@ -113,7 +122,7 @@ func Dial(cfg Config) (*Conn, error) {
 			return nil, badField("cell", fmt.Sprintf("%.140q is not the name of a cell", cfg.Cell), "give it as fairlead cell list shows it")
 		}
 	}
-	c, tenant := &Conn{URL: u.String(), idle: func() {}}, []string(nil)
+	c := &Conn{URL: u.String(), idle: func() {}}
 	hc := cfg.HTTPClient
 	if hc == nil {
 		config, err := cfg.tls()
@@ -123,15 +132,23 @@ func Dial(cfg Config) (*Conn, error) {
 		hc = newHTTPClient(u, cfg.Protocol, config)
 		c.idle = hc.CloseIdleConnections
 	}
+	var as *party
 	if cfg.Tenant != "" {
-		as := partyOf("tenant", cfg.Tenant)
-		if as.fault != nil {
+		if as = partyOf("tenant", cfg.Tenant); as.fault != nil {
 			return nil, as.fault
 		}
-		tenant = as.header
 	}
-	c.HTTP = discerning{newBearer(hc, cfg.Token, cfg.Cell, tenant)}
-	c.Options = connOptions(cfg.CompressBytesMin, local)
+	b, compressMin := newBearer(hc, cfg.Token, cfg.Cell, as), max(0, cfg.CompressBytesMin)
+	if cfg.CompressBytesMin == 0 && !local {
+		compressMin = compressBytesMin
+	}
+	c.HTTP, c.Options = discerning{b}, connOptions(compressMin)
+	if !cfg.PlainCalls && carriesStreams(hc) {
+		c.streams = &streams{
+			url: c.URL, bearer: b, compressMin: compressMin, traces: cfg.TracerProvider != nil,
+			running: map[*stream]struct{}{},
+		}
+	}
 	if cfg.TracerProvider != nil {
 		c.Options = append(c.Options, connect.WithInterceptors(tracing.Interceptor()))
 	}
@@ -163,12 +180,9 @@ func (cfg Config) tls() (*tls.Config, error) {
 	return config, nil
 }
 
-func connOptions(compressMin int, local bool) []connect.ClientOption {
+func connOptions(compressMin int) []connect.ClientOption {
 	opts := []connect.ClientOption{connect.WithReadMaxBytes(readBytesMax)}
-	if compressMin == 0 && !local {
-		compressMin = compressBytesMin
-	}
-	if compressMin <= 0 {
+	if compressMin == 0 {
 		return append(opts, connect.WithAcceptCompression("gzip", nil, nil))
 	}
 	return append(opts, connect.WithSendGzip(), connect.WithCompressMinBytes(compressMin))
@@ -271,14 +285,15 @@ const headerCell = "Fairlead-Cell"
 // bearer adds the token, the tenant and the cell to each request. It is no http.RoundTripper, which would have to copy the request: the generated
 // clients make theirs afresh for each call.
 type bearer struct {
-	next   *http.Client
-	token  []string // nil for none
-	cell   []string // nil for none
-	tenant []string // of calls that are for no other; nil for none
+	next  *http.Client
+	token []string    // nil for none
+	cell  []string    // nil for none
+	as    *party      // of calls that are for no other; nil for none
+	http2 atomic.Bool // the last answer came by HTTP/2
 }
 
-func newBearer(next *http.Client, token Token, cellName string, tenant []string) connect.HTTPClient {
-	b := &bearer{next: next, tenant: tenant}
+func newBearer(next *http.Client, token Token, cellName string, as *party) *bearer {
+	b := &bearer{next: next, as: as}
 	if token != "" {
 		b.token = []string{"Bearer " + string(token)}
 	}
@@ -289,18 +304,31 @@ func newBearer(next *http.Client, token Token, cellName string, tenant []string)
 }
 
 func (b *bearer) Do(req *http.Request) (*http.Response, error) {
+	b.sign(req.Header)
+	if p := b.partyOf(req.Context()); p != nil && p.header != nil {
+		req.Header[headerTenant] = p.header
+	}
+	resp, err := b.next.Do(req)
+	if err == nil {
+		b.http2.Store(resp.ProtoMajor == 2)
+	}
+	return resp, err
+}
+
+// sign adds the token and the cell.
+func (b *bearer) sign(h http.Header) {
 	if b.token != nil {
-		req.Header["Authorization"] = b.token
+		h["Authorization"] = b.token
 	}
 	if b.cell != nil {
-		req.Header[headerCell] = b.cell
+		h[headerCell] = b.cell
 	}
-	tenant := b.tenant
-	if p, ok := req.Context().Value(partyKey{}).(*party); ok {
-		tenant = p.header
+}
+
+// partyOf returns whom a call acts for.
+func (b *bearer) partyOf(ctx context.Context) *party {
+	if p, ok := ctx.Value(partyKey{}).(*party); ok {
+		return p
 	}
-	if tenant != nil {
-		req.Header[headerTenant] = tenant
-	}
-	return b.next.Do(req)
+	return b.as
 }

@@ -7,6 +7,9 @@
 // 500 jobs or 1 MiB at once; a call that finds nothing in flight leaves at once. Each call has its own answer, and giving up on one
 // leaves the others alone.
 //
+// Frequent submissions of all of a client's tenants share one stream ([Streamed]). No call waits for it,
+// and it ends by itself when it is idle.
+//
 // These hold:
 //
 //   - Every submission carries an idempotency key, the caller's or one made here, so that a submission whose answer was lost is safe to

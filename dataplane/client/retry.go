@@ -184,7 +184,7 @@ func callFor[Q, A any](
 	var none A
 	var since time.Time // when what may have been applied was sent
 	var last *Error
-	unknown := false
+	unknown, resent := false, false
 	for tries := r.tries(); ; {
 		began := time.Now()
 		attempt, cancel := context.WithTimeout(ctx, timeout)
@@ -202,11 +202,16 @@ func callFor[Q, A any](
 		}
 		last = e
 		late := most > 0 && unknown && time.Since(since)+e.RetryAfter+r.backoff.Max > most
+		if !late && !resent && errors.Is(err, errStreamBroke) {
+			// A proxy may cut streams and pass plain calls, so this try does not count.
+			resent = true
+			continue
+		}
 		if late || !tries.again(ctx, e) {
 			if ctx.Err() != nil {
 				return none, gaveUp(ctx, e, unknown)
 			}
-			e.Unknown = e.Unknown || unknown && Transient(e)
+			e.Unknown = e.Unknown || resent || unknown && Transient(e)
 			return none, e
 		}
 	}

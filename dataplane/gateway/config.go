@@ -36,6 +36,9 @@ type Config struct {
 	RequestsPerKeyMax int
 	// RequestsPerPlatformKeyMax is the same for a key of the platform, which a whole fleet of workers may share. Default 10,000.
 	RequestsPerPlatformKeyMax int
+	// StreamCallsMax bounds the calls that one stream has open; the SDK makes further ones plainly.
+	// Default [StreamCallsDefault]; 0 refuses streams. A key may have as many streams as requests.
+	StreamCallsMax int
 	// ConnectionsMax bounds the open connections of [Gateway.Listener] in all. Default 10,000. One more is answered with unavailable and
 	// closed; a tenth more are closed as they arrive.
 	ConnectionsMax int
@@ -72,6 +75,7 @@ func DefaultConfig() Config {
 	return Config{
 		RequestsPerKeyMax:         1000,
 		RequestsPerPlatformKeyMax: 10_000,
+		StreamCallsMax:            StreamCallsDefault,
 		ConnectionsMax:            10_000,
 		ConnectionsPerIPMax:       1000,
 		BadKeysPerAddressRate:     BadKeysRateDefault,
@@ -92,5 +96,9 @@ func (c Config) Validate() error {
 	atLeastOne("ConnectionsMax", c.ConnectionsMax)
 	atLeastOne("ConnectionsPerIPMax", c.ConnectionsPerIPMax)
 	atLeastOne("BadKeysPerAddressRate", c.BadKeysPerAddressRate)
+	if c.StreamCallsMax < 0 || c.StreamCallsMax > StreamCallsMost {
+		errs = append(errs, fmt.Errorf("gateway: StreamCallsMax is %d: give 0 to %d",
+			c.StreamCallsMax, StreamCallsMost))
+	}
 	return errors.Join(errs...)
 }

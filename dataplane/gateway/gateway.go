@@ -84,21 +84,24 @@ func CallerFrom(ctx context.Context) (cell.Caller, bool) {
 func (g *Gateway) Handler(next http.Handler) http.Handler {
 	next = typed(next, g.errors)
 	next = g.cfg.Refusals.tell(next, false)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		traced := g.traces(r)
-		if !traced && !g.log.Enabled(r.Context(), slog.LevelDebug) {
-			g.serve(w, r, next)
-			return
-		}
-		start := time.Now()
-		sw := &statusWriter{ResponseWriter: w, status: http.StatusOK}
-		c := g.serve(sw, r, next)
-		if traced {
-			g.recordSpan(r, c, start, sw.status)
-		}
-		g.log.DebugContext(r.Context(), "request", "procedure", logPath(r.URL.Path), "status", sw.status, "proto", r.Proto,
-			"tenant", string(c.Tenant), "key", c.Key, "remote", r.RemoteAddr, "duration", time.Since(start))
-	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.handle(w, r, next) })
+}
+
+// handle serves a plain request, or a call of a stream, with its span and its line in the log.
+func (g *Gateway) handle(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	traced := g.traces(r)
+	if !traced && !g.log.Enabled(r.Context(), slog.LevelDebug) {
+		g.serve(w, r, next)
+		return
+	}
+	start := time.Now()
+	sw := &statusWriter{ResponseWriter: w, status: http.StatusOK}
+	c := g.serve(sw, r, next)
+	if traced {
+		g.recordSpan(r, c, start, sw.status)
+	}
+	g.log.DebugContext(r.Context(), "request", "procedure", logPath(r.URL.Path), "status", sw.status, "proto", r.Proto,
+		"tenant", string(c.Tenant), "key", c.Key, "remote", r.RemoteAddr, "duration", time.Since(start))
 }
 
 // serve returns the caller for the access log; it is empty for one that is not known.
@@ -144,7 +147,12 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, next http.Handle
 	}
 	came, out := time.Now(), &refusalWriter{ResponseWriter: w}
 	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, &c))
-	if err := g.serveCaller(out, r, n, c, next); err != nil {
+	if r.URL.Path == fairleadv1connect.StreamServiceCallProcedure {
+		err = g.serveStream(w, r, c, next)
+	} else {
+		err = g.serveCaller(out, r, n, c, next)
+	}
+	if err != nil {
 		g.storms.hold(r, c.Bounded(), came, 1)
 		g.refuse(w, r, err)
 	} else if out.jobs > 0 {

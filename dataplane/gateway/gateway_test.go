@@ -257,6 +257,9 @@ func checkMatrix(t *testing.T) {
 			w := httptest.NewRecorder()
 			g.Handler(next).ServeHTTP(w, r)
 			tried++
+			if want == 0 && procedure == fairleadv1connect.StreamServiceCallProcedure {
+				want = connect.CodeUnimplemented // the door serves it, and not by HTTP/1.1
+			}
 			if want == 0 {
 				if reached == nil {
 					t.Errorf("%s by %s: refused: %s", procedure, name, w.Body)

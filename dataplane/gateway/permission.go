@@ -112,6 +112,11 @@ var permissions = map[string]need{
 	fairleadv1connect.WorkerServiceLeaseProcedure:  {permission: cell.PermissionWork, held: true, bytesMax: leaseBytesMax},
 	fairleadv1connect.WorkerServiceReportProcedure: {permission: cell.PermissionWork},
 
+	// Each call on a stream is checked by its own row.
+	fairleadv1connect.StreamServiceCallProcedure: {
+		permission: cell.PermissionSubmit, or: cell.PermissionWork, stream: true,
+	},
+
 	fairleadv1connect.StatusServiceGetStatusProcedure:    {permission: cell.PermissionOperate},
 	fairleadv1connect.StatusServiceCaptureTraceProcedure: {permission: cell.PermissionOperate},
 

@@ -50,7 +50,7 @@ func Server(handler http.Handler) *http.Server {
 	p.SetHTTP1(true)
 	p.SetHTTP2(true)
 	p.SetUnencryptedHTTP2(true)
-	return &http.Server{
+	s := &http.Server{
 		Handler:           handler,
 		Protocols:         &p,
 		ReadHeaderTimeout: headerTimeout,
@@ -63,6 +63,8 @@ func Server(handler http.Handler) *http.Server {
 			MaxReceiveBufferPerConnection: connectionWindowBytes,
 		},
 	}
+	closeStreamsOnShutdown(s)
+	return s
 }
 
 // HandlerOptions returns what every handler of the API is made with: the bound on a message, compression of what is worth it, panics

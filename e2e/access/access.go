@@ -28,6 +28,7 @@ const (
 	Agents   = "agents"
 	Tenant   = "a tenant"
 	Workers  = "workers"
+	SDKs     = "SDKs"
 	Platform = "the platform"
 )
 
@@ -116,7 +117,7 @@ func readTable(tb testing.TB) map[string]Rule {
 		}
 		columns := strings.Split(strings.ReplaceAll(line, "`", ""), "|")[1:]
 		rule := Rule{For: strings.TrimSpace(columns[2]), Scopes: words(columns[3])}
-		if !slices.Contains([]string{Anybody, Agents, Tenant, Workers, Platform}, rule.For) {
+		if !slices.Contains([]string{Anybody, Agents, Tenant, Workers, SDKs, Platform}, rule.For) {
 			tb.Fatalf("%s has a call for %q, which is no kind of caller", Document, rule.For)
 		}
 		for _, service := range words(columns[0]) {

@@ -145,6 +145,7 @@ func (m *matrix) run(addr string) {
 		return err == nil
 	})
 	for _, who := range slices.Sorted(maps.Keys(m.identities)) {
+		m.tryStream(dial(who, ""), who)
 		for _, named := range []cell.TenantID{"", "acme", "globex"} {
 			conn := dial(who, named)
 			for _, procedure := range slices.Sorted(maps.Keys(m.rules)) {

@@ -61,21 +61,28 @@ func (s Submission) End(i int, id string, err error) {
 func Interceptor() connect.UnaryInterceptorFunc {
 	return func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-			var jobs []*fairleadv1.JobSpec
-			switch m := req.Any().(type) {
-			case *fairleadv1.SubmitRequest:
-				jobs = append(jobs, m.GetJob())
-			case *fairleadv1.SubmitBatchRequest:
-				jobs = m.GetJobs()
-			}
-			for _, job := range jobs {
-				if text := job.GetTraceparent(); Sampled(text) {
-					// Written anew: a later version may end in bytes that no header can hold.
-					req.Header().Set(Header, Traceparent(WithParent(ctx, text)))
-					break
-				}
+			if text := OfRequest(ctx, req.Any()); text != "" {
+				req.Header().Set(Header, text)
 			}
 			return next(ctx, req)
 		}
 	}
+}
+
+// OfRequest returns the traceparent of the first sampled job of a submission, or "".
+func OfRequest(ctx context.Context, request any) string {
+	var jobs []*fairleadv1.JobSpec
+	switch m := request.(type) {
+	case *fairleadv1.SubmitRequest:
+		jobs = append(jobs, m.GetJob())
+	case *fairleadv1.SubmitBatchRequest:
+		jobs = m.GetJobs()
+	}
+	for _, job := range jobs {
+		if text := job.GetTraceparent(); Sampled(text) {
+			// Written anew: a later version may end in bytes that no header can hold.
+			return Traceparent(WithParent(ctx, text))
+		}
+	}
+	return ""
 }

@@ -1,0 +1,233 @@
+package client
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/tracing"
+)
+
+const (
+	// streamWorthWithin is how soon one plain call has to follow another for a stream to be opened.
+	// A program that makes a call now and then never has one.
+	streamWorthWithin = streamIdleTicks * streamTick
+	// streamPauseCut is how long calls are plain after a stream broke.
+	streamPauseCut = 250 * time.Millisecond
+	// streamPauseMin is the same after one was refused or fell silent. It doubles up to
+	// streamPauseMax: an older server or a proxy seldom changes.
+	streamPauseMin = 5 * time.Second
+	streamPauseMax = 5 * time.Minute
+	// streamCloseWait is how long Close waits for the server to end a stream, before it cuts it.
+	streamCloseWait = 250 * time.Millisecond
+)
+
+// errStreamBroke is the cause of the error of a call whose stream ended before its answer.
+var errStreamBroke = errors.New("the stream that carried the call broke")
+
+// Streamed returns a function that makes the same call as plain, a method of a generated client for
+// conn, over the one stream that all such calls of conn share. It never waits for the stream: the
+// call is plain while there is none, and when the stream has no room for it or does not carry the
+// procedure. The errors are those of plain; a stream that breaks is a connection that breaks.
+func Streamed[Q proto.Message, A any, PA interface {
+	*A
+	proto.Message
+}](
+	conn *Conn, procedure string, plain func(context.Context, Q) (PA, error),
+) func(context.Context, Q) (PA, error) {
+	ss := conn.streams
+	if ss == nil {
+		return plain
+	}
+	return func(ctx context.Context, req Q) (PA, error) {
+		m, err := ss.call(ctx, procedure, req)
+		if err != nil {
+			return nil, err
+		}
+		if m == nil {
+			answer, err := plain(ctx, req)
+			if err == nil {
+				ss.consider()
+			}
+			return answer, err
+		}
+		answer := PA(new(A))
+		if err := readAnswer(m, answer); err != nil {
+			return nil, err
+		}
+		return answer, nil
+	}
+}
+
+// Streaming reports whether a stream takes the calls of [Streamed] now.
+func (c *Conn) Streaming() bool {
+	if c.streams == nil {
+		return false
+	}
+	s := c.streams.current.Load()
+	return s != nil && s.terms.Load() != nil
+}
+
+// streams decides when a connection has a stream. It is safe for concurrent use.
+type streams struct {
+	url         string
+	bearer      *bearer
+	compressMin int // calls of this size are plain, to be compressed; 0 for none
+	traces      bool
+	current     atomic.Pointer[stream] // the newest, which may be opening or over
+
+	mu        sync.Mutex
+	running   map[*stream]struct{}
+	lastPlain time.Time
+	notBefore time.Time
+	pause     time.Duration // after the last that failed; 0 after one that worked
+}
+
+// carriesStreams reports whether calls may go around c. Middleware of the caller's has to see each of
+// them: it may set the key or the tenant by the call's context.
+func carriesStreams(c *http.Client) bool {
+	transport := c.Transport
+	if transport == nil {
+		transport = http.DefaultTransport
+	}
+	switch transport.(type) {
+	case *http.Transport, *downgrading:
+		return c.Timeout == 0
+	default:
+		return false
+	}
+}
+
+// call returns the answer to a call, or nil when no stream has taken it.
+func (ss *streams) call(
+	ctx context.Context, procedure string, req proto.Message,
+) (*fairleadv1.CallResponse, error) {
+	s := ss.current.Load()
+	if s == nil || ctx.Err() != nil {
+		return nil, nil
+	}
+	terms := s.terms.Load()
+	if !slices.Contains(terms.GetProcedures(), procedure) {
+		return nil, nil
+	}
+	size := proto.Size(req)
+	if size > int(terms.GetBodyBytesMax()) || ss.compressMin > 0 && size >= ss.compressMin {
+		return nil, nil
+	}
+	body, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(make([]byte, 0, size), req)
+	if err != nil {
+		return nil, nil //nolint:nilerr // the plain call finds the fault again, and says it
+	}
+	m := &fairleadv1.CallRequest{
+		Procedure: procedure, Body: body, Tenant: ss.bearer.partyOf(ctx).tenant(),
+		AcceptGzip: ss.compressMin > 0,
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		m.TimeoutMs = uint32(min(max(1, time.Until(deadline).Milliseconds()), math.MaxUint32)) //nolint:gosec // bounded
+	}
+	if ss.traces {
+		m.Traceparent = tracing.OfRequest(ctx, req)
+	}
+	return s.call(ctx, m)
+}
+
+// consider is called after a plain call has succeeded, so the server is there and takes the key. It
+// opens a stream in the background if one would help.
+func (ss *streams) consider() {
+	if !ss.bearer.http2.Load() {
+		return
+	}
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	now, last := time.Now(), ss.lastPlain
+	ss.lastPlain = now
+	if now.Sub(last) > streamWorthWithin || now.Before(ss.notBefore) {
+		return
+	}
+	if s := ss.current.Load(); s != nil && !s.replaceable.Load() {
+		return
+	}
+	s := newStream()
+	ss.current.Store(s)
+	ss.running[s] = struct{}{}
+	go func() {
+		defer close(s.over)
+		ss.ended(s, s.run(ss.url, ss.bearer))
+	}()
+}
+
+func (ss *streams) ended(s *stream, how ending) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	delete(ss.running, s)
+	switch how {
+	case endedInOrder:
+		ss.pause = 0
+	case endedCut:
+		ss.notBefore = time.Now().Add(streamPauseCut)
+	case endedUseless:
+		ss.pause = min(max(2*ss.pause, streamPauseMin), streamPauseMax)
+		ss.notBefore = time.Now().Add(ss.pause)
+	}
+	s.replaceable.Store(true)
+}
+
+// close ends the streams on which nobody waits. The others end when their calls have.
+func (ss *streams) close() {
+	ss.mu.Lock()
+	running := slices.Collect(maps.Keys(ss.running))
+	ss.lastPlain = time.Time{}
+	ss.mu.Unlock()
+	for _, s := range running {
+		if !s.retire() {
+			continue
+		}
+		cut := time.AfterFunc(streamCloseWait, s.cut)
+		<-s.over
+		cut.Stop()
+	}
+}
+
+// readAnswer decodes m into answer, or returns the error that the plain call would have.
+func readAnswer(m *fairleadv1.CallResponse, answer proto.Message) (err error) {
+	if r := m.GetRejection(); r != nil {
+		return rejection.New(FromRejection(r).Code, r)
+	}
+	body := m.GetBody()
+	if m.GetGzip() {
+		body, err = unpack(body)
+	}
+	if err == nil {
+		err = proto.Unmarshal(body, answer)
+	}
+	if err != nil {
+		return connect.NewError(connect.CodeInternal, fmt.Errorf("the answer cannot be read: %w", err))
+	}
+	return nil
+}
+
+func unpack(body []byte) ([]byte, error) {
+	z, err := gzip.NewReader(bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if body, err = io.ReadAll(io.LimitReader(z, readBytesMax+1)); len(body) > readBytesMax {
+		return nil, fmt.Errorf("it has more than %d bytes", readBytesMax)
+	}
+	return body, err
+}

@@ -1,0 +1,253 @@
+package gateway
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fairlead/fairlead/cell"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/rejection"
+)
+
+const (
+	// StreamCallsDefault is how many calls one stream may have open: as many batches as the SDK has
+	// under way.
+	StreamCallsDefault = 256
+	// StreamCallsMost is the highest that it can be set to.
+	StreamCallsMost = 10_000
+	// LimitStreamCalls is the limit's name, as refusals and logs give it.
+	LimitStreamCalls = "stream_calls_max"
+
+	// streamBodyBytesMax bounds a call on a stream. A message is read before its tenant is known, so
+	// it may take no more memory than HTTP/2 buffers of a plain call that waits for its turn.
+	streamBodyBytesMax = streamWindowBytes
+	// streamMessageBytesMax leaves room for the rest of a message.
+	streamMessageBytesMax = streamBodyBytesMax + 2<<10
+	// streamReadBytes is how much is read at a time: each read wakes the connection's goroutine.
+	streamReadBytes = 16 << 10
+	// streamUnsentBytesMax is how much of its answers a stream holds before calls wait with theirs.
+	streamUnsentBytesMax = 256 << 10
+	// streamAgeMax is when a stream closes, busy or idle. The next one may reach another gateway,
+	// and most load balancers cut a request after a minute.
+	streamAgeMax = 50 * time.Second
+	// streamSpare is how many messages that begin no call a stream may carry beyond those that its
+	// calls allow. They are charged to no rate, so they must not be free.
+	streamSpare = 16
+)
+
+// streamedProcedures are the calls that are made often enough for a stream to pay.
+var streamedProcedures = []string{
+	fairleadv1connect.JobServiceSubmitProcedure,
+	fairleadv1connect.JobServiceSubmitBatchProcedure,
+	fairleadv1connect.WorkerServiceLeaseProcedure,
+	fairleadv1connect.WorkerServiceReportProcedure,
+}
+
+type callStream = connect.BidiStream[fairleadv1.CallRequest, fairleadv1.CallResponse]
+
+// serveStream serves a stream that c may open, or returns why not. The stream itself allows nothing:
+// each of its calls passes the whole door, on the way to next.
+func (g *Gateway) serveStream(
+	w http.ResponseWriter, r *http.Request, c cell.Caller, next http.Handler,
+) error {
+	leave, err := g.cfg.Rates.admit(c.Bounded(), need{}, 0)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	secret, err := secretOf(r.Header.Get("Authorization"))
+	if err != nil {
+		return err
+	}
+	if g.cfg.StreamCallsMax == 0 || r.ProtoMajor < 2 {
+		return refuseStream(g.cfg.StreamCallsMax)
+	}
+	c.Key += " in streams" // counted apart, or they would take the places of their own calls
+	if bound, ok := g.enter(c); !ok {
+		return refuseRequests(c, bound)
+	}
+	defer g.leave(c)
+	s := &stream{
+		g: g, w: w, r: r, next: next, key: liveKey{dir: g.dir, hash: secret.Hash()},
+		ledger: newStreamLedger(g.cfg.StreamCallsMax),
+	}
+	buffered := *r
+	buffered.Body = io.NopCloser(bufio.NewReaderSize(r.Body, streamReadBytes))
+	// It takes no compressed messages: nobody would be charged for unpacking them.
+	options := append(HandlerOptions(), connect.WithReadMaxBytes(streamMessageBytesMax),
+		connect.WithCompression("gzip", nil, nil))
+	connect.NewBidiStreamHandler(r.URL.Path, s.run, options...).ServeHTTP(unflushed{w}, &buffered)
+	return nil
+}
+
+// unflushed keeps Connect from flushing each message, so that answers share writes.
+type unflushed struct{ http.ResponseWriter }
+
+// Flush implements [http.Flusher].
+func (unflushed) Flush() {}
+
+// stream is one open StreamService/Call.
+type stream struct {
+	g      *Gateway
+	w      http.ResponseWriter
+	r      *http.Request
+	next   http.Handler
+	key    liveKey
+	ledger *streamLedger
+	tasks  sync.WaitGroup // all goroutines but the handler's own, which writes
+}
+
+// run returns when the stream has closed and its calls are answered, with what its caller did wrong.
+func (s *stream) run(_ context.Context, messages *callStream) error {
+	over := make(chan struct{})
+	s.tasks.Go(func() { s.ledger.close(s.read(messages)) })
+	s.tasks.Go(func() { s.ledger.close(s.watch(over)) })
+	why := s.write(messages)
+	close(over)
+	_ = s.r.Body.Close() // which ends the read, and cannot fail
+	s.tasks.Wait()
+	if why != nil {
+		s.g.cfg.Refusals.refused(s.r, why)
+	}
+	return why
+}
+
+// read begins the calls that come. It never waits for one, so that none holds up another.
+func (s *stream) read(messages *callStream) error {
+	for {
+		m, err := messages.Receive()
+		switch {
+		case err != nil:
+			return refuseMessage(err)
+		case m.GetId() == 0:
+			err = s.ledger.ping()
+		case m.GetCancel():
+			err = s.ledger.cancel(m.GetId())
+		default:
+			err = s.begin(m)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (s *stream) begin(m *fairleadv1.CallRequest) error {
+	if !slices.Contains(streamedProcedures, m.GetProcedure()) {
+		return badMessage("procedure", fmt.Sprintf("is %.200q, which no stream carries", m.GetProcedure()),
+			"make a plain call")
+	}
+	if size := int64(len(m.GetBody())); size > streamBodyBytesMax {
+		return badMessage("body", fmt.Sprintf("has %d bytes, of at most %d", size, streamBodyBytesMax),
+			"make a plain call")
+	}
+	ctx, cancel := context.WithCancel(s.r.Context())
+	if taken, err := s.ledger.begin(m.GetId(), cancel); !taken {
+		cancel()
+		return err
+	}
+	s.tasks.Go(func() {
+		defer cancel()
+		s.serve(ctx, m)
+	})
+	return nil
+}
+
+// write sends answers until the last. It goes on taking them when the caller is gone, since calls
+// may be waiting for room.
+func (s *stream) write(messages *callStream) (why error) {
+	out := http.NewResponseController(s.w)
+	var batch []*fairleadv1.CallResponse
+	var broken error
+	for {
+		if batch, why = s.ledger.take(batch); len(batch) == 0 {
+			return why
+		}
+		for _, m := range batch {
+			if broken == nil {
+				broken = messages.Send(m)
+			}
+		}
+		if broken == nil {
+			broken = out.Flush()
+		}
+		if broken != nil {
+			s.ledger.abandon()
+		}
+	}
+}
+
+// watch returns when the stream is to close, with the refusal if its key has ended.
+func (s *stream) watch(over <-chan struct{}) error {
+	stopping, _ := s.r.Context().Value(stoppingKey{}).(chan struct{}) // nil in another's server
+	check, age := time.NewTicker(keyCheckEvery), time.NewTimer(streamAgeMax)
+	defer check.Stop()
+	defer age.Stop()
+	for {
+		select {
+		case <-check.C:
+			if err := s.key.check(); err != nil {
+				return err
+			}
+			continue
+		case <-age.C:
+		case <-stopping:
+		case <-s.r.Context().Done():
+		case <-over:
+		}
+		return nil
+	}
+}
+
+type stoppingKey struct{}
+
+// closeStreamsOnShutdown makes the streams of s close when it shuts down. It would wait for them.
+func closeStreamsOnShutdown(s *http.Server) {
+	stopping, inner := make(chan struct{}), s.ConnContext
+	s.RegisterOnShutdown(sync.OnceFunc(func() { close(stopping) }))
+	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return context.WithValue(inner(ctx, c), stoppingKey{}, stopping)
+	}
+}
+
+func refuseStream(callsMax int) error {
+	why := "a stream needs HTTP/2 all the way to the gateway"
+	if callsMax == 0 {
+		why = "this gateway takes no streams (" + LimitStreamCalls + " is 0)"
+	}
+	return rejection.New(connect.CodeUnimplemented, &fairleadv1.Rejection{
+		Reason: reasonOf(connect.CodeUnimplemented), Message: why + ": make plain calls",
+	})
+}
+
+// refuseMessage returns the refusal of a message that cannot be read, and nil when the caller has
+// only stopped sending.
+func refuseMessage(err error) error {
+	switch code := connect.CodeOf(err); {
+	case code == connect.CodeResourceExhausted:
+		return badMessage("body", fmt.Sprintf("has more than %d bytes", streamBodyBytesMax),
+			"make a plain call")
+	case errors.Is(err, io.EOF), code != connect.CodeInvalidArgument && code != connect.CodeInternal:
+		return nil
+	default:
+		return rejection.New(connect.CodeInvalidArgument, &fairleadv1.Rejection{
+			Reason: rejection.ReasonBadRequest, Message: "a message cannot be read: " + err.Error(),
+		})
+	}
+}
+
+func badMessage(field, problem, remedy string) error {
+	refusal, _ := rejection.Error(&cell.FieldError{Field: field, Problem: problem, Remedy: remedy})
+	return refusal
+}

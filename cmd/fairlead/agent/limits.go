@@ -100,7 +100,7 @@ func doorConfig(d agentconfig.DoorLimits, b bounds, logger *slog.Logger) (gatewa
 		RequestsPerKeyMax: d.RequestsPerKeyMax, RequestsPerPlatformKeyMax: d.RequestsPerPlatformKeyMax,
 		ConnectionsMax: d.ConnectionsMax, ConnectionsPerIPMax: d.ConnectionsPerAddressMax,
 		Proxies: proxies, BadKeysPerAddressRate: d.BadKeysPerAddressRate, Rates: b.rates, Log: logger, Refusals: b.refusals,
-		RefusalRate: d.RefusalRate,
+		RefusalRate: d.RefusalRate, StreamCallsMax: d.StreamCallsMax,
 	}, err
 }
 

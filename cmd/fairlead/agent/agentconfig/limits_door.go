@@ -34,6 +34,9 @@ type DoorLimits struct {
 	// KiB.
 	RequestsPerKeyMax         int `mapstructure:"requests-per-key-max" role:"control,gateway"`
 	RequestsPerPlatformKeyMax int `mapstructure:"requests-per-platform-key-max" role:"control,gateway"`
+	// StreamCallsMax bounds the calls that one stream of an SDK has open; it makes further ones
+	// plainly. Default 256; 0 refuses streams, so that all calls are plain.
+	StreamCallsMax int `mapstructure:"stream-calls-max" role:"control,gateway"`
 
 	// ConnectionsMax bounds the open connections; one more is answered with 503 and closed. Default
 	// 10,000.
@@ -84,6 +87,7 @@ func DefaultDoorLimits() DoorLimits {
 	return DoorLimits{
 		RequestRate: gateway.RequestRateDefault, RequestBurst: gateway.RequestBurstDefault,
 		RefusalRate:       g.RefusalRate,
+		StreamCallsMax:    g.StreamCallsMax,
 		RequestsPerKeyMax: g.RequestsPerKeyMax, RequestsPerPlatformKeyMax: g.RequestsPerPlatformKeyMax,
 		ConnectionsMax: g.ConnectionsMax, ConnectionsPerAddressMax: g.ConnectionsPerIPMax, BadKeysPerAddressRate: g.BadKeysPerAddressRate,
 		InFlightPerCellMax: f.InFlightPerCellMax, InFlightPerTenantMax: f.InFlightPerTenantMax, ParkedPerCellMax: f.ParkedPerCellMax,
@@ -106,6 +110,7 @@ func (d DoorLimits) check(c *limitCheck) {
 	}
 	within(c, "requests-per-key-max", d.RequestsPerKeyMax, 1, openMax, remedyCount)
 	within(c, "requests-per-platform-key-max", d.RequestsPerPlatformKeyMax, 1, openMax, remedyCount)
+	within(c, "stream-calls-max", d.StreamCallsMax, 0, gateway.StreamCallsMost, remedyCount)
 	within(c, "connections-max", d.ConnectionsMax, 1, openMax, remedyCount)
 	within(c, "connections-per-address-max", d.ConnectionsPerAddressMax, 1, openMax, remedyCount)
 	within(c, "bad-keys-per-address-rate", d.BadKeysPerAddressRate, 1, openMax, remedyCount)

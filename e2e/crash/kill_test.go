@@ -79,9 +79,9 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 func (l *load) underWay(rng *rand.Rand) {
 	l.t.Helper()
 	acked, taken := l.books.counts()
-	harness.Eventually(l.t, 30*time.Second, "submissions and outcomes are under way", func() bool {
+	harness.Eventually(l.t, 30*time.Second, "submissions, also on a stream, and outcomes are under way", func() bool {
 		a, t := l.books.counts()
-		return a > acked+5 && t > taken+5
+		return a > acked+5 && t > taken+5 && l.streaming()
 	})
 	harness.Pause(l.t, time.Duration(rng.IntN(400_000))*time.Microsecond)
 }

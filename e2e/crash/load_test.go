@@ -90,6 +90,11 @@ func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 	return l
 }
 
+// streaming reports whether the SDK submits on a stream for some tenant. The raw calls are plain.
+func (l *load) streaming() bool {
+	return slices.ContainsFunc(tenants(), func(t string) bool { return l.clients[t].Streaming() })
+}
+
 // spawnWorker starts a worker in a process of its own.
 func (l *load) spawnWorker() {
 	cfg := l.server.ClientConfig("worker")

@@ -28,6 +28,7 @@ func rows(o options) []row {
 		bytes, megabytes  = unit{1, "%.0f B"}, unit{1e-6, "%.0f MB"}
 
 		plain, many = key{"submit", "rate", sysCalls}, key{"submit", "rate", sysTenants}
+		apart       = key{"submit", "rate", sysClients}
 		quickest    = []string{sysBeanstalkd, sysNATS}
 		drained     = fmt.Sprintf("%d no-op jobs, one worker", o.backlog)
 		waiting     = fmt.Sprintf("%d waiting: ", o.waiting)
@@ -39,6 +40,7 @@ func rows(o options) []row {
 		compare("submit, one call each", plain, rate, aim{}, sysRiver),
 		compare("SDK, one tenant", ours("submit", "rate"), rate, ratioAtLeast(1.3), sysAsynq),
 		compare("SDK, 64 tenants against one", many, rate, ratioAtLeast(0.8), sysFairlead),
+		compare("the same with a client and key each", apart, rate, aim{}, sysFairlead),
 		compare("batches of 100", ours("batch", "rate"), rate, ratioAtLeast(4), sysRiver),
 		compare(drained, ours("drain", "rate"), rate, ratioAtLeast(5), sysRiver),
 		compare(drained, ours("drain", "rate"), rate, ratioAtLeast(0.7), sysNATSNoSync),

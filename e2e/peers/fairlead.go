@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// fairlead is fairlead dev with its default policy, and one SDK client for each tenant.
+// fairlead is fairlead dev with its default policy, and an SDK client for each tenant.
 type fairlead struct {
 	options   options
 	server    *server
@@ -29,7 +29,8 @@ type fairlead struct {
 func tenantName(i int) string { return fmt.Sprintf("tenant-%d", i) }
 
 func startFairlead(ctx context.Context, o options, s *server, name string) (queue, error) {
-	f := &fairlead{options: o, server: s, operation: operation, spread: name == sysTenants}
+	f := &fairlead{options: o, server: s, operation: operation}
+	f.spread = name == sysTenants || name == sysClients
 	// The default rate limit would cap what one tenant submits on a fast machine.
 	s.env = []string{
 		"FAIRLEAD_DEV_LIMITS_REQUEST_RATE=1000000", "FAIRLEAD_DEV_LIMITS_REQUEST_BURST=1000000",
@@ -39,8 +40,11 @@ func startFairlead(ctx context.Context, o options, s *server, name string) (queu
 		return nil, err
 	}
 	f.ready = time.Now()
-	if name == sysCalls {
+	switch name {
+	case sysCalls:
 		return dialCalls(s, f.config(tenantName(0)))
+	case sysTenants:
+		return f, f.shareClient(ctx)
 	}
 	for i := range callers {
 		c, err := client.New(f.config(tenantName(i)))
@@ -51,6 +55,31 @@ func startFairlead(ctx context.Context, o options, s *server, name string) (queu
 		f.tenants = append(f.tenants, c)
 	}
 	return f, nil
+}
+
+// shareClient makes one client for all tenants, as an application has that serves them all.
+func (f *fairlead) shareClient(ctx context.Context) error {
+	conn, err := client.Dial(f.config("admin"))
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	service := fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	made, err := service.CreateKey(ctx, &fairleadv1.CreateKeyRequest{
+		Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_SUBMIT},
+	})
+	if err != nil {
+		return err
+	}
+	c, err := client.New(client.Config{Addr: f.server.addr(), Token: client.Token(made.GetSecret())})
+	if err != nil {
+		return err
+	}
+	f.server.onClose(c.Close)
+	for i := range callers {
+		f.tenants = append(f.tenants, c.ForTenant(tenantName(i)))
+	}
+	return nil
 }
 
 // launch starts the process and waits until its cell answers.

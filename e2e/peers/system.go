@@ -7,6 +7,7 @@ const (
 	sysFairlead   = "Fairlead"
 	sysCalls      = "Fairlead, plain calls"
 	sysTenants    = "Fairlead, 64 tenants"
+	sysClients    = "Fairlead, 64 clients"
 	sysEcho       = "Connect echo"
 	sysAsynq      = "Asynq"
 	sysBeanstalkd = "beanstalkd"

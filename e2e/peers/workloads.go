@@ -30,7 +30,8 @@ type workload struct {
 func workloads() []workload {
 	return []workload{
 		{name: "submit", run: submissions(callers, 1), systems: []string{
-			sysEcho, sysCalls, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd, sysRiver,
+			sysEcho, sysCalls, sysClients, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd,
+			sysRiver,
 		}},
 		{name: "batch", run: submissions(16, 100), systems: []string{sysFairlead, sysRiver}},
 		{name: "drain", run: drain, systems: []string{sysRiver, sysFairlead, sysNATSNoSync}},

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -26,10 +27,10 @@ const noiseRole = "noise"
 // noiseArgs say who makes which noise. The token goes as a plain string: a client.Token would be
 // masked.
 type noiseArgs struct {
-	Addr, Token string
-	Noise       string
-	// Jobs is how many are prepared before the noise begins.
-	Jobs int
+	Addr, Token, WorkerToken string
+	Noise                    string
+	// JobsMax bounds how many are prepared before the noise begins.
+	JobsMax int
 }
 
 // made is what the process prints: once when it is prepared, and again at its end.
@@ -52,7 +53,7 @@ type tenant struct {
 // stopped.
 func noises() map[string]noise {
 	backlog := func(t *tenant, ctx context.Context) error {
-		return t.submit(ctx, t.args.Jobs, unoffered, smallPayload)
+		return t.submit(ctx, waitingJobs, unoffered)
 	}
 	return map[string]noise{
 		"small jobs":  {run: func(t *tenant, ctx context.Context) { t.flood(ctx, smallPayload) }},
@@ -63,7 +64,7 @@ func noises() map[string]noise {
 			t.together(ctx, packedCallers, t.sendPacked)
 		}},
 		"long jobs": {prepare: func(t *tenant, ctx context.Context) error {
-			return t.submit(ctx, t.args.Jobs, longOperation, smallPayload)
+			return t.submit(ctx, waitingJobs, longOperation)
 		}},
 		"explains": {prepare: backlog, run: func(t *tenant, ctx context.Context) {
 			t.together(ctx, readers, t.explain)
@@ -71,9 +72,7 @@ func noises() map[string]noise {
 		"lists": {prepare: backlog, run: func(t *tenant, ctx context.Context) {
 			t.together(ctx, readers, t.list)
 		}},
-		"ended jobs": {prepare: func(t *tenant, ctx context.Context) error {
-			return t.submit(ctx, t.args.Jobs, noop, smallPayload)
-		}},
+		"ended jobs": {prepare: (*tenant).endJobs},
 	}
 }
 
@@ -90,6 +89,8 @@ const (
 	batch         = 500
 	packedCallers = 24
 	packedJobs    = 2_000_000
+	waitingJobs   = 300_000
+	endedJobs     = 2_000_000
 )
 
 func largePayload() string {
@@ -167,12 +168,38 @@ func (t *tenant) together(ctx context.Context, n int, f func(context.Context) er
 	wg.Wait()
 }
 
+// endJobs submits jobs, and runs them all on a worker of its own.
+func (t *tenant) endJobs(ctx context.Context) error {
+	const operation, slots = "neighbour.ended", 64
+	if err := t.submit(ctx, endedJobs, operation); err != nil || t.taken.Load() == 0 {
+		return err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var ran atomic.Int64
+	reg := worker.NewRegistry()
+	worker.Handle(reg, operation, func(context.Context, *worker.Job[int]) error {
+		if ran.Add(1) == t.taken.Load() {
+			stop()
+		}
+		return nil
+	})
+	w, err := worker.New(worker.Config{
+		Client: client.Config{Addr: t.args.Addr, Token: client.Token(t.args.WorkerToken)},
+		Slots:  slots, Prefetch: slots,
+	}, reg)
+	if err != nil {
+		return err
+	}
+	return w.Run(ctx)
+}
+
 // submit submits so many jobs, or as many as there is room for: it gives up after some refusals.
-func (t *tenant) submit(ctx context.Context, jobs int, operation, payload string) error {
+func (t *tenant) submit(ctx context.Context, jobs int, operation string) error {
 	refusals := 20
-	for left := jobs; left > 0 && refusals > 0; {
+	for left := min(jobs, t.args.JobsMax); left > 0 && refusals > 0; {
 		n := min(left, flooders*batch)
-		taken, err := t.submitBatch(ctx, n, operation, payload)
+		taken, err := t.submitBatch(ctx, n, operation, smallPayload)
 		left -= taken
 		if err != nil {
 			refusals--
@@ -294,9 +321,9 @@ func (t *tenant) explain(ctx context.Context) error {
 	return nil
 }
 
-// list looks for jobs that are not there.
+// list looks for jobs that are not there, by a filter that only a look at each job can answer.
 func (t *tenant) list(ctx context.Context) error {
-	filter := client.Filter{States: []fairleadv1.JobState{fairleadv1.JobState_JOB_STATE_QUARANTINED}}
+	filter := client.Filter{Labels: map[string]string{"order": "none"}}
 	for _, err := range t.client.List(ctx, filter) {
 		if err != nil {
 			return err

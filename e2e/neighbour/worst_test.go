@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -24,8 +25,9 @@ const (
 	longOperation = "neighbour.long"
 	longTime      = 15 * time.Second
 	hands         = 4
-	// memory is what the server may use.
-	memory = 2 << 30
+	// memory is what the server may use; memoryFull has room for every noise at its full size.
+	memory     = 2 << 30
+	memoryFull = 12 << 30
 )
 
 func runHandsRole(ctx context.Context, text json.RawMessage) error {
@@ -47,201 +49,211 @@ func runHandsRole(ctx context.Context, text json.RawMessage) error {
 	return w.Run(ctx)
 }
 
-// BenchmarkWorst prints what a tenant's submissions take, and how long its jobs take to their end,
-// before another tenant does its worst and meanwhile. FAIRLEAD_WORST_TIME is how long each lasts, 10 s
-// by default; FAIRLEAD_WORST_JOBS how many jobs are prepared where jobs are, 300,000 by default.
+// trial is the size of one comparison.
+type trial struct {
+	length time.Duration // of the noise
+	jobs   int           // that a noise prepares at most
+	memory int64
+}
+
+// BenchmarkWorst prints what quiet tenants' submissions take, and their jobs until they end, beside
+// a tenant that does its worst and without it. FAIRLEAD_WORST_TIME is how long a noise lasts (7 s),
+// and FAIRLEAD_WORST_JOBS how many jobs it prepares at most (100,000). With FAIRLEAD_FULL they are
+// 2 minutes and 2,000,000, and all noises together last 10 minutes.
 func BenchmarkWorst(b *testing.B) {
-	length, jobs := 10*time.Second, 300_000
-	if text := os.Getenv("FAIRLEAD_WORST_TIME"); text != "" {
-		var err error
-		if length, err = time.ParseDuration(text); err != nil {
-			b.Fatal(err)
-		}
+	one := trial{length: 7 * time.Second, jobs: 100_000, memory: memory}
+	all := trial{length: one.length, jobs: 20_000, memory: memory}
+	if harness.Full() {
+		one = trial{length: 2 * time.Minute, jobs: 2_000_000, memory: memoryFull}
+		all = trial{length: 10 * time.Minute, jobs: 300_000, memory: memory}
 	}
-	if text := os.Getenv("FAIRLEAD_WORST_JOBS"); text != "" {
-		var err error
-		if jobs, err = strconv.Atoi(text); err != nil {
-			b.Fatal(err)
-		}
-	}
-	for _, name := range noiseNames() {
-		b.Run(strings.ReplaceAll(name, " ", "-"), func(b *testing.B) {
+	run := func(title string, t trial, names ...string) {
+		b.Run(title, func(b *testing.B) {
 			for b.Loop() {
-				beside(b, length, jobs, name)
+				beside(b, t.asked(b), names...)
 			}
 		})
 	}
-	b.Run("all-together", func(b *testing.B) {
-		for b.Loop() {
-			beside(b, length, jobs, noiseNames()...)
+	for _, name := range noiseNames() {
+		run(strings.ReplaceAll(name, " ", "-"), one, name)
+	}
+	run("all-together", all, noiseNames()...)
+}
+
+// asked returns t with what the environment asks for.
+func (t trial) asked(tb testing.TB) trial {
+	tb.Helper()
+	var err error
+	if text := os.Getenv("FAIRLEAD_WORST_TIME"); text != "" {
+		if t.length, err = time.ParseDuration(text); err != nil {
+			tb.Fatal(err)
 		}
-	})
+	}
+	if text := os.Getenv("FAIRLEAD_WORST_JOBS"); text != "" {
+		if t.jobs, err = strconv.Atoi(text); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	return t
 }
 
 // TestWorstTenantsRefuseNobody lets one tenant for each kind of noise do its worst, all at the same
 // time: another tenant's submissions are all taken, and its jobs run.
 func TestWorstTenantsRefuseNobody(t *testing.T) {
-	const jobs = 2_000
-	length := time.Second
+	size := trial{length: time.Second, jobs: 2_000, memory: memory}
 	if harness.Full() {
-		length = 4 * time.Second
+		size.length = 4 * time.Second
 	}
-	beside(t, length, jobs, noiseNames()...)
+	s := startSite(t, size, noiseNames())
+	s.turn(size.length)
+	s.end()
 }
 
-func noiseNames() []string {
-	var names []string
-	for name := range noises() {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func noiseNames() []string { return slices.Sorted(maps.Keys(noises())) }
 
 // noisyName is the tenant of a noise.
 func noisyName(i int) string { return fmt.Sprintf("noisy-%d", i) }
 
-// beside measures a quiet tenant before the noises begin and while they last.
-func beside(tb testing.TB, length time.Duration, jobs int, names ...string) {
+// beside compares two servers, of which one has the noises. They take turns, so that whatever else
+// the machine does counts for both. The other's processes are stopped meanwhile: what a noise
+// leaves behind, such as a collection or a snapshot, never slows the server without it.
+func beside(b *testing.B, t trial, names ...string) {
+	b.Helper()
+	const (
+		turns   = 14
+		calmMax = 2 * time.Second // of a turn: enough to compare with, however long the noise lasts
+	)
+	calm, noisy := startSite(b, t, nil), startSite(b, t, names)
+	for range turns {
+		calm.turn(min(t.length/turns, calmMax))
+		noisy.turn(t.length / turns)
+	}
+	calm.end()
+	peak := noisy.end()
+	b.Logf("without: %v", calm.quiet)
+	b.Logf("beside:  %v", noisy.quiet)
+	ratio := func(of, to []time.Duration, percent int) float64 {
+		return float64(quantile(of, percent)) / float64(quantile(to, percent))
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(ratio(noisy.quiet.submits, calm.quiet.submits, 50), "submit-p50-ratio")
+	b.ReportMetric(ratio(noisy.quiet.submits, calm.quiet.submits, 99), "submit-p99-ratio")
+	b.ReportMetric(ratio(noisy.quiet.ends, calm.quiet.ends, 50), "end-p50-ratio")
+	b.ReportMetric(ratio(noisy.quiet.ends, calm.quiet.ends, 99), "end-p99-ratio")
+	b.ReportMetric(float64(len(noisy.quiet.refusals)), "refused")
+	b.ReportMetric(float64(peak>>20), "peak-MiB")
+}
+
+// site is a server with its worker and its tenants. Its processes run only during its turns.
+type site struct {
+	tb     testing.TB
+	memory int64
+	server *harness.Server
+	hands  *harness.Process
+	noises []*noisemaker
+	quiet  *quietTenants
+}
+
+func startSite(tb testing.TB, t trial, names []string) *site {
 	tb.Helper()
 	harness.NeedSignals(tb)
-	tenants := []string{quietName(0), quietName(1)}
+	var tenants []string
+	for i := range quietCount {
+		tenants = append(tenants, quietName(i))
+	}
 	for i := range names {
 		tenants = append(tenants, noisyName(i))
 	}
-	server := harness.NewServer(tb, harness.Config{
-		Tenants: tenants, Env: []string{fmt.Sprintf("FAIRLEAD_DEV_LIMITS_MEMORY=%d", memory)},
-	})
-	server.Start()
-	cfg := server.ClientConfig("worker")
-	harness.Spawn(tb, handsRole, workerArgs{Addr: cfg.Addr, Token: string(cfg.Token), Slots: hands}, nil)
-	const beforeMax = 10 * time.Second            // is enough to compare with, however long the noise lasts
-	measure(tb, server, min(length, beforeMax)/5) // warms everything up
-	before := measure(tb, server, min(length, beforeMax))
-
-	prepared := make(chan struct{}, len(names))
-	var mu sync.Mutex
-	var last made
-	noisy := make([]*harness.Process, len(names))
+	s := &site{tb: tb, memory: t.memory, server: harness.NewServer(tb, harness.Config{
+		Tenants: tenants, Env: []string{fmt.Sprintf("FAIRLEAD_DEV_LIMITS_MEMORY=%d", t.memory)},
+	})}
+	s.server.Start()
+	cfg := s.server.ClientConfig("worker")
+	s.hands = harness.Spawn(tb, handsRole,
+		workerArgs{Addr: cfg.Addr, Token: string(cfg.Token), Slots: hands}, nil)
 	for i, name := range names {
-		cfg := server.ClientConfig(noisyName(i))
-		args := noiseArgs{Addr: cfg.Addr, Token: string(cfg.Token), Noise: name, Jobs: jobs}
-		first := sync.OnceFunc(func() { prepared <- struct{}{} })
-		noisy[i] = harness.Spawn(tb, noiseRole, args, func(line []byte) {
-			mu.Lock()
-			defer mu.Unlock()
-			if err := json.Unmarshal(line, &last); err != nil {
-				tb.Errorf("%s printed %q: %v", name, line, err)
-			}
-			first()
-		})
+		s.noises = append(s.noises, startNoise(tb, noiseArgs{
+			Addr: cfg.Addr, Token: string(s.server.ClientConfig(noisyName(i)).Token),
+			WorkerToken: string(cfg.Token), Noise: name, JobsMax: t.jobs,
+		}))
 	}
-	for i := range names {
-		select {
-		case <-prepared:
-		case <-noisy[i].Ended():
-			tb.Fatalf("%s ended", names[i])
-		case <-time.After(10 * time.Minute):
-			tb.Fatalf("%s is not prepared", names[i])
-		}
+	for _, n := range s.noises {
+		n.awaitPrepared(tb)
 	}
-	during := measure(tb, server, length)
-	for i, p := range noisy {
-		p.Terminate(30 * time.Second)
-		mu.Lock()
-		tb.Logf("%s: %+v", names[i], last)
-		mu.Unlock()
-	}
-	tb.Logf("before: %v", before)
-	tb.Logf("beside: %v", during)
-	peak, known := server.Process().PeakMemory()
-	if known {
-		tb.Logf("the server used up to %d MiB", peak>>20)
-	}
-	server.Process().Terminate(20 * time.Second) // so that a profile is written
-	if during.refused > 0 || before.refused > 0 {
-		tb.Errorf("%d and %d submissions of the quiet tenant were refused: %v", before.refused,
-			during.refused, during.first)
-	}
-	if known && peak > memory {
-		tb.Errorf("the server used %d bytes, of %d", peak, int64(memory))
-	}
-	if b, ok := tb.(*testing.B); ok {
-		ratio := func(a, b time.Duration) float64 { return float64(a) / float64(b) }
-		b.ReportMetric(0, "ns/op")
-		b.ReportMetric(ratio(during.submit50, before.submit50), "submit-p50-ratio")
-		b.ReportMetric(ratio(during.submit99, before.submit99), "submit-p99-ratio")
-		b.ReportMetric(ratio(during.end50, before.end50), "end-p50-ratio")
-		b.ReportMetric(ratio(during.end99, before.end99), "end-p99-ratio")
-		b.ReportMetric(float64(during.refused), "refused")
-		b.ReportMetric(float64(peak>>20), "peak-MiB")
-	}
-}
-
-// service is what a quiet tenant gets: how long its submissions take, and its jobs to their end.
-type service struct {
-	jobs, refused      int
-	first              error
-	submit50, submit99 time.Duration
-	end50, end99       time.Duration
-}
-
-func (s service) String() string {
-	return fmt.Sprintf("%d jobs, %d refused; submission p50 %v, p99 %v; end p50 %v, p99 %v",
-		s.jobs, s.refused, s.submit50, s.submit99, s.end50, s.end99)
-}
-
-// measure has two quiet tenants submit a job every 20 ms each, whatever became of the ones before.
-func measure(tb testing.TB, server *harness.Server, length time.Duration) service {
-	tb.Helper()
-	const period = 20 * time.Millisecond
-	var mu sync.Mutex
-	var s service
-	var submits, ends []time.Duration
-	one := func(ctx context.Context, c *client.Client) {
-		began := time.Now()
-		job, err := c.Submit(ctx, client.Job{Operation: noop, Payload: client.JSON(1)})
-		submitted := time.Since(began)
-		if err == nil {
-			_, err = c.Wait(ctx, job.ID)
-		}
-		ended := time.Since(began)
-		mu.Lock()
-		defer mu.Unlock()
-		s.jobs++
-		if err != nil {
-			s.refused++
-			if s.first == nil {
-				s.first = err
-			}
-			return
-		}
-		submits, ends = append(submits, submitted), append(ends, ended)
-	}
-	var wg sync.WaitGroup
-	for i := range 2 {
-		cfg := server.ClientConfig(quietName(i))
-		cfg.AttemptsMax = 1
-		c, err := client.New(cfg)
-		if err != nil {
-			tb.Fatal(err)
-		}
-		defer c.Close()
-		wg.Go(func() {
-			ticker := time.NewTicker(period)
-			defer ticker.Stop()
-			for began := time.Now(); time.Since(began) < length; <-ticker.C {
-				wg.Go(func() { one(tb.Context(), c) })
-			}
-		})
-	}
-	wg.Wait()
-	if len(submits) == 0 {
-		tb.Fatalf("no submission was taken: %v", s.first)
-	}
-	slices.Sort(submits)
-	slices.Sort(ends)
-	s.submit50, s.submit99 = quantile(submits, 50), quantile(submits, 99)
-	s.end50, s.end99 = quantile(ends, 50), quantile(ends, 99)
+	s.quiet = newQuietTenants(tb, s.server)
+	s.quiet.submit(tb.Context(), 300*time.Millisecond, 0) // warms everything up
+	s.each((*harness.Process).Pause)
 	return s
+}
+
+func (s *site) each(do func(*harness.Process)) {
+	do(s.server.Process())
+	do(s.hands)
+	for _, n := range s.noises {
+		do(n.process)
+	}
+}
+
+// turn lets the site run, and measures for so long.
+func (s *site) turn(length time.Duration) {
+	const settle = 50 * time.Millisecond // the timers that came due meanwhile all fire at once
+	s.each((*harness.Process).Resume)
+	s.quiet.submit(s.tb.Context(), settle, length)
+	s.each((*harness.Process).Pause)
+}
+
+// end stops the site, checks that it served the quiet tenants within its memory, and returns the
+// most that it used.
+func (s *site) end() (peak int64) {
+	s.tb.Helper()
+	s.each((*harness.Process).Resume)
+	for _, n := range s.noises {
+		n.process.Terminate(30 * time.Second)
+		s.tb.Logf("%s: %+v", n.name, n.made)
+	}
+	peak, _ = s.server.Process().PeakMemory()
+	s.hands.Kill()
+	s.server.Process().Terminate(20 * time.Second) // so that a profile is written
+	if refused := s.quiet.refusals; len(refused) > 0 {
+		s.tb.Errorf("%d submissions of quiet tenants were refused: %v", len(refused), refused[0])
+	}
+	if len(s.quiet.submits) == 0 {
+		s.tb.Fatal("no submission was taken")
+	}
+	if peak > s.memory {
+		s.tb.Errorf("the server used %d bytes, of %d", peak, s.memory)
+	}
+	return peak
+}
+
+// noisemaker is the process of one noise.
+type noisemaker struct {
+	name     string
+	process  *harness.Process
+	prepared chan struct{}
+	made     made // to be read once the process has ended
+}
+
+func startNoise(tb testing.TB, args noiseArgs) *noisemaker {
+	tb.Helper()
+	n := &noisemaker{name: args.Noise, prepared: make(chan struct{})}
+	first := sync.OnceFunc(func() { close(n.prepared) })
+	n.process = harness.Spawn(tb, noiseRole, args, func(line []byte) {
+		if err := json.Unmarshal(line, &n.made); err != nil {
+			tb.Errorf("%s printed %q: %v", n.name, line, err)
+		}
+		first()
+	})
+	return n
+}
+
+func (n *noisemaker) awaitPrepared(tb testing.TB) {
+	tb.Helper()
+	select {
+	case <-n.prepared:
+	case <-n.process.Ended():
+		tb.Fatalf("%s ended", n.name)
+	case <-time.After(10 * time.Minute):
+		tb.Fatalf("%s is not prepared", n.name)
+	}
 }

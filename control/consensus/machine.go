@@ -63,8 +63,9 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.markedAt.Store(m.applied.Load())
-	return fsmSnapshot{generation: generation}, nil
+	marked := m.applied.Load()
+	m.markedAt.Store(marked)
+	return fsmSnapshot{generation, func() int64 { return m.applied.Load() - marked }}, nil
 }
 
 // Restore implements raft.FSM.
@@ -82,11 +83,16 @@ func (m *machine) Restore(source io.ReadCloser) error {
 // fsmSnapshot adapts a Snapshot to raft's.
 type fsmSnapshot struct {
 	generation Snapshot
+	logged     func() int64 // bytes of the entries applied since it was marked
 }
 
 // Persist implements raft.FSMSnapshot. Raft closes or cancels the sink after it.
 func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
-	_, err := s.generation.WriteTo(sink)
+	own, ok := sink.(*snapshotSink)
+	if !ok {
+		panic("consensus: a snapshot's sink is not of this package's store")
+	}
+	_, err := own.writeGently(s.generation, s.logged)
 	return err
 }
 

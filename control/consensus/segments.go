@@ -86,6 +86,7 @@ func (l *segmentLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raf
 
 // DeleteRange implements raft.LogStore.
 func (l *segmentLog) DeleteRange(low, high uint64) error {
+	defer holdFiles(l.dir)()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.WAL.DeleteRange(low, high)

@@ -38,8 +38,8 @@ const (
 	// is served alone on two processors.
 	paceAtOncePerProcessor = 64 << 10
 	// pacePause is how many times as long as a paced request took its place stays empty afterwards:
-	// others find the processors, the log and the disk free two thirds of the time.
-	pacePause = 2
+	// others find the processors, the log and the disk free three quarters of the time.
+	pacePause = 3
 	// pacePauseMax bounds that for a request that was slow for another reason, such as a disk that
 	// stood still.
 	pacePauseMax = 100 * time.Millisecond
@@ -62,6 +62,7 @@ type Pacer struct {
 	log         *slog.Logger
 	errors      errorWriter
 	places      *turns // of paced requests, in bytes
+	rest        rest
 	large       *turns // one for each large request that is served beside others: half of the processors
 
 	mu      sync.Mutex
@@ -70,6 +71,42 @@ type Pacer struct {
 	// The tenant that asked last and when, and when any other did.
 	last         cell.TenantID
 	at, othersAt time.Time
+}
+
+// rest gives the places of paced requests back together, when the pause of the last is over. So
+// they are served in bursts, which share their syncs. With a pause for each, some would always be
+// served, and the log would never be free.
+type rest struct {
+	mu    sync.Mutex
+	held  map[cell.TenantID]int64 // nil while no pause lasts
+	until time.Time
+}
+
+// add keeps a tenant's place empty for a pause at least.
+func (r *rest) add(places *turns, tenant cell.TenantID, place int64, pause time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if until := time.Now().Add(pause); until.After(r.until) {
+		r.until = until
+	}
+	if r.held == nil {
+		r.held = map[cell.TenantID]int64{}
+		time.AfterFunc(pause, func() { r.end(places) })
+	}
+	r.held[tenant] += place
+}
+
+func (r *rest) end(places *turns) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if left := time.Until(r.until); left > 0 {
+		time.AfterFunc(left, func() { r.end(places) })
+		return
+	}
+	for tenant, place := range r.held {
+		places.give(tenant, place)
+	}
+	r.held = nil
 }
 
 // NewPacer returns a pacer that lets requests pass up to rate bytes a second, 0 for the default. Refusals
@@ -107,14 +144,38 @@ func (p *Pacer) Handler(next http.Handler) http.Handler {
 			return
 		}
 		leave, why := p.enter(r.Context(), caller.Tenant, cost, heavy)
-		defer leave()
+		out := &leavingWriter{ResponseWriter: w, leave: sync.OnceFunc(leave)}
+		defer out.leave()
 		if why != nil {
-			writeError(p.errors, p.log, w, r, refusePace(caller.Tenant, why))
+			writeError(p.errors, p.log, out, r, refusePace(caller.Tenant, why))
 			return
 		}
-		next.ServeHTTP(w, r)
+		next.ServeHTTP(out, r)
 	})
 }
+
+// leavingWriter gives a request's place back when its answer is ready. A caller that does not read
+// its answer would otherwise keep the place from everybody.
+type leavingWriter struct {
+	http.ResponseWriter
+	leave func()
+}
+
+func (w *leavingWriter) Write(p []byte) (int, error) {
+	w.leave()
+	return w.ResponseWriter.Write(p)
+}
+
+// Flush implements [http.Flusher], which gRPC needs.
+func (w *leavingWriter) Flush() {
+	w.leave()
+	if f, ok := w.ResponseWriter.(http.Flusher); ok {
+		f.Flush()
+	}
+}
+
+// Unwrap serves [http.ResponseController].
+func (w *leavingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // enter waits until a request may be served beside those of others, and returns what is to be called at
 // its end, also when its turn did not come.
@@ -127,7 +188,7 @@ func (p *Pacer) enter(ctx context.Context, tenant cell.TenantID, cost int64, hea
 		}
 		began := time.Now()
 		leave = func() {
-			time.AfterFunc(min(pacePause*time.Since(began), pacePauseMax), func() { p.places.give(tenant, place) })
+			p.rest.add(p.places, tenant, place, min(pacePause*time.Since(began), pacePauseMax))
 		}
 	}
 	if cost < p.places.total/2 {
@@ -158,10 +219,13 @@ func (p *Pacer) charge(now time.Time, tenant cell.TenantID, cost int64) (beside,
 		}
 	}
 	b := p.buckets[tenant]
-	heavy = b.take(now, cost, p.rate, p.burst) > 0
-	if !heavy {
-		p.buckets[tenant] = b
+	if heavy = b.take(now, cost, p.rate, p.burst) > 0; heavy {
+		// Paced requests count too, or a flood would have the light rate on top of its turns. What
+		// it owes is bounded, so that it is light again soon after it stops.
+		level := b.drain(now, p.rate)
+		b = bucket{level: max(level, min(level, float64(2*p.burst))+float64(cost)), at: now}
 	}
+	p.buckets[tenant] = b
 	return now.Sub(p.othersAt) < paceCompany, heavy
 }
 

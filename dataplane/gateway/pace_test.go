@@ -69,8 +69,8 @@ func (p *paced) flood(ctx context.Context, wg *sync.WaitGroup, tenant cell.Tenan
 	}
 }
 
-// However a tenant floods, with large requests or many small ones, it has the server for little more
-// than a third of the time while another is there, which itself never waits. Alone it has it always.
+// However a tenant floods, with large requests or many small ones, it has the server for a
+// quarter of the time while another is there, which itself never waits. Alone it has it always.
 func TestFloodsLeaveTimeToOthers(t *testing.T) {
 	const length = 8 * time.Second
 	for name, c := range map[string]struct {
@@ -114,14 +114,76 @@ func TestFloodsLeaveTimeToOthers(t *testing.T) {
 				beside := p.spent["flood"] - alone
 				p.mu.Unlock()
 				length := time.Since(began)
+				// Or for what the light rate allows, if that is more.
 				light := length * time.Duration(4<<20/(c.decoded+paceUnit)) / 200 // of 5 ms each
-				if want := light + time.Duration(c.parallel)*length/3; beside > want*11/10 || beside < want/2 {
+				if want := max(light, time.Duration(c.parallel)*length/4); beside > want*11/10 || beside < want/2 {
 					t.Errorf("beside another it was served for %v, want about %v", beside, want)
 				}
 				wg.Wait()
 			})
 		})
 	}
+}
+
+// Paced requests come in bursts, however their times differ: in between the server is free.
+func TestFloodsPauseAsAWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPaced(time.Millisecond)
+		var wg sync.WaitGroup
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		p.ask(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1)
+		for range 64 {
+			p.flood(ctx, &wg, "flood", 1, 1<<10)
+			time.Sleep(370 * time.Microsecond)
+		}
+		time.Sleep(time.Second)
+		free := 0
+		for range 1000 {
+			time.Sleep(101 * time.Microsecond)
+			p.mu.Lock()
+			if p.now["flood"] == 0 {
+				free++
+			}
+			p.mu.Unlock()
+		}
+		if free < 700 {
+			t.Errorf("the server was free at %d of 1000 looks", free)
+		}
+		wg.Wait()
+	})
+}
+
+// unread is the connection of a caller that does not read its answer.
+type unread struct {
+	http.ResponseWriter
+	gone <-chan struct{}
+}
+
+func (w unread) Write(p []byte) (int, error) { <-w.gone; return len(p), nil }
+
+func TestUnreadAnswerKeepsNobodyWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pacer := NewPacer(0, nil, slog.New(slog.DiscardHandler))
+		pacer.large = newTurns(1)
+		h := pacer.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write([]byte("a page"))
+		}))
+		list := func(w http.ResponseWriter, tenant cell.TenantID) {
+			ctx := context.WithValue(t.Context(), callerKey{}, &cell.Caller{Tenant: tenant})
+			r := httptest.NewRequestWithContext(ctx, http.MethodPost,
+				fairleadv1connect.JobServiceListJobsProcedure, nil)
+			r.Body = &heldBody{in: &incoming{taken: pacer.places.total}}
+			h.ServeHTTP(w, r)
+		}
+		list(httptest.NewRecorder(), "quiet")
+		go list(unread{httptest.NewRecorder(), t.Context().Done()}, "deaf")
+		synctest.Wait()
+		w, began := httptest.NewRecorder(), time.Now()
+		if list(w, "quiet"); w.Code != http.StatusOK || time.Since(began) > 0 {
+			t.Errorf("another tenant's list: %d after %v", w.Code, time.Since(began))
+		}
+	})
 }
 
 // A batch now and then does not wait for the pauses of a flood, only for the request that is being

@@ -29,22 +29,29 @@ type rate struct {
 func ratesOf(terms *cell.Terms, u *engine.Usage) []rate {
 	var rates []rate
 	add := func(r rate, words string, rateTerm, burstTerm cell.Term) {
-		perSecond := terms.Of(rateTerm)
-		if perSecond == 0 {
+		if !r.follow(terms, rateTerm, burstTerm) {
 			return
 		}
-		burst := terms.Or(burstTerm, burstSecondsDefault*perSecond)
-		r.perSecond, r.burst = perSecond*r.step, burst*r.step
-		r.action = actionOf(terms.Observes(r.limit), terms.Of(cell.TermOverflow))
 		r.remedy = fmt.Sprintf("its %s are limited to %s a second and %s at once; slow down",
-			words, r.unit.Form().Format(perSecond), r.unit.Form().Format(burst))
+			words, r.unit.Form().Format(r.perSecond/r.step), r.unit.Form().Format(r.burst/r.step))
 		rates = append(rates, r)
 	}
-	add(rate{Bucket: &u.Jobs, limit: cell.LimitSubmitRate, unit: cell.QuotaJobs, step: cell.Unit},
-		"jobs", cell.TermSubmitRate, cell.TermSubmitBurst)
+	add(jobRate(&u.Jobs), "jobs", cell.TermSubmitRate, cell.TermSubmitBurst)
 	add(rate{Bucket: &u.Cost, limit: cell.LimitSubmitCostRate, unit: cell.QuotaCost, step: 1},
 		"units of cost", cell.TermSubmitCostRate, cell.TermSubmitCostBurst)
 	return rates
+}
+
+func jobRate(b *engine.Bucket) rate {
+	return rate{Bucket: b, limit: cell.LimitSubmitRate, unit: cell.QuotaJobs, step: cell.Unit}
+}
+
+// follow takes the rate's numbers from the terms, and reports whether they have any.
+func (r *rate) follow(terms *cell.Terms, rateTerm, burstTerm cell.Term) bool {
+	perSecond := terms.Of(rateTerm)
+	r.perSecond, r.burst = perSecond*r.step, terms.Or(burstTerm, burstSecondsDefault*perSecond)*r.step
+	r.action = actionOf(terms.Observes(r.limit), terms.Of(cell.TermOverflow))
+	return perSecond != 0
 }
 
 func (r *rate) advance(now cell.Instant) {

@@ -88,7 +88,13 @@ func AgentEndpoint(cfg AgentEndpointConfig, next http.Handler) (http.Handler, er
 	if cfg.Peer == nil {
 		return nil, errors.New("gateway: Peer is nil: say how an agent's certificate is read")
 	}
-	return &agentEndpoint{cfg: cfg, table: agentRules(), errors: newErrorWriter(cfg.Refusals), next: cfg.Refusals.tell(next, true)}, nil
+	writer := newErrorWriter(cfg.Refusals)
+	if cfg.Rates != nil {
+		next = newEarlyDoor(&storms{}, cfg.Rates, writer, slog.Default()).behindGateways(next)
+	}
+	return &agentEndpoint{
+		cfg: cfg, table: agentRules(), errors: writer, next: cfg.Refusals.tell(next, true),
+	}, nil
 }
 
 type agentEndpoint struct {

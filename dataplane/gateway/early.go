@@ -3,22 +3,27 @@ package gateway
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // A gateway refuses early only by repeating the leader's answer. When the leader has refused a job
 // for its tenant's submit_rate, it has said two things: that the job's key stands for no job, and
 // for how long no new job gets in through any gateway. So for that long it would refuse the same
 // key again, and likewise jobs without a key. Any other key may repeat a job that was accepted, and
-// only the leader can tell.
+// only the leader can tell. So a door in the leader's process asks the cell about the key, which
+// costs far less than a submission, and treats a new one as none.
 const (
 	// earlyAfter is how many refusals a storm has before any is answered early. Callers who back
 	// off always get the leader's own answer, with its exact numbers.
@@ -48,40 +53,81 @@ type knownRefusal struct {
 	body   []byte
 }
 
-// refuseEarly returns the handler for a Submit of a tenant, which answers to w.
-func (g *Gateway) refuseEarly(
+// AskAboutKeys names the cell in this process, which tells whether a tenant's submit_rate refuses a
+// job with a key. Call it before the first request.
+func (r *Rates) AskAboutKeys(refuses func(tenant cell.TenantID, key string) bool) {
+	r.refusesKey = refuses
+}
+
+// earlyDoor answers the submissions of a storm with known refusals.
+type earlyDoor struct {
+	storms *storms
+	rates  *Rates
+	errors errorWriter
+	log    *slog.Logger
+}
+
+func newEarlyDoor(s *storms, rates *Rates, errors errorWriter, log *slog.Logger) *earlyDoor {
+	return &earlyDoor{storms: s, rates: rates, errors: errors, log: log}
+}
+
+// handler returns the handler for a Submit of a tenant, which answers to w.
+func (d *earlyDoor) handler(
 	w *refusalWriter, tenant cell.TenantID, next http.Handler,
 ) http.Handler {
-	if !g.storms.rages(time.Now(), tenant) {
+	if !d.storms.rages(time.Now(), tenant) {
 		return next
 	}
 	return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		g.submit(w, r, tenant, next)
+		d.submit(w, r, tenant, next)
+	})
+}
+
+// behindGateways returns next for a cell whose gateways are other processes. It holds no refusal:
+// they do, and so it passes headerRefusal on.
+func (d *earlyDoor) behindGateways(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != fairleadv1connect.JobServiceSubmitProcedure {
+			next.ServeHTTP(w, r)
+			return
+		}
+		c, _ := CallerFrom(r.Context())
+		out := &refusalWriter{ResponseWriter: w}
+		d.handler(out, c.Tenant, next).ServeHTTP(out, r)
+		if out.jobs > 0 {
+			d.storms.turn(time.Now(), c.Tenant, 1)
+			w.Header().Set(headerRefusal, fmt.Sprintf("%d;%d", out.jobs, out.certain))
+			out.release()
+		}
 	})
 }
 
 // submit serves a submission of a tenant, by a known refusal or else by next.
-func (g *Gateway) submit(
+func (d *earlyDoor) submit(
 	w *refusalWriter, r *http.Request, tenant cell.TenantID, next http.Handler,
 ) {
 	asked := time.Now() // before the leader counts, so that no answer is kept for too long
 	q, ok, err := readQuestion(w, r)
 	if err != nil {
-		g.refuse(w, r, refuseBody(err))
+		writeError(d.errors, d.log, w, r, refuseBody(err))
 		return
 	}
-	terms := g.cfg.Rates.terms(tenant)
-	if known := g.storms.recall(tenant, &terms, q); ok && time.Now().Before(known.until) {
+	if refuses := d.rates.refusesKey; ok && q.key != "" && refuses != nil && refuses(tenant, q.key) {
+		q.key = ""
+	}
+	terms := d.rates.terms(tenant)
+	known := d.storms.recall(tenant, &terms, q)
+	if left := time.Until(known.until); ok && left > 0 {
 		maps.Copy(w.Header(), known.header)
-		w.status, w.jobs, w.body = http.StatusTooManyRequests, 1, known.body
-		g.cfg.Rates.hit(tenant, cell.LimitSubmitRate, false)
-		g.cfg.Refusals.count("SUBMIT_RATE", "the gateway repeated the cell's refusal", tenant)
+		w.status, w.jobs, w.certain, w.body = http.StatusTooManyRequests, 1, left, known.body
+		d.rates.hit(tenant, cell.LimitSubmitRate, false)
+		d.errors.refusals.count("SUBMIT_RATE", "the door repeated the cell's refusal", tenant)
 		return
 	}
 	next.ServeHTTP(w, r)
 	if ok && w.certain > 0 && w.status == http.StatusTooManyRequests {
 		known := knownRefusal{until: asked.Add(w.certain), header: w.Header().Clone(), body: w.body}
-		g.storms.remember(tenant, &terms, q, known)
+		d.storms.remember(tenant, &terms, q, known)
 	}
 }
 
@@ -114,7 +160,10 @@ func classAndKey(body []byte, isJSON bool) (class, key string, ok bool) {
 	var m map[string]map[string]json.RawMessage
 	err := json.Unmarshal(body, &m)
 	job := m["job"]
-	key = string(job["idempotencyKey"]) + string(job["idempotency_key"])
+	// Both spellings at once are no JSON, and no request either.
+	if text := slices.Concat(job["idempotencyKey"], job["idempotency_key"]); err == nil && text != nil {
+		err = json.Unmarshal(text, &key)
+	}
 	return string(job["class"]), key, err == nil
 }
 

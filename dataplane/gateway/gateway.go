@@ -38,6 +38,7 @@ type Gateway struct {
 	open     map[string]int // of open procedures that have a bound, by their name; no entry for none
 
 	storms    storms
+	early     *earlyDoor
 	strangers strangers
 	forwarded places // requests in flight, by the address that a trusted proxy names
 }
@@ -60,11 +61,13 @@ func New(cfg Config, dir Directory) (*Gateway, error) {
 			return nil, err
 		}
 	}
-	return &Gateway{
+	g := &Gateway{
 		cfg: cfg, dir: dir, log: log, errors: newErrorWriter(cfg.Refusals), inFlight: make(map[seat]int), open: make(map[string]int),
-		storms:    storms{rate: cfg.RefusalRate, tenants: map[cell.TenantID]*storm{}},
+		storms:    storms{rate: cfg.RefusalRate},
 		strangers: strangers{rate: int64(cfg.BadKeysPerAddressRate), of: map[netip.Addr]stranger{}}, forwarded: places{of: map[netip.Addr]int{}},
-	}, nil
+	}
+	g.early = newEarlyDoor(&g.storms, cfg.Rates, g.errors, log)
+	return g, nil
 }
 
 type callerKey struct{}
@@ -178,7 +181,7 @@ func (g *Gateway) serveCaller(
 	w, r, end := g.whileLive(out, r, n)
 	defer end()
 	if r.URL.Path == fairleadv1connect.JobServiceSubmitProcedure {
-		next = g.refuseEarly(out, c.Tenant, next)
+		next = g.early.handler(out, c.Tenant, next)
 	}
 	g.serveBounded(w, r, n, next)
 	return nil

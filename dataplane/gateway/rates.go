@@ -63,7 +63,9 @@ func (b *bucket) take(now time.Time, cost, rate, burst int64) time.Duration {
 type Rates struct {
 	rate, burst int64
 	terms       func(cell.TenantID) cell.Terms
-	count       HitCounter // nil without a cell in this process
+	// Both are nil without a cell in this process.
+	count      HitCounter
+	refusesKey func(tenant cell.TenantID, key string) bool
 
 	mu      sync.Mutex
 	buckets map[cell.TenantID]bucket

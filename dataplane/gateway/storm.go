@@ -79,6 +79,9 @@ func (s *storms) hold(r *http.Request, tenant cell.TenantID, came time.Time, job
 func (s *storms) turn(now time.Time, tenant cell.TenantID, cost int64) (*storm, time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.tenants == nil {
+		s.tenants = map[cell.TenantID]*storm{}
+	}
 	if now.Sub(s.swept) > stormOver {
 		s.swept = now
 		maps.DeleteFunc(s.tenants, func(_ cell.TenantID, st *storm) bool { return st.over(now) })

@@ -42,16 +42,18 @@ func newStormDoor(t *testing.T) *stormDoor {
 	other.Tenant = "globex"
 	keys := fakeDirectory{"acme": tenantKey(cell.PermissionSubmit), "globex": other}
 	g := open(t, keys, func(c *Config) { c.Rates = d.rates })
-	d.handler = g.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		d.asked.Add(1)
-		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "slow") {
-			time.Sleep(time.Second)
-		} else if !strings.Contains(string(body), "old") {
-			w.Header().Set(headerRefusal, "1;500000000")
-			http.Error(w, "over the rate", http.StatusTooManyRequests)
-		}
-	}))
+	d.handler = g.Handler(http.HandlerFunc(d.cell))
 	return d
+}
+
+func (d *stormDoor) cell(w http.ResponseWriter, r *http.Request) {
+	d.asked.Add(1)
+	if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "slow") {
+		time.Sleep(time.Second)
+	} else if !strings.Contains(string(body), "old") {
+		w.Header().Set(headerRefusal, "1;500000000")
+		http.Error(w, "over the rate", http.StatusTooManyRequests)
+	}
 }
 
 // submit returns the status of the answer, and how long it took.
@@ -142,6 +144,39 @@ func TestEarlyRefusalOnlyRepeatsTheLeader(t *testing.T) {
 	})
 }
 
+// The door in a cell's process asks the cell about a key, and tells the gateway for how much longer
+// its answer holds.
+func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newStormDoor(t)
+		d.rates.AskAboutKeys(func(_ cell.TenantID, key string) bool { return key != "old" })
+		door, err := AgentEndpoint(
+			AgentEndpointConfig{Peer: fakePeer, Rates: d.rates}, http.HandlerFunc(d.cell))
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := func(key string, status int, asked int64, refusal string) {
+			t.Helper()
+			body := strings.NewReader(`{"job":{"idempotencyKey":"` + key + `"}}`)
+			w := httptest.NewRecorder()
+			door.ServeHTTP(w, from(t, RoleGateway, submit, new(tenantKey(cell.PermissionSubmit)), body))
+			got, n := w.Result().Header.Get(headerRefusal), d.asked.Swap(0)
+			if w.Code != status || n != asked || got != refusal {
+				t.Fatalf("key %s: %d with %q, after %d calls of the cell", key, w.Code, got, n)
+			}
+		}
+		for i := range earlyAfter + 1 {
+			want(fmt.Sprint(i), 429, 1, "1;500000000")
+		}
+		time.Sleep(200 * time.Millisecond)
+		want("another", 429, 0, "1;300000000")
+		want("old", 200, 1, "")
+		want(`\u006fld`, 429, 1, "1;500000000") // the fake cell reads no JSON, but it was asked
+		time.Sleep(300 * time.Millisecond)
+		want("later", 429, 1, "1;500000000")
+	})
+}
+
 func TestCallsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newStormDoor(t)
@@ -199,9 +234,8 @@ func FuzzStormDecoders(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		var m fairleadv1.SubmitRequest
 		_, key, ok := classAndKey([]byte(text), true)
-		if ok && key == "" && protojson.Unmarshal([]byte(text), &m) == nil &&
-			m.GetJob().GetIdempotencyKey() != "" {
-			t.Error("a key was overlooked")
+		if ok && protojson.Unmarshal([]byte(text), &m) == nil && m.GetJob().GetIdempotencyKey() != key {
+			t.Errorf("the key was read as %q", key)
 		}
 		if jobs, certain := parseRefusal(text); jobs < 0 || certain < 0 || certain > knownForMax {
 			t.Errorf("%d jobs for %v", jobs, certain)

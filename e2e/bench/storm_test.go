@@ -47,7 +47,7 @@ func startStorm(b *testing.B, refusalRate int64) (s, limited *server) {
 }
 
 // BenchmarkRefusal reports the server's CPU time for a refusal, in raw echoes: of a job that is
-// retried, which the gateway answers, and of one with a new key, which only the leader can. No
+// retried, and of one with a new key, about which the door has to ask the cell. No
 // refusal is held, so that both sides of a comparison keep the server equally busy.
 func BenchmarkRefusal(b *testing.B) {
 	_, s := startStorm(b, 0)

@@ -1,0 +1,21 @@
+package admit
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// RateSpent reports whether a tenant's submit_rate refuses every new job at now, after what was
+// used. Then it has refused every job since used was logged, too: a bucket only fills with time.
+func RateSpent(now cell.Instant, terms *cell.Terms, used *engine.Usage) bool {
+	if used == nil {
+		return false
+	}
+	bucket := used.Jobs
+	r := jobRate(&bucket)
+	if !r.follow(terms, cell.TermSubmitRate, cell.TermSubmitBurst) || r.action != Refused {
+		return false
+	}
+	r.advance(now)
+	return !r.fits(r.price(Demand{}, false))
+}

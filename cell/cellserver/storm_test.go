@@ -1,0 +1,50 @@
+package cellserver
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// The door refuses on this word alone, so it must never be said of a key that has a job, will have
+// one by the entry in flight, or would get one now.
+func TestRefusesKeyOnlyWhereTheLeaderWould(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		terms := map[cell.Term]int64{cell.TermSubmitRate: 1, cell.TermSubmitBurst: 2}
+		w.promise(policyWith("acme", terms))
+		want := func(refused bool, key, when string) {
+			t.Helper()
+			if w.RefusesKey("acme", key) != refused {
+				t.Errorf("key %s %s: want refused %v", key, when, refused)
+			}
+		}
+		want(false, "new", "before any job")
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", IdempotencyKey: "a", Class: pb.Class_CLASS_BATCH})
+		want(false, "new", "with room for one")
+		release := w.log.hold()
+		go func() { _, _ = w.offer(w.acme, &pb.JobSpec{Operation: "op", IdempotencyKey: "b"}) }()
+		synctest.Wait()
+		want(false, "b", "in flight")
+		release()
+		synctest.Wait()
+		want(true, "new", "beyond the rate")
+		want(false, "a", "of a job in one class")
+		want(false, "b", "of a job in the other")
+		time.Sleep(time.Second - time.Millisecond)
+		want(true, "new", "just before the next job is due")
+		time.Sleep(time.Millisecond)
+		want(false, "new", "when the next job is due")
+		w.pile(w.acme, 1)
+		want(true, "new", "beyond the rate again")
+		terms[cell.TermOverflow] = cell.OverflowSideline
+		w.promise(policyWith("acme", terms))
+		want(false, "new", "where it would be sidelined")
+		if w.RefusesKey("globex", "new") || w.RefusesKey("nobody", "new") {
+			t.Error("a tenant without a rate is refused")
+		}
+	})
+}

@@ -44,7 +44,7 @@ func startFairlead(ctx context.Context, o options, s *server, name string) (queu
 	case sysCalls:
 		return dialCalls(s, f.config(tenantName(0)))
 	case sysTenants:
-		return f, f.shareClient(ctx)
+		return f, f.shareClient()
 	}
 	for i := range callers {
 		c, err := client.New(f.config(tenantName(i)))
@@ -58,20 +58,8 @@ func startFairlead(ctx context.Context, o options, s *server, name string) (queu
 }
 
 // shareClient makes one client for all tenants, as an application has that serves them all.
-func (f *fairlead) shareClient(ctx context.Context) error {
-	conn, err := client.Dial(f.config("admin"))
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	service := fairleadv1connect.NewKeyServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	made, err := service.CreateKey(ctx, &fairleadv1.CreateKeyRequest{
-		Scopes: []fairleadv1.Scope{fairleadv1.Scope_SCOPE_SUBMIT},
-	})
-	if err != nil {
-		return err
-	}
-	c, err := client.New(client.Config{Addr: f.server.addr(), Token: client.Token(made.GetSecret())})
+func (f *fairlead) shareClient() error {
+	c, err := client.New(f.config("application"))
 	if err != nil {
 		return err
 	}

@@ -139,10 +139,23 @@ type happening struct {
 	ready int64 // afterwards
 }
 
+// trackedLane returns an empty lane of a state of its own.
+func trackedLane(tenant cell.TenantID) *engine.Lane {
+	s, err := engine.New(engine.DefaultLimits())
+	if err != nil {
+		panic(err)
+	}
+	id := cell.Lane{Tenant: tenant, Class: cell.ClassBatch}
+	s.Apply(1, &engine.Entry{Facts: []engine.Fact{
+		&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: tenant}}, &engine.TrackFact{Lane: id},
+	}})
+	return s.Lane(id)
+}
+
 // What the slices say is what counting everything again says.
 func TestHealthWindows(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		lane := &engine.Lane{ID: cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, Mode: cell.ModeOpen, Tracked: true}
+		lane := trackedLane("acme")
 		h := health{}
 		began := cell.Instant(rapid.Int64Range(1e9, 1e12).Draw(t, "began"))
 		h.follow(lane, began, 0)
@@ -222,7 +235,7 @@ func checkWindows(t *rapid.T, got *fairleadv1.LaneHealth, all []happening, began
 func TestHealthIsBounded(t *testing.T) {
 	h := health{}
 	for i := range 2 * healthLanesMax {
-		lane := &engine.Lane{ID: cell.Lane{Tenant: cell.TenantID(fmt.Sprint(i)), Class: cell.ClassBatch}, Mode: cell.ModeOpen, Tracked: true}
+		lane := trackedLane(cell.TenantID(fmt.Sprint(i)))
 		now := cell.Instant(time.Hour).Add(time.Duration(i) * time.Second)
 		h.follow(lane, now, 0)
 		if len(h) > healthLanesMax || h[lane.ID] == nil {

@@ -210,6 +210,10 @@ func (s *State) newTenant(id cell.TenantID, mode cell.Mode) *Tenant {
 	for _, c := range cell.Classes() {
 		l := &Lane{
 			ID: cell.Lane{Tenant: id, Class: c}, Tenant: t, Mode: mode, written: s.generation,
+			contents: &s.noContents, passage: &s.noPassage,
+		}
+		if !l.serves() {
+			s.ownPassage(l)
 		}
 		t.lanes[c.Index()] = l
 		s.lanes = append(s.lanes, l)
@@ -270,6 +274,7 @@ func (s *State) admit(j *Job, accepted bool) {
 	j.written = uint32(s.generation) // a snapshot under way does not have it: it is not part of that state
 	j.position = int32(s.all.len())
 	s.all.push(j)
+	s.ownContents(j.Lane)
 	j.Lane.list.put(j.Seq, j)
 	if !j.State.Ended() {
 		s.enterKeys(j, accepted)

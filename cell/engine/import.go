@@ -171,6 +171,7 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 	if j == nil {
 		j = p.job
 		j.Lane = l
+		s.ownContents(l)
 		s.shareProgress(j)
 		if j.State.Ended() {
 			j.finishSeq = s.number()

@@ -112,6 +112,9 @@ func (c *checker) total(t *laneSums) {
 		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, its lanes come to %+v", s.counts, s.liveJobs,
 			s.liveBytes, s.finishedBytes+s.resting, *t)
 	}
+	if s.noPassage != (passage{}) || s.noContents.laneSums != (laneSums{}) || s.noContents.list.len() != 0 {
+		c.fault("a part that idle lanes share was written to")
+	}
 	if s.all.len() != s.jobs.count {
 		c.fault("%d jobs in the walk, %d by id", s.all.len(), s.jobs.count)
 	}

@@ -17,6 +17,7 @@ func TestInspectionFinds(t *testing.T) {
 		"a lane's live jobs":      func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
 		"a lane's states":         func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
 		"a job that is not known": func(s *State, j, _ *Job) { s.jobs.remove(tagOf(s.seed, j.ID), j.position) },
+		"what idle lanes share":   func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
 		"a job's state":           func(_ *State, j, _ *Job) { j.State = Delayed },
 		"a key that is gone":      func(_ *State, j, _ *Job) { j.Lane.keys.index = index[keyRef]{} },
 		"a timer out of place": func(_ *State, _, ended *Job) {

@@ -134,6 +134,7 @@ func (l *Lane) checkMode(f *ModeFact) error {
 // setMode makes the lane what it is from this entry on, in a time that does not depend on how many jobs it has.
 func (s *State) setMode(l *Lane, mode cell.Mode, epoch cell.Epoch, move cell.Move) {
 	s.closeLane(l)
+	s.ownPassage(l)
 	l.Mode, l.Epoch, l.Move, l.opened = mode, epoch, move, s.index
 	if !l.serves() {
 		return

@@ -271,6 +271,7 @@ func (s *State) countObject(o *Object, n int) {
 	l, bytes := o.Lane, int64(n)*ObjectBytes(o.ID, o.Data)
 	l.objects.counts[o.Kind] += n
 	l.objects.bytes += bytes
+	s.ownContents(l)
 	l.liveBytes += bytes
 	s.liveBytes += bytes
 	if parent := l.Tenant.organization; parent != nil {

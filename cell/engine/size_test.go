@@ -1,9 +1,11 @@
 package engine_test
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
@@ -12,5 +14,19 @@ func TestRecordsKeepTheirSizeClass(t *testing.T) {
 	job, progress := reflect.TypeFor[engine.Job]().Size(), reflect.TypeFor[engine.Progress]().Size()
 	if job > 144 || progress > 256 {
 		t.Errorf("a job takes %d bytes of 144, and its progress %d of 256", job, progress)
+	}
+}
+
+func TestIdleTenantsAreSmall(t *testing.T) {
+	const tenants = 10_000
+	c := newCrowd(t, 0)
+	before := heapBytes()
+	for i := range tenants {
+		id := cell.TenantID(fmt.Sprint("tenant-", i))
+		c.apply(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
+	}
+	each := (heapBytes() - before) / tenants
+	if t.Logf("an idle tenant takes %d bytes", each); each > 1100 || c.s.TenantCount() < tenants {
+		t.Error("it may take 1,100")
 	}
 }

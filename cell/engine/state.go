@@ -31,6 +31,8 @@ type State struct {
 	seed             maphash.Seed // see tagOf
 	shapes           shapes
 	noProgress       Progress // stays empty: see Progress
+	noContents       contents // and so do these: see Lane
+	noPassage        passage
 	// Open lanes with timers by their first one, and with keys of ended jobs by their first one: those that never moved and those that have.
 	timing     cell.Heap[*Lane, lanesByTimer]
 	keyed      [4]keyHeap
@@ -62,7 +64,13 @@ type State struct {
 }
 
 // Lane is a tenant in a class. Its fields are changed by Apply only.
+//
+// Most lanes of a large cell are idle and never move, so they share two empty parts. A lane gets its
+// own by ownContents and ownPassage, which must be called before a part is first written.
 type Lane struct {
+	*contents
+	*passage
+
 	ID     cell.Lane
 	Tenant *Tenant
 	// Charged is the sum of all charges of the lane's jobs, ended ones included.
@@ -70,13 +78,39 @@ type Lane struct {
 	// Account is where the lane stood in the rotation and with its reservation when it was last charged.
 	Account cell.LaneAccount
 
-	// Mode is what the lane does here, Epoch and Move those of the fact that made it so: epoch 0 of a lane that was never moved.
+	// Epoch is that of the fact that gave it its Mode: 0 of a lane that was never moved.
+	Epoch cell.Epoch
+	// Mode is what the lane does here.
 	Mode cell.Mode
 	// Tracked says that its changes are numbered.
 	Tracked bool
 	wiping  bool // a part of it was removed while it was staged: it takes nothing until it is staged anew
-	Epoch   cell.Epoch
-	Move    cell.Move
+
+	keys    *keySet      // nil while it has none
+	objects *laneObjects // nil while it has none
+	// Where it is among State.keepers and State.timing.
+	keeper, timed int32
+	written       uint64 // the last snapshot generation that has this lane's record
+	inspected     uint64 // the last inspection that has this lane in its sums
+}
+
+// contents is the part of a lane that is empty until its first job or object.
+type contents struct {
+	laneSums
+
+	// The jobs in the order of their acceptance.
+	list order[Job]
+	// The ended jobs, in the order of their ends: those that have lost payload and result, and those that have not. The oldest lose
+	// theirs first, so every dropped one is older than every whole one, except in a lane that was filled.
+	dropped, whole jobList
+	timers         *timerHeap // nil until it has one
+	links          *laneLinks // nil while no live job has links
+}
+
+// passage is the part of a lane that is empty until it is tracked or has another mode.
+type passage struct {
+	// Move is that of the fact that gave it its mode.
+	Move cell.Move
 	// Fence is the index of the entry that fenced it; 0 while it is open.
 	Fence uint64
 	// Change is the last change's number; of a lane that is filled, the last that was copied.
@@ -86,27 +120,23 @@ type Lane struct {
 	// Submitted and Granted count since it was opened here; only in a lane that was moved.
 	Submitted, Granted int64
 
-	laneSums
-
-	// The jobs in the order of their acceptance.
-	list order[Job]
-	// The ended jobs, in the order of their ends: those that have lost payload and result, and those that have not. The oldest lose
-	// theirs first, so every dropped one is older than every whole one, except in a lane that was filled.
-	dropped, whole jobList
-	timers         *timerHeap   // nil until it has one
-	keys           *keySet      // nil while it has none
-	objects        *laneObjects // nil while it has none
-	links          *laneLinks   // nil while no live job has links
-	// Where it is among State.keepers and State.timing.
-	keeper, timed int32
-	written       uint64 // the last snapshot generation that has this lane's record
-	inspected     uint64 // the last inspection that has this lane in its sums
-
 	opened    uint64             // the index of the entry that made it what it is
 	inherited *inherited         // what was imported of its tenant, until it opens
 	atFence   cell.TenantAccount // where the tenant stood, while the lane is fenced
 	tracker   *tracker           // nil while it is not tracked
 	digest    *digest            // nil until it is asked for
+}
+
+func (s *State) ownContents(l *Lane) {
+	if l.contents == &s.noContents {
+		l.contents = &contents{}
+	}
+}
+
+func (s *State) ownPassage(l *Lane) {
+	if l.passage == &s.noPassage {
+		l.passage = &passage{}
+	}
 }
 
 // serves reports whether the lane does what lanes do.

@@ -203,6 +203,7 @@ func (s *State) applyTrack(f *TrackFact) Result {
 	}
 	s.settle()
 	s.touchLane(l)
+	s.ownPassage(l)
 	if f.Off {
 		s.untrack(l)
 		l.digest = nil

@@ -139,6 +139,10 @@ type happening struct {
 	ready int64 // afterwards
 }
 
+func firstAttempt(created cell.Instant) *engine.Job {
+	return &engine.Job{Spec: new(engine.Spec).Kept(), Progress: &engine.Progress{Attempt: 1}, Created: created}
+}
+
 // trackedLane returns an empty lane of a state of its own.
 func trackedLane(tenant cell.TenantID) *engine.Lane {
 	s, err := engine.New(engine.DefaultLimits())
@@ -168,7 +172,7 @@ func TestHealthWindows(t *testing.T) {
 			x.wait, x.ready = time.Duration(rapid.IntRange(0, 5000).Draw(t, "wait")), rapid.Int64Range(0, 9).Draw(t, "ready")
 			all = append(all, x)
 			if x.kind == 0 {
-				m.grant(now, &engine.Job{Progress: &engine.Progress{Attempt: 1}, Created: now.Add(-x.wait)})
+				m.grant(now, firstAttempt(now.Add(-x.wait)))
 			} else {
 				m.end(now, x.kind)
 			}
@@ -177,7 +181,7 @@ func TestHealthWindows(t *testing.T) {
 		if rapid.Bool().Draw(t, "fenced") {
 			lane.Mode = cell.ModeFenced
 			h.follow(lane, now, now)
-			m.grant(now.Add(time.Hour), &engine.Job{Progress: &engine.Progress{Attempt: 1}, Created: 1})
+			m.grant(now.Add(time.Hour), firstAttempt(1))
 			m.see(now.Add(time.Hour), 0)
 			checkWindows(t, m.view(now.Add(2*time.Hour)), all, began, now)
 			return
@@ -242,7 +246,7 @@ func TestHealthIsBounded(t *testing.T) {
 			t.Fatalf("%d lanes are measured after %d", len(h), i+1)
 		}
 		for range 3 * waitsKept {
-			h[lane.ID].grant(now, &engine.Job{Progress: &engine.Progress{Attempt: 1}, Created: now})
+			h[lane.ID].grant(now, firstAttempt(now))
 		}
 		if c := h[lane.ID].present(); len(c.waits) != waitsKept || c.started != 3*waitsKept {
 			t.Fatalf("%d waits are kept of %d starts", len(c.waits), c.started)

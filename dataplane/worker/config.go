@@ -18,6 +18,7 @@ import (
 // The defaults and bounds of [Config].
 const (
 	PrefetchDefault      = 2
+	PrefetchTimeDefault  = 2 * time.Millisecond
 	PrefetchTimeMin      = time.Millisecond
 	PrefetchTimeMax      = time.Second
 	LeaseDurationDefault = 30 * time.Second
@@ -27,6 +28,11 @@ const (
 	PollWaitMax          = 60 * time.Second
 	DrainTimeoutDefault  = 30 * time.Second
 	StopGraceDefault     = 10 * time.Second
+
+	// ReportsInFlightDefault applies over a stream, where a call costs little.
+	ReportsInFlightDefault = 4
+	// ReportsInFlightMax is how many of a worker's newest Reports the cell can answer again.
+	ReportsInFlightMax = 8
 
 	// SlotsMax bounds slots and prefetch each: the cell hands out and counts each job of them.
 	SlotsMax = 1_000
@@ -42,7 +48,7 @@ type Service interface {
 type Config struct {
 	// Client says how to reach the server; see [client.Config]. Its Addr is required unless Service is set.
 	Client client.Config
-	// Service is used instead of the server of Client.
+	// Service is used instead of the server of Client; see [Connect].
 	Service Service
 	// Name is for people; the host's name by default, at most 128 bytes.
 	Name string
@@ -54,13 +60,17 @@ type Config struct {
 	// Slots is how many jobs run at once; [SlotsDefault] by default, at most 1,000.
 	Slots int
 	// Prefetch is how many jobs may be held beyond that, so that a slot that frees does not wait
-	// for the network; 2 by default, none when negative, at most 1,000. Jobs held this way count
-	// against their tenants' caps.
+	// for the network; none when negative, at most 1,000. By default it is 2 and grows with
+	// PrefetchTime. Jobs held this way count against their tenants' caps.
 	Prefetch int
 	// PrefetchTime lets the prefetch grow to as many jobs as the worker has lately started in that
 	// time, up to 256. If they turn out to be slow, all but Prefetch go back unstarted. 1 ms to
-	// 1 s. It is off by default: a flood that drains faster takes more of the cell's processors.
+	// 1 s; 2 ms by default. A Prefetch that is set without it is fixed.
 	PrefetchTime time.Duration
+	// ReportsInFlight is how many calls with outcomes may await their answers, at most 8. The
+	// default is 4 over a stream, and 1 otherwise. Set more than 1 only for servers that have
+	// streams: with an older one, the jobs of a lost answer may wait until their leases expire.
+	ReportsInFlight int
 	// Classes are those served; all when empty.
 	Classes []cell.Class
 	// LeaseDuration is how long the cell waits for a sign of life before it gives the jobs to somebody else; 30 s by default, 5 s to 1 h.
@@ -93,6 +103,9 @@ func SlotsDefault() int {
 func (cfg Config) withDefaults() Config {
 	cfg.Client.Cell = cmp.Or(cfg.Cell, cfg.Client.Cell)
 	cfg.Slots = cmp.Or(cfg.Slots, SlotsDefault())
+	if cfg.Prefetch == 0 {
+		cfg.PrefetchTime = cmp.Or(cfg.PrefetchTime, PrefetchTimeDefault)
+	}
 	cfg.Prefetch = max(0, cmp.Or(cfg.Prefetch, PrefetchDefault))
 	cfg.LeaseDuration = cmp.Or(cfg.LeaseDuration, LeaseDurationDefault)
 	cfg.PollWait = cmp.Or(cfg.PollWait, PollWaitDefault)
@@ -126,6 +139,11 @@ func (cfg Config) check() error {
 		}
 	case cfg.Prefetch > SlotsMax:
 		return &cell.FieldError{Field: "prefetch", Problem: fmt.Sprintf("is %d, above %d", cfg.Prefetch, SlotsMax), Remedy: "a few are enough"}
+	case cfg.ReportsInFlight < 0 || cfg.ReportsInFlight > ReportsInFlightMax:
+		return &cell.FieldError{
+			Field: "reports_in_flight", Remedy: "leave it 0 for the default",
+			Problem: fmt.Sprintf("is %d, outside 1 to %d", cfg.ReportsInFlight, ReportsInFlightMax),
+		}
 	case len(cfg.Name) > cell.IDBytesMax || !utf8.ValidString(cfg.Name):
 		return &cell.FieldError{Field: "name", Problem: "is above 128 bytes or not UTF-8", Remedy: "give a short name"}
 	}

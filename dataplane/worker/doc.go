@@ -6,16 +6,21 @@
 //
 // # How it talks to the cell
 //
-// Outcomes go out the moment there are any, in one Report at a time: what ends while it is under way goes with the next. A Report
-// asks for as many jobs as there is room for, so a busy worker needs no other call. A Lease is kept open while there is room that no Report
+// Leases and outcomes share one long-lived stream, or else are plain calls; see [Connect].
+//
+// Outcomes go out the moment there are any. Each Report also gives the cell credit for as many jobs
+// as the worker will have room for, so a busy worker needs no other call. Over a stream several
+// Reports are in flight; otherwise what ends while one is under way goes with the next.
+//
+// A Lease is kept open while there is room that no Report
 // is about to fill, and whenever a Report brought less than it asked for. A call whose answer was lost is repeated as it was, under its
 // sequence number, and the cell answers the same again. Extensions go separately, all leases in one call, three times in a lease's duration.
 //
 // # What holds
 //
 //   - Only operations with a handler are leased, and never more jobs than slots and prefetch have room for.
-//   - With [Config.PrefetchTime] the prefetch follows the pace of the jobs, and what waits
-//     too long for a slot goes back.
+//   - Unless it is fixed, the prefetch follows the pace of the jobs ([Config.PrefetchTime]), and
+//     what waits too long for a slot goes back.
 //   - Each lease is answered for once: by its outcome, or by a free release if it was never started or was cut short by the worker's end.
 //     A lease that the cell took back is not answered for; one that could not be extended in time is, and the cell decides.
 //   - A handler's context ends with a cause: [ErrCancelled], [ErrLeaseLost], [ErrTimedOut] or [ErrShutdown].

@@ -20,6 +20,8 @@ import (
 type fakeCell struct {
 	// fault, if set, decides what goes wrong with the n-th call, counted from 1 over all calls.
 	fault func(call string, n int) fault
+	// inFlight is how many Reports the worker may have in flight; 1 when 0.
+	inFlight int
 
 	mu         sync.Mutex
 	calls      int
@@ -57,8 +59,8 @@ type fakeSession struct {
 	capacity    int
 	leaseSeq    int64
 	leaseAnswer *fairleadv1.LeaseResponse
-	reportSeq   int64
-	reportReply *fairleadv1.ReportResponse
+	reportSeq   int64 // the highest
+	replies     map[int64]*fairleadv1.ReportResponse
 	grants      map[string]grantedBy // by token
 	seen        map[string]int64     // outcomes by token: the Report that brought it
 	heldMax     int
@@ -110,6 +112,7 @@ func errLost() error { return connect.NewError(connect.CodeUnavailable, fmt.Erro
 func (c *fakeCell) sessionLocked(id string) *fakeSession {
 	if c.session == nil || c.session.id != id {
 		c.session = &fakeSession{id: id, grants: make(map[string]grantedBy), seen: make(map[string]int64)}
+		c.session.replies = make(map[int64]*fairleadv1.ReportResponse)
 	}
 	return c.session
 }
@@ -235,15 +238,17 @@ func (c *fakeCell) Report(_ context.Context, req *fairleadv1.ReportRequest) (*fa
 		return nil, errLost()
 	}
 	s := c.sessionLocked(req.GetSession())
-	answer := s.reportReply
-	if req.GetSequence() == 0 || req.GetSequence() != s.reportSeq {
-		if req.GetSequence() != 0 && req.GetSequence() != s.reportSeq+1 {
-			c.violations = append(c.violations, fmt.Sprintf("report sequence went from %d to %d", s.reportSeq, req.GetSequence()))
-		}
+	n, inFlight := req.GetSequence(), int64(max(1, c.inFlight))
+	if n != 0 && (n > s.reportSeq+inFlight || n <= s.reportSeq-inFlight) {
+		c.violations = append(c.violations, fmt.Sprintf("report %d came after %d", n, s.reportSeq))
+	}
+	answer := s.replies[n]
+	if answer == nil {
 		answer = c.applyLocked(s, req)
-		if req.GetSequence() != 0 {
-			s.reportSeq, s.reportReply = req.GetSequence(), answer
-		}
+	}
+	if n != 0 {
+		s.reportSeq, s.replies[n] = max(s.reportSeq, n), answer
+		delete(s.replies, n-inFlight)
 	}
 	if f == faultReply {
 		return nil, errLost()

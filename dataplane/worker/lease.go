@@ -139,7 +139,7 @@ func (s *session) leaseRequestLocked(operations []string) *fairleadv1.LeaseReque
 		Prefetch:       int32(s.window.size),
 		MaxJobs:        int32(min(s.ledger.capacity, askMax)),
 		Sequence:       s.leaseSeq,
-		ReportSequence: s.answeredSeq,
+		ReportSequence: s.ledger.reports.answered,
 		Held:           s.ledger.refs(),
 		Wait:           durationpb.New(s.pollWait),
 		LeaseDuration:  durationpb.New(s.cfg.LeaseDuration),

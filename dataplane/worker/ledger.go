@@ -67,12 +67,11 @@ type ledger struct {
 	queue    []*attempt // granted, not started, in the order of the grants; revoked ones are skipped
 	ended    []*attempt // to be reported, in the order in which they ended
 
-	running   int
-	draining  bool
-	leasing   bool // a Lease is under way
-	reporting bool // a Report is under way
-	fetching  bool // and it asked for jobs
-	starved   bool // the last Report that asked for jobs brought fewer
+	running  int
+	reports  flight
+	draining bool
+	leasing  bool // a Lease is under way
+	starved  bool // the last Report that asked for jobs brought fewer
 
 	outages map[string]*outage // by operation
 	stale   bool               // the last Lease offered something else than the worker does now
@@ -85,12 +84,14 @@ func newLedger(capacity int) ledger {
 // room is how many more leases may be held. What the handlers have ended counts as held until the cell knows.
 func (l *ledger) room() int { return max(0, l.capacity-len(l.held)) }
 
-// asks is how many jobs a Report of n outcomes is to ask for: what there is room for once they are settled.
+// asks is how many jobs a Report of n outcomes is to ask for: the room that is left once it and the
+// Reports in flight are answered.
 func (l *ledger) asks(n int) int {
 	if l.draining || l.stale { // the cell would hand out what the last Lease offered
 		return 0
 	}
-	return min(max(0, l.capacity-(len(l.held)-n)), askMax)
+	held := len(l.held) - n - l.reports.outcomes + l.reports.credit
+	return min(max(0, l.capacity-held), askMax)
 }
 
 // unreported is how many leases ended whose outcome the cell does not have.
@@ -110,7 +111,7 @@ func (l *ledger) wantsLease() bool {
 	if l.draining || l.leasing || l.room() == 0 {
 		return false
 	}
-	fetched := l.reporting && l.fetching || len(l.ended) > 0
+	fetched := l.reports.credit > 0 || len(l.ended) > 0
 	return l.starved || l.stale || !fetched
 }
 
@@ -322,5 +323,5 @@ func (l *ledger) giveUp() int {
 
 // drained reports whether nothing runs and nothing is left to report.
 func (l *ledger) drained() bool {
-	return l.running == 0 && len(l.ended) == 0 && !l.reporting && !l.leasing
+	return l.running == 0 && len(l.ended) == 0 && l.reports.span() == 0 && !l.leasing
 }

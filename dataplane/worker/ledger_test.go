@@ -21,8 +21,8 @@ func TestWantsLease(t *testing.T) {
 		"one is open":                           {change: func(l *ledger) { l.leasing = true }},
 		"draining":                              {change: func(l *ledger) { l.draining = true }},
 		"a Report will ask":                     {held: 2, ended: 1},
-		"a Report asks":                         {held: 2, change: func(l *ledger) { l.reporting, l.fetching = true, true }},
-		"a Report does not ask":                 {held: 2, change: func(l *ledger) { l.reporting = true }, want: true},
+		"a Report asks":                         {held: 2, change: func(l *ledger) { l.reports.open(0, 1) }},
+		"a Report does not ask":                 {held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true},
 		"the last Report brought too few":       {held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true},
 		"too few, but there is no room by then": {held: 3, ended: 1, change: func(l *ledger) { l.starved = true }},
 	} {

@@ -15,14 +15,10 @@ const (
 	fastJob   = 50 * time.Microsecond
 )
 
-// startTimed starts a worker one round trip away from c. Its jobs come from addTimed. Unless cfg
-// says how to prefetch, it holds 2 ms of work.
+// startTimed starts a worker one round trip away from c. Its jobs come from addTimed.
 func startTimed(t *testing.T, c *fakeCell, cfg Config) *running {
 	t.Helper()
 	cfg.DrainTimeout = -1
-	if cfg.Prefetch == 0 && cfg.PrefetchTime == 0 {
-		cfg.PrefetchTime = 2 * time.Millisecond
-	}
 	far := slowCell{fakeCell: c, travel: func() { time.Sleep(roundTrip / 2) }}
 	return start(t, far, cfg, func(ctx context.Context, task *Task) (client.Payload, error) {
 		d, err := time.ParseDuration(task.Labels["runs"])

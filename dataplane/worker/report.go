@@ -10,7 +10,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// runReport reports outcomes, one call at a time, until ctx ends.
+// runReport reports outcomes, one call at a time, until ctx ends. Several of it run side by side.
 func (s *session) runReport(ctx context.Context) {
 	caller := &caller{session: s, call: "report"}
 	for last := 0; ; {
@@ -40,19 +40,35 @@ func (s *session) runReport(ctx context.Context) {
 func (s *session) nextReport() ([]*attempt, *fairleadv1.ReportRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	batch := s.ledger.takeEnded()
-	if len(batch) == 0 {
+	limit := s.reportsMax()
+	if !s.ledger.wantsReport(limit) {
 		return nil, nil
 	}
-	s.reportSeq++
+	batch := s.ledger.takeEnded()
+	credit := s.ledger.asks(len(batch))
 	s.stats.ReportCalls++
-	req := &fairleadv1.ReportRequest{Session: s.id, Sequence: s.reportSeq, Outcomes: make([]*fairleadv1.Outcome, len(batch))}
+	req := &fairleadv1.ReportRequest{
+		Session: s.id, Sequence: s.ledger.reports.open(len(batch), credit), MaxJobs: int32(credit),
+		Outcomes: make([]*fairleadv1.Outcome, len(batch)),
+	}
 	for i, a := range batch {
 		req.Outcomes[i] = a.report.outcome
 	}
-	req.MaxJobs = int32(s.ledger.asks(len(batch)))
-	s.ledger.reporting, s.ledger.fetching = true, req.MaxJobs > 0
+	if s.ledger.wantsReport(limit) { // more than one Report can carry
+		poke(s.reportWake)
+	}
 	return batch, req
+}
+
+// reportsMax is how many Reports may be in flight now.
+func (s *session) reportsMax() int {
+	if s.cfg.ReportsInFlight > 0 {
+		return s.cfg.ReportsInFlight
+	}
+	if remote, ok := s.service.(*remote); ok && remote.conn.Streaming() {
+		return ReportsInFlightDefault
+	}
+	return 1
 }
 
 // report makes one Report, as it is, until it is answered. It returns an error only when ctx ended: a refusal that is final ends the run, and
@@ -83,14 +99,13 @@ func (s *session) report(ctx context.Context, c *caller, req *fairleadv1.ReportR
 // reported takes in the answer of a Report.
 func (s *session) reported(batch []*attempt, req *fairleadv1.ReportRequest, answer *fairleadv1.ReportResponse, err error) {
 	s.mu.Lock()
-	s.ledger.reporting, s.ledger.fetching = false, false
+	s.ledger.reports.close(req.GetSequence(), len(batch), int(req.GetMaxJobs()))
 	s.ledger.settle(batch)
 	var notes []note
 	if err != nil {
 		s.stats.Unreported += int64(len(batch))
 	} else {
 		notes = s.countLocked(batch, answer.GetResults())
-		s.answeredSeq = req.GetSequence()
 		s.window.resize(time.Now())
 		s.grantedLocked(answer.GetLeases())
 		if req.GetMaxJobs() > 0 {

@@ -29,9 +29,9 @@ const (
 	extendEveryMax = 3 * time.Second
 )
 
-// session is one run of a worker. Its goroutines are: one for Lease, one for Report, one for
-// extensions, one for prefetch, and one for each slot that was ever needed. They meet in the
-// ledger.
+// session is one run of a worker. Its goroutines are: one for Lease, one for each Report that may
+// be in flight, one for extensions, one for prefetch, and one for each slot that was ever needed.
+// They meet in the ledger.
 type session struct {
 	cfg      Config
 	service  Service
@@ -60,8 +60,6 @@ type session struct {
 	stats       Stats
 	began       time.Time
 	leaseSeq    int64
-	reportSeq   int64         // the last one sent
-	answeredSeq int64         // the last one answered
 	extendEvery time.Duration // a third of the shortest lease
 
 	pollWait time.Duration // how long a Lease waits; of the goroutine that makes them
@@ -191,7 +189,7 @@ func (s *session) ended(a *attempt, out Outcome) {
 	s.window.ended(out.RunTime)
 	wanted := s.ledger.end(a, r)
 	log := s.judgeLocked(a, &out)
-	reporting, draining := s.ledger.reporting, s.ledger.draining
+	report, draining := s.ledger.wantsReport(s.reportsMax()), s.ledger.draining
 	s.mu.Unlock()
 	cancel(nil)
 	if log != nil {
@@ -200,7 +198,7 @@ func (s *session) ended(a *attempt, out Outcome) {
 	switch {
 	case !wanted: // given up on: no Report will fill the room that it leaves
 		poke(s.leaseWake)
-	case !reporting:
+	case report:
 		poke(s.reportWake)
 	}
 	if draining {

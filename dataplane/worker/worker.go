@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 // The errors of [Worker.Run].
@@ -89,8 +89,7 @@ func New(cfg Config, reg *Registry) (*Worker, error) {
 		if err != nil {
 			return nil, err
 		}
-		w.conn = conn
-		w.service = fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
+		w.conn, w.service = conn, Connect(conn)
 	}
 	return w, nil
 }
@@ -119,7 +118,9 @@ func (w *Worker) Run(ctx context.Context) error {
 
 	var calls sync.WaitGroup
 	calls.Go(func() { s.runLease(leaseCtx, base, w.operations) })
-	calls.Go(func() { s.runReport(callCtx) })
+	for range cmp.Or(w.cfg.ReportsInFlight, ReportsInFlightDefault) {
+		calls.Go(func() { s.runReport(callCtx) })
+	}
 	calls.Go(func() { s.runExtend(callCtx) })
 	calls.Go(func() { s.runPrefetch(leaseCtx) })
 	var cause error

@@ -143,9 +143,11 @@ func TestEveryLeaseIsAnsweredForOnce(t *testing.T) {
 		jobs := rapid.IntRange(1, 120).Draw(rt, "jobs")
 		lossPercent := rapid.IntRange(0, 60).Draw(rt, "loss")
 		drainAfter := time.Duration(rapid.IntRange(0, 4000).Draw(rt, "drain_ms")) * time.Millisecond
+		cfg := Config{Slots: slots, Prefetch: prefetch}
+		cfg.ReportsInFlight = rapid.IntRange(0, ReportsInFlightMax).Draw(rt, "reports")
 		var problem string
 		synctest.Test(t, func(t *testing.T) {
-			problem = lossyRun(t, seed, Config{Slots: slots, Prefetch: prefetch}, jobs, lossPercent, drainAfter)
+			problem = lossyRun(t, seed, cfg, jobs, lossPercent, drainAfter)
 		})
 		if problem != "" {
 			rt.Fatal(problem)
@@ -162,6 +164,7 @@ func lossyRun(t *testing.T, seed uint64, cfg Config, jobs, lossPercent int, drai
 		return rng.IntN(n)
 	}
 	c := newFakeCell()
+	c.inFlight = cfg.ReportsInFlight
 	c.fault = func(call string, _ int) fault {
 		if call == "extend" || draw(100) >= lossPercent {
 			return faultNone
@@ -461,7 +464,7 @@ func TestCellForgetsTheSession(t *testing.T) {
 		c.mu.Lock()
 		c.violations = nil
 		// The cell of the fake takes up a session's count where it comes in.
-		c.session = &fakeSession{id: r.worker.session.id, grants: map[string]grantedBy{}, seen: map[string]int64{}, leaseSeq: 1}
+		c.sessionLocked(r.worker.session.id).leaseSeq = 1
 		c.mu.Unlock()
 		time.Sleep(time.Minute)
 		if got := c.tally(); got.done != 4 || causes != 2 || len(got.violations) > 0 {
@@ -633,6 +636,7 @@ func TestConfigIsChecked(t *testing.T) {
 		"no server":      {Config{}, reg, "addr is empty"},
 		"no handlers":    {Config{Service: service}, NewRegistry(), "registry has no handler"},
 		"slots":          {Config{Service: service, Slots: -1}, reg, "slots is -1"},
+		"reports":        {Config{Service: service, ReportsInFlight: 9}, reg, "reports_in_flight is 9"},
 		"prefetch time":  {Config{Service: service, PrefetchTime: -1}, reg, "prefetch_time is -1ns"},
 		"prefetch":       {Config{Service: service, Prefetch: SlotsMax + 1}, reg, "prefetch is 1001"},
 		"lease duration": {Config{Service: service, LeaseDuration: time.Second}, reg, "lease_duration is 1s"},

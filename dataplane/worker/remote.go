@@ -1,0 +1,48 @@
+package worker
+
+import (
+	"context"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// Connect returns the service of the server behind conn, as a worker without [Config.Service] uses
+// it. Leases and outcomes go over the connection's stream. They are plain calls while there is
+// none: over HTTP/1.1, with an older server, behind a proxy that buffers or cuts streams, and with
+// [client.Config.PlainCalls].
+func Connect(conn *client.Conn) Service {
+	plain := rpc.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	return &remote{
+		conn:   conn,
+		plain:  plain,
+		lease:  client.Streamed(conn, rpc.WorkerServiceLeaseProcedure, plain.Lease),
+		report: client.Streamed(conn, rpc.WorkerServiceReportProcedure, plain.Report),
+	}
+}
+
+type remote struct {
+	conn   *client.Conn
+	plain  Service
+	lease  func(context.Context, *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error)
+	report func(context.Context, *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error)
+}
+
+// Lease implements [Service].
+func (r *remote) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
+	return r.lease(ctx, req)
+}
+
+// Report implements [Service].
+func (r *remote) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
+	if len(req.GetOutcomes()) == 0 {
+		// Extensions are rare, and a short lease could end before a stalled stream is given up.
+		return r.plain.Report(ctx, req)
+	}
+	return r.report(ctx, req)
+}

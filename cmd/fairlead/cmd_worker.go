@@ -78,9 +78,11 @@ func addWorkerFlags(cmd *cobra.Command) {
 	f.Bool("echo", false, "answer each job with its payload, without a program")
 	f.Var(newDuration(d.EchoDelay), "echo-delay", "how long --echo takes for a job")
 	f.Int("slots", d.Slots, "`jobs` to run at once; one for each CPU when not given, and 4 at least")
-	f.Int("prefetch", d.Prefetch, "`jobs` to hold beyond that, not started")
+	f.Int("prefetch", d.Prefetch,
+		"`jobs` to hold beyond that, not started; fixed when given without --prefetch-time")
 	f.Var(newDuration(d.PrefetchTime), "prefetch-time",
-		"let --prefetch grow to this much work, such as 2ms, for very short jobs; 0 for never")
+		"let --prefetch grow to this much work, for very short jobs; 0 for never")
+	f.Bool("plain-calls", false, "make each call to the server a request of its own; open no stream")
 	f.Var(newEnumList(config.ClassNames()), "class", "only jobs of these classes, repeated or with commas: "+strings.Join(config.ClassNames(), ", "))
 	f.String("cell", "", "`cell` to work for; the tenant's own, or the only one, when not given")
 	f.Int("group", 0, "worker `group` that it belongs to, 1 to 64, where tenants are dealt hands of groups; 0 for none")
@@ -94,7 +96,7 @@ func addWorkerFlags(cmd *cobra.Command) {
 	bindSection(f, "worker",
 		"operation", "exec", "http", "echo", "echo-delay", "slots", "prefetch", "class", "cell",
 		"group", "name", "lease", "stop-at-lease-end", "drain-timeout", "allow-plain-http",
-		"allow-private-address", "prefetch-time",
+		"allow-private-address", "prefetch-time", "plain-calls",
 	)
 	addTracingFlag(cmd)
 }
@@ -188,6 +190,10 @@ func (a *app) workerConfig(l *config.Loaded, id target) worker.Config {
 		Client: clientConfig(l, id), Name: c.Name, Cell: c.Cell, Group: c.Group, Slots: c.Slots,
 		Prefetch: orNone(c.Prefetch), PrefetchTime: c.PrefetchTime, LeaseDuration: c.Lease,
 		StopAtLeaseEnd: c.StopAtLeaseEnd, DrainTimeout: orNone(c.DrainTimeout), Logger: newLogger(a.err, c.LogLevel, c.LogFormat),
+	}
+	cfg.Client.PlainCalls = c.PlainCalls
+	if l.Source("worker.prefetch") != "" && l.Source("worker.prefetch-time") == "" {
+		cfg.PrefetchTime = 0
 	}
 	for _, class := range cell.Classes() {
 		for _, name := range c.Classes {

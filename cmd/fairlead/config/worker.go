@@ -26,8 +26,10 @@ type Worker struct {
 	Slots int `mapstructure:"slots"`
 	// Prefetch is how many more may be held, not started yet. Default 2.
 	Prefetch int `mapstructure:"prefetch"`
-	// PrefetchTime lets the prefetch grow to this much work. Default 0: it is fixed.
+	// PrefetchTime lets the prefetch grow to this much work. Default 2 ms, unless Prefetch is set.
 	PrefetchTime time.Duration `mapstructure:"prefetch-time"`
+	// PlainCalls makes each call to the server a request of its own, not part of a stream.
+	PlainCalls bool `mapstructure:"plain-calls"`
 	// Classes are the classes to serve; both when empty.
 	Classes []string `mapstructure:"class"`
 	// Cell is the cell to work for; the tenant's, or the only one, when empty.
@@ -64,7 +66,8 @@ const (
 func DefaultWorker() Worker {
 	return Worker{
 		Slots: worker.SlotsDefault(), Prefetch: worker.PrefetchDefault, Lease: worker.LeaseDurationDefault, DrainTimeout: worker.DrainTimeoutDefault,
-		LogLevel: setting.DefaultLogLevel, LogFormat: setting.DefaultLogFormat,
+		PrefetchTime: worker.PrefetchTimeDefault,
+		LogLevel:     setting.DefaultLogLevel, LogFormat: setting.DefaultLogFormat,
 	}
 }
 

@@ -27,7 +27,7 @@ func BenchmarkSubmit(b *testing.B) {
 // BenchmarkWork drains a backlog of jobs that do nothing, with 16 slots.
 func BenchmarkWork(b *testing.B) {
 	for _, language := range []string{"python", "asyncio", "typescript"} {
-		for _, prefetch := range []string{"2", "10ms", "200"} {
+		for _, prefetch := range []string{"default", "2", "10ms", "200"} {
 			b.Run(language+"/prefetch="+prefetch, func(b *testing.B) {
 				b.ReportMetric(measure(b, language, "work", prefetch, language)["jobs"], "jobs/s")
 			})

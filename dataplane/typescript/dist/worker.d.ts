@@ -8,11 +8,14 @@ export interface WorkerOptions extends ConnectionOptions {
      * least 4.
      */
     slots?: number;
-    /** How many more it holds, so that a free slot does not wait for the network; 2 by default. */
+    /**
+     * How many more it holds, so that a free slot does not wait for the network. By default 2, and
+     * more of very short jobs. A number without `prefetchTime` is fixed.
+     */
     prefetch?: number;
     /**
-     * Hold as many as it starts in this time, from `prefetch` up to 256. Give 1 to 1000 for jobs that
-     * take less time than a call to the server.
+     * Hold as many as it starts in this time, from `prefetch` up to 256. Give 1 to 1000, or 0 for a
+     * fixed prefetch; 4 by default.
      */
     prefetchTime?: number;
     /** For people; the host's name by default. */

@@ -37,7 +37,8 @@ class Worker {
     /** The worker looks for its server when it starts, in the same way as a `Client`. */
     constructor(options = {}) {
         (0, errors_1.checkOptions)("a worker", options, OPTIONS);
-        const { slots = defaultSlots(), leaseDuration = 30000, prefetchTime = 0 } = options;
+        const { slots = defaultSlots(), leaseDuration = 30000 } = options;
+        const { prefetchTime = options.prefetch === undefined ? 4 : 0 } = options;
         this.#options = options;
         this.#settings = {
             cell: options.cell ?? process.env.FAIRLEAD_WORKER_CELL,

@@ -21,11 +21,14 @@ export interface WorkerOptions extends ConnectionOptions {
    * least 4.
    */
   slots?: number;
-  /** How many more it holds, so that a free slot does not wait for the network; 2 by default. */
+  /**
+   * How many more it holds, so that a free slot does not wait for the network. By default 2, and
+   * more of very short jobs. A number without `prefetchTime` is fixed.
+   */
   prefetch?: number;
   /**
-   * Hold as many as it starts in this time, from `prefetch` up to 256. Give 1 to 1000 for jobs that
-   * take less time than a call to the server.
+   * Hold as many as it starts in this time, from `prefetch` up to 256. Give 1 to 1000, or 0 for a
+   * fixed prefetch; 4 by default.
    */
   prefetchTime?: number;
   /** For people; the host's name by default. */
@@ -77,7 +80,8 @@ export class Worker {
   /** The worker looks for its server when it starts, in the same way as a `Client`. */
   constructor(options: WorkerOptions = {}) {
     checkOptions("a worker", options, OPTIONS);
-    const { slots = defaultSlots(), leaseDuration = 30_000, prefetchTime = 0 } = options;
+    const { slots = defaultSlots(), leaseDuration = 30_000 } = options;
+    const { prefetchTime = options.prefetch === undefined ? 4 : 0 } = options;
     this.#options = options;
     this.#settings = {
       cell: options.cell ?? process.env.FAIRLEAD_WORKER_CELL,

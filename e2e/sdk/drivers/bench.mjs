@@ -63,7 +63,8 @@ async function submit(server) {
 async function work(server) {
   await server.client().submitBatch(noops(JOBS));
   const setting = process.argv[4].endsWith("ms") ? "prefetchTime" : "prefetch";
-  const worker = new Worker({ slots: 16, [setting]: parseInt(process.argv[4]) });
+  const prefetch = process.argv[4] === "default" ? {} : { [setting]: parseInt(process.argv[4]) };
+  const worker = new Worker({ slots: 16, ...prefetch });
   let count = 0;
   const done = new Promise((resolve) => {
     worker.on(noop, () => {

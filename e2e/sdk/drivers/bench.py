@@ -59,7 +59,9 @@ def submit(server: testing.Server) -> dict[str, float]:
 
 def work(server: testing.Server) -> dict[str, float]:
     server.client().submit_batch(noop({"n": n}) for n in range(JOBS))
-    if (prefetch := sys.argv[3]).endswith("ms"):
+    if (prefetch := sys.argv[3]) == "default":
+        worker = Worker(slots=16)
+    elif prefetch.endswith("ms"):
         worker = Worker(slots=16, prefetch_time=int(prefetch[:-2]) / 1000)
     else:
         worker = Worker(slots=16, prefetch=int(prefetch))

@@ -28,6 +28,8 @@ H = TypeVar("H", bound=Handler)
 SLOTS_MAX = 1000
 # With fewer, the cell has no slot to keep for short jobs while long ones run.
 SLOTS_DEFAULT_MIN = 4
+PREFETCH_DEFAULT = 2
+PREFETCH_TIME_DEFAULT = 0.004
 
 
 class _Decorator(Protocol[P, R]):
@@ -51,8 +53,8 @@ class Worker:
         token: str | None = None,
         *,
         slots: int | None = None,
-        prefetch: int = 2,
-        prefetch_time: Duration = 0,
+        prefetch: int | None = None,
+        prefetch_time: Duration | None = None,
         name: str | None = None,
         cell: str | None = None,
         group: int = 0,
@@ -70,9 +72,10 @@ class Worker:
         Args:
             slots: How many jobs run at once. By default FAIRLEAD_WORKER_SLOTS, or one for each
                 processor and at least 4.
-            prefetch: How many more it holds, so that a free slot does not wait for the network.
+            prefetch: How many more it holds, so that a free slot does not wait for the network. By
+                default 2, and more of very short jobs. A number without `prefetch_time` is fixed.
             prefetch_time: Hold as many as it starts in this time, from `prefetch` up to 256. Give
-                0.001 to 1 for jobs that take less time than a call to the server.
+                0.001 to 1, or 0 for a fixed prefetch; 0.004 by default.
             name: For people; the host's name by default.
             cell: The cell to work for, if there are several; FAIRLEAD_WORKER_CELL by default.
             group: Its worker group, in a cell that deals groups to tenants.
@@ -85,6 +88,10 @@ class Worker:
         """
         if slots is None:
             slots = _default_slots()
+        if prefetch_time is None:
+            prefetch_time = PREFETCH_TIME_DEFAULT if prefetch is None else 0
+        if prefetch is None:
+            prefetch = PREFETCH_DEFAULT
         lease = wire.seconds("lease_duration", lease_duration)
         drain = wire.seconds("drain_timeout", drain_timeout)
         grace = wire.seconds("stop_grace", stop_grace)

@@ -41,7 +41,7 @@ func recovery(t *testing.T, l *load, what string) time.Duration {
 	n := 0
 	harness.Eventually(t, recoveryTimeout, "a submission is taken after "+what, func() bool {
 		n++
-		_, err := l.trySubmit(t.Context(), fmt.Sprintf(probePrefix+"%d-%d", begin.UnixNano(), n))
+		_, err := l.trySubmit(t.Context(), 1, fmt.Sprintf(probePrefix+"%d-%d", begin.UnixNano(), n))
 		return err == nil
 	})
 	took := time.Since(begin)
@@ -58,6 +58,8 @@ func TestClusterSurvivesItsLeaders(t *testing.T) {
 	})
 	a := startLoad(t, c, "acme", "cell-a", 1, 2, 2)
 	b := startLoad(t, c, "globex", "cell-b", 2, 1, 1)
+	a.awaitStreams(t)
+	b.awaitStreams(t)
 
 	control := c.MustLead("")
 	control.Process.Kill()
@@ -103,6 +105,7 @@ func TestControlIsNotNeeded(t *testing.T) {
 		Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"}, Gateways: 1,
 	})
 	l := startLoad(t, c, "acme", "cell-a", 3, 2, 2)
+	l.awaitStreams(t)
 	for _, a := range c.Agents("control") {
 		a.Process.Kill()
 	}
@@ -196,6 +199,7 @@ func TestFaults(t *testing.T) {
 	t.Logf("%s=%d repeats it", seedEnv, seed)
 	a := startLoad(t, c, "acme", "cell-a", seed, 2, 2)
 	b := startLoad(t, c, "globex", "cell-b", seed, 1, 1)
+	a.awaitStreams(t)
 	all := faults()
 	for round := range numberOf(t, roundsEnv, len(all)) {
 		f := all[round%len(all)]

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -36,14 +37,17 @@ const (
 
 // load submits, runs, looks at and cancels jobs of one tenant, and records what it was told. It repeats nothing by itself but submissions.
 type load struct {
-	tenant  string
-	cell    string
-	jobs    fairleadv1connect.JobServiceClient
-	workers fairleadv1connect.WorkerServiceClient
+	tenant string
+	cell   string
+	jobs   fairleadv1connect.JobServiceClient
+	conns  []*client.Conn // of the tenant, and of the workers of its first cell
+	// streamed is jobs.Submit over a stream. Callers of even numbers use streams, the others not.
+	streamed func(context.Context, *fairleadv1.SubmitRequest) (*fairleadv1.SubmitResponse, error)
+
 	history *history
 	seed    uint64
-	pools   []fairleadv1connect.WorkerServiceClient // of each cell that it has workers in
-	running context.Context                         //nolint:containedctx // of the callers, which outlive the call that starts them
+	pools   []worker.Service // of each cell that it has workers in
+	running context.Context  //nolint:containedctx // of the callers, which outlive the call that starts them
 
 	calls, errs atomic.Int64 // of submissions and reads
 	fatal       atomic.Int64 // of these, errors that no caller would repeat the call after
@@ -77,19 +81,36 @@ func startLoadIn(tb testing.TB, c *harness.Cluster, h *history, tenant, cellName
 	app, pool := dial(tenant), dial("worker")
 	l := &load{
 		tenant: tenant, cell: cellName, history: h, seed: seed, acked: map[string]string{},
-		jobs:    fairleadv1connect.NewJobServiceClient(app.HTTP, app.URL, app.Options...),
-		workers: fairleadv1connect.NewWorkerServiceClient(pool.HTTP, pool.URL, pool.Options...),
+		jobs:  fairleadv1connect.NewJobServiceClient(app.HTTP, app.URL, app.Options...),
+		conns: []*client.Conn{app, pool},
 	}
+	l.streamed = client.Streamed(app, fairleadv1connect.JobServiceSubmitProcedure, l.jobs.Submit)
 	ctx, stop := context.WithCancel(tb.Context())
-	l.stop, l.running, l.pools = stop, ctx, append(l.pools, l.workers)
+	l.stop, l.running = stop, ctx
 	tb.Cleanup(l.end)
 	for i := range submitters {
 		l.done.Go(func() { l.submit(ctx, i) })
 	}
-	for i := range workers {
-		l.done.Go(func() { l.work(ctx, l.workers, 1000+i) })
-	}
+	l.startWorkers(pool, 1000, workers)
 	return l
+}
+
+// startWorkers starts n workers, numbered from first.
+func (l *load) startWorkers(conn *client.Conn, first, n int) {
+	plain := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	l.pools = append(l.pools, plain)
+	ways := []worker.Service{worker.Connect(conn), plain}
+	for i := first; i < first+n; i++ {
+		l.done.Go(func() { l.work(l.running, ways[i%2], i) })
+	}
+}
+
+// awaitStreams waits until submissions and workers' calls go over streams.
+func (l *load) awaitStreams(tb testing.TB) {
+	tb.Helper()
+	for _, conn := range l.conns {
+		harness.Eventually(tb, 30*time.Second, "the load has its streams", conn.Streaming)
+	}
 }
 
 // workAt adds workers of another cell, which the tenant is about to move to.
@@ -102,11 +123,7 @@ func (l *load) workAt(tb testing.TB, c *harness.Cluster, cellName string, worker
 		tb.Fatal(err)
 	}
 	tb.Cleanup(conn.Close)
-	there := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
-	l.pools = append(l.pools, there)
-	for i := range workers {
-		l.done.Go(func() { l.work(l.running, there, 2000+i) })
-	}
+	l.startWorkers(conn, 2000, workers)
 }
 
 // end stops the callers, and waits for what they have under way.
@@ -165,7 +182,7 @@ func (l *load) submit(ctx context.Context, caller int) {
 func (l *load) submitUntilKnown(ctx context.Context, caller int, key string) string {
 	for ctx.Err() == nil {
 		call := l.history.now()
-		id, err := l.trySubmit(ctx, key)
+		id, err := l.trySubmit(ctx, caller, key)
 		l.count(err)
 		out, again := outcomeOf(err)
 		out.job = id
@@ -186,10 +203,14 @@ func (l *load) submitUntilKnown(ctx context.Context, caller int, key string) str
 	return ""
 }
 
-func (l *load) trySubmit(ctx context.Context, key string) (string, error) {
+func (l *load) trySubmit(ctx context.Context, caller int, key string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
-	resp, err := l.jobs.Submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
+	submit := l.jobs.Submit
+	if caller%2 == 0 {
+		submit = l.streamed
+	}
+	resp, err := submit(ctx, &fairleadv1.SubmitRequest{Job: &fairleadv1.JobSpec{
 		Operation: operation, IdempotencyKey: key, Labels: map[string]string{keyLabel: key},
 		Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: "1"}},
 	}})
@@ -235,7 +256,7 @@ func (l *load) cancel(ctx context.Context, caller int, key, id string) {
 }
 
 // work is a worker: it leases, and reports success.
-func (l *load) work(ctx context.Context, at fairleadv1connect.WorkerServiceClient, caller int) {
+func (l *load) work(ctx context.Context, at worker.Service, caller int) {
 	for ctx.Err() == nil {
 		if l.workOnce(ctx, at, caller) == 0 {
 			rest(ctx, idle)
@@ -244,7 +265,7 @@ func (l *load) work(ctx context.Context, at fairleadv1connect.WorkerServiceClien
 }
 
 // workOnce returns how many jobs it ran.
-func (l *load) workOnce(ctx context.Context, at fairleadv1connect.WorkerServiceClient, caller int) int {
+func (l *load) workOnce(ctx context.Context, at worker.Service, caller int) int {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
 	defer cancel()
 	call := l.history.now()

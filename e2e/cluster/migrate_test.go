@@ -149,6 +149,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 	harness.NeedCluster(t)
 	c := whaleCluster(t, nil, 3)
 	whale := startLoad(t, c, "whale", pool, 5, 2, 2)
+	whale.awaitStreams(t)
 	whale.workAt(t, c, dedicated, 2)
 	quiet := startLoadIn(t, c, whale.history, "quiet", pool, 6, 1, 1)
 	m := newMoves(t, c, "whale")
@@ -191,6 +192,7 @@ func TestMigrationSurvivesKills(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("%s=%d repeats it", seedEnv, seed)
 	whale := startLoad(t, c, "whale", pool, seed, 2, 2)
+	whale.awaitStreams(t)
 	whale.workAt(t, c, dedicated, 2)
 	m := newMoves(t, c, "whale")
 	home, other := pool, dedicated

@@ -20,6 +20,7 @@ func TestKilledServerLosesNothing(t *testing.T) {
 	l := startLoad(t, server, seed)
 	loops := killLoops(t)
 	ready := make([]time.Duration, loops)
+	harness.Eventually(t, 30*time.Second, "the worker has a stream", l.workerConn.Streaming)
 	for i := range loops {
 		l.underWay(rng)
 		workerToo := rng.IntN(3) == 0
@@ -60,6 +61,7 @@ func TestTerminatedServerLosesNothing(t *testing.T) {
 	server.Start()
 	l := startLoad(t, server, seed)
 	const rounds = 2
+	harness.Eventually(t, 30*time.Second, "the worker has a stream", l.workerConn.Streaming)
 	for range rounds {
 		l.underWay(rng)
 		began := time.Now()

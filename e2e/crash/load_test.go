@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
 	"github.com/fairlead/fairlead/e2e/harness"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -46,6 +47,7 @@ type load struct {
 	stop       chan struct{}
 	submitters sync.WaitGroup
 
+	workerConn *client.Conn // of the worker in this process, which uses a stream
 	stopWorker context.CancelFunc
 	worked     chan error
 	process    *harness.Process // a worker of its own
@@ -60,7 +62,8 @@ func startLoad(t *testing.T, server *harness.Server, seed uint64) *load {
 		t: t, server: server, books: newLedger(t), seed: seed, clients: map[string]*client.Client{},
 		raw: map[string]fairleadv1connect.JobServiceClient{}, stop: make(chan struct{}), worked: make(chan error, 1),
 	}
-	w, err := newWorker(server.ClientConfig("worker"), l.books.took)
+	l.workerConn = server.Conn("worker")
+	w, err := newWorker(l.workerConn, worker.ReportsInFlightDefault, l.books.took)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 const (
@@ -97,30 +96,33 @@ func (w witness) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fa
 	return answer, nil
 }
 
-// newWorker returns a worker whose taken outcomes are told to took.
-func newWorker(cfg client.Config, took func(applied)) (*worker.Worker, error) {
-	conn, err := client.Dial(cfg)
-	if err != nil {
-		return nil, err
-	}
-	service := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
+// newWorker returns a worker whose taken outcomes are told to took. It has so many Reports in
+// flight.
+func newWorker(conn *client.Conn, reports int, took func(applied)) (*worker.Worker, error) {
+	service := worker.Connect(conn)
 	return worker.New(worker.Config{
 		Service: witness{Service: service, took: took}, Slots: 6, Prefetch: 3, LeaseDuration: worker.LeaseDurationMin,
-		PollWait: 2 * time.Second, Logger: slog.New(slog.DiscardHandler),
+		PollWait: 2 * time.Second, ReportsInFlight: reports, Logger: slog.New(slog.DiscardHandler),
 	}, registry())
 }
 
 // workerArgs say where a worker process leases from. The token goes as a plain string: a client.Token would be masked.
 type workerArgs struct{ Addr, Token string }
 
-// runWorkerRole is a worker process. It prints each outcome that was taken as a line, once it knows.
+// runWorkerRole is a worker process that makes plain calls. It prints each outcome that was taken
+// as a line, once it knows.
 func runWorkerRole(ctx context.Context, text json.RawMessage) error {
 	var args workerArgs
 	if err := json.Unmarshal(text, &args); err != nil {
 		return err
 	}
+	cfg := client.Config{Addr: args.Addr, Token: client.Token(args.Token), PlainCalls: true}
+	conn, err := client.Dial(cfg)
+	if err != nil {
+		return err
+	}
 	out := json.NewEncoder(os.Stdout)
-	w, err := newWorker(client.Config{Addr: args.Addr, Token: client.Token(args.Token)}, func(a applied) {
+	w, err := newWorker(conn, 1, func(a applied) {
 		if err := out.Encode(a); err != nil {
 			fmt.Fprintln(os.Stderr, "telling what was taken:", err)
 		}

@@ -13,7 +13,7 @@
 // Reports are in flight; otherwise what ends while one is under way goes with the next.
 //
 // A Lease is kept open while there is room that no Report
-// is about to fill, and whenever a Report brought less than it asked for. A call whose answer was lost is repeated as it was, under its
+// is about to fill, and whenever a Report asked for jobs and brought none. A call whose answer was lost is repeated as it was, under its
 // sequence number, and the cell answers the same again. Extensions go separately, all leases in one call, three times in a lease's duration.
 //
 // # What holds

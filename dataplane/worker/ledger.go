@@ -71,7 +71,7 @@ type ledger struct {
 	reports  flight
 	draining bool
 	leasing  bool // a Lease is under way
-	starved  bool // the last Report that asked for jobs brought fewer
+	starved  bool // the last Report that asked for jobs brought none
 
 	outages map[string]*outage // by operation
 	stale   bool               // the last Lease offered something else than the worker does now
@@ -106,7 +106,7 @@ func (l *ledger) unreported() int {
 }
 
 // wantsLease reports whether a Lease is to be opened: there is room, and no Report under way or about to leave asks for jobs, or the last
-// one that did found too few.
+// one that did found none.
 func (l *ledger) wantsLease() bool {
 	if l.draining || l.leasing || l.room() == 0 {
 		return false

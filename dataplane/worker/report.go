@@ -109,7 +109,8 @@ func (s *session) reported(batch []*attempt, req *fairleadv1.ReportRequest, answ
 		s.window.resize(time.Now())
 		s.grantedLocked(answer.GetLeases())
 		if req.GetMaxJobs() > 0 {
-			s.ledger.starved = len(answer.GetLeases()) < int(req.GetMaxJobs())
+			// Fewer than asked for says little: one entry of the cell's log has room for only so many.
+			s.ledger.starved = len(answer.GetLeases()) == 0
 		}
 	}
 	lease := s.ledger.wantsLease()

@@ -125,6 +125,11 @@ func (c *company) note(calls []*Call, now cell.Instant) bool {
 		}
 		c.at = now
 	}
+	return c.several(now)
+}
+
+// several reports whether more than one tenant is there.
+func (c *company) several(now cell.Instant) bool {
 	return c.othersAt != 0 && now.Sub(c.othersAt) < companyTime
 }
 

@@ -31,14 +31,14 @@ type draft struct {
 	cell          engine.Extra
 	accepted      uint64 // submissions
 
-	judged  bool // whether leases were lost together is known
-	budgets bool // it changes them
-	grants  int
-	dry     [sched.OffersMax]uint8 // classes of which there is nothing more for an offer, a bit each
-	open    uint64                 // offers for which something may be taken, and somebody asked when the grants began: a bit each
-	asking  []*Call                // reports that want jobs
-	turn    []*Call                // those whose turn comes again
-	reports []*Call                // reports whose outcomes are all sealed
+	judged            bool // whether leases were lost together is known
+	budgets           bool // it changes them
+	grants, grantsMax int
+	dry               [sched.OffersMax]uint8 // classes of which there is nothing more for an offer, a bit each
+	open              uint64                 // offers for which something may be taken, and somebody asked when the grants began: a bit each
+	asking            []*Call                // reports that want jobs
+	turn              []*Call                // those whose turn comes again
+	reports           []*Call                // reports whose outcomes are all sealed
 }
 
 // laneKey is an idempotency key in its lane.

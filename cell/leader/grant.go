@@ -10,6 +10,7 @@ import (
 func (l *Leader) grant() {
 	d := &l.draft
 	if l.sched.Len() > 0 {
+		d.grantsMax = l.grantsMax()
 		l.ask()
 		l.hand(false)
 		l.hand(true)
@@ -27,6 +28,18 @@ func (l *Leader) grant() {
 		}
 		d.answer = append(d.answer, c)
 	}
+}
+
+// grantsMax returns how many grants the entry may have. A tenant that is alone keeps nobody waiting
+// with a larger entry, so its reports get back the room that they free, without a sync for each part.
+func (l *Leader) grantsMax() int {
+	n := l.cfg.GrantsPerEntryMax
+	if !l.company.several(l.draft.now) {
+		for _, c := range l.draft.asking {
+			n += len(c.Report.Outcomes)
+		}
+	}
+	return n
 }
 
 // ask looks for which offers there is something to give, and somebody to give it to. What waits for workers that have no room, as the flood of a
@@ -78,7 +91,7 @@ func (l *Leader) hand(beyond bool) {
 func (l *Leader) grantOne(c *Call, beyond bool) bool {
 	d := &l.draft
 	s := c.session
-	if c.left <= 0 || s.room(beyond) <= 0 || c.bytes >= l.cfg.AnswerBytesMax || d.grants >= l.cfg.GrantsPerEntryMax || c.gone() {
+	if c.left <= 0 || s.room(beyond) <= 0 || c.bytes >= l.cfg.AnswerBytesMax || d.grants >= d.grantsMax || c.gone() {
 		return false
 	}
 	g, ok := l.pick(s, beyond && s.room(false) <= 0)

@@ -45,7 +45,7 @@ func (s *session) running() int64 { return int64(len(s.held) - len(s.waiting)) }
 func (s *session) start(now cell.Instant) {
 	for len(s.waiting) > 0 && s.running() < s.slots {
 		s.waiting[0].begin(now)
-		s.waiting = slices.Delete(s.waiting, 0, 1)
+		s.waiting[0], s.waiting = nil, s.waiting[1:]
 	}
 }
 

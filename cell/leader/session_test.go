@@ -159,6 +159,29 @@ func TestReportsInFlight(t *testing.T) {
 	}
 }
 
+// A backlog drains in few entries, unless other tenants would wait for them.
+func TestReportGetsBackTheRoomThatItFrees(t *testing.T) {
+	for name, tt := range map[string]struct {
+		beside bool
+		want   int
+	}{"alone": {false, 3}, "beside others": {true, 1}} {
+		t.Run(name, func(t *testing.T) {
+			c := newCellOfOne(t, func(cfg *Config) { cfg.GrantsPerEntryMax = 1 })
+			c.jobs(9)
+			had := c.poll(1, 0, 1).Poll.Leases
+			had = append(had, c.poll(2, 0, 1, had...).Poll.Leases...)
+			if tt.beside {
+				c.lead.company.othersAt = c.now
+			}
+			r := c.report(1, 3, had...)
+			c.run(c.now)
+			if got := len(r.Report.Leases); got != tt.want {
+				t.Errorf("two outcomes brought %d jobs, want %d", got, tt.want)
+			}
+		})
+	}
+}
+
 // TestOvertaken hands in calls of a session in the wrong order: an older poll does not take the place of the newer, and a much older report is
 // given no jobs.
 func TestOvertaken(t *testing.T) {

@@ -66,11 +66,13 @@ func (p *relay) start(r *rig) string {
 type cutter struct {
 	http.ResponseWriter
 
-	left int
+	request io.Closer
+	left    int
 }
 
 func (c *cutter) Write(p []byte) (int, error) {
 	if c.left--; c.left < 0 {
+		_ = c.request.Close() // or the proxy would wait for the worker's next message
 		return 0, io.ErrClosedPipe
 	}
 	return c.ResponseWriter.Write(p)
@@ -78,8 +80,8 @@ func (c *cutter) Write(p []byte) (int, error) {
 
 func (c *cutter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
-func cutStream(w http.ResponseWriter, _ *http.Request) http.ResponseWriter {
-	return &cutter{ResponseWriter: w, left: 10}
+func cutStream(w http.ResponseWriter, req *http.Request) http.ResponseWriter {
+	return &cutter{ResponseWriter: w, request: req.Body, left: 10}
 }
 
 func refuseStream(w http.ResponseWriter, req *http.Request) http.ResponseWriter {

@@ -28,6 +28,7 @@ import (
 type stormDoor struct {
 	t       *testing.T
 	handler http.Handler
+	cell    http.HandlerFunc
 	rates   *Rates
 	terms   cell.Terms
 	asked   atomic.Int64
@@ -42,18 +43,17 @@ func newStormDoor(t *testing.T) *stormDoor {
 	other.Tenant = "globex"
 	keys := fakeDirectory{"acme": tenantKey(cell.PermissionSubmit), "globex": other}
 	g := open(t, keys, func(c *Config) { c.Rates = d.rates })
-	d.handler = g.Handler(http.HandlerFunc(d.cell))
-	return d
-}
-
-func (d *stormDoor) cell(w http.ResponseWriter, r *http.Request) {
-	d.asked.Add(1)
-	if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "slow") {
-		time.Sleep(time.Second)
-	} else if !strings.Contains(string(body), "old") {
-		w.Header().Set(headerRefusal, "1;500000000")
-		http.Error(w, "over the rate", http.StatusTooManyRequests)
+	d.cell = func(w http.ResponseWriter, r *http.Request) {
+		d.asked.Add(1)
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "slow") {
+			time.Sleep(time.Second)
+		} else if !strings.Contains(string(body), "old") {
+			w.Header().Set(headerRefusal, "1;500000000")
+			http.Error(w, "over the rate", http.StatusTooManyRequests)
+		}
 	}
+	d.handler = g.Handler(d.cell)
+	return d
 }
 
 // submit returns the status of the answer, and how long it took.
@@ -150,8 +150,7 @@ func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newStormDoor(t)
 		d.rates.AskAboutKeys(func(_ cell.TenantID, key string) bool { return key != "old" })
-		door, err := AgentEndpoint(
-			AgentEndpointConfig{Peer: fakePeer, Rates: d.rates}, http.HandlerFunc(d.cell))
+		door, err := AgentEndpoint(AgentEndpointConfig{Peer: fakePeer, Rates: d.rates}, d.cell)
 		if err != nil {
 			t.Fatal(err)
 		}

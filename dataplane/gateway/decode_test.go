@@ -230,7 +230,7 @@ func TestBodiesAreBoundedUnpacked(t *testing.T) {
 				t.Errorf("%s: %d bytes: %q, %.200q", name, most, code, text)
 			}
 			code, text := post(t, s, fairleadv1connect.JobServiceSubmitBatchProcedure, f, packed, request(f, most+1))
-			if code != "8" && code != "429 Too Many Requests" || !strings.Contains(text, "request") {
+			if code != "8" && code != "413 Request Entity Too Large" || !strings.Contains(text, "request") {
 				t.Errorf("%s: %d bytes: %q, %.200q", name, most+1, code, text)
 			}
 		}
@@ -264,7 +264,7 @@ func TestURLsAreMeasured(t *testing.T) {
 	if status, text := get(marshal(t, wireForm{}, &fairleadv1.ListJobsRequest{Operation: "op-7"})); status != http.StatusOK || !strings.Contains(text, "op-7") {
 		t.Errorf("a list by GET: %d, %q", status, text)
 	}
-	if status, text := get(make([]byte, 4<<20)); status != http.StatusTooManyRequests {
+	if status, text := get(make([]byte, 4<<20)); status != http.StatusRequestEntityTooLarge {
 		t.Errorf("4 MiB by GET: %d, %q", status, text)
 	}
 }

@@ -472,7 +472,7 @@ func TestJoinIsBounded(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
-	if w := join(strings.Repeat(" ", int(joinBytesMax)+1)); w.Code != http.StatusTooManyRequests || !strings.Contains(w.Body.String(), "65536") {
+	if w := join(strings.Repeat(" ", int(joinBytesMax)+1)); w.Code != http.StatusRequestEntityTooLarge || !strings.Contains(w.Body.String(), "65536") {
 		t.Errorf("too large: %d %s", w.Code, w.Body)
 	}
 	var wg sync.WaitGroup
@@ -523,7 +523,7 @@ func TestRequestBytes(t *testing.T) {
 		"goes on 2x": io.MultiReader(bytes.NewReader(fill(2 * RequestBytesMax))),
 	} {
 		status, b := send(body)
-		if status != http.StatusTooManyRequests || !bytes.Contains(b, []byte("of at most 4194304")) ||
+		if status != http.StatusRequestEntityTooLarge || !bytes.Contains(b, []byte("of at most 4194304")) ||
 			!bytes.Contains(b, []byte("fairlead.v1.Rejection")) {
 			t.Errorf("%s: %d %s", name, status, b)
 		}

@@ -207,7 +207,23 @@ func writeError(errors errorWriter, log *slog.Logger, w http.ResponseWriter, r *
 	}
 	// What is left of the body is read and thrown away, and must not hold the connection for long.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(headerTimeout)) // where it can be set
+	if limit := rejection.From(err).GetLimit(); limit == LimitRequestBytes ||
+		limit == LimitRequestMemory {
+		w = tooLarge{w}
+	}
 	if wErr := errors.Write(w, r, err); wErr != nil {
 		log.DebugContext(r.Context(), "the caller was gone before a refusal reached it", "error", wErr)
 	}
+}
+
+// tooLarge answers with 413 where Connect has 429. The code in the body stays resource_exhausted,
+// as gRPC has it; but who goes by the status would repeat a request that can never pass.
+type tooLarge struct{ http.ResponseWriter }
+
+// WriteHeader implements [http.ResponseWriter].
+func (w tooLarge) WriteHeader(status int) {
+	if status == http.StatusTooManyRequests {
+		status = http.StatusRequestEntityTooLarge
+	}
+	w.ResponseWriter.WriteHeader(status)
 }

@@ -191,7 +191,7 @@ func TestBadRequests(t *testing.T) {
 		"compressed, not": {http.MethodPost, submit, with(headers(t, "acme", jsonType), "Content-Encoding", "gzip"), body, 400, "invalid_argument", "BAD_FIELD", "body", "gzip"},
 		"compressed, how": {http.MethodPost, submit, with(headers(t, "acme", jsonType), "Content-Encoding", "brotli"), body, 501, "unimplemented", "UNIMPLEMENTED", "", "brotli"},
 		"above 4 MiB": {
-			http.MethodPost, submit, headers(t, "acme", jsonType), bytes.Repeat([]byte(" "), 4<<20+1), 429, "resource_exhausted", "REQUEST_BYTES_MAX", "", "4194304",
+			http.MethodPost, submit, headers(t, "acme", jsonType), bytes.Repeat([]byte(" "), 4<<20+1), 413, "resource_exhausted", "REQUEST_BYTES_MAX", "", "4194304",
 		},
 		"PUT": {http.MethodPut, submit, headers(t, "acme", jsonType), body, 405, "", "", "", ""},
 	} {

@@ -76,7 +76,12 @@ func edges() map[string]edge {
 		return func(s *admit.Job) { s.Resources = &cell.Resources{cell.ResourceTokens: n} }
 	}
 	return map[string]edge{
-		"operation, long":              {"job.operation", []string{"129", "128"}, sized(128, operation), sized(129, operation)},
+		"operation, long": {"job.operation", []string{"129", "128"}, sized(128, operation), sized(129, operation)},
+		"operation, reserved": {
+			"job.operation", []string{"reserved"},
+			func(s *admit.Job) { operation(s, "fairlead.callbacks") },
+			func(s *admit.Job) { operation(s, "fairlead.callback") },
+		},
 		"operation, short":             {"job.operation", []string{"empty"}, sized(1, operation), sized(0, operation)},
 		"key":                          {"job.idempotency_key", []string{"129", "128"}, sized(128, key), sized(129, key)},
 		"payload":                      {"job.payload", []string{"65537", "65536", "payload_bytes_max"}, sized(64<<10, payload), sized(64<<10+1, payload)},

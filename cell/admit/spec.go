@@ -23,7 +23,7 @@ type Job struct {
 func (l Limits) Spec(now cell.Instant, prefix string, s *Job) error {
 	l.fill(s)
 	return cmp.Or(
-		cell.CheckID(prefix+"operation", string(s.Operation)),
+		operation(prefix+"operation", s.Operation),
 		l.payload(prefix+"payload", "payload_bytes_max", l.PayloadBytesMax, &s.Payload),
 		key(prefix+"idempotency_key", s.Key),
 		options(prefix, &s.Scheduling),
@@ -78,6 +78,16 @@ func (l Limits) payload(field, limit string, bound int, p *engine.Payload) error
 		return nil
 	}
 	return text(field+".content_type", p.ContentType, ContentTypeBytesMax)
+}
+
+func operation(field string, op cell.Operation) error {
+	if op == engine.CallbackOperation {
+		return &cell.FieldError{
+			Field: field, Problem: "is " + string(op) + ", which is reserved for callbacks",
+			Remedy: "give another name",
+		}
+	}
+	return cell.CheckID(field, string(op))
 }
 
 func key(field, k string) error {

@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"math"
 	"slices"
 	"testing"
 )
@@ -35,6 +36,28 @@ func FuzzValues(f *testing.F) {
 		checkReadBack(t, text, ofField(UnescapeID), EscapeID)
 		checkReadBack(t, text, ofField(ParseTenantID), func(id TenantID) string { return string(id) })
 		_, _ = ParseCount(text) // it has no written form
+	})
+}
+
+// The API carries amounts as floats, of which any may come.
+func FuzzAmounts(f *testing.F) {
+	for _, seed := range []float64{0, 1.5, -1, 1e300, math.NaN(), math.Inf(1)} {
+		f.Add("tokens", seed)
+	}
+	f.Fuzz(func(t *testing.T, name string, x float64) {
+		if r, err := ParseRate("field", x); err == nil && r < 0 {
+			t.Errorf("%v is the rate %d", x, r)
+		}
+		if c, err := ParseCost("field", x, CostMax); err == nil && (c < 0 || c > CostMax) {
+			t.Errorf("%v is the cost %d", x, c)
+		}
+		if w, err := ParseWeight("field", x); err == nil && w < 0 {
+			t.Errorf("%v is the weight %d", x, w)
+		}
+		r, err := ParseResources("field", map[string]float64{name: x})
+		if err == nil && r.Check("field") != nil {
+			t.Errorf("%v of %q is %v", x, name, r)
+		}
 	})
 }
 

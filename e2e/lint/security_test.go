@@ -1,13 +1,44 @@
 package lint
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
+
+var namedTest = regexp.MustCompile("`(?:([\\w/]+)\\.)?((?:Test|Fuzz)\\w+)`")
+
+func TestSecurityNamesEveryFuzzTarget(t *testing.T) {
+	root, err := Root(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listed, dir := map[string]bool{}, ""
+	for _, test := range namedTest.FindAllStringSubmatch(readText(t, root, "docs/SECURITY.md"), -1) {
+		dir = cmp.Or(test[1], dir)
+		listed[dir+"."+test[2]] = true
+	}
+	target := regexp.MustCompile(`\nfunc (Fuzz\w+)\(`)
+	err = fs.WalkDir(os.DirFS(root), ".", func(file string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(file, "_test.go") || file[0] == '.' {
+			return err
+		}
+		for _, found := range target.FindAllStringSubmatch(readText(t, root, file), -1) {
+			if name := path.Dir(file) + "." + found[1]; !listed[name] {
+				t.Errorf("add %s to the decoders in docs/SECURITY.md", name)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 // Each control and each decoder in docs/SECURITY.md names a test, and each named test exists.
 func TestSecurityNamesRealTests(t *testing.T) {
@@ -15,10 +46,9 @@ func TestSecurityNamesRealTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := regexp.MustCompile("`(?:([\\w/]+)\\.)?((?:Test|Fuzz)\\w+)`")
 	needsTest, rows := false, 0
 	for line := range strings.Lines(readText(t, root, "docs/SECURITY.md")) {
-		tests := named.FindAllStringSubmatch(line, -1)
+		tests := namedTest.FindAllStringSubmatch(line, -1)
 		switch {
 		case strings.Contains(line, "| test |"):
 			needsTest = true

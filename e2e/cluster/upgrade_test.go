@@ -117,6 +117,7 @@ func firstOf(a, b [][]byte) string {
 func TestUpgradeAndBack(t *testing.T) {
 	harness.NeedCluster(t)
 	released, level := harness.Released(t), strconv.Itoa(command.FeatureLevelMax())
+	t.Parallel() // after the build, which would starve another cluster
 	binaries := map[string]string{}
 	all := []string{
 		"cell-a-1", "cell-a-2", "cell-a-3", "control-1", "control-2", "control-3",

@@ -136,13 +136,13 @@ type loss struct {
 	s       *Snapshot
 	lost    int
 	tenants []int32 // the largest first
-	extra   []backed
+	extra   []taken // by cell
 	steps   int
 }
 
 // lose reports the tenants that fit nowhere when a cell is lost.
 func (s *Snapshot) lose(x int, found []Finding) []Finding {
-	l := &loss{s: s, lost: x, extra: make([]backed, len(s.cells)), tenants: s.bySizeIn(x, func(t *tenantState) bool {
+	l := &loss{s: s, lost: x, extra: make([]taken, len(s.cells)), tenants: s.bySizeIn(x, func(t *tenantState) bool {
 		return t.home == x && t.going == none && !s.exempt(t, x)
 	})}
 	if len(l.tenants) == 0 {
@@ -187,16 +187,23 @@ func (s *Snapshot) bySizeIn(x int, wanted func(*tenantState) bool) []int32 {
 	return list
 }
 
-func (b *backed) add(t *tenantState) {
-	b.load.add(&t.day)
+// taken is what a cell has been given of a lost one's tenants.
+type taken struct {
+	load    Day
+	tenants int
+	apart   []int32
+}
+
+func (b *taken) add(t *tenantState) {
+	b.load.add(t.day)
 	b.tenants++
 	if t.apart != 0 {
 		b.apart = append(b.apart, t.apart)
 	}
 }
 
-func (b *backed) drop(t *tenantState) {
-	b.load.sub(&t.day)
+func (b *taken) drop(t *tenantState) {
+	b.load.sub(t.day)
 	b.tenants--
 	if t.apart != 0 {
 		b.apart = b.apart[:len(b.apart)-1]
@@ -227,7 +234,7 @@ func (l *loss) rejects(t *tenantState, b int) filter {
 		return apart
 	case len(c.tenants)+with.tenants >= l.s.cfg.TenantsMax:
 		return blastRadius
-	case !c.takes(&t.day, with):
+	case !c.takes(t.day, &with.load):
 		return capacity
 	default:
 		return feasible
@@ -261,7 +268,7 @@ func (l *loss) choose(t *tenantState, sign float64) int {
 			continue
 		}
 		c := &l.s.cells[b]
-		full := sign * c.dominant(c.load.Add(l.extra[b].load).Add(t.day).Peak())
+		full := sign * c.dominant(c.load.Add(l.extra[b].load).Add(*t.day).Peak())
 		if full < least {
 			best, least = b, full
 		}
@@ -328,7 +335,7 @@ func (l *loss) finding(t *tenantState) Finding {
 		f.Text = fmt.Sprintf("every other cell that could take it would have more than %d tenants", s.cfg.TenantsMax)
 	case capacity:
 		c := &s.cells[where]
-		f.Text = fmt.Sprintf("no other cell has room for it: in %s %s", c.ID, c.overfull(&t.day, &l.extra[where].load, c.capacity))
+		f.Text = fmt.Sprintf("no other cell has room for it: in %s %s", c.ID, c.overfull(t.day, &l.extra[where].load, c.capacity))
 	}
 	return f
 }

@@ -109,7 +109,7 @@ func (s *Snapshot) filter(t *tenantState, i int, a asked) filter {
 		return f
 	}
 	c := &s.cells[i]
-	if !within(t.top, c.space) && !c.holds(&t.day) {
+	if !within(t.top, c.space) && !c.holds(t.day) {
 		return capacity
 	}
 	if !a.reserve || !s.cfg.FailureReserve {
@@ -118,7 +118,7 @@ func (s *Snapshot) filter(t *tenantState, i int, a asked) filter {
 	if t.apart != 0 && !a.crowd && c.backsGroup(t.apart) != none {
 		return failureReserve
 	}
-	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax || !within(t.top, c.room) && !c.spares(&t.day) {
+	if len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax || !within(t.top, c.room) && !c.spares(t.day) {
 		return failureReserve
 	}
 	return feasible
@@ -196,7 +196,7 @@ func (s *Snapshot) because(t *tenantState, i int, f filter) string {
 	case fixed:
 		return "the tenant's rules name " + string(t.Rules.Cell)
 	case labels:
-		want := t.Rules.Require[lacking(t.Rules, c.Cell)]
+		want := t.Rules.Require[lacking(*t.Rules, c.Cell)]
 		if v, ok := valueOf(c.Labels, want.Key); ok {
 			return fmt.Sprintf("%s is %s, and the tenant requires %s", want.Key, v, want.Value)
 		}
@@ -209,7 +209,7 @@ func (s *Snapshot) because(t *tenantState, i int, f filter) string {
 		}
 		return fmt.Sprintf("has %d of the %d tenants of %s, of at most %d", c.members[t.of], t.of.tenants, t.of.id, s.membersMax(t, c))
 	case capacity:
-		return c.overfull(&t.day, &Day{}, c.bound)
+		return c.overfull(t.day, &Day{}, c.bound)
 	case failureReserve:
 		return s.unreserved(t, c)
 	case feasible, filters:
@@ -245,8 +245,8 @@ func (s *Snapshot) unreserved(t *tenantState, c *cellState) string {
 	switch {
 	case len(c.tenants)+c.worstTenants >= s.cfg.TenantsMax:
 		return fmt.Sprintf("would have %d tenants after the loss of another cell, of at most %d", len(c.tenants)+c.worstTenants+1, s.cfg.TenantsMax)
-	case !c.spares(&t.day):
-		return c.overfull(&t.day, &c.worst, c.capacity) + " after the loss of another cell"
+	case !c.spares(t.day):
+		return c.overfull(t.day, &c.worst, c.capacity) + " after the loss of another cell"
 	case t.apart != 0 && c.backsGroup(t.apart) != none:
 		return fmt.Sprintf("another of the group %s would come here should %s be lost", t.Rules.Apart, s.cells[c.backsGroup(t.apart)].ID)
 	default:

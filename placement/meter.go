@@ -47,32 +47,55 @@ type Meter struct {
 	at      cell.Instant // of the last reading
 	last    Reading
 	hour    int64 // that the windows are of
-	windows [MeterWindows]window
-	limited int64 // in this hour
+	// windows is nil while the tenant has used nothing from idleSince, which is in this hour, until
+	// at. Most tenants are idle, and windows take two kilobytes.
+	windows   *[MeterWindows]window
+	idleSince cell.Instant
+	limited   int64 // in this hour
 }
 
 // Observe takes a reading and returns the hours that it completes, oldest first: at most two. A reading that is not later than the one before it
 // changes nothing.
 func (m *Meter) Observe(now cell.Instant, r Reading) (completed []HourSample) {
 	if !m.started {
-		*m = Meter{Hour: m.Hour, started: true, at: now, last: r, hour: m.Hour.Of(now)}
+		*m = Meter{Hour: m.Hour, started: true, at: now, idleSince: now, last: r, hour: m.Hour.Of(now)}
 		return nil
 	}
 	if now <= m.at {
 		return nil
 	}
 	anew := r.Charged < m.last.Charged || r.Limited < m.last.Limited
-	if !anew && now.Sub(m.at) <= m.Hour.Length()/MeterGaps {
+	known := !anew && now.Sub(m.at) <= m.Hour.Length()/MeterGaps
+	idle := known && r.Charged == m.last.Charged && r.Jobs|r.Bytes|m.last.Jobs|m.last.Bytes == 0
+	before, hour := m.hour, m.Hour.Of(now)
+	if m.windows == nil && (!idle || hour != before) {
+		m.openWindows()
+	}
+	if known && m.windows != nil {
 		completed = m.spread(now, r)
 	}
-	if hour := m.Hour.Of(now); hour != m.hour {
+	if hour != m.hour {
 		completed = m.turn(hour, completed)
+	}
+	switch {
+	case hour != before && idle:
+		m.windows, m.idleSince = nil, m.Hour.instantOf(hour)
+	case hour != before && !known:
+		m.windows, m.idleSince = nil, now
 	}
 	if !anew {
 		m.limited += r.Limited - m.last.Limited
 	}
 	m.at, m.last = now, r
 	return completed
+}
+
+// openWindows writes the time for which the tenant was idle into windows.
+func (m *Meter) openWindows() {
+	until := m.at
+	m.windows, m.at = new([MeterWindows]window), m.idleSince
+	m.spread(until, m.last)
+	m.at = until
 }
 
 // spread gives each window between the last reading and this one its part.
@@ -106,13 +129,14 @@ func (m *Meter) turn(hour int64, completed []HourSample) []HourSample {
 	if s, ok := m.sample(); ok {
 		completed = append(completed, HourSample{Hour: m.hour, Sample: s})
 	}
-	m.hour, m.windows, m.limited = hour, [MeterWindows]window{}, 0
+	m.hour, *m.windows, m.limited = hour, [MeterWindows]window{}, 0
 	return completed
 }
 
 // sample returns the hour's sample; false when too little of it is known.
 func (m *Meter) sample() (Sample, bool) {
-	var rates, jobs, bytes []int64
+	var room [3][MeterWindows]int64
+	rates, jobs, bytes := room[0][:0], room[1][:0], room[2][:0]
 	var total, covered int64
 	for i := range m.windows {
 		w := &m.windows[i]

@@ -62,8 +62,9 @@ func (p Profile) Record(hour int64, s Sample) Profile {
 		*slot = HourSample{Hour: hour, Sample: Sample{Average: average, P95: faded.Max(s.P95), Limited: s.Limited}}
 	}
 	p.recordDay(hour/HoursPerDay, s.P95, fresh)
+	oldest := p.newest() - ProfileHoursMax
 	for i := range p.Hours {
-		if p.Hours[i].Hour < p.newest()-ProfileHoursMax {
+		if p.Hours[i].Hour < oldest {
 			p.Hours[i] = HourSample{}
 		}
 	}

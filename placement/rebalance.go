@@ -105,7 +105,7 @@ func (s *Snapshot) broken(i int32) filter {
 		return kind
 	case t.Rules.Cell != "" && t.Rules.Cell != c.ID:
 		return fixed
-	case lacking(t.Rules, c.Cell) >= 0:
+	case lacking(*t.Rules, c.Cell) >= 0:
 		return labels
 	case s.crowds(i):
 		return apart

@@ -82,18 +82,22 @@ func (s *Snapshot) backs(t *tenantState, b, lost int) bool {
 	if t.apart != 0 && (c.apart[t.apart] > 0 || with != nil && slices.Contains(with.apart, t.apart)) {
 		return false
 	}
-	return within(t.top, c.room) || c.takes(&t.day, with)
+	if within(t.top, c.room) {
+		return true
+	}
+	if with == nil {
+		return c.takes(t.day, &Day{})
+	}
+	return c.takes(t.day, with.load)
 }
 
 // takes reports whether the cell, filled to its capacity, can take a load beside what it backs.
-func (c *cellState) takes(d *Day, with *backed) bool {
+func (c *cellState) takes(d, backed *Day) bool {
 	for h := range d {
 		l := c.load[h]
-		if with != nil {
-			l.Compute += with.load[h].Compute
-			l.Jobs += with.load[h].Jobs
-			l.Bytes += with.load[h].Bytes
-		}
+		l.Compute += backed[h].Compute
+		l.Jobs += backed[h].Jobs
+		l.Bytes += backed[h].Bytes
 		if l.Compute+d[h].Compute > c.capacity.Compute || l.Jobs+d[h].Jobs > c.capacity.Jobs || l.Bytes+d[h].Bytes > c.capacity.Bytes {
 			return false
 		}
@@ -109,22 +113,25 @@ func (s *Snapshot) back(i int32, backup int) {
 	}
 	seat := t.seat()
 	if t.backup != none && t.backup != t.home && t.backup != t.going {
-		s.cells[t.backup].release(t, seat)
+		s.cells[t.backup].release(t, seat, s.days)
 	}
 	t.backup = backup
 	if backup != none && backup != t.home && backup != t.going {
-		s.cells[backup].reserve(t, seat)
+		s.cells[backup].reserve(t, seat, s.days)
 	}
 }
 
 // reserve keeps room for a tenant that comes when a cell is lost.
-func (c *cellState) reserve(t *tenantState, lost int) {
+func (c *cellState) reserve(t *tenantState, lost int, days days) {
 	with := c.backing[lost]
 	if with == nil {
-		with = &backed{}
+		with = &backed{load: t.day}
 		c.backing[lost] = with
+	} else {
+		sum := *with.load
+		sum.add(t.day)
+		with.load = days.of(&sum)
 	}
-	with.load.add(&t.day)
 	with.tenants++
 	if t.apart != 0 {
 		with.apart = append(with.apart, t.apart)
@@ -138,9 +145,11 @@ func (c *cellState) reserve(t *tenantState, lost int) {
 }
 
 // release is the inverse of reserve.
-func (c *cellState) release(t *tenantState, lost int) {
+func (c *cellState) release(t *tenantState, lost int, days days) {
 	with := c.backing[lost]
-	with.load.sub(&t.day)
+	rest := *with.load
+	rest.sub(t.day)
+	with.load = days.of(&rest)
 	with.tenants--
 	if t.apart != 0 {
 		at := slices.Index(with.apart, t.apart)

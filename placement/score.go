@@ -30,7 +30,7 @@ func exact(score float64) float64 { return math.Round(score/noise) * noise }
 func (c *cellState) after(t *tenantState) float64 {
 	var top Load
 	for h := range t.day {
-		a, b := &c.settled[h], &t.day[h]
+		a, b := &c.settled[h], t.day[h]
 		top.Compute = max(top.Compute, a.Compute+b.Compute)
 		top.Jobs = max(top.Jobs, a.Jobs+b.Jobs)
 		top.Bytes = max(top.Bytes, a.Bytes+b.Bytes)

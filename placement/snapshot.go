@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -21,7 +22,12 @@ type Snapshot struct {
 	cfg           Config
 	now           cell.Instant
 	cells         []cellState   // in the order of their names
-	tenants       []tenantState // in the order of their ids
+	tenants       []tenantState // in the order of their ids, but for those that were added
+	added         map[cell.TenantID]int
+	cellOf        map[cell.ID]int
+	profile       func(cell.TenantID) *Profile
+	days          days
+	noRules       Rules
 	classes       []class
 	classOf       map[string]int32
 	apartOf       map[string]int32
@@ -66,23 +72,23 @@ type sums struct {
 
 // backed is what would come to a cell when a certain one is lost.
 type backed struct {
-	load    Day
+	load    *Day // replaced, never changed: there are as many as pairs of cells
 	tenants int
 	apart   []int32
 }
 
 // tenantState is a tenant and where it is.
 type tenantState struct {
-	*Tenant
+	tenantFacts
 	hash    uint64
-	day     Day
+	day     *Day // shared
 	top     Load
-	topHour [3]int
+	topHour [3]uint8
+	unknown bool    // its home is no cell of the snapshot
 	size    float64 // as a share of the reference
 	class   int32
 	apart   int32 // 0 for none
 	of      *organization
-	unknown bool // its home is no cell of the snapshot
 	home    int
 	going   int // none while it is not moving
 	backup  int // where it goes when the cell that it is in, or going to, is lost; none when that is not known
@@ -106,15 +112,24 @@ type organization struct {
 // tenants where they are: they must not change while it is used. A tenant whose home is no cell of it counts as one without a home; a move of a
 // tenant or to a cell that is not in it counts for the budget only.
 func NewSnapshot(cfg Config, now cell.Instant, cells []Cell, tenants []Tenant, pending []Move) *Snapshot {
+	return NewSnapshotOf(cfg, now, cells, tenantsIn(tenants), pending)
+}
+
+// NewSnapshotOf is [NewSnapshot] for more tenants than should be in memory at once.
+func NewSnapshotOf(
+	cfg Config, now cell.Instant, cells []Cell, tenants Tenants, pending []Move,
+) *Snapshot {
 	s := &Snapshot{
-		cfg: cfg, now: now, closed: none,
-		cells: make([]cellState, len(cells)), shares: make([]float64, len(cells)), tenants: make([]tenantState, len(tenants)),
+		cfg: cfg, now: now, closed: none, profile: tenants.Profile, days: days{},
+		added: map[cell.TenantID]int{}, cellOf: make(map[cell.ID]int, len(cells)),
+		cells: make([]cellState, len(cells)), shares: make([]float64, len(cells)),
+		tenants: make([]tenantState, 0, tenants.Len+tenants.Len/64), // with room for Add
 		classOf: map[string]int32{}, apartOf: map[string]int32{}, organizations: map[cell.OrganizationID]*organization{},
 		budget: budgetOf(cfg, now, pending),
 	}
 	for i, c := range sortedBy(cells, func(c *Cell) cell.ID { return c.ID }) {
 		s.cells[i] = newCellState(cfg, c, len(cells))
-		s.cells[i].shareAt = &s.shares[i]
+		s.cells[i].shareAt, s.cellOf[c.ID] = &s.shares[i], i
 	}
 	for i := range s.cells {
 		if c := &s.cells[i]; c.Kind == KindPooled && c.Phase == PhaseOpen {
@@ -124,11 +139,8 @@ func NewSnapshot(cfg Config, now cell.Instant, cells []Cell, tenants []Tenant, p
 	if s.reference == (Load{}) {
 		s.reference = cfg.Assumed
 	}
-	for i, t := range sortedBy(tenants, func(t *Tenant) cell.TenantID { return t.ID }) {
-		s.tenants[i] = s.newTenantState(t)
-		if of := s.tenants[i].of; of != nil {
-			of.tenants++
-		}
+	for t := range tenants.All {
+		s.enroll(t)
 	}
 	for _, m := range pending {
 		if t, target := s.tenant(m.Tenant), s.cell(m.Target); t != none && target != none && m.Ended == 0 && target != s.tenants[t].home {
@@ -203,10 +215,11 @@ func bounding(capacity Load, fill float64) Load {
 
 // newTenantState returns the tenant as it counts, at home but in no cell's sums yet.
 func (s *Snapshot) newTenantState(t *Tenant) tenantState {
-	st := tenantState{Tenant: t, hash: hashOf(string(t.ID)), home: none, going: none, backup: none}
+	st := tenantState{tenantFacts: s.factsOf(t), hash: hashOf(string(t.ID)), home: none, going: none, backup: none}
 	floor := s.cfg.DemandMin.Max(Load{Compute: max(t.Rules.ComputeMin, t.Reserved), Bytes: t.Bytes}.bounded())
-	st.day = t.Profile.Day(floor)
-	for h := range st.day {
+	day := t.Profile.Day(floor)
+	st.day = s.days.of(&day)
+	for h := range uint8(HoursPerDay) {
 		l := &st.day[h]
 		if h == 0 || l.Compute > st.top.Compute {
 			st.top.Compute, st.topHour[compute] = l.Compute, h
@@ -255,7 +268,7 @@ func mix(x uint64) uint64 {
 
 // cell returns the index of a cell; none when the snapshot has no such cell.
 func (s *Snapshot) cell(id cell.ID) int {
-	i, ok := slices.BinarySearchFunc(s.cells, id, func(c cellState, id cell.ID) int { return cmp.Compare(c.ID, id) })
+	i, ok := s.cellOf[id]
 	if !ok {
 		return none
 	}
@@ -264,7 +277,12 @@ func (s *Snapshot) cell(id cell.ID) int {
 
 // tenant returns the index of a tenant; none when the snapshot has no such tenant.
 func (s *Snapshot) tenant(id cell.TenantID) int {
-	i, ok := slices.BinarySearchFunc(s.tenants, id, func(t tenantState, id cell.TenantID) int { return cmp.Compare(t.ID, id) })
+	if i, ok := s.added[id]; ok {
+		return i
+	}
+	i, ok := sort.Find(len(s.tenants)-len(s.added), func(i int) int {
+		return cmp.Compare(id, s.tenants[i].ID)
+	})
 	if !ok {
 		return none
 	}
@@ -293,13 +311,13 @@ func (s *Snapshot) seatIn(i int32) {
 		c := &s.cells[t.home]
 		c.enter(t, i)
 		if t.going == none {
-			c.settled.add(&t.day)
+			c.settled.add(t.day)
 		}
 	}
 	if t.going != none {
 		c := &s.cells[t.going]
 		c.enter(t, i)
-		c.settled.add(&t.day)
+		c.settled.add(t.day)
 	}
 }
 
@@ -310,13 +328,13 @@ func (s *Snapshot) unseat(i int32) {
 		c := &s.cells[t.home]
 		c.exit(t, i)
 		if t.going == none {
-			c.settled.sub(&t.day)
+			c.settled.sub(t.day)
 		}
 	}
 	if t.going != none {
 		c := &s.cells[t.going]
 		c.exit(t, i)
-		c.settled.sub(&t.day)
+		c.settled.sub(t.day)
 	}
 }
 
@@ -345,7 +363,7 @@ func (s *Snapshot) seatAt(i int32, home, going, backup int) {
 func (c *cellState) enter(t *tenantState, i int32) {
 	at, _ := slices.BinarySearch(c.tenants, i)
 	c.tenants = slices.Insert(c.tenants, at, i)
-	c.load.add(&t.day)
+	c.load.add(t.day)
 	if t.apart != 0 {
 		c.apart[t.apart]++
 	}
@@ -357,7 +375,7 @@ func (c *cellState) enter(t *tenantState, i int32) {
 func (c *cellState) exit(t *tenantState, i int32) {
 	at, _ := slices.BinarySearch(c.tenants, i)
 	c.tenants = slices.Delete(c.tenants, at, at+1)
-	c.load.sub(&t.day)
+	c.load.sub(t.day)
 	if t.apart != 0 {
 		c.apart[t.apart]--
 	}
@@ -438,7 +456,7 @@ func (s *Snapshot) DemandOf(id cell.TenantID) (Day, bool) {
 	if i == none {
 		return Day{}, false
 	}
-	return s.tenants[i].day, true
+	return *s.tenants[i].day, true
 }
 
 // Imbalance returns the largest share of an open pooled cell over their average, once the moves under way have ended; 0 while they have no load.

@@ -22,7 +22,7 @@ func traces(s *Snapshot) string {
 				for _, g := range with.apart {
 					groups[g]++
 				}
-				fmt.Fprintln(&b, "  backs", x, with.load, with.tenants, groups)
+				fmt.Fprintln(&b, "  backs", x, *with.load, with.tenants, groups)
 			}
 		}
 		for g := range int32(len(s.apartOf) + 1) {
@@ -92,7 +92,10 @@ func TestUndoLeavesNoTrace(t *testing.T) {
 			s.Rebalance()
 			s.Check()
 			s.Whales()
-			s.Place(*tenant.Tenant)
+			s.Place(Tenant{
+				ID: tenant.ID, Organization: tenant.Organization, Rules: *tenant.Rules, Home: tenant.Home,
+				Profile: *s.profile(tenant.ID), Bytes: tenant.Bytes,
+			})
 			s.Place(Tenant{ID: "new", Organization: "o2", Rules: Rules{Apart: "g1", Require: []Label{{Key: "zone", Value: "9"}}}})
 			if _, err := s.Evacuate(target); err != nil {
 				t.Fatal(err)
@@ -129,7 +132,7 @@ func TestReserveIsKept(t *testing.T) {
 				n := 0
 				for i := range s.tenants {
 					if o := &s.tenants[i]; o.backup == b && o.seat() == x && o.home != b {
-						load.add(&o.day)
+						load.add(o.day)
 						n++
 					}
 				}

@@ -131,9 +131,9 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 	}
 	c := &s.cells[t.home]
 	now := s.cfg.Hour.Of(s.now)
-	run := 0
+	run, profile := 0, s.profile(t.ID)
 	for hour := max(1, now-HoursPerDay); hour < now; hour++ {
-		slot := &t.Profile.Hours[hour%HoursPerDay]
+		slot := &profile.Hours[hour%HoursPerDay]
 		of := 0.0
 		if slot.Hour == hour {
 			of = c.shareOf(slot.Average.Max(slot.P95), int(hour%HoursPerDay), s.cfg.WhaleFloor)
@@ -164,12 +164,12 @@ func (c *cellState) shareOf(l Load, hour int, floor float64) float64 {
 
 // limited returns on how many days in a row, up to today or yesterday, the tenant was refused because of its limits, and when the first began.
 func (s *Snapshot) limited(t *tenantState) (days int, first cell.Instant) {
-	today := s.cfg.Hour.Of(s.now) / HoursPerDay
+	today, profile := s.cfg.Hour.Of(s.now)/HoursPerDay, s.profile(t.ID)
 	hit := func(day int64) bool {
 		if day <= 0 {
 			return false
 		}
-		d := &t.Profile.Days[day%DaysKept]
+		d := &profile.Days[day%DaysKept]
 		return d.Day == day && d.Limited > 0
 	}
 	day := today
@@ -185,20 +185,20 @@ func (s *Snapshot) limited(t *tenantState) (days int, first cell.Instant) {
 
 // returns looks whether a tenant with a dedicated cell was small for long enough.
 func (s *Snapshot) returns(t *tenantState, promised []int64, w *Whale) bool {
-	pool := s.smallest(t)
+	pool, profile := s.smallest(t), s.profile(t.ID)
 	since := s.cfg.Hour.Of(s.now)/HoursPerDay - int64(s.cfg.ReturnDays)
 	long := time.Duration(s.cfg.ReturnDays) * HoursPerDay * s.cfg.Hour.Length()
 	if pool == (Load{}) || t.Since.Add(long) > s.now || since <= 0 || !s.promisable(t, promised) {
 		return false
 	}
 	for day := since; day < since+int64(s.cfg.ReturnDays); day++ { // whole days: today is not over
-		d := &t.Profile.Days[day%DaysKept]
+		d := &profile.Days[day%DaysKept]
 		if d.Day != day || d.Limited > 0 {
 			return false
 		}
 		w.Share = max(w.Share, d.Peak.Dominant(pool))
 	}
-	today := &t.Profile.Days[(since+int64(s.cfg.ReturnDays))%DaysKept]
+	today := &profile.Days[(since+int64(s.cfg.ReturnDays))%DaysKept]
 	if today.Day == since+int64(s.cfg.ReturnDays) {
 		w.Share = max(w.Share, today.Peak.Dominant(pool))
 	}

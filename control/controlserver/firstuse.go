@@ -87,6 +87,17 @@ func (o *opening) has(id cell.TenantID) bool {
 	return ok
 }
 
+// creating returns the tenants that a call may be creating.
+func (o *opening) creating() map[cell.TenantID]bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	ids := make(map[cell.TenantID]bool, len(o.tenants))
+	for id, s := range o.tenants {
+		ids[id] = s.create
+	}
+	return ids
+}
+
 // take counts one tenant that first use creates. It returns a *[cell.LimitError] when there have
 // been too many of late.
 func (o *opening) take(now time.Time, rate int) error {

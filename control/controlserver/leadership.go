@@ -29,10 +29,11 @@ type leadership struct {
 	budgets sharing
 
 	// Of whoever has the turn to place.
-	snapshot   *placement.Snapshot
-	snapshotOf uint64 // what it was made of, as the machine counts it
-	snapshotAt cell.Instant
-	tried      map[cell.TenantID]reconcile.Tried
+	snapshot      *placement.Snapshot
+	snapshotOf    uint64 // what it was made of, as the machine counts it
+	snapshotAt    cell.Instant
+	snapshotCells uint64 // its reconcile.CellsMark
+	tried         map[cell.TenantID]reconcile.Tried
 
 	mu    sync.Mutex
 	seen  map[command.AgentName]reconcile.Seen

@@ -18,7 +18,7 @@ import (
 const (
 	// placeAttempts is how often a decision is made anew because what it was made on has changed.
 	placeAttempts = 5
-	// snapshotAgeMax is how old a snapshot may be: the hour of the day counts, and which cells were heard of.
+	// snapshotAgeMax is how long a snapshot is used without a look at which cells were heard of.
 	snapshotAgeMax = 5 * time.Second
 	// rejectionsShown bounds the cells that an answer names.
 	rejectionsShown = 5
@@ -66,11 +66,13 @@ func (s *Server) home(ctx context.Context, r *leadership, id cell.TenantID) (cel
 			return "", &state.NotFoundError{Kind: state.KindTenant, ID: string(id)}
 		}
 		snapshot := s.snapshotOf(r)
-		d := snapshot.Place(reconcile.TenantOf(view, t))
+		newcomer := reconcile.TenantOf(view, t)
+		d := snapshot.Place(newcomer)
 		if d.Target == "" {
 			return "", &unplacedError{d}
 		}
 		if err = s.assign(ctx, view, d); err == nil {
+			snapshot.Add(newcomer)
 			snapshot.Assume(d)
 			r.snapshotOf++ // it has this; if anything else has changed beside it, the counts differ
 			return d.Target, nil
@@ -103,9 +105,17 @@ func (s *Server) assign(ctx context.Context, view state.View, d placement.Decisi
 func (s *Server) snapshotOf(r *leadership) *placement.Snapshot {
 	p := s.machine.latest.Load()
 	now := s.instant()
-	if r.snapshot == nil || r.snapshotOf != p.relevant || now.Sub(r.snapshotAt) > snapshotAgeMax {
-		r.snapshot, r.snapshotOf, r.snapshotAt = s.freshSnapshot(r, p.view), p.relevant, now
+	current := r.snapshot != nil && r.snapshotOf == p.relevant
+	if current && now.Sub(r.snapshotAt) <= snapshotAgeMax {
+		return r.snapshot
 	}
+	observed, cfg := r.observed(), *s.cfg.Reconcile
+	cells := reconcile.CellsMark(p.view, observed, now, cfg)
+	if !current || cells != r.snapshotCells {
+		r.snapshot = nil // not both in memory
+		r.snapshot = reconcile.Snapshot(p.view, observed, now, cfg)
+	}
+	r.snapshotOf, r.snapshotAt, r.snapshotCells = p.relevant, now, cells
 	return r.snapshot
 }
 

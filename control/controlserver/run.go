@@ -139,10 +139,10 @@ func (s *Server) reconcile(ctx context.Context, r *leadership) {
 		return
 	}
 	defer r.release()
-	observed := r.observed()
-	observed.Tried = r.tried
+	view, observed := s.machine.View(), r.observed()
+	observed.Tried, observed.Placing = r.tried, s.opening.creating() // after the view, so that none is missed
 	perCell := make(map[cell.ID][]reconcile.Action)
-	for _, action := range reconcile.Step(s.machine.View(), observed, s.instant(), *s.cfg.Reconcile) {
+	for _, action := range reconcile.Step(view, observed, s.instant(), *s.cfg.Reconcile) {
 		switch a := action.(type) {
 		case reconcile.Propose:
 			if err := s.decided(ctx, r, a.Command); errors.Is(err, consensus.ErrNotLeader) || ctx.Err() != nil {

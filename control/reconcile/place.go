@@ -25,12 +25,12 @@ func places(v state.View, o Observed, now cell.Instant, cfg Config) []Action {
 	if len(due) == 0 {
 		return nil
 	}
-	tenants := placedTenants(v)
-	for _, t := range due {
-		tenants = append(tenants, TenantOf(v, t))
-	}
+	// That a tenant has no home yet makes no room for it, so only those that are due count.
+	tenants := tenantsOf(v, func(t *placement.Tenant) bool {
+		return t.Home != "" || slices.ContainsFunc(due, func(d state.Tenant) bool { return d.ID() == t.ID })
+	})
 	var actions []Action
-	for _, d := range placement.NewSnapshot(cfg.Placement, now, cells, tenants, Pending(v, o, now, cfg)).PlaceAll().Decisions {
+	for _, d := range placement.NewSnapshotOf(cfg.Placement, now, cells, tenants, Pending(v, o, now, cfg)).PlaceAll().Decisions {
 		if d.Target == "" {
 			actions = append(actions, Unplaceable{d.Tenant, Tried{now, mark}, d})
 			continue
@@ -44,6 +44,9 @@ func places(v state.View, o Observed, now cell.Instant, cfg Config) []Action {
 func dueTenants(v state.View, o Observed, now cell.Instant, cfg Config, mark uint64) []state.Tenant {
 	var due []state.Tenant
 	for t := range v.Unplaced("") {
+		if o.Placing[t.ID()] {
+			continue
+		}
 		tried, ok := o.Tried[t.ID()]
 		if ok && tried.Cells == mark && now.Sub(tried.At) < cfg.RetryAfter && t.Updated <= tried.At {
 			continue
@@ -55,38 +58,40 @@ func dueTenants(v state.View, o Observed, now cell.Instant, cfg Config, mark uin
 	return due
 }
 
-// placedTenants returns the tenants that have a home. That a tenant has none yet makes no room for it.
-func placedTenants(v state.View) []placement.Tenant {
-	tenants := make([]placement.Tenant, 0, v.TenantsLen()) // each is kilobytes: growing is costly
-	for t := range v.Tenants("") {
-		if p := TenantOf(v, t); p.Home != "" {
-			tenants = append(tenants, p)
-		}
-	}
-	return tenants
-}
-
 // SnapshotOf returns the state as placement sees it: every cell, every tenant and every migration, whatever was heard of them.
 func SnapshotOf(v state.View, cfg placement.Config, now cell.Instant) *placement.Snapshot {
 	var cells []placement.Cell
 	for c := range v.Cells("") {
 		cells = append(cells, CellOf(c))
 	}
-	return placement.NewSnapshot(cfg, now, cells, tenantsOf(v), Pending(v, Observed{}, now, Config{Placement: cfg}))
+	return placement.NewSnapshotOf(cfg, now, cells, tenantsOf(v, nil), Pending(v, Observed{}, now, Config{Placement: cfg}))
 }
 
 // Snapshot is [SnapshotOf] with what the leader has heard: cells that nobody was heard of lately take no tenants, and moves under way count.
 func Snapshot(v state.View, o Observed, now cell.Instant, cfg Config) *placement.Snapshot {
 	cells, _ := cellsOf(v, o, now, cfg)
-	return placement.NewSnapshot(cfg.Placement, now, cells, tenantsOf(v), Pending(v, o, now, cfg))
+	return placement.NewSnapshotOf(cfg.Placement, now, cells, tenantsOf(v, nil), Pending(v, o, now, cfg))
 }
 
-func tenantsOf(v state.View) []placement.Tenant {
-	tenants := make([]placement.Tenant, 0, v.TenantsLen())
-	for t := range v.Tenants("") {
-		tenants = append(tenants, TenantOf(v, t))
+// tenantsOf returns the tenants that wanted holds for; all for nil.
+func tenantsOf(v state.View, wanted func(*placement.Tenant) bool) placement.Tenants {
+	profile := v.Profiles()
+	all := func(yield func(*placement.Tenant) bool) {
+		var p placement.Tenant
+		for t := range v.Tenants("") {
+			p.Profile = *profile(t.ID())
+			if describe(&p, &v, &t); (wanted == nil || wanted(&p)) && !yield(&p) {
+				return
+			}
+		}
 	}
-	return tenants
+	return placement.Tenants{Len: v.TenantsLen(), All: all, Profile: profile}
+}
+
+// CellsMark returns a number that changes with the cells that take tenants, as in a [Snapshot].
+func CellsMark(v state.View, o Observed, now cell.Instant, cfg Config) uint64 {
+	_, mark := cellsOf(v, o, now, cfg)
+	return mark
 }
 
 // cellsOf returns the cells, of which those that nobody was heard of lately are cordoned, and a mark that changes with any that takes tenants.
@@ -115,17 +120,23 @@ func CellOf(c state.Cell) placement.Cell {
 
 // TenantOf returns the tenant as placement sees it. One that is moving is at home in the source until that has ended; [Pending] has where it goes.
 func TenantOf(v state.View, t state.Tenant) placement.Tenant {
-	p := placement.Tenant{
-		ID: t.ID(), Organization: t.Policy.Organization, Rules: t.Rules, Profile: v.Profile(t.ID()),
-		Reserved: t.Policy.Reservation[0] + t.Policy.Reservation[1],
-	}
-	of := v.Homes(t.ID())
+	p := placement.Tenant{Profile: v.Profile(t.ID())}
+	describe(&p, &v, &t)
+	return p
+}
+
+// describe sets all of p but its profile.
+func describe(p *placement.Tenant, v *state.View, t *state.Tenant) {
+	p.ID, p.Organization, p.Rules = t.ID(), t.Policy.Organization, t.Rules
+	p.Reserved, p.Bytes = t.Policy.Reservation[0]+t.Policy.Reservation[1], bytesOf(p.Profile)
+	of := v.Homes(p.ID)
 	p.Home, p.Since = of[0].Cell, max(of[0].Since, of[1].Since)
-	if m, ok := v.MigrationOf(t.ID()); ok && !m.Done() {
+	if v.LiveMigrationsCount() == 0 {
+		return
+	}
+	if m, ok := v.MigrationOf(p.ID); ok && !m.Done() {
 		p.Home = m.Source
 	}
-	p.Bytes = bytesOf(p.Profile)
-	return p
 }
 
 // bytesOf returns what a tenant had when it was measured last.

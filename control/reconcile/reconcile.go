@@ -93,6 +93,9 @@ type Observed struct {
 	Pending []placement.Move
 	// Tried are tenants that no cell could take, by an [Unplaceable] of an earlier step.
 	Tried map[cell.TenantID]Tried
+	// Placing are tenants that the call which creates them is about to place. A step leaves them
+	// alone: it would look at every tenant to do the same.
+	Placing map[cell.TenantID]bool
 }
 
 // Tried is a try to place a tenant that found no cell.

@@ -1,0 +1,84 @@
+package placement
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Tenants that are added one by one go where they would in a snapshot that is made anew for each.
+func TestAddedTenantsCount(t *testing.T) {
+	cells := make([]Cell, 3)
+	for i := range cells {
+		cells[i] = Cell{
+			ID: cell.ID(fmt.Sprint("c", i)), Kind: KindPooled, Phase: PhaseOpen,
+			Capacity: Load{Compute: 10 * cell.Unit},
+		}
+	}
+	cfg := DefaultConfig()
+	cfg.FailureReserve = false
+	tenants := []Tenant{{ID: "m", Home: "c0"}}
+	kept := NewSnapshot(cfg, 1, cells, slices.Clone(tenants), nil)
+	refused := 0
+	for i := range 40 {
+		next := Tenant{ID: cell.TenantID(fmt.Sprint(string("za"[i%2]), i)), Reserved: cell.Unit}
+		got, want := kept.Place(next), NewSnapshot(cfg, 1, cells, tenants, nil).Place(next)
+		if got.String() != want.String() {
+			t.Fatalf("%v\nwant %v", got, want)
+		}
+		kept.Add(next)
+		kept.Add(next)
+		kept.Assume(got)
+		if next.Home = got.Target; got.Target == "" {
+			refused++
+		}
+		tenants = append(tenants, next)
+	}
+	if refused == 0 {
+		t.Error("the cells never filled")
+	}
+}
+
+// A meter that keeps no windows while its tenant is idle gives the samples of one that always has
+// them, through bursts, gaps and cells that begin anew.
+func TestIdleMeterGivesTheSameSamples(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	var lazy, eager Meter
+	var r Reading
+	now, samples, without := HourMax.instantOf(1000), 0, 0
+	for step := range 20_000 {
+		now = now.Add(time.Duration(random.IntN(300)) * time.Second)
+		r.Jobs, r.Bytes = 0, 0
+		switch random.IntN(150) {
+		case 0:
+			now = now.Add(time.Duration(random.IntN(90)) * time.Minute)
+		case 1:
+			r.Charged += random.Int64N(1e9)
+		case 2:
+			r.Jobs = 3
+		case 3:
+			r.Bytes = 100
+		case 4:
+			r.Limited++
+		case 5:
+			r = Reading{}
+		}
+		if eager.started && eager.windows == nil {
+			eager.openWindows()
+		}
+		got, want := lazy.Observe(now, r), eager.Observe(now, r)
+		if !slices.Equal(got, want) {
+			t.Fatalf("step %d: %v, want %v", step, got, want)
+		}
+		if samples += len(got); lazy.windows == nil {
+			without++
+		}
+	}
+	if samples < 500 || without < 10_000 {
+		t.Errorf("%d samples, and no windows after %d readings", samples, without)
+	}
+}

@@ -22,6 +22,9 @@ import (
 // faultsShown bounds the faults that a refusal of a manifest lists.
 const faultsShown = 20
 
+// cellsToldAtOnce bounds the memory of telling cells of a change: half a megabyte for each.
+const cellsToldAtOnce = 100
+
 var errDifferenceChanged = errors.New(
 	"somebody changed these objects after the difference was shown: apply again to see the new one")
 
@@ -52,6 +55,7 @@ func (s *Server) applyObjects(ctx context.Context, a application) (manifest.Outc
 		s.shareBudgets(ctx, r) // before new tenants can submit
 	}
 	var all errgroup.Group
+	all.SetLimit(cellsToldAtOnce)
 	for id, changes := range news { // also after an error, for what was committed before it
 		all.Go(func() error { return r.link(id).configure(ctx, changes...) })
 	}

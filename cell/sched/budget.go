@@ -81,7 +81,7 @@ func (x *needs) of(b *fund) int64 {
 
 func (x *budgets) on() bool { return len(x.all) > 0 }
 
-func (x *budgets) needs(j *job) needs { return x.needsOf(j.operation.name, j.extra().budgets) }
+func (x *budgets) needs(j *job) needs { return x.needsOf(j.operation.name, j.extra().Budgets) }
 
 func (x *budgets) needsOf(op cell.Operation, named cell.Units) (out needs) {
 	var buf [budget.NeedsMax]budget.Need

@@ -36,12 +36,11 @@ type job struct {
 	bytes    int32
 	at       int32 // in strand.jobs
 
-	class       cell.Class
-	Preemptible bool
-	Sidelined   bool
-	fifo        bool // its place is its order of acceptance
-	parked      bool // it waits for its turn again, but its last lease has yet to be dropped
-	counted     bool // as short work that came
+	class     cell.Class
+	Sidelined bool
+	fifo      bool // its place is its order of acceptance
+	parked    bool // it waits for its turn again, but its last lease has yet to be dropped
+	counted   bool // as short work that came
 
 	// mark is what its gate showed when it was added; nil when waits are not measured. By then it
 	// had waited for earlier, which is negative where the mark is older than the job.
@@ -58,22 +57,24 @@ type job struct {
 
 // extras is the fields of Item that most jobs leave empty.
 type extras struct {
+	cell.Scheduling // but for the fields that job has
+
 	deadline cell.Instant
 	cost     cell.Cost
-	keys     []cell.ConcurrencyKey
-	budgets  cell.Units
 }
 
 // describe makes j the job of an item.
 func (s *Scheduler) describe(j *job, it *Item, op *operation) {
 	j.ID, j.Seq, j.Created, j.Priority, j.Delayed = it.ID, it.Seq, it.Created, it.Priority, it.Delayed
 	j.bytes = int32(min(max(0, it.Bytes), math.MaxInt32))
-	j.class, j.Preemptible, j.Sidelined = it.Lane.Class, it.Preemptible, it.Sidelined
+	j.class, j.Sidelined = it.Lane.Class, it.Sidelined
 	j.fifo, j.operation = s.everybody != nil, op
 	s.dropExtras(j)
-	if it.Deadline != 0 || it.Cost != 0 || it.Keys != nil || it.Budgets != "" {
+	rest := it.Scheduling
+	rest.Priority, rest.Sidelined = 0, false
+	if it.Deadline != 0 || it.Cost != 0 || !rest.Equal(&cell.Scheduling{}) {
 		j.extras = s.spareExtras.get()
-		*j.extras = extras{it.Deadline, min(it.Cost, cell.CostMax), it.Keys, it.Budgets}
+		*j.extras = extras{rest, it.Deadline, min(it.Cost, cell.CostMax)}
 	}
 }
 
@@ -88,13 +89,11 @@ func (s *Scheduler) dropExtras(j *job) {
 // item is the reverse of describe.
 func (j *job) item() Item {
 	x := j.extra()
+	x.Priority, x.Sidelined = j.Priority, j.Sidelined
 	return Item{
 		ID: j.ID, Lane: j.lane(), Operation: j.operation.name, Seq: j.Seq, Created: j.Created,
 		Delayed: j.Delayed, Deadline: x.deadline, Cost: x.cost, Bytes: int64(j.bytes),
-		Scheduling: cell.Scheduling{
-			Priority: j.Priority, Preemptible: j.Preemptible, Sidelined: j.Sidelined,
-			Keys: x.keys, Budgets: x.budgets,
-		},
+		Scheduling: x.Scheduling,
 	}
 }
 

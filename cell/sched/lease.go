@@ -180,8 +180,8 @@ func (s *Scheduler) charge(le *lease) {
 
 // expose files a lease among those that may be revoked, if it may. What was granted as reserved is not borrowed from anybody.
 func (s *Scheduler) expose(le *lease) {
-	may := le.job.Preemptible && le.offered && !le.ending && !le.spared && le.tier != tree.TierReserved &&
-		le.tier != tree.TierOrganization && !le.suspended()
+	may := le.job.extra().Preemptible && le.offered && !le.ending && !le.spared &&
+		le.tier != tree.TierReserved && le.tier != tree.TierOrganization && !le.suspended()
 	v := &s.leases.victims[le.class()][le.offer]
 	switch {
 	case may && !le.victim:

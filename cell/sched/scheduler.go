@@ -184,7 +184,7 @@ func (s *Scheduler) enqueue(j *job) {
 	l := s.laneFor(j)
 	l.ready++
 	q := s.queueFor(l, j)
-	s.push(s.strandOf(q, s.keysFor(j.owner, j.extra().keys, j.Seq)), j)
+	s.push(s.strandOf(q, s.keysFor(j.owner, j.extra().Keys, j.Seq)), j)
 	s.rest(q, 1)
 	if l.lower {
 		j.counted = true // no slot is kept for it

@@ -37,12 +37,12 @@ func (s *Scheduler) queueFor(l *lane, j *job) *queue {
 	op := j.operation
 	var last *queue
 	for q, n := l.queue(op), 1; q != nil; q, n = q.sibling, n+1 {
-		if last = q; sameBudgets(q.named, j.extra().budgets) || n == siblingsMax {
+		if last = q; sameBudgets(q.named, j.extra().Budgets) || n == siblingsMax {
 			return q
 		}
 	}
 	q := s.newQueue(l, op, last)
-	if q.named = j.extra().budgets; s.budgets.on() && !l.lower {
+	if q.named = j.extra().Budgets; s.budgets.on() && !l.lower {
 		if needs := s.budgets.needs(j); needs.n > 0 {
 			s.enrol(q, needs.list[0].fund)
 		}

@@ -57,6 +57,7 @@ func (f *Filling) Step(now cell.Instant, records int) (*Leader, error) {
 	if !f.begun {
 		f.begun = true
 		l.fillBudgets()
+		return nil, nil //nolint:nilnil // that was a piece of its own
 	}
 	for ; records > 0 && f.organizations < l.state.OrganizationCount(); records-- {
 		if err := l.fillOrganization(l.state.OrganizationAt(f.organizations)); err != nil {

@@ -104,8 +104,8 @@ func byAge(a, b *lease) int {
 }
 
 // lostTogether reports whether more than half of all leases, of more than one worker, are over or nearly so in sessions that are silent. A
-// worker extends what it holds well before half of the time is left. Every entry with a loss asks, so of
-// many leases it looks at leasesSeen, at even distances.
+// worker extends what it holds well before half of the time is left. Every entry with a loss asks,
+// so of many leases it looks at leasesSeen, at even distances.
 func (l *Leader) lostTogether() bool {
 	now := l.draft.now
 	lost, all := 0, 0

@@ -109,11 +109,14 @@ func (r *rest) end(places *turns) {
 	r.held = nil
 }
 
+// LightRateDefault returns the light rate of this machine.
+func LightRateDefault() int64 { return int64(runtime.GOMAXPROCS(0)) * LightRatePerProcessor }
+
 // NewPacer returns a pacer that lets requests pass up to rate bytes a second, 0 for the default. Refusals
 // counts what is refused, unless it is nil. Log receives what could not be answered, at debug.
 func NewPacer(rate int64, refusals *Refusals, log *slog.Logger) *Pacer {
 	processors := int64(runtime.GOMAXPROCS(0))
-	rate = cmp.Or(rate, processors*LightRatePerProcessor)
+	rate = cmp.Or(rate, LightRateDefault())
 	p := &Pacer{
 		rate: rate, burst: max(1, rate/8), log: log, errors: newErrorWriter(refusals),
 		places: newTurns(processors * paceAtOncePerProcessor), buckets: map[cell.TenantID]bucket{},

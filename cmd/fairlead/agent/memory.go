@@ -154,6 +154,9 @@ func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 	add(l.Room.CellEndedBytesMax, DerivedLimit{Key: "cell-ended-bytes-max", Bytes: int64(r.CellEndedBytesMax), From: "about " + part(endedPercent)})
 	add(setting.Size(l.Room.KeyRecordsMax), DerivedLimit{Key: "key-records-max", Number: r.KeyRecordsMax, From: "in about " + part(keysPercent)})
 	add(l.Door.DecodingBytesMax, DerivedLimit{Key: "decoding-bytes-max", Bytes: m.decoding(), From: part(decodingPercent)})
+	add(l.Door.LightRate, DerivedLimit{
+		Key: "light-rate", Bytes: gateway.LightRateDefault(), From: "by this machine's processors",
+	})
 	return all
 }
 

@@ -44,6 +44,8 @@ type reserve struct {
 	covers atomic.Int64 // the size of the next snapshot that there is room for
 	short  atomic.Bool  // there is less than should be
 
+	releasing sync.WaitGroup // see release
+
 	mu      sync.Mutex
 	file    *os.File // nil where room cannot be set aside
 	size    int64    // bytes set aside
@@ -194,6 +196,7 @@ func (r *reserve) room() (DiskRoom, error) {
 }
 
 func (r *reserve) close() error {
+	r.releasing.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file == nil {

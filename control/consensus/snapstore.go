@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -44,6 +45,7 @@ type snapshotStore struct {
 	reserve  *reserve
 	closing  atomic.Bool
 	lastSize atomic.Int64
+	readers  atomic.Int64 // of any snapshot
 	// verified is the snapshot that the start has checked, until raft asks for it: opening it again
 	// would read all of it once more.
 	verified atomic.Pointer[openedSnapshot]
@@ -186,10 +188,13 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	if v := s.verified.Load(); v != nil && v.meta.ID == id && s.verified.CompareAndSwap(v, nil) {
 		return v.meta, v.state, nil
 	}
-	meta, state, err := s.inner.Open(id)
+	s.readers.Add(1)
+	meta, file, err := s.inner.Open(id)
 	if err != nil {
+		s.readers.Add(-1)
 		return nil, nil, fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, id, err)
 	}
+	state := snapshotReader{file, sync.OnceFunc(func() { s.readers.Add(-1) })}
 	header, size, err := decodeHeader(state)
 	if err == nil {
 		err = header.matches(meta)
@@ -200,6 +205,18 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	// A leader tells a follower how much will come: what is left to read here. The follower puts a header of its own before it.
 	meta.Size -= size
 	return meta, state, nil
+}
+
+// snapshotReader tells when it is closed, which raft does twice.
+type snapshotReader struct {
+	io.ReadCloser
+	closed func()
+}
+
+// Close implements io.Closer.
+func (r snapshotReader) Close() error {
+	defer r.closed()
+	return r.ReadCloser.Close()
 }
 
 // decodeHeader reads a header and how many bytes it takes.
@@ -282,11 +299,28 @@ func (s *snapshotSink) Write(data []byte) (int, error) {
 // Close implements raft.SnapshotSink.
 func (s *snapshotSink) Close() error {
 	defer s.room.done()
+	defer s.store.holdNewest()()
 	err := s.SnapshotSink.Close()
 	if err == nil {
 		s.store.lastSize.Store(s.size)
 	}
 	return err
+}
+
+// holdNewest is called before raft replaces the newest snapshot, and what it returns afterwards. The
+// room of the old one is then given back step by step, unless a snapshot is being read.
+func (s *snapshotStore) holdNewest() (release func()) {
+	var file *os.File
+	if listed, err := s.List(); err == nil && len(listed) > 0 {
+		file = s.reserve.hold(filepath.Join(s.dir, listed[0].ID, snapshotStateFile))
+	}
+	return func() {
+		if file != nil && s.readers.Load() > 0 {
+			_ = file.Close() // nothing was written
+			return
+		}
+		s.reserve.release(file)
+	}
 }
 
 // Cancel implements raft.SnapshotSink.

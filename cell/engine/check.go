@@ -178,7 +178,7 @@ func (c *checker) organizations() {
 		sums[o] = &Organization{}
 	}
 	for id, t := range c.state.tenants { // order-free: sums
-		if t.organization != c.state.organizations[t.Policy.Organization] {
+		if t.organization != c.state.organizationOf(t) {
 			c.fault("tenant %q is counted for another organization than %q", id, t.Policy.Organization)
 			continue
 		}

@@ -28,10 +28,7 @@ func (o *Organization) Keys() int64 { return o.keys }
 // enroll counts what the tenant has for the organization of its policy, and no longer for an
 // earlier one.
 func (s *State) enroll(t *Tenant) {
-	var o *Organization
-	if id := t.Policy.Organization; id != "" {
-		o = s.organizations[id]
-	}
+	o := s.organizationOf(t)
 	if o == t.organization {
 		return
 	}
@@ -44,6 +41,15 @@ func (s *State) enroll(t *Tenant) {
 		}
 	}
 	t.organization = o
+}
+
+// organizationOf returns the organization that the tenant's policy names. The empty name is none,
+// even if a record has it.
+func (s *State) organizationOf(t *Tenant) *Organization {
+	if t.Policy.Organization == "" {
+		return nil
+	}
+	return s.organizations[t.Policy.Organization]
 }
 
 func (o *Organization) add(jobs, bytes, keys int64) {

@@ -14,11 +14,15 @@ import (
 // TestKeysAtFullRate has a cell take 20,000 submissions a second, each with a key that is only for repeating
 // it, and each job end at once. The keys that stand stay as many as one window has, and take no more
 // memory than they are counted for. Time is virtual and the window a 60th of the real one.
-func TestKeysAtFullRate(t *testing.T) {
+func TestKeysAtFullRate(t *testing.T) { keysAtFullRate(t, 3*time.Second, 5) }
+
+// BenchmarkKeysAtFullRate is the same with the real window, for two windows and more by -benchtime 1x.
+func BenchmarkKeysAtFullRate(b *testing.B) { keysAtFullRate(b, 3*time.Minute, 1+b.N) }
+
+func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 	const (
 		perSecond = 20_000
 		step      = 10 * time.Millisecond
-		window    = 3 * time.Second
 	)
 	s, err := engine.New(engine.DefaultLimits())
 	if err != nil {
@@ -50,17 +54,19 @@ func TestKeysAtFullRate(t *testing.T) {
 			}
 		}
 	}
-	const standing = perSecond * int64(window/time.Second)
-	for range 5 * window / time.Second {
-		second()
-		if keys := s.Keys(); keys > standing*11/10 {
-			t.Fatalf("%d keys stand, where a window has %d", keys, standing)
+	standing := perSecond * int64(window/time.Second)
+	for i := range windows {
+		for range window / time.Second {
+			second()
+			if keys := s.Keys(); keys > standing*11/10 {
+				t.Fatalf("%d keys stand, where a window has %d", keys, standing)
+			}
 		}
-	}
-	each := (heapBytes() - before) / s.Keys()
-	t.Logf("%d keys stand, at %d bytes each", s.Keys(), each)
-	if each > engine.KeyBytes {
-		t.Errorf("a key takes %d bytes, and is counted for %d", each, engine.KeyBytes)
+		each := (heapBytes() - before) / s.Keys()
+		t.Logf("after window %d: %d keys stand, at %d bytes each", i+1, s.Keys(), each)
+		if each > engine.KeyBytes {
+			t.Errorf("a key takes %d bytes, and is counted for %d", each, engine.KeyBytes)
+		}
 	}
 	if err := s.Check(); err != nil {
 		t.Error(err)

@@ -35,11 +35,13 @@ func (s *Server) measure(ctx context.Context, l *link) {
 	}
 	completed := make(map[int64][]command.TenantSample)
 	seen := make(map[cell.TenantID]*placement.Meter, len(l.meters))
+	hosted := s.machine.View().TenantsIn(l.cell) // one walk costs less than a look-up for each
 	err := l.to.measure(ctx, func(at cell.Instant, use *fairleadv1.TenantUse) {
-		id := cell.TenantID(use.GetTenant())
-		if !l.hosts(id) {
+		i, ok := slices.BinarySearch(hosted, cell.TenantID(use.GetTenant()))
+		if !ok {
 			return
 		}
+		id := hosted[i] // the state's string, which the map of meters then shares
 		m := l.meters[id]
 		if m == nil {
 			m = &placement.Meter{Hour: s.cfg.Reconcile.Placement.Hour}

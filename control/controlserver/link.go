@@ -205,11 +205,6 @@ func (l *link) policies(ids []changed) (organizations []cell.OrganizationPolicy,
 	return l.withParents(organizations, tenants, func(o cell.OrganizationPolicy) bool { return l.told[o.Organization] < o.Epoch }), tenants
 }
 
-// hosts reports whether what the tenant uses in this cell counts: it has a home there, or moves from it or to it.
-func (l *link) hosts(tenant cell.TenantID) bool {
-	return slices.Contains(knownTo(l.machine.View(), tenant), l.cell)
-}
-
 // promiseIn returns what a cell is told of a tenant, if anything: its part, while the tenant's classes are apart.
 func promiseIn(v state.View, tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
 	p, ok := v.PolicyIn(tenant, id)

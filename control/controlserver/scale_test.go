@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -38,15 +39,29 @@ func BenchmarkMillionTenants(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+	peak := watchMemory(b.Context())
 	runPlatform(b, tenants-newcomers, state.CellsMax, func(step string, took time.Duration) {
 		live := liveHeap() >> 20
 		b.Logf("%s took %v; %d MiB are live", step, took.Round(time.Millisecond), live)
 		b.ReportMetric(took.Seconds(), step+"-s")
 		b.ReportMetric(float64(live), step+"-live-MiB")
 	})
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	b.ReportMetric(float64(m.Sys>>20), "peak-MiB")
+	b.ReportMetric(float64(peak.Load()>>20), "peak-MiB")
+}
+
+// watchMemory keeps the most that the runtime has held and not given back, until ctx ends.
+func watchMemory(ctx context.Context) *atomic.Uint64 {
+	peak := new(atomic.Uint64)
+	held := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+	}
+	go func() {
+		for pause(ctx, 20*time.Millisecond) == nil {
+			metrics.Read(held)
+			peak.Store(max(peak.Load(), held[0].Value.Uint64()-held[1].Value.Uint64()))
+		}
+	}()
+	return peak
 }
 
 // TestManyTenants is BenchmarkMillionTenants in small, with the same bound for each tenant.
@@ -181,7 +196,7 @@ func (p *platform) configure(ctx context.Context) error {
 	return p.told(100)
 }
 
-// told checks that the cells were told of every tenant once since the last check.
+// told checks that the cells were told of every tenant once with this bound.
 func (p *platform) told(payloadBytesMax int64) error {
 	told := 0
 	for _, c := range p.cells {

@@ -24,7 +24,7 @@ import (
 
 // The bounds of the state, by the names that refusals give.
 const (
-	// TenantsMax bounds control's memory, of which a tenant takes about 0.4 KB.
+	// TenantsMax bounds control's memory, of which a tenant takes about 0.3 KB.
 	TenantsMax = 1_000_000
 	// OrganizationsMax keeps a cell's memory for them, some kilobytes each, below a gigabyte.
 	OrganizationsMax = 100_000

@@ -43,7 +43,7 @@ type Config struct {
 	// CallBytesPerEntry is how much of it one call may fill while others wait. Default 8 KiB.
 	CallBytesPerEntry int
 	// GrantsPerEntryMax bounds the grants of one entry. While one tenant is alone, each outcome that
-	// the entry answers permits one more. Default 64.
+	// the entry answers permits one more, up to four times as many in all. Default 64.
 	GrantsPerEntryMax int
 	// EntriesAheadMax bounds the entries in a row that are sealed while another is in flight. Leases
 	// expire, and overruns are charged, between two such rows. 0 turns the pipeline off. Default 15.

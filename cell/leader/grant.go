@@ -39,8 +39,11 @@ func (l *Leader) grantsMax() int {
 			n += len(c.Report.Outcomes)
 		}
 	}
-	return n
+	return min(n, refillFactorMax*l.cfg.GrantsPerEntryMax)
 }
+
+// refillFactorMax bounds that in multiples of the usual: the outcomes may be of earlier entries.
+const refillFactorMax = 4
 
 // ask looks for which offers there is something to give, and somebody to give it to. What waits for workers that have no room, as the flood of a
 // tenant does whose hand is full, is nothing to give: nobody is looked through for it.

@@ -162,21 +162,33 @@ func TestReportsInFlight(t *testing.T) {
 // A backlog drains in few entries, unless other tenants would wait for them.
 func TestReportGetsBackTheRoomThatItFrees(t *testing.T) {
 	for name, tt := range map[string]struct {
-		beside bool
-		want   int
-	}{"alone": {false, 3}, "beside others": {true, 1}} {
+		beside         bool
+		outcomes, want int
+	}{
+		"alone":         {false, 2, 3},
+		"many outcomes": {false, 8, refillFactorMax},
+		"beside others": {true, 2, 1},
+	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCellOfOne(t, func(cfg *Config) { cfg.GrantsPerEntryMax = 1 })
-			c.jobs(9)
-			had := c.poll(1, 0, 1).Poll.Leases
-			had = append(had, c.poll(2, 0, 1, had...).Poll.Leases...)
+			c.jobs(20)
+			var had []Leased
+			for range tt.outcomes {
+				p := &Poll{
+					Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"}, Slots: 20, Want: 1,
+					Classes: [2]bool{true, true}, Until: c.now.Add(time.Second), LeaseDuration: time.Minute,
+				}
+				c.call(&Call{Poll: p}, nil)
+				c.run(c.now)
+				had = append(had, p.Leases...)
+			}
 			if tt.beside {
 				c.lead.company.othersAt = c.now
 			}
-			r := c.report(1, 3, had...)
+			r := c.report(1, 10, had...)
 			c.run(c.now)
 			if got := len(r.Report.Leases); got != tt.want {
-				t.Errorf("two outcomes brought %d jobs, want %d", got, tt.want)
+				t.Errorf("%d outcomes brought %d jobs, want %d", len(had), got, tt.want)
 			}
 		})
 	}

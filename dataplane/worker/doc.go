@@ -12,9 +12,10 @@
 // as the worker will have room for, so a busy worker needs no other call. Over a stream several
 // Reports are in flight; otherwise what ends while one is under way goes with the next.
 //
-// A Lease is kept open while there is room that no Report
-// is about to fill, and whenever a Report asked for jobs and brought none. A call whose answer was lost is repeated as it was, under its
-// sequence number, and the cell answers the same again. Extensions go separately, all leases in one call, three times in a lease's duration.
+// A Lease is kept open while there is room that no Report is about to fill, and whenever a Report
+// asked for jobs and brought none. A call whose answer was lost is repeated as it was, under its
+// sequence number, and the cell answers the same again. Extensions go separately, all leases in one
+// plain call, three times in a lease's duration.
 //
 // # What holds
 //

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -49,6 +51,36 @@ func TestReportsInFlightKeepSlotsBusy(t *testing.T) {
 	if one, four := busy(1), busy(4); four < one+0.05 {
 		t.Errorf("slots are busy %.2f of the time with one Report, and %.2f with four", one, four)
 	}
+}
+
+// frugalCell grants at most two jobs in an answer, as a cell does whose entries are full.
+type frugalCell struct{ slowCell }
+
+func (c frugalCell) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
+	req = proto.CloneOf(req)
+	req.MaxJobs = min(req.GetMaxJobs(), 2)
+	return c.slowCell.Report(ctx, req)
+}
+
+// A Lease names all that the worker holds, so it must not follow each short answer.
+func TestShortAnswersOpenNoLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newFakeCell()
+		c.add(1000, nil)
+		far := slowCell{fakeCell: c, travel: func() { time.Sleep(roundTrip / 2) }}
+		r := start(t, frugalCell{far}, Config{Slots: 1, Prefetch: 40},
+			func(context.Context, *Task) (client.Payload, error) {
+				time.Sleep(roundTrip / 3)
+				return client.Payload{}, nil
+			})
+		time.Sleep(20 * roundTrip)
+		if st := r.worker.Stats(); st.LeaseCalls > 2 || st.ReportCalls < 10 {
+			t.Errorf("%d Leases beside %d Reports", st.LeaseCalls, st.ReportCalls)
+		}
+		mustStop(t, r)
+	})
 }
 
 // lateCell does not answer the first Report until it is let go.

@@ -23,8 +23,8 @@ func TestWantsLease(t *testing.T) {
 		"a Report will ask":                     {held: 2, ended: 1},
 		"a Report asks":                         {held: 2, change: func(l *ledger) { l.reports.open(0, 1) }},
 		"a Report does not ask":                 {held: 2, change: func(l *ledger) { l.reports.open(0, 0) }, want: true},
-		"the last Report brought too few":       {held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true},
-		"too few, but there is no room by then": {held: 3, ended: 1, change: func(l *ledger) { l.starved = true }},
+		"the last Report brought nothing":       {held: 2, ended: 1, change: func(l *ledger) { l.starved = true }, want: true},
+		"nothing, but there is no room by then": {held: 3, ended: 1, change: func(l *ledger) { l.starved = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLedger(3)

@@ -57,6 +57,7 @@ func profiledWorkloads() []profiledWorkload {
 		}),
 		repeated("sdk-h2c", func(tb testing.TB, s *server) load { return s.coalesced(tb, h2c) }),
 		repeated("sdk-http1", func(tb testing.TB, s *server) load { return s.coalesced(tb, http1) }),
+		repeated("tenants", func(tb testing.TB, s *server) load { return s.spread(tb, false) }),
 		repeated("batch", func(tb testing.TB, s *server) load { return s.batches(tb, callers) }),
 		{"backlog", func(tb testing.TB, s *server) func() float64 {
 			jobs := int(flagTime.Seconds()*25_000) + 1

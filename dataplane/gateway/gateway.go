@@ -92,6 +92,7 @@ func (g *Gateway) Handler(next http.Handler) http.Handler {
 
 // handle serves a plain request, or a call of a stream, with its span and its line in the log.
 func (g *Gateway) handle(w http.ResponseWriter, r *http.Request, next http.Handler) {
+	growStack(0)
 	traced := g.traces(r)
 	if !traced && !g.log.Enabled(r.Context(), slog.LevelDebug) {
 		g.serve(w, r, next)

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,9 +46,9 @@ const (
 	endedUseless                   // it was refused, or something on the way holds it back
 )
 
-// stream is one StreamService/Call, and the body of its request. It writes Connect's envelopes itself:
-// Connect would send each message alone, and here all that have gathered go in one write. It is safe
-// for concurrent use.
+// stream is one StreamService/Call, and the body of its request. It writes Connect's envelopes
+// itself: Connect would send each message alone, and here all that have gathered go in one write.
+// It is safe for concurrent use.
 type stream struct {
 	terms       atomic.Pointer[fairleadv1.StreamTerms] // nil unless it takes calls
 	replaceable atomic.Bool                            // another may be opened
@@ -58,9 +59,9 @@ type stream struct {
 	mu      sync.Mutex
 	news    sync.Cond // for Read
 	out     bytes.Buffer
-	end     error                                    // what Read returns after out; nil while it goes on
-	open    map[uint64]chan *fairleadv1.CallResponse // unanswered calls; nil where the caller has gone
-	waiting int                                      // those whose callers have not
+	end     error                                    // what Read returns after out
+	open    map[uint64]chan *fairleadv1.CallResponse // unanswered calls; nil without a caller
+	waiting int                                      // those with one
 	last    uint64                                   // the last call's id
 	watch   streamWatch
 }
@@ -156,12 +157,17 @@ func (s *stream) sendLocked(m *fairleadv1.CallRequest) bool {
 // Read gives the transport what is to be sent.
 func (s *stream) Read(p []byte) (int, error) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	for s.out.Len() == 0 {
-		if s.end != nil {
-			return 0, s.end
-		}
+	for s.out.Len() == 0 && s.end == nil {
 		s.news.Wait()
+	}
+	s.mu.Unlock()
+	// Callers who were answered together come back together. Letting them run first puts their
+	// calls into one write.
+	runtime.Gosched()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.out.Len() == 0 {
+		return 0, s.end
 	}
 	return s.out.Read(p[:min(len(p), streamReadBytes)])
 }
@@ -248,7 +254,7 @@ func (s *stream) tick() bool {
 		return w.silent < streamSilentTicks
 	case w.retired && s.waiting == 0, w.idle >= streamIdleTicks:
 		s.retireLocked()
-	case w.unproven && s.waiting > 0 && w.silent >= streamPingTicks:
+	case w.unproven && len(s.open) > 0 && w.silent >= streamPingTicks:
 		s.pingLocked()
 	}
 	return true

@@ -51,11 +51,13 @@ func TestAClosingStreamHandsBackWhatItHasNotTaken(t *testing.T) {
 	_, notLost := <-answers[1]
 	notTaken, handedBack := <-answers[2]
 	if answered.GetId() != 1 || notLost || !handedBack || notTaken != nil {
-		t.Errorf("answered %v, not lost %v, handed back %v with %v", answered, notLost, handedBack, notTaken)
+		t.Errorf("answered %v, not lost %v, handed back %v with %v",
+			answered, notLost, handedBack, notTaken)
 	}
 }
 
-// FuzzStreamAnswers reads any bytes as a stream's answers. Each call ends, and with no other's answer.
+// FuzzStreamAnswers reads any bytes as a stream's answers. Each call ends, and with no other's
+// answer.
 func FuzzStreamAnswers(f *testing.F) {
 	f.Add(enveloped(f, &fairleadv1.CallResponse{Id: 2, Gzip: true, Body: []byte("x")},
 		&fairleadv1.CallResponse{Id: 2}, &fairleadv1.CallResponse{Id: 9}))

@@ -98,8 +98,8 @@ type streams struct {
 	pause     time.Duration // after the last that failed; 0 after one that worked
 }
 
-// carriesStreams reports whether calls may go around c. Middleware of the caller's has to see each of
-// them: it may set the key or the tenant by the call's context.
+// carriesStreams reports whether calls may go around c. Middleware of the caller's has to see each
+// of them: it may set the key or the tenant by the call's context.
 func carriesStreams(c *http.Client) bool {
 	transport := c.Transport
 	if transport == nil {
@@ -138,7 +138,8 @@ func (ss *streams) call(
 		AcceptGzip: ss.compressMin > 0,
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		m.TimeoutMs = uint32(min(max(1, time.Until(deadline).Milliseconds()), math.MaxUint32)) //nolint:gosec // bounded
+		left := max(1, time.Until(deadline).Milliseconds())
+		m.TimeoutMs = uint32(min(left, math.MaxUint32)) //nolint:gosec // bounded
 	}
 	if ss.traces {
 		m.Traceparent = tracing.OfRequest(ctx, req)

@@ -10,6 +10,9 @@
 // the door of the agents that they arrive at: it lets in other agents only, by their role, and takes the caller from the header that the
 // outer door has set.
 //
+// SDKs send their frequent calls on a stream. Each message becomes a plain request here, and passes
+// the same door as any other.
+//
 // It refuses what it does not know: a procedure without a row in the table is refused whatever the key, and [Mux] refuses to mount a
 // service that has one. It knows nothing of jobs, tenants or where keys are kept: a [Directory] answers for a key's hash, and the
 // handlers behind ask [CallerFrom] who calls. Every refusal is written in the caller's own protocol.

@@ -32,6 +32,8 @@ const (
 	// streamBodyBytesMax bounds a call on a stream. A message is read before its tenant is known, so
 	// it may take no more memory than HTTP/2 buffers of a plain call that waits for its turn.
 	streamBodyBytesMax = streamWindowBytes
+	// streamTenantBytesMax is far more than an id has, in any of its spellings.
+	streamTenantBytesMax = 1 << 10
 	// streamMessageBytesMax leaves room for the rest of a message.
 	streamMessageBytesMax = streamBodyBytesMax + 2<<10
 	// streamReadBytes is how much is read at a time: each read wakes the connection's goroutine.
@@ -56,8 +58,8 @@ var streamedProcedures = []string{
 
 type callStream = connect.BidiStream[fairleadv1.CallRequest, fairleadv1.CallResponse]
 
-// serveStream serves a stream that c may open, or returns why not. The stream itself allows nothing:
-// each of its calls passes the whole door, on the way to next.
+// serveStream serves a stream that c may open, or returns why not. The stream itself allows
+// nothing: each of its calls passes the whole door, on the way to next.
 func (g *Gateway) serveStream(
 	w http.ResponseWriter, r *http.Request, c cell.Caller, next http.Handler,
 ) error {
@@ -108,7 +110,8 @@ type stream struct {
 	tasks  sync.WaitGroup // all goroutines but the handler's own, which writes
 }
 
-// run returns when the stream has closed and its calls are answered, with what its caller did wrong.
+// run returns when the stream has closed and its calls are answered, with what its caller did
+// wrong.
 func (s *stream) run(_ context.Context, messages *callStream) error {
 	over := make(chan struct{})
 	s.tasks.Go(func() { s.ledger.close(s.read(messages)) })
@@ -144,13 +147,8 @@ func (s *stream) read(messages *callStream) error {
 }
 
 func (s *stream) begin(m *fairleadv1.CallRequest) error {
-	if !slices.Contains(streamedProcedures, m.GetProcedure()) {
-		return badMessage("procedure", fmt.Sprintf("is %.200q, which no stream carries", m.GetProcedure()),
-			"make a plain call")
-	}
-	if size := int64(len(m.GetBody())); size > streamBodyBytesMax {
-		return badMessage("body", fmt.Sprintf("has %d bytes, of at most %d", size, streamBodyBytesMax),
-			"make a plain call")
+	if err := checkCall(m); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancel(s.r.Context())
 	if taken, err := s.ledger.begin(m.GetId(), cancel); !taken {
@@ -162,6 +160,24 @@ func (s *stream) begin(m *fairleadv1.CallRequest) error {
 		s.serve(ctx, m)
 	})
 	return nil
+}
+
+func checkCall(m *fairleadv1.CallRequest) error {
+	const remedy = "make a plain call"
+	beyond := func(size, bound int) string {
+		return fmt.Sprintf("has %d bytes, of at most %d", size, bound)
+	}
+	switch {
+	case !slices.Contains(streamedProcedures, m.GetProcedure()):
+		problem := fmt.Sprintf("is %.200q, which no stream carries", m.GetProcedure())
+		return badMessage("procedure", problem, remedy)
+	case len(m.GetBody()) > streamBodyBytesMax:
+		return badMessage("body", beyond(len(m.GetBody()), streamBodyBytesMax), remedy)
+	case len(m.GetTenant()) > streamTenantBytesMax:
+		return badMessage("tenant", beyond(len(m.GetTenant()), streamTenantBytesMax), "give its id")
+	default:
+		return nil
+	}
 }
 
 // write sends answers until the last. It goes on taking them when the caller is gone, since calls

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/base64"
@@ -35,6 +34,7 @@ var inheritedHeaders = [...]string{
 func (s *stream) serve(ctx context.Context, m *fairleadv1.CallRequest) {
 	w := &callWriter{ledger: s.ledger, header: http.Header{}}
 	id, r := m.GetId(), s.request(ctx, m)
+	m.Reset()
 	defer func() {
 		// A handler aborts an answer by a panic, and here no HTTP server would catch it.
 		v := recover()
@@ -78,10 +78,25 @@ func (s *stream) request(ctx context.Context, m *fairleadv1.CallRequest) *http.R
 	r := http.Request{
 		Method: http.MethodPost, URL: &url.URL{Path: m.GetProcedure()}, Header: h,
 		Proto: s.r.Proto, ProtoMajor: s.r.ProtoMajor, Host: s.r.Host, RemoteAddr: s.r.RemoteAddr,
-		Body: io.NopCloser(bytes.NewReader(m.GetBody())), ContentLength: int64(len(m.GetBody())),
+		Body: &callBody{m.GetBody()}, ContentLength: int64(len(m.GetBody())),
 	}
 	return r.WithContext(ctx)
 }
+
+// callBody lets go of its bytes once they are read: no budget counts them while a call waits.
+type callBody struct{ rest []byte }
+
+func (b *callBody) Read(p []byte) (int, error) {
+	n := copy(p, b.rest)
+	if b.rest = b.rest[n:]; len(b.rest) > 0 {
+		return n, nil
+	}
+	b.rest = nil
+	return n, io.EOF
+}
+
+// Close implements [io.Closer].
+func (*callBody) Close() error { return nil }
 
 // callWriter keeps the answer to a call of a stream.
 type callWriter struct {
@@ -121,7 +136,7 @@ func (w *callWriter) answer(broke bool) *fairleadv1.CallResponse {
 	}
 	return &fairleadv1.CallResponse{Rejection: &fairleadv1.Rejection{
 		Code: connect.CodeUnavailable.String(), Reason: rejection.ReasonOutcomeUnknown,
-		Message: "the call ended without an answer: it may have been applied, repeat it with the same key",
+		Message: "the call ended without an answer: it may have been applied, repeat it with its key",
 	}}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// streamLedger holds a stream to its terms, and keeps its answers until they are written. It is safe
-// for concurrent use.
+// streamLedger holds a stream to its terms, and keeps its answers until they are written. It is
+// safe for concurrent use.
 type streamLedger struct {
 	credit int
 
@@ -120,7 +120,9 @@ func (l *streamLedger) queueLocked(m *fairleadv1.CallResponse) {
 
 // take is called with what was written last, and waits for what is to be written next. That is
 // nothing once the stream is over, and then the error says why it has closed.
-func (l *streamLedger) take(written []*fairleadv1.CallResponse) ([]*fairleadv1.CallResponse, error) {
+func (l *streamLedger) take(
+	written []*fairleadv1.CallResponse,
+) ([]*fairleadv1.CallResponse, error) {
 	clear(written)
 	l.mu.Lock()
 	defer l.mu.Unlock()

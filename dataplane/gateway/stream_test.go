@@ -14,10 +14,12 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 func inBubbles[T any](t *testing.T, cases map[string]T, check func(*testing.T, T)) {
@@ -91,7 +93,9 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 		"an absent tenant":     {key: "platform", tenant: "absent", want: rejection.ReasonNotFound},
 		"another tenant":       {key: "acme", tenant: "globex", want: rejection.ReasonOtherTenant},
 		"another organization": {key: "group", tenant: "globex", want: rejection.ReasonNotFound},
-		"requests of a key":    {key: "platform", tenant: "globex", requests: 1, want: "REQUESTS_PER_KEY_MAX"},
+		"requests of a key": {
+			key: "platform", tenant: "globex", requests: 1, want: "REQUESTS_PER_KEY_MAX",
+		},
 		"request rate": {
 			key: "platform", tenant: "globex", want: "REQUEST_RATE",
 			terms: map[cell.Term]int64{cell.TermRequestRate: 1, cell.TermRequestBurst: 1},
@@ -105,7 +109,8 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 			terms: map[cell.Term]int64{cell.TermDecodingBytesMax: 1},
 		},
 		"a handler's own": {
-			key: "acme", handler: connect.NewError(connect.CodeAborted, errors.New("no")), want: "ABORTED",
+			key: "acme", want: "ABORTED",
+			handler: connect.NewError(connect.CodeAborted, errors.New("no")),
 		},
 	}
 	inBubbles(t, cases, func(t *testing.T, tt refused) {
@@ -120,7 +125,9 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 			c := r.client(tt.key, func(c *client.Config) { c.PlainCalls = plain })
 			release := r.holding("globex")
 			if tt.handler != nil {
-				r.set(func() { r.before = func(context.Context, cell.TenantID) error { return tt.handler } })
+				r.set(func() {
+					r.before = func(context.Context, cell.TenantID) error { return tt.handler }
+				})
 			}
 			var first sync.WaitGroup
 			first.Go(func() { _, _ = r.submit(c, tt.tenant, "in the way") })
@@ -132,7 +139,8 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 			if e == nil || e.Reason != tt.want || !plain && r.plain.Load() != 2 {
 				t.Fatalf("plain %v: %#v after %d plain calls, want %s", plain, e, r.plain.Load(), tt.want)
 			}
-			said[i] = fmt.Sprint(e, e.Field, e.Limit, e.Scope, e.Value, e.Bound, e.Unknown, client.Transient(e))
+			said[i] = fmt.Sprint(e, e.Field, e.Limit, e.Scope, e.Value, e.Bound, e.Unknown,
+				client.Transient(e))
 		}
 		if said[0] != said[1] {
 			t.Errorf("on a stream: %s\nplainly: %s", said[0], said[1])
@@ -147,7 +155,7 @@ func ratesOf(t *testing.T, tenant cell.TenantID, values map[cell.Term]int64) *Ra
 	for term, value := range values {
 		terms.Set(term, value)
 	}
-	rates, err := NewRates(RequestRateDefault, RequestBurstDefault, func(id cell.TenantID) cell.Terms {
+	rates, err := NewRates(1000, 1000, func(id cell.TenantID) cell.Terms {
 		if id != tenant {
 			return cell.Terms{}
 		}
@@ -230,9 +238,13 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 	var shut, free atomic.Bool
 	shut.Store(true)
 	cases := map[string]obstacle{
-		"switched off":  {client: func(_ *streamRig, c *client.Config) { c.PlainCalls = true }},
-		"HTTP/1.1":      {client: func(r *streamRig, c *client.Config) { c.HTTPClient = r.http(false) }},
-		"a time-out":    {client: func(_ *streamRig, c *client.Config) { c.HTTPClient.Timeout = time.Second }},
+		"switched off": {client: func(_ *streamRig, c *client.Config) { c.PlainCalls = true }},
+		"HTTP/1.1": {client: func(r *streamRig, c *client.Config) {
+			c.HTTPClient = r.http(false)
+		}},
+		"a time-out": {client: func(_ *streamRig, c *client.Config) {
+			c.HTTPClient.Timeout = time.Second
+		}},
 		"refused":       {door: func(c *Config) { c.StreamCallsMax = 0 }},
 		"held requests": {proxy: valved(&shut, &free)},
 		"held answers":  {proxy: valved(&free, &shut)},
@@ -243,7 +255,7 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 			r.URL.Path += "NotKnown"
 			door.ServeHTTP(w, r)
 		}},
-		"HTTP/1.1 behind a proxy": {proxy: func(w http.ResponseWriter, r *http.Request, door http.Handler) {
+		"HTTP/1.1 inside": {proxy: func(w http.ResponseWriter, r *http.Request, door http.Handler) {
 			r.ProtoMajor = 1
 			door.ServeHTTP(w, r)
 		}},
@@ -251,27 +263,31 @@ func TestCallsArePlainWhereNoStreamWorks(t *testing.T) {
 			_, _ = io.WriteString(w, "<html>sign in</html>")
 		}},
 	}
-	inBubbles(t, cases, func(t *testing.T, tt obstacle) {
-		r := newStreamRig(t, tt.door)
-		r.set(func() { r.proxy = tt.proxy })
-		began := time.Now()
-		c := r.client("platform", func(c *client.Config) {
-			if tt.client != nil {
-				tt.client(r, c)
-			}
+	for name, tt := range cases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newStreamRig(t, tt.door)
+				r.set(func() { r.proxy = tt.proxy })
+				began := time.Now()
+				c := r.client("platform", func(c *client.Config) {
+					if tt.client != nil {
+						tt.client(r, c)
+					}
+				})
+				const calls = 60
+				for range calls {
+					r.accept(c, "acme", "plain")
+					time.Sleep(time.Second)
+				}
+				if took := time.Since(began); took != calls*time.Second || r.plain.Load() != calls+2 {
+					t.Errorf("%d plain calls in %v", r.plain.Load(), took)
+				}
+				if n := r.opened.Load(); n > 4 || (n == 0) != (tt.client != nil) {
+					t.Errorf("%d streams were tried", n)
+				}
+			})
 		})
-		const calls = 60
-		for range calls {
-			r.accept(c, "acme", "plain")
-			time.Sleep(time.Second)
-		}
-		if took := time.Since(began); took != calls*time.Second || r.plain.Load() != calls+2 {
-			t.Errorf("%d plain calls in %v", r.plain.Load(), took)
-		}
-		if n := r.opened.Load(); n > 4 || (n == 0) != (tt.client != nil) {
-			t.Errorf("%d streams were tried", n)
-		}
-	})
+	}
 }
 
 // cutter resets its stream in place of an answer, once it is armed.
@@ -297,6 +313,7 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 		times  int
 		within time.Duration
 	}
+	const notice = 4 * time.Second
 	var free atomic.Bool
 	cases := map[string]failure{
 		"cut": {times: 2, proxy: func(failed *atomic.Bool) proxyFunc {
@@ -304,32 +321,78 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 				door.ServeHTTP(cutter{w, failed}, r)
 			}
 		}},
-		"requests stall": {times: 1, within: 4 * time.Second, proxy: func(failed *atomic.Bool) proxyFunc {
+		"requests stall": {times: 1, within: notice, proxy: func(failed *atomic.Bool) proxyFunc {
 			return valved(failed, &free)
 		}},
-		"answers stall": {times: 2, within: 4 * time.Second, proxy: func(failed *atomic.Bool) proxyFunc {
+		"answers stall": {times: 2, within: notice, proxy: func(failed *atomic.Bool) proxyFunc {
 			return valved(&free, failed)
 		}},
 	}
-	inBubbles(t, cases, func(t *testing.T, tt failure) {
-		var failed atomic.Bool
+	for name, tt := range cases {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var failed atomic.Bool
+				r := newStreamRig(t, nil)
+				r.set(func() { r.proxy = tt.proxy(&failed) })
+				c, began := r.client("platform", nil), time.Now()
+				failed.Store(true)
+				r.accept(c, "acme", "lost")
+				if took := time.Since(began); took > tt.within || r.times("lost") != tt.times {
+					t.Errorf("it took %v, and reached the cell %d times", took, r.times("lost"))
+				}
+				failed.Store(false)
+				for range 7 {
+					time.Sleep(time.Second)
+					r.accept(c, "acme", "later")
+				}
+				synctest.Wait()
+				plain := r.plain.Load()
+				if r.accept(c, "acme", "last"); r.plain.Load() != plain {
+					t.Error("no stream was opened again")
+				}
+			})
+		})
+	}
+}
+
+// Callers who give up before a stream's silence would be noticed do not keep it in use.
+func TestImpatientCallersGetPastAStalledStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var stalled atomic.Bool
 		r := newStreamRig(t, nil)
-		r.set(func() { r.proxy = tt.proxy(&failed) })
-		c, began := r.client("platform", nil), time.Now()
-		failed.Store(true)
-		r.accept(c, "acme", "lost")
-		if took := time.Since(began); took > tt.within || r.times("lost") != tt.times {
-			t.Errorf("it took %v, and reached the cell %d times", took, r.times("lost"))
+		r.set(func() { r.proxy = valved(&stalled, &stalled) })
+		c := r.client("acme", nil)
+		stalled.Store(true)
+		var err error
+		for range 5 {
+			time.Sleep(900 * time.Millisecond)
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			_, err = c.Submit(ctx, client.Job{Operation: "op"})
+			cancel()
 		}
-		failed.Store(false)
-		for range 7 {
-			time.Sleep(time.Second)
-			r.accept(c, "acme", "later")
+		if err != nil {
+			t.Error(err)
 		}
-		synctest.Wait()
-		plain := r.plain.Load()
-		if r.accept(c, "acme", "last"); r.plain.Load() != plain {
-			t.Error("no stream was opened again")
+	})
+}
+
+func TestAStreamedCallCarriesItsTrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+		r := newStreamRig(t, nil)
+		c := r.client("acme", func(c *client.Config) { c.TracerProvider = noop.NewTracerProvider() })
+		r.set(func() {
+			r.before = func(ctx context.Context, _ cell.TenantID) error {
+				info, _ := connect.CallInfoForHandlerContext(ctx)
+				if got := info.RequestHeader().Get(tracing.Header); got != parent {
+					return fmt.Errorf("the traceparent is %q", got)
+				}
+				return nil
+			}
+		})
+		_, err := c.Submit(t.Context(), client.Job{Operation: "op", Traceparent: parent})
+		if err != nil || r.plain.Load() != 2 {
+			t.Errorf("%v, after %d plain calls", err, r.plain.Load())
 		}
 	})
 }

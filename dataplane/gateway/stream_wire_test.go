@@ -79,10 +79,13 @@ func TestAStreamThatBreaksItsTermsIsEnded(t *testing.T) {
 		return &fairleadv1.CallRequest{Id: id, Procedure: submitBatch, Body: make([]byte, size)}
 	}
 	cases := map[string]breach{
-		"an id again":        {messages{call(2, 0), call(2, 0)}, "id"},
-		"no credit":          {messages{call(1, 0), call(2, 0), call(3, 0)}, LimitStreamCalls},
-		"a large body":       {messages{call(1, streamBodyBytesMax+1)}, "body"},
-		"a large message":    {messages{call(1, streamMessageBytesMax)}, "body"},
+		"an id again":     {messages{call(2, 0), call(2, 0)}, "id"},
+		"no credit":       {messages{call(1, 0), call(2, 0), call(3, 0)}, LimitStreamCalls},
+		"a large body":    {messages{call(1, streamBodyBytesMax+1)}, "body"},
+		"a large message": {messages{call(1, streamMessageBytesMax)}, "body"},
+		"a long tenant": {
+			messages{{Id: 1, Procedure: submitBatch, Tenant: strings.Repeat("t", 2<<10)}}, "tenant",
+		},
 		"many pings":         {slices.Repeat(messages{{}}, streamSpare+1), "id"},
 		"many cancellations": {slices.Repeat(messages{{Id: 1, Cancel: true}}, streamSpare+1), "id"},
 		"a stream in a stream": {
@@ -146,7 +149,8 @@ func TestAStreamedCallThatBreaksOffIsUnknown(t *testing.T) {
 		},
 	} {
 		w, call := httptest.NewRecorder(), &fairleadv1.CallRequest{Id: 1, Procedure: submitBatch}
-		open(t, streamKeys, nil).Handler(next).ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, call)))
+		door := open(t, streamKeys, nil).Handler(next)
+		door.ServeHTTP(w, streamOf(t.Context(), "acme", enveloped(t, call)))
 		got := answersIn(t, w.Body.Bytes())[1]
 		if got.GetRejection().GetReason() != rejection.ReasonOutcomeUnknown {
 			t.Errorf("%s: %v", name, got)
@@ -165,7 +169,8 @@ func (w stuckWriter) Write(p []byte) (int, error) {
 	return w.ResponseRecorder.Write(p)
 }
 
-// Calls whose answers nobody reads keep their places, which bound the memory of all of a key's streams.
+// Calls whose answers nobody reads keep their places, which bound the memory of all of a key's
+// streams.
 func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const calls = 20
@@ -174,7 +179,8 @@ func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
 			sent = append(sent, &fairleadv1.CallRequest{Id: id + 1, Procedure: submitBatch})
 		}
 		var left atomic.Int64
-		door := open(t, streamKeys, nil).Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		g := open(t, streamKeys, nil)
+		door := g.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			answerWith(streamUnsentBytesMax/2)(w, r)
 			left.Add(1)
 		}))
@@ -192,16 +198,20 @@ func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
 	})
 }
 
-// FuzzStream sends any bytes with a tenant's key. The stream ends, only the tenant's submissions pass
-// the door, and each that does is answered once.
+// FuzzStream sends any bytes with a tenant's key. The stream ends, only the tenant's submissions
+// pass the door, and each that does is answered once.
 func FuzzStream(f *testing.F) {
-	f.Add(enveloped(f, &fairleadv1.CallRequest{}, &fairleadv1.CallRequest{Id: 1, Procedure: submitBatch},
+	f.Add(enveloped(f, &fairleadv1.CallRequest{},
+		&fairleadv1.CallRequest{Id: 1, Procedure: submitBatch},
 		&fairleadv1.CallRequest{Id: 1, Cancel: true}))
 	for _, procedure := range append(slices.Clone(streamedProcedures), "/") {
-		f.Add(enveloped(f, &fairleadv1.CallRequest{Id: 7, Procedure: procedure, Body: []byte("\x0a\x00")},
+		f.Add(enveloped(f,
+			&fairleadv1.CallRequest{Id: 7, Procedure: procedure, Body: []byte("\x0a\x00")},
 			&fairleadv1.CallRequest{Id: 8, Procedure: procedure, Tenant: "globex", Traceparent: "00-"}))
 	}
-	for _, data := range []string{"", "\x00\xff\xff\xff\xff", "\x01\x00\x00\x00\x01x", "\x02\x00\x00\x00\x02{}"} {
+	for _, data := range []string{
+		"", "\x00\xff\xff\xff\xff", "\x01\x00\x00\x00\x01x", "\x02\x00\x00\x00\x02{}",
+	} {
 		f.Add([]byte(data))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -41,6 +41,7 @@ func (s *server) spread(tb testing.TB, plain bool) load {
 func measureTenants(plain bool) func(testing.TB, scale) reading {
 	return func(tb testing.TB, sc scale) reading {
 		s := startServer(tb)
-		return readingOf(compare(tb, s.spread(tb, plain), s.coalesced(tb, client.ProtocolHTTP2), sc.time))
+		one := s.coalesced(tb, client.ProtocolHTTP2)
+		return readingOf(compare(tb, s.spread(tb, plain), one, sc.time))
 	}
 }

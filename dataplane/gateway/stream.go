@@ -72,6 +72,11 @@ func (g *Gateway) serveStream(
 	if err != nil {
 		return err
 	}
+	if r.Method != http.MethodPost { // as Connect answers for other procedures
+		w.Header().Set("Allow", http.MethodPost)
+		w.WriteHeader(http.StatusMethodNotAllowed)
+		return nil
+	}
 	if g.cfg.StreamCallsMax == 0 || r.ProtoMajor < 2 {
 		return refuseStream(g.cfg.StreamCallsMax)
 	}

@@ -168,7 +168,7 @@ func (x *reading) noHeader(h header) *SyntaxError {
 		}
 	}
 	switch {
-	case strings.HasPrefix(h.names[0], "JobID") && unknown != nil:
+	case len(h.names) > 0 && strings.HasPrefix(h.names[0], "JobID") && unknown != nil:
 		e.Remedy = "export it with sacct -P --format=JobID,User,Account,Submit,Start,End,Elapsed,AllocCPUS"
 	case unknown == nil:
 		e.Columns = found

@@ -246,8 +246,9 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	}
 	s.accepted++
 	j := &Job{
-		ID: f.ID, Seq: s.accepted, Lane: l, Spec: s.shapes.keep(&f.Spec), BodyHash: f.BodyHash, Created: s.time, WakeAt: f.Spec.NotBefore,
-		State: Ready, packed: f.Packed, Progress: &s.noProgress,
+		ID: f.ID, Seq: s.accepted, Lane: l, Spec: s.shapes.keep(&f.Spec), BodyHash: f.BodyHash,
+		Created: s.time, WakeAt: f.Spec.NotBefore, State: Ready,
+		packed: f.Packed, Progress: &s.noProgress,
 	}
 	if j.WakeAt > s.time {
 		j.State = Delayed
@@ -618,7 +619,8 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
 	j.WakeAt = s.time
 	if j.Spec.Deadline != 0 && j.Spec.Deadline <= s.time {
-		j.Spec.edit().Deadline = 0 // it would expire at once, which is not what whoever asks for a retry wants
+		// It would expire at once, which is not what whoever asks for a retry wants.
+		j.Spec.edit().Deadline = 0
 	}
 	s.moveDisarmed(j, eventRetry, s.retryLinks(j))
 	j.Error, j.Result = "", Payload{} // after the move, which takes their bytes off the finished ones

@@ -384,7 +384,8 @@ func (c *checker) tracker(l *Lane, k *tracker) {
 			c.fault("change %d of %v is out of place", number, l.ID)
 		case t.gone():
 			gone++
-		case t.job != nil && (t.job.trail != t || t.job.gone || t.job.Lane != l), t.key.lane != nil && (l.keys.trail(t.key.seq) != t || t.key.record() == nil):
+		case t.job != nil && (t.job.trail != t || t.job.gone || t.job.Lane != l),
+			t.key.lane != nil && (l.keys.trail(t.key.seq) != t || t.key.record() == nil):
 			c.fault("change %d of %v is of what is not there", number, l.ID)
 		}
 	}

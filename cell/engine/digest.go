@@ -97,7 +97,8 @@ func (d *digest) replace(s *State, t *trail) {
 		*b = b.minus(t.sum)
 		t.digest = 0
 	}
-	if !t.gone() && (t.key.lane == nil || s.holder(t.lane, t.key.record()) == nil) { // else the key is a part of its job's record for now
+	// A key that has a holder is a part of that job's record for now.
+	if !t.gone() && (t.key.lane == nil || s.holder(t.lane, t.key.record()) == nil) {
 		t.sum, t.digest = s.recordSum(&s.scratch, t.walked), d.number
 		*b = b.plus(t.sum)
 	}

@@ -110,7 +110,8 @@ func (s *State) importRecord(l *Lane, p *portable, a *Applied) {
 			a.Removed = append(a.Removed, p.id)
 		}
 	case portableKeyGone:
-		if k := s.key(l, p.key.hash); k.ended != nil && k.ended.job == p.key.job && s.holder(l, k.ended) == nil {
+		k := s.key(l, p.key.hash)
+		if k.ended != nil && k.ended.job == p.key.job && s.holder(l, k.ended) == nil {
 			s.markKey(l, k.ended)
 			s.removeKey(l, k)
 		}

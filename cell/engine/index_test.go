@@ -103,11 +103,13 @@ func TestKeyRunsAreAList(t *testing.T) {
 			var got []uint64
 			for r := q.from(0); r != nil; r = q.from(r.seq + 1) {
 				if got = append(got, r.seq); q.behind(r.seq) != int64(len(want)-len(got)) {
-					t.Fatalf("seed %d: %d are behind the %dth of %d", seed, q.behind(r.seq), len(got), len(want))
+					t.Fatalf("seed %d: %d are behind the %dth of %d",
+						seed, q.behind(r.seq), len(got), len(want))
 				}
 			}
 			if !slices.Equal(got, want) || q.count != len(want) {
-				t.Fatalf("seed %d: %d keys are listed and %d counted, of %d", seed, len(got), q.count, len(want))
+				t.Fatalf("seed %d: %d keys are listed and %d counted, of %d",
+					seed, len(got), q.count, len(want))
 			}
 			room := 0
 			for _, r := range q.runs {

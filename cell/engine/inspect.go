@@ -112,7 +112,8 @@ func (c *checker) total(t *laneSums) {
 		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, its lanes come to %+v", s.counts, s.liveJobs,
 			s.liveBytes, s.finishedBytes+s.resting, *t)
 	}
-	if s.noPassage != (passage{}) || s.noContents.laneSums != (laneSums{}) || s.noContents.list.len() != 0 {
+	if s.noPassage != (passage{}) || s.noContents.laneSums != (laneSums{}) ||
+		s.noContents.list.len() != 0 {
 		c.fault("a part that idle lanes share was written to")
 	}
 	if s.all.len() != s.jobs.count {
@@ -190,7 +191,8 @@ func (c *checker) place(l *Lane) {
 		q, r := &l.keys.queues[i], l.keys.head(i)
 		in := l.serves() && r != nil
 		if !placed(*s.keyHeap(l, i), q, in) || in && (q.seq != r.seq || q.expires != r.expires) {
-			c.fault("lane %v, with %d keys of ended jobs, is out of place among those with such", l.ID, l.keys.ended())
+			c.fault("lane %v, with %d keys of ended jobs, is out of place among those with such",
+				l.ID, l.keys.ended())
 		}
 	}
 }

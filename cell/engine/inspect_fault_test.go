@@ -11,15 +11,17 @@ import (
 func TestInspectionFinds(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(s *State, j, ended *Job){
-		"the cell's live jobs":    func(s *State, _, _ *Job) { s.liveJobs++ },
-		"the cell's bytes":        func(s *State, _, _ *Job) { s.finishedBytes++ },
-		"the cell's states":       func(s *State, _, _ *Job) { s.counts[Ready]-- },
-		"a lane's live jobs":      func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
-		"a lane's states":         func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
-		"a job that is not known": func(s *State, j, _ *Job) { s.jobs.remove(tagOf(s.seed, j.ID), j.position) },
-		"what idle lanes share":   func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
-		"a job's state":           func(_ *State, j, _ *Job) { j.State = Delayed },
-		"a key that is gone":      func(_ *State, j, _ *Job) { j.Lane.keys.index = index[keyRef]{} },
+		"the cell's live jobs": func(s *State, _, _ *Job) { s.liveJobs++ },
+		"the cell's bytes":     func(s *State, _, _ *Job) { s.finishedBytes++ },
+		"the cell's states":    func(s *State, _, _ *Job) { s.counts[Ready]-- },
+		"a lane's live jobs":   func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
+		"a lane's states":      func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
+		"a job that is not known": func(s *State, j, _ *Job) {
+			s.jobs.remove(tagOf(s.seed, j.ID), j.position)
+		},
+		"what idle lanes share": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
+		"a job's state":         func(_ *State, j, _ *Job) { j.State = Delayed },
+		"a key that is gone":    func(_ *State, j, _ *Job) { j.Lane.keys.index = index[keyRef]{} },
 		"a timer out of place": func(_ *State, _, ended *Job) {
 			a, b := ended.Lane.timers.at(0), ended.Lane.timers.at(1)
 			*a, *b = *b, *a

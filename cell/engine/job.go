@@ -205,7 +205,8 @@ func (s *State) ownProgress(j *Job) {
 	}
 }
 
-// jobOverheadBytes is what a job is counted for beside what its caller wrote: the most that its record takes in memory.
+// jobOverheadBytes is what a job is counted for beside what its caller wrote: the most that its
+// record takes in memory.
 const jobOverheadBytes = 512
 
 // concurrencyKeyBytes is what each of a job's concurrency keys counts for beside its text: it may be the only job of the key.

@@ -122,7 +122,8 @@ func (s *State) past(l *Lane, k standing) bool {
 // holder returns the ended job whose key it is, and nil when the key has outlived it.
 func (s *State) holder(l *Lane, r *keyRecord) *Job {
 	j := s.Job(r.job)
-	if j == nil || j.Lane != l || !j.State.Ended() || j.Spec.Key == "" || hashKey(j.Spec.Key) != r.hash {
+	if j == nil || j.Lane != l || !j.State.Ended() || j.Spec.Key == "" ||
+		hashKey(j.Spec.Key) != r.hash {
 		return nil
 	}
 	return j

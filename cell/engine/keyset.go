@@ -10,7 +10,8 @@ import (
 // also when that is as empty as it gets.
 const KeyBytes = 128
 
-// keyHash stands for an idempotency key: the first half of its SHA-256, so that a record's size does not depend on the key's.
+// keyHash stands for an idempotency key: the first half of its SHA-256, so that a record's size
+// does not depend on the key's.
 type keyHash [16]byte
 
 func hashKey(key string) keyHash {

@@ -17,8 +17,8 @@ type Limits struct {
 	FinishedBytesMax int64
 	// FinishedJobsMax bounds their number. Beyond it the oldest is forgotten; its key stays. Default 100,000.
 	FinishedJobsMax int64
-	// KeyRecordsMax bounds the idempotency keys of a cell, at up to KeyBytes each. Beyond it keyed submissions get a typed refusal: a
-	// key never expires early. Default 8,000,000.
+	// KeyRecordsMax bounds the idempotency keys of a cell, at up to KeyBytes each. Beyond it keyed
+	// submissions get a typed refusal: a key never expires early. Default 8,000,000.
 	KeyRecordsMax int64
 	// KeyWindow is how long a key outlives its job's end; a change holds for the jobs that end after it, and no key expires before an older
 	// one. Default 24 h.

@@ -18,7 +18,8 @@ import (
 
 // submitPlain submits jobs as the SDK does, with 200 bytes of payload, from the entry's bytes.
 func (c *crowd) submitPlain(from, to uint64) {
-	content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)}}.Pack()
+	payload := engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)}
+	content := engine.Parts{Payload: payload}.Pack()
 	var encoded []byte
 	for from < to {
 		e := engine.Entry{Time: c.now}
@@ -89,7 +90,8 @@ func TestRestoreParallel(t *testing.T) {
 		}
 	}
 	for name, parallel := range map[string]func(...func()){"at once": atOnce, "backwards": backwards} {
-		s, err := engine.RestoreParallel(engine.DefaultLimits(), iotest.HalfReader(bytes.NewReader(whole)), parallel)
+		in := iotest.HalfReader(bytes.NewReader(whole))
+		s, err := engine.RestoreParallel(engine.DefaultLimits(), in, parallel)
 		if err != nil {
 			t.Fatal(name, err)
 		}
@@ -119,7 +121,8 @@ func TestRestoreRefusesAKeyOfTwoJobs(t *testing.T) {
 		records, theirs := splitSnapshot(snapshotOf(t, a.s)), splitSnapshot(snapshotOf(t, b.s))
 		records[slices.IndexFunc(records, isSecond)] = theirs[slices.IndexFunc(theirs, isSecond)]
 		_, err := engine.Restore(engine.DefaultLimits(), bytes.NewReader(sealSnapshot(records)))
-		if !errors.Is(err, engine.ErrSnapshot) || !strings.Contains(err.Error(), "stands for another job") {
+		if !errors.Is(err, engine.ErrSnapshot) ||
+			!strings.Contains(err.Error(), "stands for another job") {
 			t.Errorf("ended %v: %v", ended, err)
 		}
 	}
@@ -139,7 +142,8 @@ func BenchmarkBacklog(b *testing.B) {
 		snapshot := snapshotOf(b, c.s)
 		heapBytes()
 		b.ResetTimer()
-		if _, err := engine.RestoreParallel(engine.DefaultLimits(), bytes.NewReader(snapshot), atOnce); err != nil {
+		_, err := engine.RestoreParallel(engine.DefaultLimits(), bytes.NewReader(snapshot), atOnce)
+		if err != nil {
 			b.Fatal(err)
 		}
 		b.ReportMetric(float64(len(snapshot))/float64(b.N), "bytes/job")

@@ -29,7 +29,9 @@ func (rs *restorer) build() {
 	rs.buildKeys(doubted)
 	rs.buildObjects()
 	if rs.fault == nil {
-		sort.Slice(rs.changes, func(a, b int) bool { return rs.changes[a].number < rs.changes[b].number })
+		slices.SortFunc(rs.changes, func(a, b changeRecord) int {
+			return cmp.Compare(a.number, b.number)
+		})
 		rs.buildChanges()
 	}
 }
@@ -46,11 +48,14 @@ func (rs *restorer) buildLanes(jobs []readJob) {
 	for _, r := range jobs {
 		j := r.job
 		if j.Seq == 0 || j.Lane.list.at(j.Seq) != nil || j.Seq > s.accepted {
-			rs.contradiction("job %v, number %d of %d, is there twice or was never accepted", j.ID, j.Seq, s.accepted)
+			rs.contradiction("job %v, number %d of %d, is there twice or was never accepted",
+				j.ID, j.Seq, s.accepted)
 			return
 		}
-		if j.State.Ended() != (j.finishSeq != 0) || j.Dropped && !j.State.Ended() || j.State == Leased && j.Lease.Token.Attempt != j.Attempt {
-			rs.contradiction("job %v is %v, ended as number %d, on attempt %d", j.ID, j.State, j.finishSeq, j.Attempt)
+		if j.State.Ended() != (j.finishSeq != 0) || j.Dropped && !j.State.Ended() ||
+			j.State == Leased && j.Lease.Token.Attempt != j.Attempt {
+			rs.contradiction("job %v is %v, ended as number %d, on attempt %d",
+				j.ID, j.State, j.finishSeq, j.Attempt)
 			return
 		}
 		if s.admit(j, false); j.State.Ended() {
@@ -58,11 +63,13 @@ func (rs *restorer) buildLanes(jobs []readJob) {
 		}
 	}
 	if len(s.concurrency) != keys {
-		rs.contradiction("live jobs carry %d concurrency keys that have no record", len(s.concurrency)-keys)
+		rs.contradiction("live jobs carry %d concurrency keys that have no record",
+			len(s.concurrency)-keys)
 	}
 	for _, c := range s.concurrency {
 		if c.live == [2]int64{} {
-			rs.contradiction("no live job carries concurrency key %q of tenant %q", c.key, c.tenant.Policy.Tenant)
+			rs.contradiction("no live job carries concurrency key %q of tenant %q",
+				c.key, c.tenant.Policy.Tenant)
 		}
 	}
 	sortJobs(ended)
@@ -73,8 +80,10 @@ func (rs *restorer) buildFinished(ended []readJob) {
 	var seq uint64
 	for _, r := range ended {
 		j := r.job
-		if j.finishSeq <= seq || j.finishSeq > rs.state.ended || j.Dropped && j.Lane.whole.oldest != nil && j.Lane.Epoch == 0 {
-			rs.contradiction("job %v ended as number %d of %d, after number %d", j.ID, j.finishSeq, rs.state.ended, seq)
+		if j.finishSeq <= seq || j.finishSeq > rs.state.ended ||
+			j.Dropped && j.Lane.whole.oldest != nil && j.Lane.Epoch == 0 {
+			rs.contradiction("job %v ended as number %d of %d, after number %d",
+				j.ID, j.finishSeq, rs.state.ended, seq)
 			return
 		}
 		seq = j.finishSeq
@@ -118,7 +127,8 @@ func indexKeys(jobs []readJob) (doubted []*Job) {
 func (rs *restorer) key(k *laneKey) {
 	s, l := rs.state, k.lane
 	if k.seq == 0 || k.seq > s.ended || l.keys.at(k.seq) != nil || s.key(l, k.hash).stands() {
-		rs.contradiction("the key of %v, end number %d of %d, is there twice or never ended", k.job, k.seq, s.ended)
+		rs.contradiction("the key of %v, end number %d of %d, is there twice or never ended",
+			k.job, k.seq, s.ended)
 		return
 	}
 	l.ownKeys().index.add(tagOf(s.seed, k.hash), endedKey(k.seq))
@@ -146,7 +156,8 @@ func (rs *restorer) buildObjects() {
 	var seq uint64
 	for _, o := range rs.objects {
 		if o.seq <= seq || o.seq > rs.state.ended || o.Lane.Object(o.Kind, o.ID) != nil {
-			rs.contradiction("%v %q, number %d, is there twice or was never made", o.Kind, o.ID, o.seq)
+			rs.contradiction("%v %q, number %d, is there twice or was never made",
+				o.Kind, o.ID, o.seq)
 			return
 		}
 		seq = o.seq
@@ -160,7 +171,8 @@ func (rs *restorer) buildChanges() {
 	for i := range rs.changes {
 		c := &rs.changes[i]
 		k := c.lane.tracker
-		if k == nil || c.number <= k.since || c.number > c.lane.Change || k.changes.at(c.number) != nil {
+		if k == nil || c.number <= k.since || c.number > c.lane.Change ||
+			k.changes.at(c.number) != nil {
 			rs.contradiction("change %d of lane %v is none, or there twice", c.number, c.lane.ID)
 			return
 		}

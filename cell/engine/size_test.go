@@ -9,7 +9,8 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// The bounds are size classes of Go's allocator: a word beyond one would cost every job 16 or 32 bytes.
+// The bounds are size classes of Go's allocator: a word beyond one would cost every job 16 or 32
+// bytes.
 func TestRecordsKeepTheirSizeClass(t *testing.T) {
 	job, progress := reflect.TypeFor[engine.Job]().Size(), reflect.TypeFor[engine.Progress]().Size()
 	if job > 144 || progress > 256 {

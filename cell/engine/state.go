@@ -84,7 +84,9 @@ type Lane struct {
 	Mode cell.Mode
 	// Tracked says that its changes are numbered.
 	Tracked bool
-	wiping  bool // a part of it was removed while it was staged: it takes nothing until it is staged anew
+	// wiping says that a part of it was removed while it was staged: it takes nothing until it is
+	// staged anew.
+	wiping bool
 
 	keys    *keySet      // nil while it has none
 	objects *laneObjects // nil while it has none
@@ -243,7 +245,8 @@ const classes = len(Tenant{}.lanes)
 
 // Job returns a job whoever its tenant is: for the platform's own eyes.
 func (s *State) Job(id cell.JobID) *Job {
-	at, found := s.jobs.find(tagOf(s.seed, id), func(at int32) bool { return s.JobAt(int(at)).ID == id })
+	named := func(at int32) bool { return s.JobAt(int(at)).ID == id }
+	at, found := s.jobs.find(tagOf(s.seed, id), named)
 	if !found {
 		return nil
 	}

@@ -14,7 +14,8 @@ import (
 const (
 	// gcPercentMax is how much garbage may be made before a collection, in percent of what is live, as long as that is little.
 	gcPercentMax = 400
-	// gcGarbageBytes is how much it may be when more is live. It is what lowers the percentage as the state grows.
+	// gcGarbageBytes is how much it may be when more is live. It is what lowers the percentage as
+	// the state grows.
 	gcGarbageBytes = 192 << 20
 	// gcPercentMin is for a large state: it decides what a machine has to have. It can be far below the
 	// runtime's default because most of such a state has no pointers, and is quickly marked.

@@ -56,8 +56,10 @@ func noises() map[string]noise {
 		return t.submit(ctx, waitingJobs, unoffered)
 	}
 	return map[string]noise{
-		"small jobs":  {run: func(t *tenant, ctx context.Context) { t.flood(ctx, smallPayload) }},
-		"large jobs":  {run: func(t *tenant, ctx context.Context) { t.flood(ctx, largePayload()) }},
+		"small jobs": {run: func(t *tenant, ctx context.Context) { t.flood(ctx, smallPayload) }},
+		"large jobs": {prepare: (*tenant).nearSnapshot, run: func(t *tenant, ctx context.Context) {
+			t.flood(ctx, largePayload())
+		}},
 		"keyed jobs":  {run: (*tenant).churn},
 		"single jobs": {run: (*tenant).drip},
 		"packed batches": {run: func(t *tenant, ctx context.Context) {
@@ -166,6 +168,13 @@ func (t *tenant) together(ctx context.Context, n int, f func(context.Context) er
 		})
 	}
 	wg.Wait()
+}
+
+// nearSnapshot fills the log nearly to its first snapshot, so that a short run has one too.
+func (t *tenant) nearSnapshot(ctx context.Context) error {
+	const jobs = 800 // of 64 KiB; a snapshot is due at 64 MiB
+	_, err := t.submitBatch(ctx, min(jobs, t.args.JobsMax/100), unoffered, largePayload())
+	return err
 }
 
 // endJobs submits jobs, and runs them all on a worker of its own.

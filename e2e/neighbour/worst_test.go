@@ -57,11 +57,11 @@ type trial struct {
 }
 
 // BenchmarkWorst prints what quiet tenants' submissions take, and their jobs until they end, beside
-// a tenant that does its worst and without it. FAIRLEAD_WORST_TIME is how long a noise lasts (7 s),
+// a tenant that does its worst and without it. FAIRLEAD_WORST_TIME is how long a noise lasts (6 s),
 // and FAIRLEAD_WORST_JOBS how many jobs it prepares at most (100,000). With FAIRLEAD_FULL they are
 // 2 minutes and 2,000,000, and all noises together last 10 minutes.
 func BenchmarkWorst(b *testing.B) {
-	one := trial{length: 7 * time.Second, jobs: 100_000, memory: memory}
+	one := trial{length: 6 * time.Second, jobs: 100_000, memory: memory}
 	all := trial{length: one.length, jobs: 20_000, memory: memory}
 	if harness.Full() {
 		one = trial{length: 2 * time.Minute, jobs: 2_000_000, memory: memoryFull}
@@ -120,7 +120,7 @@ func noisyName(i int) string { return fmt.Sprintf("noisy-%d", i) }
 func beside(b *testing.B, t trial, names ...string) {
 	b.Helper()
 	const (
-		turns   = 14
+		turns   = 12
 		calmMax = 2 * time.Second // of a turn: enough to compare with, however long the noise lasts
 	)
 	calm, noisy := startSite(b, t, nil), startSite(b, t, names)
@@ -171,6 +171,13 @@ func startSite(tb testing.TB, t trial, names []string) *site {
 	cfg := s.server.ClientConfig("worker")
 	s.hands = harness.Spawn(tb, handsRole,
 		workerArgs{Addr: cfg.Addr, Token: string(cfg.Token), Slots: hands}, nil)
+	const warm = 200 * time.Millisecond
+	s.quiet = newQuietTenants(tb, s.server)
+	if slices.Contains(names, "long jobs") {
+		// Slots are kept for short jobs once there were any. Other noises prepare before that,
+		// alone, and so without being paced.
+		s.quiet.submit(tb.Context(), warm, 0)
+	}
 	for i, name := range names {
 		s.noises = append(s.noises, startNoise(tb, noiseArgs{
 			Addr: cfg.Addr, Token: string(s.server.ClientConfig(noisyName(i)).Token),
@@ -180,8 +187,7 @@ func startSite(tb testing.TB, t trial, names []string) *site {
 	for _, n := range s.noises {
 		n.awaitPrepared(tb)
 	}
-	s.quiet = newQuietTenants(tb, s.server)
-	s.quiet.submit(tb.Context(), 300*time.Millisecond, 0) // warms everything up
+	s.quiet.submit(tb.Context(), warm, 0)
 	s.each((*harness.Process).Pause)
 	return s
 }

@@ -25,7 +25,7 @@ type RoomLimits struct {
 	// CellEndedBytesMax bounds those of all lanes together; the lane that keeps most loses its oldest.
 	// Default 0: about 10 % of the memory.
 	CellEndedBytesMax setting.Size `mapstructure:"cell-ended-bytes-max" role:"cell"`
-	// KeyRecordsMax bounds the idempotency keys of a cell, at about 200 bytes each. Tenants share the
+	// KeyRecordsMax bounds the idempotency keys of a cell, at about 128 bytes each. Tenants share the
 	// room as that of jobs. Default 0: as many as fit in about 8 % of the memory.
 	KeyRecordsMax int64 `mapstructure:"key-records-max" role:"cell"`
 	// KeyWindow is how long an idempotency key outlives its job's end. Default 24 h.

@@ -40,8 +40,8 @@ func (l *ledger) wantsReport(limit int) bool {
 	case span == 0:
 		return true
 	default:
-		// A call costs as much as several jobs. One more is worth that if the cell has jobs to give,
-		// and the Report carries its share of the worker's room or the slots are about to run dry.
-		return !l.starved && (len(l.ended) >= l.capacity/limit || len(l.queue) <= PrefetchDefault)
+		// A call costs as much as several jobs. One more is worth that if the cell gives all that is
+		// asked, and the Report carries its share of the room or the slots are about to run dry.
+		return !l.short && (len(l.ended) >= l.capacity/limit || len(l.queue) <= PrefetchDefault)
 	}
 }

@@ -71,7 +71,8 @@ type ledger struct {
 	reports  flight
 	draining bool
 	leasing  bool // a Lease is under way
-	starved  bool // the last Report that asked for jobs brought none
+	short    bool // the last Report that asked for jobs brought fewer
+	starved  bool // it brought none, which alone shows that nothing waits: an entry grants so many
 
 	outages map[string]*outage // by operation
 	stale   bool               // the last Lease offered something else than the worker does now

@@ -109,8 +109,8 @@ func (s *session) reported(batch []*attempt, req *fairleadv1.ReportRequest, answ
 		s.window.resize(time.Now())
 		s.grantedLocked(answer.GetLeases())
 		if req.GetMaxJobs() > 0 {
-			// Fewer than asked for says little: one entry of the cell's log has room for only so many.
-			s.ledger.starved = len(answer.GetLeases()) == 0
+			got := len(answer.GetLeases())
+			s.ledger.short, s.ledger.starved = got < int(req.GetMaxJobs()), got == 0
 		}
 	}
 	lease := s.ledger.wantsLease()

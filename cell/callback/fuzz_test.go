@@ -11,7 +11,9 @@ import (
 // A network that is denied allows none of its addresses, and a URL that passes names no address
 // that is not allowed. Nothing is dialled.
 func FuzzAddresses(f *testing.F) {
-	for _, seed := range []string{"10.1.2.3/8", " ::ffff:10.0.0.1", "http://[::1%25a]:80/", "https://a"} {
+	for _, seed := range []string{
+		"10.1.2.3/8", " ::ffff:10.0.0.1", "http://[::1%25a]:80/", "https://a",
+	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

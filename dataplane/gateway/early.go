@@ -161,7 +161,8 @@ func classAndKey(body []byte, isJSON bool) (class, key string, ok bool) {
 	err := json.Unmarshal(body, &m)
 	job := m["job"]
 	// Both spellings at once are no JSON, and no request either.
-	if text := slices.Concat(job["idempotencyKey"], job["idempotency_key"]); err == nil && text != nil {
+	text := slices.Concat(job["idempotencyKey"], job["idempotency_key"])
+	if err == nil && text != nil {
 		err = json.Unmarshal(text, &key)
 	}
 	return string(job["class"]), key, err == nil

@@ -9,8 +9,10 @@ import (
 const (
 	// checkInterval is how often a running cell begins to check its invariants.
 	checkInterval = time.Minute
-	// wholeMax is up to how many jobs and tenants it checks all of them at once: within a millisecond.
-	wholeMax = 300
+	// wholeMax is up to how many records it checks all of them at once: within a millisecond.
+	// wholeBytesMax does the same for objects and links, which only count as bytes.
+	wholeMax      = 300
+	wholeBytesMax = 256 << 10
 	// Of more it looks at inspectPiece records every inspectRest, between two entries: a twentieth of the lock's time, and 2,000,000 jobs in half a
 	// minute.
 	inspectPiece = 128
@@ -68,7 +70,7 @@ func (i *inspector) look() {
 		if done = i.walk.Step(inspectPiece, s.lead.CheckJob); done {
 			err = i.walk.Err()
 		}
-		if jobs := s.state.JobCount(); done && err == nil && jobs+s.state.TenantCount() <= wholeMax {
+		if done && err == nil && small(s.state) {
 			if err = s.state.Check(); err == nil {
 				err = s.lead.Check()
 			}
@@ -81,6 +83,13 @@ func (i *inspector) look() {
 	if over || done {
 		i.end()
 	}
+}
+
+// small reports whether a state is checked at once. Keys count, too: they outlive their jobs.
+func small(s *engine.State) bool {
+	_, bytes := s.Live()
+	records := int64(s.JobCount()+s.TenantCount()+s.OrganizationCount()) + s.Keys()
+	return records <= wholeMax && bytes <= wholeBytesMax
 }
 
 // end gives up what is under way.

@@ -238,6 +238,8 @@ func fieldRemedy(r *fairleadv1.Rejection) string {
 		return ""
 	case r.GetField() == "reservations": // a sum over tenants, which no flag sets
 		return ""
+	case r.GetField() == "data": // a file that is an argument
+		return "give another file"
 	case r.GetField() == "Fairlead-Cell":
 		return "name a cell with --cell"
 	}

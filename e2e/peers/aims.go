@@ -60,6 +60,7 @@ func rows(o options) []row {
 			aim: ratioAtMost(1.1),
 		},
 		compare(idle+"memory", ours("idle", "memory"), megabytes, atMost(250e6)),
+		compare(idle+"after a restart", ours("idle", "restarted"), megabytes, atMost(250e6)),
 		compare(idle+"restart", ours("idle", "restart"), seconds, atMost(2)),
 	}
 	small := map[string]bool{

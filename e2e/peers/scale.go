@@ -78,7 +78,8 @@ func idleTenants(ctx context.Context, o options, q queue) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	return figures{"memory": memory, "restart": took.Seconds()}, nil
+	restarted, _, err := f.server.usage()
+	return figures{"memory": memory, "restart": took.Seconds(), "restarted": restarted}, err
 }
 
 // restart kills the server, and returns the time from the next start to the first accepted job.

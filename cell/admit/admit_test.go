@@ -78,7 +78,8 @@ func edges() map[string]edge {
 	return map[string]edge{
 		"operation, long": {"job.operation", []string{"129", "128"}, sized(128, operation), sized(129, operation)},
 		"operation, reserved": {
-			"job.operation", []string{"reserved"},
+			"job.operation",
+			[]string{"reserved"},
 			func(s *admit.Job) { operation(s, "fairlead.callbacks") },
 			func(s *admit.Job) { operation(s, "fairlead.callback") },
 		},

@@ -2,13 +2,14 @@ package engine
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 )
 
 // eachLeaf calls visit with a function that sets one field of a Spec, for every field there is.
 func eachLeaf(t reflect.Type, path []int, visit func(name string, set func(*Spec))) {
 	for i := range t.NumField() {
-		f, path := t.Field(i), append(path[:len(path):len(path)], i)
+		f, path := t.Field(i), append(slices.Clip(path), i)
 		if f.Type.Kind() == reflect.Struct {
 			eachLeaf(f.Type, path, visit)
 			continue

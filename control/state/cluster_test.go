@@ -396,7 +396,10 @@ func TestClusterOrder(t *testing.T) {
 	for range v.AgentsOf("eu") {
 		break
 	}
-	for range v.Audit(0) {
+	for _, err := range v.Audit(0) {
+		if err != nil {
+			t.Error(err)
+		}
 		break
 	}
 }

@@ -119,7 +119,7 @@ func (ss *streams) call(
 ) (*fairleadv1.CallResponse, error) {
 	s := ss.current.Load()
 	if s == nil || ctx.Err() != nil {
-		return nil, nil
+		return nil, nil //nolint:nilerr // the plain call reports it, as it always has
 	}
 	terms := s.terms.Load()
 	if !slices.Contains(terms.GetProcedures(), procedure) {

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -55,7 +56,7 @@ func (s *stream) request(ctx context.Context, m *fairleadv1.CallRequest) *http.R
 	h := http.Header{"Content-Type": {protoType}}
 	for _, name := range inheritedHeaders {
 		if values, ok := s.r.Header[name]; ok {
-			h[name] = values[:len(values):len(values)]
+			h[name] = slices.Clip(values)
 		}
 	}
 	if tenant := m.GetTenant(); tenant != "" {

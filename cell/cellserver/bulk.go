@@ -100,7 +100,7 @@ func (s *Server) newWalk(ctx context.Context, f filter, token string) (*walk, er
 // next calls take for the next jobs that match, until it returns false, the lane or what one call may look at is over. It returns an error when the lane
 // is not served here, and moves on to the tenant's other lane when it ends.
 func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
-	return w.server.mu.inPieces(ctx, func() (more bool, err error) {
+	return w.server.mu.search(ctx, func() (more bool, err error) {
 		t := w.server.state.Tenant(w.tenant)
 		if t == nil {
 			w.done = true

@@ -285,7 +285,7 @@ func (h Jobs) list(ctx context.Context, req *fairleadv1.ListJobsRequest) (resp *
 	}
 	l.resp.Whole = req.GetWhole()
 	l.at = s.now()
-	err = s.mu.inPieces(ctx, func() (more bool, err error) {
+	err = s.mu.search(ctx, func() (more bool, err error) {
 		if away, err = s.reachable(tenant, l.class, known); err != nil {
 			return false, err
 		}

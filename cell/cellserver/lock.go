@@ -66,6 +66,28 @@ func (l *cellLock) inPieces(ctx context.Context, step func() (more bool, err err
 	return nil
 }
 
+// A search works for searchStint, and then rests for searchRest.
+const (
+	searchStint = 400 * time.Microsecond
+	searchRest  = 400 * time.Microsecond
+)
+
+// search is inPieces for what a tenant asks for as often as it likes. It sleeps now and then: a
+// goroutine that only yields keeps its processor, which does not look at the network meanwhile.
+func (l *cellLock) search(ctx context.Context, step func() (more bool, err error)) error {
+	for {
+		began, more := time.Now(), true
+		err := l.inPieces(ctx, func() (_ bool, err error) {
+			more, err = step()
+			return more && time.Since(began) < searchStint, err
+		})
+		if err != nil || !more {
+			return err
+		}
+		<-time.After(searchRest)
+	}
+}
+
 // Lock waits for whoever holds the lock, for those who called Lock before, and for at most one who called RLock.
 func (l *cellLock) Lock() {
 	l.next.Lock()

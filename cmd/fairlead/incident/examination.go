@@ -54,6 +54,9 @@ func (e *examination) run(ctx context.Context) (*verdict.Findings, error) {
 		return nil, err
 	}
 	err := e.diagnose(ctx)
+	if err == nil && len(e.Harmed) == 0 && !e.forecast {
+		err = e.lookCloser(ctx)
+	}
 	for again := err == nil && e.narrow(); again || errors.Is(err, errSkipped); {
 		err = e.diagnose(ctx)
 		again = err == nil && e.narrow()
@@ -99,6 +102,19 @@ func (e *examination) readScene(ctx context.Context) error {
 	}
 	if err == nil && (e.forecast || e.to > e.Scene.Time) {
 		e.from, e.to = min(e.from, e.Scene.Time.Add(-time.Second)), e.Scene.Time
+	}
+	return err
+}
+
+// lookCloser judges a brief lateness again in smaller steps, and keeps that period if it shows harm.
+func (e *examination) lookCloser(ctx context.Context) error {
+	closer, found := *e, false
+	if closer.from, closer.to, found = e.Brief(e.Observed); !found {
+		return nil
+	}
+	err := closer.diagnose(ctx)
+	if err == nil && len(closer.Harmed) > 0 {
+		*e = closer
 	}
 	return err
 }

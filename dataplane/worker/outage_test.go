@@ -88,13 +88,15 @@ func TestUnable(t *testing.T) {
 		if got := c.tally(); got.done != 10 || len(got.violations) > 0 {
 			t.Errorf("tally %+v", got)
 		}
+		c.mu.Lock() // the worker goes on reporting
 		for _, j := range c.jobs {
 			for _, o := range j.outcomes {
 				if o.GetFailure() != nil {
-					t.Fatalf("an attempt was spent: %v", o)
+					t.Errorf("an attempt was spent: %v", o)
 				}
 			}
 		}
+		c.mu.Unlock()
 		if log.count("cannot run the operation") != 1 || log.count("runs the operation again") != 0 {
 			t.Errorf("log:\n%s", log.lines.String())
 		}

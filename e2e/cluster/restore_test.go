@@ -108,7 +108,13 @@ func TestRestoreOfALostCell(t *testing.T) {
 	if cells := r.CLI(nil, "cell", "list", "-o", "name"); cells != rescueCell+"\n" {
 		t.Errorf("the cells are %q", cells)
 	}
-	conn := r.Conn("worker")
+	worker := r.ClientConfig("worker")
+	worker.Cell = rescueCell // the gateway may not have heard yet that the pool is gone
+	conn, err := client.Dial(worker)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
 	leased, err := fairleadv1connect.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...).
 		Lease(t.Context(), &fairleadv1.LeaseRequest{Session: "w", Operations: []string{"op"}, Slots: 1})
 	if err != nil || len(leased.GetLeases()) == 0 {

@@ -108,10 +108,12 @@ func (e *examination) readScene(ctx context.Context) error {
 
 // lookCloser judges a brief lateness again in smaller steps, and keeps that period if it shows harm.
 func (e *examination) lookCloser(ctx context.Context) error {
-	closer, found := *e, false
-	if closer.from, closer.to, found = e.Brief(e.Observed); !found {
+	from, to, found := e.Brief(e.Observed)
+	if !found {
 		return nil
 	}
+	closer := *e
+	closer.from, closer.to = from, to
 	err := closer.diagnose(ctx)
 	if err == nil && len(closer.Harmed) > 0 {
 		*e = closer

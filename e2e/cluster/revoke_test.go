@@ -26,7 +26,7 @@ func TestRevokedKeysDie(t *testing.T) {
 			ID string `json:"id"`
 		} `json:"key"`
 	}
-	if err := json.Unmarshal([]byte(c.CLI(nil, "key", "create", "--tenant", "acme", "--scope", "work", "-o", "json")), &key); err != nil || key.Secret == "" {
+	if err := json.Unmarshal([]byte(c.CLI(nil, "key", "create", "--tenant", "acme", "--scope", "work,read", "-o", "json")), &key); err != nil || key.Secret == "" {
 		t.Fatalf("%+v, %v", key, err)
 	}
 	backup := filepath.Join(t.TempDir(), "control.snap")
@@ -47,6 +47,7 @@ func TestRevokedKeysDie(t *testing.T) {
 		return err
 	}
 	for _, g := range []string{"gateway-1", "gateway-2"} {
+		c.Agent(g).Serves(client.Token(key.Secret)) // or the poll would be refused, and never open
 		go func() { ends <- poll(g) }()
 	}
 	harness.Pause(t, time.Second)

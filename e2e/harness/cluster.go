@@ -250,15 +250,27 @@ func (c *Cluster) Populate() {
 		c.createKey(name, name, fairleadv1.Scope_SCOPE_SUBMIT, fairleadv1.Scope_SCOPE_READ)
 	}
 	c.createKey("worker", "", fairleadv1.Scope_SCOPE_WORK)
-	for _, name := range c.cfg.Tenants {
-		cl := c.Client(name)
-		c.until("the tenant "+name+" is served", func(ctx context.Context) error {
-			for _, err := range cl.List(ctx, client.Filter{}) {
-				return err
-			}
-			return nil
-		})
+	// A gateway that started before control had a leader may hear of it seconds after the others.
+	for _, gateway := range c.Agents(launch.RoleGateway) {
+		for _, name := range c.cfg.Tenants {
+			gateway.Serves(c.keys[name])
+		}
 	}
+}
+
+// Serves waits until a gateway knows a tenant's key that may read, and reaches the tenant's cell.
+func (a *Agent) Serves(key client.Token) {
+	c := a.cluster
+	c.tb.Helper()
+	cl, err := client.New(client.Config{Addr: "https://" + a.API(), CAFile: c.CAFile(), Token: key})
+	must(c.tb, err)
+	defer cl.Close()
+	c.until(a.Name+" serves a new key", func(ctx context.Context) error {
+		for _, err := range cl.List(ctx, client.Filter{}) {
+			return err
+		}
+		return nil
+	})
 }
 
 func (c *Cluster) createKey(name, tenant string, scopes ...fairleadv1.Scope) {

@@ -12,6 +12,6 @@ const (
 	Level3 = 3
 	// Level4 allows objectives, and the fields and records that came with them.
 	Level4 = 4
-	// Level5 allows audit records that give terms as people write them.
+	// Level5 allows the term operations_max, and audit records that give terms as people write them.
 	Level5 = 5
 )

@@ -41,6 +41,7 @@ const (
 	TermSidelineJobsMax
 	TermRetention
 	TermSchedulesMax
+	TermOperationsMax
 	termsEnd // a new one stands before it
 )
 
@@ -145,6 +146,10 @@ func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 		{
 			TermSchedulesMax, "schedules_max", termCountMax, FormCount, Level4,
 			"schedules that it may have, in place of the cell's bound",
+		},
+		{
+			TermOperationsMax, "operations_max", million, FormCount, Level5,
+			"different operations of the waiting and running jobs in each class",
 		},
 	}
 }

@@ -3,6 +3,7 @@ package cellserver
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -94,6 +95,10 @@ func (c *crowd) fill(n int, soon cell.Instant) cell.JobID {
 	}
 	for range n * 15 / 100 {
 		c.job("late", func(sp *engine.Spec) { sp.NotBefore = soon })
+	}
+	c.tenant("inventive")
+	for i := range c.s.cfg.Leader.OperationsMax {
+		c.job("inventive", func(sp *engine.Spec) { sp.Operation = cell.Operation(fmt.Sprint("op-", i)) })
 	}
 	for range n / 20 {
 		c.job("deadlines", func(sp *engine.Spec) { sp.Deadline = soon.Add(time.Second) })
@@ -324,6 +329,7 @@ func BenchmarkHolds(b *testing.B) {
 	}
 	tell("policies of 500 tenants", tries, func() error { return configure(many...) })
 	tell("policy of the flood", tries, func() error { return configure("flood") })
+	tell("pause of all operations", tries, func() error { return c.pause("inventive") })
 	tell("digest of the flood", 1, func() error { return c.digest("flood") })
 	// The first worker that offers an operation has every lane that waits for it entered at once.
 	tell("first worker", 1, func() error { return c.lease(1, 1) })
@@ -332,6 +338,19 @@ func BenchmarkHolds(b *testing.B) {
 	for _, h := range c.s.mu.long() {
 		b.Logf("%-40s %5d times, longest %v", h.name, h.times, h.longest)
 	}
+}
+
+// pause pauses a tenant, and resumes it.
+func (c *crowd) pause(tenant cell.TenantID) error {
+	all, err := cell.NewPauses("pauses", []cell.Pause{{Since: c.now}})
+	for _, pauses := range []cell.Pauses{all, ""} {
+		c.ids++
+		p := cell.TenantPolicy{
+			Tenant: tenant, Weight: cell.WeightDefault, Pauses: pauses, Epoch: cell.Epoch(c.ids),
+		}
+		err = errors.Join(err, c.s.Configure(c.t.Context(), nil, []cell.TenantPolicy{p}))
+	}
+	return err
 }
 
 // digest has a lane tracked, and waits for its digest.

@@ -740,6 +740,7 @@ func (s *State) count(j *Job, n int64) {
 	s.liveBytes += b
 	l.liveJobs += n
 	l.liveBytes += b
+	l.operations.add(j.Spec.Operation, n)
 	if o := l.Tenant.organization; o != nil {
 		o.add(n, b, 0)
 	}

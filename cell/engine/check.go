@@ -20,6 +20,7 @@ func (s *State) Check() error {
 	for _, l := range s.Lanes() {
 		c.lane(l)
 		c.links(l)
+		c.operations(l)
 		total.plus(l.laneSums)
 		if l.serves() {
 			finished += l.finishedBytes

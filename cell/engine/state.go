@@ -100,6 +100,7 @@ type Lane struct {
 type contents struct {
 	laneSums
 
+	operations operations
 	// The jobs in the order of their acceptance.
 	list order[Job]
 	// The ended jobs, in the order of their ends: those that have lost payload and result, and those that have not. The oldest lose

@@ -20,7 +20,8 @@ type book struct {
 
 	// Of the entry being sealed: what it adds to the lane, whether it charges the lane, and whether it lists it.
 	growth
-	sidelined       int32 // of those jobs
+	sidelined       int32                   // of those jobs
+	operations      map[cell.Operation]bool // of those jobs, that the lane does not have yet
 	charged, listed bool
 }
 

@@ -243,6 +243,10 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 		done = r.Err != nil
 	}
 	if !done {
+		r.Err = l.checkOperation(b, f.Spec.Operation)
+		done = r.Err != nil
+	}
+	if !done {
 		r.Err = l.checkAllowance(b, f)
 		done = r.Err != nil
 	}
@@ -329,6 +333,7 @@ func (l *Leader) take(b *book, f *engine.SubmitFact) {
 	}
 	d.grow(b, l.organizationOf(f.Tenant), growthOf(f.Spec.Bytes(), f.Spec.Key != ""))
 	d.takeKey(b, f.Spec.Key)
+	l.takeOperation(b, f.Spec.Operation)
 }
 
 func (d *draft) keyTaken(b *book, key string) bool {
@@ -411,7 +416,9 @@ func (l *Leader) retry(x *Retry, to ref) verdict {
 	more := growth{}
 	if j != nil {
 		more = growthOf(j.Bytes(), j.Spec.Key != "" && !l.state.HasKey(j))
-		l.share(b, more, &x.Result, x.Result.Err != nil)
+		if !l.share(b, more, &x.Result, x.Result.Err != nil) {
+			x.Result.Err = l.checkOperation(b, j.Spec.Operation)
+		}
 	}
 	if x.Result.Err != nil {
 		return sealed
@@ -425,6 +432,7 @@ func (l *Leader) retry(x *Retry, to ref) verdict {
 		l.end(le) // cancelled while it ran: the retry does not wait for the old worker, whose token is void
 	}
 	d.grow(b, l.organizationOf(x.Tenant), more)
+	l.takeOperation(b, j.Spec.Operation)
 	it := l.itemOf(j)
 	if it.Deadline <= d.entry.Time {
 		it.Deadline = 0 // the state drops a deadline that has passed

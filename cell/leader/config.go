@@ -24,6 +24,9 @@ type Config struct {
 	Shed shed.Config
 	// SidelineJobsMax bounds each lower lane of a tenant without a bound of its own. Default 100,000.
 	SidelineJobsMax int64
+	// OperationsMax bounds the different operations of a lane's live jobs, for a tenant without a
+	// bound of its own. Default 4,096, which is all that a cell's workers can offer at one time.
+	OperationsMax int64
 	// Links bound batches and callbacks.
 	Links LinkLimits
 	// Costing turns what attempts took into what they are charged. Default slot time. Where cost is of a resource, how long an attempt runs says
@@ -78,6 +81,7 @@ func DefaultConfig() Config {
 		Measure:          measure.DefaultConfig(),
 		Shed:             shed.DefaultConfig(),
 		SidelineJobsMax:  100_000,
+		OperationsMax:    sched.OffersMax * sched.OperationsMax,
 		Limits:           engine.DefaultLimits(),
 		JobOverheadBytes: 1000,
 		EntryBytesMax:    32 << 10, CallBytesPerEntry: 8 << 10, GrantsPerEntryMax: 64, AnswerBytesMax: 2 << 20,
@@ -119,6 +123,7 @@ func (c Config) Validate() error {
 		errs = append(errs, fmt.Errorf("retry_share is %v: give 0 to 1", c.RetryShare))
 	}
 	positive("sideline_jobs_max", c.SidelineJobsMax)
+	positive("operations_max", c.OperationsMax)
 	errs = append(errs, c.Measure.Validate(), c.Shed.Validate())
 	return errors.Join(errors.Join(errs...), c.Sched.Validate(), c.Costing.Validate("cost"), c.Limits.Validate())
 }

@@ -143,6 +143,7 @@ func (t *Trial) tenant(id cell.TenantID) *tenant {
 	for _, term := range []cell.Term{
 		cell.TermKeysMax, cell.TermResultBytesMax, cell.TermRequestRate, cell.TermDecodingBytesMax,
 		cell.TermCallsInFlightMax, cell.TermDeadlinePolicy, cell.TermSidelineJobsMax,
+		cell.TermOperationsMax,
 	} {
 		name := cell.AllTerms()[term-1].Name
 		if p.Terms.Of(term) != 0 && !slices.Contains(t.untried, name) {

@@ -32,7 +32,7 @@ func limitJobs(sc *cellserver.Config, j agentconfig.JobLimits) {
 		ExecutionDefault: j.ExecutionDefault, RetentionDefault: j.RetentionDefault,
 	}
 	sc.Leader.SessionsMax, sc.Leader.TenantSessionsMax = j.SessionsMax, j.TenantSessionsMax
-	sc.Leader.EntriesAheadMax = j.EntriesAheadMax
+	sc.Leader.EntriesAheadMax, sc.Leader.OperationsMax = j.EntriesAheadMax, j.OperationsMax
 	sc.Leader.Limits.ErrorBytesMax = int(j.ErrorBytesMax)
 	sc.Leader.Limits.CrashesMax = int32(j.CrashesMax) //nolint:gosec // validated: at most 100
 }

@@ -35,6 +35,9 @@ type JobLimits struct {
 	// EntriesAheadMax bounds the log entries in a row that are made while the one before is written.
 	// Then the cell waits for both. Default 15; 0 means one entry at a time.
 	EntriesAheadMax int `mapstructure:"entries-ahead-max" role:"cell"`
+	// OperationsMax bounds the different operations of the jobs that wait or run in a lane, for a
+	// tenant that has no bound of its own. A job of one more is refused. Default 4,096.
+	OperationsMax int64 `mapstructure:"operations-max" role:"cell"`
 }
 
 // The most that can be set where the packages that use it have no bound of their own.
@@ -53,7 +56,7 @@ func DefaultJobLimits() JobLimits {
 		AttemptsDefault: int(a.AttemptsDefault), RetryDelayMin: a.RetryDelayMin, RetryDelayMax: a.RetryDelayMax,
 		ExecutionDefault: a.ExecutionDefault, RetentionDefault: a.RetentionDefault,
 		CrashesMax: int(e.CrashesMax), SessionsMax: l.SessionsMax, TenantSessionsMax: l.TenantSessionsMax,
-		EntriesAheadMax: l.EntriesAheadMax,
+		EntriesAheadMax: l.EntriesAheadMax, OperationsMax: l.OperationsMax,
 	}
 }
 
@@ -71,4 +74,5 @@ func (j JobLimits) check(c *limitCheck) {
 	within(c, "sessions-max", j.SessionsMax, 1, sessionsMax, "give a number in that range")
 	within(c, "tenant-sessions-max", j.TenantSessionsMax, 1, sessionsMax, "give a number in that range")
 	within(c, "entries-ahead-max", j.EntriesAheadMax, 0, aheadMax, "give a number in that range")
+	within(c, "operations-max", j.OperationsMax, 1, 1e6, "give a number such as 4096")
 }

@@ -1,0 +1,40 @@
+package leader
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// The scheduler keeps a queue for each operation of a lane. Pausing a tenant, resuming it or moving
+// it visits them all with the cell's lock held, so their number is bounded.
+
+// checkOperation returns a *cell.LimitError when a job would bring one operation too many into its
+// lane. It looks at the state and at the entry being sealed.
+func (l *Leader) checkOperation(b *book, op cell.Operation) error {
+	lane := l.state.Lane(b.lane)
+	if lane == nil || lane.HasOperation(op) || b.operations[op] {
+		return nil
+	}
+	bound := lane.Tenant.Policy.Terms.Or(cell.TermOperationsMax, l.cfg.OperationsMax)
+	if n := int64(lane.Operations() + len(b.operations) + 1); n > bound {
+		return &cell.LimitError{
+			Limit: "operations_max", Scope: cell.ScopeLane, Value: n, Bound: bound,
+			RetryAfter: time.Second,
+			Remedy: "an operation names a kind of job: put ids into the payload or a label, " +
+				"and cancel jobs that no worker offers",
+		}
+	}
+	return nil
+}
+
+// takeOperation notes an operation that the entry being sealed brings into a lane.
+func (l *Leader) takeOperation(b *book, op cell.Operation) {
+	if lane := l.state.Lane(b.lane); lane == nil || lane.HasOperation(op) {
+		return
+	}
+	if b.operations == nil {
+		b.operations = map[cell.Operation]bool{}
+	}
+	b.operations[op] = true
+}

@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -36,6 +37,8 @@ type Gateway struct {
 	mu       sync.Mutex
 	inFlight map[seat]int   // no entry for none
 	open     map[string]int // of open procedures that have a bound, by their name; no entry for none
+
+	idle atomic.Int32 // goroutines of streams that wait for a call
 
 	storms    storms
 	early     *earlyDoor

@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 func (a *app) tenantCommand() *cobra.Command {
@@ -146,6 +147,9 @@ slots that run all the time. What a reservation does not use others may, and wha
 		},
 		RunE: a.online(roleAdmin, func(cmd *cobra.Command, args []string, s *session) error {
 			resp, err := call(cmd.Context(), s, "create the tenant "+args[0], s.tenants.CreateTenant, f.created(cmd, args[0]))
+			if failed, ok := errors.AsType[*failure.Call](err); ok && unplaced(err) {
+				failed.Doing = "give the tenant " + args[0] + " a cell"
+			}
 			if err != nil {
 				return err
 			}
@@ -160,6 +164,9 @@ slots that run all the time. What a reservation does not use others may, and wha
 	f.add(cmd, false)
 	return cmd
 }
+
+// unplaced reports whether a tenant was saved, but no cell can take it.
+func unplaced(err error) bool { return rejection.From(err).GetReason() == "UNPLACED" }
 
 func (a *app) tenantUpdateCommand() *cobra.Command {
 	var f tenantFlags

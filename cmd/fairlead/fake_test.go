@@ -407,6 +407,11 @@ func (f *fakeServer) CreateTenant(_ context.Context, req *fairleadv1.CreateTenan
 		t.Weight = req.GetWeight()
 	}
 	f.tenants = append(f.tenants, t)
+	if t.GetId() == "homeless" {
+		return nil, rejection.New(connect.CodeUnavailable, &fairleadv1.Rejection{
+			Reason: "UNPLACED", Message: "tenant homeless is saved, and no cell can take it",
+		})
+	}
 	return &fairleadv1.CreateTenantResponse{Tenant: proto.CloneOf(t)}, nil
 }
 

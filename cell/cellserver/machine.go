@@ -124,7 +124,7 @@ func (s *Server) Restore(r io.Reader) error {
 
 // CheckSnapshot returns why Restore would refuse a snapshot. It changes nothing.
 func (s *Server) CheckSnapshot(r io.Reader) error {
-	_, err := engine.Restore(s.cfg.Leader.Limits, r)
+	_, err := engine.RestoreParallel(s.cfg.Leader.Limits, r, atOnce)
 	return err
 }
 

@@ -140,3 +140,36 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 		t.Errorf("%d answers", answers)
 	}
 }
+
+// A job that was sealed ahead may find its room gone when it is applied. Its caller is told so, and
+// the scheduler does not keep it.
+func TestAJobSealedAheadMayLoseItsRoom(t *testing.T) {
+	c := newRoomCell(t, roomLimits())
+	c.tenant("a", "", cell.WeightDefault)
+	c.lead.cfg.EntryBytesMax, c.lead.cfg.CallBytesPerEntry = 1, 1
+	s := c.submission(cell.Lane{Tenant: "a", Class: cell.ClassBatch}, 2, nil, false)
+	c.lead.Enqueue(&Call{Submit: s})
+	first, _ := c.lead.Seal(c.now, 1)
+	second, _ := c.lead.SealAhead(c.now, 1)
+	if second == nil {
+		t.Fatal("nothing was sealed ahead")
+	}
+	apply := func(e *engine.Entry) engine.Applied {
+		c.index++
+		return c.state.Apply(c.index, e)
+	}
+	limits := c.state.Limits()
+	limits.LiveJobsMax = 1 // in place of callbacks that the first entry made due
+	apply(&engine.Entry{Time: first.Time, Facts: []engine.Fact{&engine.LimitsFact{Limits: limits}}})
+	for _, e := range []*engine.Entry{first, second} {
+		if _, err := c.lead.Applied(c.now, apply(e)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, taken := range []bool{true, false} {
+		err, waits := s.Results[i].Err, c.lead.sched.Waits(s.Items[i].ID)
+		if (err == nil) != taken || waits != taken {
+			t.Errorf("job %d: %v; it waits: %v", i, err, waits)
+		}
+	}
+}

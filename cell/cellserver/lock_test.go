@@ -1,0 +1,27 @@
+package cellserver
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A search that a tenant asks for leaves its processor to others for half of the time.
+func TestASearchRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const steps, stepTime = 400, searchStint / 4
+		var lock cellLock
+		began, left := time.Now(), steps
+		err := lock.search(t.Context(), func() (bool, error) {
+			time.Sleep(stepTime)
+			left--
+			return left > 0, nil
+		})
+		if err != nil || left != 0 {
+			t.Fatalf("%d steps are left: %v", left, err)
+		}
+		if busy := float64(steps*stepTime) / float64(time.Since(began)); busy < 0.45 || busy > 0.55 {
+			t.Errorf("it worked for %.2f of its time", busy)
+		}
+	})
+}

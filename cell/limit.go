@@ -40,7 +40,7 @@ func LimitNames() []string {
 func (l Limit) String() string { return LimitNames()[l] }
 
 // Observes reports whether the limit only counts what it would have refused.
-func (ts Terms) Observes(l Limit) bool { return ts[TermObserve-1]&(1<<l) != 0 }
+func (ts Terms) Observes(l Limit) bool { return ts.Of(TermObserve)&(1<<l) != 0 }
 
 func parseObserved(field, text string) (int64, error) {
 	switch text {

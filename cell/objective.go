@@ -87,10 +87,10 @@ func (t Term) OfObjective() bool {
 func (ts *Terms) Objective(c Class, defaults [2]Objective) Objective {
 	ppm, millis := ObjectiveTerms(c)
 	o := defaults[c.Index()]
-	if n := ts[ppm-1]; n != 0 {
+	if n := ts.Of(ppm); n != 0 {
 		o.PPM = n
 	}
-	if n := ts[millis-1]; n != 0 {
+	if n := ts.Of(millis); n != 0 {
 		o.Within = time.Duration(n) * time.Millisecond
 	}
 	return o

@@ -113,7 +113,7 @@ func (s Setting) in(p *TenantPolicy) value {
 		return (*quotasValue)(&p.Quotas)
 	}
 	t, _ := s.Term()
-	return termValue{&p.Terms[t-1], AllTerms()[t-1]}
+	return termValue{&p.Terms, AllTerms()[t-1]}
 }
 
 // copy gives to the value that from has, and reports whether that changed it.
@@ -138,13 +138,19 @@ func (s Setting) copy(to, from *TenantPolicy) bool {
 		return replace(&to.BacklogBytesMax, from.BacklogBytesMax)
 	case SettingObjectiveInteractive, SettingObjectiveBatch:
 		ppm, millis := ObjectiveTerms(Classes()[s-SettingObjectiveInteractive])
-		changed := replace(&to.Terms[ppm-1], from.Terms[ppm-1])
-		return replace(&to.Terms[millis-1], from.Terms[millis-1]) || changed
+		changed := copyTerm(ppm, to, from)
+		return copyTerm(millis, to, from) || changed
 	case SettingQuotas:
 		return replace(&to.Quotas, from.Quotas)
 	}
 	t, _ := s.Term()
-	return replace(&to.Terms[t-1], from.Terms[t-1])
+	return copyTerm(t, to, from)
+}
+
+func copyTerm(t Term, to, from *TenantPolicy) (changed bool) {
+	was := to.Terms
+	to.Terms.Set(t, from.Terms.Of(t))
+	return to.Terms != was
 }
 
 func replace[T comparable](to *T, v T) (changed bool) {
@@ -187,14 +193,15 @@ func (v numberValue) parse(field, text string) (err error) {
 }
 
 type termValue struct {
-	n    *int64
-	info TermInfo
+	terms *Terms
+	info  TermInfo
 }
 
-func (v termValue) String() string { return v.info.Format(*v.n) }
+func (v termValue) String() string { return v.info.Format(v.terms.Of(v.info.Term)) }
 
-func (v termValue) parse(field, text string) (err error) {
-	*v.n, err = v.info.Parse(field, text)
+func (v termValue) parse(field, text string) error {
+	n, err := v.info.Parse(field, text)
+	v.terms.Set(v.info.Term, n)
 	return err
 }
 

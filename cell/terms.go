@@ -1,6 +1,8 @@
 package cell
 
 import (
+	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -159,7 +161,7 @@ func (t Term) Valid() bool { return t > 0 && t < termsEnd }
 
 // ParseTerm returns the term of that name.
 func ParseTerm(field, name string) (Term, error) {
-	names := make([]string, 0, len(Terms{}))
+	names := make([]string, 0, len(TermValues{}))
 	for _, info := range AllTerms() {
 		if info.Name == name {
 			return info.Term, nil
@@ -170,21 +172,80 @@ func ParseTerm(field, name string) (Term, error) {
 }
 
 // Terms are a tenant's; one that is 0 is left to the cell or the gateway. Two are equal when == says so.
-type Terms [termsEnd - 1]int64
+type Terms struct {
+	// set has the number and the value of each term that is not 0, in the order of the numbers. Most
+	// tenants have few or none, and an array would be half of what a cell keeps of them.
+	set string
+}
+
+// termBytes is what a term takes in Terms.
+const termBytes = 1 + 8
+
+// TermValues are terms laid out for reading and writing: term t is at t-1.
+type TermValues [termsEnd - 1]int64
+
+// Terms returns the values as terms.
+func (v TermValues) Terms() Terms {
+	set := make([]byte, 0, termBytes*len(v))
+	for t := Term(1); t < termsEnd; t++ {
+		if n := v[t-1]; n != 0 {
+			set = binary.LittleEndian.AppendUint64(append(set, byte(t)), uint64(n)) //nolint:gosec // bits
+		}
+	}
+	return Terms{string(set)}
+}
+
+// Values returns the terms as values.
+func (ts Terms) Values() (v TermValues) {
+	for s := ts.set; s != ""; s = s[termBytes:] {
+		v[s[0]-1] = firstValue(s)
+	}
+	return v
+}
+
+func firstValue(set string) int64 {
+	return int64(binary.LittleEndian.Uint64([]byte(set[1:termBytes]))) //nolint:gosec // bits
+}
 
 // Of returns the value of a term, 0 for none.
-func (ts Terms) Of(t Term) int64 { return ts[t-1] }
+func (ts Terms) Of(t Term) int64 {
+	for s := ts.set; s != ""; s = s[termBytes:] {
+		if Term(s[0]) == t {
+			return firstValue(s)
+		}
+	}
+	return 0
+}
 
 // Or returns the value of a term, or other when the tenant has none.
 func (ts Terms) Or(t Term, other int64) int64 {
-	if n := ts[t-1]; n != 0 {
+	if n := ts.Of(t); n != 0 {
 		return n
 	}
 	return other
 }
 
 // Set gives a term a value.
-func (ts *Terms) Set(t Term, n int64) { ts[t-1] = n }
+func (ts *Terms) Set(t Term, n int64) {
+	if ts.Of(t) != n {
+		v := ts.Values()
+		v[t-1] = n
+		*ts = v.Terms()
+	}
+}
+
+func (ts Terms) String() string { return fmt.Sprint(ts.ByName()) }
+
+// MarshalJSON writes the terms as [TermValues], which is how agents of all releases send them.
+func (ts Terms) MarshalJSON() ([]byte, error) { return json.Marshal(ts.Values()) }
+
+// UnmarshalJSON reads what MarshalJSON writes, also with fewer terms or more.
+func (ts *Terms) UnmarshalJSON(data []byte) error {
+	var v TermValues
+	err := json.Unmarshal(data, &v)
+	*ts = v.Terms()
+	return err
+}
 
 // Level returns the feature level that a cluster needs for the terms that are set, and the one that needs it.
 func (ts Terms) Level() (level int, by TermInfo) {
@@ -228,8 +289,9 @@ func (ts Terms) ByName() map[string]int64 {
 // Changes returns what makes any terms these.
 func (ts Terms) Changes() TermChanges {
 	var c TermChanges
-	for i := range ts {
-		c[i] = &ts[i]
+	v := ts.Values()
+	for i := range v {
+		c[i] = &v[i]
 	}
 	return c
 }
@@ -254,10 +316,11 @@ type TermChanges [termsEnd - 1]*int64
 
 // Onto returns ts with the changes.
 func (c TermChanges) Onto(ts Terms) Terms {
+	v := ts.Values()
 	for i, n := range c {
 		if n != nil {
-			ts[i] = *n
+			v[i] = *n
 		}
 	}
-	return ts
+	return v.Terms()
 }

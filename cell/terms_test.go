@@ -1,6 +1,7 @@
 package cell_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -54,14 +55,38 @@ func TestTermsAtTheirBounds(t *testing.T) {
 	}
 }
 
+// Terms behave as an array of their values: when they are set, compared, and sent as JSON.
+func TestTermsAreLikeAnArray(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var ts, read cell.Terms
+		var model cell.TermValues
+		for range rapid.IntRange(0, 60).Draw(t, "changes") {
+			i := rapid.IntRange(0, len(model)-1).Draw(t, "term")
+			model[i] = rapid.OneOf(rapid.Just[int64](0), rapid.Int64()).Draw(t, "value")
+			if ts.Set(cell.Term(i+1), model[i]); ts.Of(cell.Term(i+1)) != model[i] {
+				t.Fatalf("%v, want %v", ts, model)
+			}
+		}
+		if ts.Values() != model || ts != model.Terms() {
+			t.Fatalf("%v, want %v", ts, model)
+		}
+		text, err := json.Marshal(ts)
+		want, errModel := json.Marshal(model)
+		err = errors.Join(err, errModel, json.Unmarshal(want, &read))
+		if err != nil || string(text) != string(want) || read != ts {
+			t.Fatalf("%v is written as %s and read as %v: %v", ts, text, read, err)
+		}
+	})
+}
+
 // What a message says of terms is what they are, and changes leave out what is not named.
 func TestTermsAsMessages(t *testing.T) {
 	any := rapid.Custom(func(t *rapid.T) cell.Terms {
-		var ts cell.Terms
-		for i := range ts {
-			ts[i] = rapid.Int64Range(0, 3).Draw(t, "term")
+		var v cell.TermValues
+		for i := range v {
+			v[i] = rapid.Int64Range(0, 3).Draw(t, "term")
 		}
-		return ts
+		return v.Terms()
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		ts, old := any.Draw(t, "terms"), any.Draw(t, "old")
@@ -69,8 +94,8 @@ func TestTermsAsMessages(t *testing.T) {
 		if err != nil || c.Onto(cell.Terms{}) != ts || ts.Changes().Onto(old) != ts {
 			t.Fatalf("%v is read as %v, %v", ts, c, err)
 		}
-		for i, n := range c.Onto(old) {
-			if want := cell.Terms.Or(ts, cell.Term(i+1), old[i]); n != want {
+		for i, n := range c.Onto(old).Values() {
+			if want := ts.Or(cell.Term(i+1), old.Values()[i]); n != want {
 				t.Fatalf("%v onto %v has %d at %d, want %d", ts, old, n, i, want)
 			}
 		}

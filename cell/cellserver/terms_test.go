@@ -29,7 +29,7 @@ func TestTermsReachTheState(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.mu.RLock()
-		if got := w.state.Tenant("acme").Policy.Terms; got != want || w.lead.Level() != cell.Level4 {
+		if got := w.state.Tenant("acme").Policy.Terms; got != want || w.lead.Level() != cell.Level5 {
 			t.Errorf("the state has %v, want %v; the level is %d", got, want, w.lead.Level())
 		}
 		w.mu.RUnlock()

@@ -575,8 +575,8 @@ func drawFact(t *rapid.T) engine.Fact {
 			p.Credit = cell.Credit{Max: cost, Refill: rate("refill"), Extra: rate("extra")}
 			p.Starts = cell.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(at)}
 			p.Groups = rapid.Uint64().Draw(t, "groups")
-			for i := range p.Terms {
-				p.Terms[i] = max(0, num.Draw(t, "term"))
+			for _, info := range cell.AllTerms() {
+				p.Terms.Set(info.Term, max(0, num.Draw(t, "term")))
 			}
 			p.Pauses = rapid.SampledFrom([]cell.Pauses{"", "", "0 1 -7 \n", "1 0 5 x\n2 1 6 y\n"}).Draw(t, "pauses")
 		}

@@ -81,7 +81,8 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 // refuses them, so the release before never comes to skip them.
 func (w *wire) terms(ts *cell.Terms) {
 	var set []cell.Term
-	for i, n := range ts {
+	values := ts.Values()
+	for i, n := range values {
 		if n != 0 {
 			set = append(set, cell.Term(i+1))
 		}
@@ -93,7 +94,10 @@ func (w *wire) terms(ts *cell.Terms) {
 			w.fail("a term of a later release")
 			return
 		}
-		signed(w, &ts[set[i]-1])
+		signed(w, &values[set[i]-1])
+	}
+	if w.reading {
+		*ts = values.Terms()
 	}
 }
 

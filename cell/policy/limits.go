@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/document"
 )
 
-func (r *reader) term(info cell.TermInfo, to *int64) key {
+func (r *reader) term(info cell.TermInfo, to *cell.Terms) key {
 	return key{info.Name, func(n *yaml.Node, at string) {
 		var words []string
 		word := func(n *yaml.Node, at string) {
@@ -22,8 +22,8 @@ func (r *reader) term(info cell.TermInfo, to *int64) key {
 		} else if word(n, at); words == nil {
 			return
 		}
-		var err error
-		*to, err = info.Parse(at, strings.Join(words, ","))
+		value, err := info.Parse(at, strings.Join(words, ","))
+		to.Set(info.Term, value)
 		r.faultsOf(n.Line, "", err)
 	}}
 }

@@ -45,10 +45,10 @@ func TestExample(t *testing.T) {
 			Tenant: "alder", Organization: "acme", Weight: 3000, Reservation: [2]cell.Rate{0, 3_600_000_000}, Limit: 8_000_000_000,
 			Credit: cell.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 40,
 			Starts: cell.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 100_000, BacklogBytesMax: 1 << 30, Epoch: 1,
-			Terms: cell.Terms{
+			Terms: cell.TermValues{
 				cell.TermPayloadBytesMax - 1: 1 << 18, cell.TermResultBytesMax - 1: 1 << 18,
 				cell.TermBatchObjectivePPM - 1: 990_000, cell.TermBatchObjectiveMillis - 1: 30_000,
-			},
+			}.Terms(),
 		},
 		{Tenant: "birch", Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{500_000_000, 3_000_000_000}, Epoch: 1},
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 1_800_000_000}, Epoch: 1},

@@ -54,7 +54,9 @@ func (r *reader) objectiveTerms() (keys []key) {
 		if info.Term.OfObjective() {
 			keys = append(keys, key{info.Name, func(n *yaml.Node, at string) {
 				r.entry.given = r.entry.given.With(info.Term.Setting())
-				r.number(info.Name, &r.entry.policy.Terms[info.Term-1]).Read(n, at)
+				var value int64
+				r.number(info.Name, &value).Read(n, at)
+				r.entry.policy.Terms.Set(info.Term, value)
 			}})
 		}
 	}
@@ -78,7 +80,7 @@ func (r *reader) setting(s cell.Setting, n *yaml.Node, at string) {
 	case parts && s == cell.SettingQuotas:
 		r.quotas(&p.Quotas).Read(n, at)
 	case parts && isTerm:
-		r.term(cell.AllTerms()[term-1], &p.Terms[term-1]).Read(n, at)
+		r.term(cell.AllTerms()[term-1], &p.Terms).Read(n, at)
 	default:
 		if text, ok := r.Scalar(n, at); ok {
 			r.faultsOf(n.Line, "", s.Parse(at, text, p))

@@ -14,9 +14,9 @@ import (
 
 // termFlags are a flag for each term of a tenant, made from the table of terms.
 type termFlags struct {
-	counts [len(cell.Terms{})]int64
-	sizes  [len(cell.Terms{})]sizeValue
-	texts  [len(cell.Terms{})]string
+	counts [len(cell.TermValues{})]int64
+	sizes  [len(cell.TermValues{})]sizeValue
+	texts  [len(cell.TermValues{})]string
 
 	objective objectiveFlag
 }

@@ -25,7 +25,13 @@ func Starts(w *Wire, num int, s *cell.StartRate) {
 }
 
 // Terms describes a tenant's terms, each by its number.
-func Terms(w *Wire, num int, ts *cell.Terms) { Sparse(w, num, ts[:], 1, Number) }
+func Terms(w *Wire, num int, ts *cell.Terms) {
+	was := ts.Values()
+	values := was
+	if Sparse(w, num, values[:], 1, Number); values != was {
+		*ts = values.Terms()
+	}
+}
 
 // Load describes a load in three fields from num on.
 func Load(w *Wire, num int, l *placement.Load) {

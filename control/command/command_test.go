@@ -43,7 +43,7 @@ func corpus() map[string]Command {
 			Time: 4,
 		},
 		"create-tenant-terms": CreateTenant{
-			Tenant: "acme", Weight: 1000, Terms: cell.Terms{cell.TermKeysMax - 1: 7, cell.TermDecodingBytesMax - 1: 1 << 40}, Time: 4,
+			Tenant: "acme", Weight: 1000, Terms: cell.TermValues{cell.TermKeysMax - 1: 7, cell.TermDecodingBytesMax - 1: 1 << 40}.Terms(), Time: 4,
 		},
 		"update-tenant-terms": UpdateTenant{
 			Tenant: "acme", Terms: cell.TermChanges{cell.TermKeysMax - 1: new(int64(0)), cell.TermRequestRate - 1: new(int64(300))}, Time: 4,

@@ -28,6 +28,10 @@ func encodeEnvelope(e envelope) []byte { return codec.Append(nil, e.fields) }
 func fillRandomly(r *rand.Rand, v reflect.Value) {
 	switch k := v.Kind(); {
 	case r.IntN(8) == 0:
+	case v.Type() == reflect.TypeFor[cell.Terms]():
+		var values cell.TermValues
+		fillRandomly(r, reflect.ValueOf(&values).Elem())
+		v.Set(reflect.ValueOf(values.Terms()))
 	case v.CanInt():
 		v.SetInt(r.Int64N(featureLevelMax + 1))
 	case v.CanUint():

@@ -218,7 +218,7 @@ func (c UpdateTenant) level() (int, string) {
 	var named cell.Terms
 	for i, n := range c.Terms {
 		if n != nil {
-			named[i] = 1
+			named.Set(cell.Term(i+1), 1)
 		}
 	}
 	return termsLevel(named)

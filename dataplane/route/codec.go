@@ -127,17 +127,21 @@ func (w *wire) batchHome(l *Lane) {
 
 // terms describes a tenant's terms. A file may have fewer than this release knows.
 func (w *wire) terms(l *Lane) {
-	if w.reading {
-		l.Terms = new(cell.Terms)
+	var values cell.TermValues
+	if !w.reading {
+		values = l.Terms.Values()
 	}
 	// An older release refuses more terms than it knows, so later ones are left out while unset.
-	n := len(l.Terms)
-	for n > int(cell.TermDecodingBytesMax) && l.Terms[n-1] == 0 {
+	n := len(values)
+	for n > int(cell.TermDecodingBytesMax) && values[n-1] == 0 {
 		n--
 	}
-	if n = w.count(n); w.require(n <= len(l.Terms)) {
+	if n = w.count(n); w.require(n <= len(values)) {
 		for i := range n {
-			number(w, &l.Terms[i])
+			number(w, &values[i])
 		}
+	}
+	if w.reading {
+		l.Terms = new(values.Terms())
 	}
 }

@@ -426,7 +426,7 @@ func BenchmarkApply(b *testing.B) {
 // The terms of tenants are kept in the file, beside lanes that are apart and without them. A file without any is as it always was: see TestOldFile.
 func TestTermsAreKept(t *testing.T) {
 	limited := func(l route.Lane, n int64) route.Lane {
-		l.Terms = &cell.Terms{n, len(cell.Terms{}) - 1: n}
+		l.Terms = new(cell.TermValues{n, len(cell.TermValues{}) - 1: n}.Terms())
 		return l
 	}
 	for name, lanes := range map[string][]route.Lane{

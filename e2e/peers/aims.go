@@ -53,13 +53,16 @@ func rows(o options) []row {
 		compare("flood: slots busy", ours("flood", "busy"), percent, atLeast(0.92), sysRiver),
 		compare(waiting+"memory a job", ours("waiting", "memory"), bytes, atMost(800)),
 		compare(waiting+"disk a job", ours("waiting", "disk"), bytes, atMost(400)),
+		compare(waiting+"the same at rest", ours("waiting", "disk at rest"), bytes, atMost(400)),
 		compare(waiting+"restart", ours("waiting", "restart"), seconds, atMost(2)),
+		compare(waiting+"the same at rest", ours("waiting", "restart at rest"), seconds, atMost(2)),
 		{
 			name: fmt.Sprintf("%sstart p99 against %d", waiting, o.waiting/100), unit: ms,
 			of: ours("waiting", "p99"), against: []key{ours("waiting", "p99 of few")},
 			aim: ratioAtMost(1.1),
 		},
 		compare(idle+"memory", ours("idle", "memory"), megabytes, atMost(250e6)),
+		compare(idle+"the same at rest", ours("idle", "at rest"), megabytes, atMost(250e6)),
 		compare(idle+"after a restart", ours("idle", "restarted"), megabytes, atMost(250e6)),
 		compare(idle+"restart", ours("idle", "restart"), seconds, atMost(2)),
 	}

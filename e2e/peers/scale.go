@@ -11,6 +11,9 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
+// restTime is enough for a server to finish a snapshot, and to give back the memory of its garbage.
+const restTime = 10 * time.Second
+
 // waitingJobs measures what a large backlog costs: memory, disk, others' waits and a restart.
 func waitingJobs(ctx context.Context, o options, q queue) (figures, error) {
 	f, ok := q.(*fairlead)
@@ -42,10 +45,20 @@ func waitingJobs(ctx context.Context, o options, q queue) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	time.Sleep(restTime)
+	_, diskAtRest, err := f.server.usage()
+	if err != nil {
+		return nil, err
+	}
+	tookAtRest, err := f.restart(ctx, o.waiting+1)
+	if err != nil {
+		return nil, err
+	}
 	jobs := float64(o.waiting)
 	return figures{
 		"memory": (memory - emptyMemory) / jobs, "disk": (disk - emptyDisk) / jobs,
 		"restart": took.Seconds(), "p99 of few": p99[0], "p99": p99[1],
+		"disk at rest": (diskAtRest - emptyDisk) / jobs, "restart at rest": tookAtRest.Seconds(),
 	}, nil
 }
 
@@ -74,12 +87,19 @@ func idleTenants(ctx context.Context, o options, q queue) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
+	time.Sleep(restTime)
+	atRest, _, err := f.server.usage()
+	if err != nil {
+		return nil, err
+	}
 	took, err := f.restart(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	restarted, _, err := f.server.usage()
-	return figures{"memory": memory, "restart": took.Seconds(), "restarted": restarted}, err
+	return figures{
+		"memory": memory, "at rest": atRest, "restart": took.Seconds(), "restarted": restarted,
+	}, err
 }
 
 // restart kills the server, and returns the time from the next start to the first accepted job.

@@ -40,6 +40,9 @@ const (
 	// pacePause is how many times as long as a paced request took its place stays empty afterwards:
 	// others find the processors, the log and the disk free three quarters of the time.
 	pacePause = 3
+	// paceAround is added to what a request took: reading it and sending its answer happen outside
+	// the pacer, and are most of the work for a small one.
+	paceAround = 200 * time.Microsecond
 	// pacePauseMax bounds that for a request that was slow for another reason, such as a disk that
 	// stood still.
 	pacePauseMax = 100 * time.Millisecond
@@ -191,7 +194,8 @@ func (p *Pacer) enter(ctx context.Context, tenant cell.TenantID, cost int64, hea
 		}
 		began := time.Now()
 		leave = func() {
-			p.rest.add(p.places, tenant, place, min(pacePause*time.Since(began), pacePauseMax))
+			took := time.Since(began) + paceAround
+			p.rest.add(p.places, tenant, place, min(pacePause*took, pacePauseMax))
 		}
 	}
 	if cost < p.places.total/2 {

@@ -117,6 +117,12 @@ func addClassUsage(resp *pb.GetUsageResponse, l *engine.Lane) {
 			resp.Limits = append(resp.Limits, m)
 		}
 	}
+	if bound, used := p.Terms.Of(cell.TermOperationsMax), int64(l.Operations()); bound != 0 {
+		resp.Limits = append(resp.Limits, &pb.LimitUsage{
+			Limit: "operations_max", Class: classTo(class), Unit: "operations",
+			Action: admit.Refused.String(), Bound: bound, Used: used, Left: max(0, bound-used),
+		})
+	}
 }
 
 func limitUsageTo(st admit.Standing) *pb.LimitUsage {

@@ -128,6 +128,23 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 	}
 }
 
+func TestUsageCountsOperations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, nil)
+		p := cell.TenantPolicy{Tenant: "acme"}
+		p.Terms.Set(cell.TermOperationsMax, 1)
+		w.promise(p)
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
+		for op, limit := range map[cell.Operation]string{"": "", "op": "", "other": "operations_max"} {
+			u, err := w.Usage().of("acme", op)
+			if err != nil || u.GetLimitedBy() != limit || len(u.GetLimits()) != 2 ||
+				u.GetLimits()[0].GetLeft() != 1 || u.GetLimits()[1].GetUsed() != 1 {
+				t.Errorf("for the operation %q: %v, %v", op, u, err)
+			}
+		}
+	})
+}
+
 func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -21,8 +22,9 @@ func (l *Leader) checkOperation(b *book, op cell.Operation) error {
 		return &cell.LimitError{
 			Limit: "operations_max", Scope: cell.ScopeLane, Value: n, Bound: bound,
 			RetryAfter: time.Second,
-			Remedy: "an operation names a kind of job: put ids into the payload or a label, " +
-				"and cancel jobs that no worker offers",
+			Remedy: fmt.Sprintf("%q would be one more kind of %v job that waits or runs: "+
+				"put ids into the payload or a label, let jobs end or cancel them, "+
+				"or have an operator raise the tenant's --operations-max", op, b.lane.Class),
 		}
 	}
 	return nil

@@ -142,7 +142,12 @@ func (l *Leader) share(b *book, more growth, r *engine.Result, done bool) bool {
 
 // RoomFor returns a *cell.LimitError when a lane has no room for the job. It changes nothing.
 func (l *Leader) RoomFor(lane cell.Lane, spec *engine.Spec) error {
-	return l.checkRoom(&book{lane: lane}, growthOf(spec.Bytes(), spec.Key != ""))
+	b := &book{lane: lane}
+	err := l.checkRoom(b, growthOf(spec.Bytes(), spec.Key != ""))
+	if err == nil && spec.Operation != "" {
+		err = l.checkOperation(b, spec.Operation)
+	}
+	return err
 }
 
 // checkRoom returns a *cell.LimitError when a lane would hold more than its share of the cell's

@@ -332,7 +332,7 @@ type LimitUsage struct {
 	Quota string `protobuf:"bytes,2,opt,name=quota,proto3" json:"quota,omitempty"`
 	// Unspecified when both classes share the limit.
 	Class Class `protobuf:"varint,3,opt,name=class,proto3,enum=fairlead.v1.Class" json:"class,omitempty"`
-	// jobs, bytes, or cost in micro-units.
+	// jobs, operations, bytes, or cost in micro-units.
 	Unit string `protobuf:"bytes,4,opt,name=unit,proto3" json:"unit,omitempty"`
 	// The bound of a rate is its burst.
 	Bound int64 `protobuf:"varint,5,opt,name=bound,proto3" json:"bound,omitempty"`

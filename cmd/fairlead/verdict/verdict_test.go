@@ -56,6 +56,19 @@ func TestOverview(t *testing.T) {
 	}
 }
 
+func TestOneMissingOperationDoesNotStandForAll(t *testing.T) {
+	for other, want := range map[string]string{
+		"": "mail", "mail": "mail", "pdf": "mail and other operations",
+	} {
+		x := &pb.Incident{Parties: []*pb.Party{
+			{Role: Harmed, Unoffered: "mail"}, {Role: Harmed, Unoffered: other},
+		}}
+		if got := unoffered(x); got != want {
+			t.Errorf("beside %q: %q, want %q", other, got, want)
+		}
+	}
+}
+
 func TestANameStaysOneWordOfACommand(t *testing.T) {
 	m := &pb.Remedy{}
 	update(m, "auth0|o'hara", "--weight 2")

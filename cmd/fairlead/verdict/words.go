@@ -124,7 +124,7 @@ func because(x *pb.Incident, tense func(present, past string) string) string {
 	case x.Cause == "too_few_workers":
 		return x.Cell + tense(" has", " had") + " more work than its " + slots + " can do"
 	case x.Cause == "no_worker" && worst(x).GetUnoffered() != "":
-		return "No worker in " + x.Cell + tense(" runs ", " ran ") + worst(x).GetUnoffered()
+		return "No worker in " + x.Cell + tense(" runs ", " ran ") + unoffered(x)
 	case x.Cause == "no_worker":
 		return "Workers were missing in " + x.Cell
 	case x.Cause == "fault":
@@ -134,6 +134,16 @@ func because(x *pb.Incident, tense func(present, past string) string) string {
 	default:
 		return "The leader of " + x.Cell + " is new and does not know why"
 	}
+}
+
+// unoffered names what the harmed wait for, and no worker offers.
+func unoffered(x *pb.Incident) string {
+	op := worst(x).GetUnoffered()
+	other := func(p *pb.Party) bool { return p.GetUnoffered() != "" && p.GetUnoffered() != op }
+	if slices.ContainsFunc(withRole(x, Harmed), other) {
+		return op + " and other operations"
+	}
+	return op
 }
 
 // advice is what usually helps against a cause, for when no replay says more.

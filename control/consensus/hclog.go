@@ -59,11 +59,12 @@ func noContext() context.Context {
 	return context.Background() //nolint:forbidigo // raft's logger interface has no context to pass on
 }
 
-// What raft warns of in a group where all is well: a single voter stands for election at every start, and a replica that waits
-// to be added knows nobody.
+// What raft warns of in a group where all is well: a single voter stands for election at every
+// start, a replica that waits to be added knows nobody, and a snapshot is being written.
 const (
 	electionAtStart = "heartbeat timeout reached, starting election"
 	waitsToBeAdded  = "no known peers, aborting election"
+	beingWritten    = "found temporary snapshot"
 )
 
 func slogLevel(level hclog.Level) slog.Level {
@@ -85,7 +86,7 @@ func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
 		return
 	}
 	at := slogLevel(level)
-	if msg == electionAtStart || msg == waitsToBeAdded {
+	if msg == electionAtStart || msg == waitsToBeAdded || msg == beingWritten {
 		at = slog.LevelDebug
 	}
 	if !l.to.Enabled(noContext(), at) {

@@ -12,7 +12,6 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -37,8 +36,6 @@ type Gateway struct {
 	mu       sync.Mutex
 	inFlight map[seat]int   // no entry for none
 	open     map[string]int // of open procedures that have a bound, by their name; no entry for none
-
-	idle atomic.Int32 // goroutines of streams that wait for a call
 
 	storms    storms
 	early     *earlyDoor

@@ -46,9 +46,6 @@ const (
 	// streamSpare is how many messages that begin no call a stream may carry beyond those that its
 	// calls allow. They are charged to no rate, so they must not be free.
 	streamSpare = 16
-	// streamIdleMax bounds the goroutines of all streams that wait for a call, with 16 KiB of stack
-	// each. Beyond it they end.
-	streamIdleMax = 512
 )
 
 // streamedProcedures are the calls that are made often enough for a stream to pay.
@@ -90,7 +87,7 @@ func (g *Gateway) serveStream(
 	defer g.leave(c)
 	s := &stream{
 		g: g, w: w, r: r, next: next, key: liveKey{dir: g.dir, hash: secret.Hash()},
-		ledger: newStreamLedger(g.cfg.StreamCallsMax), calls: make(chan func()),
+		ledger: newStreamLedger(g.cfg.StreamCallsMax),
 	}
 	buffered := *r
 	buffered.Body = io.NopCloser(bufio.NewReaderSize(r.Body, streamReadBytes))
@@ -116,17 +113,13 @@ type stream struct {
 	key    liveKey
 	ledger *streamLedger
 	tasks  sync.WaitGroup // all goroutines but the handler's own, which writes
-	calls  chan func()    // to a goroutine that has served one and waits for the next
 }
 
 // run returns when the stream has closed and its calls are answered, with what its caller did
 // wrong.
 func (s *stream) run(_ context.Context, messages *callStream) error {
 	over := make(chan struct{})
-	s.tasks.Go(func() {
-		defer close(s.calls)
-		s.ledger.close(s.read(messages))
-	})
+	s.tasks.Go(func() { s.ledger.close(s.read(messages)) })
 	s.tasks.Go(func() { s.ledger.close(s.watch(over)) })
 	why := s.write(messages)
 	close(over)
@@ -167,28 +160,11 @@ func (s *stream) begin(m *fairleadv1.CallRequest) error {
 		cancel()
 		return err
 	}
-	call := func() {
+	s.tasks.Go(func() {
 		defer cancel()
 		s.serve(ctx, m)
-	}
-	select {
-	case s.calls <- call:
-	default:
-		s.tasks.Go(func() { s.work(call) })
-	}
+	})
 	return nil
-}
-
-// work serves a call, and further ones as they come. A new goroutine would have to grow its stack,
-// which takes a seventh of the time of a small call.
-func (s *stream) work(call func()) {
-	for call != nil {
-		call()
-		if call = nil; s.g.idle.Add(1) <= streamIdleMax {
-			call = <-s.calls
-		}
-		s.g.idle.Add(-1)
-	}
 }
 
 func checkCall(m *fairleadv1.CallRequest) error {

@@ -69,6 +69,22 @@ func (p *paced) flood(ctx context.Context, wg *sync.WaitGroup, tenant cell.Tenan
 	}
 }
 
+// A request whose handler takes next to no time has still to be read and answered, and is paced by that.
+func TestCheapRequestsArePacedToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const explain = fairleadv1connect.JobServiceExplainJobProcedure
+		p, calls := newPaced(10*time.Microsecond), 0
+		p.ask(t.Context(), "quiet", explain, 0)
+		for began := time.Now(); time.Since(began) < time.Second; calls++ {
+			p.ask(t.Context(), "flood", explain, 0)
+		}
+		if calls < 1000 || calls > 2000 {
+			t.Errorf("%d calls in a second beside another tenant", calls)
+		}
+		time.Sleep(pacePauseMax) // until the last pause is over
+	})
+}
+
 // However a tenant floods, with large requests or many small ones, it has the server for a
 // quarter of the time while another is there, which itself never waits. Alone it has it always.
 func TestFloodsLeaveTimeToOthers(t *testing.T) {

@@ -166,7 +166,7 @@ slots that run all the time. What a reservation does not use others may, and wha
 }
 
 // unplaced reports whether a tenant was saved, but no cell can take it.
-func unplaced(err error) bool { return rejection.From(err).GetReason() == "UNPLACED" }
+func unplaced(err error) bool { return rejection.From(err).GetReason() == rejection.ReasonUnplaced }
 
 func (a *app) tenantUpdateCommand() *cobra.Command {
 	var f tenantFlags

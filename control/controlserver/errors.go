@@ -23,7 +23,6 @@ const (
 
 	reasonLastAdmin  = "LAST_ADMIN"
 	reasonCellBehind = "CELL_BEHIND"
-	reasonUnplaced   = "UNPLACED"
 	reasonStale      = "STALE"
 	reasonPhase      = "CELL_PHASE"
 	reasonInUse      = "IN_USE"
@@ -122,7 +121,7 @@ func groupRefusal(err error) (*connect.Error, bool) {
 	plan, isPlan := errors.AsType[*stalePlanError](err)
 	switch {
 	case isUnplaced:
-		return refusal(connect.CodeUnavailable, reasonUnplaced, "", unplaced)
+		return refusal(connect.CodeUnavailable, rejection.ReasonUnplaced, "", unplaced)
 	case isPlan:
 		return refusal(connect.CodeAborted, reasonStale, "index", plan)
 	case errors.Is(err, errOneCell):

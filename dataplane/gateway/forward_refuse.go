@@ -15,11 +15,8 @@ import (
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// The reasons that only a forwarder gives, beside those of package rejection.
-const (
-	reasonCellOverloaded = "CELL_OVERLOADED" // too much waits for the cell already
-	reasonUnplaced       = "UNPLACED"        // the tenant has no cell
-)
+// reasonCellOverloaded says that too much waits for the cell already. Only a forwarder gives it.
+const reasonCellOverloaded = "CELL_OVERLOADED"
 
 // retryAfter is when callers are told to come back: an election takes about as long.
 const retryAfter = time.Second
@@ -92,7 +89,7 @@ func refuseWaiting(tenant cell.TenantID, limit string, value, bound int64) error
 }
 
 func refuseUnplaced(tenant cell.TenantID) error {
-	return unavailable(reasonUnplaced, fmt.Sprintf(
+	return unavailable(rejection.ReasonUnplaced, fmt.Sprintf(
 		"tenant %s has no cell: nothing was done; the operator sees why with fairlead placement explain %s", tenant, tenant))
 }
 

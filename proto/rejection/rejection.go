@@ -42,6 +42,7 @@ const (
 	ReasonNotAllowed      = "NOT_ALLOWED"     // no key may call this
 	ReasonOutcomeUnknown  = "OUTCOME_UNKNOWN" // it may have been applied
 	ReasonNotApplied      = "NOT_APPLIED"     // it certainly was not applied; try again
+	ReasonUnplaced        = "UNPLACED"        // the tenant is saved, and has no cell
 )
 
 // The keys of ErrorInfo's metadata.

@@ -61,7 +61,7 @@ func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied 
 	for i, f := range e.Facts {
 		a.Results[i] = s.applyFact(f, &a)
 		if r := &a.Results[i]; observe != nil && r.Err == nil && !r.Duplicate {
-			observe(f, s.observed(r, &a))
+			observe(f, s.observed(f, r, &a))
 		}
 	}
 	s.applyAccounts(e)
@@ -71,6 +71,8 @@ func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied 
 	s.acceptPosts(&a)
 	s.expireKeys()
 	s.settle()
+	s.thin()
+	s.submitted = Job{} // its content is a part of the entry
 	return a
 }
 
@@ -245,7 +247,8 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 		l.Submitted++
 	}
 	s.accepted++
-	j := &Job{
+	j := &s.submitted
+	*j = Job{
 		ID: f.ID, Seq: s.accepted, Lane: l, Spec: s.shapes.keep(&f.Spec), BodyHash: f.BodyHash,
 		Created: s.time, WakeAt: f.Spec.NotBefore, State: Ready,
 		packed: f.Packed, Progress: &s.noProgress,
@@ -253,11 +256,18 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	if j.WakeAt > s.time {
 		j.State = Delayed
 	}
-	if j.Spec.Links != nil {
-		s.acceptLinks(j)
+	if s.shelve(j) {
+		s.enterKeys(j, true)
+		s.count(j, 1)
+	} else {
+		j = new(*j)
+		j.Spec.Content = j.Spec.Content.clone() // the fact's is a part of the entry
+		if j.Spec.Links != nil {
+			s.acceptLinks(j)
+		}
+		s.insert(j, true)
+		s.mark(j)
 	}
-	s.insert(j, true)
-	s.mark(j)
 	if f.Spec.Key != "" {
 		s.addKey(l, hash, liveKey(j))
 	}
@@ -266,22 +276,27 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 
 // insert puts a job that is new to this State into every index; accepted says that it is new to the cell, too.
 func (s *State) insert(j *Job, accepted bool) {
-	s.jobs.add(tagOf(s.seed, j.ID), int32(s.all.len()))
+	s.jobs.Add(tagOf(s.seed, j.ID), int32(s.all.len()))
 	s.admit(j, accepted)
 }
 
 // admit is insert without the index by id.
 func (s *State) admit(j *Job, accepted bool) {
 	j.written = uint32(s.generation) // a snapshot under way does not have it: it is not part of that state
-	j.position = int32(s.all.len())
-	s.all.push(j)
-	s.ownContents(j.Lane)
-	j.Lane.list.put(j.Seq, j)
+	s.list(j)
 	if !j.State.Ended() {
 		s.enterKeys(j, accepted)
 	}
 	s.count(j, 1)
 	s.arm(j)
+}
+
+// list puts a job's record into the cell's walk and its lane's order.
+func (s *State) list(j *Job) {
+	j.position = int32(s.all.len())
+	s.all.push(j)
+	s.ownContents(j.Lane)
+	j.Lane.list.put(j.Seq, j)
 }
 
 // Extra is what an entry being sealed holds already, on top of the state.
@@ -320,7 +335,7 @@ func (s *State) precheck(f *SubmitFact, x Extra) (Result, keyHash, bool) {
 			return r, hash, true
 		}
 	}
-	if s.Job(f.ID) != nil {
+	if _, taken := s.positionOf(f.ID); taken {
 		return Result{Err: ErrJobIDTaken}, hash, true
 	}
 	if err := s.checkBacklog(l, f.Spec.Bytes(), x); err != nil {

@@ -11,8 +11,8 @@ import (
 // every step. A running cell has an [Inspection].
 func (s *State) Check() error {
 	c := checker{state: s, lanes: map[*Lane]*laneSums{}, held: map[*Tenant]int64{}, keyed: map[*concurrency]keySums{}}
-	for i, j := range s.all.all {
-		c.job(i, j)
+	for j := range s.Jobs {
+		c.job(j)
 	}
 	var total laneSums
 	var finished, keys int64
@@ -72,10 +72,7 @@ func (c *checker) fault(format string, args ...any) {
 	}
 }
 
-func (c *checker) job(i int, j *Job) {
-	if int(j.position) != i {
-		c.fault("%v at %d: position %d", j.ID, i, j.position)
-	}
+func (c *checker) job(j *Job) {
 	if !j.State.Valid() {
 		c.fault("%v in %v", j.ID, j.State)
 		return
@@ -93,7 +90,7 @@ func (c *checker) job(i int, j *Job) {
 // record checks what is so of one job whatever becomes of others.
 func (c *checker) record(j *Job) {
 	s := c.state
-	if s.Job(j.ID) != j || j.gone || int(j.position) >= s.all.len() || s.JobAt(int(j.position)) != j {
+	if !s.has(j) || j.gone {
 		c.fault("%v is lost at position %d, gone %v", j.ID, j.position, j.gone)
 	}
 	if !j.Lane.timers.holds(j) {
@@ -108,9 +105,25 @@ func (c *checker) record(j *Job) {
 	if j.State.Ended() != (j.finishSeq != 0) {
 		c.fault("%v, which is %v, ended as number %d", j.ID, j.State, j.finishSeq)
 	}
-	if k := j.Spec.Key; k != "" && !j.State.Ended() && s.key(j.Lane, hashKey(k)).live != j {
+	if j.Spec.Key != "" && !j.State.Ended() && !s.hasLiveKey(j) {
 		c.fault("%v is live, but its key does not stand for it", j.ID)
 	}
+}
+
+// has reports whether the job's id leads to this record, or to the one that it is a copy of.
+func (s *State) has(j *Job) bool {
+	position, found := s.positionOf(j.ID)
+	return found && position == j.position && (j.onShelf() || *s.all.at(int(position)) == j)
+}
+
+// hasLiveKey reports whether a live job's key leads to it.
+func (s *State) hasLiveKey(j *Job) bool {
+	if j.Lane.keys == nil {
+		return false
+	}
+	its := func(ref keyRef) bool { return ref == liveKey(j) }
+	_, found := j.Lane.keys.index.Find(tagOf(s.seed, hashKey(j.Spec.Key)), its)
+	return found
 }
 
 // concurrency adds a job to what its tenant and its concurrency keys should hold.
@@ -329,16 +342,43 @@ func (c *checker) lists() {
 	listed := 0
 	for _, l := range s.lanes {
 		checkOrder(c, l, "jobs", &l.list)
+		listed += c.shelf(l)
 		for number, j := range l.list.all {
 			listed++
-			if j.Seq != number || j.Lane != l || s.Job(j.ID) != j {
+			if j.Seq != number || j.Lane != l || !s.has(j) {
 				c.fault("lane %v lists %v, which is not its", l.ID, j.ID)
 			}
 		}
 	}
-	if listed != s.jobs.count {
-		c.fault("the lanes list %d jobs of %d", listed, s.jobs.count)
+	if listed != s.jobs.Len() {
+		c.fault("the lanes list %d jobs of %d", listed, s.jobs.Len())
 	}
+}
+
+// shelf checks a lane's slabs, and returns how many jobs they have.
+func (c *checker) shelf(l *Lane) (jobs int) {
+	checkOrder(c, l, "slabs", &l.shelf)
+	var last uint64
+	for first, b := range l.shelf.all {
+		live, bytes := 0, 0
+		for at, r := range b.jobs {
+			if r.seq <= last || !r.taken && (at < b.head || l.list.at(r.seq) != nil) {
+				c.fault("shelved job %v is out of order in %v", r.id, l.ID)
+			}
+			if last = r.seq; !r.taken {
+				live, bytes = live+1, bytes+int(r.content+r.key)
+			}
+		}
+		if own, _ := c.state.slabs.At(b.first); own != b || b.lane != l || first != b.firstSeq() ||
+			live != b.live || bytes != b.liveBytes || live == 0 || b.jobs[b.head].taken {
+			c.fault("the slab of %v from number %d is lost, or miscounts its %d jobs", l.ID, first, live)
+		}
+		jobs += live
+	}
+	if jobs != l.shelved {
+		c.fault("lane %v counts %d shelved jobs, and has %d", l.ID, l.shelved, jobs)
+	}
+	return jobs
 }
 
 // moves checks what lanes have that move: modes that may be, and changes of records that are, once each.

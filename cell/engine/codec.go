@@ -55,7 +55,8 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 }
 
 // DecodeEntry returns the entry whose bytes are b. It returns an error that wraps ErrFormat when b
-// is not an entry of a version up to this one's. What it returns does not refer to b.
+// is not an entry of a version up to this one's. The contents of its submissions are parts of b,
+// which must not change until the entry is applied.
 func DecodeEntry(b []byte) (*Entry, error) {
 	if len(b) == 0 || b[0] != entryVersion {
 		return nil, fmt.Errorf("an entry that does not start with version %d: %w", entryVersion,
@@ -69,7 +70,7 @@ func DecodeEntry(b []byte) (*Entry, error) {
 	var n uint64
 	unsigned(&r, &n)
 	r.valid(n <= uint64(len(r.b)/recordHeadBytes), "the entry is cut off")
-	body := &wire{reading: true, names: &names{}}
+	body := &wire{reading: true, names: &names{}, views: true}
 	for range n {
 		kind, b, ok := r.next()
 		if !ok {

@@ -673,8 +673,13 @@ func TestEntryRoundTrip(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, e) {
 			t.Fatalf("got %+v, %v\nwant %+v", got, err, e)
 		}
+		for _, f := range got.Facts {
+			if f, ok := f.(*engine.SubmitFact); ok { // Apply copies that
+				f.Spec.Content = bytes.Clone(f.Spec.Content)
+			}
+		}
 		whole := engine.AppendEntry(nil, got)
-		for i := range b { // what was decoded does not refer to what it was decoded from
+		for i := range b { // nothing else refers to what it was decoded from
 			b[i] = 0xee
 		}
 		if !bytes.Equal(engine.AppendEntry(nil, got), whole) {

@@ -15,6 +15,9 @@ import (
 // may clear, are therefore not part of it.
 type Content []byte
 
+// clone returns a content that keeps no other memory.
+func (c Content) clone() Content { return append(Content(nil), c...) }
+
 // Parts is a Content taken apart.
 type Parts struct {
 	Payload     Payload

@@ -123,7 +123,7 @@ func (s *State) AdvanceDigest(lane cell.Lane, steps int) (done bool) {
 		l.digest = d
 	}
 	d.walk = s.walk(l, d.walk, SeededAll, steps, func(r walked) bool {
-		t := r.trailed()
+		t := s.trailed(r)
 		if t.digest != d.number {
 			d.replace(s, t)
 		}
@@ -161,10 +161,10 @@ func (d *digest) done(l *Lane) int {
 	if d.walk == SeededAll {
 		return wholeShare
 	}
-	all := int64(l.list.len() + l.keys.ended())
+	all := int64(l.jobCount() + l.keys.ended())
 	var left int64
 	if d.walk < keyPlaces {
-		left = l.list.behind(d.walk) + int64(l.keys.ended())
+		left = l.behind(d.walk) + int64(l.keys.ended())
 	} else {
 		left = l.keys.behind(d.walk - keyPlaces)
 	}

@@ -34,7 +34,7 @@ func (k keyAt) record() *keyRecord {
 // many. It returns the place behind the last one it passed, and SeededAll after the last there is. Jobs numbered above last are passed by.
 func (s *State) walk(l *Lane, from, last uint64, steps int, visit func(walked) bool) uint64 {
 	for ; from < keyPlaces && steps > 0; steps-- {
-		j := l.list.after(from)
+		j := l.After(from)
 		if j == nil || j.Seq > last {
 			from = keyPlaces
 			break
@@ -128,7 +128,7 @@ func (s *State) ExportLeft(lane cell.Lane, cur Cursor) (jobs, changes int64) {
 		return 0, 0
 	}
 	if cur.Seeded < keyPlaces {
-		jobs = max(0, l.list.behind(cur.Seeded)-l.list.behind(l.tracker.accepted))
+		jobs = max(0, l.behind(cur.Seeded)-l.behind(l.tracker.accepted))
 	}
 	return jobs, l.tracker.changes.behind(cur.Change)
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
@@ -29,3 +30,12 @@ func (s *State) KeysOf(lane cell.Lane) []string {
 
 // LetGoBeyond lowers how many records of a tracked lane may be gone.
 func (s *State) LetGoBeyond(n int) { s.goneMax = n }
+
+// ShelveAll makes every lane shelve the jobs that it can, however few wait.
+func (s *State) ShelveAll() { s.shelveFrom = 0 }
+
+// ShelveNone makes no lane shelve a job that is submitted.
+func (s *State) ShelveNone() { s.shelveFrom = math.MaxInt64 }
+
+// Shelved returns how many jobs are in slabs.
+func (s *State) Shelved() int { return s.JobCount() - s.all.len() }

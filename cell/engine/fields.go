@@ -161,11 +161,7 @@ func (w *wire) payloadView(p *Payload) {
 func (w *wire) spec(s *Spec, packed bool) {
 	name(w, &s.Operation)
 	if packed {
-		w.bytes((*[]byte)(&s.Content))
-		if w.reading {
-			_, valid := s.Content.measure()
-			w.valid(valid, "a job's content is malformed")
-		}
+		w.content(&s.Content)
 		w.settings(s)
 		signed(w, &s.Retention)
 		return
@@ -186,6 +182,18 @@ func (w *wire) spec(s *Spec, packed bool) {
 	if w.reading {
 		s.Content = p.Pack()
 	}
+}
+
+func (w *wire) content(c *Content) {
+	if !w.reading {
+		w.bytes((*[]byte)(c))
+		return
+	}
+	if *c = w.view(); !w.views || len(*c) == 0 {
+		*c = c.clone()
+	}
+	_, valid := c.measure()
+	w.valid(valid, "a job's content is malformed")
 }
 
 func (w *wire) settings(s *Spec) {

@@ -152,7 +152,7 @@ func (s *State) remove(j *Job) {
 }
 
 func (s *State) removeFromAll(j *Job) {
-	s.jobs.remove(tagOf(s.seed, j.ID), j.position)
+	s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
 	last := s.all.pop()
 	if last == j {
 		return
@@ -160,6 +160,6 @@ func (s *State) removeFromAll(j *Job) {
 	if s.snapshot != nil {
 		s.snapshot.moving(last, int(j.position))
 	}
-	s.jobs.change(tagOf(s.seed, last.ID), last.position, j.position)
+	s.jobs.Change(tagOf(s.seed, last.ID), last.position, j.position)
 	*s.all.at(int(j.position)), last.position = last, j.position
 }

@@ -75,7 +75,7 @@ func (l *Lane) keyRecords() []keyRecord {
 		return nil
 	}
 	var all []keyRecord
-	for ref := range l.keys.index.all {
+	for ref := range l.keys.index.All {
 		all = append(all, l.resolve(ref).record())
 	}
 	slices.SortFunc(all, func(a, b keyRecord) int { return bytes.Compare(a.hash[:], b.hash[:]) })

@@ -54,7 +54,7 @@ func (s *State) checkImport(l *Lane, records []portable) error {
 			continue
 		}
 		j := p.job
-		if had := l.list.at(j.Seq); had != nil && had.ID != j.ID {
+		if had := l.numbered(j.Seq); had != nil && had.ID != j.ID {
 			return fmt.Errorf("job %v has the number of %v: %w", j.ID, had.ID, ErrFormat)
 		}
 		if id, ok := numbers[j.Seq]; ok && id != j.ID {

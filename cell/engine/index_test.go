@@ -33,50 +33,6 @@ func takeAny[T any](d *rand.Rand, list *[]T) T {
 	return takeLast(list)
 }
 
-// TestIndexIsAMap fills and empties an index in which many references share a tag.
-func TestIndexIsAMap(t *testing.T) {
-	d := rand.New(rand.NewPCG(1, 2))
-	var x index[int32]
-	var want []slot[int32]
-	var refs int32
-	has := func(s slot[int32]) bool {
-		_, found := x.find(s.tag, func(ref int32) bool { return ref == s.ref })
-		return found
-	}
-	tides(d, 30_000, func(rise bool) {
-		if refs++; rise {
-			s := slot[int32]{max(1, d.Uint32()), refs}
-			if len(want) > 0 && d.IntN(8) == 0 {
-				s.tag = want[d.IntN(len(want))].tag
-			}
-			x.add(s.tag, -s.ref)
-			x.change(s.tag, -s.ref, s.ref)
-			want = append(want, s)
-			return
-		}
-		s := takeAny(d, &want)
-		if x.remove(s.tag, s.ref); has(s) {
-			t.Fatalf("%v is found after its removal", s)
-		}
-	}, func() {
-		for _, s := range want {
-			if !has(s) {
-				t.Fatalf("%v is lost among %d", s, len(want))
-			}
-		}
-		if n := len(slices.Collect(x.all)); n != len(want) || x.count != n {
-			t.Fatalf("%d are walked and %d counted, of %d", n, x.count, len(want))
-		}
-		slots := 0
-		for _, p := range slices.Compact(slices.Clone(x.pages)) {
-			slots += len(p.slots)
-		}
-		if slots > 4*len(want)+2*pageSlotsMin {
-			t.Errorf("%d slots are kept for %d references", slots, len(want))
-		}
-	})
-}
-
 // TestKeyRunsAreAList puts and takes keys at the ends and in between, beside a sorted list.
 func TestKeyRunsAreAList(t *testing.T) {
 	for seed := range uint64(6) {

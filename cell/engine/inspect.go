@@ -14,7 +14,7 @@ type Inspection struct {
 	number uint64 // see State.inspections
 	lanes  int    // begun
 	lane   *Lane  // whose jobs are looked at; nil between two
-	seq    uint64 // of the last job looked at
+	walk   Walk
 	sums   laneSums
 	total  laneSums // of the lanes that are done
 	key    uint64   // the end's number of the last key looked at
@@ -39,7 +39,7 @@ func (n *Inspection) Step(records int, look func(*Job) error) (done bool) {
 		case n.lane != nil:
 			n.stepJob(look)
 		case n.lanes < len(n.state.lanes):
-			n.lane, n.seq, n.sums = n.state.lanes[n.lanes], 0, laneSums{}
+			n.lane, n.sums = n.state.lanes[n.lanes], laneSums{}
 			n.lanes++
 		default:
 			n.found.total(&n.total)
@@ -62,12 +62,11 @@ func (n *Inspection) Err() error { return errors.Join(n.found.faults...) }
 
 func (n *Inspection) stepJob(look func(*Job) error) {
 	l := n.lane
-	j := l.list.after(n.seq)
+	j := n.walk.Next(l)
 	if j == nil {
 		n.sumLane()
 		return
 	}
-	n.seq = j.Seq
 	if j.Lane != l {
 		n.found.fault("lane %v lists %v, which is not its", l.ID, j.ID)
 		return
@@ -113,11 +112,11 @@ func (c *checker) total(t *laneSums) {
 			s.liveBytes, s.finishedBytes+s.resting, *t)
 	}
 	if s.noPassage != (passage{}) || s.noContents.laneSums != (laneSums{}) ||
-		s.noContents.list.len() != 0 {
+		s.noContents.list.len()+s.noContents.shelf.len() != 0 {
 		c.fault("a part that idle lanes share was written to")
 	}
-	if s.all.len() != s.jobs.count {
-		c.fault("%d jobs in the walk, %d by id", s.all.len(), s.jobs.count)
+	if counted := t.liveJobs + t.finishedJobs; counted != int64(s.jobs.Len()) {
+		c.fault("%d jobs are counted, %d known by id", counted, s.jobs.Len())
 	}
 }
 
@@ -126,7 +125,7 @@ func (n *Inspection) follow(j *Job, by int64, inState bool) {
 	sums := &n.total
 	switch {
 	case j.Lane == n.lane && !n.keys:
-		if sums = &n.sums; j.Seq > n.seq {
+		if sums = &n.sums; j.Seq > n.walk.seq {
 			return // its turn is to come
 		}
 	case j.Lane.inspected != n.number:

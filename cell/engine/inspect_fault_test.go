@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/slab"
 )
 
 // TestInspectionFinds breaks a state in each way that a running cell's check of itself is to find, between two of its steps and before them.
@@ -17,11 +18,11 @@ func TestInspectionFinds(t *testing.T) {
 		"a lane's live jobs":   func(_ *State, j, _ *Job) { j.Lane.liveJobs++ },
 		"a lane's states":      func(_ *State, j, _ *Job) { j.Lane.counts[Leased]++ },
 		"a job that is not known": func(s *State, j, _ *Job) {
-			s.jobs.remove(tagOf(s.seed, j.ID), j.position)
+			s.jobs.Remove(tagOf(s.seed, j.ID), j.position)
 		},
 		"what idle lanes share": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
 		"a job's state":         func(_ *State, j, _ *Job) { j.State = Delayed },
-		"a key that is gone":    func(_ *State, j, _ *Job) { j.Lane.keys.index = index[keyRef]{} },
+		"a key that is gone":    func(_ *State, j, _ *Job) { j.Lane.keys.index = slab.Index[keyRef]{} },
 		"a timer out of place": func(_ *State, _, ended *Job) {
 			a, b := ended.Lane.timers.at(0), ended.Lane.timers.at(1)
 			*a, *b = *b, *a

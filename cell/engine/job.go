@@ -154,7 +154,7 @@ type Job struct {
 	WakeAt cell.Instant
 
 	timer    int32  // index in the lane's timers and one more, 0 while it has none
-	position int32  // index in State.all
+	position int32  // index in State.all; negative in the copy of a shelved job
 	trail    *trail // while its lane is tracked, filled or compared; see trail
 }
 

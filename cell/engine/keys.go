@@ -55,13 +55,13 @@ func (s *State) rekey(l *Lane, open bool) {
 
 // addKey lets a key stand that did not. The caller sees to it that the reference leads somewhere.
 func (s *State) addKey(l *Lane, h keyHash, ref keyRef) {
-	l.ownKeys().index.add(tagOf(s.seed, h), ref)
+	l.ownKeys().index.Add(tagOf(s.seed, h), ref)
 	s.countKey(l, 1)
 }
 
 // dropKey is the end of addKey.
 func (s *State) dropKey(l *Lane, h keyHash, ref keyRef) {
-	l.keys.index.remove(tagOf(s.seed, h), ref)
+	l.keys.index.Remove(tagOf(s.seed, h), ref)
 	if s.countKey(l, -1); l.keys.len() == 0 {
 		l.keys = nil
 	}
@@ -183,7 +183,7 @@ func (s *State) startWindow(j *Job) {
 		window = min(window, j.Spec.KeyWindow)
 	}
 	r.seq, r.expires = j.finishSeq, after(j.Finished, window)
-	j.Lane.keys.index.change(tagOf(s.seed, r.hash), liveKey(j), endedKey(r.seq))
+	j.Lane.keys.index.Change(tagOf(s.seed, r.hash), liveKey(j), endedKey(r.seq))
 	s.pushKey(j.Lane, &r)
 }
 

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/slab"
 )
 
 // KeyBytes bounds the memory of an idempotency key: its record and its place in its lane's index,
@@ -35,7 +36,7 @@ type keyRecord struct {
 
 // keySet is the keys of a lane. A nil one is empty, and can be read.
 type keySet struct {
-	index       index[keyRef]
+	index       slab.Index[keyRef]
 	long, brief keyRuns
 	// queues are its places in State.keyed: by all keys of ended jobs, and by the brief ones.
 	queues [2]keyQueue
@@ -46,8 +47,9 @@ type keySet struct {
 // It has halves so that a slot of the index needs no padding.
 type keyRef [2]uint32
 
-func liveKey(j *Job) keyRef      { return keyRef{uint32(j.Seq >> 31), uint32(j.Seq << 1)} }
-func endedKey(seq uint64) keyRef { return keyRef{uint32(seq >> 31), uint32(seq<<1) | 1} }
+func liveKey(j *Job) keyRef         { return keyOfNumber(j.Seq) }
+func keyOfNumber(seq uint64) keyRef { return keyRef{uint32(seq >> 31), uint32(seq << 1)} }
+func endedKey(seq uint64) keyRef    { return keyRef{uint32(seq >> 31), uint32(seq<<1) | 1} }
 
 // standing is what a key stands for: a live job, the record of one that has ended, or neither.
 type standing struct {
@@ -61,7 +63,7 @@ func (k standing) stands() bool { return k != standing{} }
 func (l *Lane) resolve(ref keyRef) standing {
 	number := uint64(ref[0])<<31 | uint64(ref[1]>>1)
 	if ref[1]&1 == 0 {
-		return standing{live: l.list.at(number)}
+		return standing{live: l.numbered(number)}
 	}
 	return standing{ended: l.keys.at(number)}
 }
@@ -79,7 +81,7 @@ func (s *State) key(l *Lane, h keyHash) (k standing) {
 	if l.keys == nil {
 		return k
 	}
-	_, found := l.keys.index.find(tagOf(s.seed, h), func(ref keyRef) bool {
+	_, found := l.keys.index.Find(tagOf(s.seed, h), func(ref keyRef) bool {
 		k = l.resolve(ref)
 		return k.stands() && k.record().hash == h
 	})
@@ -101,7 +103,7 @@ func (k *keySet) len() int {
 	if k == nil {
 		return 0
 	}
-	return k.index.count
+	return k.index.Len()
 }
 
 // ended returns how many are of jobs that have ended.

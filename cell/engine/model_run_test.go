@@ -136,6 +136,7 @@ func newModelRun(t *rapid.T, seen map[string]int) *modelRun {
 			t.Fatal(err)
 		}
 	}
+	r.a.ShelveAll() // and b does not: replicas may differ in that
 	for i := range 2 {
 		r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: cell.TenantPolicy{
 			Tenant: modelTenant(uint64(i)), Weight: 1000, BacklogJobsMax: 6, BacklogBytesMax: 11_000, Epoch: 3,

@@ -231,7 +231,7 @@ func (l *Lane) checkStage(f *StageFact) error {
 func (l *Lane) unused() bool { return l.Left() == 0 && l.Charged == 0 }
 
 // Left returns how many jobs, keys and objects the lane has: what a wipe has yet to remove.
-func (l *Lane) Left() int64 { return int64(l.list.len() + l.keys.len() + l.objects.len()) }
+func (l *Lane) Left() int64 { return int64(l.jobCount() + l.keys.len() + l.objects.len()) }
 
 // emptied forgets what a lane had beside its records.
 func (s *State) emptied(l *Lane) {
@@ -261,7 +261,7 @@ func (s *State) applyWipe(f *WipeFact, a *Applied) Result {
 	l.digest = nil
 	l.wiping = l.Mode == cell.ModeStaged
 	left := min(f.Max, wipeMax)
-	for j := l.list.first(); j != nil && left > 0; j = l.list.first() {
+	for j := l.After(0); j != nil && left > 0; j = l.After(0) {
 		s.removeKey(l, s.keyOf(j))
 		s.remove(j)
 		a.Removed = append(a.Removed, j.ID)

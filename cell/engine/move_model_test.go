@@ -137,6 +137,7 @@ func newMoveRun(t *rapid.T, seen map[string]int) *moveRun {
 		if err != nil {
 			t.Fatal(err)
 		}
+		a.ShelveAll()
 		r.cells[i] = &replicas{a: a, b: b, index: 10}
 		r.must(i, &engine.PolicyFact{Policy: r.policy(cell.TenantID(fmt.Sprintf("of-%d", i)), 1)})
 	}
@@ -387,7 +388,7 @@ func (r *moveRun) grant(c, class int, d *dice) {
 	if res.Err != nil {
 		r.t.Fatal(res.Err)
 	}
-	if j.Lease.Token.Epoch != epoch {
+	if j = r.cells[c].a.Job(j.ID); j.Lease.Token.Epoch != epoch {
 		r.t.Fatalf("granted at epoch %d, not %d", j.Lease.Token.Epoch, epoch)
 	}
 	r.byID[j.ID].token = j.Lease.Token

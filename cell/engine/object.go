@@ -286,7 +286,7 @@ func (s *State) countObject(o *Object, n int) {
 func (s *State) touchObject(o *Object) {
 	s.setObjectAside(o)
 	if o.Lane.watched() {
-		s.soil(walked{object: o}.trailed())
+		s.soil(s.trailed(walked{object: o}))
 	}
 }
 

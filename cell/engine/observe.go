@@ -5,7 +5,10 @@ package engine
 type Observer func(Fact, *Job)
 
 // observed returns the job that a fact was about, or nil.
-func (s *State) observed(r *Result, a *Applied) *Job {
+func (s *State) observed(f Fact, r *Result, a *Applied) *Job {
+	if _, ok := f.(*SubmitFact); ok && s.submitted.onShelf() {
+		return &s.submitted
+	}
 	if n := len(a.Ended); n > 0 && a.Ended[n-1].ID == r.JobID {
 		return a.Ended[n-1] // its end may have forgotten it at once
 	}

@@ -43,7 +43,6 @@ type restorer struct {
 	headed   bool
 	noted    []notedJob // of the present block
 	decoders []*jobDecoder
-	jobs     [][]readJob // by block
 	objects  []*Object
 	changes  []changeRecord
 	crc      uint32

@@ -2,26 +2,34 @@ package engine
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // build puts what was read into the state's indexes, in the order in which it came to be.
 func (rs *restorer) build() {
 	s := rs.state
-	jobs := slices.Concat(rs.jobs...)
-	rs.jobs = nil
+	var jobs []readJob
+	var slabs []readSlab
+	for _, d := range rs.decoders {
+		jobs, slabs = append(jobs, d.jobs...), append(slabs, d.slabs...)
+	}
+	rs.decoders = nil
+	slabs, jobs = rs.buildShelves(slabs, jobs)
 	sortJobs(jobs)
 	// The three tasks write to different fields, and only the first to rs.
-	var twice *Job
+	var twice *cell.JobID
 	var doubted []*Job
 	rs.parallel(
-		func() { rs.buildLanes(jobs) },
-		func() { s.jobs, twice = indexJobs(jobs) },
-		func() { doubted = indexKeys(jobs) },
+		func() { rs.buildLanes(jobs, slabs) },
+		func() { twice = s.indexJobs(jobs, slabs) },
+		func() { doubted = indexKeys(jobs, slabs) },
 	)
 	if twice != nil {
-		rs.contradiction("job %v is there twice", twice.ID)
+		rs.contradiction("job %v is there twice", *twice)
 	}
 	if rs.fault != nil {
 		return
@@ -40,14 +48,44 @@ func sortJobs(jobs []readJob) {
 	slices.SortFunc(jobs, func(a, b readJob) int { return cmp.Compare(a.seq, b.seq) })
 }
 
+// buildShelves puts slabs on their shelves, and returns those. Slabs must not overlap, and a job that
+// was written out of turn widens its own: the jobs of such a one are added to the others.
+func (rs *restorer) buildShelves(slabs []readSlab, jobs []readJob) ([]readSlab, []readJob) {
+	s := rs.state
+	slices.SortFunc(slabs, func(a, b readSlab) int { return cmp.Compare(a.lastSeq(), b.lastSeq()) })
+	kept := slabs[:0]
+	for _, b := range slabs {
+		var end uint64
+		if last := b.lane.shelf.before(math.MaxUint64); last != nil {
+			end = last.lastSeq()
+		}
+		if b.firstSeq() > end && b.lastSeq() <= s.accepted && !b.lane.watched() && !s.slabs.Full() {
+			s.addSlab(b.jobSlab)
+			kept = append(kept, b)
+			continue
+		}
+		for at := range b.jobs {
+			jobs = append(jobs, s.ownRecord(*spot{b.jobSlab, at}.read(&Job{})))
+		}
+	}
+	return kept, jobs
+}
+
 // buildLanes lists, counts and times the jobs.
-func (rs *restorer) buildLanes(jobs []readJob) {
+func (rs *restorer) buildLanes(jobs []readJob, slabs []readSlab) {
 	s := rs.state
 	keys := len(s.concurrency)
+	var shelved Job
+	for _, b := range slabs {
+		for at := range b.jobs {
+			s.enterKeys(spot{b.jobSlab, at}.read(&shelved), false)
+			s.count(&shelved, 1)
+		}
+	}
 	var ended []readJob
 	for _, r := range jobs {
 		j := r.job
-		if j.Seq == 0 || j.Lane.list.at(j.Seq) != nil || j.Seq > s.accepted {
+		if j.Seq == 0 || j.Lane.numbered(j.Seq) != nil || j.Seq > s.accepted {
 			rs.contradiction("job %v, number %d of %d, is there twice or was never accepted",
 				j.ID, j.Seq, s.accepted)
 			return
@@ -91,34 +129,56 @@ func (rs *restorer) buildFinished(ended []readJob) {
 	}
 }
 
-// indexJobs returns the index of the jobs by their ids, and a job whose id another has.
-func indexJobs(jobs []readJob) (x index[int32], twice *Job) {
-	for i, r := range jobs {
-		if _, found := x.find(r.id, func(at int32) bool { return jobs[at].job.ID == r.job.ID }); found {
-			return x, r.job
+// indexJobs makes the index by id, and returns an id that two jobs have.
+func (s *State) indexJobs(jobs []readJob, slabs []readSlab) (twice *cell.JobID) {
+	idAt := func(position int32) cell.JobID { // State.all is being filled meanwhile
+		if position < 0 {
+			return s.idAt(position)
 		}
-		x.add(r.id, int32(i))
+		return jobs[position].job.ID
 	}
-	return x, nil
+	add := func(tag uint32, position int32) {
+		same := func(other int32) bool { return idAt(other) == idAt(position) }
+		if _, found := s.jobs.Find(tag, same); found {
+			twice = new(idAt(position))
+			return
+		}
+		s.jobs.Add(tag, position)
+	}
+	for i, r := range jobs {
+		add(r.id, int32(i))
+	}
+	for _, b := range slabs {
+		for at, t := range b.tags {
+			add(t.id, b.position(at))
+		}
+	}
+	return twice
 }
 
 // indexKeys lets the keys of live jobs stand. It returns those jobs whose key has the tag of another:
 // whether it is the same key can be told once the lanes list their jobs.
-func indexKeys(jobs []readJob) (doubted []*Job) {
-	var lane *Lane
-	var x *index[keyRef]
+func indexKeys(jobs []readJob, slabs []readSlab) (doubted []*Job) {
+	add := func(l *Lane, tag uint32, seq uint64) (doubt bool) {
+		if tag == 0 {
+			return false
+		}
+		x := &l.ownKeys().index
+		_, doubt = x.Find(tag, func(keyRef) bool { return true })
+		x.Add(tag, keyOfNumber(seq))
+		return doubt
+	}
 	for _, r := range jobs {
-		if r.key == 0 {
-			continue
-		}
-		if r.job.Lane != lane {
-			lane = r.job.Lane
-			x = &lane.ownKeys().index
-		}
-		if _, found := x.find(r.key, func(keyRef) bool { return true }); found {
+		if add(r.job.Lane, r.key, r.seq) {
 			doubted = append(doubted, r.job)
 		}
-		x.add(r.key, liveKey(r.job))
+	}
+	for _, b := range slabs {
+		for at, t := range b.tags {
+			if add(b.lane, t.key, b.jobs[at].seq) {
+				doubted = append(doubted, spot{b.jobSlab, at}.read(&Job{}))
+			}
+		}
 	}
 	return doubted
 }
@@ -131,7 +191,7 @@ func (rs *restorer) key(k *laneKey) {
 			k.job, k.seq, s.ended)
 		return
 	}
-	l.ownKeys().index.add(tagOf(s.seed, k.hash), endedKey(k.seq))
+	l.ownKeys().index.Add(tagOf(s.seed, k.hash), endedKey(k.seq))
 	l.keys.runsOf(&k.keyRecord).put(&k.keyRecord)
 }
 
@@ -141,7 +201,7 @@ func (rs *restorer) buildKeys(doubted []*Job) {
 	for _, j := range doubted {
 		l, h := j.Lane, hashKey(j.Spec.Key)
 		other := func(ref keyRef) bool { return ref != liveKey(j) && l.resolve(ref).record().hash == h }
-		if _, found := l.keys.index.find(tagOf(s.seed, h), other); found {
+		if _, found := l.keys.index.Find(tagOf(s.seed, h), other); found {
 			rs.contradiction("the key of %v stands for another job", j.ID)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 	"io"
 	"slices"
+
+	"github.com/fairlead/fairlead/cell/slab"
 )
 
 // A snapshot is read in blocks, so that memory holds the state and not also its bytes. Blocks begin
@@ -101,30 +103,48 @@ type notedJob struct {
 	kind   byte
 }
 
+// tags are what a job is indexed by. That of the key is 0 unless the job lives and has one.
+type tags struct{ id, key uint32 }
+
+func (s *State) tagsOf(j *Job) tags {
+	t := tags{id: tagOf(s.seed, j.ID)}
+	if j.Spec.Key != "" && !j.State.Ended() {
+		t.key = tagOf(s.seed, hashKey(j.Spec.Key))
+	}
+	return t
+}
+
 // readJob is a job with what sorts and indexes it, so that those need not look at millions of jobs.
 type readJob struct {
-	job     *Job
-	seq     uint64
-	id, key uint32 // tags; that of the key is 0 unless the job lives and has one
+	tags
+
+	job *Job
+	seq uint64
+}
+
+// readSlab is the same for jobs that are shelved as they are read.
+type readSlab struct {
+	*jobSlab
+
+	tags []tags
 }
 
 // decodeJobs decodes the jobs that were noted, at the same time as the other tasks.
 func (rs *restorer) decodeJobs(tasks ...func()) {
 	noted := rs.noted
 	n := min(decodersMax, (len(noted)+decoderJobsMin-1)/decoderJobsMin)
-	jobs := make([]readJob, len(noted))
 	for i := range n {
 		if i == len(rs.decoders) {
 			rs.decoders = append(rs.decoders, &jobDecoder{})
 		}
 		from, to := len(noted)*i/n, len(noted)*(i+1)/n
-		tasks = append(tasks, func() { rs.decoders[i].decode(rs.state, noted[from:to], jobs[from:to]) })
+		tasks = append(tasks, func() { rs.decoders[i].decode(rs.state, noted[from:to]) })
 	}
 	rs.parallel(tasks...)
 	for _, d := range rs.decoders {
 		rs.unreadable(d.failed.number, d.failed.kind, d.err)
 	}
-	rs.jobs, rs.noted = append(rs.jobs, jobs), noted[:0]
+	rs.noted = noted[:0]
 }
 
 // jobDecoder is what one task keeps from block to block. It only reads the state.
@@ -133,26 +153,64 @@ type jobDecoder struct {
 	shapes shapes
 	err    error
 	failed notedJob
+
+	// run is jobs of one lane that follow each other, and may become a slab. Their contents are parts
+	// of the block.
+	run      []Job
+	runBytes int
+
+	jobs  []readJob
+	slabs []readSlab
 }
 
-func (d *jobDecoder) decode(s *State, noted []notedJob, jobs []readJob) {
-	r := &wire{reading: true, state: s, names: &d.names, shapes: &d.shapes}
+func (d *jobDecoder) decode(s *State, noted []notedJob) {
+	r := &wire{reading: true, state: s, names: &d.names, shapes: &d.shapes, views: true}
 	progress := &Progress{}
-	for i, n := range noted {
-		j := &Job{packed: n.kind == recordPackedJob, Progress: progress}
-		r.b = n.body
+	var j Job
+	for _, n := range noted {
+		j, r.b = Job{packed: n.kind == recordPackedJob, Progress: progress}, n.body
 		if j.fields(r); r.err != nil {
 			d.err, d.failed = r.err, n
 			return
 		}
-		if s.shareProgress(j) {
+		if s.shareProgress(&j) {
 			*progress = Progress{}
 		} else {
 			progress = &Progress{}
 		}
-		jobs[i] = readJob{job: j, seq: j.Seq, id: tagOf(s.seed, j.ID)}
-		if j.Spec.Key != "" && !j.State.Ended() {
-			jobs[i].key = tagOf(s.seed, hashKey(j.Spec.Key))
+		if !j.shelvable() {
+			d.keep(s, &j)
+			continue
 		}
+		if n := len(d.run); n > 0 && (j.Lane != d.run[0].Lane || j.Seq <= d.run[n-1].Seq ||
+			n == slab.RecordsMax || d.runBytes+j.ownBytes() > slabBytesMax) {
+			d.endRun(s)
+		}
+		d.run, d.runBytes = append(d.run, j), d.runBytes+j.ownBytes()
 	}
+	d.endRun(s)
+}
+
+// keep gives a job a record of its own.
+func (d *jobDecoder) keep(s *State, j *Job) { d.jobs = append(d.jobs, s.ownRecord(*j)) }
+
+func (s *State) ownRecord(j Job) readJob {
+	j.Spec.Content = j.Spec.Content.clone()
+	return readJob{s.tagsOf(&j), &j, j.Seq}
+}
+
+func (d *jobDecoder) endRun(s *State) {
+	run, bytes := d.run, d.runBytes
+	if d.run, d.runBytes = run[:0], 0; len(run) < slabJobsMin {
+		for i := range run {
+			d.keep(s, &run[i])
+		}
+		return
+	}
+	b := readSlab{s.newSlab(run[0].Lane, len(run), bytes), make([]tags, len(run))}
+	for i := range run {
+		b.put(&run[i])
+		b.tags[i] = s.tagsOf(&run[i])
+	}
+	d.slabs = append(d.slabs, b)
 }

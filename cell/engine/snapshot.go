@@ -38,12 +38,13 @@ type Snapshot struct {
 	// How far the walks are: what is below the index in the list of its name is written or set aside, and so are the keys of ended jobs of the lanes below
 	// keys, and those of that one up to key; and so with what is gone of the lanes that were tracked.
 	organization, lane, tenant, concurrency, job int
-	keys, objects, gone                          int
+	shelves, keys, objects, gone                 int
+	shelf                                        Walk
 	key, object, change                          uint64
 	trackers                                     []*tracker
 	// Where some of the walks end: what was added after the mark is no part of it.
 	organizationsEnd, lanesEnd int
-	keysEnd                    uint64
+	keysEnd, acceptedEnd       uint64
 
 	chunkBytes, chunkSteps int // see the constants of these names
 	crc                    uint32
@@ -90,6 +91,7 @@ func (s *State) BeginSnapshot() (*Snapshot, error) {
 	s.snapshot = &Snapshot{
 		state: s, header: &header, trackers: s.trackers(), organizationsEnd: len(s.organizationList), lanesEnd: len(s.lanes), keysEnd: s.ended,
 		chunkBytes: snapshotChunkBytes, chunkSteps: snapshotChunkSteps, budgets: s.budgets.record(),
+		acceptedEnd: s.accepted,
 	}
 	return s.snapshot, nil
 }
@@ -118,6 +120,7 @@ func (n *Snapshot) numberOf(t *trail) uint64 {
 
 // touch must be called before a job's record changes.
 func (s *State) touch(j *Job) {
+	s.unshelve(j)
 	s.mark(j)
 	s.setAside(j)
 }
@@ -330,8 +333,10 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 	case len(n.aside.jobs) > 0:
 		j := takeLast(&n.aside.jobs)
 		n.writeJob(w, j.job, j.number)
+	case n.shelves < n.lanesEnd: // before the others, which a job that leaves its slab joins
+		n.stepShelf(w)
 	case n.job < s.all.len():
-		j := s.JobAt(n.job)
+		j := *s.all.at(n.job)
 		n.job++
 		if j.written != uint32(s.generation) {
 			j.written = uint32(s.generation)
@@ -341,6 +346,20 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 		return false
 	}
 	return true
+}
+
+// stepShelf takes the next step among a lane's shelved jobs.
+func (n *Snapshot) stepShelf(w *wire) {
+	s, walk := n.state, &n.shelf
+	p := s.lanes[n.shelves].shelvedAfter(walk.seq, walk.last)
+	if p.slab == nil || p.record().seq > n.acceptedEnd {
+		n.shelves++
+		*walk = Walk{}
+		return
+	}
+	walk.seq, walk.last = p.record().seq, p
+	p.record().written = uint32(s.generation)
+	n.writeJob(w, p.read(&walk.copy), 0)
 }
 
 // stepKeys takes the next step among the idempotency keys of ended jobs.

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/slab"
 )
 
 // State is what a cell's log has made of it. See the package's comment for its laws.
@@ -26,8 +27,12 @@ type State struct {
 	organizations    map[cell.OrganizationID]*Organization
 	organizationList []*Organization
 	concurrency      []*concurrency
-	all              paged[*Job]  // every job once, for walks; the order is soft
-	jobs             index[int32] // their positions there, by their ids
+	all              paged[*Job]       // every job that is not shelved, for walks; the order is soft
+	jobs             slab.Index[int32] // the position of every job, by its id
+	slabs            slab.Table[jobSlab]
+	sparse           []*jobSlab   // see thin
+	shelveFrom       int64        // see the constant
+	submitted        Job          // the last, or its copy
 	seed             maphash.Seed // see tagOf
 	shapes           shapes
 	noProgress       Progress // stays empty: see Progress
@@ -101,8 +106,10 @@ type contents struct {
 	laneSums
 
 	operations operations
-	// The jobs in the order of their acceptance.
-	list order[Job]
+	// The jobs in the order of their acceptance. Slabs stand under the number of their first record.
+	list    order[Job]
+	shelf   order[jobSlab]
+	shelved int // jobs
 	// The ended jobs, in the order of their ends: those that have lost payload and result, and those that have not. The oldest lose
 	// theirs first, so every dropped one is older than every whole one, except in a lane that was filled.
 	dropped, whole jobList
@@ -151,19 +158,6 @@ func (l *Lane) holds() bool { return l.Mode == cell.ModeOpen || l.Mode == cell.M
 // other returns the tenant's other lane.
 func (l *Lane) other() *Lane { return l.Tenant.lanes[1-l.ID.Class.Index()] }
 
-// After returns the first of the lane's jobs that was accepted after the one numbered seq, and nil when there is none.
-func (l *Lane) After(seq uint64) *Job { return l.list.after(seq) }
-
-// List calls yield for the lane's jobs accepted before the one numbered before, newest first, until it returns false. Before 0 means all.
-func (l *Lane) List(before uint64, yield func(*Job) bool) {
-	if before == 0 {
-		before = math.MaxUint64
-	}
-	for j := l.list.before(before); j != nil && yield(j); {
-		j = l.list.before(j.Seq)
-	}
-}
-
 // New returns the empty state of a cell. The limits hold until a LimitsFact changes them, which should be the first fact of every log: replicas
 // with other limits come to other states. It returns an error when the limits are at fault.
 func New(limits Limits) (*State, error) {
@@ -172,7 +166,7 @@ func New(limits Limits) (*State, error) {
 	}
 	return &State{
 		limits: limits, tenants: map[cell.TenantID]*Tenant{}, organizations: map[cell.OrganizationID]*Organization{},
-		seed: maphash.MakeSeed(), goneMax: trackedDeletionsMax,
+		seed: maphash.MakeSeed(), goneMax: trackedDeletionsMax, shelveFrom: shelveFrom,
 	}, nil
 }
 
@@ -186,7 +180,7 @@ func (s *State) Index() uint64 { return s.index }
 func (s *State) Limits() Limits { return s.limits }
 
 // JobCount returns how many jobs are known, ended ones included.
-func (s *State) JobCount() int { return s.all.len() }
+func (s *State) JobCount() int { return s.jobs.Len() }
 
 // Count returns how many jobs are in state st.
 func (s *State) Count(st JobState) int64 { return s.counts[st] }
@@ -241,17 +235,37 @@ func (s *State) TenantCount() int { return len(s.tenants) }
 // TenantAt returns a tenant by the order in which they came to be, which a restored snapshot need not keep; i is below TenantCount.
 func (s *State) TenantAt(i int) *Tenant { return s.lanes[i*classes].Tenant }
 
+// LaneCount returns how many lanes there are.
+func (s *State) LaneCount() int { return len(s.lanes) }
+
+// LaneAt is TenantAt for lanes.
+func (s *State) LaneAt(i int) *Lane { return s.lanes[i] }
+
 // classes is how many lanes a tenant has; they stand together in State.lanes.
 const classes = len(Tenant{}.lanes)
 
-// Job returns a job whoever its tenant is: for the platform's own eyes.
+// Job returns a job whoever its tenant is: for the platform's own eyes. Like every job that the state
+// hands out it is valid until the next Apply, since it may be a copy.
 func (s *State) Job(id cell.JobID) *Job {
-	named := func(at int32) bool { return s.JobAt(int(at)).ID == id }
-	at, found := s.jobs.find(tagOf(s.seed, id), named)
-	if !found {
+	switch position, found := s.positionOf(id); {
+	case !found:
 		return nil
+	case position < 0:
+		return s.spotOf(position).read(&Job{})
+	default:
+		return *s.all.at(int(position))
 	}
-	return s.JobAt(int(at))
+}
+
+func (s *State) positionOf(id cell.JobID) (int32, bool) {
+	return s.jobs.Find(tagOf(s.seed, id), func(position int32) bool { return s.idAt(position) == id })
+}
+
+func (s *State) idAt(position int32) cell.JobID {
+	if position < 0 {
+		return s.spotOf(position).record().id
+	}
+	return (*s.all.at(int(position))).ID
 }
 
 // JobOf returns the tenant's job, and nil when that tenant has none of that id. It is the only way to a job on a tenant's behalf.
@@ -263,14 +277,18 @@ func (s *State) JobOf(tenant cell.TenantID, id cell.JobID) *Job {
 	return j
 }
 
-// JobAt returns a job by an order that the next Apply may change; i is below JobCount.
-func (s *State) JobAt(i int) *Job { return *s.all.at(i) }
-
 // Jobs calls yield for every job, in no particular order, until it returns false.
 func (s *State) Jobs(yield func(*Job) bool) {
 	for _, j := range s.all.all {
 		if !yield(j) {
 			return
+		}
+	}
+	for b := range s.slabs.All {
+		for at := range b.jobs {
+			if !b.jobs[at].taken && !yield(spot{b, at}.read(&Job{})) {
+				return
+			}
 		}
 	}
 }
@@ -285,19 +303,19 @@ func (s *State) List(tenant cell.TenantID, before uint64, yield func(*Job) bool)
 	if before == 0 {
 		before = math.MaxUint64
 	}
-	a, b := t.lanes[0].list.before(before), t.lanes[1].list.before(before)
+	a, b := t.lanes[0].previous(before), t.lanes[1].previous(before)
 	for a != nil || b != nil {
 		if b == nil || a != nil && a.Seq >= b.Seq {
 			if !yield(a) {
 				return
 			}
-			a = t.lanes[0].list.before(a.Seq)
+			a = t.lanes[0].previous(a.Seq)
 			continue
 		}
 		if !yield(b) {
 			return
 		}
-		b = t.lanes[1].list.before(b.Seq)
+		b = t.lanes[1].previous(b.Seq)
 	}
 }
 

@@ -31,10 +31,10 @@ type trail struct {
 }
 
 // trailed returns the record's trail, which it makes where there is none.
-func (r walked) trailed() *trail {
+func (s *State) trailed(r walked) *trail {
 	switch j, k, o := r.job, r.key.record(), r.object; {
 	case j != nil:
-		if j.trail == nil {
+		if s.unshelve(j); j.trail == nil {
 			j.trail = &trail{walked: r, lane: j.Lane, id: j.ID}
 		}
 		return j.trail
@@ -84,7 +84,7 @@ func (s *State) mark(j *Job) {
 	if !j.Lane.watched() {
 		return
 	}
-	s.soil(walked{job: j}.trailed())
+	s.soil(s.trailed(walked{job: j}))
 }
 
 // markKey notes that a key that has outlived its job comes, or goes.
@@ -94,7 +94,7 @@ func (s *State) markKey(l *Lane, r *keyRecord) {
 	}
 	key := keyAt{l, r.seq}
 	s.touchKey(l, key.record())
-	s.soil(walked{key: key}.trailed())
+	s.soil(s.trailed(walked{key: key}))
 }
 
 func (s *State) soil(t *trail) {

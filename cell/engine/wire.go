@@ -45,6 +45,7 @@ type wire struct {
 	state   *State  // while reading a snapshot: has the lanes and tenants that records name
 	names   *names  // while reading; may be nil
 	shapes  *shapes // while reading; may be nil
+	views   bool    // while reading: a job's content is not copied out of b
 	part    []byte  // while writing: room for what b gets with its length before it
 }
 

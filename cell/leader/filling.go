@@ -16,7 +16,8 @@ type Filling struct {
 	capacity [2]cell.Rate
 	begun    bool
 	// How many of each the scheduler knows.
-	organizations, tenants, jobs int
+	organizations, tenants, lanes int
+	jobs                          engine.Walk // in the next lane
 }
 
 // Begin begins what New does.
@@ -71,14 +72,15 @@ func (f *Filling) Step(now cell.Instant, records int) (*Leader, error) {
 		}
 		f.tenants++
 	}
-	for ; records > 0 && f.jobs < l.state.JobCount(); records-- {
-		if err := l.fillJob(l.state.JobAt(f.jobs), now); err != nil {
+	for ; records > 0 && f.lanes < l.state.LaneCount(); records-- {
+		if j := f.jobs.Next(l.state.LaneAt(f.lanes)); j == nil {
+			f.lanes++
+		} else if err := l.fillJob(j, now); err != nil {
 			return nil, err
 		}
-		f.jobs++
 	}
 	if f.organizations < l.state.OrganizationCount() || f.tenants < l.state.TenantCount() ||
-		f.jobs < l.state.JobCount() {
+		f.lanes < l.state.LaneCount() {
 		return nil, nil //nolint:nilnil // there is more to do
 	}
 	l.sched.BoundCapacity(f.capacity)

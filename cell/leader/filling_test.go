@@ -55,8 +55,8 @@ func TestStepsAreSmall(t *testing.T) {
 	for l := (*Leader)(nil); l == nil && err == nil; before = after {
 		l, err = f.Step(state.Time(), records)
 		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > most {
-			t.Fatalf("a step allocates %d bytes, up to %d organizations, %d tenants and %d jobs",
-				after.TotalAlloc-before.TotalAlloc, f.organizations, f.tenants, f.jobs)
+			t.Fatalf("a step allocates %d bytes, up to %d organizations, %d tenants and %d lanes",
+				after.TotalAlloc-before.TotalAlloc, f.organizations, f.tenants, f.lanes)
 		}
 	}
 	if err != nil || f.organizations != each || f.leader.sched.Len() != 5*each {

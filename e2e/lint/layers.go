@@ -106,7 +106,11 @@ func cellLayers() []Layer {
 		{Path: "cell/drr", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/tree", Kind: Pure, May: []string{"cell", "cell/drr"}},
 		{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
-		{Path: "cell/sched", Kind: Pure, May: []string{"cell", "cell/budget", "cell/drr", "cell/tree"}},
+		{Path: "cell/slab", Kind: Pure},
+		{
+			Path: "cell/sched", Kind: Pure,
+			May: []string{"cell", "cell/budget", "cell/drr", "cell/slab", "cell/tree"},
+		},
 		{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/allocate", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/cause", Kind: Pure, May: []string{"cell", "cell/allocate"}},
@@ -121,7 +125,7 @@ func engineLayers() []Layer {
 	return []Layer{
 		// The engine applies what its leader chose: it knows no scheduler and no door.
 		{
-			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/budget"},
+			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/budget", "cell/slab"},
 			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "hash/maphash", "io"}),
 			Why: "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over; " +
 				"a random seed decides the layout of indexes and nothing else, as in a Go map",

@@ -1,17 +1,14 @@
-package engine
+package slab
 
-import (
-	"hash/maphash"
-	"slices"
-)
+import "slices"
 
-// index finds records by a tag, which is 32 bits of a hash of their name. It holds references and
+// Index finds records by a tag: 32 bits of a hash of their name, never 0. It holds references and
 // no names, so whoever looks one up compares the name of each candidate.
 //
 // It stands in place of a Go map for what a cell has millions of: it takes half the memory, has no
 // pointers for the garbage collector to follow, and shrinks. It grows and shrinks one page at a time
 // (extendible hashing: Fagin and others, ACM TODS, 1979), so no change takes long.
-type index[R comparable] struct {
+type Index[R comparable] struct {
 	pages []*page[R] // by the first bits of a tag; a page of less depth stands several times
 	depth uint8
 	count int
@@ -36,17 +33,14 @@ const (
 	tagBits      = 32
 )
 
-// tagOf returns the tag of a job's id or a key's hash. The seed is secret, like that of a Go map, so
-// that no tenant can choose keys that crowd a page. Nothing but the layout of indexes depends on it.
-func tagOf(seed maphash.Seed, name [16]byte) uint32 {
-	return max(1, uint32(maphash.Comparable(seed, name)))
-}
+// Len returns how many references there are.
+func (x *Index[R]) Len() int { return x.count }
 
 // place returns where the page of a tag stands.
-func (x *index[R]) place(tag uint32) int { return int(uint64(tag) >> (tagBits - x.depth)) }
+func (x *Index[R]) place(tag uint32) int { return int(uint64(tag) >> (tagBits - x.depth)) }
 
-// find returns the first reference under the tag that is accepted.
-func (x *index[R]) find(tag uint32, accept func(R) bool) (ref R, found bool) {
+// Find returns the first reference under the tag that is accepted.
+func (x *Index[R]) Find(tag uint32, accept func(R) bool) (ref R, found bool) {
 	if x.count == 0 {
 		return ref, false
 	}
@@ -60,8 +54,8 @@ func (x *index[R]) find(tag uint32, accept func(R) bool) (ref R, found bool) {
 	return ref, false
 }
 
-// add puts a reference under a tag.
-func (x *index[R]) add(tag uint32, ref R) {
+// Add puts a reference under a tag.
+func (x *Index[R]) Add(tag uint32, ref R) {
 	if x.pages == nil {
 		x.pages = []*page[R]{{slots: make([]slot[R], pageSlotsMin)}}
 	}
@@ -77,14 +71,14 @@ func (x *index[R]) add(tag uint32, ref R) {
 	x.count++
 }
 
-// change replaces a reference, which there is.
-func (x *index[R]) change(tag uint32, from, to R) {
+// Change replaces a reference, which there is.
+func (x *Index[R]) Change(tag uint32, from, to R) {
 	p := x.pages[x.place(tag)]
 	p.slots[p.at(slot[R]{tag, from})].ref = to
 }
 
-// remove takes a reference out, which there is.
-func (x *index[R]) remove(tag uint32, ref R) {
+// Remove takes a reference out, which there is.
+func (x *Index[R]) Remove(tag uint32, ref R) {
 	p := x.pages[x.place(tag)]
 	p.free(p.at(slot[R]{tag, ref}))
 	x.count--
@@ -96,7 +90,7 @@ func (x *index[R]) remove(tag uint32, ref R) {
 }
 
 // split makes two of the page of a tag.
-func (x *index[R]) split(p *page[R], tag uint32) {
+func (x *Index[R]) split(p *page[R], tag uint32) {
 	if p.depth == x.depth {
 		pages := make([]*page[R], 2*len(x.pages))
 		for i := range pages {
@@ -121,7 +115,7 @@ func (x *index[R]) split(p *page[R], tag uint32) {
 }
 
 // merge takes the other half of its split into the page of a tag, if that leaves it half empty.
-func (x *index[R]) merge(p *page[R], tag uint32) bool {
+func (x *Index[R]) merge(p *page[R], tag uint32) bool {
 	other := x.pages[x.place(tag^1<<(tagBits-p.depth))]
 	if other.depth != p.depth || p.count+other.count > pageSlotsMax/2 {
 		return false
@@ -135,7 +129,7 @@ func (x *index[R]) merge(p *page[R], tag uint32) bool {
 }
 
 // point makes p the page of all tags that begin like this one.
-func (x *index[R]) point(tag uint32, p *page[R]) {
+func (x *Index[R]) point(tag uint32, p *page[R]) {
 	n := 1 << (x.depth - p.depth)
 	places := x.pages[x.place(tag)&^(n-1):][:n]
 	for i := range places {
@@ -143,8 +137,8 @@ func (x *index[R]) point(tag uint32, p *page[R]) {
 	}
 }
 
-// all calls yield for every reference, in an order that differs from process to process.
-func (x *index[R]) all(yield func(R) bool) {
+// All calls yield for every reference, in an order that differs from process to process.
+func (x *Index[R]) All(yield func(R) bool) {
 	for _, p := range slices.Compact(slices.Clone(x.pages)) {
 		for _, s := range p.slots {
 			if s.tag != 0 && !yield(s.ref) {
@@ -184,7 +178,7 @@ func (p *page[R]) at(s slot[R]) uint32 {
 	i := s.tag & mask
 	for ; p.slots[i] != s; i = (i + 1) & mask {
 		if p.slots[i].tag == 0 {
-			panic("engine: a record is not in its index")
+			panic("slab: a record is not in its index")
 		}
 	}
 	return i

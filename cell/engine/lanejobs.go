@@ -1,0 +1,137 @@
+package engine
+
+import (
+	"hash/maphash"
+	"math"
+)
+
+// A lane's jobs are in its list or on its shelf. This file reads both as one order of acceptance.
+
+// tagOf returns the tag of a job's id or a key's hash. The seed is secret, like that of a Go map, so
+// that no tenant can choose keys that crowd a page. Only the layout of indexes depends on it.
+func tagOf(seed maphash.Seed, name [16]byte) uint32 {
+	return max(1, uint32(maphash.Comparable(seed, name)))
+}
+
+// jobCount returns how many jobs the lane has, ended ones included.
+func (l *Lane) jobCount() int { return l.list.len() + l.shelved }
+
+// numbered returns the lane's job of a number, and nil when there is none.
+func (l *Lane) numbered(seq uint64) *Job {
+	if j := l.list.at(seq); j != nil {
+		return j
+	}
+	if p := l.shelvedAfter(seq-1, spot{}); p.slab != nil && p.record().seq == seq {
+		return p.read(&Job{})
+	}
+	return nil
+}
+
+// After returns the first of the lane's jobs that was accepted after the one numbered seq, and nil
+// when there is none.
+func (l *Lane) After(seq uint64) *Job {
+	j, p := l.next(seq, spot{})
+	if p.slab != nil {
+		return p.read(&Job{})
+	}
+	return j
+}
+
+// next is After, but returns the place of a job that is shelved. last is as in shelvedAfter.
+func (l *Lane) next(seq uint64, last spot) (*Job, spot) {
+	j, p := l.list.after(seq), l.shelvedAfter(seq, last)
+	if p.slab == nil || j != nil && j.Seq < p.record().seq {
+		return j, spot{}
+	}
+	return nil, p
+}
+
+// shelvedAfter returns the first shelved job numbered above seq. A walk gives the last place that it
+// had, which saves the search.
+func (l *Lane) shelvedAfter(seq uint64, last spot) spot {
+	if l.shelved == 0 || seq == math.MaxUint64 {
+		return spot{}
+	}
+	p := spot{last.slab, last.at + 1}
+	if p.slab == nil || p.slab.lane != l || last.record().seq != seq {
+		if p.slab = l.shelf.before(seq + 1); p.slab != nil {
+			p.at = p.slab.from(seq + 1)
+		}
+	}
+	for ; p.slab != nil && p.at < len(p.slab.jobs); p.at++ {
+		if !p.record().taken {
+			return p
+		}
+	}
+	if b := l.shelf.after(seq); b != nil {
+		return spot{b, b.head}
+	}
+	return spot{}
+}
+
+// previous returns the last of the lane's jobs numbered below seq, and nil when there is none.
+func (l *Lane) previous(seq uint64) *Job {
+	j := l.list.before(seq)
+	for b := l.shelf.before(seq); b != nil; b = l.shelf.before(b.firstSeq()) { // two at most
+		for p := (spot{b, b.from(seq) - 1}); p.at >= b.head; p.at-- {
+			switch r := p.record(); {
+			case j != nil && j.Seq > r.seq:
+				return j
+			case !r.taken:
+				return p.read(&Job{})
+			}
+		}
+	}
+	return j
+}
+
+// List calls yield for the lane's jobs accepted before the one numbered before, newest first, until
+// it returns false. Before 0 means all.
+func (l *Lane) List(before uint64, yield func(*Job) bool) {
+	if before == 0 {
+		before = math.MaxUint64
+	}
+	for j := l.previous(before); j != nil && yield(j); {
+		j = l.previous(j.Seq)
+	}
+}
+
+// behind returns how many of the lane's jobs are numbered above seq.
+func (l *Lane) behind(seq uint64) int64 {
+	n := l.list.behind(seq)
+	for first, b := range l.shelf.all {
+		if first > seq {
+			n += int64(b.live)
+			continue
+		}
+		for at := len(b.jobs) - 1; b.jobs[at].seq > seq; at-- {
+			if !b.jobs[at].taken {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// Walk passes the jobs of lanes in the order of their acceptance, without making garbage of
+// millions. The state may change between two steps. The zero value is at a lane's beginning.
+type Walk struct {
+	seq  uint64 // of the last job
+	last spot
+	copy Job
+}
+
+// Next returns the lane's next job, which is valid until the next call. After the last it returns
+// nil, and is at the beginning again.
+func (w *Walk) Next(l *Lane) *Job {
+	j, p := l.next(w.seq, w.last)
+	if p.slab != nil {
+		j, w.last = p.read(&w.copy), p
+	}
+	if j == nil {
+		*w = Walk{}
+		return nil
+	}
+	w.seq = j.Seq
+	return j
+}

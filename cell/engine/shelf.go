@@ -1,0 +1,237 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/slab"
+)
+
+// A lane with a backlog shelves the jobs that only wait for their turn: it keeps them in slabs, which
+// the garbage collector does not walk. Whoever asks for such a job gets a copy. Its first change
+// makes that copy the job's record, as any other job has one (see State.touch).
+//
+// Which jobs are shelved is no part of the log's state: replicas may differ.
+
+const (
+	// shelveFrom is how many ready jobs a lane has before it shelves further ones.
+	shelveFrom = 64
+	// shelvedBytesMax bounds the content and key of a shelved job. A cell has room for few larger ones.
+	shelvedBytesMax = 2 << 10
+	// slabBytesMax is the allocator's largest size class.
+	slabBytesMax = 32 << 10
+	slabJobsMin  = 16
+	// thinJobsMax is about how many jobs one entry moves out of sparse slabs.
+	thinJobsMax = 256
+
+	shelvedRecordBytes = 64
+)
+
+// shelved is the record of a job in a slab. It must have no pointers.
+type shelved struct {
+	id      cell.JobID
+	body    [16]byte
+	seq     uint64
+	created cell.Instant
+	written uint32
+	// Where its content begins in the slab's bytes, and how long that and the key behind it are.
+	at, content, key uint16
+	shape            uint8
+	packed           bool
+	taken            bool // it has left the slab
+}
+
+// jobSlab is shelved jobs of one lane, in the order of their acceptance. Neither records nor bytes
+// ever move: a slab that has few jobs left gives them records of their own.
+type jobSlab struct {
+	jobs   []shelved
+	bytes  []byte
+	shapes []*shape
+
+	lane     *Lane
+	progress *Progress // State.noProgress
+	first    slab.Ref
+	// Of the jobs that are not taken: their number, their bytes, and the place of the first.
+	live, liveBytes, head int
+	thinning              bool // it is in State.sparse
+}
+
+func (s *State) newSlab(l *Lane, jobs, bytes int) *jobSlab {
+	return &jobSlab{
+		jobs: slices.Grow([]shelved(nil), jobs), bytes: slices.Grow([]byte(nil), bytes),
+		lane: l, progress: &s.noProgress,
+	}
+}
+
+// shelvable reports whether a slab's record can say everything about the job, and nothing points to
+// it. The records of a lane that moves have trails.
+func (j *Job) shelvable() bool {
+	return j.State == Ready && j.untried() && !j.Dropped && j.WakeAt == 0 && j.Spec.Deadline == 0 &&
+		j.Spec.Links == nil && j.ownBytes() <= shelvedBytesMax && !j.Lane.watched()
+}
+
+// ownBytes is what a job has that others do not share.
+func (j *Job) ownBytes() int { return len(j.Spec.Content) + len(j.Spec.Key) }
+
+// onShelf reports whether j is the copy of a shelved job.
+func (j *Job) onShelf() bool { return j.position < 0 }
+
+func (b *jobSlab) fits(j *Job) bool {
+	return len(b.jobs) < min(cap(b.jobs), slab.RecordsMax) && len(b.bytes)+j.ownBytes() <= cap(b.bytes)
+}
+
+// put appends a job that fits, and is later than all others of the slab.
+//
+//nolint:gosec // the bounds of a slab keep these numbers small
+func (b *jobSlab) put(j *Job) {
+	shape := slices.Index(b.shapes, j.Spec.shape)
+	if shape < 0 {
+		shape, b.shapes = len(b.shapes), append(b.shapes, j.Spec.shape)
+	}
+	b.jobs = append(b.jobs, shelved{
+		id: j.ID, body: j.BodyHash, seq: j.Seq, created: j.Created, written: j.written,
+		at: uint16(len(b.bytes)), content: uint16(len(j.Spec.Content)), key: uint16(len(j.Spec.Key)),
+		shape: uint8(shape), packed: j.packed,
+	})
+	b.bytes = append(append(b.bytes, j.Spec.Content...), j.Spec.Key...)
+	b.live++
+	b.liveBytes += j.ownBytes()
+}
+
+// position returns what stands for a record in State.jobs.
+func (b *jobSlab) position(at int) int32 { return ^(int32(b.first) + int32(at)) } //nolint:gosec // a place
+
+// sparse reports whether the slab takes more memory than its jobs are counted for.
+func (b *jobSlab) sparse() bool {
+	return cap(b.bytes)+cap(b.jobs)*shelvedRecordBytes > b.liveBytes+b.live*jobOverheadBytes
+}
+
+func (b *jobSlab) firstSeq() uint64 { return b.jobs[0].seq }
+func (b *jobSlab) lastSeq() uint64  { return b.jobs[len(b.jobs)-1].seq }
+
+// from returns the place of the first record numbered so or above.
+func (b *jobSlab) from(seq uint64) int {
+	at, _ := slices.BinarySearchFunc(b.jobs, seq, func(r shelved, seq uint64) int {
+		return cmp.Compare(r.seq, seq)
+	})
+	return at
+}
+
+// spot is the place of a shelved job. The zero value is none.
+type spot struct {
+	slab *jobSlab
+	at   int
+}
+
+// spotOf returns the place that a negative position stands for.
+func (s *State) spotOf(position int32) spot {
+	b, at := s.slabs.At(slab.Ref(^position))
+	return spot{b, at}
+}
+
+func (p spot) record() *shelved { return &p.slab.jobs[p.at] }
+
+// read makes j a copy of the job, and returns it. The copy's content is the slab's own.
+func (p spot) read(j *Job) *Job {
+	b, r := p.slab, p.record()
+	var content Content
+	end := r.at + r.content
+	if r.content > 0 {
+		content = b.bytes[r.at:end:end]
+	}
+	*j = Job{
+		Progress: b.progress, ID: r.id, Seq: r.seq, Lane: b.lane, BodyHash: r.body, State: Ready,
+		Spec:   JobSpec{b.shapes[r.shape], content, string(b.bytes[end:][:r.key])},
+		packed: r.packed, written: r.written, Created: r.created, position: b.position(p.at),
+	}
+	return j
+}
+
+// shelve puts a job that was just accepted into a slab and the index by id, if its lane has a
+// backlog. It leaves j as the job's copy.
+func (s *State) shelve(j *Job) bool {
+	l := j.Lane
+	if l.counts[Ready] < s.shelveFrom || !j.shelvable() || s.slabs.Full() {
+		return false
+	}
+	b := l.shelf.before(math.MaxUint64)
+	if b != nil && !b.fits(j) {
+		s.thinLater(b)
+		b = nil
+	}
+	j.written = uint32(s.generation) //nolint:gosec // as in admit
+	if b != nil {
+		b.put(j)
+		l.shelved++
+	} else {
+		// It is sized for jobs like those that wait, and for a part of their number.
+		each := max(1, int(l.liveBytes/max(1, l.liveJobs))-jobOverheadBytes)
+		jobs := min(max(slabJobsMin, int(l.counts[Ready]/4)), slab.RecordsMax, slabBytesMax/each)
+		b = s.newSlab(l, max(1, jobs), max(j.ownBytes(), jobs*each))
+		b.put(j)
+		s.addSlab(b)
+	}
+	j.position = b.position(len(b.jobs) - 1)
+	s.jobs.Add(tagOf(s.seed, j.ID), j.position)
+	return true
+}
+
+// addSlab puts a slab that has jobs on its lane's shelf.
+func (s *State) addSlab(b *jobSlab) {
+	s.ownContents(b.lane)
+	b.first = s.slabs.Add(b)
+	b.lane.shelf.put(b.firstSeq(), b)
+	b.lane.shelved += b.live
+}
+
+// unshelve makes the copy of a shelved job its record. It does nothing to any other job. Further
+// copies of the job must not be used afterwards.
+func (s *State) unshelve(j *Job) {
+	if !j.onShelf() {
+		return
+	}
+	was, p := j.position, s.spotOf(j.position)
+	b, l := p.slab, j.Lane
+	if b == nil || p.record().taken || p.record().id != j.ID {
+		panic("engine: changing an outdated copy of job " + j.ID.String())
+	}
+	p.record().taken = true
+	j.written, j.Spec.Content = p.record().written, j.Spec.Content.clone()
+	s.list(j)
+	s.jobs.Change(tagOf(s.seed, j.ID), was, j.position)
+
+	l.shelved--
+	b.liveBytes -= j.ownBytes()
+	if b.live--; b.live == 0 {
+		l.shelf.take(b.firstSeq())
+		s.slabs.Remove(b.first)
+		return
+	}
+	for b.jobs[b.head].taken {
+		b.head++
+	}
+	s.thinLater(b)
+}
+
+// thinLater notes a slab that is sparse. Its jobs cannot leave at once: the caller may have copies.
+func (s *State) thinLater(b *jobSlab) {
+	if !b.thinning && b.sparse() {
+		b.thinning = true
+		s.sparse = append(s.sparse, b)
+	}
+}
+
+// thin empties some sparse slabs, so that a few old jobs do not keep the memory of many. It comes at
+// the end of Apply.
+func (s *State) thin() {
+	for moved := 0; moved < thinJobsMax && len(s.sparse) > 0; moved++ {
+		b := s.sparse[len(s.sparse)-1]
+		if b.live == 0 {
+			takeLast(&s.sparse)
+			continue
+		}
+		s.unshelve(spot{b, b.head}.read(&Job{}))
+	}
+}

@@ -1,0 +1,194 @@
+package engine_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"runtime"
+	"runtime/metrics"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// backlog is a state with shelves beside one without. Both get the same entries.
+type backlog struct {
+	t             *testing.T
+	d             *rand.Rand
+	with, without *engine.State
+	jobs, front   uint64 // submitted, and the next to be granted
+}
+
+func (b *backlog) submission(n uint64) *engine.SubmitFact {
+	size := []int{0, 10, 200, 200, 200, 200, 1500, 3000}[n*7919%8]
+	if n/500%2 == 0 {
+		size = 200 // so that some slabs are full
+	}
+	data := bytes.Repeat([]byte{byte(n)}, size)
+	f := &engine.SubmitFact{
+		ID: crowdID(n), Tenant: crowdTenant(n / 300 % 2), Class: cell.ClassBatch, Packed: n%5 != 0,
+		BodyHash: [16]byte{byte(n)},
+		Spec: engine.Spec{
+			Operation: cell.Operation(fmt.Sprint("op-", n%3)), Retention: time.Minute,
+			Content: engine.Parts{Payload: engine.Payload{Kind: engine.PayloadData, Data: data}}.Pack(),
+		},
+	}
+	if n%4 != 0 {
+		f.Spec.Key = fmt.Sprint("key-", n)
+	}
+	switch n % 97 {
+	case 1:
+		f.Spec.Deadline = start + 1000*second
+	case 2:
+		f.Spec.Keys = []cell.ConcurrencyKey{{Key: "account", Max: 2}}
+	}
+	return f
+}
+
+func (b *backlog) fact(rising bool) engine.Fact {
+	n := b.d.Uint64N(b.jobs + 1)
+	tenant := b.submission(n).Tenant
+	switch roll := b.d.IntN(100); {
+	case roll < 5 || rising && roll < 80:
+		b.jobs++
+		return b.submission(b.jobs)
+	case roll < 8 || roll == 80:
+		return b.submission(n) // a repetition
+	case roll < 10 || roll == 81:
+		return &engine.PriorityFact{ID: crowdID(n), Tenant: tenant, Priority: 1}
+	case roll%2 == 0:
+		return &engine.CancelFact{ID: crowdID(n), Tenant: tenant}
+	default:
+		b.front = min(b.front+1, b.jobs)
+		return &engine.GrantFact{ID: crowdID(b.front), Lease: engine.Lease{Session: "s"}}
+	}
+}
+
+// apply goes through the log's bytes, and overwrites them afterwards, as the log's owner may.
+func (b *backlog) apply(facts ...engine.Fact) {
+	var results []string
+	for _, s := range []*engine.State{b.with, b.without} {
+		data := engine.AppendEntry(nil, &engine.Entry{Time: start, Facts: facts})
+		e, err := engine.DecodeEntry(data)
+		if err != nil {
+			b.t.Fatal(err)
+		}
+		var seen []string
+		a := s.ApplyObserved(s.Index()+1, e, func(_ engine.Fact, j *engine.Job) {
+			if j != nil {
+				seen = append(seen, fmt.Sprint(j.ID, j.State, j.Bytes()))
+			}
+		})
+		results = append(results, fmt.Sprint(a.Results, seen))
+		if s == b.with {
+			clear(data)
+		}
+	}
+	if results[0] != results[1] {
+		b.t.Fatalf("with shelves %s\nwithout %s", results[0], results[1])
+	}
+}
+
+// orders returns a lane's jobs as each way of reading finds them.
+func orders(l *engine.Lane) (after, listed, walked []uint64) {
+	for j := l.After(0); j != nil; j = l.After(j.Seq) {
+		after = append(after, j.Seq)
+	}
+	l.List(0, func(j *engine.Job) bool {
+		listed = append(listed, j.Seq)
+		return true
+	})
+	slices.Reverse(listed)
+	var w engine.Walk
+	for j := w.Next(l); j != nil; j = w.Next(l) {
+		walked = append(walked, j.Seq)
+	}
+	return after, listed, walked
+}
+
+func (b *backlog) compare() {
+	if err := b.with.Check(); err != nil || b.with.Hash() != b.without.Hash() {
+		b.t.Fatalf("the states differ, or: %v", err)
+	}
+	for _, l := range b.with.Lanes() {
+		want, _, _ := orders(b.without.Lane(l.ID))
+		after, listed, walked := orders(l)
+		if !slices.Equal(after, want) || !slices.Equal(listed, want) || !slices.Equal(walked, want) {
+			b.t.Fatalf("%v has %d jobs; found %d, listed %d, walked %d",
+				l.ID, len(want), len(after), len(listed), len(walked))
+		}
+	}
+}
+
+// TestShelvesChangeNothing lets a backlog rise and fall during snapshots and inspections. Each round
+// goes on from the state that was restored in the one before.
+func TestShelvesChangeNothing(t *testing.T) {
+	b := &backlog{
+		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newCrowd(t, 0).s, without: newCrowd(t, 0).s,
+	}
+	b.without.ShelveNone()
+	restoredShelved := 0
+	for round := range 9 {
+		want, inspection := b.with.Hash(), b.with.Inspect()
+		snapshot, err := b.with.BeginSnapshot()
+		var saved []byte
+		for step, inspected := 0, false; step < 200 || err == nil || !inspected; step++ {
+			facts := make([]engine.Fact, 1+b.d.IntN(30))
+			for i := range facts {
+				facts[i] = b.fact(round%3 != 2)
+			}
+			b.apply(facts...)
+			if saved, err = snapshot.Next(saved); err != nil && !errors.Is(err, io.EOF) {
+				t.Fatal(err)
+			}
+			inspected = inspected || inspection.Step(200, func(*engine.Job) error { return nil })
+		}
+		marked, err := engine.RestoreParallel(engine.DefaultLimits(), bytes.NewReader(saved), atOnce)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(marked.Check(), inspection.Err()); err != nil || marked.Hash() != want {
+			t.Fatalf("round %d: the snapshot is not of its mark, or: %v", round, err)
+		}
+		b.compare()
+		b.with, err = engine.Restore(engine.DefaultLimits(), bytes.NewReader(snapshotOf(t, b.with)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.compare()
+		restoredShelved = max(restoredShelved, min(marked.Shelved(), b.with.Shelved()))
+	}
+	if restoredShelved < 2000 {
+		t.Errorf("at most %d jobs were restored into slabs", restoredShelved)
+	}
+}
+
+// scannedBytes returns how much of the heap the garbage collector looks through.
+func scannedBytes() int64 {
+	runtime.GC()
+	sample := []metrics.Sample{{Name: "/gc/scan/heap:bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64()) //nolint:gosec // below 2^63
+}
+
+func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
+	const jobs = 100_000
+	c := newCrowd(t, 0)
+	before := scannedBytes()
+	c.submitPlain(0, jobs)
+	for _, when := range []string{"submitted", "restored"} {
+		if each := (scannedBytes() - before) / jobs; each > 4 {
+			t.Errorf("the collector looks through %d bytes for each job that was %s", each, when)
+		}
+		var err error
+		c.s, err = engine.Restore(engine.DefaultLimits(), bytes.NewReader(snapshotOf(t, c.s)))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}

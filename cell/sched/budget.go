@@ -319,7 +319,7 @@ type BudgetWait struct {
 // ExplainBudget makes a budget the reason in w, if the job waits for one. It is for jobs that only
 // their tenant's own workers run, of which Explain says no more than that nobody offers them.
 func (s *Scheduler) ExplainBudget(id cell.JobID, w *Why) {
-	if j := s.jobs.get(id); j != nil {
+	if j := s.job(id); j != nil {
 		s.explainBudget(w, j)
 	}
 }

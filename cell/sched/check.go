@@ -68,7 +68,7 @@ func (s *Scheduler) CheckJob(id cell.JobID) error {
 
 // checkJobs: every job waits, or is held, or both because its lease has yet to be dropped; and then it is in no queue.
 func (s *Scheduler) checkJobs(f *faults) {
-	waiting := 0
+	waiting := s.shelves.byID.Len()
 	for j := range s.jobs.all() {
 		s.checkJob(f, j)
 		if j.waits() {
@@ -340,7 +340,8 @@ func (s *Scheduler) checkQueue(f *faults, t *tenant, q *queue, refs map[*key]int
 		}
 	}
 	for _, st := range q.strands() {
-		jobs += st.jobs.len()
+		jobs += st.len()
+		s.checkShelf(f, st)
 		f.err(st.jobs.check("jobs of a strand"))
 		for _, j := range st.jobs.all() {
 			if j.strand != st || (s.everybody == nil && j.owner != t) || st.queue != q {

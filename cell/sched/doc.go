@@ -54,7 +54,8 @@
 // call follows them only so far (see pending.go). Nothing is allocated for a job that comes, runs and ends in a steady state.
 //
 // What concerns every tenant, such as a new offer set, is done a bounded part at each instant (see
-// chores). A waiting job takes about 150 bytes, and no call copies a backlog (see pile and index).
+// chores). A job of a backlog takes about 75 bytes (see shelf.go), any other about 150, and no call
+// copies a backlog (see pile and index).
 //
 // # Invariants
 //

@@ -79,7 +79,7 @@ func (s *Scheduler) Explain(now cell.Instant, id cell.JobID) (Why, bool) {
 	if !ok {
 		return Why{}, false
 	}
-	j := s.jobs.get(id)
+	j := s.job(id)
 	w := Why{Place: place}
 	if j.parked {
 		w.Reason, w.Holders = ReasonStopping, []cell.JobID{id}

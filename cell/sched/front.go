@@ -23,6 +23,7 @@ func (s *Scheduler) Front(id cell.Lane, n int) []cell.JobID {
 	n = min(n, FrontMax)
 	f := front{scheduler: s, taken: map[*key]int64{}, seen: map[waitID]bool{}}
 	for _, q := range t.lanes[id.Class.Index()].queues {
+		s.unshelveFront(&q.bare, n)
 		f.strand(&q.awake, 0)
 	}
 	var ids []cell.JobID
@@ -32,6 +33,18 @@ func (s *Scheduler) Front(id cell.Lane, n int) []cell.JobID {
 		}
 	}
 	return ids
+}
+
+// unshelveFront sees to it that the first n jobs of a strand are in its heap. Mostly they are.
+func (s *Scheduler) unshelveFront(st *strand, n int) {
+	for st.shelf != nil {
+		b := st.shelf.slabs[0]
+		p := position{of: b.jobs[b.head].place(), left: 2*n + 1}
+		if p.jobs(st, 0); p.before >= int64(n) {
+			return
+		}
+		s.unshelve(b, b.head)
+	}
 }
 
 // front walks a lane's heaps in order without changing them: an element of a binary heap comes before what is below it, so that only what is below

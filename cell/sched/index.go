@@ -28,15 +28,22 @@ type shard struct {
 	used   int
 }
 
-// locate returns an id's shard and its hash there.
-func (x *index) locate(id cell.JobID) (*shard, uint32) {
+func (x *index) hash(id cell.JobID) uint64 {
 	const odd = 0x9e3779b97f4a7c15 // 2^64 by the golden ratio
 	mix := func(v uint64) uint64 {
 		high, low := bits.Mul64(v, odd)
 		return high ^ low
 	}
 	h := mix(mix(binary.BigEndian.Uint64(id[:8])^x.seed) ^ binary.BigEndian.Uint64(id[8:]))
-	h = mix(h)
+	return mix(h)
+}
+
+// tag returns what a shelved job is found by.
+func (x *index) tag(id cell.JobID) uint32 { return max(1, uint32(x.hash(id))) } //nolint:gosec // the low half
+
+// locate returns an id's shard and its hash there.
+func (x *index) locate(id cell.JobID) (*shard, uint32) {
+	h := x.hash(id)
 	return &x.shards[h>>(64-shardBits)], uint32(h) | 1<<31 //nolint:gosec // the low half
 }
 

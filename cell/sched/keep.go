@@ -331,7 +331,7 @@ func (s *Scheduler) refusesLong(j *job, set drr.SetID) bool {
 // Keeps reports whether slots of an offer set's workers that take these classes are kept from a job
 // that waits, because short ones come and it is none.
 func (s *Scheduler) Keeps(id cell.JobID, offer OfferID, classes [2]bool) bool {
-	j, c := s.jobs.get(id), s.crewOf(offer, classes)
+	j, c := s.job(id), s.crewOf(offer, classes)
 	if j == nil || j.strand == nil || c == nil || j.strand.queue.length <= c.admits() {
 		return false
 	}

@@ -88,7 +88,7 @@ func compareYoung(a, b *lease) int {
 func (s *Scheduler) Hold(h Held) {
 	s.goOn()
 	t := s.tenant(h.Lane.Tenant)
-	j := s.jobs.get(h.Job)
+	j := s.job(h.Job)
 	switch {
 	case t == nil:
 		panic(fmt.Sprintf("sched: %v is held by tenant %s, which is not known", h.Job, h.Lane.Tenant))

@@ -103,5 +103,5 @@ func (st *strand) aheadOf(j *job) int64 {
 			ahead++
 		}
 	}
-	return int64(n * ahead / samples)
+	return int64(n*ahead/samples + st.shelf.ahead(j)) // shelved jobs have no deadline
 }

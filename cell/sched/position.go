@@ -19,7 +19,7 @@ func (s *Scheduler) ahead(l *lane, j *job, op *operation) (jobs int64, estimated
 		}
 	}
 	if j.strand != nil {
-		p.jobs(j.strand, 0) // whatever blocks them, too
+		p.strand(j.strand) // whatever blocks them, too
 	}
 	for _, q := range queues {
 		p.strands(q, &q.awake, 0)
@@ -56,7 +56,7 @@ func (p *position) strands(q *queue, in *pile[*strand, headOrder], at int) {
 	}
 	if st.keys.full() == nil {
 		if st != p.of.strand {
-			p.jobs(st, 0)
+			p.strand(st)
 		}
 		p.sleepers(q, st)
 	}
@@ -82,6 +82,14 @@ func (p *position) sleepers(q *queue, st *strand) {
 	}
 }
 
+func (p *position) strand(st *strand) {
+	p.jobs(st, 0)
+	if p.left > 0 {
+		n := min(st.shelf.ahead(p.of), p.left)
+		p.before, p.left = p.before+int64(n), p.left-n
+	}
+}
+
 func (p *position) jobs(st *strand, at int) {
 	if at >= st.jobs.len() || p.left <= 0 {
 		return
@@ -104,7 +112,7 @@ type sample struct {
 
 // queue returns about how many of a queue's jobs come first. Of those with keys it takes as many to be blocked as there are strands that are.
 func (x *sample) queue(q *queue, samples int) float64 {
-	bare, keyed := q.bare.jobs.len(), q.size-q.bare.jobs.len()
+	bare, keyed := q.bare.len(), q.size-q.bare.len()
 	n := x.share(&q.bare, max(1, samples*bare/q.size)) * float64(bare)
 	if keyed == 0 {
 		return n
@@ -130,7 +138,8 @@ func (x *sample) share(st *strand, samples int) float64 {
 			before++
 		}
 	}
-	return float64(before) / float64(max(seen, 1))
+	heap := float64(before*st.jobs.len()) / float64(max(seen, 1))
+	return (heap + float64(st.shelf.ahead(x.of))) / float64(max(st.len(), 1))
 }
 
 // begin returns where to begin in n things, and how far to step, to look at so many. It begins elsewhere each time: of many heaps of which one job

@@ -43,6 +43,7 @@ func TestPositions(t *testing.T) {
 				t.Fatal(err)
 			}
 			s.Resize(100, 100)
+			var all []*job
 			for i := range uint64(jobs) {
 				it := Item{
 					Lane: cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, Operation: operations[rng.IntN(len(operations))], Seq: i + 1,
@@ -58,15 +59,16 @@ func TestPositions(t *testing.T) {
 				if _, err := s.Add(it); err != nil {
 					t.Fatal(err)
 				}
+				all = append(all, &job{ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority})
 			}
 			estimated := 0
-			for j := range s.jobs.all() {
+			for _, j := range all {
 				id := j.ID
 				if binary.BigEndian.Uint64(id[:])%97 != 0 {
 					continue
 				}
 				want := int64(1)
-				for o := range s.jobs.all() {
+				for _, o := range all {
 					if o.before(j) {
 						want++
 					}

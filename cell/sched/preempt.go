@@ -103,10 +103,10 @@ func (s *Scheduler) runnableOf(l *lane) int64 {
 				keyed = max(keyed, 1)
 			}
 		case q.top == &q.bare:
-			plain += int64(q.bare.jobs.len())
+			plain += int64(q.bare.len())
 		default:
 			// Of queues with keys one counts: they may share them.
-			keyed = max(keyed, min(int64(q.top.jobs.len()), q.top.keys.left()))
+			keyed = max(keyed, min(int64(q.top.len()), q.top.keys.left()))
 		}
 	}
 	if s.everybody != nil {

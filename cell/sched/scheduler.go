@@ -23,8 +23,9 @@ type Scheduler struct {
 	keep        keep
 	budgets     budgets
 
-	jobs     index // that wait or are held
-	waiting  int   // jobs
+	jobs     index // that wait or are held, but for those on shelves
+	shelves  shelves
+	waiting  int // jobs
 	offers   offers
 	runnable runnable
 	sideline sideline
@@ -67,7 +68,7 @@ func New(cfg Config, now cell.Instant) (*Scheduler, error) {
 	s := &Scheduler{
 		cfg: cfg, now: now, tree: t, turns: t, waits: map[waitID]*wait{}, chores: freshChores(),
 	}
-	s.jobs.seed = uint64(now)
+	s.jobs.seed, s.shelves.heapJobs = uint64(now), heapJobs
 	t.WatchLimits(s.noteLimit, s.noteOrganization)
 	s.bulkheads.cfg = cfg.Bulkheads
 	s.lending.began = now
@@ -126,10 +127,10 @@ func (s *Scheduler) Advance(now cell.Instant) {
 // Add makes a job wait for its turn; false when one of its id waits already, which is left as it is. A job that is held still waits for its
 // lease to be dropped first. It returns a *cell.FieldError when the tenant is not known, or the job is held in another lane.
 func (s *Scheduler) Add(it Item) (bool, error) {
-	j := s.jobs.get(it.ID)
-	if j != nil && j.waits() {
+	if s.Waits(it.ID) {
 		return false, nil
 	}
+	j := s.jobs.get(it.ID)
 	s.goOn()
 	t := s.tenant(it.Lane.Tenant)
 	if t == nil {
@@ -148,17 +149,19 @@ func (s *Scheduler) Add(it Item) (bool, error) {
 	if j != nil {
 		s.describe(j, &it, s.offers.known(it.Operation))
 		j.parked = true
-	} else {
-		j = s.newJob(t, &it, s.operation(it.Operation))
-		s.enqueue(j)
+		s.beginWait(j)
+		return true, nil
 	}
+	j = s.newJob(t, &it, s.operation(it.Operation))
+	s.enqueue(j)
 	s.beginWait(j)
+	s.shelve(j)
 	return true, nil
 }
 
 // Remove takes a job out that waits; false when it does not. A lease of it lives on.
 func (s *Scheduler) Remove(id cell.JobID) bool {
-	j := s.jobs.get(id)
+	j := s.job(id)
 	if j == nil || !j.waits() {
 		return false
 	}
@@ -169,8 +172,11 @@ func (s *Scheduler) Remove(id cell.JobID) bool {
 
 // Waits reports whether the job waits for its turn.
 func (s *Scheduler) Waits(id cell.JobID) bool {
-	j := s.jobs.get(id)
-	return j != nil && j.waits()
+	if j := s.jobs.get(id); j != nil {
+		return j.waits()
+	}
+	b, _ := s.shelvedAt(id)
+	return b != nil
 }
 
 // Len returns how many jobs wait.

@@ -136,7 +136,7 @@ func (k *key) sleepers() int64 {
 	for _, w := range k.waits[:min(len(k.waits), headsSeen)] {
 		seen, jobs := min(w.strands.len(), headsSeen), 0
 		for _, st := range w.strands.some(seen) {
-			jobs += st.jobs.len()
+			jobs += st.len()
 		}
 		n += int64(jobs * w.strands.len() / seen)
 	}

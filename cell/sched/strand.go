@@ -8,14 +8,17 @@ type strand struct {
 	queue  *queue
 	keys   keySet
 	jobs   pile[*job, laneOrder]
-	asleep *wait // nil while it is awake
-	gate   *gate // nil until one of its keys is full
-	at     int32 // in queue.awake or asleep.strands
+	shelf  *shelf // its other jobs; nil for none
+	asleep *wait  // nil while it is awake
+	gate   *gate  // nil until one of its keys is full
+	at     int32  // in queue.awake or asleep.strands
 	// topAt is its places in its keys' tops while it is the queue's top.
 	topAt [len(keySet{})]int32
 }
 
 func (st *strand) head() *job { return st.jobs.first() }
+
+func (st *strand) len() int { return st.jobs.len() + st.shelf.len() }
 
 // headOrder is the order of strands by their best jobs.
 type headOrder struct{}
@@ -114,6 +117,7 @@ func (s *Scheduler) pull(j *job) {
 	q := st.queue
 	head := st.head() == j
 	st.jobs.remove(j)
+	s.refill(st)
 	j.strand = nil
 	q.grow(-1)
 	empty := st.jobs.len() == 0

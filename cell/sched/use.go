@@ -61,7 +61,7 @@ type Place struct {
 
 // Place returns where a job stands that waits; false when it does not. What it takes does not grow with how many jobs wait.
 func (s *Scheduler) Place(id cell.JobID) (Place, bool) {
-	j := s.jobs.get(id)
+	j := s.job(id)
 	if j == nil || !j.waits() {
 		return Place{}, false
 	}

@@ -27,13 +27,16 @@ type watch struct {
 func (s *Scheduler) Backdate(id cell.JobID, ready cell.Instant, part cell.WaitPart) {
 	if j := s.jobs.get(id); j != nil && j.mark != nil {
 		j.earlier, j.earlierPart = j.mark.sums.at.Sub(min(ready, s.now)), part
+	} else if b, at := s.shelvedAt(id); b != nil && !s.cfg.WaitsOff {
+		r := &b.jobs[at]
+		r.earlier, r.earlierPart = b.marks[r.mark].sums.at.Sub(min(ready, s.now)), part
 	}
 }
 
 // Waited returns a job's wait until the latest time that the scheduler was told; false when it
 // does not wait, or waits are not measured.
 func (s *Scheduler) Waited(id cell.JobID) (w cell.Wait, ok bool) {
-	j := s.jobs.get(id)
+	j := s.job(id)
 	if j == nil || j.mark == nil {
 		return w, false
 	}
@@ -86,7 +89,7 @@ func (s *Scheduler) beginWait(j *job) {
 	}
 	behind := 0
 	if j.strand != nil && j.Priority <= 0 {
-		behind = max(j.strand.jobs.len(), j.strand.queue.awake.len()) - 1
+		behind = max(j.strand.len(), j.strand.queue.awake.len()) - 1
 	}
 	j.mark = s.markAt(s.gateOf(j), behind)
 	j.earlier = j.mark.sums.at.Sub(s.now)

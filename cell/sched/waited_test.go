@@ -97,6 +97,7 @@ func (d *diary) begin() {
 	cfg.Bulkheads[1].LendablePercent = oneOf[int64](d.rng, 0, 100)
 	s, err := New(cfg, 1000*second)
 	d.must(err)
+	s.shelves.heapJobs = 1
 	d.Scheduler, d.pages = s, map[cell.JobID]*page{}
 	d.setOrganization()
 	for n := range diaryTenants {
@@ -266,7 +267,7 @@ func (d *diary) workersOf(it *Item) (all, free []*diaryWorker) {
 
 // reasonFor goes by what Explain looks at, and by no gate.
 func (d *diary) reasonFor(it *Item) cell.WaitPart {
-	j := d.jobs.get(it.ID)
+	j := d.job(it.ID)
 	if j.parked {
 		return cell.WaitStopping
 	}

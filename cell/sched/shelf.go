@@ -1,0 +1,263 @@
+package sched
+
+import (
+	"iter"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/slab"
+)
+
+// A long strand shelves the plain jobs that come last in its order: it keeps them in slabs, which
+// the garbage collector does not walk, and which cost no comparisons. A job leaves its slab when it
+// nears the front, or when a call is about it. The strand's head is always in its heap.
+
+const (
+	// heapJobs is how many jobs a strand keeps in its heap before it shelves any: all that Oldest
+	// looks at.
+	heapJobs    = headsSeen + 1
+	slabJobsMin = 16
+	// A slab with less than one job in sparsePart places gives them to the heap.
+	sparsePart = 4
+	// slabsSeen bounds the slabs that an estimate looks at.
+	slabsSeen = 256
+)
+
+// shelved is the record of a job in a slab. It must have no pointers.
+type shelved struct {
+	id                       cell.JobID
+	seq                      uint64
+	created                  cell.Instant
+	earlier                  time.Duration
+	priority, delayed, bytes int32
+	mark                     uint8 // in its slab's marks
+	earlierPart              cell.WaitPart
+	counted                  bool
+	taken                    bool // it has left the slab
+}
+
+// place returns as much of the job as its place in the order depends on.
+func (r *shelved) place() *job {
+	return &job{ID: r.id, Seq: r.seq, Created: r.created, Priority: r.priority}
+}
+
+// jobSlab is shelved jobs in their strand's order. Records never move.
+type jobSlab struct {
+	jobs   []shelved
+	marks  []*mark
+	strand *strand
+	first  slab.Ref
+	// Of the jobs that are not taken: their number, and the place of the first.
+	live, head int
+}
+
+func (b *jobSlab) last() *shelved { return &b.jobs[len(b.jobs)-1] }
+
+// shelf is the slabs of a strand, in its order. A nil one is empty.
+type shelf struct {
+	slabs []*jobSlab
+	jobs  int
+}
+
+func (f *shelf) len() int {
+	if f == nil {
+		return 0
+	}
+	return f.jobs
+}
+
+// all yields the jobs in their order.
+func (f *shelf) all() iter.Seq[*shelved] {
+	return func(yield func(*shelved) bool) {
+		for i := 0; f != nil && i < len(f.slabs); i++ {
+			b := f.slabs[i]
+			for at := b.head; at < len(b.jobs); at++ {
+				if !b.jobs[at].taken && !yield(&b.jobs[at]) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// ahead returns how many of its jobs come before j. Of very many it is an estimate.
+func (f *shelf) ahead(j *job) int {
+	if f == nil {
+		return 0
+	}
+	end := sort.Search(len(f.slabs), func(i int) bool { return !f.slabs[i].last().place().before(j) })
+	if end == len(f.slabs) {
+		return f.jobs
+	}
+	jobs, seen := 0, min(end, slabsSeen)
+	for i := range seen {
+		jobs += f.slabs[i*end/seen].live
+	}
+	jobs = jobs * end / max(seen, 1)
+	for b, at := f.slabs[end], 0; b.jobs[at].place().before(j); at++ {
+		if !b.jobs[at].taken {
+			jobs++
+		}
+	}
+	return min(jobs, f.jobs)
+}
+
+// shelves is the slabs of all strands.
+type shelves struct {
+	slabs    slab.Table[jobSlab]
+	byID     slab.Index[slab.Ref]
+	heapJobs int // see the constant
+}
+
+// shelvedAt returns the slab and the place of a job, and nil when it is not shelved.
+func (s *Scheduler) shelvedAt(id cell.JobID) (*jobSlab, int) {
+	x := &s.shelves
+	if x.byID.Len() == 0 {
+		return nil, 0
+	}
+	ref, found := x.byID.Find(s.jobs.tag(id), func(ref slab.Ref) bool {
+		b, at := x.slabs.At(ref)
+		return b.jobs[at].id == id
+	})
+	if !found {
+		return nil, 0
+	}
+	return x.slabs.At(ref)
+}
+
+// job returns the job of an id, or nil. One that is shelved leaves its slab.
+func (s *Scheduler) job(id cell.JobID) *job {
+	if j := s.jobs.get(id); j != nil {
+		return j
+	}
+	b, at := s.shelvedAt(id)
+	if b == nil {
+		return nil
+	}
+	j := s.unshelve(b, at)
+	for b.live > 0 && b.live*sparsePart < cap(b.jobs) {
+		s.unshelve(b, b.head)
+	}
+	return j
+}
+
+// shelve moves a job that was just added from its strand's heap to a slab, if it can go there.
+// Under FIFO a strand has the jobs of all tenants, and a record does not say whose it is.
+func (s *Scheduler) shelve(j *job) {
+	st, x := j.strand, &s.shelves
+	if st.jobs.len() <= x.heapJobs || j.extras != nil || j.Sidelined || j.fifo || st.head() == j ||
+		x.slabs.Full() {
+		return
+	}
+	// A shelf is for the usual priority: one job of a lower one would close it to all that follow.
+	usual := st.jobs.at(st.jobs.len() / 2).Priority
+	if st.shelf != nil {
+		usual = st.shelf.slabs[0].last().priority
+	}
+	if j.Priority != usual {
+		return
+	}
+	if st.shelf == nil {
+		st.shelf = &shelf{}
+	}
+	var b *jobSlab
+	if n := len(st.shelf.slabs); n > 0 {
+		if b = st.shelf.slabs[n-1]; !b.last().place().before(j) {
+			return
+		}
+	}
+	if b == nil || len(b.jobs) == min(cap(b.jobs), slab.RecordsMax) {
+		jobs := min(max(slabJobsMin, st.len()/sparsePart), slab.RecordsMax)
+		b = &jobSlab{jobs: slices.Grow([]shelved(nil), jobs), strand: st}
+		b.first = x.slabs.Add(b)
+		st.shelf.slabs = append(st.shelf.slabs, b)
+	}
+	if n := len(b.marks); n == 0 || b.marks[n-1] != j.mark {
+		b.marks = append(b.marks, j.mark)
+	}
+	x.byID.Add(s.jobs.tag(j.ID), b.first+slab.Ref(len(b.jobs))) //nolint:gosec // a place
+	b.jobs = append(b.jobs, shelved{
+		id: j.ID, seq: j.Seq, created: j.Created, priority: j.Priority, delayed: j.Delayed,
+		bytes: j.bytes, counted: j.counted, earlier: j.earlier, earlierPart: j.earlierPart,
+		mark: uint8(len(b.marks) - 1), //nolint:gosec // no more than places
+	})
+	b.live++
+	st.shelf.jobs++
+	st.jobs.remove(j)
+	s.jobs.remove(j)
+	*j = job{}
+	s.spareJobs.put(j)
+}
+
+// unshelve moves a job from a slab to its strand's heap.
+func (s *Scheduler) unshelve(b *jobSlab, at int) *job {
+	r, st, j := &b.jobs[at], b.strand, s.spareJobs.get()
+	*j = job{
+		ID: r.id, Seq: r.seq, Created: r.created, Priority: r.priority, Delayed: r.delayed,
+		bytes: r.bytes, counted: r.counted, earlier: r.earlier, earlierPart: r.earlierPart,
+		mark: b.marks[r.mark], strand: st, operation: st.queue.operation,
+		owner: st.queue.lane.owner, class: st.queue.lane.class,
+	}
+	s.shelves.byID.Remove(s.jobs.tag(r.id), b.first+slab.Ref(at)) //nolint:gosec // a place
+	s.jobs.add(j)
+	st.jobs.push(j)
+
+	r.taken = true
+	b.live--
+	f := st.shelf
+	switch f.jobs--; {
+	case b.live > 0:
+		for b.jobs[b.head].taken {
+			b.head++
+		}
+		return j
+	case f.jobs == 0:
+		st.shelf = nil
+	case f.slabs[0] == b:
+		f.slabs[0], f.slabs = nil, f.slabs[1:]
+	default:
+		i := slices.Index(f.slabs, b)
+		f.slabs = slices.Delete(f.slabs, i, i+1)
+	}
+	s.shelves.slabs.Remove(b.first)
+	return j
+}
+
+// refill takes the next job off a strand's shelf when one has left its heap, if the heap is short or
+// the job is the new head.
+func (s *Scheduler) refill(st *strand) {
+	if st.shelf == nil {
+		return
+	}
+	b := st.shelf.slabs[0]
+	if st.jobs.len() < max(1, s.shelves.heapJobs) || b.jobs[b.head].place().before(st.head()) {
+		s.unshelve(b, b.head)
+	}
+}
+
+// checkShelf: a strand's shelved jobs are in order behind its head, counted, and found by their ids.
+func (s *Scheduler) checkShelf(f *faults, st *strand) {
+	if st.shelf == nil {
+		return
+	}
+	jobs, last := 0, st.head()
+	for r := range st.shelf.all() {
+		if b, at := s.shelvedAt(r.id); b == nil || &b.jobs[at] != r || b.strand != st ||
+			s.jobs.get(r.id) != nil {
+			f.add("%v is shelved, and not found there by its id", r.id)
+		}
+		if last == nil || !last.before(r.place()) {
+			f.add("%v is out of order on its shelf", r.id)
+		}
+		jobs, last = jobs+1, r.place()
+	}
+	live := 0
+	for _, b := range st.shelf.slabs {
+		live += b.live
+	}
+	if jobs == 0 || jobs != live || jobs != st.shelf.jobs {
+		f.add("a shelf has %d jobs, and counts %d and %d", jobs, live, st.shelf.jobs)
+	}
+}

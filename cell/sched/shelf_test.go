@@ -1,0 +1,114 @@
+package sched
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"runtime"
+	"runtime/metrics"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func backlogScheduler(t *testing.T) *Scheduler {
+	t.Helper()
+	s, err := New(DefaultConfig(), 1)
+	if err == nil {
+		err = s.SetTenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func backlogItem(n int) Item {
+	it := Item{Lane: laneOf("a"), Operation: "op", Seq: uint64(n), Bytes: int64(n), Delayed: int32(n % 3)}
+	it.Created = cell.Instant(n) * cell.Instant(time.Millisecond)
+	it.ID[0], it.ID[1], it.ID[2] = byte(n), byte(n>>8), byte(n>>16)
+	return it
+}
+
+// TestShelvesChangeNothing runs a scheduler beside one that has no shelves, with a backlog that
+// rises and falls.
+func TestShelvesChangeNothing(t *testing.T) {
+	d := rand.New(rand.NewPCG(1, 2))
+	with, without := backlogScheduler(t), backlogScheduler(t)
+	without.shelves.heapJobs = 1 << 30
+	added, most := 0, 0
+	for step := range 60_000 {
+		roll, next, other := d.IntN(100), backlogItem(added+1), backlogItem(1+d.IntN(added+1))
+		if step/10_000%2 == 1 && roll < 45 {
+			roll = 99
+		}
+		if roll < 5 {
+			next.Priority = d.Int32N(5) - 2
+		}
+		do := func(s *Scheduler) any {
+			s.Advance(next.Created)
+			switch {
+			case roll < 60:
+				ok, _ := s.Add(next)
+				s.Backdate(next.ID, next.Created-cell.Instant(roll), cell.WaitUnknown)
+				return ok
+			case roll < 63:
+				ok, _ := s.Add(other) // it waits already, or runs again
+				return ok
+			case roll < 80:
+				return s.Remove(other.ID)
+			case roll < 81:
+				s.SetPriority(other.ID, int32(step%3-1))
+				return s.Front(other.Lane, FrontMax)
+			}
+			g, ok := s.NextPrivate(next.Created, "a", []cell.Operation{"op"}, [2]bool{true, true})
+			s.Drop(g.Item.ID)
+			return []any{g, ok}
+		}
+		if got, want := do(with), do(without); !reflect.DeepEqual(got, want) {
+			t.Fatalf("step %d, roll %d: %+v, and without shelves %+v", step, roll, got, want)
+		}
+		if roll < 60 {
+			added++
+		}
+		if most = max(most, with.shelves.byID.Len()); step%1000 == 0 {
+			if err := with.Check(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if most < 2000 {
+		t.Errorf("at most %d jobs were shelved", most)
+	}
+}
+
+// scannedBytes returns how much of the heap the garbage collector looks through.
+func scannedBytes() int64 {
+	runtime.GC()
+	sample := []metrics.Sample{{Name: "/gc/scan/heap:bytes"}}
+	metrics.Read(sample)
+	return int64(sample[0].Value.Uint64()) //nolint:gosec // below 2^63
+}
+
+func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
+	const jobs, spared = 200_000, 100
+	s, before := backlogScheduler(t), scannedBytes()
+	for n := range jobs {
+		if _, err := s.Add(backlogItem(n + 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if each := (scannedBytes() - before) / jobs; each > 4 {
+		t.Errorf("the collector looks through %d bytes for each job", each)
+	}
+	for n := range jobs {
+		if n%spared != 0 {
+			s.Remove(backlogItem(n + 1).ID)
+		}
+	}
+	// Jobs that are far apart keep no slab.
+	if slabs := slices.Collect(s.shelves.slabs.All); len(slabs) > 0 || s.Len() != jobs/spared {
+		t.Errorf("%d slabs are kept for %d jobs", len(slabs), s.Len())
+	}
+}

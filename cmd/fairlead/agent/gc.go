@@ -3,60 +3,62 @@ package agent
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"time"
 )
 
-// The garbage collector's settings of a process that runs a cell. Most of what a request allocates is garbage at its end, while the jobs that wait
-// are all of what is kept, so that at the runtime's default a cell with few jobs collects many times a second for a few megabytes each: some 5% of
-// what a submission costs.
+// The garbage collector's settings of a process that runs a cell. The runtime allows garbage in
+// proportion to what is live, but a collection costs in proportion to what has pointers, and a backlog
+// has none. Little garbage means memory that is used again while it is cached, and that the kernel
+// need not provide.
 const (
-	// gcPercentMax is how much garbage may be made before a collection, in percent of what is live, as long as that is little.
-	gcPercentMax = 400
-	// gcGarbageBytes is how much it may be when more is live. It is what lowers the percentage as
-	// the state grows.
+	// gcGarbageBytesMin keeps a small cell from collecting hundreds of times a second.
+	gcGarbageBytesMin = 24 << 20
+	// Garbage may be gcScanFactor times what has pointers, up to gcGarbageBytes. Beyond that it may be
+	// half of it, which decides what a machine has to have.
+	gcScanFactor   = 4
 	gcGarbageBytes = 192 << 20
-	// gcPercentMin is for a large state: it decides what a machine has to have. It can be far below the
-	// runtime's default because most of such a state has no pointers, and is quickly marked.
-	gcPercentMin = 25
-	// gcStep is what the percentage is a multiple of: each change of it stops the world for a moment.
-	gcStep = 5
-	// gcInterval is how often the percentage is set anew. A state cannot grow by much in it.
-	gcInterval = time.Second
+	// The bounds of the percentage. Even memory without pointers has to be swept.
+	gcPercentMin = 5
+	gcPercentMax = 400
 )
 
-// tuneGC sets the garbage collector's percentage until ctx ends, and then as it was. It leaves it alone when the environment says GOGC:
-// the user has decided.
+// tuneGC sets the garbage collector's percentage after each collection until ctx ends, and then as it
+// was. It leaves it alone when the environment says GOGC: the user has decided.
 func tuneGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 	percent := gcPercentMax
 	before := debug.SetGCPercent(percent)
 	defer debug.SetGCPercent(before)
-	tick := time.NewTicker(gcInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-nextCollection():
 		}
-		metrics.Read(live)
-		if next := gcPercent(live[0].Value.Uint64()); next != percent {
+		metrics.Read(heap)
+		// Each change stops the world for a moment, so small ones are not made.
+		next := gcPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64())
+		if 4*next < 3*percent || 3*next > 4*percent {
 			percent = next
 			debug.SetGCPercent(percent)
 		}
 	}
 }
 
-// gcPercent returns the percentage for so many live bytes.
-func gcPercent(live uint64) int {
-	if live == 0 {
-		return gcPercentMax
-	}
-	percent := int(min(gcPercentMax, gcGarbageBytes*100/live))
-	return max(gcPercentMin, percent/gcStep*gcStep)
+// nextCollection returns a channel that is closed after the next garbage collection.
+func nextCollection() <-chan struct{} {
+	done := make(chan struct{})
+	runtime.AddCleanup(new(*byte), func(done chan struct{}) { close(done) }, done)
+	return done
+}
+
+// gcPercent returns the percentage for so many live bytes, of which so many have pointers.
+func gcPercent(live, scanned uint64) int {
+	garbage := max(gcGarbageBytesMin, min(gcScanFactor*scanned, gcGarbageBytes), scanned/2)
+	return int(max(gcPercentMin, min(gcPercentMax, garbage*100/max(1, live))))
 }

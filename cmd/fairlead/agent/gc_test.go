@@ -1,25 +1,33 @@
 package agent
 
-import "testing"
+import (
+	"runtime"
+	"testing"
+)
 
-// TestGCPercent checks that a small state is collected rarely, a large one by the least percentage,
-// and that garbage stays within its bound in between.
 func TestGCPercent(t *testing.T) {
-	if got := gcPercent(0); got != gcPercentMax {
-		t.Errorf("%d for nothing", got)
-	}
-	before := gcPercentMax
-	for live := uint64(1 << 20); live < 1<<40; live += live / 3 {
-		got := gcPercent(live)
-		if got > before || got < gcPercentMin {
-			t.Fatalf("%d at %d bytes, after %d", got, live, before)
+	const mib = 1 << 20
+	for _, c := range []struct {
+		what                    string
+		live, scanned, expected uint64 // the last is garbage
+	}{
+		{"a cell that has just started", mib, mib, 4 * mib},
+		{"a small cell", 12 * mib, 4 * mib, 24 * mib},
+		{"a backlog in slabs", 400 * mib, 5 * mib, 24 * mib},
+		{"a very large one", 4000 * mib, 20 * mib, 200 * mib},
+		{"many ended jobs", 200 * mib, 100 * mib, 192 * mib},
+		{"millions of delayed jobs", 2000 * mib, 1000 * mib, 500 * mib},
+	} {
+		if got := c.live * uint64(gcPercent(c.live, c.scanned)) / 100; got != c.expected {
+			t.Errorf("%s may make %d MiB of garbage, not %d", c.what, got/mib, c.expected/mib)
 		}
-		if garbage := live / 100 * uint64(got); got > gcPercentMin && garbage > gcGarbageBytes {
-			t.Fatalf("%d at %d bytes: %d of garbage", got, live, garbage)
-		}
-		before = got
 	}
-	if before != gcPercentMin {
-		t.Errorf("%d at the end", before)
+}
+
+func TestNextCollection(t *testing.T) {
+	for range 3 {
+		done := nextCollection()
+		runtime.GC()
+		<-done
 	}
 }

@@ -3,8 +3,9 @@ package client
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -16,6 +17,10 @@ const (
 	batchJobsMax  = 500
 	batchBytesMax = 1 << 20
 )
+
+// wakeWaitMax bounds how long the next batch waits for the callers of the last one to wake up. They
+// only need a processor.
+const wakeWaitMax = time.Millisecond
 
 // coalescer lets concurrent submissions for one tenant share calls. What arrives while as many of
 // the tenant's batches are in flight as may be waits for the next; there is no delay but that. Tenants
@@ -65,6 +70,31 @@ type flight struct {
 	submissions []*submission
 	cancel      context.CancelCauseFunc
 	waiting     int // guarded by coalescer.mu
+
+	asleep atomic.Int32  // callers that have not returned
+	awake  chan struct{} // closed when that is none; nil where there is one caller
+}
+
+// leave is called by each caller of the flight as it returns.
+func (f *flight) leave() {
+	if f != nil && f.awake != nil && f.asleep.Add(-1) == 0 {
+		close(f.awake)
+	}
+}
+
+// gather waits until the callers that were just answered have woken up. Many come back at once with
+// their next job. Without this they would miss the next batch, and take turns with those who made it:
+// twice the round trips, each half full.
+func (f *flight) gather() {
+	if f.awake == nil {
+		return
+	}
+	late := time.NewTimer(wakeWaitMax)
+	defer late.Stop()
+	select {
+	case <-f.awake:
+	case <-late.C:
+	}
 }
 
 func newCoalescer(
@@ -88,6 +118,7 @@ func (c *coalescer) submit(ctx context.Context, as *party, spec *fairleadv1.JobS
 	}
 	select {
 	case <-s.done:
+		s.flight.leave() // done was closed after it was set
 		return s.result, s.err
 	case <-ctx.Done():
 		return nil, gaveUp(ctx, nil, c.abandon(s))
@@ -137,6 +168,7 @@ func (c *coalescer) abandon(s *submission) bool {
 	if s.flight == nil {
 		return false
 	}
+	s.flight.leave()
 	s.flight.waiting--
 	if s.flight.waiting == 0 {
 		s.flight.cancel(context.Canceled)
@@ -146,19 +178,13 @@ func (c *coalescer) abandon(s *submission) bool {
 
 // run sends batches until nothing is left to send.
 func (c *coalescer) run(ctx context.Context) {
-	for last := 0; ; {
-		if last > 1 {
-			// The callers of the batch before have just been woken and are about to come back. Letting them run first puts them into one
-			// batch, instead of the first of them into one and the rest into another.
-			runtime.Gosched()
-		}
+	for {
 		flightCtx, cancel := context.WithCancelCause(ctx)
 		f := c.seal(cancel)
 		if f == nil {
 			cancel(nil)
 			return
 		}
-		last = len(f.submissions)
 		c.fly(flightCtx, f)
 		cancel(nil)
 	}
@@ -180,7 +206,10 @@ func (c *coalescer) seal(cancel context.CancelCauseFunc) *flight {
 		for _, s := range f.submissions {
 			s.flight = f
 		}
-		f.waiting = len(f.submissions)
+		if f.waiting = len(f.submissions); f.waiting > 1 {
+			f.awake = make(chan struct{})
+			f.asleep.Store(int32(f.waiting)) //nolint:gosec // at most batchJobsMax
+		}
 		c.running[f] = struct{}{}
 		q.inFlight++
 		c.offerLocked(q)
@@ -221,11 +250,6 @@ func (c *coalescer) fly(ctx context.Context, f *flight) {
 		specs[i] = s.spec
 	}
 	results, err := c.send(ctx, f.queue.as, specs)
-	c.mu.Lock()
-	delete(c.running, f)
-	f.queue.inFlight--
-	c.offerLocked(f.queue)
-	c.mu.Unlock()
 	for i, s := range f.submissions {
 		if err != nil {
 			s.err = err
@@ -234,6 +258,12 @@ func (c *coalescer) fly(ctx context.Context, f *flight) {
 		}
 		close(s.done)
 	}
+	f.gather()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.running, f)
+	f.queue.inFlight--
+	c.offerLocked(f.queue)
 }
 
 // close refuses what comes, fails what waits, ends what flies, and waits for that.

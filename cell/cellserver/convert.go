@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/textfile"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -44,7 +45,7 @@ func payloadOf(field string, p *fairleadv1.Payload, buf []byte) (engine.Payload,
 		return engine.Payload{}, nil
 	case *fairleadv1.Payload_Json:
 		data := append(buf[:0], b.Json...)
-		if !admit.JSON(data) {
+		if !textfile.ValidJSON(data) {
 			return engine.Payload{}, &cell.FieldError{
 				Field: field + ".json", Problem: "is not a JSON document", Remedy: "send valid JSON, or data with a content type",
 			}

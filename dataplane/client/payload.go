@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"unicode/utf8"
 
+	"github.com/fairlead/fairlead/cell/textfile"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -30,7 +31,7 @@ func JSON(v any) Payload {
 	if raw, ok := v.(json.RawMessage); ok {
 		raw = bytes.TrimPrefix(raw, []byte("\uFEFF"))
 		p := Payload{body: bytes.TrimSpace(raw), contentType: ContentTypeJSON, isJSON: true}
-		if !json.Valid(raw) {
+		if !textfile.ValidJSON(raw) {
 			p.err = badField("payload", "is not a JSON document", "send it with Bytes and its content type, or repair it")
 		}
 		return p

@@ -91,8 +91,11 @@ func cellLayers() []Layer {
 		{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 		{
 			Path: "cell/textfile", Kind: Pure,
-			Also: []string{"bufio", "io", "golang.org/x/text/encoding", "golang.org/x/text/encoding/unicode"},
-			Why:  "decoding is a function of bytes, which come from whatever reader the caller hands over",
+			Also: []string{
+				"bufio", "encoding/binary", "io", "golang.org/x/text/encoding",
+				"golang.org/x/text/encoding/unicode",
+			},
+			Why: "decoding is a function of bytes, which come from whatever reader the caller hands over",
 		},
 		{
 			Path: "cell/display", Kind: Pure, Also: []string{"unicode", "unicode/utf16", "github.com/clipperhouse/displaywidth"},
@@ -172,7 +175,7 @@ func engineLayers() []Layer {
 				"cell", "cell/drr", "cell/tree", "cell/sched", "cell/admit", "cell/engine", "cell/leader", "cell/clock", "cell/tally",
 				"cell/measure", "cell/shed", "cell/budget", "cell/schedule", pb, rpc, rejection, tracing,
 				"cell/flight", "cell/costing", "cell/recorder", "proto/costline", "cell/cause", "cell/hours", "proto/timezone",
-				"cell/callback",
+				"cell/callback", "cell/textfile",
 			},
 		},
 	}

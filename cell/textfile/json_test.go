@@ -1,4 +1,4 @@
-package admit_test
+package textfile_test
 
 import (
 	"encoding/json"
@@ -7,11 +7,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/textfile"
 )
 
 func sameAsLibrary(t interface{ Errorf(string, ...any) }, text string) {
-	if got, want := admit.JSON([]byte(text)), json.Valid([]byte(text)); got != want {
+	if got, want := textfile.ValidJSON([]byte(text)), json.Valid([]byte(text)); got != want {
 		t.Errorf("JSON(%.200q) = %v, and the library says %v", text, got, want)
 	}
 }
@@ -42,7 +42,7 @@ func FuzzJSON(f *testing.F) {
 
 func BenchmarkJSON(b *testing.B) {
 	text := []byte(`{"text":"` + strings.Repeat("a word or two, ", 70_000) + `"}`)
-	for name, valid := range map[string]func([]byte) bool{"ours": admit.JSON, "library": json.Valid} {
+	for name, valid := range map[string]func([]byte) bool{"ours": textfile.ValidJSON, "library": json.Valid} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(text)))
 			for b.Loop() {

@@ -1,13 +1,13 @@
-package admit
+package textfile
 
 import "encoding/binary"
 
 // jsonDepthMax is how deep arrays and objects may nest, which is encoding/json's own bound.
 const jsonDepthMax = 10_000
 
-// JSON reports what [encoding/json.Valid] does, many times as fast: a payload is mostly text, and that
-// function asks for each byte of it what may follow. A megabyte keeps a processor for 10 ms there.
-func JSON(data []byte) bool {
+// ValidJSON reports what [encoding/json.Valid] does, many times as fast: a payload is mostly text,
+// and that function asks for each byte of it what may follow. A megabyte takes it 10 ms.
+func ValidJSON(data []byte) bool {
 	s := scanner{in: data}
 	ok := s.value(0)
 	s.space()

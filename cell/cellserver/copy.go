@@ -139,7 +139,7 @@ func (h Lanes) ImportLane(ctx context.Context, req *fairleadv1.ImportLaneRequest
 const importBytesMax = 3 * exportBytesMax
 
 // EntryBytesMax is the largest entry that a cell proposes: an import, with room for what else is in it. Every other is filled to
-// [leader.Config].EntryBytesMax, and may have one job or result of the largest size on top.
+// [leader.Config].EntryBytesAloneMax, and may have one job or result of the largest size on top.
 const EntryBytesMax = importBytesMax + 1<<20
 
 // DigestLane returns a lane's digest and those of its buckets, or the records of one bucket.

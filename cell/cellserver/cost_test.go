@@ -130,7 +130,7 @@ func TestMemoryOfAWaitingJob(t *testing.T) {
 		return m.HeapAlloc
 	}
 	const jobs = 20_000
-	for keyed, most := range map[bool]uint64{false: 720, true: 780} {
+	for keyed, most := range map[bool]uint64{false: 480, true: 540} {
 		d := newDoor(t)
 		d.submit(keyed)
 		before := heap()

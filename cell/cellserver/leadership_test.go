@@ -119,7 +119,7 @@ func TestRestoreUnderALeader(t *testing.T) {
 // A batch of which a first entry was applied when leadership went is not said to have come to nothing.
 func TestPartOfABatchIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, func(cfg *Config) { cfg.Leader.EntryBytesMax, cfg.Leader.CallBytesPerEntry = 1, 1 }) // one job an entry
+		w := open(t, oneJobAnEntry)
 		release := w.log.hold()
 		jobs := make([]*fairleadv1.JobSpec, 3) // two of them get in flight
 		for i := range jobs {

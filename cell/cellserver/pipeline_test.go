@@ -30,7 +30,7 @@ func TestTwoEntriesInFlight(t *testing.T) {
 
 func twoInFlight(t *testing.T, first, second fate) {
 	t.Helper()
-	w := open(t, func(c *Config) { c.Leader.EntryBytesMax, c.Leader.CallBytesPerEntry = 1, 1 })
+	w := open(t, oneJobAnEntry)
 	request := &fairleadv1.SubmitBatchRequest{}
 	for i := range 2 { // one job an entry
 		request.Jobs = append(request.Jobs,
@@ -68,4 +68,8 @@ func twoInFlight(t *testing.T, first, second fate) {
 		t.Errorf("said again: %d jobs, %v", jobs(), err)
 	}
 	w.sound()
+}
+
+func oneJobAnEntry(c *Config) {
+	c.Leader.EntryBytesMax, c.Leader.EntryBytesAloneMax, c.Leader.CallBytesPerEntry = 1, 1, 1
 }

@@ -58,7 +58,7 @@ func (l *Leader) sealCalls() {
 				continue
 			}
 			before := d.bytes
-			switch l.sealCall(c, min(part, l.cfg.CallBytesPerEntry)) {
+			switch l.sealCall(c, l.partOf(c, round, part)) {
 			case partly:
 				left = append(left, c)
 			case deferred:
@@ -82,6 +82,16 @@ func (l *Leader) sealCalls() {
 		return
 	}
 	l.calls = append(deferrals, waiting...)
+}
+
+// partOf returns how much a call may fill in a round whose part is given. While one tenant is alone,
+// reports go in one after the other: in equal parts they would all be answered at the end, and the
+// cell and its workers would take turns at waiting.
+func (l *Leader) partOf(c *Call, round, part int) int {
+	if d := &l.draft; c.Report != nil && round > 0 && !l.company.several(d.now) {
+		return max(1, (l.cfg.EntryBytesAloneMax-d.bytes-d.outcomes*factBytes)/2)
+	}
+	return min(part, l.cfg.CallBytesPerEntry)
 }
 
 // giveWay reports whether a call has to let others go first because its next job is larger than its part
@@ -134,7 +144,13 @@ func (c *company) several(now cell.Instant) bool {
 }
 
 // full reports whether the entry has as much as calls may fill.
-func (l *Leader) full() bool { return l.draft.bytes >= l.cfg.EntryBytesMax }
+func (l *Leader) full() bool {
+	d := &l.draft
+	if l.company.several(d.now) {
+		return d.bytes >= l.cfg.EntryBytesMax
+	}
+	return d.bytes+d.outcomes*factBytes >= l.cfg.EntryBytesAloneMax // each may bring a grant
+}
 
 // tenant returns whose call it is, and nothing for one of the platform's, such as a worker's.
 func (c *Call) tenant() cell.TenantID {

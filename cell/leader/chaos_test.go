@@ -51,6 +51,7 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 		cfg.Level = cell.Level3
 	}
 	cfg.EntryBytesMax, cfg.CallBytesPerEntry = 2000, 500
+	cfg.EntryBytesAloneMax = 4000
 	cfg.GrantsPerEntryMax = 1 + rng.IntN(20)
 	cfg.Sched.Quantum = 1000 * (1 + rng.Int64N(50))
 	for i := range cfg.Sched.Bulkheads {

@@ -40,13 +40,15 @@ type Config struct {
 	// indexes. It is added where lanes share Limits.LiveBytesMax, which so bounds memory. Default 1,000.
 	JobOverheadBytes int64
 	// EntryBytesMax is about how large an entry may get, so that a bulk of submissions does not hold up what comes behind it. Default
-	// 32 KiB: what is small waits for an entry or two, each of a few milliseconds on a busy machine, and
-	// more jobs in an entry are not faster.
+	// 32 KiB: what is small waits for an entry or two, each of a few milliseconds on a busy machine.
 	EntryBytesMax int
+	// EntryBytesAloneMax stands in its place while one tenant is alone. It saves syncs, and delays only
+	// the first call of another. Default 96 KiB.
+	EntryBytesAloneMax int
 	// CallBytesPerEntry is how much of it one call may fill while others wait. Default 8 KiB.
 	CallBytesPerEntry int
 	// GrantsPerEntryMax bounds the grants of one entry. While one tenant is alone, each outcome that
-	// the entry answers permits one more, up to four times as many in all. Default 64.
+	// the entry answers permits one more, up to eight times as many in all. Default 64.
 	GrantsPerEntryMax int
 	// EntriesAheadMax bounds the entries in a row that are sealed while another is in flight. Leases
 	// expire, and overruns are charged, between two such rows. 0 turns the pipeline off. Default 15.
@@ -85,8 +87,8 @@ func DefaultConfig() Config {
 		Limits:           engine.DefaultLimits(),
 		JobOverheadBytes: 1000,
 		EntryBytesMax:    32 << 10, CallBytesPerEntry: 8 << 10, GrantsPerEntryMax: 64, AnswerBytesMax: 2 << 20,
-		EntriesAheadMax: 15,
-		SessionsMax:     10_000, TenantSessionsMax: 200, RoomMax: 10_000,
+		EntriesAheadMax: 15, EntryBytesAloneMax: 96 << 10,
+		SessionsMax: 10_000, TenantSessionsMax: 200, RoomMax: 10_000,
 		SessionGrace: 15 * time.Second, PauseMin: 5 * time.Second,
 		RetryKeyWindow: 3 * time.Minute,
 		RetryShare:     0.2, RetryHold: 30 * time.Second,
@@ -103,6 +105,7 @@ func (c Config) Validate() error {
 	}
 	positive("level", int64(c.Level))
 	positive("entry_bytes_max", int64(c.EntryBytesMax))
+	positive("entry_bytes_alone_max", int64(c.EntryBytesAloneMax))
 	positive("call_bytes_per_entry", int64(c.CallBytesPerEntry))
 	positive("grants_per_entry_max", int64(c.GrantsPerEntryMax))
 	positive("answer_bytes_max", c.AnswerBytesMax)

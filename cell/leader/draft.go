@@ -30,6 +30,7 @@ type draft struct {
 	parts         map[cell.TenantID]int            // bytes that its calls filled in this round
 	cell          engine.Extra
 	accepted      uint64 // submissions
+	outcomes      int
 
 	judged            bool // whether leases were lost together is known
 	budgets           bool // it changes them

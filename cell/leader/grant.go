@@ -43,7 +43,7 @@ func (l *Leader) grantsMax() int {
 }
 
 // refillFactorMax bounds that in multiples of the usual: the outcomes may be of earlier entries.
-const refillFactorMax = 4
+const refillFactorMax = 8
 
 // ask looks for which offers there is something to give, and somebody to give it to. What waits for workers that have no room, as the flood of a
 // tenant does whose hand is full, is nothing to give: nobody is looked through for it.

@@ -264,6 +264,7 @@ func TestPredict(t *testing.T) {
 func TestCopiesTakeTurns(t *testing.T) {
 	m := newShunt(t)
 	m.lead.cfg.EntryBytesMax, m.lead.cfg.CallBytesPerEntry = 1000, 500
+	m.lead.cfg.EntryBytesAloneMax = 1000
 	var kinds string
 	m.watch = func(e *engine.Entry) {
 		switch e.Facts[0].(type) {

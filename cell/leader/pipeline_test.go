@@ -29,6 +29,7 @@ func busyWorld(t *testing.T, seed uint64) *world {
 	cfg := testConfig()
 	cfg.Level = cell.Level4
 	cfg.EntryBytesMax, cfg.CallBytesPerEntry = 600, 400
+	cfg.EntryBytesAloneMax = 600
 	cfg.GrantsPerEntryMax, cfg.EntriesAheadMax = 1+rng.IntN(6), 1+rng.IntN(15)
 	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
 	millis := func(below int) time.Duration { return time.Duration(rng.IntN(below)) * time.Millisecond }
@@ -147,6 +148,7 @@ func TestAJobSealedAheadMayLoseItsRoom(t *testing.T) {
 	c := newRoomCell(t, roomLimits())
 	c.tenant("a", "", cell.WeightDefault)
 	c.lead.cfg.EntryBytesMax, c.lead.cfg.CallBytesPerEntry = 1, 1
+	c.lead.cfg.EntryBytesAloneMax = 1
 	s := c.submission(cell.Lane{Tenant: "a", Class: cell.ClassBatch}, 2, nil, false)
 	c.lead.Enqueue(&Call{Submit: s})
 	first, _ := c.lead.Seal(c.now, 1)

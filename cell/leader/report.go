@@ -140,6 +140,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	l.end(le)
 	l.measureEnd(j, le, outcomeOf(o.Kind), f.Ran)
 	d.jobs[o.JobID] = struct{}{}
+	d.outcomes++
 	d.add(f, factBytes+len(o.Result.Data)+len(o.Error), ref{call: c, item: r.next})
 	if l.runsAgain(j, o.Kind) && f.WakeAt <= d.entry.Time {
 		l.mustAdd(l.itemOf(j))

@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -166,7 +167,7 @@ func TestReportGetsBackTheRoomThatItFrees(t *testing.T) {
 		outcomes, want int
 	}{
 		"alone":         {false, 2, 3},
-		"many outcomes": {false, 8, refillFactorMax},
+		"many outcomes": {false, 9, refillFactorMax},
 		"beside others": {true, 2, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -343,7 +344,10 @@ func TestRetryBesideAnEnd(t *testing.T) {
 
 // TestWake says when to seal next without being asked: at once while something is left to give or to seal.
 func TestWake(t *testing.T) {
-	c := newCellOfOne(t, func(cfg *Config) { cfg.GrantsPerEntryMax, cfg.CallBytesPerEntry, cfg.EntryBytesMax = 1, 1, 1 })
+	c := newCellOfOne(t, func(cfg *Config) {
+		cfg.GrantsPerEntryMax, cfg.CallBytesPerEntry = 1, 1
+		cfg.EntryBytesMax, cfg.EntryBytesAloneMax = 1, 1
+	})
 	step := func() cell.Instant {
 		entry, done := c.lead.Seal(c.now, 1)
 		c.finish(done)
@@ -373,5 +377,39 @@ func TestWake(t *testing.T) {
 	c.now = c.now.Add(time.Hour)
 	if at := step(); at > c.now || at == 0 {
 		t.Errorf("the delayed job is ready, and it wakes at %v", at)
+	}
+}
+
+// Reports of a tenant that is alone are answered one after the other, in entries of a bounded size.
+func TestLargeReportsGoInOneAfterTheOther(t *testing.T) {
+	const reports, each = 4, 250
+	c := newCellOfOne(t, func(cfg *Config) { cfg.GrantsPerEntryMax = reports * each })
+	c.jobs(reports * each)
+	p := &Poll{
+		Session: SessionID{Name: "s"}, Operations: []cell.Operation{"op"}, Slots: reports * each,
+		Want: reports * each, Classes: [2]bool{true, true}, Until: c.now.Add(time.Second),
+		LeaseDuration: time.Minute,
+	}
+	c.call(&Call{Poll: p}, nil)
+	c.run(c.now)
+	if len(p.Leases) != reports*each {
+		t.Fatalf("%d jobs are leased", len(p.Leases))
+	}
+	var calls []*Call
+	for i, part := range slices.Collect(slices.Chunk(p.Leases, each)) {
+		r := &Report{Session: p.Session, Sequence: int64(i + 1)}
+		for _, le := range part {
+			r.Outcomes = append(r.Outcomes,
+				Outcome{JobID: le.JobID, Token: le.Token, Kind: engine.OutcomeSuccess})
+		}
+		calls = append(calls, &Call{Report: r})
+		c.lead.Enqueue(calls[i])
+	}
+	for i, call := range calls {
+		entry, _ := c.lead.Seal(c.now, 1)
+		done, err := c.lead.Applied(c.now, c.state.Apply(c.state.Index()+1, entry))
+		if err != nil || len(entry.Facts) > 320 || !slices.Equal(done, []*Call{call}) {
+			t.Fatalf("entry %d has %d facts and answers %d calls: %v", i, len(entry.Facts), len(done), err)
+		}
 	}
 }

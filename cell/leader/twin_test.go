@@ -60,6 +60,7 @@ func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 			cfg.Level = cell.Level3
 		}
 		cfg.EntryBytesMax, cfg.CallBytesPerEntry = 3000, 500
+		cfg.EntryBytesAloneMax = 6000
 		cfg.GrantsPerEntryMax = 1 + x.rng.IntN(20)
 		for k := range cfg.Sched.Bulkheads {
 			if x.rng.IntN(2) == 0 {

@@ -64,7 +64,7 @@ type Config struct {
 	// PrefetchTime. Jobs held this way count against their tenants' caps.
 	Prefetch int
 	// PrefetchTime lets the prefetch grow to as many jobs as the worker has lately started in that
-	// time, up to 256. If they turn out to be slow, all but Prefetch go back unstarted. 1 ms to
+	// time, up to 1,000. If they turn out to be slow, all but Prefetch go back unstarted. 1 ms to
 	// 1 s; 2 ms by default. A Prefetch that is set without it is fixed.
 	PrefetchTime time.Duration
 	// ReportsInFlight is how many calls with outcomes may await their answers, at most 8. The

@@ -122,3 +122,19 @@ func TestALateAnswerHoldsUpNewerReports(t *testing.T) {
 		}
 	})
 }
+
+// A large window comes back in several Reports, so that the cell answers one while it works on the
+// next. A small one is not worth that.
+func TestReportsShareALargeWindow(t *testing.T) {
+	for _, tt := range []struct{ capacity, reports, want int }{
+		{1000, 4, 250}, {1000, 1, reportOutcomesMax}, {40, 4, 40}, {100, 4, reportShareMin},
+	} {
+		l := newLedger(tt.capacity)
+		for range tt.capacity {
+			l.release(&attempt{})
+		}
+		if got := len(l.takeEnded(tt.reports)); got != tt.want {
+			t.Errorf("%+v: a Report takes %d", tt, got)
+		}
+	}
+}

@@ -14,6 +14,8 @@ const (
 	reportOutcomesMax   = 500
 	reportExtensionsMax = 500
 	reportBytesMax      = 1 << 20
+	// reportShareMin is how many outcomes are not worth a second call.
+	reportShareMin = 64
 )
 
 // askMax is the most jobs that the cell lets one call ask for.
@@ -178,10 +180,12 @@ func (l *ledger) end(a *attempt, r report) bool {
 	return true
 }
 
-// takeEnded takes what one Report can carry. They stay held until it is answered.
-func (l *ledger) takeEnded() []*attempt {
+// takeEnded takes what one of so many Reports in flight is to carry. They stay held until it is
+// answered. If one took everything, the worker and the cell would take turns at waiting.
+func (l *ledger) takeEnded(reports int) []*attempt {
 	n, bytes := 0, 0
-	for n < len(l.ended) && n < reportOutcomesMax && (n == 0 || bytes+l.ended[n].report.bytes <= reportBytesMax) {
+	most := min(max(reportShareMin, (l.capacity+reports-1)/reports), reportOutcomesMax)
+	for n < len(l.ended) && n < most && (n == 0 || bytes+l.ended[n].report.bytes <= reportBytesMax) {
 		bytes += l.ended[n].report.bytes
 		n++
 	}

@@ -54,7 +54,7 @@ func TestRevokedLeasesAreReported(t *testing.T) {
 	running := l.next(time.Time{})
 	released := func(id string) {
 		t.Helper()
-		back := l.takeEnded()
+		back := l.takeEnded(1)
 		if len(back) != 1 || back[0].key.job != id || back[0].report.verdict != VerdictRelease {
 			t.Fatalf("reported %v, want the release of %s", back, id)
 		}
@@ -80,7 +80,7 @@ func TestRecall(t *testing.T) {
 			t.Errorf("%s was handed back: %v", id, !want)
 		}
 	}
-	if back := l.takeEnded(); len(back) != 1 || back[0].key.job != "b" || back[0].report.verdict != VerdictRelease {
+	if back := l.takeEnded(1); len(back) != 1 || back[0].key.job != "b" || back[0].report.verdict != VerdictRelease {
 		t.Errorf("reported %v", back)
 	}
 	if a := l.next(time.Time{}); a == nil || a.key.job != "c" || running.phase != phaseRunning {

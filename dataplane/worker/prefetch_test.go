@@ -58,7 +58,7 @@ func TestPrefetchFollowsThePaceOfJobs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newFakeCell()
-				c.addTimed(9000, tt.runs)
+				c.addTimed(20_000, tt.runs)
 				r := startTimed(t, c, tt.cfg)
 				time.Sleep(85 * time.Millisecond)
 				st := r.worker.Stats()

@@ -44,7 +44,7 @@ func (s *session) nextReport() ([]*attempt, *fairleadv1.ReportRequest) {
 	if !s.ledger.wantsReport(limit) {
 		return nil, nil
 	}
-	batch := s.ledger.takeEnded()
+	batch := s.ledger.takeEnded(limit)
 	credit := s.ledger.asks(len(batch))
 	s.stats.ReportCalls++
 	req := &fairleadv1.ReportRequest{

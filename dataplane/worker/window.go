@@ -6,9 +6,8 @@ import (
 )
 
 const (
-	// windowMax bounds prefetch by time. Jobs that take no time still cost the cell some, and a
-	// quiet tenant's job waits for the calls that carry them.
-	windowMax = 256
+	// windowMax bounds prefetch by time. It is the most that a cell accepts.
+	windowMax = 1000
 	// horizonsPerPeriod is the length of one measurement, in units of Config.PrefetchTime. A job
 	// that has waited that long for a slot is overdue.
 	horizonsPerPeriod = 5
@@ -83,15 +82,20 @@ func (w *window) resize(now time.Time) {
 		return
 	}
 	// Run times alone overestimate the pace when long jobs occupy some slots, or when there are
-	// more slots than processors. How fast the queue moved shows both.
-	busy := max(s.run/time.Duration(w.slots), s.queued, 1)
+	// more slots than processors. How fast the queue moved shows both. While it is empty the window's
+	// jobs are on their way to or from the cell, and wait for no slot.
+	filled := min(1, float64(s.queued)/float64(now.Sub(s.since)))
+	busy := max(s.run/time.Duration(w.slots), time.Duration(filled*float64(s.queued)), 1)
 	fits := int64(s.jobs) * int64(w.horizon) / int64(busy)
 	// Only a window that was used grows: without a backlog it would be room for the next burst,
 	// whose jobs may be long.
 	used := int64(s.heldMax - w.slots)
-	if n := min(fits, 2*used, int64(w.max)); n > 0 {
+	if used >= int64(w.size) {
+		used += int64(w.slots / 2) // doubling all that is held takes fewer periods
+	}
+	if n := min(fits, 2*used); n > 0 {
 		// Powers of two make changes rare. Each costs a call to the cell.
-		w.size = max(w.min, 1<<(bits.Len64(uint64(n))-1))
+		w.size = max(w.min, int(min(int64(1)<<(bits.Len64(uint64(n))-1), int64(w.max))))
 	}
 }
 

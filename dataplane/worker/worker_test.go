@@ -687,7 +687,7 @@ func TestReportsAreBoundedInBytes(t *testing.T) {
 		l.end(a, reportOf(a.lease, Outcome{Verdict: VerdictSuccess, Result: big}))
 	}
 	reports := 0
-	for batch := l.takeEnded(); len(batch) > 0; batch = l.takeEnded() {
+	for batch := l.takeEnded(1); len(batch) > 0; batch = l.takeEnded(1) {
 		if len(batch) > 16 {
 			t.Errorf("%d results of 64 KiB in a report", len(batch))
 		}

@@ -236,9 +236,9 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 	conf := raftConfig(cfg, notify)
 	var transport raft.Transport = n
 	voters := serversOf(cfg.Voters)
+	address, alone := raft.NewInmemTransport(raft.ServerAddress(cfg.ID))
 	if n == nil {
-		var address raft.ServerAddress
-		address, transport = raft.NewInmemTransport(raft.ServerAddress(cfg.ID))
+		transport = alone
 		voters = []raft.Server{{Suffrage: raft.Voter, ID: conf.LocalID, Address: address}}
 	}
 	if err := f.identify(cfg.ID); err != nil {
@@ -256,6 +256,12 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 	}
 	if err := checkOwner(cfg, f, node); err != nil {
 		return nil, errors.Join(err, node.Shutdown().Error())
+	}
+	if n == nil && node.State() == raft.Follower {
+		// The only voter has nobody to wait for. If this fails, it stands after its time-out.
+		alone.Connect(address, alone)
+		now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: conf.ProtocolVersion}}
+		_ = alone.TimeoutNow(conf.LocalID, address, now, &raft.TimeoutNowResponse{})
 	}
 	return node, nil
 }

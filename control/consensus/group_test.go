@@ -481,3 +481,15 @@ func TestRaftRepeatsItself(t *testing.T) {
 		}
 	})
 }
+
+// Its election time-out is longer than any test may run.
+func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
+	t.Parallel()
+	cfg := quietConfig(filepath.Join(t.TempDir(), "log"))
+	cfg.ElectionTimeout = time.Hour
+	for range 2 {
+		if err := openGroup(t, cfg, &fakeMachine{}).Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

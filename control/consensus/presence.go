@@ -32,6 +32,9 @@ func placeOf(path string) (place, error) {
 
 // check returns ErrGone when the name does not lead to the file any more.
 func (p *place) check() error {
+	if p.sameInode() {
+		return nil
+	}
 	info, err := os.Stat(p.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package consensus
+
+func (*place) sameInode() bool { return false }

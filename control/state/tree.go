@@ -35,11 +35,19 @@ type node[T any] struct {
 
 // child returns the position of the child in which k belongs.
 func (n *node[T]) child(k rowKey) int {
+	if last := len(n.bounds) - 1; last < 0 || n.bounds[last].compare(k) <= 0 {
+		return last + 1 // a snapshot's rows come in order
+	}
 	return sort.Search(len(n.bounds), func(i int) bool { return n.bounds[i].compare(k) > 0 })
 }
 
 // find returns the position in a leaf of the first row whose key is at least k.
 func (n *node[T]) find(k rowKey, keyOf func(*T) rowKey) (at int, found bool) {
+	if last := len(n.rows) - 1; last >= 0 {
+		if c := keyOf(n.rows[last]).compare(k); c <= 0 {
+			return last - c, c == 0
+		}
+	}
 	return slices.BinarySearchFunc(n.rows, k, func(row *T, k rowKey) int { return keyOf(row).compare(k) })
 }
 

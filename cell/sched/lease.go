@@ -103,6 +103,7 @@ func (s *Scheduler) Hold(h Held) {
 		j = s.newJob(t, &Item{
 			ID: h.Job, Lane: h.Lane, Operation: h.Operation, Seq: h.Seq, Scheduling: h.Scheduling,
 		}, s.offers.known(h.Operation))
+		s.jobs.add(j)
 	}
 	le := s.lease(j, s.keysFor(t, h.Keys, h.Seq))
 	le.private, le.tier, le.offer, le.offered = h.Private, h.Tier, h.Offer, h.Offered && !h.Private

@@ -127,10 +127,10 @@ func (s *Scheduler) Advance(now cell.Instant) {
 // Add makes a job wait for its turn; false when one of its id waits already, which is left as it is. A job that is held still waits for its
 // lease to be dropped first. It returns a *cell.FieldError when the tenant is not known, or the job is held in another lane.
 func (s *Scheduler) Add(it Item) (bool, error) {
-	if s.Waits(it.ID) {
+	j := s.jobs.get(it.ID)
+	if b, _ := s.shelvedAt(it.ID); b != nil || j != nil && j.waits() {
 		return false, nil
 	}
-	j := s.jobs.get(it.ID)
 	s.goOn()
 	t := s.tenant(it.Lane.Tenant)
 	if t == nil {
@@ -155,7 +155,9 @@ func (s *Scheduler) Add(it Item) (bool, error) {
 	j = s.newJob(t, &it, s.operation(it.Operation))
 	s.enqueue(j)
 	s.beginWait(j)
-	s.shelve(j)
+	if !s.shelve(j) {
+		s.jobs.add(j)
+	}
 	return true, nil
 }
 
@@ -230,11 +232,11 @@ func (s *Scheduler) dismiss(j *job) {
 	s.forgetTenant(t)
 }
 
+// newJob returns a job that the caller has to index or shelve.
 func (s *Scheduler) newJob(t *tenant, it *Item, op *operation) *job {
 	j := s.spareJobs.get()
 	j.owner = t
 	s.describe(j, it, op)
-	s.jobs.add(j)
 	was := t.present()
 	t.jobs++
 	s.attend(t, was)

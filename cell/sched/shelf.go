@@ -145,11 +145,11 @@ func (s *Scheduler) job(id cell.JobID) *job {
 
 // shelve moves a job that was just added from its strand's heap to a slab, if it can go there.
 // Under FIFO a strand has the jobs of all tenants, and a record does not say whose it is.
-func (s *Scheduler) shelve(j *job) {
+func (s *Scheduler) shelve(j *job) bool {
 	st, x := j.strand, &s.shelves
 	if st.jobs.len() <= x.heapJobs || j.extras != nil || j.Sidelined || j.fifo || st.head() == j ||
 		x.slabs.Full() {
-		return
+		return false
 	}
 	// A shelf is for the usual priority: one job of a lower one would close it to all that follow.
 	usual := st.jobs.at(st.jobs.len() / 2).Priority
@@ -157,7 +157,7 @@ func (s *Scheduler) shelve(j *job) {
 		usual = st.shelf.slabs[0].last().priority
 	}
 	if j.Priority != usual {
-		return
+		return false
 	}
 	if st.shelf == nil {
 		st.shelf = &shelf{}
@@ -165,7 +165,7 @@ func (s *Scheduler) shelve(j *job) {
 	var b *jobSlab
 	if n := len(st.shelf.slabs); n > 0 {
 		if b = st.shelf.slabs[n-1]; !b.last().place().before(j) {
-			return
+			return false
 		}
 	}
 	if b == nil || len(b.jobs) == min(cap(b.jobs), slab.RecordsMax) {
@@ -186,9 +186,9 @@ func (s *Scheduler) shelve(j *job) {
 	b.live++
 	st.shelf.jobs++
 	st.jobs.remove(j)
-	s.jobs.remove(j)
 	*j = job{}
 	s.spareJobs.put(j)
+	return true
 }
 
 // unshelve moves a job from a slab to its strand's heap.

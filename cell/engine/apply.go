@@ -208,9 +208,16 @@ func (s *State) setPolicy(t *Tenant, p *cell.TenantPolicy) {
 }
 
 func (s *State) newTenant(id cell.TenantID, mode cell.Mode) *Tenant {
-	t := &Tenant{written: s.generation}
+	if len(s.spareTenants) == 0 {
+		s.spareTenants = make([]tenantRoom, min(1+len(s.tenants)/8, tenantRoomsMax))
+	}
+	room := &s.spareTenants[0]
+	s.spareTenants = s.spareTenants[1:]
+	t := &room.tenant
+	t.written = s.generation
 	for _, c := range cell.Classes() {
-		l := &Lane{
+		l := &room.lanes[c.Index()]
+		*l = Lane{
 			ID: cell.Lane{Tenant: id, Class: c}, Tenant: t, Mode: mode, written: s.generation,
 			contents: &s.noContents, passage: &s.noPassage,
 		}

@@ -20,9 +20,10 @@ type State struct {
 	// Counters that only rise: jobs accepted and jobs ended. They order what has equal times.
 	accepted, ended uint64
 
-	tenants map[cell.TenantID]*Tenant
-	lanes   []*Lane // every lane once, for a snapshot's walk; the order is soft
-	keepers cell.Heap[*Lane, lanesByKept]
+	tenants      map[cell.TenantID]*Tenant
+	lanes        []*Lane // every lane once, for a snapshot's walk; the order is soft
+	spareTenants []tenantRoom
+	keepers      cell.Heap[*Lane, lanesByKept]
 	// Every organization once, by its id and for a snapshot's walk, and every concurrency key with a live job.
 	organizations    map[cell.OrganizationID]*Organization
 	organizationList []*Organization

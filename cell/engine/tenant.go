@@ -24,6 +24,15 @@ type Tenant struct {
 	written     uint64 // the last snapshot generation that has this tenant's record
 }
 
+// tenantRoom is the memory of a tenant. Tenants stay for good, so they are allocated many at a time:
+// one by one they would lie between garbage, and keep twice their memory.
+type tenantRoom struct {
+	tenant Tenant
+	lanes  [classes]Lane
+}
+
+const tenantRoomsMax = 256
+
 // Lane returns the tenant's lane in a class.
 func (t *Tenant) Lane(c cell.Class) *Lane { return t.lanes[c.Index()] }
 

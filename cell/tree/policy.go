@@ -72,7 +72,7 @@ func (t *Tree[T]) SetTenant(p cell.TenantPolicy, value func(cell.Class) T) (*Ten
 		return nil, err
 	}
 	if n == nil {
-		n = &Tenant[T]{id: p.Tenant}
+		n = t.newTenant(p.Tenant)
 		for i := range n.lanes {
 			l := &n.lanes[i]
 			l.tenant, l.class, l.Value = n, uint8(i), value(cell.Classes()[i])
@@ -98,6 +98,18 @@ func (t *Tree[T]) SetTenant(p cell.TenantPolicy, value func(cell.Class) T) (*Ten
 	}
 	t.setMeter(n, p)
 	return n, nil
+}
+
+// newTenant allocates tenants many at a time. They stay for good: one by one they would lie between
+// garbage, and keep its memory.
+func (t *Tree[T]) newTenant(id cell.TenantID) *Tenant[T] {
+	const atOnceMax = 256
+	if len(t.spare) == 0 {
+		t.spare = make([]Tenant[T], min(1+len(t.tenants)/8, atOnceMax))
+	}
+	n := &t.spare[0]
+	t.spare, n.id = t.spare[1:], id
+	return n
 }
 
 // move gives the tenant another parent. What its lanes owe goes with them; so does what they have reserved, in the sum of their parent.

@@ -13,6 +13,7 @@ type Tree[T any] struct {
 	now           cell.Instant
 	sides         [2]side[T] // by cell.Class.Index
 	tenants       map[cell.TenantID]*Tenant[T]
+	spare         []Tenant[T] // see newTenant
 	organizations map[cell.OrganizationID]*organization[T]
 	timers        heap[T]
 	open          drr.Sets

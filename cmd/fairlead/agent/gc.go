@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 // The garbage collector's settings of a process that runs a cell. The runtime allows garbage in
@@ -15,8 +16,10 @@ import (
 const (
 	// gcGarbageBytesMin keeps a small cell from collecting hundreds of times a second.
 	gcGarbageBytesMin = 24 << 20
-	// Garbage may be gcScanFactor times what has pointers, up to gcGarbageBytes. Beyond that it may be
-	// half of it, which decides what a machine has to have.
+	// Garbage may be a part of what has pointers, which decides what a machine has to have. A busy
+	// process may have what it makes in gcInterval, up to gcScanFactor times as much and gcGarbageBytes.
+	gcScanPart     = 3
+	gcInterval     = 400 * time.Millisecond
 	gcScanFactor   = 4
 	gcGarbageBytes = 192 << 20
 	// The bounds of the percentage. Even memory without pointers has to be swept.
@@ -30,19 +33,24 @@ func tuneGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+	heap := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+	}
 	percent := gcPercentMax
 	before := debug.SetGCPercent(percent)
 	defer debug.SetGCPercent(before)
-	for {
+	for last, allocated := time.Now(), uint64(0); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-nextCollection():
 		}
 		metrics.Read(heap)
+		made := float64(heap[2].Value.Uint64()-allocated) * float64(gcInterval) /
+			float64(max(time.Millisecond, time.Since(last)))
+		last, allocated = time.Now(), heap[2].Value.Uint64()
 		// Each change stops the world for a moment, so small ones are not made.
-		next := gcPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64())
+		next := gcPercent(heap[0].Value.Uint64(), heap[1].Value.Uint64(), uint64(made))
 		if 4*next < 3*percent || 3*next > 4*percent {
 			percent = next
 			debug.SetGCPercent(percent)
@@ -57,8 +65,9 @@ func nextCollection() <-chan struct{} {
 	return done
 }
 
-// gcPercent returns the percentage for so many live bytes, of which so many have pointers.
-func gcPercent(live, scanned uint64) int {
-	garbage := max(gcGarbageBytesMin, min(gcScanFactor*scanned, gcGarbageBytes), scanned/2)
+// gcPercent returns the percentage for so many live bytes, of which so many have pointers, when so
+// many are made in gcInterval.
+func gcPercent(live, scanned, made uint64) int {
+	garbage := max(gcGarbageBytesMin, scanned/gcScanPart, min(made, gcScanFactor*scanned, gcGarbageBytes))
 	return int(max(gcPercentMin, min(gcPercentMax, garbage*100/max(1, live))))
 }

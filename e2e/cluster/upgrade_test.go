@@ -23,6 +23,9 @@ import (
 // first.
 const drainTimeout = 60 * time.Second
 
+// releasedLevel is the highest feature level of harness.ReleasedCommit.
+const releasedLevel = cell.Level5
+
 // upgrade is a cluster whose agents run the released binary or today's.
 type upgrade struct {
 	t *testing.T
@@ -130,7 +133,7 @@ func TestUpgradeAndBack(t *testing.T) {
 		Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme", "globex"},
 		Binaries: maps.Clone(binaries),
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(cell.Level4), "--yes")
+	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(releasedLevel), "--yes")
 	c.CLI(nil, "tenant", "update", "acme", "--payload-bytes-max", "128KiB")
 	u := &upgrade{t: t, c: c}
 	acme := startLoad(t, c, "acme", "cell-a", 7, 2, 2)
@@ -145,7 +148,8 @@ func TestUpgradeAndBack(t *testing.T) {
 			variety(t, c, "acme", "cell-a")
 		}
 	}
-	if _, err := c.TryCLI(nil, "cluster", "upgrade", "--level", level, "--yes"); err == nil {
+	_, err := c.TryCLI(nil, "cluster", "upgrade", "--level", level, "--yes")
+	if err == nil && command.FeatureLevelMax() > releasedLevel {
 		t.Fatal("the level was raised while agents did not understand it")
 	}
 	acme.finish(t)

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -209,7 +210,8 @@ func (s *State) setPolicy(t *Tenant, p *cell.TenantPolicy) {
 
 func (s *State) newTenant(id cell.TenantID, mode cell.Mode) *Tenant {
 	if len(s.spareTenants) == 0 {
-		s.spareTenants = make([]tenantRoom, min(1+len(s.tenants)/8, tenantRoomsMax))
+		rooms := slices.Grow([]tenantRoom(nil), min(1+len(s.tenants)/8, tenantRoomsMax))
+		s.spareTenants = rooms[:cap(rooms)] // all that the allocator has rounded it up to
 	}
 	room := &s.spareTenants[0]
 	s.spareTenants = s.spareTenants[1:]

@@ -2,6 +2,7 @@ package tree
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -105,7 +106,8 @@ func (t *Tree[T]) SetTenant(p cell.TenantPolicy, value func(cell.Class) T) (*Ten
 func (t *Tree[T]) newTenant(id cell.TenantID) *Tenant[T] {
 	const atOnceMax = 256
 	if len(t.spare) == 0 {
-		t.spare = make([]Tenant[T], min(1+len(t.tenants)/8, atOnceMax))
+		t.spare = slices.Grow([]Tenant[T](nil), min(1+len(t.tenants)/8, atOnceMax))
+		t.spare = t.spare[:cap(t.spare)] // all that the allocator has rounded it up to
 	}
 	n := &t.spare[0]
 	t.spare, n.id = t.spare[1:], id

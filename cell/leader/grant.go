@@ -163,7 +163,10 @@ func (l *Leader) pick(s *session, beyond bool) (sched.Grant, bool) {
 	if d.open>>s.offer&1 == 0 || classes&^d.dry[s.offer] == 0 {
 		return sched.Grant{}, false
 	}
-	g, ok := l.sched.Next(sched.Ask{Now: at, Offer: s.offer, Classes: s.classes, Beyond: beyond})
+	g, ok := l.sched.Next(sched.Ask{
+		Now: at, Offer: s.offer, Classes: s.classes, Beyond: beyond,
+		Worker: sched.Worker{Name: s.id.Name, Slots: s.slots},
+	})
 	if !ok {
 		d.dry[s.offer] |= classes
 		d.open &= l.sched.Takeable()

@@ -5,6 +5,12 @@ package sched
 func (s *Scheduler) checkKeep(f *faults) {
 	held, longs, slow := map[*crew]int64{}, map[*crew][tiers]int64{}, map[slowID][tiers]int32{}
 	shorts := map[*crew][2][tiers]int64{}
+	type at struct {
+		crew   *crew
+		worker Worker
+		tier   length
+	}
+	leases := map[at]int64{}
 	growing, holders := 0, map[*tenant]bool{}
 	for _, le := range s.leases.all {
 		holders[le.job.owner] = true
@@ -21,7 +27,10 @@ func (s *Scheduler) checkKeep(f *faults) {
 		}
 		n, counted := slow[slowID{le.job.owner, le.job.operation.name}], longs[le.crew]
 		for l := range le.length {
-			counted[l]++
+			x := at{le.crew, le.worker, l}
+			if leases[x]++; le.worker.occupied(leases[x]) == leases[x] {
+				counted[l]++
+			}
 			if l >= le.known {
 				n[l]++
 			}

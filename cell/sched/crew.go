@@ -6,14 +6,32 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
+// Worker names who asks for a job. The zero value is a worker of whom nothing is known.
+type Worker struct {
+	Name  string
+	Slots int64
+}
+
+// occupied returns how many slots so many of the worker's leases take.
+func (w Worker) occupied(leases int64) int64 {
+	if w == (Worker{}) {
+		return leases
+	}
+	return min(leases, w.Slots)
+}
+
 // crew is the workers of an offer set that take jobs of the same classes.
 type crew struct {
 	offer       OfferID
-	classes     uint8        // a bit for each by cell.Class.Index
-	slots, room int64        // live slots, and those with what the workers may hold beyond them
-	held        int64        // leases
-	longs       [tiers]int64 // of these, those longer than each tier's
-	refuses     uint8        // how many of the greatest lengths they are not given now
+	classes     uint8 // a bit for each by cell.Class.Index
+	slots, room int64 // live slots, and those with what the workers may hold beyond them
+	held        int64 // leases
+	// longs is the slots that leases longer than each tier's take, and longsBy those leases by worker.
+	// What a worker has prefetched takes none of another's slots: if it counted, one that died with a
+	// full window would stop the operation on all others until its leases ran out.
+	longs   [tiers]int64
+	longsBy map[Worker][tiers]int64
+	refuses uint8 // how many of the greatest lengths they are not given now
 	// kept is how many slots are kept for each tier's jobs, shorts the leases of each class that are
 	// no longer than a tier's, and latest whose job was granted last, by cell.Class.Index.
 	kept   [tiers]int64
@@ -92,8 +110,17 @@ func (s *Scheduler) weigh(le *lease, by int64) {
 	if le.length == quick {
 		return
 	}
+	c, w := le.crew, le.worker
+	n := c.longsBy[w]
 	for tier := range le.length {
-		le.crew.longs[tier] += by
+		c.longs[tier] += w.occupied(n[tier]+by) - w.occupied(n[tier])
+		n[tier] += by
+	}
+	if c.longsBy == nil {
+		c.longsBy = map[Worker][tiers]int64{}
+	}
+	if c.longsBy[w] = n; n == [tiers]int64{} {
+		delete(c.longsBy, w)
 	}
 	s.keep.stale = true
 }

@@ -45,6 +45,7 @@ type lease struct {
 	granted cell.Instant
 	due     cell.Instant // when it has run for what it was charged; 0 for never
 	crew    *crew        // whose worker has it; nil where that is not known
+	worker  Worker
 	length  length       // how long it runs, as far as it is known by now
 	known   length       // and was when it was granted
 	grows   cell.Instant // when it will have run for longer than its length

@@ -13,6 +13,7 @@ type Ask struct {
 	Now     cell.Instant
 	Offer   OfferID
 	Classes [2]bool // by cell.Class.Index
+	Worker  Worker
 	// Beyond says that the job would wait on the worker for a slot.
 	Beyond bool
 	// crowded says that the class has its part already, and gets a slot that is kept for short jobs.
@@ -167,7 +168,7 @@ func (s *Scheduler) grant(
 	le := s.start(j)
 	le.tier, le.offer, le.offered, le.charged = pick.Tier, ask.Offer, true, cost
 	// A kept slot is not borrowed. Revoked, the job would get it again at once, without end.
-	le.spared = ask.crowded
+	le.spared, le.worker = ask.crowded, ask.Worker
 	s.measure(le, l)
 	crew := s.crewOf(ask.Offer, ask.Classes)
 	s.board(le, crew)

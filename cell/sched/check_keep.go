@@ -3,14 +3,8 @@ package sched
 // checkKeep: what is counted of long leases is the sum of those that live, queues know how long
 // their jobs run, and lanes wait among the short exactly while they have a short job that may run.
 func (s *Scheduler) checkKeep(f *faults) {
-	held, longs, slow := map[*crew]int64{}, map[*crew][tiers]int64{}, map[slowID][tiers]int32{}
+	held, longs, slow := map[*crew]int64{}, s.longsByCrew(), map[slowID][tiers]int32{}
 	shorts := map[*crew][2][tiers]int64{}
-	type at struct {
-		crew   *crew
-		worker Worker
-		tier   length
-	}
-	leases := map[at]int64{}
 	growing, holders := 0, map[*tenant]bool{}
 	for _, le := range s.leases.all {
 		holders[le.job.owner] = true
@@ -25,17 +19,13 @@ func (s *Scheduler) checkKeep(f *faults) {
 		if le.length < long {
 			growing++
 		}
-		n, counted := slow[slowID{le.job.owner, le.job.operation.name}], longs[le.crew]
+		n := slow[slowID{le.job.owner, le.job.operation.name}]
 		for l := range le.length {
-			x := at{le.crew, le.worker, l}
-			if leases[x]++; le.worker.occupied(leases[x]) == leases[x] {
-				counted[l]++
-			}
 			if l >= le.known {
 				n[l]++
 			}
 		}
-		if longs[le.crew] = counted; le.known < le.length {
+		if le.known < le.length {
 			slow[slowID{le.job.owner, le.job.operation.name}] = n
 		}
 		brief := shorts[le.crew]
@@ -74,6 +64,27 @@ func (s *Scheduler) checkKeep(f *faults) {
 			s.checkShort(f, l)
 		}
 	}
+}
+
+// longsByCrew returns what crew.longs should be.
+func (s *Scheduler) longsByCrew() map[*crew][tiers]int64 {
+	type place struct {
+		crew   *crew
+		worker Worker
+		tier   length
+	}
+	leases, longs := map[place]int64{}, map[*crew][tiers]int64{}
+	for _, le := range s.leases.all {
+		n := longs[le.crew]
+		for tier := range le.length {
+			p := place{le.crew, le.worker, tier}
+			if leases[p]++; le.worker.occupied(leases[p]) == leases[p] {
+				n[tier]++
+			}
+		}
+		longs[le.crew] = n
+	}
+	return longs
 }
 
 func (s *Scheduler) checkShort(f *faults, l *lane) {

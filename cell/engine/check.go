@@ -371,7 +371,7 @@ func (c *checker) shelf(l *Lane) (jobs int) {
 		}
 		if own, _ := c.state.slabs.At(b.first); own != b || b.lane != l || first != b.firstSeq() ||
 			live != b.live || bytes != b.liveBytes || live == 0 || b.jobs[b.head].taken {
-			c.fault("the slab of %v from number %d is lost, or miscounts its %d jobs", l.ID, first, live)
+			c.fault("the slab of %v from %d is lost, or miscounts its %d jobs", l.ID, first, live)
 		}
 		jobs += live
 	}

@@ -25,9 +25,9 @@
 // each record of a tracked lane that has changed has one number, that of its last change; time never goes back.
 //
 // A cell holds millions of jobs and keys, so their records are small and have few pointers. Jobs
-// share their settings ([JobSpec]). A backlog's jobs and the keys of ended ones are records in slabs,
-// which have no pointers at all (shelf.go, keyruns.go), and the key of a live job is a slot of an
-// index. Indexes and lists grow and shrink a page at a time.
+// share their settings ([JobSpec]). A backlog's jobs and the keys of ended ones are records in
+// slabs, which have no pointers at all (shelf.go, keyruns.go), and the key of a live job is a slot
+// of an index. Indexes and lists grow and shrink a page at a time.
 //
 // A State is not safe for concurrent use: the owner holds one lock around Apply, reads, and [Snapshot.Next].
 package engine

@@ -22,7 +22,9 @@ func TestInspectionFinds(t *testing.T) {
 		},
 		"what idle lanes share": func(_ *State, j, _ *Job) { j.Lane.other().Change++ },
 		"a job's state":         func(_ *State, j, _ *Job) { j.State = Delayed },
-		"a key that is gone":    func(_ *State, j, _ *Job) { j.Lane.keys.index = slab.Index[keyRef]{} },
+		"a key that is gone": func(_ *State, j, _ *Job) {
+			j.Lane.keys.index = slab.Index[keyRef]{}
+		},
 		"a timer out of place": func(_ *State, _, ended *Job) {
 			a, b := ended.Lane.timers.at(0), ended.Lane.timers.at(1)
 			*a, *b = *b, *a

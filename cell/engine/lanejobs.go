@@ -7,8 +7,8 @@ import (
 
 // A lane's jobs are in its list or on its shelf. This file reads both as one order of acceptance.
 
-// tagOf returns the tag of a job's id or a key's hash. The seed is secret, like that of a Go map, so
-// that no tenant can choose keys that crowd a page. Only the layout of indexes depends on it.
+// tagOf returns the tag of a job's id or a key's hash. The seed is secret, like that of a Go map,
+// so that no tenant can choose keys that crowd a page. Only the layout of indexes depends on it.
 func tagOf(seed maphash.Seed, name [16]byte) uint32 {
 	return max(1, uint32(maphash.Comparable(seed, name)))
 }
@@ -46,8 +46,8 @@ func (l *Lane) next(seq uint64, last spot) (*Job, spot) {
 	return nil, p
 }
 
-// shelvedAfter returns the first shelved job numbered above seq. A walk gives the last place that it
-// had, which saves the search.
+// shelvedAfter returns the first shelved job numbered above seq. A walk gives the last place that
+// it had, which saves the search.
 func (l *Lane) shelvedAfter(seq uint64, last spot) spot {
 	if l.shelved == 0 || seq == math.MaxUint64 {
 		return spot{}

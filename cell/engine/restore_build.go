@@ -48,8 +48,8 @@ func sortJobs(jobs []readJob) {
 	slices.SortFunc(jobs, func(a, b readJob) int { return cmp.Compare(a.seq, b.seq) })
 }
 
-// buildShelves puts slabs on their shelves, and returns those. Slabs must not overlap, and a job that
-// was written out of turn widens its own: the jobs of such a one are added to the others.
+// buildShelves puts slabs on their shelves, and returns those. Slabs must not overlap, and a job
+// that was written out of turn widens its own: the jobs of such a one are added to the others.
 func (rs *restorer) buildShelves(slabs []readSlab, jobs []readJob) ([]readSlab, []readJob) {
 	s := rs.state
 	slices.SortFunc(slabs, func(a, b readSlab) int { return cmp.Compare(a.lastSeq(), b.lastSeq()) })

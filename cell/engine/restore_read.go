@@ -154,8 +154,8 @@ type jobDecoder struct {
 	err    error
 	failed notedJob
 
-	// run is jobs of one lane that follow each other, and may become a slab. Their contents are parts
-	// of the block.
+	// run is jobs of one lane that follow each other, and may become a slab. Their contents are
+	// parts of the block.
 	run      []Job
 	runBytes int
 

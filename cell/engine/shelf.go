@@ -9,16 +9,17 @@ import (
 	"github.com/fairlead/fairlead/cell/slab"
 )
 
-// A lane with a backlog shelves the jobs that only wait for their turn: it keeps them in slabs, which
-// the garbage collector does not walk. Whoever asks for such a job gets a copy. Its first change
-// makes that copy the job's record, as any other job has one (see State.touch).
+// A lane with a backlog shelves the jobs that only wait for their turn: it keeps them in slabs,
+// which the garbage collector does not walk. Whoever asks for such a job gets a copy. Its first
+// change makes that copy the job's record, as any other job has one (see State.touch).
 //
 // Which jobs are shelved is no part of the log's state: replicas may differ.
 
 const (
 	// shelveFrom is how many ready jobs a lane has before it shelves further ones.
 	shelveFrom = 64
-	// shelvedBytesMax bounds the content and key of a shelved job. A cell has room for few larger ones.
+	// shelvedBytesMax bounds the content and key of a shelved job. A cell has room for few larger
+	// ones.
 	shelvedBytesMax = 2 << 10
 	// slabBytesMax is the allocator's largest size class.
 	slabBytesMax = 32 << 10
@@ -79,7 +80,8 @@ func (j *Job) ownBytes() int { return len(j.Spec.Content) + len(j.Spec.Key) }
 func (j *Job) onShelf() bool { return j.position < 0 }
 
 func (b *jobSlab) fits(j *Job) bool {
-	return len(b.jobs) < min(cap(b.jobs), slab.RecordsMax) && len(b.bytes)+j.ownBytes() <= cap(b.bytes)
+	return len(b.jobs) < min(cap(b.jobs), slab.RecordsMax) &&
+		len(b.bytes)+j.ownBytes() <= cap(b.bytes)
 }
 
 // put appends a job that fits, and is later than all others of the slab.
@@ -92,8 +94,8 @@ func (b *jobSlab) put(j *Job) {
 	}
 	b.jobs = append(b.jobs, shelved{
 		id: j.ID, body: j.BodyHash, seq: j.Seq, created: j.Created, written: j.written,
-		at: uint16(len(b.bytes)), content: uint16(len(j.Spec.Content)), key: uint16(len(j.Spec.Key)),
-		shape: uint8(shape), packed: j.packed,
+		at: uint16(len(b.bytes)), content: uint16(len(j.Spec.Content)),
+		key: uint16(len(j.Spec.Key)), shape: uint8(shape), packed: j.packed,
 	})
 	b.bytes = append(append(b.bytes, j.Spec.Content...), j.Spec.Key...)
 	b.live++
@@ -101,7 +103,9 @@ func (b *jobSlab) put(j *Job) {
 }
 
 // position returns what stands for a record in State.jobs.
-func (b *jobSlab) position(at int) int32 { return ^(int32(b.first) + int32(at)) } //nolint:gosec // a place
+func (b *jobSlab) position(at int) int32 {
+	return ^(int32(b.first) + int32(at)) //nolint:gosec // a place
+}
 
 // sparse reports whether the slab takes more memory than its jobs are counted for.
 func (b *jobSlab) sparse() bool {
@@ -223,8 +227,8 @@ func (s *State) thinLater(b *jobSlab) {
 	}
 }
 
-// thin empties some sparse slabs, so that a few old jobs do not keep the memory of many. It comes at
-// the end of Apply.
+// thin empties some sparse slabs, so that a few old jobs do not keep the memory of many. It comes
+// at the end of Apply.
 func (s *State) thin() {
 	for moved := 0; moved < thinJobsMax && len(s.sparse) > 0; moved++ {
 		b := s.sparse[len(s.sparse)-1]

@@ -29,13 +29,13 @@ func (b *backlog) submission(n uint64) *engine.SubmitFact {
 	if n/500%2 == 0 {
 		size = 200 // so that some slabs are full
 	}
-	data := bytes.Repeat([]byte{byte(n)}, size)
+	payload := engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{byte(n)}, size)}
 	f := &engine.SubmitFact{
 		ID: crowdID(n), Tenant: crowdTenant(n / 300 % 2), Class: cell.ClassBatch, Packed: n%5 != 0,
 		BodyHash: [16]byte{byte(n)},
 		Spec: engine.Spec{
 			Operation: cell.Operation(fmt.Sprint("op-", n%3)), Retention: time.Minute,
-			Content: engine.Parts{Payload: engine.Payload{Kind: engine.PayloadData, Data: data}}.Pack(),
+			Content: engine.Parts{Payload: payload}.Pack(),
 		},
 	}
 	if n%4 != 0 {
@@ -118,15 +118,16 @@ func (b *backlog) compare() {
 	for _, l := range b.with.Lanes() {
 		want, _, _ := orders(b.without.Lane(l.ID))
 		after, listed, walked := orders(l)
-		if !slices.Equal(after, want) || !slices.Equal(listed, want) || !slices.Equal(walked, want) {
+		if !slices.Equal(after, want) || !slices.Equal(listed, want) ||
+			!slices.Equal(walked, want) {
 			b.t.Fatalf("%v has %d jobs; found %d, listed %d, walked %d",
 				l.ID, len(want), len(after), len(listed), len(walked))
 		}
 	}
 }
 
-// TestShelvesChangeNothing lets a backlog rise and fall during snapshots and inspections. Each round
-// goes on from the state that was restored in the one before.
+// TestShelvesChangeNothing lets a backlog rise and fall during snapshots and inspections. Each
+// round goes on from the state that was restored in the one before.
 func TestShelvesChangeNothing(t *testing.T) {
 	b := &backlog{
 		t: t, d: rand.New(rand.NewPCG(1, 2)), with: newCrowd(t, 0).s, without: newCrowd(t, 0).s,
@@ -148,11 +149,13 @@ func TestShelvesChangeNothing(t *testing.T) {
 			}
 			inspected = inspected || inspection.Step(200, func(*engine.Job) error { return nil })
 		}
-		marked, err := engine.RestoreParallel(engine.DefaultLimits(), bytes.NewReader(saved), atOnce)
+		in := bytes.NewReader(saved)
+		marked, err := engine.RestoreParallel(engine.DefaultLimits(), in, atOnce)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(marked.Check(), inspection.Err()); err != nil || marked.Hash() != want {
+		err = errors.Join(marked.Check(), inspection.Err())
+		if err != nil || marked.Hash() != want {
 			t.Fatalf("round %d: the snapshot is not of its mark, or: %v", round, err)
 		}
 		b.compare()

@@ -28,7 +28,7 @@ type State struct {
 	organizations    map[cell.OrganizationID]*Organization
 	organizationList []*Organization
 	concurrency      []*concurrency
-	all              paged[*Job]       // every job that is not shelved, for walks; the order is soft
+	all              paged[*Job]       // jobs that are not shelved; the order is soft
 	jobs             slab.Index[int32] // the position of every job, by its id
 	slabs            slab.Table[jobSlab]
 	sparse           []*jobSlab   // see thin
@@ -107,7 +107,8 @@ type contents struct {
 	laneSums
 
 	operations operations
-	// The jobs in the order of their acceptance. Slabs stand under the number of their first record.
+	// The jobs in the order of their acceptance. Slabs stand under the number of their first
+	// record.
 	list    order[Job]
 	shelf   order[jobSlab]
 	shelved int // jobs
@@ -245,8 +246,8 @@ func (s *State) LaneAt(i int) *Lane { return s.lanes[i] }
 // classes is how many lanes a tenant has; they stand together in State.lanes.
 const classes = len(Tenant{}.lanes)
 
-// Job returns a job whoever its tenant is: for the platform's own eyes. Like every job that the state
-// hands out it is valid until the next Apply, since it may be a copy.
+// Job returns a job whoever its tenant is: for the platform's own eyes. Like every job that the
+// state hands out it is valid until the next Apply, since it may be a copy.
 func (s *State) Job(id cell.JobID) *Job {
 	switch position, found := s.positionOf(id); {
 	case !found:
@@ -259,7 +260,8 @@ func (s *State) Job(id cell.JobID) *Job {
 }
 
 func (s *State) positionOf(id cell.JobID) (int32, bool) {
-	return s.jobs.Find(tagOf(s.seed, id), func(position int32) bool { return s.idAt(position) == id })
+	named := func(position int32) bool { return s.idAt(position) == id }
+	return s.jobs.Find(tagOf(s.seed, id), named)
 }
 
 func (s *State) idAt(position int32) cell.JobID {

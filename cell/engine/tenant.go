@@ -24,8 +24,8 @@ type Tenant struct {
 	written     uint64 // the last snapshot generation that has this tenant's record
 }
 
-// tenantRoom is the memory of a tenant. Tenants stay for good, so they are allocated many at a time:
-// one by one they would lie between garbage, and keep twice their memory.
+// tenantRoom is the memory of a tenant. Tenants stay for good, so they are allocated many at a
+// time: one by one they would lie between garbage, and keep twice their memory.
 type tenantRoom struct {
 	tenant Tenant
 	lanes  [classes]Lane

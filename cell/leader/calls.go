@@ -84,9 +84,9 @@ func (l *Leader) sealCalls() {
 	l.calls = append(deferrals, waiting...)
 }
 
-// partOf returns how much a call may fill in a round whose part is given. While one tenant is alone,
-// reports go in one after the other: in equal parts they would all be answered at the end, and the
-// cell and its workers would take turns at waiting.
+// partOf returns how much a call may fill in a round whose part is given. While one tenant is
+// alone, reports go in one after the other: in equal parts they would all be answered at the end,
+// and the cell and its workers would take turns at waiting.
 func (l *Leader) partOf(c *Call, round, part int) int {
 	if d := &l.draft; c.Report != nil && round > 0 && !l.company.several(d.now) {
 		return max(1, (l.cfg.EntryBytesAloneMax-d.bytes-d.outcomes*factBytes)/2)

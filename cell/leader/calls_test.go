@@ -74,7 +74,8 @@ func TestEntriesAreSmallBesideOthers(t *testing.T) {
 	beside := full()
 	c.now = c.now.Add(companyTime)
 	again := full()
-	whole, part := int64(2*c.lead.cfg.EntryBytesMax/factBytes), int64(c.lead.cfg.CallBytesPerEntry/factBytes)
+	whole := int64(2 * c.lead.cfg.EntryBytesMax / factBytes)
+	part := int64(c.lead.cfg.CallBytesPerEntry / factBytes)
 	if alone < whole || again < whole || beside > 2*part {
 		t.Errorf("an entry has %d jobs of a tenant that is alone, %d beside another, and %d later: want %d, at most %d, and %d",
 			alone, beside, again, whole, 2*part, whole)

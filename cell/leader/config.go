@@ -40,10 +40,11 @@ type Config struct {
 	// indexes. It is added where lanes share Limits.LiveBytesMax, which so bounds memory. Default 1,000.
 	JobOverheadBytes int64
 	// EntryBytesMax is about how large an entry may get, so that a bulk of submissions does not hold up what comes behind it. Default
-	// 32 KiB: what is small waits for an entry or two, each of a few milliseconds on a busy machine.
+	// 32 KiB: what is small waits for an entry or two, each of a few milliseconds on a busy
+	// machine.
 	EntryBytesMax int
-	// EntryBytesAloneMax stands in its place while one tenant is alone. It saves syncs, and delays only
-	// the first call of another. Default 96 KiB.
+	// EntryBytesAloneMax stands in its place while one tenant is alone. It saves syncs, and delays
+	// only the first call of another. Default 96 KiB.
 	EntryBytesAloneMax int
 	// CallBytesPerEntry is how much of it one call may fill while others wait. Default 8 KiB.
 	CallBytesPerEntry int

@@ -409,7 +409,8 @@ func TestLargeReportsGoInOneAfterTheOther(t *testing.T) {
 		entry, _ := c.lead.Seal(c.now, 1)
 		done, err := c.lead.Applied(c.now, c.state.Apply(c.state.Index()+1, entry))
 		if err != nil || len(entry.Facts) > 320 || !slices.Equal(done, []*Call{call}) {
-			t.Fatalf("entry %d has %d facts and answers %d calls: %v", i, len(entry.Facts), len(done), err)
+			t.Fatalf("entry %d has %d facts and answers %d calls: %v",
+				i, len(entry.Facts), len(done), err)
 		}
 	}
 }

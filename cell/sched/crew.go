@@ -26,9 +26,9 @@ type crew struct {
 	classes     uint8 // a bit for each by cell.Class.Index
 	slots, room int64 // live slots, and those with what the workers may hold beyond them
 	held        int64 // leases
-	// longs is the slots that leases longer than each tier's take, and longsBy those leases by worker.
-	// What a worker has prefetched takes none of another's slots: if it counted, one that died with a
-	// full window would stop the operation on all others until its leases ran out.
+	// longs is the slots that leases longer than each tier's take, and longsBy those leases by
+	// worker. What a worker has prefetched takes none of another's slots: if it counted, one that
+	// died with a full window would stop the operation on all others until its leases ran out.
 	longs   [tiers]int64
 	longsBy map[Worker][tiers]int64
 	refuses uint8 // how many of the greatest lengths they are not given now

@@ -39,7 +39,9 @@ func (x *index) hash(id cell.JobID) uint64 {
 }
 
 // tag returns what a shelved job is found by.
-func (x *index) tag(id cell.JobID) uint32 { return max(1, uint32(x.hash(id))) } //nolint:gosec // the low half
+func (x *index) tag(id cell.JobID) uint32 {
+	return max(1, uint32(x.hash(id))) //nolint:gosec // the low half
+}
 
 // locate returns an id's shard and its hash there.
 func (x *index) locate(id cell.JobID) (*shard, uint32) {

@@ -59,7 +59,9 @@ func TestPositions(t *testing.T) {
 				if _, err := s.Add(it); err != nil {
 					t.Fatal(err)
 				}
-				all = append(all, &job{ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority})
+				all = append(all, &job{
+					ID: it.ID, Seq: it.Seq, Created: it.Created, Priority: it.Priority,
+				})
 			}
 			estimated := 0
 			for _, j := range all {

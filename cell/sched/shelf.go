@@ -87,7 +87,9 @@ func (f *shelf) ahead(j *job) int {
 	if f == nil {
 		return 0
 	}
-	end := sort.Search(len(f.slabs), func(i int) bool { return !f.slabs[i].last().place().before(j) })
+	end := sort.Search(len(f.slabs), func(i int) bool {
+		return !f.slabs[i].last().place().before(j)
+	})
 	if end == len(f.slabs) {
 		return f.jobs
 	}
@@ -225,8 +227,8 @@ func (s *Scheduler) unshelve(b *jobSlab, at int) *job {
 	return j
 }
 
-// refill takes the next job off a strand's shelf when one has left its heap, if the heap is short or
-// the job is the new head.
+// refill takes the next job off a strand's shelf when one has left its heap, if the heap is short
+// or the job is the new head.
 func (s *Scheduler) refill(st *strand) {
 	if st.shelf == nil {
 		return
@@ -237,7 +239,8 @@ func (s *Scheduler) refill(st *strand) {
 	}
 }
 
-// checkShelf: a strand's shelved jobs are in order behind its head, counted, and found by their ids.
+// checkShelf: a strand's shelved jobs are in order behind its head, counted, and found by their
+// ids.
 func (s *Scheduler) checkShelf(f *faults, st *strand) {
 	if st.shelf == nil {
 		return

@@ -25,7 +25,8 @@ func backlogScheduler(t *testing.T) *Scheduler {
 }
 
 func backlogItem(n int) Item {
-	it := Item{Lane: laneOf("a"), Operation: "op", Seq: uint64(n), Bytes: int64(n), Delayed: int32(n % 3)}
+	it := Item{Lane: laneOf("a"), Operation: "op", Seq: uint64(n), Bytes: int64(n)}
+	it.Delayed = int32(n % 3)
 	it.Created = cell.Instant(n) * cell.Instant(time.Millisecond)
 	it.ID[0], it.ID[1], it.ID[2] = byte(n), byte(n>>8), byte(n>>16)
 	return it

@@ -42,7 +42,9 @@ func FuzzJSON(f *testing.F) {
 
 func BenchmarkJSON(b *testing.B) {
 	text := []byte(`{"text":"` + strings.Repeat("a word or two, ", 70_000) + `"}`)
-	for name, valid := range map[string]func([]byte) bool{"ours": textfile.ValidJSON, "library": json.Valid} {
+	for name, valid := range map[string]func([]byte) bool{
+		"ours": textfile.ValidJSON, "library": json.Valid,
+	} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(len(text)))
 			for b.Loop() {

@@ -260,7 +260,8 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 	if n == nil && node.State() == raft.Follower {
 		// The only voter has nobody to wait for. If this fails, it stands after its time-out.
 		alone.Connect(address, alone)
-		now := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: conf.ProtocolVersion}}
+		now := &raft.TimeoutNowRequest{}
+		now.ProtocolVersion = conf.ProtocolVersion
 		_ = alone.TimeoutNow(conf.LocalID, address, now, &raft.TimeoutNowResponse{})
 	}
 	return node, nil

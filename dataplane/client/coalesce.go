@@ -83,8 +83,8 @@ func (f *flight) leave() {
 }
 
 // gather waits until the callers that were just answered have woken up. Many come back at once with
-// their next job. Without this they would miss the next batch, and take turns with those who made it:
-// twice the round trips, each half full.
+// their next job. Without this they would miss the next batch, and take turns with those who made
+// it: twice the round trips, each half full.
 func (f *flight) gather() {
 	if f.awake == nil {
 		return

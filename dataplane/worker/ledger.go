@@ -185,7 +185,8 @@ func (l *ledger) end(a *attempt, r report) bool {
 func (l *ledger) takeEnded(reports int) []*attempt {
 	n, bytes := 0, 0
 	most := min(max(reportShareMin, (l.capacity+reports-1)/reports), reportOutcomesMax)
-	for n < len(l.ended) && n < most && (n == 0 || bytes+l.ended[n].report.bytes <= reportBytesMax) {
+	for n < len(l.ended) && n < most &&
+		(n == 0 || bytes+l.ended[n].report.bytes <= reportBytesMax) {
 		bytes += l.ended[n].report.bytes
 		n++
 	}

@@ -80,7 +80,8 @@ func TestRecall(t *testing.T) {
 			t.Errorf("%s was handed back: %v", id, !want)
 		}
 	}
-	if back := l.takeEnded(1); len(back) != 1 || back[0].key.job != "b" || back[0].report.verdict != VerdictRelease {
+	back := l.takeEnded(1)
+	if len(back) != 1 || back[0].key.job != "b" || back[0].report.verdict != VerdictRelease {
 		t.Errorf("reported %v", back)
 	}
 	if a := l.next(time.Time{}); a == nil || a.key.job != "c" || running.phase != phaseRunning {

@@ -82,8 +82,8 @@ func (w *window) resize(now time.Time) {
 		return
 	}
 	// Run times alone overestimate the pace when long jobs occupy some slots, or when there are
-	// more slots than processors. How fast the queue moved shows both. While it is empty the window's
-	// jobs are on their way to or from the cell, and wait for no slot.
+	// more slots than processors. How fast the queue moved shows both. While it is empty the
+	// window's jobs are on their way to or from the cell, and wait for no slot.
 	filled := min(1, float64(s.queued)/float64(now.Sub(s.since)))
 	busy := max(s.run/time.Duration(w.slots), time.Duration(filled*float64(s.queued)), 1)
 	fits := int64(s.jobs) * int64(w.horizon) / int64(busy)

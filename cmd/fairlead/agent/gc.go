@@ -10,14 +10,15 @@ import (
 )
 
 // The garbage collector's settings of a process that runs a cell. The runtime allows garbage in
-// proportion to what is live, but a collection costs in proportion to what has pointers, and a backlog
-// has none. Little garbage means memory that is used again while it is cached, and that the kernel
-// need not provide.
+// proportion to what is live, but a collection costs in proportion to what has pointers, and a
+// backlog has none. Little garbage means memory that is used again while it is cached, and that the
+// kernel need not provide.
 const (
 	// gcGarbageBytesMin keeps a small cell from collecting hundreds of times a second.
 	gcGarbageBytesMin = 24 << 20
 	// Garbage may be a part of what has pointers, which decides what a machine has to have. A busy
-	// process may have what it makes in gcInterval, up to gcScanFactor times as much and gcGarbageBytes.
+	// process may have what it makes in gcInterval, up to gcScanFactor times as much and
+	// gcGarbageBytes.
 	gcScanPart     = 3
 	gcInterval     = 400 * time.Millisecond
 	gcScanFactor   = 4
@@ -27,14 +28,15 @@ const (
 	gcPercentMax = 400
 )
 
-// tuneGC sets the garbage collector's percentage after each collection until ctx ends, and then as it
-// was. It leaves it alone when the environment says GOGC: the user has decided.
+// tuneGC sets the garbage collector's percentage after each collection until ctx ends, and then as
+// it was. It leaves it alone when the environment says GOGC: the user has decided.
 func tuneGC(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 	heap := []metrics.Sample{
-		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
 	}
 	percent := gcPercentMax
 	before := debug.SetGCPercent(percent)
@@ -68,6 +70,7 @@ func nextCollection() <-chan struct{} {
 // gcPercent returns the percentage for so many live bytes, of which so many have pointers, when so
 // many are made in gcInterval.
 func gcPercent(live, scanned, made uint64) int {
-	garbage := max(gcGarbageBytesMin, scanned/gcScanPart, min(made, gcScanFactor*scanned, gcGarbageBytes))
+	busy := min(made, gcScanFactor*scanned, gcGarbageBytes)
+	garbage := max(gcGarbageBytesMin, scanned/gcScanPart, busy)
 	return int(max(gcPercentMin, min(gcPercentMax, garbage*100/max(1, live))))
 }

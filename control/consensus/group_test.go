@@ -379,7 +379,9 @@ func TestFirstStartCanBeCutOff(t *testing.T) {
 
 func TestReadyHonoursItsContext(t *testing.T) {
 	cfg := quietConfig(t.TempDir())
-	cfg.ElectionTimeout = time.Minute
+	// It waits to be added to a group, so it never leads.
+	cfg.Transport, cfg.Advertise = newFakeNet().listen(cfg.ID), cfg.ID
+	cfg.ElectionTimeout, cfg.ProposalsMax = time.Minute, 0
 	g, err := Open(cfg, &fakeMachine{})
 	if err != nil {
 		t.Fatal(err)

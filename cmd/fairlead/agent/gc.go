@@ -35,7 +35,8 @@ func tuneGC(ctx context.Context) {
 		return
 	}
 	heap := []metrics.Sample{
-		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"},
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/scan/heap:bytes"},
 		{Name: "/gc/heap/allocs:bytes"},
 	}
 	percent := gcPercentMax

@@ -43,6 +43,8 @@ type restorer struct {
 	headed   bool
 	noted    []notedJob // of the present block
 	decoders []*jobDecoder
+	jobs     [][]readJob // in pieces, in the snapshot's order
+	slabs    []readSlab
 	objects  []*Object
 	changes  []changeRecord
 	crc      uint32

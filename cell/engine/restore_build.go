@@ -12,13 +12,8 @@ import (
 // build puts what was read into the state's indexes, in the order in which it came to be.
 func (rs *restorer) build() {
 	s := rs.state
-	var jobs []readJob
-	var slabs []readSlab
-	for _, d := range rs.decoders {
-		jobs, slabs = append(jobs, d.jobs...), append(slabs, d.slabs...)
-	}
-	rs.decoders = nil
-	slabs, jobs = rs.buildShelves(slabs, jobs)
+	slabs, jobs := rs.buildShelves(rs.slabs, slices.Concat(rs.jobs...))
+	rs.jobs, rs.slabs = nil, nil
 	sortJobs(jobs)
 	// The three tasks write to different fields, and only the first to rs.
 	var twice *cell.JobID

@@ -143,6 +143,8 @@ func (rs *restorer) decodeJobs(tasks ...func()) {
 	rs.parallel(tasks...)
 	for _, d := range rs.decoders {
 		rs.unreadable(d.failed.number, d.failed.kind, d.err)
+		rs.jobs, rs.slabs = append(rs.jobs, slices.Clone(d.jobs)), append(rs.slabs, d.slabs...)
+		d.jobs, d.slabs = d.jobs[:0], d.slabs[:0]
 	}
 	rs.noted = noted[:0]
 }
@@ -159,6 +161,7 @@ type jobDecoder struct {
 	run      []Job
 	runBytes int
 
+	// Of the present block.
 	jobs  []readJob
 	slabs []readSlab
 }

@@ -22,13 +22,13 @@ func actions() map[string]action {
 		"update":        updateTenants,
 		"pause":         pauseTenant,
 		"resume":        resumeTenant,
-		"move":          moveTenant,
-		"pause-move":    controlMove("Pause", pb.MigrationAction_MIGRATION_ACTION_PAUSE),
-		"resume-move":   controlMove("Resume", pb.MigrationAction_MIGRATION_ACTION_RESUME),
-		"switch-move":   controlMove("Switch", pb.MigrationAction_MIGRATION_ACTION_SWITCH),
-		"abort-move":    controlMove("Abort", pb.MigrationAction_MIGRATION_ACTION_ABORT),
-		"reverse-move":  controlMove("Reverse", pb.MigrationAction_MIGRATION_ACTION_REVERSE),
-		"complete-move": controlMove("Complete", pb.MigrationAction_MIGRATION_ACTION_COMPLETE),
+		"move":          migrateTenant,
+		"pause-move":    controlMigration("Pause", pb.MigrationAction_MIGRATION_ACTION_PAUSE),
+		"resume-move":   controlMigration("Resume", pb.MigrationAction_MIGRATION_ACTION_RESUME),
+		"switch-move":   controlMigration("Switch", pb.MigrationAction_MIGRATION_ACTION_SWITCH),
+		"abort-move":    controlMigration("Abort", pb.MigrationAction_MIGRATION_ACTION_ABORT),
+		"reverse-move":  controlMigration("Reverse", pb.MigrationAction_MIGRATION_ACTION_REVERSE),
+		"complete-move": controlMigration("Complete", pb.MigrationAction_MIGRATION_ACTION_COMPLETE),
 		"cordon":        cordonCell(false),
 		"uncordon":      cordonCell(true),
 		"evacuate":      evacuateCell,
@@ -77,7 +77,7 @@ func (a action) carryOut(ctx context.Context, v *visit) (*page, error) {
 		return nil, err
 	}
 	if p.Blocked != "" {
-		return nil, refuse(connect.CodeFailedPrecondition, p.Blocked)
+		return nil, reject(connect.CodeFailedPrecondition, p.Blocked)
 	}
 	done, err := p.do(ctx)
 	if err == nil {

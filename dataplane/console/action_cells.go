@@ -12,7 +12,7 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-func moveTenant(ctx context.Context, v *visit) (*proposal, error) {
+func migrateTenant(ctx context.Context, v *visit) (*proposal, error) {
 	client := api(v, rpc.NewMigrationServiceClient)
 	plan, err := client.PlanMigration(ctx,
 		&pb.PlanMigrationRequest{Tenant: v.get("tenant"), Target: v.get("to")})
@@ -49,7 +49,7 @@ func moveTenant(ctx context.Context, v *visit) (*proposal, error) {
 	return p, nil
 }
 
-func controlMove(verb string, what pb.MigrationAction) action {
+func controlMigration(verb string, what pb.MigrationAction) action {
 	return func(ctx context.Context, v *visit) (*proposal, error) {
 		client, id := api(v, rpc.NewMigrationServiceClient), v.get("id")
 		tried, err := client.ControlMigration(ctx,
@@ -116,7 +116,7 @@ func rebalance(ctx context.Context, v *visit) (*proposal, error) {
 		do: func(ctx context.Context) (string, error) {
 			shown, err := strconv.ParseUint(v.get("index"), 10, 64)
 			if err != nil {
-				return "", refuse(connect.CodeInvalidArgument,
+				return "", reject(connect.CodeInvalidArgument,
 					"index must identify a placement plan")
 			}
 			got, err := client.ApplyPlacement(ctx, &pb.ApplyPlacementRequest{Index: shown})

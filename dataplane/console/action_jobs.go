@@ -132,20 +132,20 @@ func changeJobs(
 
 func (step bulkStep) repeat(ctx context.Context, f *pb.JobFilter) (string, error) {
 	var changed int64
-	var token, refused string
+	var token, rejected string
 	for end := time.Now().Add(bulkTime); ; {
 		r, err := step(ctx, f, token)
 		changed, token = changed+r.changed, r.next
 		if r.refusal != nil {
-			refused = " Some were rejected: " + r.refusal.GetMessage() + "."
+			rejected = " Some were rejected: " + r.refusal.GetMessage() + "."
 		}
 		switch {
 		case err != nil && changed > 0:
 			return jobs(changed) + ", then stopped on an error. " + reason(err), nil
 		case token == "":
-			return jobs(changed) + "." + refused, err
+			return jobs(changed) + "." + rejected, err
 		case r.refusal.GetLimit() != "" || time.Now().After(end):
-			return jobs(changed) + "." + refused + " More jobs match: repeat the action to " +
+			return jobs(changed) + "." + rejected + " More jobs match: repeat the action to " +
 				"continue.", nil
 		}
 	}

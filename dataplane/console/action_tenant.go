@@ -94,7 +94,7 @@ type change struct {
 func parseChanges(q url.Values) ([]change, error) {
 	n := len(q["tenant"])
 	if n == 0 || n > changesMax || len(q["set"]) != n || len(q["to"]) != n {
-		return nil, refuse(connect.CodeInvalidArgument,
+		return nil, reject(connect.CodeInvalidArgument,
 			fmt.Sprintf("give tenant, set and to for each of 1 to %d changes", changesMax))
 	}
 	changes := make([]change, n)
@@ -102,7 +102,7 @@ func parseChanges(q url.Values) ([]change, error) {
 		k := slices.IndexFunc(settings(),
 			func(s setting) bool { return string(s.Field) == q["set"][i] })
 		if k < 0 {
-			return nil, refuse(connect.CodeInvalidArgument,
+			return nil, reject(connect.CodeInvalidArgument,
 				"the console cannot change that setting: use fairlead tenant update")
 		}
 		c := change{settings()[k], &pb.UpdateTenantRequest{Id: q["tenant"][i]}}
@@ -112,7 +112,7 @@ func parseChanges(q url.Values) ([]change, error) {
 			value, kind, ok = protoreflect.ValueOf(int64(x)), "a whole number", ok && x == math.Trunc(x)
 		}
 		if !ok {
-			return nil, refuse(connect.CodeInvalidArgument,
+			return nil, reject(connect.CodeInvalidArgument,
 				c.Title+" must be "+kind+" of at least 0, such as 4")
 		}
 		c.request.ProtoReflect().Set(c.in(c.request), value)

@@ -11,10 +11,10 @@ import (
 )
 
 type cellsView struct {
-	Move  *moveView // the migration that the summary describes
-	Cells []cellRow
-	Moves []moveRow
-	Next  string
+	Migration  *migrationView // the migration that the summary describes
+	Cells      []cellRow
+	Migrations []migrationRow
+	Next       string
 }
 
 type cellRow struct {
@@ -26,9 +26,9 @@ type cellRow struct {
 	Actions []link
 }
 
-type moveRow struct {
+type migrationRow struct {
 	*pb.Migration
-	Stands string
+	Status string
 }
 
 func cellsPage(ctx context.Context, v *visit) (*page, error) {
@@ -40,7 +40,7 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 	defer cancel()
 	records, errCells := api(v, rpc.NewCellServiceClient).ListCells(ctx, &pb.ListCellsRequest{})
 	migrations := api(v, rpc.NewMigrationServiceClient)
-	list, errMoves := migrations.ListMigrations(ctx,
+	list, errMigrations := migrations.ListMigrations(ctx,
 		&pb.ListMigrationsRequest{PageSize: pageRows, PageToken: v.get("page")})
 	view := &cellsView{
 		Cells: cellRows(o, records.GetCells()), Next: v.with("page", list.GetNextPageToken()),
@@ -51,7 +51,7 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 	}
 	id := v.get("move")
 	for _, m := range list.GetMigrations() {
-		view.Moves = append(view.Moves, moveRow{m, migrationStatus(m)})
+		view.Migrations = append(view.Migrations, migrationRow{m, migrationStatus(m)})
 		if id == "" && m.GetEndTime() == nil &&
 			m.GetState() != pb.MigrationState_MIGRATION_STATE_CUT_OVER {
 			id = m.GetId()
@@ -63,13 +63,13 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 			return nil, err
 		}
 		m := got.GetMigration()
-		p.summary, view.Move = moveSummary(m), &moveView{m, moveSteps(m)}
+		p.summary, view.Migration = migrationSummary(m), &migrationView{m, migrationSteps(m)}
 		p.Command = command("migrate status --watch", "id", id)
-	} else if errMoves == nil && v.get("page") == "" && view.Next == "" {
+	} else if errMigrations == nil && v.get("page") == "" && view.Next == "" {
 		p.Lead = "No migration is in progress."
 	}
 	p.missing("the cells' replicas", errCells)
-	p.missing("migrations in progress", errMoves)
+	p.missing("migrations in progress", errMigrations)
 	return p, nil
 }
 

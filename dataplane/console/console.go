@@ -58,8 +58,8 @@ type Caller struct {
 	URL  string
 	// Token is sent back in the field "token" of every form that posts.
 	Token string
-	// RecordLook audits a view of a job's payload. The payload is not shown if it fails.
-	RecordLook func(ctx context.Context, tenant cell.TenantID, job string) error
+	// RecordView audits a view of a job's payload. The payload is not shown if it fails.
+	RecordView func(ctx context.Context, tenant cell.TenantID, job string) error
 }
 
 // Operator reports whether the caller may see the whole cluster.
@@ -140,7 +140,7 @@ func (c *Console) SignIn(w http.ResponseWriter, status int, form SignInPage) {
 	p := &page{template: "signin", status: status, Title: "Sign in", Data: form}
 	p.Headline = "Sign in to Fairlead."
 	if form.Problem != "" {
-		p.Tone, p.Mark, p.Lead = late, "Not signed in", sentence(form.Problem)
+		p.Tone, p.Mark, p.Lead = toneBad, "Not signed in", sentence(form.Problem)
 	}
 	c.write(w, frame{page: p})
 }

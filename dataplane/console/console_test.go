@@ -75,7 +75,7 @@ func TestPayloadIsShownOnlyOnceAudited(t *testing.T) {
 	api.answer("GetJob", &pb.GetJobResponse{Job: &pb.Job{Payload: secret, Result: secret}})
 	as := api.caller("acme", "read")
 	for _, audit := range []error{nil, errors.New("the audit is away")} {
-		as.RecordLook = func(context.Context, cell.TenantID, string) error { return audit }
+		as.RecordView = func(context.Context, cell.TenantID, string) error { return audit }
 		for _, path := range paths() {
 			_, body := serve(c, request(t, as, http.MethodGet, path))
 			shown := strings.Contains(body, secret.GetJson())
@@ -86,7 +86,7 @@ func TestPayloadIsShownOnlyOnceAudited(t *testing.T) {
 	}
 }
 
-func TestRemedyIsAppliedExactly(t *testing.T) {
+func TestMitigationIsAppliedExactly(t *testing.T) {
 	updates := []*pb.UpdateTenantRequest{
 		{Id: "a&b=c", RunningMax: new(int64(3))},
 		{Id: "..", ReservationBatch: new(0.25)},
@@ -102,7 +102,7 @@ func TestRemedyIsAppliedExactly(t *testing.T) {
 	}
 	updates[0].Plan = new("free")
 	if link := updateURL(updates, 0); link != "" {
-		t.Errorf("%s would apply a part of the remedy", link)
+		t.Errorf("%s would apply a part of the mitigation", link)
 	}
 }
 
@@ -122,9 +122,9 @@ func TestBadInputChangesNothing(t *testing.T) {
 	}
 }
 
-func TestOnlyBrokenPromisesAreRed(t *testing.T) {
+func TestOnlySLOBreachesAreRed(t *testing.T) {
 	for cause, want := range map[string]tone{
-		"": kept, "neighbour": late, "no_worker": late, "unknown": late,
+		"": toneGood, "neighbour": toneBad, "no_worker": toneBad, "unknown": toneBad,
 		"own_volume": "", "own_limit": "",
 	} {
 		o := &pb.ObjectiveStatus{
@@ -139,7 +139,7 @@ func TestOnlyBrokenPromisesAreRed(t *testing.T) {
 	}
 }
 
-func TestPagesDoWithoutControl(t *testing.T) {
+func TestPagesWorkWithoutControlPlane(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	for _, method := range []string{"ListCells", "ListMigrations", "ListTenants", "ExplainTenant"} {
 		api.answer(method, nil)
@@ -185,7 +185,7 @@ func TestWorkersPageSaysWhetherTheyAreEnough(t *testing.T) {
 	}
 }
 
-func TestTenantPageShowsWhatNoPromiseCovers(t *testing.T) {
+func TestTenantPageShowsJobsOutsideTheSLO(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	api.answer("GetTenantMeasures", &pb.GetTenantMeasuresResponse{Lanes: []*pb.LaneMeasures{{}}})
 	api.answer("GetUsage", &pb.GetUsageResponse{

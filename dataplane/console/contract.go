@@ -29,7 +29,7 @@ func contractPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		Data:    contractView{c, daysChart(c.GetDays())},
 		Command: command("tenant contract", "", v.get("tenant")),
 		summary: summary{
-			Tone: map[string]tone{"kept": kept, "missed": late}[c.GetNow()], Mark: c.GetMark(),
+			Tone: map[string]tone{"kept": toneGood, "missed": toneBad}[c.GetNow()], Mark: c.GetMark(),
 			Headline: c.GetHeadline(), Lead: c.GetLead(), Gaps: c.GetNotes(),
 		},
 	}, nil

@@ -61,8 +61,8 @@ func TestTenantsTakeNobodysStreams(t *testing.T) {
 		defer c.Close()
 		expect := func(open bool, as Caller) {
 			t.Helper()
-			if refused := len(listen(t, c, as)) > 0; refused == open {
-				t.Errorf("tenant %q: refused is %v", as.Tenant, refused)
+			if rejected := len(listen(t, c, as)) > 0; rejected == open {
+				t.Errorf("tenant %q: rejected is %v", as.Tenant, rejected)
 			}
 		}
 		for i := range 8 {

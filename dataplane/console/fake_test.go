@@ -122,7 +122,7 @@ func (f *fakeAPI) value(zero protoreflect.Value) protoreflect.Value {
 func (f *fakeAPI) caller(tenant cell.TenantID, scopes ...string) Caller {
 	return Caller{
 		Name: markup, Tenant: tenant, Scopes: scopes, HTTP: f, URL: "http://api.invalid",
-		RecordLook: func(context.Context, cell.TenantID, string) error { return nil },
+		RecordView: func(context.Context, cell.TenantID, string) error { return nil },
 	}
 }
 

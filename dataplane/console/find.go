@@ -24,7 +24,7 @@ func findPage(_ context.Context, v *visit) (*page, error) {
 	}
 }
 
-type whoseView struct {
+type chooseView struct {
 	Job     string
 	Choices facts
 }
@@ -34,7 +34,7 @@ type whoseView struct {
 func ofTenant(build func(ctx context.Context, v *visit, tenant string) (*page, error)) builder {
 	return func(ctx context.Context, v *visit) (*page, error) {
 		if v.Tenant == "" && v.get("tenant") == "" {
-			return whosePage(ctx, v), nil
+			return choosePage(ctx, v), nil
 		}
 		tenant, err := v.tenant()
 		if err != nil {
@@ -44,9 +44,9 @@ func ofTenant(build func(ctx context.Context, v *visit, tenant string) (*page, e
 	}
 }
 
-func whosePage(ctx context.Context, v *visit) *page {
-	view := &whoseView{Job: v.get("id")}
-	p := &page{template: "whose", Title: "Choose a tenant", Data: view}
+func choosePage(ctx context.Context, v *visit) *page {
+	view := &chooseView{Job: v.get("id")}
+	p := &page{template: "choose", Title: "Choose a tenant", Data: view}
 	p.Headline, p.Lead = "Choose a tenant.", "Jobs are stored and listed per tenant."
 	if view.Job != "" {
 		p.Headline = "Which tenant owns job " + shortID(view.Job) + "?"

@@ -16,12 +16,12 @@ import (
 
 type incidentView struct {
 	*pb.GetIncidentResponse
-	Compared []remedyRow // useful mitigations, and doing nothing
-	Useless  facts
-	Chart    *chart
-	Harmed   []*pb.Party
-	All      []incidentRow
-	Cells    []*pb.CellOverview
+	Compared    []mitigationRow // useful mitigations, and doing nothing
+	Ineffective facts
+	Chart       *chart
+	Affected    []*pb.Party
+	All         []incidentRow
+	Cells       []*pb.CellOverview
 }
 
 // Clock shows a time of the trial, with seconds if the trial is short.
@@ -29,10 +29,10 @@ func (v incidentView) Clock(t *timestamppb.Timestamp) string {
 	return t.AsTime().Format(timeLayout(v.GetTrialFrom().AsTime(), v.GetTrialTo().AsTime()))
 }
 
-type remedyRow struct {
+type mitigationRow struct {
 	*pb.Remedy
-	Bar  bar
-	Take link
+	Bar   bar
+	Apply link
 }
 
 type incidentRow struct {
@@ -59,20 +59,20 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 	}
 	for i, r := range got.GetRemedies() {
 		if !r.GetHelps() && r.GetKind() != "nothing" {
-			view.Useless.add(r.GetTitle(), r.GetDetail())
+			view.Ineffective.add(r.GetTitle(), r.GetDetail())
 			continue
 		}
-		row := remedyRow{r, spellsBar(got, r), takeRemedy(r)}
+		row := mitigationRow{r, spellsBar(got, r), applyLink(r)}
 		view.Compared = append(view.Compared, row)
 		if i == 0 {
-			if p.Commands = r.GetCommands(); row.Take.URL != "" {
-				p.Buttons = []link{row.Take}
+			if p.Commands = r.GetCommands(); row.Apply.URL != "" {
+				p.Buttons = []link{row.Apply}
 			}
 		}
 	}
 	for _, party := range got.GetIncident().GetParties() {
 		if party.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED {
-			view.Harmed = append(view.Harmed, party)
+			view.Affected = append(view.Affected, party)
 		}
 	}
 	o, err := overview(ctx, v)
@@ -119,8 +119,8 @@ func incidentRows(o *pb.GetOverviewResponse) (rows []incidentRow) {
 	return rows
 }
 
-// takeRemedy links to the action that applies a mitigation. Adding workers has no action.
-func takeRemedy(r *pb.Remedy) link {
+// applyLink links to the action that applies a mitigation. Adding workers has no action.
+func applyLink(r *pb.Remedy) link {
 	switch m := r.GetMove(); {
 	case m.GetUnderWay():
 		return link{"Watch the migration", href("cells")}

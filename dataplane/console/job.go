@@ -122,7 +122,7 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 	if waited != nil && j.GetState() == pb.JobState_JOB_STATE_READY {
 		v.Mark = "Waiting for " + duration(waited)
 		if sloTarget > 0 && waited.AsDuration() > sloTarget {
-			v.Tone = late
+			v.Tone = toneBad
 			v.Mark = "Late: waiting for " + duration(waited) +
 				"; the SLO target is " + display.Duration(sloTarget)
 		}

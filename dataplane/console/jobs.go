@@ -101,7 +101,7 @@ func (v *summary) addWaiting(groups []*jobGroup, slos classSLOs) {
 		overdue += o.GetOverdue()
 		oldest = max(oldest, o.GetOldestWait().AsDuration())
 		if o.GetOverdue() > 0 && isAffected(o.GetNow()) {
-			v.Tone = late
+			v.Tone = toneBad
 		}
 	}
 	if overdue > 0 {

@@ -72,7 +72,7 @@ func (f jobFilter) parse() (*pb.JobFilter, error) {
 		}
 	}
 	if out.States == nil {
-		return nil, refuse(connect.CodeInvalidArgument,
+		return nil, reject(connect.CodeInvalidArgument,
 			"the state must be one of "+strings.Join(names, ", "))
 	}
 	if f.Class != "" {
@@ -85,7 +85,7 @@ func (f jobFilter) parse() (*pb.JobFilter, error) {
 	if f.Label != "" {
 		name, value, ok := strings.Cut(f.Label, "=")
 		if !ok {
-			return nil, refuse(connect.CodeInvalidArgument, "write the label as name=value")
+			return nil, reject(connect.CodeInvalidArgument, "write the label as name=value")
 		}
 		out.Labels = map[string]string{name: value}
 	}

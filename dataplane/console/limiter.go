@@ -44,7 +44,7 @@ func (t *pageLimiter) take(ctx context.Context, c Caller) (done func(), _ error)
 	case q.taken <- struct{}{}:
 	case <-ctx.Done():
 		t.addUsers(c.Tenant, -1)
-		return nil, refuse(connect.CodeResourceExhausted,
+		return nil, reject(connect.CodeResourceExhausted,
 			"your tenant has requested too many pages at once: close some and try again")
 	}
 	began := time.Now()

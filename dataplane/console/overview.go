@@ -9,12 +9,12 @@ import (
 )
 
 type overviewView struct {
-	Incident *pb.Incident // the worst; nil when all is well
-	Parties  []partyRow
-	Others   []incidentRow
-	Nearest  []partyRow
-	OwnDoing []partyRow
-	Cells    []cellRow
+	Incident    *pb.Incident // the worst; nil when all is well
+	Parties     []partyRow
+	Others      []incidentRow
+	Nearest     []partyRow
+	SelfDelayed []partyRow
+	Cells       []cellRow
 }
 
 func homePage(ctx context.Context, v *visit) (*page, error) {
@@ -25,7 +25,7 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	view := &overviewView{OwnDoing: partyRows(o.GetOwnDoing(), 0), Cells: cellRows(o, nil)}
+	view := &overviewView{SelfDelayed: partyRows(o.GetOwnDoing(), 0), Cells: cellRows(o, nil)}
 	p := &page{
 		template: "overview", summary: summaryOf(o.GetVerdict()), Title: o.GetVerdict().GetMark(),
 		Command: "fairlead top", Live: true, Data: view,
@@ -48,14 +48,14 @@ func overview(ctx context.Context, v *visit) (*pb.GetOverviewResponse, error) {
 func summaryOf(v *pb.Verdict) summary {
 	return summary{
 		Tone: toneOf(v.GetState()), Mark: v.GetMark(), Headline: v.GetHeadline(), Lead: v.GetLead(),
-		Kept: v.GetKept(), Notes: v.GetNotes(),
+		Unaffected: v.GetKept(), Notes: v.GetNotes(),
 	}
 }
 
 func toneOf(s pb.VerdictState) tone {
 	return map[pb.VerdictState]tone{
-		pb.VerdictState_VERDICT_STATE_KEPT: kept,
-		pb.VerdictState_VERDICT_STATE_LATE: late,
+		pb.VerdictState_VERDICT_STATE_KEPT: toneGood,
+		pb.VerdictState_VERDICT_STATE_LATE: toneBad,
 	}[s]
 }
 

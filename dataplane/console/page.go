@@ -33,20 +33,20 @@ type route struct {
 type tone string
 
 const (
-	late tone = "late"
-	kept tone = "kept"
+	toneBad  tone = "bad"
+	toneGood tone = "good"
 )
 
 // A summary opens every page with the status and the suggested actions.
 type summary struct {
-	Tone     tone
-	Mark     string
-	Headline string
-	Lead     string
-	Buttons  []link
-	Commands []string
-	Kept     string
-	Notes    []string
+	Tone       tone
+	Mark       string
+	Headline   string
+	Lead       string
+	Buttons    []link
+	Commands   []string
+	Unaffected string
+	Notes      []string
 	// Gaps lists missing information, so that it is not mistaken for good news.
 	Gaps []string
 }
@@ -148,8 +148,8 @@ func (c *Console) build(ctx context.Context, rt route, v *visit) (*page, error) 
 		return nil, err
 	}
 	defer done()
-	if v.damaged != nil {
-		return nil, refuse(connect.CodeInvalidArgument, "the address is malformed: copy it again")
+	if v.queryErr != nil {
+		return nil, reject(connect.CodeInvalidArgument, "the address is malformed: copy it again")
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(rt.timeout, pageTimeout))
 	defer cancel()

@@ -20,7 +20,7 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := v.RecordLook(ctx, cell.TenantID(tenant), j.GetId()); err != nil {
+	if err := v.RecordView(ctx, cell.TenantID(tenant), j.GetId()); err != nil {
 		return nil, err
 	}
 	result := showPayload("Result", j.GetResult())

@@ -68,9 +68,9 @@ func placementPage(ctx context.Context, v *visit) (*page, error) {
 }
 
 func placementSummary(shown *pb.ShowPlacementResponse) summary {
-	v := summary{Tone: kept, Mark: "Every tenant has a cell"}
+	v := summary{Tone: toneGood, Mark: "Every tenant has a cell"}
 	if n := len(shown.GetUnplaced()); n > 0 {
-		v.Tone, v.Mark = late, display.Count(n, "tenant has", "tenants have")+" no cell"
+		v.Tone, v.Mark = toneBad, display.Count(n, "tenant has", "tenants have")+" no cell"
 	}
 	var tenants int64
 	var fullest float64

@@ -11,17 +11,17 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-func refuse(code connect.Code, why string) error { return connect.NewError(code, errors.New(why)) }
+func reject(code connect.Code, why string) error { return connect.NewError(code, errors.New(why)) }
 
 func missingPage(context.Context, *visit) (*page, error) {
-	return nil, refuse(connect.CodeNotFound, "the console has no page at this address")
+	return nil, reject(connect.CodeNotFound, "the console has no page at this address")
 }
 
 // forOperators rejects other users with one clear message, before the API would reject each call.
 func forOperators(build builder) builder {
 	return func(ctx context.Context, v *visit) (*page, error) {
 		if !v.Operator() {
-			return nil, refuse(connect.CodePermissionDenied,
+			return nil, reject(connect.CodePermissionDenied,
 				"this page is for operators: sign in with the operate or admin scope")
 		}
 		return build(ctx, v)

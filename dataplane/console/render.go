@@ -34,7 +34,7 @@ type frame struct {
 // main renders the part of a page that events replace.
 func (c *Console) main(p *page) (template.HTML, error) {
 	var b bytes.Buffer
-	err := c.templates().ExecuteTemplate(&b, "verdict", p.summary)
+	err := c.templates().ExecuteTemplate(&b, "summary", p.summary)
 	if err == nil && p.template != "" {
 		err = c.templates().ExecuteTemplate(&b, p.template+".html", p.Data)
 	}

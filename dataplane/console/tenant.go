@@ -17,35 +17,35 @@ import (
 )
 
 type tenantView struct {
-	Tenant   string
-	Lanes    []*pb.LaneMeasures
-	Lane     *pb.LaneMeasures // the lane that the charts show
-	Window   string
-	Classes  []link
-	Windows  []link
-	Split    *split
-	Chart    *chart
-	Promises []guaranteeRow
-	Jobs     facts
-	Limits   []limitRow
-	Hits     facts
+	Tenant     string
+	Lanes      []*pb.LaneMeasures
+	Lane       *pb.LaneMeasures // the lane that the charts show
+	Window     string
+	Classes    []link
+	Windows    []link
+	Split      *split
+	Chart      *chart
+	Guarantees []guaranteeRow
+	Jobs       facts
+	Limits     []limitRow
+	Hits       facts
 	// The rest is for operators.
-	Tell     string
+	Message  string
 	Policy   facts
 	Actions  []link
 	Settings []setting
 }
 
 type guaranteeRow struct {
-	What, Promised, Now, Note string
-	Tone                      tone
+	What, Target, Now, Note string
+	Tone                    tone
 }
 
 func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	window := cmp.Or(v.get("window"), "5m")
 	length, err := time.ParseDuration(window)
 	if err != nil {
-		return nil, refuse(connect.CodeInvalidArgument, "the window must be 1m, 5m, 1h or 24h")
+		return nil, reject(connect.CodeInvalidArgument, "the window must be 1m, 5m, 1h or 24h")
 	}
 	view := &tenantView{Tenant: tenant, Window: display.Duration(length)}
 	p := &page{
@@ -68,7 +68,7 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 	p.missing("the tenant's usage", errUsage)
 	view.Limits, view.Hits = limitRows(usage), limitHits(usage)
-	p.Notes = append(p.Notes, refusalNotes(usage)...)
+	p.Notes = append(p.Notes, rejectionNotes(usage)...)
 	if v.Operator() {
 		ctx, cancel := context.WithTimeout(ctx, partTimeout)
 		defer cancel()
@@ -85,7 +85,7 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 func (t *tenantView) measured(v *visit, m *pb.GetTenantMeasuresResponse, window string) {
 	t.Lanes, t.Lane = m.GetLanes(), worstLane(m)
 	if v.Operator() {
-		t.Tell = supportMessage(t.Lane.GetObjective())
+		t.Message = supportMessage(t.Lane.GetObjective())
 	}
 	for _, l := range t.Lanes {
 		if className(l.GetClass()) == v.get("class") {
@@ -95,7 +95,7 @@ func (t *tenantView) measured(v *visit, m *pb.GetTenantMeasuresResponse, window 
 	for _, l := range t.Lanes {
 		name := className(l.GetClass())
 		t.Classes = append(t.Classes, choice(name, v.with("class", name), l == t.Lane))
-		t.Promises = append(t.Promises, guaranteeRows(l)...)
+		t.Guarantees = append(t.Guarantees, guaranteeRows(l)...)
 	}
 	for _, w := range [][2]string{{"5 min", "5m"}, {"1 h", "1h"}, {"24 h", "24h"}} {
 		t.Windows = append(t.Windows, choice(w[0], v.with("window", w[1]), w[1] == window))
@@ -115,13 +115,13 @@ func allWaiting(u *pb.GetUsageResponse) (n int64) {
 func (t *tenantView) countJobs(waiting int64) {
 	var ready, overdue, succeeded, failed int64
 	var held float64
-	refused := map[string]int64{}
+	rejected := map[string]int64{}
 	for _, l := range t.Lanes {
 		o, ended := l.GetObjective(), l.GetTotal().GetOutcomes()
 		ready, overdue, held = ready+o.GetReady(), overdue+o.GetOverdue(), held+o.GetSlotsUsed()
 		succeeded, failed = succeeded+ended["succeeded"], failed+ended["failed"]
 		for why, n := range l.GetTotal().GetRefused() {
-			refused[why] += n
+			rejected[why] += n
 		}
 	}
 	list := func(state string) string { return href("jobs", "tenant", t.Tenant, "state", state) }
@@ -133,8 +133,8 @@ func (t *tenantView) countJobs(waiting int64) {
 	t.Jobs.link("Running", jobs(int64(held+0.5)), list("leased"))
 	t.Jobs.link("Succeeded in "+t.Window, jobs(succeeded), list("succeeded"))
 	t.Jobs.link("Failed in "+t.Window, display.Count(failed, "attempt", "attempts"), list("failed"))
-	for _, why := range slices.Sorted(maps.Keys(refused)) {
-		t.Jobs.add("Rejected in "+t.Window, jobs(refused[why])+": "+words(why))
+	for _, why := range slices.Sorted(maps.Keys(rejected)) {
+		t.Jobs.add("Rejected in "+t.Window, jobs(rejected[why])+": "+words(why))
 	}
 }
 
@@ -172,22 +172,22 @@ func guaranteeRows(l *pb.LaneMeasures) []guaranteeRow {
 	period := o.GetPeriod()
 	row := guaranteeRow{
 		What: "Start time of " + class + " jobs", Now: "no jobs",
-		Promised: exact(o.GetPercent()) + " % within " + duration(o.GetWithin()),
+		Target: exact(o.GetPercent()) + " % within " + duration(o.GetWithin()),
 	}
 	if all := period.GetOnTime() + period.GetLate(); all > 0 {
 		row.Now = percent(period.GetOnTime(), all)
 		row.Note = fmt.Sprintf("%s of %s late since %s",
 			display.Number(period.GetLate()), display.Number(all), clock(period.GetStartTime()))
 		if isAffected(period) {
-			row.Tone = late
+			row.Tone = toneBad
 		} else if !period.GetBroken() {
-			row.Tone = kept
+			row.Tone = toneGood
 		}
 	}
 	rows := []guaranteeRow{row}
 	if s := l.GetShare(); s.GetReservationDue() > 0 {
 		rows = append(rows, guaranteeRow{
-			What: "Reserved " + class + " slots", Promised: "whenever it has jobs",
+			What: "Reserved " + class + " slots", Target: "whenever it has jobs",
 			Now:  amount(scaled(s.GetReservationDelivered(), s.GetReservationDue())) + " %",
 			Note: "of the reserved slot time that it needed",
 		})

@@ -30,31 +30,31 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 	worst := worstLane(m)
 	o := worst.GetObjective()
 	now, sloTarget := o.GetNow(), duration(o.GetWithin())
-	whose, holds := m.GetTenant()+"'s", "It holds %s of the slots; its share is %s."
+	owner, holds := m.GetTenant()+"'s", "It holds %s of the slots; its share is %s."
 	if c.Tenant != "" {
-		whose, holds = "Your", "You hold %s of the slots; your share is %s."
+		owner, holds = "Your", "You hold %s of the slots; your share is %s."
 	}
-	subject := whose + " " + className(o.GetClass()) + " jobs"
+	subject := owner + " " + className(o.GetClass()) + " jobs"
 	all := now.GetLate() + now.GetOnTime()
-	v := summary{Tone: kept, Mark: "SLOs met"}
+	v := summary{Tone: toneGood, Mark: "SLOs met"}
 	switch {
 	case all+o.GetReady() == 0 && waiting > 0:
 		v.Headline = fmt.Sprintf("%s jobs are not late, but %s delayed or in the overflow queue.",
-			whose, display.Count(waiting, "is", "are"))
+			owner, display.Count(waiting, "is", "are"))
 		v.Lead = "The SLO does not cover that wait. "
 	case all+o.GetReady() == 0:
-		v.Headline = whose + " queue is idle: no job is waiting for a slot, and none started " +
+		v.Headline = owner + " queue is idle: no job is waiting for a slot, and none started " +
 			"recently."
 	case !now.GetBroken():
 		v.Headline = fmt.Sprintf("%s start within their target of %s.", subject, sloTarget)
 		v.Lead = fmt.Sprintf("The longest wait since %s was %s. ",
 			clock(now.GetStartTime()), duration(o.GetLongestWait()))
 	case o.GetOverdue() > 0:
-		v.Tone, v.Mark = late, "SLO breached: "+jobs(o.GetOverdue())+" late now"
+		v.Tone, v.Mark = toneBad, "SLO breached: "+jobs(o.GetOverdue())+" late now"
 		v.Headline = fmt.Sprintf("%s wait up to %s; the target is %s.",
 			subject, duration(o.GetOldestWait()), sloTarget)
 	default:
-		v.Tone, v.Mark = late, "SLO breached in the last few minutes; no job is late now"
+		v.Tone, v.Mark = toneBad, "SLO breached in the last few minutes; no job is late now"
 		v.Headline = fmt.Sprintf("%s waited up to %s; the target is %s.",
 			subject, duration(o.GetLongestWait()), sloTarget)
 	}
@@ -75,15 +75,15 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 	if o.GetSlotsUsed()+o.GetSlotsEntitled() > 0 {
 		v.Lead += fmt.Sprintf(holds, amount(o.GetSlotsUsed()), amount(o.GetSlotsEntitled()))
 	}
-	v.addOtherLanes(m, worst, whose)
+	v.addOtherLanes(m, worst, owner)
 	return v
 }
 
 func (v *summary) addOtherLanes(
-	m *pb.GetTenantMeasuresResponse, worst *pb.LaneMeasures, whose string,
+	m *pb.GetTenantMeasuresResponse, worst *pb.LaneMeasures, owner string,
 ) {
 	for _, l := range m.GetLanes() {
-		o, subject := l.GetObjective(), whose+" "+className(l.GetClass())+" jobs"
+		o, subject := l.GetObjective(), owner+" "+className(l.GetClass())+" jobs"
 		switch {
 		case l.GetElsewhere():
 			v.Gaps = append(v.Gaps, subject+" are in another cell during a migration and are not "+
@@ -93,7 +93,7 @@ func (v *summary) addOtherLanes(
 			v.Notes = append(v.Notes,
 				subject+" are late too, because "+causeText(o.GetNow().GetCause())+".")
 		case o.GetNow().GetOnTime() > 0:
-			v.Kept = subject + " start within their target of " + duration(o.GetWithin()) + "."
+			v.Unaffected = subject + " start within their target of " + duration(o.GetWithin()) + "."
 		}
 	}
 	if c := m.GetCoverage(); c.GetUnknown().AsDuration() > 0 {

@@ -63,12 +63,12 @@ func tenantsSummary(o *pb.GetOverviewResponse) summary {
 	}
 	had := display.Count(active, "tenant", "tenants") + " had jobs in the last day"
 	switch v.Tone {
-	case late:
+	case toneBad:
 		v.Lead = v.Headline
 		v.Headline = fmt.Sprintf("%s; %s breached.",
 			had, display.Count(affected, "SLO is", "SLOs are"))
 		v.offer("Compare mitigations", href("incident"))
-	case kept:
+	case toneGood:
 		v.Headline = had + "; no SLO is breached."
 	}
 	return v

@@ -57,9 +57,9 @@ func limitHits(u *pb.GetUsageResponse) (f facts) {
 	return f
 }
 
-// refusalNotes returns notes about rejected jobs for the summary. Rejected jobs never wait, so the
+// rejectionNotes returns notes about rejected jobs for the summary. Rejected jobs never wait, so the
 // page would otherwise look healthy.
-func refusalNotes(u *pb.GetUsageResponse) (notes []string) {
+func rejectionNotes(u *pb.GetUsageResponse) (notes []string) {
 	if u.GetLimitedBy() == "" { // which leaves out the quotas of single operations
 		for _, l := range u.GetLimits() {
 			if l.GetQuota() != "" && l.GetLeft() == 0 && l.GetAction() == "refuse" {

@@ -18,14 +18,14 @@ type visit struct {
 	path  string
 	query url.Values
 	now   time.Time
-	// damaged is the error from parsing the query. Ignoring a malformed parameter could widen an
+	// queryErr is the error from parsing the query. Ignoring a malformed parameter could widen an
 	// action.
-	damaged error
+	queryErr error
 }
 
 func newVisit(c Caller, u *url.URL) *visit {
 	query, err := url.ParseQuery(u.RawQuery)
-	return &visit{Caller: c, path: u.Path, query: query, damaged: err}
+	return &visit{Caller: c, path: u.Path, query: query, queryErr: err}
 }
 
 func (v *visit) get(name string) string { return strings.TrimSpace(v.query.Get(name)) }
@@ -55,7 +55,7 @@ func (v *visit) tenant() (string, error) {
 	case named == "" || id == v.Tenant:
 		return string(v.Tenant), nil
 	default:
-		return "", refuse(connect.CodeNotFound, "you can only see the pages of your own tenant")
+		return "", reject(connect.CodeNotFound, "you can only see the pages of your own tenant")
 	}
 }
 

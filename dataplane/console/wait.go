@@ -19,7 +19,7 @@ type wait struct {
 	Late bool
 }
 
-// newWait draws a wait on the scale shared by a table's rows. promised is 0 if no SLO covers the
+// newWait draws a wait on the scale shared by a table's rows. sloTarget is 0 if no SLO covers the
 // wait.
 func newWait(waited, sloTarget, scale time.Duration) *wait {
 	w := &wait{Text: display.Duration(waited), Late: sloTarget > 0 && waited > sloTarget}

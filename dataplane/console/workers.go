@@ -30,17 +30,17 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	crews := make([]cellWorkers, len(o.GetCells()))
+	byCell := make([]cellWorkers, len(o.GetCells()))
 	var wg sync.WaitGroup
 	for i, c := range o.GetCells() {
-		wg.Go(func() { crews[i] = workersOf(ctx, v, c.GetCell()) })
+		wg.Go(func() { byCell[i] = workersOf(ctx, v, c.GetCell()) })
 	}
 	wg.Wait()
 	p := &page{template: "workers", Title: "Workers", Live: true}
 	p.Command = command("status", "cell", v.get("cell"))
 	var known []cellWorkers
 	var all cellWorkers
-	for _, c := range crews {
+	for _, c := range byCell {
 		if connect.CodeOf(c.err) == connect.CodePermissionDenied {
 			return nil, c.err
 		}
@@ -64,7 +64,7 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		p.Commands = []string{"fairlead worker --operation NAME --exec COMMAND"}
 	}
 	if all.unserved > 0 {
-		p.Tone = late
+		p.Tone = toneBad
 		p.Mark = display.Count(all.unserved, "SLO", "SLOs") + " breached for lack of workers"
 		p.offer("Compare mitigations", href("incident", "cell", v.get("cell")))
 	}
@@ -78,7 +78,7 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 // noteEnough reports on worker capacity when no shortage is known.
 func noteEnough(p *page, o *pb.GetOverviewResponse) {
 	if all := o.GetIncidents(); len(all) > 0 {
-		p.Tone, p.Mark, p.Lead = late, o.GetVerdict().GetMark(), all[0].GetSummary()
+		p.Tone, p.Mark, p.Lead = toneBad, o.GetVerdict().GetMark(), all[0].GetSummary()
 		p.offer("Compare mitigations", incidentURL(all[0]))
 	} else if o.GetVerdict().GetState() == pb.VerdictState_VERDICT_STATE_KEPT {
 		p.Lead = "There are enough workers: no tenant is delayed except by its own backlog or " +
@@ -90,7 +90,7 @@ func noteEnough(p *page, o *pb.GetOverviewResponse) {
 func noteFault(p *page, o *pb.GetOverviewResponse) {
 	for _, x := range o.GetIncidents() {
 		if x.GetCause() == "fault" {
-			p.Tone, p.Mark, p.Headline = late, o.GetVerdict().GetMark(), x.GetSummary()
+			p.Tone, p.Mark, p.Headline = toneBad, o.GetVerdict().GetMark(), x.GetSummary()
 			p.Lead = "A dead worker is listed until its leases expire. Check when each worker " +
 				"was last seen."
 			p.Buttons = []link{{"Compare mitigations", incidentURL(x)}}

@@ -19,7 +19,7 @@ func (s *Server) consoleCaller(r *http.Request, v visitor) console.Caller {
 			api: s.cfg.API, remote: r.RemoteAddr,
 			identify: func() (cell.Caller, error) { return s.identify(v.session) },
 		},
-		RecordLook: func(ctx context.Context, tenant cell.TenantID, job string) error {
+		RecordView: func(ctx context.Context, tenant cell.TenantID, job string) error {
 			return s.recordView(ctx, v.Caller, cmp.Or(v.Tenant, tenant), job)
 		},
 	}

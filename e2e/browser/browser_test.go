@@ -26,8 +26,8 @@ var (
 	picture = flag.String("picture", "", "write the overview of an incident to this `file`")
 )
 
-// patience bounds whatever is waited for. It is no claim about speed.
-const patience = 2 * time.Minute
+// waitTimeout limits every wait. It is no claim about speed.
+const waitTimeout = 2 * time.Minute
 
 //go:embed faults.js
 var findFaults string
@@ -54,7 +54,7 @@ func newTab(tb testing.TB) *tab {
 	}
 	ctx, stop := chromedp.NewExecAllocator(tb.Context(), append(
 		chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(path), chromedp.WSURLReadTimeout(patience), chromedp.DisableGPU,
+		chromedp.ExecPath(path), chromedp.WSURLReadTimeout(waitTimeout), chromedp.DisableGPU,
 		// It sees only the test's own servers, whose certificates are of their own authority.
 		chromedp.NoSandbox, chromedp.IgnoreCertErrors, chromedp.Flag("no-proxy-server", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"))...)
@@ -83,7 +83,7 @@ func (t *tab) must(err error) {
 
 func run[T any](t *tab, a chromedp.Action[T]) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, waitTimeout)
 	defer cancel()
 	result, err := chromedp.Run(ctx, a)
 	t.must(err)
@@ -104,7 +104,7 @@ func (t *tab) text(selector string) string {
 // load does what leads to another page, which must not be an error's.
 func (t *tab) load(a chromedp.Action[chromedp.Void]) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, waitTimeout)
 	defer cancel()
 	response, err := chromedp.RunResponse(ctx, a)
 	t.must(err)
@@ -147,7 +147,7 @@ func (t *tab) signIn(as client.Config) {
 // await waits, without reloading, until a part of the page has the text.
 func (t *tab) await(selector, text string) {
 	t.Helper()
-	for end := time.Now().Add(patience); !strings.Contains(t.text(selector), text); {
+	for end := time.Now().Add(waitTimeout); !strings.Contains(t.text(selector), text); {
 		if time.Now().After(end) {
 			t.Fatalf("%s does not say %q: %s", selector, text, t.text("body"))
 		}

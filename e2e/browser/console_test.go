@@ -20,15 +20,15 @@ import (
 // oddName is a tenant's id that is markup, and too long for a phone.
 var oddName = `<img src=x onerror="alert('1')">&` + strings.Repeat("W", 60)
 
-// A night is a cluster in which hooli floods cell-a, and somebody who looks at it.
-type night struct {
+// A scenario is a cluster in which hooli floods cell-a, with a browser that is signed in to it.
+type scenario struct {
 	*tab
 	cluster *harness.Cluster
 }
 
-func startNight(t *testing.T) night {
+func startScenario(t *testing.T) scenario {
 	harness.NeedCluster(t)
-	n := night{newTab(t), harness.StartCluster(t, harness.ClusterConfig{
+	n := scenario{newTab(t), harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1},
 		Tenants: []string{"acme", "initech", "globex"},
 		Placed:  map[string]string{"acme": "cell-a", "initech": "cell-a", "globex": "cell-b"},
@@ -47,7 +47,7 @@ func startNight(t *testing.T) night {
 	return n
 }
 
-func (n night) startWorker(cell string) {
+func (n scenario) startWorker(cell string) {
 	background(n, n.cluster.ClientConfig("worker"),
 		"worker", "--cell", cell, "--operation", "echo", "--echo", "--slots", "8")
 }
@@ -64,17 +64,17 @@ func background(tb testing.TB, as client.Config, args ...string) {
 
 // The steps share one cluster and one browser, because starting them takes longest.
 func TestConsole(t *testing.T) {
-	n := startNight(t)
-	n.findTheHarmed()
-	n.applyTheRemedy()
-	n.lookAsTheCustomer() // while the remedy takes effect
+	n := startScenario(t)
+	n.findAffectedTenants()
+	n.applyMitigation()
+	n.lookAsTheCustomer() // while the mitigation takes effect
 	n.lookAtOddNames()
 	n.actWithoutScript()
 	n.open("")
-	n.await("#verdict[data-tone=kept]", "SLOs are met")
+	n.await("#summary[data-tone=good]", "SLOs are met")
 	n.await("#others", "acme")
 	n.inspect("recovered")
-	n.moveATenant()
+	n.migrateTenant()
 	n.useALivePage()
 }
 
@@ -82,27 +82,27 @@ func TestPicture(t *testing.T) {
 	if *picture == "" {
 		t.Skip("make pictures runs it")
 	}
-	n := startNight(t)
-	n.findTheHarmed()
+	n := startScenario(t)
+	n.findAffectedTenants()
 	harness.Pause(t, 5*time.Second)
 	n.emulate(1300, "light")
 	n.save(*picture)
 }
 
-func (n night) findTheHarmed() {
-	n.await("#who", "hooli cause")
-	n.await("#who", "acme affected")
+func (n scenario) findAffectedTenants() {
+	n.await("#parties", "hooli cause")
+	n.await("#parties", "acme affected")
 	n.await("h1", "hooli")
 	n.await("#news", "hooli")
 	n.inspect("overview")
 }
 
-func (n night) switchTo(key string) {
+func (n scenario) switchTo(key string) {
 	n.press("button", "Sign out")
 	n.signIn(n.cluster.ClientConfig(key))
 }
 
-func (n night) lookAsTheCustomer() {
+func (n scenario) lookAsTheCustomer() {
 	look := func(name string) {
 		n.inspect("customer-" + name)
 		seen := eval[string](n.tab, `new Promise((resolve) => {
@@ -122,7 +122,7 @@ func (n night) lookAsTheCustomer() {
 	n.await("#policy", "cell-a")
 	n.inspect("tenant")
 	n.switchTo("acme")
-	n.await("#went", "other tenants")
+	n.await("#breakdown", "other tenants")
 	look("tenant")
 	n.press("nav a", "Jobs")
 	look("jobs")
@@ -133,21 +133,21 @@ func (n night) lookAsTheCustomer() {
 	n.switchTo("admin")
 }
 
-func (n night) applyTheRemedy() {
-	n.press("#verdict a", "Compare mitigations")
+func (n scenario) applyMitigation() {
+	n.press("#summary a", "Compare mitigations")
 	// In an incident's first seconds nobody knows how long the flood's jobs run.
-	const remedy = `#helps a[href*="set=running_max"]`
-	harness.Eventually(n, patience, "a cap for hooli is offered", func() bool {
-		if n.text(remedy) == "" {
+	const mitigation = `#mitigations a[href*="set=running_max"]`
+	harness.Eventually(n, waitTimeout, "a cap for hooli is offered", func() bool {
+		if n.text(mitigation) == "" {
 			harness.Pause(n, time.Second)
 			n.open("incident")
 		}
-		return n.text(remedy) != ""
+		return n.text(mitigation) != ""
 	})
-	n.await("#harmed", "acme")
+	n.await("#affected", "acme")
 	n.inspect("incident")
-	n.press(remedy, "Apply…")
-	n.await("#same", "fairlead tenant update hooli --running-max")
+	n.press(mitigation, "Apply…")
+	n.await("#commands", "fairlead tenant update hooli --running-max")
 	n.inspect("confirm")
 	capped := func() bool {
 		var tenant struct{ RunningMax json.Number }
@@ -165,19 +165,19 @@ func (n night) applyTheRemedy() {
 	}
 }
 
-func (n night) confirm(notice string) {
+func (n scenario) confirm(notice string) {
 	n.Helper()
 	n.press("#confirm button", "")
 	n.await("#notice", notice)
 }
 
-func (n night) lookAtOddNames() {
+func (n scenario) lookAtOddNames() {
 	n.cluster.CLI(nil, "tenant", "create", oddName, "--display-name", "<img src=x>",
 		"--quota", "jobs=10,per=day")
 	var key struct{ Secret string }
 	n.must(json.Unmarshal([]byte(n.cluster.CLI(nil,
 		"key", "create", "--tenant", oddName, "--scope", "submit", "-o", "json")), &key))
-	harness.Eventually(n, patience, "the new tenant submits", func() bool {
+	harness.Eventually(n, waitTimeout, "the new tenant submits", func() bool {
 		_, err := n.cluster.TryCLI(
 			[]string{"FAIRLEAD_TOKEN_FILE=", "FAIRLEAD_TOKEN=" + key.Secret}, "job", "submit", "echo",
 			"--delay", "1h", "--payload", fmt.Sprintf("%q", oddName), "--label", "by=<img src=x>")
@@ -203,7 +203,7 @@ func (n night) lookAtOddNames() {
 	n.await("#records", "job_")
 }
 
-func (n night) actWithoutScript() {
+func (n scenario) actWithoutScript() {
 	script := func(off bool) {
 		_, err := chromedp.Call(n.ctx, emulation.SetScriptExecutionDisabled,
 			emulation.SetScriptExecutionDisabledParams{Value: off})
@@ -226,14 +226,14 @@ func (n night) actWithoutScript() {
 	n.confirm("resumed")
 }
 
-func (n night) moveATenant() {
+func (n scenario) migrateTenant() {
 	n.open("tenant?tenant=" + url.QueryEscape(oddName))
 	n.press("a", "Migrate to another cell…")
 	n.inspect("confirm-move")
 	n.confirm("has started")
 	n.press("a", "Pause the migration…")
 	n.confirm("Done")
-	n.await("#verdict", "Resume the migration…")
+	n.await("#summary", "Resume the migration…")
 	n.inspect("move")
 	n.press("a", "Cordon…")
 	n.confirm("no new tenants")
@@ -246,7 +246,7 @@ func (n night) moveATenant() {
 	}
 }
 
-func (n night) useALivePage() {
+func (n scenario) useALivePage() {
 	// A part that differs from the server's is replaced by the next update, unless it has the focus.
 	n.open("tenant?tenant=acme")
 	eval[string](n.tab, `document.querySelector("#jobs a").focus();

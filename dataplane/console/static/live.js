@@ -53,12 +53,12 @@ function merge(shown, fresh) {
   return complete;
 }
 
-// The gist is the verdict without its figures. A screen reader that was told each new figure
+// The gist is the summary without its figures. A screen reader that was told each new figure
 // would never stop talking.
 function gist(root) {
   const headline = root.querySelector("h1").textContent;
   const figures = /([\d.,:]+\s*((ms|s|min|h|d)\b\s*)?)+/g;
-  return root.querySelector("#verdict").dataset.tone + headline.replace(figures, "");
+  return root.querySelector("#summary").dataset.tone + headline.replace(figures, "");
 }
 
 let announced = gist(main);

@@ -8,12 +8,12 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-type moveView struct {
+type migrationView struct {
 	*pb.Migration
-	Steps []moveStep
+	Steps []migrationStep
 }
 
-type moveStep struct {
+type migrationStep struct {
 	Text, Note    string
 	Done, Current bool
 	Bar           *bar
@@ -37,7 +37,7 @@ func migrationStatus(m *pb.Migration) string {
 	}
 }
 
-func moveSummary(m *pb.Migration) summary {
+func migrationSummary(m *pb.Migration) summary {
 	v := summary{
 		Mark: "Started " + date(m.GetCreateTime()), Headline: m.GetTenant() + " " + migrationStatus(m) + ".",
 	}
@@ -78,13 +78,13 @@ func moveSummary(m *pb.Migration) summary {
 	return v
 }
 
-// moveSteps returns a migration's steps, or nil for a rollback, whose events show how far it got.
-func moveSteps(m *pb.Migration) []moveStep {
+// migrationSteps returns nil for a rollback, whose events show how far it got.
+func migrationSteps(m *pb.Migration) []migrationStep {
 	s, g := m.GetState(), m.GetProgress()
 	if s >= pb.MigrationState_MIGRATION_STATE_ABORTING {
 		return nil
 	}
-	copying := moveStep{
+	copying := migrationStep{
 		Text: "Copy the jobs", Done: s >= pb.MigrationState_MIGRATION_STATE_SHADOWING,
 	}
 	if !copying.Done && g.GetJobsTotal() > 0 {
@@ -98,7 +98,7 @@ func moveSteps(m *pb.Migration) []moveStep {
 			copying.Note += ", throttled to protect " + m.GetSource()
 		}
 	}
-	steps := []moveStep{
+	steps := []migrationStep{
 		{
 			Text: "Check the capacity and workers of " + m.GetTarget(),
 			Done: s >= pb.MigrationState_MIGRATION_STATE_SEEDING,
@@ -107,7 +107,7 @@ func moveSteps(m *pb.Migration) []moveStep {
 		{Text: "Compare both copies", Done: s >= pb.MigrationState_MIGRATION_STATE_READY},
 	}
 	for _, l := range m.GetLanes() {
-		step := moveStep{
+		step := migrationStep{
 			Text: "Switch the " + className(l.GetClass()) + " jobs and monitor them",
 			Done: l.GetPhase() == pb.LanePhase_LANE_PHASE_MOVED,
 		}
@@ -116,11 +116,11 @@ func moveSteps(m *pb.Migration) []moveStep {
 		}
 		steps = append(steps, step)
 	}
-	steps = append(steps, moveStep{
+	steps = append(steps, migrationStep{
 		Text: m.GetSource() + " keeps a copy for rollback for " + duration(m.GetOptions().GetRollbackWindow()),
 		Done: s > pb.MigrationState_MIGRATION_STATE_CUT_OVER,
 	})
-	if i := slices.IndexFunc(steps, func(s moveStep) bool { return !s.Done }); i >= 0 {
+	if i := slices.IndexFunc(steps, func(s migrationStep) bool { return !s.Done }); i >= 0 {
 		steps[i].Current = true
 	}
 	return steps

@@ -198,6 +198,13 @@ func TestShowAndExplain(t *testing.T) {
 		if err != nil || len(one.GetAssignments()) != 2 || len(one.GetCells()) != 1 || one.GetCells()[0].GetTenants() != 5 {
 			t.Errorf("%v, %v", one, err)
 		}
+		for prefix, tenants := range map[string]int{"t": 5, "t3": 1, "t30": 0, "s": 0, "u": 0} {
+			found, err := c.Placement().ShowPlacement(c.ctx,
+				&fairleadv1.ShowPlacementRequest{TenantPrefix: prefix})
+			if err != nil || len(found.GetAssignments()) != 2*tenants {
+				t.Errorf("prefix %s: %v, %v", prefix, found, err)
+			}
+		}
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"math/bits"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/reconcile"
@@ -60,6 +61,8 @@ func (s placementService) show(
 			return nil, err
 		}
 		rows = view.AssignmentsIn(home.ID, cell.TenantID(after))
+	case req.GetTenantPrefix() != "":
+		rows = assignmentsWithPrefix(view, req.GetTenantPrefix(), after)
 	}
 	m := &fairleadv1.ShowPlacementResponse{}
 	if m.Cells, err = s.cellMessages(ctx, r); err != nil {
@@ -91,6 +94,21 @@ func tenantsOf(rows iter.Seq[state.Assignment]) iter.Seq[state.Assignment] {
 				continue
 			}
 			if last = a.Lane.Tenant; !yield(a) {
+				return
+			}
+		}
+	}
+}
+
+// assignmentsWithPrefix returns the assignments of the tenants above after whose ids start with a
+// non-empty prefix.
+func assignmentsWithPrefix(view state.View, prefix, after string) iter.Seq[state.Assignment] {
+	// UTF-8 has no byte 0xff, so this sorts below the prefix and above every smaller id.
+	below := append([]byte(prefix), 0xff)
+	below[len(prefix)-1]--
+	return func(yield func(state.Assignment) bool) {
+		for a := range view.Assignments(cell.TenantID(max(after, string(below)))) {
+			if !strings.HasPrefix(string(a.Lane.Tenant), prefix) || !yield(a) {
 				return
 			}
 		}

@@ -5796,7 +5796,7 @@ var File_fairlead_v1_agent_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/agent.proto\x12\vfairlead.v1\x1a\x18fairlead/v1/budget.proto\x1a\x17fairlead/v1/admin.proto\x1a\x17fairlead/v1/batch.proto\x1a\x19fairlead/v1/cluster.proto\x1a\x15fairlead/v1/job.proto\x1a\x1afairlead/v1/schedule.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\">\n" +
+	"\x17fairlead/v1/agent.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x17fairlead/v1/batch.proto\x1a\x18fairlead/v1/budget.proto\x1a\x19fairlead/v1/cluster.proto\x1a\x15fairlead/v1/job.proto\x1a\x1afairlead/v1/schedule.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\">\n" +
 	"\x04Move\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\tR\tmigration\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\"<\n" +
@@ -6598,9 +6598,9 @@ func file_fairlead_v1_agent_proto_init() {
 	if File_fairlead_v1_agent_proto != nil {
 		return
 	}
-	file_fairlead_v1_budget_proto_init()
 	file_fairlead_v1_admin_proto_init()
 	file_fairlead_v1_batch_proto_init()
+	file_fairlead_v1_budget_proto_init()
 	file_fairlead_v1_cluster_proto_init()
 	file_fairlead_v1_job_proto_init()
 	file_fairlead_v1_schedule_proto_init()

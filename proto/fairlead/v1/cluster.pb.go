@@ -3974,8 +3974,10 @@ type ShowPlacementRequest struct {
 	Cell   string `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
 	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// 1 to 500. The default is 100.
-	PageSize      int32  `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageSize  int32  `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Only the tenants whose ids start with this text. It is ignored if cell or tenant is set.
+	TenantPrefix  string `protobuf:"bytes,160,opt,name=tenant_prefix,json=tenantPrefix,proto3" json:"tenant_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4034,6 +4036,13 @@ func (x *ShowPlacementRequest) GetPageSize() int32 {
 func (x *ShowPlacementRequest) GetPageToken() string {
 	if x != nil {
 		return x.PageToken
+	}
+	return ""
+}
+
+func (x *ShowPlacementRequest) GetTenantPrefix() string {
+	if x != nil {
+		return x.TenantPrefix
 	}
 	return ""
 }
@@ -5924,13 +5933,14 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x120\n" +
 	"\x05since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12)\n" +
 	"\x06demand\x18\x06 \x01(\v2\x11.fairlead.v1.LoadR\x06demand\x12\x12\n" +
-	"\x04hand\x18\a \x03(\x05R\x04hand\"~\n" +
+	"\x04hand\x18\a \x03(\x05R\x04hand\"\xa4\x01\n" +
 	"\x14ShowPlacementRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x1b\n" +
 	"\tpage_size\x18\x03 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xbf\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12$\n" +
+	"\rtenant_prefix\x18\xa0\x01 \x01(\tR\ftenantPrefix\"\xbf\x01\n" +
 	"\x15ShowPlacementResponse\x12'\n" +
 	"\x05cells\x18\x01 \x03(\v2\x11.fairlead.v1.CellR\x05cells\x129\n" +
 	"\vassignments\x18\x02 \x03(\v2\x17.fairlead.v1.AssignmentR\vassignments\x12&\n" +

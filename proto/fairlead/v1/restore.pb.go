@@ -685,7 +685,7 @@ var File_fairlead_v1_restore_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_restore_proto_rawDesc = "" +
 	"\n" +
-	"\x19fairlead/v1/restore.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x17fairlead/v1/agent.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x01\n" +
+	"\x19fairlead/v1/restore.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/agent.proto\x1a\x15fairlead/v1/job.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x91\x01\n" +
 	"\vRestoreSpec\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\x12\x1b\n" +
@@ -798,8 +798,8 @@ func file_fairlead_v1_restore_proto_init() {
 	if File_fairlead_v1_restore_proto != nil {
 		return
 	}
-	file_fairlead_v1_job_proto_init()
 	file_fairlead_v1_agent_proto_init()
+	file_fairlead_v1_job_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -13,6 +13,9 @@ import (
 // PlanID identifies a plan, a policy shared by many tenants and organizations. Empty means no plan.
 type PlanID string
 
+// NoPlan stands for the tenants without a plan in statistics and reports. It is not a valid id.
+const NoPlan PlanID = "(none)"
+
 // BasePolicy returns the policy of a tenant that has neither a plan nor overrides.
 func BasePolicy() TenantPolicy { return TenantPolicy{Weight: WeightDefault} }
 

@@ -11,7 +11,7 @@ func TestPlansCarryTheWholePolicy(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		plan := rapid.Make[TenantPolicy]().Draw(t, "plan")
 		own := TenantPolicy{
-			Tenant: plan.Tenant, Organization: plan.Organization, Groups: plan.Groups,
+			Tenant: plan.Tenant, Organization: plan.Organization, Groups: plan.Groups, Plan: plan.Plan,
 			Pauses: plan.Pauses, DataKey: plan.DataKey, Epoch: plan.Epoch, QuotaResets: plan.QuotaResets,
 		}
 		if got := own.Inherit(&plan, 0); got != plan {

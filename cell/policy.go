@@ -8,7 +8,10 @@ type TenantPolicy struct {
 	Tenant TenantID
 	// Organization is the tenant's parent, or empty. The parent's policy must be set first.
 	Organization OrganizationID
-	Weight       Weight
+	// Plan labels the tenant's statistics in a cell. The control plane stores it apart from the
+	// policy, and adds it when it sends the policy. It needs Level6.
+	Plan   PlanID
+	Weight Weight
 	// Reservation is the tenant's guaranteed rate in each class, by Class.Index; 0 is none.
 	Reservation [2]Rate
 	// Limit is the maximum rate of both classes together, even in an idle cell; 0 is none.

@@ -95,7 +95,7 @@ func (s *Server) LearnLevel(policies ...cell.TenantPolicy) {
 		if p.DataKey != "" {
 			s.replica.RaiseLevel(cell.Level4)
 		}
-		if p.QuotaResets != "" || p.Budgets != "" {
+		if p.QuotaResets != "" || p.Budgets != "" || p.Plan != "" {
 			s.replica.RaiseLevel(cell.Level6)
 		}
 	}

@@ -58,7 +58,7 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 	signed(w, &p.RunningMax)
 	signed(w, &p.Starts.Jobs)
 	signed(w, &p.Starts.Per)
-	later := p.QuotaResets != "" || p.Budgets != ""
+	later := p.QuotaResets != "" || p.Budgets != "" || p.Plan != ""
 	paused := p.Pauses != "" || p.Quotas != "" || p.DataKey != "" || later
 	terms := p.Terms != cell.Terms{} || paused
 	if w.more(p.Groups != 0 || terms) {
@@ -74,8 +74,11 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 						text(w, &p.DataKey)
 						if w.more(later) { // the fields of cell.Level6
 							text(w, &p.QuotaResets)
-							if w.more(p.Budgets != "") {
+							if w.more(p.Budgets != "" || p.Plan != "") {
 								text(w, &p.Budgets)
+								if w.more(p.Plan != "") {
+									text(w, &p.Plan)
+								}
 							}
 						}
 					}

@@ -107,6 +107,9 @@ func (s clusterService) SetFeatureLevel(
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
+	if !res.Repeated && c.Level >= cell.Level6 {
+		r.resendAll() // policies now name their plan
+	}
 	return &fairleadv1.SetFeatureLevelResponse{Level: int32(res.Cluster.FeatureLevel)}, nil
 }
 

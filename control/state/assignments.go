@@ -142,6 +142,9 @@ func (v View) TenantsIn(id cell.ID) []cell.TenantID {
 // the tenant.
 func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
 	t, _ := v.Tenant(tenant)
+	if cluster, _ := v.Cluster(); cluster.FeatureLevel >= cell.Level6 {
+		t.Policy.Plan = t.Plan
+	}
 	for _, a := range v.Homes(tenant) {
 		if a.Cell == id && id != "" {
 			t.Policy.Groups = a.Groups

@@ -205,11 +205,23 @@ var procedures = map[string]Procedure{
 	rpc.IncidentServiceGetOverviewProcedure: {
 		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
 	},
+	rpc.IncidentServiceGetSeriesProcedure: {
+		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
+	},
+	rpc.IncidentServiceListPlanMeasuresProcedure: {
+		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
+	},
 	rpc.IncidentServiceGetIncidentProcedure: {
 		ServedBy: Gateway, Scope: operate, BytesMax: namedBytesMax,
 	},
 
 	rpc.SituationServiceGetSituationProcedure: {
+		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
+	},
+	rpc.SituationServiceGetCellSeriesProcedure: {
+		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
+	},
+	rpc.SituationServiceGetCellPlansProcedure: {
 		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
 	},
 	rpc.SituationServiceReadSceneProcedure: {
@@ -219,6 +231,10 @@ var procedures = map[string]Procedure{
 	rpc.MeasureServiceGetTenantMeasuresProcedure: {
 		ServedBy: NamedCell, Scope: read, ForTenant: true, Operators: true, BytesMax: namedBytesMax,
 		Units: listUnits,
+	},
+	rpc.MeasureServiceGetTenantHealthProcedure: {
+		ServedBy: NamedCell, Scope: read, ForTenant: true, Operators: true, BytesMax: namedBytesMax,
+		Units: explainUnits,
 	},
 	rpc.MeasureServiceGetCellMeasuresProcedure: {
 		ServedBy: NamedCell, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
@@ -299,6 +315,11 @@ var procedures = map[string]Procedure{
 	rpc.ClusterServiceGetRecoveryProcedure:      forOperators,
 	rpc.ClusterServiceAdoptTenantProcedure:      forAdmins,
 	rpc.ClusterServiceDeleteHeldTenantProcedure: forAdmins,
+
+	rpc.ClusterServiceGetClusterHealthProcedure: forOperators,
+	rpc.ClusterServiceReportOutboxProcedure: {
+		ServedBy: Control, Scope: submit, BytesMax: namedBytesMax,
+	},
 
 	rpc.RestoreServiceBeginRestoreProcedure:  forAdmins,
 	rpc.RestoreServiceImportRestoreProcedure: forAdmins,

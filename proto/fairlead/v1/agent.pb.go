@@ -4771,7 +4771,9 @@ type TenantPromise struct {
 	// The key of its payloads and results, wrapped by a master key; empty for none.
 	DataKey string `protobuf:"bytes,80,opt,name=data_key,json=dataKey,proto3" json:"data_key,omitempty"`
 	// When its quotas were last reset, as in cell.QuotaResets.
-	QuotaResets   string `protobuf:"bytes,50,opt,name=quota_resets,json=quotaResets,proto3" json:"quota_resets,omitempty"`
+	QuotaResets string `protobuf:"bytes,50,opt,name=quota_resets,json=quotaResets,proto3" json:"quota_resets,omitempty"`
+	// The tenant's plan; empty for none, and below feature level 6.
+	Plan          string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4956,6 +4958,13 @@ func (x *TenantPromise) GetDataKey() string {
 func (x *TenantPromise) GetQuotaResets() string {
 	if x != nil {
 		return x.QuotaResets
+	}
+	return ""
+}
+
+func (x *TenantPromise) GetPlan() string {
+	if x != nil {
+		return x.Plan
 	}
 	return ""
 }
@@ -6161,7 +6170,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\aoverrun\x18\x04 \x01(\x03R\aoverrun\x126\n" +
 	"\x06wanted\x18\x05 \x01(\v2\x1e.fairlead.v1.OrganizationShareR\x06wanted\x121\n" +
 	"\x14reserved_interactive\x18\x06 \x01(\x03R\x13reservedInteractive\x12%\n" +
-	"\x0ereserved_batch\x18\a \x01(\x03R\rreservedBatch\"\xdf\x06\n" +
+	"\x0ereserved_batch\x18\a \x01(\x03R\rreservedBatch\"\xf4\x06\n" +
 	"\rTenantPromise\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\"\n" +
 	"\forganization\x18\x02 \x01(\tR\forganization\x12\x16\n" +
@@ -6189,7 +6198,8 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x06quotas\x18\x13 \x03(\tR\x06quotas\x12\x18\n" +
 	"\abudgets\x18< \x01(\tR\abudgets\x12\x19\n" +
 	"\bdata_key\x18P \x01(\tR\adataKey\x12!\n" +
-	"\fquota_resets\x182 \x01(\tR\vquotaResets\x1a8\n" +
+	"\fquota_resets\x182 \x01(\tR\vquotaResets\x12\x13\n" +
+	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

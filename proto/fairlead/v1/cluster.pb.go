@@ -5662,7 +5662,7 @@ var File_fairlead_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x19fairlead/v1/cluster.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9e\x02\n" +
+	"\x19fairlead/v1/cluster.proto\x12\vfairlead.v1\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9e\x02\n" +
 	"\x05Agent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12*\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x16.fairlead.v1.AgentRoleR\x04role\x12\x12\n" +
@@ -6090,10 +6090,12 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x1aAUTOPILOT_MODE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12AUTOPILOT_MODE_OFF\x10\x01\x12\x1a\n" +
 	"\x16AUTOPILOT_MODE_PROPOSE\x10\x02\x12\x15\n" +
-	"\x11AUTOPILOT_MODE_ON\x10\x032\xeb\t\n" +
+	"\x11AUTOPILOT_MODE_ON\x10\x032\xa8\v\n" +
 	"\x0eClusterService\x12R\n" +
 	"\n" +
-	"GetCluster\x12\x1e.fairlead.v1.GetClusterRequest\x1a\x1f.fairlead.v1.GetClusterResponse\"\x03\x90\x02\x01\x12U\n" +
+	"GetCluster\x12\x1e.fairlead.v1.GetClusterRequest\x1a\x1f.fairlead.v1.GetClusterResponse\"\x03\x90\x02\x01\x12d\n" +
+	"\x10GetClusterHealth\x12$.fairlead.v1.GetClusterHealthRequest\x1a%.fairlead.v1.GetClusterHealthResponse\"\x03\x90\x02\x01\x12U\n" +
+	"\fReportOutbox\x12 .fairlead.v1.ReportOutboxRequest\x1a!.fairlead.v1.ReportOutboxResponse\"\x00\x12U\n" +
 	"\vListMembers\x12\x1f.fairlead.v1.ListMembersRequest\x1a .fairlead.v1.ListMembersResponse\"\x03\x90\x02\x01\x12O\n" +
 	"\tListPeers\x12\x1d.fairlead.v1.ListPeersRequest\x1a\x1e.fairlead.v1.ListPeersResponse\"\x03\x90\x02\x01\x12F\n" +
 	"\aAddPeer\x12\x1b.fairlead.v1.AddPeerRequest\x1a\x1c.fairlead.v1.AddPeerResponse\"\x00\x12O\n" +
@@ -6242,6 +6244,10 @@ var file_fairlead_v1_cluster_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),      // 91: google.protobuf.Timestamp
 	(*durationpb.Duration)(nil),        // 92: google.protobuf.Duration
 	(Class)(0),                         // 93: fairlead.v1.Class
+	(*GetClusterHealthRequest)(nil),    // 94: fairlead.v1.GetClusterHealthRequest
+	(*ReportOutboxRequest)(nil),        // 95: fairlead.v1.ReportOutboxRequest
+	(*GetClusterHealthResponse)(nil),   // 96: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxResponse)(nil),       // 97: fairlead.v1.ReportOutboxResponse
 }
 var file_fairlead_v1_cluster_proto_depIdxs = []int32{
 	0,   // 0: fairlead.v1.Agent.role:type_name -> fairlead.v1.AgentRole
@@ -6318,69 +6324,73 @@ var file_fairlead_v1_cluster_proto_depIdxs = []int32{
 	4,   // 71: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
 	80,  // 72: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
 	6,   // 73: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
-	8,   // 74: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
-	11,  // 75: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
-	14,  // 76: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
-	16,  // 77: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
-	18,  // 78: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
-	20,  // 79: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
-	23,  // 80: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
-	25,  // 81: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
-	29,  // 82: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
-	31,  // 83: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
-	33,  // 84: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
-	35,  // 85: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
-	37,  // 86: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
-	42,  // 87: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
-	44,  // 88: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
-	46,  // 89: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
-	48,  // 90: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
-	50,  // 91: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
-	52,  // 92: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
-	54,  // 93: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
-	56,  // 94: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
-	58,  // 95: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
-	62,  // 96: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
-	68,  // 97: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
-	70,  // 98: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
-	72,  // 99: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
-	75,  // 100: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
-	83,  // 101: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
-	85,  // 102: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
-	77,  // 103: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
-	7,   // 104: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
-	9,   // 105: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
-	12,  // 106: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
-	15,  // 107: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
-	17,  // 108: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
-	19,  // 109: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
-	21,  // 110: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
-	24,  // 111: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
-	26,  // 112: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
-	30,  // 113: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
-	32,  // 114: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
-	34,  // 115: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
-	36,  // 116: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
-	38,  // 117: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
-	43,  // 118: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
-	45,  // 119: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
-	47,  // 120: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
-	49,  // 121: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
-	51,  // 122: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
-	53,  // 123: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
-	55,  // 124: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
-	57,  // 125: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
-	59,  // 126: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
-	63,  // 127: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
-	69,  // 128: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
-	71,  // 129: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
-	73,  // 130: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
-	76,  // 131: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
-	84,  // 132: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
-	86,  // 133: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
-	78,  // 134: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
-	104, // [104:135] is the sub-list for method output_type
-	73,  // [73:104] is the sub-list for method input_type
+	94,  // 74: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
+	95,  // 75: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
+	8,   // 76: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
+	11,  // 77: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
+	14,  // 78: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
+	16,  // 79: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
+	18,  // 80: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
+	20,  // 81: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
+	23,  // 82: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
+	25,  // 83: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
+	29,  // 84: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
+	31,  // 85: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
+	33,  // 86: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
+	35,  // 87: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
+	37,  // 88: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
+	42,  // 89: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
+	44,  // 90: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
+	46,  // 91: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
+	48,  // 92: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
+	50,  // 93: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
+	52,  // 94: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
+	54,  // 95: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
+	56,  // 96: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
+	58,  // 97: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
+	62,  // 98: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
+	68,  // 99: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
+	70,  // 100: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
+	72,  // 101: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
+	75,  // 102: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
+	83,  // 103: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
+	85,  // 104: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
+	77,  // 105: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
+	7,   // 106: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
+	96,  // 107: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
+	97,  // 108: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
+	9,   // 109: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
+	12,  // 110: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
+	15,  // 111: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
+	17,  // 112: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
+	19,  // 113: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
+	21,  // 114: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
+	24,  // 115: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
+	26,  // 116: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
+	30,  // 117: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
+	32,  // 118: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
+	34,  // 119: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
+	36,  // 120: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
+	38,  // 121: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
+	43,  // 122: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
+	45,  // 123: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
+	47,  // 124: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
+	49,  // 125: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
+	51,  // 126: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
+	53,  // 127: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
+	55,  // 128: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
+	57,  // 129: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
+	59,  // 130: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
+	63,  // 131: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
+	69,  // 132: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
+	71,  // 133: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
+	73,  // 134: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
+	76,  // 135: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
+	84,  // 136: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
+	86,  // 137: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
+	78,  // 138: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
+	106, // [106:139] is the sub-list for method output_type
+	73,  // [73:106] is the sub-list for method input_type
 	73,  // [73:73] is the sub-list for extension type_name
 	73,  // [73:73] is the sub-list for extension extendee
 	0,   // [0:73] is the sub-list for field type_name
@@ -6391,6 +6401,7 @@ func file_fairlead_v1_cluster_proto_init() {
 	if File_fairlead_v1_cluster_proto != nil {
 		return
 	}
+	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
 	file_fairlead_v1_cluster_proto_msgTypes[39].OneofWrappers = []any{}
 	type x struct{}

@@ -238,7 +238,9 @@ type GetCostReportRequest struct {
 	// One line for each organization, and one for each tenant that has none.
 	ByOrganization bool `protobuf:"varint,5,opt,name=by_organization,json=byOrganization,proto3" json:"by_organization,omitempty"`
 	// next_page_token of the previous page; the other fields are then ignored.
-	PageToken     string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// One line for each plan. It cannot be combined with by_organization.
+	ByPlan        bool `protobuf:"varint,140,opt,name=by_plan,json=byPlan,proto3" json:"by_plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -313,6 +315,13 @@ func (x *GetCostReportRequest) GetPageToken() string {
 		return x.PageToken
 	}
 	return ""
+}
+
+func (x *GetCostReportRequest) GetByPlan() bool {
+	if x != nil {
+		return x.ByPlan
+	}
+	return false
 }
 
 // GetCostReportResponse is the response of HistoryService.GetCostReport.
@@ -421,8 +430,8 @@ func (x *GetCostReportResponse) GetNextPageToken() string {
 	return ""
 }
 
-// CostLine is the cost of a tenant or an organization, in millionths of the price's currency. A
-// line with neither name holds the slots of a cell in which no tenant ran or reserved anything.
+// CostLine is the cost of a tenant, organization or plan, in millionths of the price's currency. A
+// line without any name holds the slots of a cell in which no tenant ran or reserved anything.
 type CostLine struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Tenant       string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -447,8 +456,11 @@ type CostLine struct {
 	OnTimeJobs int64 `protobuf:"varint,13,opt,name=on_time_jobs,json=onTimeJobs,proto3" json:"on_time_jobs,omitempty"`
 	// The total divided by on_time_jobs; unset without any.
 	PerOnTimeJobMicros *float64 `protobuf:"fixed64,14,opt,name=per_on_time_job_micros,json=perOnTimeJobMicros,proto3,oneof" json:"per_on_time_job_micros,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The tenant's current plan. In a report by plan it is the line's only name, and "(none)" stands
+	// for the tenants without a plan.
+	Plan          string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CostLine) Reset() {
@@ -579,6 +591,13 @@ func (x *CostLine) GetPerOnTimeJobMicros() float64 {
 	return 0
 }
 
+func (x *CostLine) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
 // CostCoverage says how complete a cell's part of a report is.
 type CostCoverage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -684,7 +703,7 @@ const file_fairlead_v1_history_proto_rawDesc = "" +
 	"\tend_index\x18\x03 \x01(\x04R\bendIndex\x125\n" +
 	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x10\n" +
 	"\x03off\x18\x05 \x01(\bR\x03off\x12\x12\n" +
-	"\x04cell\x18\x06 \x01(\tR\x04cell\"\x8f\x02\n" +
+	"\x04cell\x18\x06 \x01(\tR\x04cell\"\xa9\x02\n" +
 	"\x14GetCostReportRequest\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12)\n" +
@@ -692,7 +711,8 @@ const file_fairlead_v1_history_proto_rawDesc = "" +
 	"\x10slot_hour_micros\x18\x04 \x01(\x03R\x0eslotHourMicros\x12'\n" +
 	"\x0fby_organization\x18\x05 \x01(\bR\x0ebyOrganization\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x06 \x01(\tR\tpageToken\"\xfb\x02\n" +
+	"page_token\x18\x06 \x01(\tR\tpageToken\x12\x18\n" +
+	"\aby_plan\x18\x8c\x01 \x01(\bR\x06byPlan\"\xfb\x02\n" +
 	"\x15GetCostReportResponse\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12)\n" +
@@ -701,7 +721,7 @@ const file_fairlead_v1_history_proto_rawDesc = "" +
 	"\x05lines\x18\x05 \x03(\v2\x15.fairlead.v1.CostLineR\x05lines\x12+\n" +
 	"\x05total\x18\x06 \x01(\v2\x15.fairlead.v1.CostLineR\x05total\x12/\n" +
 	"\x05cells\x18\a \x03(\v2\x19.fairlead.v1.CostCoverageR\x05cells\x12&\n" +
-	"\x0fnext_page_token\x18\b \x01(\tR\rnextPageToken\"\xda\x04\n" +
+	"\x0fnext_page_token\x18\b \x01(\tR\rnextPageToken\"\xef\x04\n" +
 	"\bCostLine\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\"\n" +
 	"\forganization\x18\x02 \x01(\tR\forganization\x12#\n" +
@@ -718,7 +738,8 @@ const file_fairlead_v1_history_proto_rawDesc = "" +
 	"\x04jobs\x18\f \x01(\x03R\x04jobs\x12 \n" +
 	"\fon_time_jobs\x18\r \x01(\x03R\n" +
 	"onTimeJobs\x127\n" +
-	"\x16per_on_time_job_micros\x18\x0e \x01(\x01H\x00R\x12perOnTimeJobMicros\x88\x01\x01B\x19\n" +
+	"\x16per_on_time_job_micros\x18\x0e \x01(\x01H\x00R\x12perOnTimeJobMicros\x88\x01\x01\x12\x13\n" +
+	"\x04plan\x18\x8c\x01 \x01(\tR\x04planB\x19\n" +
 	"\x17_per_on_time_job_micros\"\x8f\x02\n" +
 	"\fCostCoverage\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x1d\n" +

@@ -28,12 +28,14 @@ type VerdictState int32
 
 const (
 	VerdictState_VERDICT_STATE_UNSPECIFIED VerdictState = 0
-	// No SLO is breached.
+	// No SLO is breached, and an overview has no other problem.
 	VerdictState_VERDICT_STATE_KEPT VerdictState = 1
 	// A tenant is or was delayed beyond its SLO for a reason outside its control.
 	VerdictState_VERDICT_STATE_LATE VerdictState = 2
 	// A cell does not respond or collects no statistics.
 	VerdictState_VERDICT_STATE_UNKNOWN VerdictState = 3
+	// The worst problem is not about waiting time. See Health.
+	VerdictState_VERDICT_STATE_PROBLEM VerdictState = 4
 )
 
 // Enum value maps for VerdictState.
@@ -43,12 +45,14 @@ var (
 		1: "VERDICT_STATE_KEPT",
 		2: "VERDICT_STATE_LATE",
 		3: "VERDICT_STATE_UNKNOWN",
+		4: "VERDICT_STATE_PROBLEM",
 	}
 	VerdictState_value = map[string]int32{
 		"VERDICT_STATE_UNSPECIFIED": 0,
 		"VERDICT_STATE_KEPT":        1,
 		"VERDICT_STATE_LATE":        2,
 		"VERDICT_STATE_UNKNOWN":     3,
+		"VERDICT_STATE_PROBLEM":     4,
 	}
 )
 
@@ -185,7 +189,7 @@ type GetOverviewResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Time    *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
 	Verdict *Verdict               `protobuf:"bytes,2,opt,name=verdict,proto3" json:"verdict,omitempty"`
-	// The ongoing incidents, worst first. The verdict describes the first.
+	// The ongoing incidents, worst first.
 	Incidents []*Incident `protobuf:"bytes,3,rep,name=incidents,proto3" json:"incidents,omitempty"`
 	// The finished incidents that the cells' current leaders saw, latest first.
 	Past []*Incident `protobuf:"bytes,4,rep,name=past,proto3" json:"past,omitempty"`
@@ -195,7 +199,9 @@ type GetOverviewResponse struct {
 	// breach.
 	OwnDoing []*Party `protobuf:"bytes,6,rep,name=own_doing,json=ownDoing,proto3" json:"own_doing,omitempty"`
 	// The cells, ordered by name.
-	Cells         []*CellOverview `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty"`
+	Cells []*CellOverview `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty"`
+	// The health summary. The verdict's state, mark and headline follow from its first problem.
+	Health        *Health `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -275,6 +281,13 @@ func (x *GetOverviewResponse) GetOwnDoing() []*Party {
 func (x *GetOverviewResponse) GetCells() []*CellOverview {
 	if x != nil {
 		return x.Cells
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetHealth() *Health {
+	if x != nil {
+		return x.Health
 	}
 	return nil
 }
@@ -394,7 +407,8 @@ type Incident struct {
 	Cause string `protobuf:"bytes,6,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The tenant that caused the incident, if any.
 	Neighbour string `protobuf:"bytes,7,opt,name=neighbour,proto3" json:"neighbour,omitempty"`
-	// The cell's slots. Both classes borrow each other's.
+	// The slots of the workers that can run the affected tenants' jobs. Both classes borrow each
+	// other's.
 	Slots int64 `protobuf:"varint,8,opt,name=slots,proto3" json:"slots,omitempty"`
 	// The number of affected tenants, including those that are not listed.
 	TenantsHarmed int64 `protobuf:"varint,9,opt,name=tenants_harmed,json=tenantsHarmed,proto3" json:"tenants_harmed,omitempty"`
@@ -1582,9 +1596,12 @@ type GetSituationResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Cell  *CellOverview          `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
 	// The ongoing and the most recently finished incidents.
-	Incidents     []*Incident `protobuf:"bytes,2,rep,name=incidents,proto3" json:"incidents,omitempty"`
-	Nearest       []*Party    `protobuf:"bytes,3,rep,name=nearest,proto3" json:"nearest,omitempty"`
-	OwnDoing      []*Party    `protobuf:"bytes,4,rep,name=own_doing,json=ownDoing,proto3" json:"own_doing,omitempty"`
+	Incidents []*Incident `protobuf:"bytes,2,rep,name=incidents,proto3" json:"incidents,omitempty"`
+	Nearest   []*Party    `protobuf:"bytes,3,rep,name=nearest,proto3" json:"nearest,omitempty"`
+	OwnDoing  []*Party    `protobuf:"bytes,4,rep,name=own_doing,json=ownDoing,proto3" json:"own_doing,omitempty"`
+	// The cell's problems other than late jobs, without summaries or commands. Unset if the cell runs
+	// an earlier release.
+	Health        *Health `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1643,6 +1660,13 @@ func (x *GetSituationResponse) GetNearest() []*Party {
 func (x *GetSituationResponse) GetOwnDoing() []*Party {
 	if x != nil {
 		return x.OwnDoing
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetHealth() *Health {
+	if x != nil {
+		return x.Health
 	}
 	return nil
 }
@@ -1743,9 +1767,9 @@ var File_fairlead_v1_incident_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\n" +
-	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"(\n" +
+	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"(\n" +
 	"\x12GetOverviewRequest\x12\x12\n" +
-	"\x04cell\x18\x01 \x01(\tR\x04cell\"\xe5\x02\n" +
+	"\x04cell\x18\x01 \x01(\tR\x04cell\"\x93\x03\n" +
 	"\x13GetOverviewResponse\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
 	"\averdict\x18\x02 \x01(\v2\x14.fairlead.v1.VerdictR\averdict\x123\n" +
@@ -1753,7 +1777,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x04past\x18\x04 \x03(\v2\x15.fairlead.v1.IncidentR\x04past\x12,\n" +
 	"\anearest\x18\x05 \x03(\v2\x12.fairlead.v1.PartyR\anearest\x12/\n" +
 	"\town_doing\x18\x06 \x03(\v2\x12.fairlead.v1.PartyR\bownDoing\x12/\n" +
-	"\x05cells\x18\a \x03(\v2\x19.fairlead.v1.CellOverviewR\x05cells\"\xbc\x01\n" +
+	"\x05cells\x18\a \x03(\v2\x19.fairlead.v1.CellOverviewR\x05cells\x12,\n" +
+	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\"\xbc\x01\n" +
 	"\aVerdict\x12/\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x19.fairlead.v1.VerdictStateR\x05state\x12\x12\n" +
 	"\x04mark\x18\x02 \x01(\tR\x04mark\x12\x1a\n" +
@@ -1876,32 +1901,38 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\x15\n" +
-	"\x13GetSituationRequest\"\xd9\x01\n" +
+	"\x13GetSituationRequest\"\x87\x02\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
 	"\anearest\x18\x03 \x03(\v2\x12.fairlead.v1.PartyR\anearest\x12/\n" +
-	"\town_doing\x18\x04 \x03(\v2\x12.fairlead.v1.PartyR\bownDoing\"S\n" +
+	"\town_doing\x18\x04 \x03(\v2\x12.fairlead.v1.PartyR\bownDoing\x12,\n" +
+	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\"S\n" +
 	"\x10ReadSceneRequest\x12?\n" +
 	"\rincident_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fincidentTime\")\n" +
 	"\x11ReadSceneResponse\x12\x14\n" +
-	"\x05scene\x18\x01 \x01(\fR\x05scene*x\n" +
+	"\x05scene\x18\x01 \x01(\fR\x05scene*\x93\x01\n" +
 	"\fVerdictState\x12\x1d\n" +
 	"\x19VERDICT_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12VERDICT_STATE_KEPT\x10\x01\x12\x16\n" +
 	"\x12VERDICT_STATE_LATE\x10\x02\x12\x19\n" +
-	"\x15VERDICT_STATE_UNKNOWN\x10\x03*n\n" +
+	"\x15VERDICT_STATE_UNKNOWN\x10\x03\x12\x19\n" +
+	"\x15VERDICT_STATE_PROBLEM\x10\x04*n\n" +
 	"\tPartyRole\x12\x1a\n" +
 	"\x16PARTY_ROLE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10PARTY_ROLE_CAUSE\x10\x01\x12\x15\n" +
 	"\x11PARTY_ROLE_HARMED\x10\x02\x12\x18\n" +
-	"\x14PARTY_ROLE_OWN_DOING\x10\x032\xbf\x01\n" +
+	"\x14PARTY_ROLE_OWN_DOING\x10\x032\xf6\x02\n" +
 	"\x0fIncidentService\x12U\n" +
 	"\vGetOverview\x12\x1f.fairlead.v1.GetOverviewRequest\x1a .fairlead.v1.GetOverviewResponse\"\x03\x90\x02\x01\x12U\n" +
-	"\vGetIncident\x12\x1f.fairlead.v1.GetIncidentRequest\x1a .fairlead.v1.GetIncidentResponse\"\x03\x90\x02\x012\xbd\x01\n" +
+	"\vGetIncident\x12\x1f.fairlead.v1.GetIncidentRequest\x1a .fairlead.v1.GetIncidentResponse\"\x03\x90\x02\x01\x12O\n" +
+	"\tGetSeries\x12\x1d.fairlead.v1.GetSeriesRequest\x1a\x1e.fairlead.v1.GetSeriesResponse\"\x03\x90\x02\x01\x12d\n" +
+	"\x10ListPlanMeasures\x12$.fairlead.v1.ListPlanMeasuresRequest\x1a%.fairlead.v1.ListPlanMeasuresResponse\"\x03\x90\x02\x012\xf4\x02\n" +
 	"\x10SituationService\x12X\n" +
 	"\fGetSituation\x12 .fairlead.v1.GetSituationRequest\x1a!.fairlead.v1.GetSituationResponse\"\x03\x90\x02\x01\x12O\n" +
-	"\tReadScene\x12\x1d.fairlead.v1.ReadSceneRequest\x1a\x1e.fairlead.v1.ReadSceneResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\tReadScene\x12\x1d.fairlead.v1.ReadSceneRequest\x1a\x1e.fairlead.v1.ReadSceneResponse\"\x03\x90\x02\x01\x12[\n" +
+	"\rGetCellSeries\x12!.fairlead.v1.GetCellSeriesRequest\x1a\".fairlead.v1.GetCellSeriesResponse\"\x03\x90\x02\x01\x12X\n" +
+	"\fGetCellPlans\x12 .fairlead.v1.GetCellPlansRequest\x1a!.fairlead.v1.GetCellPlansResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_incident_proto_rawDescOnce sync.Once
@@ -1918,30 +1949,39 @@ func file_fairlead_v1_incident_proto_rawDescGZIP() []byte {
 var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_fairlead_v1_incident_proto_goTypes = []any{
-	(VerdictState)(0),             // 0: fairlead.v1.VerdictState
-	(PartyRole)(0),                // 1: fairlead.v1.PartyRole
-	(*GetOverviewRequest)(nil),    // 2: fairlead.v1.GetOverviewRequest
-	(*GetOverviewResponse)(nil),   // 3: fairlead.v1.GetOverviewResponse
-	(*Verdict)(nil),               // 4: fairlead.v1.Verdict
-	(*Incident)(nil),              // 5: fairlead.v1.Incident
-	(*Party)(nil),                 // 6: fairlead.v1.Party
-	(*IncidentEvent)(nil),         // 7: fairlead.v1.IncidentEvent
-	(*CellOverview)(nil),          // 8: fairlead.v1.CellOverview
-	(*GetIncidentRequest)(nil),    // 9: fairlead.v1.GetIncidentRequest
-	(*GetIncidentResponse)(nil),   // 10: fairlead.v1.GetIncidentResponse
-	(*SlotsHeld)(nil),             // 11: fairlead.v1.SlotsHeld
-	(*Remedy)(nil),                // 12: fairlead.v1.Remedy
-	(*RemedyMove)(nil),            // 13: fairlead.v1.RemedyMove
-	(*RemedyWorkers)(nil),         // 14: fairlead.v1.RemedyWorkers
-	(*LateSpell)(nil),             // 15: fairlead.v1.LateSpell
-	(*GetSituationRequest)(nil),   // 16: fairlead.v1.GetSituationRequest
-	(*GetSituationResponse)(nil),  // 17: fairlead.v1.GetSituationResponse
-	(*ReadSceneRequest)(nil),      // 18: fairlead.v1.ReadSceneRequest
-	(*ReadSceneResponse)(nil),     // 19: fairlead.v1.ReadSceneResponse
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(Class)(0),                    // 21: fairlead.v1.Class
-	(*durationpb.Duration)(nil),   // 22: google.protobuf.Duration
-	(*UpdateTenantRequest)(nil),   // 23: fairlead.v1.UpdateTenantRequest
+	(VerdictState)(0),                // 0: fairlead.v1.VerdictState
+	(PartyRole)(0),                   // 1: fairlead.v1.PartyRole
+	(*GetOverviewRequest)(nil),       // 2: fairlead.v1.GetOverviewRequest
+	(*GetOverviewResponse)(nil),      // 3: fairlead.v1.GetOverviewResponse
+	(*Verdict)(nil),                  // 4: fairlead.v1.Verdict
+	(*Incident)(nil),                 // 5: fairlead.v1.Incident
+	(*Party)(nil),                    // 6: fairlead.v1.Party
+	(*IncidentEvent)(nil),            // 7: fairlead.v1.IncidentEvent
+	(*CellOverview)(nil),             // 8: fairlead.v1.CellOverview
+	(*GetIncidentRequest)(nil),       // 9: fairlead.v1.GetIncidentRequest
+	(*GetIncidentResponse)(nil),      // 10: fairlead.v1.GetIncidentResponse
+	(*SlotsHeld)(nil),                // 11: fairlead.v1.SlotsHeld
+	(*Remedy)(nil),                   // 12: fairlead.v1.Remedy
+	(*RemedyMove)(nil),               // 13: fairlead.v1.RemedyMove
+	(*RemedyWorkers)(nil),            // 14: fairlead.v1.RemedyWorkers
+	(*LateSpell)(nil),                // 15: fairlead.v1.LateSpell
+	(*GetSituationRequest)(nil),      // 16: fairlead.v1.GetSituationRequest
+	(*GetSituationResponse)(nil),     // 17: fairlead.v1.GetSituationResponse
+	(*ReadSceneRequest)(nil),         // 18: fairlead.v1.ReadSceneRequest
+	(*ReadSceneResponse)(nil),        // 19: fairlead.v1.ReadSceneResponse
+	(*timestamppb.Timestamp)(nil),    // 20: google.protobuf.Timestamp
+	(*Health)(nil),                   // 21: fairlead.v1.Health
+	(Class)(0),                       // 22: fairlead.v1.Class
+	(*durationpb.Duration)(nil),      // 23: google.protobuf.Duration
+	(*UpdateTenantRequest)(nil),      // 24: fairlead.v1.UpdateTenantRequest
+	(*GetSeriesRequest)(nil),         // 25: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 26: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 27: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 28: fairlead.v1.GetCellPlansRequest
+	(*GetSeriesResponse)(nil),        // 29: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 30: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 31: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 32: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	20, // 0: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
@@ -1951,60 +1991,70 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	6,  // 4: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
 	6,  // 5: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
 	8,  // 6: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
-	0,  // 7: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	21, // 8: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	20, // 9: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	20, // 10: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	20, // 11: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	6,  // 12: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	7,  // 13: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	21, // 14: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	1,  // 15: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	22, // 16: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	22, // 17: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	22, // 18: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	22, // 19: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	20, // 20: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	0,  // 21: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	20, // 22: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	20, // 23: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	20, // 24: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	20, // 25: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	20, // 26: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	4,  // 27: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	5,  // 28: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	12, // 29: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	20, // 30: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	20, // 31: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	11, // 32: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	20, // 33: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	23, // 34: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	13, // 35: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	14, // 36: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	20, // 37: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	15, // 38: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	22, // 39: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	20, // 40: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	20, // 41: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	20, // 42: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	8,  // 43: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	5,  // 44: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	6,  // 45: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	6,  // 46: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	20, // 47: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	2,  // 48: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	9,  // 49: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	16, // 50: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	18, // 51: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	3,  // 52: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	10, // 53: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	17, // 54: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	19, // 55: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	52, // [52:56] is the sub-list for method output_type
-	48, // [48:52] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	21, // 7: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
+	0,  // 8: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	22, // 9: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	20, // 10: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	20, // 11: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	20, // 12: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	6,  // 13: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	7,  // 14: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	22, // 15: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	1,  // 16: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	23, // 17: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	23, // 18: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	23, // 19: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	23, // 20: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	20, // 21: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	0,  // 22: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	20, // 23: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	20, // 24: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	20, // 25: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	20, // 26: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	20, // 27: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	4,  // 28: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	5,  // 29: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	12, // 30: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	20, // 31: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	20, // 32: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	11, // 33: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	20, // 34: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	24, // 35: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	13, // 36: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	14, // 37: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	20, // 38: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	15, // 39: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	23, // 40: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	20, // 41: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	20, // 42: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	20, // 43: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	8,  // 44: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	5,  // 45: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	6,  // 46: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	6,  // 47: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	21, // 48: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	20, // 49: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	2,  // 50: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	9,  // 51: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	25, // 52: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	26, // 53: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	16, // 54: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	18, // 55: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	27, // 56: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	28, // 57: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	3,  // 58: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	10, // 59: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	29, // 60: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	30, // 61: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	17, // 62: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	19, // 63: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	31, // 64: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	32, // 65: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	58, // [58:66] is the sub-list for method output_type
+	50, // [50:58] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }
@@ -2013,6 +2063,7 @@ func file_fairlead_v1_incident_proto_init() {
 		return
 	}
 	file_fairlead_v1_admin_proto_init()
+	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -966,6 +966,8 @@ type ObjectiveStatus struct {
 	SlotsUsed float64 `protobuf:"fixed64,15,opt,name=slots_used,json=slotsUsed,proto3" json:"slots_used,omitempty"`
 	// Its fair share in that time, capped by its demand.
 	SlotsEntitled float64 `protobuf:"fixed64,16,opt,name=slots_entitled,json=slotsEntitled,proto3" json:"slots_entitled,omitempty"`
+	// The tenant's plan; empty for none.
+	Plan          string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1110,6 +1112,13 @@ func (x *ObjectiveStatus) GetSlotsEntitled() float64 {
 		return x.SlotsEntitled
 	}
 	return 0
+}
+
+func (x *ObjectiveStatus) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
 }
 
 // Attainment is the result of an SLO over a period.
@@ -1599,7 +1608,7 @@ var File_fairlead_v1_measure_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"\n" +
-	"\x19fairlead/v1/measure.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"M\n" +
+	"\x19fairlead/v1/measure.proto\x12\vfairlead.v1\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"M\n" +
 	"\x18GetTenantMeasuresRequest\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\"\xc6\x01\n" +
 	"\x19GetTenantMeasuresResponse\x12\x16\n" +
@@ -1687,7 +1696,7 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"jobsOnTime\x12\x1b\n" +
 	"\tjobs_late\x18\x02 \x01(\x03R\bjobsLate\x12!\n" +
 	"\ftenants_kept\x18\x03 \x01(\x03R\vtenantsKept\x12%\n" +
-	"\x0etenants_broken\x18\x04 \x01(\x03R\rtenantsBroken\"\xe0\x04\n" +
+	"\x0etenants_broken\x18\x04 \x01(\x03R\rtenantsBroken\"\xf5\x04\n" +
 	"\x0fObjectiveStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +
@@ -1707,7 +1716,8 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"\x05noisy\x18\x0e \x01(\bR\x05noisy\x12\x1d\n" +
 	"\n" +
 	"slots_used\x18\x0f \x01(\x01R\tslotsUsed\x12%\n" +
-	"\x0eslots_entitled\x18\x10 \x01(\x01R\rslotsEntitled\"\x95\x02\n" +
+	"\x0eslots_entitled\x18\x10 \x01(\x01R\rslotsEntitled\x12\x13\n" +
+	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\"\x95\x02\n" +
 	"\n" +
 	"Attainment\x129\n" +
 	"\n" +
@@ -1764,9 +1774,10 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12*\n" +
 	"\x04wait\x18\x03 \x01(\v2\x16.fairlead.v1.QuantilesR\x04wait\x12\x12\n" +
 	"\x04late\x18\x04 \x01(\x03R\x04late\x120\n" +
-	"\x05share\x18\x05 \x01(\v2\x1a.fairlead.v1.ShareMeasuresR\x05share2\xbc\x02\n" +
+	"\x05share\x18\x05 \x01(\v2\x1a.fairlead.v1.ShareMeasuresR\x05share2\x9f\x03\n" +
 	"\x0eMeasureService\x12g\n" +
 	"\x11GetTenantMeasures\x12%.fairlead.v1.GetTenantMeasuresRequest\x1a&.fairlead.v1.GetTenantMeasuresResponse\"\x03\x90\x02\x01\x12a\n" +
+	"\x0fGetTenantHealth\x12#.fairlead.v1.GetTenantHealthRequest\x1a$.fairlead.v1.GetTenantHealthResponse\"\x03\x90\x02\x01\x12a\n" +
 	"\x0fGetCellMeasures\x12#.fairlead.v1.GetCellMeasuresRequest\x1a$.fairlead.v1.GetCellMeasuresResponse\"\x03\x90\x02\x01\x12^\n" +
 	"\x0eListObjectives\x12\".fairlead.v1.ListObjectivesRequest\x1a#.fairlead.v1.ListObjectivesResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
@@ -1809,6 +1820,8 @@ var file_fairlead_v1_measure_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),       // 22: google.protobuf.Duration
 	(Class)(0),                        // 23: fairlead.v1.Class
 	(*timestamppb.Timestamp)(nil),     // 24: google.protobuf.Timestamp
+	(*GetTenantHealthRequest)(nil),    // 25: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),   // 26: fairlead.v1.GetTenantHealthResponse
 }
 var file_fairlead_v1_measure_proto_depIdxs = []int32{
 	22, // 0: fairlead.v1.GetTenantMeasuresRequest.window:type_name -> google.protobuf.Duration
@@ -1867,13 +1880,15 @@ var file_fairlead_v1_measure_proto_depIdxs = []int32{
 	13, // 53: fairlead.v1.MeasurePoint.wait:type_name -> fairlead.v1.Quantiles
 	14, // 54: fairlead.v1.MeasurePoint.share:type_name -> fairlead.v1.ShareMeasures
 	0,  // 55: fairlead.v1.MeasureService.GetTenantMeasures:input_type -> fairlead.v1.GetTenantMeasuresRequest
-	2,  // 56: fairlead.v1.MeasureService.GetCellMeasures:input_type -> fairlead.v1.GetCellMeasuresRequest
-	4,  // 57: fairlead.v1.MeasureService.ListObjectives:input_type -> fairlead.v1.ListObjectivesRequest
-	1,  // 58: fairlead.v1.MeasureService.GetTenantMeasures:output_type -> fairlead.v1.GetTenantMeasuresResponse
-	3,  // 59: fairlead.v1.MeasureService.GetCellMeasures:output_type -> fairlead.v1.GetCellMeasuresResponse
-	5,  // 60: fairlead.v1.MeasureService.ListObjectives:output_type -> fairlead.v1.ListObjectivesResponse
-	58, // [58:61] is the sub-list for method output_type
-	55, // [55:58] is the sub-list for method input_type
+	25, // 56: fairlead.v1.MeasureService.GetTenantHealth:input_type -> fairlead.v1.GetTenantHealthRequest
+	2,  // 57: fairlead.v1.MeasureService.GetCellMeasures:input_type -> fairlead.v1.GetCellMeasuresRequest
+	4,  // 58: fairlead.v1.MeasureService.ListObjectives:input_type -> fairlead.v1.ListObjectivesRequest
+	1,  // 59: fairlead.v1.MeasureService.GetTenantMeasures:output_type -> fairlead.v1.GetTenantMeasuresResponse
+	26, // 60: fairlead.v1.MeasureService.GetTenantHealth:output_type -> fairlead.v1.GetTenantHealthResponse
+	3,  // 61: fairlead.v1.MeasureService.GetCellMeasures:output_type -> fairlead.v1.GetCellMeasuresResponse
+	5,  // 62: fairlead.v1.MeasureService.ListObjectives:output_type -> fairlead.v1.ListObjectivesResponse
+	59, // [59:63] is the sub-list for method output_type
+	55, // [55:59] is the sub-list for method input_type
 	55, // [55:55] is the sub-list for extension type_name
 	55, // [55:55] is the sub-list for extension extendee
 	0,  // [0:55] is the sub-list for field type_name
@@ -1884,6 +1899,7 @@ func file_fairlead_v1_measure_proto_init() {
 	if File_fairlead_v1_measure_proto != nil {
 		return
 	}
+	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
 	file_fairlead_v1_measure_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}

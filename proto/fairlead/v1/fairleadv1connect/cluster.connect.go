@@ -42,6 +42,12 @@ const (
 	// ClusterServiceGetClusterProcedure is the fully-qualified name of the ClusterService's GetCluster
 	// RPC.
 	ClusterServiceGetClusterProcedure = "/fairlead.v1.ClusterService/GetCluster"
+	// ClusterServiceGetClusterHealthProcedure is the fully-qualified name of the ClusterService's
+	// GetClusterHealth RPC.
+	ClusterServiceGetClusterHealthProcedure = "/fairlead.v1.ClusterService/GetClusterHealth"
+	// ClusterServiceReportOutboxProcedure is the fully-qualified name of the ClusterService's
+	// ReportOutbox RPC.
+	ClusterServiceReportOutboxProcedure = "/fairlead.v1.ClusterService/ReportOutbox"
 	// ClusterServiceListMembersProcedure is the fully-qualified name of the ClusterService's
 	// ListMembers RPC.
 	ClusterServiceListMembersProcedure = "/fairlead.v1.ClusterService/ListMembers"
@@ -128,6 +134,12 @@ const (
 type ClusterServiceClient interface {
 	// GetCluster returns the cluster's record and its agents.
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
+	// GetClusterHealth returns the control plane's part of the health summary. For the whole summary,
+	// call IncidentService.GetOverview.
+	GetClusterHealth(context.Context, *v1.GetClusterHealthRequest) (*v1.GetClusterHealthResponse, error)
+	// ReportOutbox tells the health summary the state of an outbox table. Relays call it every 15
+	// seconds, with the submit scope. It is safe to repeat.
+	ReportOutbox(context.Context, *v1.ReportOutboxRequest) (*v1.ReportOutboxResponse, error)
 	// ListMembers returns gossip's view of every agent. This view is only a hint.
 	ListMembers(context.Context, *v1.ListMembersRequest) (*v1.ListMembersResponse, error)
 	// ListPeers returns the Raft replicas of the control plane or of a cell.
@@ -182,6 +194,19 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			baseURL+ClusterServiceGetClusterProcedure,
 			connect.WithSchema(clusterServiceMethods.ByName("GetCluster")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		getClusterHealth: connect.NewClient[v1.GetClusterHealthRequest, v1.GetClusterHealthResponse](
+			httpClient,
+			baseURL+ClusterServiceGetClusterHealthProcedure,
+			connect.WithSchema(clusterServiceMethods.ByName("GetClusterHealth")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		reportOutbox: connect.NewClient[v1.ReportOutboxRequest, v1.ReportOutboxResponse](
+			httpClient,
+			baseURL+ClusterServiceReportOutboxProcedure,
+			connect.WithSchema(clusterServiceMethods.ByName("ReportOutbox")),
 			connect.WithClientOptions(opts...),
 		),
 		listMembers: connect.NewClient[v1.ListMembersRequest, v1.ListMembersResponse](
@@ -271,6 +296,8 @@ func NewClusterServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 // clusterServiceClient implements ClusterServiceClient.
 type clusterServiceClient struct {
 	getCluster         *connect.Client[v1.GetClusterRequest, v1.GetClusterResponse]
+	getClusterHealth   *connect.Client[v1.GetClusterHealthRequest, v1.GetClusterHealthResponse]
+	reportOutbox       *connect.Client[v1.ReportOutboxRequest, v1.ReportOutboxResponse]
 	listMembers        *connect.Client[v1.ListMembersRequest, v1.ListMembersResponse]
 	listPeers          *connect.Client[v1.ListPeersRequest, v1.ListPeersResponse]
 	addPeer            *connect.Client[v1.AddPeerRequest, v1.AddPeerResponse]
@@ -289,6 +316,24 @@ type clusterServiceClient struct {
 // GetCluster calls fairlead.v1.ClusterService.GetCluster.
 func (c *clusterServiceClient) GetCluster(ctx context.Context, req *v1.GetClusterRequest) (*v1.GetClusterResponse, error) {
 	response, err := c.getCluster.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// GetClusterHealth calls fairlead.v1.ClusterService.GetClusterHealth.
+func (c *clusterServiceClient) GetClusterHealth(ctx context.Context, req *v1.GetClusterHealthRequest) (*v1.GetClusterHealthResponse, error) {
+	response, err := c.getClusterHealth.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ReportOutbox calls fairlead.v1.ClusterService.ReportOutbox.
+func (c *clusterServiceClient) ReportOutbox(ctx context.Context, req *v1.ReportOutboxRequest) (*v1.ReportOutboxResponse, error) {
+	response, err := c.reportOutbox.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -408,6 +453,12 @@ func (c *clusterServiceClient) CreateJoinToken(ctx context.Context, req *v1.Crea
 type ClusterServiceHandler interface {
 	// GetCluster returns the cluster's record and its agents.
 	GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error)
+	// GetClusterHealth returns the control plane's part of the health summary. For the whole summary,
+	// call IncidentService.GetOverview.
+	GetClusterHealth(context.Context, *v1.GetClusterHealthRequest) (*v1.GetClusterHealthResponse, error)
+	// ReportOutbox tells the health summary the state of an outbox table. Relays call it every 15
+	// seconds, with the submit scope. It is safe to repeat.
+	ReportOutbox(context.Context, *v1.ReportOutboxRequest) (*v1.ReportOutboxResponse, error)
 	// ListMembers returns gossip's view of every agent. This view is only a hint.
 	ListMembers(context.Context, *v1.ListMembersRequest) (*v1.ListMembersResponse, error)
 	// ListPeers returns the Raft replicas of the control plane or of a cell.
@@ -458,6 +509,19 @@ func NewClusterServiceHandler(svc ClusterServiceHandler, opts ...connect.Handler
 		svc.GetCluster,
 		connect.WithSchema(clusterServiceMethods.ByName("GetCluster")),
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	clusterServiceGetClusterHealthHandler := connect.NewUnaryHandlerSimple(
+		ClusterServiceGetClusterHealthProcedure,
+		svc.GetClusterHealth,
+		connect.WithSchema(clusterServiceMethods.ByName("GetClusterHealth")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	clusterServiceReportOutboxHandler := connect.NewUnaryHandlerSimple(
+		ClusterServiceReportOutboxProcedure,
+		svc.ReportOutbox,
+		connect.WithSchema(clusterServiceMethods.ByName("ReportOutbox")),
 		connect.WithHandlerOptions(opts...),
 	)
 	clusterServiceListMembersHandler := connect.NewUnaryHandlerSimple(
@@ -545,6 +609,10 @@ func NewClusterServiceHandler(svc ClusterServiceHandler, opts ...connect.Handler
 		switch r.URL.Path {
 		case ClusterServiceGetClusterProcedure:
 			clusterServiceGetClusterHandler.ServeHTTP(w, r)
+		case ClusterServiceGetClusterHealthProcedure:
+			clusterServiceGetClusterHealthHandler.ServeHTTP(w, r)
+		case ClusterServiceReportOutboxProcedure:
+			clusterServiceReportOutboxHandler.ServeHTTP(w, r)
 		case ClusterServiceListMembersProcedure:
 			clusterServiceListMembersHandler.ServeHTTP(w, r)
 		case ClusterServiceListPeersProcedure:
@@ -582,6 +650,14 @@ type UnimplementedClusterServiceHandler struct{}
 
 func (UnimplementedClusterServiceHandler) GetCluster(context.Context, *v1.GetClusterRequest) (*v1.GetClusterResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.ClusterService.GetCluster is not implemented"))
+}
+
+func (UnimplementedClusterServiceHandler) GetClusterHealth(context.Context, *v1.GetClusterHealthRequest) (*v1.GetClusterHealthResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.ClusterService.GetClusterHealth is not implemented"))
+}
+
+func (UnimplementedClusterServiceHandler) ReportOutbox(context.Context, *v1.ReportOutboxRequest) (*v1.ReportOutboxResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.ClusterService.ReportOutbox is not implemented"))
 }
 
 func (UnimplementedClusterServiceHandler) ListMembers(context.Context, *v1.ListMembersRequest) (*v1.ListMembersResponse, error) {

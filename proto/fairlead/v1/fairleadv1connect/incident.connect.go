@@ -41,21 +41,39 @@ const (
 	// IncidentServiceGetIncidentProcedure is the fully-qualified name of the IncidentService's
 	// GetIncident RPC.
 	IncidentServiceGetIncidentProcedure = "/fairlead.v1.IncidentService/GetIncident"
+	// IncidentServiceGetSeriesProcedure is the fully-qualified name of the IncidentService's GetSeries
+	// RPC.
+	IncidentServiceGetSeriesProcedure = "/fairlead.v1.IncidentService/GetSeries"
+	// IncidentServiceListPlanMeasuresProcedure is the fully-qualified name of the IncidentService's
+	// ListPlanMeasures RPC.
+	IncidentServiceListPlanMeasuresProcedure = "/fairlead.v1.IncidentService/ListPlanMeasures"
 	// SituationServiceGetSituationProcedure is the fully-qualified name of the SituationService's
 	// GetSituation RPC.
 	SituationServiceGetSituationProcedure = "/fairlead.v1.SituationService/GetSituation"
 	// SituationServiceReadSceneProcedure is the fully-qualified name of the SituationService's
 	// ReadScene RPC.
 	SituationServiceReadSceneProcedure = "/fairlead.v1.SituationService/ReadScene"
+	// SituationServiceGetCellSeriesProcedure is the fully-qualified name of the SituationService's
+	// GetCellSeries RPC.
+	SituationServiceGetCellSeriesProcedure = "/fairlead.v1.SituationService/GetCellSeries"
+	// SituationServiceGetCellPlansProcedure is the fully-qualified name of the SituationService's
+	// GetCellPlans RPC.
+	SituationServiceGetCellPlansProcedure = "/fairlead.v1.SituationService/GetCellPlans"
 )
 
 // IncidentServiceClient is a client for the fairlead.v1.IncidentService service.
 type IncidentServiceClient interface {
-	// GetOverview returns the status of all cells. Its cost does not grow with the number of tenants.
+	// GetOverview returns the health summary and the status of all cells. Its cost does not grow with
+	// the number of tenants.
 	GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error)
 	// GetIncident simulates each mitigation on a cell's recorded jobs. It can take several seconds,
 	// and needs the operate scope.
 	GetIncident(context.Context, *v1.GetIncidentRequest) (*v1.GetIncidentResponse, error)
+	// GetSeries returns throughput, backlog and failures over the last hour or day. Replicas keep the
+	// series in memory, so it survives a change of leader but not a restart of every replica.
+	GetSeries(context.Context, *v1.GetSeriesRequest) (*v1.GetSeriesResponse, error)
+	// ListPlanMeasures returns waits, completed work, rejections and cost by plan.
+	ListPlanMeasures(context.Context, *v1.ListPlanMeasuresRequest) (*v1.ListPlanMeasuresResponse, error)
 }
 
 // NewIncidentServiceClient constructs a client for the fairlead.v1.IncidentService service. By
@@ -83,13 +101,29 @@ func NewIncidentServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		getSeries: connect.NewClient[v1.GetSeriesRequest, v1.GetSeriesResponse](
+			httpClient,
+			baseURL+IncidentServiceGetSeriesProcedure,
+			connect.WithSchema(incidentServiceMethods.ByName("GetSeries")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		listPlanMeasures: connect.NewClient[v1.ListPlanMeasuresRequest, v1.ListPlanMeasuresResponse](
+			httpClient,
+			baseURL+IncidentServiceListPlanMeasuresProcedure,
+			connect.WithSchema(incidentServiceMethods.ByName("ListPlanMeasures")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // incidentServiceClient implements IncidentServiceClient.
 type incidentServiceClient struct {
-	getOverview *connect.Client[v1.GetOverviewRequest, v1.GetOverviewResponse]
-	getIncident *connect.Client[v1.GetIncidentRequest, v1.GetIncidentResponse]
+	getOverview      *connect.Client[v1.GetOverviewRequest, v1.GetOverviewResponse]
+	getIncident      *connect.Client[v1.GetIncidentRequest, v1.GetIncidentResponse]
+	getSeries        *connect.Client[v1.GetSeriesRequest, v1.GetSeriesResponse]
+	listPlanMeasures *connect.Client[v1.ListPlanMeasuresRequest, v1.ListPlanMeasuresResponse]
 }
 
 // GetOverview calls fairlead.v1.IncidentService.GetOverview.
@@ -110,13 +144,37 @@ func (c *incidentServiceClient) GetIncident(ctx context.Context, req *v1.GetInci
 	return nil, err
 }
 
+// GetSeries calls fairlead.v1.IncidentService.GetSeries.
+func (c *incidentServiceClient) GetSeries(ctx context.Context, req *v1.GetSeriesRequest) (*v1.GetSeriesResponse, error) {
+	response, err := c.getSeries.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListPlanMeasures calls fairlead.v1.IncidentService.ListPlanMeasures.
+func (c *incidentServiceClient) ListPlanMeasures(ctx context.Context, req *v1.ListPlanMeasuresRequest) (*v1.ListPlanMeasuresResponse, error) {
+	response, err := c.listPlanMeasures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // IncidentServiceHandler is an implementation of the fairlead.v1.IncidentService service.
 type IncidentServiceHandler interface {
-	// GetOverview returns the status of all cells. Its cost does not grow with the number of tenants.
+	// GetOverview returns the health summary and the status of all cells. Its cost does not grow with
+	// the number of tenants.
 	GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error)
 	// GetIncident simulates each mitigation on a cell's recorded jobs. It can take several seconds,
 	// and needs the operate scope.
 	GetIncident(context.Context, *v1.GetIncidentRequest) (*v1.GetIncidentResponse, error)
+	// GetSeries returns throughput, backlog and failures over the last hour or day. Replicas keep the
+	// series in memory, so it survives a change of leader but not a restart of every replica.
+	GetSeries(context.Context, *v1.GetSeriesRequest) (*v1.GetSeriesResponse, error)
+	// ListPlanMeasures returns waits, completed work, rejections and cost by plan.
+	ListPlanMeasures(context.Context, *v1.ListPlanMeasuresRequest) (*v1.ListPlanMeasuresResponse, error)
 }
 
 // NewIncidentServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -140,12 +198,30 @@ func NewIncidentServiceHandler(svc IncidentServiceHandler, opts ...connect.Handl
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	incidentServiceGetSeriesHandler := connect.NewUnaryHandlerSimple(
+		IncidentServiceGetSeriesProcedure,
+		svc.GetSeries,
+		connect.WithSchema(incidentServiceMethods.ByName("GetSeries")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	incidentServiceListPlanMeasuresHandler := connect.NewUnaryHandlerSimple(
+		IncidentServiceListPlanMeasuresProcedure,
+		svc.ListPlanMeasures,
+		connect.WithSchema(incidentServiceMethods.ByName("ListPlanMeasures")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fairlead.v1.IncidentService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case IncidentServiceGetOverviewProcedure:
 			incidentServiceGetOverviewHandler.ServeHTTP(w, r)
 		case IncidentServiceGetIncidentProcedure:
 			incidentServiceGetIncidentHandler.ServeHTTP(w, r)
+		case IncidentServiceGetSeriesProcedure:
+			incidentServiceGetSeriesHandler.ServeHTTP(w, r)
+		case IncidentServiceListPlanMeasuresProcedure:
+			incidentServiceListPlanMeasuresHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -163,12 +239,24 @@ func (UnimplementedIncidentServiceHandler) GetIncident(context.Context, *v1.GetI
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.IncidentService.GetIncident is not implemented"))
 }
 
+func (UnimplementedIncidentServiceHandler) GetSeries(context.Context, *v1.GetSeriesRequest) (*v1.GetSeriesResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.IncidentService.GetSeries is not implemented"))
+}
+
+func (UnimplementedIncidentServiceHandler) ListPlanMeasures(context.Context, *v1.ListPlanMeasuresRequest) (*v1.ListPlanMeasuresResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.IncidentService.ListPlanMeasures is not implemented"))
+}
+
 // SituationServiceClient is a client for the fairlead.v1.SituationService service.
 type SituationServiceClient interface {
 	// GetSituation returns the cell's late tenants, as of the last sample of its statistics.
 	GetSituation(context.Context, *v1.GetSituationRequest) (*v1.GetSituationResponse, error)
 	// ReadScene returns the state that a simulation needs and that the flight recorder does not have.
 	ReadScene(context.Context, *v1.ReadSceneRequest) (*v1.ReadSceneResponse, error)
+	// GetCellSeries returns the cell's part of IncidentService.GetSeries.
+	GetCellSeries(context.Context, *v1.GetCellSeriesRequest) (*v1.GetCellSeriesResponse, error)
+	// GetCellPlans returns the cell's part of IncidentService.ListPlanMeasures.
+	GetCellPlans(context.Context, *v1.GetCellPlansRequest) (*v1.GetCellPlansResponse, error)
 }
 
 // NewSituationServiceClient constructs a client for the fairlead.v1.SituationService service. By
@@ -196,13 +284,29 @@ func NewSituationServiceClient(httpClient connect.HTTPClient, baseURL string, op
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		getCellSeries: connect.NewClient[v1.GetCellSeriesRequest, v1.GetCellSeriesResponse](
+			httpClient,
+			baseURL+SituationServiceGetCellSeriesProcedure,
+			connect.WithSchema(situationServiceMethods.ByName("GetCellSeries")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		getCellPlans: connect.NewClient[v1.GetCellPlansRequest, v1.GetCellPlansResponse](
+			httpClient,
+			baseURL+SituationServiceGetCellPlansProcedure,
+			connect.WithSchema(situationServiceMethods.ByName("GetCellPlans")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // situationServiceClient implements SituationServiceClient.
 type situationServiceClient struct {
-	getSituation *connect.Client[v1.GetSituationRequest, v1.GetSituationResponse]
-	readScene    *connect.Client[v1.ReadSceneRequest, v1.ReadSceneResponse]
+	getSituation  *connect.Client[v1.GetSituationRequest, v1.GetSituationResponse]
+	readScene     *connect.Client[v1.ReadSceneRequest, v1.ReadSceneResponse]
+	getCellSeries *connect.Client[v1.GetCellSeriesRequest, v1.GetCellSeriesResponse]
+	getCellPlans  *connect.Client[v1.GetCellPlansRequest, v1.GetCellPlansResponse]
 }
 
 // GetSituation calls fairlead.v1.SituationService.GetSituation.
@@ -223,12 +327,34 @@ func (c *situationServiceClient) ReadScene(ctx context.Context, req *v1.ReadScen
 	return nil, err
 }
 
+// GetCellSeries calls fairlead.v1.SituationService.GetCellSeries.
+func (c *situationServiceClient) GetCellSeries(ctx context.Context, req *v1.GetCellSeriesRequest) (*v1.GetCellSeriesResponse, error) {
+	response, err := c.getCellSeries.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// GetCellPlans calls fairlead.v1.SituationService.GetCellPlans.
+func (c *situationServiceClient) GetCellPlans(ctx context.Context, req *v1.GetCellPlansRequest) (*v1.GetCellPlansResponse, error) {
+	response, err := c.getCellPlans.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // SituationServiceHandler is an implementation of the fairlead.v1.SituationService service.
 type SituationServiceHandler interface {
 	// GetSituation returns the cell's late tenants, as of the last sample of its statistics.
 	GetSituation(context.Context, *v1.GetSituationRequest) (*v1.GetSituationResponse, error)
 	// ReadScene returns the state that a simulation needs and that the flight recorder does not have.
 	ReadScene(context.Context, *v1.ReadSceneRequest) (*v1.ReadSceneResponse, error)
+	// GetCellSeries returns the cell's part of IncidentService.GetSeries.
+	GetCellSeries(context.Context, *v1.GetCellSeriesRequest) (*v1.GetCellSeriesResponse, error)
+	// GetCellPlans returns the cell's part of IncidentService.ListPlanMeasures.
+	GetCellPlans(context.Context, *v1.GetCellPlansRequest) (*v1.GetCellPlansResponse, error)
 }
 
 // NewSituationServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -252,12 +378,30 @@ func NewSituationServiceHandler(svc SituationServiceHandler, opts ...connect.Han
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	situationServiceGetCellSeriesHandler := connect.NewUnaryHandlerSimple(
+		SituationServiceGetCellSeriesProcedure,
+		svc.GetCellSeries,
+		connect.WithSchema(situationServiceMethods.ByName("GetCellSeries")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	situationServiceGetCellPlansHandler := connect.NewUnaryHandlerSimple(
+		SituationServiceGetCellPlansProcedure,
+		svc.GetCellPlans,
+		connect.WithSchema(situationServiceMethods.ByName("GetCellPlans")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fairlead.v1.SituationService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case SituationServiceGetSituationProcedure:
 			situationServiceGetSituationHandler.ServeHTTP(w, r)
 		case SituationServiceReadSceneProcedure:
 			situationServiceReadSceneHandler.ServeHTTP(w, r)
+		case SituationServiceGetCellSeriesProcedure:
+			situationServiceGetCellSeriesHandler.ServeHTTP(w, r)
+		case SituationServiceGetCellPlansProcedure:
+			situationServiceGetCellPlansHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -273,4 +417,12 @@ func (UnimplementedSituationServiceHandler) GetSituation(context.Context, *v1.Ge
 
 func (UnimplementedSituationServiceHandler) ReadScene(context.Context, *v1.ReadSceneRequest) (*v1.ReadSceneResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.SituationService.ReadScene is not implemented"))
+}
+
+func (UnimplementedSituationServiceHandler) GetCellSeries(context.Context, *v1.GetCellSeriesRequest) (*v1.GetCellSeriesResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.SituationService.GetCellSeries is not implemented"))
+}
+
+func (UnimplementedSituationServiceHandler) GetCellPlans(context.Context, *v1.GetCellPlansRequest) (*v1.GetCellPlansResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.SituationService.GetCellPlans is not implemented"))
 }

@@ -36,6 +36,9 @@ const (
 	// MeasureServiceGetTenantMeasuresProcedure is the fully-qualified name of the MeasureService's
 	// GetTenantMeasures RPC.
 	MeasureServiceGetTenantMeasuresProcedure = "/fairlead.v1.MeasureService/GetTenantMeasures"
+	// MeasureServiceGetTenantHealthProcedure is the fully-qualified name of the MeasureService's
+	// GetTenantHealth RPC.
+	MeasureServiceGetTenantHealthProcedure = "/fairlead.v1.MeasureService/GetTenantHealth"
 	// MeasureServiceGetCellMeasuresProcedure is the fully-qualified name of the MeasureService's
 	// GetCellMeasures RPC.
 	MeasureServiceGetCellMeasuresProcedure = "/fairlead.v1.MeasureService/GetCellMeasures"
@@ -50,6 +53,10 @@ type MeasureServiceClient interface {
 	// Fairlead-Tenant header. It needs the read, operate or admin scope. Only operate and admin see
 	// other tenants' names.
 	GetTenantMeasures(context.Context, *v1.GetTenantMeasuresRequest) (*v1.GetTenantMeasuresResponse, error)
+	// GetTenantHealth returns the health summary of the API key's tenant, or of the tenant in the
+	// Fairlead-Tenant header. It needs the read, operate or admin scope, and never names or counts
+	// another tenant. It also works while statistics are turned off.
+	GetTenantHealth(context.Context, *v1.GetTenantHealthRequest) (*v1.GetTenantHealthResponse, error)
 	// GetCellMeasures returns the statistics of a whole cell. If there are several cells, the
 	// Fairlead-Cell header names one. It needs the operate or admin scope.
 	GetCellMeasures(context.Context, *v1.GetCellMeasuresRequest) (*v1.GetCellMeasuresResponse, error)
@@ -76,6 +83,13 @@ func NewMeasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		getTenantHealth: connect.NewClient[v1.GetTenantHealthRequest, v1.GetTenantHealthResponse](
+			httpClient,
+			baseURL+MeasureServiceGetTenantHealthProcedure,
+			connect.WithSchema(measureServiceMethods.ByName("GetTenantHealth")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		getCellMeasures: connect.NewClient[v1.GetCellMeasuresRequest, v1.GetCellMeasuresResponse](
 			httpClient,
 			baseURL+MeasureServiceGetCellMeasuresProcedure,
@@ -96,6 +110,7 @@ func NewMeasureServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 // measureServiceClient implements MeasureServiceClient.
 type measureServiceClient struct {
 	getTenantMeasures *connect.Client[v1.GetTenantMeasuresRequest, v1.GetTenantMeasuresResponse]
+	getTenantHealth   *connect.Client[v1.GetTenantHealthRequest, v1.GetTenantHealthResponse]
 	getCellMeasures   *connect.Client[v1.GetCellMeasuresRequest, v1.GetCellMeasuresResponse]
 	listObjectives    *connect.Client[v1.ListObjectivesRequest, v1.ListObjectivesResponse]
 }
@@ -103,6 +118,15 @@ type measureServiceClient struct {
 // GetTenantMeasures calls fairlead.v1.MeasureService.GetTenantMeasures.
 func (c *measureServiceClient) GetTenantMeasures(ctx context.Context, req *v1.GetTenantMeasuresRequest) (*v1.GetTenantMeasuresResponse, error) {
 	response, err := c.getTenantMeasures.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// GetTenantHealth calls fairlead.v1.MeasureService.GetTenantHealth.
+func (c *measureServiceClient) GetTenantHealth(ctx context.Context, req *v1.GetTenantHealthRequest) (*v1.GetTenantHealthResponse, error) {
+	response, err := c.getTenantHealth.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -133,6 +157,10 @@ type MeasureServiceHandler interface {
 	// Fairlead-Tenant header. It needs the read, operate or admin scope. Only operate and admin see
 	// other tenants' names.
 	GetTenantMeasures(context.Context, *v1.GetTenantMeasuresRequest) (*v1.GetTenantMeasuresResponse, error)
+	// GetTenantHealth returns the health summary of the API key's tenant, or of the tenant in the
+	// Fairlead-Tenant header. It needs the read, operate or admin scope, and never names or counts
+	// another tenant. It also works while statistics are turned off.
+	GetTenantHealth(context.Context, *v1.GetTenantHealthRequest) (*v1.GetTenantHealthResponse, error)
 	// GetCellMeasures returns the statistics of a whole cell. If there are several cells, the
 	// Fairlead-Cell header names one. It needs the operate or admin scope.
 	GetCellMeasures(context.Context, *v1.GetCellMeasuresRequest) (*v1.GetCellMeasuresResponse, error)
@@ -155,6 +183,13 @@ func NewMeasureServiceHandler(svc MeasureServiceHandler, opts ...connect.Handler
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	measureServiceGetTenantHealthHandler := connect.NewUnaryHandlerSimple(
+		MeasureServiceGetTenantHealthProcedure,
+		svc.GetTenantHealth,
+		connect.WithSchema(measureServiceMethods.ByName("GetTenantHealth")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	measureServiceGetCellMeasuresHandler := connect.NewUnaryHandlerSimple(
 		MeasureServiceGetCellMeasuresProcedure,
 		svc.GetCellMeasures,
@@ -173,6 +208,8 @@ func NewMeasureServiceHandler(svc MeasureServiceHandler, opts ...connect.Handler
 		switch r.URL.Path {
 		case MeasureServiceGetTenantMeasuresProcedure:
 			measureServiceGetTenantMeasuresHandler.ServeHTTP(w, r)
+		case MeasureServiceGetTenantHealthProcedure:
+			measureServiceGetTenantHealthHandler.ServeHTTP(w, r)
 		case MeasureServiceGetCellMeasuresProcedure:
 			measureServiceGetCellMeasuresHandler.ServeHTTP(w, r)
 		case MeasureServiceListObjectivesProcedure:
@@ -188,6 +225,10 @@ type UnimplementedMeasureServiceHandler struct{}
 
 func (UnimplementedMeasureServiceHandler) GetTenantMeasures(context.Context, *v1.GetTenantMeasuresRequest) (*v1.GetTenantMeasuresResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.MeasureService.GetTenantMeasures is not implemented"))
+}
+
+func (UnimplementedMeasureServiceHandler) GetTenantHealth(context.Context, *v1.GetTenantHealthRequest) (*v1.GetTenantHealthResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.MeasureService.GetTenantHealth is not implemented"))
 }
 
 func (UnimplementedMeasureServiceHandler) GetCellMeasures(context.Context, *v1.GetCellMeasuresRequest) (*v1.GetCellMeasuresResponse, error) {

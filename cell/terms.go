@@ -46,6 +46,7 @@ const (
 	TermRetention
 	TermSchedulesMax
 	TermOperationsMax
+	TermBillingDay
 	termsEnd // add new terms before this
 )
 
@@ -180,6 +181,11 @@ func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 		{
 			TermOperationsMax, "operations_max", million, FormCount, Level5,
 			"maximum number of distinct operations among the unfinished jobs of each class",
+		},
+		{
+			TermBillingDay, "billing_day", 31, FormCount, Level6,
+			"day of the month on which monthly quotas reset, 1 to 31; a shorter month uses its " +
+				"last day",
 		},
 	}
 }

@@ -10,8 +10,9 @@ import (
 type Zones func(name string) *time.Location
 
 // PeriodEnd returns when the hour, day or month that includes now ends in a zone. When clocks
-// change, a day has 23 or 25 hours, and the hour that comes twice is two periods.
-func PeriodEnd(now cell.Instant, per cell.Period, zone *time.Location) cell.Instant {
+// change, a day has 23 or 25 hours, and the hour that comes twice is two periods. A month
+// begins on billingDay, or on its last day if it is shorter; 0 is the first.
+func PeriodEnd(now cell.Instant, per cell.Period, billingDay int, zone *time.Location) cell.Instant {
 	t := time.Unix(0, int64(now)).In(zone)
 	year, month, day := t.Date()
 	switch per {
@@ -20,7 +21,10 @@ func PeriodEnd(now cell.Instant, per cell.Period, zone *time.Location) cell.Inst
 	case cell.PeriodDay:
 		day++
 	case cell.PeriodMonth:
-		month, day = month+1, 1
+		if day >= min(billingDay, daysIn(year, month)) {
+			month++
+		}
+		day = max(1, min(billingDay, daysIn(year, month)))
 	}
 	// Some zones skip or repeat midnight, and time.Date does not say which instant it picks then.
 	// So this follows the changes of the clock until it first shows the next date.
@@ -35,6 +39,10 @@ func PeriodEnd(now cell.Instant, per cell.Period, zone *time.Location) cell.Inst
 	}
 }
 
+func daysIn(year int, month time.Month) int {
+	return time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()
+}
+
 func offset(t time.Time) time.Duration {
 	_, seconds := t.Zone()
 	return time.Duration(seconds) * time.Second
@@ -43,7 +51,7 @@ func offset(t time.Time) time.Duration {
 const dayLength = 24 * time.Hour
 
 // nominalLength returns the length of the period that ends at end, ignoring changes of the clock.
-func nominalLength(per cell.Period, end cell.Instant) time.Duration {
+func nominalLength(per cell.Period, billingDay int, end cell.Instant) time.Duration {
 	switch per {
 	case cell.PeriodHour:
 		return time.Hour
@@ -51,8 +59,11 @@ func nominalLength(per cell.Period, end cell.Instant) time.Duration {
 		return dayLength
 	case cell.PeriodMonth:
 	}
+	if billingDay > 1 {
+		return 31 * dayLength // an upper limit
+	}
 	year, month, _ := end.Add(-15 * dayLength).Time().UTC().Date() // the same month in every zone
-	return time.Duration(time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()) * dayLength
+	return time.Duration(daysIn(year, month)) * dayLength
 }
 
 // slack returns how much a change of zone may add to a period.

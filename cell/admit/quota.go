@@ -20,6 +20,7 @@ type quota struct {
 	cell.Quota
 
 	zone   *time.Location
+	day    uint8 // as in engine.QuotaCount
 	action Action
 	count  int // its index in Usage.Counts
 	until  cell.Instant
@@ -37,24 +38,38 @@ func newQuota(q cell.Quota, p *cell.TenantPolicy, zones Zones) quota {
 	if q.Max == 0 { // zero forbids the work, but the overflow queue would still run it
 		overflow = q.Overflow
 	}
-	return quota{
-		Quota: q, zone: zone, action: actionOf(observed, overflow), reset: p.QuotaResets.Of(q.Meter),
+	var day uint8
+	if n := terms.Of(cell.TermBillingDay); n > 1 && q.Per == cell.PeriodMonth {
+		day = uint8(min(n, engine.BillingDayMax))
 	}
+	return quota{
+		Quota: q, zone: zone, day: day, action: actionOf(observed, overflow),
+		reset: p.QuotaResets.Of(q.Meter),
+	}
+}
+
+func (q *quota) periodEnd(at cell.Instant) cell.Instant {
+	return PeriodEnd(at, q.Per, int(q.day), q.zone)
 }
 
 func (q *quota) advance(now cell.Instant, u *engine.Usage) {
 	if now >= q.until {
-		q.until, q.remedy = PeriodEnd(now, q.Per, q.zone), ""
+		q.until, q.remedy = q.periodEnd(now), ""
 	}
 	q.count = u.Index(q.Meter)
 	c := &u.Counts[q.count]
+	if c.BillingDay != q.day && c.Until != 0 {
+		// The count moves to the billing month in which it began. That does not depend on when the
+		// day was changed, so every reader comes to the same end, however late it looks.
+		c.BillingDay, c.Until = q.day, q.periodEnd(c.Since)
+	}
 	if c.Until > now && c.Until > q.latestEnd(c) { // earlier releases extended periods without limit
-		c.Until = PeriodEnd(c.Since, q.Per, q.zone)
+		c.Until = q.periodEnd(c.Since)
 	}
 	switch {
 	case c.Until <= now || c.Reset < q.reset:
 		*c = engine.QuotaCount{
-			Meter: q.Meter, Since: now, Until: PeriodEnd(now, q.Per, q.zone), Reset: q.reset,
+			Meter: q.Meter, Since: now, Until: q.periodEnd(now), Reset: q.reset, BillingDay: q.day,
 		}
 	case c.Until < q.until && q.until <= min(c.Until.Add(slack(q.Per)), q.latestEnd(c)):
 		// The zone has changed. Ending at the old time would grant a second quota for a few hours.
@@ -68,7 +83,7 @@ func (q *quota) advance(now cell.Instant, u *engine.Usage) {
 
 // latestEnd returns the time beyond which no change of zone may extend a count.
 func (q *quota) latestEnd(c *engine.QuotaCount) cell.Instant {
-	return c.Since.Add(nominalLength(q.Per, c.Until) + slack(q.Per))
+	return c.Since.Add(nominalLength(q.Per, int(q.day), c.Until) + slack(q.Per))
 }
 
 func (q *quota) check(

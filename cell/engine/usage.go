@@ -35,14 +35,31 @@ type QuotaCount struct {
 	// Reset is the latest of the policy's QuotaResets that the count reflects. It needs
 	// cell.Level6.
 	Reset cell.Instant
+	// BillingDay is the day of the month that Until was computed for, or 0 for the first. It needs
+	// cell.Level6.
+	BillingDay uint8
 }
+
+// BillingDayMax is the highest QuotaCount.BillingDay.
+const BillingDayMax = 31
 
 // supersedes reports whether c replaces another count of the same meter.
 func (c QuotaCount) supersedes(other QuotaCount) bool {
 	if overlap := c.Since < other.Until && other.Since < c.Until; overlap && c.Reset != other.Reset {
 		return c.Reset > other.Reset
 	}
+	if c.BillingDay != other.BillingDay {
+		return c.Since > other.Since // their ends are not comparable
+	}
 	return c.Until > other.Until
+}
+
+// samePeriod reports whether c and other are copies of one count.
+func (c QuotaCount) samePeriod(other QuotaCount) bool {
+	if c.BillingDay != other.BillingDay {
+		return c.Since == other.Since && c.Reset == other.Reset
+	}
+	return c.Until == other.Until && c.Reset == other.Reset
 }
 
 // UsageFact is a tenant's usage after the submissions of its entry. It needs cell.Level4.
@@ -80,7 +97,7 @@ func (u *Usage) Merged(other *Usage) *Usage {
 		switch ours := &all.Counts[at]; {
 		case theirs.supersedes(*ours):
 			*ours = theirs
-		case theirs.Until == ours.Until && theirs.Reset == ours.Reset:
+		case theirs.samePeriod(*ours):
 			ours.Since = min(ours.Since, theirs.Since)
 			for i := range ours.Used {
 				ours.Used[i] = max(ours.Used[i], theirs.Used[i])
@@ -151,7 +168,7 @@ func (u *Usage) fields(w *wire, followed bool) {
 	for i := range u.Counts {
 		c := &u.Counts[i]
 		unsigned(w, &c.Unit)
-		unsigned(w, &c.Per)
+		c.period(w)
 		name(w, &c.Operation)
 		w.valid(c.Valid(), "a quota of an unknown unit or period")
 		signed(w, &c.Since)
@@ -168,4 +185,15 @@ func (u *Usage) fields(w *wire, followed bool) {
 			signed(w, &u.Counts[i].Reset)
 		}
 	}
+}
+
+// period encodes the billing day above the two bits of the period, because other fields may follow
+// a usage. Without a billing day, the encoding is that of earlier releases.
+func (c *QuotaCount) period(w *wire) {
+	const periodBits = 2
+	n := uint8(c.Per) | c.BillingDay<<periodBits
+	if unsigned(w, &n); w.reading {
+		c.Per, c.BillingDay = cell.Period(n&(1<<periodBits-1)), n>>periodBits
+	}
+	w.valid(c.BillingDay <= BillingDayMax, "a billing day is out of range")
 }

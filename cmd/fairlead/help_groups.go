@@ -70,8 +70,8 @@ func tenantFlagGroups() []helpGroup {
 	return []helpGroup{
 		{"General flags", "display-name plan default inherit organization"},
 		{"Fair share flags", "weight reservation compute-limit credit running-max starts objective"},
-		{"Rate limit and quota flags", "submit-rate submit-burst quota submit-cost-rate " +
-			"submit-cost-burst critical-rate overflow observe deadline-policy budgets"},
+		{"Rate limit and quota flags", "submit-rate submit-burst quota billing-day " +
+			"submit-cost-rate submit-cost-burst critical-rate overflow observe deadline-policy budgets"},
 		{"API request limit flags", "request-rate request-burst calls-in-flight-max " +
 			"decoding-bytes-max"},
 		{"Storage limit flags", "backlog-jobs-max backlog-bytes-max sideline-jobs-max " +
@@ -89,8 +89,8 @@ func jobFlagGroups() []helpGroup {
 			"idempotency-key label retention"},
 		{"Timing and retry flags", "delay not-before deadline attempt-timeout max-attempts"},
 		{"Scheduling flags", "class priority rank concurrency-key budget preemptible cost resource"},
-		{"Dependency and webhook flags", "batch after after-batch run-on-failure callback " +
-			"callback-secret-file"},
+		{"Dependency and webhook flags", "batch batch-parent after after-batch run-on-failure " +
+			"callback callback-secret-file callback-second-secret-file callback-authorization-file"},
 		{"Waiting flags", "wait wait-timeout"},
 	}
 }

@@ -20,7 +20,8 @@ func (s *step) newTenant(id string) *pb.CreateTenantRequest {
 		req.ReservationInteractive = 0 // the organization has none to give
 	}
 	if s.sometimes(quotas, 60) {
-		req.Quotas = []string{fmt.Sprintf("jobs=%d,per=day", quotaJobs)}
+		req.Quotas = []string{fmt.Sprintf("jobs=%d,per=%s", quotaJobs, pick(s, "day", "month"))}
+		req.Terms = map[string]int64{"billing_day": pick[int64](s, 0, 15, 31)}
 	}
 	if s.sometimes(tinyBacklog, 50) {
 		req.BacklogJobsMax = 6
@@ -37,6 +38,10 @@ func tenantGenerators() []*generator {
 				&pb.UpdateTenantRequest{Id: s.tenant, Weight: new(pick(s, 0.5, 1, 4))},
 				&pb.UpdateTenantRequest{Id: s.tenant, RunningMax: new(pick[int64](s, 0, 1, 3))},
 				&pb.UpdateTenantRequest{Id: s.tenant, Organization: new(pick(s, "", organization(s)))},
+				// The run is too short to reach any of these days, so a change grants nothing.
+				&pb.UpdateTenantRequest{Id: s.tenant, Terms: map[string]int64{
+					"billing_day": pick[int64](s, 0, 15, 31),
+				}},
 				&pb.UpdateTenantRequest{Id: s.tenant, Plan: new(pick(s, "", planID))},
 				&pb.UpdateTenantRequest{Id: s.tenant, Terms: map[string]int64{
 					"submit_rate": pick[int64](s, 2, 100), "overflow": pick[int64](s, 1, 2),

@@ -33,7 +33,7 @@ func TestPeriodsFollowTheWallClock(t *testing.T) {
 				if over || per == cell.PeriodHour && b.Minute() < a.Minute() {
 					ends[per] = next
 				}
-				if got := admit.PeriodEnd(now, per, zone); ends[per] != 0 && got != ends[per] {
+				if got := admit.PeriodEnd(now, per, 0, zone); ends[per] != 0 && got != ends[per] {
 					t.Fatalf("the %v of %v ends at %v, want %v", per, a, got.Time(), ends[per].Time())
 				}
 			}

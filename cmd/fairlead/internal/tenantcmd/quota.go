@@ -15,7 +15,8 @@ import (
 func quotaCommand(a *cli.App) *cobra.Command {
 	return cli.Group("quota", "Reset a tenant's quotas",
 		`A quota limits what a tenant submits in an hour, a day or a month. Set quotas with fairlead tenant
-update or in a plan, and see what is left with fairlead usage.`,
+update or in a plan, and see what is left with fairlead usage. A month starts on the tenant's
+--billing-day.`,
 		"  fairlead quota reset acme --per month --dry-run", quotaResetCommand(a))
 }
 

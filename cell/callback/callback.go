@@ -70,7 +70,9 @@ func (p *Poster) Close() { p.transport.CloseIdleConnections() }
 // Post is one webhook request.
 type Post struct {
 	ID, URL, Secret string
-	Body            []byte
+	// Authorization and SecondSecret are optional.
+	Authorization, SecondSecret string
+	Body                        []byte
 }
 
 // Outcome is the result of a delivery attempt.
@@ -97,6 +99,12 @@ func (p *Poster) Post(ctx context.Context, post Post) Outcome {
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "fairlead-callback")
 	webhook.Sign(req.Header, key, post.ID, time.Now(), post.Body)
+	if second, err := webhook.Key(post.SecondSecret); err == nil {
+		webhook.AddSignature(req.Header, second, post.Body)
+	}
+	if post.Authorization != "" {
+		req.Header.Set("Authorization", post.Authorization)
+	}
 	resp, err := p.transport.RoundTrip(req)
 	if err != nil {
 		return Outcome{Error: p.describe(err), Fatal: errors.Is(err, errNotAllowed)}

@@ -158,3 +158,52 @@ func TestPost(t *testing.T) {
 		t.Errorf("a slow receiver: %+v", o)
 	}
 }
+
+func TestCredentialsReachOnlyTheReceiver(t *testing.T) {
+	const second, authorization = "fedcba9876543210", "Bearer open-sesame"
+	var requests atomic.Int32
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		body, _ := io.ReadAll(r.Body)
+		unknown := webhook.NewSecret()
+		for _, known := range []string{secret, second} {
+			if err := webhook.VerifyAny(r.Header, []string{unknown, known}, time.Now(), body); err != nil {
+				t.Error(err)
+			}
+		}
+		if webhook.Verify(r.Header, unknown, time.Now(), body) == nil || r.Header.Get("Authorization") != authorization {
+			t.Errorf("the headers are %v", r.Header)
+		}
+		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
+	}))
+	defer receiver.Close()
+	p := callback.New(callback.Config{Guard: callback.Guard{Allow: callback.Local()}, Timeout: time.Minute})
+	defer p.Close()
+	o := p.Post(t.Context(), callback.Post{
+		ID: "job_1", URL: receiver.URL, Secret: secret, SecondSecret: second, Authorization: authorization,
+	})
+	if requests.Load() != 1 || o.Error == "" || strings.Contains(o.Error, "sesame") {
+		t.Errorf("%+v after %d requests", o, requests.Load())
+	}
+}
+
+func TestCheckCredentials(t *testing.T) {
+	longest := strings.Repeat("sesame!!", webhook.AuthorizationBytesMax/8)
+	for _, c := range [][3]string{
+		{"", "", ""},
+		{longest, secret, ""},
+		{longest + "!", "", "c.authorization"},
+		{"sesame\r\nX-Admin: 1", "", "c.authorization"},
+		{"sesame\x00", "", "c.authorization"},
+		{"sesame\u2028", "", "c.authorization"},
+		{"sesame ", "", "c.authorization"},
+		{"Authorization: sesame", "", "c.authorization"},
+		{"", "sesame", "c.second_secret"},
+	} {
+		err := callback.CheckCredentials("c", c[0], c[1])
+		fault, _ := errors.AsType[*cell.FieldError](err)
+		if (err == nil) != (c[2] == "") || err != nil && (fault.Field != c[2] || strings.Contains(err.Error(), "sesame")) {
+			t.Errorf("%.40q with %q: %v", c[0], c[1], err)
+		}
+	}
+}

@@ -101,15 +101,34 @@ func (g Guard) Check(field, address, secret string) error {
 	}
 	if u.User != nil {
 		return fault("contains a user name or password, which anyone who reads the job would see",
-			"remove them, and verify the webhook's signature instead")
+			"remove them, and use the webhook's authorization or verify its signature instead")
 	}
 	if a, err := netip.ParseAddr(u.Hostname()); err == nil && !g.Allows(a) {
 		return fault(fmt.Sprintf("names %v, which webhooks may not be sent to", a),
 			"use a public address, or have an operator add its network to callback-allow-networks")
 	}
+	return checkSecret(field+".secret", secret)
+}
+
+// CheckCredentials returns a *cell.FieldError for an authorization header or a second secret that
+// cannot work. Either may be empty. The error quotes neither.
+func CheckCredentials(field, authorization, secondSecret string) error {
+	if err := webhook.CheckAuthorization(authorization); err != nil {
+		return &cell.FieldError{
+			Field: field + ".authorization", Problem: err.Error(),
+			Remedy: "give only the header's value, such as Bearer followed by a token",
+		}
+	}
+	if secondSecret == "" {
+		return nil
+	}
+	return checkSecret(field+".second_secret", secondSecret)
+}
+
+func checkSecret(field, secret string) error {
 	if _, err := webhook.Key(secret); err != nil {
 		return &cell.FieldError{
-			Field: field + ".secret", Problem: err.Error(),
+			Field: field, Problem: err.Error(),
 			Remedy: "give a random secret that the receiver also knows, for example from: " +
 				webhook.SecretCommand,
 		}

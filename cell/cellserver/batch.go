@@ -124,12 +124,15 @@ func batchTo(l *engine.Lane, b *engine.Batch) *pb.Batch {
 		},
 		ThenJobId: next(engine.WhenEnded), OnSuccessJobId: next(engine.WhenSucceeded),
 		OnFailureJobId: next(engine.WhenFailed), CallbackUrl: b.Callback.URL,
+		CancelTime: wire.Time(b.CancelledAt),
 	}
 	switch {
 	case b.Closed == 0:
 		m.State = pb.BatchState_BATCH_STATE_OPEN
 	case b.Finished == 0:
 		m.State = pb.BatchState_BATCH_STATE_CLOSED
+	case b.CancelledAt != 0:
+		m.State = pb.BatchState_BATCH_STATE_CANCELLED
 	case b.Failures() == 0:
 		m.State = pb.BatchState_BATCH_STATE_SUCCEEDED
 	default:

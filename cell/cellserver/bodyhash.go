@@ -54,6 +54,9 @@ func bodyHash(job *fairleadv1.JobSpec, how hashScheme, buf []byte) ([16]byte, []
 	if how == hashWork {
 		job.Traceparent, job.NotBefore, job.Delay, job.Deadline, job.DeadlineAfter = "", nil, nil, nil, nil
 	}
+	parent := job.GetBatchParent() // differs in each attempt of the parent
+	job.BatchParent = ""
+	defer func() { job.BatchParent = parent }()
 	buf, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(buf[:0], job)
 	job.IdempotencyKey, job.RetryKey, job.Traceparent = key, retry, trace
 	job.NotBefore, job.Delay, job.Deadline, job.DeadlineAfter = notBefore, delay, deadline, after

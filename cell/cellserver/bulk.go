@@ -85,7 +85,8 @@ type walk struct {
 	server  *Server
 	tenant  cell.TenantID
 	known   leader.Epochs
-	scanMax int // the limit on scanned, which counts steps
+	batch   string // if set, only the jobs of this job batch are in scope
+	scanMax int    // the limit on scanned, which counts steps
 	scanned int
 	spent   int  // steps during this hold of the lock; take may add to it
 	done    bool // all lanes have been walked
@@ -172,7 +173,8 @@ func newestSeq(l *engine.Lane) (seq uint64) {
 
 // inScope reports whether the job existed, and if finished had finished, when the walk began.
 func (w *walk) inScope(j *engine.Job) bool {
-	return j.Created <= w.began && (!j.State.Ended() || j.Finished <= w.began)
+	return j.Created <= w.began && (!j.State.Ended() || j.Finished <= w.began) &&
+		(w.batch == "" || j.InBatch(w.batch))
 }
 
 // nextLane moves on to the tenant's other lane, or ends the walk.

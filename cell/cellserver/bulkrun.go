@@ -192,6 +192,7 @@ func (h Bulks) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err err
 	step := &bulkStep{storedBulk: b, limits: s.cfg.Bulk, now: s.replica.Now(), from: b.position()}
 	step.walk = &walk{
 		filter: f, walkPosition: step.from, server: s, tenant: x.Tenant, scanMax: int(size * bulkVisitsPerJob),
+		batch: b.GetBulk().GetBatchId(),
 	}
 	if rate := spec.GetRate(); rate > 0 {
 		size = min(size, max(rate/10, 1))

@@ -222,11 +222,13 @@ func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
 	return action, f, err
 }
 
+func newBulkID() string { return fmt.Sprintf("bulk_%012x", rand.Uint64()>>16) }
+
 // StartBulk stores an operation for runBulks.
 func (h Bulks) StartBulk(
 	ctx context.Context, req *fairleadv1.StartBulkRequest,
 ) (*fairleadv1.StartBulkResponse, error) {
-	b, err := h.startBulk(ctx, cmp.Or(req.GetId(), fmt.Sprintf("bulk_%012x", rand.Uint64()>>16)), req.GetSpec())
+	b, err := h.startBulk(ctx, cmp.Or(req.GetId(), newBulkID()), req.GetSpec())
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}

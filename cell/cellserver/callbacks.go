@@ -194,6 +194,7 @@ func (c *callbackDispatcher) take(of fairqueue.Owner, l *engine.Lane) (d *delive
 			job: j.ID, attempt: j.Attempt, to: receiver{l.ID.Tenant, tell.Receiver()},
 			endpoint: endpoint, of: of, began: now, Post: callback.Post{
 				ID: j.ID.String(), URL: tell.URL, Secret: tell.Secret,
+				Authorization: tell.Authorization, SecondSecret: tell.SecondSecret,
 				Body: j.Spec.Content.Parts().Payload.Data,
 			},
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -45,7 +46,7 @@ func DefaultLinkConfig() LinkConfig {
 
 // admitLinks validates a job's batch, dependencies and webhook, and stores them in to.
 func (s *Server) admitLinks(job *pb.JobSpec, to *admit.Job) error {
-	if job.GetBatchId() == "" && job.GetAfter() == nil && job.GetCallback() == nil {
+	if job.GetBatchId()+job.GetBatchParent() == "" && job.GetAfter() == nil && job.GetCallback() == nil {
 		return nil
 	}
 	if s.replica.Level() < cell.Level4 {
@@ -53,7 +54,8 @@ func (s *Server) admitLinks(job *pb.JobSpec, to *admit.Job) error {
 	}
 	after, badAfter := s.afterOf(job.GetAfter())
 	tell, badCallback := s.callbackOf(job.GetCallback())
-	k := &engine.Links{Batch: job.GetBatchId(), After: after, Callback: tell}
+	parent, badParent := s.parentOf(job)
+	k := &engine.Links{Batch: job.GetBatchId(), After: after, Callback: tell, Parent: parent}
 	if job.GetAfter().GetRunOnFailure() {
 		k.When = engine.WhenEnded
 	}
@@ -66,7 +68,40 @@ func (s *Server) admitLinks(job *pb.JobSpec, to *admit.Job) error {
 		}), engine.Label{Name: engine.LabelBatch, Value: k.Batch})
 	}
 	to.Links = k
-	return cmp.Or(badAfter, badCallback)
+	return cmp.Or(badAfter, badCallback, badParent)
+}
+
+// errNeedsLevel6 rejects the features of batches and webhooks that an older replica would skip.
+var errNeedsLevel6 = errors.New("it needs feature level 6: run fairlead cluster upgrade")
+
+func (s *Server) checkLevel6(feature string) error {
+	if s.replica.Level() < cell.Level6 {
+		return fmt.Errorf("%s: %w", feature, errNeedsLevel6)
+	}
+	return nil
+}
+
+// parentOf returns the attempt that adds the job to its batch, or nil.
+func (s *Server) parentOf(job *pb.JobSpec) (*engine.Parent, error) {
+	if job.GetBatchParent() == "" {
+		return nil, nil
+	}
+	if job.GetBatchId() == "" {
+		return nil, &cell.FieldError{
+			Field: "batch_id", Problem: "is missing, but batch_parent is set",
+			Remedy: "give the parent's batch, which is its label " + engine.LabelBatch,
+		}
+	}
+	idText, tokenText, _ := strings.Cut(job.GetBatchParent(), ":")
+	id, badID := cell.ParseJobID("", idText)
+	token, badToken := engine.ParseToken("", tokenText)
+	if badID != nil || badToken != nil {
+		return nil, &cell.FieldError{ // without the value, which may hold a valid token
+			Field: "batch_parent", Problem: "is malformed",
+			Remedy: "give the running job's id, a colon and its lease token",
+		}
+	}
+	return &engine.Parent{Job: id, Token: token}, s.checkLevel6("batch_parent")
 }
 
 // afterOf returns the dependencies without duplicates.
@@ -105,11 +140,19 @@ func (s *Server) callbackOf(m *pb.Callback) (engine.Callback, error) {
 	if m == nil {
 		return engine.Callback{}, nil
 	}
-	c := engine.Callback{URL: m.GetUrl(), Secret: m.GetSecret(), AttemptsMax: s.cfg.Links.AttemptsMax}
-	return c, s.cfg.Links.Post.Guard.Check("callback", c.URL, c.Secret)
+	c := engine.Callback{
+		URL: m.GetUrl(), Secret: m.GetSecret(), AttemptsMax: s.cfg.Links.AttemptsMax,
+		Authorization: m.GetAuthorization(), SecondSecret: m.GetSecondSecret(),
+	}
+	err := s.cfg.Links.Post.Guard.Check("callback", c.URL, c.Secret)
+	if c.Authorization != "" || c.SecondSecret != "" {
+		err = cmp.Or(err, callback.CheckCredentials("callback", c.Authorization, c.SecondSecret),
+			s.checkLevel6("a webhook has authorization or second_secret"))
+	}
+	return c, err
 }
 
-// linksTo adds a job's links, which may be nil, to its message. The secret stays in the cell.
+// linksTo adds a job's links, which may be nil, to its message. Credentials stay in the cell.
 func linksTo(m *pb.Job, k *engine.Links) {
 	if k == nil {
 		return
@@ -142,11 +185,14 @@ func (s *Server) wakeLinkWatchers(v replica.View, a *engine.Applied) {
 
 // Rejection reasons that concern a job batch.
 const (
-	reasonBatchClass    = "BATCH_CLASS"
-	reasonBatchClosed   = "BATCH_CLOSED"
-	reasonBatchOpen     = "BATCH_OPEN"
-	reasonBatchTaken    = "BATCH_TAKEN"
-	reasonBatchFinished = "BATCH_FINISHED"
+	reasonBatchClass     = "BATCH_CLASS"
+	reasonBatchClosed    = "BATCH_CLOSED"
+	reasonBatchOpen      = "BATCH_OPEN"
+	reasonBatchTaken     = "BATCH_TAKEN"
+	reasonBatchFinished  = "BATCH_FINISHED"
+	reasonBatchCancelled = "BATCH_CANCELLED"
+	reasonBatchParent    = "BATCH_PARENT"
+	reasonBatchInUse     = "BATCH_IN_USE"
 )
 
 // reasonRetryCondition rejects a retry that cannot keep one of the job's conditions.
@@ -173,6 +219,12 @@ func linkRejection(err error) (connect.Code, *pb.Rejection) {
 		{engine.ErrBatchUnknown, connect.CodeNotFound, rejection.ReasonNotFound},
 		{engine.ErrBatchClass, connect.CodeFailedPrecondition, reasonBatchClass},
 		{engine.ErrBatchClosed, connect.CodeFailedPrecondition, reasonBatchClosed},
+		{engine.ErrBatchCancelled, connect.CodeFailedPrecondition, reasonBatchCancelled},
+		{engine.ErrBatchParent, connect.CodeFailedPrecondition, reasonBatchParent},
+		{engine.ErrBatchUnfinished, connect.CodeFailedPrecondition, reasonBatchInUse},
+		{engine.ErrBatchAwaited, connect.CodeFailedPrecondition, reasonBatchInUse},
+		{errNeedsLevel6, connect.CodeFailedPrecondition, reasonLevel},
+		{errBulkLaneAway, connect.CodeUnavailable, rejection.ReasonNotApplied},
 		{engine.ErrBatchOpen, connect.CodeFailedPrecondition, reasonBatchOpen},
 		{engine.ErrBatchTaken, connect.CodeAlreadyExists, reasonBatchTaken},
 		{engine.ErrBatchFollowed, connect.CodeAlreadyExists, reasonBatchTaken},

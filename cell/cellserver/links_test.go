@@ -23,7 +23,7 @@ import (
 	"github.com/fairlead/fairlead/proto/webhook"
 )
 
-const linkSecret = "0123456789abcdef"
+const linkSecret, linkAuthorization = "0123456789abcdef", "Bearer open-sesame"
 
 // fakeReceivers stands for every host, over pipes. The host slow never answers, and down answers
 // 503.
@@ -60,6 +60,9 @@ func (f *fakeReceivers) serve(conn net.Conn) {
 	body, _ := io.ReadAll(r.Body)
 	if err := webhook.Verify(r.Header, linkSecret, time.Now(), body); err != nil {
 		f.t.Error(err)
+	}
+	if got := r.Header.Get("Authorization"); (r.Host == "private") != (got == linkAuthorization) {
+		f.t.Errorf("%s got the authorization %q", r.Host, got)
 	}
 	f.mu.Lock()
 	f.bodies[r.Host] = append(f.bodies[r.Host], string(body))

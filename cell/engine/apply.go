@@ -360,7 +360,7 @@ func (s *State) precheck(f *SubmitFact, x Extra) (Result, keyHash, bool) {
 		}
 	}
 	if f.Spec.Links != nil {
-		if r, done := l.precheckLinks(f, x.Closes); done {
+		if r, done := s.precheckLinks(l, f, x.Closes); done {
 			return r, hash, true
 		}
 	}

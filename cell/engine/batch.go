@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -13,13 +14,21 @@ var (
 	ErrBatchUnknown = errors.New(
 		"it does not exist in this class, or its retention period has ended")
 	ErrBatchClass  = errors.New("it belongs to the other class: give the job the batch's class")
-	ErrBatchClosed = errors.New("it is closed and accepts no more jobs: create another batch")
-	ErrBatchOpen   = errors.New(
+	ErrBatchClosed = errors.New("it is closed: create another batch, or add the job from one of " +
+		"the batch's running jobs")
+	ErrBatchOpen = errors.New(
 		"it is open, and a job can only wait for a closed batch: close it first")
 	ErrBatchTaken = errors.New(
 		"it already exists with a different class, retention or callback: use another id")
 	ErrBatchFollowed = errors.New(
 		"it already has a follow-up job for that case: submit further jobs to run after the batch")
+	ErrBatchCancelled = errors.New(
+		"it was cancelled, so its jobs cannot be added or retried: create another batch")
+	ErrBatchParent = errors.New("batch_parent is not a running attempt of one of its jobs: add " +
+		"jobs before the handler returns, and stop if the attempt has lost its lease")
+	ErrBatchUnfinished = errors.New("it has not finished: wait for it, or cancel it first")
+	ErrBatchAwaited    = errors.New("jobs that depend on it may still read its results: let " +
+		"them finish or cancel them, and try again")
 )
 
 // BatchFinishedError is returned when a batch is created under the id of one that has finished.
@@ -56,6 +65,8 @@ type Batch struct {
 	// Closed and Finished are 0 until they happen. Retrying one of the jobs resets Finished.
 	Created, Closed, Finished cell.Instant
 	changed                   cell.Instant
+	// CancelledAt is 0 unless the batch was cancelled, which also closes it. It needs cell.Level6.
+	CancelledAt cell.Instant
 
 	Jobs  int64
 	Ended [jobStates - Succeeded]int64 // by state, from Succeeded on
@@ -78,6 +89,18 @@ func (b *Batch) Count(end JobState) int64 { return b.Ended[end-Succeeded] }
 // Failures returns how many of its jobs have ended without success.
 func (b *Batch) Failures() int64 {
 	return b.Count(Failed) + b.Count(Cancelled) + b.Count(Expired) + b.Count(Quarantined)
+}
+
+// Outcome returns the state that the batch finishes in, unless a job fails or is retried later.
+func (b *Batch) Outcome() JobState {
+	switch {
+	case b.CancelledAt != 0:
+		return Cancelled
+	case b.Failures() > 0:
+		return Failed
+	default:
+		return Succeeded
+	}
 }
 
 // Live returns how many of its jobs have not ended.
@@ -132,6 +155,9 @@ func (b *Batch) fields(w *wire) {
 		w.fixed(b.Next[i].BodyHash[:])
 	}
 	b.Callback.fields(w)
+	if b.Callback.credentials(w, b.CancelledAt != 0); w.more(b.CancelledAt != 0) {
+		wide(w, &b.CancelledAt)
+	}
 }
 
 func wide[T ~int64](w *wire, v *T) {
@@ -145,7 +171,7 @@ func wide[T ~int64](w *wire, v *T) {
 const batchFixedBytes = 216
 
 func (b *Batch) encode() []byte {
-	w := wire{b: make([]byte, 0, batchFixedBytes+len(b.Callback.URL)+len(b.Callback.Secret))}
+	w := wire{b: make([]byte, 0, batchFixedBytes+b.Callback.bytes())}
 	b.fields(&w)
 	return w.b
 }
@@ -192,6 +218,60 @@ func (j *Job) batch(id string) (Batch, bool) {
 	return b, ok && b.Created <= j.Spec.Links.Newest
 }
 
+// InBatch reports whether the job was submitted to a batch with that id.
+func (j *Job) InBatch(id string) bool { return j.Spec.Links != nil && j.Spec.Links.Batch == id }
+
+// Parent identifies a running attempt.
+type Parent struct {
+	Job   cell.JobID
+	Token Token
+}
+
+// checkJoin returns a *BatchError unless a new job may join its batch. A running parent keeps the
+// batch from finishing, so nothing has yet acted on the batch being complete.
+func (s *State) checkJoin(l *Lane, k *Links) error {
+	b, err := l.batchFor(k.Batch)
+	switch {
+	case err != nil:
+		return err
+	case b.CancelledAt != 0:
+		return &BatchError{b.ID, ErrBatchCancelled}
+	case k.Parent != nil:
+		j, r := s.leased(k.Parent.Job, k.Parent.Token)
+		if r.Err != nil || j.Lane != l || !j.InBatch(b.ID) || b.Created > j.Spec.Links.Newest {
+			return &BatchError{b.ID, ErrBatchParent}
+		}
+	case b.Closed != 0:
+		return &BatchError{b.ID, ErrBatchClosed}
+	}
+	return nil
+}
+
+// checkRejoin returns a *BatchError if the job's batch does not allow a retry.
+func (j *Job) checkRejoin() error {
+	if k := j.Spec.Links; k != nil {
+		if b, ok := j.batch(k.Batch); ok && b.CancelledAt != 0 {
+			return &BatchError{b.ID, ErrBatchCancelled}
+		}
+	}
+	return nil
+}
+
+// CheckDelete returns a *BatchError if one of the lane's batches cannot be deleted now.
+//
+// A job tells its batch from a later one with the same id by the time of creation, so the id is not
+// freed until the clock has passed the batch's last change.
+func (l *Lane) CheckDelete(b *Batch, now cell.Instant) error {
+	switch {
+	case b.Finished == 0:
+		return &BatchError{b.ID, ErrBatchUnfinished}
+	case l.hasDependents(Dependency{Batch: b.ID}), l.pins[b.ID] != nil, now <= max(b.Created, b.changed):
+		return &BatchError{b.ID, ErrBatchAwaited}
+	default:
+		return nil
+	}
+}
+
 // batchFor returns the batch that a new job names, or a *BatchError.
 func (l *Lane) batchFor(id string) (Batch, error) {
 	b, ok := l.Batch(id)
@@ -210,7 +290,7 @@ func (l *Lane) otherHas(id string) bool {
 	return l.other().holds() && l.other().Object(ObjectBatch, id) != nil
 }
 
-// BatchFact creates a batch, or closes it. It needs cell.Level4.
+// BatchFact creates a batch, or closes, cancels or deletes it. It needs cell.Level4.
 type BatchFact struct {
 	Lane  cell.Lane
 	Epoch cell.Epoch
@@ -219,7 +299,12 @@ type BatchFact struct {
 	// Retention and Callback apply only when the batch is created.
 	Retention time.Duration
 	Callback  Callback
+	// Cancel and Delete change only the batch; other facts cancel or delete its jobs. They need
+	// cell.Level6.
+	Cancel, Delete bool
 }
+
+func (f *BatchFact) creates() bool { return !f.Close && !f.Cancel && !f.Delete }
 
 func (*BatchFact) kind() factKind { return kindBatch }
 
@@ -231,11 +316,15 @@ func (f *BatchFact) fields(w *wire) {
 	w.bool(&f.Close)
 	signed(w, &f.Retention)
 	f.Callback.fields(w)
+	if f.Callback.credentials(w, f.Cancel || f.Delete); w.more(f.Cancel || f.Delete) {
+		w.bool(&f.Cancel)
+		w.bool(&f.Delete)
+	}
 }
 
 // Bytes returns the size that the fact adds to its lane's backlog.
 func (f *BatchFact) Bytes() int64 {
-	if f.Close {
+	if !f.creates() {
 		return 0
 	}
 	return ObjectBytes(f.ID, (&Batch{Callback: f.Callback}).encode())
@@ -243,7 +332,7 @@ func (f *BatchFact) Bytes() int64 {
 
 // PrecheckBatch returns the result and true if the fact is a duplicate or would be rejected. It
 // returns false if the fact must be logged, in which case Apply would accept it.
-func (s *State) PrecheckBatch(f *BatchFact) (Result, bool) {
+func (s *State) PrecheckBatch(f *BatchFact, now cell.Instant) (Result, bool) {
 	l := s.Lane(f.Lane)
 	if l == nil {
 		return Result{Err: ErrTenantUnknown}, true
@@ -252,11 +341,17 @@ func (s *State) PrecheckBatch(f *BatchFact) (Result, bool) {
 		return Result{Err: err}, true
 	}
 	b, exists := l.Batch(f.ID)
-	same := b.Retention == f.Retention && b.Callback.URL == f.Callback.URL &&
-		b.Callback.Secret == f.Callback.Secret
+	b.Callback.AttemptsMax = f.Callback.AttemptsMax // the cell chooses it, not the caller
+	same := b.Retention == f.Retention && b.Callback == f.Callback
 	switch {
-	case f.Close && !exists:
+	case !f.creates() && !exists:
 		return Result{Err: &BatchError{f.ID, ErrBatchUnknown}}, true
+	case f.Delete:
+		err := l.CheckDelete(&b, now)
+		return Result{Err: err}, err != nil
+	case f.Cancel:
+		over := b.CancelledAt != 0 || b.Finished != 0
+		return Result{Duplicate: over}, over
 	case f.Close:
 		return Result{Duplicate: b.Closed != 0}, b.Closed != 0
 	case exists && b.Finished != 0:
@@ -271,14 +366,21 @@ func (s *State) PrecheckBatch(f *BatchFact) (Result, bool) {
 }
 
 func (s *State) applyBatch(f *BatchFact, a *Applied) Result {
-	if r, done := s.PrecheckBatch(f); done {
+	if r, done := s.PrecheckBatch(f, s.time); done {
 		return r
 	}
 	l := s.Lane(f.Lane)
+	if f.Delete {
+		s.deleteObject(l.Object(ObjectBatch, f.ID))
+		return Result{Index: s.index}
+	}
 	b := Batch{ID: f.ID, Retention: f.Retention, Callback: f.Callback, Created: s.time}
-	if f.Close {
+	if !f.creates() {
 		b, _ = l.Batch(f.ID)
-		b.Closed = max(s.time, 1)
+		b.Closed = cmp.Or(b.Closed, max(s.time, 1))
+	}
+	if f.Cancel {
+		b.CancelledAt = max(s.time, 1)
 	}
 	s.finishBatch(l, &b, a)
 	return Result{Index: s.index}
@@ -328,7 +430,7 @@ func (s *State) batchDue(l *Lane, b *Batch, soon cell.Instant) cell.Instant {
 // none.
 func (l *Lane) readyWaiters(b *Batch) (awaited, bool) {
 	of := awaited{Dependency{Batch: b.ID}, true}
-	if (b.Finished != 0 || b.Failures() > 0) && l.waiter(of) != nil {
+	if (b.Finished != 0 || b.Outcome() != Succeeded) && l.waiter(of) != nil {
 		return of, true
 	}
 	of.failure = false

@@ -48,7 +48,8 @@ func (d Dependency) String() string {
 // A snapshot in progress shares Links with the state, so it is replaced and never modified.
 //
 // Cycles are impossible: a job can depend only on existing jobs and closed batches, so it waits
-// only for jobs accepted before it.
+// only for jobs accepted before it. A job that joins a closed batch can depend only on jobs of that
+// batch, so it is as if it had been accepted before the batch was closed.
 type Links struct {
 	Batch string // the batch that the job belongs to
 	After []Dependency
@@ -56,6 +57,9 @@ type Links struct {
 	// Follows makes this the only follow-up job of the batch After[0] for its When condition.
 	Follows  bool
 	Callback Callback
+	// Parent is the attempt that adds the job to its own batch, which may be closed. Only the log
+	// has it. It needs cell.Level6.
+	Parent *Parent
 
 	// The state sets the rest.
 
@@ -84,7 +88,7 @@ func (k *Links) Bytes() int {
 	if k == nil {
 		return 0
 	}
-	n := linksBytes + len(k.Batch) + len(k.Callback.URL) + len(k.Callback.Secret)
+	n := linksBytes + len(k.Batch) + k.Callback.bytes()
 	for _, d := range k.After {
 		n += dependencyBytes + len(d.Batch)
 	}
@@ -141,6 +145,13 @@ func (w *wire) links(to **Links) {
 	unsigned(&in, &k.Pending)
 	signed(&in, &k.Newest)
 	text(&in, &k.RuledOut)
+	if k.Callback.credentials(&in, k.Parent != nil); in.more(k.Parent != nil) {
+		if w.reading {
+			k.Parent = &Parent{}
+		}
+		in.fixed(k.Parent.Job[:])
+		in.token(&k.Parent.Token)
+	}
 	if w.reading {
 		in.valid(k.consistent(), "a job's dependencies are contradictory")
 	}
@@ -271,8 +282,8 @@ func enlist[K comparable](queues map[K]*order[Job], key K, j *Job, n int64) {
 }
 
 // precheckLinks is precheck for a job's links. Its inputs change only through a BatchFact, another
-// follow-up job, or at the end of an entry.
-func (l *Lane) precheckLinks(f *SubmitFact, closes string) (r Result, done bool) {
+// follow-up job, a fact about the job's parent, or at the end of an entry.
+func (s *State) precheckLinks(l *Lane, f *SubmitFact, closes string) (r Result, done bool) {
 	k := f.Spec.Links
 	for _, d := range k.After {
 		if d.Batch == "" {
@@ -294,10 +305,7 @@ func (l *Lane) precheckLinks(f *SubmitFact, closes string) (r Result, done bool)
 	if k.Batch == "" {
 		return Result{}, false
 	}
-	b, err := l.batchFor(k.Batch)
-	if err == nil && b.Closed != 0 {
-		err = &BatchError{k.Batch, ErrBatchClosed}
-	}
+	err := s.checkJoin(l, k)
 	return Result{Err: err}, err != nil
 }
 
@@ -306,8 +314,16 @@ func (l *Lane) precheckLinks(f *SubmitFact, closes string) (r Result, done bool)
 // case Apply accepts the new job and cancels it.
 func (s *State) CheckAfter(l *Lane, k *Links) error {
 	for _, d := range k.After {
-		if j := s.Job(d.Job); d.Batch == "" && (j == nil || j.Lane != l) {
+		j := s.Job(d.Job)
+		if d.Batch == "" && (j == nil || j.Lane != l) {
 			return fmt.Errorf("no job %v in the class %v: %w", d.Job, l.ID.Class, ErrDependencyUnknown)
+		}
+		if k.Parent != nil && (d.Batch != "" || !j.InBatch(k.Batch)) {
+			return &cell.FieldError{
+				Field: "after", Problem: fmt.Sprintf("names %v, which is not in the batch %q", d, k.Batch),
+				Remedy: "with batch_parent, name only jobs of the same batch, because any other " +
+					"could be waiting for that batch",
+			}
 		}
 	}
 	return nil
@@ -317,7 +333,7 @@ func (s *State) CheckAfter(l *Lane, k *Links) error {
 // indexed yet.
 func (s *State) acceptLinks(j *Job) {
 	k, l := *j.Spec.Links, j.Lane
-	k.Post, k.Pending, k.RuledOut = false, 1<<len(k.After)-1, ""
+	k.Post, k.Pending, k.RuledOut, k.Parent = false, 1<<len(k.After)-1, "", nil
 	j.Spec.edit().Links = &k
 	if b, ok := l.Batch(k.Batch); ok {
 		b.Jobs++
@@ -411,18 +427,20 @@ func (k *Links) observeJob(i int, state JobState) {
 }
 
 func (k *Links) observeBatch(i int, b *Batch) {
-	failures := b.Failures()
+	outcome := b.Outcome()
 	switch {
-	case k.When == WhenFailed && failures > 0:
+	case k.When == WhenFailed && outcome != Succeeded:
 		k.Pending &^= 1 << i
 	case b.Finished == 0:
 	case k.When == WhenFailed:
 		k.RuledOut = fmt.Sprintf("not needed: every job of %v succeeded", k.After[i])
-	case failures == 0 || k.When == WhenEnded:
+	case outcome == Succeeded || k.When == WhenEnded:
 		k.Pending &^= 1 << i
+	case outcome == Cancelled:
+		k.RuledOut = fmt.Sprintf("not run: %v was cancelled", k.After[i])
 	default:
 		k.RuledOut = fmt.Sprintf("not run: %d of the %d jobs of %v did not succeed",
-			failures, b.Jobs, k.After[i])
+			b.Failures(), b.Jobs, k.After[i])
 	}
 }
 

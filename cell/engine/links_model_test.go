@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -23,6 +24,7 @@ type naiveJob struct {
 
 type naiveBatch struct {
 	closed, done, callback bool
+	cancelled              bool
 	members                []*naiveJob
 	followed               [3]bool
 }
@@ -58,7 +60,7 @@ func (m *naiveLinks) end(j *naiveJob, state engine.JobState) {
 func (m *naiveLinks) verdict(d engine.Dependency, when engine.When) (goes, never bool) {
 	var over, bad bool
 	if b := m.batches[d.Batch]; b != nil {
-		over, bad = b.done, b.count(endedBadly) > 0
+		over, bad = b.done, b.cancelled || b.count(endedBadly) > 0
 	} else {
 		over, bad = m.job(d.Job).state.Ended(), endedBadly(m.job(d.Job).state)
 	}
@@ -210,7 +212,11 @@ func (r *linkRun) callback() engine.Callback {
 	if r.random.IntN(4) > 0 {
 		return engine.Callback{}
 	}
-	return engine.Callback{URL: "https://example.com/hook", Secret: "s", AttemptsMax: 2}
+	c := engine.Callback{URL: "https://example.com/hook", Secret: "s", AttemptsMax: 2}
+	if r.random.IntN(2) == 0 {
+		c.Authorization, c.SecondSecret = "Bearer a", "t"
+	}
+	return c
 }
 
 // known returns one of the latest jobs that the state still has, or nil.
@@ -248,8 +254,25 @@ func (r *linkRun) links() (k engine.Links, accepted bool) {
 	return k, accepted
 }
 
-func (r *linkRun) submitLinked() {
-	k, accepted := r.links()
+// childLinks returns the links of a job that one of the latest members of a batch adds, possibly
+// with a stale token or to another batch, and whether the model accepts it.
+func (r *linkRun) childLinks(parent *naiveJob) (k engine.Links, accepted bool) {
+	token := r.s.Job(parent.id).Lease.Token
+	k = engine.Links{Batch: parent.links.Batch, Parent: &engine.Parent{Job: parent.id, Token: token}}
+	switch r.random.IntN(8) {
+	case 0:
+		k.Parent.Token.Attempt--
+	case 1:
+		k.Batch = r.batchName()
+	}
+	b := r.model.batches[k.Batch]
+	accepted = parent.state == engine.Leased && k.Parent.Token == token &&
+		k.Batch == parent.links.Batch && !b.cancelled
+	r.seen[fmt.Sprint("child ", accepted, " of closed ", b != nil && b.closed)]++
+	return k, accepted
+}
+
+func (r *linkRun) submitLinked(k engine.Links, accepted bool) {
 	r.ids++
 	f := linked(r.ids, &k)
 	result := r.step(f).Results[0]
@@ -278,6 +301,9 @@ func (r *linkRun) changeBatch() {
 		r.model.batches[f.ID] = &naiveBatch{callback: f.Callback.URL != ""}
 	case r.random.IntN(3) == 0:
 		f.Close, b.closed = true, true
+	case r.random.IntN(6) == 0:
+		f.Cancel, b.closed, b.cancelled = true, true, b.cancelled || !b.done
+		r.seen["cancel"]++
 	default:
 		return
 	}
@@ -290,6 +316,11 @@ func (r *linkRun) changeBatch() {
 func (r *linkRun) advance(j *naiveJob) {
 	switch job := r.s.Job(j.id); {
 	case job.State == engine.Succeeded:
+	case job.State.Ended() && j.links.Batch != "" && r.model.batches[j.links.Batch].cancelled:
+		err := r.step(&engine.RetryFact{ID: j.id, Tenant: "acme"}).Results[0].Err
+		if !errors.Is(err, engine.ErrBatchCancelled) {
+			r.t.Fatalf("a retry in a cancelled batch: %v", err)
+		}
 	case job.State.Ended():
 		j.pending = slices.DeleteFunc(j.pending, func(d engine.Dependency) bool {
 			return d.Batch == "" && r.s.Job(d.Job) == nil
@@ -317,10 +348,14 @@ func (r *linkRun) act() {
 	case n < 1:
 		r.changeBatch()
 	case n < 5:
-		r.submitLinked()
+		r.submitLinked(r.links())
 	default:
-		if j := r.known(); j != nil {
+		j := r.known()
+		if j != nil {
 			r.advance(j)
+		}
+		if j != nil && j.links.Batch != "" && r.s.Job(j.id) != nil && r.random.IntN(2) == 0 {
+			r.submitLinked(r.childLinks(j))
 		}
 	}
 	r.disturb()
@@ -355,7 +390,8 @@ func (r *linkRun) compare() {
 		running := want.count(func(s engine.JobState) bool { return s == engine.Leased })
 		if got.Jobs != int64(len(want.members)) || got.Failures() != want.count(endedBadly) ||
 			got.Jobs-got.Live() != want.count(engine.JobState.Ended) ||
-			(got.Finished != 0) != want.done || l.Running(id) != running {
+			(got.Finished != 0) != want.done || (got.CancelledAt != 0) != want.cancelled ||
+			l.Running(id) != running {
 			r.t.Fatalf("batch %s is %+v, in the model %+v", id, got, want)
 		}
 	}
@@ -383,7 +419,10 @@ func TestLinksAgainstModel(t *testing.T) {
 			r.compare()
 		}
 	}
-	for _, want := range []string{"retry", "moved while telling", "follower 0", "follower 1", "follower 2"} {
+	for _, want := range []string{
+		"retry", "moved while telling", "follower 0", "follower 1", "follower 2", "cancel",
+		"child true of closed true", "child false of closed true",
+	} {
 		if seen[want] == 0 {
 			t.Errorf("no run had: %s", want)
 		}
@@ -421,5 +460,41 @@ func TestLinksNeverStick(t *testing.T) {
 				t.Errorf("seed %d: batch %s is %+v, with %d jobs", seed, id, got, len(want.members))
 			}
 		}
+	}
+}
+
+// A deleted batch's id is free at once, and its jobs have no effect on the next batch of that id.
+func TestDeletedBatchLeavesItsID(t *testing.T) {
+	t.Parallel()
+	r := newLinkRun(t, 2, map[string]int{})
+	create := &engine.BatchFact{Lane: siteLane, ID: "b", Retention: time.Hour}
+	remove := &engine.BatchFact{Lane: siteLane, ID: "b", Delete: true}
+	member := linked(1, &engine.Links{Batch: "b"})
+	waiter := linked(2, &engine.Links{After: []engine.Dependency{{Batch: "b"}}, When: engine.WhenEnded})
+	for i, step := range []struct {
+		fact engine.Fact
+		want error
+	}{
+		{remove, engine.ErrBatchUnknown},
+		{create, nil},
+		{member, nil},
+		{&engine.BatchFact{Lane: siteLane, ID: "b", Close: true}, nil},
+		{waiter, nil},
+		{remove, engine.ErrBatchUnfinished},
+		{&engine.CancelFact{ID: member.ID, Tenant: "acme"}, nil},
+		{remove, engine.ErrBatchAwaited},
+		{&engine.CancelFact{ID: waiter.ID, Tenant: "acme"}, nil},
+		{remove, nil},
+		{create, nil},
+		{&engine.RetryFact{ID: member.ID, Tenant: "acme"}, nil},
+		{&engine.CancelFact{ID: member.ID, Tenant: "acme"}, nil},
+	} {
+		if err := r.step(step.fact).Results[0].Err; !errors.Is(err, step.want) {
+			t.Fatalf("step %d: %v, want %v", i, err, step.want)
+		}
+	}
+	r.move()
+	if b, ok := r.s.Lane(siteLane).Batch("b"); !ok || b.Jobs != 0 || b.Failures() != 0 || b.Closed != 0 {
+		t.Errorf("the new batch is %+v", b)
 	}
 }

@@ -25,12 +25,28 @@ const (
 type Callback struct {
 	URL, Secret string
 	AttemptsMax int32
+	// Authorization is the value of that header, and SecondSecret signs the request once more. They
+	// need cell.Level6.
+	Authorization, SecondSecret string
 }
 
 func (c *Callback) fields(w *wire) {
 	text(w, &c.URL)
 	text(w, &c.Secret)
 	signed(w, &c.AttemptsMax)
+}
+
+// credentials encodes the later fields at the end of a record. followed writes them even if they
+// are empty.
+func (c *Callback) credentials(w *wire, followed bool) {
+	if w.more(followed || c.Authorization != "" || c.SecondSecret != "") {
+		text(w, &c.Authorization)
+		text(w, &c.SecondSecret)
+	}
+}
+
+func (c *Callback) bytes() int {
+	return len(c.URL) + len(c.Secret) + len(c.Authorization) + len(c.SecondSecret)
 }
 
 // Receiver returns the host and port of the URL.
@@ -92,12 +108,8 @@ func (s *State) jobPost(j *Job) post {
 }
 
 func (s *State) batchPost(l *Lane, x *Batch) post {
-	state := Succeeded
-	if x.Failures() > 0 {
-		state = Failed
-	}
 	b := appendJSON(append(s.postHead(l, "batch.ended"), `"batch":{"id":`...), x.ID)
-	b = fmt.Appendf(b, `,"state":"%v","counts":{"total":%d`, state, x.Jobs)
+	b = fmt.Appendf(b, `,"state":"%v","counts":{"total":%d`, x.Outcome(), x.Jobs)
 	for end := Succeeded; end <= Quarantined; end++ {
 		b = fmt.Appendf(b, `,"%v":%d`, end, x.Count(end))
 	}

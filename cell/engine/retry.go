@@ -116,6 +116,9 @@ func (s *State) PrecheckRetry(f *RetryFact, x Extra) Result {
 		r.Err = &StateError{JobID: j.ID, State: j.State, Asked: eventRetry.String()}
 		return r
 	}
+	if r.Err = j.checkRejoin(); r.Err != nil {
+		return r
+	}
 	if j.Dropped {
 		r.Err = &StateError{JobID: j.ID, State: j.State, Asked: "retry: its payload was dropped " +
 			"because of the size limit for finished jobs"}

@@ -34,7 +34,7 @@ const (
 	CallbacksWaitingMaxDefault = 100_000
 )
 
-// Link creates or closes a job batch, or logs the result of a callback delivery. Exactly one of
+// Link changes a job batch, or logs the result of a callback delivery. Exactly one of
 // Batch and Post is set. The leader fills in the retry time of a failed delivery.
 type Link struct {
 	Tenant cell.TenantID
@@ -43,6 +43,10 @@ type Link struct {
 	// Followers, if set, are the follow-up jobs of the batch that Batch closes. The batch is closed
 	// and all of them are accepted in one entry, or Result has an error and nothing changes.
 	Followers *Submit
+	// Bulk is set if Batch cancels or deletes. It returns the record of the bulk operation that does
+	// the same to the batch's jobs, or nil for none. The record is written in the same entry, and is
+	// exempt from the lane's limits. Bulk runs inside Seal.
+	Bulk func(l *engine.Lane, b *engine.Batch, now cell.Instant) *engine.ObjectFact
 	// Fatal means that retrying the delivery cannot help. Delay is the back-off that the receiver
 	// requested, and Throttled is set if it applies to all deliveries to the endpoint.
 	Fatal, Throttled bool
@@ -59,8 +63,11 @@ func (l *Leader) sealLink(c *Call, x *Link) sealResult {
 	if l.changesBatch(f.Lane.Tenant, f.ID) {
 		return deferred
 	}
+	if x.Bulk != nil {
+		return l.sealBatchEnd(c, x)
+	}
 	more := growth{bytes: f.Bytes()}
-	r, done := l.state.PrecheckBatch(f)
+	r, done := l.state.PrecheckBatch(f, d.entry.Time)
 	if !done && !f.Close {
 		r.Err = l.checkNewBatch(f, more)
 	}
@@ -173,10 +180,11 @@ func (l *Leader) checkCallback(lane *engine.Lane, c *engine.Callback) error {
 	}
 }
 
-// linksWait reports whether a submission names a batch that the entry changes.
+// linksWait reports whether a submission names a batch or a parent that the entry changes.
 func (l *Leader) linksWait(f *engine.SubmitFact) bool {
 	k := f.Spec.Links
 	return k != nil && (l.changesBatch(f.Tenant, k.Batch) ||
+		k.Parent != nil && l.draft.busy(k.Parent.Job) ||
 		slices.ContainsFunc(k.After, func(d engine.Dependency) bool {
 			return l.changesBatch(f.Tenant, d.Batch)
 		}))

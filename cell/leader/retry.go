@@ -54,6 +54,9 @@ func (l *Leader) retry(x *Retry, to ref) sealResult {
 		x.Result = l.state.PrecheckRetry(f, d.cell)
 		return sealed
 	}
+	if k := j.Spec.Links; k != nil && l.changesBatch(x.Tenant, k.Batch) {
+		return deferred // the batch may be cancelled
+	}
 	b := l.laneState(j.Lane.ID)
 	f.Epoch = x.Epochs.of(j.Lane.ID.Class)
 	x.Result = l.state.PrecheckRetry(f, d.extra(b))

@@ -56,6 +56,8 @@ func flagAliases() []flagName {
 		{"organization", "org", nil},
 		{"callback", "webhook", nil},
 		{"callback-secret-file", "webhook-secret-file", nil},
+		{"callback-second-secret-file", "webhook-second-secret-file", nil},
+		{"callback-authorization-file", "webhook-authorization-file", nil},
 		{"hand", "shard-size", nil},
 		{"refuse", "reject", nil},
 		{"why", "reason", nil},

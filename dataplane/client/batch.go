@@ -36,13 +36,24 @@ type Callback struct {
 	// Secret signs the request. Use webhook.NewSecret to get one: 16 to 256 bytes, as "whsec_"
 	// followed by base64, or raw.
 	Secret Token
+	// SecondSecret, if set, signs the request once more, so that a receiver may know either secret.
+	SecondSecret Token
+	// Authorization, if set, is the value of the request's Authorization header.
+	Authorization Token
 }
 
 func (c Callback) message() *pb.Callback {
 	if c == (Callback{}) {
 		return nil
 	}
-	return &pb.Callback{Url: c.URL, Secret: string(c.Secret)}
+	return &pb.Callback{
+		Url: c.URL, Secret: string(c.Secret), SecondSecret: string(c.SecondSecret),
+		Authorization: string(c.Authorization),
+	}
+}
+
+func checkCallback(field string, m *pb.Callback) error {
+	return checkUTF8(field, m.GetUrl(), m.GetSecret(), m.GetSecondSecret(), m.GetAuthorization())
 }
 
 // Batch describes a job batch to create. Jobs join it through [Job].BatchID.
@@ -88,7 +99,7 @@ func callBatch[Q any, A interface{ GetBatch() *pb.Batch }](
 // CreateBatch opens a batch. It is idempotent until the batch finishes. It returns
 // [ErrAlreadyExists] if the ID belongs to a finished batch or to one with different settings.
 func (c *Client) CreateBatch(ctx context.Context, b Batch) (*pb.Batch, error) {
-	if err := checkUTF8("callback", b.Callback.URL, string(b.Callback.Secret)); err != nil {
+	if err := checkCallback("callback", b.Callback.message()); err != nil {
 		return nil, err
 	}
 	return callBatch(ctx, c, b.ID, c.batchService().CreateBatch, &pb.CreateBatchRequest{
@@ -113,6 +124,20 @@ func (c *Client) CloseBatch(ctx context.Context, id string, next Followers) (*pb
 	return callBatch(ctx, c, id, c.batchService().CloseBatch, &pb.CloseBatchRequest{
 		BatchId: id, Then: specs[0], OnSuccess: specs[1], OnFailure: specs[2],
 	})
+}
+
+// CancelBatch closes a batch for good, and the server then cancels its unfinished jobs. Use
+// [Client.WaitBatch] to wait for that. A finished batch is returned unchanged.
+func (c *Client) CancelBatch(ctx context.Context, id string) (*pb.Batch, error) {
+	return callBatch(ctx, c, id, c.batchService().CancelBatch, &pb.CancelBatchRequest{BatchId: id})
+}
+
+// DeleteBatch deletes a finished batch, and the server then deletes its jobs. It returns
+// [ErrNotNow] until the batch and the jobs that depend on it have finished, and [ErrNotFound] if
+// the batch is already gone.
+func (c *Client) DeleteBatch(ctx context.Context, id string) error {
+	_, err := callBatch(ctx, c, id, c.batchService().DeleteBatch, &pb.DeleteBatchRequest{BatchId: id})
+	return err
 }
 
 // GetBatch returns a batch with its counts and a forecast, or [ErrNotFound].

@@ -53,6 +53,9 @@ type Job struct {
 
 	// BatchID adds the job to an open job batch of the same class. See [Client.CreateBatch].
 	BatchID string
+	// BatchParent names the running attempt that adds the job to its own batch, which may be closed.
+	// The method Child of a worker's task sets it.
+	BatchParent Token
 	// After lists the job's dependencies.
 	After After
 	// Callback is the webhook to send when the job finishes.
@@ -121,6 +124,7 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		Preemptible:      j.Preemptible,
 		Rank:             j.Rank,
 		BatchId:          j.BatchID,
+		BatchParent:      string(j.BatchParent),
 		After:            j.After.message(),
 		Callback:         j.Callback.message(),
 		Budgets:          j.Budgets,
@@ -174,7 +178,8 @@ func checkText(s *fairleadv1.JobSpec) error {
 		checkUTF8("job.batch_id", s.GetBatchId()),
 		checkUTF8("job.after", s.GetAfter().GetJobIds()...),
 		checkUTF8("job.after", s.GetAfter().GetBatchIds()...),
-		checkUTF8("job.callback", s.GetCallback().GetUrl(), s.GetCallback().GetSecret()),
+		checkUTF8("job.batch_parent", s.GetBatchParent()),
+		checkCallback("job.callback", s.GetCallback()),
 	)
 }
 
@@ -192,6 +197,7 @@ func checkUTF8(field string, texts ...string) error {
 func specBytes(s *fairleadv1.JobSpec) int {
 	const fixed = 160
 	n := fixed + len(s.Operation) + len(s.IdempotencyKey) + len(s.Traceparent) +
+		len(s.BatchParent) +
 		len(s.GetPayload().GetContentType()) +
 		len(s.GetPayload().GetJson()) + len(s.GetPayload().GetData())
 	for name, value := range s.Labels {

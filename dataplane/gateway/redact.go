@@ -36,6 +36,7 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 	"fairlead.v1.Batch": {
 		"id", "class", "state", "counts", "create_time", "close_time", "finish_time", "retention",
 		"then_job_id", "on_success_job_id", "on_failure_job_id", "time_left", "jobs_per_second",
+		"cancel_time",
 	},
 }
 

@@ -86,7 +86,8 @@ type ExecConfig struct {
 // The program inherits the worker's environment except FAIRLEAD_TOKEN. Where known, it also gets
 // FAIRLEAD_JOB_ID, FAIRLEAD_OPERATION, FAIRLEAD_TENANT, FAIRLEAD_CLASS, FAIRLEAD_ATTEMPT,
 // FAIRLEAD_DEADLINE (when the attempt will be stopped, in RFC 3339), TRACEPARENT and, for a
-// scheduled job, FAIRLEAD_FIRE_TIME.
+// scheduled job, FAIRLEAD_FIRE_TIME. A job of a batch gets FAIRLEAD_BATCH_ID and
+// FAIRLEAD_BATCH_PARENT; see [Task.Child].
 //
 // On Unix the program runs in its own process group. When the context ends, the group gets SIGTERM,
 // and then SIGKILL after KillGrace or immediately after [Worker.Halt]. Processes left in the group
@@ -315,7 +316,7 @@ func inheritedEnv(env []string) []string {
 		name, _, _ := strings.Cut(s, "=")
 		switch name {
 		case "FAIRLEAD_TOKEN", "FAIRLEAD_JOB_ID", "FAIRLEAD_OPERATION", "FAIRLEAD_TENANT",
-			"FAIRLEAD_CLASS", "FAIRLEAD_ATTEMPT",
+			"FAIRLEAD_CLASS", "FAIRLEAD_ATTEMPT", "FAIRLEAD_BATCH_ID", "FAIRLEAD_BATCH_PARENT",
 			"FAIRLEAD_DEADLINE", "FAIRLEAD_FIRE_TIME", envUsageFile, envCheckpointFile,
 			envYieldFile, "TRACEPARENT":
 			return true
@@ -330,6 +331,10 @@ func taskEnv(ctx context.Context, task *Task) []string {
 		"FAIRLEAD_JOB_ID=" + task.ID,
 		"FAIRLEAD_OPERATION=" + task.Operation,
 		"FAIRLEAD_ATTEMPT=" + strconv.Itoa(task.Attempt),
+	}
+	if task.BatchID != "" {
+		env = append(env, "FAIRLEAD_BATCH_ID="+task.BatchID,
+			"FAIRLEAD_BATCH_PARENT="+string(task.BatchParent))
 	}
 	if task.Tenant != "" {
 		env = append(env, "FAIRLEAD_TENANT="+task.Tenant)

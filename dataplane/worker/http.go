@@ -60,7 +60,8 @@ type HTTPConfig struct {
 //
 // Where known, requests carry Fairlead-Job-Id, Fairlead-Attempt, Fairlead-Operation,
 // Fairlead-Tenant, Fairlead-Class, Fairlead-Deadline and Traceparent. Idempotency-Key is the job
-// ID, so it is the same for every attempt.
+// ID, so it is the same for every attempt. A job of a batch also gets Fairlead-Batch-Id and
+// Fairlead-Batch-Parent; see [Task.Child].
 //
 // Any response may report resource usage in Fairlead-Usage, such as "tokens=812, calls=3" (see
 // [Use]). Invalid entries are ignored and logged.
@@ -202,6 +203,8 @@ func (p *poster) request(ctx context.Context, task *Task) (*http.Request, error)
 	set("Idempotency-Key", task.ID)
 	set("Fairlead-Job-Id", task.ID)
 	set("Fairlead-Attempt", strconv.Itoa(task.Attempt))
+	set("Fairlead-Batch-Id", task.BatchID)
+	set("Fairlead-Batch-Parent", string(task.BatchParent))
 	set("Fairlead-Operation", task.Operation)
 	set("Fairlead-Tenant", cell.EscapeID(task.Tenant))
 	if task.Class.Valid() {

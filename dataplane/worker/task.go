@@ -29,10 +29,24 @@ type Task struct {
 	LastCheckpoint client.Payload
 	// LastAttempt is set if the job fails permanently when this attempt fails.
 	LastAttempt bool
+	// BatchID is the job's batch, and BatchParent lets this attempt add jobs to it. Both are empty
+	// if the job is in no batch. See [Task.Child].
+	BatchID     string
+	BatchParent client.Token
 
 	err         error                  // what the handler returned or panicked with
 	checkpoints *checkpoints           // set while a handler runs
 	usage       *atomic.Pointer[usage] // where lease extensions find the usage; may be nil
+}
+
+// Child returns job as a member of the task's own batch, which accepts it even after it was closed.
+// Submit it before the handler returns. Give it an idempotency key that does not depend on the
+// attempt, so that a retry does not add it again. If the task is in no batch, job is unchanged.
+func (t *Task) Child(job client.Job) client.Job {
+	if t.BatchID != "" {
+		job.BatchID, job.BatchParent, job.Class = t.BatchID, t.BatchParent, t.Class
+	}
+	return job
 }
 
 // Job is a [Task] whose payload was decoded into Args.
@@ -65,6 +79,9 @@ func taskOf(l *fairleadv1.JobLease) *Task {
 		ExecutionTimeout: l.GetExecutionTimeout().AsDuration(),
 		LastCheckpoint:   client.PayloadOf(l.GetCheckpoint()),
 		LastAttempt:      l.GetAttemptsMax() > 0 && l.GetAttemptsFailed()+1 >= l.GetAttemptsMax(),
+	}
+	if t.BatchID = t.Labels["fairlead.batch"]; t.BatchID != "" {
+		t.BatchParent = client.Token(t.ID + ":" + l.GetToken())
 	}
 	if l.CreateTime != nil {
 		t.CreateTime = l.CreateTime.AsTime()

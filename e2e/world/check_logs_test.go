@@ -28,9 +28,10 @@ func (m *model) observeFact(in cell.ID, at cell.Instant, f engine.Fact, j *engin
 		return
 	}
 	known := m.track(j)
-	switch f.(type) {
+	switch f := f.(type) {
 	case *engine.SubmitFact:
 		m.checkAdmission(known, j)
+		m.checkJoin(in, f, j)
 	case *engine.RetryFact:
 		known.state = j.State
 	case *engine.OutcomeFact:

@@ -21,6 +21,9 @@ func (w *world) checkResponse(x exchanged, wire []byte) {
 		return
 	}
 	w.model.checkMarkers(x, wire)
+	if x.ForTenant && bytes.Contains(wire, []byte(webhookAuthorization)) {
+		w.fail("a webhook's credentials are never returned", "%s shows them", methodOf(x.Path))
+	}
 	switch resp := x.response.(type) {
 	case *pb.SubmitResponse:
 		w.checkAccepted(x, resp.GetJobId())

@@ -142,9 +142,13 @@ func (c client) defaultOperation() string {
 	return plainOperation
 }
 
+// webhookAuthorization must appear in no response.
+const webhookAuthorization = "Bearer open-sesame"
+
 func (s *step) webhook() *pb.Callback {
 	return &pb.Callback{
 		Url: "http://receiver.test/" + pick(s, "up", "up", "down"), Secret: "0123456789abcdef",
+		SecondSecret: pick(s, "", "fedcba9876543210"), Authorization: pick(s, "", webhookAuthorization),
 	}
 }
 
@@ -201,6 +205,12 @@ func batchGenerators() []*generator {
 				&pb.CloseBatchRequest{BatchId: id, Then: next},
 				&pb.CloseBatchRequest{BatchId: id, OnSuccess: next, OnFailure: next},
 			)
+		}),
+		request(batches, 3, func(s *step) *pb.CancelBatchRequest {
+			return &pb.CancelBatchRequest{BatchId: s.batchID(s.class()), DryRun: s.chance(10)}
+		}),
+		request(batches, 5, func(s *step) *pb.DeleteBatchRequest {
+			return &pb.DeleteBatchRequest{BatchId: s.batchID(s.class()), DryRun: s.chance(10)}
 		}),
 		request(batches, 2, func(s *step) *pb.GetBatchRequest {
 			return &pb.GetBatchRequest{BatchId: s.batchID(s.class())}

@@ -139,6 +139,7 @@ func (w worker) run(l *pb.JobLease) {
 			break
 		}
 	}
+	w.addChild(l)
 	w.report(w.outcome(l))
 }
 
@@ -190,6 +191,7 @@ func workerGenerators() []*generator {
 			for _, l := range leases {
 				for range 2 {
 					pause(s.alive, pick(s, 0, time.Second, leaseDuration+time.Second))
+					w.addChild(l)
 					w.try(&pb.ReportRequest{Session: w.session, Outcomes: []*pb.Outcome{w.outcome(l)}})
 				}
 			}

@@ -35,6 +35,9 @@ const (
 	// SecretCommand is a shell command that prints a secret like those of [NewSecret].
 	SecretCommand = `echo "whsec_$(openssl rand -base64 32)"`
 
+	// AuthorizationBytesMax limits the value of a webhook's Authorization header.
+	AuthorizationBytesMax = 4096
+
 	keyBytesMin, keyBytesMax = 16, 256
 )
 
@@ -69,12 +72,35 @@ func Key(secret string) ([]byte, error) {
 	return key, nil
 }
 
+// CheckAuthorization returns an error unless value can be sent unchanged as an Authorization
+// header. Like that of [Key], the error continues a sentence and never quotes the value.
+func CheckAuthorization(value string) error {
+	switch {
+	case len(value) > AuthorizationBytesMax:
+		return fmt.Errorf("has %d bytes, but the limit is %d", len(value), AuthorizationBytesMax)
+	case strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }):
+		return errors.New("has a line break or another character that is not printable ASCII")
+	case strings.TrimSpace(value) != value:
+		return errors.New("begins or ends with a space")
+	case strings.HasPrefix(strings.ToLower(value), "authorization:"):
+		return errors.New("begins with the header's name")
+	default:
+		return nil
+	}
+}
+
 // Sign sets the three headers for a body.
 func Sign(h http.Header, key []byte, id string, now time.Time, body []byte) {
 	at := strconv.FormatInt(now.Unix(), 10)
 	h.Set(HeaderID, id)
 	h.Set(HeaderTimestamp, at)
 	h.Set(HeaderSignature, signature(key, id, at, body))
+}
+
+// AddSignature adds a signature with another key to the headers that [Sign] has set.
+func AddSignature(h http.Header, key, body []byte) {
+	second := signature(key, h.Get(HeaderID), h.Get(HeaderTimestamp), body)
+	h.Set(HeaderSignature, h.Get(HeaderSignature)+" "+second)
 }
 
 func signature(key []byte, id, at string, body []byte) string {
@@ -87,14 +113,22 @@ func signature(key []byte, id, at string, body []byte) string {
 // Verify returns nil if the request was signed with the secret within [Tolerance] of now. A
 // callback may be delivered more than once; use [HeaderID] to detect duplicates.
 func Verify(h http.Header, secret string, now time.Time, body []byte) error {
-	key, err := Key(secret)
-	if err != nil {
-		return fmt.Errorf("the secret %w", err)
-	}
-	at := h.Get(HeaderTimestamp)
-	want, signed := signature(key, h.Get(HeaderID), at, body), false
-	for got := range strings.FieldsSeq(h.Get(HeaderSignature)) {
-		signed = signed || hmac.Equal([]byte(got), []byte(want))
+	return VerifyAny(h, []string{secret}, now, body)
+}
+
+// VerifyAny is like [Verify], but accepts a signature with any of the secrets. Use it while you
+// rotate a secret, because a job keeps the secrets that it was submitted with.
+func VerifyAny(h http.Header, secrets []string, now time.Time, body []byte) error {
+	at, signed := h.Get(HeaderTimestamp), false
+	for _, secret := range secrets {
+		key, err := Key(secret)
+		if err != nil {
+			return fmt.Errorf("the secret %w", err)
+		}
+		want := signature(key, h.Get(HeaderID), at, body)
+		for got := range strings.FieldsSeq(h.Get(HeaderSignature)) {
+			signed = signed || hmac.Equal([]byte(got), []byte(want))
+		}
 	}
 	if !signed {
 		return ErrSignature

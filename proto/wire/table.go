@@ -119,6 +119,14 @@ var procedures = map[string]Procedure{
 	rpc.BatchServiceCloseBatchProcedure: {
 		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true,
 	},
+	rpc.BatchServiceCancelBatchProcedure: {
+		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
+		BytesMax: namedBytesMax, Units: bulkUnits,
+	},
+	rpc.BatchServiceDeleteBatchProcedure: {
+		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
+		BytesMax: namedBytesMax, Units: bulkUnits,
+	},
 	rpc.BatchServiceGetBatchProcedure: {
 		ServedBy: TenantCell, Follows: FollowID, Scope: read, ForTenant: true, Operators: true,
 		BytesMax: namedBytesMax, Units: explainUnits,

@@ -219,6 +219,8 @@ func checkTemplate(job *fairleadv1.JobSpec) error {
 		return refuse("traceparent", "leave it out")
 	case job.GetBatchId() != "":
 		return refuse("batch_id", "leave it out: a schedule outlives any batch")
+	case job.GetBatchParent() != "":
+		return refuse("batch_parent", "leave it out: a schedule outlives any attempt")
 	case job.GetAfter() != nil:
 		return refuse("after", "leave it out, or use the overlap policy queue to wait for the "+
 			"previous job")

@@ -30,12 +30,14 @@ const (
 	BatchState_BATCH_STATE_UNSPECIFIED BatchState = 0
 	// The batch accepts jobs.
 	BatchState_BATCH_STATE_OPEN BatchState = 1
-	// The batch accepts no more jobs, and some of its jobs have not finished.
+	// Some of the batch's jobs have not finished, and only its running jobs may add more.
 	BatchState_BATCH_STATE_CLOSED BatchState = 2
 	// Done: it is closed, and all of its jobs have succeeded.
 	BatchState_BATCH_STATE_SUCCEEDED BatchState = 3
 	// Done: it is closed, all of its jobs have finished, and at least one did not succeed.
 	BatchState_BATCH_STATE_FAILED BatchState = 4
+	// Done: it was cancelled, and all of its jobs have finished.
+	BatchState_BATCH_STATE_CANCELLED BatchState = 5
 )
 
 // Enum value maps for BatchState.
@@ -46,6 +48,7 @@ var (
 		2: "BATCH_STATE_CLOSED",
 		3: "BATCH_STATE_SUCCEEDED",
 		4: "BATCH_STATE_FAILED",
+		5: "BATCH_STATE_CANCELLED",
 	}
 	BatchState_value = map[string]int32{
 		"BATCH_STATE_UNSPECIFIED": 0,
@@ -53,6 +56,7 @@ var (
 		"BATCH_STATE_CLOSED":      2,
 		"BATCH_STATE_SUCCEEDED":   3,
 		"BATCH_STATE_FAILED":      4,
+		"BATCH_STATE_CANCELLED":   5,
 	}
 )
 
@@ -104,6 +108,8 @@ type Batch struct {
 	// The recent rate at which its jobs finished, per second. If it is 0, time_left is the time that
 	// the class's whole backlog takes at the tenant's share of the slots.
 	JobsPerSecond float64 `protobuf:"fixed64,14,opt,name=jobs_per_second,json=jobsPerSecond,proto3" json:"jobs_per_second,omitempty"`
+	// When the batch was cancelled. Its state is closed until all of its jobs have finished.
+	CancelTime    *timestamppb.Timestamp `protobuf:"bytes,130,opt,name=cancel_time,json=cancelTime,proto3" json:"cancel_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +240,13 @@ func (x *Batch) GetJobsPerSecond() float64 {
 		return x.JobsPerSecond
 	}
 	return 0
+}
+
+func (x *Batch) GetCancelTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CancelTime
+	}
+	return nil
 }
 
 // BatchCounts counts a batch's jobs by state. The other fields add up to total. Jobs stay counted
@@ -586,6 +599,224 @@ func (x *CloseBatchResponse) GetBatch() *Batch {
 	return nil
 }
 
+// CancelBatchRequest is the request for BatchService.CancelBatch.
+type CancelBatchRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	BatchId string                 `protobuf:"bytes,1,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	// Return the batch without changing it.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelBatchRequest) Reset() {
+	*x = CancelBatchRequest{}
+	mi := &file_fairlead_v1_batch_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelBatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelBatchRequest) ProtoMessage() {}
+
+func (x *CancelBatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_batch_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelBatchRequest.ProtoReflect.Descriptor instead.
+func (*CancelBatchRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *CancelBatchRequest) GetBatchId() string {
+	if x != nil {
+		return x.BatchId
+	}
+	return ""
+}
+
+func (x *CancelBatchRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// CancelBatchResponse is the response of BatchService.CancelBatch.
+type CancelBatchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Batch *Batch                 `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The operation that cancels the jobs. Absent in a dry run, and if the batch had already
+	// finished or was waiting for no job.
+	Bulk          *Bulk `protobuf:"bytes,2,opt,name=bulk,proto3" json:"bulk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelBatchResponse) Reset() {
+	*x = CancelBatchResponse{}
+	mi := &file_fairlead_v1_batch_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelBatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelBatchResponse) ProtoMessage() {}
+
+func (x *CancelBatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_batch_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelBatchResponse.ProtoReflect.Descriptor instead.
+func (*CancelBatchResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CancelBatchResponse) GetBatch() *Batch {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+func (x *CancelBatchResponse) GetBulk() *Bulk {
+	if x != nil {
+		return x.Bulk
+	}
+	return nil
+}
+
+// DeleteBatchRequest is the request for BatchService.DeleteBatch.
+type DeleteBatchRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	BatchId string                 `protobuf:"bytes,1,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	// Return the batch, or the rejection, without deleting anything.
+	DryRun        bool `protobuf:"varint,2,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteBatchRequest) Reset() {
+	*x = DeleteBatchRequest{}
+	mi := &file_fairlead_v1_batch_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteBatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteBatchRequest) ProtoMessage() {}
+
+func (x *DeleteBatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_batch_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteBatchRequest.ProtoReflect.Descriptor instead.
+func (*DeleteBatchRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DeleteBatchRequest) GetBatchId() string {
+	if x != nil {
+		return x.BatchId
+	}
+	return ""
+}
+
+func (x *DeleteBatchRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// DeleteBatchResponse is the response of BatchService.DeleteBatch.
+type DeleteBatchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The batch as it was before its deletion.
+	Batch *Batch `protobuf:"bytes,1,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The operation that deletes the jobs. Absent in a dry run, and if the batch had no jobs.
+	Bulk          *Bulk `protobuf:"bytes,2,opt,name=bulk,proto3" json:"bulk,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteBatchResponse) Reset() {
+	*x = DeleteBatchResponse{}
+	mi := &file_fairlead_v1_batch_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteBatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteBatchResponse) ProtoMessage() {}
+
+func (x *DeleteBatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_batch_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteBatchResponse.ProtoReflect.Descriptor instead.
+func (*DeleteBatchResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DeleteBatchResponse) GetBatch() *Batch {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+func (x *DeleteBatchResponse) GetBulk() *Bulk {
+	if x != nil {
+		return x.Bulk
+	}
+	return nil
+}
+
 // GetBatchRequest is the request for BatchService.GetBatch.
 type GetBatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -596,7 +827,7 @@ type GetBatchRequest struct {
 
 func (x *GetBatchRequest) Reset() {
 	*x = GetBatchRequest{}
-	mi := &file_fairlead_v1_batch_proto_msgTypes[6]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +839,7 @@ func (x *GetBatchRequest) String() string {
 func (*GetBatchRequest) ProtoMessage() {}
 
 func (x *GetBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_batch_proto_msgTypes[6]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +852,7 @@ func (x *GetBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBatchRequest.ProtoReflect.Descriptor instead.
 func (*GetBatchRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetBatchRequest) GetBatchId() string {
@@ -641,7 +872,7 @@ type GetBatchResponse struct {
 
 func (x *GetBatchResponse) Reset() {
 	*x = GetBatchResponse{}
-	mi := &file_fairlead_v1_batch_proto_msgTypes[7]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +884,7 @@ func (x *GetBatchResponse) String() string {
 func (*GetBatchResponse) ProtoMessage() {}
 
 func (x *GetBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_batch_proto_msgTypes[7]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +897,7 @@ func (x *GetBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBatchResponse.ProtoReflect.Descriptor instead.
 func (*GetBatchResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetBatchResponse) GetBatch() *Batch {
@@ -691,7 +922,7 @@ type ListBatchesRequest struct {
 
 func (x *ListBatchesRequest) Reset() {
 	*x = ListBatchesRequest{}
-	mi := &file_fairlead_v1_batch_proto_msgTypes[8]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +934,7 @@ func (x *ListBatchesRequest) String() string {
 func (*ListBatchesRequest) ProtoMessage() {}
 
 func (x *ListBatchesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_batch_proto_msgTypes[8]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +947,7 @@ func (x *ListBatchesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBatchesRequest.ProtoReflect.Descriptor instead.
 func (*ListBatchesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListBatchesRequest) GetClass() Class {
@@ -752,7 +983,7 @@ type ListBatchesResponse struct {
 
 func (x *ListBatchesResponse) Reset() {
 	*x = ListBatchesResponse{}
-	mi := &file_fairlead_v1_batch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -764,7 +995,7 @@ func (x *ListBatchesResponse) String() string {
 func (*ListBatchesResponse) ProtoMessage() {}
 
 func (x *ListBatchesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_batch_proto_msgTypes[9]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -777,7 +1008,7 @@ func (x *ListBatchesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBatchesResponse.ProtoReflect.Descriptor instead.
 func (*ListBatchesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListBatchesResponse) GetBatches() []*Batch {
@@ -806,7 +1037,7 @@ type WaitBatchRequest struct {
 
 func (x *WaitBatchRequest) Reset() {
 	*x = WaitBatchRequest{}
-	mi := &file_fairlead_v1_batch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +1049,7 @@ func (x *WaitBatchRequest) String() string {
 func (*WaitBatchRequest) ProtoMessage() {}
 
 func (x *WaitBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_batch_proto_msgTypes[10]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +1062,7 @@ func (x *WaitBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitBatchRequest.ProtoReflect.Descriptor instead.
 func (*WaitBatchRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WaitBatchRequest) GetBatchId() string {
@@ -860,7 +1091,7 @@ type WaitBatchResponse struct {
 
 func (x *WaitBatchResponse) Reset() {
 	*x = WaitBatchResponse{}
-	mi := &file_fairlead_v1_batch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -872,7 +1103,7 @@ func (x *WaitBatchResponse) String() string {
 func (*WaitBatchResponse) ProtoMessage() {}
 
 func (x *WaitBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_batch_proto_msgTypes[11]
+	mi := &file_fairlead_v1_batch_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -885,7 +1116,7 @@ func (x *WaitBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitBatchResponse.ProtoReflect.Descriptor instead.
 func (*WaitBatchResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_batch_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WaitBatchResponse) GetBatch() *Batch {
@@ -906,7 +1137,7 @@ var File_fairlead_v1_batch_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_batch_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/batch.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x89\x05\n" +
+	"\x17fairlead/v1/batch.proto\x12\vfairlead.v1\x1a\x16fairlead/v1/bulk.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc7\x05\n" +
 	"\x05Batch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12-\n" +
@@ -925,7 +1156,9 @@ const file_fairlead_v1_batch_proto_rawDesc = "" +
 	"\x11on_failure_job_id\x18\v \x01(\tR\x0eonFailureJobId\x12!\n" +
 	"\fcallback_url\x18\f \x01(\tR\vcallbackUrl\x126\n" +
 	"\ttime_left\x18\r \x01(\v2\x19.google.protobuf.DurationR\btimeLeft\x12&\n" +
-	"\x0fjobs_per_second\x18\x0e \x01(\x01R\rjobsPerSecond\"\xe7\x01\n" +
+	"\x0fjobs_per_second\x18\x0e \x01(\x01R\rjobsPerSecond\x12<\n" +
+	"\vcancel_time\x18\x82\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"cancelTime\"\xe7\x01\n" +
 	"\vBatchCounts\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\x03R\x05total\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\x03R\awaiting\x12\x18\n" +
@@ -951,7 +1184,19 @@ const file_fairlead_v1_batch_proto_rawDesc = "" +
 	"\n" +
 	"on_failure\x18\x04 \x01(\v2\x14.fairlead.v1.JobSpecR\tonFailure\">\n" +
 	"\x12CloseBatchResponse\x12(\n" +
-	"\x05batch\x18\x01 \x01(\v2\x12.fairlead.v1.BatchR\x05batch\",\n" +
+	"\x05batch\x18\x01 \x01(\v2\x12.fairlead.v1.BatchR\x05batch\"H\n" +
+	"\x12CancelBatchRequest\x12\x19\n" +
+	"\bbatch_id\x18\x01 \x01(\tR\abatchId\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"f\n" +
+	"\x13CancelBatchResponse\x12(\n" +
+	"\x05batch\x18\x01 \x01(\v2\x12.fairlead.v1.BatchR\x05batch\x12%\n" +
+	"\x04bulk\x18\x02 \x01(\v2\x11.fairlead.v1.BulkR\x04bulk\"H\n" +
+	"\x12DeleteBatchRequest\x12\x19\n" +
+	"\bbatch_id\x18\x01 \x01(\tR\abatchId\x12\x17\n" +
+	"\adry_run\x18\x02 \x01(\bR\x06dryRun\"f\n" +
+	"\x13DeleteBatchResponse\x12(\n" +
+	"\x05batch\x18\x01 \x01(\v2\x12.fairlead.v1.BatchR\x05batch\x12%\n" +
+	"\x04bulk\x18\x02 \x01(\v2\x11.fairlead.v1.BulkR\x04bulk\",\n" +
 	"\x0fGetBatchRequest\x12\x19\n" +
 	"\bbatch_id\x18\x01 \x01(\tR\abatchId\"<\n" +
 	"\x10GetBatchResponse\x12(\n" +
@@ -969,18 +1214,21 @@ const file_fairlead_v1_batch_proto_rawDesc = "" +
 	"\atimeout\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\atimeout\"Q\n" +
 	"\x11WaitBatchResponse\x12(\n" +
 	"\x05batch\x18\x01 \x01(\v2\x12.fairlead.v1.BatchR\x05batch\x12\x12\n" +
-	"\x04done\x18\x02 \x01(\bR\x04done*\x8a\x01\n" +
+	"\x04done\x18\x02 \x01(\bR\x04done*\xa5\x01\n" +
 	"\n" +
 	"BatchState\x12\x1b\n" +
 	"\x17BATCH_STATE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10BATCH_STATE_OPEN\x10\x01\x12\x16\n" +
 	"\x12BATCH_STATE_CLOSED\x10\x02\x12\x19\n" +
 	"\x15BATCH_STATE_SUCCEEDED\x10\x03\x12\x16\n" +
-	"\x12BATCH_STATE_FAILED\x10\x042\xa9\x03\n" +
+	"\x12BATCH_STATE_FAILED\x10\x04\x12\x19\n" +
+	"\x15BATCH_STATE_CANCELLED\x10\x052\xd1\x04\n" +
 	"\fBatchService\x12R\n" +
 	"\vCreateBatch\x12\x1f.fairlead.v1.CreateBatchRequest\x1a .fairlead.v1.CreateBatchResponse\"\x00\x12O\n" +
 	"\n" +
-	"CloseBatch\x12\x1e.fairlead.v1.CloseBatchRequest\x1a\x1f.fairlead.v1.CloseBatchResponse\"\x00\x12L\n" +
+	"CloseBatch\x12\x1e.fairlead.v1.CloseBatchRequest\x1a\x1f.fairlead.v1.CloseBatchResponse\"\x00\x12R\n" +
+	"\vCancelBatch\x12\x1f.fairlead.v1.CancelBatchRequest\x1a .fairlead.v1.CancelBatchResponse\"\x00\x12R\n" +
+	"\vDeleteBatch\x12\x1f.fairlead.v1.DeleteBatchRequest\x1a .fairlead.v1.DeleteBatchResponse\"\x00\x12L\n" +
 	"\bGetBatch\x12\x1c.fairlead.v1.GetBatchRequest\x1a\x1d.fairlead.v1.GetBatchResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\vListBatches\x12\x1f.fairlead.v1.ListBatchesRequest\x1a .fairlead.v1.ListBatchesResponse\"\x03\x90\x02\x01\x12O\n" +
 	"\tWaitBatch\x12\x1d.fairlead.v1.WaitBatchRequest\x1a\x1e.fairlead.v1.WaitBatchResponse\"\x03\x90\x02\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
@@ -998,7 +1246,7 @@ func file_fairlead_v1_batch_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_batch_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_fairlead_v1_batch_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_fairlead_v1_batch_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_fairlead_v1_batch_proto_goTypes = []any{
 	(BatchState)(0),               // 0: fairlead.v1.BatchState
 	(*Batch)(nil),                 // 1: fairlead.v1.Batch
@@ -1007,55 +1255,69 @@ var file_fairlead_v1_batch_proto_goTypes = []any{
 	(*CreateBatchResponse)(nil),   // 4: fairlead.v1.CreateBatchResponse
 	(*CloseBatchRequest)(nil),     // 5: fairlead.v1.CloseBatchRequest
 	(*CloseBatchResponse)(nil),    // 6: fairlead.v1.CloseBatchResponse
-	(*GetBatchRequest)(nil),       // 7: fairlead.v1.GetBatchRequest
-	(*GetBatchResponse)(nil),      // 8: fairlead.v1.GetBatchResponse
-	(*ListBatchesRequest)(nil),    // 9: fairlead.v1.ListBatchesRequest
-	(*ListBatchesResponse)(nil),   // 10: fairlead.v1.ListBatchesResponse
-	(*WaitBatchRequest)(nil),      // 11: fairlead.v1.WaitBatchRequest
-	(*WaitBatchResponse)(nil),     // 12: fairlead.v1.WaitBatchResponse
-	(Class)(0),                    // 13: fairlead.v1.Class
-	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 15: google.protobuf.Duration
-	(*Callback)(nil),              // 16: fairlead.v1.Callback
-	(*JobSpec)(nil),               // 17: fairlead.v1.JobSpec
+	(*CancelBatchRequest)(nil),    // 7: fairlead.v1.CancelBatchRequest
+	(*CancelBatchResponse)(nil),   // 8: fairlead.v1.CancelBatchResponse
+	(*DeleteBatchRequest)(nil),    // 9: fairlead.v1.DeleteBatchRequest
+	(*DeleteBatchResponse)(nil),   // 10: fairlead.v1.DeleteBatchResponse
+	(*GetBatchRequest)(nil),       // 11: fairlead.v1.GetBatchRequest
+	(*GetBatchResponse)(nil),      // 12: fairlead.v1.GetBatchResponse
+	(*ListBatchesRequest)(nil),    // 13: fairlead.v1.ListBatchesRequest
+	(*ListBatchesResponse)(nil),   // 14: fairlead.v1.ListBatchesResponse
+	(*WaitBatchRequest)(nil),      // 15: fairlead.v1.WaitBatchRequest
+	(*WaitBatchResponse)(nil),     // 16: fairlead.v1.WaitBatchResponse
+	(Class)(0),                    // 17: fairlead.v1.Class
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+	(*Callback)(nil),              // 20: fairlead.v1.Callback
+	(*JobSpec)(nil),               // 21: fairlead.v1.JobSpec
+	(*Bulk)(nil),                  // 22: fairlead.v1.Bulk
 }
 var file_fairlead_v1_batch_proto_depIdxs = []int32{
-	13, // 0: fairlead.v1.Batch.class:type_name -> fairlead.v1.Class
+	17, // 0: fairlead.v1.Batch.class:type_name -> fairlead.v1.Class
 	0,  // 1: fairlead.v1.Batch.state:type_name -> fairlead.v1.BatchState
 	2,  // 2: fairlead.v1.Batch.counts:type_name -> fairlead.v1.BatchCounts
-	14, // 3: fairlead.v1.Batch.create_time:type_name -> google.protobuf.Timestamp
-	14, // 4: fairlead.v1.Batch.close_time:type_name -> google.protobuf.Timestamp
-	14, // 5: fairlead.v1.Batch.finish_time:type_name -> google.protobuf.Timestamp
-	15, // 6: fairlead.v1.Batch.retention:type_name -> google.protobuf.Duration
-	15, // 7: fairlead.v1.Batch.time_left:type_name -> google.protobuf.Duration
-	13, // 8: fairlead.v1.CreateBatchRequest.class:type_name -> fairlead.v1.Class
-	15, // 9: fairlead.v1.CreateBatchRequest.retention:type_name -> google.protobuf.Duration
-	16, // 10: fairlead.v1.CreateBatchRequest.callback:type_name -> fairlead.v1.Callback
-	1,  // 11: fairlead.v1.CreateBatchResponse.batch:type_name -> fairlead.v1.Batch
-	17, // 12: fairlead.v1.CloseBatchRequest.then:type_name -> fairlead.v1.JobSpec
-	17, // 13: fairlead.v1.CloseBatchRequest.on_success:type_name -> fairlead.v1.JobSpec
-	17, // 14: fairlead.v1.CloseBatchRequest.on_failure:type_name -> fairlead.v1.JobSpec
-	1,  // 15: fairlead.v1.CloseBatchResponse.batch:type_name -> fairlead.v1.Batch
-	1,  // 16: fairlead.v1.GetBatchResponse.batch:type_name -> fairlead.v1.Batch
-	13, // 17: fairlead.v1.ListBatchesRequest.class:type_name -> fairlead.v1.Class
-	1,  // 18: fairlead.v1.ListBatchesResponse.batches:type_name -> fairlead.v1.Batch
-	15, // 19: fairlead.v1.WaitBatchRequest.timeout:type_name -> google.protobuf.Duration
-	1,  // 20: fairlead.v1.WaitBatchResponse.batch:type_name -> fairlead.v1.Batch
-	3,  // 21: fairlead.v1.BatchService.CreateBatch:input_type -> fairlead.v1.CreateBatchRequest
-	5,  // 22: fairlead.v1.BatchService.CloseBatch:input_type -> fairlead.v1.CloseBatchRequest
-	7,  // 23: fairlead.v1.BatchService.GetBatch:input_type -> fairlead.v1.GetBatchRequest
-	9,  // 24: fairlead.v1.BatchService.ListBatches:input_type -> fairlead.v1.ListBatchesRequest
-	11, // 25: fairlead.v1.BatchService.WaitBatch:input_type -> fairlead.v1.WaitBatchRequest
-	4,  // 26: fairlead.v1.BatchService.CreateBatch:output_type -> fairlead.v1.CreateBatchResponse
-	6,  // 27: fairlead.v1.BatchService.CloseBatch:output_type -> fairlead.v1.CloseBatchResponse
-	8,  // 28: fairlead.v1.BatchService.GetBatch:output_type -> fairlead.v1.GetBatchResponse
-	10, // 29: fairlead.v1.BatchService.ListBatches:output_type -> fairlead.v1.ListBatchesResponse
-	12, // 30: fairlead.v1.BatchService.WaitBatch:output_type -> fairlead.v1.WaitBatchResponse
-	26, // [26:31] is the sub-list for method output_type
-	21, // [21:26] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	18, // 3: fairlead.v1.Batch.create_time:type_name -> google.protobuf.Timestamp
+	18, // 4: fairlead.v1.Batch.close_time:type_name -> google.protobuf.Timestamp
+	18, // 5: fairlead.v1.Batch.finish_time:type_name -> google.protobuf.Timestamp
+	19, // 6: fairlead.v1.Batch.retention:type_name -> google.protobuf.Duration
+	19, // 7: fairlead.v1.Batch.time_left:type_name -> google.protobuf.Duration
+	18, // 8: fairlead.v1.Batch.cancel_time:type_name -> google.protobuf.Timestamp
+	17, // 9: fairlead.v1.CreateBatchRequest.class:type_name -> fairlead.v1.Class
+	19, // 10: fairlead.v1.CreateBatchRequest.retention:type_name -> google.protobuf.Duration
+	20, // 11: fairlead.v1.CreateBatchRequest.callback:type_name -> fairlead.v1.Callback
+	1,  // 12: fairlead.v1.CreateBatchResponse.batch:type_name -> fairlead.v1.Batch
+	21, // 13: fairlead.v1.CloseBatchRequest.then:type_name -> fairlead.v1.JobSpec
+	21, // 14: fairlead.v1.CloseBatchRequest.on_success:type_name -> fairlead.v1.JobSpec
+	21, // 15: fairlead.v1.CloseBatchRequest.on_failure:type_name -> fairlead.v1.JobSpec
+	1,  // 16: fairlead.v1.CloseBatchResponse.batch:type_name -> fairlead.v1.Batch
+	1,  // 17: fairlead.v1.CancelBatchResponse.batch:type_name -> fairlead.v1.Batch
+	22, // 18: fairlead.v1.CancelBatchResponse.bulk:type_name -> fairlead.v1.Bulk
+	1,  // 19: fairlead.v1.DeleteBatchResponse.batch:type_name -> fairlead.v1.Batch
+	22, // 20: fairlead.v1.DeleteBatchResponse.bulk:type_name -> fairlead.v1.Bulk
+	1,  // 21: fairlead.v1.GetBatchResponse.batch:type_name -> fairlead.v1.Batch
+	17, // 22: fairlead.v1.ListBatchesRequest.class:type_name -> fairlead.v1.Class
+	1,  // 23: fairlead.v1.ListBatchesResponse.batches:type_name -> fairlead.v1.Batch
+	19, // 24: fairlead.v1.WaitBatchRequest.timeout:type_name -> google.protobuf.Duration
+	1,  // 25: fairlead.v1.WaitBatchResponse.batch:type_name -> fairlead.v1.Batch
+	3,  // 26: fairlead.v1.BatchService.CreateBatch:input_type -> fairlead.v1.CreateBatchRequest
+	5,  // 27: fairlead.v1.BatchService.CloseBatch:input_type -> fairlead.v1.CloseBatchRequest
+	7,  // 28: fairlead.v1.BatchService.CancelBatch:input_type -> fairlead.v1.CancelBatchRequest
+	9,  // 29: fairlead.v1.BatchService.DeleteBatch:input_type -> fairlead.v1.DeleteBatchRequest
+	11, // 30: fairlead.v1.BatchService.GetBatch:input_type -> fairlead.v1.GetBatchRequest
+	13, // 31: fairlead.v1.BatchService.ListBatches:input_type -> fairlead.v1.ListBatchesRequest
+	15, // 32: fairlead.v1.BatchService.WaitBatch:input_type -> fairlead.v1.WaitBatchRequest
+	4,  // 33: fairlead.v1.BatchService.CreateBatch:output_type -> fairlead.v1.CreateBatchResponse
+	6,  // 34: fairlead.v1.BatchService.CloseBatch:output_type -> fairlead.v1.CloseBatchResponse
+	8,  // 35: fairlead.v1.BatchService.CancelBatch:output_type -> fairlead.v1.CancelBatchResponse
+	10, // 36: fairlead.v1.BatchService.DeleteBatch:output_type -> fairlead.v1.DeleteBatchResponse
+	12, // 37: fairlead.v1.BatchService.GetBatch:output_type -> fairlead.v1.GetBatchResponse
+	14, // 38: fairlead.v1.BatchService.ListBatches:output_type -> fairlead.v1.ListBatchesResponse
+	16, // 39: fairlead.v1.BatchService.WaitBatch:output_type -> fairlead.v1.WaitBatchResponse
+	33, // [33:40] is the sub-list for method output_type
+	26, // [26:33] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_batch_proto_init() }
@@ -1063,6 +1325,7 @@ func file_fairlead_v1_batch_proto_init() {
 	if File_fairlead_v1_batch_proto != nil {
 		return
 	}
+	file_fairlead_v1_bulk_proto_init()
 	file_fairlead_v1_job_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1070,7 +1333,7 @@ func file_fairlead_v1_batch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_batch_proto_rawDesc), len(file_fairlead_v1_batch_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

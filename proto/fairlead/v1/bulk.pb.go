@@ -256,8 +256,11 @@ type Bulk struct {
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	EndTime   *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	// The ids of the API keys that started and stopped it.
-	StartedBy     string `protobuf:"bytes,12,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
-	StoppedBy     string `protobuf:"bytes,13,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	StartedBy string `protobuf:"bytes,12,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
+	StoppedBy string `protobuf:"bytes,13,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
+	// The job batch, if CancelBatch or DeleteBatch started the operation. Only that batch's jobs are
+	// affected.
+	BatchId       string `protobuf:"bytes,130,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +382,13 @@ func (x *Bulk) GetStartedBy() string {
 func (x *Bulk) GetStoppedBy() string {
 	if x != nil {
 		return x.StoppedBy
+	}
+	return ""
+}
+
+func (x *Bulk) GetBatchId() string {
+	if x != nil {
+		return x.BatchId
 	}
 	return ""
 }
@@ -1046,7 +1056,7 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\bpriority\x18\x03 \x01(\x05R\bpriority\x12\x12\n" +
 	"\x04rate\x18\x04 \x01(\x03R\x04rate\x12\x10\n" +
 	"\x03now\x18\x05 \x01(\bR\x03now\x12#\n" +
-	"\rdrop_deadline\x18\x06 \x01(\bR\fdropDeadline\"\xd1\x03\n" +
+	"\rdrop_deadline\x18\x06 \x01(\bR\fdropDeadline\"\xed\x03\n" +
 	"\x04Bulk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.fairlead.v1.BulkSpecR\x04spec\x12,\n" +
@@ -1064,7 +1074,8 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\n" +
 	"started_by\x18\f \x01(\tR\tstartedBy\x12\x1d\n" +
 	"\n" +
-	"stopped_by\x18\r \x01(\tR\tstoppedBy\"\xb9\x01\n" +
+	"stopped_by\x18\r \x01(\tR\tstoppedBy\x12\x1a\n" +
+	"\bbatch_id\x18\x82\x01 \x01(\tR\abatchId\"\xb9\x01\n" +
 	"\n" +
 	"BulkRecord\x12%\n" +
 	"\x04bulk\x18\x01 \x01(\v2\x11.fairlead.v1.BulkR\x04bulk\x12(\n" +

@@ -569,7 +569,14 @@ type JobSpec struct {
 	// takes the units configured for its operation. If both name a budget, the larger amount applies.
 	// In a budget of a resource such as tokens, a number above 1 replaces the estimate. For a budget
 	// that applies per key, write the id as "budget/key".
-	Budgets       map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Budgets map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// Lets a running job add this job to its own batch, even after that batch was closed. The value
+	// is JobLease.job_id, a colon and JobLease.token. Set batch_id (the parent's label
+	// fairlead.batch) and class too. After that attempt has ended, the job is rejected with the
+	// reason BATCH_PARENT. The field after may only name jobs of the same batch. It is not stored and
+	// is ignored when submissions are compared, so a retried parent that repeats an idempotency key
+	// gets the first job back. It needs feature level 6.
+	BatchParent   string `protobuf:"bytes,130,opt,name=batch_parent,json=batchParent,proto3" json:"batch_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -772,6 +779,13 @@ func (x *JobSpec) GetBudgets() map[string]int32 {
 	return nil
 }
 
+func (x *JobSpec) GetBatchParent() string {
+	if x != nil {
+		return x.BatchParent
+	}
+	return ""
+}
+
 // After names jobs and closed job batches of the job's own class, at most 16 in total by default.
 // They must already exist, so cycles are impossible. The job is delayed until all of them have
 // finished.
@@ -846,7 +860,13 @@ type Callback struct {
 	Url string `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	// The signing secret: 16 to 256 bytes, or whsec_ followed by as many bytes in base64. It is never
 	// returned.
-	Secret        string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	Secret string `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The value of the request's Authorization header, such as "Bearer abc": at most 4,096 printable
+	// ASCII characters. It is never returned. It needs feature level 6.
+	Authorization string `protobuf:"bytes,130,opt,name=authorization,proto3" json:"authorization,omitempty"`
+	// Another signing secret, for rotation. The request then carries a signature for each secret. It
+	// has the form of secret and is never returned. It needs feature level 6.
+	SecondSecret  string `protobuf:"bytes,131,opt,name=second_secret,json=secondSecret,proto3" json:"second_secret,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -891,6 +911,20 @@ func (x *Callback) GetUrl() string {
 func (x *Callback) GetSecret() string {
 	if x != nil {
 		return x.Secret
+	}
+	return ""
+}
+
+func (x *Callback) GetAuthorization() string {
+	if x != nil {
+		return x.Authorization
+	}
+	return ""
+}
+
+func (x *Callback) GetSecondSecret() string {
+	if x != nil {
+		return x.SecondSecret
 	}
 	return ""
 }
@@ -3659,7 +3693,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vRetryPolicy\x12!\n" +
 	"\fattempts_max\x18\x01 \x01(\x05R\vattemptsMax\x126\n" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
-	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xa8\n" +
+	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xcc\n" +
 	"\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
@@ -3687,7 +3721,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x121\n" +
 	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x12;\n" +
-	"\abudgets\x18< \x03(\v2!.fairlead.v1.JobSpec.BudgetsEntryR\abudgets\x1a9\n" +
+	"\abudgets\x18< \x03(\v2!.fairlead.v1.JobSpec.BudgetsEntryR\abudgets\x12\"\n" +
+	"\fbatch_parent\x18\x82\x01 \x01(\tR\vbatchParent\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3700,10 +3735,12 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05After\x12\x17\n" +
 	"\ajob_ids\x18\x01 \x03(\tR\x06jobIds\x12\x1b\n" +
 	"\tbatch_ids\x18\x02 \x03(\tR\bbatchIds\x12$\n" +
-	"\x0erun_on_failure\x18\x03 \x01(\bR\frunOnFailure\"4\n" +
+	"\x0erun_on_failure\x18\x03 \x01(\bR\frunOnFailure\"\x81\x01\n" +
 	"\bCallback\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"4\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\x12%\n" +
+	"\rauthorization\x18\x82\x01 \x01(\tR\rauthorization\x12$\n" +
+	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
 	"\x03max\x18\x02 \x01(\x03R\x03max\"\x90\x0f\n" +

@@ -22,7 +22,8 @@ func batchCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("batch", "Track a group of jobs and act when all have finished",
 		`A job batch tracks a group of jobs of one tenant and one class. Create the batch, submit
 jobs with --batch, and close it. The batch is done when it is closed and all of its jobs have
-finished.
+finished. A running job may add jobs to its own batch even after it was closed, with job submit
+--batch-parent.
 
 Its jobs have the label fairlead.batch=ID, which you can use to list, cancel and retry them.`,
 		`  fairlead batch create import-7
@@ -30,7 +31,7 @@ Its jobs have the label fairlead.batch=ID, which you can use to list, cancel and
   fairlead batch close import-7 --then import.report
   fairlead batch wait import-7`,
 		batchCreateCommand(a), batchCloseCommand(a), batchGetCommand(a), batchListCommand(a),
-		batchWaitCommand(a))
+		batchWaitCommand(a), batchCancelCommand(a), batchDeleteCommand(a))
 	return a.AddTenantFlag(cmd)
 }
 
@@ -216,7 +217,12 @@ func batchView(a *cli.App) output.View[*fairleadv1.Batch] {
 	}
 }
 
-func batchStateText(b *fairleadv1.Batch) string { return output.Enum(b.GetState(), "BATCH_STATE_") }
+func batchStateText(b *fairleadv1.Batch) string {
+	if b.GetCancelTime() != nil && b.GetFinishTime() == nil {
+		return "cancelling"
+	}
+	return output.Enum(b.GetState(), "BATCH_STATE_")
+}
 
 func unsuccessful(c *fairleadv1.BatchCounts) int64 {
 	return c.GetFailed() + c.GetCancelled() + c.GetExpired() + c.GetQuarantined()
@@ -235,6 +241,7 @@ func printBatch(a *cli.App, p *output.Printer, b *fairleadv1.Batch) error {
 		output.Pair{Key: "Forecast", Value: batchForecast(b)},
 		output.Pair{Key: "Created", Value: a.TimeWithAge(b.GetCreateTime())},
 		output.Pair{Key: "Closed", Value: a.TimeWithAge(b.GetCloseTime())},
+		output.Pair{Key: "Cancelled", Value: a.TimeWithAge(b.GetCancelTime())},
 		output.Pair{Key: "Finished", Value: a.TimeWithAge(b.GetFinishTime())},
 		output.Pair{Key: "Then", Value: b.GetThenJobId()},
 		output.Pair{Key: "On success", Value: b.GetOnSuccessJobId()},

@@ -23,7 +23,8 @@ func batchWaitCommand(a *cli.App) *cobra.Command {
 		Long: `Show a progress bar until the batch is closed and all of its jobs have finished.
 The wait continues across server restarts. Interrupting it does not affect the jobs.
 
-The exit code is 0 if all jobs succeeded, 1 if any did not, and 5 if the wait timed out.`,
+The exit code is 0 if all jobs succeeded, 1 if any did not or the batch was cancelled, and 5 if
+the wait timed out.`,
 		Example: "  fairlead batch wait import-7 --wait-timeout 1h",
 		Args:    batchArgument,
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
@@ -135,6 +136,12 @@ func batchCountsText(c *fairleadv1.BatchCounts) string {
 
 // batchFinalState returns the error that determines the exit code, or nil if every job succeeded.
 func batchFinalState(a *cli.App, b *fairleadv1.Batch) error {
+	if b.GetCancelTime() != nil {
+		return &failure.Problem{
+			Code: failure.Failed, What: "batch " + b.GetId() + " was cancelled",
+			Why: batchCountsText(b.GetCounts()),
+		}
+	}
 	n := unsuccessful(b.GetCounts())
 	if n == 0 {
 		return nil

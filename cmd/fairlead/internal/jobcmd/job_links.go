@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -21,7 +22,7 @@ import (
 
 // linkFlags are the flags of job submit for batches, dependencies and webhooks.
 type linkFlags struct {
-	batch         string
+	batch, parent string
 	jobs, batches []string
 	runOnFailure  bool
 	callback      callbackFlags
@@ -31,6 +32,8 @@ func (f *linkFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.batch, "batch", "",
 		"`id` of an open job batch of the same class to add the job to")
+	flags.StringVar(&f.parent, "batch-parent", "",
+		"`attempt` that adds the job to its own batch, even a closed one: $FAIRLEAD_BATCH_PARENT")
 	flags.StringSliceVar(&f.jobs, "after", nil,
 		"full id of a `job` of the same class that must finish first; repeatable")
 	flags.StringSliceVar(&f.batches, "after-batch", nil,
@@ -45,6 +48,10 @@ func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *fairleadv1.Jo
 	var errs []error
 	if spec.BatchId = f.batch; given("batch") {
 		errs = append(errs, cell.CheckID("--batch", f.batch))
+	}
+	if spec.BatchParent = f.parent; given("batch-parent") && (f.parent == "" || !given("batch")) {
+		return failure.Usagef(`in a job of a batch, pass --batch "$FAIRLEAD_BATCH_ID" `+
+			`--batch-parent "$FAIRLEAD_BATCH_PARENT"`, "--batch-parent is empty, or --batch is missing")
 	}
 	// An unset shell variable must not let the job run immediately.
 	if given("after") && len(f.jobs) == 0 || given("after-batch") && len(f.batches) == 0 {
@@ -69,19 +76,28 @@ func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *fairleadv1.Jo
 	spec.Callback, err = readCallback(a, cmd, &f.callback,
 		given("idempotency-key") || given("batch-file"))
 	if dry, _ := cmd.Flags().GetBool("dry-run"); dry && spec.GetCallback() != nil {
-		spec.Callback.Secret = "****" // a dry run prints the request
+		c := spec.GetCallback()
+		for _, secret := range []*string{&c.Secret, &c.SecondSecret, &c.Authorization} {
+			if *secret != "" {
+				*secret = "****" // a dry run prints the request
+			}
+		}
 	}
 	return err
 }
 
 // callbackFlags configure the webhook that is called on completion.
-type callbackFlags struct{ url, secretFile string }
+type callbackFlags struct{ url, secretFile, secondSecretFile, authorizationFile string }
 
 func (f *callbackFlags) add(cmd *cobra.Command, when string) {
 	cmd.Flags().StringVar(&f.url, "callback", "",
 		"webhook `URL` that receives a signed POST when "+when)
 	cmd.Flags().StringVar(&f.secretFile, "callback-secret-file", "",
 		"`file` with the webhook's signing secret, 16 to 256 bytes (default: generate and print one)")
+	cmd.Flags().StringVar(&f.secondSecretFile, "callback-second-secret-file", "",
+		"`file` with another secret that also signs the webhook, for rotation")
+	cmd.Flags().StringVar(&f.authorizationFile, "callback-authorization-file", "",
+		"`file` with the value of the webhook's Authorization header, such as Bearer TOKEN")
 }
 
 // readCallback returns the webhook, or nil if there is none. A repeatable command cannot generate a
@@ -89,9 +105,14 @@ func (f *callbackFlags) add(cmd *cobra.Command, when string) {
 func readCallback(
 	a *cli.App, cmd *cobra.Command, f *callbackFlags, repeatable bool,
 ) (*fairleadv1.Callback, error) {
-	given := cmd.Flags().Changed
+	given, c := cmd.Flags().Changed, &fairleadv1.Callback{Url: f.url}
+	files := slices.DeleteFunc([]credentialFile{
+		{"callback-secret-file", f.secretFile, "secret", &c.Secret},
+		{"callback-second-secret-file", f.secondSecretFile, "secret", &c.SecondSecret},
+		{"callback-authorization-file", f.authorizationFile, "authorization", &c.Authorization},
+	}, func(file credentialFile) bool { return !given(file.flag) })
 	switch {
-	case !given("callback") && !given("callback-secret-file"):
+	case !given("callback") && len(files) == 0:
 		return nil, nil
 	case f.url == "" || !utf8.ValidString(f.url):
 		return nil, failure.Usagef("use a URL such as https://example.com/hooks/jobs",
@@ -99,29 +120,50 @@ func readCallback(
 	case !given("callback-secret-file") && repeatable:
 		return nil, failure.Usagef("create one with: "+webhook.SecretCommand+" > webhook.secret",
 			"--callback requires --callback-secret-file when used with --idempotency-key or --batch-file")
-	case !given("callback-secret-file"):
-		secret := webhook.NewSecret()
-		a.Notef("The webhook is signed with the secret %s. To use your own, pass "+
-			"--callback-secret-file.",
-			secret)
-		return &fairleadv1.Callback{Url: f.url, Secret: secret}, nil
 	}
-	text, err := os.ReadFile(f.secretFile)
-	if err != nil {
-		return nil, &failure.Problem{
-			Code: failure.Usage, What: "cannot read the webhook secret", Why: err.Error(),
-			Remedy: "check --callback-secret-file", Err: err,
+	for _, file := range files {
+		if err := file.read(); err != nil {
+			return nil, err
 		}
 	}
-	secret := strings.TrimSpace(string(textfile.Decode(text)))
-	if _, err = webhook.Key(secret); !utf8.ValidString(secret) {
+	if c.GetSecret() == "" {
+		c.Secret = webhook.NewSecret()
+		a.Notef("The webhook is signed with the secret %s. To use your own, pass "+
+			"--callback-secret-file.", c.GetSecret())
+	}
+	return c, nil
+}
+
+// credentialFile holds a webhook's secret or authorization. They are not flag values, because the
+// process list and the shell's history would show them.
+type credentialFile struct {
+	flag, path, kind string
+	to               *string
+}
+
+func (f credentialFile) read() error {
+	text, err := os.ReadFile(f.path)
+	if err != nil {
+		return &failure.Problem{
+			Code: failure.Usage, What: "cannot read the webhook " + f.kind, Why: err.Error(),
+			Remedy: "check --" + f.flag, Err: err,
+		}
+	}
+	value := strings.TrimSpace(string(textfile.Decode(text)))
+	remedy := "create one with: " + webhook.SecretCommand
+	if f.kind == "authorization" {
+		remedy = "write only the header's value on one line, such as Bearer TOKEN"
+		if err = webhook.CheckAuthorization(value); value == "" {
+			err = errors.New("is empty")
+		}
+	} else if _, err = webhook.Key(value); !utf8.ValidString(value) {
 		err = errors.New("is not text")
 	}
 	if err != nil {
-		return nil, failure.Usagef("create one with: "+webhook.SecretCommand,
-			"the secret in %s %v", f.secretFile, err)
+		return failure.Usagef(remedy, "the %s in %s %v", f.kind, f.path, err)
 	}
-	return &fairleadv1.Callback{Url: f.url, Secret: secret}, nil
+	*f.to = value
+	return nil
 }
 
 // linkPairs returns the rows of job get for a job's batch, dependencies and webhook.

@@ -38,6 +38,12 @@ const (
 	BatchServiceCreateBatchProcedure = "/fairlead.v1.BatchService/CreateBatch"
 	// BatchServiceCloseBatchProcedure is the fully-qualified name of the BatchService's CloseBatch RPC.
 	BatchServiceCloseBatchProcedure = "/fairlead.v1.BatchService/CloseBatch"
+	// BatchServiceCancelBatchProcedure is the fully-qualified name of the BatchService's CancelBatch
+	// RPC.
+	BatchServiceCancelBatchProcedure = "/fairlead.v1.BatchService/CancelBatch"
+	// BatchServiceDeleteBatchProcedure is the fully-qualified name of the BatchService's DeleteBatch
+	// RPC.
+	BatchServiceDeleteBatchProcedure = "/fairlead.v1.BatchService/DeleteBatch"
 	// BatchServiceGetBatchProcedure is the fully-qualified name of the BatchService's GetBatch RPC.
 	BatchServiceGetBatchProcedure = "/fairlead.v1.BatchService/GetBatch"
 	// BatchServiceListBatchesProcedure is the fully-qualified name of the BatchService's ListBatches
@@ -57,6 +63,16 @@ type BatchServiceClient interface {
 	// CloseBatch closes the batch and submits its follow-up jobs in one atomic step. If any follow-up
 	// job is rejected, none is submitted and the batch stays open.
 	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
+	// CancelBatch closes a batch for good and starts a bulk operation that cancels its unfinished
+	// jobs. Adding or retrying a job of the batch is then rejected with the reason BATCH_CANCELLED.
+	// Jobs that wait for the batch treat it as failed, and its webhook reports the state cancelled.
+	// A finished batch is returned unchanged. It needs feature level 6.
+	CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error)
+	// DeleteBatch removes a finished batch, which frees its id, and starts a bulk operation that
+	// deletes its jobs. Webhooks that are on their way are still delivered. A batch that has not
+	// finished, or that an unfinished job depends on, is rejected with failed_precondition and the
+	// reason BATCH_IN_USE. Repeating the call returns not_found. It needs feature level 6.
+	DeleteBatch(context.Context, *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error)
 	// GetBatch returns a batch with its counts and a forecast.
 	GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error)
 	// ListBatches returns the batches of one class, ordered by id, without forecasts.
@@ -88,6 +104,18 @@ func NewBatchServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 			connect.WithSchema(batchServiceMethods.ByName("CloseBatch")),
 			connect.WithClientOptions(opts...),
 		),
+		cancelBatch: connect.NewClient[v1.CancelBatchRequest, v1.CancelBatchResponse](
+			httpClient,
+			baseURL+BatchServiceCancelBatchProcedure,
+			connect.WithSchema(batchServiceMethods.ByName("CancelBatch")),
+			connect.WithClientOptions(opts...),
+		),
+		deleteBatch: connect.NewClient[v1.DeleteBatchRequest, v1.DeleteBatchResponse](
+			httpClient,
+			baseURL+BatchServiceDeleteBatchProcedure,
+			connect.WithSchema(batchServiceMethods.ByName("DeleteBatch")),
+			connect.WithClientOptions(opts...),
+		),
 		getBatch: connect.NewClient[v1.GetBatchRequest, v1.GetBatchResponse](
 			httpClient,
 			baseURL+BatchServiceGetBatchProcedure,
@@ -116,6 +144,8 @@ func NewBatchServiceClient(httpClient connect.HTTPClient, baseURL string, opts .
 type batchServiceClient struct {
 	createBatch *connect.Client[v1.CreateBatchRequest, v1.CreateBatchResponse]
 	closeBatch  *connect.Client[v1.CloseBatchRequest, v1.CloseBatchResponse]
+	cancelBatch *connect.Client[v1.CancelBatchRequest, v1.CancelBatchResponse]
+	deleteBatch *connect.Client[v1.DeleteBatchRequest, v1.DeleteBatchResponse]
 	getBatch    *connect.Client[v1.GetBatchRequest, v1.GetBatchResponse]
 	listBatches *connect.Client[v1.ListBatchesRequest, v1.ListBatchesResponse]
 	waitBatch   *connect.Client[v1.WaitBatchRequest, v1.WaitBatchResponse]
@@ -133,6 +163,24 @@ func (c *batchServiceClient) CreateBatch(ctx context.Context, req *v1.CreateBatc
 // CloseBatch calls fairlead.v1.BatchService.CloseBatch.
 func (c *batchServiceClient) CloseBatch(ctx context.Context, req *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
 	response, err := c.closeBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// CancelBatch calls fairlead.v1.BatchService.CancelBatch.
+func (c *batchServiceClient) CancelBatch(ctx context.Context, req *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error) {
+	response, err := c.cancelBatch.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// DeleteBatch calls fairlead.v1.BatchService.DeleteBatch.
+func (c *batchServiceClient) DeleteBatch(ctx context.Context, req *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error) {
+	response, err := c.deleteBatch.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -176,6 +224,16 @@ type BatchServiceHandler interface {
 	// CloseBatch closes the batch and submits its follow-up jobs in one atomic step. If any follow-up
 	// job is rejected, none is submitted and the batch stays open.
 	CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error)
+	// CancelBatch closes a batch for good and starts a bulk operation that cancels its unfinished
+	// jobs. Adding or retrying a job of the batch is then rejected with the reason BATCH_CANCELLED.
+	// Jobs that wait for the batch treat it as failed, and its webhook reports the state cancelled.
+	// A finished batch is returned unchanged. It needs feature level 6.
+	CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error)
+	// DeleteBatch removes a finished batch, which frees its id, and starts a bulk operation that
+	// deletes its jobs. Webhooks that are on their way are still delivered. A batch that has not
+	// finished, or that an unfinished job depends on, is rejected with failed_precondition and the
+	// reason BATCH_IN_USE. Repeating the call returns not_found. It needs feature level 6.
+	DeleteBatch(context.Context, *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error)
 	// GetBatch returns a batch with its counts and a forecast.
 	GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error)
 	// ListBatches returns the batches of one class, ordered by id, without forecasts.
@@ -201,6 +259,18 @@ func NewBatchServiceHandler(svc BatchServiceHandler, opts ...connect.HandlerOpti
 		BatchServiceCloseBatchProcedure,
 		svc.CloseBatch,
 		connect.WithSchema(batchServiceMethods.ByName("CloseBatch")),
+		connect.WithHandlerOptions(opts...),
+	)
+	batchServiceCancelBatchHandler := connect.NewUnaryHandlerSimple(
+		BatchServiceCancelBatchProcedure,
+		svc.CancelBatch,
+		connect.WithSchema(batchServiceMethods.ByName("CancelBatch")),
+		connect.WithHandlerOptions(opts...),
+	)
+	batchServiceDeleteBatchHandler := connect.NewUnaryHandlerSimple(
+		BatchServiceDeleteBatchProcedure,
+		svc.DeleteBatch,
+		connect.WithSchema(batchServiceMethods.ByName("DeleteBatch")),
 		connect.WithHandlerOptions(opts...),
 	)
 	batchServiceGetBatchHandler := connect.NewUnaryHandlerSimple(
@@ -230,6 +300,10 @@ func NewBatchServiceHandler(svc BatchServiceHandler, opts ...connect.HandlerOpti
 			batchServiceCreateBatchHandler.ServeHTTP(w, r)
 		case BatchServiceCloseBatchProcedure:
 			batchServiceCloseBatchHandler.ServeHTTP(w, r)
+		case BatchServiceCancelBatchProcedure:
+			batchServiceCancelBatchHandler.ServeHTTP(w, r)
+		case BatchServiceDeleteBatchProcedure:
+			batchServiceDeleteBatchHandler.ServeHTTP(w, r)
 		case BatchServiceGetBatchProcedure:
 			batchServiceGetBatchHandler.ServeHTTP(w, r)
 		case BatchServiceListBatchesProcedure:
@@ -251,6 +325,14 @@ func (UnimplementedBatchServiceHandler) CreateBatch(context.Context, *v1.CreateB
 
 func (UnimplementedBatchServiceHandler) CloseBatch(context.Context, *v1.CloseBatchRequest) (*v1.CloseBatchResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BatchService.CloseBatch is not implemented"))
+}
+
+func (UnimplementedBatchServiceHandler) CancelBatch(context.Context, *v1.CancelBatchRequest) (*v1.CancelBatchResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BatchService.CancelBatch is not implemented"))
+}
+
+func (UnimplementedBatchServiceHandler) DeleteBatch(context.Context, *v1.DeleteBatchRequest) (*v1.DeleteBatchResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.BatchService.DeleteBatch is not implemented"))
 }
 
 func (UnimplementedBatchServiceHandler) GetBatch(context.Context, *v1.GetBatchRequest) (*v1.GetBatchResponse, error) {

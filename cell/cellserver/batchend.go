@@ -1,0 +1,154 @@
+package cellserver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/replica"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// errBulkLaneAway replaces a redirect to the lane that stores bulk operations. A gateway would
+// follow it to a cell that lacks the batch, and report the batch as not found.
+var errBulkLaneAway = errors.New("the tenant is being migrated: try again in a moment")
+
+// CancelBatch cancels a batch and starts the bulk operation that cancels its jobs.
+func (h Batches) CancelBatch(
+	ctx context.Context, req *pb.CancelBatchRequest,
+) (*pb.CancelBatchResponse, error) {
+	e := &batchEnd{Batches: h, action: pb.BulkAction_BULK_ACTION_CANCEL}
+	err := e.read(ctx, req.GetBatchId())
+	if err == nil && !req.GetDryRun() && e.batch.GetFinishTime() == nil {
+		if err = e.commit(ctx, &engine.BatchFact{Cancel: true}); err == nil {
+			e.batch, err = h.describe(e.ref)
+		}
+	}
+	if err != nil {
+		return nil, h.server.Fail(ctx, err)
+	}
+	return &pb.CancelBatchResponse{Batch: e.batch, Bulk: e.bulk}, nil
+}
+
+// DeleteBatch deletes a batch and starts the bulk operation that deletes its jobs.
+func (h Batches) DeleteBatch(
+	ctx context.Context, req *pb.DeleteBatchRequest,
+) (*pb.DeleteBatchResponse, error) {
+	e := &batchEnd{Batches: h, action: pb.BulkAction_BULK_ACTION_DELETE}
+	err := e.read(ctx, req.GetBatchId())
+	if err == nil && !req.GetDryRun() {
+		err = e.commit(ctx, &engine.BatchFact{Delete: true})
+	}
+	if err != nil {
+		return nil, h.server.Fail(ctx, err)
+	}
+	return &pb.DeleteBatchResponse{Batch: e.batch, Bulk: e.bulk}, nil
+}
+
+// batchEnd is one call of CancelBatch or DeleteBatch.
+type batchEnd struct {
+	Batches
+
+	action pb.BulkAction
+	ref    batchRef
+	lane   cell.Lane
+	batch  *pb.Batch
+	bulk   *pb.Bulk // nil if no job needs to change
+}
+
+func (e *batchEnd) deletes() bool { return e.action == pb.BulkAction_BULK_ACTION_DELETE }
+
+// read finds the batch and checks that the action is allowed.
+func (e *batchEnd) read(ctx context.Context, id string) (err error) {
+	s := e.server
+	if e.ref, err = e.parseRef(ctx, id); err != nil {
+		return err
+	}
+	return s.replica.ReadView(ctx, func(v replica.View) error {
+		l, b, err := findBatch(v, e.ref)
+		if err = cmp.Or(err, s.checkLevel6("cancelling or deleting a batch")); err != nil {
+			return err
+		}
+		if e.lane, e.batch = l.ID, batchTo(l, &b); e.deletes() {
+			return l.CheckDelete(&b, max(s.replica.Now(), v.State.Time()))
+		}
+		return nil
+	})
+}
+
+// commit logs the change of the batch together with its bulk operation.
+func (e *batchEnd) commit(ctx context.Context, f *engine.BatchFact) error {
+	s := e.server
+	release, err := s.bulkLocks.take(ctx, e.lane.Tenant)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err = e.reserveBulk(ctx); err == nil && e.bulk == nil {
+		f.Lane, f.Epoch, f.ID = e.lane, e.ref.known[e.lane.Class.Index()], e.ref.id
+		caller, _ := s.cfg.Caller(ctx)
+		x := &leader.Link{Tenant: e.lane.Tenant, Batch: f}
+		x.Bulk = func(l *engine.Lane, b *engine.Batch, now cell.Instant) *engine.ObjectFact {
+			return e.newBulk(l, b, now, caller.Key)
+		}
+		// As in writeBulk, the lock is held until the outcome is known.
+		err = s.replica.Commit(context.WithoutCancel(ctx), &leader.Call{Link: x}, &x.Result)
+	}
+	if away, ok := errors.AsType[*engine.LaneError](err); ok && away.Lane != e.lane {
+		return errBulkLaneAway
+	}
+	return err
+}
+
+// reserveBulk checks that the tenant may start another bulk operation. If an earlier call's
+// operation is still cancelling the batch's jobs, it sets e.bulk instead.
+func (e *batchEnd) reserveBulk(ctx context.Context) error {
+	bulks := e.server.Bulks()
+	all, err := bulks.storedBulks(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, b := range all {
+		m := b.GetBulk()
+		if !e.deletes() && !b.ended() && m.GetBatchId() == e.ref.id &&
+			m.GetSpec().GetAction() == e.action && e.batch.GetCancelTime() != nil &&
+			!m.GetStartTime().AsTime().Before(e.batch.GetCancelTime().AsTime()) {
+			e.bulk = m
+			return nil
+		}
+	}
+	return bulks.checkBulkLimits(ctx, all)
+}
+
+// newBulk returns the record of the operation on the batch's jobs, or nil if it would change none.
+func (e *batchEnd) newBulk(
+	l *engine.Lane, b *engine.Batch, now cell.Instant, key string,
+) *engine.ObjectFact {
+	e.batch = batchTo(l, b)
+	last := newestSeq(l)
+	if b.Jobs == 0 || last == 0 || !e.deletes() && b.Live() == 0 {
+		return nil
+	}
+	class := wire.Class(l.ID.Class)
+	e.bulk = &pb.Bulk{
+		Id: newBulkID(), BatchId: b.ID, StartedBy: key, StartTime: wire.Time(now),
+		State: pb.BulkState_BULK_STATE_COUNTING,
+		Spec: &pb.BulkSpec{Action: e.action, Filter: &pb.JobFilter{
+			Class: class, Labels: map[string]string{engine.LabelBatch: b.ID},
+		}},
+	}
+	stored := &storedBulk{
+		BulkRecord: &pb.BulkRecord{Bulk: e.bulk, Class: class, LastInteractive: last},
+		was: engine.ObjectFact{
+			Lane: bulkLane(l.ID.Tenant), Kind: engine.ObjectBulk, ID: e.bulk.GetId(),
+		},
+	}
+	if l.ID.Class == cell.ClassBatch {
+		stored.LastInteractive, stored.LastBatch = 0, last
+	}
+	return new(stored.fact(now))
+}

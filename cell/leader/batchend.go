@@ -1,0 +1,59 @@
+package leader
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// sealBatchEnd cancels or deletes a batch and stores the bulk operation for its jobs, or does
+// neither.
+func (l *Leader) sealBatchEnd(c *Call, x *Link) sealResult {
+	d, f := &l.draft, x.Batch
+	if slices.ContainsFunc(d.entry.Facts, func(other engine.Fact) bool { return revives(other, f) }) {
+		return deferred
+	}
+	r, done := l.state.PrecheckBatch(f, d.entry.Time)
+	var record *engine.ObjectFact
+	if r.Err == nil {
+		lane := l.state.Lane(f.Lane)
+		b, _ := lane.Batch(f.ID)
+		if record = x.Bulk(lane, &b, d.entry.Time); record != nil {
+			r.Err = l.state.PrecheckObject(record)
+		}
+	}
+	if x.Result = r; r.Err != nil {
+		d.bytes += refusalBytes
+		return l.finishIdle(c)
+	}
+	if record != nil {
+		d.objects[laneObject{record.Lane, record.Kind, record.ID}] = struct{}{}
+		more := growth{bytes: engine.ObjectBytes(record.ID, record.Data)}
+		d.grow(l.laneState(record.Lane), l.organizationOf(x.Tenant), more)
+		d.add(record, factBytes+len(record.Data), ref{call: c, item: linkItem})
+	}
+	if !done {
+		l.claimBatch(f.Lane, f.ID)
+		d.grow(l.laneState(f.Lane), l.organizationOf(x.Tenant), growth{bytes: cancelledBatchBytes})
+		d.add(f, factBytes, ref{call: c, item: linkItem})
+	}
+	return l.finishIdle(c)
+}
+
+// cancelledBatchBytes is at least how much a batch grows when it is cancelled.
+const cancelledBatchBytes = 16
+
+// revives reports whether a fact may give the batch an unfinished job or a dependent, which the
+// state does not show yet.
+func revives(fact engine.Fact, batch *engine.BatchFact) bool {
+	switch f := fact.(type) {
+	case *engine.RetryFact:
+		return f.Tenant == batch.Lane.Tenant
+	case *engine.SubmitFact:
+		k := f.Spec.Links
+		return k != nil && f.Tenant == batch.Lane.Tenant &&
+			(k.Batch == batch.ID || slices.Contains(k.After, engine.Dependency{Batch: batch.ID}))
+	default:
+		return false
+	}
+}

@@ -26,7 +26,7 @@ const (
 	// OrganizationSettings are those that an organization has: weight, reservations and limit.
 	OrganizationSettings Settings = 1<<(SettingLimit+1) - 1
 	// AllSettings has every setting.
-	AllSettings Settings = 1<<(SettingBudgets+1) - 1 | (termBits&^objectiveBits)<<termSettings
+	AllSettings Settings = 1<<(SettingTimeZone+1) - 1 | (termBits&^objectiveBits)<<termSettings
 
 	termBits      = 1<<termsEnd - 2
 	objectiveBits = 0b1111 << TermInteractiveObjectivePPM

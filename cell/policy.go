@@ -36,6 +36,14 @@ type TenantPolicy struct {
 	QuotaResets QuotaResets
 	// Budgets lists the budgets that its jobs may name.
 	Budgets BudgetList
+	// TimeZone is the zone in which the schedules of its plan fire.
+	TimeZone TimeZone
+	// PlanSchedules defines the schedules of its plan. The control plane stores them with the plan,
+	// and adds them when it sends the policy to a cell.
+	PlanSchedules PlanSchedules
+	// PlanJoined is when the tenant joined its plan, if the plan had schedules then. Earlier fire
+	// times get no job.
+	PlanJoined Instant
 	// Pauses lists the work that an operator has paused.
 	Pauses Pauses
 	// DataKey encrypts its payloads and results; empty for none.

@@ -42,6 +42,7 @@ func (p TenantPolicy) Check() error {
 		p.Terms.check(),
 		p.Quotas.check(),
 		p.Budgets.check(),
+		p.TimeZone.check("time_zone"),
 		p.Pauses.check(),
 	)
 }

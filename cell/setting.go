@@ -26,6 +26,7 @@ const (
 	SettingObjectiveBatch
 	SettingQuotas
 	SettingBudgets
+	SettingTimeZone
 )
 
 // termSettings is added to a term's number to make its setting's.
@@ -82,6 +83,7 @@ func (s Setting) words() (name, help string) {
 		{"objective.batch", objective},
 		{"quotas", "maximum submissions per hour, day or month, such as jobs=100,per=day"},
 		{"budgets", "budgets that its jobs may name, such as sms,orders-db; or all, or none"},
+		{"time_zone", "IANA time zone in which the schedules of its plan fire, such as Asia/Tokyo"},
 	}[s]
 	return row[0], row[1]
 }
@@ -116,6 +118,8 @@ func (s Setting) in(p *TenantPolicy) value {
 		return (*quotasValue)(&p.Quotas)
 	case SettingBudgets:
 		return budgetsValue{&p.Budgets}
+	case SettingTimeZone:
+		return (*timeZoneValue)(&p.TimeZone)
 	}
 	t, _ := s.Term()
 	return termValue{&p.Terms, AllTerms()[t-1]}
@@ -149,6 +153,8 @@ func (s Setting) copy(to, from *TenantPolicy) bool {
 		return replace(&to.Quotas, from.Quotas)
 	case SettingBudgets:
 		return replace(&to.Budgets, from.Budgets)
+	case SettingTimeZone:
+		return replace(&to.TimeZone, from.TimeZone)
 	}
 	t, _ := s.Term()
 	return copyTerm(t, to, from)

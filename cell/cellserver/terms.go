@@ -95,7 +95,8 @@ func (s *Server) LearnLevel(policies ...cell.TenantPolicy) {
 		if p.DataKey != "" {
 			s.replica.RaiseLevel(cell.Level4)
 		}
-		if p.QuotaResets != "" || p.Budgets != "" || p.Plan != "" {
+		if p.QuotaResets != "" || p.Budgets != "" || p.Plan != "" || p.TimeZone != "" ||
+			p.PlanSchedules != "" {
 			s.replica.RaiseLevel(cell.Level6)
 		}
 	}

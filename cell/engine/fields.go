@@ -58,7 +58,9 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 	signed(w, &p.RunningMax)
 	signed(w, &p.Starts.Jobs)
 	signed(w, &p.Starts.Per)
-	later := p.QuotaResets != "" || p.Budgets != "" || p.Plan != ""
+	scheduled := p.TimeZone != "" || p.PlanSchedules != "" || p.PlanJoined != 0
+	planned := p.Plan != "" || scheduled
+	later := p.QuotaResets != "" || p.Budgets != "" || planned
 	paused := p.Pauses != "" || p.Quotas != "" || p.DataKey != "" || later
 	terms := p.Terms != cell.Terms{} || paused
 	if w.more(p.Groups != 0 || terms) {
@@ -74,10 +76,15 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 						text(w, &p.DataKey)
 						if w.more(later) { // the fields of cell.Level6
 							text(w, &p.QuotaResets)
-							if w.more(p.Budgets != "" || p.Plan != "") {
+							if w.more(p.Budgets != "" || planned) {
 								text(w, &p.Budgets)
-								if w.more(p.Plan != "") {
+								if w.more(planned) {
 									text(w, &p.Plan)
+									if w.more(scheduled) {
+										text(w, &p.TimeZone)
+										text(w, &p.PlanSchedules)
+										signed(w, &p.PlanJoined)
+									}
 								}
 							}
 						}

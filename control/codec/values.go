@@ -111,5 +111,8 @@ func Policy(w *Wire, num int, p *cell.TenantPolicy) {
 		Text(w, 40, &p.DataKey)
 		Text(w, 50, &p.QuotaResets)
 		Text(w, 60, &p.Budgets)
+		Text(w, 120, &p.TimeZone)
+		Text(w, 121, &p.PlanSchedules)
+		Number(w, 122, &p.PlanJoined)
 	})
 }

@@ -2,7 +2,6 @@ package command
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/codec"
@@ -28,6 +27,8 @@ type Declare struct {
 
 	Budgets       []cell.Budget
 	DeleteBudgets []cell.BudgetID
+
+	PlanSchedules []PlanSchedulesChange
 }
 
 // PlanSpec is an operator's complete specification of a plan.
@@ -73,6 +74,7 @@ func (c *Declare) fields(w *codec.Wire) {
 	codec.Number(w, 12, &c.Time)
 	parts(w, 60, &c.Budgets, BudgetFields)
 	codec.List(w, 61, &c.DeleteBudgets, codec.Text)
+	parts(w, 120, &c.PlanSchedules, (*PlanSchedulesChange).fields)
 }
 
 func parts[T any](w *codec.Wire, num int, list *[]T, fields func(*T, *codec.Wire)) {
@@ -125,6 +127,7 @@ func (c Declare) check() error {
 		each(c.Cells, UpdateCell.check), each(c.Organizations, MemberSpec.Check),
 		each(c.Tenants, MemberSpec.Check), each(c.Homes, Assign.check),
 		each(c.DeletePlans, checkPlan), each(c.Budgets, cell.Budget.Check), checkTime(c.Time),
+		each(c.PlanSchedules, PlanSchedulesChange.check),
 	)
 }
 
@@ -143,12 +146,18 @@ func (c Declare) level() (int, string) {
 			return cell.Level6, FieldTenantPrefix
 		}
 	}
-	listsBudgets := func(p PlanSpec) bool { return p.Policy.Budgets != "" }
-	overridesBudgets := func(m MemberSpec) bool {
-		return m.Policy.Budgets != "" || m.Overrides.Has(cell.SettingBudgets)
+	if len(c.PlanSchedules) > 0 {
+		return cell.Level6, "a plan's schedule"
 	}
-	if slices.ContainsFunc(c.Plans, listsBudgets) || slices.ContainsFunc(c.Tenants, overridesBudgets) {
-		return cell.Level6, "budgets"
+	var named cell.Settings
+	for i := range c.Plans {
+		named |= level6Values(&c.Plans[i].Policy)
+	}
+	for i := range c.Tenants {
+		named |= level6Values(&c.Tenants[i].Policy) | c.Tenants[i].Overrides
+	}
+	if setting := level6Setting(named); setting != "" {
+		return cell.Level6, setting
 	}
 	for _, b := range c.Budgets {
 		if b.Limit.NeedsLevel6() {
@@ -190,6 +199,9 @@ func Records(c Command) []Record {
 			yes("default", p.Default), word("organization", name(p.Policy.Organization)),
 			settings(p.Policy.Custom(), p.Policy), quoted("display_name", p.DisplayName),
 		))})
+	}
+	for _, c := range d.PlanSchedules {
+		all = append(all, c.record())
 	}
 	for _, c := range d.NewCells {
 		all = append(all, Records(c)...)

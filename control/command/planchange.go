@@ -25,9 +25,31 @@ func planField(w *codec.Wire, num int, p *PlanChange) {
 	})
 }
 
-// namesBudgets reports whether p has the setting that earlier releases would leave out of the
+// Level6Settings are the settings that earlier releases would not store, or would leave out of the
 // audit.
-func (p PlanChange) namesBudgets() bool { return (p.Override | p.Inherit).Has(cell.SettingBudgets) }
+const Level6Settings cell.Settings = 1<<cell.SettingBudgets | 1<<cell.SettingTimeZone
+
+// level6Setting returns the name of the first of the settings that needs [cell.Level6], or "".
+func level6Setting(named cell.Settings) string {
+	for s := range (named & Level6Settings).Each() {
+		return s.String()
+	}
+	return ""
+}
+
+// level6Values returns those of [Level6Settings] that have a value in p.
+func level6Values(p *cell.TenantPolicy) (set cell.Settings) {
+	if p.Budgets != "" {
+		set = set.With(cell.SettingBudgets)
+	}
+	if p.TimeZone != "" {
+		set = set.With(cell.SettingTimeZone)
+	}
+	return set
+}
+
+// named returns the settings that p names.
+func (p PlanChange) named() cell.Settings { return p.Override | p.Inherit }
 
 func (p PlanChange) audit() string {
 	return joinWords(
@@ -59,6 +81,7 @@ func (c UpdateTenant) Given() cell.Settings {
 		cell.SettingBacklogBytesMax:        c.BacklogBytesMax != nil,
 		cell.SettingQuotas:                 c.Quotas != nil,
 		cell.SettingBudgets:                c.Budgets != nil,
+		cell.SettingTimeZone:               c.TimeZone != nil,
 	} {
 		if set {
 			given = given.With(cell.Setting(s))

@@ -32,9 +32,10 @@ type CreateTenant struct {
 	Rules placement.Rules
 	Terms cell.Terms
 
-	Quotas  cell.Quotas
-	Budgets cell.BudgetList
-	Plan    PlanChange
+	Quotas   cell.Quotas
+	Budgets  cell.BudgetList
+	TimeZone cell.TimeZone
+	Plan     PlanChange
 	// FirstUse is set if a submission creates the tenant, not an operator.
 	FirstUse FirstUse
 }
@@ -52,7 +53,7 @@ func (c CreateTenant) Policy() cell.TenantPolicy {
 		Limit: c.Limit, Credit: c.Credit,
 		RunningMax: c.RunningMax, Starts: c.Starts, BacklogJobsMax: c.BacklogJobsMax,
 		BacklogBytesMax: c.BacklogBytesMax,
-		Terms:           c.Terms, Quotas: c.Quotas, Budgets: c.Budgets,
+		Terms:           c.Terms, Quotas: c.Quotas, Budgets: c.Budgets, TimeZone: c.TimeZone,
 	}
 }
 
@@ -77,6 +78,7 @@ func (c *CreateTenant) fields(w *codec.Wire) {
 	codec.Text(w, 60, &c.Budgets)
 	codec.Text(w, 50, &c.FirstUse.Key)
 	codec.Number(w, 51, &c.FirstUse.TenantsMax)
+	codec.Text(w, 120, &c.TimeZone)
 }
 
 func (c CreateTenant) check() error {
@@ -92,8 +94,8 @@ func (c CreateTenant) check() error {
 }
 
 func (c CreateTenant) level() (int, string) {
-	if c.Budgets != "" || c.Plan.namesBudgets() {
-		return cell.Level6, "budgets"
+	if setting := level6Setting(level6Values(new(c.Policy())) | c.Plan.named()); setting != "" {
+		return cell.Level6, setting
 	}
 	if c.FirstUse != (FirstUse{}) {
 		return cell.Level6, "first use"
@@ -129,6 +131,7 @@ func (c CreateTenant) auditWith(form func(cell.TermInfo, int64) string) (string,
 		}
 	}
 	said = append(said, quoted("quotas", string(c.Quotas)), word("budgets", string(c.Budgets)))
+	said = append(said, word("time_zone", string(c.TimeZone)))
 	said = append(said, quoted("display_name", c.DisplayName), rulesDetail(c.Rules))
 	return string(c.Tenant), said
 }
@@ -153,9 +156,10 @@ type UpdateTenant struct {
 	Rules *placement.Rules // replaces all of them
 	Terms cell.TermChanges
 
-	Quotas  *cell.Quotas // replaces all of them
-	Budgets *cell.BudgetList
-	Plan    PlanChange
+	Quotas   *cell.Quotas // replaces all of them
+	Budgets  *cell.BudgetList
+	TimeZone *cell.TimeZone
+	Plan     PlanChange
 }
 
 // Type implements [Command].
@@ -180,6 +184,7 @@ func (c UpdateTenant) Onto(p cell.TenantPolicy) cell.TenantPolicy {
 	p.Terms = c.Terms.Onto(p.Terms)
 	set(&p.Quotas, c.Quotas)
 	set(&p.Budgets, c.Budgets)
+	set(&p.TimeZone, c.TimeZone)
 	return p
 }
 
@@ -206,6 +211,7 @@ func (c *UpdateTenant) fields(w *codec.Wire) {
 	codec.Optional(w, 21, &c.Quotas, codec.Text)
 	planField(w, 22, &c.Plan)
 	codec.Optional(w, 60, &c.Budgets, codec.Text)
+	codec.Optional(w, 120, &c.TimeZone, codec.Text)
 }
 
 func (c UpdateTenant) check() error {
@@ -226,8 +232,8 @@ func (c UpdateTenant) check() error {
 }
 
 func (c UpdateTenant) level() (int, string) {
-	if c.Budgets != nil || c.Plan.namesBudgets() {
-		return cell.Level6, "budgets"
+	if setting := level6Setting(c.Given() | c.Plan.named()); setting != "" {
+		return cell.Level6, setting
 	}
 	if c.Plan != (PlanChange{}) {
 		return cell.Level4, "plan"
@@ -271,6 +277,7 @@ func (c UpdateTenant) auditWith(form func(cell.TermInfo, int64) string) (string,
 	}
 	said = append(said, ifSet("quotas", (*string)(c.Quotas), quote))
 	said = append(said, ifSet("budgets", c.Budgets, cell.BudgetList.String))
+	said = append(said, ifSet("time_zone", c.TimeZone, name[cell.TimeZone]))
 	if c.Rules != nil {
 		said = append(said, "placement=set", rulesDetail(*c.Rules))
 	}

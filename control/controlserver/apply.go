@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,15 +57,18 @@ func (s *Server) applyObjects(ctx context.Context, a applyRequest) (manifest.Out
 	if slices.ContainsFunc(outcome.Commands, changesBudgets) {
 		r.budgets.divide(ctx) // before new tenants can submit
 	}
+	// Even after an error, since some entries may be committed.
+	return outcome, cmp.Or(err, r.configureCells(ctx, updates))
+}
+
+// configureCells sends each cell its changed policies, and waits for all of them.
+func (r *leadership) configureCells(ctx context.Context, updates map[cell.ID][]policyRef) error {
 	var all errgroup.Group
 	all.SetLimit(cellsConfiguredAtOnce)
-	for id, changes := range updates { // even after an error, since some entries may be committed
+	for id, changes := range updates {
 		all.Go(func() error { return r.link(id).configure(ctx, changes...) })
 	}
-	if behind := all.Wait(); err == nil {
-		err = behind
-	}
-	return outcome, err
+	return all.Wait()
 }
 
 func (s *Server) decide(
@@ -94,19 +98,22 @@ func (s *Server) decide(
 	return outcome, err
 }
 
-// checkZones validates the time zones of quotas. It is not in package manifest because the time
-// zone database is read from files.
+// checkZones validates the time zones of tenants and quotas. It is not in package manifest because
+// the time zone database is read from files.
 func checkZones(r manifest.Request) error {
-	name := cell.SettingQuotas.String()
+	quotas, zone := cell.SettingQuotas.String(), cell.SettingTimeZone.String()
 	for _, o := range r.Objects {
-		if text := o.Fields[name]; text != "" {
-			var p cell.TenantPolicy
-			_ = cell.SettingQuotas.Parse(name, text, &p) // Decide reports this error
-			if err := timezone.Check(name, p.Quotas); err != nil {
-				fault := &document.Fault{File: o.File, Line: o.Line}
-				fault.Problem = fmt.Sprintf("%.40s %.140s: %v", o.Kind, o.ID, err)
-				return &document.FaultsError{Faults: []*document.Fault{fault}}
-			}
+		if o.Fields[quotas] == "" && o.Fields[zone] == "" {
+			continue
+		}
+		var p cell.TenantPolicy
+		_ = cell.SettingQuotas.Parse(quotas, o.Fields[quotas], &p) // Decide reports these errors
+		_ = cell.SettingTimeZone.Parse(zone, o.Fields[zone], &p)
+		err := cmp.Or(timezone.Check(quotas, p.Quotas), timezone.CheckName(zone, string(p.TimeZone)))
+		if err != nil {
+			fault := &document.Fault{File: o.File, Line: o.Line}
+			fault.Problem = fmt.Sprintf("%.40s %.140s: %v", o.Kind, o.ID, err)
+			return &document.FaultsError{Faults: []*document.Fault{fault}}
 		}
 	}
 	return nil

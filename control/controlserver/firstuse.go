@@ -225,6 +225,9 @@ func (s *Server) findTenant(
 				"nothing was done; an operator can resolve this with: fairlead cluster recovery status", id),
 		})
 	}
+	if err := cell.CheckNewTenantID("tenant", id); err != nil && req.GetCreate() {
+		return nil, err
+	}
 	if !req.GetCreate() {
 		return nil, s.noTenant(id, k.Organization)
 	}

@@ -24,10 +24,16 @@ func (s *Server) checkFirstWork(
 	if err != nil {
 		return nil, err
 	}
-	resp, err := r.link(home).client.tenancy().CheckFirstWork(ctx,
-		&pb.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(t.Policy), Work: work})
+	resp, err := r.link(home).client.checkFirstWork(ctx, t.Policy, work)
 	if rejection.From(err).GetReason() == rejection.ReasonNotAllowed && s.needLevel(cell.Level6, "") != nil {
 		err = nil // the cell runs an earlier release, which does not know the call
 	}
 	return resp.GetResponse(), cellError(home, err)
+}
+
+func (c cellClient) checkFirstWork(
+	ctx context.Context, p cell.TenantPolicy, work *pb.FirstWork,
+) (*pb.CheckFirstWorkResponse, error) {
+	return c.tenancy().CheckFirstWork(ctx,
+		&pb.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(p), Work: work})
 }

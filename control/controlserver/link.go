@@ -25,6 +25,8 @@ type policyRef struct {
 const (
 	// policiesPerCall limits one call to what a cell accepts in one log entry.
 	policiesPerCall = 500
+	// scheduleBytesPerCall limits the plans' schedules in one call, for the same reason.
+	scheduleBytesPerCall = 96 << 10
 	// callTimeout limits one call to another agent. Several callers may wait for the same call, so
 	// none of them can cancel it.
 	callTimeout = 10 * time.Second
@@ -305,12 +307,21 @@ func (l *cellLink) sendChunks(
 			}
 		}
 	}
-	for chunk := range slices.Chunk(tenants, policiesPerCall) {
+	for chunk := range slices.Chunk(tenants, tenantsPerCall(tenants)) {
 		if _, err := configure(nil, chunk); err != nil {
 			return err
 		}
 	}
 	return rejected
+}
+
+// tenantsPerCall returns how many of the policies fit in one call with their plans' schedules.
+func tenantsPerCall(tenants []cell.TenantPolicy) int {
+	largest := 1
+	for i := range tenants {
+		largest = max(largest, len(tenants[i].PlanSchedules))
+	}
+	return min(policiesPerCall, scheduleBytesPerCall/largest)
 }
 
 // sendDraining tells the cell whether it is draining, if that has changed.

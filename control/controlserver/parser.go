@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -37,6 +38,12 @@ func (p *parser) organization(field string, to *cell.OrganizationID, s string) {
 	id, err := cell.ParseOrganizationID(field, s)
 	*to = id
 	p.keep(err)
+}
+
+func (p *parser) timeZone(to *cell.TimeZone, s string) {
+	zone, err := cell.ParseTimeZone("time_zone", s)
+	*to = zone
+	p.keep(cmp.Or(err, timezone.CheckName("time_zone", string(zone))))
 }
 
 func (p *parser) weight(to *cell.Weight, f float64) {

@@ -142,5 +142,6 @@ func planRowMessage(p state.Plan, members map[cell.PlanID]state.Members) *fairle
 		Settings:     p.Policy.Custom().With(cell.SettingWeight).Format(p.Policy),
 		Tenants:      int64(members[p.ID].Tenants), Organizations: int64(members[p.ID].Organizations),
 		CreateTime: wire.Time(p.Created), UpdateTime: wire.Time(p.Updated),
+		Schedules: scheduleIDs(p),
 	}
 }

@@ -185,6 +185,6 @@ func createCommand(p cell.TenantPolicy) command.CreateTenant {
 		Tenant: p.Tenant, Organization: p.Organization, Weight: p.Weight, Reservation: p.Reservation,
 		Limit: p.Limit, Credit: p.Credit, RunningMax: p.RunningMax, Starts: p.Starts,
 		BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax, Terms: p.Terms,
-		Quotas: p.Quotas,
+		Quotas: p.Quotas, TimeZone: p.TimeZone,
 	}
 }

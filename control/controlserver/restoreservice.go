@@ -139,6 +139,8 @@ func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationI
 	heard, _ := r.cellSeen(x.Lost)
 	x.Silence = s.instant().Sub(max(heard, r.began)) // silence counts only within this term
 	x.tenant, x.Known = v.Tenant(tenant)
+	plan, _ := v.Plan(x.tenant.Plan)
+	x.tenant.Policy.PlanSchedules = plan.Schedules
 	m, migrated := v.MigrationOf(tenant)
 	homes := v.Homes(tenant)
 	x.Created, x.Home, x.Moving = x.tenant.Created, homes[0].Cell, migrated && !m.Done()

@@ -78,6 +78,8 @@ func (s tenantService) createTenant(r *fairleadv1.CreateTenantRequest) (command.
 	}
 	var in parser
 	in.tenant("id", &c.Tenant, r.GetId())
+	in.keep(cell.CheckNewTenantID("id", c.Tenant))
+	in.timeZone(&c.TimeZone, r.GetTimeZone())
 	in.organization("organization", &c.Organization, r.GetOrganization())
 	if r.Weight != nil {
 		in.weight(&c.Weight, *r.Weight)
@@ -146,6 +148,7 @@ func (s tenantService) updateTenant(r *fairleadv1.UpdateTenantRequest) (command.
 		c.Quotas = new(in.quotas(r.GetQuotas().GetQuotas()))
 	}
 	c.Budgets = optional(r.Budgets, in.budgets)
+	c.TimeZone = optional(r.TimeZone, in.timeZone)
 	c.Plan = in.member(s.settings(), r.Plan, r.GetInherit(), c.Given())
 	return c, in.err
 }
@@ -252,7 +255,7 @@ func (s *Server) tenantMessage(t state.Tenant) *fairleadv1.Tenant {
 		Limit:            p.Limit.Float(), RunningMax: p.RunningMax, Terms: p.Terms.ByName(),
 		Pauses: pausesMessage(p.Pauses),
 		Quotas: p.Quotas.Texts(), Kind: policy.KindTenant, Plan: string(t.Plan),
-		MasterKey: p.DataKey.Master(), Budgets: string(p.Budgets),
+		MasterKey: p.DataKey.Master(), Budgets: string(p.Budgets), TimeZone: string(p.TimeZone),
 	}
 	m.Overrides, m.Inherited = valueSources(t.Membership, p)
 	if p.Credit != (cell.Credit{}) {

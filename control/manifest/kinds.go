@@ -167,6 +167,9 @@ func readTenant(in *input) (fields, func(*command.Declare)) {
 	}
 	m := readMember(in, cell.AllSettings)
 	m.Policy.Organization, m.Rules = cell.OrganizationID(parent), rules
+	if in.before == nil {
+		in.note(cell.CheckNewTenantID("id", cell.TenantID(in.id)))
+	}
 	in.note(m.Check())
 	return memberFields(m), func(c *command.Declare) { c.Tenants = append(c.Tenants, m) }
 }

@@ -145,6 +145,7 @@ func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, boo
 	if cluster, _ := v.Cluster(); cluster.FeatureLevel >= cell.Level6 {
 		t.Policy.Plan = t.Plan
 	}
+	t.Policy.PlanSchedules = v.schedulesOf(t.Plan)
 	for _, a := range v.Homes(tenant) {
 		if a.Cell == id && id != "" {
 			t.Policy.Groups = a.Groups

@@ -54,6 +54,7 @@ func (s *State) declare(index uint64, c command.Declare) Result {
 	d.declareCells(c)
 	d.declareBudgets(c)
 	d.declareMembers(c, d.declarePlans(c.Plans))
+	d.declarePlanSchedules(c.PlanSchedules)
 	d.checkParents(c.Plans)
 	d.checkTenantPrefixes(c.Organizations)
 	err := cmp.Or(
@@ -184,11 +185,11 @@ func (d *draft) setTenant(spec command.MemberSpec) error {
 }
 
 func (d *draft) saveTenant(old cell.TenantPolicy, t Tenant, c command.PlanChange) error {
-	p := &t.Policy
-	if err := cmp.Or(d.enroll(&t.Membership, p, c, 0), d.findParent(p.Organization)); err != nil {
+	p, oldPlan := &t.Policy, t.Plan
+	if err := cmp.Or(d.enrollTenant(&t, c, 0), d.findParent(p.Organization)); err != nil {
 		return err
 	}
-	if *p != old {
+	if *p != old || t.Plan != oldPlan && d.schedulesOf(oldPlan) != "" {
 		d.Tenants, d.parents[p.Organization] = append(d.Tenants, t.ID()), true
 	}
 	if old.Tenant == "" || p.Terms != old.Terms || p.Organization != old.Organization {

@@ -16,12 +16,15 @@ const PlansMax = 1_000
 type Plan struct {
 	command.PlanSpec
 	Created, Updated cell.Instant
+	// Schedules is the only copy of the definitions: the rows of tenants do not have them.
+	Schedules cell.PlanSchedules
 }
 
 func (p *Plan) fields(w *codec.Wire) {
 	w.Part(1, func() { p.Fields(w) })
 	codec.Number(w, 2, &p.Created)
 	codec.Number(w, 3, &p.Updated)
+	codec.Text(w, 120, &p.Schedules)
 }
 
 // Membership records the source of a tenant's or an organization's settings. Rows hold the

@@ -18,6 +18,7 @@ type tenantRow struct {
 	epoch            cell.Epoch
 	groups           uint64
 	created, updated cell.Instant
+	planJoined       cell.Instant
 	displayName      string
 	dataKey          cell.DataKey
 }
@@ -35,7 +36,7 @@ func (r *tenantRow) tenant() Tenant {
 	}
 	p := &t.Policy
 	p.Tenant, p.Organization, p.DataKey = r.id, r.organization, r.dataKey
-	p.Epoch, p.Groups = r.epoch, r.groups
+	p.Epoch, p.Groups, p.PlanJoined = r.epoch, r.groups, r.planJoined
 	if r.rules != nil {
 		t.Rules = *r.rules
 	}
@@ -48,8 +49,9 @@ func (s *State) storeTenant(t Tenant) {
 	row := tenantRow{
 		id: p.Tenant, organization: p.Organization, epoch: p.Epoch, groups: p.Groups,
 		created: t.Created, updated: t.Updated, displayName: t.DisplayName, dataKey: p.DataKey,
+		planJoined: p.PlanJoined,
 	}
-	p.Tenant, p.Organization, p.DataKey, p.Epoch, p.Groups = "", "", "", 0, 0
+	p.Tenant, p.Organization, p.DataKey, p.Epoch, p.Groups, p.PlanJoined = "", "", "", 0, 0, 0
 	row.values = s.values.of(tenantValues{*p, t.Membership})
 	if r := &t.Rules; len(r.Require) > 0 || r.Apart != "" || r.ComputeMin != 0 || r.Cell != "" {
 		row.rules = new(*r)

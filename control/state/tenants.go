@@ -15,7 +15,8 @@ import (
 
 // Tenant is a tenant's record.
 type Tenant struct {
-	// Policy is the part that cells need, including the id.
+	// Policy is the part that cells need, including the id. It lacks the plan's schedules, which
+	// [View.PolicyIn] adds.
 	Policy      cell.TenantPolicy
 	DisplayName string
 	Created     cell.Instant
@@ -49,6 +50,8 @@ func (t *Tenant) fields(w *codec.Wire) {
 	codec.Text(w, 40, &t.Policy.DataKey)
 	codec.Text(w, 50, &t.Policy.QuotaResets)
 	codec.Text(w, 60, &t.Policy.Budgets)
+	codec.Text(w, 120, &t.Policy.TimeZone)
+	codec.Number(w, 122, &t.Policy.PlanJoined)
 }
 
 // ID returns the tenant's id.
@@ -100,7 +103,7 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		Rules: c.Rules,
 	}
 	t.Policy.Epoch = s.firstEpoch()
-	if err := s.enroll(&t.Membership, &t.Policy, c.Plan, 0); err != nil {
+	if err := s.enrollTenant(&t, c.Plan, 0); err != nil {
 		return Result{Refused: err}
 	}
 	if old, ok := s.View().Tenant(c.Tenant); ok {
@@ -109,6 +112,7 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		// log's clock is rejected, which is safe. Placement and pauses since creation are ignored.
 		t.Policy.Epoch, t.Policy.Groups, t.Policy.Pauses = old.Policy.Epoch, old.Policy.Groups, old.Policy.Pauses
 		t.Policy.DataKey, t.Policy.QuotaResets = old.Policy.DataKey, old.Policy.QuotaResets
+		t.Policy.PlanJoined = old.Policy.PlanJoined
 		if t.Created, t.Updated = old.Created, old.Updated; t.Equal(old) && c.Time == old.Created {
 			return Result{Tenant: old, Repeated: true}
 		}
@@ -152,7 +156,7 @@ func (s *State) updateTenant(c command.UpdateTenant) Result {
 		t.DisplayName = *c.DisplayName
 	}
 	set(&t.Rules, c.Rules)
-	if err := s.enroll(&t.Membership, &t.Policy, c.Plan, c.Given()); err != nil {
+	if err := s.enrollTenant(&t, c.Plan, c.Given()); err != nil {
 		return Result{Refused: err}
 	}
 	if err := s.fits(old.Policy, t.Policy, c.Capacity); err != nil {

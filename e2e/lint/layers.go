@@ -71,6 +71,10 @@ func Layers() []Layer {
 			{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
 			{Path: "proto/webhook", Kind: Wire},
 			{Path: "proto/timezone", Kind: Wire, May: []string{"cell"}},
+			{
+				Path: "proto/schedulespec", Kind: Wire,
+				May: []string{"cell", "cell/schedule", pb, "proto/timezone", "proto/wire"},
+			},
 			{Path: rejection, Kind: Wire, May: []string{"cell", pb}},
 		},
 		cellLayers(), engineLayers(), serverLayers(), placementLayers(),
@@ -223,7 +227,7 @@ func serverLayers() []Layer {
 			May: []string{
 				"cell", "cell/admit", "cell/cellserver", "cell/cellserver/internal/convert",
 				"cell/cellserver/internal/fairqueue", "cell/engine", "cell/leader", "cell/replica",
-				"cell/schedule", "cell/shed", pb, rpc, rejection, "proto/timezone", "proto/wire",
+				"cell/schedule", "cell/shed", pb, rpc, rejection, "proto/schedulespec", "proto/wire",
 			},
 		},
 		{
@@ -331,7 +335,7 @@ func controlLayers() []Layer {
 				"cell/budget", "cell/text/document", "cell/policy", "control/manifest", "control/orgshare",
 				"control/command", "control/state", "control/reconcile", "control/consensus", pb, rpc, rejection,
 				"cell/cause", "cell/history/costing", "cell/history/hours", "control/contract", "control/quote",
-				"proto/timezone", "proto/wire",
+				"cell/schedule", "proto/schedulespec", "proto/timezone", "proto/wire",
 			},
 		},
 	}

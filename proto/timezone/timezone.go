@@ -61,13 +61,20 @@ func FindStored(name string) *time.Location {
 // Check returns a *[cell.FieldError] when a quota names a zone that does not exist.
 func Check(field string, quotas cell.Quotas) error {
 	for _, q := range quotas.List() {
-		if Find(q.Zone) == nil {
-			return &cell.FieldError{
-				Field: field + ".zone", Problem: fmt.Sprintf("is %q, which is not a time zone",
-					q.Zone),
-				Remedy: "use an IANA time zone name, such as Europe/Berlin or UTC",
-			}
+		if err := CheckName(field+".zone", q.Zone); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// CheckName returns a *[cell.FieldError] if [Find] does not know the name.
+func CheckName(field, name string) error {
+	if Find(name) != nil {
+		return nil
+	}
+	return &cell.FieldError{
+		Field: field, Problem: fmt.Sprintf("is %.60q, which is not a time zone", name),
+		Remedy: "use an IANA time zone name, such as Europe/Berlin or UTC",
+	}
 }

@@ -299,6 +299,15 @@ var procedures = map[string]Procedure{
 		ServedBy: Control, Scope: admin, StreamsBody: true,
 	},
 
+	// As with a tenant's schedules, operators may read, pause and resume those of a plan.
+	rpc.PlanServiceCreatePlanScheduleProcedure: forAdmins,
+	rpc.PlanServiceUpdatePlanScheduleProcedure: forAdmins,
+	rpc.PlanServiceDeletePlanScheduleProcedure: forAdmins,
+	rpc.PlanServiceGetPlanScheduleProcedure:    forOperators,
+	rpc.PlanServiceListPlanSchedulesProcedure:  forOperators,
+	rpc.PlanServicePausePlanScheduleProcedure:  forOperators,
+	rpc.PlanServiceResumePlanScheduleProcedure: forOperators,
+
 	rpc.KeyServiceCreateKeyProcedure: forAdmins,
 	rpc.KeyServiceListKeysProcedure:  forAdmins,
 	rpc.KeyServiceRevokeKeyProcedure: forAdmins,

@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/schedule"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
 const (
@@ -158,7 +159,7 @@ func (s *Service) checkCanCreate(v replica.View, n scheduleRef, lane cell.Lane) 
 
 // setSpec validates a spec and assigns it to x.
 func (s *Service) setSpec(x *storedSchedule, now cell.Instant, spec *fairleadv1.ScheduleSpec) error {
-	rule, err := ruleOf(spec, x.created)
+	rule, err := schedulespec.Rule(spec, x.created)
 	if err = cmp.Or(err, checkTemplate(spec.GetJob())); err != nil {
 		return convert.Under("spec.", err)
 	}
@@ -302,7 +303,7 @@ func (s *Service) CheckFirstSchedule(
 	x := &storedSchedule{created: now}
 	x.id, x.lane.Tenant, x.Paused = req.GetId(), c.Tenant(), req.GetPaused()
 	x.spec, x.updated, x.generation = spec, now, 1
-	x.Rule, err = ruleOf(spec, now)
+	x.Rule, err = schedulespec.Rule(spec, now)
 	err = cmp.Or(cell.CheckID("id", x.id), convert.Under("spec.", cmp.Or(err, checkTemplate(spec.GetJob()))))
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -241,7 +242,7 @@ func (s *Service) UpdateSchedule(
 		if err := cmp.Or(s.setSpec(x, now, is), s.replica.CheckDisk()); err != nil {
 			return nil, err
 		}
-		retimed := !proto.Equal(calendarOf(was), calendarOf(is))
+		retimed := !schedulespec.SameTimes(was, is)
 		if retimed {
 			if err := x.Upcoming(now); err != nil {
 				return nil, convert.Under("spec.", err)
@@ -266,14 +267,6 @@ func (s *Service) UpdateSchedule(
 		return nil, err
 	}
 	return &fairleadv1.UpdateScheduleResponse{Schedule: x.message(timesShown)}, nil
-}
-
-// calendarOf returns the fields of a spec that its fire times depend on.
-func calendarOf(spec *fairleadv1.ScheduleSpec) *fairleadv1.ScheduleSpec {
-	return &fairleadv1.ScheduleSpec{
-		Cron: spec.GetCron(), TimeZone: cmp.Or(spec.GetTimeZone(), "UTC"), At: spec.GetAt(),
-		StartTime: spec.GetStartTime(), EndTime: spec.GetEndTime(),
-	}
 }
 
 // DeleteSchedule removes a schedule.

@@ -14,7 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/schedule"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/timezone"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -53,79 +53,6 @@ type storedSchedule struct {
 	tenantPaused bool
 }
 
-// The API and package schedule use the same numbers for policies and kinds, which a test checks.
-
-// ruleOf returns the rule of a spec, or a *cell.FieldError that names a field of the spec.
-func ruleOf(spec *fairleadv1.ScheduleSpec, created cell.Instant) (schedule.Rule, error) {
-	return ruleIn(timezone.Find(spec.GetTimeZone()), spec, created)
-}
-
-// ruleIn is ruleOf with the spec's time zone, which is nil if it is unknown.
-func ruleIn(
-	zone *time.Location, spec *fairleadv1.ScheduleSpec, created cell.Instant,
-) (schedule.Rule, error) {
-	at, badAt := wire.ParseTime("at", spec.GetAt())
-	start, badStart := wire.ParseTime("start_time", spec.GetStartTime())
-	end, badEnd := wire.ParseTime("end_time", spec.GetEndTime())
-	window, badWindow := wire.ParseDuration("catch_up_window", spec.GetCatchUpWindow())
-	spread, badSpread := wire.ParseDuration("spread", spec.GetSpread())
-	if err := cmp.Or(badAt, badStart, badEnd, badWindow, badSpread, checkPolicies(spec)); err != nil {
-		return schedule.Rule{}, err
-	}
-	if zone == nil {
-		return schedule.Rule{}, &cell.FieldError{
-			Field: "time_zone", Problem: fmt.Sprintf("is %.60q, which is not a time zone",
-				spec.GetTimeZone()),
-			Remedy: "use an IANA time zone name, such as Europe/Berlin or UTC",
-		}
-	}
-	calendar, err := schedule.NewCalendar(schedule.Times{
-		Cron: spec.GetCron(), Zone: zone, At: at, Start: start, End: end, Created: created,
-	})
-	if err != nil {
-		return schedule.Rule{}, err
-	}
-	r := schedule.Rule{
-		Calendar: calendar, Window: cmp.Or(window, schedule.WindowDefault), Spread: spread,
-		Overlap: cmp.Or(schedule.Overlap(spec.GetOverlap()), schedule.OverlapSkip),
-		CatchUp: cmp.Or(schedule.CatchUp(spec.GetCatchUp()), schedule.CatchUpOne),
-	}
-	return r, r.Check()
-}
-
-// CheckScheduleTimes returns the first n fire times of a spec that starts now, or a
-// *[cell.FieldError]. It does not validate the job.
-func CheckScheduleTimes(spec *fairleadv1.ScheduleSpec, now time.Time, n int) ([]time.Time, error) {
-	rule, err := ruleOf(spec, cell.InstantOf(now))
-	if err == nil {
-		err = rule.Upcoming(cell.InstantOf(now))
-	}
-	if err != nil {
-		return nil, err
-	}
-	s := schedule.Schedule{Rule: rule}
-	s.Begin(cell.InstantOf(now))
-	var times []time.Time
-	for _, t := range s.NextTimes(n) {
-		times = append(times, t.Time())
-	}
-	return times, nil
-}
-
-func checkPolicies(spec *fairleadv1.ScheduleSpec) error {
-	if o := spec.GetOverlap(); o < 0 || o > fairleadv1.Overlap_OVERLAP_CANCEL {
-		return &cell.FieldError{
-			Field: "overlap", Problem: fmt.Sprintf("is %d", o), Remedy: "use skip, queue, allow or cancel",
-		}
-	}
-	if c := spec.GetCatchUp(); c < 0 || c > fairleadv1.CatchUp_CATCH_UP_ALL {
-		return &cell.FieldError{
-			Field: "catch_up", Problem: fmt.Sprintf("is %d", c), Remedy: "use none, one or all",
-		}
-	}
-	return nil
-}
-
 func decodeSchedule(o scheduleObject) *storedSchedule {
 	m := &fairleadv1.StoredSchedule{}
 	if err := proto.Unmarshal(o.data, m); err != nil {
@@ -135,7 +62,7 @@ func decodeSchedule(o scheduleObject) *storedSchedule {
 		scheduleObject: o, spec: m.GetSpec(), generation: m.GetGeneration(),
 		created: cell.Instant(m.GetCreated()), updated: cell.Instant(m.GetUpdated()),
 	}
-	x.Rule, x.fault = ruleIn(timezone.FindStored(x.spec.GetTimeZone()), x.spec, x.created)
+	x.Rule, x.fault = schedulespec.StoredRule(x.spec, x.created)
 	x.State = schedule.State{
 		Paused: m.GetPaused(), Next: cell.Instant(m.GetNext()), Offset: time.Duration(m.GetOffset()),
 		Behind: cell.Instant(m.GetBehind()), Waiting: cell.Instant(m.GetWaiting()),

@@ -8,16 +8,17 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/schedule"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
 func TestStoredScheduleWithAPathAsZoneStillFires(t *testing.T) {
 	now := cell.InstantOf(time.Date(2026, time.July, 1, 0, 0, 0, 0, time.UTC))
 	spec := &pb.ScheduleSpec{Cron: "0 3 * * *", TimeZone: "Europe/Berlin"}
 	old := &storedSchedule{spec: spec, created: now}
-	old.Rule, _ = ruleOf(spec, now)
+	old.Rule, _ = schedulespec.Rule(spec, now)
 	old.Begin(now)
 	spec.TimeZone = "Europe//Berlin"
-	if _, err := ruleOf(spec, now); err == nil {
+	if _, err := schedulespec.Rule(spec, now); err == nil {
 		t.Error("a new schedule may use the path")
 	}
 	x := decodeSchedule(scheduleObject{data: old.change(now).Object.Data})
@@ -32,7 +33,7 @@ func TestStoredScheduleWithAPathAsZoneStillFires(t *testing.T) {
 func FuzzStoredSchedule(f *testing.F) {
 	now := cell.InstantOf(time.Unix(1_800_000_000, 0))
 	seed := &storedSchedule{spec: cronSpec("@every 1h", 0), created: now}
-	seed.Rule, _ = ruleOf(seed.spec, now)
+	seed.Rule, _ = schedulespec.Rule(seed.spec, now)
 	seed.Begin(now.Add(-time.Hour))
 	seed.Start(schedule.Firing{Time: seed.Next, Kind: schedule.KindScheduled}, cell.JobID{1})
 	f.Add(seed.change(now).Object.Data)

@@ -145,7 +145,9 @@ type Tenant struct {
 	// The id of the master key that wraps its data key; empty if its payloads are not encrypted.
 	MasterKey string `protobuf:"bytes,80,opt,name=master_key,json=masterKey,proto3" json:"master_key,omitempty"`
 	// The budgets that its jobs may name, such as "sms,orders-db", or "none". Empty allows all.
-	Budgets       string `protobuf:"bytes,60,opt,name=budgets,proto3" json:"budgets,omitempty"`
+	Budgets string `protobuf:"bytes,60,opt,name=budgets,proto3" json:"budgets,omitempty"`
+	// The IANA time zone in which the schedules of its plan fire; empty for each schedule's own.
+	TimeZone      string `protobuf:"bytes,120,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -358,6 +360,13 @@ func (x *Tenant) GetMasterKey() string {
 func (x *Tenant) GetBudgets() string {
 	if x != nil {
 		return x.Budgets
+	}
+	return ""
+}
+
+func (x *Tenant) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
 	}
 	return ""
 }
@@ -697,6 +706,7 @@ type CreateTenantRequest struct {
 	Overrides []string `protobuf:"bytes,17,rep,name=overrides,proto3" json:"overrides,omitempty"`
 	// See Tenant.
 	Budgets       string `protobuf:"bytes,60,opt,name=budgets,proto3" json:"budgets,omitempty"`
+	TimeZone      string `protobuf:"bytes,120,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -853,6 +863,13 @@ func (x *CreateTenantRequest) GetOverrides() []string {
 func (x *CreateTenantRequest) GetBudgets() string {
 	if x != nil {
 		return x.Budgets
+	}
+	return ""
+}
+
+func (x *CreateTenantRequest) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
 	}
 	return ""
 }
@@ -1157,7 +1174,9 @@ type UpdateTenantRequest struct {
 	// Settings whose overrides are removed, such as "limit", or "all".
 	Inherit []string `protobuf:"bytes,17,rep,name=inherit,proto3" json:"inherit,omitempty"`
 	// Replaces the list in Tenant; "all" removes the restriction.
-	Budgets       *string `protobuf:"bytes,60,opt,name=budgets,proto3,oneof" json:"budgets,omitempty"`
+	Budgets *string `protobuf:"bytes,60,opt,name=budgets,proto3,oneof" json:"budgets,omitempty"`
+	// See Tenant. An empty value or "none" removes the time zone.
+	TimeZone      *string `protobuf:"bytes,120,opt,name=time_zone,json=timeZone,proto3,oneof" json:"time_zone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1314,6 +1333,13 @@ func (x *UpdateTenantRequest) GetInherit() []string {
 func (x *UpdateTenantRequest) GetBudgets() string {
 	if x != nil && x.Budgets != nil {
 		return *x.Budgets
+	}
+	return ""
+}
+
+func (x *UpdateTenantRequest) GetTimeZone() string {
+	if x != nil && x.TimeZone != nil {
+		return *x.TimeZone
 	}
 	return ""
 }
@@ -3493,7 +3519,7 @@ var File_fairlead_v1_admin_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x17fairlead/v1/admin.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc1\t\n" +
+	"\x17fairlead/v1/admin.proto\x12\vfairlead.v1\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xde\t\n" +
 	"\x06Tenant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x16\n" +
@@ -3525,7 +3551,8 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x04kind\x18\x18 \x01(\tR\x04kind\x12\x1d\n" +
 	"\n" +
 	"master_key\x18P \x01(\tR\tmasterKey\x12\x18\n" +
-	"\abudgets\x18< \x01(\tR\abudgets\x1a8\n" +
+	"\abudgets\x18< \x01(\tR\abudgets\x12\x1b\n" +
+	"\ttime_zone\x18x \x01(\tR\btimeZone\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3559,7 +3586,7 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x05extra\x18\x03 \x01(\x01R\x05extra\"L\n" +
 	"\tStartRate\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12+\n" +
-	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03per\"\x80\x06\n" +
+	"\x03per\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x03per\"\x9d\x06\n" +
 	"\x13CreateTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fdisplay_name\x18\x02 \x01(\tR\vdisplayName\x12\x1b\n" +
@@ -3580,7 +3607,8 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x06quotas\x18\x0f \x03(\tR\x06quotas\x12\x12\n" +
 	"\x04plan\x18\x10 \x01(\tR\x04plan\x12\x1c\n" +
 	"\toverrides\x18\x11 \x03(\tR\toverrides\x12\x18\n" +
-	"\abudgets\x18< \x01(\tR\abudgets\x1a8\n" +
+	"\abudgets\x18< \x01(\tR\abudgets\x12\x1b\n" +
+	"\ttime_zone\x18x \x01(\tR\btimeZone\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3601,7 +3629,7 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x04plan\x18\x04 \x01(\tR\x04plan\"l\n" +
 	"\x13ListTenantsResponse\x12-\n" +
 	"\atenants\x18\x01 \x03(\v2\x13.fairlead.v1.TenantR\atenants\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xf4\a\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa4\b\n" +
 	"\x13UpdateTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\fdisplay_name\x18\x02 \x01(\tH\x00R\vdisplayName\x88\x01\x01\x12\x1b\n" +
@@ -3623,7 +3651,8 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x04plan\x18\x10 \x01(\tH\tR\x04plan\x88\x01\x01\x12\x18\n" +
 	"\ainherit\x18\x11 \x03(\tR\ainherit\x12\x1d\n" +
 	"\abudgets\x18< \x01(\tH\n" +
-	"R\abudgets\x88\x01\x01\x1a8\n" +
+	"R\abudgets\x88\x01\x01\x12 \n" +
+	"\ttime_zone\x18x \x01(\tH\vR\btimeZone\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -3639,7 +3668,9 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\f_running_maxB\a\n" +
 	"\x05_planB\n" +
 	"\n" +
-	"\b_budgets\"C\n" +
+	"\b_budgetsB\f\n" +
+	"\n" +
+	"_time_zone\"C\n" +
 	"\x14UpdateTenantResponse\x12+\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"\x84\x01\n" +
 	"\x12PauseTenantRequest\x12\x0e\n" +

@@ -4773,7 +4773,13 @@ type TenantPromise struct {
 	// When its quotas were last reset, as in cell.QuotaResets.
 	QuotaResets string `protobuf:"bytes,50,opt,name=quota_resets,json=quotaResets,proto3" json:"quota_resets,omitempty"`
 	// The tenant's plan; empty for none, and below feature level 6.
-	Plan          string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
+	Plan string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
+	// See Tenant.
+	TimeZone string `protobuf:"bytes,120,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
+	// The schedules of its plan, as an encoded StoredPlanSchedules; empty for none.
+	PlanSchedules []byte `protobuf:"bytes,121,opt,name=plan_schedules,json=planSchedules,proto3" json:"plan_schedules,omitempty"`
+	// When it joined a plan that already had schedules, in nanoseconds since 1970.
+	PlanJoined    int64 `protobuf:"varint,122,opt,name=plan_joined,json=planJoined,proto3" json:"plan_joined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4967,6 +4973,27 @@ func (x *TenantPromise) GetPlan() string {
 		return x.Plan
 	}
 	return ""
+}
+
+func (x *TenantPromise) GetTimeZone() string {
+	if x != nil {
+		return x.TimeZone
+	}
+	return ""
+}
+
+func (x *TenantPromise) GetPlanSchedules() []byte {
+	if x != nil {
+		return x.PlanSchedules
+	}
+	return nil
+}
+
+func (x *TenantPromise) GetPlanJoined() int64 {
+	if x != nil {
+		return x.PlanJoined
+	}
+	return 0
 }
 
 // MeasureDemandRequest is the request for TenancyService.MeasureDemand.
@@ -6170,7 +6197,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\aoverrun\x18\x04 \x01(\x03R\aoverrun\x126\n" +
 	"\x06wanted\x18\x05 \x01(\v2\x1e.fairlead.v1.OrganizationShareR\x06wanted\x121\n" +
 	"\x14reserved_interactive\x18\x06 \x01(\x03R\x13reservedInteractive\x12%\n" +
-	"\x0ereserved_batch\x18\a \x01(\x03R\rreservedBatch\"\xf4\x06\n" +
+	"\x0ereserved_batch\x18\a \x01(\x03R\rreservedBatch\"\xd9\a\n" +
 	"\rTenantPromise\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\"\n" +
 	"\forganization\x18\x02 \x01(\tR\forganization\x12\x16\n" +
@@ -6199,7 +6226,11 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\abudgets\x18< \x01(\tR\abudgets\x12\x19\n" +
 	"\bdata_key\x18P \x01(\tR\adataKey\x12!\n" +
 	"\fquota_resets\x182 \x01(\tR\vquotaResets\x12\x13\n" +
-	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\x1a8\n" +
+	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\x12\x1b\n" +
+	"\ttime_zone\x18x \x01(\tR\btimeZone\x12%\n" +
+	"\x0eplan_schedules\x18y \x01(\fR\rplanSchedules\x12\x1f\n" +
+	"\vplan_joined\x18z \x01(\x03R\n" +
+	"planJoined\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

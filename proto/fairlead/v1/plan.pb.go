@@ -41,6 +41,8 @@ type Plan struct {
 	Organizations int64                  `protobuf:"varint,8,opt,name=organizations,proto3" json:"organizations,omitempty"`
 	CreateTime    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
 	UpdateTime    *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=update_time,json=updateTime,proto3" json:"update_time,omitempty"`
+	// The ids of the plan's schedules.
+	Schedules     []string `protobuf:"bytes,120,rep,name=schedules,proto3" json:"schedules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -141,6 +143,13 @@ func (x *Plan) GetCreateTime() *timestamppb.Timestamp {
 func (x *Plan) GetUpdateTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.UpdateTime
+	}
+	return nil
+}
+
+func (x *Plan) GetSchedules() []string {
+	if x != nil {
+		return x.Schedules
 	}
 	return nil
 }
@@ -1154,11 +1163,785 @@ func (x *PolicyGroup) GetTenants() []string {
 	return nil
 }
 
+// CreatePlanScheduleRequest is the request for PlanService.CreatePlanSchedule. The fields are as in
+// CreateScheduleRequest.
+type CreatePlanScheduleRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Plan  string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	// At most 100 bytes. A plan has at most 16 schedules, of 8 KiB together.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// time_zone applies to tenants without their own. spread defaults to 5 minutes, and each tenant
+	// has a fixed offset within it.
+	Spec           *ScheduleSpec `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Paused         bool          `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	DryRun         bool          `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	UpdateExisting bool          `protobuf:"varint,6,opt,name=update_existing,json=updateExisting,proto3" json:"update_existing,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *CreatePlanScheduleRequest) Reset() {
+	*x = CreatePlanScheduleRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreatePlanScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreatePlanScheduleRequest) ProtoMessage() {}
+
+func (x *CreatePlanScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreatePlanScheduleRequest.ProtoReflect.Descriptor instead.
+func (*CreatePlanScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *CreatePlanScheduleRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *CreatePlanScheduleRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *CreatePlanScheduleRequest) GetSpec() *ScheduleSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *CreatePlanScheduleRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *CreatePlanScheduleRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *CreatePlanScheduleRequest) GetUpdateExisting() bool {
+	if x != nil {
+		return x.UpdateExisting
+	}
+	return false
+}
+
+// CreatePlanScheduleResponse is the response of PlanService.CreatePlanSchedule. The fields are as
+// in CreateScheduleResponse.
+type CreatePlanScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Duplicate     bool                   `protobuf:"varint,2,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Updated       bool                   `protobuf:"varint,3,opt,name=updated,proto3" json:"updated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreatePlanScheduleResponse) Reset() {
+	*x = CreatePlanScheduleResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreatePlanScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreatePlanScheduleResponse) ProtoMessage() {}
+
+func (x *CreatePlanScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreatePlanScheduleResponse.ProtoReflect.Descriptor instead.
+func (*CreatePlanScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *CreatePlanScheduleResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *CreatePlanScheduleResponse) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
+}
+
+func (x *CreatePlanScheduleResponse) GetUpdated() bool {
+	if x != nil {
+		return x.Updated
+	}
+	return false
+}
+
+// ListPlanSchedulesRequest is the request for PlanService.ListPlanSchedules.
+type ListPlanSchedulesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only this plan's schedules. If empty, all.
+	Plan string `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	// 1 to 500. The default is 100.
+	PageSize      int32  `protobuf:"varint,2,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken     string `protobuf:"bytes,3,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListPlanSchedulesRequest) Reset() {
+	*x = ListPlanSchedulesRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListPlanSchedulesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListPlanSchedulesRequest) ProtoMessage() {}
+
+func (x *ListPlanSchedulesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListPlanSchedulesRequest.ProtoReflect.Descriptor instead.
+func (*ListPlanSchedulesRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ListPlanSchedulesRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *ListPlanSchedulesRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListPlanSchedulesRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// ListPlanSchedulesResponse is the response of PlanService.ListPlanSchedules.
+type ListPlanSchedulesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedules     []*Schedule            `protobuf:"bytes,1,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListPlanSchedulesResponse) Reset() {
+	*x = ListPlanSchedulesResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListPlanSchedulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListPlanSchedulesResponse) ProtoMessage() {}
+
+func (x *ListPlanSchedulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListPlanSchedulesResponse.ProtoReflect.Descriptor instead.
+func (*ListPlanSchedulesResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ListPlanSchedulesResponse) GetSchedules() []*Schedule {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
+func (x *ListPlanSchedulesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+// UpdatePlanScheduleRequest is the request for PlanService.UpdatePlanSchedule. The fields are as in
+// UpdateScheduleRequest.
+type UpdatePlanScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Plan          string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	Spec          *ScheduleSpec          `protobuf:"bytes,3,opt,name=spec,proto3" json:"spec,omitempty"`
+	Generation    int64                  `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdatePlanScheduleRequest) Reset() {
+	*x = UpdatePlanScheduleRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdatePlanScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdatePlanScheduleRequest) ProtoMessage() {}
+
+func (x *UpdatePlanScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdatePlanScheduleRequest.ProtoReflect.Descriptor instead.
+func (*UpdatePlanScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *UpdatePlanScheduleRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *UpdatePlanScheduleRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UpdatePlanScheduleRequest) GetSpec() *ScheduleSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *UpdatePlanScheduleRequest) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *UpdatePlanScheduleRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// UpdatePlanScheduleResponse is the response of PlanService.UpdatePlanSchedule.
+type UpdatePlanScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdatePlanScheduleResponse) Reset() {
+	*x = UpdatePlanScheduleResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdatePlanScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdatePlanScheduleResponse) ProtoMessage() {}
+
+func (x *UpdatePlanScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdatePlanScheduleResponse.ProtoReflect.Descriptor instead.
+func (*UpdatePlanScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *UpdatePlanScheduleResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// GetPlanScheduleRequest is the request for PlanService.GetPlanSchedule.
+type GetPlanScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Plan          string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPlanScheduleRequest) Reset() {
+	*x = GetPlanScheduleRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPlanScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPlanScheduleRequest) ProtoMessage() {}
+
+func (x *GetPlanScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPlanScheduleRequest.ProtoReflect.Descriptor instead.
+func (*GetPlanScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *GetPlanScheduleRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *GetPlanScheduleRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// GetPlanScheduleResponse is the response of PlanService.GetPlanSchedule.
+type GetPlanScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetPlanScheduleResponse) Reset() {
+	*x = GetPlanScheduleResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetPlanScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetPlanScheduleResponse) ProtoMessage() {}
+
+func (x *GetPlanScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetPlanScheduleResponse.ProtoReflect.Descriptor instead.
+func (*GetPlanScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *GetPlanScheduleResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// PausePlanScheduleRequest is the request for PlanService.PausePlanSchedule.
+type PausePlanScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Plan          string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PausePlanScheduleRequest) Reset() {
+	*x = PausePlanScheduleRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PausePlanScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PausePlanScheduleRequest) ProtoMessage() {}
+
+func (x *PausePlanScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PausePlanScheduleRequest.ProtoReflect.Descriptor instead.
+func (*PausePlanScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *PausePlanScheduleRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *PausePlanScheduleRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// PausePlanScheduleResponse is the response of PlanService.PausePlanSchedule.
+type PausePlanScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PausePlanScheduleResponse) Reset() {
+	*x = PausePlanScheduleResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PausePlanScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PausePlanScheduleResponse) ProtoMessage() {}
+
+func (x *PausePlanScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PausePlanScheduleResponse.ProtoReflect.Descriptor instead.
+func (*PausePlanScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *PausePlanScheduleResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// ResumePlanScheduleRequest is the request for PlanService.ResumePlanSchedule.
+type ResumePlanScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Plan          string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumePlanScheduleRequest) Reset() {
+	*x = ResumePlanScheduleRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumePlanScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumePlanScheduleRequest) ProtoMessage() {}
+
+func (x *ResumePlanScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumePlanScheduleRequest.ProtoReflect.Descriptor instead.
+func (*ResumePlanScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ResumePlanScheduleRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *ResumePlanScheduleRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// ResumePlanScheduleResponse is the response of PlanService.ResumePlanSchedule.
+type ResumePlanScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Schedule      *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumePlanScheduleResponse) Reset() {
+	*x = ResumePlanScheduleResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumePlanScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumePlanScheduleResponse) ProtoMessage() {}
+
+func (x *ResumePlanScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumePlanScheduleResponse.ProtoReflect.Descriptor instead.
+func (*ResumePlanScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ResumePlanScheduleResponse) GetSchedule() *Schedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+// DeletePlanScheduleRequest is the request for PlanService.DeletePlanSchedule.
+type DeletePlanScheduleRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Plan          string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletePlanScheduleRequest) Reset() {
+	*x = DeletePlanScheduleRequest{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletePlanScheduleRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletePlanScheduleRequest) ProtoMessage() {}
+
+func (x *DeletePlanScheduleRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletePlanScheduleRequest.ProtoReflect.Descriptor instead.
+func (*DeletePlanScheduleRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *DeletePlanScheduleRequest) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *DeletePlanScheduleRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// DeletePlanScheduleResponse is the response of PlanService.DeletePlanSchedule.
+type DeletePlanScheduleResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletePlanScheduleResponse) Reset() {
+	*x = DeletePlanScheduleResponse{}
+	mi := &file_fairlead_v1_plan_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletePlanScheduleResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletePlanScheduleResponse) ProtoMessage() {}
+
+func (x *DeletePlanScheduleResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_plan_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletePlanScheduleResponse.ProtoReflect.Descriptor instead.
+func (*DeletePlanScheduleResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_plan_proto_rawDescGZIP(), []int{30}
+}
+
 var File_fairlead_v1_plan_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_plan_proto_rawDesc = "" +
 	"\n" +
-	"\x16fairlead/v1/plan.proto\x12\vfairlead.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbf\x03\n" +
+	"\x16fairlead/v1/plan.proto\x12\vfairlead.v1\x1a\x1afairlead/v1/schedule.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x03\n" +
 	"\x04Plan\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12!\n" +
@@ -1172,7 +1955,8 @@ const file_fairlead_v1_plan_proto_rawDesc = "" +
 	"createTime\x12;\n" +
 	"\vupdate_time\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"updateTime\x1a;\n" +
+	"updateTime\x12\x1c\n" +
+	"\tschedules\x18x \x03(\tR\tschedules\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe7\x01\n" +
@@ -1259,7 +2043,55 @@ const file_fairlead_v1_plan_proto_rawDesc = "" +
 	"\atenants\x18\x02 \x03(\tR\atenants\x1a;\n" +
 	"\rSettingsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012\xf8\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x01\n" +
+	"\x19CreatePlanScheduleRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12-\n" +
+	"\x04spec\x18\x03 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x16\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12'\n" +
+	"\x0fupdate_existing\x18\x06 \x01(\bR\x0eupdateExisting\"\x87\x01\n" +
+	"\x1aCreatePlanScheduleResponse\x121\n" +
+	"\bschedule\x18\x01 \x01(\v2\x15.fairlead.v1.ScheduleR\bschedule\x12\x1c\n" +
+	"\tduplicate\x18\x02 \x01(\bR\tduplicate\x12\x18\n" +
+	"\aupdated\x18\x03 \x01(\bR\aupdated\"j\n" +
+	"\x18ListPlanSchedulesRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x1b\n" +
+	"\tpage_size\x18\x02 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x03 \x01(\tR\tpageToken\"x\n" +
+	"\x19ListPlanSchedulesResponse\x123\n" +
+	"\tschedules\x18\x01 \x03(\v2\x15.fairlead.v1.ScheduleR\tschedules\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xa7\x01\n" +
+	"\x19UpdatePlanScheduleRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12-\n" +
+	"\x04spec\x18\x03 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x03R\n" +
+	"generation\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"O\n" +
+	"\x1aUpdatePlanScheduleResponse\x121\n" +
+	"\bschedule\x18\x01 \x01(\v2\x15.fairlead.v1.ScheduleR\bschedule\"<\n" +
+	"\x16GetPlanScheduleRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"L\n" +
+	"\x17GetPlanScheduleResponse\x121\n" +
+	"\bschedule\x18\x01 \x01(\v2\x15.fairlead.v1.ScheduleR\bschedule\">\n" +
+	"\x18PausePlanScheduleRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"N\n" +
+	"\x19PausePlanScheduleResponse\x121\n" +
+	"\bschedule\x18\x01 \x01(\v2\x15.fairlead.v1.ScheduleR\bschedule\"?\n" +
+	"\x19ResumePlanScheduleRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"O\n" +
+	"\x1aResumePlanScheduleResponse\x121\n" +
+	"\bschedule\x18\x01 \x01(\v2\x15.fairlead.v1.ScheduleR\bschedule\"?\n" +
+	"\x19DeletePlanScheduleRequest\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\x1c\n" +
+	"\x1aDeletePlanScheduleResponse2\xce\t\n" +
 	"\vPlanService\x12O\n" +
 	"\n" +
 	"CreatePlan\x12\x1e.fairlead.v1.CreatePlanRequest\x1a\x1f.fairlead.v1.CreatePlanResponse\"\x00\x12I\n" +
@@ -1269,7 +2101,14 @@ const file_fairlead_v1_plan_proto_rawDesc = "" +
 	"UpdatePlan\x12\x1e.fairlead.v1.UpdatePlanRequest\x1a\x1f.fairlead.v1.UpdatePlanResponse\"\x00\x12O\n" +
 	"\n" +
 	"DeletePlan\x12\x1e.fairlead.v1.DeletePlanRequest\x1a\x1f.fairlead.v1.DeletePlanResponse\"\x00\x12Z\n" +
-	"\rApplyManifest\x12!.fairlead.v1.ApplyManifestRequest\x1a\".fairlead.v1.ApplyManifestResponse\"\x00(\x01B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\rApplyManifest\x12!.fairlead.v1.ApplyManifestRequest\x1a\".fairlead.v1.ApplyManifestResponse\"\x00(\x01\x12g\n" +
+	"\x12CreatePlanSchedule\x12&.fairlead.v1.CreatePlanScheduleRequest\x1a'.fairlead.v1.CreatePlanScheduleResponse\"\x00\x12a\n" +
+	"\x0fGetPlanSchedule\x12#.fairlead.v1.GetPlanScheduleRequest\x1a$.fairlead.v1.GetPlanScheduleResponse\"\x03\x90\x02\x01\x12g\n" +
+	"\x11ListPlanSchedules\x12%.fairlead.v1.ListPlanSchedulesRequest\x1a&.fairlead.v1.ListPlanSchedulesResponse\"\x03\x90\x02\x01\x12g\n" +
+	"\x12UpdatePlanSchedule\x12&.fairlead.v1.UpdatePlanScheduleRequest\x1a'.fairlead.v1.UpdatePlanScheduleResponse\"\x00\x12d\n" +
+	"\x11PausePlanSchedule\x12%.fairlead.v1.PausePlanScheduleRequest\x1a&.fairlead.v1.PausePlanScheduleResponse\"\x00\x12g\n" +
+	"\x12ResumePlanSchedule\x12&.fairlead.v1.ResumePlanScheduleRequest\x1a'.fairlead.v1.ResumePlanScheduleResponse\"\x00\x12g\n" +
+	"\x12DeletePlanSchedule\x12&.fairlead.v1.DeletePlanScheduleRequest\x1a'.fairlead.v1.DeletePlanScheduleResponse\"\x00B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_plan_proto_rawDescOnce sync.Once
@@ -1283,65 +2122,103 @@ func file_fairlead_v1_plan_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_plan_proto_rawDescData
 }
 
-var file_fairlead_v1_plan_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_fairlead_v1_plan_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_fairlead_v1_plan_proto_goTypes = []any{
-	(*Plan)(nil),                  // 0: fairlead.v1.Plan
-	(*CreatePlanRequest)(nil),     // 1: fairlead.v1.CreatePlanRequest
-	(*CreatePlanResponse)(nil),    // 2: fairlead.v1.CreatePlanResponse
-	(*GetPlanRequest)(nil),        // 3: fairlead.v1.GetPlanRequest
-	(*GetPlanResponse)(nil),       // 4: fairlead.v1.GetPlanResponse
-	(*ListPlansRequest)(nil),      // 5: fairlead.v1.ListPlansRequest
-	(*ListPlansResponse)(nil),     // 6: fairlead.v1.ListPlansResponse
-	(*UpdatePlanRequest)(nil),     // 7: fairlead.v1.UpdatePlanRequest
-	(*UpdatePlanResponse)(nil),    // 8: fairlead.v1.UpdatePlanResponse
-	(*DeletePlanRequest)(nil),     // 9: fairlead.v1.DeletePlanRequest
-	(*DeletePlanResponse)(nil),    // 10: fairlead.v1.DeletePlanResponse
-	(*ManifestObject)(nil),        // 11: fairlead.v1.ManifestObject
-	(*ApplyManifestRequest)(nil),  // 12: fairlead.v1.ApplyManifestRequest
-	(*ApplyManifestResponse)(nil), // 13: fairlead.v1.ApplyManifestResponse
-	(*ManifestChange)(nil),        // 14: fairlead.v1.ManifestChange
-	(*FieldChange)(nil),           // 15: fairlead.v1.FieldChange
-	(*PolicyGroup)(nil),           // 16: fairlead.v1.PolicyGroup
-	nil,                           // 17: fairlead.v1.Plan.SettingsEntry
-	nil,                           // 18: fairlead.v1.CreatePlanRequest.SettingsEntry
-	nil,                           // 19: fairlead.v1.UpdatePlanRequest.SettingsEntry
-	nil,                           // 20: fairlead.v1.ManifestObject.FieldsEntry
-	nil,                           // 21: fairlead.v1.PolicyGroup.SettingsEntry
-	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*Plan)(nil),                       // 0: fairlead.v1.Plan
+	(*CreatePlanRequest)(nil),          // 1: fairlead.v1.CreatePlanRequest
+	(*CreatePlanResponse)(nil),         // 2: fairlead.v1.CreatePlanResponse
+	(*GetPlanRequest)(nil),             // 3: fairlead.v1.GetPlanRequest
+	(*GetPlanResponse)(nil),            // 4: fairlead.v1.GetPlanResponse
+	(*ListPlansRequest)(nil),           // 5: fairlead.v1.ListPlansRequest
+	(*ListPlansResponse)(nil),          // 6: fairlead.v1.ListPlansResponse
+	(*UpdatePlanRequest)(nil),          // 7: fairlead.v1.UpdatePlanRequest
+	(*UpdatePlanResponse)(nil),         // 8: fairlead.v1.UpdatePlanResponse
+	(*DeletePlanRequest)(nil),          // 9: fairlead.v1.DeletePlanRequest
+	(*DeletePlanResponse)(nil),         // 10: fairlead.v1.DeletePlanResponse
+	(*ManifestObject)(nil),             // 11: fairlead.v1.ManifestObject
+	(*ApplyManifestRequest)(nil),       // 12: fairlead.v1.ApplyManifestRequest
+	(*ApplyManifestResponse)(nil),      // 13: fairlead.v1.ApplyManifestResponse
+	(*ManifestChange)(nil),             // 14: fairlead.v1.ManifestChange
+	(*FieldChange)(nil),                // 15: fairlead.v1.FieldChange
+	(*PolicyGroup)(nil),                // 16: fairlead.v1.PolicyGroup
+	(*CreatePlanScheduleRequest)(nil),  // 17: fairlead.v1.CreatePlanScheduleRequest
+	(*CreatePlanScheduleResponse)(nil), // 18: fairlead.v1.CreatePlanScheduleResponse
+	(*ListPlanSchedulesRequest)(nil),   // 19: fairlead.v1.ListPlanSchedulesRequest
+	(*ListPlanSchedulesResponse)(nil),  // 20: fairlead.v1.ListPlanSchedulesResponse
+	(*UpdatePlanScheduleRequest)(nil),  // 21: fairlead.v1.UpdatePlanScheduleRequest
+	(*UpdatePlanScheduleResponse)(nil), // 22: fairlead.v1.UpdatePlanScheduleResponse
+	(*GetPlanScheduleRequest)(nil),     // 23: fairlead.v1.GetPlanScheduleRequest
+	(*GetPlanScheduleResponse)(nil),    // 24: fairlead.v1.GetPlanScheduleResponse
+	(*PausePlanScheduleRequest)(nil),   // 25: fairlead.v1.PausePlanScheduleRequest
+	(*PausePlanScheduleResponse)(nil),  // 26: fairlead.v1.PausePlanScheduleResponse
+	(*ResumePlanScheduleRequest)(nil),  // 27: fairlead.v1.ResumePlanScheduleRequest
+	(*ResumePlanScheduleResponse)(nil), // 28: fairlead.v1.ResumePlanScheduleResponse
+	(*DeletePlanScheduleRequest)(nil),  // 29: fairlead.v1.DeletePlanScheduleRequest
+	(*DeletePlanScheduleResponse)(nil), // 30: fairlead.v1.DeletePlanScheduleResponse
+	nil,                                // 31: fairlead.v1.Plan.SettingsEntry
+	nil,                                // 32: fairlead.v1.CreatePlanRequest.SettingsEntry
+	nil,                                // 33: fairlead.v1.UpdatePlanRequest.SettingsEntry
+	nil,                                // 34: fairlead.v1.ManifestObject.FieldsEntry
+	nil,                                // 35: fairlead.v1.PolicyGroup.SettingsEntry
+	(*timestamppb.Timestamp)(nil),      // 36: google.protobuf.Timestamp
+	(*ScheduleSpec)(nil),               // 37: fairlead.v1.ScheduleSpec
+	(*Schedule)(nil),                   // 38: fairlead.v1.Schedule
 }
 var file_fairlead_v1_plan_proto_depIdxs = []int32{
-	17, // 0: fairlead.v1.Plan.settings:type_name -> fairlead.v1.Plan.SettingsEntry
-	22, // 1: fairlead.v1.Plan.create_time:type_name -> google.protobuf.Timestamp
-	22, // 2: fairlead.v1.Plan.update_time:type_name -> google.protobuf.Timestamp
-	18, // 3: fairlead.v1.CreatePlanRequest.settings:type_name -> fairlead.v1.CreatePlanRequest.SettingsEntry
+	31, // 0: fairlead.v1.Plan.settings:type_name -> fairlead.v1.Plan.SettingsEntry
+	36, // 1: fairlead.v1.Plan.create_time:type_name -> google.protobuf.Timestamp
+	36, // 2: fairlead.v1.Plan.update_time:type_name -> google.protobuf.Timestamp
+	32, // 3: fairlead.v1.CreatePlanRequest.settings:type_name -> fairlead.v1.CreatePlanRequest.SettingsEntry
 	0,  // 4: fairlead.v1.CreatePlanResponse.plan:type_name -> fairlead.v1.Plan
 	0,  // 5: fairlead.v1.GetPlanResponse.plan:type_name -> fairlead.v1.Plan
 	0,  // 6: fairlead.v1.ListPlansResponse.plans:type_name -> fairlead.v1.Plan
-	19, // 7: fairlead.v1.UpdatePlanRequest.settings:type_name -> fairlead.v1.UpdatePlanRequest.SettingsEntry
+	33, // 7: fairlead.v1.UpdatePlanRequest.settings:type_name -> fairlead.v1.UpdatePlanRequest.SettingsEntry
 	0,  // 8: fairlead.v1.UpdatePlanResponse.plan:type_name -> fairlead.v1.Plan
-	20, // 9: fairlead.v1.ManifestObject.fields:type_name -> fairlead.v1.ManifestObject.FieldsEntry
+	34, // 9: fairlead.v1.ManifestObject.fields:type_name -> fairlead.v1.ManifestObject.FieldsEntry
 	11, // 10: fairlead.v1.ApplyManifestRequest.objects:type_name -> fairlead.v1.ManifestObject
 	14, // 11: fairlead.v1.ApplyManifestResponse.changes:type_name -> fairlead.v1.ManifestChange
 	16, // 12: fairlead.v1.ApplyManifestResponse.policies:type_name -> fairlead.v1.PolicyGroup
 	15, // 13: fairlead.v1.ManifestChange.fields:type_name -> fairlead.v1.FieldChange
-	21, // 14: fairlead.v1.PolicyGroup.settings:type_name -> fairlead.v1.PolicyGroup.SettingsEntry
-	1,  // 15: fairlead.v1.PlanService.CreatePlan:input_type -> fairlead.v1.CreatePlanRequest
-	3,  // 16: fairlead.v1.PlanService.GetPlan:input_type -> fairlead.v1.GetPlanRequest
-	5,  // 17: fairlead.v1.PlanService.ListPlans:input_type -> fairlead.v1.ListPlansRequest
-	7,  // 18: fairlead.v1.PlanService.UpdatePlan:input_type -> fairlead.v1.UpdatePlanRequest
-	9,  // 19: fairlead.v1.PlanService.DeletePlan:input_type -> fairlead.v1.DeletePlanRequest
-	12, // 20: fairlead.v1.PlanService.ApplyManifest:input_type -> fairlead.v1.ApplyManifestRequest
-	2,  // 21: fairlead.v1.PlanService.CreatePlan:output_type -> fairlead.v1.CreatePlanResponse
-	4,  // 22: fairlead.v1.PlanService.GetPlan:output_type -> fairlead.v1.GetPlanResponse
-	6,  // 23: fairlead.v1.PlanService.ListPlans:output_type -> fairlead.v1.ListPlansResponse
-	8,  // 24: fairlead.v1.PlanService.UpdatePlan:output_type -> fairlead.v1.UpdatePlanResponse
-	10, // 25: fairlead.v1.PlanService.DeletePlan:output_type -> fairlead.v1.DeletePlanResponse
-	13, // 26: fairlead.v1.PlanService.ApplyManifest:output_type -> fairlead.v1.ApplyManifestResponse
-	21, // [21:27] is the sub-list for method output_type
-	15, // [15:21] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	35, // 14: fairlead.v1.PolicyGroup.settings:type_name -> fairlead.v1.PolicyGroup.SettingsEntry
+	37, // 15: fairlead.v1.CreatePlanScheduleRequest.spec:type_name -> fairlead.v1.ScheduleSpec
+	38, // 16: fairlead.v1.CreatePlanScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
+	38, // 17: fairlead.v1.ListPlanSchedulesResponse.schedules:type_name -> fairlead.v1.Schedule
+	37, // 18: fairlead.v1.UpdatePlanScheduleRequest.spec:type_name -> fairlead.v1.ScheduleSpec
+	38, // 19: fairlead.v1.UpdatePlanScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
+	38, // 20: fairlead.v1.GetPlanScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
+	38, // 21: fairlead.v1.PausePlanScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
+	38, // 22: fairlead.v1.ResumePlanScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
+	1,  // 23: fairlead.v1.PlanService.CreatePlan:input_type -> fairlead.v1.CreatePlanRequest
+	3,  // 24: fairlead.v1.PlanService.GetPlan:input_type -> fairlead.v1.GetPlanRequest
+	5,  // 25: fairlead.v1.PlanService.ListPlans:input_type -> fairlead.v1.ListPlansRequest
+	7,  // 26: fairlead.v1.PlanService.UpdatePlan:input_type -> fairlead.v1.UpdatePlanRequest
+	9,  // 27: fairlead.v1.PlanService.DeletePlan:input_type -> fairlead.v1.DeletePlanRequest
+	12, // 28: fairlead.v1.PlanService.ApplyManifest:input_type -> fairlead.v1.ApplyManifestRequest
+	17, // 29: fairlead.v1.PlanService.CreatePlanSchedule:input_type -> fairlead.v1.CreatePlanScheduleRequest
+	23, // 30: fairlead.v1.PlanService.GetPlanSchedule:input_type -> fairlead.v1.GetPlanScheduleRequest
+	19, // 31: fairlead.v1.PlanService.ListPlanSchedules:input_type -> fairlead.v1.ListPlanSchedulesRequest
+	21, // 32: fairlead.v1.PlanService.UpdatePlanSchedule:input_type -> fairlead.v1.UpdatePlanScheduleRequest
+	25, // 33: fairlead.v1.PlanService.PausePlanSchedule:input_type -> fairlead.v1.PausePlanScheduleRequest
+	27, // 34: fairlead.v1.PlanService.ResumePlanSchedule:input_type -> fairlead.v1.ResumePlanScheduleRequest
+	29, // 35: fairlead.v1.PlanService.DeletePlanSchedule:input_type -> fairlead.v1.DeletePlanScheduleRequest
+	2,  // 36: fairlead.v1.PlanService.CreatePlan:output_type -> fairlead.v1.CreatePlanResponse
+	4,  // 37: fairlead.v1.PlanService.GetPlan:output_type -> fairlead.v1.GetPlanResponse
+	6,  // 38: fairlead.v1.PlanService.ListPlans:output_type -> fairlead.v1.ListPlansResponse
+	8,  // 39: fairlead.v1.PlanService.UpdatePlan:output_type -> fairlead.v1.UpdatePlanResponse
+	10, // 40: fairlead.v1.PlanService.DeletePlan:output_type -> fairlead.v1.DeletePlanResponse
+	13, // 41: fairlead.v1.PlanService.ApplyManifest:output_type -> fairlead.v1.ApplyManifestResponse
+	18, // 42: fairlead.v1.PlanService.CreatePlanSchedule:output_type -> fairlead.v1.CreatePlanScheduleResponse
+	24, // 43: fairlead.v1.PlanService.GetPlanSchedule:output_type -> fairlead.v1.GetPlanScheduleResponse
+	20, // 44: fairlead.v1.PlanService.ListPlanSchedules:output_type -> fairlead.v1.ListPlanSchedulesResponse
+	22, // 45: fairlead.v1.PlanService.UpdatePlanSchedule:output_type -> fairlead.v1.UpdatePlanScheduleResponse
+	26, // 46: fairlead.v1.PlanService.PausePlanSchedule:output_type -> fairlead.v1.PausePlanScheduleResponse
+	28, // 47: fairlead.v1.PlanService.ResumePlanSchedule:output_type -> fairlead.v1.ResumePlanScheduleResponse
+	30, // 48: fairlead.v1.PlanService.DeletePlanSchedule:output_type -> fairlead.v1.DeletePlanScheduleResponse
+	36, // [36:49] is the sub-list for method output_type
+	23, // [23:36] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_plan_proto_init() }
@@ -1349,6 +2226,7 @@ func file_fairlead_v1_plan_proto_init() {
 	if File_fairlead_v1_plan_proto != nil {
 		return
 	}
+	file_fairlead_v1_schedule_proto_init()
 	file_fairlead_v1_plan_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1356,7 +2234,7 @@ func file_fairlead_v1_plan_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_plan_proto_rawDesc), len(file_fairlead_v1_plan_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

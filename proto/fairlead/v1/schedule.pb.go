@@ -209,14 +209,18 @@ func (RunKind) EnumDescriptor() ([]byte, []int) {
 type ScheduleSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Five fields (minute, hour, day of month, month, day of week), or @hourly, @daily, @weekly,
-	// @monthly, @yearly, or @every with a duration in whole seconds.
+	// @monthly, @yearly, or @every with a duration in whole seconds. If either day field starts with
+	// an asterisk, a date must match both; otherwise it must match one.
+	//
+	// "@every 3d at 09:00" and "@every 2w on mon,thu at 09:00" count calendar days or weeks and keep
+	// the local time. They need feature level 6.
 	Cron string `protobuf:"bytes,1,opt,name=cron,proto3" json:"cron,omitempty"`
 	// The IANA time zone in which cron is evaluated. The default is UTC.
 	TimeZone string `protobuf:"bytes,2,opt,name=time_zone,json=timeZone,proto3" json:"time_zone,omitempty"`
 	// The only fire time.
 	At *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=at,proto3" json:"at,omitempty"`
 	// No fire time is before start_time or after end_time. @every counts from start_time, or else
-	// from when the schedule was created.
+	// from when the schedule was created. To include a whole day, end at its 23:59:59.
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	EndTime   *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	Overlap   Overlap                `protobuf:"varint,6,opt,name=overlap,proto3,enum=fairlead.v1.Overlap" json:"overlap,omitempty"`
@@ -338,12 +342,16 @@ func (x *ScheduleSpec) GetJob() *JobSpec {
 type Schedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Always "Schedule", which tells fairlead apply the object's kind.
-	Kind          string          `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	Tenant        string          `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Id            string          `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
-	Spec          *ScheduleSpec   `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
-	Paused        bool            `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
-	Status        *ScheduleStatus `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`
+	Kind   string          `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Tenant string          `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id     string          `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	Spec   *ScheduleSpec   `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
+	Paused bool            `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
+	Status *ScheduleStatus `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`
+	// The plan that defines the schedule; empty for a tenant's own. PlanService returns the
+	// definition, which has no tenant and no runs. ScheduleService returns one tenant's instance,
+	// whose spec has the time zone and the spread that apply to that tenant.
+	Plan          string `protobuf:"bytes,120,opt,name=plan,proto3" json:"plan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -420,6 +428,13 @@ func (x *Schedule) GetStatus() *ScheduleStatus {
 	return nil
 }
 
+func (x *Schedule) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
 // ScheduleStatus is the state that the server maintains for a schedule.
 type ScheduleStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -444,7 +459,9 @@ type ScheduleStatus struct {
 	// The reason that the job is rejected. The submission is retried.
 	Refusal string `protobuf:"bytes,11,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	// The backfill in progress, or the last one.
-	Backfill      *ScheduleBackfill `protobuf:"bytes,12,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	Backfill *ScheduleBackfill `protobuf:"bytes,12,opt,name=backfill,proto3" json:"backfill,omitempty"`
+	// For a plan's definition, the number of tenants that have the plan.
+	Tenants       int64 `protobuf:"varint,120,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -561,6 +578,13 @@ func (x *ScheduleStatus) GetBackfill() *ScheduleBackfill {
 		return x.Backfill
 	}
 	return nil
+}
+
+func (x *ScheduleStatus) GetTenants() int64 {
+	if x != nil {
+		return x.Tenants
+	}
+	return 0
 }
 
 // ScheduleRun is one job of a schedule, or a series of consecutive fire times that got no job.
@@ -717,13 +741,18 @@ func (x *ScheduleBackfill) GetEndTime() *timestamppb.Timestamp {
 type CreateScheduleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 128 letters, digits and . _ : - starting with a letter or digit.
-	Id     string        `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Spec   *ScheduleSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
-	Paused bool          `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	Id   string        `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Spec *ScheduleSpec `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Applies only when the schedule is created.
+	Paused bool `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Validate the request without changing anything.
-	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// If the schedule exists with a different spec, update it as UpdateSchedule does. An equal spec
+	// changes nothing, and a pause is always kept, so every instance of an application can declare
+	// its schedules at startup.
+	UpdateExisting bool `protobuf:"varint,120,opt,name=update_existing,json=updateExisting,proto3" json:"update_existing,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateScheduleRequest) Reset() {
@@ -784,12 +813,21 @@ func (x *CreateScheduleRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *CreateScheduleRequest) GetUpdateExisting() bool {
+	if x != nil {
+		return x.UpdateExisting
+	}
+	return false
+}
+
 // CreateScheduleResponse is the response of ScheduleService.CreateSchedule.
 type CreateScheduleResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Schedule *Schedule              `protobuf:"bytes,1,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// The schedule already existed with this spec and was not changed.
-	Duplicate     bool `protobuf:"varint,2,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Duplicate bool `protobuf:"varint,2,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	// The schedule already existed with a different spec and was updated.
+	Updated       bool `protobuf:"varint,120,opt,name=updated,proto3" json:"updated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -834,6 +872,13 @@ func (x *CreateScheduleResponse) GetSchedule() *Schedule {
 func (x *CreateScheduleResponse) GetDuplicate() bool {
 	if x != nil {
 		return x.Duplicate
+	}
+	return false
+}
+
+func (x *CreateScheduleResponse) GetUpdated() bool {
+	if x != nil {
+		return x.Updated
 	}
 	return false
 }
@@ -1692,8 +1737,16 @@ type StoredSchedule struct {
 	BackfillAgain     bool                      `protobuf:"varint,19,opt,name=backfill_again,json=backfillAgain,proto3" json:"backfill_again,omitempty"`
 	BackfillTotal     int64                     `protobuf:"varint,20,opt,name=backfill_total,json=backfillTotal,proto3" json:"backfill_total,omitempty"`
 	BackfillSubmitted int64                     `protobuf:"varint,21,opt,name=backfill_submitted,json=backfillSubmitted,proto3" json:"backfill_submitted,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// For a plan's schedule: the plan, the updated time of the definition that spec was copied from,
+	// and the tenant's time zone.
+	Plan           string `protobuf:"bytes,120,opt,name=plan,proto3" json:"plan,omitempty"`
+	PlanUpdated    int64  `protobuf:"varint,121,opt,name=plan_updated,json=planUpdated,proto3" json:"plan_updated,omitempty"`
+	TenantTimeZone string `protobuf:"bytes,122,opt,name=tenant_time_zone,json=tenantTimeZone,proto3" json:"tenant_time_zone,omitempty"`
+	// When the tenant lost the plan's schedule. The record is kept for a while, so that a schedule
+	// that comes back repeats no fire time.
+	Retired       int64 `protobuf:"varint,123,opt,name=retired,proto3" json:"retired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoredSchedule) Reset() {
@@ -1873,6 +1926,88 @@ func (x *StoredSchedule) GetBackfillSubmitted() int64 {
 	return 0
 }
 
+func (x *StoredSchedule) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *StoredSchedule) GetPlanUpdated() int64 {
+	if x != nil {
+		return x.PlanUpdated
+	}
+	return 0
+}
+
+func (x *StoredSchedule) GetTenantTimeZone() string {
+	if x != nil {
+		return x.TenantTimeZone
+	}
+	return ""
+}
+
+func (x *StoredSchedule) GetRetired() int64 {
+	if x != nil {
+		return x.Retired
+	}
+	return 0
+}
+
+// StoredPlanSchedules is the content of cell.PlanSchedules. Times are as in StoredSchedule.
+type StoredPlanSchedules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Plan  string                 `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Ordered by id.
+	Schedules     []*StoredPlanSchedules_Definition `protobuf:"bytes,2,rep,name=schedules,proto3" json:"schedules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredPlanSchedules) Reset() {
+	*x = StoredPlanSchedules{}
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredPlanSchedules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredPlanSchedules) ProtoMessage() {}
+
+func (x *StoredPlanSchedules) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredPlanSchedules.ProtoReflect.Descriptor instead.
+func (*StoredPlanSchedules) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_schedule_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *StoredPlanSchedules) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *StoredPlanSchedules) GetSchedules() []*StoredPlanSchedules_Definition {
+	if x != nil {
+		return x.Schedules
+	}
+	return nil
+}
+
 // Span is a series of consecutive fire times that had a job.
 type StoredSchedule_Span struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1884,7 +2019,7 @@ type StoredSchedule_Span struct {
 
 func (x *StoredSchedule_Span) Reset() {
 	*x = StoredSchedule_Span{}
-	mi := &file_fairlead_v1_schedule_proto_msgTypes[24]
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2031,7 @@ func (x *StoredSchedule_Span) String() string {
 func (*StoredSchedule_Span) ProtoMessage() {}
 
 func (x *StoredSchedule_Span) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_schedule_proto_msgTypes[24]
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2075,7 @@ type StoredSchedule_Run struct {
 
 func (x *StoredSchedule_Run) Reset() {
 	*x = StoredSchedule_Run{}
-	mi := &file_fairlead_v1_schedule_proto_msgTypes[25]
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2087,7 @@ func (x *StoredSchedule_Run) String() string {
 func (*StoredSchedule_Run) ProtoMessage() {}
 
 func (x *StoredSchedule_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_schedule_proto_msgTypes[25]
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2149,7 @@ type StoredSchedule_Request struct {
 
 func (x *StoredSchedule_Request) Reset() {
 	*x = StoredSchedule_Request{}
-	mi := &file_fairlead_v1_schedule_proto_msgTypes[26]
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2161,7 @@ func (x *StoredSchedule_Request) String() string {
 func (*StoredSchedule_Request) ProtoMessage() {}
 
 func (x *StoredSchedule_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_schedule_proto_msgTypes[26]
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,6 +2191,102 @@ func (x *StoredSchedule_Request) GetJob() []byte {
 	return nil
 }
 
+// Definition is one schedule of the plan.
+type StoredPlanSchedules_Definition struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Spec       *ScheduleSpec          `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	Paused     bool                   `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
+	Generation int64                  `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
+	Created    int64                  `protobuf:"varint,5,opt,name=created,proto3" json:"created,omitempty"`
+	// Increases with every change, including a pause.
+	Updated int64 `protobuf:"varint,6,opt,name=updated,proto3" json:"updated,omitempty"`
+	// When the current fire times took effect: the creation, the last change of the times, or the
+	// end of the last pause.
+	Since         int64 `protobuf:"varint,7,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredPlanSchedules_Definition) Reset() {
+	*x = StoredPlanSchedules_Definition{}
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredPlanSchedules_Definition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredPlanSchedules_Definition) ProtoMessage() {}
+
+func (x *StoredPlanSchedules_Definition) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_schedule_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredPlanSchedules_Definition.ProtoReflect.Descriptor instead.
+func (*StoredPlanSchedules_Definition) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_schedule_proto_rawDescGZIP(), []int{24, 0}
+}
+
+func (x *StoredPlanSchedules_Definition) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *StoredPlanSchedules_Definition) GetSpec() *ScheduleSpec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *StoredPlanSchedules_Definition) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *StoredPlanSchedules_Definition) GetGeneration() int64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *StoredPlanSchedules_Definition) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *StoredPlanSchedules_Definition) GetUpdated() int64 {
+	if x != nil {
+		return x.Updated
+	}
+	return 0
+}
+
+func (x *StoredPlanSchedules_Definition) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 var File_fairlead_v1_schedule_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_schedule_proto_rawDesc = "" +
@@ -2073,14 +2304,15 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\x0fcatch_up_window\x18\b \x01(\v2\x19.google.protobuf.DurationR\rcatchUpWindow\x121\n" +
 	"\x06spread\x18\t \x01(\v2\x19.google.protobuf.DurationR\x06spread\x12&\n" +
 	"\x03job\x18\n" +
-	" \x01(\v2\x14.fairlead.v1.JobSpecR\x03job\"\xc2\x01\n" +
+	" \x01(\v2\x14.fairlead.v1.JobSpecR\x03job\"\xd6\x01\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12-\n" +
 	"\x04spec\x18\x04 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x16\n" +
 	"\x06paused\x18\x05 \x01(\bR\x06paused\x123\n" +
-	"\x06status\x18\x06 \x01(\v2\x1b.fairlead.v1.ScheduleStatusR\x06status\"\xa4\x04\n" +
+	"\x06status\x18\x06 \x01(\v2\x1b.fairlead.v1.ScheduleStatusR\x06status\x12\x12\n" +
+	"\x04plan\x18x \x01(\tR\x04plan\"\xbe\x04\n" +
 	"\x0eScheduleStatus\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x03R\n" +
@@ -2099,7 +2331,8 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\twait_time\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\bwaitTime\x12\x18\n" +
 	"\arefusal\x18\v \x01(\tR\arefusal\x129\n" +
-	"\bbackfill\x18\f \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\"\xca\x01\n" +
+	"\bbackfill\x18\f \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\x12\x18\n" +
+	"\atenants\x18x \x01(\x03R\atenants\"\xca\x01\n" +
 	"\vScheduleRun\x127\n" +
 	"\tfire_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\bfireTime\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.fairlead.v1.RunKindR\x04kind\x12\x14\n" +
@@ -2110,15 +2343,17 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\x05total\x18\x01 \x01(\x03R\x05total\x12\x1c\n" +
 	"\tsubmitted\x18\x02 \x01(\x03R\tsubmitted\x127\n" +
 	"\tnext_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\x125\n" +
-	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\x87\x01\n" +
+	"\bend_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\xb0\x01\n" +
 	"\x15CreateScheduleRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
 	"\x04spec\x18\x02 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x16\n" +
 	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"i\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12'\n" +
+	"\x0fupdate_existing\x18x \x01(\bR\x0eupdateExisting\"\x83\x01\n" +
 	"\x16CreateScheduleResponse\x121\n" +
 	"\bschedule\x18\x01 \x01(\v2\x15.fairlead.v1.ScheduleR\bschedule\x12\x1c\n" +
-	"\tduplicate\x18\x02 \x01(\bR\tduplicate\"$\n" +
+	"\tduplicate\x18\x02 \x01(\bR\tduplicate\x12\x18\n" +
+	"\aupdated\x18x \x01(\bR\aupdated\"$\n" +
 	"\x12GetScheduleRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"H\n" +
 	"\x13GetScheduleResponse\x121\n" +
@@ -2168,7 +2403,7 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x12\n" +
 	"\x04stop\x18\a \x01(\bR\x04stop\"U\n" +
 	"\x18BackfillScheduleResponse\x129\n" +
-	"\bbackfill\x18\x01 \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\"\xe0\a\n" +
+	"\bbackfill\x18\x01 \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\"\xdb\b\n" +
 	"\x0eStoredSchedule\x12-\n" +
 	"\x04spec\x18\x01 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x1e\n" +
 	"\n" +
@@ -2193,7 +2428,11 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\fbackfill_end\x18\x12 \x01(\x03R\vbackfillEnd\x12%\n" +
 	"\x0ebackfill_again\x18\x13 \x01(\bR\rbackfillAgain\x12%\n" +
 	"\x0ebackfill_total\x18\x14 \x01(\x03R\rbackfillTotal\x12-\n" +
-	"\x12backfill_submitted\x18\x15 \x01(\x03R\x11backfillSubmitted\x1a0\n" +
+	"\x12backfill_submitted\x18\x15 \x01(\x03R\x11backfillSubmitted\x12\x12\n" +
+	"\x04plan\x18x \x01(\tR\x04plan\x12!\n" +
+	"\fplan_updated\x18y \x01(\x03R\vplanUpdated\x12(\n" +
+	"\x10tenant_time_zone\x18z \x01(\tR\x0etenantTimeZone\x12\x18\n" +
+	"\aretired\x18{ \x01(\x03R\aretired\x1a0\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x1a\x98\x01\n" +
@@ -2205,7 +2444,21 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x1a+\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
-	"\x03job\x18\x02 \x01(\fR\x03job*n\n" +
+	"\x03job\x18\x02 \x01(\fR\x03job\"\xc4\x02\n" +
+	"\x13StoredPlanSchedules\x12\x12\n" +
+	"\x04plan\x18\x01 \x01(\tR\x04plan\x12I\n" +
+	"\tschedules\x18\x02 \x03(\v2+.fairlead.v1.StoredPlanSchedules.DefinitionR\tschedules\x1a\xcd\x01\n" +
+	"\n" +
+	"Definition\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
+	"\x04spec\x18\x02 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x04 \x01(\x03R\n" +
+	"generation\x12\x18\n" +
+	"\acreated\x18\x05 \x01(\x03R\acreated\x12\x18\n" +
+	"\aupdated\x18\x06 \x01(\x03R\aupdated\x12\x14\n" +
+	"\x05since\x18\a \x01(\x03R\x05since*n\n" +
 	"\aOverlap\x12\x17\n" +
 	"\x13OVERLAP_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fOVERLAP_SKIP\x10\x01\x12\x11\n" +
@@ -2248,66 +2501,68 @@ func file_fairlead_v1_schedule_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_schedule_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_fairlead_v1_schedule_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_fairlead_v1_schedule_proto_goTypes = []any{
-	(Overlap)(0),                     // 0: fairlead.v1.Overlap
-	(CatchUp)(0),                     // 1: fairlead.v1.CatchUp
-	(RunKind)(0),                     // 2: fairlead.v1.RunKind
-	(*ScheduleSpec)(nil),             // 3: fairlead.v1.ScheduleSpec
-	(*Schedule)(nil),                 // 4: fairlead.v1.Schedule
-	(*ScheduleStatus)(nil),           // 5: fairlead.v1.ScheduleStatus
-	(*ScheduleRun)(nil),              // 6: fairlead.v1.ScheduleRun
-	(*ScheduleBackfill)(nil),         // 7: fairlead.v1.ScheduleBackfill
-	(*CreateScheduleRequest)(nil),    // 8: fairlead.v1.CreateScheduleRequest
-	(*CreateScheduleResponse)(nil),   // 9: fairlead.v1.CreateScheduleResponse
-	(*GetScheduleRequest)(nil),       // 10: fairlead.v1.GetScheduleRequest
-	(*GetScheduleResponse)(nil),      // 11: fairlead.v1.GetScheduleResponse
-	(*ListSchedulesRequest)(nil),     // 12: fairlead.v1.ListSchedulesRequest
-	(*ListSchedulesResponse)(nil),    // 13: fairlead.v1.ListSchedulesResponse
-	(*UpdateScheduleRequest)(nil),    // 14: fairlead.v1.UpdateScheduleRequest
-	(*UpdateScheduleResponse)(nil),   // 15: fairlead.v1.UpdateScheduleResponse
-	(*DeleteScheduleRequest)(nil),    // 16: fairlead.v1.DeleteScheduleRequest
-	(*DeleteScheduleResponse)(nil),   // 17: fairlead.v1.DeleteScheduleResponse
-	(*PauseScheduleRequest)(nil),     // 18: fairlead.v1.PauseScheduleRequest
-	(*PauseScheduleResponse)(nil),    // 19: fairlead.v1.PauseScheduleResponse
-	(*ResumeScheduleRequest)(nil),    // 20: fairlead.v1.ResumeScheduleRequest
-	(*ResumeScheduleResponse)(nil),   // 21: fairlead.v1.ResumeScheduleResponse
-	(*RunScheduleRequest)(nil),       // 22: fairlead.v1.RunScheduleRequest
-	(*RunScheduleResponse)(nil),      // 23: fairlead.v1.RunScheduleResponse
-	(*BackfillScheduleRequest)(nil),  // 24: fairlead.v1.BackfillScheduleRequest
-	(*BackfillScheduleResponse)(nil), // 25: fairlead.v1.BackfillScheduleResponse
-	(*StoredSchedule)(nil),           // 26: fairlead.v1.StoredSchedule
-	(*StoredSchedule_Span)(nil),      // 27: fairlead.v1.StoredSchedule.Span
-	(*StoredSchedule_Run)(nil),       // 28: fairlead.v1.StoredSchedule.Run
-	(*StoredSchedule_Request)(nil),   // 29: fairlead.v1.StoredSchedule.Request
-	(*timestamppb.Timestamp)(nil),    // 30: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),      // 31: google.protobuf.Duration
-	(*JobSpec)(nil),                  // 32: fairlead.v1.JobSpec
-	(JobState)(0),                    // 33: fairlead.v1.JobState
+	(Overlap)(0),                           // 0: fairlead.v1.Overlap
+	(CatchUp)(0),                           // 1: fairlead.v1.CatchUp
+	(RunKind)(0),                           // 2: fairlead.v1.RunKind
+	(*ScheduleSpec)(nil),                   // 3: fairlead.v1.ScheduleSpec
+	(*Schedule)(nil),                       // 4: fairlead.v1.Schedule
+	(*ScheduleStatus)(nil),                 // 5: fairlead.v1.ScheduleStatus
+	(*ScheduleRun)(nil),                    // 6: fairlead.v1.ScheduleRun
+	(*ScheduleBackfill)(nil),               // 7: fairlead.v1.ScheduleBackfill
+	(*CreateScheduleRequest)(nil),          // 8: fairlead.v1.CreateScheduleRequest
+	(*CreateScheduleResponse)(nil),         // 9: fairlead.v1.CreateScheduleResponse
+	(*GetScheduleRequest)(nil),             // 10: fairlead.v1.GetScheduleRequest
+	(*GetScheduleResponse)(nil),            // 11: fairlead.v1.GetScheduleResponse
+	(*ListSchedulesRequest)(nil),           // 12: fairlead.v1.ListSchedulesRequest
+	(*ListSchedulesResponse)(nil),          // 13: fairlead.v1.ListSchedulesResponse
+	(*UpdateScheduleRequest)(nil),          // 14: fairlead.v1.UpdateScheduleRequest
+	(*UpdateScheduleResponse)(nil),         // 15: fairlead.v1.UpdateScheduleResponse
+	(*DeleteScheduleRequest)(nil),          // 16: fairlead.v1.DeleteScheduleRequest
+	(*DeleteScheduleResponse)(nil),         // 17: fairlead.v1.DeleteScheduleResponse
+	(*PauseScheduleRequest)(nil),           // 18: fairlead.v1.PauseScheduleRequest
+	(*PauseScheduleResponse)(nil),          // 19: fairlead.v1.PauseScheduleResponse
+	(*ResumeScheduleRequest)(nil),          // 20: fairlead.v1.ResumeScheduleRequest
+	(*ResumeScheduleResponse)(nil),         // 21: fairlead.v1.ResumeScheduleResponse
+	(*RunScheduleRequest)(nil),             // 22: fairlead.v1.RunScheduleRequest
+	(*RunScheduleResponse)(nil),            // 23: fairlead.v1.RunScheduleResponse
+	(*BackfillScheduleRequest)(nil),        // 24: fairlead.v1.BackfillScheduleRequest
+	(*BackfillScheduleResponse)(nil),       // 25: fairlead.v1.BackfillScheduleResponse
+	(*StoredSchedule)(nil),                 // 26: fairlead.v1.StoredSchedule
+	(*StoredPlanSchedules)(nil),            // 27: fairlead.v1.StoredPlanSchedules
+	(*StoredSchedule_Span)(nil),            // 28: fairlead.v1.StoredSchedule.Span
+	(*StoredSchedule_Run)(nil),             // 29: fairlead.v1.StoredSchedule.Run
+	(*StoredSchedule_Request)(nil),         // 30: fairlead.v1.StoredSchedule.Request
+	(*StoredPlanSchedules_Definition)(nil), // 31: fairlead.v1.StoredPlanSchedules.Definition
+	(*timestamppb.Timestamp)(nil),          // 32: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),            // 33: google.protobuf.Duration
+	(*JobSpec)(nil),                        // 34: fairlead.v1.JobSpec
+	(JobState)(0),                          // 35: fairlead.v1.JobState
 }
 var file_fairlead_v1_schedule_proto_depIdxs = []int32{
-	30, // 0: fairlead.v1.ScheduleSpec.at:type_name -> google.protobuf.Timestamp
-	30, // 1: fairlead.v1.ScheduleSpec.start_time:type_name -> google.protobuf.Timestamp
-	30, // 2: fairlead.v1.ScheduleSpec.end_time:type_name -> google.protobuf.Timestamp
+	32, // 0: fairlead.v1.ScheduleSpec.at:type_name -> google.protobuf.Timestamp
+	32, // 1: fairlead.v1.ScheduleSpec.start_time:type_name -> google.protobuf.Timestamp
+	32, // 2: fairlead.v1.ScheduleSpec.end_time:type_name -> google.protobuf.Timestamp
 	0,  // 3: fairlead.v1.ScheduleSpec.overlap:type_name -> fairlead.v1.Overlap
 	1,  // 4: fairlead.v1.ScheduleSpec.catch_up:type_name -> fairlead.v1.CatchUp
-	31, // 5: fairlead.v1.ScheduleSpec.catch_up_window:type_name -> google.protobuf.Duration
-	31, // 6: fairlead.v1.ScheduleSpec.spread:type_name -> google.protobuf.Duration
-	32, // 7: fairlead.v1.ScheduleSpec.job:type_name -> fairlead.v1.JobSpec
+	33, // 5: fairlead.v1.ScheduleSpec.catch_up_window:type_name -> google.protobuf.Duration
+	33, // 6: fairlead.v1.ScheduleSpec.spread:type_name -> google.protobuf.Duration
+	34, // 7: fairlead.v1.ScheduleSpec.job:type_name -> fairlead.v1.JobSpec
 	3,  // 8: fairlead.v1.Schedule.spec:type_name -> fairlead.v1.ScheduleSpec
 	5,  // 9: fairlead.v1.Schedule.status:type_name -> fairlead.v1.ScheduleStatus
-	30, // 10: fairlead.v1.ScheduleStatus.create_time:type_name -> google.protobuf.Timestamp
-	30, // 11: fairlead.v1.ScheduleStatus.update_time:type_name -> google.protobuf.Timestamp
-	30, // 12: fairlead.v1.ScheduleStatus.next_times:type_name -> google.protobuf.Timestamp
-	31, // 13: fairlead.v1.ScheduleStatus.offset:type_name -> google.protobuf.Duration
+	32, // 10: fairlead.v1.ScheduleStatus.create_time:type_name -> google.protobuf.Timestamp
+	32, // 11: fairlead.v1.ScheduleStatus.update_time:type_name -> google.protobuf.Timestamp
+	32, // 12: fairlead.v1.ScheduleStatus.next_times:type_name -> google.protobuf.Timestamp
+	33, // 13: fairlead.v1.ScheduleStatus.offset:type_name -> google.protobuf.Duration
 	6,  // 14: fairlead.v1.ScheduleStatus.runs:type_name -> fairlead.v1.ScheduleRun
-	30, // 15: fairlead.v1.ScheduleStatus.wait_time:type_name -> google.protobuf.Timestamp
+	32, // 15: fairlead.v1.ScheduleStatus.wait_time:type_name -> google.protobuf.Timestamp
 	7,  // 16: fairlead.v1.ScheduleStatus.backfill:type_name -> fairlead.v1.ScheduleBackfill
-	30, // 17: fairlead.v1.ScheduleRun.fire_time:type_name -> google.protobuf.Timestamp
+	32, // 17: fairlead.v1.ScheduleRun.fire_time:type_name -> google.protobuf.Timestamp
 	2,  // 18: fairlead.v1.ScheduleRun.kind:type_name -> fairlead.v1.RunKind
-	33, // 19: fairlead.v1.ScheduleRun.state:type_name -> fairlead.v1.JobState
-	30, // 20: fairlead.v1.ScheduleBackfill.next_time:type_name -> google.protobuf.Timestamp
-	30, // 21: fairlead.v1.ScheduleBackfill.end_time:type_name -> google.protobuf.Timestamp
+	35, // 19: fairlead.v1.ScheduleRun.state:type_name -> fairlead.v1.JobState
+	32, // 20: fairlead.v1.ScheduleBackfill.next_time:type_name -> google.protobuf.Timestamp
+	32, // 21: fairlead.v1.ScheduleBackfill.end_time:type_name -> google.protobuf.Timestamp
 	3,  // 22: fairlead.v1.CreateScheduleRequest.spec:type_name -> fairlead.v1.ScheduleSpec
 	4,  // 23: fairlead.v1.CreateScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
 	4,  // 24: fairlead.v1.GetScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
@@ -2316,38 +2571,40 @@ var file_fairlead_v1_schedule_proto_depIdxs = []int32{
 	4,  // 27: fairlead.v1.UpdateScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
 	4,  // 28: fairlead.v1.PauseScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
 	4,  // 29: fairlead.v1.ResumeScheduleResponse.schedule:type_name -> fairlead.v1.Schedule
-	30, // 30: fairlead.v1.BackfillScheduleRequest.start_time:type_name -> google.protobuf.Timestamp
-	30, // 31: fairlead.v1.BackfillScheduleRequest.end_time:type_name -> google.protobuf.Timestamp
+	32, // 30: fairlead.v1.BackfillScheduleRequest.start_time:type_name -> google.protobuf.Timestamp
+	32, // 31: fairlead.v1.BackfillScheduleRequest.end_time:type_name -> google.protobuf.Timestamp
 	7,  // 32: fairlead.v1.BackfillScheduleResponse.backfill:type_name -> fairlead.v1.ScheduleBackfill
 	3,  // 33: fairlead.v1.StoredSchedule.spec:type_name -> fairlead.v1.ScheduleSpec
-	27, // 34: fairlead.v1.StoredSchedule.fired:type_name -> fairlead.v1.StoredSchedule.Span
-	28, // 35: fairlead.v1.StoredSchedule.runs:type_name -> fairlead.v1.StoredSchedule.Run
-	29, // 36: fairlead.v1.StoredSchedule.requests:type_name -> fairlead.v1.StoredSchedule.Request
-	2,  // 37: fairlead.v1.StoredSchedule.Run.kind:type_name -> fairlead.v1.RunKind
-	33, // 38: fairlead.v1.StoredSchedule.Run.state:type_name -> fairlead.v1.JobState
-	8,  // 39: fairlead.v1.ScheduleService.CreateSchedule:input_type -> fairlead.v1.CreateScheduleRequest
-	10, // 40: fairlead.v1.ScheduleService.GetSchedule:input_type -> fairlead.v1.GetScheduleRequest
-	12, // 41: fairlead.v1.ScheduleService.ListSchedules:input_type -> fairlead.v1.ListSchedulesRequest
-	14, // 42: fairlead.v1.ScheduleService.UpdateSchedule:input_type -> fairlead.v1.UpdateScheduleRequest
-	16, // 43: fairlead.v1.ScheduleService.DeleteSchedule:input_type -> fairlead.v1.DeleteScheduleRequest
-	18, // 44: fairlead.v1.ScheduleService.PauseSchedule:input_type -> fairlead.v1.PauseScheduleRequest
-	20, // 45: fairlead.v1.ScheduleService.ResumeSchedule:input_type -> fairlead.v1.ResumeScheduleRequest
-	22, // 46: fairlead.v1.ScheduleService.RunSchedule:input_type -> fairlead.v1.RunScheduleRequest
-	24, // 47: fairlead.v1.ScheduleService.BackfillSchedule:input_type -> fairlead.v1.BackfillScheduleRequest
-	9,  // 48: fairlead.v1.ScheduleService.CreateSchedule:output_type -> fairlead.v1.CreateScheduleResponse
-	11, // 49: fairlead.v1.ScheduleService.GetSchedule:output_type -> fairlead.v1.GetScheduleResponse
-	13, // 50: fairlead.v1.ScheduleService.ListSchedules:output_type -> fairlead.v1.ListSchedulesResponse
-	15, // 51: fairlead.v1.ScheduleService.UpdateSchedule:output_type -> fairlead.v1.UpdateScheduleResponse
-	17, // 52: fairlead.v1.ScheduleService.DeleteSchedule:output_type -> fairlead.v1.DeleteScheduleResponse
-	19, // 53: fairlead.v1.ScheduleService.PauseSchedule:output_type -> fairlead.v1.PauseScheduleResponse
-	21, // 54: fairlead.v1.ScheduleService.ResumeSchedule:output_type -> fairlead.v1.ResumeScheduleResponse
-	23, // 55: fairlead.v1.ScheduleService.RunSchedule:output_type -> fairlead.v1.RunScheduleResponse
-	25, // 56: fairlead.v1.ScheduleService.BackfillSchedule:output_type -> fairlead.v1.BackfillScheduleResponse
-	48, // [48:57] is the sub-list for method output_type
-	39, // [39:48] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	28, // 34: fairlead.v1.StoredSchedule.fired:type_name -> fairlead.v1.StoredSchedule.Span
+	29, // 35: fairlead.v1.StoredSchedule.runs:type_name -> fairlead.v1.StoredSchedule.Run
+	30, // 36: fairlead.v1.StoredSchedule.requests:type_name -> fairlead.v1.StoredSchedule.Request
+	31, // 37: fairlead.v1.StoredPlanSchedules.schedules:type_name -> fairlead.v1.StoredPlanSchedules.Definition
+	2,  // 38: fairlead.v1.StoredSchedule.Run.kind:type_name -> fairlead.v1.RunKind
+	35, // 39: fairlead.v1.StoredSchedule.Run.state:type_name -> fairlead.v1.JobState
+	3,  // 40: fairlead.v1.StoredPlanSchedules.Definition.spec:type_name -> fairlead.v1.ScheduleSpec
+	8,  // 41: fairlead.v1.ScheduleService.CreateSchedule:input_type -> fairlead.v1.CreateScheduleRequest
+	10, // 42: fairlead.v1.ScheduleService.GetSchedule:input_type -> fairlead.v1.GetScheduleRequest
+	12, // 43: fairlead.v1.ScheduleService.ListSchedules:input_type -> fairlead.v1.ListSchedulesRequest
+	14, // 44: fairlead.v1.ScheduleService.UpdateSchedule:input_type -> fairlead.v1.UpdateScheduleRequest
+	16, // 45: fairlead.v1.ScheduleService.DeleteSchedule:input_type -> fairlead.v1.DeleteScheduleRequest
+	18, // 46: fairlead.v1.ScheduleService.PauseSchedule:input_type -> fairlead.v1.PauseScheduleRequest
+	20, // 47: fairlead.v1.ScheduleService.ResumeSchedule:input_type -> fairlead.v1.ResumeScheduleRequest
+	22, // 48: fairlead.v1.ScheduleService.RunSchedule:input_type -> fairlead.v1.RunScheduleRequest
+	24, // 49: fairlead.v1.ScheduleService.BackfillSchedule:input_type -> fairlead.v1.BackfillScheduleRequest
+	9,  // 50: fairlead.v1.ScheduleService.CreateSchedule:output_type -> fairlead.v1.CreateScheduleResponse
+	11, // 51: fairlead.v1.ScheduleService.GetSchedule:output_type -> fairlead.v1.GetScheduleResponse
+	13, // 52: fairlead.v1.ScheduleService.ListSchedules:output_type -> fairlead.v1.ListSchedulesResponse
+	15, // 53: fairlead.v1.ScheduleService.UpdateSchedule:output_type -> fairlead.v1.UpdateScheduleResponse
+	17, // 54: fairlead.v1.ScheduleService.DeleteSchedule:output_type -> fairlead.v1.DeleteScheduleResponse
+	19, // 55: fairlead.v1.ScheduleService.PauseSchedule:output_type -> fairlead.v1.PauseScheduleResponse
+	21, // 56: fairlead.v1.ScheduleService.ResumeSchedule:output_type -> fairlead.v1.ResumeScheduleResponse
+	23, // 57: fairlead.v1.ScheduleService.RunSchedule:output_type -> fairlead.v1.RunScheduleResponse
+	25, // 58: fairlead.v1.ScheduleService.BackfillSchedule:output_type -> fairlead.v1.BackfillScheduleResponse
+	50, // [50:59] is the sub-list for method output_type
+	41, // [41:50] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_schedule_proto_init() }
@@ -2362,7 +2619,7 @@ func file_fairlead_v1_schedule_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_schedule_proto_rawDesc), len(file_fairlead_v1_schedule_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -14,11 +14,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver/scheduleservice"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
 // dryRunTimes is how many fire times a dry run shows, the same number as schedule get.
@@ -211,7 +211,7 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 func createSchedule(
 	a *cli.App, cmd *cobra.Command, req *fairleadv1.CreateScheduleRequest, dryRun bool,
 ) error {
-	times, err := scheduleservice.CheckScheduleTimes(req.GetSpec(), a.Now(), dryRunTimes)
+	times, err := schedulespec.FirstTimes(req.GetSpec(), a.Now(), dryRunTimes)
 	if err != nil {
 		return asScheduleFlag(cmd, err)
 	}

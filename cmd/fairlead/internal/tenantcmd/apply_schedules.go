@@ -13,7 +13,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver/scheduleservice"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
@@ -21,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
 const (
@@ -218,7 +218,7 @@ func checkSchedule(
 	case c.spec == nil || !c.specChanges():
 		return nil
 	case absent:
-		_, err := scheduleservice.CheckScheduleTimes(c.spec, now, 1)
+		_, err := schedulespec.FirstTimes(c.spec, now, 1)
 		return err
 	}
 	err := writeSchedule(ctx, s, c, true)

@@ -46,6 +46,27 @@ const (
 	// PlanServiceApplyManifestProcedure is the fully-qualified name of the PlanService's ApplyManifest
 	// RPC.
 	PlanServiceApplyManifestProcedure = "/fairlead.v1.PlanService/ApplyManifest"
+	// PlanServiceCreatePlanScheduleProcedure is the fully-qualified name of the PlanService's
+	// CreatePlanSchedule RPC.
+	PlanServiceCreatePlanScheduleProcedure = "/fairlead.v1.PlanService/CreatePlanSchedule"
+	// PlanServiceGetPlanScheduleProcedure is the fully-qualified name of the PlanService's
+	// GetPlanSchedule RPC.
+	PlanServiceGetPlanScheduleProcedure = "/fairlead.v1.PlanService/GetPlanSchedule"
+	// PlanServiceListPlanSchedulesProcedure is the fully-qualified name of the PlanService's
+	// ListPlanSchedules RPC.
+	PlanServiceListPlanSchedulesProcedure = "/fairlead.v1.PlanService/ListPlanSchedules"
+	// PlanServiceUpdatePlanScheduleProcedure is the fully-qualified name of the PlanService's
+	// UpdatePlanSchedule RPC.
+	PlanServiceUpdatePlanScheduleProcedure = "/fairlead.v1.PlanService/UpdatePlanSchedule"
+	// PlanServicePausePlanScheduleProcedure is the fully-qualified name of the PlanService's
+	// PausePlanSchedule RPC.
+	PlanServicePausePlanScheduleProcedure = "/fairlead.v1.PlanService/PausePlanSchedule"
+	// PlanServiceResumePlanScheduleProcedure is the fully-qualified name of the PlanService's
+	// ResumePlanSchedule RPC.
+	PlanServiceResumePlanScheduleProcedure = "/fairlead.v1.PlanService/ResumePlanSchedule"
+	// PlanServiceDeletePlanScheduleProcedure is the fully-qualified name of the PlanService's
+	// DeletePlanSchedule RPC.
+	PlanServiceDeletePlanScheduleProcedure = "/fairlead.v1.PlanService/DeletePlanSchedule"
 )
 
 // PlanServiceClient is a client for the fairlead.v1.PlanService service.
@@ -59,11 +80,28 @@ type PlanServiceClient interface {
 	// UpdatePlan changes the fields that are set, atomically for all tenants of the plan. It returns
 	// when their cells have the change. It is safe to repeat.
 	UpdatePlan(context.Context, *v1.UpdatePlanRequest) (*v1.UpdatePlanResponse, error)
-	// DeletePlan removes a plan that is not in use.
+	// DeletePlan removes a plan that is not in use, together with its schedules.
 	DeletePlan(context.Context, *v1.DeletePlanRequest) (*v1.DeletePlanResponse, error)
 	// ApplyManifest makes plans, cells, organizations and tenants match the streamed manifest.
 	// Nothing changes until the whole manifest has arrived and been validated. It is safe to repeat.
 	ApplyManifest(context.Context) (*connect.ClientStreamForClientSimple[v1.ApplyManifestRequest, v1.ApplyManifestResponse], error)
+	// CreatePlanSchedule creates a schedule that runs once for each tenant of a plan, in the tenant's
+	// time zone if it has one. It needs feature level 6, and is safe to repeat. Like the other calls
+	// that change a plan's schedule, it returns when the tenants' cells have the change.
+	CreatePlanSchedule(context.Context, *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error)
+	// GetPlanSchedule returns the definition of a plan's schedule. ScheduleService has each tenant's
+	// runs.
+	GetPlanSchedule(context.Context, *v1.GetPlanScheduleRequest) (*v1.GetPlanScheduleResponse, error)
+	// ListPlanSchedules returns the schedules of one plan or of all plans, by plan and id.
+	ListPlanSchedules(context.Context, *v1.ListPlanSchedulesRequest) (*v1.ListPlanSchedulesResponse, error)
+	// UpdatePlanSchedule replaces the spec. It is safe to repeat.
+	UpdatePlanSchedule(context.Context, *v1.UpdatePlanScheduleRequest) (*v1.UpdatePlanScheduleResponse, error)
+	// PausePlanSchedule stops a plan's schedule for all tenants. It is safe to repeat.
+	PausePlanSchedule(context.Context, *v1.PausePlanScheduleRequest) (*v1.PausePlanScheduleResponse, error)
+	// ResumePlanSchedule resumes a plan's schedule at its next fire time. It is safe to repeat.
+	ResumePlanSchedule(context.Context, *v1.ResumePlanScheduleRequest) (*v1.ResumePlanScheduleResponse, error)
+	// DeletePlanSchedule removes a plan's schedule. Jobs that it has already submitted are kept.
+	DeletePlanSchedule(context.Context, *v1.DeletePlanScheduleRequest) (*v1.DeletePlanScheduleResponse, error)
 }
 
 // NewPlanServiceClient constructs a client for the fairlead.v1.PlanService service. By default, it
@@ -115,17 +153,68 @@ func NewPlanServiceClient(httpClient connect.HTTPClient, baseURL string, opts ..
 			connect.WithSchema(planServiceMethods.ByName("ApplyManifest")),
 			connect.WithClientOptions(opts...),
 		),
+		createPlanSchedule: connect.NewClient[v1.CreatePlanScheduleRequest, v1.CreatePlanScheduleResponse](
+			httpClient,
+			baseURL+PlanServiceCreatePlanScheduleProcedure,
+			connect.WithSchema(planServiceMethods.ByName("CreatePlanSchedule")),
+			connect.WithClientOptions(opts...),
+		),
+		getPlanSchedule: connect.NewClient[v1.GetPlanScheduleRequest, v1.GetPlanScheduleResponse](
+			httpClient,
+			baseURL+PlanServiceGetPlanScheduleProcedure,
+			connect.WithSchema(planServiceMethods.ByName("GetPlanSchedule")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		listPlanSchedules: connect.NewClient[v1.ListPlanSchedulesRequest, v1.ListPlanSchedulesResponse](
+			httpClient,
+			baseURL+PlanServiceListPlanSchedulesProcedure,
+			connect.WithSchema(planServiceMethods.ByName("ListPlanSchedules")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		updatePlanSchedule: connect.NewClient[v1.UpdatePlanScheduleRequest, v1.UpdatePlanScheduleResponse](
+			httpClient,
+			baseURL+PlanServiceUpdatePlanScheduleProcedure,
+			connect.WithSchema(planServiceMethods.ByName("UpdatePlanSchedule")),
+			connect.WithClientOptions(opts...),
+		),
+		pausePlanSchedule: connect.NewClient[v1.PausePlanScheduleRequest, v1.PausePlanScheduleResponse](
+			httpClient,
+			baseURL+PlanServicePausePlanScheduleProcedure,
+			connect.WithSchema(planServiceMethods.ByName("PausePlanSchedule")),
+			connect.WithClientOptions(opts...),
+		),
+		resumePlanSchedule: connect.NewClient[v1.ResumePlanScheduleRequest, v1.ResumePlanScheduleResponse](
+			httpClient,
+			baseURL+PlanServiceResumePlanScheduleProcedure,
+			connect.WithSchema(planServiceMethods.ByName("ResumePlanSchedule")),
+			connect.WithClientOptions(opts...),
+		),
+		deletePlanSchedule: connect.NewClient[v1.DeletePlanScheduleRequest, v1.DeletePlanScheduleResponse](
+			httpClient,
+			baseURL+PlanServiceDeletePlanScheduleProcedure,
+			connect.WithSchema(planServiceMethods.ByName("DeletePlanSchedule")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // planServiceClient implements PlanServiceClient.
 type planServiceClient struct {
-	createPlan    *connect.Client[v1.CreatePlanRequest, v1.CreatePlanResponse]
-	getPlan       *connect.Client[v1.GetPlanRequest, v1.GetPlanResponse]
-	listPlans     *connect.Client[v1.ListPlansRequest, v1.ListPlansResponse]
-	updatePlan    *connect.Client[v1.UpdatePlanRequest, v1.UpdatePlanResponse]
-	deletePlan    *connect.Client[v1.DeletePlanRequest, v1.DeletePlanResponse]
-	applyManifest *connect.Client[v1.ApplyManifestRequest, v1.ApplyManifestResponse]
+	createPlan         *connect.Client[v1.CreatePlanRequest, v1.CreatePlanResponse]
+	getPlan            *connect.Client[v1.GetPlanRequest, v1.GetPlanResponse]
+	listPlans          *connect.Client[v1.ListPlansRequest, v1.ListPlansResponse]
+	updatePlan         *connect.Client[v1.UpdatePlanRequest, v1.UpdatePlanResponse]
+	deletePlan         *connect.Client[v1.DeletePlanRequest, v1.DeletePlanResponse]
+	applyManifest      *connect.Client[v1.ApplyManifestRequest, v1.ApplyManifestResponse]
+	createPlanSchedule *connect.Client[v1.CreatePlanScheduleRequest, v1.CreatePlanScheduleResponse]
+	getPlanSchedule    *connect.Client[v1.GetPlanScheduleRequest, v1.GetPlanScheduleResponse]
+	listPlanSchedules  *connect.Client[v1.ListPlanSchedulesRequest, v1.ListPlanSchedulesResponse]
+	updatePlanSchedule *connect.Client[v1.UpdatePlanScheduleRequest, v1.UpdatePlanScheduleResponse]
+	pausePlanSchedule  *connect.Client[v1.PausePlanScheduleRequest, v1.PausePlanScheduleResponse]
+	resumePlanSchedule *connect.Client[v1.ResumePlanScheduleRequest, v1.ResumePlanScheduleResponse]
+	deletePlanSchedule *connect.Client[v1.DeletePlanScheduleRequest, v1.DeletePlanScheduleResponse]
 }
 
 // CreatePlan calls fairlead.v1.PlanService.CreatePlan.
@@ -178,6 +267,69 @@ func (c *planServiceClient) ApplyManifest(ctx context.Context) (*connect.ClientS
 	return c.applyManifest.CallClientStreamSimple(ctx)
 }
 
+// CreatePlanSchedule calls fairlead.v1.PlanService.CreatePlanSchedule.
+func (c *planServiceClient) CreatePlanSchedule(ctx context.Context, req *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error) {
+	response, err := c.createPlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// GetPlanSchedule calls fairlead.v1.PlanService.GetPlanSchedule.
+func (c *planServiceClient) GetPlanSchedule(ctx context.Context, req *v1.GetPlanScheduleRequest) (*v1.GetPlanScheduleResponse, error) {
+	response, err := c.getPlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListPlanSchedules calls fairlead.v1.PlanService.ListPlanSchedules.
+func (c *planServiceClient) ListPlanSchedules(ctx context.Context, req *v1.ListPlanSchedulesRequest) (*v1.ListPlanSchedulesResponse, error) {
+	response, err := c.listPlanSchedules.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// UpdatePlanSchedule calls fairlead.v1.PlanService.UpdatePlanSchedule.
+func (c *planServiceClient) UpdatePlanSchedule(ctx context.Context, req *v1.UpdatePlanScheduleRequest) (*v1.UpdatePlanScheduleResponse, error) {
+	response, err := c.updatePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// PausePlanSchedule calls fairlead.v1.PlanService.PausePlanSchedule.
+func (c *planServiceClient) PausePlanSchedule(ctx context.Context, req *v1.PausePlanScheduleRequest) (*v1.PausePlanScheduleResponse, error) {
+	response, err := c.pausePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ResumePlanSchedule calls fairlead.v1.PlanService.ResumePlanSchedule.
+func (c *planServiceClient) ResumePlanSchedule(ctx context.Context, req *v1.ResumePlanScheduleRequest) (*v1.ResumePlanScheduleResponse, error) {
+	response, err := c.resumePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// DeletePlanSchedule calls fairlead.v1.PlanService.DeletePlanSchedule.
+func (c *planServiceClient) DeletePlanSchedule(ctx context.Context, req *v1.DeletePlanScheduleRequest) (*v1.DeletePlanScheduleResponse, error) {
+	response, err := c.deletePlanSchedule.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // PlanServiceHandler is an implementation of the fairlead.v1.PlanService service.
 type PlanServiceHandler interface {
 	// CreatePlan creates a plan that can then be assigned to tenants and organizations.
@@ -189,11 +341,28 @@ type PlanServiceHandler interface {
 	// UpdatePlan changes the fields that are set, atomically for all tenants of the plan. It returns
 	// when their cells have the change. It is safe to repeat.
 	UpdatePlan(context.Context, *v1.UpdatePlanRequest) (*v1.UpdatePlanResponse, error)
-	// DeletePlan removes a plan that is not in use.
+	// DeletePlan removes a plan that is not in use, together with its schedules.
 	DeletePlan(context.Context, *v1.DeletePlanRequest) (*v1.DeletePlanResponse, error)
 	// ApplyManifest makes plans, cells, organizations and tenants match the streamed manifest.
 	// Nothing changes until the whole manifest has arrived and been validated. It is safe to repeat.
 	ApplyManifest(context.Context, *connect.ClientStream[v1.ApplyManifestRequest]) (*v1.ApplyManifestResponse, error)
+	// CreatePlanSchedule creates a schedule that runs once for each tenant of a plan, in the tenant's
+	// time zone if it has one. It needs feature level 6, and is safe to repeat. Like the other calls
+	// that change a plan's schedule, it returns when the tenants' cells have the change.
+	CreatePlanSchedule(context.Context, *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error)
+	// GetPlanSchedule returns the definition of a plan's schedule. ScheduleService has each tenant's
+	// runs.
+	GetPlanSchedule(context.Context, *v1.GetPlanScheduleRequest) (*v1.GetPlanScheduleResponse, error)
+	// ListPlanSchedules returns the schedules of one plan or of all plans, by plan and id.
+	ListPlanSchedules(context.Context, *v1.ListPlanSchedulesRequest) (*v1.ListPlanSchedulesResponse, error)
+	// UpdatePlanSchedule replaces the spec. It is safe to repeat.
+	UpdatePlanSchedule(context.Context, *v1.UpdatePlanScheduleRequest) (*v1.UpdatePlanScheduleResponse, error)
+	// PausePlanSchedule stops a plan's schedule for all tenants. It is safe to repeat.
+	PausePlanSchedule(context.Context, *v1.PausePlanScheduleRequest) (*v1.PausePlanScheduleResponse, error)
+	// ResumePlanSchedule resumes a plan's schedule at its next fire time. It is safe to repeat.
+	ResumePlanSchedule(context.Context, *v1.ResumePlanScheduleRequest) (*v1.ResumePlanScheduleResponse, error)
+	// DeletePlanSchedule removes a plan's schedule. Jobs that it has already submitted are kept.
+	DeletePlanSchedule(context.Context, *v1.DeletePlanScheduleRequest) (*v1.DeletePlanScheduleResponse, error)
 }
 
 // NewPlanServiceHandler builds an HTTP handler from the service implementation. It returns the path
@@ -241,6 +410,50 @@ func NewPlanServiceHandler(svc PlanServiceHandler, opts ...connect.HandlerOption
 		connect.WithSchema(planServiceMethods.ByName("ApplyManifest")),
 		connect.WithHandlerOptions(opts...),
 	)
+	planServiceCreatePlanScheduleHandler := connect.NewUnaryHandlerSimple(
+		PlanServiceCreatePlanScheduleProcedure,
+		svc.CreatePlanSchedule,
+		connect.WithSchema(planServiceMethods.ByName("CreatePlanSchedule")),
+		connect.WithHandlerOptions(opts...),
+	)
+	planServiceGetPlanScheduleHandler := connect.NewUnaryHandlerSimple(
+		PlanServiceGetPlanScheduleProcedure,
+		svc.GetPlanSchedule,
+		connect.WithSchema(planServiceMethods.ByName("GetPlanSchedule")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	planServiceListPlanSchedulesHandler := connect.NewUnaryHandlerSimple(
+		PlanServiceListPlanSchedulesProcedure,
+		svc.ListPlanSchedules,
+		connect.WithSchema(planServiceMethods.ByName("ListPlanSchedules")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	planServiceUpdatePlanScheduleHandler := connect.NewUnaryHandlerSimple(
+		PlanServiceUpdatePlanScheduleProcedure,
+		svc.UpdatePlanSchedule,
+		connect.WithSchema(planServiceMethods.ByName("UpdatePlanSchedule")),
+		connect.WithHandlerOptions(opts...),
+	)
+	planServicePausePlanScheduleHandler := connect.NewUnaryHandlerSimple(
+		PlanServicePausePlanScheduleProcedure,
+		svc.PausePlanSchedule,
+		connect.WithSchema(planServiceMethods.ByName("PausePlanSchedule")),
+		connect.WithHandlerOptions(opts...),
+	)
+	planServiceResumePlanScheduleHandler := connect.NewUnaryHandlerSimple(
+		PlanServiceResumePlanScheduleProcedure,
+		svc.ResumePlanSchedule,
+		connect.WithSchema(planServiceMethods.ByName("ResumePlanSchedule")),
+		connect.WithHandlerOptions(opts...),
+	)
+	planServiceDeletePlanScheduleHandler := connect.NewUnaryHandlerSimple(
+		PlanServiceDeletePlanScheduleProcedure,
+		svc.DeletePlanSchedule,
+		connect.WithSchema(planServiceMethods.ByName("DeletePlanSchedule")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fairlead.v1.PlanService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case PlanServiceCreatePlanProcedure:
@@ -255,6 +468,20 @@ func NewPlanServiceHandler(svc PlanServiceHandler, opts ...connect.HandlerOption
 			planServiceDeletePlanHandler.ServeHTTP(w, r)
 		case PlanServiceApplyManifestProcedure:
 			planServiceApplyManifestHandler.ServeHTTP(w, r)
+		case PlanServiceCreatePlanScheduleProcedure:
+			planServiceCreatePlanScheduleHandler.ServeHTTP(w, r)
+		case PlanServiceGetPlanScheduleProcedure:
+			planServiceGetPlanScheduleHandler.ServeHTTP(w, r)
+		case PlanServiceListPlanSchedulesProcedure:
+			planServiceListPlanSchedulesHandler.ServeHTTP(w, r)
+		case PlanServiceUpdatePlanScheduleProcedure:
+			planServiceUpdatePlanScheduleHandler.ServeHTTP(w, r)
+		case PlanServicePausePlanScheduleProcedure:
+			planServicePausePlanScheduleHandler.ServeHTTP(w, r)
+		case PlanServiceResumePlanScheduleProcedure:
+			planServiceResumePlanScheduleHandler.ServeHTTP(w, r)
+		case PlanServiceDeletePlanScheduleProcedure:
+			planServiceDeletePlanScheduleHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -286,4 +513,32 @@ func (UnimplementedPlanServiceHandler) DeletePlan(context.Context, *v1.DeletePla
 
 func (UnimplementedPlanServiceHandler) ApplyManifest(context.Context, *connect.ClientStream[v1.ApplyManifestRequest]) (*v1.ApplyManifestResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.ApplyManifest is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) CreatePlanSchedule(context.Context, *v1.CreatePlanScheduleRequest) (*v1.CreatePlanScheduleResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.CreatePlanSchedule is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) GetPlanSchedule(context.Context, *v1.GetPlanScheduleRequest) (*v1.GetPlanScheduleResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.GetPlanSchedule is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) ListPlanSchedules(context.Context, *v1.ListPlanSchedulesRequest) (*v1.ListPlanSchedulesResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.ListPlanSchedules is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) UpdatePlanSchedule(context.Context, *v1.UpdatePlanScheduleRequest) (*v1.UpdatePlanScheduleResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.UpdatePlanSchedule is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) PausePlanSchedule(context.Context, *v1.PausePlanScheduleRequest) (*v1.PausePlanScheduleResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.PausePlanSchedule is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) ResumePlanSchedule(context.Context, *v1.ResumePlanScheduleRequest) (*v1.ResumePlanScheduleResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.ResumePlanSchedule is not implemented"))
+}
+
+func (UnimplementedPlanServiceHandler) DeletePlanSchedule(context.Context, *v1.DeletePlanScheduleRequest) (*v1.DeletePlanScheduleResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.PlanService.DeletePlanSchedule is not implemented"))
 }

@@ -65,7 +65,7 @@ const (
 // ScheduleServiceClient is a client for the fairlead.v1.ScheduleService service.
 type ScheduleServiceClient interface {
 	// CreateSchedule creates a schedule. It is safe to repeat: the same id with the same spec returns
-	// the existing schedule.
+	// the existing schedule. With update_existing, it creates or updates.
 	CreateSchedule(context.Context, *v1.CreateScheduleRequest) (*v1.CreateScheduleResponse, error)
 	// GetSchedule returns a schedule with its next fire times and its recent runs.
 	GetSchedule(context.Context, *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error)
@@ -254,7 +254,7 @@ func (c *scheduleServiceClient) BackfillSchedule(ctx context.Context, req *v1.Ba
 // ScheduleServiceHandler is an implementation of the fairlead.v1.ScheduleService service.
 type ScheduleServiceHandler interface {
 	// CreateSchedule creates a schedule. It is safe to repeat: the same id with the same spec returns
-	// the existing schedule.
+	// the existing schedule. With update_existing, it creates or updates.
 	CreateSchedule(context.Context, *v1.CreateScheduleRequest) (*v1.CreateScheduleResponse, error)
 	// GetSchedule returns a schedule with its next fire times and its recent runs.
 	GetSchedule(context.Context, *v1.GetScheduleRequest) (*v1.GetScheduleResponse, error)

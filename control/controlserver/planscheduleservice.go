@@ -1,0 +1,195 @@
+package controlserver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/state"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/schedulespec"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+const (
+	listPlanSchedules = "plan-schedules"
+	// fireTimesShown is the number of upcoming fire times that a plan's schedule shows.
+	fireTimesShown = 5
+)
+
+// CreatePlanSchedule implements PlanService.
+func (s planService) CreatePlanSchedule(
+	ctx context.Context, r *pb.CreatePlanScheduleRequest,
+) (*pb.CreatePlanScheduleResponse, error) {
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(), func(e *planScheduleEdit) error {
+		switch {
+		case e.def == nil:
+			return e.create(ctx, r.GetSpec(), r.GetPaused())
+		case proto.Equal(e.def.GetSpec(), r.GetSpec()):
+			return nil
+		case r.GetUpdateExisting():
+			return e.setSpec(ctx, r.GetSpec())
+		}
+		err, _ := reject(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id", fmt.Errorf(
+			"schedule %s already exists with a different spec: update it, or use another id", e.id))
+		return err
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.CreatePlanScheduleResponse{
+		Schedule: e.message(), Duplicate: e.verb == "", Updated: e.verb == "update",
+	}, nil
+}
+
+// UpdatePlanSchedule implements PlanService.
+func (s planService) UpdatePlanSchedule(
+	ctx context.Context, r *pb.UpdatePlanScheduleRequest,
+) (*pb.UpdatePlanScheduleResponse, error) {
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(), func(e *planScheduleEdit) error {
+		if err := e.exists(); err != nil || proto.Equal(e.def.GetSpec(), r.GetSpec()) {
+			return err
+		}
+		if g := r.GetGeneration(); g != 0 && g != e.def.GetGeneration() {
+			err, _ := reject(connect.CodeAborted, reasonStale, "generation",
+				fmt.Errorf("schedule %s was changed concurrently: read it again", e.id))
+			return err
+		}
+		return e.setSpec(ctx, r.GetSpec())
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.UpdatePlanScheduleResponse{Schedule: e.message()}, nil
+}
+
+// PausePlanSchedule implements PlanService.
+func (s planService) PausePlanSchedule(
+	ctx context.Context, r *pb.PausePlanScheduleRequest,
+) (*pb.PausePlanScheduleResponse, error) {
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false,
+		func(e *planScheduleEdit) error { return e.setPaused(true) })
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.PausePlanScheduleResponse{Schedule: e.message()}, nil
+}
+
+// ResumePlanSchedule implements PlanService.
+func (s planService) ResumePlanSchedule(
+	ctx context.Context, r *pb.ResumePlanScheduleRequest,
+) (*pb.ResumePlanScheduleResponse, error) {
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false,
+		func(e *planScheduleEdit) error { return e.setPaused(false) })
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.ResumePlanScheduleResponse{Schedule: e.message()}, nil
+}
+
+// DeletePlanSchedule implements PlanService.
+func (s planService) DeletePlanSchedule(
+	ctx context.Context, r *pb.DeletePlanScheduleRequest,
+) (*pb.DeletePlanScheduleResponse, error) {
+	_, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), false, func(e *planScheduleEdit) error {
+		err := e.exists()
+		e.def, e.verb = nil, "delete"
+		return err
+	})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.DeletePlanScheduleResponse{}, nil
+}
+
+// GetPlanSchedule implements PlanService.
+func (s planService) GetPlanSchedule(
+	ctx context.Context, r *pb.GetPlanScheduleRequest,
+) (*pb.GetPlanScheduleResponse, error) {
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), true, (*planScheduleEdit).exists)
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.GetPlanScheduleResponse{Schedule: e.message()}, nil
+}
+
+// planScheduleRow is a definition with its plan.
+type planScheduleRow struct {
+	plan cell.PlanID
+	def  *schedulespec.Definition
+}
+
+// ListPlanSchedules implements PlanService.
+func (s planService) ListPlanSchedules(
+	ctx context.Context, r *pb.ListPlanSchedulesRequest,
+) (*pb.ListPlanSchedulesResponse, error) {
+	size, after, err := pageOf(listPlanSchedules, r)
+	err = cmp.Or(err, s.verify(ctx))
+	view, only := s.machine.View(), cell.PlanID(r.GetPlan())
+	if err == nil && only != "" {
+		_, err = planNamed(view, "plan", r.GetPlan())
+	}
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	lastPlan, lastID, _ := strings.Cut(after, " ")
+	rows := func(yield func(planScheduleRow) bool) {
+		for p := range view.Plans("") {
+			if only != "" && p.ID != only || string(p.ID) < lastPlan {
+				continue
+			}
+			for _, d := range definitionsOf(p) {
+				if (string(p.ID) > lastPlan || d.GetId() > lastID) && !yield(planScheduleRow{p.ID, d}) {
+					return
+				}
+			}
+		}
+	}
+	members, now := view.Members(), s.instant()
+	schedules, next := page(listPlanSchedules, size, rows,
+		func(row planScheduleRow) string { return string(row.plan) + " " + row.def.GetId() },
+		func(row planScheduleRow) *pb.Schedule { return row.message(members, now, 1) })
+	return &pb.ListPlanSchedulesResponse{Schedules: schedules, NextPageToken: next}, nil
+}
+
+func definitionsOf(p state.Plan) []*schedulespec.Definition {
+	all, _ := schedulespec.DecodePlan(p.Schedules) // calls that name a schedule report the error
+	return all.GetSchedules()
+}
+
+func scheduleIDs(p state.Plan) (ids []string) {
+	for _, d := range definitionsOf(p) {
+		ids = append(ids, d.GetId())
+	}
+	return ids
+}
+
+func (e *planScheduleEdit) message() *pb.Schedule {
+	return planScheduleRow{e.plan.ID, e.def}.message(
+		e.server.machine.View().Members(), e.now, fireTimesShown)
+}
+
+// message converts the definition for the API, with at most times upcoming fire times.
+func (row planScheduleRow) message(
+	members map[cell.PlanID]state.Members, now cell.Instant, times int,
+) *pb.Schedule {
+	d := row.def
+	status := &pb.ScheduleStatus{
+		Generation: d.GetGeneration(), Tenants: int64(members[row.plan].Tenants),
+		CreateTime: wire.Time(cell.Instant(d.GetCreated())),
+		UpdateTime: wire.Time(cell.Instant(d.GetUpdated())),
+	}
+	for _, t := range nextTimes(d, now, times) {
+		status.NextTimes = append(status.NextTimes, wire.Time(t))
+	}
+	return &pb.Schedule{
+		Kind: "Schedule", Plan: string(row.plan), Id: d.GetId(), Spec: d.GetSpec(),
+		Paused: d.GetPaused(), Status: status,
+	}
+}

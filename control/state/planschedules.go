@@ -1,0 +1,55 @@
+package state
+
+import (
+	"errors"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+)
+
+// ErrPlanSchedulesChanged rejects a change that was decided on other schedules than the plan has.
+var ErrPlanSchedulesChanged = errors.New(
+	"the plan's schedules were changed concurrently: read them again")
+
+func (t *tables) schedulesOf(id cell.PlanID) cell.PlanSchedules {
+	if p := t.plans.ref(string(id)); p != nil {
+		return p.Schedules
+	}
+	return ""
+}
+
+// enrollTenant is [State.enroll] for a tenant. It records when the tenant joins a plan with
+// schedules. Any schedule that a plan gets later is younger than its tenants' membership anyway.
+func (s *State) enrollTenant(t *Tenant, c command.PlanChange, given cell.Settings) error {
+	old := t.Plan
+	err := s.enroll(&t.Membership, &t.Policy, c, given)
+	if t.Plan != old {
+		if t.Policy.PlanJoined = 0; s.schedulesOf(t.Plan) != "" {
+			t.Policy.PlanJoined = s.head.clock
+		}
+	}
+	return err
+}
+
+// declarePlanSchedules stores the schedules with their plans. No tenant's row changes, but the
+// cells of the plans' tenants must be notified.
+func (d *draft) declarePlanSchedules(changes []command.PlanSchedulesChange) {
+	for _, c := range changes {
+		p, ok := d.plans.get(string(c.Plan))
+		switch {
+		case !ok:
+			d.note(KindPlan, string(c.Plan), &NotFoundError{KindPlan, string(c.Plan)})
+			return
+		case p.Schedules != c.Was:
+			d.note(KindPlan, string(c.Plan), ErrPlanSchedulesChanged)
+			return
+		}
+		p.Schedules, p.Updated = c.Schedules, d.head.clock
+		d.plans.put(p)
+		for t := range d.tenants.all() {
+			if t.values.membership.Plan == c.Plan {
+				d.Tenants = append(d.Tenants, t.id)
+			}
+		}
+	}
+}

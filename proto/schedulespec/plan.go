@@ -1,0 +1,39 @@
+package schedulespec
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// PlanSpreadDefault is the spread of a plan's schedule that names none. Without it, all tenants of
+// a time zone would fire in the same second.
+const PlanSpreadDefault = 5 * time.Minute
+
+// Definition is one schedule of a plan.
+type Definition = pb.StoredPlanSchedules_Definition
+
+// DecodePlan returns the definitions of a plan's schedules.
+func DecodePlan(stored cell.PlanSchedules) (*pb.StoredPlanSchedules, error) {
+	m := &pb.StoredPlanSchedules{}
+	if err := proto.Unmarshal([]byte(stored), m); err != nil {
+		return nil, fmt.Errorf("the plan's schedules are damaged: %w", err)
+	}
+	return m, nil
+}
+
+// EncodePlan is the inverse of [DecodePlan]. A plan without schedules is encoded as "".
+func EncodePlan(m *pb.StoredPlanSchedules) (cell.PlanSchedules, error) {
+	if len(m.GetSchedules()) == 0 {
+		return "", nil
+	}
+	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
+	if err != nil {
+		return "", fmt.Errorf("encoding the plan's schedules: %w", err)
+	}
+	return cell.PlanSchedules(data), nil
+}

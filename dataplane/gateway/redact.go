@@ -28,6 +28,7 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 	"fairlead.v1.JobSpec": {
 		"operation", "class", "priority", "delay", "execution_timeout", "cost", "retry", "retention",
 		"preemptible", "deadline_after", "rank",
+		"keep_log",
 	},
 	"fairlead.v1.JobFilter": {
 		"states", "operation", "class", "older_than", "newer_than", "submitted_after",

@@ -214,6 +214,89 @@ func (JobState) EnumDescriptor() ([]byte, []int) {
 	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
+// AttemptOutcome is how an attempt ended.
+type AttemptOutcome int32
+
+const (
+	AttemptOutcome_ATTEMPT_OUTCOME_UNSPECIFIED AttemptOutcome = 0
+	// It has not ended. A worker is running it or has prefetched it.
+	AttemptOutcome_ATTEMPT_OUTCOME_RUNNING   AttemptOutcome = 1
+	AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED AttemptOutcome = 2
+	// The handler reported an error.
+	AttemptOutcome_ATTEMPT_OUTCOME_FAILED AttemptOutcome = 3
+	// It exceeded the job's execution timeout, which counts as a failure.
+	AttemptOutcome_ATTEMPT_OUTCOME_TIMED_OUT AttemptOutcome = 4
+	// The job's destination throttled it, and it did not count as a failure.
+	AttemptOutcome_ATTEMPT_OUTCOME_THROTTLED AttemptOutcome = 5
+	// The worker gave the job back: it yielded, snoozed or never started, or the worker shut down.
+	AttemptOutcome_ATTEMPT_OUTCOME_RELEASED AttemptOutcome = 6
+	// Its lease expired because the worker died or became unreachable.
+	AttemptOutcome_ATTEMPT_OUTCOME_LOST AttemptOutcome = 7
+	// The worker died while it ran only this job, which counts towards quarantine.
+	AttemptOutcome_ATTEMPT_OUTCOME_CRASHED AttemptOutcome = 8
+	// The cell stopped it to return a lent slot to another class.
+	AttemptOutcome_ATTEMPT_OUTCOME_PREEMPTED AttemptOutcome = 9
+	// The job was cancelled while the attempt ran.
+	AttemptOutcome_ATTEMPT_OUTCOME_CANCELLED AttemptOutcome = 10
+)
+
+// Enum value maps for AttemptOutcome.
+var (
+	AttemptOutcome_name = map[int32]string{
+		0:  "ATTEMPT_OUTCOME_UNSPECIFIED",
+		1:  "ATTEMPT_OUTCOME_RUNNING",
+		2:  "ATTEMPT_OUTCOME_SUCCEEDED",
+		3:  "ATTEMPT_OUTCOME_FAILED",
+		4:  "ATTEMPT_OUTCOME_TIMED_OUT",
+		5:  "ATTEMPT_OUTCOME_THROTTLED",
+		6:  "ATTEMPT_OUTCOME_RELEASED",
+		7:  "ATTEMPT_OUTCOME_LOST",
+		8:  "ATTEMPT_OUTCOME_CRASHED",
+		9:  "ATTEMPT_OUTCOME_PREEMPTED",
+		10: "ATTEMPT_OUTCOME_CANCELLED",
+	}
+	AttemptOutcome_value = map[string]int32{
+		"ATTEMPT_OUTCOME_UNSPECIFIED": 0,
+		"ATTEMPT_OUTCOME_RUNNING":     1,
+		"ATTEMPT_OUTCOME_SUCCEEDED":   2,
+		"ATTEMPT_OUTCOME_FAILED":      3,
+		"ATTEMPT_OUTCOME_TIMED_OUT":   4,
+		"ATTEMPT_OUTCOME_THROTTLED":   5,
+		"ATTEMPT_OUTCOME_RELEASED":    6,
+		"ATTEMPT_OUTCOME_LOST":        7,
+		"ATTEMPT_OUTCOME_CRASHED":     8,
+		"ATTEMPT_OUTCOME_PREEMPTED":   9,
+		"ATTEMPT_OUTCOME_CANCELLED":   10,
+	}
+)
+
+func (x AttemptOutcome) Enum() *AttemptOutcome {
+	p := new(AttemptOutcome)
+	*p = x
+	return p
+}
+
+func (x AttemptOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (AttemptOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_fairlead_v1_job_proto_enumTypes[3].Descriptor()
+}
+
+func (AttemptOutcome) Type() protoreflect.EnumType {
+	return &file_fairlead_v1_job_proto_enumTypes[3]
+}
+
+func (x AttemptOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use AttemptOutcome.Descriptor instead.
+func (AttemptOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
+}
+
 // WaitReason is the reason that a job is not running.
 type WaitReason int32
 
@@ -326,11 +409,11 @@ func (x WaitReason) String() string {
 }
 
 func (WaitReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[3].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[4].Descriptor()
 }
 
 func (WaitReason) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[3]
+	return &file_fairlead_v1_job_proto_enumTypes[4]
 }
 
 func (x WaitReason) Number() protoreflect.EnumNumber {
@@ -339,7 +422,7 @@ func (x WaitReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WaitReason.Descriptor instead.
 func (WaitReason) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 // Payload is a job's input or its result.
@@ -559,6 +642,9 @@ type JobSpec struct {
 	// The shedding priority. It only matters when an overloaded cell admits the job, and it is not
 	// stored.
 	Rank Rank `protobuf:"varint,20,opt,name=rank,proto3,enum=fairlead.v1.Rank" json:"rank,omitempty"`
+	// Keep the log of a successful attempt too. The job gets the label fairlead.keep-log, which tells
+	// its worker to send that log.
+	KeepLog bool `protobuf:"varint,100,opt,name=keep_log,json=keepLog,proto3" json:"keep_log,omitempty"`
 	// An open job batch of the same class that the job joins. The job gets the label fairlead.batch.
 	BatchId string `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
 	// Jobs and job batches that must finish before this job runs.
@@ -749,6 +835,13 @@ func (x *JobSpec) GetRank() Rank {
 		return x.Rank
 	}
 	return Rank_RANK_UNSPECIFIED
+}
+
+func (x *JobSpec) GetKeepLog() bool {
+	if x != nil {
+		return x.KeepLog
+	}
+	return false
 }
 
 func (x *JobSpec) GetBatchId() string {
@@ -1039,10 +1132,14 @@ type Job struct {
 	Progress *Progress `protobuf:"bytes,40,opt,name=progress,proto3" json:"progress,omitempty"`
 	// The last checkpoint that an attempt stored. It is discarded when the job succeeds, and is
 	// present only where the payload is.
-	Checkpoint  *Payload `protobuf:"bytes,41,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	BatchId     string   `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
-	After       *After   `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
-	CallbackUrl string   `protobuf:"bytes,52,opt,name=callback_url,json=callbackUrl,proto3" json:"callback_url,omitempty"`
+	Checkpoint *Payload `protobuf:"bytes,41,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// The first attempt and the latest nine, oldest first, including one that is running. They are
+	// kept when the job is retried. Lists omit them unless they include payloads. Of the attempts
+	// that ended below feature level 6, only a job's last is known.
+	Attempts    []*Attempt `protobuf:"bytes,100,rep,name=attempts,proto3" json:"attempts,omitempty"`
+	BatchId     string     `protobuf:"bytes,50,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	After       *After     `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
+	CallbackUrl string     `protobuf:"bytes,52,opt,name=callback_url,json=callbackUrl,proto3" json:"callback_url,omitempty"`
 	// See JobSpec.
 	Budgets       map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -1317,6 +1414,13 @@ func (x *Job) GetCheckpoint() *Payload {
 	return nil
 }
 
+func (x *Job) GetAttempts() []*Attempt {
+	if x != nil {
+		return x.Attempts
+	}
+	return nil
+}
+
 func (x *Job) GetBatchId() string {
 	if x != nil {
 		return x.BatchId
@@ -1345,6 +1449,139 @@ func (x *Job) GetBudgets() map[string]int32 {
 	return nil
 }
 
+// Attempt is one run of a job.
+type Attempt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The attempt number, starting at 1. It keeps counting when the job is retried.
+	Number int32 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// The name of the worker. Empty for a webhook delivery, which the cell makes itself.
+	Worker string `protobuf:"bytes,2,opt,name=worker,proto3" json:"worker,omitempty"`
+	// When the attempt was granted to the worker.
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// How long the handler ran, or has been running. For a lost attempt, the time until its lease
+	// expired.
+	Duration *durationpb.Duration `protobuf:"bytes,4,opt,name=duration,proto3" json:"duration,omitempty"`
+	Outcome  AttemptOutcome       `protobuf:"varint,5,opt,name=outcome,proto3,enum=fairlead.v1.AttemptOutcome" json:"outcome,omitempty"`
+	// The error of an attempt that failed, timed out or was throttled. The job's latest error is
+	// complete. Earlier ones are shortened in the middle to 2 KiB, or to 128 bytes if the tenant had
+	// no capacity left.
+	Error string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	// The end of what the handler logged, at most 8 KiB by default. It is present only in the
+	// response to a GetJob with include_logs. It is untrusted text that may contain control
+	// characters. For a running, lost or crashed attempt, it is what the worker sent with its last
+	// lease extension.
+	Log string `protobuf:"bytes,7,opt,name=log,proto3" json:"log,omitempty"`
+	// The size of the log, whether or not it is included. 0 means that there is none.
+	LogBytes int32 `protobuf:"varint,8,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`
+	// The handler logged more, and the log lacks the beginning.
+	LogTruncated bool `protobuf:"varint,9,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
+	// The attempt had a log that is not kept, because the tenant was over its backlog limit, its log
+	// rate or its size limit for finished jobs.
+	LogDropped    bool `protobuf:"varint,10,opt,name=log_dropped,json=logDropped,proto3" json:"log_dropped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attempt) Reset() {
+	*x = Attempt{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attempt) ProtoMessage() {}
+
+func (x *Attempt) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
+func (*Attempt) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Attempt) GetNumber() int32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Attempt) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *Attempt) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *Attempt) GetDuration() *durationpb.Duration {
+	if x != nil {
+		return x.Duration
+	}
+	return nil
+}
+
+func (x *Attempt) GetOutcome() AttemptOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return AttemptOutcome_ATTEMPT_OUTCOME_UNSPECIFIED
+}
+
+func (x *Attempt) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *Attempt) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *Attempt) GetLogBytes() int32 {
+	if x != nil {
+		return x.LogBytes
+	}
+	return 0
+}
+
+func (x *Attempt) GetLogTruncated() bool {
+	if x != nil {
+		return x.LogTruncated
+	}
+	return false
+}
+
+func (x *Attempt) GetLogDropped() bool {
+	if x != nil {
+		return x.LogDropped
+	}
+	return false
+}
+
 // Progress is an attempt's progress as reported by its handler.
 type Progress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1358,7 +1595,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1607,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[7]
+	mi := &file_fairlead_v1_job_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1620,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Progress) GetFraction() float64 {
@@ -1415,7 +1652,7 @@ type JobWait struct {
 
 func (x *JobWait) Reset() {
 	*x = JobWait{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1664,7 @@ func (x *JobWait) String() string {
 func (*JobWait) ProtoMessage() {}
 
 func (x *JobWait) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[8]
+	mi := &file_fairlead_v1_job_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1677,7 @@ func (x *JobWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWait.ProtoReflect.Descriptor instead.
 func (*JobWait) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JobWait) GetTotal() *durationpb.Duration {
@@ -1478,7 +1715,7 @@ type JobWaitPart struct {
 
 func (x *JobWaitPart) Reset() {
 	*x = JobWaitPart{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1727,7 @@ func (x *JobWaitPart) String() string {
 func (*JobWaitPart) ProtoMessage() {}
 
 func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[9]
+	mi := &file_fairlead_v1_job_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1740,7 @@ func (x *JobWaitPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobWaitPart.ProtoReflect.Descriptor instead.
 func (*JobWaitPart) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobWaitPart) GetName() string {
@@ -1530,7 +1767,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1779,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[10]
+	mi := &file_fairlead_v1_job_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1792,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SubmitRequest) GetJob() *JobSpec {
@@ -1585,7 +1822,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1834,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[11]
+	mi := &file_fairlead_v1_job_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1847,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -1665,7 +1902,7 @@ type SubmitBatchRequest struct {
 
 func (x *SubmitBatchRequest) Reset() {
 	*x = SubmitBatchRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1677,7 +1914,7 @@ func (x *SubmitBatchRequest) String() string {
 func (*SubmitBatchRequest) ProtoMessage() {}
 
 func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[12]
+	mi := &file_fairlead_v1_job_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1690,7 +1927,7 @@ func (x *SubmitBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchRequest.ProtoReflect.Descriptor instead.
 func (*SubmitBatchRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SubmitBatchRequest) GetJobs() []*JobSpec {
@@ -1711,7 +1948,7 @@ type SubmitBatchResponse struct {
 
 func (x *SubmitBatchResponse) Reset() {
 	*x = SubmitBatchResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +1960,7 @@ func (x *SubmitBatchResponse) String() string {
 func (*SubmitBatchResponse) ProtoMessage() {}
 
 func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[13]
+	mi := &file_fairlead_v1_job_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +1973,7 @@ func (x *SubmitBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitBatchResponse.ProtoReflect.Descriptor instead.
 func (*SubmitBatchResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubmitBatchResponse) GetResults() []*SubmitResult {
@@ -1763,7 +2000,7 @@ type SubmitResult struct {
 
 func (x *SubmitResult) Reset() {
 	*x = SubmitResult{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +2012,7 @@ func (x *SubmitResult) String() string {
 func (*SubmitResult) ProtoMessage() {}
 
 func (x *SubmitResult) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[14]
+	mi := &file_fairlead_v1_job_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +2025,7 @@ func (x *SubmitResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResult.ProtoReflect.Descriptor instead.
 func (*SubmitResult) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SubmitResult) GetJobId() string {
@@ -1868,7 +2105,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +2117,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[15]
+	mi := &file_fairlead_v1_job_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +2130,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Rejection) GetCode() string {
@@ -1968,15 +2205,17 @@ func (x *Rejection) GetExistingJobId() string {
 
 // GetJobRequest is the request for JobService.GetJob.
 type GetJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// Include the logs of the job's attempts.
+	IncludeLogs   bool `protobuf:"varint,100,opt,name=include_logs,json=includeLogs,proto3" json:"include_logs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1988,7 +2227,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[16]
+	mi := &file_fairlead_v1_job_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2001,7 +2240,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetJobRequest) GetJobId() string {
@@ -2009,6 +2248,13 @@ func (x *GetJobRequest) GetJobId() string {
 		return x.JobId
 	}
 	return ""
+}
+
+func (x *GetJobRequest) GetIncludeLogs() bool {
+	if x != nil {
+		return x.IncludeLogs
+	}
+	return false
 }
 
 // GetJobResponse is the response of JobService.GetJob.
@@ -2021,7 +2267,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2033,7 +2279,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[17]
+	mi := &file_fairlead_v1_job_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2046,7 +2292,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetJobResponse) GetJob() *Job {
@@ -2085,7 +2331,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2343,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[18]
+	mi := &file_fairlead_v1_job_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2356,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListJobsRequest) GetStates() []JobState {
@@ -2232,7 +2478,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2490,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[19]
+	mi := &file_fairlead_v1_job_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2503,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListJobsResponse) GetJobs() []*Job {
@@ -2291,7 +2537,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2549,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[20]
+	mi := &file_fairlead_v1_job_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2562,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CancelJobRequest) GetJobId() string {
@@ -2338,7 +2584,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2596,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[21]
+	mi := &file_fairlead_v1_job_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2609,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelJobResponse) GetJob() *Job {
@@ -2395,7 +2641,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2407,7 +2653,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[22]
+	mi := &file_fairlead_v1_job_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2420,7 +2666,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RetryJobRequest) GetJobId() string {
@@ -2454,7 +2700,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2712,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[23]
+	mi := &file_fairlead_v1_job_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2725,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetryJobResponse) GetJob() *Job {
@@ -2518,7 +2764,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2776,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[24]
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2789,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JobFilter) GetStates() []JobState {
@@ -2642,7 +2888,7 @@ type CountJobsRequest struct {
 
 func (x *CountJobsRequest) Reset() {
 	*x = CountJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2900,7 @@ func (x *CountJobsRequest) String() string {
 func (*CountJobsRequest) ProtoMessage() {}
 
 func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2913,7 @@ func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
 func (*CountJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CountJobsRequest) GetFilter() *JobFilter {
@@ -2697,7 +2943,7 @@ type CountJobsResponse struct {
 
 func (x *CountJobsResponse) Reset() {
 	*x = CountJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2709,7 +2955,7 @@ func (x *CountJobsResponse) String() string {
 func (*CountJobsResponse) ProtoMessage() {}
 
 func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2722,7 +2968,7 @@ func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
 func (*CountJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CountJobsResponse) GetJobs() int64 {
@@ -2750,7 +2996,7 @@ type CancelJobsRequest struct {
 
 func (x *CancelJobsRequest) Reset() {
 	*x = CancelJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +3008,7 @@ func (x *CancelJobsRequest) String() string {
 func (*CancelJobsRequest) ProtoMessage() {}
 
 func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +3021,7 @@ func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CancelJobsRequest) GetFilter() *JobFilter {
@@ -2806,7 +3052,7 @@ type CancelJobsResponse struct {
 
 func (x *CancelJobsResponse) Reset() {
 	*x = CancelJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2818,7 +3064,7 @@ func (x *CancelJobsResponse) String() string {
 func (*CancelJobsResponse) ProtoMessage() {}
 
 func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2831,7 +3077,7 @@ func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelJobsResponse) GetCancelled() int64 {
@@ -2870,7 +3116,7 @@ type RetryJobsRequest struct {
 
 func (x *RetryJobsRequest) Reset() {
 	*x = RetryJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3128,7 @@ func (x *RetryJobsRequest) String() string {
 func (*RetryJobsRequest) ProtoMessage() {}
 
 func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3141,7 @@ func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RetryJobsRequest) GetFilter() *JobFilter {
@@ -2943,7 +3189,7 @@ type RetryJobsResponse struct {
 
 func (x *RetryJobsResponse) Reset() {
 	*x = RetryJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2955,7 +3201,7 @@ func (x *RetryJobsResponse) String() string {
 func (*RetryJobsResponse) ProtoMessage() {}
 
 func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2968,7 +3214,7 @@ func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RetryJobsResponse) GetRetried() int64 {
@@ -3020,7 +3266,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3032,7 +3278,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3045,7 +3291,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WaitJobRequest) GetJobId() string {
@@ -3081,7 +3327,7 @@ type WaitJobResponse struct {
 
 func (x *WaitJobResponse) Reset() {
 	*x = WaitJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3339,7 @@ func (x *WaitJobResponse) String() string {
 func (*WaitJobResponse) ProtoMessage() {}
 
 func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3352,7 @@ func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WaitJobResponse) GetJob() *Job {
@@ -3136,7 +3382,7 @@ type WaitJobsRequest struct {
 
 func (x *WaitJobsRequest) Reset() {
 	*x = WaitJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3148,7 +3394,7 @@ func (x *WaitJobsRequest) String() string {
 func (*WaitJobsRequest) ProtoMessage() {}
 
 func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3161,7 +3407,7 @@ func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitJobsRequest) GetJobIds() []string {
@@ -3191,7 +3437,7 @@ type WaitJobsResponse struct {
 
 func (x *WaitJobsResponse) Reset() {
 	*x = WaitJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3449,7 @@ func (x *WaitJobsResponse) String() string {
 func (*WaitJobsResponse) ProtoMessage() {}
 
 func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3462,7 @@ func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WaitJobsResponse) GetJobs() []*Job {
@@ -3243,7 +3489,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3501,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3514,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3332,7 +3578,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[36]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3344,7 +3590,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[36]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3357,7 +3603,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExplainJobResponse) GetJobId() string {
@@ -3547,7 +3793,7 @@ type BudgetHolder struct {
 
 func (x *BudgetHolder) Reset() {
 	*x = BudgetHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[37]
+	mi := &file_fairlead_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3559,7 +3805,7 @@ func (x *BudgetHolder) String() string {
 func (*BudgetHolder) ProtoMessage() {}
 
 func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[37]
+	mi := &file_fairlead_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3572,7 +3818,7 @@ func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetHolder.ProtoReflect.Descriptor instead.
 func (*BudgetHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BudgetHolder) GetTenant() string {
@@ -3624,7 +3870,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[38]
+	mi := &file_fairlead_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3636,7 +3882,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[38]
+	mi := &file_fairlead_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3649,7 +3895,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -3693,7 +3939,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vRetryPolicy\x12!\n" +
 	"\fattempts_max\x18\x01 \x01(\x05R\vattemptsMax\x126\n" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
-	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xcc\n" +
+	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xe7\n" +
 	"\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
@@ -3718,6 +3964,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\tretry_key\x18\x12 \x01(\bR\bretryKey\x12@\n" +
 	"\x0edeadline_after\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\rdeadlineAfter\x12%\n" +
 	"\x04rank\x18\x14 \x01(\x0e2\x11.fairlead.v1.RankR\x04rank\x12\x19\n" +
+	"\bkeep_log\x18d \x01(\bR\akeepLog\x12\x19\n" +
 	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x121\n" +
 	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x12;\n" +
@@ -3743,7 +3990,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\x90\x0f\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xc2\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -3785,7 +4032,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\bprogress\x18( \x01(\v2\x15.fairlead.v1.ProgressR\bprogress\x124\n" +
 	"\n" +
 	"checkpoint\x18) \x01(\v2\x14.fairlead.v1.PayloadR\n" +
-	"checkpoint\x12\x19\n" +
+	"checkpoint\x120\n" +
+	"\battempts\x18d \x03(\v2\x14.fairlead.v1.AttemptR\battempts\x12\x19\n" +
 	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x12!\n" +
 	"\fcallback_url\x184 \x01(\tR\vcallbackUrl\x127\n" +
@@ -3801,7 +4049,21 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a:\n" +
 	"\fBudgetsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\":\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xed\x02\n" +
+	"\aAttempt\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x05R\x06number\x12\x16\n" +
+	"\x06worker\x18\x02 \x01(\tR\x06worker\x129\n" +
+	"\n" +
+	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
+	"\bduration\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\bduration\x125\n" +
+	"\aoutcome\x18\x05 \x01(\x0e2\x1b.fairlead.v1.AttemptOutcomeR\aoutcome\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\x12\x10\n" +
+	"\x03log\x18\a \x01(\tR\x03log\x12\x1b\n" +
+	"\tlog_bytes\x18\b \x01(\x05R\blogBytes\x12#\n" +
+	"\rlog_truncated\x18\t \x01(\bR\flogTruncated\x12\x1f\n" +
+	"\vlog_dropped\x18\n" +
+	" \x01(\bR\n" +
+	"logDropped\":\n" +
 	"\bProgress\x12\x1a\n" +
 	"\bfraction\x18\x01 \x01(\x01R\bfraction\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xa4\x01\n" +
@@ -3847,9 +4109,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vretry_after\x18\t \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\x12&\n" +
 	"\x0fexisting_job_id\x18\n" +
-	" \x01(\tR\rexistingJobId\"&\n" +
+	" \x01(\tR\rexistingJobId\"I\n" +
 	"\rGetJobRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"4\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
+	"\finclude_logs\x18d \x01(\bR\vincludeLogs\"4\n" +
 	"\x0eGetJobResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\x9b\x06\n" +
 	"\x0fListJobsRequest\x12-\n" +
@@ -4022,7 +4285,20 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10JOB_STATE_FAILED\x10\x05\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x06\x12\x15\n" +
 	"\x11JOB_STATE_EXPIRED\x10\a\x12\x19\n" +
-	"\x15JOB_STATE_QUARANTINED\x10\b*\xdb\x04\n" +
+	"\x15JOB_STATE_QUARANTINED\x10\b*\xda\x02\n" +
+	"\x0eAttemptOutcome\x12\x1f\n" +
+	"\x1bATTEMPT_OUTCOME_UNSPECIFIED\x10\x00\x12\x1b\n" +
+	"\x17ATTEMPT_OUTCOME_RUNNING\x10\x01\x12\x1d\n" +
+	"\x19ATTEMPT_OUTCOME_SUCCEEDED\x10\x02\x12\x1a\n" +
+	"\x16ATTEMPT_OUTCOME_FAILED\x10\x03\x12\x1d\n" +
+	"\x19ATTEMPT_OUTCOME_TIMED_OUT\x10\x04\x12\x1d\n" +
+	"\x19ATTEMPT_OUTCOME_THROTTLED\x10\x05\x12\x1c\n" +
+	"\x18ATTEMPT_OUTCOME_RELEASED\x10\x06\x12\x18\n" +
+	"\x14ATTEMPT_OUTCOME_LOST\x10\a\x12\x1b\n" +
+	"\x17ATTEMPT_OUTCOME_CRASHED\x10\b\x12\x1d\n" +
+	"\x19ATTEMPT_OUTCOME_PREEMPTED\x10\t\x12\x1d\n" +
+	"\x19ATTEMPT_OUTCOME_CANCELLED\x10\n" +
+	"*\xdb\x04\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -4077,185 +4353,191 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_job_proto_rawDescData
 }
 
-var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
 	(JobState)(0),                 // 2: fairlead.v1.JobState
-	(WaitReason)(0),               // 3: fairlead.v1.WaitReason
-	(*Payload)(nil),               // 4: fairlead.v1.Payload
-	(*RetryPolicy)(nil),           // 5: fairlead.v1.RetryPolicy
-	(*JobSpec)(nil),               // 6: fairlead.v1.JobSpec
-	(*After)(nil),                 // 7: fairlead.v1.After
-	(*Callback)(nil),              // 8: fairlead.v1.Callback
-	(*ConcurrencyKey)(nil),        // 9: fairlead.v1.ConcurrencyKey
-	(*Job)(nil),                   // 10: fairlead.v1.Job
-	(*Progress)(nil),              // 11: fairlead.v1.Progress
-	(*JobWait)(nil),               // 12: fairlead.v1.JobWait
-	(*JobWaitPart)(nil),           // 13: fairlead.v1.JobWaitPart
-	(*SubmitRequest)(nil),         // 14: fairlead.v1.SubmitRequest
-	(*SubmitResponse)(nil),        // 15: fairlead.v1.SubmitResponse
-	(*SubmitBatchRequest)(nil),    // 16: fairlead.v1.SubmitBatchRequest
-	(*SubmitBatchResponse)(nil),   // 17: fairlead.v1.SubmitBatchResponse
-	(*SubmitResult)(nil),          // 18: fairlead.v1.SubmitResult
-	(*Rejection)(nil),             // 19: fairlead.v1.Rejection
-	(*GetJobRequest)(nil),         // 20: fairlead.v1.GetJobRequest
-	(*GetJobResponse)(nil),        // 21: fairlead.v1.GetJobResponse
-	(*ListJobsRequest)(nil),       // 22: fairlead.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),      // 23: fairlead.v1.ListJobsResponse
-	(*CancelJobRequest)(nil),      // 24: fairlead.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),     // 25: fairlead.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),       // 26: fairlead.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),      // 27: fairlead.v1.RetryJobResponse
-	(*JobFilter)(nil),             // 28: fairlead.v1.JobFilter
-	(*CountJobsRequest)(nil),      // 29: fairlead.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),     // 30: fairlead.v1.CountJobsResponse
-	(*CancelJobsRequest)(nil),     // 31: fairlead.v1.CancelJobsRequest
-	(*CancelJobsResponse)(nil),    // 32: fairlead.v1.CancelJobsResponse
-	(*RetryJobsRequest)(nil),      // 33: fairlead.v1.RetryJobsRequest
-	(*RetryJobsResponse)(nil),     // 34: fairlead.v1.RetryJobsResponse
-	(*WaitJobRequest)(nil),        // 35: fairlead.v1.WaitJobRequest
-	(*WaitJobResponse)(nil),       // 36: fairlead.v1.WaitJobResponse
-	(*WaitJobsRequest)(nil),       // 37: fairlead.v1.WaitJobsRequest
-	(*WaitJobsResponse)(nil),      // 38: fairlead.v1.WaitJobsResponse
-	(*ExplainJobRequest)(nil),     // 39: fairlead.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),    // 40: fairlead.v1.ExplainJobResponse
-	(*BudgetHolder)(nil),          // 41: fairlead.v1.BudgetHolder
-	(*SlotHolder)(nil),            // 42: fairlead.v1.SlotHolder
-	nil,                           // 43: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 44: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 45: fairlead.v1.JobSpec.BudgetsEntry
-	nil,                           // 46: fairlead.v1.Job.LabelsEntry
-	nil,                           // 47: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 48: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 49: fairlead.v1.Job.BudgetsEntry
-	nil,                           // 50: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 51: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 52: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 53: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
+	(AttemptOutcome)(0),           // 3: fairlead.v1.AttemptOutcome
+	(WaitReason)(0),               // 4: fairlead.v1.WaitReason
+	(*Payload)(nil),               // 5: fairlead.v1.Payload
+	(*RetryPolicy)(nil),           // 6: fairlead.v1.RetryPolicy
+	(*JobSpec)(nil),               // 7: fairlead.v1.JobSpec
+	(*After)(nil),                 // 8: fairlead.v1.After
+	(*Callback)(nil),              // 9: fairlead.v1.Callback
+	(*ConcurrencyKey)(nil),        // 10: fairlead.v1.ConcurrencyKey
+	(*Job)(nil),                   // 11: fairlead.v1.Job
+	(*Attempt)(nil),               // 12: fairlead.v1.Attempt
+	(*Progress)(nil),              // 13: fairlead.v1.Progress
+	(*JobWait)(nil),               // 14: fairlead.v1.JobWait
+	(*JobWaitPart)(nil),           // 15: fairlead.v1.JobWaitPart
+	(*SubmitRequest)(nil),         // 16: fairlead.v1.SubmitRequest
+	(*SubmitResponse)(nil),        // 17: fairlead.v1.SubmitResponse
+	(*SubmitBatchRequest)(nil),    // 18: fairlead.v1.SubmitBatchRequest
+	(*SubmitBatchResponse)(nil),   // 19: fairlead.v1.SubmitBatchResponse
+	(*SubmitResult)(nil),          // 20: fairlead.v1.SubmitResult
+	(*Rejection)(nil),             // 21: fairlead.v1.Rejection
+	(*GetJobRequest)(nil),         // 22: fairlead.v1.GetJobRequest
+	(*GetJobResponse)(nil),        // 23: fairlead.v1.GetJobResponse
+	(*ListJobsRequest)(nil),       // 24: fairlead.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),      // 25: fairlead.v1.ListJobsResponse
+	(*CancelJobRequest)(nil),      // 26: fairlead.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),     // 27: fairlead.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),       // 28: fairlead.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),      // 29: fairlead.v1.RetryJobResponse
+	(*JobFilter)(nil),             // 30: fairlead.v1.JobFilter
+	(*CountJobsRequest)(nil),      // 31: fairlead.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),     // 32: fairlead.v1.CountJobsResponse
+	(*CancelJobsRequest)(nil),     // 33: fairlead.v1.CancelJobsRequest
+	(*CancelJobsResponse)(nil),    // 34: fairlead.v1.CancelJobsResponse
+	(*RetryJobsRequest)(nil),      // 35: fairlead.v1.RetryJobsRequest
+	(*RetryJobsResponse)(nil),     // 36: fairlead.v1.RetryJobsResponse
+	(*WaitJobRequest)(nil),        // 37: fairlead.v1.WaitJobRequest
+	(*WaitJobResponse)(nil),       // 38: fairlead.v1.WaitJobResponse
+	(*WaitJobsRequest)(nil),       // 39: fairlead.v1.WaitJobsRequest
+	(*WaitJobsResponse)(nil),      // 40: fairlead.v1.WaitJobsResponse
+	(*ExplainJobRequest)(nil),     // 41: fairlead.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),    // 42: fairlead.v1.ExplainJobResponse
+	(*BudgetHolder)(nil),          // 43: fairlead.v1.BudgetHolder
+	(*SlotHolder)(nil),            // 44: fairlead.v1.SlotHolder
+	nil,                           // 45: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 46: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 47: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 48: fairlead.v1.Job.LabelsEntry
+	nil,                           // 49: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 50: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 51: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 52: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 53: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 54: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 55: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 56: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	53,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	53,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	55,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	55,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
-	4,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	54,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	53,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	54,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	53,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
-	5,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	43,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	53,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
-	9,   // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	44,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	53,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	5,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
+	56,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	55,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	56,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	55,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	6,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
+	45,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	55,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	10,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	46,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	55,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
-	7,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
-	8,   // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	45,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	8,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
+	9,   // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
+	47,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
 	0,   // 18: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
 	2,   // 19: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
-	4,   // 20: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	54,  // 21: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	54,  // 22: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	53,  // 23: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
-	5,   // 24: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	46,  // 25: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	53,  // 26: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	54,  // 27: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	54,  // 28: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	54,  // 29: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
-	4,   // 30: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
-	9,   // 31: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	47,  // 32: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	48,  // 33: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
-	12,  // 34: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
-	11,  // 35: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
-	4,   // 36: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
-	7,   // 37: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	49,  // 38: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
-	53,  // 39: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	13,  // 40: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	13,  // 41: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	53,  // 42: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	6,   // 43: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,   // 44: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	6,   // 45: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	18,  // 46: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,   // 47: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	19,  // 48: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	53,  // 49: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	10,  // 50: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 51: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,   // 52: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	50,  // 53: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	53,  // 54: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	53,  // 55: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	54,  // 56: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	54,  // 57: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	54,  // 58: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	54,  // 59: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	10,  // 60: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	10,  // 61: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	10,  // 62: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 63: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,   // 64: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	51,  // 65: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	53,  // 66: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	53,  // 67: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	54,  // 68: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	54,  // 69: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	54,  // 70: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	54,  // 71: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	28,  // 72: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	28,  // 73: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	28,  // 74: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	19,  // 75: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	53,  // 76: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	10,  // 77: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	53,  // 78: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	10,  // 79: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	52,  // 80: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,   // 81: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	3,   // 82: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	54,  // 83: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	53,  // 84: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	42,  // 85: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	12,  // 86: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	41,  // 87: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	0,   // 88: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	19,  // 89: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	14,  // 90: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	16,  // 91: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	20,  // 92: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	22,  // 93: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	24,  // 94: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	26,  // 95: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	29,  // 96: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	31,  // 97: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	33,  // 98: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	35,  // 99: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	37,  // 100: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	39,  // 101: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	15,  // 102: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	17,  // 103: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	21,  // 104: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	23,  // 105: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	25,  // 106: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	27,  // 107: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	30,  // 108: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	32,  // 109: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	34,  // 110: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	36,  // 111: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	38,  // 112: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	40,  // 113: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	102, // [102:114] is the sub-list for method output_type
-	90,  // [90:102] is the sub-list for method input_type
-	90,  // [90:90] is the sub-list for extension type_name
-	90,  // [90:90] is the sub-list for extension extendee
-	0,   // [0:90] is the sub-list for field type_name
+	5,   // 20: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
+	56,  // 21: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	56,  // 22: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	55,  // 23: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	6,   // 24: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
+	48,  // 25: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	55,  // 26: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	56,  // 27: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	56,  // 28: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	56,  // 29: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	5,   // 30: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
+	10,  // 31: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	49,  // 32: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	50,  // 33: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	14,  // 34: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
+	13,  // 35: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
+	5,   // 36: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
+	12,  // 37: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
+	8,   // 38: fairlead.v1.Job.after:type_name -> fairlead.v1.After
+	51,  // 39: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	56,  // 40: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	55,  // 41: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	3,   // 42: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
+	55,  // 43: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	15,  // 44: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	15,  // 45: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	55,  // 46: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	7,   // 47: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,   // 48: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	7,   // 49: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	20,  // 50: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,   // 51: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	21,  // 52: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	55,  // 53: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	11,  // 54: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 55: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,   // 56: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	52,  // 57: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	55,  // 58: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	55,  // 59: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	56,  // 60: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	56,  // 61: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	56,  // 62: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	56,  // 63: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	11,  // 64: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	11,  // 65: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	11,  // 66: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 67: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 68: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	53,  // 69: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	55,  // 70: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	55,  // 71: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	56,  // 72: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	56,  // 73: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	56,  // 74: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	56,  // 75: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	30,  // 76: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	30,  // 77: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	30,  // 78: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	21,  // 79: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	55,  // 80: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 81: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	55,  // 82: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	11,  // 83: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	54,  // 84: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 85: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	4,   // 86: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	56,  // 87: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	55,  // 88: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	44,  // 89: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	14,  // 90: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	43,  // 91: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	0,   // 92: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	21,  // 93: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	16,  // 94: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	18,  // 95: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	22,  // 96: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	24,  // 97: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	26,  // 98: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	28,  // 99: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	31,  // 100: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	33,  // 101: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	35,  // 102: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	37,  // 103: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	39,  // 104: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	41,  // 105: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	17,  // 106: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	19,  // 107: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	23,  // 108: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	25,  // 109: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	27,  // 110: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	29,  // 111: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	32,  // 112: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	34,  // 113: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	36,  // 114: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	38,  // 115: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	40,  // 116: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	42,  // 117: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	106, // [106:118] is the sub-list for method output_type
+	94,  // [94:106] is the sub-list for method input_type
+	94,  // [94:94] is the sub-list for extension type_name
+	94,  // [94:94] is the sub-list for extension extendee
+	0,   // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -4267,14 +4549,14 @@ func file_fairlead_v1_job_proto_init() {
 		(*Payload_Json)(nil),
 		(*Payload_Data)(nil),
 	}
-	file_fairlead_v1_job_proto_msgTypes[31].OneofWrappers = []any{}
+	file_fairlead_v1_job_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   49,
+			NumEnums:      5,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

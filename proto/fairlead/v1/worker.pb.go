@@ -334,8 +334,11 @@ type JobLease struct {
 	// The size limit of a checkpoint. It is 0 below feature level 6. Send no checkpoint, can_yield or
 	// unstarted then, because an older gateway rejects JSON fields that it does not know.
 	CheckpointBytesMax int32 `protobuf:"varint,21,opt,name=checkpoint_bytes_max,json=checkpointBytesMax,proto3" json:"checkpoint_bytes_max,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// How many bytes of an attempt's log the cell keeps. It is 0 below feature level 6 and if logs
+	// are turned off. Send no log, log_truncated or timed_out then, for the same reason.
+	LogBytesMax   int32 `protobuf:"varint,100,opt,name=log_bytes_max,json=logBytesMax,proto3" json:"log_bytes_max,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobLease) Reset() {
@@ -494,6 +497,13 @@ func (x *JobLease) GetCheckpointBytesMax() int32 {
 	return 0
 }
 
+func (x *JobLease) GetLogBytesMax() int32 {
+	if x != nil {
+		return x.LogBytesMax
+	}
+	return 0
+}
+
 // ReportRequest is the request for WorkerService.Report.
 type ReportRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -595,7 +605,15 @@ type Outcome struct {
 	Resources map[string]float64 `protobuf:"bytes,7,rep,name=resources,proto3" json:"resources,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// A checkpoint to store with a failure or a release, as in Extension. A release with a checkpoint
 	// is how a job yields. If the cell cannot store the checkpoint, the outcome still counts.
-	Checkpoint    *Payload `protobuf:"bytes,20,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Checkpoint *Payload `protobuf:"bytes,20,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	// The last JobLease.log_bytes_max bytes that the handler logged. Send it with a failure, and with
+	// the release of a handler that was stopped: the cell keeps it even if it rejects the outcome
+	// because the attempt was cancelled, preempted, timed out or lost. Send it with a success, a
+	// yield or a snooze only if the job has the label fairlead.keep-log or its handler asked to keep
+	// the log. If the cell cannot store the log, the outcome still counts.
+	Log string `protobuf:"bytes,100,opt,name=log,proto3" json:"log,omitempty"`
+	// The handler logged more than log holds.
+	LogTruncated  bool `protobuf:"varint,101,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -699,6 +717,20 @@ func (x *Outcome) GetCheckpoint() *Payload {
 	return nil
 }
 
+func (x *Outcome) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *Outcome) GetLogTruncated() bool {
+	if x != nil {
+		return x.LogTruncated
+	}
+	return false
+}
+
 type isOutcome_Result interface {
 	isOutcome_Result()
 }
@@ -778,7 +810,9 @@ type Failure struct {
 	// other jobs of its rate budgets or, if it has none, the tenant's jobs of the same operation. The
 	// attempt is not spent while the job has a deadline, or within 24 hours (by default) of its first
 	// throttled attempt.
-	RetryAfter    *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	RetryAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	// The attempt exceeded the job's execution timeout. This only labels it in Job.attempts.
+	TimedOut      bool `protobuf:"varint,100,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -832,6 +866,13 @@ func (x *Failure) GetRetryAfter() *durationpb.Duration {
 		return x.RetryAfter
 	}
 	return nil
+}
+
+func (x *Failure) GetTimedOut() bool {
+	if x != nil {
+		return x.TimedOut
+	}
+	return false
 }
 
 // Release returns a job without spending an attempt, for example because it never started or the
@@ -899,7 +940,14 @@ type Extension struct {
 	// lease every second.
 	CanYield bool `protobuf:"varint,21,opt,name=can_yield,json=canYield,proto3" json:"can_yield,omitempty"`
 	// The handler has not started, so the execution timeout does not run yet.
-	Unstarted     bool `protobuf:"varint,22,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	Unstarted bool `protobuf:"varint,22,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	// The attempt's log so far, as in Outcome. The leader holds it in memory, shows it while the
+	// attempt runs, and stores it if the attempt ends without an outcome, as when the worker is
+	// killed. If empty, the previous value is kept. Send it when it has changed, and otherwise with
+	// every tenth extension, because a new leader does not know it. Put at most 512 KiB of logs in
+	// one request.
+	Log           string `protobuf:"bytes,100,opt,name=log,proto3" json:"log,omitempty"`
+	LogTruncated  bool   `protobuf:"varint,101,opt,name=log_truncated,json=logTruncated,proto3" json:"log_truncated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -979,6 +1027,20 @@ func (x *Extension) GetCanYield() bool {
 func (x *Extension) GetUnstarted() bool {
 	if x != nil {
 		return x.Unstarted
+	}
+	return false
+}
+
+func (x *Extension) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *Extension) GetLogTruncated() bool {
+	if x != nil {
+		return x.LogTruncated
 	}
 	return false
 }
@@ -1232,7 +1294,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\xe7\x06\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\x8b\a\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1256,7 +1318,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x14 \x01(\v2\x14.fairlead.v1.PayloadR\n" +
 	"checkpoint\x120\n" +
-	"\x14checkpoint_bytes_max\x18\x15 \x01(\x05R\x12checkpointBytesMax\x1a9\n" +
+	"\x14checkpoint_bytes_max\x18\x15 \x01(\x05R\x12checkpointBytesMax\x12\"\n" +
+	"\rlog_bytes_max\x18d \x01(\x05R\vlogBytesMax\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xca\x01\n" +
@@ -1267,7 +1330,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\n" +
 	"extensions\x18\x04 \x03(\v2\x16.fairlead.v1.ExtensionR\n" +
 	"extensions\x12\x19\n" +
-	"\bmax_jobs\x18\x05 \x01(\x05R\amaxJobs\"\xc3\x03\n" +
+	"\bmax_jobs\x18\x05 \x01(\x05R\amaxJobs\"\xfa\x03\n" +
 	"\aOutcome\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x120\n" +
@@ -1278,20 +1341,23 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\tresources\x18\a \x03(\v2#.fairlead.v1.Outcome.ResourcesEntryR\tresources\x124\n" +
 	"\n" +
 	"checkpoint\x18\x14 \x01(\v2\x14.fairlead.v1.PayloadR\n" +
-	"checkpoint\x1a<\n" +
+	"checkpoint\x12\x10\n" +
+	"\x03log\x18d \x01(\tR\x03log\x12#\n" +
+	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\b\n" +
 	"\x06result\"7\n" +
 	"\aSuccess\x12,\n" +
-	"\x06result\x18\x01 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\"q\n" +
+	"\x06result\x18\x01 \x01(\v2\x14.fairlead.v1.PayloadR\x06result\"\x8e\x01\n" +
 	"\aFailure\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12\x14\n" +
 	"\x05fatal\x18\x02 \x01(\bR\x05fatal\x12:\n" +
 	"\vretry_after\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\n" +
-	"retryAfter\":\n" +
+	"retryAfter\x12\x1b\n" +
+	"\ttimed_out\x18d \x01(\bR\btimedOut\":\n" +
 	"\aRelease\x12/\n" +
-	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\xdf\x02\n" +
+	"\x05delay\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x05delay\"\x96\x03\n" +
 	"\tExtension\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x121\n" +
@@ -1302,7 +1368,9 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"checkpoint\x18\x14 \x01(\v2\x14.fairlead.v1.PayloadR\n" +
 	"checkpoint\x12\x1b\n" +
 	"\tcan_yield\x18\x15 \x01(\bR\bcanYield\x12\x1c\n" +
-	"\tunstarted\x18\x16 \x01(\bR\tunstarted\x1a<\n" +
+	"\tunstarted\x18\x16 \x01(\bR\tunstarted\x12\x10\n" +
+	"\x03log\x18d \x01(\tR\x03log\x12#\n" +
+	"\rlog_truncated\x18e \x01(\bR\flogTruncated\x1a<\n" +
 	"\x0eResourcesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xc7\x02\n" +

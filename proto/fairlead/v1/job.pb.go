@@ -214,6 +214,60 @@ func (JobState) EnumDescriptor() ([]byte, []int) {
 	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{2}
 }
 
+// UniquePolicy decides between a new job and the job that is waiting under the same unique key.
+type UniquePolicy int32
+
+const (
+	// The same as UNIQUE_POLICY_KEEP.
+	UniquePolicy_UNIQUE_POLICY_UNSPECIFIED UniquePolicy = 0
+	// Return the waiting job as a duplicate. The submission uses no quota.
+	UniquePolicy_UNIQUE_POLICY_KEEP UniquePolicy = 1
+	// Cancel the waiting job and accept the new one. Together with delay, this debounces. As in a
+	// sequence, a rejected job causes later jobs of its request with the same key to be rejected.
+	UniquePolicy_UNIQUE_POLICY_REPLACE UniquePolicy = 2
+)
+
+// Enum value maps for UniquePolicy.
+var (
+	UniquePolicy_name = map[int32]string{
+		0: "UNIQUE_POLICY_UNSPECIFIED",
+		1: "UNIQUE_POLICY_KEEP",
+		2: "UNIQUE_POLICY_REPLACE",
+	}
+	UniquePolicy_value = map[string]int32{
+		"UNIQUE_POLICY_UNSPECIFIED": 0,
+		"UNIQUE_POLICY_KEEP":        1,
+		"UNIQUE_POLICY_REPLACE":     2,
+	}
+)
+
+func (x UniquePolicy) Enum() *UniquePolicy {
+	p := new(UniquePolicy)
+	*p = x
+	return p
+}
+
+func (x UniquePolicy) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (UniquePolicy) Descriptor() protoreflect.EnumDescriptor {
+	return file_fairlead_v1_job_proto_enumTypes[3].Descriptor()
+}
+
+func (UniquePolicy) Type() protoreflect.EnumType {
+	return &file_fairlead_v1_job_proto_enumTypes[3]
+}
+
+func (x UniquePolicy) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use UniquePolicy.Descriptor instead.
+func (UniquePolicy) EnumDescriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
+}
+
 // AttemptOutcome is how an attempt ended.
 type AttemptOutcome int32
 
@@ -281,11 +335,11 @@ func (x AttemptOutcome) String() string {
 }
 
 func (AttemptOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[3].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[4].Descriptor()
 }
 
 func (AttemptOutcome) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[3]
+	return &file_fairlead_v1_job_proto_enumTypes[4]
 }
 
 func (x AttemptOutcome) Number() protoreflect.EnumNumber {
@@ -294,7 +348,7 @@ func (x AttemptOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use AttemptOutcome.Descriptor instead.
 func (AttemptOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
 }
 
 // WaitReason is the reason that a job is not running.
@@ -344,33 +398,37 @@ const (
 	WaitReason_WAIT_REASON_BUDGET WaitReason = 60
 	// The destination of the tenant's jobs of this operation has asked them to slow down.
 	WaitReason_WAIT_REASON_THROTTLED WaitReason = 61
+	// An earlier job of its sequence has not finished. ExplainJobResponse.key names the sequence and
+	// holders its head, and position is the job's position in the sequence.
+	WaitReason_WAIT_REASON_SEQUENCE WaitReason = 110
 )
 
 // Enum value maps for WaitReason.
 var (
 	WaitReason_name = map[int32]string{
-		0:  "WAIT_REASON_UNSPECIFIED",
-		1:  "WAIT_REASON_ENDED",
-		2:  "WAIT_REASON_RUNNING",
-		3:  "WAIT_REASON_NOT_BEFORE",
-		4:  "WAIT_REASON_BACKOFF",
-		5:  "WAIT_REASON_NO_WORKER",
-		6:  "WAIT_REASON_CLASS_SLOTS",
-		7:  "WAIT_REASON_OWN_QUEUE",
-		8:  "WAIT_REASON_TURN",
-		9:  "WAIT_REASON_RUNNING_CAP",
-		10: "WAIT_REASON_CONCURRENCY_KEY",
-		11: "WAIT_REASON_START_RATE",
-		12: "WAIT_REASON_LIMIT",
-		13: "WAIT_REASON_ORGANIZATION_LIMIT",
-		14: "WAIT_REASON_HELD_BACK",
-		15: "WAIT_REASON_RESERVATION",
-		18: "WAIT_REASON_PAUSED",
-		19: "WAIT_REASON_SIDELINED",
-		50: "WAIT_REASON_AFTER",
-		51: "WAIT_REASON_RECEIVER",
-		60: "WAIT_REASON_BUDGET",
-		61: "WAIT_REASON_THROTTLED",
+		0:   "WAIT_REASON_UNSPECIFIED",
+		1:   "WAIT_REASON_ENDED",
+		2:   "WAIT_REASON_RUNNING",
+		3:   "WAIT_REASON_NOT_BEFORE",
+		4:   "WAIT_REASON_BACKOFF",
+		5:   "WAIT_REASON_NO_WORKER",
+		6:   "WAIT_REASON_CLASS_SLOTS",
+		7:   "WAIT_REASON_OWN_QUEUE",
+		8:   "WAIT_REASON_TURN",
+		9:   "WAIT_REASON_RUNNING_CAP",
+		10:  "WAIT_REASON_CONCURRENCY_KEY",
+		11:  "WAIT_REASON_START_RATE",
+		12:  "WAIT_REASON_LIMIT",
+		13:  "WAIT_REASON_ORGANIZATION_LIMIT",
+		14:  "WAIT_REASON_HELD_BACK",
+		15:  "WAIT_REASON_RESERVATION",
+		18:  "WAIT_REASON_PAUSED",
+		19:  "WAIT_REASON_SIDELINED",
+		50:  "WAIT_REASON_AFTER",
+		51:  "WAIT_REASON_RECEIVER",
+		60:  "WAIT_REASON_BUDGET",
+		61:  "WAIT_REASON_THROTTLED",
+		110: "WAIT_REASON_SEQUENCE",
 	}
 	WaitReason_value = map[string]int32{
 		"WAIT_REASON_UNSPECIFIED":        0,
@@ -395,6 +453,7 @@ var (
 		"WAIT_REASON_RECEIVER":           51,
 		"WAIT_REASON_BUDGET":             60,
 		"WAIT_REASON_THROTTLED":          61,
+		"WAIT_REASON_SEQUENCE":           110,
 	}
 )
 
@@ -409,11 +468,11 @@ func (x WaitReason) String() string {
 }
 
 func (WaitReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_job_proto_enumTypes[4].Descriptor()
+	return file_fairlead_v1_job_proto_enumTypes[5].Descriptor()
 }
 
 func (WaitReason) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_job_proto_enumTypes[4]
+	return &file_fairlead_v1_job_proto_enumTypes[5]
 }
 
 func (x WaitReason) Number() protoreflect.EnumNumber {
@@ -422,7 +481,7 @@ func (x WaitReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WaitReason.Descriptor instead.
 func (WaitReason) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{5}
 }
 
 // Payload is a job's input or its result.
@@ -662,7 +721,23 @@ type JobSpec struct {
 	// reason BATCH_PARENT. The field after may only name jobs of the same batch. It is not stored and
 	// is ignored when submissions are compared, so a retried parent that repeats an idempotency key
 	// gets the first job back. It needs feature level 6.
-	BatchParent   string `protobuf:"bytes,130,opt,name=batch_parent,json=batchParent,proto3" json:"batch_parent,omitempty"`
+	BatchParent string `protobuf:"bytes,130,opt,name=batch_parent,json=batchParent,proto3" json:"batch_parent,omitempty"`
+	// The name of a sequence, at most 128 bytes. The tenant's jobs of one class and sequence run one
+	// at a time in the order of acceptance, whatever their operations and priorities. A job is
+	// delayed until all earlier ones have finished, in any final state. Within one request the order
+	// is the list's; after a rejected job, later new jobs of its sequence are rejected with the reason
+	// EARLIER_JOB_REJECTED. Needs feature level 6.
+	Sequence string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// At most one job of the same class and operation waits under this key, which has at most 128
+	// bytes. A job releases the key when it first starts or is prefetched. It cannot be combined with
+	// batch_id, after or callback. Needs feature level 6.
+	UniqueKey string `protobuf:"bytes,111,opt,name=unique_key,json=uniqueKey,proto3" json:"unique_key,omitempty"`
+	// What happens when a job is already waiting under unique_key.
+	UniquePolicy UniquePolicy `protobuf:"varint,112,opt,name=unique_policy,json=uniquePolicy,proto3,enum=fairlead.v1.UniquePolicy" json:"unique_policy,omitempty"`
+	// With UNIQUE_POLICY_REPLACE, the job becomes ready at most this long after the submission of the
+	// first job that it replaces, directly or through others. The default is ten times delay, and no
+	// limit with not_before.
+	DelayMax      *durationpb.Duration `protobuf:"bytes,113,opt,name=delay_max,json=delayMax,proto3" json:"delay_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -877,6 +952,34 @@ func (x *JobSpec) GetBatchParent() string {
 		return x.BatchParent
 	}
 	return ""
+}
+
+func (x *JobSpec) GetSequence() string {
+	if x != nil {
+		return x.Sequence
+	}
+	return ""
+}
+
+func (x *JobSpec) GetUniqueKey() string {
+	if x != nil {
+		return x.UniqueKey
+	}
+	return ""
+}
+
+func (x *JobSpec) GetUniquePolicy() UniquePolicy {
+	if x != nil {
+		return x.UniquePolicy
+	}
+	return UniquePolicy_UNIQUE_POLICY_UNSPECIFIED
+}
+
+func (x *JobSpec) GetDelayMax() *durationpb.Duration {
+	if x != nil {
+		return x.DelayMax
+	}
+	return nil
 }
 
 // After names jobs and closed job batches of the job's own class, at most 16 in total by default.
@@ -1141,9 +1244,17 @@ type Job struct {
 	After       *After     `protobuf:"bytes,51,opt,name=after,proto3" json:"after,omitempty"`
 	CallbackUrl string     `protobuf:"bytes,52,opt,name=callback_url,json=callbackUrl,proto3" json:"callback_url,omitempty"`
 	// See JobSpec.
-	Budgets       map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Budgets   map[string]int32 `protobuf:"bytes,60,rep,name=budgets,proto3" json:"budgets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	Sequence  string           `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	UniqueKey string           `protobuf:"bytes,111,opt,name=unique_key,json=uniqueKey,proto3" json:"unique_key,omitempty"`
+	// Unspecified if the job has no unique key.
+	UniquePolicy UniquePolicy         `protobuf:"varint,112,opt,name=unique_policy,json=uniquePolicy,proto3,enum=fairlead.v1.UniquePolicy" json:"unique_policy,omitempty"`
+	DelayMax     *durationpb.Duration `protobuf:"bytes,113,opt,name=delay_max,json=delayMax,proto3" json:"delay_max,omitempty"`
+	// The job that replaced this one, which is then cancelled and kept for at most 3 minutes. The
+	// successor inherits create_time.
+	ReplacedByJobId string `protobuf:"bytes,114,opt,name=replaced_by_job_id,json=replacedByJobId,proto3" json:"replaced_by_job_id,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -1447,6 +1558,41 @@ func (x *Job) GetBudgets() map[string]int32 {
 		return x.Budgets
 	}
 	return nil
+}
+
+func (x *Job) GetSequence() string {
+	if x != nil {
+		return x.Sequence
+	}
+	return ""
+}
+
+func (x *Job) GetUniqueKey() string {
+	if x != nil {
+		return x.UniqueKey
+	}
+	return ""
+}
+
+func (x *Job) GetUniquePolicy() UniquePolicy {
+	if x != nil {
+		return x.UniquePolicy
+	}
+	return UniquePolicy_UNIQUE_POLICY_UNSPECIFIED
+}
+
+func (x *Job) GetDelayMax() *durationpb.Duration {
+	if x != nil {
+		return x.DelayMax
+	}
+	return nil
+}
+
+func (x *Job) GetReplacedByJobId() string {
+	if x != nil {
+		return x.ReplacedByJobId
+	}
+	return ""
 }
 
 // Attempt is one run of a job.
@@ -1807,7 +1953,8 @@ type SubmitResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	State JobState               `protobuf:"varint,2,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
-	// The idempotency key was already used for the same job, and that job is returned.
+	// An existing job is returned: the idempotency key was already used for the same job, or a job is
+	// waiting under the same unique key.
 	Duplicate bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// The job exceeded a rate limit or quota and is in the overflow queue. It runs only when no other
 	// job needs the slot.
@@ -1815,7 +1962,9 @@ type SubmitResponse struct {
 	// A human-readable warning that the accepted job will probably expire before it starts.
 	DeadlineWarning string `protobuf:"bytes,5,opt,name=deadline_warning,json=deadlineWarning,proto3" json:"deadline_warning,omitempty"`
 	// A human-readable warning that a quota which counts this job is nearly used up.
-	QuotaWarning  string `protobuf:"bytes,6,opt,name=quota_warning,json=quotaWarning,proto3" json:"quota_warning,omitempty"`
+	QuotaWarning string `protobuf:"bytes,6,opt,name=quota_warning,json=quotaWarning,proto3" json:"quota_warning,omitempty"`
+	// The waiting job that this submission replaced, if any.
+	ReplacedJobId string `protobuf:"bytes,110,opt,name=replaced_job_id,json=replacedJobId,proto3" json:"replaced_job_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1888,6 +2037,13 @@ func (x *SubmitResponse) GetDeadlineWarning() string {
 func (x *SubmitResponse) GetQuotaWarning() string {
 	if x != nil {
 		return x.QuotaWarning
+	}
+	return ""
+}
+
+func (x *SubmitResponse) GetReplacedJobId() string {
+	if x != nil {
+		return x.ReplacedJobId
 	}
 	return ""
 }
@@ -1994,6 +2150,7 @@ type SubmitResult struct {
 	Sidelined       bool   `protobuf:"varint,5,opt,name=sidelined,proto3" json:"sidelined,omitempty"`
 	DeadlineWarning string `protobuf:"bytes,6,opt,name=deadline_warning,json=deadlineWarning,proto3" json:"deadline_warning,omitempty"`
 	QuotaWarning    string `protobuf:"bytes,7,opt,name=quota_warning,json=quotaWarning,proto3" json:"quota_warning,omitempty"`
+	ReplacedJobId   string `protobuf:"bytes,110,opt,name=replaced_job_id,json=replacedJobId,proto3" json:"replaced_job_id,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2073,6 +2230,13 @@ func (x *SubmitResult) GetDeadlineWarning() string {
 func (x *SubmitResult) GetQuotaWarning() string {
 	if x != nil {
 		return x.QuotaWarning
+	}
+	return ""
+}
+
+func (x *SubmitResult) GetReplacedJobId() string {
+	if x != nil {
+		return x.ReplacedJobId
 	}
 	return ""
 }
@@ -3553,7 +3717,7 @@ type ExplainJobResponse struct {
 	Limit string  `protobuf:"bytes,14,opt,name=limit,proto3" json:"limit,omitempty"`
 	Value float64 `protobuf:"fixed64,15,opt,name=value,proto3" json:"value,omitempty"`
 	Bound float64 `protobuf:"fixed64,16,opt,name=bound,proto3" json:"bound,omitempty"`
-	// The concurrency key, if the job is waiting for one.
+	// The concurrency key or the sequence, if the job is waiting for one.
 	Key string `protobuf:"bytes,17,opt,name=key,proto3" json:"key,omitempty"`
 	// The limit's period, if the limit is a start rate.
 	Period *durationpb.Duration `protobuf:"bytes,18,opt,name=period,proto3" json:"period,omitempty"`
@@ -3939,8 +4103,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\vRetryPolicy\x12!\n" +
 	"\fattempts_max\x18\x01 \x01(\x05R\vattemptsMax\x126\n" +
 	"\tdelay_min\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bdelayMin\x126\n" +
-	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\xe7\n" +
-	"\n" +
+	"\tdelay_max\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\"\x9a\f\n" +
 	"\aJobSpec\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12.\n" +
@@ -3969,7 +4132,12 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x121\n" +
 	"\bcallback\x184 \x01(\v2\x15.fairlead.v1.CallbackR\bcallback\x12;\n" +
 	"\abudgets\x18< \x03(\v2!.fairlead.v1.JobSpec.BudgetsEntryR\abudgets\x12\"\n" +
-	"\fbatch_parent\x18\x82\x01 \x01(\tR\vbatchParent\x1a9\n" +
+	"\fbatch_parent\x18\x82\x01 \x01(\tR\vbatchParent\x12\x1a\n" +
+	"\bsequence\x18n \x01(\tR\bsequence\x12\x1d\n" +
+	"\n" +
+	"unique_key\x18o \x01(\tR\tuniqueKey\x12>\n" +
+	"\runique_policy\x18p \x01(\x0e2\x19.fairlead.v1.UniquePolicyR\funiquePolicy\x126\n" +
+	"\tdelay_max\x18q \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -3990,7 +4158,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\rsecond_secret\x18\x83\x01 \x01(\tR\fsecondSecret\"4\n" +
 	"\x0eConcurrencyKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x10\n" +
-	"\x03max\x18\x02 \x01(\x03R\x03max\"\xc2\x0f\n" +
+	"\x03max\x18\x02 \x01(\x03R\x03max\"\xa2\x11\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4037,7 +4205,13 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\bbatch_id\x182 \x01(\tR\abatchId\x12(\n" +
 	"\x05after\x183 \x01(\v2\x12.fairlead.v1.AfterR\x05after\x12!\n" +
 	"\fcallback_url\x184 \x01(\tR\vcallbackUrl\x127\n" +
-	"\abudgets\x18< \x03(\v2\x1d.fairlead.v1.Job.BudgetsEntryR\abudgets\x1a9\n" +
+	"\abudgets\x18< \x03(\v2\x1d.fairlead.v1.Job.BudgetsEntryR\abudgets\x12\x1a\n" +
+	"\bsequence\x18n \x01(\tR\bsequence\x12\x1d\n" +
+	"\n" +
+	"unique_key\x18o \x01(\tR\tuniqueKey\x12>\n" +
+	"\runique_policy\x18p \x01(\x0e2\x19.fairlead.v1.UniquePolicyR\funiquePolicy\x126\n" +
+	"\tdelay_max\x18q \x01(\v2\x19.google.protobuf.DurationR\bdelayMax\x12+\n" +
+	"\x12replaced_by_job_id\x18r \x01(\tR\x0freplacedByJobId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -4077,18 +4251,19 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x04time\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x04time\"7\n" +
 	"\rSubmitRequest\x12&\n" +
-	"\x03job\x18\x01 \x01(\v2\x14.fairlead.v1.JobSpecR\x03job\"\xe0\x01\n" +
+	"\x03job\x18\x01 \x01(\v2\x14.fairlead.v1.JobSpecR\x03job\"\x88\x02\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12\x1c\n" +
 	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12\x1c\n" +
 	"\tsidelined\x18\x04 \x01(\bR\tsidelined\x12)\n" +
 	"\x10deadline_warning\x18\x05 \x01(\tR\x0fdeadlineWarning\x12#\n" +
-	"\rquota_warning\x18\x06 \x01(\tR\fquotaWarning\">\n" +
+	"\rquota_warning\x18\x06 \x01(\tR\fquotaWarning\x12&\n" +
+	"\x0freplaced_job_id\x18n \x01(\tR\rreplacedJobId\">\n" +
 	"\x12SubmitBatchRequest\x12(\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x14.fairlead.v1.JobSpecR\x04jobs\"J\n" +
 	"\x13SubmitBatchResponse\x123\n" +
-	"\aresults\x18\x01 \x03(\v2\x19.fairlead.v1.SubmitResultR\aresults\"\x94\x02\n" +
+	"\aresults\x18\x01 \x03(\v2\x19.fairlead.v1.SubmitResultR\aresults\"\xbc\x02\n" +
 	"\fSubmitResult\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12\x1c\n" +
@@ -4096,7 +4271,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\trejection\x18\x04 \x01(\v2\x16.fairlead.v1.RejectionR\trejection\x12\x1c\n" +
 	"\tsidelined\x18\x05 \x01(\bR\tsidelined\x12)\n" +
 	"\x10deadline_warning\x18\x06 \x01(\tR\x0fdeadlineWarning\x12#\n" +
-	"\rquota_warning\x18\a \x01(\tR\fquotaWarning\"\xa3\x02\n" +
+	"\rquota_warning\x18\a \x01(\tR\fquotaWarning\x12&\n" +
+	"\x0freplaced_job_id\x18n \x01(\tR\rreplacedJobId\"\xa3\x02\n" +
 	"\tRejection\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -4285,7 +4461,11 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x10JOB_STATE_FAILED\x10\x05\x12\x17\n" +
 	"\x13JOB_STATE_CANCELLED\x10\x06\x12\x15\n" +
 	"\x11JOB_STATE_EXPIRED\x10\a\x12\x19\n" +
-	"\x15JOB_STATE_QUARANTINED\x10\b*\xda\x02\n" +
+	"\x15JOB_STATE_QUARANTINED\x10\b*`\n" +
+	"\fUniquePolicy\x12\x1d\n" +
+	"\x19UNIQUE_POLICY_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12UNIQUE_POLICY_KEEP\x10\x01\x12\x19\n" +
+	"\x15UNIQUE_POLICY_REPLACE\x10\x02*\xda\x02\n" +
 	"\x0eAttemptOutcome\x12\x1f\n" +
 	"\x1bATTEMPT_OUTCOME_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17ATTEMPT_OUTCOME_RUNNING\x10\x01\x12\x1d\n" +
@@ -4298,7 +4478,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x17ATTEMPT_OUTCOME_CRASHED\x10\b\x12\x1d\n" +
 	"\x19ATTEMPT_OUTCOME_PREEMPTED\x10\t\x12\x1d\n" +
 	"\x19ATTEMPT_OUTCOME_CANCELLED\x10\n" +
-	"*\xdb\x04\n" +
+	"*\xf5\x04\n" +
 	"\n" +
 	"WaitReason\x12\x1b\n" +
 	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -4323,7 +4503,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x11WAIT_REASON_AFTER\x102\x12\x18\n" +
 	"\x14WAIT_REASON_RECEIVER\x103\x12\x16\n" +
 	"\x12WAIT_REASON_BUDGET\x10<\x12\x19\n" +
-	"\x15WAIT_REASON_THROTTLED\x10=2\xab\a\n" +
+	"\x15WAIT_REASON_THROTTLED\x10=\x12\x18\n" +
+	"\x14WAIT_REASON_SEQUENCE\x10n2\xab\a\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1a.fairlead.v1.SubmitRequest\x1a\x1b.fairlead.v1.SubmitResponse\"\x00\x12R\n" +
@@ -4353,191 +4534,196 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_job_proto_rawDescData
 }
 
-var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
 var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
 	(JobState)(0),                 // 2: fairlead.v1.JobState
-	(AttemptOutcome)(0),           // 3: fairlead.v1.AttemptOutcome
-	(WaitReason)(0),               // 4: fairlead.v1.WaitReason
-	(*Payload)(nil),               // 5: fairlead.v1.Payload
-	(*RetryPolicy)(nil),           // 6: fairlead.v1.RetryPolicy
-	(*JobSpec)(nil),               // 7: fairlead.v1.JobSpec
-	(*After)(nil),                 // 8: fairlead.v1.After
-	(*Callback)(nil),              // 9: fairlead.v1.Callback
-	(*ConcurrencyKey)(nil),        // 10: fairlead.v1.ConcurrencyKey
-	(*Job)(nil),                   // 11: fairlead.v1.Job
-	(*Attempt)(nil),               // 12: fairlead.v1.Attempt
-	(*Progress)(nil),              // 13: fairlead.v1.Progress
-	(*JobWait)(nil),               // 14: fairlead.v1.JobWait
-	(*JobWaitPart)(nil),           // 15: fairlead.v1.JobWaitPart
-	(*SubmitRequest)(nil),         // 16: fairlead.v1.SubmitRequest
-	(*SubmitResponse)(nil),        // 17: fairlead.v1.SubmitResponse
-	(*SubmitBatchRequest)(nil),    // 18: fairlead.v1.SubmitBatchRequest
-	(*SubmitBatchResponse)(nil),   // 19: fairlead.v1.SubmitBatchResponse
-	(*SubmitResult)(nil),          // 20: fairlead.v1.SubmitResult
-	(*Rejection)(nil),             // 21: fairlead.v1.Rejection
-	(*GetJobRequest)(nil),         // 22: fairlead.v1.GetJobRequest
-	(*GetJobResponse)(nil),        // 23: fairlead.v1.GetJobResponse
-	(*ListJobsRequest)(nil),       // 24: fairlead.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),      // 25: fairlead.v1.ListJobsResponse
-	(*CancelJobRequest)(nil),      // 26: fairlead.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),     // 27: fairlead.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),       // 28: fairlead.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),      // 29: fairlead.v1.RetryJobResponse
-	(*JobFilter)(nil),             // 30: fairlead.v1.JobFilter
-	(*CountJobsRequest)(nil),      // 31: fairlead.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),     // 32: fairlead.v1.CountJobsResponse
-	(*CancelJobsRequest)(nil),     // 33: fairlead.v1.CancelJobsRequest
-	(*CancelJobsResponse)(nil),    // 34: fairlead.v1.CancelJobsResponse
-	(*RetryJobsRequest)(nil),      // 35: fairlead.v1.RetryJobsRequest
-	(*RetryJobsResponse)(nil),     // 36: fairlead.v1.RetryJobsResponse
-	(*WaitJobRequest)(nil),        // 37: fairlead.v1.WaitJobRequest
-	(*WaitJobResponse)(nil),       // 38: fairlead.v1.WaitJobResponse
-	(*WaitJobsRequest)(nil),       // 39: fairlead.v1.WaitJobsRequest
-	(*WaitJobsResponse)(nil),      // 40: fairlead.v1.WaitJobsResponse
-	(*ExplainJobRequest)(nil),     // 41: fairlead.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),    // 42: fairlead.v1.ExplainJobResponse
-	(*BudgetHolder)(nil),          // 43: fairlead.v1.BudgetHolder
-	(*SlotHolder)(nil),            // 44: fairlead.v1.SlotHolder
-	nil,                           // 45: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 46: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 47: fairlead.v1.JobSpec.BudgetsEntry
-	nil,                           // 48: fairlead.v1.Job.LabelsEntry
-	nil,                           // 49: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 50: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 51: fairlead.v1.Job.BudgetsEntry
-	nil,                           // 52: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 53: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 54: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 55: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 56: google.protobuf.Timestamp
+	(UniquePolicy)(0),             // 3: fairlead.v1.UniquePolicy
+	(AttemptOutcome)(0),           // 4: fairlead.v1.AttemptOutcome
+	(WaitReason)(0),               // 5: fairlead.v1.WaitReason
+	(*Payload)(nil),               // 6: fairlead.v1.Payload
+	(*RetryPolicy)(nil),           // 7: fairlead.v1.RetryPolicy
+	(*JobSpec)(nil),               // 8: fairlead.v1.JobSpec
+	(*After)(nil),                 // 9: fairlead.v1.After
+	(*Callback)(nil),              // 10: fairlead.v1.Callback
+	(*ConcurrencyKey)(nil),        // 11: fairlead.v1.ConcurrencyKey
+	(*Job)(nil),                   // 12: fairlead.v1.Job
+	(*Attempt)(nil),               // 13: fairlead.v1.Attempt
+	(*Progress)(nil),              // 14: fairlead.v1.Progress
+	(*JobWait)(nil),               // 15: fairlead.v1.JobWait
+	(*JobWaitPart)(nil),           // 16: fairlead.v1.JobWaitPart
+	(*SubmitRequest)(nil),         // 17: fairlead.v1.SubmitRequest
+	(*SubmitResponse)(nil),        // 18: fairlead.v1.SubmitResponse
+	(*SubmitBatchRequest)(nil),    // 19: fairlead.v1.SubmitBatchRequest
+	(*SubmitBatchResponse)(nil),   // 20: fairlead.v1.SubmitBatchResponse
+	(*SubmitResult)(nil),          // 21: fairlead.v1.SubmitResult
+	(*Rejection)(nil),             // 22: fairlead.v1.Rejection
+	(*GetJobRequest)(nil),         // 23: fairlead.v1.GetJobRequest
+	(*GetJobResponse)(nil),        // 24: fairlead.v1.GetJobResponse
+	(*ListJobsRequest)(nil),       // 25: fairlead.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),      // 26: fairlead.v1.ListJobsResponse
+	(*CancelJobRequest)(nil),      // 27: fairlead.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),     // 28: fairlead.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),       // 29: fairlead.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),      // 30: fairlead.v1.RetryJobResponse
+	(*JobFilter)(nil),             // 31: fairlead.v1.JobFilter
+	(*CountJobsRequest)(nil),      // 32: fairlead.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),     // 33: fairlead.v1.CountJobsResponse
+	(*CancelJobsRequest)(nil),     // 34: fairlead.v1.CancelJobsRequest
+	(*CancelJobsResponse)(nil),    // 35: fairlead.v1.CancelJobsResponse
+	(*RetryJobsRequest)(nil),      // 36: fairlead.v1.RetryJobsRequest
+	(*RetryJobsResponse)(nil),     // 37: fairlead.v1.RetryJobsResponse
+	(*WaitJobRequest)(nil),        // 38: fairlead.v1.WaitJobRequest
+	(*WaitJobResponse)(nil),       // 39: fairlead.v1.WaitJobResponse
+	(*WaitJobsRequest)(nil),       // 40: fairlead.v1.WaitJobsRequest
+	(*WaitJobsResponse)(nil),      // 41: fairlead.v1.WaitJobsResponse
+	(*ExplainJobRequest)(nil),     // 42: fairlead.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),    // 43: fairlead.v1.ExplainJobResponse
+	(*BudgetHolder)(nil),          // 44: fairlead.v1.BudgetHolder
+	(*SlotHolder)(nil),            // 45: fairlead.v1.SlotHolder
+	nil,                           // 46: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 47: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 48: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 49: fairlead.v1.Job.LabelsEntry
+	nil,                           // 50: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 51: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 52: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 53: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 54: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 55: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 56: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 57: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	55,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	55,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	56,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	56,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
-	5,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	56,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	55,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	56,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	55,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
-	6,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	45,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	55,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
-	10,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	46,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	55,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	6,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
+	57,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	56,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	57,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	56,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	7,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
+	46,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	56,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	11,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	47,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	56,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
-	8,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
-	9,   // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	47,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
-	0,   // 18: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
-	2,   // 19: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
-	5,   // 20: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	56,  // 21: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	56,  // 22: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	55,  // 23: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
-	6,   // 24: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	48,  // 25: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	55,  // 26: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	56,  // 27: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	56,  // 28: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	56,  // 29: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
-	5,   // 30: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
-	10,  // 31: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	49,  // 32: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	50,  // 33: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
-	14,  // 34: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
-	13,  // 35: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
-	5,   // 36: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
-	12,  // 37: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
-	8,   // 38: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	51,  // 39: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
-	56,  // 40: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	55,  // 41: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
-	3,   // 42: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	55,  // 43: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
-	15,  // 44: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
-	15,  // 45: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	55,  // 46: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
-	7,   // 47: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
-	2,   // 48: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
-	7,   // 49: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
-	20,  // 50: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
-	2,   // 51: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
-	21,  // 52: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	55,  // 53: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
-	11,  // 54: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 55: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
-	0,   // 56: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	52,  // 57: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	55,  // 58: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	55,  // 59: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	56,  // 60: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	56,  // 61: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	56,  // 62: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	56,  // 63: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
-	11,  // 64: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
-	11,  // 65: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
-	11,  // 66: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 67: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,   // 68: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	53,  // 69: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	55,  // 70: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	55,  // 71: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	56,  // 72: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	56,  // 73: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	56,  // 74: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	56,  // 75: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	30,  // 76: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	30,  // 77: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	30,  // 78: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	21,  // 79: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	55,  // 80: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 81: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	55,  // 82: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	11,  // 83: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	54,  // 84: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,   // 85: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	4,   // 86: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	56,  // 87: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	55,  // 88: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	44,  // 89: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	14,  // 90: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	43,  // 91: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	0,   // 92: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	21,  // 93: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	16,  // 94: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	18,  // 95: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	22,  // 96: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	24,  // 97: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	26,  // 98: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	28,  // 99: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	31,  // 100: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	33,  // 101: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	35,  // 102: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	37,  // 103: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	39,  // 104: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	41,  // 105: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	17,  // 106: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	19,  // 107: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	23,  // 108: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	25,  // 109: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	27,  // 110: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	29,  // 111: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	32,  // 112: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	34,  // 113: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	36,  // 114: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	38,  // 115: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	40,  // 116: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	42,  // 117: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	106, // [106:118] is the sub-list for method output_type
-	94,  // [94:106] is the sub-list for method input_type
-	94,  // [94:94] is the sub-list for extension type_name
-	94,  // [94:94] is the sub-list for extension extendee
-	0,   // [0:94] is the sub-list for field type_name
+	9,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
+	10,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
+	48,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	3,   // 18: fairlead.v1.JobSpec.unique_policy:type_name -> fairlead.v1.UniquePolicy
+	56,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
+	0,   // 20: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
+	2,   // 21: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
+	6,   // 22: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
+	57,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	57,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	56,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	7,   // 26: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
+	49,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	56,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	57,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	57,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	57,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	6,   // 32: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
+	11,  // 33: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
+	50,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	51,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	15,  // 36: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
+	14,  // 37: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
+	6,   // 38: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
+	13,  // 39: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
+	9,   // 40: fairlead.v1.Job.after:type_name -> fairlead.v1.After
+	52,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	3,   // 42: fairlead.v1.Job.unique_policy:type_name -> fairlead.v1.UniquePolicy
+	56,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
+	57,  // 44: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	56,  // 45: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	4,   // 46: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
+	56,  // 47: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	16,  // 48: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
+	16,  // 49: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
+	56,  // 50: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	8,   // 51: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
+	2,   // 52: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
+	8,   // 53: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
+	21,  // 54: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
+	2,   // 55: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
+	22,  // 56: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
+	56,  // 57: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	12,  // 58: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 59: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
+	0,   // 60: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
+	53,  // 61: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	56,  // 62: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	56,  // 63: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	57,  // 64: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	57,  // 65: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	57,  // 66: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	57,  // 67: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	12,  // 68: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
+	12,  // 69: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
+	12,  // 70: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
+	2,   // 71: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 72: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	54,  // 73: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	56,  // 74: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	56,  // 75: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	57,  // 76: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	57,  // 77: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	57,  // 78: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	57,  // 79: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	31,  // 80: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	31,  // 81: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	31,  // 82: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	22,  // 83: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	56,  // 84: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 85: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	56,  // 86: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 87: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	55,  // 88: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 89: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	5,   // 90: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	57,  // 91: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	56,  // 92: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	45,  // 93: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	15,  // 94: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	44,  // 95: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	0,   // 96: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	22,  // 97: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	17,  // 98: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	19,  // 99: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	23,  // 100: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	25,  // 101: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	27,  // 102: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	29,  // 103: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	32,  // 104: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	34,  // 105: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	36,  // 106: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	38,  // 107: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	40,  // 108: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	42,  // 109: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	18,  // 110: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	20,  // 111: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	24,  // 112: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	26,  // 113: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	28,  // 114: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	30,  // 115: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	33,  // 116: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	35,  // 117: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	37,  // 118: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	39,  // 119: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	41,  // 120: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	43,  // 121: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	110, // [110:122] is the sub-list for method output_type
+	98,  // [98:110] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -4555,7 +4741,7 @@ func file_fairlead_v1_job_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
-			NumEnums:      5,
+			NumEnums:      6,
 			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,

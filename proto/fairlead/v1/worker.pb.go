@@ -336,7 +336,9 @@ type JobLease struct {
 	CheckpointBytesMax int32 `protobuf:"varint,21,opt,name=checkpoint_bytes_max,json=checkpointBytesMax,proto3" json:"checkpoint_bytes_max,omitempty"`
 	// How many bytes of an attempt's log the cell keeps. It is 0 below feature level 6 and if logs
 	// are turned off. Send no log, log_truncated or timed_out then, for the same reason.
-	LogBytesMax   int32 `protobuf:"varint,100,opt,name=log_bytes_max,json=logBytesMax,proto3" json:"log_bytes_max,omitempty"`
+	LogBytesMax int32 `protobuf:"varint,100,opt,name=log_bytes_max,json=logBytesMax,proto3" json:"log_bytes_max,omitempty"`
+	// The job's sequence, if it has one.
+	Sequence      string `protobuf:"bytes,110,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +504,13 @@ func (x *JobLease) GetLogBytesMax() int32 {
 		return x.LogBytesMax
 	}
 	return 0
+}
+
+func (x *JobLease) GetSequence() string {
+	if x != nil {
+		return x.Sequence
+	}
+	return ""
 }
 
 // ReportRequest is the request for WorkerService.Report.
@@ -1294,7 +1303,7 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"X\n" +
 	"\rLeaseResponse\x12-\n" +
 	"\x06leases\x18\x01 \x03(\v2\x15.fairlead.v1.JobLeaseR\x06leases\x12\x18\n" +
-	"\asession\x18\x02 \x01(\tR\asession\"\x8b\a\n" +
+	"\asession\x18\x02 \x01(\tR\asession\"\xa7\a\n" +
 	"\bJobLease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1319,7 +1328,8 @@ const file_fairlead_v1_worker_proto_rawDesc = "" +
 	"checkpoint\x18\x14 \x01(\v2\x14.fairlead.v1.PayloadR\n" +
 	"checkpoint\x120\n" +
 	"\x14checkpoint_bytes_max\x18\x15 \x01(\x05R\x12checkpointBytesMax\x12\"\n" +
-	"\rlog_bytes_max\x18d \x01(\x05R\vlogBytesMax\x1a9\n" +
+	"\rlog_bytes_max\x18d \x01(\x05R\vlogBytesMax\x12\x1a\n" +
+	"\bsequence\x18n \x01(\tR\bsequence\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xca\x01\n" +

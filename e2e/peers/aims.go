@@ -2,15 +2,53 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
-// The sizes that the aims are set for. A smaller run gets no verdict.
+// The sizes that the targets are set for. A smaller run is not judged.
 const (
 	aimWaiting = 1_000_000
 	aimTenants = 100_000
 	aimJobTime = 5 * time.Millisecond
 )
+
+// clusterRows returns the rows for a gateway in front of a cell of three replicas.
+func clusterRows() []row {
+	var table []row
+	rate, ms, cpu := unit{1, "%.0f/s"}, unit{1e3, "%.2f ms"}, unit{1e6, "%.0f µs"}
+	add := func(name, workload, figure, peerFigure string, u unit, a aim) {
+		table = append(table, row{
+			name: "cluster: " + name, of: key{workload, figure, sysCluster}, unit: u, aim: a,
+			against: []key{{workload, peerFigure, sysNATSCluster}},
+		})
+	}
+	throughput := func(verb, workload, shape, peerShape string, a aim) {
+		add(verb+", "+shape, workload, shape+" rate", peerShape+" rate", rate, a)
+		add("  server CPU per job", workload, shape+" cpu", peerShape+" cpu", cpu, aim{})
+	}
+	throughput("submit", "cluster-submit", shapeAlone, shapeAlone, ratioAtLeast(1.6))
+	throughput("submit", "cluster-submit", shapeBeside, shapeAlone, ratioAtLeast(0.85))
+	throughput("submit", "cluster-submit", shapeTenants, shapeAlone, ratioAtLeast(0.85))
+	throughput("submit", "cluster-submit", shapeClients, shapeAlone, aim{})
+	throughput("submit", "cluster-submit", shapeJSON, shapeAlone, aim{})
+	throughput("submit", "cluster-submit", shapeCallers, shapeCallers, aim{})
+	throughput("submit and run", "cluster-run", shapeBeside, shapeBeside, ratioAtLeast(1))
+	throughput("submit and run", "cluster-run", shapeTenants, shapeBeside, ratioAtLeast(1.1))
+	add("submit to start, p50", "cluster-run", "p50", "p50", ms, ratioAtMost(1))
+	add("submit to start, p99", "cluster-run", "p99", "p99", ms, ratioAtMost(1))
+	add("light tenant's added p50", "cluster-light", "added p50", "", ms, atMost(2.5e-3))
+	add("light tenant's added p99", "cluster-light", "added p99", "", ms, atMost(10e-3))
+	add("  the busy tenant meanwhile", "cluster-light", "rate", "", rate, aim{})
+	for _, system := range []string{sysCells, sysCrowd} {
+		table = append(table, row{
+			name: "growth: CPU per job, " + strings.TrimPrefix(system, sysFairlead+", "), unit: cpu,
+			of: key{"growth", "cpu", system}, against: []key{{"growth", "cpu", sysCluster}},
+			aim: ratioAtMost(1.2),
+		})
+	}
+	return table
+}
 
 // rows returns the table: what is compared with what, and the project's aim for it.
 func rows(o options) []row {
@@ -75,5 +113,5 @@ func rows(o options) []row {
 			table[i].aim = aim{}
 		}
 	}
-	return table
+	return append(clusterRows(), table...)
 }

@@ -15,27 +15,32 @@ import (
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// fairlead is fairlead dev with its default policy, and an SDK client for each tenant.
+// fairlead is fairlead dev or a cluster, with the default policy and an SDK client for each tenant.
 type fairlead struct {
-	options   options
-	server    *server
-	ready     time.Time
-	keys      map[string]client.Token
-	tenants   []*client.Client
-	operation string // of the jobs submitted
-	spread    bool   // each caller is a tenant of its own
+	options      options
+	server       *server
+	ready        time.Time
+	addr, caFile string
+	cells        int
+	keys         map[string]client.Token
+	tenants      []*client.Client
+	operation    string // of the jobs submitted
+	spread       bool   // each caller is a tenant of its own
 }
 
 func tenantName(i int) string { return fmt.Sprintf("tenant-%d", i) }
 
+// unlimitedRate returns the settings that lift the request rate limit, which would cap one tenant's
+// submissions on a fast machine. command is DEV or AGENT.
+func unlimitedRate(command string) []string {
+	prefix := "FAIRLEAD_" + command + "_LIMITS_REQUEST_"
+	return []string{prefix + "RATE=1000000", prefix + "BURST=1000000"}
+}
+
 func startFairlead(ctx context.Context, o options, s *server, name string) (queue, error) {
-	f := &fairlead{options: o, server: s, operation: operation}
+	f := &fairlead{options: o, server: s, addr: s.addr(), operation: operation}
 	f.spread = name == sysTenants || name == sysClients
-	// The default rate limit would cap what one tenant submits on a fast machine.
-	s.env = []string{
-		"FAIRLEAD_DEV_LIMITS_REQUEST_RATE=1000000", "FAIRLEAD_DEV_LIMITS_REQUEST_BURST=1000000",
-	}
-	s.env = append(s.env, o.env...)
+	s.env = append(unlimitedRate("DEV"), o.env...)
 	if err := f.launch(ctx); err != nil {
 		return nil, err
 	}
@@ -44,27 +49,34 @@ func startFairlead(ctx context.Context, o options, s *server, name string) (queu
 	case sysCalls:
 		return dialCalls(s, f.config(tenantName(0)))
 	case sysTenants:
-		return f, f.shareClient()
+		return f, f.shareClient(callers)
 	}
+	return f, f.clientEach()
+}
+
+// clientEach makes a client with its own API key and connection for each of the first tenants.
+func (f *fairlead) clientEach() error {
+	f.tenants = nil
 	for i := range callers {
 		c, err := client.New(f.config(tenantName(i)))
 		if err != nil {
-			return nil, err
+			return err
 		}
-		s.onClose(c.Close)
+		f.server.onClose(c.Close)
 		f.tenants = append(f.tenants, c)
 	}
-	return f, nil
+	return nil
 }
 
-// shareClient makes one client for all tenants, as an application has that serves them all.
-func (f *fairlead) shareClient() error {
+// shareClient makes one client for n tenants, like an application that serves them all.
+func (f *fairlead) shareClient(n int) error {
 	c, err := client.New(f.config("application"))
 	if err != nil {
 		return err
 	}
 	f.server.onClose(c.Close)
-	for i := range callers {
+	f.tenants = nil
+	for i := range n {
 		f.tenants = append(f.tenants, c.ForTenant(tenantName(i)))
 	}
 	return nil
@@ -108,7 +120,7 @@ func (f *fairlead) readKeys() error {
 }
 
 func (f *fairlead) config(key string) client.Config {
-	return client.Config{Addr: f.server.addr(), Token: f.keys[key]}
+	return client.Config{Addr: f.addr, CAFile: f.caFile, Token: f.keys[key]}
 }
 
 func (f *fairlead) readyJobs(ctx context.Context) (int, error) {
@@ -153,12 +165,18 @@ func (f *fairlead) work(ctx context.Context, slots int, handle func([]byte)) err
 	if err != nil {
 		return err
 	}
-	w, err := worker.New(worker.Config{
-		Client: f.config("worker"), Slots: slots, Logger: slog.New(slog.DiscardHandler),
-		Prefetch: f.options.prefetch, PrefetchTime: f.options.prefetchTime,
-	}, registry)
-	if err != nil {
-		return err
-	}
-	return w.Run(ctx)
+	return parallel(ctx, max(1, f.cells), func(ctx context.Context, i int) error {
+		cfg := worker.Config{
+			Client: f.config("worker"), Slots: slots, Logger: slog.New(slog.DiscardHandler),
+			Prefetch: f.options.prefetch, PrefetchTime: f.options.prefetchTime,
+		}
+		if f.cells > 1 {
+			cfg.Cell = cellName(i) // each cell has a worker of its own
+		}
+		w, err := worker.New(cfg, registry)
+		if err != nil {
+			return err
+		}
+		return w.Run(ctx)
+	})
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/fairlead/fairlead/dataplane/client"
 )
 
 // payload returns a JSON string that begins with a Unix time in nanoseconds, or 0 for none.
@@ -32,26 +35,91 @@ func parallel(ctx context.Context, n int, f func(ctx context.Context, i int) err
 	return group.Wait()
 }
 
-// rate has n callers repeat call for a warm-up and then for d, and returns how fast count grows.
-func rate(ctx context.Context, n int, d time.Duration, count *atomic.Int64,
-	call func(ctx context.Context, caller int) error,
+// load is a number of callers that each submit as fast as they can, for a number of tenants in turn.
+type load struct {
+	callers, tenants int
+	// server, if set, adds its CPU time per job to the figures.
+	server *server
+}
+
+// submit measures submissions of size jobs at a time, with no worker.
+func (l load) submit(ctx context.Context, o options, q queue, size int) (figures, error) {
+	var accepted atomic.Int64
+	batch := slices.Repeat([][]byte{o.payload(0)}, size)
+	return l.rate(ctx, o.time, &accepted, func(ctx context.Context, from sender) error {
+		defer accepted.Add(int64(size))
+		return q.submit(ctx, from, batch...)
+	})
+}
+
+// run counts the jobs that a worker runs while the callers submit. A limit on the backlog keeps both
+// in step.
+func (l load) run(ctx context.Context, o options, q queue) (figures, error) {
+	var handled atomic.Int64
+	backlog, payload := make(chan struct{}, 8*l.callers), o.payload(0)
+	ctx, stop := startWorker(ctx, q, workerSlots, func([]byte) {
+		select {
+		case <-backlog:
+			handled.Add(1)
+		default: // delivered twice
+		}
+	})
+	defer stop()
+	got, err := l.rate(ctx, o.time, &handled, func(ctx context.Context, from sender) error {
+		select {
+		case backlog <- struct{}{}:
+			return q.submit(ctx, from, payload)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	})
+	// The next measurement on this server must not find these jobs.
+	for err == nil && len(backlog) > 0 {
+		err = client.Pause(ctx, time.Millisecond)
+	}
+	return got, err
+}
+
+// rate repeats call for a warm-up and then for d, and returns how fast count grows.
+func (l load) rate(ctx context.Context, d time.Duration, count *atomic.Int64,
+	call func(context.Context, sender) error,
 ) (figures, error) {
-	repeat := func(end time.Time) error {
-		return parallel(ctx, n, func(ctx context.Context, i int) (err error) {
-			for err == nil && time.Now().Before(end) {
-				err = call(ctx, i)
+	var calls atomic.Int64
+	repeat := func(end time.Time, callsMin int) error {
+		return parallel(ctx, l.callers, func(ctx context.Context, i int) (err error) {
+			from := sender{caller: i, tenant: i % l.tenants}
+			for err == nil && (time.Now().Before(end) || calls.Load() < int64(callsMin)) {
+				if l.tenants > l.callers {
+					from.tenant = int(calls.Add(1)) % l.tenants
+				}
+				err = call(ctx, from)
 			}
 			return err
 		})
 	}
-	if err := repeat(time.Now().Add(d / 4)); err != nil {
+	warmUpCalls := 0
+	if l.tenants > l.callers {
+		warmUpCalls = l.tenants // so that every tenant is active
+	}
+	if err := repeat(time.Now().Add(d/4), warmUpCalls); err != nil {
+		return nil, err
+	}
+	cpu := cmp.Or(l.server, &server{}).cpu
+	cpuBefore, err := cpu()
+	if err != nil {
 		return nil, err
 	}
 	began, before := time.Now(), count.Load()
-	if err := repeat(began.Add(d)); err != nil {
+	if err := repeat(began.Add(d), 0); err != nil {
 		return nil, err
 	}
-	return figures{"rate": float64(count.Load()-before) / time.Since(began).Seconds()}, nil
+	jobs := float64(count.Load() - before)
+	got := figures{"rate": jobs / time.Since(began).Seconds()}
+	cpuAfter, err := cpu()
+	if l.server != nil {
+		got["cpu"] = (cpuAfter - cpuBefore).Seconds() / jobs
+	}
+	return got, err
 }
 
 // fill submits n jobs for the busy tenant.

@@ -125,7 +125,7 @@ func run(ctx context.Context, o options) error {
 func measure(ctx context.Context, o options, w workload, system string) (_ figures, err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	s, err := newServer(ctx)
+	s, err := newServer()
 	if err != nil {
 		return nil, err
 	}

@@ -10,29 +10,69 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
-type natsQueue struct{ js jetstream.JetStream }
+type natsQueue struct {
+	js     jetstream.JetStream
+	server *server
+}
 
 func startNATS(ctx context.Context, s *server, synced bool) (queue, error) {
-	// The server is a tool of this module, not an import, so that vet and lint need not compile it.
-	program, err := exec.CommandContext(ctx, "go", "tool", "-n", "nats-server").Output()
-	if err != nil {
-		return nil, fmt.Errorf("building nats-server, which works only in e2e/peers: %w", err)
-	}
 	interval := "2m"
 	if synced {
 		interval = "always"
 	}
-	config := fmt.Appendf(nil, "listen: %q\njetstream {store_dir: %q, sync_interval: %q}\n",
-		s.addr(), s.dir, interval)
-	if err := os.WriteFile(filepath.Join(s.dir, "nats.conf"), config, 0o600); err != nil {
+	if err := launchNATS(ctx, s, interval, ""); err != nil {
 		return nil, err
 	}
-	cmd := s.command(ctx, strings.TrimSpace(string(program)), "-c", "nats.conf")
-	if err := s.start(ctx, cmd, nil); err != nil {
-		return nil, err
+	return dialNATS(ctx, s, 1)
+}
+
+// startNATSCluster starts three servers that sync every write. The client connects to the first.
+func startNATSCluster(ctx context.Context, s *server) (queue, error) {
+	members, routes := []*server{s}, make([]string, replicas)
+	for i := range routes {
+		port, err := launch.FreePort()
+		if err != nil {
+			return nil, err
+		}
+		routes[i] = fmt.Sprintf("%s:%d", loopback, port)
+		if port, err = launch.FreePort(); err != nil {
+			return nil, err
+		}
+		if i > 0 {
+			members = append(members, s.addMember(port))
+		}
 	}
+	for i, m := range members {
+		cluster := fmt.Sprintf(`cluster {name: bench, listen: %q, routes: ["nats://%s"]}`,
+			routes[i], strings.Join(routes, `", "nats://`))
+		if err := launchNATS(ctx, m, "always", cluster); err != nil {
+			return nil, err
+		}
+	}
+	return dialNATS(ctx, s, replicas)
+}
+
+func launchNATS(ctx context.Context, s *server, syncInterval, cluster string) error {
+	// The server is a tool of this module, not an import, so that vet and lint need not compile it.
+	program, err := exec.CommandContext(ctx, "go", "tool", "-n", "nats-server").Output()
+	if err != nil {
+		return fmt.Errorf("building nats-server, which works only in e2e/peers: %w", err)
+	}
+	name := filepath.Join(s.dir, "nats-"+s.port)
+	config := fmt.Appendf(nil,
+		"server_name: nats-%s\nlisten: %q\njetstream {store_dir: %q, sync_interval: %q}\n%s\n",
+		s.port, s.addr(), name, syncInterval, cluster)
+	if err := os.WriteFile(name+".conf", config, 0o600); err != nil {
+		return err
+	}
+	return s.start(ctx, s.command(ctx, strings.TrimSpace(string(program)), "-c", name+".conf"), nil)
+}
+
+func dialNATS(ctx context.Context, s *server, replicas int) (queue, error) {
 	conn, err := nats.Connect(s.addr(), nats.NoReconnect())
 	if err != nil {
 		return nil, err
@@ -42,10 +82,14 @@ func startNATS(ctx context.Context, s *server, synced bool) (queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = js.CreateStream(ctx, jetstream.StreamConfig{
-		Name: operation, Storage: jetstream.FileStorage, Retention: jetstream.WorkQueuePolicy,
+	// A cluster does not answer until it has elected a leader.
+	return natsQueue{js, s}, until(ctx, func(ctx context.Context) error {
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{
+			Name: operation, Storage: jetstream.FileStorage, Retention: jetstream.WorkQueuePolicy,
+			Replicas: replicas,
+		})
+		return err
 	})
-	return natsQueue{js}, err
 }
 
 func (q natsQueue) submit(ctx context.Context, _ sender, payloads ...[]byte) (err error) {

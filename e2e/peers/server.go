@@ -11,9 +11,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
+	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/launch"
 )
 
 const loopback = "127.0.0.1"
@@ -24,23 +28,27 @@ type server struct {
 	env        []string
 	user       *syscall.Credential // nil for this process's own
 	stopSignal syscall.Signal
-	closers    []func() // of its clients
+	closers    []func()  // of its clients
+	members    []*server // the other processes of a cluster
 
 	process *os.Process
 	ended   chan struct{}
 }
 
-func newServer(ctx context.Context) (*server, error) {
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", loopback+":0")
+func newServer() (*server, error) {
+	port, err := launch.FreePort()
 	if err != nil {
 		return nil, err
 	}
-	port := strings.TrimPrefix(l.Addr().String(), loopback+":")
-	if err := l.Close(); err != nil {
-		return nil, err
-	}
 	dir, err := os.MkdirTemp("", "fairlead-peers-")
-	return &server{dir: dir, port: port, stopSignal: syscall.SIGKILL}, err
+	return &server{dir: dir, port: strconv.Itoa(port), stopSignal: syscall.SIGKILL}, err
+}
+
+// addMember returns a server for another process of s's cluster. It is stopped together with s.
+func (s *server) addMember(port int) *server {
+	m := &server{dir: s.dir, port: strconv.Itoa(port), stopSignal: s.stopSignal}
+	s.members = append(s.members, m)
+	return m
 }
 
 func (s *server) addr() string     { return loopback + ":" + s.port }
@@ -91,6 +99,9 @@ func (s *server) dial(ctx context.Context) (net.Conn, error) {
 }
 
 func (s *server) stop() {
+	for _, m := range s.members {
+		m.stop()
+	}
 	if s.process != nil {
 		_ = s.process.Signal(s.stopSignal) // it may have ended already
 		<-s.ended
@@ -103,6 +114,23 @@ func (s *server) close() error {
 	}
 	s.stop()
 	return os.RemoveAll(s.dir)
+}
+
+// cpu returns the CPU time that the process and the cluster's other members have used.
+func (s *server) cpu() (used time.Duration, err error) {
+	for _, m := range append([]*server{s}, s.members...) {
+		if m.process == nil {
+			continue
+		}
+		// This is clock_getcpuclockid(3), which is more precise than the ticks in /proc.
+		const schedClock = 2
+		var t unix.Timespec
+		if err := unix.ClockGettime(int32(^m.process.Pid<<3|schedClock), &t); err != nil {
+			return 0, fmt.Errorf("reading the CPU time of process %d: %w", m.process.Pid, err)
+		}
+		used += time.Duration(t.Nano())
+	}
+	return used, nil
 }
 
 // usage returns the process's resident memory and the size of its files, in bytes. The unwritten

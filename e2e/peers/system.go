@@ -4,16 +4,20 @@ import "context"
 
 // The systems, as the table names them.
 const (
-	sysFairlead   = "Fairlead"
-	sysCalls      = "Fairlead, plain calls"
-	sysTenants    = "Fairlead, 64 tenants"
-	sysClients    = "Fairlead, 64 clients"
-	sysEcho       = "Connect echo"
-	sysAsynq      = "Asynq"
-	sysBeanstalkd = "beanstalkd"
-	sysRiver      = "River"
-	sysNATS       = "NATS"
-	sysNATSNoSync = "NATS without sync"
+	sysFairlead    = "Fairlead"
+	sysCalls       = "Fairlead, plain calls"
+	sysTenants     = "Fairlead, 64 tenants"
+	sysClients     = "Fairlead, 64 clients"
+	sysCluster     = "Fairlead cluster"
+	sysCells       = "Fairlead, 4 cells"
+	sysCrowd       = "Fairlead, 10,000 tenants"
+	sysNATSCluster = "NATS cluster"
+	sysEcho        = "Connect echo"
+	sysAsynq       = "Asynq"
+	sysBeanstalkd  = "beanstalkd"
+	sysRiver       = "River"
+	sysNATS        = "NATS"
+	sysNATSNoSync  = "NATS without sync"
 )
 
 // operation names the jobs in every system.
@@ -42,6 +46,14 @@ func startSystem(ctx context.Context, o options, s *server, name string) (queue,
 		return startRiver(ctx, s)
 	case sysNATS, sysNATSNoSync:
 		return startNATS(ctx, s, name == sysNATS)
+	case sysNATSCluster:
+		return startNATSCluster(ctx, s)
+	case sysCluster:
+		return startCluster(ctx, o, s, 1, callers)
+	case sysCells:
+		return startCluster(ctx, o, s, growthCells, growthCells*callers)
+	case sysCrowd:
+		return startCluster(ctx, o, s, 1, growthTenants)
 	default:
 		return startFairlead(ctx, o, s, name)
 	}

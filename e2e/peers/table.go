@@ -41,7 +41,7 @@ func atMost(v float64) aim       { return aim{"<=", v, false} }
 func ratioAtLeast(v float64) aim { return aim{">=", v, true} }
 func ratioAtMost(v float64) aim  { return aim{"<=", v, true} }
 
-func (a aim) verdict(values []float64) string {
+func (a aim) result(values []float64) string {
 	if len(values) == 0 {
 		return "not measured"
 	}
@@ -78,7 +78,7 @@ func (rs results) ratios(of, to key) (ratios []float64) {
 // cells returns the columns of a row whose own figure was measured.
 func (rs results) cells(r row) []string {
 	var best, ratios []float64
-	peer, ratio, goal, verdict := "-", "-", "-", "-"
+	peer, ratio, goal, result := "-", "-", "-", "-"
 	for _, k := range r.against {
 		if v := rs.values(k); v != nil && (best == nil || median(v) < median(best)) {
 			best, ratios, peer = v, rs.ratios(r.of, k), k.system+" "+r.unit.text(median(v))
@@ -90,11 +90,11 @@ func (rs results) cells(r row) []string {
 	ours := rs.values(r.of)
 	switch a := r.aim; {
 	case a.ratio:
-		goal, verdict = fmt.Sprintf("%s %g x", a.relation, a.bound), a.verdict(ratios)
+		goal, result = fmt.Sprintf("%s %g x", a.relation, a.bound), a.result(ratios)
 	case a != aim{}:
-		goal, verdict = a.relation+" "+r.unit.text(a.bound), a.verdict(ours)
+		goal, result = a.relation+" "+r.unit.text(a.bound), a.result(ours)
 	}
-	return []string{r.name, r.unit.text(median(ours)), peer, ratio, goal, verdict}
+	return []string{r.name, r.unit.text(median(ours)), peer, ratio, goal, result}
 }
 
 func (rs results) print(w io.Writer, rows []row) error {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -28,6 +27,7 @@ type workload struct {
 }
 
 func workloads() []workload {
+	clusters := func() []string { return []string{sysCluster, sysNATSCluster} }
 	return []workload{
 		{name: "submit", run: submissions(callers, 1), systems: []string{
 			sysEcho, sysCalls, sysClients, sysTenants, sysFairlead, sysAsynq, sysBeanstalkd,
@@ -38,6 +38,10 @@ func workloads() []workload {
 		{name: "steady", run: steady, systems: []string{sysAsynq, sysFairlead, sysBeanstalkd}},
 		{name: "start", run: starts, systems: []string{sysNATS, sysFairlead, sysBeanstalkd}},
 		{name: "flood", run: flood, systems: []string{sysFairlead, sysRiver}},
+		{name: "cluster-submit", run: clusterSubmissions, systems: clusters()},
+		{name: "cluster-run", run: clusterRuns, systems: clusters()},
+		{name: "cluster-light", run: lightTenant, systems: []string{sysCluster}},
+		{name: "growth", run: growth, systems: []string{sysCluster, sysCells, sysCrowd}},
 		{name: "waiting", run: waitingJobs, systems: []string{sysFairlead}, once: true},
 		{name: "idle", run: idleTenants, systems: []string{sysFairlead}, once: true},
 	}
@@ -53,13 +57,14 @@ func workloadNames() (names []string) {
 // submissions measures n callers that submit size jobs at a time, with no worker.
 func submissions(n, size int) measurement {
 	return func(ctx context.Context, o options, q queue) (figures, error) {
-		var accepted atomic.Int64
-		batch := slices.Repeat([][]byte{o.payload(0)}, size)
-		return rate(ctx, n, o.time, &accepted, func(ctx context.Context, i int) error {
-			defer accepted.Add(int64(size))
-			return q.submit(ctx, sender{caller: i}, batch...)
-		})
+		return load{callers: n, tenants: 1}.submit(ctx, o, q, size)
 	}
+}
+
+// steady measures jobs that run while one tenant submits them.
+func steady(ctx context.Context, o options, q queue) (figures, error) {
+	settle(q)
+	return load{callers: callers, tenants: 1}.run(ctx, o, q)
 }
 
 // settle waits out a cell's first second, in which one class cannot borrow the other's slots.
@@ -89,29 +94,6 @@ func drain(ctx context.Context, o options, q queue) (figures, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-}
-
-// steady counts the jobs run while callers submit. A bound on the backlog keeps both in step.
-func steady(ctx context.Context, o options, q queue) (figures, error) {
-	settle(q)
-	var handled atomic.Int64
-	backlog, payload := make(chan struct{}, 8*callers), o.payload(0)
-	ctx, stop := startWorker(ctx, q, workerSlots, func([]byte) {
-		select {
-		case <-backlog:
-			handled.Add(1)
-		default: // delivered twice
-		}
-	})
-	defer stop()
-	return rate(ctx, callers, o.time, &handled, func(ctx context.Context, i int) error {
-		select {
-		case backlog <- struct{}{}:
-			return q.submit(ctx, sender{caller: i}, payload)
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	})
 }
 
 // starts measures the time from submission to handler on an idle worker.

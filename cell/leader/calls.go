@@ -24,9 +24,9 @@ const (
 // fill one share. If not all calls fit, the next entry starts with the tenant that has waited
 // longest, so many large calls from one tenant do not delay another's single call.
 //
-// While several tenants are active, each fills its share only once per entry even if space remains.
-// The next caller has to wait for this entry, and a full one takes several times as long as a small
-// one.
+// While several tenants are active, each gets at most tenantSharesMax shares of an entry even if
+// space remains. One tenant then never fills an entry, so no second entry is sealed ahead for it,
+// and the next caller waits for one entry only.
 func (l *Leader) sealCalls() {
 	d := &l.draft
 	if len(l.turns) > 0 {
@@ -41,9 +41,11 @@ func (l *Leader) sealCalls() {
 	waiting := l.calls
 	var deferrals []*Call
 	for round := 0; len(waiting) > 0 && !l.full(); round++ {
-		part := l.cfg.CallBytesPerEntry
+		allowed := l.cfg.CallBytesPerEntry // the bytes that a tenant may have in d.parts
 		if round == 0 {
-			part = tenantPartFirst
+			allowed = tenantPartFirst
+		} else if beside {
+			allowed *= min(round, tenantSharesMax)
 		}
 		if !beside {
 			clear(d.parts)
@@ -56,11 +58,14 @@ func (l *Leader) sealCalls() {
 				break
 			}
 			tenant := c.tenant()
-			if tenant != "" && d.parts[tenant] >= part || mixed && l.mustYield(c, round) {
+			if tenant != "" && d.parts[tenant] >= allowed || mixed && l.mustYield(c, round) {
 				left = append(left, c)
 				continue
 			}
-			before := d.bytes
+			before, part := d.bytes, allowed
+			if tenant != "" {
+				part -= d.parts[tenant]
+			}
 			switch l.sealCall(c, l.partOf(c, round, part)) {
 			case partly:
 				left = append(left, c)
@@ -72,7 +77,7 @@ func (l *Leader) sealCalls() {
 			l.turns[tenant] = l.seals
 		}
 		waiting = left
-		if beside && d.bytes == filled && round > 0 {
+		if beside && d.bytes == filled && round >= tenantSharesMax {
 			break // every tenant has had its share
 		}
 	}
@@ -116,6 +121,10 @@ func (l *Leader) mustYield(c *Call, round int) bool {
 // tenantPartFirst is a tenant's share of bytes in the first round. An entry of the default size
 // fits about sixty such shares.
 const tenantPartFirst = 512
+
+// tenantSharesMax is how many shares of one entry a tenant gets while others are active. With the
+// defaults that is three quarters of the entry, or about 64 small jobs.
+const tenantSharesMax = 3
 
 // contentionDetector detects whether several tenants are using the cell.
 type contentionDetector struct {

@@ -75,10 +75,10 @@ func TestEntriesAreSmallBesideOthers(t *testing.T) {
 	c.now = c.now.Add(contentionWindow)
 	again := full()
 	whole := int64(2 * c.lead.cfg.EntryBytesMax / factBytes)
-	part := int64(c.lead.cfg.CallBytesPerEntry / factBytes)
-	if alone < whole || again < whole || beside > 2*part {
-		t.Errorf("an entry has %d jobs of a tenant that is alone, %d beside another, and %d later: want %d, at most %d, and %d",
-			alone, beside, again, whole, 2*part, whole)
+	part := int64(tenantSharesMax * c.lead.cfg.CallBytesPerEntry / factBytes)
+	if alone < whole || again < whole || beside < part*9/10 || beside > part+1 {
+		t.Errorf("an entry has %d jobs of a tenant that is alone, %d beside another, and %d later: want %d, %d, and %d",
+			alone, beside, again, whole, part, whole)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/limit"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -29,6 +30,10 @@ const (
 	// LightRateMax is the highest setting, which effectively disables pacing.
 	LightRateMax int64 = 1 << 40
 
+	// LightLatencyDefault is the average time that the cell may take for light tenants' submissions
+	// before heavy tenants are paused.
+	LightLatencyDefault = 4 * time.Millisecond
+
 	// LimitLightRate names the limit in rejections and logs.
 	LimitLightRate = "light_rate"
 
@@ -38,9 +43,12 @@ const (
 	// paceAtOncePerProcessor limits the total cost of the paced requests that run at a time. On two
 	// cores, a batch of 100 jobs runs alone.
 	paceAtOncePerProcessor = 64 << 10
-	// After a paced request, its slot stays empty for pacePause times the request's duration. Other
-	// tenants thus find the CPU, the log and the disk idle three quarters of the time.
+	// After a paced request, its slot stays empty for up to pacePause times the request's duration.
+	// Other tenants then find the CPU, the log and the disk idle three quarters of the time.
 	pacePause = 3
+	// paceSampleCostMax is the cost of the largest submission whose latency counts as a light
+	// tenant's. A larger one is slow because of its own size.
+	paceSampleCostMax = 4 * paceUnit
 	// paceOverhead is added to a request's duration. Reading the request and writing the response
 	// happen outside the pacer, and dominate for small requests.
 	paceOverhead = 200 * time.Microsecond
@@ -57,22 +65,23 @@ const (
 
 // Pacer keeps heavy tenants from adding latency for light ones. The CPU, the cell's log and its
 // disk are shared, and however fairly they are divided, a request that arrives while they are busy
-// must wait. So the requests of a tenant above the light rate run a few at a time, with pauses in
-// which other tenants see an idle cell. A tenant that is alone is never paced.
+// must wait. While light tenants' submissions exceed their latency budget, the requests of tenants
+// above the light rate therefore run a few at a time, with pauses in which other tenants see an
+// idle cell. Otherwise only large requests queue, fairly, and a tenant that is alone never does.
 //
-// This resembles elastic work in CockroachDB's admission control, except that grants there follow
-// measured scheduling latency, which does not reflect the log or the disk. A Pacer is safe for
-// concurrent use.
+// The budget is fixed, because a learned baseline drifts up to the latency that the heavy tenant
+// causes. A Pacer is safe for concurrent use.
 type Pacer struct {
 	rate, burst int64
 	log         *slog.Logger
 	refusals    *Refusals
 	heavy       *tenantQueue // paced requests, in bytes
 	cooldown    cooldown
-	large       *tenantQueue // large requests while other tenants are active: half of the cores
+	large       *tenantQueue // large requests while other tenants are active
 
-	mu      sync.Mutex
-	buckets limit.Buckets[cell.TenantID]
+	mu       sync.Mutex
+	feedback *latencyFeedback // nil if heavy tenants are always paused
+	buckets  limit.Buckets[cell.TenantID]
 	// The most recent tenant, the time of its request, and that of the last other tenant.
 	last         cell.TenantID
 	at, othersAt time.Time
@@ -119,16 +128,58 @@ func (r *cooldown) end(queue *tenantQueue) {
 // LightRateDefault returns the default light rate for this machine.
 func LightRateDefault() int64 { return int64(runtime.GOMAXPROCS(0)) * LightRatePerProcessor }
 
-// NewPacer returns a pacer for tenants above rate bytes per second (0 for the default). It counts
-// rejections in refusals, which may be nil, and logs failures to respond at debug level.
-func NewPacer(rate int64, refusals *Refusals, log *slog.Logger) *Pacer {
+// PacerConfig configures a [Pacer].
+type PacerConfig struct {
+	// LightRate is the load above which a tenant is heavy, in bytes per second. If it is set, heavy
+	// tenants are paused whenever another tenant is active, and LightLatency is ignored. 0 means
+	// [LightRateDefault].
+	LightRate int64
+	// LightLatency is the light tenants' latency budget. 0 means [LightLatencyDefault].
+	LightLatency time.Duration
+	// Refusals counts rejections. It may be nil.
+	Refusals *Refusals
+	// Log receives failures to respond, at debug level.
+	Log *slog.Logger
+}
+
+// NewPacer returns a pacer for this machine's number of CPU cores.
+func NewPacer(cfg PacerConfig) *Pacer {
 	processors := int64(runtime.GOMAXPROCS(0))
-	rate = cmp.Or(rate, LightRateDefault())
-	return &Pacer{
-		rate: rate, burst: max(1, rate/8), log: log, refusals: refusals,
+	rate := cmp.Or(cfg.LightRate, LightRateDefault())
+	p := &Pacer{
+		rate: rate, burst: max(1, rate/8), log: cfg.Log, refusals: cfg.Refusals,
 		heavy: newTenantQueue(processors*paceAtOncePerProcessor, paceWaitMax),
 		large: newTenantQueue(max(1, processors/2), paceWaitMax),
 	}
+	if cfg.LightRate == 0 {
+		p.feedback = &latencyFeedback{budget: cmp.Or(cfg.LightLatency, LightLatencyDefault)}
+		// One tenant gets half of a queue's capacity, which is then one request for each core.
+		p.large = newTenantQueue(2*processors, paceWaitMax)
+	}
+	return p
+}
+
+// Pause returns the length of a heavy tenant's pauses as a multiple of its requests' duration.
+func (p *Pacer) Pause() float64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	switch {
+	case now.Sub(p.othersAt) >= paceActiveWindow:
+		return 0
+	case p.feedback == nil:
+		return pacePause
+	default:
+		return p.feedback.pause(now)
+	}
+}
+
+// observe records the latency of a light tenant's submission.
+func (p *Pacer) observe(began time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.feedback.observe(now, now.Sub(began))
 }
 
 // Handler wraps next with the pacer. It must run behind [Decoder.Handler], in the agent that serves
@@ -146,12 +197,15 @@ func (p *Pacer) Handler(next http.Handler) http.Handler {
 		if b, ok := r.Body.(*bufferedBody); ok {
 			cost += b.in.decodeBytes
 		}
-		contended, heavy := p.charge(time.Now(), caller.Tenant, cost)
+		contended, heavy, light := p.charge(time.Now(), caller.Tenant, cost)
 		if !contended || proc.LongLived || !proc.ForTenant {
 			next.ServeHTTP(w, r)
 			return
 		}
 		call := &pacedCall{pacer: p, tenant: caller.Tenant, cost: cost, heavy: heavy}
+		if p.feedback != nil && light && cost <= paceSampleCostMax && isSubmission(r.URL.Path) {
+			call.sampled = time.Now()
+		}
 		denial := call.enter(r.Context(), false)
 		out := &releasingWriter{ResponseWriter: w, leave: call.finish}
 		defer out.leave()
@@ -163,12 +217,19 @@ func (p *Pacer) Handler(next http.Handler) http.Handler {
 	})
 }
 
+func isSubmission(procedure string) bool {
+	return procedure == fairleadv1connect.JobServiceSubmitProcedure ||
+		procedure == fairleadv1connect.JobServiceSubmitBatchProcedure
+}
+
 // pacedCall holds a request's slots in the pacer.
 type pacedCall struct {
 	pacer  *Pacer
 	tenant cell.TenantID
 	cost   int64
 	heavy  bool
+	// sampled is the start of a request whose latency counts against the budget, or else zero.
+	sampled time.Time
 
 	mu       sync.Mutex
 	leave    func() // releases the slots; nil while it holds none
@@ -206,8 +267,12 @@ func (c *pacedCall) release(heldMin time.Duration) bool {
 
 func (c *pacedCall) finish() {
 	c.mu.Lock()
+	first := !c.finished
 	c.finished = true
 	c.mu.Unlock()
+	if first && !c.sampled.IsZero() {
+		c.pacer.observe(c.sampled)
+	}
 	c.release(0)
 }
 
@@ -259,15 +324,19 @@ func (p *Pacer) enter(
 		acquire = (*tenantQueue).Reacquire
 	}
 	leave = func() {}
+	factor := 0.0
 	if c.heavy {
+		factor = p.Pause()
+	}
+	if factor > 0 {
 		amount := min(cost, p.heavy.Capacity())
 		if denial := acquire(p.heavy, ctx, tenant, amount, 0); denial != nil {
 			return leave, denial
 		}
 		began := time.Now()
 		leave = func() {
-			took := time.Since(began) + paceOverhead
-			p.cooldown.add(p.heavy, tenant, amount, min(pacePause*took, pacePauseMax))
+			pause := time.Duration(factor * float64(time.Since(began)+paceOverhead))
+			p.cooldown.add(p.heavy, tenant, amount, min(pause, pacePauseMax))
 		}
 	}
 	if cost < p.heavy.Capacity()/2 {
@@ -280,22 +349,25 @@ func (p *Pacer) enter(
 	return func() { p.large.Release(tenant, 1); pause() }, nil
 }
 
-// charge counts a request, and reports whether other tenants are active and whether this tenant is
-// above the light rate.
-func (p *Pacer) charge(now time.Time, tenant cell.TenantID, cost int64) (contended, heavy bool) {
+// charge counts a request. It reports whether other tenants are active, and whether this tenant is
+// above the light rate or well below it. A paused tenant hovers around that rate, and its own
+// latency must not keep the pauses going.
+func (p *Pacer) charge(
+	now time.Time, tenant cell.TenantID, cost int64,
+) (contended, heavy, light bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if tenant != p.last {
 		p.last, p.othersAt = tenant, p.at
 	}
 	p.at = now
+	level := p.buckets.Level(now, tenant, p.rate)
 	if heavy = p.buckets.Take(now, tenant, cost, p.rate, p.burst) > 0; heavy {
 		// Paced requests count too, or a flood would get the light rate on top of its slots. The
 		// debt is capped, so that the tenant becomes light again soon after it stops.
-		level := p.buckets.Level(now, tenant, p.rate)
 		p.buckets.Set(now, tenant, max(level, min(level, float64(2*p.burst))+float64(cost)), p.rate)
 	}
-	return now.Sub(p.othersAt) < paceActiveWindow, heavy
+	return now.Sub(p.othersAt) < paceActiveWindow, heavy, level < float64(p.burst)/2
 }
 
 // rejectPace rejects a request that got no slot.

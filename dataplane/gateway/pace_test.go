@@ -27,9 +27,16 @@ type paced struct {
 	now   map[cell.TenantID]int
 }
 
+// newPaced returns a pacer with a light rate, which always pauses heavy tenants beside others.
 func newPaced(takes time.Duration) *paced {
+	return newPacedWith(PacerConfig{LightRate: 4 << 20}, takes)
+}
+
+func newPacedWith(cfg PacerConfig, takes time.Duration) *paced {
 	p := &paced{takes: takes, spent: map[cell.TenantID]time.Duration{}, most: map[cell.TenantID]int{}, now: map[cell.TenantID]int{}}
-	pacer := NewPacer(4<<20, nil, slog.New(slog.DiscardHandler))
+	cfg.Log = slog.New(slog.DiscardHandler)
+	pacer := NewPacer(cfg)
+	pacer.rate, pacer.burst = 4<<20, 4<<20/8
 	pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1, paceWaitMax) // of two processors
 	p.handler = pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		c, _ := CallerFrom(r.Context())
@@ -169,6 +176,45 @@ func TestFloodsPauseAsAWhole(t *testing.T) {
 	})
 }
 
+// Without a light rate, a busy tenant is paused only while light submissions exceed their budget.
+func TestPausesFollowLightTenantsLatency(t *testing.T) {
+	const takes, callers = 5 * time.Millisecond, 64
+	for budget, paused := range map[time.Duration]bool{2 * takes: false, takes / 2: true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPacedWith(PacerConfig{LightLatency: budget}, takes)
+			var wg sync.WaitGroup
+			ctx, cancel := context.WithCancel(t.Context())
+			p.flood(ctx, &wg, "flood", callers, 1<<10)
+			// share returns the part of a second for which the flood's callers were served.
+			share := func(light bool) float64 {
+				p.mu.Lock()
+				p.spent["flood"] = 0
+				p.mu.Unlock()
+				for range 40 {
+					if light {
+						wg.Go(func() { p.ask(ctx, "quiet", fairleadv1connect.JobServiceSubmitProcedure, 1) })
+					}
+					time.Sleep(time.Second / 40)
+				}
+				p.mu.Lock()
+				defer p.mu.Unlock()
+				return p.spent["flood"].Seconds() / callers
+			}
+			share(true)
+			if got := share(true); got < 0.25 != paused || !paused && got < 0.98 {
+				t.Errorf("budget %v: beside a light tenant, the flood was served %.2f of the time", budget, got)
+			}
+			time.Sleep(feedbackExpiry + pacePauseMax)
+			if got := share(false); got < 0.98 {
+				t.Errorf("budget %v: after the light tenant, the flood was served %.2f of the time", budget, got)
+			}
+			cancel()
+			wg.Wait()
+			time.Sleep(pacePauseMax)
+		})
+	}
+}
+
 // unread is the connection of a caller that does not read its answer.
 type unread struct {
 	http.ResponseWriter
@@ -179,7 +225,7 @@ func (w unread) Write(p []byte) (int, error) { <-w.gone; return len(p), nil }
 
 func TestUnreadAnswerKeepsNobodyWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pacer := NewPacer(0, nil, slog.New(slog.DiscardHandler))
+		pacer := NewPacer(PacerConfig{Log: slog.New(slog.DiscardHandler)})
 		pacer.large = newTenantQueue(1, decodeWaitMax)
 		h := pacer.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte("a page"))

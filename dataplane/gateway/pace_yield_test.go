@@ -20,7 +20,7 @@ func TestLongCallsYieldBetweenPieces(t *testing.T) {
 	}{"two searches": {2, piece}, "many searches": {32, piece}, "bulk changes": {2, 0}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pacer := NewPacer(4<<20, nil, slog.New(slog.DiscardHandler))
+				pacer := NewPacer(PacerConfig{LightRate: 4 << 20, Log: slog.New(slog.DiscardHandler)})
 				pacer.heavy, pacer.large = newTenantQueue(128<<10, paceWaitMax), newTenantQueue(1, paceWaitMax) // as on two cores
 				p := &paced{handler: pacer.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 					caller, _ := CallerFrom(r.Context())

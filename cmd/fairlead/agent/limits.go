@@ -106,9 +106,10 @@ func newAdmission(
 		BytesMax: cmp.Or(int64(d.DecodingBytesMax), m.decoding()), Terms: terms.get, Rates: rates, Log: logger,
 		Refusals: rejections,
 	})
-	return admission{
-		rates, decoder, gateway.NewPacer(int64(d.LightRate), rejections, logger), terms, rejections,
-	}, err
+	pacer := gateway.NewPacer(gateway.PacerConfig{
+		LightRate: int64(d.LightRate), LightLatency: d.LightLatency, Refusals: rejections, Log: logger,
+	})
+	return admission{rates, decoder, pacer, terms, rejections}, err
 }
 
 // gatewayConfig builds a gateway's configuration from the operator's limits.

@@ -211,6 +211,7 @@ func (p *process) metricSources() metrics.Sources {
 	s := metrics.Sources{
 		Role: p.role, Version: p.version, Memory: p.memory.status, Messages: &p.messages,
 		Refusals: p.admission.rejections.Totals, CertificateExpires: p.certificateExpires,
+		PacerPause: p.admission.pacer.Pause,
 	}
 	if c := p.cell; c != nil {
 		s.Cell = &metrics.Cell{

@@ -1,6 +1,8 @@
 package agentconfig
 
 import (
+	"time"
+
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -24,10 +26,14 @@ type GatewayLimits struct {
 	// are delayed by up to a second, which slows clients that retry immediately. 0 disables the
 	// delay.
 	RefusalRate int64 `mapstructure:"refusal-rate" role:"control,gateway"`
-	// LightRate is the decoding memory per second that a tenant's requests may use before they are
-	// paced for the benefit of other active tenants. A small submission takes about 5 KiB, and a
-	// small job in a group 1 KiB. A request that waits over 10 seconds gets 429. 0 means 2 MiB per
-	// CPU core.
+	// LightLatency is the average time that a cell may take for light tenants' submissions. While
+	// they take longer, the requests of tenants above light-rate are paused. Set it above the cell's
+	// usual commit latency.
+	LightLatency time.Duration `mapstructure:"light-latency" role:"cell"`
+	// LightRate is the decoding memory per second above which a tenant's requests can be paused. A
+	// small submission takes about 5 KiB, and a small job in a group 1 KiB. A request that waits
+	// over 10 seconds gets 429. 0 means 2 MiB per CPU core. Any other value pauses such tenants
+	// whenever another tenant is active, regardless of light-latency.
 	LightRate setting.Size `mapstructure:"light-rate" role:"cell"`
 	// RequestsPerKeyMax limits the requests in flight for one tenant's API key, including long
 	// polls. Further ones get 429. Each takes about 20 KiB.
@@ -88,6 +94,7 @@ func DefaultGatewayLimits() GatewayLimits {
 	return GatewayLimits{
 		RequestRate: gateway.RequestRateDefault, RequestBurst: gateway.RequestBurstDefault,
 		RefusalRate:       g.RefusalRate,
+		LightLatency:      gateway.LightLatencyDefault,
 		StreamCallsMax:    g.StreamCallsMax,
 		RequestsPerKeyMax: g.RequestsPerKeyMax, RequestsPerPlatformKeyMax: g.RequestsPerPlatformKeyMax,
 		ConnectionsMax: g.ConnectionsMax, ConnectionsPerAddressMax: g.ConnectionsPerIPMax,
@@ -108,6 +115,8 @@ func (d GatewayLimits) check(c *limitCheck) {
 	within(c, "request-rate", d.RequestRate, 1, gateway.RequestRateMax, remedyCount)
 	within(c, "request-burst", d.RequestBurst, 1, gateway.RequestRateMax, remedyCount)
 	within(c, "refusal-rate", d.RefusalRate, 0, gateway.RequestRateMax, remedyCount)
+	within(c, "light-latency", d.LightLatency, 100*time.Microsecond, time.Minute,
+		"give a duration such as 4ms")
 	if d.LightRate != 0 {
 		within(c, "light-rate", d.LightRate, setting.Size(gateway.LightRateMin), setting.Size(gateway.LightRateMax),
 			"give a size such as 4MiB, or 0 for 2 MiB per CPU core")

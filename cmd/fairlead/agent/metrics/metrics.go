@@ -39,6 +39,7 @@ type Sources struct {
 
 	// The following fields are nil if they do not apply to the agent.
 	CertificateExpires func() time.Time
+	PacerPause         func() float64
 	Routes             *Routes
 	Cell               *Cell
 	Control            *Control

@@ -99,7 +99,7 @@ func (f fakeAgent) sources() Sources {
 	log := func() Log { return f }
 	return Sources{
 		Role: "gateway", Messages: &Messages{}, CertificateExpires: time.Now, Routes: &Routes{Heard: time.Now},
-		Memory: func() replica.Memory { return replica.Memory{} },
+		Memory: func() replica.Memory { return replica.Memory{} }, PacerPause: func() float64 { return 0 },
 		Refusals: func() map[string]int64 {
 			return map[string]int64{"CELL_OVERLOADED": 1, "NOT_APPLIED": 1}
 		},

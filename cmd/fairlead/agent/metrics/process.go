@@ -21,6 +21,10 @@ func writeProcess(w writer, s *Sources) {
 		w.with("reason", reason).counter("fairlead_door_refusals_total", float64(n),
 			"Requests and connections that this agent rejected or could not forward.")
 	}
+	if s.PacerPause != nil {
+		w.gauge("fairlead_pacer_pause_ratio", s.PacerPause(),
+			"How long busy tenants are paused, as a multiple of their requests' duration, from 0 to 3.")
+	}
 	if s.CertificateExpires != nil {
 		w.gauge("fairlead_certificate_expiry_timestamp_seconds",
 			float64(s.CertificateExpires().Unix()), "When the agent's certificate expires.")

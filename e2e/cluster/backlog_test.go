@@ -114,7 +114,7 @@ func moveBacklog(tb testing.TB) backlogMove {
 	running.Go(func() { p.run(ctx, dialJobs(tb, c.ClientConfig("quiet")), "quiet") })
 	settled, quietTime := time.Second, 8*time.Second
 	if out.jobs > jobsUsual { // a 99th percentile is to be compared with, and snapshots of what was submitted are no part of it
-		settled, quietTime = time.Minute, time.Minute
+		settled, quietTime = 15*time.Second, 20*time.Second
 	} else if _, isTest := tb.(*testing.T); isTest { // it only logs the times
 		quietTime = time.Second
 	}
@@ -187,6 +187,7 @@ func attend(ctx context.Context, tb testing.TB, c *harness.Cluster, cellName str
 // fill submits so many jobs in batches.
 func fill(tb testing.TB, jobs fairleadv1connect.JobServiceClient, count, batch, writers int) {
 	tb.Helper()
+	payload := fmt.Sprintf(`"%198s"`, "") // 200 bytes, as in the other benchmarks
 	var group sync.WaitGroup
 	chunks := make(chan int)
 	for range writers {
@@ -196,7 +197,7 @@ func fill(tb testing.TB, jobs fairleadv1connect.JobServiceClient, count, batch, 
 				for n := from; n < min(count, from+batch); n++ {
 					req.Jobs = append(req.Jobs, &fairleadv1.JobSpec{
 						Operation: operation, Class: fairleadv1.Class_CLASS_BATCH, IdempotencyKey: fmt.Sprintf("backlog-%d", n),
-						Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: `{"order":12345,"format":"csv"}`}},
+						Payload: &fairleadv1.Payload{Body: &fairleadv1.Payload_Json{Json: payload}},
 					})
 				}
 				for {

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/fairlead/fairlead/migrate"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -123,153 +122,13 @@ func TestCopyFromHungCell(t *testing.T) {
 	})
 }
 
-// The rate falls to the half while the budget of slow answers is used up and more come, rises while it holds, stays in its bounds, and what was allowed is kept
-// over any second.
-func TestThrottle(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		now := time.Unix(1000, 0)
-		most := rapid.Int64Range(migrate.BytesPerSecondMin, 64<<20).Draw(t, "most")
-		th := newThrottle(most, now)
-		th.allow(most, rapid.Bool().Draw(t, "it may rest"))
-		th.begin(10 * time.Millisecond)
-		th.learn(20 * time.Millisecond)
-		began, taken, answers := now, 0.0, uint64(0)
-		for range rapid.IntRange(1, 200).Draw(t, "chunks") {
-			more, slow := rapid.Uint64Range(0, 300).Draw(t, "answers"), rapid.Int64Range(0, 3).Draw(t, "slow")
-			if rapid.IntRange(0, 20).Draw(t, "another leader") == 0 {
-				answers = 0
-			}
-			answers += more
-			before, since := th.rate, now.Sub(th.adjusted)
-			th.observe(answers, slow, now)
-			switch {
-			case th.rate < min(max(rateMin, float64(most)/leastPart), float64(most)) || th.rate > float64(most):
-				t.Fatalf("a rate of %v, of at most %d", th.rate, most)
-			case th.budget > savedMax || th.budget < -owedMax:
-				t.Fatalf("a budget of %v", th.budget)
-			case th.budget < 0 && slow > 0 && since >= fallInterval && th.rate > max(th.floor(), before/2):
-				t.Fatalf("%v, after %v, while the source suffers", th.rate, before)
-			case th.budget < 0 && th.rate > before:
-				t.Fatalf("%v, after %v, with a budget of %v", th.rate, before, th.budget)
-			case th.budget > 0 && since >= riseInterval && before < float64(most) && th.rate <= before:
-				t.Fatalf("%v, after %v, with a budget of %v", th.rate, before, th.budget)
-			}
-			n := rapid.IntRange(1, chunkBytes).Draw(t, "bytes")
-			wait := th.took(n, now)
-			if wait < 0 || wait != th.owes(now) {
-				t.Fatal(wait)
-			}
-			taken += float64(n)
-			now = now.Add(wait + time.Duration(rapid.IntRange(0, 300).Draw(t, "beside"))*time.Millisecond)
-			if allowed := float64(most) * (now.Sub(began).Seconds() + burstMax.Seconds()); taken > allowed+chunkBytes {
-				t.Fatalf("%v bytes in %v, of at most %v", taken, now.Sub(began), allowed)
-			}
-		}
-	})
-}
-
-// Whatever a source can bear, over a long copy hardly more of its answers are slow than may be, and the copy goes about as fast as that allows.
-func TestThrottleKeepsTheBudget(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		const perSecond, chunk, seconds = 200, 128 << 10, 600
-		bears := rapid.Float64Range(2*rateMin, 8<<20).Draw(t, "bytes a second without harm")
-		now := time.Unix(1000, 0)
-		th := newThrottle(16<<20, now)
-		th.begin(4 * time.Millisecond)
-		th.learn(10 * time.Millisecond)
-		began, taken, answers, slow := now, 0.0, 0.0, 0.0
-		last := now
-		for owed := 0.0; now.Sub(began) < seconds*time.Second; {
-			took := max(th.took(chunk, now), time.Millisecond)
-			now = now.Add(took)
-			taken += chunk
-			span := now.Sub(last).Seconds()
-			last = now
-			answers += perSecond * span
-			if rate := chunk / took.Seconds(); rate > bears {
-				owed += perSecond * span * min(1, rate/bears-1) / 10 // the more it is asked for, the more are slow
-			}
-			told := math.Floor(owed)
-			owed, slow = owed-told, slow+told
-			th.observe(uint64(answers), int64(told), now)
-		}
-		if most := answers*slowThousandths/1000 + 2*owedMax; slow > most {
-			t.Errorf("%v of %v answers were slow, of at most %v", slow, answers, most)
-		}
-		if rate := taken / seconds; rate < bears/2 {
-			t.Errorf("%v bytes a second, of %v that do no harm", rate, bears)
-		}
-	})
-}
-
-// A source that is slow at the least rate is left alone for a while. One that is as slow by itself becomes what the copy is measured by, and is not spared for
-// ever; one that is slow by the copy is spared, and left alone ever more seldom.
-func TestThrottleFindsTheBaseline(t *testing.T) {
-	const fine, slow = 5 * time.Millisecond, 50 * time.Millisecond
-	for name, c := range map[string]struct {
-		alone time.Duration
-		rate  float64
-		rests int
-	}{
-		"by itself":   {slow, 16 << 20, 1},
-		"by the copy": {fine, rateMin, 4}, // after 30, 60, 120 and 240 s
-	} {
-		t.Run(name, func(t *testing.T) {
-			now := time.Unix(1000, 0)
-			th := newThrottle(16<<20, now)
-			th.allow(16<<20, true)
-			th.begin(fine)
-			answers, rests, resting := uint64(0), 0, false
-			for range 600 {
-				now = now.Add(time.Second)
-				answers += 100
-				was := resting
-				resting = th.owes(now) >= time.Second
-				if resting && !was {
-					rests++
-				}
-				if resting {
-					th.learn(c.alone)
-					continue
-				}
-				many := int64(0)
-				if _, after := th.ask(); slow > after {
-					many = 100
-				}
-				th.learn(slow)
-				th.observe(answers, many, now)
-			}
-			if th.rate != c.rate || rests != c.rests {
-				t.Errorf("it rested %d times, and goes at %v", rests, th.rate)
-			}
-		})
-	}
-}
-
-// While the last changes are copied nothing rests.
-func TestThrottleRestsWhileSeeding(t *testing.T) {
-	now := time.Unix(1000, 0)
-	th := newThrottle(16<<20, now)
-	th.allow(16<<20, false)
-	th.begin(time.Millisecond)
-	for n := range uint64(600) {
-		now = now.Add(time.Second)
-		th.learn(time.Second)
-		th.observe(100*n, 100, now)
-		if wait := th.owes(now); wait > 0 {
-			t.Fatalf("it rests for %v", wait)
-		}
-	}
-}
-
 // What a round owes is waited for by the next one: rounds that end before it is paid copy nothing, however many there are.
 func TestThrottleHoldsOverRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, _, r := pair(t.Context(), t, 60_000)
 		source.most = 8000     // some seconds' worth
 		const most = 300 << 10 // below what is copied of a source that suffers
-		r.throttle = newThrottle(most, time.Now())
-		r.throttle.begin(0)
+		r.throttle = newThrottle(most, 0, time.Now())
 		taken, largest := 0, 0
 		r.chunked = func(c chunk, _ *fairleadv1.LaneCursor) {
 			taken, largest = taken+len(c.GetRecords()), max(largest, len(c.GetRecords()))

@@ -214,12 +214,10 @@ func (d *driver) copied(r *migrate.Record, e migrate.Copy, c chunk, at *fairlead
 func (d *driver) throttleLocked(r *migrate.Record, from cell.ID, now time.Time) *throttle {
 	t := d.throttles[from]
 	if t == nil {
-		t = newThrottle(r.Options.BytesPerSecond, now)
-		t.begin(d.seen.Cell(r, from).Baseline)
+		t = newThrottle(r.Options.BytesPerSecond, d.seen.Cell(r, from).Baseline, now)
 		d.throttles[from] = t
 	}
-	t.allow(r.Options.BytesPerSecond, r.State == migrate.Seeding)
-	t.learn(d.seen.Cell(r, from).AnswerP99)
+	t.update(r.Options.BytesPerSecond, r.State == migrate.Seeding, d.seen.Cell(r, from).AnswerP99)
 	return t
 }
 

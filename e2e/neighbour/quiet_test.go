@@ -17,20 +17,25 @@ const (
 	quietCount = 5
 	// quietGap is the mean time between two jobs of one quiet tenant.
 	quietGap = 20 * time.Millisecond
+	// stallMin is the time to a job's end above which it counts as a stall.
+	stallMin = 50 * time.Millisecond
 )
 
 // quietTenants submit jobs, and note how long the submissions take and the jobs until they end.
 type quietTenants struct {
+	server  *harness.Server
 	clients []*client.Client
 
 	mu            sync.Mutex
 	submits, ends []time.Duration // sorted between two calls of submit
 	refusals      []error
+	stalls        []string // the first slow job of each
+	stalled       time.Time
 }
 
 func newQuietTenants(tb testing.TB, server *harness.Server) *quietTenants {
 	tb.Helper()
-	q := &quietTenants{}
+	q := &quietTenants{server: server}
 	for i := range quietCount {
 		cfg := server.ClientConfig(quietName(i))
 		cfg.AttemptsMax = 1
@@ -81,6 +86,12 @@ func (q *quietTenants) one(ctx context.Context, c *client.Client, timed bool) {
 		q.refusals = append(q.refusals, err)
 	} else if timed {
 		q.submits, q.ends = append(q.submits, submitted), append(q.ends, ended)
+		if ended > stallMin && time.Since(q.stalled) > time.Second {
+			q.stalled = time.Now()
+			q.stalls = append(q.stalls, fmt.Sprintf("%v, of which %v to submit",
+				ended.Round(time.Millisecond), submitted.Round(time.Millisecond)))
+			q.server.SaveTrace()
+		}
 	}
 }
 
@@ -88,7 +99,7 @@ func (q *quietTenants) String() string {
 	at := func(sorted []time.Duration, percent int) time.Duration {
 		return quantile(sorted, percent).Round(10 * time.Microsecond)
 	}
-	return fmt.Sprintf("%d jobs, %d refused; submission p50 %v, p90 %v, p99 %v; end p50 %v, p99 %v",
+	return fmt.Sprintf("%d jobs, %d refused; submission p50 %v, p90 %v, p99 %v; end p50 %v, p99 %v; stalls %q",
 		len(q.submits), len(q.refusals), at(q.submits, 50), at(q.submits, 90), at(q.submits, 99),
-		at(q.ends, 50), at(q.ends, 99))
+		at(q.ends, 50), at(q.ends, 99), q.stalls)
 }

@@ -60,7 +60,8 @@ type trial struct {
 // BenchmarkWorst prints what quiet tenants' submissions take, and their jobs until they end, beside
 // a tenant that does its worst and without it. FAIRLEAD_WORST_TIME is how long a noise lasts (6 s),
 // and FAIRLEAD_WORST_JOBS how many jobs it prepares at most (100,000). With FAIRLEAD_FULL they are
-// 2 minutes and 2,000,000, and all noises together last 10 minutes.
+// 2 minutes and 2,000,000, and all noises together last 10 minutes. With FAIRLEAD_PROFILE=DIR, the
+// server saves an execution trace there at every stall.
 func BenchmarkWorst(b *testing.B) {
 	one := trial{length: 6 * time.Second, jobs: 100_000, memory: memory}
 	all := trial{length: one.length, jobs: 20_000, memory: memory}

@@ -217,7 +217,7 @@ func (s *Server) Fail(ctx context.Context, err error) error {
 	}
 	var n redirectHint
 	n.addError(err)
-	if _, ok := connect.CallInfoForHandlerContext(ctx); ok {
+	if _, ok := wire.CallInfoFrom(ctx); ok {
 		n.send(ctx) // the error's metadata would be a trailer over gRPC
 	} else {
 		wire.EncodeRedirect(answer.Meta(), n.Redirect)

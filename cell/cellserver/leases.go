@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -65,7 +64,7 @@ func addLeases(ctx context.Context, answer proto.Message, leases []leader.Leased
 
 // binaryCall reports whether the call is certain to be answered in protobuf's binary encoding.
 func binaryCall(ctx context.Context) bool {
-	info, ok := connect.CallInfoForHandlerContext(ctx)
+	info, ok := wire.CallInfoFrom(ctx)
 	if !ok {
 		return false
 	}

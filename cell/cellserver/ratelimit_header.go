@@ -7,11 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // Response headers of submissions. The first two follow the IETF draft "RateLimit header fields for
@@ -63,7 +62,7 @@ func setRateLimitHeaders(ctx context.Context, standings []admit.Standing, jobs [
 			warnings = append(warnings, fmt.Sprintf("%q;used=%d", name, st.Used))
 		}
 	}
-	info, ok := connect.CallInfoForHandlerContext(ctx)
+	info, ok := wire.CallInfoFrom(ctx)
 	set := func(header string, items []string) {
 		if ok && items != nil {
 			info.ResponseHeader().Set(header, strings.Join(items, ", "))

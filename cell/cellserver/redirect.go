@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
@@ -15,7 +13,7 @@ import (
 // EpochsOf returns the epochs that the gateway knows for the caller's lanes, by class, with 0 for
 // unknown. It returns a *cell.FieldError for a malformed header.
 func EpochsOf(ctx context.Context) (known leader.Epochs, err error) {
-	info, ok := connect.CallInfoForHandlerContext(ctx)
+	info, ok := wire.CallInfoFrom(ctx)
 	if !ok {
 		return known, nil
 	}
@@ -48,7 +46,7 @@ func (n *redirectHint) addItemError(err error, worker cell.TenantID) {
 
 // send sets the redirect headers of the call's response.
 func (n *redirectHint) send(ctx context.Context) {
-	if info, ok := connect.CallInfoForHandlerContext(ctx); ok {
+	if info, ok := wire.CallInfoFrom(ctx); ok {
 		wire.EncodeRedirect(info.ResponseHeader(), n.Redirect)
 	}
 }

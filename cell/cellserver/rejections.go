@@ -6,8 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -189,7 +187,7 @@ func setRefusalForItems(ctx context.Context, results []*fairleadv1.SubmitResult)
 }
 
 func setRefusal(ctx context.Context, jobs int, certain time.Duration) {
-	if info, ok := connect.CallInfoForHandlerContext(ctx); ok {
+	if info, ok := wire.CallInfoFrom(ctx); ok {
 		info.ResponseHeader().Set(wire.HeaderRefusal, wire.EncodeRefusal(jobs, certain))
 	}
 }

@@ -3,7 +3,6 @@ package cellserver
 import (
 	"context"
 
-	"connectrpc.com/connect"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/tracing"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // returnedMax limits jobTracer.returned. A wait whose start was dropped has no span.
@@ -177,7 +177,7 @@ func (s *Server) inheritTrace(ctx context.Context, job *fairleadv1.JobSpec) {
 	if s.cfg.Tracer == nil || job == nil || job.GetTraceparent() != "" {
 		return
 	}
-	if call, ok := connect.CallInfoForHandlerContext(ctx); ok && s.replica.Level() >= cell.Level3 {
+	if call, ok := wire.CallInfoFrom(ctx); ok && s.replica.Level() >= cell.Level3 {
 		header := call.RequestHeader().Get(tracing.Header)
 		job.Traceparent = tracing.Traceparent(tracing.WithParent(ctx, header))
 	}

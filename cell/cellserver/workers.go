@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -199,7 +198,7 @@ func (h Workers) setRetryDelays(results []engine.Result, items []fairleadv1.Outc
 // leasesToStop returns the leases that the worker is told to stop. For a forwarded report it omits
 // jobs that are unknown here, because they continue in another cell.
 func (h Workers) leasesToStop(ctx context.Context, cancels []leader.LeaseRef) []leader.LeaseRef {
-	info, ok := connect.CallInfoForHandlerContext(ctx)
+	info, ok := wire.CallInfoFrom(ctx)
 	if !ok || info.RequestHeader().Get(wire.HeaderLaneForwarded) != "1" {
 		return cancels
 	}

@@ -187,34 +187,47 @@ func (p *Pacer) observe(began time.Time) {
 // workers' reports free capacity, and long polls use nothing while they wait.
 func (p *Pacer) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		proc := procedureAt(r.URL.Path)
-		caller, _ := CallerFrom(r.Context()) // zero for an anonymous procedure
-		if caller.Bounded() == "" {
-			next.ServeHTTP(w, r)
-			return
-		}
-		cost := int64(max(1, proc.Units)) * paceUnit
+		var decodeBytes int64
 		if b, ok := r.Body.(*bufferedBody); ok {
-			cost += b.in.decodeBytes
+			decodeBytes = b.in.decodeBytes
 		}
-		contended, heavy, light := p.charge(time.Now(), caller.Tenant, cost)
-		if !contended || proc.LongLived || !proc.ForTenant {
-			next.ServeHTTP(w, r)
+		ctx, leave, err := p.admit(r.Context(), r.URL.Path, decodeBytes)
+		if leave != nil {
+			defer leave()
+			w, r = &releasingWriter{ResponseWriter: w, leave: leave}, r.WithContext(ctx)
+		}
+		if err != nil {
+			WriteError(p.refusals, p.log, w, r, err)
 			return
 		}
-		call := &pacedCall{pacer: p, tenant: caller.Tenant, cost: cost, heavy: heavy}
-		if p.feedback != nil && light && cost <= paceSampleCostMax && isSubmission(r.URL.Path) {
-			call.sampled = time.Now()
-		}
-		denial := call.enter(r.Context(), false)
-		out := &releasingWriter{ResponseWriter: w, leave: call.finish}
-		defer out.leave()
-		if denial != nil {
-			WriteError(p.refusals, p.log, out, r, rejectPace(caller.Tenant, denial))
-			return
-		}
-		next.ServeHTTP(out, r.WithContext(context.WithValue(r.Context(), pacedCallKey{}, call)))
+		next.ServeHTTP(w, r)
 	})
+}
+
+// admit charges a request to the caller in ctx and waits for its slots. It returns the context for
+// the handler. Unless leave is nil, call it when the response is ready, even after a rejection. It
+// may be called more than once.
+func (p *Pacer) admit(
+	ctx context.Context, procedure string, decodeBytes int64,
+) (_ context.Context, leave func(), _ error) {
+	caller, _ := CallerFrom(ctx) // zero for an anonymous procedure
+	if caller.Bounded() == "" {
+		return ctx, nil, nil
+	}
+	proc := procedureAt(procedure)
+	cost := int64(max(1, proc.Units))*paceUnit + decodeBytes
+	contended, heavy, light := p.charge(time.Now(), caller.Tenant, cost)
+	if !contended || proc.LongLived || !proc.ForTenant {
+		return ctx, nil, nil
+	}
+	call := &pacedCall{pacer: p, tenant: caller.Tenant, cost: cost, heavy: heavy}
+	if p.feedback != nil && light && cost <= paceSampleCostMax && isSubmission(procedure) {
+		call.sampled = time.Now()
+	}
+	if denial := call.enter(ctx, false); denial != nil {
+		return ctx, call.finish, rejectPace(caller.Tenant, denial)
+	}
+	return context.WithValue(ctx, pacedCallKey{}, call), call.finish, nil
 }
 
 func isSubmission(procedure string) bool {

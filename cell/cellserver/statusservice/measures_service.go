@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -41,7 +40,7 @@ func windowOf(d *durationpb.Duration) (time.Duration, error) {
 func (h Measures) read(ctx context.Context, use func(replica.View, *measure.Cell)) error {
 	const header = wire.HeaderCell // gateways route by it; fairlead dev passes it on
 	s := h.service
-	if info, ok := connect.CallInfoForHandlerContext(ctx); ok {
+	if info, ok := wire.CallInfoFrom(ctx); ok {
 		if named := info.RequestHeader().Get(header); named != "" && named != s.cfg.Cell {
 			return &cell.FieldError{
 				Field: header, Remedy: "name that cell, or none",

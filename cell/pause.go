@@ -17,6 +17,9 @@ type Pause struct {
 	// Refuse is set if new matching jobs are also rejected.
 	Refuse bool
 	Since  Instant
+	// AllTenants is set if the operation is paused in the whole cluster. The control plane adds such
+	// pauses to the policies that it sends to cells. It needs Level6.
+	AllTenants bool
 }
 
 // covers reports whether the pause applies to jobs of the class and operation.
@@ -24,20 +27,39 @@ func (p Pause) covers(c Class, op Operation) bool {
 	return (p.Class == 0 || p.Class == c) && (p.Operation == "" || p.Operation == op)
 }
 
-// comparePart orders pauses by class and operation, broadest first.
-func comparePart(a, b Pause) int {
-	return cmp.Or(cmp.Compare(a.Class, b.Class), strings.Compare(string(a.Operation), string(b.Operation)))
+// The bits of a stored pause's flags.
+const (
+	pauseRefuses = 1 << iota
+	pauseAllTenants
+)
+
+func (p Pause) flags() (flags int) {
+	if p.Refuse {
+		flags |= pauseRefuses
+	}
+	if p.AllTenants {
+		flags |= pauseAllTenants
+	}
+	return flags
 }
 
-// PausesMax limits the pauses of one tenant. To pause more, pause a class or the whole tenant.
+// comparePart orders pauses by class and operation, broadest first. A tenant's own pause precedes
+// the same pause of all tenants.
+func comparePart(a, b Pause) int {
+	return cmp.Or(cmp.Compare(a.Class, b.Class), strings.Compare(string(a.Operation), string(b.Operation)),
+		cmp.Compare(a.flags()&pauseAllTenants, b.flags()&pauseAllTenants))
+}
+
+// PausesMax limits the pauses of one tenant, and separately those of all tenants. To pause more,
+// pause a class or the whole tenant.
 const PausesMax = 32
 
-// Pauses holds a tenant's pauses, broadest first, with at most one for each class and operation. It
-// is comparable with ==, and takes no memory in the common case of no pauses.
+// Pauses holds a tenant's pauses, broadest first, with at most one of its own for each class and
+// operation. It is comparable with ==, and takes no memory in the common case of no pauses.
 //
 // The text is stored in logs and snapshots, so its format never changes. Each pause is a line with
-// the class number, 1 if new jobs are rejected, the time in nanoseconds, and the operation. The
-// operation is last because it may later contain any character but a newline.
+// the class number, the flags, the time in nanoseconds, and the operation. The operation is last
+// because it may later contain any character but a newline.
 type Pauses string
 
 // NewPauses encodes a list of pauses. It returns a *[FieldError] for an invalid class or operation,
@@ -71,11 +93,15 @@ func (ps Pauses) All() iter.Seq[Pause] {
 
 func parsePause(line string) (p Pause, ok bool) {
 	class, rest, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-	refuse, rest, _ := strings.Cut(rest, " ")
+	flags, rest, _ := strings.Cut(rest, " ")
 	since, operation, _ := strings.Cut(rest, " ")
 	c, err := strconv.ParseUint(class, 10, 8)
 	at, badTime := strconv.ParseInt(since, 10, 64)
-	p = Pause{Class: Class(c), Operation: Operation(operation), Refuse: refuse == "1", Since: Instant(at)}
+	bits, _ := strconv.Atoi(flags) // Valid rejects what does not format back
+	p = Pause{
+		Class: Class(c), Operation: Operation(operation), Since: Instant(at),
+		Refuse: bits&pauseRefuses != 0, AllTenants: bits&pauseAllTenants != 0,
+	}
 	return p, err == nil && badTime == nil && (p.Class == 0 || p.Class.Valid())
 }
 
@@ -90,17 +116,35 @@ func (ps Pauses) Valid() bool {
 			return false
 		}
 	}
-	return len(list) <= PausesMax && format(list) == ps
+	return max(countPauses(list, false), countPauses(list, true)) <= PausesMax && format(list) == ps
+}
+
+func countPauses(list []Pause, allTenants bool) (n int) {
+	for _, p := range list {
+		if p.AllTenants == allTenants {
+			n++
+		}
+	}
+	return n
+}
+
+// Own returns ps without the pauses of all tenants.
+func (ps Pauses) Own() Pauses {
+	return format(slices.DeleteFunc(slices.Collect(ps.All()), func(p Pause) bool { return p.AllTenants }))
+}
+
+// Join returns a tenant's own pauses together with the pauses of all tenants.
+func (ps Pauses) Join(allTenants Pauses) Pauses {
+	if ps == "" || allTenants == "" {
+		return ps + allTenants
+	}
+	return format(slices.SortedFunc((ps + allTenants).All(), comparePart))
 }
 
 func format(list []Pause) Pauses {
 	var b strings.Builder
 	for _, p := range list {
-		refuse := 0
-		if p.Refuse {
-			refuse = 1
-		}
-		fmt.Fprintf(&b, "%d %d %d %s\n", p.Class, refuse, p.Since, p.Operation)
+		fmt.Fprintf(&b, "%d %d %d %s\n", p.Class, p.flags(), p.Since, p.Operation)
 	}
 	return Pauses(b.String())
 }
@@ -150,10 +194,14 @@ func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 	switch {
 	case there:
 		list[at].Refuse = list[at].Refuse || p.Refuse
-	case len(list) >= PausesMax:
+	case countPauses(list, p.AllTenants) >= PausesMax:
+		remedy := "pause a class, or the whole tenant"
+		if p.AllTenants {
+			remedy = "resume another operation first"
+		}
 		return ps, &FieldError{
-			Field: field, Problem: fmt.Sprintf("would be %d, but the limit is %d", len(list)+1, PausesMax),
-			Remedy: "pause a class, or the whole tenant",
+			Field: field, Problem: fmt.Sprintf("would be %d, but the limit is %d", PausesMax+1, PausesMax),
+			Remedy: remedy,
 		}
 	default:
 		list = slices.Insert(list, at, p)
@@ -164,8 +212,17 @@ func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 // Without returns ps without the pause of a class and operation. Its jobs may start again unless
 // another pause covers them. With accept, the pause stays but no longer rejects new jobs.
 func (ps Pauses) Without(c Class, op Operation, accept bool) Pauses {
+	return ps.without(Pause{Class: c, Operation: op}, accept)
+}
+
+// WithoutOperation returns ps without the pause of an operation for all tenants.
+func (ps Pauses) WithoutOperation(op Operation) Pauses {
+	return ps.without(Pause{Operation: op, AllTenants: true}, false)
+}
+
+func (ps Pauses) without(p Pause, accept bool) Pauses {
 	list := slices.Collect(ps.All())
-	at, there := slices.BinarySearchFunc(list, Pause{Class: c, Operation: op}, comparePart)
+	at, there := slices.BinarySearchFunc(list, p, comparePart)
 	switch {
 	case !there:
 		return ps
@@ -181,6 +238,11 @@ func (ps Pauses) Without(c Class, op Operation, accept bool) Pauses {
 func (ps Pauses) Level() int {
 	if ps == "" {
 		return Level1
+	}
+	for p := range ps.All() {
+		if p.AllTenants {
+			return Level6
+		}
 	}
 	return Level3
 }
@@ -213,6 +275,8 @@ func (e *PausedError) Error() string {
 // What describes the paused work, such as "all batch work".
 func (p Pause) What() string {
 	switch {
+	case p.AllTenants:
+		return string(p.Operation) + " for all tenants"
 	case p.Class == 0 && p.Operation == "":
 		return "all work"
 	case p.Operation == "":

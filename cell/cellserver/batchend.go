@@ -108,7 +108,7 @@ func (e *batchEnd) commit(ctx context.Context, f *engine.BatchFact) error {
 // operation is still cancelling the batch's jobs, it sets e.bulk instead.
 func (e *batchEnd) reserveBulk(ctx context.Context) error {
 	bulks := e.server.Bulks()
-	all, err := bulks.storedBulks(ctx, "")
+	all, err := bulks.storedBulks(ctx, e.lane.Tenant, "")
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (e *batchEnd) reserveBulk(ctx context.Context) error {
 			return nil
 		}
 	}
-	return bulks.checkBulkLimits(ctx, all)
+	return bulks.checkBulkLimits(ctx, all, false)
 }
 
 // newBulk returns the record of the operation on the batch's jobs, or nil if it would change none.

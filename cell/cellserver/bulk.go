@@ -277,6 +277,8 @@ func statesFor(action leader.Action) (may, usual []engine.JobState) {
 		return ended, ended
 	case leader.ActionPrioritize:
 		return live[:2], live[:2]
+	case leader.ActionRunNow:
+		return live[:1], live[:1]
 	case leader.ActionCancel:
 	}
 	return live, live

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -58,6 +59,8 @@ var (
 		"this tenant has no such bulk operation: it was never started, or finished long ago")
 	errBulkTaken = errors.New(
 		"the id belongs to another bulk operation: use another id, or the same spec")
+	errBulkNeedsLevel = errors.New(
+		"this kind of bulk operation needs feature level 6: run fairlead cluster upgrade")
 )
 
 // Bulks serves BulkService.
@@ -143,16 +146,15 @@ func (h Bulks) writeBulk(ctx context.Context, f engine.ObjectFact) error {
 	return h.server.replica.Commit(context.WithoutCancel(ctx), call, &r.Result)
 }
 
-// storedBulks returns the caller's operations, newest first, or only the one with a nonempty id.
-func (h Bulks) storedBulks(ctx context.Context, id string) ([]*storedBulk, error) {
+// storedBulks returns a tenant's operations, newest first, or only the one with a nonempty id.
+func (h Bulks) storedBulks(ctx context.Context, tenant cell.TenantID, id string) ([]*storedBulk, error) {
 	s := h.server
-	tenant, noTenant := s.CallerTenant(ctx)
-	known, badEpochs := EpochsOf(ctx)
-	if err := cmp.Or(noTenant, badEpochs); err != nil {
+	known, err := EpochsOf(ctx)
+	if err != nil {
 		return nil, err
 	}
 	var all []*storedBulk
-	err := s.replica.ReadView(ctx, func(v replica.View) error {
+	err = s.replica.ReadView(ctx, func(v replica.View) error {
 		l := v.State.Lane(bulkLane(tenant))
 		if l == nil {
 			return nil
@@ -173,11 +175,11 @@ func (h Bulks) storedBulks(ctx context.Context, id string) ([]*storedBulk, error
 	return all, err
 }
 
-func (h Bulks) storedBulk(ctx context.Context, id string) (*storedBulk, error) {
+func (h Bulks) storedBulk(ctx context.Context, tenant cell.TenantID, id string) (*storedBulk, error) {
 	if err := cell.CheckID("id", id); err != nil {
 		return nil, err
 	}
-	found, err := h.storedBulks(ctx, id)
+	found, err := h.storedBulks(ctx, tenant, id)
 	if err != nil || len(found) == 0 {
 		return nil, cmp.Or(err, errBulkUnknown)
 	}
@@ -191,6 +193,7 @@ func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
 		fairleadv1.BulkAction_BULK_ACTION_RETRY:      leader.ActionRetry,
 		fairleadv1.BulkAction_BULK_ACTION_DELETE:     leader.ActionDelete,
 		fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE: leader.ActionPrioritize,
+		fairleadv1.BulkAction_BULK_ACTION_RUN_NOW:    leader.ActionRunNow,
 	}[spec.GetAction()]
 	wrong := func(field, remedy, format string, args ...any) (leader.Action, filter, error) {
 		problem := fmt.Sprintf(format, args...)
@@ -198,7 +201,7 @@ func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
 	}
 	switch p := spec.GetPriority(); {
 	case !known:
-		return wrong("action", "use cancel, retry, delete or prioritize", "is %v", spec.GetAction())
+		return wrong("action", "use cancel, retry, delete, prioritize or run now", "is %v", spec.GetAction())
 	case p != 0 && action != leader.ActionPrioritize:
 		return wrong("priority", "leave it out", "is set, but the action is %v", spec.GetAction())
 	case p < -cell.PriorityMax || p > cell.PriorityMax:
@@ -228,18 +231,38 @@ func newBulkID() string { return fmt.Sprintf("bulk_%012x", rand.Uint64()>>16) }
 func (h Bulks) StartBulk(
 	ctx context.Context, req *fairleadv1.StartBulkRequest,
 ) (*fairleadv1.StartBulkResponse, error) {
-	b, err := h.startBulk(ctx, cmp.Or(req.GetId(), newBulkID()), req.GetSpec())
+	tenant, err := h.server.CallerTenant(ctx)
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	id := cmp.Or(req.GetId(), newBulkID())
+	b, err := h.startBulk(ctx, tenant, &fairleadv1.Bulk{Id: id, Spec: req.GetSpec()})
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
 	return &fairleadv1.StartBulkResponse{Bulk: b}, nil
 }
 
-func (h Bulks) startBulk(ctx context.Context, id string, spec *fairleadv1.BulkSpec) (*fairleadv1.Bulk, error) {
-	s := h.server
-	tenant, noTenant := s.CallerTenant(ctx)
-	_, f, badSpec := bulkPlan(spec)
-	if err := cmp.Or(noTenant, cell.CheckID("id", id), convert.Under("spec.", badSpec)); err != nil {
+// checkStart validates the id and the spec of a new operation, and returns its filter.
+func (h Bulks) checkStart(m *fairleadv1.Bulk) (filter, error) {
+	action, f, badSpec := bulkPlan(m.GetSpec())
+	if err := cmp.Or(cell.CheckID("id", m.GetId()), convert.Under("spec.", badSpec)); err != nil {
+		return f, err
+	}
+	if (m.GetAllTenants() || action == leader.ActionRunNow || f.byName()) &&
+		h.server.replica.Level() < cell.Level6 {
+		return f, errBulkNeedsLevel
+	}
+	return f, nil
+}
+
+// startBulk starts an operation with the id, spec and scope of m.
+func (h Bulks) startBulk(
+	ctx context.Context, tenant cell.TenantID, m *fairleadv1.Bulk,
+) (*fairleadv1.Bulk, error) {
+	s, id, spec := h.server, m.GetId(), m.GetSpec()
+	f, err := h.checkStart(m)
+	if err != nil {
 		return nil, err
 	}
 	release, err := s.bulkLocks.take(ctx, tenant)
@@ -247,26 +270,26 @@ func (h Bulks) startBulk(ctx context.Context, id string, spec *fairleadv1.BulkSp
 		return nil, err
 	}
 	defer release()
-	all, err := h.storedBulks(ctx, "")
+	all, err := h.storedBulks(ctx, tenant, "")
 	if err != nil {
 		return nil, err
 	}
 	if i := slices.IndexFunc(all, func(b *storedBulk) bool { return b.was.ID == id }); i >= 0 {
-		if !proto.Equal(all[i].GetBulk().GetSpec(), spec) {
+		if was := all[i].GetBulk(); !proto.Equal(was.GetSpec(), spec) || was.GetAllTenants() != m.GetAllTenants() {
 			return nil, errBulkTaken
 		}
 		return all[i].GetBulk(), nil
 	}
-	if err := h.checkBulkLimits(ctx, all); err != nil {
+	if err := h.checkBulkLimits(ctx, all, m.GetAllTenants()); err != nil {
 		return nil, err
 	}
 	caller, _ := s.cfg.Caller(ctx)
 	b, began := h.newBulk(tenant, id, &f)
-	b.Bulk.Spec, b.Bulk.StartedBy = spec, caller.Key
+	b.Bulk.Spec, b.Bulk.StartedBy, b.Bulk.AllTenants = spec, caller.Key, m.GetAllTenants()
 	if err := h.writeBulk(ctx, b.fact(began)); err != nil {
 		return nil, err
 	}
-	s.cfg.Logger.Info("bulk operation started", "tenant", string(tenant), "bulk", id,
+	s.cfg.Logger.Log(ctx, b.logLevel(), "bulk operation started", "tenant", string(tenant), "bulk", id,
 		"action", spec.GetAction().String(), "key", caller.Key)
 	return b.GetBulk(), nil
 }
@@ -294,8 +317,10 @@ func (h Bulks) newBulk(tenant cell.TenantID, id string, f *filter) (*storedBulk,
 }
 
 // checkBulkLimits returns an error if a tenant cannot start another operation. It deletes the
-// oldest finished one if necessary.
-func (h Bulks) checkBulkLimits(ctx context.Context, all []*storedBulk) error {
+// oldest finished one if necessary. Cross-tenant operations are counted separately, so that neither
+// a tenant nor an operator can block the other.
+func (h Bulks) checkBulkLimits(ctx context.Context, all []*storedBulk, allTenants bool) error {
+	all = slices.DeleteFunc(all, func(b *storedBulk) bool { return b.GetBulk().GetAllTenants() != allTenants })
 	s := h.server
 	ended := slices.DeleteFunc(slices.Clone(all), func(b *storedBulk) bool { return !b.ended() })
 	if running, most := len(all)-len(ended), s.cfg.Bulk.RunningMax; running >= most {
@@ -315,7 +340,11 @@ func (h Bulks) checkBulkLimits(ctx context.Context, all []*storedBulk) error {
 func (h Bulks) GetBulk(
 	ctx context.Context, req *fairleadv1.GetBulkRequest,
 ) (*fairleadv1.GetBulkResponse, error) {
-	b, err := h.storedBulk(ctx, req.GetId())
+	tenant, err := h.server.CallerTenant(ctx)
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	b, err := h.storedBulk(ctx, tenant, req.GetId())
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
@@ -326,7 +355,11 @@ func (h Bulks) GetBulk(
 func (h Bulks) ListBulks(
 	ctx context.Context, _ *fairleadv1.ListBulksRequest,
 ) (*fairleadv1.ListBulksResponse, error) {
-	all, err := h.storedBulks(ctx, "")
+	tenant, err := h.server.CallerTenant(ctx)
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	all, err := h.storedBulks(ctx, tenant, "")
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
@@ -341,25 +374,25 @@ func (h Bulks) ListBulks(
 func (h Bulks) StopBulk(
 	ctx context.Context, req *fairleadv1.StopBulkRequest,
 ) (*fairleadv1.StopBulkResponse, error) {
-	b, err := h.stopBulk(ctx, req.GetId())
+	tenant, err := h.server.CallerTenant(ctx)
+	if err != nil {
+		return nil, h.fail(ctx, err)
+	}
+	b, err := h.stopBulk(ctx, tenant, req.GetId())
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
 	return &fairleadv1.StopBulkResponse{Bulk: b.GetBulk()}, nil
 }
 
-func (h Bulks) stopBulk(ctx context.Context, id string) (*storedBulk, error) {
+func (h Bulks) stopBulk(ctx context.Context, tenant cell.TenantID, id string) (*storedBulk, error) {
 	s := h.server
-	tenant, err := s.CallerTenant(ctx)
-	if err != nil {
-		return nil, err
-	}
 	release, err := s.bulkLocks.take(ctx, tenant)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	b, err := h.storedBulk(ctx, id)
+	b, err := h.storedBulk(ctx, tenant, id)
 	if err != nil || b.ended() {
 		return b, err
 	}
@@ -378,9 +411,17 @@ func (b *storedBulk) end(state fairleadv1.BulkState, now cell.Instant) {
 	b.Bulk.State, b.Bulk.EndTime, b.Bulk.Waiting = state, wire.Time(now), nil
 }
 
+// logLevel keeps a cross-tenant operation from logging two lines for each of its tenants.
+func (b *storedBulk) logLevel() slog.Level {
+	if b.GetBulk().GetAllTenants() {
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
+}
+
 func (h Bulks) logBulkEnd(b *storedBulk) {
 	m := b.GetBulk()
-	h.server.cfg.Logger.Info("bulk operation finished",
+	h.server.cfg.Logger.Log(context.Background(), b.logLevel(), "bulk operation finished",
 		"tenant", string(b.was.Lane.Tenant), "bulk", m.GetId(),
 		"state", m.GetState().String(), "changed", m.GetChanged(), "refused", m.GetRefused())
 }

@@ -84,9 +84,26 @@ type failureKind struct {
 }
 
 type failureGroup struct {
-	jobs        int64
-	first, last cell.Instant
-	example     cell.JobID
+	jobs          int64
+	first, last   cell.Instant
+	example       cell.JobID
+	exampleTenant cell.TenantID
+	tenants       []cell.TenantID // in the order of the scan, which visits a tenant's jobs together
+}
+
+func (g *failureGroup) count(tenant cell.TenantID, jobs int64) {
+	if n := len(g.tenants); jobs > 0 && (n == 0 || g.tenants[n-1] != tenant) {
+		g.tenants = append(g.tenants, tenant)
+	}
+	g.jobs += jobs
+}
+
+func (g *failureGroup) message(kind failureKind) *fairleadv1.FailureGroup {
+	return &fairleadv1.FailureGroup{
+		Id: failureGroupID(kind.operation, kind.pattern), Operation: string(kind.operation),
+		Pattern: kind.pattern, Jobs: g.jobs, FirstTime: wire.Time(g.first), LastTime: wire.Time(g.last),
+		ExampleJobId: g.example.String(),
+	}
 }
 
 type failureGroups map[failureKind]*failureGroup
@@ -105,9 +122,9 @@ func (gs failureGroups) add(j *engine.Job) bool {
 		g = &failureGroup{first: at}
 		gs[kind] = g
 	}
-	g.jobs, g.first = g.jobs+1, min(g.first, at)
-	if at >= g.last {
-		g.last, g.example = at, j.ID
+	g.count(j.Lane.ID.Tenant, 1)
+	if g.first = min(g.first, at); at >= g.last {
+		g.last, g.example, g.exampleTenant = at, j.ID, j.Lane.ID.Tenant
 	}
 	return true
 }
@@ -116,11 +133,7 @@ func (gs failureGroups) add(j *engine.Job) bool {
 func (gs failureGroups) messages() []*fairleadv1.FailureGroup {
 	var all []*fairleadv1.FailureGroup
 	for kind, g := range gs {
-		all = append(all, &fairleadv1.FailureGroup{
-			Id: failureGroupID(kind.operation, kind.pattern), Operation: string(kind.operation),
-			Pattern: kind.pattern, Jobs: g.jobs, FirstTime: wire.Time(g.first), LastTime: wire.Time(g.last),
-			ExampleJobId: g.example.String(),
-		})
+		all = append(all, g.message(kind))
 	}
 	slices.SortFunc(all, func(a, b *fairleadv1.FailureGroup) int {
 		return cmp.Or(cmp.Compare(b.GetJobs(), a.GetJobs()), strings.Compare(a.GetId(), b.GetId()))

@@ -1,11 +1,13 @@
 package cellserver
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -27,8 +29,21 @@ type filter struct {
 	at           cell.Instant
 
 	submitted, ended period
-	errorText        string // in lower case
+	errorText        []byte // in lower case
+	lower            []byte // a buffer for containsText
 	errorGroup       string
+
+	ids    map[cell.JobID]bool // nil for any
+	idPart *cell.IDPart        // nil for any
+	key    string              // the idempotency key; empty for any
+}
+
+// byName reports whether the filter selects jobs by id or by idempotency key.
+func (f *filter) byName() bool { return f.ids != nil || f.idPart != nil || f.key != "" }
+
+func (f *filter) matchesName(j *engine.Job) bool {
+	return (f.ids == nil || f.ids[j.ID]) && (f.idPart == nil || f.idPart.Matches(j.ID)) &&
+		(f.key == "" || f.key == j.Spec.Key)
 }
 
 // period is a half-open time range. A bound of 0 is unlimited.
@@ -42,15 +57,16 @@ func (p period) has(at cell.Instant) bool {
 
 func (f *filter) matches(j *engine.Job) bool {
 	age := f.at.Sub(j.Created)
-	return (len(f.states) == 0 || slices.Contains(f.states, j.State)) &&
+	return (len(f.states) == 0 || slices.Contains(f.states, j.State)) && f.matchesName(j) &&
 		(f.class == 0 || f.class == j.Lane.ID.Class) &&
 		(f.operation == "" || f.operation == j.Spec.Operation) && (f.older == 0 || age > f.older) &&
 		(f.newer == 0 || age < f.newer) &&
-		f.submitted.has(j.Created) && f.ended.has(j.Finished) && f.matchesLabels(j) && f.matchesError(j)
+		f.submitted.has(j.Created) && (f.ended == period{} || f.ended.has(j.Finished)) &&
+		f.matchesLabels(j) && f.matchesError(j)
 }
 
 func (f *filter) matchesError(j *engine.Job) bool {
-	if f.errorText != "" && !strings.Contains(strings.ToLower(j.Error), f.errorText) {
+	if len(f.errorText) > 0 && !f.containsText(j.Error) {
 		return false
 	}
 	if f.errorGroup == "" {
@@ -60,12 +76,27 @@ func (f *filter) matchesError(j *engine.Job) bool {
 	return pattern != "" && failureGroupID(j.Spec.Operation, pattern) == f.errorGroup
 }
 
+// containsText reports whether text contains errorText, ignoring case. It does not allocate for
+// ASCII, because a search may read a million errors.
+func (f *filter) containsText(text string) bool {
+	f.lower = append(f.lower[:0], text...)
+	for i, c := range f.lower {
+		if c >= utf8.RuneSelf {
+			return strings.Contains(strings.ToLower(text), string(f.errorText))
+		}
+		if 'A' <= c && c <= 'Z' {
+			f.lower[i] += 'a' - 'A'
+		}
+	}
+	return bytes.Contains(f.lower, f.errorText)
+}
+
 // steps returns the cost of matching a job, in list steps. Reading its error takes much longer than
 // everything else.
 func (f *filter) steps(j *engine.Job) int {
 	const bytesPerStep = 64
 	n := 1
-	if f.errorText != "" {
+	if len(f.errorText) > 0 {
 		n += len(j.Error) / bytesPerStep
 	}
 	if f.errorGroup != "" {
@@ -78,7 +109,7 @@ func (f *filter) steps(j *engine.Job) int {
 func (f *filter) byStateAlone() bool {
 	return len(f.states) > 0 && f.operation == "" && len(f.labels) == 0 &&
 		f.older == 0 && f.newer == 0 && f.submitted == period{} && f.ended == period{} &&
-		f.errorText == "" && f.errorGroup == ""
+		len(f.errorText) == 0 && f.errorGroup == "" && !f.byName()
 }
 
 func (f *filter) matchesLabels(j *engine.Job) bool {
@@ -123,6 +154,9 @@ type filterMessage interface {
 	GetSubmittedBefore() *timestamppb.Timestamp
 	GetEndedAfter() *timestamppb.Timestamp
 	GetEndedBefore() *timestamppb.Timestamp
+	GetJobIds() []string
+	GetIdPart() string
+	GetIdempotencyKey() string
 }
 
 // labelsMax limits the labels of a filter. No job has more.
@@ -172,8 +206,40 @@ func filterOf(req filterMessage) (filter, error) {
 	f.newer, badNewer = wire.ParseDuration("newer_than", req.GetNewerThan())
 	f.submitted, badSubmitted = filterPeriod("submitted", req.GetSubmittedAfter(), req.GetSubmittedBefore())
 	f.ended, badEnded = filterPeriod("ended", req.GetEndedAfter(), req.GetEndedBefore())
-	f.errorText, f.errorGroup = strings.ToLower(req.GetErrorContains()), req.GetErrorGroup()
-	return f, cmp.Or(badNewer, badSubmitted, badEnded, checkErrorFields(req))
+	f.errorText, f.errorGroup = []byte(strings.ToLower(req.GetErrorContains())), req.GetErrorGroup()
+	return f, cmp.Or(badNewer, badSubmitted, badEnded, checkErrorFields(req), f.parseNames(req))
+}
+
+// filterIDsMax limits the job ids of a filter, so that they fit into a stored bulk operation.
+const filterIDsMax = 100
+
+func (f *filter) parseNames(req filterMessage) error {
+	if n := len(req.GetJobIds()); n > filterIDsMax {
+		return &cell.FieldError{
+			Field: "job_ids", Problem: fmt.Sprintf("has %d ids, but the limit is %d", n, filterIDsMax),
+			Remedy: "select fewer jobs, or use other conditions",
+		}
+	} else if n > 0 {
+		f.ids = make(map[cell.JobID]bool, n)
+	}
+	for i, text := range req.GetJobIds() {
+		id, err := cell.ParseJobID(fmt.Sprintf("job_ids[%d]", i), text)
+		if err != nil {
+			return err
+		}
+		f.ids[id] = true
+	}
+	if text := req.GetIdPart(); text != "" {
+		part, err := cell.ParseIDPart("id_part", text)
+		if err != nil {
+			return err
+		}
+		f.idPart = &part
+	}
+	if f.key = req.GetIdempotencyKey(); f.key != "" {
+		return cell.CheckKey("idempotency_key", f.key)
+	}
+	return nil
 }
 
 func filterPeriod(field string, after, before *timestamppb.Timestamp) (period, error) {

@@ -24,6 +24,7 @@ type Server struct {
 	waiters waiters
 	polls   tenantPolls
 	orphans orphanedLeases
+	scans   scanState
 	wiping  []*engine.Job // the leased jobs that the entry being applied may wipe
 
 	terms     termsCache
@@ -55,7 +56,7 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, replica: r, errors: errorMappings(), waiters: waiters{}, polls: tenantPolls{},
 		orphans: newOrphanedLeases(), posts: make(chan struct{}, 1), bulkLocks: newTenantLocks(),
-		rejections: newRejectionLog(),
+		rejections: newRejectionLog(), scans: newScanState(),
 	}
 	s.keys = &Keyring{cfg: &s.cfg, replica: r}
 	s.hits.reset(cell.InstantOf(r.Stats().Started()))
@@ -82,6 +83,7 @@ func (s *Server) Hooks() []replica.Hooks {
 		},
 		{BeforeLead: s.keys.loadDataKeys, LeaderBuilt: s.keys.leaderBuilt, Applied: s.keys.applied},
 		{Run: s.Bulks().runBulks},
+		s.scans.hooks(),
 		{Run: s.postCallbacks},
 	}
 	if t := newJobTracer(s.cfg.Tracer); t != nil {

@@ -137,6 +137,8 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyDelete(f)
 	case *PriorityFact:
 		return s.applyPriority(f)
+	case *RunNowFact:
+		return s.applyRunNow(f)
 	case *BatchFact:
 		return s.applyBatch(f, a)
 	case *PostFact:

@@ -178,6 +178,8 @@ func newFact(kind factKind) Fact {
 		return &DeleteFact{}
 	case kindPriority:
 		return &PriorityFact{}
+	case kindRunNow:
+		return &RunNowFact{}
 	case kindBatch:
 		return &BatchFact{}
 	case kindPost:

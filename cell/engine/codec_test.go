@@ -237,6 +237,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 			Records: []byte{1, 2, 3},
 		},
 		"delete":   &engine.DeleteFact{ID: cell.JobID{1}, Tenant: "acme"},
+		"run-now":  &engine.RunNowFact{ID: cell.JobID{1}, Tenant: "acme"},
 		"priority": &engine.PriorityFact{ID: cell.JobID{1}, Tenant: "acme", Priority: -7},
 
 		"wipe":  &engine.WipeFact{Lane: lane, Move: move, Max: 1000},

@@ -140,6 +140,13 @@ func (p slabPos) record() *shelved { return &p.slab.jobs[p.at] }
 
 // read copies the job into j and returns j. The copy's content aliases the slab.
 func (p slabPos) read(j *Job) *Job {
+	r := p.record()
+	p.readWithoutKey(j).Spec.Key = string(p.slab.bytes[r.at+r.content:][:r.key])
+	return j
+}
+
+// readWithoutKey is read without the allocation for the idempotency key.
+func (p slabPos) readWithoutKey(j *Job) *Job {
 	b, r := p.slab, p.record()
 	var content Content
 	end := r.at + r.content
@@ -148,7 +155,7 @@ func (p slabPos) read(j *Job) *Job {
 	}
 	*j = Job{
 		Progress: b.progress, ID: r.id, Seq: r.seq, Lane: b.lane, BodyHash: r.body, State: Ready,
-		Spec:   JobSpec{b.shapes[r.shape], content, string(b.bytes[end:][:r.key])},
+		Spec:   JobSpec{shape: b.shapes[r.shape], Content: content},
 		packed: r.packed, written: r.written, Created: r.created, position: b.position(p.at),
 	}
 	return j

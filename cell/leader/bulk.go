@@ -12,13 +12,17 @@ import (
 // Action is the operation that a [Bulk] applies to each job.
 type Action uint8
 
-// The actions. The last two need a Bulk with a Record, and so cell.Level4.
+// The actions. ActionDelete and ActionPrioritize need a Bulk with a Record, and so cell.Level4.
 const (
 	ActionCancel Action = iota
 	ActionRetry
 	ActionDelete
 	ActionPrioritize
+	ActionRunNow
 )
+
+// ErrRunNowNeedsLevel is returned when replicas of the previous release would not know the change.
+var ErrRunNowNeedsLevel = errors.New("running a job now needs feature level 6: run fairlead cluster upgrade")
 
 // Bulk changes many of a tenant's jobs. A job that is no longer in one of States is skipped, so
 // that cancelling waiting jobs does not stop one that has since started.
@@ -137,22 +141,28 @@ func (l *Leader) sealOne(b *Bulk, id cell.JobID, to ref) (engine.Result, sealRes
 		x := Retry{Tenant: b.Tenant, JobID: id, Overrides: b.Overrides, Epochs: b.Epochs}
 		v := l.retry(&x, to)
 		return x.Result, v
-	case ActionDelete, ActionPrioritize:
+	case ActionDelete, ActionPrioritize, ActionRunNow:
 		return l.edit(b, j, to)
 	default:
 		panic(fmt.Sprintf("leader: bulk action %d", b.Action))
 	}
 }
 
-// edit deletes a job, or sets its priority.
+// edit deletes a job, sets its priority or ends its delay.
 func (l *Leader) edit(b *Bulk, j *engine.Job, to ref) (engine.Result, sealResult) {
 	d, r := &l.draft, engine.Result{JobID: j.ID}
 	switch {
 	case l.refused(&r, j, b.Epochs):
 	case b.Action == ActionPrioritize && j.Spec.Priority == b.Priority:
 		r.Duplicate = true
+	case b.Action == ActionRunNow && l.Level() < cell.Level6:
+		r.Err = ErrRunNowNeedsLevel
+	case b.Action == ActionRunNow && !j.Sleeping(d.entry.Time):
+		r.Duplicate = true
 	case !d.claim(j.ID):
 		return r, deferred
+	case b.Action == ActionRunNow: // the scheduler learns of the job when its timer fires
+		d.add(&engine.RunNowFact{ID: j.ID, Tenant: b.Tenant}, factBytes, to)
 	case b.Action == ActionDelete:
 		d.add(&engine.DeleteFact{ID: j.ID, Tenant: b.Tenant}, factBytes, to)
 	default:

@@ -23,8 +23,12 @@ func (l *Leader) refusePaused(f *engine.SubmitFact) error {
 func pausedMessage(j *engine.Job, now cell.Instant) string {
 	tenant := &j.Lane.Tenant.Policy
 	p, _ := tenant.Pauses.Of(j.Lane.ID.Class, j.Spec.Operation)
-	return fmt.Sprintf("an operator paused %s of the tenant at %s, %s ago; to resume it, run: %s",
-		p.What(), p.Since.Time().Format(time.RFC3339), short(max(0, now.Sub(p.Since))),
+	what := p.What()
+	if !p.AllTenants {
+		what += " of the tenant"
+	}
+	return fmt.Sprintf("an operator paused %s at %s, %s ago; to resume it, run: %s",
+		what, p.Since.Time().Format(time.RFC3339), short(max(0, now.Sub(p.Since))),
 		ResumeCommand(tenant.Tenant, p))
 }
 
@@ -40,6 +44,9 @@ func (l *Leader) paused(le *lease) bool {
 
 // ResumeCommand returns the command that lifts a pause.
 func ResumeCommand(tenant cell.TenantID, p cell.Pause) string {
+	if p.AllTenants {
+		return display.Command("operation resume", p.Operation)
+	}
 	var class display.Option
 	if p.Class != 0 {
 		class = display.Flag("class", p.Class)

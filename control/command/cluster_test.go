@@ -152,7 +152,7 @@ func anyClusterCommand(t *rapid.T) Command {
 		return c
 	case TypeCreateTenant, TypeUpdateTenant, TypeCreateKey, TypeRevokeKey, TypeCreateOrganization, TypeUpdateOrganization, // before clusters
 		TypeStartMigration, TypeAdvanceMigration, TypeForgetMigration, TypePauseTenant, TypeResumeTenant, TypeRecordAccess: // after them
-	case TypeAssignStandbys, TypeRecoverCell:
+	case TypeAssignStandbys, TypeRecoverCell, TypePauseOperation, TypeResumeOperation:
 	case TypeRestored, TypeDeclare,
 		TypeDeleteTenant, TypeAdvanceDeletion, TypeSetDataKeys, TypeDivideBudgets,
 		TypeAbandonCell, TypeRebuildCell, TypeRecover, TypeResolveHold, TypeResetQuota,

@@ -54,6 +54,9 @@ const (
 	TypeResumeTenant Type = 25
 	TypeRecordAccess Type = 26
 
+	TypePauseOperation  Type = 80
+	TypeResumeOperation Type = 81
+
 	TypeDeclare Type = 27
 
 	TypeDeleteTenant    Type = 32
@@ -114,6 +117,8 @@ func (t Type) kind() (kind, bool) {
 		TypeForgetMigration:    kindOf[ForgetMigration]("forget-migration"),
 		TypePauseTenant:        kindOf[PauseTenant]("pause-tenant"),
 		TypeResumeTenant:       kindOf[ResumeTenant]("resume-tenant"),
+		TypePauseOperation:     kindOf[PauseOperation]("pause-operation"),
+		TypeResumeOperation:    kindOf[ResumeOperation]("resume-operation"),
 		TypeRecordAccess:       kindOf[RecordAccess]("access-jobs"),
 		TypeDeclare:            kindOf[Declare]("apply"),
 		TypeDeleteTenant:       kindOf[DeleteTenant]("delete-tenant"),

@@ -77,6 +77,8 @@ func corpus() map[string]Command {
 			Filter: cell.QuotaFilter{Unit: cell.QuotaJobs, Per: cell.PeriodDay, Operation: new(cell.Operation("export"))},
 		},
 		"pause-tenant":        PauseTenant{Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", Refuse: true, Time: 4},
+		"pause-operation":     PauseOperation{Operation: "invoice.export", Time: 4},
+		"resume-operation":    ResumeOperation{Operation: "invoice.export", Time: 4},
 		"pause-tenant-least":  PauseTenant{Tenant: "a", Time: 1},
 		"resume-tenant":       ResumeTenant{Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", AcceptOnly: true, All: true, Time: 4},
 		"resume-tenant-least": ResumeTenant{Tenant: "a", Time: 1},

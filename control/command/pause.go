@@ -100,3 +100,42 @@ func pauseDetail(class cell.Class, operation cell.Operation, also ...string) []s
 	}
 	return append(said, also...)
 }
+
+// PauseOperation pauses an operation for all tenants. An existing pause keeps its start time.
+type PauseOperation struct {
+	Operation cell.Operation
+	Time      cell.Instant
+}
+
+// Type implements [Command].
+func (PauseOperation) Type() Type { return TypePauseOperation }
+
+// At implements [Command].
+func (c PauseOperation) At() cell.Instant { return c.Time }
+
+func (c *PauseOperation) fields(w *codec.Wire) {
+	codec.Text(w, 1, &c.Operation)
+	codec.Number(w, 2, &c.Time)
+}
+
+func (c PauseOperation) check() error {
+	return first(cell.CheckID("operation", string(c.Operation)), checkTime(c.Time))
+}
+
+func (PauseOperation) level() (int, string) { return cell.Level6, "a pause of all tenants" }
+
+func (c PauseOperation) audit() (string, []string) { return "*", pauseDetail(0, c.Operation) }
+
+// ResumeOperation ends the pause of a [PauseOperation].
+type ResumeOperation PauseOperation
+
+// Type implements [Command].
+func (ResumeOperation) Type() Type { return TypeResumeOperation }
+
+// At implements [Command].
+func (c ResumeOperation) At() cell.Instant { return c.Time }
+
+func (c *ResumeOperation) fields(w *codec.Wire)     { (*PauseOperation)(c).fields(w) }
+func (c ResumeOperation) check() error              { return PauseOperation(c).check() }
+func (c ResumeOperation) level() (int, string)      { return PauseOperation(c).level() }
+func (c ResumeOperation) audit() (string, []string) { return PauseOperation(c).audit() }

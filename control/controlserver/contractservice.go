@@ -140,6 +140,7 @@ func (c *contractService) describeHome(ctx context.Context, v state.View, f *con
 		time.AfterFunc(3*time.Since(began), func() { c.counting.Release(1) })
 	}()
 	id := f.Tenant.ID()
+	f.Tenant.Policy.Pauses = v.PausesOf(f.Tenant)
 	parent, _ := v.Organization(f.Tenant.Policy.Organization)
 	home, _ := homeOf(v, id)
 	f.Organization = parent.Policy

@@ -77,10 +77,7 @@ func pausedClass(c fairleadv1.Class) cell.Class {
 func pausesMessage(ps cell.Pauses) []*fairleadv1.TenantPause {
 	var all []*fairleadv1.TenantPause
 	for p := range ps.All() {
-		all = append(all, &fairleadv1.TenantPause{
-			Class: fairleadv1.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
-			PauseTime: wire.Time(p.Since),
-		}) // classes use the same numbers in the API
+		all = append(all, wire.PauseMessage(p))
 	}
 	return all
 }

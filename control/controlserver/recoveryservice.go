@@ -130,7 +130,7 @@ func (s clusterService) resolveHold(
 		if err != nil {
 			return nil, err
 		}
-		c.Tenant, c.Pauses = createCommand(p), p.Pauses
+		c.Tenant, c.Pauses = createCommand(p), p.Pauses.Own()
 	}
 	if dryRun {
 		return holdMessage(h), nil

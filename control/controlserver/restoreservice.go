@@ -314,7 +314,7 @@ func (x *restoreCall) stage(ctx context.Context, classes []cell.Class) (cell.Mov
 			return move, err
 		}
 		policy := x.tenant.Policy
-		policy.Groups = x.groups
+		policy.Groups, policy.Pauses = x.groups, x.server.machine.View().PausesOf(x.tenant)
 		req := &fairleadv1.StageLaneRequest{
 			Move: restoreMove(move), Class: fairleadv1.Class(class), Epoch: uint64(policy.Epoch),
 			Tenant: wire.PolicyMessage(policy),

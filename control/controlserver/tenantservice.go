@@ -253,7 +253,7 @@ func (s *Server) tenantMessage(t state.Tenant) *fairleadv1.Tenant {
 		Organization: string(p.Organization), ReservationInteractive: p.Reservation[0].Float(),
 		ReservationBatch: p.Reservation[1].Float(),
 		Limit:            p.Limit.Float(), RunningMax: p.RunningMax, Terms: p.Terms.ByName(),
-		Pauses: pausesMessage(p.Pauses),
+		Pauses: pausesMessage(s.machine.View().PausesOf(t)),
 		Quotas: p.Quotas.Texts(), Kind: policy.KindTenant, Plan: string(t.Plan),
 		MasterKey: p.DataKey.Master(), Budgets: string(p.Budgets), TimeZone: string(p.TimeZone),
 	}

@@ -96,6 +96,10 @@ func (s *State) applyToCluster(index uint64, c command.Command) Result {
 		return s.setFeatureLevel(c)
 	case command.SetAutopilot:
 		return setAutopilot(s, c)
+	case command.PauseOperation:
+		return pauseOperation(s, c)
+	case command.ResumeOperation:
+		return setPaused(s, s.head.paused.WithoutOperation(c.Operation))
 	case command.ReleaseSpare:
 		return releaseSpare(s, c)
 	case command.DivideOrganizations:

@@ -138,14 +138,15 @@ func (v View) TenantsIn(id cell.ID) []cell.TenantID {
 	return slices.Compact(tenants)
 }
 
-// PolicyIn returns the tenant's policy with its shuffle shard in that cell, if the cell must know
-// the tenant.
+// PolicyIn returns the tenant's policy with its shuffle shard in that cell and the pauses of all
+// tenants, if the cell must know the tenant.
 func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
 	t, _ := v.Tenant(tenant)
 	if cluster, _ := v.Cluster(); cluster.FeatureLevel >= cell.Level6 {
 		t.Policy.Plan = t.Plan
 	}
 	t.Policy.PlanSchedules = v.schedulesOf(t.Plan)
+	t.Policy.Pauses = v.PausesOf(t)
 	for _, a := range v.Homes(tenant) {
 		if a.Cell == id && id != "" {
 			t.Policy.Groups = a.Groups

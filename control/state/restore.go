@@ -106,6 +106,9 @@ func (s *State) restoreHead(h header) error {
 		return fmt.Errorf("%w: version %d, and this release reads %d",
 			ErrSnapshot, h.version, snapshotVersion)
 	}
+	if !h.paused.Valid() {
+		return fmt.Errorf("%w: the pauses of operations are unreadable", ErrSnapshot)
+	}
 	s.head = h.head
 	s.head.audit.hash, s.head.audit.open.before = h.before, h.before
 	return nil

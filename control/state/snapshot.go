@@ -65,6 +65,7 @@ func (h *header) fields(w *codec.Wire) {
 	codec.Number(w, 50, &h.audit.retained.from)
 	codec.Number(w, 60, &h.budgetChanges)
 	codec.Number(w, 75, &h.deletedOrganizationEpoch)
+	codec.Text(w, 80, &h.paused)
 }
 
 // counts is the last record: how many rows each table has.

@@ -97,6 +97,7 @@ type head struct {
 	assignments   int    // of lanes
 	decisionBytes int    // of the texts of decisions
 	cluster       Cluster
+	paused        cell.Pauses // the operations that are paused for all tenants
 	audit         auditHead
 	deletedEpoch  cell.Epoch // the highest of any deletion
 	// deletedOrganizationEpoch is the highest epoch of any deleted organization. Cells remember

@@ -511,6 +511,24 @@ func (c *Client) RetryWith(ctx context.Context, id string, o RetryOptions) (*fai
 	return answer.GetJob(), nil
 }
 
+// RunNow ends a job's wait for its not-before time or its retry backoff, and returns the job. The
+// job still waits for its dependencies, its sequence and its turn. A job that is ready or running is
+// returned unchanged, and a finished job is an error. It returns [ErrNotFound] if there is no such
+// job.
+func (c *Client) RunNow(ctx context.Context, id string) (*fairleadv1.Job, error) {
+	if err := checkJobID(id); err != nil {
+		return nil, err
+	}
+	// It is not repeated after a lost response, because that could skip the next backoff too.
+	ctx, cancel := context.WithTimeout(ctx, c.retry.attemptTimeout)
+	defer cancel()
+	answer, err := c.service.RunJobNow(ctx, &fairleadv1.RunJobNowRequest{JobId: id})
+	if err != nil {
+		return nil, AsError(err)
+	}
+	return answer.GetJob(), nil
+}
+
 // Explain reports why a job is waiting, its queue position and when it can next run. It returns
 // [ErrNotFound] if there is no such job.
 func (c *Client) Explain(ctx context.Context, id string) (*fairleadv1.ExplainJobResponse, error) {

@@ -119,6 +119,12 @@ func (s tenantService) RetryJob(
 	return callAs(ctx, s.as, s.next.RetryJob, r)
 }
 
+func (s tenantService) RunJobNow(
+	ctx context.Context, r *fairleadv1.RunJobNowRequest,
+) (*fairleadv1.RunJobNowResponse, error) {
+	return callAs(ctx, s.as, s.next.RunJobNow, r)
+}
+
 func (s tenantService) WaitJob(
 	ctx context.Context, r *fairleadv1.WaitJobRequest,
 ) (*fairleadv1.WaitJobResponse, error) {

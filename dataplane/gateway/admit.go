@@ -90,6 +90,9 @@ func (g *Gateway) serveAuthorized(
 	if c.Operates() && g.cfg.Accesses != nil {
 		err = g.cfg.Accesses.add(r.Context(), c, r.URL.Path, proc.Scope == cell.PermissionSubmit)
 	}
+	if proc.AllTenants != 0 && g.cfg.Accesses != nil {
+		err = g.cfg.Accesses.addForAll(r.Context(), c, r.URL.Path, proc.AllTenants)
+	}
 	if err != nil {
 		g.reject(w, r, err)
 		return

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -106,6 +107,20 @@ func (a *Accesses) add(ctx context.Context, c cell.Caller, procedure string, cha
 	}
 	close(w.first)
 	return w.err
+}
+
+// addForAll is add for a procedure that reaches the jobs of all tenants.
+func (a *Accesses) addForAll(ctx context.Context, c cell.Caller, procedure string, how wire.Audit) error {
+	c.Tenant = wire.AuditAllTenants
+	return a.add(ctx, c, procedure, how == wire.AuditChange)
+}
+
+// AsOperator returns a context in which an operator's in-process calls act for a tenant. The calls
+// are not audited, so the request that makes them must have been.
+func AsOperator(ctx context.Context, tenant cell.TenantID) context.Context {
+	c, _ := CallerFrom(ctx)
+	c.Tenant, c.Named = tenant, true
+	return context.WithValue(ctx, callerKey{}, &c)
 }
 
 func (a *Accesses) record(ctx context.Context, k accessKey, calls map[string]int64) error {

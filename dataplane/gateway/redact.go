@@ -32,7 +32,7 @@ var visibleFields = map[protoreflect.FullName][]protoreflect.Name{
 	},
 	"fairlead.v1.JobFilter": {
 		"states", "operation", "class", "older_than", "newer_than", "submitted_after",
-		"submitted_before", "ended_after", "ended_before",
+		"submitted_before", "ended_after", "ended_before", "job_ids", "id_part",
 	},
 	"fairlead.v1.Batch": {
 		"id", "class", "state", "counts", "create_time", "close_time", "finish_time", "retention",
@@ -96,6 +96,7 @@ func echoes(req any, resp proto.Message) bool {
 		return ok && proto.Equal(
 			&pb.JobFilter{
 				Labels: sent.GetLabels(), ErrorContains: sent.GetErrorContains(), ErrorGroup: sent.GetErrorGroup(),
+				IdempotencyKey: sent.GetIdempotencyKey(),
 			},
 			withheldPart(stored))
 	case *pb.CreateBatchResponse:

@@ -387,6 +387,10 @@ func dataplaneLayers() []Layer {
 			Path: "dataplane/incident/summary", Kind: Edge,
 			May: []string{"cell", "cell/sim/remedy", "cell/sim/replay", pb},
 		},
+		{
+			Path: "dataplane/search", Kind: Edge,
+			May: []string{"cell", "dataplane/client", "proto/wire", pb, rpc, rejection},
+		},
 		{Path: "dataplane/outbox", Kind: Edge, May: []string{"cell", "dataplane/client", "proto/wire", pb}},
 		{Path: "dataplane/worker/workertest", Kind: Wiring},
 	}

@@ -31,12 +31,25 @@ func PolicyMessage(p cell.TenantPolicy) *fairleadv1.TenantPromise {
 		m.StartsPer = durationpb.New(p.Starts.Per)
 	}
 	for pause := range p.Pauses.All() {
-		m.Pauses = append(m.Pauses, &fairleadv1.TenantPause{
-			Class: fairleadv1.Class(pause.Class), Operation: string(pause.Operation),
-			Refuse: pause.Refuse, PauseTime: timestamppb.New(pause.Since.Time()),
-		})
+		m.Pauses = append(m.Pauses, PauseMessage(pause))
 	}
 	return m
+}
+
+// PauseMessage returns a pause in the API's form, which uses the same class numbers.
+func PauseMessage(p cell.Pause) *fairleadv1.TenantPause {
+	return &fairleadv1.TenantPause{
+		Class: fairleadv1.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
+		PauseTime: timestamppb.New(p.Since.Time()), AllTenants: p.AllTenants,
+	}
+}
+
+// PauseOf reverses [PauseMessage]. It does not validate m.
+func PauseOf(m *fairleadv1.TenantPause) cell.Pause {
+	return cell.Pause{
+		Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()), Refuse: m.GetRefuse(),
+		Since: cell.InstantOf(m.GetPauseTime().AsTime()), AllTenants: m.GetAllTenants(),
+	}
 }
 
 // ParsePolicy returns the policy in m. It returns a *[cell.FieldError] for a term, quota or pause
@@ -76,10 +89,7 @@ func parsePauses(field string, ms []*fairleadv1.TenantPause) (cell.Pauses, error
 				Remedy: "run the same release on the control plane and the cell",
 			}
 		}
-		list[i] = cell.Pause{
-			Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()),
-			Refuse: m.GetRefuse(), Since: cell.InstantOf(m.GetPauseTime().AsTime()),
-		}
+		list[i] = PauseOf(m)
 	}
 	return cell.NewPauses(field, list)
 }

@@ -52,6 +52,19 @@ const (
 	FollowID
 )
 
+// Audit says how the gateway audits a procedure that reaches all tenants' jobs.
+type Audit uint8
+
+const (
+	// AuditRead is recorded in the background.
+	AuditRead Audit = iota + 1
+	// AuditChange is recorded first, and the call is rejected if that fails.
+	AuditChange
+)
+
+// AuditAllTenants is the tenant in the audit records of such procedures.
+const AuditAllTenants cell.TenantID = "*"
+
 // Procedure describes who may call an RPC, its limits, and where it is served.
 type Procedure struct {
 	ServedBy Server
@@ -63,6 +76,7 @@ type Procedure struct {
 	ForTenant     bool            // acts for the key's tenant, or the one in [HeaderTenant]
 	CreatesTenant bool            // may create that tenant on first use
 	Operators     bool            // operate and admin keys may call it for any tenant, audited
+	AllTenants    Audit           // set if it reads or changes the jobs of all tenants
 
 	// AgentRoles lists the agents that may call the procedure on their own behalf. If it is empty,
 	// an agent accepts the procedure only when a gateway forwards it with [HeaderCaller].

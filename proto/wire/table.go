@@ -40,6 +40,13 @@ var (
 	gatewayToLeader  = Procedure{ServedBy: Agent, AgentRoles: gatewayRoles, LeaderOnly: true}
 )
 
+// acrossTenants returns the row of a procedure with which operators reach all tenants' jobs.
+func acrossTenants(by Server, audit Audit) Procedure {
+	return Procedure{
+		ServedBy: by, Scope: operate, OrScope: admin, AllTenants: audit, BytesMax: namedBytesMax,
+	}
+}
+
 // procedures has one row for each RPC. Gateways and agents reject a procedure without a row.
 var procedures = map[string]Procedure{
 	rpc.JobServiceSubmitProcedure: {
@@ -55,6 +62,10 @@ var procedures = map[string]Procedure{
 		BytesMax: namedBytesMax,
 	},
 	rpc.JobServiceRetryJobProcedure: {
+		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
+		BytesMax: namedBytesMax,
+	},
+	rpc.JobServiceRunJobNowProcedure: {
 		ServedBy: TenantCell, Follows: FollowID, Scope: submit, ForTenant: true, Operators: true,
 		BytesMax: namedBytesMax,
 	},
@@ -111,6 +122,19 @@ var procedures = map[string]Procedure{
 		ServedBy: TenantCell, Follows: FollowLane, Scope: read, ForTenant: true, Operators: true,
 		BytesMax: namedBytesMax, Units: listUnits,
 	},
+
+	rpc.CrossTenantServiceSearchJobsProcedure:       acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceCountMatchesProcedure:     acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceSearchFailuresProcedure:   acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceSearchSchedulesProcedure:  acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceSearchBatchesProcedure:    acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceSearchBulksProcedure:      acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceStartClusterBulkProcedure: acrossTenants(Gateway, AuditChange),
+	rpc.CrossTenantServiceGetClusterBulkProcedure:   acrossTenants(Gateway, AuditRead),
+	rpc.CrossTenantServiceStopClusterBulkProcedure:  acrossTenants(Gateway, AuditChange),
+
+	rpc.CellScanServiceScanCellProcedure:       acrossTenants(NamedCell, AuditRead),
+	rpc.CellScanServiceChangeCellBulkProcedure: acrossTenants(NamedCell, AuditChange),
 
 	rpc.BatchServiceCreateBatchProcedure: {
 		ServedBy: TenantCell, Follows: FollowLane, Scope: submit, ForTenant: true,
@@ -268,6 +292,10 @@ var procedures = map[string]Procedure{
 	rpc.TenantServicePauseTenantProcedure:   forOperators,
 	rpc.TenantServiceResumeTenantProcedure:  forOperators,
 	rpc.TenantServiceExplainTenantProcedure: forOperators,
+
+	rpc.TenantServicePauseOperationProcedure:      forOperators,
+	rpc.TenantServiceResumeOperationProcedure:     forOperators,
+	rpc.TenantServiceListOperationPausesProcedure: forOperators,
 
 	rpc.DeletionServiceDeleteTenantProcedure:  forAdmins,
 	rpc.DeletionServiceGetDeletionProcedure:   forAdmins,

@@ -218,10 +218,7 @@ func pausesTo(ps cell.Pauses, class cell.Class) []*fairleadv1.TenantPause {
 	var all []*fairleadv1.TenantPause
 	for p := range ps.All() {
 		if p.Class == 0 || p.Class == class {
-			all = append(all, &fairleadv1.TenantPause{
-				Class: fairleadv1.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
-				PauseTime: wire.Time(p.Since),
-			}) // the API uses the same class numbers
+			all = append(all, wire.PauseMessage(p))
 		}
 	}
 	return all

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/incident"
+	"github.com/fairlead/fairlead/dataplane/search"
 	"github.com/fairlead/fairlead/dataplane/signin"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -60,6 +61,7 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 	})
 	services = withLocal(services,
 		gateway.Mounted(rpc.NewIncidentServiceHandler(r.incidents, gateway.HandlerOptions()...)))
+	services = withLocal(services, crossTenantService(services, o.cells))
 	if r.api, err = gateway.Mux(o.health, services...); err != nil {
 		return nil, err
 	}
@@ -76,6 +78,14 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 	}
 	r.auditing.start(ctx, gc.Accesses.Run)
 	return r, nil
+}
+
+// crossTenantService returns the service that merges the cells' results for operators.
+func crossTenantService(services []gateway.Mount, cells func() []string) gateway.Mount {
+	s := search.New(search.Config{
+		API: gateway.Local{Handler: muxOf(services)}, Cells: cells, AsOperator: gateway.AsOperator,
+	})
+	return gateway.Mounted(rpc.NewCrossTenantServiceHandler(s, gateway.HandlerOptions()...))
 }
 
 // withLocal adds a service that the gateway serves itself, replacing any handler that forwards it.

@@ -16,6 +16,7 @@ func cellServices(s *cellnode.Node) []gateway.Mount {
 	return []gateway.Mount{
 		gateway.Mounted(rpc.NewJobServiceHandler(s.Jobs(), options...)),
 		gateway.Mounted(rpc.NewBulkServiceHandler(s.Bulks(), options...)),
+		gateway.Mounted(rpc.NewCellScanServiceHandler(s.Scans(), options...)),
 		gateway.Mounted(rpc.NewBatchServiceHandler(s.Batches(), options...)),
 		gateway.Mounted(rpc.NewScheduleServiceHandler(s.Schedules(), options...)),
 		gateway.Mounted(rpc.NewWorkerServiceHandler(s.Workers(), options...)),

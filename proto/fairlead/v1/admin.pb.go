@@ -424,8 +424,10 @@ type TenantPause struct {
 	// Empty for all operations.
 	Operation string `protobuf:"bytes,2,opt,name=operation,proto3" json:"operation,omitempty"`
 	// New matching jobs are rejected too.
-	Refuse        bool                   `protobuf:"varint,3,opt,name=refuse,proto3" json:"refuse,omitempty"`
-	PauseTime     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=pause_time,json=pauseTime,proto3" json:"pause_time,omitempty"`
+	Refuse    bool                   `protobuf:"varint,3,opt,name=refuse,proto3" json:"refuse,omitempty"`
+	PauseTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=pause_time,json=pauseTime,proto3" json:"pause_time,omitempty"`
+	// The operation is paused for all tenants. ResumeOperation lifts it, and ResumeTenant does not.
+	AllTenants    bool `protobuf:"varint,150,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -486,6 +488,13 @@ func (x *TenantPause) GetPauseTime() *timestamppb.Timestamp {
 		return x.PauseTime
 	}
 	return nil
+}
+
+func (x *TenantPause) GetAllTenants() bool {
+	if x != nil {
+		return x.AllTenants
+	}
+	return false
 }
 
 // PlacementRules say where a tenant may be placed.
@@ -1389,6 +1398,297 @@ func (x *UpdateTenantResponse) GetTenant() *Tenant {
 	return nil
 }
 
+// PauseOperationRequest is the request for TenantService.PauseOperation.
+type PauseOperationRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Operation     string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseOperationRequest) Reset() {
+	*x = PauseOperationRequest{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseOperationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseOperationRequest) ProtoMessage() {}
+
+func (x *PauseOperationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseOperationRequest.ProtoReflect.Descriptor instead.
+func (*PauseOperationRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PauseOperationRequest) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+// PauseOperationResponse is the response of TenantService.PauseOperation.
+type PauseOperationResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pause *TenantPause           `protobuf:"bytes,1,opt,name=pause,proto3" json:"pause,omitempty"`
+	// False if the pause already existed.
+	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The cells that have not confirmed the change. They apply it as soon as they can be reached.
+	PendingCells  []string `protobuf:"bytes,3,rep,name=pending_cells,json=pendingCells,proto3" json:"pending_cells,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PauseOperationResponse) Reset() {
+	*x = PauseOperationResponse{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PauseOperationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PauseOperationResponse) ProtoMessage() {}
+
+func (x *PauseOperationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PauseOperationResponse.ProtoReflect.Descriptor instead.
+func (*PauseOperationResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PauseOperationResponse) GetPause() *TenantPause {
+	if x != nil {
+		return x.Pause
+	}
+	return nil
+}
+
+func (x *PauseOperationResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *PauseOperationResponse) GetPendingCells() []string {
+	if x != nil {
+		return x.PendingCells
+	}
+	return nil
+}
+
+// ResumeOperationRequest is the request for TenantService.ResumeOperation.
+type ResumeOperationRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Operation     string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeOperationRequest) Reset() {
+	*x = ResumeOperationRequest{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeOperationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeOperationRequest) ProtoMessage() {}
+
+func (x *ResumeOperationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeOperationRequest.ProtoReflect.Descriptor instead.
+func (*ResumeOperationRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ResumeOperationRequest) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+// ResumeOperationResponse is the response of TenantService.ResumeOperation.
+type ResumeOperationResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// False if the operation was not paused.
+	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// See PauseOperationResponse.
+	PendingCells  []string `protobuf:"bytes,2,rep,name=pending_cells,json=pendingCells,proto3" json:"pending_cells,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResumeOperationResponse) Reset() {
+	*x = ResumeOperationResponse{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResumeOperationResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResumeOperationResponse) ProtoMessage() {}
+
+func (x *ResumeOperationResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResumeOperationResponse.ProtoReflect.Descriptor instead.
+func (*ResumeOperationResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ResumeOperationResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *ResumeOperationResponse) GetPendingCells() []string {
+	if x != nil {
+		return x.PendingCells
+	}
+	return nil
+}
+
+// ListOperationPausesRequest is the request for TenantService.ListOperationPauses.
+type ListOperationPausesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOperationPausesRequest) Reset() {
+	*x = ListOperationPausesRequest{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOperationPausesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOperationPausesRequest) ProtoMessage() {}
+
+func (x *ListOperationPausesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOperationPausesRequest.ProtoReflect.Descriptor instead.
+func (*ListOperationPausesRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{18}
+}
+
+// ListOperationPausesResponse is the response of TenantService.ListOperationPauses.
+type ListOperationPausesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// At most 32, ordered by operation.
+	Pauses        []*TenantPause `protobuf:"bytes,1,rep,name=pauses,proto3" json:"pauses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListOperationPausesResponse) Reset() {
+	*x = ListOperationPausesResponse{}
+	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListOperationPausesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListOperationPausesResponse) ProtoMessage() {}
+
+func (x *ListOperationPausesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListOperationPausesResponse.ProtoReflect.Descriptor instead.
+func (*ListOperationPausesResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ListOperationPausesResponse) GetPauses() []*TenantPause {
+	if x != nil {
+		return x.Pauses
+	}
+	return nil
+}
+
 // PauseTenantRequest is the request for TenantService.PauseTenant.
 type PauseTenantRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1406,7 +1706,7 @@ type PauseTenantRequest struct {
 
 func (x *PauseTenantRequest) Reset() {
 	*x = PauseTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1418,7 +1718,7 @@ func (x *PauseTenantRequest) String() string {
 func (*PauseTenantRequest) ProtoMessage() {}
 
 func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[14]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1431,7 +1731,7 @@ func (x *PauseTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantRequest.ProtoReflect.Descriptor instead.
 func (*PauseTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PauseTenantRequest) GetId() string {
@@ -1474,7 +1774,7 @@ type PauseTenantResponse struct {
 
 func (x *PauseTenantResponse) Reset() {
 	*x = PauseTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1786,7 @@ func (x *PauseTenantResponse) String() string {
 func (*PauseTenantResponse) ProtoMessage() {}
 
 func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[15]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1799,7 @@ func (x *PauseTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseTenantResponse.ProtoReflect.Descriptor instead.
 func (*PauseTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PauseTenantResponse) GetTenant() *Tenant {
@@ -1534,7 +1834,7 @@ type ResumeTenantRequest struct {
 
 func (x *ResumeTenantRequest) Reset() {
 	*x = ResumeTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1546,7 +1846,7 @@ func (x *ResumeTenantRequest) String() string {
 func (*ResumeTenantRequest) ProtoMessage() {}
 
 func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[16]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1559,7 +1859,7 @@ func (x *ResumeTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantRequest.ProtoReflect.Descriptor instead.
 func (*ResumeTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeTenantRequest) GetId() string {
@@ -1609,7 +1909,7 @@ type ResumeTenantResponse struct {
 
 func (x *ResumeTenantResponse) Reset() {
 	*x = ResumeTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1921,7 @@ func (x *ResumeTenantResponse) String() string {
 func (*ResumeTenantResponse) ProtoMessage() {}
 
 func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[17]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1934,7 @@ func (x *ResumeTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeTenantResponse.ProtoReflect.Descriptor instead.
 func (*ResumeTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ResumeTenantResponse) GetTenant() *Tenant {
@@ -1670,7 +1970,7 @@ type ResetQuotaRequest struct {
 
 func (x *ResetQuotaRequest) Reset() {
 	*x = ResetQuotaRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1982,7 @@ func (x *ResetQuotaRequest) String() string {
 func (*ResetQuotaRequest) ProtoMessage() {}
 
 func (x *ResetQuotaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[18]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1995,7 @@ func (x *ResetQuotaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetQuotaRequest.ProtoReflect.Descriptor instead.
 func (*ResetQuotaRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ResetQuotaRequest) GetId() string {
@@ -1747,7 +2047,7 @@ type ResetQuotaResponse struct {
 
 func (x *ResetQuotaResponse) Reset() {
 	*x = ResetQuotaResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1759,7 +2059,7 @@ func (x *ResetQuotaResponse) String() string {
 func (*ResetQuotaResponse) ProtoMessage() {}
 
 func (x *ResetQuotaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[19]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1772,7 +2072,7 @@ func (x *ResetQuotaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetQuotaResponse.ProtoReflect.Descriptor instead.
 func (*ResetQuotaResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ResetQuotaResponse) GetTenant() string {
@@ -1806,7 +2106,7 @@ type ExplainTenantRequest struct {
 
 func (x *ExplainTenantRequest) Reset() {
 	*x = ExplainTenantRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +2118,7 @@ func (x *ExplainTenantRequest) String() string {
 func (*ExplainTenantRequest) ProtoMessage() {}
 
 func (x *ExplainTenantRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[20]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +2131,7 @@ func (x *ExplainTenantRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenantRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTenantRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExplainTenantRequest) GetId() string {
@@ -1871,7 +2171,7 @@ type ExplainTenantResponse struct {
 
 func (x *ExplainTenantResponse) Reset() {
 	*x = ExplainTenantResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2183,7 @@ func (x *ExplainTenantResponse) String() string {
 func (*ExplainTenantResponse) ProtoMessage() {}
 
 func (x *ExplainTenantResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[21]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2196,7 @@ func (x *ExplainTenantResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenantResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTenantResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ExplainTenantResponse) GetTenant() *Tenant {
@@ -2021,7 +2321,7 @@ type LaneStanding struct {
 
 func (x *LaneStanding) Reset() {
 	*x = LaneStanding{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2033,7 +2333,7 @@ func (x *LaneStanding) String() string {
 func (*LaneStanding) ProtoMessage() {}
 
 func (x *LaneStanding) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[22]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2046,7 +2346,7 @@ func (x *LaneStanding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneStanding.ProtoReflect.Descriptor instead.
 func (*LaneStanding) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LaneStanding) GetClass() Class {
@@ -2202,7 +2502,7 @@ type Organization struct {
 
 func (x *Organization) Reset() {
 	*x = Organization{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2214,7 +2514,7 @@ func (x *Organization) String() string {
 func (*Organization) ProtoMessage() {}
 
 func (x *Organization) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[23]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2227,7 +2527,7 @@ func (x *Organization) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Organization.ProtoReflect.Descriptor instead.
 func (*Organization) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Organization) GetId() string {
@@ -2343,7 +2643,7 @@ type CreateOrganizationRequest struct {
 
 func (x *CreateOrganizationRequest) Reset() {
 	*x = CreateOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2655,7 @@ func (x *CreateOrganizationRequest) String() string {
 func (*CreateOrganizationRequest) ProtoMessage() {}
 
 func (x *CreateOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[24]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2668,7 @@ func (x *CreateOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*CreateOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateOrganizationRequest) GetId() string {
@@ -2444,7 +2744,7 @@ type CreateOrganizationResponse struct {
 
 func (x *CreateOrganizationResponse) Reset() {
 	*x = CreateOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2756,7 @@ func (x *CreateOrganizationResponse) String() string {
 func (*CreateOrganizationResponse) ProtoMessage() {}
 
 func (x *CreateOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[25]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2769,7 @@ func (x *CreateOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*CreateOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateOrganizationResponse) GetOrganization() *Organization {
@@ -2489,7 +2789,7 @@ type GetOrganizationRequest struct {
 
 func (x *GetOrganizationRequest) Reset() {
 	*x = GetOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2801,7 @@ func (x *GetOrganizationRequest) String() string {
 func (*GetOrganizationRequest) ProtoMessage() {}
 
 func (x *GetOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[26]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2814,7 @@ func (x *GetOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*GetOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetOrganizationRequest) GetId() string {
@@ -2538,7 +2838,7 @@ type GetOrganizationResponse struct {
 
 func (x *GetOrganizationResponse) Reset() {
 	*x = GetOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2850,7 @@ func (x *GetOrganizationResponse) String() string {
 func (*GetOrganizationResponse) ProtoMessage() {}
 
 func (x *GetOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[27]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2863,7 @@ func (x *GetOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*GetOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *GetOrganizationResponse) GetOrganization() *Organization {
@@ -2610,7 +2910,7 @@ type OrganizationCell struct {
 
 func (x *OrganizationCell) Reset() {
 	*x = OrganizationCell{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2922,7 @@ func (x *OrganizationCell) String() string {
 func (*OrganizationCell) ProtoMessage() {}
 
 func (x *OrganizationCell) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[28]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2935,7 @@ func (x *OrganizationCell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrganizationCell.ProtoReflect.Descriptor instead.
 func (*OrganizationCell) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *OrganizationCell) GetCell() string {
@@ -2706,7 +3006,7 @@ type ListOrganizationsRequest struct {
 
 func (x *ListOrganizationsRequest) Reset() {
 	*x = ListOrganizationsRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +3018,7 @@ func (x *ListOrganizationsRequest) String() string {
 func (*ListOrganizationsRequest) ProtoMessage() {}
 
 func (x *ListOrganizationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[29]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +3031,7 @@ func (x *ListOrganizationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOrganizationsRequest.ProtoReflect.Descriptor instead.
 func (*ListOrganizationsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListOrganizationsRequest) GetPageSize() int32 {
@@ -2759,7 +3059,7 @@ type ListOrganizationsResponse struct {
 
 func (x *ListOrganizationsResponse) Reset() {
 	*x = ListOrganizationsResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2771,7 +3071,7 @@ func (x *ListOrganizationsResponse) String() string {
 func (*ListOrganizationsResponse) ProtoMessage() {}
 
 func (x *ListOrganizationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[30]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2784,7 +3084,7 @@ func (x *ListOrganizationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOrganizationsResponse.ProtoReflect.Descriptor instead.
 func (*ListOrganizationsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListOrganizationsResponse) GetOrganizations() []*Organization {
@@ -2824,7 +3124,7 @@ type UpdateOrganizationRequest struct {
 
 func (x *UpdateOrganizationRequest) Reset() {
 	*x = UpdateOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +3136,7 @@ func (x *UpdateOrganizationRequest) String() string {
 func (*UpdateOrganizationRequest) ProtoMessage() {}
 
 func (x *UpdateOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[31]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +3149,7 @@ func (x *UpdateOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*UpdateOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpdateOrganizationRequest) GetId() string {
@@ -2925,7 +3225,7 @@ type UpdateOrganizationResponse struct {
 
 func (x *UpdateOrganizationResponse) Reset() {
 	*x = UpdateOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3237,7 @@ func (x *UpdateOrganizationResponse) String() string {
 func (*UpdateOrganizationResponse) ProtoMessage() {}
 
 func (x *UpdateOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[32]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3250,7 @@ func (x *UpdateOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*UpdateOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateOrganizationResponse) GetOrganization() *Organization {
@@ -2973,7 +3273,7 @@ type DeleteOrganizationRequest struct {
 
 func (x *DeleteOrganizationRequest) Reset() {
 	*x = DeleteOrganizationRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2985,7 +3285,7 @@ func (x *DeleteOrganizationRequest) String() string {
 func (*DeleteOrganizationRequest) ProtoMessage() {}
 
 func (x *DeleteOrganizationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[33]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2998,7 +3298,7 @@ func (x *DeleteOrganizationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOrganizationRequest.ProtoReflect.Descriptor instead.
 func (*DeleteOrganizationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteOrganizationRequest) GetId() string {
@@ -3024,7 +3324,7 @@ type DeleteOrganizationResponse struct {
 
 func (x *DeleteOrganizationResponse) Reset() {
 	*x = DeleteOrganizationResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3336,7 @@ func (x *DeleteOrganizationResponse) String() string {
 func (*DeleteOrganizationResponse) ProtoMessage() {}
 
 func (x *DeleteOrganizationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[34]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3349,7 @@ func (x *DeleteOrganizationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteOrganizationResponse.ProtoReflect.Descriptor instead.
 func (*DeleteOrganizationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 // Key is an API key without its secret.
@@ -3075,7 +3375,7 @@ type Key struct {
 
 func (x *Key) Reset() {
 	*x = Key{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3087,7 +3387,7 @@ func (x *Key) String() string {
 func (*Key) ProtoMessage() {}
 
 func (x *Key) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[35]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3100,7 +3400,7 @@ func (x *Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Key.ProtoReflect.Descriptor instead.
 func (*Key) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Key) GetId() string {
@@ -3185,7 +3485,7 @@ type CreateKeyRequest struct {
 
 func (x *CreateKeyRequest) Reset() {
 	*x = CreateKeyRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[36]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3197,7 +3497,7 @@ func (x *CreateKeyRequest) String() string {
 func (*CreateKeyRequest) ProtoMessage() {}
 
 func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[36]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3210,7 +3510,7 @@ func (x *CreateKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateKeyRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CreateKeyRequest) GetTenant() string {
@@ -3268,7 +3568,7 @@ type CreateKeyResponse struct {
 
 func (x *CreateKeyResponse) Reset() {
 	*x = CreateKeyResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[37]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3280,7 +3580,7 @@ func (x *CreateKeyResponse) String() string {
 func (*CreateKeyResponse) ProtoMessage() {}
 
 func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[37]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3293,7 +3593,7 @@ func (x *CreateKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateKeyResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CreateKeyResponse) GetKey() *Key {
@@ -3323,7 +3623,7 @@ type ListKeysRequest struct {
 
 func (x *ListKeysRequest) Reset() {
 	*x = ListKeysRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[38]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3635,7 @@ func (x *ListKeysRequest) String() string {
 func (*ListKeysRequest) ProtoMessage() {}
 
 func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[38]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3648,7 @@ func (x *ListKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListKeysRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListKeysRequest) GetTenant() string {
@@ -3383,7 +3683,7 @@ type ListKeysResponse struct {
 
 func (x *ListKeysResponse) Reset() {
 	*x = ListKeysResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[39]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3695,7 @@ func (x *ListKeysResponse) String() string {
 func (*ListKeysResponse) ProtoMessage() {}
 
 func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[39]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3708,7 @@ func (x *ListKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListKeysResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListKeysResponse) GetKeys() []*Key {
@@ -3435,7 +3735,7 @@ type RevokeKeyRequest struct {
 
 func (x *RevokeKeyRequest) Reset() {
 	*x = RevokeKeyRequest{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[40]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3747,7 @@ func (x *RevokeKeyRequest) String() string {
 func (*RevokeKeyRequest) ProtoMessage() {}
 
 func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[40]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3760,7 @@ func (x *RevokeKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyRequest.ProtoReflect.Descriptor instead.
 func (*RevokeKeyRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RevokeKeyRequest) GetId() string {
@@ -3480,7 +3780,7 @@ type RevokeKeyResponse struct {
 
 func (x *RevokeKeyResponse) Reset() {
 	*x = RevokeKeyResponse{}
-	mi := &file_fairlead_v1_admin_proto_msgTypes[41]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +3792,7 @@ func (x *RevokeKeyResponse) String() string {
 func (*RevokeKeyResponse) ProtoMessage() {}
 
 func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_admin_proto_msgTypes[41]
+	mi := &file_fairlead_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +3805,7 @@ func (x *RevokeKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeKeyResponse.ProtoReflect.Descriptor instead.
 func (*RevokeKeyResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_fairlead_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RevokeKeyResponse) GetKey() *Key {
@@ -3564,13 +3864,15 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"#\n" +
 	"\tQuotaList\x12\x16\n" +
-	"\x06quotas\x18\x01 \x03(\tR\x06quotas\"\xa8\x01\n" +
+	"\x06quotas\x18\x01 \x03(\tR\x06quotas\"\xca\x01\n" +
 	"\vTenantPause\x12(\n" +
 	"\x05class\x18\x01 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x16\n" +
 	"\x06refuse\x18\x03 \x01(\bR\x06refuse\x129\n" +
 	"\n" +
-	"pause_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tpauseTime\"\xdb\x01\n" +
+	"pause_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tpauseTime\x12 \n" +
+	"\vall_tenants\x18\x96\x01 \x01(\bR\n" +
+	"allTenants\"\xdb\x01\n" +
 	"\x0ePlacementRules\x12B\n" +
 	"\arequire\x18\x01 \x03(\v2(.fairlead.v1.PlacementRules.RequireEntryR\arequire\x12\x14\n" +
 	"\x05apart\x18\x02 \x01(\tR\x05apart\x12\x1f\n" +
@@ -3672,7 +3974,21 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"_time_zone\"C\n" +
 	"\x14UpdateTenantResponse\x12+\n" +
-	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"\x84\x01\n" +
+	"\x06tenant\x18\x01 \x01(\v2\x13.fairlead.v1.TenantR\x06tenant\"5\n" +
+	"\x15PauseOperationRequest\x12\x1c\n" +
+	"\toperation\x18\x01 \x01(\tR\toperation\"\x87\x01\n" +
+	"\x16PauseOperationResponse\x12.\n" +
+	"\x05pause\x18\x01 \x01(\v2\x18.fairlead.v1.TenantPauseR\x05pause\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x12#\n" +
+	"\rpending_cells\x18\x03 \x03(\tR\fpendingCells\"6\n" +
+	"\x16ResumeOperationRequest\x12\x1c\n" +
+	"\toperation\x18\x01 \x01(\tR\toperation\"X\n" +
+	"\x17ResumeOperationResponse\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x12#\n" +
+	"\rpending_cells\x18\x02 \x03(\tR\fpendingCells\"\x1c\n" +
+	"\x1aListOperationPausesRequest\"O\n" +
+	"\x1bListOperationPausesResponse\x120\n" +
+	"\x06pauses\x18\x01 \x03(\v2\x18.fairlead.v1.TenantPauseR\x06pauses\"\x84\x01\n" +
 	"\x12PauseTenantRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x1c\n" +
@@ -3871,14 +4187,17 @@ const file_fairlead_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"SCOPE_WORK\x10\x03\x12\x11\n" +
 	"\rSCOPE_OPERATE\x10\x04\x12\x0f\n" +
-	"\vSCOPE_ADMIN\x10\x052\xbe\x05\n" +
+	"\vSCOPE_ADMIN\x10\x052\xea\a\n" +
 	"\rTenantService\x12U\n" +
 	"\fCreateTenant\x12 .fairlead.v1.CreateTenantRequest\x1a!.fairlead.v1.CreateTenantResponse\"\x00\x12O\n" +
 	"\tGetTenant\x12\x1d.fairlead.v1.GetTenantRequest\x1a\x1e.fairlead.v1.GetTenantResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\vListTenants\x12\x1f.fairlead.v1.ListTenantsRequest\x1a .fairlead.v1.ListTenantsResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\fUpdateTenant\x12 .fairlead.v1.UpdateTenantRequest\x1a!.fairlead.v1.UpdateTenantResponse\"\x00\x12R\n" +
 	"\vPauseTenant\x12\x1f.fairlead.v1.PauseTenantRequest\x1a .fairlead.v1.PauseTenantResponse\"\x00\x12U\n" +
-	"\fResumeTenant\x12 .fairlead.v1.ResumeTenantRequest\x1a!.fairlead.v1.ResumeTenantResponse\"\x00\x12O\n" +
+	"\fResumeTenant\x12 .fairlead.v1.ResumeTenantRequest\x1a!.fairlead.v1.ResumeTenantResponse\"\x00\x12[\n" +
+	"\x0ePauseOperation\x12\".fairlead.v1.PauseOperationRequest\x1a#.fairlead.v1.PauseOperationResponse\"\x00\x12^\n" +
+	"\x0fResumeOperation\x12#.fairlead.v1.ResumeOperationRequest\x1a$.fairlead.v1.ResumeOperationResponse\"\x00\x12m\n" +
+	"\x13ListOperationPauses\x12'.fairlead.v1.ListOperationPausesRequest\x1a(.fairlead.v1.ListOperationPausesResponse\"\x03\x90\x02\x01\x12O\n" +
 	"\n" +
 	"ResetQuota\x12\x1e.fairlead.v1.ResetQuotaRequest\x1a\x1f.fairlead.v1.ResetQuotaResponse\"\x00\x12[\n" +
 	"\rExplainTenant\x12!.fairlead.v1.ExplainTenantRequest\x1a\".fairlead.v1.ExplainTenantResponse\"\x03\x90\x02\x012\x9c\x04\n" +
@@ -3907,166 +4226,180 @@ func file_fairlead_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_fairlead_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_fairlead_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 56)
 var file_fairlead_v1_admin_proto_goTypes = []any{
-	(Scope)(0),                         // 0: fairlead.v1.Scope
-	(*Tenant)(nil),                     // 1: fairlead.v1.Tenant
-	(*QuotaList)(nil),                  // 2: fairlead.v1.QuotaList
-	(*TenantPause)(nil),                // 3: fairlead.v1.TenantPause
-	(*PlacementRules)(nil),             // 4: fairlead.v1.PlacementRules
-	(*Credit)(nil),                     // 5: fairlead.v1.Credit
-	(*StartRate)(nil),                  // 6: fairlead.v1.StartRate
-	(*CreateTenantRequest)(nil),        // 7: fairlead.v1.CreateTenantRequest
-	(*CreateTenantResponse)(nil),       // 8: fairlead.v1.CreateTenantResponse
-	(*GetTenantRequest)(nil),           // 9: fairlead.v1.GetTenantRequest
-	(*GetTenantResponse)(nil),          // 10: fairlead.v1.GetTenantResponse
-	(*ListTenantsRequest)(nil),         // 11: fairlead.v1.ListTenantsRequest
-	(*ListTenantsResponse)(nil),        // 12: fairlead.v1.ListTenantsResponse
-	(*UpdateTenantRequest)(nil),        // 13: fairlead.v1.UpdateTenantRequest
-	(*UpdateTenantResponse)(nil),       // 14: fairlead.v1.UpdateTenantResponse
-	(*PauseTenantRequest)(nil),         // 15: fairlead.v1.PauseTenantRequest
-	(*PauseTenantResponse)(nil),        // 16: fairlead.v1.PauseTenantResponse
-	(*ResumeTenantRequest)(nil),        // 17: fairlead.v1.ResumeTenantRequest
-	(*ResumeTenantResponse)(nil),       // 18: fairlead.v1.ResumeTenantResponse
-	(*ResetQuotaRequest)(nil),          // 19: fairlead.v1.ResetQuotaRequest
-	(*ResetQuotaResponse)(nil),         // 20: fairlead.v1.ResetQuotaResponse
-	(*ExplainTenantRequest)(nil),       // 21: fairlead.v1.ExplainTenantRequest
-	(*ExplainTenantResponse)(nil),      // 22: fairlead.v1.ExplainTenantResponse
-	(*LaneStanding)(nil),               // 23: fairlead.v1.LaneStanding
-	(*Organization)(nil),               // 24: fairlead.v1.Organization
-	(*CreateOrganizationRequest)(nil),  // 25: fairlead.v1.CreateOrganizationRequest
-	(*CreateOrganizationResponse)(nil), // 26: fairlead.v1.CreateOrganizationResponse
-	(*GetOrganizationRequest)(nil),     // 27: fairlead.v1.GetOrganizationRequest
-	(*GetOrganizationResponse)(nil),    // 28: fairlead.v1.GetOrganizationResponse
-	(*OrganizationCell)(nil),           // 29: fairlead.v1.OrganizationCell
-	(*ListOrganizationsRequest)(nil),   // 30: fairlead.v1.ListOrganizationsRequest
-	(*ListOrganizationsResponse)(nil),  // 31: fairlead.v1.ListOrganizationsResponse
-	(*UpdateOrganizationRequest)(nil),  // 32: fairlead.v1.UpdateOrganizationRequest
-	(*UpdateOrganizationResponse)(nil), // 33: fairlead.v1.UpdateOrganizationResponse
-	(*DeleteOrganizationRequest)(nil),  // 34: fairlead.v1.DeleteOrganizationRequest
-	(*DeleteOrganizationResponse)(nil), // 35: fairlead.v1.DeleteOrganizationResponse
-	(*Key)(nil),                        // 36: fairlead.v1.Key
-	(*CreateKeyRequest)(nil),           // 37: fairlead.v1.CreateKeyRequest
-	(*CreateKeyResponse)(nil),          // 38: fairlead.v1.CreateKeyResponse
-	(*ListKeysRequest)(nil),            // 39: fairlead.v1.ListKeysRequest
-	(*ListKeysResponse)(nil),           // 40: fairlead.v1.ListKeysResponse
-	(*RevokeKeyRequest)(nil),           // 41: fairlead.v1.RevokeKeyRequest
-	(*RevokeKeyResponse)(nil),          // 42: fairlead.v1.RevokeKeyResponse
-	nil,                                // 43: fairlead.v1.Tenant.TermsEntry
-	nil,                                // 44: fairlead.v1.Tenant.OverridesEntry
-	nil,                                // 45: fairlead.v1.Tenant.InheritedEntry
-	nil,                                // 46: fairlead.v1.PlacementRules.RequireEntry
-	nil,                                // 47: fairlead.v1.CreateTenantRequest.TermsEntry
-	nil,                                // 48: fairlead.v1.UpdateTenantRequest.TermsEntry
-	nil,                                // 49: fairlead.v1.Organization.OverridesEntry
-	nil,                                // 50: fairlead.v1.Organization.InheritedEntry
-	(*timestamppb.Timestamp)(nil),      // 51: google.protobuf.Timestamp
-	(Class)(0),                         // 52: fairlead.v1.Class
-	(*durationpb.Duration)(nil),        // 53: google.protobuf.Duration
-	(WaitReason)(0),                    // 54: fairlead.v1.WaitReason
+	(Scope)(0),                          // 0: fairlead.v1.Scope
+	(*Tenant)(nil),                      // 1: fairlead.v1.Tenant
+	(*QuotaList)(nil),                   // 2: fairlead.v1.QuotaList
+	(*TenantPause)(nil),                 // 3: fairlead.v1.TenantPause
+	(*PlacementRules)(nil),              // 4: fairlead.v1.PlacementRules
+	(*Credit)(nil),                      // 5: fairlead.v1.Credit
+	(*StartRate)(nil),                   // 6: fairlead.v1.StartRate
+	(*CreateTenantRequest)(nil),         // 7: fairlead.v1.CreateTenantRequest
+	(*CreateTenantResponse)(nil),        // 8: fairlead.v1.CreateTenantResponse
+	(*GetTenantRequest)(nil),            // 9: fairlead.v1.GetTenantRequest
+	(*GetTenantResponse)(nil),           // 10: fairlead.v1.GetTenantResponse
+	(*ListTenantsRequest)(nil),          // 11: fairlead.v1.ListTenantsRequest
+	(*ListTenantsResponse)(nil),         // 12: fairlead.v1.ListTenantsResponse
+	(*UpdateTenantRequest)(nil),         // 13: fairlead.v1.UpdateTenantRequest
+	(*UpdateTenantResponse)(nil),        // 14: fairlead.v1.UpdateTenantResponse
+	(*PauseOperationRequest)(nil),       // 15: fairlead.v1.PauseOperationRequest
+	(*PauseOperationResponse)(nil),      // 16: fairlead.v1.PauseOperationResponse
+	(*ResumeOperationRequest)(nil),      // 17: fairlead.v1.ResumeOperationRequest
+	(*ResumeOperationResponse)(nil),     // 18: fairlead.v1.ResumeOperationResponse
+	(*ListOperationPausesRequest)(nil),  // 19: fairlead.v1.ListOperationPausesRequest
+	(*ListOperationPausesResponse)(nil), // 20: fairlead.v1.ListOperationPausesResponse
+	(*PauseTenantRequest)(nil),          // 21: fairlead.v1.PauseTenantRequest
+	(*PauseTenantResponse)(nil),         // 22: fairlead.v1.PauseTenantResponse
+	(*ResumeTenantRequest)(nil),         // 23: fairlead.v1.ResumeTenantRequest
+	(*ResumeTenantResponse)(nil),        // 24: fairlead.v1.ResumeTenantResponse
+	(*ResetQuotaRequest)(nil),           // 25: fairlead.v1.ResetQuotaRequest
+	(*ResetQuotaResponse)(nil),          // 26: fairlead.v1.ResetQuotaResponse
+	(*ExplainTenantRequest)(nil),        // 27: fairlead.v1.ExplainTenantRequest
+	(*ExplainTenantResponse)(nil),       // 28: fairlead.v1.ExplainTenantResponse
+	(*LaneStanding)(nil),                // 29: fairlead.v1.LaneStanding
+	(*Organization)(nil),                // 30: fairlead.v1.Organization
+	(*CreateOrganizationRequest)(nil),   // 31: fairlead.v1.CreateOrganizationRequest
+	(*CreateOrganizationResponse)(nil),  // 32: fairlead.v1.CreateOrganizationResponse
+	(*GetOrganizationRequest)(nil),      // 33: fairlead.v1.GetOrganizationRequest
+	(*GetOrganizationResponse)(nil),     // 34: fairlead.v1.GetOrganizationResponse
+	(*OrganizationCell)(nil),            // 35: fairlead.v1.OrganizationCell
+	(*ListOrganizationsRequest)(nil),    // 36: fairlead.v1.ListOrganizationsRequest
+	(*ListOrganizationsResponse)(nil),   // 37: fairlead.v1.ListOrganizationsResponse
+	(*UpdateOrganizationRequest)(nil),   // 38: fairlead.v1.UpdateOrganizationRequest
+	(*UpdateOrganizationResponse)(nil),  // 39: fairlead.v1.UpdateOrganizationResponse
+	(*DeleteOrganizationRequest)(nil),   // 40: fairlead.v1.DeleteOrganizationRequest
+	(*DeleteOrganizationResponse)(nil),  // 41: fairlead.v1.DeleteOrganizationResponse
+	(*Key)(nil),                         // 42: fairlead.v1.Key
+	(*CreateKeyRequest)(nil),            // 43: fairlead.v1.CreateKeyRequest
+	(*CreateKeyResponse)(nil),           // 44: fairlead.v1.CreateKeyResponse
+	(*ListKeysRequest)(nil),             // 45: fairlead.v1.ListKeysRequest
+	(*ListKeysResponse)(nil),            // 46: fairlead.v1.ListKeysResponse
+	(*RevokeKeyRequest)(nil),            // 47: fairlead.v1.RevokeKeyRequest
+	(*RevokeKeyResponse)(nil),           // 48: fairlead.v1.RevokeKeyResponse
+	nil,                                 // 49: fairlead.v1.Tenant.TermsEntry
+	nil,                                 // 50: fairlead.v1.Tenant.OverridesEntry
+	nil,                                 // 51: fairlead.v1.Tenant.InheritedEntry
+	nil,                                 // 52: fairlead.v1.PlacementRules.RequireEntry
+	nil,                                 // 53: fairlead.v1.CreateTenantRequest.TermsEntry
+	nil,                                 // 54: fairlead.v1.UpdateTenantRequest.TermsEntry
+	nil,                                 // 55: fairlead.v1.Organization.OverridesEntry
+	nil,                                 // 56: fairlead.v1.Organization.InheritedEntry
+	(*timestamppb.Timestamp)(nil),       // 57: google.protobuf.Timestamp
+	(Class)(0),                          // 58: fairlead.v1.Class
+	(*durationpb.Duration)(nil),         // 59: google.protobuf.Duration
+	(WaitReason)(0),                     // 60: fairlead.v1.WaitReason
 }
 var file_fairlead_v1_admin_proto_depIdxs = []int32{
-	51, // 0: fairlead.v1.Tenant.create_time:type_name -> google.protobuf.Timestamp
-	51, // 1: fairlead.v1.Tenant.update_time:type_name -> google.protobuf.Timestamp
+	57, // 0: fairlead.v1.Tenant.create_time:type_name -> google.protobuf.Timestamp
+	57, // 1: fairlead.v1.Tenant.update_time:type_name -> google.protobuf.Timestamp
 	5,  // 2: fairlead.v1.Tenant.credit:type_name -> fairlead.v1.Credit
 	6,  // 3: fairlead.v1.Tenant.starts:type_name -> fairlead.v1.StartRate
 	4,  // 4: fairlead.v1.Tenant.placement:type_name -> fairlead.v1.PlacementRules
-	43, // 5: fairlead.v1.Tenant.terms:type_name -> fairlead.v1.Tenant.TermsEntry
+	49, // 5: fairlead.v1.Tenant.terms:type_name -> fairlead.v1.Tenant.TermsEntry
 	3,  // 6: fairlead.v1.Tenant.pauses:type_name -> fairlead.v1.TenantPause
-	44, // 7: fairlead.v1.Tenant.overrides:type_name -> fairlead.v1.Tenant.OverridesEntry
-	45, // 8: fairlead.v1.Tenant.inherited:type_name -> fairlead.v1.Tenant.InheritedEntry
-	52, // 9: fairlead.v1.TenantPause.class:type_name -> fairlead.v1.Class
-	51, // 10: fairlead.v1.TenantPause.pause_time:type_name -> google.protobuf.Timestamp
-	46, // 11: fairlead.v1.PlacementRules.require:type_name -> fairlead.v1.PlacementRules.RequireEntry
-	53, // 12: fairlead.v1.StartRate.per:type_name -> google.protobuf.Duration
+	50, // 7: fairlead.v1.Tenant.overrides:type_name -> fairlead.v1.Tenant.OverridesEntry
+	51, // 8: fairlead.v1.Tenant.inherited:type_name -> fairlead.v1.Tenant.InheritedEntry
+	58, // 9: fairlead.v1.TenantPause.class:type_name -> fairlead.v1.Class
+	57, // 10: fairlead.v1.TenantPause.pause_time:type_name -> google.protobuf.Timestamp
+	52, // 11: fairlead.v1.PlacementRules.require:type_name -> fairlead.v1.PlacementRules.RequireEntry
+	59, // 12: fairlead.v1.StartRate.per:type_name -> google.protobuf.Duration
 	5,  // 13: fairlead.v1.CreateTenantRequest.credit:type_name -> fairlead.v1.Credit
 	6,  // 14: fairlead.v1.CreateTenantRequest.starts:type_name -> fairlead.v1.StartRate
 	4,  // 15: fairlead.v1.CreateTenantRequest.placement:type_name -> fairlead.v1.PlacementRules
-	47, // 16: fairlead.v1.CreateTenantRequest.terms:type_name -> fairlead.v1.CreateTenantRequest.TermsEntry
+	53, // 16: fairlead.v1.CreateTenantRequest.terms:type_name -> fairlead.v1.CreateTenantRequest.TermsEntry
 	1,  // 17: fairlead.v1.CreateTenantResponse.tenant:type_name -> fairlead.v1.Tenant
 	1,  // 18: fairlead.v1.GetTenantResponse.tenant:type_name -> fairlead.v1.Tenant
 	1,  // 19: fairlead.v1.ListTenantsResponse.tenants:type_name -> fairlead.v1.Tenant
 	5,  // 20: fairlead.v1.UpdateTenantRequest.credit:type_name -> fairlead.v1.Credit
 	6,  // 21: fairlead.v1.UpdateTenantRequest.starts:type_name -> fairlead.v1.StartRate
 	4,  // 22: fairlead.v1.UpdateTenantRequest.placement:type_name -> fairlead.v1.PlacementRules
-	48, // 23: fairlead.v1.UpdateTenantRequest.terms:type_name -> fairlead.v1.UpdateTenantRequest.TermsEntry
+	54, // 23: fairlead.v1.UpdateTenantRequest.terms:type_name -> fairlead.v1.UpdateTenantRequest.TermsEntry
 	2,  // 24: fairlead.v1.UpdateTenantRequest.quotas:type_name -> fairlead.v1.QuotaList
 	1,  // 25: fairlead.v1.UpdateTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	52, // 26: fairlead.v1.PauseTenantRequest.class:type_name -> fairlead.v1.Class
-	1,  // 27: fairlead.v1.PauseTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	52, // 28: fairlead.v1.ResumeTenantRequest.class:type_name -> fairlead.v1.Class
-	1,  // 29: fairlead.v1.ResumeTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	51, // 30: fairlead.v1.ResetQuotaResponse.reset_time:type_name -> google.protobuf.Timestamp
-	1,  // 31: fairlead.v1.ExplainTenantResponse.tenant:type_name -> fairlead.v1.Tenant
-	24, // 32: fairlead.v1.ExplainTenantResponse.organization:type_name -> fairlead.v1.Organization
-	51, // 33: fairlead.v1.ExplainTenantResponse.time:type_name -> google.protobuf.Timestamp
-	23, // 34: fairlead.v1.ExplainTenantResponse.lanes:type_name -> fairlead.v1.LaneStanding
-	51, // 35: fairlead.v1.ExplainTenantResponse.limit_until:type_name -> google.protobuf.Timestamp
-	51, // 36: fairlead.v1.ExplainTenantResponse.organization_limit_until:type_name -> google.protobuf.Timestamp
-	51, // 37: fairlead.v1.ExplainTenantResponse.next_start_time:type_name -> google.protobuf.Timestamp
-	52, // 38: fairlead.v1.LaneStanding.class:type_name -> fairlead.v1.Class
-	53, // 39: fairlead.v1.LaneStanding.oldest_wait:type_name -> google.protobuf.Duration
-	54, // 40: fairlead.v1.LaneStanding.reason:type_name -> fairlead.v1.WaitReason
-	51, // 41: fairlead.v1.LaneStanding.next_time:type_name -> google.protobuf.Timestamp
-	53, // 42: fairlead.v1.LaneStanding.reservation_ahead:type_name -> google.protobuf.Duration
-	53, // 43: fairlead.v1.LaneStanding.organization_reservation_ahead:type_name -> google.protobuf.Duration
-	53, // 44: fairlead.v1.LaneStanding.slot_time:type_name -> google.protobuf.Duration
-	51, // 45: fairlead.v1.Organization.create_time:type_name -> google.protobuf.Timestamp
-	51, // 46: fairlead.v1.Organization.update_time:type_name -> google.protobuf.Timestamp
-	49, // 47: fairlead.v1.Organization.overrides:type_name -> fairlead.v1.Organization.OverridesEntry
-	50, // 48: fairlead.v1.Organization.inherited:type_name -> fairlead.v1.Organization.InheritedEntry
-	24, // 49: fairlead.v1.CreateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
-	24, // 50: fairlead.v1.GetOrganizationResponse.organization:type_name -> fairlead.v1.Organization
-	29, // 51: fairlead.v1.GetOrganizationResponse.cells:type_name -> fairlead.v1.OrganizationCell
-	29, // 52: fairlead.v1.GetOrganizationResponse.total:type_name -> fairlead.v1.OrganizationCell
-	24, // 53: fairlead.v1.ListOrganizationsResponse.organizations:type_name -> fairlead.v1.Organization
-	24, // 54: fairlead.v1.UpdateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
-	0,  // 55: fairlead.v1.Key.scopes:type_name -> fairlead.v1.Scope
-	51, // 56: fairlead.v1.Key.create_time:type_name -> google.protobuf.Timestamp
-	51, // 57: fairlead.v1.Key.expire_time:type_name -> google.protobuf.Timestamp
-	51, // 58: fairlead.v1.Key.revoke_time:type_name -> google.protobuf.Timestamp
-	0,  // 59: fairlead.v1.CreateKeyRequest.scopes:type_name -> fairlead.v1.Scope
-	53, // 60: fairlead.v1.CreateKeyRequest.lifetime:type_name -> google.protobuf.Duration
-	36, // 61: fairlead.v1.CreateKeyResponse.key:type_name -> fairlead.v1.Key
-	36, // 62: fairlead.v1.ListKeysResponse.keys:type_name -> fairlead.v1.Key
-	36, // 63: fairlead.v1.RevokeKeyResponse.key:type_name -> fairlead.v1.Key
-	7,  // 64: fairlead.v1.TenantService.CreateTenant:input_type -> fairlead.v1.CreateTenantRequest
-	9,  // 65: fairlead.v1.TenantService.GetTenant:input_type -> fairlead.v1.GetTenantRequest
-	11, // 66: fairlead.v1.TenantService.ListTenants:input_type -> fairlead.v1.ListTenantsRequest
-	13, // 67: fairlead.v1.TenantService.UpdateTenant:input_type -> fairlead.v1.UpdateTenantRequest
-	15, // 68: fairlead.v1.TenantService.PauseTenant:input_type -> fairlead.v1.PauseTenantRequest
-	17, // 69: fairlead.v1.TenantService.ResumeTenant:input_type -> fairlead.v1.ResumeTenantRequest
-	19, // 70: fairlead.v1.TenantService.ResetQuota:input_type -> fairlead.v1.ResetQuotaRequest
-	21, // 71: fairlead.v1.TenantService.ExplainTenant:input_type -> fairlead.v1.ExplainTenantRequest
-	25, // 72: fairlead.v1.OrganizationService.CreateOrganization:input_type -> fairlead.v1.CreateOrganizationRequest
-	27, // 73: fairlead.v1.OrganizationService.GetOrganization:input_type -> fairlead.v1.GetOrganizationRequest
-	30, // 74: fairlead.v1.OrganizationService.ListOrganizations:input_type -> fairlead.v1.ListOrganizationsRequest
-	32, // 75: fairlead.v1.OrganizationService.UpdateOrganization:input_type -> fairlead.v1.UpdateOrganizationRequest
-	34, // 76: fairlead.v1.OrganizationService.DeleteOrganization:input_type -> fairlead.v1.DeleteOrganizationRequest
-	37, // 77: fairlead.v1.KeyService.CreateKey:input_type -> fairlead.v1.CreateKeyRequest
-	39, // 78: fairlead.v1.KeyService.ListKeys:input_type -> fairlead.v1.ListKeysRequest
-	41, // 79: fairlead.v1.KeyService.RevokeKey:input_type -> fairlead.v1.RevokeKeyRequest
-	8,  // 80: fairlead.v1.TenantService.CreateTenant:output_type -> fairlead.v1.CreateTenantResponse
-	10, // 81: fairlead.v1.TenantService.GetTenant:output_type -> fairlead.v1.GetTenantResponse
-	12, // 82: fairlead.v1.TenantService.ListTenants:output_type -> fairlead.v1.ListTenantsResponse
-	14, // 83: fairlead.v1.TenantService.UpdateTenant:output_type -> fairlead.v1.UpdateTenantResponse
-	16, // 84: fairlead.v1.TenantService.PauseTenant:output_type -> fairlead.v1.PauseTenantResponse
-	18, // 85: fairlead.v1.TenantService.ResumeTenant:output_type -> fairlead.v1.ResumeTenantResponse
-	20, // 86: fairlead.v1.TenantService.ResetQuota:output_type -> fairlead.v1.ResetQuotaResponse
-	22, // 87: fairlead.v1.TenantService.ExplainTenant:output_type -> fairlead.v1.ExplainTenantResponse
-	26, // 88: fairlead.v1.OrganizationService.CreateOrganization:output_type -> fairlead.v1.CreateOrganizationResponse
-	28, // 89: fairlead.v1.OrganizationService.GetOrganization:output_type -> fairlead.v1.GetOrganizationResponse
-	31, // 90: fairlead.v1.OrganizationService.ListOrganizations:output_type -> fairlead.v1.ListOrganizationsResponse
-	33, // 91: fairlead.v1.OrganizationService.UpdateOrganization:output_type -> fairlead.v1.UpdateOrganizationResponse
-	35, // 92: fairlead.v1.OrganizationService.DeleteOrganization:output_type -> fairlead.v1.DeleteOrganizationResponse
-	38, // 93: fairlead.v1.KeyService.CreateKey:output_type -> fairlead.v1.CreateKeyResponse
-	40, // 94: fairlead.v1.KeyService.ListKeys:output_type -> fairlead.v1.ListKeysResponse
-	42, // 95: fairlead.v1.KeyService.RevokeKey:output_type -> fairlead.v1.RevokeKeyResponse
-	80, // [80:96] is the sub-list for method output_type
-	64, // [64:80] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	3,  // 26: fairlead.v1.PauseOperationResponse.pause:type_name -> fairlead.v1.TenantPause
+	3,  // 27: fairlead.v1.ListOperationPausesResponse.pauses:type_name -> fairlead.v1.TenantPause
+	58, // 28: fairlead.v1.PauseTenantRequest.class:type_name -> fairlead.v1.Class
+	1,  // 29: fairlead.v1.PauseTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	58, // 30: fairlead.v1.ResumeTenantRequest.class:type_name -> fairlead.v1.Class
+	1,  // 31: fairlead.v1.ResumeTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	57, // 32: fairlead.v1.ResetQuotaResponse.reset_time:type_name -> google.protobuf.Timestamp
+	1,  // 33: fairlead.v1.ExplainTenantResponse.tenant:type_name -> fairlead.v1.Tenant
+	30, // 34: fairlead.v1.ExplainTenantResponse.organization:type_name -> fairlead.v1.Organization
+	57, // 35: fairlead.v1.ExplainTenantResponse.time:type_name -> google.protobuf.Timestamp
+	29, // 36: fairlead.v1.ExplainTenantResponse.lanes:type_name -> fairlead.v1.LaneStanding
+	57, // 37: fairlead.v1.ExplainTenantResponse.limit_until:type_name -> google.protobuf.Timestamp
+	57, // 38: fairlead.v1.ExplainTenantResponse.organization_limit_until:type_name -> google.protobuf.Timestamp
+	57, // 39: fairlead.v1.ExplainTenantResponse.next_start_time:type_name -> google.protobuf.Timestamp
+	58, // 40: fairlead.v1.LaneStanding.class:type_name -> fairlead.v1.Class
+	59, // 41: fairlead.v1.LaneStanding.oldest_wait:type_name -> google.protobuf.Duration
+	60, // 42: fairlead.v1.LaneStanding.reason:type_name -> fairlead.v1.WaitReason
+	57, // 43: fairlead.v1.LaneStanding.next_time:type_name -> google.protobuf.Timestamp
+	59, // 44: fairlead.v1.LaneStanding.reservation_ahead:type_name -> google.protobuf.Duration
+	59, // 45: fairlead.v1.LaneStanding.organization_reservation_ahead:type_name -> google.protobuf.Duration
+	59, // 46: fairlead.v1.LaneStanding.slot_time:type_name -> google.protobuf.Duration
+	57, // 47: fairlead.v1.Organization.create_time:type_name -> google.protobuf.Timestamp
+	57, // 48: fairlead.v1.Organization.update_time:type_name -> google.protobuf.Timestamp
+	55, // 49: fairlead.v1.Organization.overrides:type_name -> fairlead.v1.Organization.OverridesEntry
+	56, // 50: fairlead.v1.Organization.inherited:type_name -> fairlead.v1.Organization.InheritedEntry
+	30, // 51: fairlead.v1.CreateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
+	30, // 52: fairlead.v1.GetOrganizationResponse.organization:type_name -> fairlead.v1.Organization
+	35, // 53: fairlead.v1.GetOrganizationResponse.cells:type_name -> fairlead.v1.OrganizationCell
+	35, // 54: fairlead.v1.GetOrganizationResponse.total:type_name -> fairlead.v1.OrganizationCell
+	30, // 55: fairlead.v1.ListOrganizationsResponse.organizations:type_name -> fairlead.v1.Organization
+	30, // 56: fairlead.v1.UpdateOrganizationResponse.organization:type_name -> fairlead.v1.Organization
+	0,  // 57: fairlead.v1.Key.scopes:type_name -> fairlead.v1.Scope
+	57, // 58: fairlead.v1.Key.create_time:type_name -> google.protobuf.Timestamp
+	57, // 59: fairlead.v1.Key.expire_time:type_name -> google.protobuf.Timestamp
+	57, // 60: fairlead.v1.Key.revoke_time:type_name -> google.protobuf.Timestamp
+	0,  // 61: fairlead.v1.CreateKeyRequest.scopes:type_name -> fairlead.v1.Scope
+	59, // 62: fairlead.v1.CreateKeyRequest.lifetime:type_name -> google.protobuf.Duration
+	42, // 63: fairlead.v1.CreateKeyResponse.key:type_name -> fairlead.v1.Key
+	42, // 64: fairlead.v1.ListKeysResponse.keys:type_name -> fairlead.v1.Key
+	42, // 65: fairlead.v1.RevokeKeyResponse.key:type_name -> fairlead.v1.Key
+	7,  // 66: fairlead.v1.TenantService.CreateTenant:input_type -> fairlead.v1.CreateTenantRequest
+	9,  // 67: fairlead.v1.TenantService.GetTenant:input_type -> fairlead.v1.GetTenantRequest
+	11, // 68: fairlead.v1.TenantService.ListTenants:input_type -> fairlead.v1.ListTenantsRequest
+	13, // 69: fairlead.v1.TenantService.UpdateTenant:input_type -> fairlead.v1.UpdateTenantRequest
+	21, // 70: fairlead.v1.TenantService.PauseTenant:input_type -> fairlead.v1.PauseTenantRequest
+	23, // 71: fairlead.v1.TenantService.ResumeTenant:input_type -> fairlead.v1.ResumeTenantRequest
+	15, // 72: fairlead.v1.TenantService.PauseOperation:input_type -> fairlead.v1.PauseOperationRequest
+	17, // 73: fairlead.v1.TenantService.ResumeOperation:input_type -> fairlead.v1.ResumeOperationRequest
+	19, // 74: fairlead.v1.TenantService.ListOperationPauses:input_type -> fairlead.v1.ListOperationPausesRequest
+	25, // 75: fairlead.v1.TenantService.ResetQuota:input_type -> fairlead.v1.ResetQuotaRequest
+	27, // 76: fairlead.v1.TenantService.ExplainTenant:input_type -> fairlead.v1.ExplainTenantRequest
+	31, // 77: fairlead.v1.OrganizationService.CreateOrganization:input_type -> fairlead.v1.CreateOrganizationRequest
+	33, // 78: fairlead.v1.OrganizationService.GetOrganization:input_type -> fairlead.v1.GetOrganizationRequest
+	36, // 79: fairlead.v1.OrganizationService.ListOrganizations:input_type -> fairlead.v1.ListOrganizationsRequest
+	38, // 80: fairlead.v1.OrganizationService.UpdateOrganization:input_type -> fairlead.v1.UpdateOrganizationRequest
+	40, // 81: fairlead.v1.OrganizationService.DeleteOrganization:input_type -> fairlead.v1.DeleteOrganizationRequest
+	43, // 82: fairlead.v1.KeyService.CreateKey:input_type -> fairlead.v1.CreateKeyRequest
+	45, // 83: fairlead.v1.KeyService.ListKeys:input_type -> fairlead.v1.ListKeysRequest
+	47, // 84: fairlead.v1.KeyService.RevokeKey:input_type -> fairlead.v1.RevokeKeyRequest
+	8,  // 85: fairlead.v1.TenantService.CreateTenant:output_type -> fairlead.v1.CreateTenantResponse
+	10, // 86: fairlead.v1.TenantService.GetTenant:output_type -> fairlead.v1.GetTenantResponse
+	12, // 87: fairlead.v1.TenantService.ListTenants:output_type -> fairlead.v1.ListTenantsResponse
+	14, // 88: fairlead.v1.TenantService.UpdateTenant:output_type -> fairlead.v1.UpdateTenantResponse
+	22, // 89: fairlead.v1.TenantService.PauseTenant:output_type -> fairlead.v1.PauseTenantResponse
+	24, // 90: fairlead.v1.TenantService.ResumeTenant:output_type -> fairlead.v1.ResumeTenantResponse
+	16, // 91: fairlead.v1.TenantService.PauseOperation:output_type -> fairlead.v1.PauseOperationResponse
+	18, // 92: fairlead.v1.TenantService.ResumeOperation:output_type -> fairlead.v1.ResumeOperationResponse
+	20, // 93: fairlead.v1.TenantService.ListOperationPauses:output_type -> fairlead.v1.ListOperationPausesResponse
+	26, // 94: fairlead.v1.TenantService.ResetQuota:output_type -> fairlead.v1.ResetQuotaResponse
+	28, // 95: fairlead.v1.TenantService.ExplainTenant:output_type -> fairlead.v1.ExplainTenantResponse
+	32, // 96: fairlead.v1.OrganizationService.CreateOrganization:output_type -> fairlead.v1.CreateOrganizationResponse
+	34, // 97: fairlead.v1.OrganizationService.GetOrganization:output_type -> fairlead.v1.GetOrganizationResponse
+	37, // 98: fairlead.v1.OrganizationService.ListOrganizations:output_type -> fairlead.v1.ListOrganizationsResponse
+	39, // 99: fairlead.v1.OrganizationService.UpdateOrganization:output_type -> fairlead.v1.UpdateOrganizationResponse
+	41, // 100: fairlead.v1.OrganizationService.DeleteOrganization:output_type -> fairlead.v1.DeleteOrganizationResponse
+	44, // 101: fairlead.v1.KeyService.CreateKey:output_type -> fairlead.v1.CreateKeyResponse
+	46, // 102: fairlead.v1.KeyService.ListKeys:output_type -> fairlead.v1.ListKeysResponse
+	48, // 103: fairlead.v1.KeyService.RevokeKey:output_type -> fairlead.v1.RevokeKeyResponse
+	85, // [85:104] is the sub-list for method output_type
+	66, // [66:85] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_admin_proto_init() }
@@ -4077,16 +4410,16 @@ func file_fairlead_v1_admin_proto_init() {
 	file_fairlead_v1_job_proto_init()
 	file_fairlead_v1_admin_proto_msgTypes[6].OneofWrappers = []any{}
 	file_fairlead_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
-	file_fairlead_v1_admin_proto_msgTypes[18].OneofWrappers = []any{}
 	file_fairlead_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
-	file_fairlead_v1_admin_proto_msgTypes[31].OneofWrappers = []any{}
+	file_fairlead_v1_admin_proto_msgTypes[30].OneofWrappers = []any{}
+	file_fairlead_v1_admin_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_admin_proto_rawDesc), len(file_fairlead_v1_admin_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   50,
+			NumMessages:   56,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -38,6 +38,9 @@ const (
 	BulkAction_BULK_ACTION_DELETE BulkAction = 3
 	// Set the priority of jobs that are delayed or ready.
 	BulkAction_BULK_ACTION_PRIORITIZE BulkAction = 4
+	// End the delay or backoff of delayed jobs, as JobService.RunJobNow does. It needs feature level
+	// 6.
+	BulkAction_BULK_ACTION_RUN_NOW BulkAction = 5
 )
 
 // Enum value maps for BulkAction.
@@ -48,6 +51,7 @@ var (
 		2: "BULK_ACTION_RETRY",
 		3: "BULK_ACTION_DELETE",
 		4: "BULK_ACTION_PRIORITIZE",
+		5: "BULK_ACTION_RUN_NOW",
 	}
 	BulkAction_value = map[string]int32{
 		"BULK_ACTION_UNSPECIFIED": 0,
@@ -55,6 +59,7 @@ var (
 		"BULK_ACTION_RETRY":       2,
 		"BULK_ACTION_DELETE":      3,
 		"BULK_ACTION_PRIORITIZE":  4,
+		"BULK_ACTION_RUN_NOW":     5,
 	}
 )
 
@@ -260,7 +265,9 @@ type Bulk struct {
 	StoppedBy string `protobuf:"bytes,13,opt,name=stopped_by,json=stoppedBy,proto3" json:"stopped_by,omitempty"`
 	// The job batch, if CancelBatch or DeleteBatch started the operation. Only that batch's jobs are
 	// affected.
-	BatchId       string `protobuf:"bytes,130,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	BatchId string `protobuf:"bytes,130,opt,name=batch_id,json=batchId,proto3" json:"batch_id,omitempty"`
+	// An operator started it for all tenants, with CrossTenantService.StartClusterBulk.
+	AllTenants    bool `protobuf:"varint,150,opt,name=all_tenants,json=allTenants,proto3" json:"all_tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -391,6 +398,13 @@ func (x *Bulk) GetBatchId() string {
 		return x.BatchId
 	}
 	return ""
+}
+
+func (x *Bulk) GetAllTenants() bool {
+	if x != nil {
+		return x.AllTenants
+	}
+	return false
 }
 
 // BulkRecord is the stored form of a bulk operation. No call takes or returns it.
@@ -961,7 +975,11 @@ type FailureGroup struct {
 	FirstTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=first_time,json=firstTime,proto3" json:"first_time,omitempty"`
 	LastTime  *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	// The job of last_time.
-	ExampleJobId  string `protobuf:"bytes,7,opt,name=example_job_id,json=exampleJobId,proto3" json:"example_job_id,omitempty"`
+	ExampleJobId string `protobuf:"bytes,7,opt,name=example_job_id,json=exampleJobId,proto3" json:"example_job_id,omitempty"`
+	// The number of tenants with such jobs, and the example's tenant. Only a cross-tenant search sets
+	// them.
+	Tenants       int64  `protobuf:"varint,150,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	ExampleTenant string `protobuf:"bytes,151,opt,name=example_tenant,json=exampleTenant,proto3" json:"example_tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1045,6 +1063,20 @@ func (x *FailureGroup) GetExampleJobId() string {
 	return ""
 }
 
+func (x *FailureGroup) GetTenants() int64 {
+	if x != nil {
+		return x.Tenants
+	}
+	return 0
+}
+
+func (x *FailureGroup) GetExampleTenant() string {
+	if x != nil {
+		return x.ExampleTenant
+	}
+	return ""
+}
+
 var File_fairlead_v1_bulk_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_bulk_proto_rawDesc = "" +
@@ -1056,7 +1088,7 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\bpriority\x18\x03 \x01(\x05R\bpriority\x12\x12\n" +
 	"\x04rate\x18\x04 \x01(\x03R\x04rate\x12\x10\n" +
 	"\x03now\x18\x05 \x01(\bR\x03now\x12#\n" +
-	"\rdrop_deadline\x18\x06 \x01(\bR\fdropDeadline\"\xed\x03\n" +
+	"\rdrop_deadline\x18\x06 \x01(\bR\fdropDeadline\"\x8f\x04\n" +
 	"\x04Bulk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x04spec\x18\x02 \x01(\v2\x15.fairlead.v1.BulkSpecR\x04spec\x12,\n" +
@@ -1075,7 +1107,9 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"started_by\x18\f \x01(\tR\tstartedBy\x12\x1d\n" +
 	"\n" +
 	"stopped_by\x18\r \x01(\tR\tstoppedBy\x12\x1a\n" +
-	"\bbatch_id\x18\x82\x01 \x01(\tR\abatchId\"\xb9\x01\n" +
+	"\bbatch_id\x18\x82\x01 \x01(\tR\abatchId\x12 \n" +
+	"\vall_tenants\x18\x96\x01 \x01(\bR\n" +
+	"allTenants\"\xb9\x01\n" +
 	"\n" +
 	"BulkRecord\x12%\n" +
 	"\x04bulk\x18\x01 \x01(\v2\x11.fairlead.v1.BulkR\x04bulk\x12(\n" +
@@ -1106,7 +1140,7 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"r\n" +
 	"\x15GroupFailuresResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.fairlead.v1.FailureGroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x84\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc7\x02\n" +
 	"\fFailureGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x18\n" +
@@ -1115,14 +1149,17 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\n" +
 	"first_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\x127\n" +
 	"\tlast_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12$\n" +
-	"\x0eexample_job_id\x18\a \x01(\tR\fexampleJobId*\x8c\x01\n" +
+	"\x0eexample_job_id\x18\a \x01(\tR\fexampleJobId\x12\x19\n" +
+	"\atenants\x18\x96\x01 \x01(\x03R\atenants\x12&\n" +
+	"\x0eexample_tenant\x18\x97\x01 \x01(\tR\rexampleTenant*\xa5\x01\n" +
 	"\n" +
 	"BulkAction\x12\x1b\n" +
 	"\x17BULK_ACTION_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12BULK_ACTION_CANCEL\x10\x01\x12\x15\n" +
 	"\x11BULK_ACTION_RETRY\x10\x02\x12\x16\n" +
 	"\x12BULK_ACTION_DELETE\x10\x03\x12\x1a\n" +
-	"\x16BULK_ACTION_PRIORITIZE\x10\x04*\x85\x01\n" +
+	"\x16BULK_ACTION_PRIORITIZE\x10\x04\x12\x17\n" +
+	"\x13BULK_ACTION_RUN_NOW\x10\x05*\x85\x01\n" +
 	"\tBulkState\x12\x1a\n" +
 	"\x16BULK_STATE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13BULK_STATE_COUNTING\x10\x01\x12\x16\n" +

@@ -2481,6 +2481,9 @@ type ListJobsRequest struct {
 	Labels          map[string]string      `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	OlderThan       *durationpb.Duration   `protobuf:"bytes,7,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
 	NewerThan       *durationpb.Duration   `protobuf:"bytes,8,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	JobIds          []string               `protobuf:"bytes,150,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	IdPart          string                 `protobuf:"bytes,151,opt,name=id_part,json=idPart,proto3" json:"id_part,omitempty"`
+	IdempotencyKey  string                 `protobuf:"bytes,152,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	ErrorContains   string                 `protobuf:"bytes,70,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
 	ErrorGroup      string                 `protobuf:"bytes,71,opt,name=error_group,json=errorGroup,proto3" json:"error_group,omitempty"`
 	SubmittedAfter  *timestamppb.Timestamp `protobuf:"bytes,72,opt,name=submitted_after,json=submittedAfter,proto3" json:"submitted_after,omitempty"`
@@ -2577,6 +2580,27 @@ func (x *ListJobsRequest) GetNewerThan() *durationpb.Duration {
 		return x.NewerThan
 	}
 	return nil
+}
+
+func (x *ListJobsRequest) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetIdPart() string {
+	if x != nil {
+		return x.IdPart
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
 }
 
 func (x *ListJobsRequest) GetErrorContains() string {
@@ -2899,6 +2923,106 @@ func (x *RetryJobResponse) GetJob() *Job {
 	return nil
 }
 
+// RunJobNowRequest is the request for JobService.RunJobNow.
+type RunJobNowRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunJobNowRequest) Reset() {
+	*x = RunJobNowRequest{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunJobNowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunJobNowRequest) ProtoMessage() {}
+
+func (x *RunJobNowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunJobNowRequest.ProtoReflect.Descriptor instead.
+func (*RunJobNowRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RunJobNowRequest) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+// RunJobNowResponse is the response of JobService.RunJobNow.
+type RunJobNowResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It is still delayed if it waits for other jobs.
+	Job *Job `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// False if the job had no delay or backoff left.
+	Changed       bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunJobNowResponse) Reset() {
+	*x = RunJobNowResponse{}
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunJobNowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunJobNowResponse) ProtoMessage() {}
+
+func (x *RunJobNowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunJobNowResponse.ProtoReflect.Descriptor instead.
+func (*RunJobNowResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *RunJobNowResponse) GetJob() *Job {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+func (x *RunJobNowResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
 // JobFilter selects the tenant's jobs that match every field that is set.
 type JobFilter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2912,6 +3036,14 @@ type JobFilter struct {
 	// The minimum and maximum time since submission, by the server's clock.
 	OlderThan *durationpb.Duration `protobuf:"bytes,5,opt,name=older_than,json=olderThan,proto3" json:"older_than,omitempty"`
 	NewerThan *durationpb.Duration `protobuf:"bytes,6,opt,name=newer_than,json=newerThan,proto3" json:"newer_than,omitempty"`
+	// Only these jobs; at most 100. A bulk operation needs feature level 6 for this field and the
+	// next two.
+	JobIds []string `protobuf:"bytes,150,rep,name=job_ids,json=jobIds,proto3" json:"job_ids,omitempty"`
+	// A job id, or its first or last 4 or more digits, such as job_0190a1b2, 0190a1b2 or …9f3c2a.
+	// After "job_" only the start of an id matches, and after "…" or "..." only the end.
+	IdPart string `protobuf:"bytes,151,opt,name=id_part,json=idPart,proto3" json:"id_part,omitempty"`
+	// The exact idempotency key.
+	IdempotencyKey string `protobuf:"bytes,152,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// The last error contains this text, ignoring case; at most 256 bytes.
 	ErrorContains string `protobuf:"bytes,70,opt,name=error_contains,json=errorContains,proto3" json:"error_contains,omitempty"`
 	// The id of a FailureGroup.
@@ -2928,7 +3060,7 @@ type JobFilter struct {
 
 func (x *JobFilter) Reset() {
 	*x = JobFilter{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2940,7 +3072,7 @@ func (x *JobFilter) String() string {
 func (*JobFilter) ProtoMessage() {}
 
 func (x *JobFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[25]
+	mi := &file_fairlead_v1_job_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2953,7 +3085,7 @@ func (x *JobFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFilter.ProtoReflect.Descriptor instead.
 func (*JobFilter) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{25}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *JobFilter) GetStates() []JobState {
@@ -2996,6 +3128,27 @@ func (x *JobFilter) GetNewerThan() *durationpb.Duration {
 		return x.NewerThan
 	}
 	return nil
+}
+
+func (x *JobFilter) GetJobIds() []string {
+	if x != nil {
+		return x.JobIds
+	}
+	return nil
+}
+
+func (x *JobFilter) GetIdPart() string {
+	if x != nil {
+		return x.IdPart
+	}
+	return ""
+}
+
+func (x *JobFilter) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
 }
 
 func (x *JobFilter) GetErrorContains() string {
@@ -3052,7 +3205,7 @@ type CountJobsRequest struct {
 
 func (x *CountJobsRequest) Reset() {
 	*x = CountJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3064,7 +3217,7 @@ func (x *CountJobsRequest) String() string {
 func (*CountJobsRequest) ProtoMessage() {}
 
 func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[26]
+	mi := &file_fairlead_v1_job_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3077,7 +3230,7 @@ func (x *CountJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsRequest.ProtoReflect.Descriptor instead.
 func (*CountJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{26}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CountJobsRequest) GetFilter() *JobFilter {
@@ -3107,7 +3260,7 @@ type CountJobsResponse struct {
 
 func (x *CountJobsResponse) Reset() {
 	*x = CountJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3272,7 @@ func (x *CountJobsResponse) String() string {
 func (*CountJobsResponse) ProtoMessage() {}
 
 func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[27]
+	mi := &file_fairlead_v1_job_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3285,7 @@ func (x *CountJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountJobsResponse.ProtoReflect.Descriptor instead.
 func (*CountJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{27}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CountJobsResponse) GetJobs() int64 {
@@ -3160,7 +3313,7 @@ type CancelJobsRequest struct {
 
 func (x *CancelJobsRequest) Reset() {
 	*x = CancelJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3172,7 +3325,7 @@ func (x *CancelJobsRequest) String() string {
 func (*CancelJobsRequest) ProtoMessage() {}
 
 func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[28]
+	mi := &file_fairlead_v1_job_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3185,7 +3338,7 @@ func (x *CancelJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{28}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelJobsRequest) GetFilter() *JobFilter {
@@ -3216,7 +3369,7 @@ type CancelJobsResponse struct {
 
 func (x *CancelJobsResponse) Reset() {
 	*x = CancelJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3381,7 @@ func (x *CancelJobsResponse) String() string {
 func (*CancelJobsResponse) ProtoMessage() {}
 
 func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[29]
+	mi := &file_fairlead_v1_job_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3394,7 @@ func (x *CancelJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobsResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{29}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CancelJobsResponse) GetCancelled() int64 {
@@ -3280,7 +3433,7 @@ type RetryJobsRequest struct {
 
 func (x *RetryJobsRequest) Reset() {
 	*x = RetryJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3445,7 @@ func (x *RetryJobsRequest) String() string {
 func (*RetryJobsRequest) ProtoMessage() {}
 
 func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[30]
+	mi := &file_fairlead_v1_job_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3458,7 @@ func (x *RetryJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{30}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RetryJobsRequest) GetFilter() *JobFilter {
@@ -3353,7 +3506,7 @@ type RetryJobsResponse struct {
 
 func (x *RetryJobsResponse) Reset() {
 	*x = RetryJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3518,7 @@ func (x *RetryJobsResponse) String() string {
 func (*RetryJobsResponse) ProtoMessage() {}
 
 func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[31]
+	mi := &file_fairlead_v1_job_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3378,7 +3531,7 @@ func (x *RetryJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobsResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{31}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RetryJobsResponse) GetRetried() int64 {
@@ -3430,7 +3583,7 @@ type WaitJobRequest struct {
 
 func (x *WaitJobRequest) Reset() {
 	*x = WaitJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3442,7 +3595,7 @@ func (x *WaitJobRequest) String() string {
 func (*WaitJobRequest) ProtoMessage() {}
 
 func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[32]
+	mi := &file_fairlead_v1_job_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +3608,7 @@ func (x *WaitJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{32}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitJobRequest) GetJobId() string {
@@ -3491,7 +3644,7 @@ type WaitJobResponse struct {
 
 func (x *WaitJobResponse) Reset() {
 	*x = WaitJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3656,7 @@ func (x *WaitJobResponse) String() string {
 func (*WaitJobResponse) ProtoMessage() {}
 
 func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[33]
+	mi := &file_fairlead_v1_job_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3669,7 @@ func (x *WaitJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{33}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WaitJobResponse) GetJob() *Job {
@@ -3546,7 +3699,7 @@ type WaitJobsRequest struct {
 
 func (x *WaitJobsRequest) Reset() {
 	*x = WaitJobsRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3558,7 +3711,7 @@ func (x *WaitJobsRequest) String() string {
 func (*WaitJobsRequest) ProtoMessage() {}
 
 func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[34]
+	mi := &file_fairlead_v1_job_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3571,7 +3724,7 @@ func (x *WaitJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsRequest.ProtoReflect.Descriptor instead.
 func (*WaitJobsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{34}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WaitJobsRequest) GetJobIds() []string {
@@ -3601,7 +3754,7 @@ type WaitJobsResponse struct {
 
 func (x *WaitJobsResponse) Reset() {
 	*x = WaitJobsResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3613,7 +3766,7 @@ func (x *WaitJobsResponse) String() string {
 func (*WaitJobsResponse) ProtoMessage() {}
 
 func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[35]
+	mi := &file_fairlead_v1_job_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3626,7 +3779,7 @@ func (x *WaitJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitJobsResponse.ProtoReflect.Descriptor instead.
 func (*WaitJobsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{35}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WaitJobsResponse) GetJobs() []*Job {
@@ -3653,7 +3806,7 @@ type ExplainJobRequest struct {
 
 func (x *ExplainJobRequest) Reset() {
 	*x = ExplainJobRequest{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[36]
+	mi := &file_fairlead_v1_job_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3818,7 @@ func (x *ExplainJobRequest) String() string {
 func (*ExplainJobRequest) ProtoMessage() {}
 
 func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[36]
+	mi := &file_fairlead_v1_job_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3831,7 @@ func (x *ExplainJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobRequest.ProtoReflect.Descriptor instead.
 func (*ExplainJobRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{36}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExplainJobRequest) GetJobId() string {
@@ -3742,7 +3895,7 @@ type ExplainJobResponse struct {
 
 func (x *ExplainJobResponse) Reset() {
 	*x = ExplainJobResponse{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[37]
+	mi := &file_fairlead_v1_job_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3754,7 +3907,7 @@ func (x *ExplainJobResponse) String() string {
 func (*ExplainJobResponse) ProtoMessage() {}
 
 func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[37]
+	mi := &file_fairlead_v1_job_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3767,7 +3920,7 @@ func (x *ExplainJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainJobResponse.ProtoReflect.Descriptor instead.
 func (*ExplainJobResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{37}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExplainJobResponse) GetJobId() string {
@@ -3957,7 +4110,7 @@ type BudgetHolder struct {
 
 func (x *BudgetHolder) Reset() {
 	*x = BudgetHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[38]
+	mi := &file_fairlead_v1_job_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4122,7 @@ func (x *BudgetHolder) String() string {
 func (*BudgetHolder) ProtoMessage() {}
 
 func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[38]
+	mi := &file_fairlead_v1_job_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4135,7 @@ func (x *BudgetHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetHolder.ProtoReflect.Descriptor instead.
 func (*BudgetHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{38}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BudgetHolder) GetTenant() string {
@@ -4034,7 +4187,7 @@ type SlotHolder struct {
 
 func (x *SlotHolder) Reset() {
 	*x = SlotHolder{}
-	mi := &file_fairlead_v1_job_proto_msgTypes[39]
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +4199,7 @@ func (x *SlotHolder) String() string {
 func (*SlotHolder) ProtoMessage() {}
 
 func (x *SlotHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_job_proto_msgTypes[39]
+	mi := &file_fairlead_v1_job_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +4212,7 @@ func (x *SlotHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotHolder.ProtoReflect.Descriptor instead.
 func (*SlotHolder) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{39}
+	return file_fairlead_v1_job_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SlotHolder) GetTenant() string {
@@ -4290,7 +4443,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12!\n" +
 	"\finclude_logs\x18d \x01(\bR\vincludeLogs\"4\n" +
 	"\x0eGetJobResponse\x12\"\n" +
-	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\x9b\x06\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\xf9\x06\n" +
 	"\x0fListJobsRequest\x12-\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x15.fairlead.v1.JobStateR\x06states\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4302,7 +4455,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"older_than\x18\a \x01(\v2\x19.google.protobuf.DurationR\tolderThan\x128\n" +
 	"\n" +
-	"newer_than\x18\b \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x12%\n" +
+	"newer_than\x18\b \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x12\x18\n" +
+	"\ajob_ids\x18\x96\x01 \x03(\tR\x06jobIds\x12\x18\n" +
+	"\aid_part\x18\x97\x01 \x01(\tR\x06idPart\x12(\n" +
+	"\x0fidempotency_key\x18\x98\x01 \x01(\tR\x0eidempotencyKey\x12%\n" +
 	"\x0eerror_contains\x18F \x01(\tR\rerrorContains\x12\x1f\n" +
 	"\verror_group\x18G \x01(\tR\n" +
 	"errorGroup\x12C\n" +
@@ -4329,7 +4485,12 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x03now\x18\x02 \x01(\bR\x03now\x12#\n" +
 	"\rdrop_deadline\x18\x03 \x01(\bR\fdropDeadline\"6\n" +
 	"\x10RetryJobResponse\x12\"\n" +
-	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\"\xbd\x05\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\")\n" +
+	"\x10RunJobNowRequest\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"Q\n" +
+	"\x11RunJobNowResponse\x12\"\n" +
+	"\x03job\x18\x01 \x01(\v2\x10.fairlead.v1.JobR\x03job\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\"\x9b\x06\n" +
 	"\tJobFilter\x12-\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x15.fairlead.v1.JobStateR\x06states\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12(\n" +
@@ -4338,7 +4499,10 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\n" +
 	"older_than\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\tolderThan\x128\n" +
 	"\n" +
-	"newer_than\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x12%\n" +
+	"newer_than\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\tnewerThan\x12\x18\n" +
+	"\ajob_ids\x18\x96\x01 \x03(\tR\x06jobIds\x12\x18\n" +
+	"\aid_part\x18\x97\x01 \x01(\tR\x06idPart\x12(\n" +
+	"\x0fidempotency_key\x18\x98\x01 \x01(\tR\x0eidempotencyKey\x12%\n" +
 	"\x0eerror_contains\x18F \x01(\tR\rerrorContains\x12\x1f\n" +
 	"\verror_group\x18G \x01(\tR\n" +
 	"errorGroup\x12C\n" +
@@ -4504,7 +4668,7 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x14WAIT_REASON_RECEIVER\x103\x12\x16\n" +
 	"\x12WAIT_REASON_BUDGET\x10<\x12\x19\n" +
 	"\x15WAIT_REASON_THROTTLED\x10=\x12\x18\n" +
-	"\x14WAIT_REASON_SEQUENCE\x10n2\xab\a\n" +
+	"\x14WAIT_REASON_SEQUENCE\x10n2\xf9\a\n" +
 	"\n" +
 	"JobService\x12C\n" +
 	"\x06Submit\x12\x1a.fairlead.v1.SubmitRequest\x1a\x1b.fairlead.v1.SubmitResponse\"\x00\x12R\n" +
@@ -4512,7 +4676,8 @@ const file_fairlead_v1_job_proto_rawDesc = "" +
 	"\x06GetJob\x12\x1a.fairlead.v1.GetJobRequest\x1a\x1b.fairlead.v1.GetJobResponse\"\x03\x90\x02\x01\x12L\n" +
 	"\bListJobs\x12\x1c.fairlead.v1.ListJobsRequest\x1a\x1d.fairlead.v1.ListJobsResponse\"\x03\x90\x02\x01\x12L\n" +
 	"\tCancelJob\x12\x1d.fairlead.v1.CancelJobRequest\x1a\x1e.fairlead.v1.CancelJobResponse\"\x00\x12I\n" +
-	"\bRetryJob\x12\x1c.fairlead.v1.RetryJobRequest\x1a\x1d.fairlead.v1.RetryJobResponse\"\x00\x12O\n" +
+	"\bRetryJob\x12\x1c.fairlead.v1.RetryJobRequest\x1a\x1d.fairlead.v1.RetryJobResponse\"\x00\x12L\n" +
+	"\tRunJobNow\x12\x1d.fairlead.v1.RunJobNowRequest\x1a\x1e.fairlead.v1.RunJobNowResponse\"\x00\x12O\n" +
 	"\tCountJobs\x12\x1d.fairlead.v1.CountJobsRequest\x1a\x1e.fairlead.v1.CountJobsResponse\"\x03\x90\x02\x01\x12O\n" +
 	"\n" +
 	"CancelJobs\x12\x1e.fairlead.v1.CancelJobsRequest\x1a\x1f.fairlead.v1.CancelJobsResponse\"\x00\x12L\n" +
@@ -4535,7 +4700,7 @@ func file_fairlead_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_fairlead_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_fairlead_v1_job_proto_goTypes = []any{
 	(Class)(0),                    // 0: fairlead.v1.Class
 	(Rank)(0),                     // 1: fairlead.v1.Rank
@@ -4568,162 +4733,167 @@ var file_fairlead_v1_job_proto_goTypes = []any{
 	(*CancelJobResponse)(nil),     // 28: fairlead.v1.CancelJobResponse
 	(*RetryJobRequest)(nil),       // 29: fairlead.v1.RetryJobRequest
 	(*RetryJobResponse)(nil),      // 30: fairlead.v1.RetryJobResponse
-	(*JobFilter)(nil),             // 31: fairlead.v1.JobFilter
-	(*CountJobsRequest)(nil),      // 32: fairlead.v1.CountJobsRequest
-	(*CountJobsResponse)(nil),     // 33: fairlead.v1.CountJobsResponse
-	(*CancelJobsRequest)(nil),     // 34: fairlead.v1.CancelJobsRequest
-	(*CancelJobsResponse)(nil),    // 35: fairlead.v1.CancelJobsResponse
-	(*RetryJobsRequest)(nil),      // 36: fairlead.v1.RetryJobsRequest
-	(*RetryJobsResponse)(nil),     // 37: fairlead.v1.RetryJobsResponse
-	(*WaitJobRequest)(nil),        // 38: fairlead.v1.WaitJobRequest
-	(*WaitJobResponse)(nil),       // 39: fairlead.v1.WaitJobResponse
-	(*WaitJobsRequest)(nil),       // 40: fairlead.v1.WaitJobsRequest
-	(*WaitJobsResponse)(nil),      // 41: fairlead.v1.WaitJobsResponse
-	(*ExplainJobRequest)(nil),     // 42: fairlead.v1.ExplainJobRequest
-	(*ExplainJobResponse)(nil),    // 43: fairlead.v1.ExplainJobResponse
-	(*BudgetHolder)(nil),          // 44: fairlead.v1.BudgetHolder
-	(*SlotHolder)(nil),            // 45: fairlead.v1.SlotHolder
-	nil,                           // 46: fairlead.v1.JobSpec.LabelsEntry
-	nil,                           // 47: fairlead.v1.JobSpec.ResourcesEntry
-	nil,                           // 48: fairlead.v1.JobSpec.BudgetsEntry
-	nil,                           // 49: fairlead.v1.Job.LabelsEntry
-	nil,                           // 50: fairlead.v1.Job.ResourcesEntry
-	nil,                           // 51: fairlead.v1.Job.UsedResourcesEntry
-	nil,                           // 52: fairlead.v1.Job.BudgetsEntry
-	nil,                           // 53: fairlead.v1.ListJobsRequest.LabelsEntry
-	nil,                           // 54: fairlead.v1.JobFilter.LabelsEntry
-	nil,                           // 55: fairlead.v1.WaitJobsResponse.RejectionsEntry
-	(*durationpb.Duration)(nil),   // 56: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 57: google.protobuf.Timestamp
+	(*RunJobNowRequest)(nil),      // 31: fairlead.v1.RunJobNowRequest
+	(*RunJobNowResponse)(nil),     // 32: fairlead.v1.RunJobNowResponse
+	(*JobFilter)(nil),             // 33: fairlead.v1.JobFilter
+	(*CountJobsRequest)(nil),      // 34: fairlead.v1.CountJobsRequest
+	(*CountJobsResponse)(nil),     // 35: fairlead.v1.CountJobsResponse
+	(*CancelJobsRequest)(nil),     // 36: fairlead.v1.CancelJobsRequest
+	(*CancelJobsResponse)(nil),    // 37: fairlead.v1.CancelJobsResponse
+	(*RetryJobsRequest)(nil),      // 38: fairlead.v1.RetryJobsRequest
+	(*RetryJobsResponse)(nil),     // 39: fairlead.v1.RetryJobsResponse
+	(*WaitJobRequest)(nil),        // 40: fairlead.v1.WaitJobRequest
+	(*WaitJobResponse)(nil),       // 41: fairlead.v1.WaitJobResponse
+	(*WaitJobsRequest)(nil),       // 42: fairlead.v1.WaitJobsRequest
+	(*WaitJobsResponse)(nil),      // 43: fairlead.v1.WaitJobsResponse
+	(*ExplainJobRequest)(nil),     // 44: fairlead.v1.ExplainJobRequest
+	(*ExplainJobResponse)(nil),    // 45: fairlead.v1.ExplainJobResponse
+	(*BudgetHolder)(nil),          // 46: fairlead.v1.BudgetHolder
+	(*SlotHolder)(nil),            // 47: fairlead.v1.SlotHolder
+	nil,                           // 48: fairlead.v1.JobSpec.LabelsEntry
+	nil,                           // 49: fairlead.v1.JobSpec.ResourcesEntry
+	nil,                           // 50: fairlead.v1.JobSpec.BudgetsEntry
+	nil,                           // 51: fairlead.v1.Job.LabelsEntry
+	nil,                           // 52: fairlead.v1.Job.ResourcesEntry
+	nil,                           // 53: fairlead.v1.Job.UsedResourcesEntry
+	nil,                           // 54: fairlead.v1.Job.BudgetsEntry
+	nil,                           // 55: fairlead.v1.ListJobsRequest.LabelsEntry
+	nil,                           // 56: fairlead.v1.JobFilter.LabelsEntry
+	nil,                           // 57: fairlead.v1.WaitJobsResponse.RejectionsEntry
+	(*durationpb.Duration)(nil),   // 58: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 59: google.protobuf.Timestamp
 }
 var file_fairlead_v1_job_proto_depIdxs = []int32{
-	56,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
-	56,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
+	58,  // 0: fairlead.v1.RetryPolicy.delay_min:type_name -> google.protobuf.Duration
+	58,  // 1: fairlead.v1.RetryPolicy.delay_max:type_name -> google.protobuf.Duration
 	0,   // 2: fairlead.v1.JobSpec.class:type_name -> fairlead.v1.Class
 	6,   // 3: fairlead.v1.JobSpec.payload:type_name -> fairlead.v1.Payload
-	57,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
-	56,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
-	57,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
-	56,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
+	59,  // 4: fairlead.v1.JobSpec.not_before:type_name -> google.protobuf.Timestamp
+	58,  // 5: fairlead.v1.JobSpec.delay:type_name -> google.protobuf.Duration
+	59,  // 6: fairlead.v1.JobSpec.deadline:type_name -> google.protobuf.Timestamp
+	58,  // 7: fairlead.v1.JobSpec.execution_timeout:type_name -> google.protobuf.Duration
 	7,   // 8: fairlead.v1.JobSpec.retry:type_name -> fairlead.v1.RetryPolicy
-	46,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
-	56,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
+	48,  // 9: fairlead.v1.JobSpec.labels:type_name -> fairlead.v1.JobSpec.LabelsEntry
+	58,  // 10: fairlead.v1.JobSpec.retention:type_name -> google.protobuf.Duration
 	11,  // 11: fairlead.v1.JobSpec.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	47,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
-	56,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
+	49,  // 12: fairlead.v1.JobSpec.resources:type_name -> fairlead.v1.JobSpec.ResourcesEntry
+	58,  // 13: fairlead.v1.JobSpec.deadline_after:type_name -> google.protobuf.Duration
 	1,   // 14: fairlead.v1.JobSpec.rank:type_name -> fairlead.v1.Rank
 	9,   // 15: fairlead.v1.JobSpec.after:type_name -> fairlead.v1.After
 	10,  // 16: fairlead.v1.JobSpec.callback:type_name -> fairlead.v1.Callback
-	48,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
+	50,  // 17: fairlead.v1.JobSpec.budgets:type_name -> fairlead.v1.JobSpec.BudgetsEntry
 	3,   // 18: fairlead.v1.JobSpec.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	56,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
+	58,  // 19: fairlead.v1.JobSpec.delay_max:type_name -> google.protobuf.Duration
 	0,   // 20: fairlead.v1.Job.class:type_name -> fairlead.v1.Class
 	2,   // 21: fairlead.v1.Job.state:type_name -> fairlead.v1.JobState
 	6,   // 22: fairlead.v1.Job.payload:type_name -> fairlead.v1.Payload
-	57,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
-	57,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
-	56,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
+	59,  // 23: fairlead.v1.Job.not_before:type_name -> google.protobuf.Timestamp
+	59,  // 24: fairlead.v1.Job.deadline:type_name -> google.protobuf.Timestamp
+	58,  // 25: fairlead.v1.Job.execution_timeout:type_name -> google.protobuf.Duration
 	7,   // 26: fairlead.v1.Job.retry:type_name -> fairlead.v1.RetryPolicy
-	49,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
-	56,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
-	57,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
-	57,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
-	57,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
+	51,  // 27: fairlead.v1.Job.labels:type_name -> fairlead.v1.Job.LabelsEntry
+	58,  // 28: fairlead.v1.Job.retention:type_name -> google.protobuf.Duration
+	59,  // 29: fairlead.v1.Job.create_time:type_name -> google.protobuf.Timestamp
+	59,  // 30: fairlead.v1.Job.lease_time:type_name -> google.protobuf.Timestamp
+	59,  // 31: fairlead.v1.Job.finish_time:type_name -> google.protobuf.Timestamp
 	6,   // 32: fairlead.v1.Job.result:type_name -> fairlead.v1.Payload
 	11,  // 33: fairlead.v1.Job.concurrency_keys:type_name -> fairlead.v1.ConcurrencyKey
-	50,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
-	51,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
+	52,  // 34: fairlead.v1.Job.resources:type_name -> fairlead.v1.Job.ResourcesEntry
+	53,  // 35: fairlead.v1.Job.used_resources:type_name -> fairlead.v1.Job.UsedResourcesEntry
 	15,  // 36: fairlead.v1.Job.wait:type_name -> fairlead.v1.JobWait
 	14,  // 37: fairlead.v1.Job.progress:type_name -> fairlead.v1.Progress
 	6,   // 38: fairlead.v1.Job.checkpoint:type_name -> fairlead.v1.Payload
 	13,  // 39: fairlead.v1.Job.attempts:type_name -> fairlead.v1.Attempt
 	9,   // 40: fairlead.v1.Job.after:type_name -> fairlead.v1.After
-	52,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
+	54,  // 41: fairlead.v1.Job.budgets:type_name -> fairlead.v1.Job.BudgetsEntry
 	3,   // 42: fairlead.v1.Job.unique_policy:type_name -> fairlead.v1.UniquePolicy
-	56,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
-	57,  // 44: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
-	56,  // 45: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
+	58,  // 43: fairlead.v1.Job.delay_max:type_name -> google.protobuf.Duration
+	59,  // 44: fairlead.v1.Attempt.start_time:type_name -> google.protobuf.Timestamp
+	58,  // 45: fairlead.v1.Attempt.duration:type_name -> google.protobuf.Duration
 	4,   // 46: fairlead.v1.Attempt.outcome:type_name -> fairlead.v1.AttemptOutcome
-	56,  // 47: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
+	58,  // 47: fairlead.v1.JobWait.total:type_name -> google.protobuf.Duration
 	16,  // 48: fairlead.v1.JobWait.parts:type_name -> fairlead.v1.JobWaitPart
 	16,  // 49: fairlead.v1.JobWait.neighbours:type_name -> fairlead.v1.JobWaitPart
-	56,  // 50: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
+	58,  // 50: fairlead.v1.JobWaitPart.time:type_name -> google.protobuf.Duration
 	8,   // 51: fairlead.v1.SubmitRequest.job:type_name -> fairlead.v1.JobSpec
 	2,   // 52: fairlead.v1.SubmitResponse.state:type_name -> fairlead.v1.JobState
 	8,   // 53: fairlead.v1.SubmitBatchRequest.jobs:type_name -> fairlead.v1.JobSpec
 	21,  // 54: fairlead.v1.SubmitBatchResponse.results:type_name -> fairlead.v1.SubmitResult
 	2,   // 55: fairlead.v1.SubmitResult.state:type_name -> fairlead.v1.JobState
 	22,  // 56: fairlead.v1.SubmitResult.rejection:type_name -> fairlead.v1.Rejection
-	56,  // 57: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
+	58,  // 57: fairlead.v1.Rejection.retry_after:type_name -> google.protobuf.Duration
 	12,  // 58: fairlead.v1.GetJobResponse.job:type_name -> fairlead.v1.Job
 	2,   // 59: fairlead.v1.ListJobsRequest.states:type_name -> fairlead.v1.JobState
 	0,   // 60: fairlead.v1.ListJobsRequest.class:type_name -> fairlead.v1.Class
-	53,  // 61: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
-	56,  // 62: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
-	56,  // 63: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
-	57,  // 64: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
-	57,  // 65: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
-	57,  // 66: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
-	57,  // 67: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
+	55,  // 61: fairlead.v1.ListJobsRequest.labels:type_name -> fairlead.v1.ListJobsRequest.LabelsEntry
+	58,  // 62: fairlead.v1.ListJobsRequest.older_than:type_name -> google.protobuf.Duration
+	58,  // 63: fairlead.v1.ListJobsRequest.newer_than:type_name -> google.protobuf.Duration
+	59,  // 64: fairlead.v1.ListJobsRequest.submitted_after:type_name -> google.protobuf.Timestamp
+	59,  // 65: fairlead.v1.ListJobsRequest.submitted_before:type_name -> google.protobuf.Timestamp
+	59,  // 66: fairlead.v1.ListJobsRequest.ended_after:type_name -> google.protobuf.Timestamp
+	59,  // 67: fairlead.v1.ListJobsRequest.ended_before:type_name -> google.protobuf.Timestamp
 	12,  // 68: fairlead.v1.ListJobsResponse.jobs:type_name -> fairlead.v1.Job
 	12,  // 69: fairlead.v1.CancelJobResponse.job:type_name -> fairlead.v1.Job
 	12,  // 70: fairlead.v1.RetryJobResponse.job:type_name -> fairlead.v1.Job
-	2,   // 71: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
-	0,   // 72: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
-	54,  // 73: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
-	56,  // 74: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
-	56,  // 75: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
-	57,  // 76: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
-	57,  // 77: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
-	57,  // 78: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
-	57,  // 79: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
-	31,  // 80: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	31,  // 81: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	31,  // 82: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
-	22,  // 83: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
-	56,  // 84: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 85: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
-	56,  // 86: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
-	12,  // 87: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
-	55,  // 88: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
-	2,   // 89: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
-	5,   // 90: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
-	57,  // 91: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
-	56,  // 92: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
-	45,  // 93: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
-	15,  // 94: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
-	44,  // 95: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
-	0,   // 96: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
-	22,  // 97: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
-	17,  // 98: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
-	19,  // 99: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
-	23,  // 100: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
-	25,  // 101: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
-	27,  // 102: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
-	29,  // 103: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
-	32,  // 104: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
-	34,  // 105: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
-	36,  // 106: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
-	38,  // 107: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
-	40,  // 108: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
-	42,  // 109: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
-	18,  // 110: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
-	20,  // 111: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
-	24,  // 112: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
-	26,  // 113: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
-	28,  // 114: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
-	30,  // 115: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
-	33,  // 116: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
-	35,  // 117: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
-	37,  // 118: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
-	39,  // 119: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
-	41,  // 120: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
-	43,  // 121: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
-	110, // [110:122] is the sub-list for method output_type
-	98,  // [98:110] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	12,  // 71: fairlead.v1.RunJobNowResponse.job:type_name -> fairlead.v1.Job
+	2,   // 72: fairlead.v1.JobFilter.states:type_name -> fairlead.v1.JobState
+	0,   // 73: fairlead.v1.JobFilter.class:type_name -> fairlead.v1.Class
+	56,  // 74: fairlead.v1.JobFilter.labels:type_name -> fairlead.v1.JobFilter.LabelsEntry
+	58,  // 75: fairlead.v1.JobFilter.older_than:type_name -> google.protobuf.Duration
+	58,  // 76: fairlead.v1.JobFilter.newer_than:type_name -> google.protobuf.Duration
+	59,  // 77: fairlead.v1.JobFilter.submitted_after:type_name -> google.protobuf.Timestamp
+	59,  // 78: fairlead.v1.JobFilter.submitted_before:type_name -> google.protobuf.Timestamp
+	59,  // 79: fairlead.v1.JobFilter.ended_after:type_name -> google.protobuf.Timestamp
+	59,  // 80: fairlead.v1.JobFilter.ended_before:type_name -> google.protobuf.Timestamp
+	33,  // 81: fairlead.v1.CountJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33,  // 82: fairlead.v1.CancelJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	33,  // 83: fairlead.v1.RetryJobsRequest.filter:type_name -> fairlead.v1.JobFilter
+	22,  // 84: fairlead.v1.RetryJobsResponse.rejection:type_name -> fairlead.v1.Rejection
+	58,  // 85: fairlead.v1.WaitJobRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 86: fairlead.v1.WaitJobResponse.job:type_name -> fairlead.v1.Job
+	58,  // 87: fairlead.v1.WaitJobsRequest.timeout:type_name -> google.protobuf.Duration
+	12,  // 88: fairlead.v1.WaitJobsResponse.jobs:type_name -> fairlead.v1.Job
+	57,  // 89: fairlead.v1.WaitJobsResponse.rejections:type_name -> fairlead.v1.WaitJobsResponse.RejectionsEntry
+	2,   // 90: fairlead.v1.ExplainJobResponse.state:type_name -> fairlead.v1.JobState
+	5,   // 91: fairlead.v1.ExplainJobResponse.reason:type_name -> fairlead.v1.WaitReason
+	59,  // 92: fairlead.v1.ExplainJobResponse.next_time:type_name -> google.protobuf.Timestamp
+	58,  // 93: fairlead.v1.ExplainJobResponse.period:type_name -> google.protobuf.Duration
+	47,  // 94: fairlead.v1.ExplainJobResponse.slot_holders:type_name -> fairlead.v1.SlotHolder
+	15,  // 95: fairlead.v1.ExplainJobResponse.wait:type_name -> fairlead.v1.JobWait
+	46,  // 96: fairlead.v1.ExplainJobResponse.budget_holders:type_name -> fairlead.v1.BudgetHolder
+	0,   // 97: fairlead.v1.SlotHolder.class:type_name -> fairlead.v1.Class
+	22,  // 98: fairlead.v1.WaitJobsResponse.RejectionsEntry.value:type_name -> fairlead.v1.Rejection
+	17,  // 99: fairlead.v1.JobService.Submit:input_type -> fairlead.v1.SubmitRequest
+	19,  // 100: fairlead.v1.JobService.SubmitBatch:input_type -> fairlead.v1.SubmitBatchRequest
+	23,  // 101: fairlead.v1.JobService.GetJob:input_type -> fairlead.v1.GetJobRequest
+	25,  // 102: fairlead.v1.JobService.ListJobs:input_type -> fairlead.v1.ListJobsRequest
+	27,  // 103: fairlead.v1.JobService.CancelJob:input_type -> fairlead.v1.CancelJobRequest
+	29,  // 104: fairlead.v1.JobService.RetryJob:input_type -> fairlead.v1.RetryJobRequest
+	31,  // 105: fairlead.v1.JobService.RunJobNow:input_type -> fairlead.v1.RunJobNowRequest
+	34,  // 106: fairlead.v1.JobService.CountJobs:input_type -> fairlead.v1.CountJobsRequest
+	36,  // 107: fairlead.v1.JobService.CancelJobs:input_type -> fairlead.v1.CancelJobsRequest
+	38,  // 108: fairlead.v1.JobService.RetryJobs:input_type -> fairlead.v1.RetryJobsRequest
+	40,  // 109: fairlead.v1.JobService.WaitJob:input_type -> fairlead.v1.WaitJobRequest
+	42,  // 110: fairlead.v1.JobService.WaitJobs:input_type -> fairlead.v1.WaitJobsRequest
+	44,  // 111: fairlead.v1.JobService.ExplainJob:input_type -> fairlead.v1.ExplainJobRequest
+	18,  // 112: fairlead.v1.JobService.Submit:output_type -> fairlead.v1.SubmitResponse
+	20,  // 113: fairlead.v1.JobService.SubmitBatch:output_type -> fairlead.v1.SubmitBatchResponse
+	24,  // 114: fairlead.v1.JobService.GetJob:output_type -> fairlead.v1.GetJobResponse
+	26,  // 115: fairlead.v1.JobService.ListJobs:output_type -> fairlead.v1.ListJobsResponse
+	28,  // 116: fairlead.v1.JobService.CancelJob:output_type -> fairlead.v1.CancelJobResponse
+	30,  // 117: fairlead.v1.JobService.RetryJob:output_type -> fairlead.v1.RetryJobResponse
+	32,  // 118: fairlead.v1.JobService.RunJobNow:output_type -> fairlead.v1.RunJobNowResponse
+	35,  // 119: fairlead.v1.JobService.CountJobs:output_type -> fairlead.v1.CountJobsResponse
+	37,  // 120: fairlead.v1.JobService.CancelJobs:output_type -> fairlead.v1.CancelJobsResponse
+	39,  // 121: fairlead.v1.JobService.RetryJobs:output_type -> fairlead.v1.RetryJobsResponse
+	41,  // 122: fairlead.v1.JobService.WaitJob:output_type -> fairlead.v1.WaitJobResponse
+	43,  // 123: fairlead.v1.JobService.WaitJobs:output_type -> fairlead.v1.WaitJobsResponse
+	45,  // 124: fairlead.v1.JobService.ExplainJob:output_type -> fairlead.v1.ExplainJobResponse
+	112, // [112:125] is the sub-list for method output_type
+	99,  // [99:112] is the sub-list for method input_type
+	99,  // [99:99] is the sub-list for extension type_name
+	99,  // [99:99] is the sub-list for extension extendee
+	0,   // [0:99] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_job_proto_init() }
@@ -4735,14 +4905,14 @@ func file_fairlead_v1_job_proto_init() {
 		(*Payload_Json)(nil),
 		(*Payload_Data)(nil),
 	}
-	file_fairlead_v1_job_proto_msgTypes[32].OneofWrappers = []any{}
+	file_fairlead_v1_job_proto_msgTypes[34].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_job_proto_rawDesc), len(file_fairlead_v1_job_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   50,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -54,6 +54,15 @@ const (
 	// TenantServiceResumeTenantProcedure is the fully-qualified name of the TenantService's
 	// ResumeTenant RPC.
 	TenantServiceResumeTenantProcedure = "/fairlead.v1.TenantService/ResumeTenant"
+	// TenantServicePauseOperationProcedure is the fully-qualified name of the TenantService's
+	// PauseOperation RPC.
+	TenantServicePauseOperationProcedure = "/fairlead.v1.TenantService/PauseOperation"
+	// TenantServiceResumeOperationProcedure is the fully-qualified name of the TenantService's
+	// ResumeOperation RPC.
+	TenantServiceResumeOperationProcedure = "/fairlead.v1.TenantService/ResumeOperation"
+	// TenantServiceListOperationPausesProcedure is the fully-qualified name of the TenantService's
+	// ListOperationPauses RPC.
+	TenantServiceListOperationPausesProcedure = "/fairlead.v1.TenantService/ListOperationPauses"
 	// TenantServiceResetQuotaProcedure is the fully-qualified name of the TenantService's ResetQuota
 	// RPC.
 	TenantServiceResetQuotaProcedure = "/fairlead.v1.TenantService/ResetQuota"
@@ -100,6 +109,14 @@ type TenantServiceClient interface {
 	PauseTenant(context.Context, *v1.PauseTenantRequest) (*v1.PauseTenantResponse, error)
 	// ResumeTenant lifts a pause. It is safe to repeat.
 	ResumeTenant(context.Context, *v1.ResumeTenantRequest) (*v1.ResumeTenantResponse, error)
+	// PauseOperation stops an operation's jobs from starting for all tenants, including those created
+	// later. Tenants' own pauses are independent of it. It is safe to repeat, and needs feature level
+	// 6.
+	PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error)
+	// ResumeOperation lifts the pause of PauseOperation. It is safe to repeat.
+	ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error)
+	// ListOperationPauses returns the operations that are paused for all tenants.
+	ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error)
 	// ResetQuota sets the usage of a tenant's quotas to zero for the current period, in every cell
 	// that holds the tenant. A cell that is unreachable applies the reset when it returns.
 	ResetQuota(context.Context, *v1.ResetQuotaRequest) (*v1.ResetQuotaResponse, error)
@@ -156,6 +173,25 @@ func NewTenantServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 			connect.WithSchema(tenantServiceMethods.ByName("ResumeTenant")),
 			connect.WithClientOptions(opts...),
 		),
+		pauseOperation: connect.NewClient[v1.PauseOperationRequest, v1.PauseOperationResponse](
+			httpClient,
+			baseURL+TenantServicePauseOperationProcedure,
+			connect.WithSchema(tenantServiceMethods.ByName("PauseOperation")),
+			connect.WithClientOptions(opts...),
+		),
+		resumeOperation: connect.NewClient[v1.ResumeOperationRequest, v1.ResumeOperationResponse](
+			httpClient,
+			baseURL+TenantServiceResumeOperationProcedure,
+			connect.WithSchema(tenantServiceMethods.ByName("ResumeOperation")),
+			connect.WithClientOptions(opts...),
+		),
+		listOperationPauses: connect.NewClient[v1.ListOperationPausesRequest, v1.ListOperationPausesResponse](
+			httpClient,
+			baseURL+TenantServiceListOperationPausesProcedure,
+			connect.WithSchema(tenantServiceMethods.ByName("ListOperationPauses")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
 		resetQuota: connect.NewClient[v1.ResetQuotaRequest, v1.ResetQuotaResponse](
 			httpClient,
 			baseURL+TenantServiceResetQuotaProcedure,
@@ -174,14 +210,17 @@ func NewTenantServiceClient(httpClient connect.HTTPClient, baseURL string, opts 
 
 // tenantServiceClient implements TenantServiceClient.
 type tenantServiceClient struct {
-	createTenant  *connect.Client[v1.CreateTenantRequest, v1.CreateTenantResponse]
-	getTenant     *connect.Client[v1.GetTenantRequest, v1.GetTenantResponse]
-	listTenants   *connect.Client[v1.ListTenantsRequest, v1.ListTenantsResponse]
-	updateTenant  *connect.Client[v1.UpdateTenantRequest, v1.UpdateTenantResponse]
-	pauseTenant   *connect.Client[v1.PauseTenantRequest, v1.PauseTenantResponse]
-	resumeTenant  *connect.Client[v1.ResumeTenantRequest, v1.ResumeTenantResponse]
-	resetQuota    *connect.Client[v1.ResetQuotaRequest, v1.ResetQuotaResponse]
-	explainTenant *connect.Client[v1.ExplainTenantRequest, v1.ExplainTenantResponse]
+	createTenant        *connect.Client[v1.CreateTenantRequest, v1.CreateTenantResponse]
+	getTenant           *connect.Client[v1.GetTenantRequest, v1.GetTenantResponse]
+	listTenants         *connect.Client[v1.ListTenantsRequest, v1.ListTenantsResponse]
+	updateTenant        *connect.Client[v1.UpdateTenantRequest, v1.UpdateTenantResponse]
+	pauseTenant         *connect.Client[v1.PauseTenantRequest, v1.PauseTenantResponse]
+	resumeTenant        *connect.Client[v1.ResumeTenantRequest, v1.ResumeTenantResponse]
+	pauseOperation      *connect.Client[v1.PauseOperationRequest, v1.PauseOperationResponse]
+	resumeOperation     *connect.Client[v1.ResumeOperationRequest, v1.ResumeOperationResponse]
+	listOperationPauses *connect.Client[v1.ListOperationPausesRequest, v1.ListOperationPausesResponse]
+	resetQuota          *connect.Client[v1.ResetQuotaRequest, v1.ResetQuotaResponse]
+	explainTenant       *connect.Client[v1.ExplainTenantRequest, v1.ExplainTenantResponse]
 }
 
 // CreateTenant calls fairlead.v1.TenantService.CreateTenant.
@@ -238,6 +277,33 @@ func (c *tenantServiceClient) ResumeTenant(ctx context.Context, req *v1.ResumeTe
 	return nil, err
 }
 
+// PauseOperation calls fairlead.v1.TenantService.PauseOperation.
+func (c *tenantServiceClient) PauseOperation(ctx context.Context, req *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error) {
+	response, err := c.pauseOperation.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ResumeOperation calls fairlead.v1.TenantService.ResumeOperation.
+func (c *tenantServiceClient) ResumeOperation(ctx context.Context, req *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error) {
+	response, err := c.resumeOperation.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListOperationPauses calls fairlead.v1.TenantService.ListOperationPauses.
+func (c *tenantServiceClient) ListOperationPauses(ctx context.Context, req *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error) {
+	response, err := c.listOperationPauses.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ResetQuota calls fairlead.v1.TenantService.ResetQuota.
 func (c *tenantServiceClient) ResetQuota(ctx context.Context, req *v1.ResetQuotaRequest) (*v1.ResetQuotaResponse, error) {
 	response, err := c.resetQuota.CallUnary(ctx, connect.NewRequest(req))
@@ -273,6 +339,14 @@ type TenantServiceHandler interface {
 	PauseTenant(context.Context, *v1.PauseTenantRequest) (*v1.PauseTenantResponse, error)
 	// ResumeTenant lifts a pause. It is safe to repeat.
 	ResumeTenant(context.Context, *v1.ResumeTenantRequest) (*v1.ResumeTenantResponse, error)
+	// PauseOperation stops an operation's jobs from starting for all tenants, including those created
+	// later. Tenants' own pauses are independent of it. It is safe to repeat, and needs feature level
+	// 6.
+	PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error)
+	// ResumeOperation lifts the pause of PauseOperation. It is safe to repeat.
+	ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error)
+	// ListOperationPauses returns the operations that are paused for all tenants.
+	ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error)
 	// ResetQuota sets the usage of a tenant's quotas to zero for the current period, in every cell
 	// that holds the tenant. A cell that is unreachable applies the reset when it returns.
 	ResetQuota(context.Context, *v1.ResetQuotaRequest) (*v1.ResetQuotaResponse, error)
@@ -325,6 +399,25 @@ func NewTenantServiceHandler(svc TenantServiceHandler, opts ...connect.HandlerOp
 		connect.WithSchema(tenantServiceMethods.ByName("ResumeTenant")),
 		connect.WithHandlerOptions(opts...),
 	)
+	tenantServicePauseOperationHandler := connect.NewUnaryHandlerSimple(
+		TenantServicePauseOperationProcedure,
+		svc.PauseOperation,
+		connect.WithSchema(tenantServiceMethods.ByName("PauseOperation")),
+		connect.WithHandlerOptions(opts...),
+	)
+	tenantServiceResumeOperationHandler := connect.NewUnaryHandlerSimple(
+		TenantServiceResumeOperationProcedure,
+		svc.ResumeOperation,
+		connect.WithSchema(tenantServiceMethods.ByName("ResumeOperation")),
+		connect.WithHandlerOptions(opts...),
+	)
+	tenantServiceListOperationPausesHandler := connect.NewUnaryHandlerSimple(
+		TenantServiceListOperationPausesProcedure,
+		svc.ListOperationPauses,
+		connect.WithSchema(tenantServiceMethods.ByName("ListOperationPauses")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
 	tenantServiceResetQuotaHandler := connect.NewUnaryHandlerSimple(
 		TenantServiceResetQuotaProcedure,
 		svc.ResetQuota,
@@ -352,6 +445,12 @@ func NewTenantServiceHandler(svc TenantServiceHandler, opts ...connect.HandlerOp
 			tenantServicePauseTenantHandler.ServeHTTP(w, r)
 		case TenantServiceResumeTenantProcedure:
 			tenantServiceResumeTenantHandler.ServeHTTP(w, r)
+		case TenantServicePauseOperationProcedure:
+			tenantServicePauseOperationHandler.ServeHTTP(w, r)
+		case TenantServiceResumeOperationProcedure:
+			tenantServiceResumeOperationHandler.ServeHTTP(w, r)
+		case TenantServiceListOperationPausesProcedure:
+			tenantServiceListOperationPausesHandler.ServeHTTP(w, r)
 		case TenantServiceResetQuotaProcedure:
 			tenantServiceResetQuotaHandler.ServeHTTP(w, r)
 		case TenantServiceExplainTenantProcedure:
@@ -387,6 +486,18 @@ func (UnimplementedTenantServiceHandler) PauseTenant(context.Context, *v1.PauseT
 
 func (UnimplementedTenantServiceHandler) ResumeTenant(context.Context, *v1.ResumeTenantRequest) (*v1.ResumeTenantResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.ResumeTenant is not implemented"))
+}
+
+func (UnimplementedTenantServiceHandler) PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.PauseOperation is not implemented"))
+}
+
+func (UnimplementedTenantServiceHandler) ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.ResumeOperation is not implemented"))
+}
+
+func (UnimplementedTenantServiceHandler) ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenantService.ListOperationPauses is not implemented"))
 }
 
 func (UnimplementedTenantServiceHandler) ResetQuota(context.Context, *v1.ResetQuotaRequest) (*v1.ResetQuotaResponse, error) {

@@ -45,6 +45,8 @@ const (
 	JobServiceCancelJobProcedure = "/fairlead.v1.JobService/CancelJob"
 	// JobServiceRetryJobProcedure is the fully-qualified name of the JobService's RetryJob RPC.
 	JobServiceRetryJobProcedure = "/fairlead.v1.JobService/RetryJob"
+	// JobServiceRunJobNowProcedure is the fully-qualified name of the JobService's RunJobNow RPC.
+	JobServiceRunJobNowProcedure = "/fairlead.v1.JobService/RunJobNow"
 	// JobServiceCountJobsProcedure is the fully-qualified name of the JobService's CountJobs RPC.
 	JobServiceCountJobsProcedure = "/fairlead.v1.JobService/CountJobs"
 	// JobServiceCancelJobsProcedure is the fully-qualified name of the JobService's CancelJobs RPC.
@@ -77,6 +79,11 @@ type JobServiceClient interface {
 	// passed, or whose dependency is no longer kept, is rejected with failed_precondition and the
 	// reason RETRY_CONDITION; the rejection's field names the option that overrides the condition.
 	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
+	// RunJobNow ends a delayed job's wait for its not-before time or its backoff. The job then waits
+	// for its turn like any ready job, and still waits for its dependencies, its sequence, its
+	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A
+	// finished job is rejected with failed_precondition. It needs feature level 6.
+	RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error)
 	// CountJobs counts the jobs that match a filter. Each call counts one page.
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
 	// CancelJobs cancels matching jobs, about 2,000 per call, until next_page_token is empty. Jobs
@@ -144,6 +151,12 @@ func NewJobServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...
 			connect.WithSchema(jobServiceMethods.ByName("RetryJob")),
 			connect.WithClientOptions(opts...),
 		),
+		runJobNow: connect.NewClient[v1.RunJobNowRequest, v1.RunJobNowResponse](
+			httpClient,
+			baseURL+JobServiceRunJobNowProcedure,
+			connect.WithSchema(jobServiceMethods.ByName("RunJobNow")),
+			connect.WithClientOptions(opts...),
+		),
 		countJobs: connect.NewClient[v1.CountJobsRequest, v1.CountJobsResponse](
 			httpClient,
 			baseURL+JobServiceCountJobsProcedure,
@@ -193,6 +206,7 @@ type jobServiceClient struct {
 	listJobs    *connect.Client[v1.ListJobsRequest, v1.ListJobsResponse]
 	cancelJob   *connect.Client[v1.CancelJobRequest, v1.CancelJobResponse]
 	retryJob    *connect.Client[v1.RetryJobRequest, v1.RetryJobResponse]
+	runJobNow   *connect.Client[v1.RunJobNowRequest, v1.RunJobNowResponse]
 	countJobs   *connect.Client[v1.CountJobsRequest, v1.CountJobsResponse]
 	cancelJobs  *connect.Client[v1.CancelJobsRequest, v1.CancelJobsResponse]
 	retryJobs   *connect.Client[v1.RetryJobsRequest, v1.RetryJobsResponse]
@@ -249,6 +263,15 @@ func (c *jobServiceClient) CancelJob(ctx context.Context, req *v1.CancelJobReque
 // RetryJob calls fairlead.v1.JobService.RetryJob.
 func (c *jobServiceClient) RetryJob(ctx context.Context, req *v1.RetryJobRequest) (*v1.RetryJobResponse, error) {
 	response, err := c.retryJob.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// RunJobNow calls fairlead.v1.JobService.RunJobNow.
+func (c *jobServiceClient) RunJobNow(ctx context.Context, req *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error) {
+	response, err := c.runJobNow.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -327,6 +350,11 @@ type JobServiceHandler interface {
 	// passed, or whose dependency is no longer kept, is rejected with failed_precondition and the
 	// reason RETRY_CONDITION; the rejection's field names the option that overrides the condition.
 	RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error)
+	// RunJobNow ends a delayed job's wait for its not-before time or its backoff. The job then waits
+	// for its turn like any ready job, and still waits for its dependencies, its sequence, its
+	// concurrency keys and pauses. A job that is ready or running is returned unchanged. A
+	// finished job is rejected with failed_precondition. It needs feature level 6.
+	RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error)
 	// CountJobs counts the jobs that match a filter. Each call counts one page.
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
 	// CancelJobs cancels matching jobs, about 2,000 per call, until next_page_token is empty. Jobs
@@ -390,6 +418,12 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 		connect.WithSchema(jobServiceMethods.ByName("RetryJob")),
 		connect.WithHandlerOptions(opts...),
 	)
+	jobServiceRunJobNowHandler := connect.NewUnaryHandlerSimple(
+		JobServiceRunJobNowProcedure,
+		svc.RunJobNow,
+		connect.WithSchema(jobServiceMethods.ByName("RunJobNow")),
+		connect.WithHandlerOptions(opts...),
+	)
 	jobServiceCountJobsHandler := connect.NewUnaryHandlerSimple(
 		JobServiceCountJobsProcedure,
 		svc.CountJobs,
@@ -442,6 +476,8 @@ func NewJobServiceHandler(svc JobServiceHandler, opts ...connect.HandlerOption) 
 			jobServiceCancelJobHandler.ServeHTTP(w, r)
 		case JobServiceRetryJobProcedure:
 			jobServiceRetryJobHandler.ServeHTTP(w, r)
+		case JobServiceRunJobNowProcedure:
+			jobServiceRunJobNowHandler.ServeHTTP(w, r)
 		case JobServiceCountJobsProcedure:
 			jobServiceCountJobsHandler.ServeHTTP(w, r)
 		case JobServiceCancelJobsProcedure:
@@ -485,6 +521,10 @@ func (UnimplementedJobServiceHandler) CancelJob(context.Context, *v1.CancelJobRe
 
 func (UnimplementedJobServiceHandler) RetryJob(context.Context, *v1.RetryJobRequest) (*v1.RetryJobResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.JobService.RetryJob is not implemented"))
+}
+
+func (UnimplementedJobServiceHandler) RunJobNow(context.Context, *v1.RunJobNowRequest) (*v1.RunJobNowResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.JobService.RunJobNow is not implemented"))
 }
 
 func (UnimplementedJobServiceHandler) CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error) {

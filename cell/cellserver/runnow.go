@@ -1,0 +1,44 @@
+package cellserver
+
+import (
+	"context"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// RunJobNow ends a job's delay or backoff.
+func (h Jobs) RunJobNow(ctx context.Context, req *pb.RunJobNowRequest) (*pb.RunJobNowResponse, error) {
+	resp, err := h.runNow(ctx, req.GetJobId())
+	if err != nil {
+		return nil, h.server.Fail(ctx, err)
+	}
+	return resp, nil
+}
+
+func (h Jobs) runNow(ctx context.Context, id string) (*pb.RunJobNowResponse, error) {
+	n, err := h.parseRef(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	x := &leader.Bulk{Tenant: n.tenant, Action: leader.ActionRunNow, Jobs: []cell.JobID{n.id}, Epochs: n.known}
+	x.States, _ = statesFor(leader.ActionRunNow)
+	if err := h.server.replica.Do(ctx, &leader.Call{Bulk: x}); err != nil {
+		return nil, err
+	}
+	result := x.Results[0]
+	if result.Err != nil {
+		return nil, h.server.withRedirect(result.Err, n.tenant)
+	}
+	// The read confirms leadership, and reports a job that is missing or in another cell.
+	job, err := h.read(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if state := engine.JobState(job.GetState()); result.Duplicate && state.Ended() {
+		return nil, &engine.StateError{JobID: n.id, State: state, Asked: "run now: retry it instead"}
+	}
+	return &pb.RunJobNowResponse{Job: job, Changed: !result.Duplicate}, nil
+}

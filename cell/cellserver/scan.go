@@ -1,0 +1,182 @@
+package cellserver
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/replica"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+const (
+	// scanPieceTime limits one call of a scan over all tenants, so that a gateway can tell a cell
+	// with many jobs from a cell that has stopped.
+	scanPieceTime = 200 * time.Millisecond
+	// scanStepsPerHold limits the lanes and jobs that a scan visits per hold of the cell's lock.
+	scanStepsPerHold = 1024
+	// switchMemory is how long a lane's switch is reported. It is longer than any search.
+	switchMemory = time.Minute
+)
+
+var errScanLost = errors.New("the cell's leader has changed since the scan began: start it again")
+
+// scanState is what the scans of a cell share.
+type scanState struct {
+	// turn has capacity 1. Scans take turns by piece, so that many operators slow the tenants no
+	// more than one does.
+	turn chan struct{}
+
+	// The cell's lock guards these fields.
+	order    uint64 // identifies the order of the lanes, which differs between replicas
+	switched map[cell.TenantID]time.Time
+}
+
+func newScanState() scanState {
+	return scanState{turn: make(chan struct{}, 1), order: rand.Uint64(), switched: map[cell.TenantID]time.Time{}}
+}
+
+func (s *scanState) hooks() replica.Hooks {
+	return replica.Hooks{
+		Applied: s.applied,
+		Restoring: func(*engine.State) func() {
+			return func() { s.order = rand.Uint64() }
+		},
+	}
+}
+
+// applied records the lanes that a migration opens or closes.
+func (s *scanState) applied(v replica.View, a *replica.Applied) {
+	for _, id := range a.Lanes {
+		switch l := v.State.Lane(id); {
+		case l.Erased():
+			delete(s.switched, id.Tenant)
+		case l.Epoch != 0 && l.Mode != cell.ModeStaged:
+			s.forgetSwitches()
+			s.switched[id.Tenant] = time.Now()
+		}
+	}
+}
+
+func (s *scanState) forgetSwitches() {
+	old := time.Now().Add(-switchMemory)
+	maps.DeleteFunc(s.switched, func(_ cell.TenantID, at time.Time) bool { return at.Before(old) })
+}
+
+// scan visits a piece of the cell's open lanes. A lane is open in only one cell, so the scans of
+// all cells together see each job once, unless its lane switches meanwhile.
+type scan struct {
+	server *Server
+	order  uint64 // see scanState; 0 at the start
+	lane   uint64 // the index of the lane to visit next
+	seq    uint64 // the last visited job of that lane, or 0 for none
+
+	spent  int  // steps during this hold of the lock
+	full   bool // the piece must end
+	done   bool // all lanes have been visited
+	fenced map[cell.TenantID]bool
+}
+
+func (s *Server) newScan(resume []byte) (*scan, error) {
+	w := &scan{server: s, fenced: map[cell.TenantID]bool{}}
+	switch be := binary.BigEndian; len(resume) {
+	case 0:
+	case 24:
+		w.order, w.lane, w.seq = be.Uint64(resume), be.Uint64(resume[8:]), be.Uint64(resume[16:])
+	default:
+		return nil, &cell.FieldError{
+			Field: "resume", Problem: "does not belong to this call",
+			Remedy: "pass the previous response's value unchanged, or start without one",
+		}
+	}
+	return w, nil
+}
+
+// lanes calls visit for each open lane until the piece ends. If visit returns false, it is called
+// again for the same lane, in a later hold of the lock or a later piece.
+func (w *scan) lanes(ctx context.Context, visit func(*engine.Lane) (finished bool)) error {
+	shared := &w.server.scans
+	select {
+	case shared.turn <- struct{}{}:
+		defer func() { <-shared.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	until := time.Now().Add(scanPieceTime)
+	return w.server.replica.Search(ctx, func(v replica.View) (more bool, err error) {
+		if w.order != 0 && w.order != shared.order {
+			return false, errScanLost
+		}
+		w.order = shared.order
+		for w.spent = 0; w.spent < scanStepsPerHold && !w.full; w.spent++ {
+			if w.done = w.lane >= uint64(v.State.LaneCount()); w.done {
+				return false, nil
+			}
+			if l := v.State.LaneAt(int(w.lane)); !w.isOpen(l) || visit(l) { //nolint:gosec // checked above
+				w.lane, w.seq = w.lane+1, 0
+			}
+		}
+		return !w.full && time.Now().Before(until), nil
+	})
+}
+
+func (w *scan) isOpen(l *engine.Lane) bool {
+	if l.Mode == cell.ModeFenced {
+		w.fenced[l.ID.Tenant] = true
+	}
+	return l.Mode == cell.ModeOpen
+}
+
+// jobs calls take for the lane's next matching jobs, newest first, and reports whether it is
+// finished with the lane. That is so at the first job for which enough, which may be nil, returns
+// true. If take returns false, the piece ends before that job.
+func (w *scan) jobs(l *engine.Lane, f *filter, enough, take func(*engine.Job) bool) (finished bool) {
+	if f.class != 0 && f.class != l.ID.Class || !f.mayMatchLane(l) {
+		return true
+	}
+	finished = true
+	l.Scan(w.seq, f.key != "", func(j *engine.Job) bool {
+		if enough != nil && enough(j) {
+			return false
+		}
+		if w.spent += f.steps(j); f.matches(j) && !take(j) {
+			w.full, finished = true, false
+			return false
+		}
+		w.seq, finished = j.Seq, w.spent < scanStepsPerHold
+		return finished
+	})
+	return finished
+}
+
+// progress returns the position after this piece, and the lanes that it may have missed.
+func (w *scan) progress() *pb.ScanProgress {
+	p := &pb.ScanProgress{}
+	if !w.done {
+		for _, n := range [...]uint64{w.order, w.lane, w.seq} {
+			p.Resume = binary.BigEndian.AppendUint64(p.Resume, n)
+		}
+	}
+	ages := map[cell.TenantID]time.Duration{}
+	for tenant := range w.fenced {
+		ages[tenant] = switchMemory
+	}
+	w.server.replica.View(func(replica.View) {
+		w.server.scans.forgetSwitches()
+		for tenant, at := range w.server.scans.switched {
+			ages[tenant] = time.Since(at)
+		}
+	})
+	for tenant, age := range ages {
+		p.Switches = append(p.Switches,
+			&pb.LaneSwitch{Tenant: string(tenant), Age: durationpb.New(age), Fenced: w.fenced[tenant]})
+	}
+	return p
+}

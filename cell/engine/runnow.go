@@ -1,0 +1,44 @@
+package engine
+
+import "github.com/fairlead/fairlead/cell"
+
+// kindRunNow needs cell.Level6.
+const kindRunNow factKind = 60
+
+// RunNowFact ends a delayed job's wait for its not-before time or its backoff. It only moves the
+// job's timer, so the job still waits for everything else.
+type RunNowFact struct {
+	ID     cell.JobID
+	Tenant cell.TenantID
+}
+
+func (*RunNowFact) kind() factKind { return kindRunNow }
+
+func (f *RunNowFact) fields(w *wire) {
+	w.fixed(f.ID[:])
+	name(w, &f.Tenant)
+}
+
+// Sleeping reports whether the job's not-before time or backoff lasts beyond now.
+func (j *Job) Sleeping(now cell.Instant) bool {
+	return j.State == Delayed && max(j.WakeAt, j.Spec.NotBefore) > now
+}
+
+func (s *State) applyRunNow(f *RunNowFact) Result {
+	j, r := s.servedJob(f.Tenant, f.ID)
+	if j == nil {
+		return r
+	}
+	if r.Duplicate = !j.Sleeping(s.time); r.Duplicate {
+		return r
+	}
+	now := max(s.time, 1)
+	s.touch(j)
+	s.disarm(j)
+	if j.Spec.NotBefore > now {
+		j.Spec.edit().NotBefore = now // or the end of a dependency or a retry would restore the delay
+	}
+	j.WakeAt = min(j.WakeAt, now)
+	s.arm(j)
+	return r
+}

@@ -1,0 +1,125 @@
+package controlserver
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/command"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// The control plane stores a pause of all tenants once, and adds it to every policy that it sends.
+// Cells therefore enforce it like any other pause, and a new or migrating tenant's lane never opens
+// without it.
+
+const (
+	// pauseConfirmTimeout is how long a call waits for the cells before it names them as pending.
+	pauseConfirmTimeout = 5 * time.Second
+	// pauseConfirmPoll is the interval between checks of a cell's link.
+	pauseConfirmPoll = 10 * time.Millisecond
+)
+
+// PauseOperation implements TenantService.
+func (s tenantService) PauseOperation(
+	ctx context.Context, r *pb.PauseOperationRequest,
+) (*pb.PauseOperationResponse, error) {
+	op := cell.Operation(r.GetOperation())
+	changed, pending, err := s.changeOperation(ctx, command.PauseOperation{Operation: op, Time: s.instant()})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	resp := &pb.PauseOperationResponse{Changed: changed, PendingCells: pending}
+	if p, ok := s.machine.View().PausedOperations().Of(0, op); ok {
+		resp.Pause = wire.PauseMessage(p)
+	}
+	return resp, nil
+}
+
+// ResumeOperation implements TenantService.
+func (s tenantService) ResumeOperation(
+	ctx context.Context, r *pb.ResumeOperationRequest,
+) (*pb.ResumeOperationResponse, error) {
+	changed, pending, err := s.changeOperation(ctx,
+		command.ResumeOperation{Operation: cell.Operation(r.GetOperation()), Time: s.instant()})
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.ResumeOperationResponse{Changed: changed, PendingCells: pending}, nil
+}
+
+// ListOperationPauses implements TenantService.
+func (s tenantService) ListOperationPauses(
+	ctx context.Context, _ *pb.ListOperationPausesRequest,
+) (*pb.ListOperationPausesResponse, error) {
+	pauses := pausesMessage(s.machine.View().PausedOperations())
+	if err := s.verify(ctx); err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	return &pb.ListOperationPausesResponse{Pauses: pauses}, nil
+}
+
+// changeOperation commits a change to the pauses of all tenants and sends every policy again. It
+// returns the cells that have not confirmed that in time; their links keep trying.
+func (s tenantService) changeOperation(
+	ctx context.Context, c command.Command,
+) (changed bool, pending []string, err error) {
+	r, err := s.leading()
+	if err != nil {
+		return false, nil, err
+	}
+	// The policies must be sent after the commit, even if the caller has gone by then.
+	result, err := s.propose(context.WithoutCancel(ctx), c)
+	if err != nil {
+		return false, nil, err
+	}
+	if changed = !result.Repeated; changed {
+		r.resendAll()
+	}
+	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
+	defer cancel()
+	view := s.machine.View()
+	for c := range view.Cells("") {
+		if c.Serves() {
+			pending = append(pending, string(c.ID))
+		}
+	}
+	if view.Recovery().Active { // the links withhold policies until it ends
+		return changed, pending, nil
+	}
+	var waits sync.WaitGroup
+	for i, name := range pending {
+		waits.Go(func() {
+			if r.link(cell.ID(name)).awaitAll(ctx) {
+				pending[i] = ""
+			}
+		})
+	}
+	waits.Wait()
+	return changed, slices.DeleteFunc(pending, func(name string) bool { return name == "" }), nil
+}
+
+// awaitAll reports whether the cell has confirmed all policies since the last reset before ctx
+// ends.
+func (l *cellLink) awaitAll(ctx context.Context) bool {
+	for {
+		select {
+		case <-l.lock: // no flush is in progress
+		case <-ctx.Done():
+			return false
+		}
+		pending := l.isPending(nil)
+		l.lock <- struct{}{}
+		if !pending {
+			return true
+		}
+		select {
+		case <-time.After(pauseConfirmPoll):
+		case <-ctx.Done():
+			return false
+		}
+	}
+}

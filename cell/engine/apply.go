@@ -74,6 +74,7 @@ func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied 
 	s.expireKeys()
 	s.flushChanges()
 	s.compactSlabs()
+	s.freezeQueued()
 	s.submitted = Job{} // its content aliases the entry
 	return a
 }
@@ -119,6 +120,8 @@ func (s *State) applyFact(f Fact, a *Applied) Result {
 		return s.applyCharge(f)
 	case *CheckpointFact:
 		return s.applyCheckpoint(f)
+	case *LogFact:
+		return s.applyLog(f)
 	case *PolicyFact:
 		return s.applyPolicy(f, a)
 	case *LimitsFact:
@@ -486,6 +489,7 @@ func (s *State) resume(j *Job, t Token) Result {
 		return Result{JobID: j.ID, State: j.State, Err: ErrLeaseStale}
 	}
 	s.move(j, eventResume, false)
+	s.unrecordLoss(j)
 	j.Lost--
 	if j.LastOutcome == OutcomeCrash {
 		j.Crashes--
@@ -556,6 +560,7 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 	if len(f.Error) > 0 {
 		j.Error = cutText(f.Error, s.limits.ErrorBytesMax)
 	}
+	s.recordOutcome(j, f)
 	waits := f.WakeAt > s.time
 	switch f.Kind {
 	case OutcomeSuccess:
@@ -651,6 +656,7 @@ func (s *State) applyCancel(f *CancelFact, a *Applied) Result {
 	s.touch(j)
 	if j.State == Leased {
 		s.charge(j, f.Charged)
+		s.recordAttempt(j, j.lastAttempt(AttemptCancelled, s.time.Sub(j.LeasedAt)))
 	}
 	s.end(j, eventCancel, a)
 	return Result{JobID: j.ID, State: j.State}
@@ -724,6 +730,9 @@ func (s *State) count(j *Job, n int64) {
 	s.countState(j, n)
 	if s.inspection != nil {
 		s.inspection.follow(j, n, false)
+	}
+	if j.history() != "" {
+		l.countDetails(j, n)
 	}
 	if j.State.Ended() {
 		s.countFinished(j, n)

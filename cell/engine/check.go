@@ -66,11 +66,12 @@ type keySums struct{ live, held [2]int64 }
 
 // laneSums are a lane's counters.
 type laneSums struct {
-	counts                      [jobStates]int64
-	liveJobs, liveBytes         int64
-	finishedJobs, finishedBytes int64
-	sidelined                   sidelined
-	tiers                       [tiers]tierSums
+	counts                       [jobStates]int64
+	liveJobs, liveBytes          int64
+	finishedJobs, finishedBytes  int64
+	liveDetails, finishedDetails int64 // the parts of those bytes; see attempts.go
+	sidelined                    sidelined
+	tiers                        [tiers]tierSums
 }
 
 func (c *checker) fault(format string, args ...any) {
@@ -117,10 +118,10 @@ func (c *checker) record(j *Job) {
 	}
 }
 
-// has reports whether the id index points to this record, or to the shelved job that it copies.
+// has reports whether the id index points to this record, or to the job that it copies.
 func (s *State) has(j *Job) bool {
 	position, found := s.positionOf(j.ID)
-	return found && position == j.position && (j.inSlab() || *s.all.at(int(position)) == j)
+	return found && position == j.position && (j.inSlab() || j.is(*s.all.at(int(position))))
 }
 
 // hasLiveKey reports whether a live job's idempotency key points to the job.
@@ -266,6 +267,13 @@ func (c *checker) lane(l *Lane) {
 		if list.newest != older {
 			c.fault("the ended jobs of %v have another newest than their last", l.ID)
 		}
+	}
+	var details int64
+	for _, j := range l.detailed.all {
+		details += j.history().detailBytes()
+	}
+	if details != l.finishedDetails {
+		c.fault("lane %v counts %d bytes of details, and lists %d", l.ID, l.finishedDetails, details)
 	}
 	if jobs != l.finishedJobs {
 		c.fault("lane %v counts %d ended jobs, and lists %d", l.ID, l.finishedJobs, jobs)

@@ -150,6 +150,8 @@ func newFact(kind factKind) Fact {
 		return &ChargeFact{}
 	case kindCheckpoint:
 		return &CheckpointFact{}
+	case kindLog:
+		return &LogFact{}
 	case kindLimits:
 		return &LimitsFact{}
 	case kindBudgets:
@@ -236,15 +238,20 @@ func (f *OutcomeFact) fields(w *wire) {
 	text(w, &f.Error)
 	signed(w, &f.WakeAt)
 	signed(w, &f.Charged)
-	if w.more(f.Used != nil || f.Ran != 0 || f.Epoch != 0 || f.Throttled) {
+	flags := f.Throttled || f.TimedOut || f.Brief
+	if w.more(f.Used != nil || f.Ran != 0 || f.Epoch != 0 || flags) {
 		signed(w, &f.Ran)
 		w.resources(&f.Used)
 	}
-	if w.more(f.Epoch != 0 || f.Throttled) {
+	if w.more(f.Epoch != 0 || flags) {
 		unsigned(w, &f.Epoch)
 	}
-	if w.more(f.Throttled) {
+	if w.more(flags) {
 		w.bool(&f.Throttled)
+	}
+	if w.more(f.TimedOut || f.Brief) {
+		w.bool(&f.TimedOut)
+		w.bool(&f.Brief)
 	}
 }
 

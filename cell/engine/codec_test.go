@@ -69,6 +69,8 @@ func goldenFacts() map[string]engine.Fact {
 	turnLimits.TimerTurns = true
 	tieredLimits := turnLimits
 	tieredLimits.TieredRetention = true
+	historyLimits := tieredLimits
+	historyLimits.AttemptHistory = true
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
@@ -118,6 +120,17 @@ func goldenFacts() map[string]engine.Fact {
 			ID: id, Tenant: "acme", Epoch: 14, KeepConditions: true,
 			Overrides: engine.RetryOverrides{Now: true, DropDeadline: true},
 		},
+
+		"limits-history-level6": &engine.LimitsFact{Limits: historyLimits},
+		"post-history-level6":   &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9},
+		"outcome-history-level6": &engine.OutcomeFact{
+			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
+			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
+			TimedOut: true, Brief: true,
+		},
+		"log-level6": &engine.LogFact{ID: id, Token: token, Log: engine.Log{
+			Text: engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: []byte("line")}, Truncated: true, Dropped: true,
+		}},
 
 		"policy-encrypted": &engine.PolicyFact{Policy: encrypted},
 		"stage-encrypted":  &engine.StageFact{Lane: stage.Lane, Policy: encrypted, Move: stage.Move, Epoch: 31},
@@ -252,7 +265,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-level6", "-budgeted", "-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
+	for _, suffix := range []string{"-history-level6", "-level6", "-budgeted", "-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}
@@ -317,7 +330,7 @@ func goldenAtFirst(name string) bool {
 		"erase", "policy-encrypted", "stage-encrypted",
 		"submit-sidelined", "policy-metered", "stage-metered", "object",
 		"delete", "priority",
-		"submit-linked", "batch", "post", "limits-turns",
+		"submit-linked", "batch", "post", "limits-turns", "run-now",
 	}
 	return !strings.HasSuffix(name, "-level6") && !strings.HasSuffix(name, "-whole") &&
 		!strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)

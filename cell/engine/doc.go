@@ -44,18 +44,18 @@
 //
 // A cell holds millions of jobs and keys, so records are small and have few pointers. Jobs share
 // their settings ([JobSpec]). Backlogged jobs and the keys of finished jobs are stored in
-// pointer-free slabs, and a live job's key is only an index slot. Indexes and lists grow and shrink
-// a page at a time.
+// pointer-free slabs, delayed jobs are frozen, and a live job's key is only an index slot. Indexes
+// and lists grow and shrink a page at a time.
 //
 // # Files
 //
 //   - Core: entry.go, apply.go, state.go, job.go, tenant.go, transition.go, timers.go,
-//     checkpoint.go.
+//     checkpoint.go, attempts.go, history.go.
 //   - Retention and idempotency keys: finished.go, pin.go, keys.go, keyset.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
 //   - Migration: move.go, modes.go, track.go, export.go, import.go, digest.go, credit.go.
 //   - Encoding: wire.go, codec.go, fields.go, records.go, portable.go, content.go.
 //   - Snapshots: snapshot.go, restore.go, restore_read.go, restore_build.go.
-//   - Storage: slabs.go, keyruns.go, shape.go, order.go, paged.go.
+//   - Storage: slabs.go, frozen.go, keyruns.go, shape.go, order.go, paged.go.
 //   - Verification: check.go, inspect.go, hash.go.
 package engine

@@ -108,6 +108,9 @@ type OutcomeFact struct {
 	// Throttled marks a failure that the job's destination caused by throttling it. It spends no
 	// attempt, and needs cell.Level6.
 	Throttled bool
+	// TimedOut marks a failure that the execution timeout caused. Brief records only the outline of
+	// Error in the job's history, for lack of capacity. Both need cell.Level6.
+	TimedOut, Brief bool
 }
 
 // Teaches reports whether the attempt updates its operation's estimates. A throttled attempt says

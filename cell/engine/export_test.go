@@ -40,6 +40,16 @@ func (s *State) ShelveNone() { s.shelveFrom = math.MaxInt64 }
 // Shelved returns how many jobs are in slabs.
 func (s *State) Shelved() int { return s.JobCount() - s.all.len() }
 
+// Frozen returns how many jobs are frozen.
+func (s *State) Frozen() (n int) {
+	for _, j := range s.all.all {
+		if j.frozen() {
+			n++
+		}
+	}
+	return n
+}
+
 // Track tracks a lane without an entry, which would also fire timers.
 func (s *State) Track(lane cell.Lane) {
 	l := s.Lane(lane)

@@ -159,14 +159,18 @@ func (l *Limits) fields(w *wire) {
 	small(w, &l.ErrorBytesMax)
 	small(w, &l.TimersPerEntryMax)
 	signed(w, &l.FinishedCellBytesMax)
-	if w.more(l.EstimatesMax != 0 || l.TimerTurns || l.TieredRetention) {
+	level6 := l.TieredRetention || l.AttemptHistory
+	if w.more(l.EstimatesMax != 0 || l.TimerTurns || level6) {
 		small(w, &l.EstimatesMax)
 	}
-	if w.more(l.TimerTurns || l.TieredRetention) {
+	if w.more(l.TimerTurns || level6) {
 		w.bool(&l.TimerTurns)
 	}
-	if w.more(l.TieredRetention) {
+	if w.more(level6) {
 		w.bool(&l.TieredRetention)
+	}
+	if w.more(l.AttemptHistory) {
+		w.bool(&l.AttemptHistory)
 	}
 }
 
@@ -284,7 +288,8 @@ func (f *SubmitFact) submitEnd(w *wire) {
 
 // lifeEnd ends a job's record in snapshots and exports.
 func (j *Job) lifeEnd(w *wire, sp *Spec) {
-	pin := j.Pinned() || j.metered()
+	recorded := j.history() != ""
+	pin := j.Pinned() || j.metered() || recorded
 	rest := j.Lease.Waited != "" || sp.hasEnd() || pin
 	if w.more(sp.KeyWindow != 0 || rest) {
 		signed(w, &sp.KeyWindow)
@@ -297,8 +302,11 @@ func (j *Job) lifeEnd(w *wire, sp *Spec) {
 		unsigned(w, &j.pin)
 		w.valid(j.pinFits(sp), "a job that cannot be pinned")
 	}
-	if w.more(j.metered()) {
+	if w.more(j.metered() || recorded) {
 		j.meteringEnd(w)
+	}
+	if w.more(recorded) {
+		j.historyEnd(w)
 	}
 }
 

@@ -139,6 +139,9 @@ func (s *State) victims(l *Lane, size func(tierSums) int64) []tierLists {
 // trim frees bytes of a lane's finished jobs. The oldest victim that has a payload and a result
 // loses them. If that would free less than its record takes, the oldest victim is forgotten.
 func (s *State) trim(l *Lane) {
+	if s.trimDetails(l) {
+		return
+	}
 	victims := s.victims(l, func(t tierSums) int64 { return t.bytes })
 	if j := oldestIn(victims, false); j == nil || j.droppableBytes() < jobOverheadBytes {
 		s.evict(oldestFinished(victims))
@@ -181,10 +184,12 @@ func (lanesByKept) Before(l, m *Lane) bool {
 	return l.finishedBytes > m.finishedBytes || l.finishedBytes == m.finishedBytes && l.before(m)
 }
 
-// droppableBytes returns the size of a finished job's payload and result.
-func (j *Job) droppableBytes() int { return j.Spec.Content.PayloadBytes() + len(j.Result.Data) }
+// droppableBytes returns the size of a finished job's payload, result and details.
+func (j *Job) droppableBytes() int {
+	return j.Spec.Content.PayloadBytes() + len(j.Result.Data) + int(j.history().detailBytes())
+}
 
-// drop discards a finished job's payload and result. The job remains, marked as Dropped.
+// drop discards a finished job's payload, result and details. The job remains, marked as Dropped.
 func (s *State) drop(j *Job) {
 	s.touch(j)
 	s.count(j, -1)
@@ -192,6 +197,7 @@ func (s *State) drop(j *Job) {
 	parts := j.Spec.Content.Parts()
 	parts.Payload.Data, j.Result.Data = nil, nil
 	j.Spec.Content = parts.Pack()
+	j.setHistory(j.history().withoutDetails())
 	j.Dropped = true
 	s.pushFinished(j)
 	s.count(j, 1)

@@ -152,6 +152,7 @@ func (c *laneSums) addState(j *Job, n int64) {
 // add counts a job n times.
 func (c *laneSums) add(j *Job, n int64) {
 	c.addState(j, n)
+	c.addDetails(j, n)
 	if j.State.Ended() {
 		c.addFinished(j, n)
 	} else {

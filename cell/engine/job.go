@@ -151,6 +151,7 @@ type Job struct {
 	State   JobState
 	gone    bool   // forgotten
 	packed  bool   // see SubmitFact.Packed: snapshots and exports write it as the log did
+	thawed  bool   // it is the copy of a frozen job
 	written uint32 // the last snapshot generation that has this job's record
 
 	Created cell.Instant
@@ -230,9 +231,9 @@ func (sp *shape) bytes(content Content, key string) int64 {
 	return int64(n)
 }
 
-// Bytes returns the job's backlog size, which includes its checkpoint.
+// Bytes returns the job's backlog size, which includes its checkpoint and its history.
 func (j *Job) Bytes() int64 {
-	return j.Spec.bytes(j.Spec.Content, j.Spec.Key) + j.Checkpoint().Bytes()
+	return j.Spec.bytes(j.Spec.Content, j.Spec.Key) + j.Checkpoint().Bytes() + int64(j.HistoryBytes())
 }
 
 // finishedBytes returns the size that a finished job counts against the retention limits.

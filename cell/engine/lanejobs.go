@@ -20,7 +20,7 @@ func (l *Lane) jobCount() int { return l.list.len() + l.shelved }
 // numbered returns the lane's job with this sequence number, or nil.
 func (l *Lane) numbered(seq uint64) *Job {
 	if j := l.list.at(seq); j != nil {
-		return j
+		return j.thaw()
 	}
 	if p := l.shelvedAfter(seq-1, slabPos{}); p.slab != nil && p.record().seq == seq {
 		return p.read(&Job{})
@@ -43,7 +43,7 @@ func (l *Lane) After(seq uint64) *Job {
 func (l *Lane) next(seq uint64, last slabPos) (*Job, slabPos) {
 	j, p := l.list.after(seq), l.shelvedAfter(seq, last)
 	if p.slab == nil || j != nil && j.Seq < p.record().seq {
-		return j, slabPos{}
+		return j.thaw(), slabPos{}
 	}
 	return nil, p
 }
@@ -78,13 +78,13 @@ func (l *Lane) previous(seq uint64) *Job {
 		for p := (slabPos{b, b.from(seq) - 1}); p.at >= b.head; p.at-- {
 			switch r := p.record(); {
 			case j != nil && j.Seq > r.seq:
-				return j
+				return j.thaw()
 			case !r.taken:
 				return p.read(&Job{})
 			}
 		}
 	}
-	return j
+	return j.thaw()
 }
 
 // List calls yield for the lane's jobs accepted before the one numbered before, newest first, until

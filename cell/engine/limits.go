@@ -47,6 +47,8 @@ type Limits struct {
 	// TieredRetention evicts successes before failures, and keeps the results that unfinished jobs
 	// depend on. The leader sets it from cell.Level6 on, as it does TimerTurns.
 	TieredRetention bool
+	// AttemptHistory records each job's attempts. The leader sets it from cell.Level6 on.
+	AttemptHistory bool
 }
 
 // estimatesHard is the most that Limits.EstimatesMax may be, and its default.

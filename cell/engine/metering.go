@@ -18,6 +18,8 @@ type Metering struct {
 	// the first of them ended.
 	Throttles   int32
 	ThrottledAt cell.Instant
+
+	history history
 }
 
 // Metering returns the job's reported usage, budget units and throttled attempts.

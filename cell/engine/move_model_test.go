@@ -65,7 +65,8 @@ const creditMax = 1_000_000
 func moveLimits() engine.Limits {
 	return engine.Limits{
 		LiveJobsMax: 1000, LiveBytesMax: 1 << 20, FinishedBytesMax: 6000, FinishedJobsMax: 8, FinishedCellBytesMax: 20_000, KeyRecordsMax: 2000,
-		KeyWindow: 20 * time.Second, CrashesMax: 2, ErrorBytesMax: 20, TimersPerEntryMax: 10, EstimatesMax: 3,
+		KeyWindow: 20 * time.Second, CrashesMax: 2, ErrorBytesMax: 200, TimersPerEntryMax: 10, EstimatesMax: 3,
+		AttemptHistory: true,
 	}
 }
 
@@ -411,6 +412,11 @@ func (r *moveRun) outcome(c, class int, epoch cell.Epoch, d *dice) {
 	}
 	if f.Kind == engine.OutcomeSuccess {
 		f.Result = engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{9}, int(d.n(800)))}
+	} else if f.Kind <= engine.OutcomeFatal {
+		f.Error = strings.Repeat("e", int(d.n(3))*90)
+	}
+	if d.one(2) {
+		defer r.do(c, &engine.LogFact{ID: l.id, Token: l.token, Log: logOf(strings.Repeat("l", 1+int(d.n(900))))})
 	}
 	j := r.cells[c].a.Job(l.id)
 	leased := j != nil && j.State == engine.Leased && j.Lease.Token == l.token

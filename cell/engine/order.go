@@ -155,6 +155,12 @@ func (o *order[T]) at(number uint64) *T {
 	return nil
 }
 
+// replace changes the item with this number, which must exist.
+func (o *order[T]) replace(number uint64, item *T) {
+	r := o.runs[o.find(number)]
+	r.places[r.find(number)].item = item
+}
+
 // first returns the item with the lowest number, or nil.
 func (o *order[T]) first() *T {
 	if len(o.runs) == 0 {

@@ -233,6 +233,8 @@ type PostFact struct {
 	WakeAt cell.Instant
 	// Throttled is as in OutcomeFact.
 	Throttled bool
+	// Ran is how long the delivery took. It needs cell.Level6.
+	Ran time.Duration
 }
 
 func (*PostFact) kind() factKind { return kindPost }
@@ -242,8 +244,11 @@ func (f *PostFact) fields(w *wire) {
 	signed(w, &f.Attempt)
 	text(w, &f.Error)
 	signed(w, &f.WakeAt)
-	if w.more(f.Throttled) {
+	if w.more(f.Throttled || f.Ran != 0) {
 		w.bool(&f.Throttled)
+	}
+	if w.more(f.Ran != 0) {
+		signed(w, &f.Ran)
 	}
 }
 
@@ -268,6 +273,7 @@ func (s *State) applyPost(f *PostFact, a *Applied) Result {
 	s.touch(j)
 	s.ownProgress(j)
 	j.Attempt++
+	s.recordPost(j, f)
 	if f.Error == "" {
 		j.LastOutcome = OutcomeSuccess
 		s.end(j, eventPost, a)

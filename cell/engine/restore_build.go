@@ -36,6 +36,8 @@ func (rs *restorer) build() {
 			return cmp.Compare(a.number, b.number)
 		})
 		rs.buildChanges()
+		s.freezeQueued()
+		s.cooling = nil // it had room for every job
 	}
 }
 

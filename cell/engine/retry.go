@@ -65,7 +65,7 @@ func (s *State) applyRetry(f *RetryFact) Result {
 	j.finishSeq, j.Finished = 0, 0
 	s.endWindow(j)
 	j.Failed, j.Lost, j.Crashes = 0, 0, 0
-	j.setMetering(Metering{Used: j.Metering().Used})
+	j.setMetering(Metering{Used: j.Metering().Used, history: j.history()})
 	j.WakeAt = s.time
 	switch {
 	case f.KeepConditions:

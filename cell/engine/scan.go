@@ -7,13 +7,14 @@ import (
 )
 
 // Scan is like List, but much faster for many jobs: it searches only for its first job and
-// allocates nothing. A job is valid only until yield returns, and yield must not change the state.
+// allocates little. A job is valid only until yield returns, and yield must not change the state.
 // The idempotency keys of jobs are missing unless keys is set.
 func (l *Lane) Scan(before uint64, keys bool, yield func(*Job) bool) {
 	if before == 0 {
 		before = math.MaxUint64
 	}
 	var copied Job
+	var frozen frozenView
 	listed, p := l.list.cursorBefore(before), slabPos{slab: l.slabStore.before(before)}
 	if p.slab != nil {
 		p.at = p.slab.from(before)
@@ -21,7 +22,7 @@ func (l *Lane) Scan(before uint64, keys bool, yield func(*Job) bool) {
 	j, p := listed.previous(), l.shelvedBefore(p)
 	for j != nil || p.slab != nil {
 		if p.slab == nil || j != nil && j.Seq > p.record().seq {
-			if !yield(j) {
+			if !yield(frozen.view(j)) {
 				return
 			}
 			j = listed.previous()

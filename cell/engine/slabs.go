@@ -198,10 +198,11 @@ func (s *State) addSlab(b *jobSlab) {
 	b.lane.shelved += b.live
 }
 
-// unshelve turns the copy of a shelved job into its record, and does nothing for other jobs. Other
-// copies of the job must not be used afterwards.
+// unshelve turns the copy of a shelved or frozen job into its record, and does nothing for other
+// jobs. Other copies of the job must not be used afterwards.
 func (s *State) unshelve(j *Job) {
 	if !j.inSlab() {
+		s.unfreeze(j)
 		return
 	}
 	was, p := j.position, s.slabPosOf(j.position)

@@ -136,7 +136,7 @@ func (s *State) setAside(j *Job) {
 	}
 	j.written = uint32(s.generation)
 	was := *j
-	if j.Progress != &s.noProgress {
+	if j.Progress != &s.noProgress && !j.frozen() {
 		was.Progress = new(*j.Progress)
 	}
 	s.snapshot.aside.jobs = append(s.snapshot.aside.jobs, asideJob{&was, s.snapshot.numberOf(j.changeEntry)})
@@ -340,7 +340,7 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 	switch {
 	case len(n.aside.jobs) > 0:
 		j := takeLast(&n.aside.jobs)
-		n.writeJob(w, j.job, j.number)
+		n.writeJob(w, j.job.thaw(), j.number)
 	case n.shelves < n.lanesEnd: // first, because an unshelved job joins State.all
 		n.stepSlabs(w)
 	case n.job < s.all.len():
@@ -348,7 +348,7 @@ func (n *Snapshot) stepJobs(w *wire) bool {
 		n.job++
 		if j.written != uint32(s.generation) {
 			j.written = uint32(s.generation)
-			n.writeJob(w, j, n.numberOf(j.changeEntry))
+			n.writeJob(w, j.thaw(), n.numberOf(j.changeEntry))
 		}
 	default:
 		return false

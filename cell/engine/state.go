@@ -33,6 +33,7 @@ type State struct {
 	jobs             slab.Index[int32] // the position of every job, by its id
 	slabs            slab.Table[jobSlab]
 	sparse           []*jobSlab   // see compactSlabs
+	cooling          []*Job       // see freezeQueued
 	shelveFrom       int64        // see the constant
 	submitted        Job          // the last submitted job, or its copy
 	seed             maphash.Seed // see tagOf
@@ -118,6 +119,7 @@ type contents struct {
 	shelved   int // number of jobs in slabs
 	finished  [tiers]tierLists
 	pins      map[string]*order[Job] // the jobs that each batch pins, by acceptance
+	detailed  order[Job]             // the finished jobs with details that are not pinned, by acceptance
 	timers    *timerHeap             // nil until it has one
 	links     *laneLinks             // nil while no live job has links
 }
@@ -262,14 +264,14 @@ func (s *State) Job(id cell.JobID) *Job {
 	case position < 0:
 		return s.slabPosOf(position).read(&Job{})
 	default:
-		return *s.all.at(int(position))
+		return (*s.all.at(int(position))).thaw()
 	}
 }
 
-// Tried is like Job, but returns nil for a job that was never granted, and copies nothing.
+// Tried is like Job, but returns nil for a job that was never granted, and copies no shelved job.
 func (s *State) Tried(id cell.JobID) *Job {
 	if position, found := s.positionOf(id); found && position >= 0 {
-		if j := *s.all.at(int(position)); j.Attempt > 0 {
+		if j := (*s.all.at(int(position))).thaw(); j.Attempt > 0 {
 			return j
 		}
 	}
@@ -300,7 +302,7 @@ func (s *State) JobOf(tenant cell.TenantID, id cell.JobID) *Job {
 // Jobs calls yield for every job, in no particular order, until it returns false.
 func (s *State) Jobs(yield func(*Job) bool) {
 	for _, j := range s.all.all {
-		if !yield(j) {
+		if !yield(j.thaw()) {
 			return
 		}
 	}

@@ -76,5 +76,6 @@ func (h *timerHeap) holds(j *Job) bool {
 		return due == 0 && j.timer == 0
 	}
 	t := h.at(i)
-	return *t == timer{due, j.Seq, j} && !t.before(h.at(max(0, i-1)/timerChildren))
+	return t.due == due && t.seq == j.Seq && j.is(t.job) &&
+		!t.before(h.at(max(0, i-1)/timerChildren))
 }

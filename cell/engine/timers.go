@@ -48,6 +48,7 @@ func (s *State) arm(j *Job) {
 	if j.Spec.Links != nil {
 		s.indexLinks(j, 1)
 	}
+	s.freezeLater(j)
 	l, due := j.Lane, j.timerAt()
 	if due == 0 {
 		return
@@ -65,7 +66,7 @@ func (s *State) fireTimers(a *Applied) {
 	left := s.limits.TimersPerEntryMax
 	if !s.limits.TimerTurns {
 		for ; left > 0 && s.timerDue(s.timing.First()); left-- {
-			s.fireTimer(s.timing[0].timers.first().job, a)
+			s.fireTimer(s.timing[0].timers.first().job.thaw(), a)
 		}
 		return
 	}
@@ -74,7 +75,7 @@ func (s *State) fireTimers(a *Applied) {
 	for turn := 1; left > 0 && s.timerDue(s.timing.First()); turn *= 2 {
 		for _, l := range s.dueLanes(left) {
 			for n := min(turn, left); n > 0 && s.timerDue(l); n-- {
-				s.fireTimer(l.timers.first().job, a)
+				s.fireTimer(l.timers.first().job.thaw(), a)
 				left--
 			}
 		}

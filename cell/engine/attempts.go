@@ -1,0 +1,317 @@
+package engine
+
+import (
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// A job keeps its first attempt and its latest nine. An attempt is recorded when it ends, except
+// for a success without a log: the job's own fields describe that one, as they do a running
+// attempt. A job that succeeds at once therefore stores nothing.
+//
+// The history counts towards the job's size. Its details, which are the logs and all but the
+// outline of each error, are the part that can be given up when capacity is short.
+
+const (
+	// AttemptsKept is the number of attempts that a job keeps.
+	AttemptsKept = 10
+	// attemptErrorBytes limits an error in the history, and briefErrorBytes one without details.
+	attemptErrorBytes = 2 << 10
+	briefErrorBytes   = 128
+	// detailParts limits details to 1/detailParts of a lane's finished jobs once those are evicted.
+	// Logs would otherwise displace the payloads that a retry needs.
+	detailParts = 4
+)
+
+// LabelKeepLog tells a job's worker to send the log of a successful attempt too.
+const LabelKeepLog = "fairlead.keep-log"
+
+// AttemptOutcome is how an attempt ended. The numbers are those of the API, and are part of the
+// snapshot and export formats.
+type AttemptOutcome uint8
+
+// The outcomes of an attempt.
+const (
+	AttemptRunning   AttemptOutcome = 1
+	AttemptSucceeded AttemptOutcome = 2
+	AttemptFailed    AttemptOutcome = 3
+	AttemptTimedOut  AttemptOutcome = 4
+	AttemptThrottled AttemptOutcome = 5
+	AttemptReleased  AttemptOutcome = 6
+	AttemptLost      AttemptOutcome = 7
+	AttemptCrashed   AttemptOutcome = 8
+	AttemptPreempted AttemptOutcome = 9
+	AttemptCancelled AttemptOutcome = 10
+)
+
+// interrupted reports whether the cell may have ended the attempt while its handler was running.
+// The worker may then deliver the log later.
+func (o AttemptOutcome) interrupted() bool { return o == AttemptTimedOut || o >= AttemptLost }
+
+// Attempt is one run of a job.
+type Attempt struct {
+	Number  int32
+	Outcome AttemptOutcome
+	Worker  string
+	Started cell.Instant
+	Ran     time.Duration // 0 while it is running
+	Error   string
+	Log     Log
+
+	nonce uint64 // of its token, if it was interrupted
+}
+
+// Log is the end of what an attempt's handler logged. The zero value means none.
+type Log struct {
+	// Text is PayloadData, which may be encrypted.
+	Text Payload
+	// Truncated is set if the handler logged more. Dropped is set, and Text is empty, if there was
+	// no capacity for the log.
+	Truncated, Dropped bool
+}
+
+// Bytes returns the size of the log's text as it was sent.
+func (l *Log) Bytes() int { return sentBytes(l.Text.Data, []byte(l.Text.ContentType)) }
+
+// attemptOutcome classifies an outcome without the flags of its fact.
+func (k OutcomeKind) attemptOutcome() AttemptOutcome {
+	return [...]AttemptOutcome{
+		OutcomeNone: AttemptCancelled, OutcomeSuccess: AttemptSucceeded,
+		OutcomeFailure: AttemptFailed, OutcomeFatal: AttemptFailed, OutcomeRelease: AttemptReleased,
+		OutcomeLoss: AttemptLost, OutcomeCrash: AttemptCrashed, OutcomePreempt: AttemptPreempted,
+	}[min(k, OutcomePreempt)]
+}
+
+// Attempts returns the job's first attempt and its latest ones, oldest first.
+func (j *Job) Attempts() []Attempt {
+	all := j.attempts()
+	for i, a := range slices.Backward(all) {
+		if a.Error == "" {
+			continue
+		}
+		if a.Error == shorten(j.Error, attemptErrorBytes) || a.Error == shorten(j.Error, briefErrorBytes) {
+			all[i].Error = j.Error
+		}
+		break
+	}
+	return all
+}
+
+// attempts returns the recorded attempts, followed by the job's last one if it is not among them.
+func (j *Job) attempts() []Attempt {
+	all := j.history().attempts()
+	if j.Attempt == 0 || len(all) > 0 && all[len(all)-1].Number == j.Attempt {
+		return all
+	}
+	a := j.lastAttempt(j.LastOutcome.attemptOutcome(), j.Ran)
+	switch {
+	case j.State == Leased:
+		a.Outcome, a.Ran = AttemptRunning, 0
+	case a.Outcome == AttemptFailed: // it ended below cell.Level6, as did a cancelled one
+		a.Error = shorten(j.Error, attemptErrorBytes)
+	case a.Outcome == AttemptCancelled:
+		a.Ran = max(0, j.Finished.Sub(j.LeasedAt))
+	}
+	return withAttempt(all, a)
+}
+
+// lastAttempt describes the attempt of the job's last lease.
+func (j *Job) lastAttempt(o AttemptOutcome, ran time.Duration) Attempt {
+	a := Attempt{Number: j.Attempt, Outcome: o, Worker: j.Lease.Worker, Started: j.LeasedAt, Ran: ran}
+	if o.interrupted() {
+		a.nonce = j.Lease.Token.Nonce
+	}
+	return a
+}
+
+func withAttempt(all []Attempt, a Attempt) []Attempt {
+	if len(all) >= AttemptsKept {
+		all = slices.Delete(all, 1, 2)
+	}
+	return append(all, a)
+}
+
+// shorten cuts the middle out of a text that has more than n bytes. The start matters most in a
+// stack trace, and the end in a program's output.
+func shorten(text string, n int) string {
+	const mark = " ... "
+	if len(text) <= n {
+		return text
+	}
+	half := (n - len(mark)) / 2
+	tail := len(text) - half
+	for tail < len(text) && !utf8.RuneStart(text[tail]) {
+		tail++
+	}
+	return cutText(text, half) + mark + text[tail:]
+}
+
+// ErrorBytes returns the most that an error's outline and its details take in a history.
+func ErrorBytes(text string) (outline, details int) {
+	outline = min(len(text), briefErrorBytes)
+	return outline, min(len(text), attemptErrorBytes) - outline
+}
+
+// recordOutcome adds the attempt that f ends to the history of its job, which is still leased.
+func (s *State) recordOutcome(j *Job, f *OutcomeFact) {
+	if f.Kind == OutcomeSuccess {
+		return
+	}
+	outcome := f.Kind.attemptOutcome()
+	if f.Throttled {
+		outcome = AttemptThrottled
+	} else if f.TimedOut {
+		outcome = AttemptTimedOut
+	}
+	a := j.lastAttempt(outcome, j.Ran)
+	if f.Error != "" {
+		a.Error = j.Error
+	}
+	if f.Brief {
+		a.Error = shorten(a.Error, briefErrorBytes)
+	}
+	s.recordAttempt(j, a)
+}
+
+// recordPost adds a delivery to the history of a callback. Deliveries have no lease.
+func (s *State) recordPost(j *Job, f *PostFact) {
+	a := Attempt{
+		Number: j.Attempt, Outcome: AttemptFailed, Started: s.time.Add(-f.Ran), Ran: f.Ran,
+		Error: cutText(f.Error, s.limits.ErrorBytesMax),
+	}
+	if f.Error == "" {
+		a.Outcome = AttemptSucceeded
+	} else if f.Throttled {
+		a.Outcome = AttemptThrottled
+	}
+	s.recordAttempt(j, a)
+}
+
+func (s *State) recordAttempt(j *Job, a Attempt) {
+	if s.limits.AttemptHistory {
+		a.Error = shorten(a.Error, attemptErrorBytes)
+		s.setAttempts(j, withAttempt(j.history().attempts(), a))
+	}
+}
+
+// unrecordLoss removes the record of a lost attempt that resumes.
+func (s *State) unrecordLoss(j *Job) {
+	if all := j.history().attempts(); len(all) > 0 && all[len(all)-1].Number == j.Attempt {
+		s.setAttempts(j, all[:len(all)-1])
+	}
+}
+
+// setAttempts replaces the history of a job that has been touched, and updates its size.
+func (s *State) setAttempts(j *Job, all []Attempt) {
+	s.count(j, -1)
+	j.setHistory(packHistory(all))
+	s.count(j, 1)
+}
+
+// withoutDetails returns the history with brief errors and no logs.
+func (h history) withoutDetails() history {
+	all := h.attempts()
+	for i := range all {
+		a := &all[i]
+		if a.Error = shorten(a.Error, briefErrorBytes); a.Log.Text.Kind != PayloadNone {
+			a.Log = Log{Dropped: true}
+		}
+	}
+	return packHistory(all)
+}
+
+// trimDetails discards the details of the lane's oldest finished job that has any, if details take
+// more than their part. It reports whether it did.
+func (s *State) trimDetails(l *Lane) bool {
+	if l.finishedDetails*detailParts <= l.finishedBytes {
+		return false
+	}
+	j := l.detailed.first()
+	s.touch(j)
+	s.count(j, -1)
+	j.setHistory(j.history().withoutDetails())
+	s.count(j, 1)
+	return true
+}
+
+// addDetails counts the details of a job n times.
+func (c *laneSums) addDetails(j *Job, n int64) {
+	if bytes := n * j.history().detailBytes(); j.State.Ended() && !j.Pinned() {
+		c.finishedDetails += bytes
+	} else {
+		c.liveDetails += bytes
+	}
+}
+
+// countDetails is the part of State.count for a job that has a history.
+func (l *Lane) countDetails(j *Job, n int64) {
+	switch l.addDetails(j, n); {
+	case !j.State.Ended() || j.Pinned() || j.history().detailBytes() == 0:
+	case n > 0:
+		l.detailed.put(j.Seq, j)
+	default:
+		l.detailed.take(j.Seq)
+	}
+}
+
+// DetailBytes returns the part of the lane's backlog bytes that logs and long errors take.
+func (l *Lane) DetailBytes() int64 { return l.liveDetails }
+
+const kindLog factKind = 50
+
+// LogFact stores the log of an attempt that has ended. It follows the fact that ends the attempt,
+// in the same entry or a later one. The leader checks the capacity that it takes. It needs
+// cell.Level6.
+type LogFact struct {
+	ID    cell.JobID
+	Token Token
+	Log   Log
+}
+
+func (*LogFact) kind() factKind { return kindLog }
+
+func (f *LogFact) fields(w *wire) {
+	w.fixed(f.ID[:])
+	w.token(&f.Token)
+	w.payload(&f.Log.Text)
+	w.bool(&f.Log.Truncated)
+	w.bool(&f.Log.Dropped)
+}
+
+// AwaitsLog reports whether t is the token of an attempt that the cell interrupted, and that is
+// still in the job's history.
+func (j *Job) AwaitsLog(t Token) bool {
+	return slices.ContainsFunc(j.history().attempts(), func(a Attempt) bool { return a.awaits(t) })
+}
+
+func (a *Attempt) awaits(t Token) bool {
+	return a.Number == t.Attempt && a.Outcome.interrupted() && a.nonce == t.Nonce
+}
+
+// applyLog ignores a fact whose attempt is gone, since an earlier fact may have evicted the job.
+func (s *State) applyLog(f *LogFact) Result {
+	ignored := Result{JobID: f.ID, Duplicate: true}
+	j := s.Job(f.ID)
+	if j == nil || j.Dropped || j.Lane.CheckLane(0) != nil {
+		return ignored
+	}
+	all := j.attempts()
+	if j.State == Leased {
+		all = j.history().attempts()
+	}
+	at := slices.IndexFunc(all, func(a Attempt) bool {
+		return a.awaits(f.Token) || a.Number == j.Attempt && j.Lease.Token == f.Token
+	})
+	if at < 0 || f.Log.Dropped && all[at].Log.Text.Kind != PayloadNone {
+		return ignored
+	}
+	all[at].Log = f.Log
+	s.touch(j)
+	if s.setAttempts(j, all); j.State.Ended() {
+		s.trimFinished(j.Lane)
+	}
+	return Result{JobID: j.ID, State: j.State}
+}

@@ -15,6 +15,8 @@ const (
 	PayloadBytesHard = 1 << 20
 	// CheckpointBytesMax limits a job's checkpoint.
 	CheckpointBytesMax = 16 << 10
+	// LogBytesHard is the highest limit on the log of an attempt.
+	LogBytesHard = 32 << 10
 	// DelayMax is the longest that a job can be delayed.
 	DelayMax = 365 * 24 * time.Hour
 	// AttemptsHard limits the attempts in a job's retry policy.

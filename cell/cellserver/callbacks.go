@@ -287,7 +287,7 @@ func (s *Server) deliver(ctx context.Context, poster *callback.Poster, d *delive
 	}
 	x := &leader.Link{
 		Tenant: d.to.tenant, Fatal: o.Fatal, Throttled: o.Throttled, Delay: o.RetryAfter,
-		Post: &engine.PostFact{ID: d.job, Attempt: d.attempt, Error: o.Error},
+		Post: &engine.PostFact{ID: d.job, Attempt: d.attempt, Error: o.Error, Ran: d.took},
 	}
 	if s.replica.Do(ctx, &leader.Call{Link: x}) == nil {
 		return

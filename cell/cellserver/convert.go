@@ -140,7 +140,8 @@ func resourcesTo(r *cell.Resources) map[string]float64 {
 	return r.Map()
 }
 
-// jobTo converts a job for the API. If whole is true, it includes the payload and the result.
+// jobTo converts a job for the API. If whole is true, it includes the payload, the result and the
+// attempts.
 func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 	parts := j.Spec.Content.Parts()
 	m := &fairleadv1.Job{
@@ -170,6 +171,9 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 	}
 	if !j.State.Ended() {
 		m.FinishTime = nil
+	}
+	if whole {
+		m.Attempts = attemptsTo(j.Attempts())
 	}
 	if whole && !j.Dropped {
 		m.Payload, m.Result = convert.PayloadTo(&parts.Payload), convert.PayloadTo(new(j.Output()))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -73,13 +72,16 @@ func (d *door) call(ctx context.Context, procedure string, req, resp proto.Messa
 }
 
 // submit submits a batch of jobs with 200 bytes of payload.
-func (d *door) submit(keyed bool) {
+func (d *door) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
 	var req fairleadv1.SubmitBatchRequest
 	payload := document(`"` + strings.Repeat("x", 198) + `"`)
 	for range costBatch {
 		job := &fairleadv1.JobSpec{Operation: "report.render", Payload: payload, RetryKey: keyed}
 		if d.ids++; keyed {
 			job.IdempotencyKey = fmt.Sprintf("%032d", d.ids)
+		}
+		for _, change := range changes {
+			change(job)
 		}
 		req.Jobs = append(req.Jobs, job)
 	}
@@ -117,30 +119,5 @@ func BenchmarkJob(b *testing.B) {
 				}
 			}
 		})
-	}
-}
-
-// TestMemoryOfAWaitingJob measures state, scheduler and indexes together.
-func TestMemoryOfAWaitingJob(t *testing.T) {
-	heap := func() uint64 {
-		runtime.GC()
-		runtime.GC() // pools are emptied by the second
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	const jobs = 20_000
-	for keyed, most := range map[bool]uint64{false: 480, true: 540} {
-		d := newDoor(t)
-		d.submit(keyed)
-		before := heap()
-		for range jobs / costBatch {
-			d.submit(keyed)
-		}
-		each := (heap() - before) / jobs
-		t.Logf("keyed %v: %d bytes", keyed, each)
-		if each > most || stateOf(d.s).JobCount() < jobs {
-			t.Errorf("%d jobs take %d bytes each, of at most %d", stateOf(d.s).JobCount(), each, most)
-		}
 	}
 }

@@ -71,6 +71,7 @@ func (s *Server) admit(
 	if err = s.admitLinks(job, &in.job); err != nil {
 		return err
 	}
+	labelKeepLog(job, &in.job)
 	s.toLogTime(job, &in.job.Spec)
 	if err = limits.Spec(now, "", &in.job); err != nil {
 		return err

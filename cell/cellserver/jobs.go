@@ -216,27 +216,35 @@ func newJobID(now cell.Instant) cell.JobID {
 
 // GetJob returns one job of the tenant.
 func (h Jobs) GetJob(ctx context.Context, req *fairleadv1.GetJobRequest) (*fairleadv1.GetJobResponse, error) {
-	job, err := h.read(ctx, req.GetJobId())
+	job, err := h.read(ctx, req.GetJobId(), req.GetIncludeLogs())
 	if err != nil {
 		return nil, h.server.Fail(ctx, err)
 	}
 	return &fairleadv1.GetJobResponse{Job: job}, nil
 }
 
-func (h Jobs) read(ctx context.Context, text string) (*fairleadv1.Job, error) {
+func (h Jobs) read(ctx context.Context, text string, logs bool) (*fairleadv1.Job, error) {
 	n, err := h.parseRef(ctx, text)
 	if err != nil {
 		return nil, err
 	}
 	s := h.server
 	var job *fairleadv1.Job
+	var attempts []engine.Attempt
 	err = s.replica.ReadView(ctx, func(v replica.View) error {
 		j, err := findJob(v, n)
 		if err == nil {
 			job = jobWithProgress(v, j, true)
+			if logs || j.State == engine.Leased {
+				attempts = attemptsOf(v, s.replica.Now(), j)
+				job.Attempts = attemptsTo(attempts)
+			}
 		}
 		return err
 	})
+	if err == nil && logs {
+		err = s.keys.addLogs(n.tenant, job, attempts)
+	}
 	return job, cmp.Or(err, s.keys.decryptJobs(n.tenant, job))
 }
 
@@ -388,7 +396,7 @@ func (h Jobs) RetryJob(
 		return nil, h.server.Fail(ctx, err)
 	}
 	if err := h.server.replica.CheckCapacity(); err != nil {
-		if _, missing := h.read(ctx, req.GetJobId()); missing != nil {
+		if _, missing := h.read(ctx, req.GetJobId(), false); missing != nil {
 			err = missing // the cell that serves the job may have capacity
 		}
 		return nil, h.server.Fail(ctx, err)
@@ -434,7 +442,7 @@ func (h Jobs) WaitJob(
 	if err := h.await(ctx, n, req.FailedAttempts, timeout); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
-	job, err := h.read(ctx, req.GetJobId())
+	job, err := h.read(ctx, req.GetJobId(), false)
 	if err != nil {
 		return nil, s.Fail(ctx, err)
 	}
@@ -476,7 +484,7 @@ func (l *listing) add(v replica.View, j *engine.Job) (steps int) {
 	if !l.resp.GetWhole() {
 		return listedSteps
 	}
-	bytes := len(j.Spec.Content) + len(j.Result.Data)
+	bytes := len(j.Spec.Content) + len(j.Result.Data) + j.HistoryBytes()
 	if l.bytes += bytes; l.bytes >= fullPageBytes {
 		l.size = len(l.resp.GetJobs())
 	}

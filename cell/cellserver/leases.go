@@ -32,6 +32,7 @@ const (
 	leaseAttemptsFailed     = 16
 	leaseCheckpoint         = 20
 	leaseCheckpointBytesMax = 21
+	leaseLogBytesMax        = 100
 
 	// leaseHeadBytes is the approximate encoded size of these fields.
 	leaseHeadBytes = 192
@@ -86,6 +87,7 @@ func appendLease(b []byte, le *leader.Leased) []byte {
 	b = appendTime(b, leaseDeadline, int64(le.Spec.Deadline))
 	b = appendTime(b, leaseExecutionTimeout, int64(le.Spec.ExecutionTimeout))
 	b = appendTime(b, leaseDuration, int64(le.Duration))
+	b = appendNumber(b, leaseLogBytesMax, int64(le.LogBytesMax))
 	if le.CanCheckpoint {
 		b = appendNumber(b, leaseCheckpointBytesMax, admit.CheckpointBytesMax)
 	}

@@ -9,19 +9,22 @@ import (
 )
 
 // addHandlers copies what a request's extensions say about their handlers into the parsed report.
-func addHandlers(r *leader.Report, extensions []*fairleadv1.Extension) {
+func (h Workers) addHandlers(r *leader.Report, extensions []*fairleadv1.Extension) {
 	for i, x := range extensions {
-		h := leader.Handler{Unstarted: x.GetUnstarted(), CanYield: x.GetCanYield()}
-		if p := x.GetProgress(); p != nil {
-			h.Progress = cell.NewProgress(p.GetFraction(), p.GetText())
+		state := leader.Handler{
+			Unstarted: x.GetUnstarted(), CanYield: x.GetCanYield(),
+			Log: h.parseLog(r.Extensions[i].JobID, x),
 		}
-		if h == (leader.Handler{}) {
+		if p := x.GetProgress(); p != nil {
+			state.Progress = cell.NewProgress(p.GetFraction(), p.GetText())
+		}
+		if state == (leader.Handler{}) {
 			continue
 		}
 		if r.Handlers == nil {
 			r.Handlers = map[leader.LeaseRef]leader.Handler{}
 		}
-		r.Handlers[r.Extensions[i]] = h
+		r.Handlers[r.Extensions[i]] = state
 	}
 }
 

@@ -33,7 +33,7 @@ func (h Jobs) runNow(ctx context.Context, id string) (*pb.RunJobNowResponse, err
 		return nil, h.server.withRedirect(result.Err, n.tenant)
 	}
 	// The read confirms leadership, and reports a job that is missing or in another cell.
-	job, err := h.read(ctx, id)
+	job, err := h.read(ctx, id, false)
 	if err != nil {
 		return nil, err
 	}

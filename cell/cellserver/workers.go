@@ -248,7 +248,7 @@ func (h Workers) report(
 	if r.Extensions, err = refsOf("extensions", req.GetExtensions()); err != nil {
 		return nil, nil, err
 	}
-	addHandlers(r, req.GetExtensions())
+	h.addHandlers(r, req.GetExtensions())
 	invalid := h.addCheckpoints(r, req.GetExtensions())
 	addUsage(r, req.GetExtensions())
 	term := s.replica.Term()
@@ -310,6 +310,7 @@ func (h Workers) parseOutcome(m *fairleadv1.Outcome) (leader.Outcome, error) {
 	if err != nil {
 		return o, err
 	}
+	o.Log = h.parseLog(o.JobID, m)
 	switch r := m.GetResult().(type) {
 	case *fairleadv1.Outcome_Success:
 		o.Kind = engine.OutcomeSuccess
@@ -324,7 +325,7 @@ func (h Workers) parseOutcome(m *fairleadv1.Outcome) (leader.Outcome, error) {
 		if r.Failure.GetFatal() {
 			o.Kind = engine.OutcomeFatal
 		}
-		o.Error = r.Failure.GetError()
+		o.Error, o.TimedOut = r.Failure.GetError(), r.Failure.GetTimedOut()
 		o.Delay, err = boundedDelay("failure.retry_after", r.Failure.GetRetryAfter().AsDuration())
 	case *fairleadv1.Outcome_Release:
 		o.Kind = engine.OutcomeRelease

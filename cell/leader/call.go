@@ -136,11 +136,16 @@ type Outcome struct {
 	Used *cell.Resources
 	// Checkpoint is stored before the outcome, if there is capacity for it.
 	Checkpoint engine.Payload
+	// Log, if not nil, is stored after it if there is capacity, even if the outcome is rejected.
+	Log *engine.Log
+	// TimedOut marks a failure that the execution timeout caused.
+	TimedOut bool
 }
 
 // Handler is the reported state of an extended lease's handler.
 type Handler struct {
 	Progress  *cell.Progress // nil to keep the previous value
+	Log       *engine.Log    // likewise
 	Unstarted bool
 	CanYield  bool
 }
@@ -222,4 +227,5 @@ type Leased struct {
 
 	Checkpoint    engine.Payload
 	CanCheckpoint bool // the feature level allows checkpoints
+	LogBytesMax   int  // 0 if the worker must send no log
 }

@@ -417,6 +417,7 @@ func (l *Leader) cancel(x *Cancel, to ref) sealResult {
 		return deferred
 	}
 	f := &engine.CancelFact{ID: x.JobID, Tenant: x.Tenant, Epoch: x.Epochs.of(j.Lane.ID.Class)}
+	log := l.RunningLog(x.JobID)
 	if le := l.leases.get(x.JobID); le != nil && !le.revoked {
 		f.Charged = l.settle(le, le.ran(d.now), nil, false)
 		l.revoke(le)
@@ -424,6 +425,7 @@ func (l *Leader) cancel(x *Cancel, to ref) sealResult {
 	l.sched.Remove(x.JobID)
 	l.measureCancel(j)
 	d.add(f, factBytes, to)
+	l.addLog(j, j.Lease.Token, log, true)
 	return sealed
 }
 

@@ -88,18 +88,17 @@ func (l *Leader) checkCheckpointShare(lane *engine.Lane, b *laneState, more int6
 
 // paceCheckpoint charges a checkpoint to its lane's share of the log, or returns a
 // *cell.LimitError. Admission control does not limit checkpoints as it does payloads and results,
-// since one job may write any number of them. A lane may be one second ahead of its rate.
+// since one job may write any number of them.
 func (l *Leader) paceCheckpoint(b *laneState, state engine.Payload) error {
 	now, rate := l.draft.now, l.cfg.CheckpointBytesPerSecond
 	bytes := factBytes + state.Bytes()
-	ahead := max(0, b.checkpointsUntil.Sub(now))
-	if ahead >= time.Second {
+	if !b.checkpoints.allows(now) {
 		return &cell.LimitError{
 			Limit: "checkpoint_rate_max", Scope: cell.ScopeLane, Value: rate + bytes, Bound: rate,
 			RetryAfter: time.Second, Remedy: "store smaller or fewer checkpoints",
 		}
 	}
-	b.checkpointsUntil = now.Add(ahead + time.Duration(bytes)*time.Second/time.Duration(rate))
+	b.checkpoints.spend(now, bytes, rate)
 	return nil
 }
 

@@ -84,6 +84,10 @@ type Config struct {
 	// CheckpointBytesPerSecond limits the checkpoints that one lane's running jobs write. Default
 	// 2 MiB.
 	CheckpointBytesPerSecond int64
+	// LogBytesMax limits the log of one attempt, and 0 turns logs off. LogBytesPerSecond limits the
+	// logs that one lane stores. Defaults 8 KiB and 2 MiB.
+	LogBytesMax       int
+	LogBytesPerSecond int64
 	// RetryKeyWindow is how long an idempotency key that only deduplicates submission retries
 	// outlives its job. Default 3 min; the SDK retries for at most two and a half.
 	RetryKeyWindow time.Duration
@@ -117,6 +121,7 @@ func DefaultConfig() Config {
 		RetryKeyWindow:           3 * time.Minute,
 		RetryShare:               0.2, RetryHold: 30 * time.Second,
 		ThrottleMax: ThrottleMaxDefault,
+		LogBytesMax: 8 << 10, LogBytesPerSecond: 2 << 20,
 	}
 }
 
@@ -141,6 +146,7 @@ func (c Config) Validate() error {
 	positive("pause_min", int64(c.PauseMin))
 	positive("timeout_grace", int64(c.TimeoutGrace))
 	positive("checkpoint_rate_max", c.CheckpointBytesPerSecond)
+	positive("log_rate_max", c.LogBytesPerSecond)
 	positive("retry_key_window", int64(c.RetryKeyWindow))
 	positive("retry_hold", int64(c.RetryHold))
 	if c.JobOverheadBytes < 0 {

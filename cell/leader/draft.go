@@ -65,7 +65,7 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 	}
 	for _, b := range d.laneStates {
 		b.growth, b.sidelined, b.charged, b.listed = growth{}, 0, false, false
-		b.operations = nil
+		b.operations, b.details = nil, 0
 	}
 	*d = draft{
 		now: now, seed: seed, entry: &engine.Entry{Time: at, Facts: make([]engine.Fact, 0, facts)},

@@ -16,16 +16,29 @@ type laneState struct {
 	slotTime time.Duration
 	use      slotUse
 
-	allowance *allowance // see allowanceOf
-	withheld  bool       // see Leader.Withhold
-	// checkpointsUntil is when the lane's checkpoints so far are within its rate.
-	checkpointsUntil cell.Instant
+	allowance         *allowance // see allowanceOf
+	withheld          bool       // see Leader.Withhold
+	checkpoints, logs byteRate
+	liveLogBytes      int // of its running attempts
 
 	// The remaining fields describe the lane in the entry being sealed.
 	growth
+	details         int64                   // the part of the growth that is logs and long errors
 	sidelined       int32                   // added jobs that go to the overflow queue
 	operations      map[cell.Operation]bool // operations that are new to the lane
 	charged, listed bool
+}
+
+// byteRate limits the bytes per second that a lane writes to the log, which may be one second ahead
+// of its rate.
+type byteRate struct {
+	until cell.Instant // when the bytes so far are within the rate
+}
+
+func (r *byteRate) allows(now cell.Instant) bool { return r.until.Sub(now) < time.Second }
+
+func (r *byteRate) spend(now cell.Instant, bytes, perSecond int64) {
+	r.until = max(r.until, now).Add(time.Duration(bytes) * time.Second / time.Duration(perSecond))
 }
 
 // retriesMax is the initial and maximum retry budget of a lane.

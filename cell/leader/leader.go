@@ -149,6 +149,7 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	limits := l.cfg.Limits
 	limits.TimerTurns = l.cfg.Level >= cell.Level4 || l.state.Limits().TimerTurns
 	limits.TieredRetention = l.cfg.Level >= cell.Level6 || l.state.Limits().TieredRetention
+	limits.AttemptHistory = l.cfg.Level >= cell.Level6 || l.state.Limits().AttemptHistory
 	if l.state.Index() == 0 || l.state.Limits() != limits {
 		// Log the limits alone, so that other facts are checked against the limits that will apply
 		// to them.

@@ -30,12 +30,13 @@ type lease struct {
 	duration    time.Duration
 	expires     cell.Instant
 	progress    *cell.Progress
-	undelivered bool // the poll was abandoned and has not been repeated
-	revoked     bool // the cell ended it, but the worker has not stopped yet
-	void        bool // the state did not grant it
-	parted      bool // revoked because its lane moved; the worker keeps running it
-	frozen      bool // its lane is fenced, so its clock is stopped
-	withheld    bool // it is undelivered because it waits for its trial
+	log         *engine.Log // as of the last extension; see holdLog
+	undelivered bool        // the poll was abandoned and has not been repeated
+	revoked     bool        // the cell ended it, but the worker has not stopped yet
+	void        bool        // the state did not grant it
+	parted      bool        // revoked because its lane moved; the worker keeps running it
+	frozen      bool        // its lane is fenced, so its clock is stopped
+	withheld    bool        // it is undelivered because it waits for its trial
 	clock       handlerClock
 
 	index int32 // in the heap
@@ -178,6 +179,7 @@ func (l *Leader) hold(le *lease) {
 func (l *Leader) end(le *lease) {
 	l.leases.remove(le)
 	l.unwithhold(le)
+	le.holdLog(nil)
 	s := le.session
 	if s.trial == le {
 		s.trial = nil
@@ -304,9 +306,9 @@ func (l *Leader) sealPreemption(le *lease) {
 	if le.undelivered {
 		ran = 0
 	}
-	d.add(&engine.OutcomeFact{
+	l.addOutcome(l.state.Job(le.job), &engine.OutcomeFact{
 		ID: le.job, Token: le.token, Kind: engine.OutcomePreempt, Charged: l.settle(le, ran, nil, false), Ran: ran,
-	}, factBytes, ref{})
+	}, le.log, ref{})
 	l.revoke(le)
 	l.mustAdd(l.itemOf(l.state.Job(le.job)))
 	if le.undelivered {
@@ -350,7 +352,7 @@ func (l *Leader) giveUp(le *lease, kind engine.OutcomeKind, ran time.Duration) {
 	if !d.claim(le.job) {
 		return
 	}
-	f := &engine.OutcomeFact{ID: le.job, Token: le.token, Kind: kind, Ran: ran}
+	f, log := &engine.OutcomeFact{ID: le.job, Token: le.token, Kind: kind, Ran: ran}, le.log
 	f.Charged = l.settle(le, ran, nil, false)
 	l.end(le)
 	j := l.state.Job(le.job)
@@ -361,7 +363,7 @@ func (l *Leader) giveUp(le *lease, kind engine.OutcomeKind, ran time.Duration) {
 			f.WakeAt = d.entry.Time.Add(wait)
 		}
 	}
-	d.add(f, factBytes, ref{})
+	l.addOutcome(j, f, log, ref{})
 	if again && f.WakeAt == 0 {
 		l.mustAdd(l.itemOf(j))
 	}

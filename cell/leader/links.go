@@ -223,6 +223,11 @@ func (l *Leader) sealPost(c *Call, x *Link) sealResult {
 		f.Throttled = x.Throttled && l.forgivesThrottle(j)
 		f.WakeAt = d.entry.Time.Add(wait)
 	}
+	if l.state.Limits().AttemptHistory {
+		l.growHistory(j.Lane, int64(attemptBytesMax+len(f.Error)))
+	} else {
+		f.Ran = 0
+	}
 	d.add(f, factBytes+len(f.Error), ref{call: c, item: linkItem})
 	return sealed
 }

@@ -95,7 +95,7 @@ func (f *flight) plain() bool {
 			if c == nil { // the leader's own fact: a lost or resumed lease
 				return false
 			}
-		case *engine.ChargeFact, *engine.SpendFact, *engine.BudgetStopFact:
+		case *engine.ChargeFact, *engine.SpendFact, *engine.BudgetStopFact, *engine.LogFact:
 		default:
 			return false
 		}

@@ -92,6 +92,7 @@ func (l *Leader) beginReport(r *Report) {
 			l.spendRunning(le, r.Used[x])
 			l.noteYield(r, le, h.CanYield)
 			le.progress = cmp.Or(h.Progress, le.progress)
+			le.holdLog(cmp.Or(h.Log, le.log))
 			if l.paused(le) || le.began == 0 && len(s.hung) > 0 {
 				r.Recalls = append(r.Recalls, x)
 			}
@@ -125,6 +126,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	d := &l.draft
 	f := &engine.OutcomeFact{
 		ID: o.JobID, Token: o.Token, Kind: o.Kind, Result: o.Result, Error: o.Error,
+		TimedOut: o.TimedOut,
 	}
 	if r.Epochs != (Epochs{}) {
 		if j := l.state.Job(o.JobID); j != nil {
@@ -147,6 +149,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 			l.spendRunning(le, o.Used)
 			l.end(le) // the worker has stopped
 		}
+		l.addLateLog(j, o)
 		r.Results[r.next] = pre
 		return
 	}
@@ -164,7 +167,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	d.jobs[o.JobID] = struct{}{}
 	d.outcomes++
 	l.finishAttempt(le, j, f)
-	d.add(f, factBytes+len(o.Result.Data)+len(o.Error), ref{call: c, item: r.next})
+	l.addOutcome(j, f, o.Log, ref{call: c, item: r.next})
 }
 
 // finishAttempt charges an attempt whose handler ran, ends its lease, and queues the job if it is

@@ -54,7 +54,7 @@ func (l *Leader) timeOut(le *lease) {
 	d, j, s := &l.draft, l.state.Job(le.job), le.session
 	d.claim(le.job)
 	f := &engine.OutcomeFact{
-		ID: le.job, Token: le.token, Kind: engine.OutcomeFailure, Ran: le.ran(d.now),
+		ID: le.job, Token: le.token, Kind: engine.OutcomeFailure, Ran: le.ran(d.now), TimedOut: true,
 		WakeAt: l.wakeAt(j, &Outcome{Kind: engine.OutcomeFailure}),
 		Error: fmt.Sprintf("execution timeout of %v: the handler on worker %q did not stop",
 			j.Spec.ExecutionTimeout, s.worker),
@@ -63,8 +63,9 @@ func (l *Leader) timeOut(le *lease) {
 		s.hung = append(s.hung, hungHandler{LeaseRef{JobID: le.job, Token: le.token}, d.now})
 		l.resizeOffered(s)
 	}
+	log := le.log
 	l.finishAttempt(le, j, f)
-	d.add(f, factBytes+len(f.Error), ref{})
+	l.addOutcome(j, f, log, ref{})
 }
 
 // hungHandler is an attempt that timed out, and that its worker last extended at seen. Its slot is

@@ -68,6 +68,7 @@ func (m *model) updateJob(in cell.ID, known *job, j *engine.Job) {
 	if known.state.Ended() && known.state != j.State && !known.gone && known.tenant.deleted == 0 {
 		m.fail("no job finishes twice", "%v was %v, and is %v in %s", j.ID, known.state, j.State, in)
 	}
+	m.checkHistory(known, j)
 	known.state, known.gone = j.State, known.tenant.deleted != 0
 }
 

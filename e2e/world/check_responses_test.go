@@ -33,6 +33,9 @@ func (w *world) checkResponse(x exchanged, wire []byte) {
 				w.checkAccepted(x, result.GetJobId())
 			}
 		}
+	case *pb.GetJobResponse:
+		req, _ := x.request.(*pb.GetJobRequest)
+		w.checkLogs(req, resp.GetJob())
 	case *pb.LeaseResponse:
 		for _, l := range resp.GetLeases() {
 			if json := l.GetPayload().GetJson(); l.GetPayload() != nil && json != `"`+padding+`"` {
@@ -130,8 +133,14 @@ func (o operator) auditTenant(t *pb.Tenant) {
 			}
 		}
 	}
-	if _, err := c.call(&pb.ListJobsRequest{PageSize: 500, Whole: true}); err != nil {
+	list, err := call[*pb.ListJobsResponse](c, &pb.ListJobsRequest{PageSize: 500, Whole: true})
+	if err != nil {
 		o.fail("every job can be read", "ListJobs for %s: %v", t.GetId(), err)
+	}
+	for _, j := range list.GetJobs() {
+		if j.GetError() != "" {
+			c.try(&pb.GetJobRequest{JobId: j.GetId(), IncludeLogs: true}) // checkLogs sees the response
+		}
 	}
 	contract, err := call[*pb.GetContractResponse](c, &pb.GetContractRequest{Days: 1})
 	text := strings.Join(contract.GetNotEnforced(), " ")

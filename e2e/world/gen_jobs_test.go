@@ -40,7 +40,7 @@ func jobGenerators() []*generator {
 			return &pb.RetryJobRequest{JobId: s.jobID()}
 		}),
 		request(always, 3, func(s *step) *pb.GetJobRequest {
-			return &pb.GetJobRequest{JobId: s.jobID()}
+			return &pb.GetJobRequest{JobId: s.jobID(), IncludeLogs: s.number%4 != 0}
 		}),
 		request(always, 8, func(s *step) *pb.ExplainJobRequest {
 			return &pb.ExplainJobRequest{JobId: s.jobID()}

@@ -125,9 +125,10 @@ func (w worker) run(l *pb.JobLease) {
 			break
 		}
 		resp, _ := call[*pb.ReportResponse](w.client, &pb.ReportRequest{
-			Session: w.session, Extensions: []*pb.Extension{
-				{JobId: l.GetJobId(), Token: l.GetToken(), Checkpoint: w.checkpoint(l), CanYield: true},
-			},
+			Session: w.session, Extensions: []*pb.Extension{{
+				JobId: l.GetJobId(), Token: l.GetToken(), Checkpoint: w.checkpoint(l), CanYield: true,
+				Log: w.model.logOf(l.GetJobId(), l.GetAttempt()),
+			}},
 		})
 		if len(resp.GetYields()) > 0 && l.GetAttempt() == 1 {
 			o := &pb.Outcome{JobId: l.GetJobId(), Token: l.GetToken(), Checkpoint: w.checkpoint(l)}
@@ -157,7 +158,7 @@ func (w worker) report(o *pb.Outcome) {
 	}
 }
 
-// outcome returns the result of an attempt. Results and errors carry the tenant's marker.
+// outcome returns the result of an attempt. Results, errors and logs carry the tenant's marker.
 func (w worker) outcome(l *pb.JobLease) *pb.Outcome {
 	o, marker := &pb.Outcome{JobId: l.GetJobId(), Token: l.GetToken()}, w.model.markerOf(l.GetJobId())
 	switch behavior := l.GetLabels()[behaviorLabel]; {
@@ -170,6 +171,9 @@ func (w worker) outcome(l *pb.JobLease) *pb.Outcome {
 	default:
 		result := &pb.Payload{Body: &pb.Payload_Json{Json: `"` + marker + padding + `"`}}
 		o.Result = &pb.Outcome_Success{Success: &pb.Success{Result: result}}
+	}
+	if o.GetSuccess() == nil || l.GetLabels()[behaviorLabel] == runsLong {
+		o.Log = w.model.logOf(l.GetJobId(), l.GetAttempt())
 	}
 	return o
 }

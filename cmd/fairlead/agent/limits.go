@@ -38,6 +38,7 @@ func limitJobs(sc *cellserver.Config, j agentconfig.JobLimits) {
 	sc.Leader.EntriesAheadMax, sc.Leader.OperationsMax = j.EntriesAheadMax, j.OperationsMax
 	sc.Leader.TimeoutGrace, sc.Leader.YieldAfter = j.TimeoutGrace, j.YieldAfter
 	sc.Leader.CheckpointBytesPerSecond = int64(j.CheckpointRateMax)
+	sc.Leader.LogBytesMax, sc.Leader.LogBytesPerSecond = int(j.LogBytesMax), int64(j.LogRateMax)
 	sc.Leader.ThrottleMax = j.ThrottleMax
 	sc.Leader.Limits.ErrorBytesMax = int(j.ErrorBytesMax)
 	sc.Leader.Limits.CrashesMax = int32(j.CrashesMax) //nolint:gosec // validated: at most 100

@@ -42,6 +42,12 @@ type JobLimits struct {
 	// CheckpointRateMax limits the bytes of checkpoints per second that a tenant stores in one
 	// class. Further ones are rejected, and the SDKs send them again.
 	CheckpointRateMax setting.Size `mapstructure:"checkpoint-rate-max" role:"cell"`
+	// LogBytesMax is how much of the end of an attempt's log is kept, up to 32 KiB. 0 turns logs
+	// off.
+	LogBytesMax setting.Size `mapstructure:"log-bytes-max" role:"cell"`
+	// LogRateMax limits the bytes of logs per second that a tenant stores in one class. Further
+	// logs are dropped, and their attempts say so.
+	LogRateMax setting.Size `mapstructure:"log-rate-max" role:"cell"`
 	// CrashesMax is the number of workers that a job may crash while it runs alone, before it is
 	// quarantined. A job runs alone once it has been lost twice.
 	CrashesMax int `mapstructure:"crashes-max" role:"cell"`
@@ -84,6 +90,7 @@ func DefaultJobLimits() JobLimits {
 		CheckpointRateMax: setting.Size(l.CheckpointBytesPerSecond),
 		EntriesAheadMax:   l.EntriesAheadMax, OperationsMax: l.OperationsMax,
 		ThrottleMax: l.ThrottleMax,
+		LogBytesMax: setting.Size(l.LogBytesMax), LogRateMax: setting.Size(l.LogBytesPerSecond),
 	}
 }
 
@@ -105,6 +112,8 @@ func (j JobLimits) check(c *limitCheck) {
 	within(c, "yield-after", j.YieldAfter, 0, time.Hour, "give a duration such as 500ms")
 	within(c, "checkpoint-rate-max", j.CheckpointRateMax, admit.CheckpointBytesMax, 1<<30,
 		"give a size such as 2MiB")
+	within(c, "log-bytes-max", j.LogBytesMax, 0, admit.LogBytesHard, "give a size such as 8KiB")
+	within(c, "log-rate-max", j.LogRateMax, admit.LogBytesHard, 1<<30, "give a size such as 2MiB")
 	within(c, "crashes-max", j.CrashesMax, 1, crashesMax, "give a small number such as 2")
 	within(c, "throttle-max", j.ThrottleMax, 0, admit.RetentionMax, "give a duration such as 24h")
 	within(c, "sessions-max", j.SessionsMax, 1, sessionsMax, "give a number in that range")

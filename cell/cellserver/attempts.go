@@ -1,0 +1,94 @@
+package cellserver
+
+import (
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/replica"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// labelKeepLog gives a job that asks to keep its log the label that tells its worker.
+func labelKeepLog(job *fairleadv1.JobSpec, to *admit.Job) {
+	if job.GetKeepLog() {
+		to.Labels = append(slices.DeleteFunc(to.Labels, func(l engine.Label) bool {
+			return l.Name == engine.LabelKeepLog
+		}), engine.Label{Name: engine.LabelKeepLog, Value: "true"})
+	}
+}
+
+// logMessage is implemented by Outcome and Extension.
+type logMessage interface {
+	GetLog() string
+	GetLogTruncated() bool
+}
+
+// parseLog returns the end of the log in a worker's message, encrypted if the job's tenant has a
+// key, or nil if there is none. It never fails, because the rest of the message must still count.
+func (h Workers) parseLog(id cell.JobID, m logMessage) *engine.Log {
+	text := m.GetLog()
+	from := max(0, len(text)-h.server.cfg.Leader.LogBytesMax)
+	for from < len(text) && !utf8.RuneStart(text[from]) {
+		from++
+	}
+	if from == len(text) {
+		return nil
+	}
+	log := &engine.Log{
+		Text:      engine.Payload{Kind: engine.PayloadData, Data: []byte(text[from:])},
+		Truncated: from > 0 || m.GetLogTruncated(),
+	}
+	if h.server.keys.encryptFor(id, &log.Text) != nil {
+		return &engine.Log{Dropped: true}
+	}
+	return log
+}
+
+// attemptsOf returns a job's attempts, with the duration and the log of one that is running.
+func attemptsOf(v replica.View, now cell.Instant, j *engine.Job) []engine.Attempt {
+	all := j.Attempts()
+	if j.State != engine.Leased {
+		return all
+	}
+	running := &all[len(all)-1]
+	if running.Ran = max(0, now.Sub(running.Started)); v.Leader != nil {
+		if log := v.Leader.RunningLog(j.ID); log != nil {
+			running.Log = *log
+		}
+	}
+	return all
+}
+
+// attemptsTo converts attempts for the API, without their logs.
+func attemptsTo(all []engine.Attempt) []*fairleadv1.Attempt {
+	list := make([]*fairleadv1.Attempt, len(all))
+	for i, a := range all {
+		list[i] = &fairleadv1.Attempt{
+			Number: a.Number, Worker: a.Worker, StartTime: wire.Time(a.Started),
+			Duration: durationpb.New(a.Ran), Error: a.Error,
+			Outcome:      fairleadv1.AttemptOutcome(a.Outcome), // the numbers are the same
+			LogBytes:     int32(a.Log.Bytes()),                 //nolint:gosec // at most admit.LogBytesHard
+			LogTruncated: a.Log.Truncated, LogDropped: a.Log.Dropped,
+		}
+	}
+	return list
+}
+
+// addLogs decrypts the logs of a job's attempts into its message.
+func (ring *Keyring) addLogs(tenant cell.TenantID, m *fairleadv1.Job, all []engine.Attempt) error {
+	for i := range all {
+		text, err := ring.Decrypt(tenant, all[i].Log.Text)
+		if err != nil {
+			return err
+		}
+		m.Attempts[i].Log = strings.ToValidUTF8(string(text.Data), "\uFFFD")
+	}
+	return nil
+}

@@ -1,0 +1,190 @@
+package cellserver_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func (w *world) attempts(id string) []*pb.Attempt {
+	w.t.Helper()
+	resp, err := w.Jobs().GetJob(w.acme, &pb.GetJobRequest{JobId: id, IncludeLogs: true})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return resp.GetJob().GetAttempts()
+}
+
+// wantAttempts compares the outcome and the log of each of a job's attempts.
+func (w *world) wantAttempts(id string, want ...string) {
+	w.t.Helper()
+	var got []string
+	for _, a := range w.attempts(id) {
+		got = append(got, strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_")+" "+a.GetLog())
+	}
+	if fmt.Sprintf("%q", got) != fmt.Sprintf("%q", want) {
+		w.t.Errorf("the attempts are %q, want %q", got, want)
+	}
+}
+
+func (w *world) endWithLog(o *pb.Outcome, log string) *pb.OutcomeResult {
+	o.Log = log
+	return w.report(w.worker, &pb.ReportRequest{Session: "s", Outcomes: []*pb.Outcome{o}}).GetResults()[0]
+}
+
+func (w *world) extendWithLog(l *pb.JobLease, log string) {
+	w.report(w.worker, &pb.ReportRequest{
+		Session: "s", Extensions: []*pb.Extension{{JobId: l.GetJobId(), Token: l.GetToken(), Log: log}},
+	})
+}
+
+func TestLogIsProtectedLikeAPayload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ring := ringOf(t, 1)
+		w := open(t, func(c *cellserver.Config) { c.MasterKeys, c.Leader.Level = ring, cell.Level6 })
+		w.mustGiveKey(ring, "")
+		id := w.submit(w.acme, &pb.JobSpec{Operation: "op", KeepLog: true})
+		l := w.leaseOne(w.worker, "s", "op")
+		if l.GetLogBytesMax() != 8<<10 || l.GetLabels()["fairlead.keep-log"] == "" {
+			t.Errorf("the lease is %v", l)
+		}
+		w.endWithLog(failed(l, &pb.Failure{Error: "no", Fatal: true}), secretText)
+		if _, err := w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: id}); err != nil {
+			t.Fatal(err)
+		}
+		w.endWithLog(succeeded(w.leaseOne(w.worker, "s", "op"), "1"), secretText+"!")
+		w.wantNoSecret()
+		w = w.restored(bytes.NewReader(w.saved()))
+		w.wantAttempts(id, "FAILED "+secretText, "SUCCEEDED "+secretText+"!")
+
+		first := w.job(w.acme, id).GetAttempts()[0]
+		if first.GetLog() != "" || int(first.GetLogBytes()) != len(secretText) || first.GetError() != "no" ||
+			first.GetWorker() != "s" || first.GetStartTime() == nil {
+			t.Errorf("without include_logs: %v", first)
+		}
+		list, err := w.Jobs().ListJobs(w.acme, &pb.ListJobsRequest{})
+		if err != nil || len(list.GetJobs()[0].GetAttempts()) > 0 {
+			t.Errorf("the list is %v: %v", list, err)
+		}
+	})
+}
+
+// The cell ends these attempts itself. Each keeps the log of its last extension, until its worker
+// delivers the rest.
+func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
+	for outcome, interrupt := range map[string]func(*world, *pb.JobLease){
+		"LOST": func(*world, *pb.JobLease) { time.Sleep(time.Minute) },
+		"TIMED_OUT": func(w *world, l *pb.JobLease) {
+			for range 12 {
+				time.Sleep(10 * time.Second)
+				w.extendWithLog(l, "")
+			}
+		},
+		"CANCELLED": func(w *world, l *pb.JobLease) {
+			if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: l.GetJobId()}); err != nil {
+				w.t.Fatal(err)
+			}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, atLevel6)
+			id := w.submit(w.acme, &pb.JobSpec{Operation: "op", ExecutionTimeout: durationpb.New(90 * time.Second)})
+			l := w.leaseOne(w.worker, "s", "op")
+			w.extendWithLog(l, "step 1")
+			time.Sleep(time.Second)
+			w.wantAttempts(id, "RUNNING step 1")
+			if d := w.job(w.acme, id).GetAttempts()[0].GetDuration().AsDuration(); d != time.Second {
+				t.Errorf("it has been running for %v", d)
+			}
+			interrupt(w, l)
+			var later []string
+			if outcome != "CANCELLED" {
+				w.leaseOne(w.worker, "other", "op")
+				later = []string{"RUNNING "}
+			}
+			forged := released(l, &pb.Release{})
+			forged.Token = forged.GetToken()[:strings.LastIndexByte(forged.GetToken(), '.')] + ".1"
+			w.endWithLog(forged, "forged")
+			w.wantAttempts(id, append([]string{outcome + " step 1"}, later...)...)
+			if r := w.endWithLog(released(l, &pb.Release{}), "step 2"); r.GetRejection() == nil {
+				t.Errorf("a late outcome counts: %v", r)
+			}
+			w.wantAttempts(id, append([]string{outcome + " step 2"}, later...)...)
+		})
+	}
+}
+
+func TestLongLogKeepsItsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, atLevel6)
+		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+		w.endWithLog(failed(w.leaseOne(w.worker, "s", "op"), &pb.Failure{}), strings.Repeat("€", 5000)+"end")
+		if a := w.attempts(id)[0]; a.GetLog() != strings.Repeat("€", 2729)+"end" || !a.GetLogTruncated() {
+			t.Errorf("%d bytes from %.20q, truncated %v", a.GetLogBytes(), a.GetLog(), a.GetLogTruncated())
+		}
+	})
+}
+
+// A tenant that is over a limit loses logs, but no outcome, and another tenant loses nothing.
+func TestLogsBeyondALimitAreDropped(t *testing.T) {
+	for name, c := range map[string]struct {
+		backlog, rate int64
+		kept          int
+	}{"backlog": {100 << 10, 1 << 30, 126}, "rate": {0, 64 << 10, 8}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, func(cfg *cellserver.Config) { cfg.Leader.Level, cfg.Leader.LogBytesPerSecond = cell.Level6, c.rate })
+			policy := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogBytesMax: c.backlog}
+			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{policy}); err != nil {
+				t.Fatal(err)
+			}
+			const jobs = 150
+			for range jobs {
+				w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+			}
+			other := w.submit(w.globex, &pb.JobSpec{Operation: "other"})
+			log, kept := strings.Repeat("x", 8<<10), 0
+			for range jobs {
+				l := w.leaseOne(w.worker, "s", "op")
+				r := w.endWithLog(failed(l, &pb.Failure{Error: "no"}), log)
+				a := w.attempts(l.GetJobId())[0]
+				if r.GetRejection() != nil || a.GetError() != "no" || a.GetLogDropped() == (a.GetLog() == log) {
+					t.Fatalf("%s: the result is %v, and the attempt %.200v", name, r, a.String())
+				}
+				if !a.GetLogDropped() {
+					kept++
+				}
+			}
+			if kept < c.kept || kept > c.kept+2 {
+				t.Errorf("%s: %d logs are kept, want %d", name, kept, c.kept)
+			}
+			w.endWithLog(failed(w.leaseOne(w.worker, "s", "other"), &pb.Failure{}), log)
+			if a := w.job(w.globex, other).GetAttempts()[0]; a.GetLogBytes() != 8<<10 {
+				t.Errorf("%s: the other tenant has %v", name, a)
+			}
+		})
+	}
+}
+
+func TestLogsNeedLevel6(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, func(c *cellserver.Config) { c.Leader.Level = cell.Level5 })
+		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+		l := w.leaseOne(w.worker, "s", "op")
+		w.endWithLog(failed(l, &pb.Failure{Error: "no", TimedOut: true}), "ignored")
+		w.wantAttempts(id, "FAILED ")
+		for j := range stateOf(w.Node).Jobs {
+			if l.GetLogBytesMax() != 0 || j.HistoryBytes() != 0 {
+				t.Errorf("the limit is %d, and the history has %d bytes", l.GetLogBytesMax(), j.HistoryBytes())
+			}
+		}
+	})
+}

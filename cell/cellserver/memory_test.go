@@ -1,0 +1,125 @@
+package cellserver_test
+
+import (
+	"runtime"
+	"runtime/metrics"
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// backlogs are the ways in which a job waits. Each function adds one batch of jobs.
+var backlogs = []struct {
+	name string
+	add  func(*door)
+	most uint64 // bytes of live heap
+}{
+	{"unkeyed", func(d *door) { d.submit(false) }, 480},
+	{"waiting", func(d *door) { d.submit(true) }, 540},
+	{"delayed", func(d *door) { d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) }) }, 580},
+	{"retrying", func(d *door) {
+		year := durationpb.New(365 * 24 * time.Hour)
+		d.submit(true, func(j *pb.JobSpec) { j.Retry = &pb.RetryPolicy{DelayMin: year, DelayMax: year} })
+		d.fail()
+	}, 700},
+}
+
+// fail leases a batch of jobs and reports a short error for each.
+func (d *door) fail() {
+	ctx := as(d.t.Context(), platformWorker())
+	poll := &pb.LeaseRequest{
+		Session: "JBSWY3DPEHPK3PXPJBSWY3DPEH", Worker: "worker-7f9c4-x2k8q/1",
+		Operations: []string{"report.render"}, Slots: 100,
+	}
+	for stateOf(d.s).Count(engine.Ready) > 0 {
+		var got pb.LeaseResponse
+		d.call(ctx, rpc.WorkerServiceLeaseProcedure, poll, &got)
+		report := &pb.ReportRequest{Session: poll.GetSession()}
+		for _, l := range got.GetLeases() {
+			failure := &pb.Failure{Error: "dial tcp 10.0.3.7:5432: connection refused"}
+			report.Outcomes = append(report.Outcomes, failed(l, failure))
+		}
+		d.call(ctx, rpc.WorkerServiceReportProcedure, report, &pb.ReportResponse{})
+	}
+}
+
+// heap returns the live heap, and the part of it that the garbage collector scans.
+func heap() (live, scanned uint64) {
+	runtime.GC()
+	runtime.GC() // pools are emptied by the second
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64(), samples[1].Value.Uint64()
+}
+
+// memoryPerJob measures state, scheduler and indexes together.
+func memoryPerJob(tb testing.TB, jobs uint64, add func(*door)) (live, scanned uint64) {
+	d := newDoor(tb)
+	d.s.RaiseLevel(cell.Level6)
+	add(d)
+	liveBefore, scannedBefore := heap()
+	for range jobs / costBatch {
+		add(d)
+	}
+	live, scanned = heap()
+	if n, _ := stateOf(d.s).Live(); n != int64(jobs)+costBatch {
+		tb.Fatalf("%d jobs wait, want %d", n, jobs+costBatch)
+	}
+	return (live - liveBefore) / jobs, (max(scanned, scannedBefore) - scannedBefore) / jobs
+}
+
+func TestMemoryOfBacklogs(t *testing.T) {
+	for _, c := range backlogs {
+		t.Run(c.name, func(t *testing.T) {
+			each, _ := memoryPerJob(t, 20_000, c.add)
+			if t.Logf("%d bytes", each); each > c.most {
+				t.Errorf("a job may take %d", c.most)
+			}
+		})
+	}
+}
+
+// BenchmarkMemory measures a million jobs of 200 bytes with idempotency keys. An agent at rest
+// allows garbage of a third of the scanned heap, which with-garbage includes.
+func BenchmarkMemory(b *testing.B) {
+	for _, c := range backlogs[1:] {
+		b.Run(c.name, func(b *testing.B) {
+			// Hiding the type keeps each call from stopping the timer, which is slow.
+			live, scanned := memoryPerJob(struct{ testing.TB }{b}, 1_000_000, c.add)
+			b.ReportMetric(float64(live), "live-B/job")
+			b.ReportMetric(float64(live+scanned/3), "with-garbage-B/job")
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
+// BenchmarkHistoryOfSuccesses compares the life of a successful job in a cell that keeps attempts
+// and logs with that in a cell below their feature level. The two take turns, and the ratio is the
+// median of the pairs.
+func BenchmarkHistoryOfSuccesses(b *testing.B) {
+	var doors [2]*door
+	for i, level := range []int{cell.Level5, cell.Level6} {
+		doors[i] = newDoor(struct{ testing.TB }{b})
+		doors[i].s.RaiseLevel(level)
+	}
+	var ratios []float64
+	for b.Loop() {
+		var took [2]time.Duration
+		for turn := range doors {
+			i, began := (turn+len(ratios))%2, time.Now()
+			doors[i].submit(true)
+			doors[i].drain()
+			took[i] = time.Since(began)
+		}
+		ratios = append(ratios, float64(took[1])/float64(took[0]))
+	}
+	slices.Sort(ratios)
+	b.ReportMetric(ratios[len(ratios)/2], "time-ratio")
+}

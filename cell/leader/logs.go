@@ -1,0 +1,117 @@
+package leader
+
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// A worker sends an attempt's log with its outcome. It also sends the log so far with lease
+// extensions, which the leader holds in memory and stores if it has to end the attempt itself.
+// Neither a log nor a long error ever delays or rejects an outcome: what does not fit is dropped.
+
+const (
+	// liveLogBytesMax limits the logs of one lane's running attempts that the leader holds.
+	liveLogBytesMax = 16 << 20
+	// detailBytesFree is the size of the logs and long errors that a lane may have beyond its
+	// limits. A tenant whose jobs fail often has a full backlog, and still needs to see why.
+	detailBytesFree = 1 << 20
+	// attemptBytesMax is the most that an attempt's record takes, besides its worker and its error.
+	attemptBytesMax = 64
+)
+
+// logBytesMax returns how much of an attempt's log workers are asked to send.
+func (l *Leader) logBytesMax() int {
+	if !l.state.Limits().AttemptHistory {
+		return 0
+	}
+	return l.cfg.LogBytesMax
+}
+
+// holdLog replaces the log of a running attempt, if there is capacity for it. nil discards it.
+func (le *lease) holdLog(log *engine.Log) {
+	more := 0
+	if log != nil {
+		more = len(log.Text.Data)
+	}
+	if le.log != nil {
+		more -= len(le.log.Text.Data)
+	}
+	if b := le.laneState; more <= 0 || b.liveLogBytes+more <= liveLogBytesMax {
+		le.log, b.liveLogBytes = log, b.liveLogBytes+more
+	}
+}
+
+// RunningLog returns the log that the running attempt of a job last sent to this leader, or nil.
+func (l *Leader) RunningLog(id cell.JobID) *engine.Log {
+	if le := l.leases.get(id); le != nil && !le.revoked {
+		return le.log
+	}
+	return nil
+}
+
+// addOutcome adds the fact that ends an attempt of j, followed by its log, which may be nil.
+func (l *Leader) addOutcome(j *engine.Job, f *engine.OutcomeFact, log *engine.Log, to ref) {
+	finishes := !f.Throttled && !l.runsAgain(j, f.Kind)
+	if !l.state.Limits().AttemptHistory {
+		f.TimedOut = false
+	} else if !finishes {
+		f.Brief = !l.reserveAttempt(j, f.Error)
+	}
+	l.draft.add(f, factBytes+len(f.Result.Data)+len(f.Error), to)
+	l.addLog(j, f.Token, log, finishes)
+}
+
+// reserveAttempt counts the record of an attempt against the backlog of a job that runs again, and
+// reports whether the whole error fits. The outline is recorded in any case.
+func (l *Leader) reserveAttempt(j *engine.Job, failure string) (whole bool) {
+	outline, details := engine.ErrorBytes(failure)
+	l.growHistory(j.Lane, int64(attemptBytesMax+len(j.Lease.Worker)+outline))
+	return details == 0 || l.reserveDetails(j.Lane, int64(details))
+}
+
+// addLog stores the log, which may be nil, of an attempt that has ended. A finished job needs no
+// capacity, because it evicts older ones.
+func (l *Leader) addLog(j *engine.Job, t engine.Token, log *engine.Log, finished bool) {
+	if log == nil || l.logBytesMax() == 0 {
+		return
+	}
+	b, bytes := l.laneState(j.Lane.ID), log.Text.Bytes()+attemptBytesMax
+	f := &engine.LogFact{ID: j.ID, Token: t, Log: *log}
+	if !b.logs.allows(l.draft.now) || !finished && !l.reserveDetails(j.Lane, bytes) {
+		f.Log = engine.Log{Dropped: true}
+	} else {
+		b.logs.spend(l.draft.now, bytes, l.cfg.LogBytesPerSecond)
+	}
+	l.draft.add(f, factBytes+len(f.Log.Text.Data), ref{})
+}
+
+// addLateLog stores the log in a rejected outcome, if the cell had interrupted that attempt. j may
+// be nil.
+func (l *Leader) addLateLog(j *engine.Job, o *Outcome) {
+	if o.Log != nil && j != nil && j.Lane.CheckLane(0) == nil && j.AwaitsLog(o.Token) {
+		// A pinned job counts as backlog.
+		l.addLog(j, o.Token, o.Log, j.State.Ended() && !j.Pinned())
+	}
+}
+
+// reserveDetails counts a log or a long error against the lane's backlog, and reports whether it
+// fits. Beyond detailBytesFree, they may take half of the capacity that the lane's jobs leave, so
+// that failures alone do not get its submissions rejected.
+func (l *Leader) reserveDetails(lane *engine.Lane, more int64) bool {
+	b, capacity := l.laneState(lane.ID), l.state.Limits().LiveBytesMax
+	details := lane.DetailBytes() + b.details + more
+	_, used := l.state.Live()
+	// The free part of many lanes must not fill the cell.
+	free := details <= detailBytesFree && used+l.draft.cell.CellBytes+more <= capacity-capacity/10
+	if !free && (l.state.PrecheckGrowth(lane, more+details, l.draft.extra(b)) != nil ||
+		l.checkShare(b, growth{bytes: more + details}) != nil) {
+		return false
+	}
+	l.growHistory(lane, more)
+	b.details += more
+	return true
+}
+
+func (l *Leader) growHistory(lane *engine.Lane, bytes int64) {
+	l.draft.grow(l.laneState(lane.ID), lane.Tenant.Policy.Organization, growth{bytes: bytes})
+}

@@ -44,6 +44,8 @@ type Job struct {
 	// Preemptible lets the cell stop the job to return a borrowed slot to another class. The job
 	// runs again without using up an attempt.
 	Preemptible bool
+	// KeepLog keeps the handler's log even if the attempt succeeds.
+	KeepLog bool
 	// Budgets maps budget IDs to the units that the job takes, in addition to its operation's
 	// budgets.
 	Budgets map[string]int32
@@ -122,6 +124,7 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		Traceparent:      j.Traceparent,
 		Resources:        j.Resources,
 		Preemptible:      j.Preemptible,
+		KeepLog:          j.KeepLog,
 		Rank:             j.Rank,
 		BatchId:          j.BatchID,
 		BatchParent:      string(j.BatchParent),

@@ -258,6 +258,7 @@ func (a *attempt) extension() *fairleadv1.Extension {
 	}
 	if a.phase == phaseRunning && !a.revoked {
 		x.Checkpoint, _, x.CanYield = a.checkpoints.state()
+		a.log.addTo(x)
 	}
 	return x
 }
@@ -282,8 +283,10 @@ func answerCheckpoints(
 // extensionChunk returns the attempts at the start of list that fit in one Report, and their
 // extensions. The caller holds session.mu.
 func extensionChunk(list []*attempt) (chunk []*attempt, extensions []*fairleadv1.Extension) {
-	for n := 0; len(extensions) < min(len(list), reportExtensionsMax) && n < reportCheckpointsMax; {
+	most := min(len(list), reportExtensionsMax)
+	for n, logs := 0, 0; len(extensions) < most && n < reportCheckpointsMax && logs < reportLogBytesMax; {
 		x := list[len(extensions)].extension()
+		logs += len(x.GetLog())
 		if extensions = append(extensions, x); x.GetCheckpoint() != nil {
 			n++
 		}

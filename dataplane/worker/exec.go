@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"runtime"
@@ -68,6 +69,9 @@ type ExecConfig struct {
 // code is a failure whose message is the tail of standard error; [ExitFatal] prevents retries.
 // Death by a signal is also a failure. The exception is SIGTERM, SIGINT or SIGHUP, or the matching
 // exit code, while the worker is shutting down too, as under systemd: the job is then released.
+//
+// Standard output and standard error are also the attempt's log (see [Task.Logger]). They are
+// separate pipes, so the order of their lines among each other is approximate.
 //
 // Some failures count against the worker instead of the job (see [Unable]): the program cannot
 // start because it is missing, is being replaced or the system lacks resources; its file was
@@ -146,8 +150,9 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	defer files.remove()
 	cmd := &exec.Cmd{
 		Path: path, Args: p.argv, Dir: p.cfg.Dir,
-		Env:   slices.Concat(p.env, taskEnv(ctx, task), used.env(), files.env()),
-		Stdin: bytes.NewReader(task.Payload.Body()), Stdout: stdout, Stderr: stderr,
+		Env:    slices.Concat(p.env, taskEnv(ctx, task), used.env(), files.env()),
+		Stdin:  bytes.NewReader(task.Payload.Body()),
+		Stdout: io.MultiWriter(stdout, task.LogWriter()), Stderr: io.MultiWriter(stderr, task.LogWriter()),
 		WaitDelay: pipeGrace,
 	}
 	ownGroup(cmd)
@@ -299,7 +304,7 @@ func textPayload(data []byte) client.Payload {
 }
 
 func withStderr(err error, stderr *tailBuffer) error {
-	text := strings.TrimSpace(strings.ToValidUTF8(string(stderr.kept), "\uFFFD"))
+	text := strings.TrimSpace(strings.ToValidUTF8(string(stderr.bytes()), "\uFFFD"))
 	if text == "" {
 		return err
 	}
@@ -365,19 +370,5 @@ type headBuffer struct {
 func (b *headBuffer) Write(p []byte) (int, error) {
 	b.total += int64(len(p))
 	b.kept = append(b.kept, p[:min(len(p), b.max-len(b.kept))]...)
-	return len(p), nil
-}
-
-// tailBuffer keeps the last max bytes.
-type tailBuffer struct {
-	kept []byte
-	max  int
-}
-
-func (b *tailBuffer) Write(p []byte) (int, error) {
-	b.kept = append(b.kept, p[max(0, len(p)-b.max):]...)
-	if over := len(b.kept) - b.max; over > 0 {
-		b.kept = b.kept[:copy(b.kept, b.kept[over:])]
-	}
 	return len(p), nil
 }

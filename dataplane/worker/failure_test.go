@@ -48,7 +48,7 @@ func TestFailuresKeepTheirCauses(t *testing.T) {
 				lease.AttemptsFailed = 1
 			}
 			task, out := taskOf(lease), Outcome{}
-			task.checkpoints = &checkpoints{}
+			task.checkpoints, task.log = &checkpoints{}, &taskLog{}
 			execute(t.Context(), func(context.Context, *Task) (client.Payload, error) {
 				return client.Payload{}, c.handler()
 			}, task, &out)

@@ -31,6 +31,9 @@ const (
 	contentTypeBytesMax = 128
 	httpDialTimeout     = 10 * time.Second
 	headerUsage         = "Fairlead-Usage"
+	// These limit how much of a failed response's body is logged, and the time to read it.
+	errorBodyBytesMax = LogBytesDefault - 512
+	errorBodyWait     = 2 * time.Second
 )
 
 // HTTPConfig configures the endpoint that [HTTP] posts to.
@@ -56,7 +59,8 @@ type HTTPConfig struct {
 // permanently, because proxies do not generate them. Every other status, including redirects and
 // 404, may come from a proxy during a deployment and is retried: 429, and 503 with a
 // Retry-After header, as described for [RetryAfter], and the rest by the job's policy. The response
-// body is not included in a failure's message.
+// body is not included in a failure's message. Its start becomes the attempt's log, after a line
+// with the status of each request (see [Task.Logger]).
 //
 // Where known, requests carry Fairlead-Job-Id, Fairlead-Attempt, Fairlead-Operation,
 // Fairlead-Tenant, Fairlead-Class, Fairlead-Deadline and Traceparent. Idempotency-Key is the job
@@ -154,10 +158,13 @@ func (p *poster) post(ctx context.Context, task *Task, checkpoint *string) (clie
 	if *checkpoint != "" {
 		req.Header.Set(headerCheckpoint, *checkpoint)
 	}
+	began := time.Now()
 	resp, err := p.client.Do(req)
 	if err != nil {
 		return client.Payload{}, p.callError(ctx, err)
 	}
+	_, _ = fmt.Fprintf(task.LogWriter(), "POST %s: %s after %v\n",
+		p.url.Host, resp.Status, time.Since(began).Round(time.Millisecond))
 	defer resp.Body.Close() //nolint:errcheck // the body was read as far as it matters
 	for _, used := range resp.Header.Values(headerUsage) {
 		addUsageText(ctx, used, ",")
@@ -168,6 +175,9 @@ func (p *poster) post(ctx context.Context, task *Task, checkpoint *string) (clie
 		}
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
+		// An error page starts with what matters. A slow body must not delay the outcome.
+		defer time.AfterFunc(errorBodyWait, cancel).Stop()
+		_, _ = io.Copy(task.LogWriter(), io.LimitReader(resp.Body, errorBodyBytesMax))
 		return client.Payload{}, p.statusError(resp)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, ResultBytesHard+1))

@@ -52,6 +52,7 @@ type attempt struct {
 	usage    atomic.Pointer[usage] // set when its handler starts
 
 	checkpoints checkpoints
+	log         taskLog
 	goroutine   string // that runs the handler; see goroutineName
 	stuck       bool   // it was reported as failed, but its handler has not returned
 }
@@ -66,7 +67,7 @@ type report struct {
 
 func reportOf(lease *fairleadv1.JobLease, o Outcome) report {
 	const fixed = 128
-	bytes := fixed + len(o.Error) + len(o.Result.Body()) + len(o.Checkpoint.Body())
+	bytes := fixed + len(o.Error) + len(o.Result.Body()) + len(o.Checkpoint.Body()) + len(o.Log.Text)
 	return report{verdict: o.Verdict, outcome: o.proto(lease), bytes: bytes}
 }
 
@@ -155,8 +156,10 @@ func (l *ledger) grant(leases []*fairleadv1.JobLease, now time.Time, defaultDura
 	return n
 }
 
+// release gives a job back, with the log of its handler if that has started.
 func (l *ledger) release(a *attempt) {
-	a.phase, a.report = phaseEnded, reportOf(a.lease, Outcome{Verdict: VerdictRelease})
+	a.phase = phaseEnded
+	a.report = reportOf(a.lease, Outcome{Verdict: VerdictRelease, Log: a.log.take(true)})
 	l.ended = append(l.ended, a)
 }
 
@@ -228,8 +231,10 @@ func (l *ledger) amend(a *attempt, why *fairleadv1.Rejection) bool {
 		return false
 	}
 	was := a.report.outcome
-	a.report = reportOf(a.lease, Outcome{Verdict: VerdictFailure, Fatal: true, Error: clip(
-		"the cell rejected the result: " + why.GetMessage())})
+	a.report = reportOf(a.lease, Outcome{
+		Verdict: VerdictFailure, Fatal: true, Log: a.log.take(true),
+		Error: clip("the cell rejected the result: " + why.GetMessage()),
+	})
 	a.report.outcome.RunTime, a.report.outcome.Resources = was.GetRunTime(), was.GetResources()
 	l.held[a.key] = a
 	l.ended = append(l.ended, a)

@@ -66,6 +66,10 @@ type Outcome struct {
 	Used       cell.Resources // the usage that the handler reported; see [Use]
 	UsageFault string         // the first error in parsing that usage, if any
 	Checkpoint client.Payload // of a failure or release: the last one, unless the cell has it
+	TimedOut   bool           // of a failure: the execution timeout caused it
+	// Log is the log that the cell keeps: that of an attempt that failed or was stopped, or whose
+	// job asked to keep it. See [Task.Logger].
+	Log Log
 }
 
 // Execute runs task as a [Worker] would: through middleware, of which the first is the outermost,
@@ -78,6 +82,7 @@ func Execute(ctx context.Context, reg *Registry, task *Task, middleware ...Middl
 	}
 	task = new(*task)
 	task.checkpoints = &checkpoints{draining: shutdownSignalsOf(ctx).draining}
+	task.log = new(taskLog).begin(LogBytesDefault, task.Labels, nil)
 	done := make(chan Outcome, 1)
 	go func() {
 		// Use a separate goroutine, because a handler may call runtime.Goexit.
@@ -109,7 +114,7 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 		defer cancel()
 	}
 	began, checkpoints := time.Now(), task.checkpoints
-	within := &attemptContext{Context: ctx}
+	within := &attemptContext{Context: ctx, task: task}
 	if task.usage != nil {
 		task.usage.Store(&within.usage)
 	}
@@ -123,6 +128,8 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 			unsent, _, _ := checkpoints.state()
 			out.Checkpoint = client.PayloadOf(unsent)
 		}
+		stopped := ctx.Err() != nil && out.Verdict != VerdictSuccess
+		out.Log = task.log.take(out.Verdict == VerdictFailure || stopped || out.Unable != "")
 		var fault error
 		if out.Used, fault = within.usage.take(); fault != nil {
 			out.UsageFault = clip(fault.Error())
@@ -156,7 +163,7 @@ func outcomeOf(result client.Payload, err, cause error, task *Task) Outcome {
 	}
 	switch {
 	case errors.Is(cause, ErrTimedOut):
-		return Outcome{Verdict: VerdictFailure, Error: clip(fmt.Sprintf(
+		return Outcome{Verdict: VerdictFailure, TimedOut: true, Error: clip(fmt.Sprintf(
 			"execution timeout of %v: %v", task.ExecutionTimeout, err))}
 	case errors.Is(cause, ErrShutdown), errors.Is(cause, ErrLeaseLost), errors.Is(cause, ErrCancelled):
 		return Outcome{Verdict: VerdictRelease}
@@ -185,6 +192,7 @@ func (o Outcome) proto(l *fairleadv1.JobLease) *fairleadv1.Outcome {
 	}
 	p.Resources = o.Used.Map()
 	p.Checkpoint, _ = o.Checkpoint.Proto() // record has validated it
+	p.Log, p.LogTruncated = o.Log.Text, o.Log.Truncated
 	switch o.Verdict {
 	case VerdictSuccess:
 		s := &fairleadv1.Success{}
@@ -194,6 +202,7 @@ func (o Outcome) proto(l *fairleadv1.JobLease) *fairleadv1.Outcome {
 		p.Result = &fairleadv1.Outcome_Success{Success: s}
 	case VerdictFailure:
 		f := &fairleadv1.Failure{Error: o.Error, Fatal: o.Fatal}
+		f.TimedOut = o.TimedOut && l.GetLogBytesMax() > 0
 		if o.RetryAfter != nil {
 			f.RetryAfter = durationpb.New(*o.RetryAfter)
 		}

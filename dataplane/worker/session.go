@@ -171,6 +171,7 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 	task := taskOf(a.lease)
 	defer func() { s.ended(a, out, task.err) }()
 	task.checkpoints = a.checkpoints.begin(s, a.lease)
+	task.log = a.log.begin(int(a.lease.GetLogBytesMax()), task.Labels, s.log)
 	h := s.handlers[task.Operation]
 	if h == nil { // only a faulty cell grants an operation that was not requested
 		s.log.Error("leased a job of an operation that was not offered", a.logArgs()...)

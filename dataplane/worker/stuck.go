@@ -10,16 +10,34 @@ import (
 // A handler is stuck if it has not returned Config.TimeoutGrace after its execution timeout. Go
 // cannot stop it, so its slot is out of service until it returns or the process is restarted.
 
-// markStuck fails the attempts that have become stuck, and returns them.
-func (l *ledger) markStuck(now time.Time, grace time.Duration) (stuck []*attempt) {
+// stuckAt reports whether the attempt's handler is running and should have returned.
+func (a *attempt) stuckAt(now time.Time, grace time.Duration) bool {
+	timeout := a.lease.GetExecutionTimeout().AsDuration()
+	return a.phase == phaseRunning && timeout != 0 && now.Sub(a.started) >= timeout+grace
+}
+
+// hasStuck reports whether markStuck would fail an attempt.
+func (l *ledger) hasStuck(now time.Time, grace time.Duration) bool {
 	for _, a := range l.held {
-		timeout := a.lease.GetExecutionTimeout().AsDuration()
-		if a.phase != phaseRunning || timeout == 0 || now.Sub(a.started) < timeout+grace {
+		if a.stuckAt(now, grace) {
+			return true
+		}
+	}
+	return false
+}
+
+// markStuck fails the attempts that have become stuck, and returns them. The log of each ends with
+// its handler's stack, which is taken from stacks.
+func (l *ledger) markStuck(now time.Time, grace time.Duration, stacks []byte) (stuck []*attempt) {
+	for _, a := range l.held {
+		if !a.stuckAt(now, grace) {
 			continue
 		}
+		timeout := a.lease.GetExecutionTimeout().AsDuration()
+		_, _ = fmt.Fprintf(&a.log, "\nThe handler is stuck at:\n%s\n", stackOf(stacks, a.goroutine))
 		unsent, _, _ := a.checkpoints.state()
 		r := reportOf(a.lease, Outcome{
-			Verdict: VerdictFailure, RunTime: now.Sub(a.started),
+			Verdict: VerdictFailure, RunTime: now.Sub(a.started), TimedOut: true, Log: a.log.take(true),
 			Error: fmt.Sprintf("execution timeout of %v: the handler did not stop", timeout),
 		})
 		r.outcome.Checkpoint = unsent
@@ -39,7 +57,16 @@ func (l *ledger) markStuck(now time.Time, grace time.Duration) (stuck []*attempt
 // are.
 func (s *session) watchStuck() {
 	s.mu.Lock()
-	stuck := s.ledger.markStuck(time.Now(), s.cfg.TimeoutGrace)
+	now := time.Now()
+	found := s.ledger.hasStuck(now, s.cfg.TimeoutGrace)
+	s.applyWindowLocked()
+	s.mu.Unlock()
+	if !found {
+		return
+	}
+	stacks := allStacks() // without the lock, because it takes long
+	s.mu.Lock()
+	stuck := s.ledger.markStuck(now, s.cfg.TimeoutGrace, stacks)
 	total := s.ledger.stuck
 	s.applyWindowLocked()
 	s.mu.Unlock()
@@ -48,7 +75,6 @@ func (s *session) watchStuck() {
 	}
 	notify(s.reportWake)
 	notify(s.changed)
-	stacks := allStacks()
 	for _, a := range stuck {
 		s.log.Error("a handler is stuck past its execution timeout; its slot is out of service",
 			append(a.logArgs(), "stuck", total, "slots", s.cfg.Slots,

@@ -36,6 +36,7 @@ type Task struct {
 
 	err         error                  // what the handler returned or panicked with
 	checkpoints *checkpoints           // set while a handler runs
+	log         *taskLog               // likewise
 	usage       *atomic.Pointer[usage] // where lease extensions find the usage; may be nil
 }
 

@@ -45,19 +45,24 @@ type usage struct {
 	fault   error // the first error in usage that a program or endpoint reported
 }
 
-// attemptContext combines a context and its attempt's usage in one allocation.
+// attemptContext combines a context with its attempt's task and usage in one allocation.
 type attemptContext struct {
 	context.Context //nolint:containedctx // it is one
 
+	task  *Task
 	usage usage
 }
 
 // Value implements [context.Context].
 func (c *attemptContext) Value(key any) any {
-	if key == (usageKey{}) {
+	switch key.(type) {
+	case usageKey:
 		return &c.usage
+	case taskKey:
+		return c.task
+	default:
+		return c.Context.Value(key)
 	}
-	return c.Context.Value(key)
 }
 
 func (u *usage) add(resource string, amount float64) error {

@@ -23,6 +23,7 @@ type run struct {
 	task       worker.Task
 	middleware []worker.Middleware
 	yield      bool
+	keepLog    bool
 }
 
 // WithTask changes the task before it runs: its attempt, tenant, labels, execution time-out.
@@ -47,9 +48,13 @@ func WithCheckpoint(state client.Payload) Option {
 // WithYieldRequest asks the job to yield from the start. [worker.Iterate] then takes one step.
 func WithYieldRequest() Option { return func(r *run) { r.yield = true } }
 
+// WithKeepLog runs a job that was submitted with KeepLog, so that the outcome has the handler's log
+// even if it succeeds.
+func WithKeepLog() Option { return func(r *run) { r.keepLog = true } }
+
 // Run runs the handler that reg has for operation and returns the outcome. The job is the first
 // attempt of an interactive one of tenant "test", unless options say otherwise. The context ends
-// with the test.
+// with the test. The outcome's log, if any, also goes to the test's log.
 func Run(
 	tb testing.TB, reg *worker.Registry, operation string, payload client.Payload, options ...Option,
 ) worker.Outcome {
@@ -69,7 +74,19 @@ func Run(
 	if r.yield {
 		ctx = worker.RequestYield(ctx)
 	}
-	return worker.Execute(ctx, reg, &r.task, r.middleware...)
+	keep := func(next worker.HandlerFunc) worker.HandlerFunc {
+		return func(ctx context.Context, task *worker.Task) (client.Payload, error) {
+			if r.keepLog {
+				task.KeepLog()
+			}
+			return next(ctx, task)
+		}
+	}
+	out := worker.Execute(ctx, reg, &r.task, append([]worker.Middleware{keep}, r.middleware...)...)
+	if out.Log.Text != "" {
+		tb.Logf("log of %s:\n%s", operation, out.Log.Text)
+	}
+	return out
 }
 
 // RunFunc is [Run] for a handler that is in no registry, such as one of [worker.Exec] or

@@ -86,7 +86,7 @@ func jobFlagGroups() []helpGroup {
 		{"Schedule flags", "cron every at timezone start end spread overlap catch-up " +
 			"catch-up-window paused"},
 		{"Job flags", "operation payload payload-file data-file content-type batch-file " +
-			"idempotency-key label retention"},
+			"idempotency-key label retention keep-log"},
 		{"Timing and retry flags", "delay not-before deadline attempt-timeout max-attempts"},
 		{"Scheduling flags", "class priority rank concurrency-key budget preemptible cost resource"},
 		{"Dependency and webhook flags", "batch batch-parent after after-batch run-on-failure " +

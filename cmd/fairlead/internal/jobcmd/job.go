@@ -21,14 +21,14 @@ can read, explain, cancel and retry jobs, and that access is audited.
 You can shorten a job id to a unique prefix, such as job_0190a1b2 or 0190a1b2.`,
 		"  fairlead job submit invoice.export --payload '{\"invoice\": 42}'\n  fairlead job list --state ready\n  fairlead job list --tenant acme",
 		jobSubmitCommand(a), jobGetCommand(a), jobListCommand(a), jobWaitCommand(a),
-		jobCancelCommand(a), jobRetryCommand(a), jobExplainCommand(a),
+		jobLogsCommand(a), jobCancelCommand(a), jobRetryCommand(a), jobExplainCommand(a),
 		jobCountCommand(a), jobFailuresCommand(a), jobDeleteCommand(a), jobPrioritizeCommand(a))
 	return a.AddTenantFlag(cmd)
 }
 
 func jobGetCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "get JOB", Short: "Show a job with its payload and result",
+		Use: "get JOB", Short: "Show a job with its payload, result and attempts",
 		Long: `Show one job. With -o json or -o yaml, a JSON payload or result is embedded as a
 document, not as a string.`,
 		Example: `  fairlead job list
@@ -44,6 +44,9 @@ document, not as a string.`,
 				&fairleadv1.GetJobRequest{JobId: id})
 			if err != nil {
 				return err
+			}
+			if hasLog(resp.GetJob()) {
+				defer a.Hintf("%s", a.Suggest("job logs", id))
 			}
 			return printJob(a, s.Out, resp.GetJob())
 		}),

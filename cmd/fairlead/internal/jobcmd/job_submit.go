@@ -39,7 +39,7 @@ type submitFlags struct {
 	maxAttempts                                 int32
 	labels                                      cli.LabelsValue
 	resources                                   cli.AmountsValue
-	wait, dryRun                                bool
+	wait, dryRun, keepLog                       bool
 	batchFile                                   string
 }
 
@@ -118,6 +118,7 @@ func (f *submitFlags) add(cmd *cobra.Command) {
 			", "))
 	flags.Var(f.retention, "retention",
 		"how long to keep the finished job, at most 30d (default 24h, or 14d if the job fails)")
+	flags.BoolVar(&f.keepLog, "keep-log", false, "keep the handler's log even if the job succeeds")
 	flags.BoolVar(&f.wait, "wait", false,
 		"wait until the job finishes; the exit code reflects its final state")
 	flags.Var(f.waitTimeout, "wait-timeout",
@@ -246,7 +247,7 @@ func readSpec(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*f
 	}
 	spec := &fairleadv1.JobSpec{
 		Class: cli.ClassOf(f.class.Value), IdempotencyKey: f.key, Cost: f.cost, Labels: f.labels.Labels,
-		Resources: f.resources.Amounts,
+		Resources: f.resources.Amounts, KeepLog: f.keepLog,
 	}
 	f.scheduling.fill(spec)
 	if err := fillLinks(a, cmd, &f.links, spec); err != nil {

@@ -102,7 +102,10 @@ func printJob(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
 	if j.GetResultExpired() {
 		result = "(dropped: the tenant's results exceeded their size limit)"
 	}
-	return p.Describe(append(pairs, output.Pair{Key: "Result", Value: result}))
+	if err := p.Describe(append(pairs, output.Pair{Key: "Result", Value: result})); err != nil {
+		return err
+	}
+	return printAttempts(a, p, j)
 }
 
 func jobDetails(j *fairleadv1.Job) []output.Pair {

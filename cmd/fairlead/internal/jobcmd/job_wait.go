@@ -122,6 +122,9 @@ func finalState(a *cli.App, jobs []*fairleadv1.Job) error {
 			Why:  strings.TrimSpace(j.GetError()),
 		}
 		p.Remedy = "retry it with: " + a.Suggest("job retry", j.GetId())
+		if hasLog(j) {
+			p.Remedy = "see its log with: " + a.Suggest("job logs", j.GetId()) + "\n" + p.Remedy
+		}
 		return p
 	default:
 		return &failure.Problem{

@@ -70,7 +70,7 @@ func templateFlags() map[string]protoreflect.Name {
 		"content-type": "payload", "class": "class", "deadline": "deadline_after",
 		"attempt-timeout": "execution_timeout", "cost": "cost", "max-attempts": "retry",
 		"label":    "labels",
-		"resource": "resources", "retention": "retention",
+		"resource": "resources", "retention": "retention", "keep-log": "keep_log",
 	}
 	maps.Copy(flags, schedulingFields())
 	return flags

@@ -1,0 +1,215 @@
+package jobcmd
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func jobLogsCommand(a *cli.App) *cobra.Command {
+	var number int32
+	var all bool
+	cmd := &cobra.Command{
+		Use: "logs JOB", Short: "Show what a job's attempts logged",
+		Long: `Show the end of what a job's handler logged: standard output and error of a program, the
+task logger of an SDK, or the response of an HTTP endpoint. By default the command shows the latest
+attempt that has a log. The log of a running attempt is a few seconds behind.
+
+A job keeps its first attempt and its latest nine. A successful attempt keeps its log only if the
+job was submitted with --keep-log or its handler asked for that.
+
+Colors are removed and other control characters are escaped. -o wide adds each attempt's error, and
+-o json has the exact text.`,
+		Example: `  fairlead job logs 0190a1b2
+  fairlead job logs 0190a1b2 --attempt 1
+  fairlead job logs 0190a1b2 --all -o json`,
+		Args: cli.Arguments(false, "JOB"),
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("attempt") && number < 1 {
+				return &cell.FieldError{
+					Field: "--attempt", Problem: fmt.Sprintf("is %d, below 1", number),
+					Remedy: "attempts are numbered from 1",
+				}
+			}
+			return nil
+		},
+		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+			id, err := s.ResolveJobID(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			resp, err := cli.Call(cmd.Context(), s, "get the job "+id, s.Jobs.GetJob,
+				&fairleadv1.GetJobRequest{JobId: id, IncludeLogs: true})
+			if err != nil {
+				return err
+			}
+			if all {
+				return printLogs(a, s.Out, resp.GetJob())
+			}
+			x, err := chooseAttempt(a, resp.GetJob(), number)
+			if err != nil {
+				return err
+			}
+			if !s.Out.Human() {
+				return s.Out.Object(attemptName(x), x)
+			}
+			a.Notef("%s", attemptHeading(a, x))
+			return printLog(a, s.Out, x)
+		}),
+	}
+	cmd.Flags().Int32Var(&number, "attempt", 0, "show the attempt with this `number`")
+	cmd.Flags().BoolVar(&all, "all", false, "show every attempt that the job keeps, oldest first")
+	cmd.MarkFlagsMutuallyExclusive("attempt", "all")
+	return cmd
+}
+
+// chooseAttempt returns the attempt with a number. For 0, it returns the latest that has a log, or
+// else the latest.
+func chooseAttempt(a *cli.App, j *fairleadv1.Job, number int32) (*fairleadv1.Attempt, error) {
+	all := j.GetAttempts()
+	var kept []string
+	for _, x := range slices.Backward(all) {
+		if x.GetNumber() == number || number == 0 && x.GetLogBytes() > 0 {
+			return x, nil
+		}
+		kept = slices.Insert(kept, 0, attemptName(x))
+	}
+	p := &failure.Problem{Code: failure.NotFound}
+	switch {
+	case j.GetAttempt() == 0:
+		p.What = fmt.Sprintf("%s has no log, because it is %s and has never run",
+			j.GetId(), stateText(j.GetState()))
+		p.Remedy = "see why with: " + a.Suggest("job explain", j.GetId())
+	case len(all) == 0:
+		p.What = "the server keeps no attempts or logs"
+		p.Remedy = "upgrade it to release 0.7.0 or later"
+	case number == 0:
+		return all[len(all)-1], nil
+	default:
+		p.What = fmt.Sprintf("%s keeps no attempt %d", j.GetId(), number)
+		p.Remedy = "choose one of " + strings.Join(kept, ", ")
+	}
+	return nil, p
+}
+
+func printLogs(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
+	if !p.Human() {
+		return output.WriteList(p, attemptView(a), j.GetAttempts())
+	}
+	if _, err := chooseAttempt(a, j, 0); err != nil {
+		return err
+	}
+	gap := ""
+	for _, x := range j.GetAttempts() {
+		if err := cmp.Or(p.Text(gap+"==> "+attemptHeading(a, x)), printLog(a, p, x)); err != nil {
+			return err
+		}
+		gap = "\n"
+	}
+	return nil
+}
+
+// printLog prints an attempt's log, and notes what is missing from it.
+func printLog(a *cli.App, p *output.Printer, x *fairleadv1.Attempt) error {
+	failed := strings.TrimSpace(x.GetError())
+	var lines []string
+	switch {
+	case x.GetLog() != "":
+		if x.GetLogTruncated() {
+			a.Notef("Only the last %s of the log is kept.", output.Bytes(int64(x.GetLogBytes())))
+		}
+		lines = append(lines, plainLog(x.GetLog()))
+	case x.GetLogDropped():
+		a.Notef("The log was dropped, because the tenant was over its limits for logs.")
+	case x.GetOutcome() == fairleadv1.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED:
+		a.Notef("There is no log. To keep the log of a success, submit the job with --keep-log.")
+	default:
+		a.Notef("There is no log: the handler logged nothing, or its worker sent none.")
+	}
+	if failed != "" && p.Wide() {
+		lines = append(lines, "Error: "+plainLog(failed))
+	} else if failed != "" && x.GetLog() == "" {
+		a.Notef("Its error: %s", plainLog(failed))
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return p.Text(strings.Join(lines, "\n"))
+}
+
+// styles matches the terminal sequences that set colors and erase a line.
+var styles = regexp.MustCompile("\x1b\\[[0-9;]*[mK]")
+
+// plainLog removes the decoration that would clutter a log once control characters are escaped. A
+// progress bar that redraws its line gets a line for each state.
+func plainLog(text string) string {
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(styles.ReplaceAllString(text, ""))
+	return strings.TrimSuffix(text, "\n")
+}
+
+func hasLog(j *fairleadv1.Job) bool {
+	return slices.ContainsFunc(j.GetAttempts(), func(x *fairleadv1.Attempt) bool { return x.GetLogBytes() > 0 })
+}
+
+func attemptName(x *fairleadv1.Attempt) string { return cli.Decimal(int64(x.GetNumber())) }
+
+func outcomeText(x *fairleadv1.Attempt) string {
+	return strings.ReplaceAll(output.Enum(x.GetOutcome(), "ATTEMPT_OUTCOME_"), "_", " ")
+}
+
+func attemptHeading(a *cli.App, x *fairleadv1.Attempt) string {
+	text := fmt.Sprintf("Attempt %d: %s after %s", x.GetNumber(), outcomeText(x),
+		output.ProtoDuration(x.GetDuration()))
+	if x.GetWorker() != "" {
+		text += " on " + output.Safe(x.GetWorker())
+	}
+	if x.GetStartTime() != nil {
+		text += ", started " + a.TimeWithAge(x.GetStartTime())
+	}
+	return text
+}
+
+func attemptView(a *cli.App) output.View[*fairleadv1.Attempt] {
+	return output.View[*fairleadv1.Attempt]{
+		Columns: output.Columns("ATTEMPT", "OUTCOME", "STARTED", "DURATION", "WORKER", "LOG", "ERROR"),
+		Row: func(x *fairleadv1.Attempt) []string {
+			log := output.None
+			if x.GetLogBytes() > 0 {
+				log = output.Bytes(int64(x.GetLogBytes()))
+			} else if x.GetLogDropped() {
+				log = "dropped"
+			}
+			failed, _, _ := strings.Cut(plainLog(strings.TrimSpace(x.GetError())), "\n")
+			return []string{
+				attemptName(x), outcomeText(x), output.Age(a.Now(), x.GetStartTime()),
+				output.ProtoDuration(x.GetDuration()), output.Safe(x.GetWorker()), log,
+				output.Cut(output.Safe(failed), 60),
+			}
+		},
+		Name: attemptName,
+	}
+}
+
+// printAttempts ends job get with a table of the attempts. The lines above it already describe a
+// single attempt that succeeded or is running.
+func printAttempts(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
+	all := j.GetAttempts()
+	plain := len(all) == 1 && all[0].GetOutcome() <= fairleadv1.AttemptOutcome_ATTEMPT_OUTCOME_SUCCEEDED
+	if len(all) == 0 || plain && !p.Wide() {
+		return nil
+	}
+	if err := p.Text(""); err != nil {
+		return err
+	}
+	return output.WriteList(p, attemptView(a), all)
+}

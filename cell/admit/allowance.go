@@ -100,6 +100,9 @@ func (a *Allowance) Follows(p *cell.TenantPolicy) bool {
 // are in different cells. This cell then gets half of each rate and half of each remaining quota.
 func (a *Allowance) Resume(now cell.Instant, used *engine.Usage, apart bool) {
 	a.usage, a.apart = used.Clone(), apart
+	for i := range a.quotas {
+		a.quotas[i].followBillingDay(&a.usage)
+	}
 	a.Advance(now)
 }
 

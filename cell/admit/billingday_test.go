@@ -67,6 +67,7 @@ func TestChangeOfTheBillingDay(t *testing.T) {
 		for _, merged := range []*engine.Usage{after, after.Merged(used), used.Merged(after)} {
 			q := newQuota(billedOn(c.to).Quotas.List()[0], billedOn(c.to), hoursEast)
 			u, now, left := merged.Clone(), cell.InstantOf(c.now), c.until.Sub(c.now)
+			q.followBillingDay(&u)
 			q.advance(now, &u)
 			got, full := q.standing(now, &u.Counts[0]), q.check(now, &u.Counts[0], Demand{Class: cell.ClassBatch}, false)
 			if got.Used != want || got.Reset != left || (full != nil) != c.kept || c.kept && full.RetryAfter != left {

@@ -52,17 +52,22 @@ func (q *quota) periodEnd(at cell.Instant) cell.Instant {
 	return PeriodEnd(at, q.Per, int(q.day), q.zone)
 }
 
+// followBillingDay moves a count to the billing month in which it began. That does not depend on
+// when the day was changed, so every reader comes to the same end, however late it looks.
+func (q *quota) followBillingDay(u *engine.Usage) {
+	for i := range u.Counts {
+		if c := &u.Counts[i]; c.BillingDay != q.day && c.Meter == q.Meter {
+			c.BillingDay, c.Until = q.day, q.periodEnd(c.Since)
+		}
+	}
+}
+
 func (q *quota) advance(now cell.Instant, u *engine.Usage) {
 	if now >= q.until {
 		q.until, q.remedy = q.periodEnd(now), ""
 	}
 	q.count = u.Index(q.Meter)
 	c := &u.Counts[q.count]
-	if c.BillingDay != q.day && c.Until != 0 {
-		// The count moves to the billing month in which it began. That does not depend on when the
-		// day was changed, so every reader comes to the same end, however late it looks.
-		c.BillingDay, c.Until = q.day, q.periodEnd(c.Since)
-	}
 	if c.Until > now && c.Until > q.latestEnd(c) { // earlier releases extended periods without limit
 		c.Until = q.periodEnd(c.Since)
 	}

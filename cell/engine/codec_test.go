@@ -154,6 +154,10 @@ func goldenFacts() map[string]engine.Fact {
 		"batch": &engine.BatchFact{
 			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35, Callback: goldenCallback(),
 		},
+		"batch-level6": &engine.BatchFact{
+			Lane: siteLane, Epoch: 34, ID: "b", Close: true, Retention: 35, Cancel: true, Delete: true,
+			Callback: engine.Callback{URL: "u", Secret: "s", AttemptsMax: 3, Authorization: "a", SecondSecret: "t"},
+		},
 		"post": &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37},
 		"submit-budgeted": &engine.SubmitFact{
 			ID: id, Tenant: "acme", Class: cell.ClassBatch, BodyHash: [16]byte{1, 15: 2},

@@ -419,6 +419,7 @@ func TestLinksAgainstModel(t *testing.T) {
 			r.compare()
 		}
 	}
+	t.Log(seen)
 	for _, want := range []string{
 		"retry", "moved while telling", "follower 0", "follower 1", "follower 2", "cancel",
 		"child true of closed true", "child false of closed true",

@@ -28,6 +28,8 @@ export interface JobSpec {
         attemptsMax?: number;
     };
     traceparent?: string;
+    labels?: Record<string, string>;
+    batchId?: string;
 }
 export interface SubmitResult {
     jobId: string;
@@ -35,6 +37,7 @@ export interface SubmitResult {
     sidelined?: boolean;
     deadlineWarning?: string;
     quotaWarning?: string;
+    replacedJobId?: string;
     rejection?: Rejection;
 }
 export interface Job {
@@ -58,6 +61,22 @@ export interface Job {
     worker?: string;
     createTime?: string;
     finishTime?: string;
+    attempts?: Attempt[];
+    sequence?: string;
+    uniqueKey?: string;
+    replacedByJobId?: string;
+}
+export interface Attempt {
+    number?: number;
+    worker?: string;
+    startTime?: string;
+    duration?: string;
+    outcome?: string;
+    error?: string;
+    log?: string;
+    logBytes?: number;
+    logTruncated?: boolean;
+    logDropped?: boolean;
 }
 export interface LeaseRef {
     jobId: string;
@@ -77,6 +96,8 @@ export interface Lease extends LeaseRef {
     traceparent?: string;
     checkpoint?: Payload;
     checkpointBytesMax?: number;
+    logBytesMax?: number;
+    sequence?: string;
 }
 export interface Outcome extends LeaseRef {
     checkpoint?: Payload;
@@ -87,12 +108,15 @@ export interface Outcome extends LeaseRef {
         error: string;
         fatal?: boolean;
         retryAfter?: string;
+        timedOut?: boolean;
     };
     release?: {
         delay?: string;
     };
     runTime?: string;
     resources?: Record<string, number>;
+    log?: string;
+    logTruncated?: boolean;
 }
 export interface WorkerAnswer {
     leases?: Lease[];
@@ -123,6 +147,7 @@ export interface Schedule {
         };
     };
     paused?: boolean;
+    plan?: string;
     status?: {
         nextTimes?: string[];
         runs?: {
@@ -165,6 +190,9 @@ export interface Answers {
     "JobService/RetryJob": {
         job: Job;
     };
+    "JobService/RunJobNow": {
+        changed?: boolean;
+    };
     "JobService/ExplainJob": {
         message: string;
     };
@@ -206,6 +234,10 @@ export interface Answers {
     "BatchService/CloseBatch": {
         batch: Batch;
     };
+    "BatchService/CancelBatch": {
+        batch: Batch;
+    };
+    "BatchService/DeleteBatch": object;
     "BatchService/GetBatch": {
         batch: Batch;
     };

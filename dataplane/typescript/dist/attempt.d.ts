@@ -1,7 +1,8 @@
 import { type Lease, type Outcome } from "./api";
 import { Checkpoints } from "./checkpoints";
 import type { Change } from "./intact";
-import type { JobClass } from "./job";
+import { type JobClass, type JobSpec } from "./job";
+import { type Logger } from "./log";
 import { type ToSession } from "./messages";
 import type { Handler, Step, StopReason, Task } from "./task";
 export declare class Attempt implements Task {
@@ -30,7 +31,13 @@ export declare class Attempt implements Task {
     checkpoints?: Checkpoints;
     constructor(lease: Lease, send: (message: ToSession) => void, warn: (message: string) => void);
     get signal(): AbortSignal;
+    get sequence(): string;
+    get fireTime(): Date | undefined;
+    get batchId(): string;
+    get logger(): Logger;
     readonly progress: (fraction: number, text?: string) => void;
+    readonly keepLog: () => void;
+    readonly child: <R>(job: JobSpec<R>) => JobSpec<R>;
     readonly use: (resources: Record<string, number>) => void;
     readonly checkpoint: (state: unknown) => Promise<void>;
     readonly shouldYield: () => boolean;

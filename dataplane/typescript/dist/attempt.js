@@ -30,6 +30,8 @@ const api_1 = require("./api");
 const causes_1 = require("./causes");
 const checkpoints_1 = require("./checkpoints");
 const errors_1 = require("./errors");
+const job_1 = require("./job");
+const log_1 = require("./log");
 const messages_1 = require("./messages");
 const task_1 = require("./task");
 const wire = __importStar(require("./wire"));
@@ -69,6 +71,9 @@ class Attempt {
     #controller; // made on demand: it costs more than a short job
     #stopped;
     #used;
+    #logger;
+    #logged = false;
+    #keepsLog = false;
     #usageDue = false;
     #warnedOfUsage = false;
     constructor(lease, send, warn) {
@@ -91,11 +96,39 @@ class Attempt {
     get signal() {
         return (this.#controller ??= new AbortController()).signal;
     }
+    get sequence() {
+        return this.#lease.sequence ?? "";
+    }
+    get fireTime() {
+        const time = new Date(this.labels["fairlead.fire-time"]);
+        return Number.isNaN(time.getTime()) ? undefined : time;
+    }
+    get batchId() {
+        return this.labels["fairlead.batch"] ?? "";
+    }
+    get logger() {
+        return (this.#logger ??= (0, log_1.createLogger)((line) => {
+            const { logBytesMax } = this.#lease;
+            if (!logBytesMax)
+                return;
+            this.#logged = true;
+            // One more than fits, so that the session sees that the log is truncated.
+            const end = line.slice(-logBytesMax - 1);
+            this.#send({ type: "logged", key: (0, api_1.leaseKey)(this.#lease), line: end });
+        }));
+    }
     // These are properties, so that a handler can destructure its task.
     progress = (fraction, text = "") => {
         const bounded = fraction > 0 ? Math.min(fraction, 1) : 0;
         const progress = { fraction: bounded, text: wire.clip(text, PROGRESS_LENGTH_MAX) };
         this.#send({ type: "progress", key: (0, api_1.leaseKey)(this.#lease), progress });
+    };
+    keepLog = () => void (this.#keepsLog = true);
+    child = (job) => {
+        if (!this.batchId)
+            return job;
+        const batchParent = `${this.id}:${this.#lease.token}`;
+        return (0, job_1.withFields)(job, { batchId: this.batchId, batchParent, class: this.#lease.class });
     };
     use = (resources) => {
         const used = (this.#used ??= Object.create(null));
@@ -173,9 +206,17 @@ class Attempt {
                 verdict = failure("the handler threw a value that cannot be read");
             }
         }
+        if (this.#logged && !this.#reportsLog(verdict)) {
+            this.#send({ type: "logged", key: (0, api_1.leaseKey)(this.#lease) });
+        }
         const runTime = wire.encodeDuration("runTime", performance.now() - this.started);
         const outcome = { jobId: this.id, token: this.#lease.token, runTime, resources: this.#used };
         return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
+    }
+    /** A handler that ended as it chose to sends its log only on request. */
+    #reportsLog({ failure, release }) {
+        const wanted = this.#keepsLog || "fairlead.keep-log" in this.labels;
+        return wanted || !!failure || !!(release && this.#stopped);
     }
     #threw(error) {
         const control = (0, causes_1.findControl)(error);
@@ -192,7 +233,8 @@ class Attempt {
         if (control)
             return failure((0, causes_1.describe)(error), { fatal: true });
         if (this.#stopped === "timed_out") {
-            return failure(`execution time-out of ${this.timeout / 1000}s`);
+            const timedOut = this.#lease.logBytesMax ? true : undefined; // an older server rejects it
+            return failure(`execution time-out of ${this.timeout / 1000}s`, { timedOut });
         }
         // The error most likely comes from the stop, so no attempt is spent.
         return this.#stopped ? { release: {} } : failure((0, causes_1.describe)(error));

@@ -1,15 +1,13 @@
 import type { CallOptions } from "./client";
 import { type JobClass, type JobSpec } from "./job";
+import { type Webhook } from "./webhook";
 export interface BatchOptions {
     /** The class that all of its jobs must have; "interactive" by default. */
     class?: JobClass;
     /** How many milliseconds it is kept once it has no unfinished job; a day by default. */
     retention?: number;
-    /** A webhook for the end of the batch, and the secret that signs it. */
-    callback?: {
-        url: string;
-        secret: string;
-    };
+    /** A webhook for the end of the batch. */
+    callback?: Webhook;
 }
 /** A follow-up job without a payload gets `{ batch: id }`. */
 export interface FollowUps {
@@ -25,7 +23,7 @@ declare const COUNTS: readonly ["total", "waiting", "running", "succeeded", "fai
 export interface BatchInfo {
     id: string;
     class: JobClass;
-    state: "open" | "closed" | "succeeded" | "failed";
+    state: "open" | "closed" | "succeeded" | "failed" | "cancelled";
     counts: Record<typeof COUNTS[number], number>;
     /** The ids of the follow-up jobs, or empty. */
     thenJobId: string;
@@ -41,6 +39,10 @@ export declare class Batch {
     readonly id: string;
     /** Closes the batch and submits its follow-up jobs in one step. It is safe to repeat. */
     close(followUps?: FollowUps, options?: CallOptions): Promise<BatchInfo>;
+    /** Closes the batch for good. The server then cancels its unfinished jobs: see `wait`. */
+    cancel(options?: CallOptions): Promise<BatchInfo>;
+    /** Deletes the batch and its jobs, once it and the jobs that depend on it have finished. */
+    delete(options?: CallOptions): Promise<void>;
     /** Fetches the batch with its counts and a forecast. */
     info(options?: CallOptions): Promise<BatchInfo>;
     /** Waits until the batch is closed and its jobs have finished. `state` has the outcome. */

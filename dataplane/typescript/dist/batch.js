@@ -27,6 +27,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Batch = exports.encodeBatch = void 0;
 const errors_1 = require("./errors");
 const job_1 = require("./job");
+const webhook_1 = require("./webhook");
 const wire = __importStar(require("./wire"));
 const COUNTS = [
     "total",
@@ -44,7 +45,7 @@ function encodeBatch(batchId, options) {
         batchId,
         class: wire.encodeEnum("CLASS_", options.class),
         retention: wire.encodeDuration("retention", options.retention),
-        callback: options.callback,
+        callback: (0, webhook_1.checkedWebhook)(options.callback),
     };
 }
 exports.encodeBatch = encodeBatch;
@@ -82,6 +83,16 @@ class Batch {
         }
         const to = "BatchService/CloseBatch";
         return decodeBatch((await this.#channel.call(this.#tenant, to, request, options)).batch);
+    }
+    /** Closes the batch for good. The server then cancels its unfinished jobs: see `wait`. */
+    async cancel(options) {
+        const [to, request] = ["BatchService/CancelBatch", { batchId: this.id }];
+        return decodeBatch((await this.#channel.call(this.#tenant, to, request, options)).batch);
+    }
+    /** Deletes the batch and its jobs, once it and the jobs that depend on it have finished. */
+    async delete(options) {
+        const [to, request] = ["BatchService/DeleteBatch", { batchId: this.id }];
+        await this.#channel.call(this.#tenant, to, request, options);
     }
     /** Fetches the batch with its counts and a forecast. */
     async info(options) {

@@ -12,6 +12,7 @@ __export(src_exports, {
   Client: () => Client,
   FairleadError: () => FairleadError,
   Fatal: () => Fatal,
+  InvalidWebhook: () => InvalidWebhook,
   Job: () => Job,
   JobFailed: () => JobFailed,
   RetryAfter: () => RetryAfter,
@@ -24,7 +25,8 @@ __export(src_exports, {
   insertOutbox: () => insertOutbox,
   operation: () => operation,
   outboxStatement: () => outboxStatement,
-  testing: () => testing_exports
+  testing: () => testing_exports,
+  verifyWebhook: () => verifyWebhook
 });
 
 // src/errors.ts
@@ -121,6 +123,57 @@ function interpret(result) {
   if (hidden > 0)
     shown.push(`and ${hidden} more`);
   return { error: badField("job.payload", `does not match its schema: ${shown.join("; ")}`) };
+}
+
+// src/webhook.ts
+import { createHmac, timingSafeEqual } from "node:crypto";
+var OPTIONS = {
+  url: true,
+  secret: true,
+  secondSecret: true,
+  authorization: true
+};
+var TOLERANCE = 3e5;
+var InvalidWebhook = class extends Error {
+  name = "InvalidWebhook";
+};
+function checkedWebhook(webhook) {
+  if (webhook)
+    checkOptions("callback", webhook, OPTIONS);
+  return webhook;
+}
+function verifyWebhook(headers, body, secrets) {
+  if (typeof body !== "string" && !ArrayBuffer.isView(body)) {
+    throw badField("body", "is already parsed: give the request's text or bytes");
+  }
+  const keys = [secrets].flat().map(keyOf);
+  const at = header(headers, "webhook-timestamp");
+  const prefix = `${header(headers, "webhook-id")}.${at}.`;
+  const signatures = header(headers, "webhook-signature").split(" ");
+  const isSigned = (key) => {
+    const digest = createHmac("sha256", key).update(prefix).update(body).digest("base64");
+    const want = Buffer.from(`v1,${digest}`);
+    const matches = (got) => got.length === want.length && timingSafeEqual(got, want);
+    return signatures.some((signature) => matches(Buffer.from(signature)));
+  };
+  if (!keys.some(isSigned))
+    throw new InvalidWebhook("the webhook is not signed with this secret");
+  if (!(Math.abs(Date.now() - 1e3 * Number(at)) <= TOLERANCE)) {
+    throw new InvalidWebhook("the webhook's timestamp is over 5 minutes from the current time");
+  }
+  return JSON.parse(Buffer.from(body).toString());
+}
+function header(headers, name) {
+  if (typeof headers.get === "function")
+    return headers.get(name) ?? "";
+  return String(Object.entries(headers).find(([key]) => key.toLowerCase() === name)?.[1] ?? "");
+}
+function keyOf(secret = "") {
+  const encoded = secret.startsWith("whsec_");
+  const key = encoded ? Buffer.from(secret.slice("whsec_".length), "base64") : Buffer.from(secret);
+  if (key.length >= 16 && key.length <= 256)
+    return key;
+  throw badField("secret", `has ${key.length} bytes: give 16 to 256`);
 }
 
 // src/intact.ts
@@ -282,7 +335,7 @@ function checkedId(field, id) {
 }
 
 // src/job.ts
-var OPTIONS = {
+var OPTIONS2 = {
   key: true,
   class: true,
   rank: true,
@@ -303,12 +356,28 @@ var OPTIONS = {
   batchId: true,
   after: true,
   callback: true,
+  sequence: true,
+  uniqueKey: true,
+  uniquePolicy: true,
+  delayMax: true,
+  keepLog: true,
   traceparent: true,
   contentType: true
 };
-var PER_JOB = ["key", "delay", "notBefore", "batchId", "after", "traceparent"];
+var PER_JOB = [
+  "key",
+  "delay",
+  "notBefore",
+  "batchId",
+  "after",
+  "traceparent",
+  "sequence",
+  "uniqueKey",
+  "uniquePolicy",
+  "delayMax"
+];
 var MERGED = ["backoff", "labels", "concurrency", "resources", "budgets"];
-var OPERATION_OPTIONS = { schema: true, ...OPTIONS };
+var OPERATION_OPTIONS = { schema: true, ...OPTIONS2 };
 for (const name of PER_JOB)
   delete OPERATION_OPTIONS[name];
 function operation(name, definition = {}) {
@@ -333,11 +402,26 @@ function operation(name, definition = {}) {
       fields: more ? `${fields},${more}` : fields,
       operation: made,
       traceparent: options?.traceparent,
+      order: options?.sequence || options?.uniqueKey ? orderOf(name, parsed(more)) : void 0,
       invalid: schema && check(schema, decodePayload(payload))
     };
   };
   const made = Object.defineProperties(make, { name: { value: name }, schema: { value: schema } });
   return made;
+}
+var parsed = (members2) => JSON.parse(`{${members2}}`);
+function orderOf(operation2, job) {
+  const jobClass = job.class ?? "CLASS_INTERACTIVE";
+  if (job.sequence)
+    return JSON.stringify([jobClass, job.sequence]);
+  if (job.uniquePolicy !== "UNIQUE_POLICY_REPLACE")
+    return void 0;
+  return JSON.stringify([jobClass, operation2, job.uniqueKey]);
+}
+function withFields(job, fields) {
+  const message = { ...parsed(checkedSpec(job).fields), ...fields };
+  const order = orderOf(message.operation, message);
+  return { ...job, fields: JSON.stringify(message).slice(1, -1), order };
 }
 function check(schema, payload) {
   const checked = validate(schema, payload);
@@ -359,10 +443,10 @@ async function toMessage(job) {
   const error = await checkedSpec(job).invalid;
   if (error)
     throw error;
-  return JSON.parse(`{${job.fields}}`);
+  return parsed(job.fields);
 }
 function withDefaults(options, defaults) {
-  checkOptions("a job", options, OPTIONS);
+  checkOptions("a job", options, OPTIONS2);
   const all = { ...defaults };
   for (const [name, value] of Object.entries(options))
     if (value !== void 0)
@@ -375,7 +459,7 @@ function withDefaults(options, defaults) {
 }
 var members = (options) => JSON.stringify(encodeOptions(options)).slice(1, -1);
 function encodeOptions(options) {
-  checkOptions("a job", options, OPTIONS);
+  checkOptions("a job", options, OPTIONS2);
   const { key, class: jobClass, rank, priority, delay, notBefore, deadline, ...rest2 } = options;
   const { timeout, attemptsMax, backoff: backoff2, concurrency, retention, contentType, ...verbatim } = rest2;
   if (typeof (key ?? "") !== "string")
@@ -407,10 +491,41 @@ function encodeOptions(options) {
     retry: attemptsMax || backoff2 ? retry : void 0,
     concurrencyKeys: concurrency && Object.entries(concurrency).map(([key2, max]) => ({ key: key2, max })),
     retention: encodeDuration("retention", retention),
-    ...verbatim
+    ...verbatim,
+    callback: checkedWebhook(options.callback),
+    keepLog: options.keepLog || void 0,
+    // an older server rejects the field
+    ...encodeOrdering(options)
+  };
+}
+function encodeOrdering({ sequence, uniqueKey, uniquePolicy, delayMax }) {
+  if (![void 0, "keep", "replace"].includes(uniquePolicy)) {
+    throw badField("uniquePolicy", `is ${uniquePolicy}: give "keep" or "replace"`);
+  }
+  if (sequence !== void 0)
+    checkedId("sequence", sequence);
+  if (uniqueKey !== void 0)
+    checkedId("uniqueKey", uniqueKey);
+  return {
+    uniquePolicy: encodeEnum("UNIQUE_POLICY_", uniquePolicy),
+    delayMax: encodeDuration("delayMax", delayMax)
   };
 }
 var notZero = (ms) => ms === 0 ? 1e-3 : ms;
+function decodeAttempt(attempt) {
+  return {
+    number: attempt.number ?? 0,
+    worker: attempt.worker ?? "",
+    startTime: decodeTime(attempt.startTime),
+    duration: 1e3 * parseFloat(attempt.duration ?? "0s"),
+    outcome: decodeEnum("ATTEMPT_OUTCOME_", attempt.outcome),
+    error: attempt.error ?? "",
+    log: attempt.log ?? "",
+    logBytes: attempt.logBytes ?? 0,
+    logTruncated: attempt.logTruncated ?? false,
+    logDropped: attempt.logDropped ?? false
+  };
+}
 function decodeJob(job) {
   return {
     id: job.id,
@@ -429,7 +544,11 @@ function decodeJob(job) {
     lostAttempts: job.lostAttempts ?? 0,
     worker: job.worker ?? "",
     createTime: decodeTime(job.createTime),
-    finishTime: decodeTime(job.finishTime)
+    finishTime: decodeTime(job.finishTime),
+    attempts: (job.attempts ?? []).map(decodeAttempt),
+    sequence: job.sequence ?? "",
+    uniqueKey: job.uniqueKey ?? "",
+    replacedById: job.replacedByJobId ?? ""
   };
 }
 
@@ -450,7 +569,7 @@ function encodeBatch(batchId, options) {
     batchId,
     class: encodeEnum("CLASS_", options.class),
     retention: encodeDuration("retention", options.retention),
-    callback: options.callback
+    callback: checkedWebhook(options.callback)
   };
 }
 function decodeBatch(batch) {
@@ -485,6 +604,16 @@ var Batch = class {
     }
     const to = "BatchService/CloseBatch";
     return decodeBatch((await this.#channel.call(this.#tenant, to, request2, options)).batch);
+  }
+  /** Closes the batch for good. The server then cancels its unfinished jobs: see `wait`. */
+  async cancel(options) {
+    const [to, request2] = ["BatchService/CancelBatch", { batchId: this.id }];
+    return decodeBatch((await this.#channel.call(this.#tenant, to, request2, options)).batch);
+  }
+  /** Deletes the batch and its jobs, once it and the jobs that depend on it have finished. */
+  async delete(options) {
+    const [to, request2] = ["BatchService/DeleteBatch", { batchId: this.id }];
+    await this.#channel.call(this.#tenant, to, request2, options);
   }
   /** Fetches the batch with its counts and a forecast. */
   async info(options) {
@@ -828,48 +957,87 @@ function foreign(what, details) {
 }
 
 // src/submit.ts
+function afterRejection() {
+  const message = "an earlier job of the same sequence or unique key was not accepted";
+  const reason = "EARLIER_JOB_REJECTED";
+  return new FairleadError("aborted", `${message}: submit it first`, { reason });
+}
 var Submission = class {
-  constructor(specs, size, { signal, traceparent }) {
+  /** `failed` has the order keys of the call's jobs that were not accepted. */
+  constructor(specs, size, { signal, traceparent }, failed) {
     this.size = size;
+    this.failed = failed;
     const prefix = randomUUID2();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
-    this.pending = specs.map(({ key, fields, traceparent: own }, index) => {
+    this.pending = specs.map(({ key, fields, order, traceparent: own }, index) => {
       const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
       const text2 = `{${fields}${retryKey}${own === void 0 ? trace : ""}}`;
-      return { index, text: text2, unknown: false };
+      if (order)
+        this.orders.add(order);
+      return { index, text: text2, order, unknown: false };
     });
-    this.done = new Promise((resolve3) => this.#finish = resolve3);
-    if (specs.some((spec) => spec.invalid))
-      this.validated = this.#dropInvalid(specs);
+    this.done = new Promise((resolve3) => this.#resolve = resolve3);
+    if (specs.some((spec) => spec.invalid)) {
+      this.invalid = Promise.all(specs.map((spec) => spec.invalid));
+    }
   }
   results = [];
   done;
   /** `unknown` marks a job that an earlier try may have created. */
   pending;
+  /** The order keys of its jobs. */
+  orders = /* @__PURE__ */ new Set();
   until = 0;
   failures = 0;
   /** An error that outlasted the time for retries. */
   gaveUp;
   signal;
-  /** Settles when asynchronous schemas have checked the payloads, if there are any. */
-  validated;
-  #finish;
-  async #dropInvalid(specs) {
-    const errors = await Promise.all(specs.map((spec) => spec.invalid));
-    errors.forEach((error, index) => error && (this.results[index] = error));
-    this.pending = this.pending.filter(({ index }) => !errors[index]);
+  /** The verdicts of asynchronous schemas on the payloads, if there are any. */
+  invalid;
+  #resolve;
+  /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
+  #broken = /* @__PURE__ */ new Set();
+  /** Fails the invalid jobs, and those that would overtake a job of the call that has failed. */
+  dropUnsendable(invalid = []) {
+    this.pending = this.pending.filter(({ index, order }) => {
+      const behind = order && (this.failed.has(order) || this.#broken.has(order));
+      const error = invalid[index] ?? (behind ? afterRejection() : void 0);
+      if (error)
+        this.results[index] = error;
+      if (error && order)
+        this.#broken.add(order);
+      return !error;
+    });
     if (this.pending.length === 0)
       this.#finish();
+  }
+  #finish() {
+    for (const order of this.#broken)
+      this.failed.add(order);
+    this.#resolve();
+  }
+  /** Sends nothing more, because the caller has given up. */
+  abandon() {
+    for (const { index } of this.pending.splice(0)) {
+      this.results[index] = new FairleadError("aborted", "the caller gave up");
+    }
+    this.#finish();
   }
   /** Takes a result for each pending job. Returns the wait asked for those still pending. */
   record(now2, next) {
     let wait = 0;
+    const retried = /* @__PURE__ */ new Set();
     this.pending = this.pending.filter((job) => {
       let result = next();
       if (result instanceof FairleadError) {
         job.unknown ||= result.outcomeUnknown;
-        if (worthRetrying(result, this.until - now2)) {
+        let again = worthRetrying(result, this.until - now2);
+        if (job.order) {
+          again = !this.failed.has(job.order) && (again || retried.has(job.order));
+          (again ? retried : this.failed).add(job.order);
+        }
+        if (again) {
           wait = Math.max(wait, result.retryAfter);
           return true;
         }
@@ -891,17 +1059,18 @@ function* split(specs, caller) {
   }
   let part = [];
   let size = 0;
+  const failed = /* @__PURE__ */ new Set();
   for (const spec of specs) {
     const { length } = checkedSpec(spec).fields;
     if (part.length === BATCH_ITEMS_MAX || size > 0 && size + length > BATCH_BYTES_MAX) {
-      yield new Submission(part, size, caller);
+      yield new Submission(part, size, caller, failed);
       [part, size] = [[], 0];
     }
     part.push(spec);
     size += length;
   }
   if (size > 0)
-    yield new Submission(part, size, caller);
+    yield new Submission(part, size, caller, failed);
 }
 var LOOKAHEAD = 2;
 var JOB_BYTES_MAX = 4 << 20;
@@ -913,22 +1082,28 @@ var Submitter = class {
   }
   /** A tenant has a queue only while it has jobs to send. */
   #queues = /* @__PURE__ */ new Map();
-  /** Resolves with a result for each job. After an abort it may never settle. */
+  /** The last submission in line for each tenant and order key. */
+  #last = /* @__PURE__ */ new Map();
+  /** Resolves with a result for each job. After an abort the results mean nothing. */
   async submit(tenant, specs, caller) {
     const parts = [];
     let gaveUp;
+    let eager = Array.isArray(specs) && specs.some((spec) => spec?.order);
     for (const part of split(specs, caller)) {
-      if (part.validated)
-        await part.validated;
+      eager ||= part.orders.size > 0;
+      if (part.invalid && !eager)
+        part.dropUnsendable(await part.invalid);
+      if (caller.signal?.aborted)
+        break;
       if (gaveUp) {
         const unsent = withOutcome(gaveUp, false);
         part.record(performance.now(), () => unsent);
+      } else if (eager) {
+        void this.#takeTurn(tenant, part);
       } else {
-        part.until = performance.now() + this.retryFor;
-        this.budget.earn();
-        this.#enqueue(tenant, part);
+        this.#start(tenant, part);
       }
-      if (parts.push(part) > LOOKAHEAD) {
+      if (parts.push(part) > LOOKAHEAD && !eager) {
         const oldest = parts[parts.length - 1 - LOOKAHEAD];
         await oldest.done;
         await nextTurn();
@@ -942,6 +1117,35 @@ var Submitter = class {
     }
     return results;
   }
+  async #takeTurn(tenant, part) {
+    const lines = [...part.orders].map((order) => JSON.stringify(tenant) + order);
+    const earlier = new Set(lines.map((line) => this.#last.get(line)));
+    for (const line of lines)
+      this.#last.set(line, part);
+    part.until = performance.now() + this.retryFor;
+    let gaveUp;
+    for (const other of earlier) {
+      await other?.done;
+      gaveUp ??= other?.gaveUp;
+    }
+    earlier.clear();
+    part.dropUnsendable(await part.invalid);
+    if (gaveUp && performance.now() >= part.until) {
+      const unsent = withOutcome(gaveUp, false);
+      part.record(performance.now(), () => unsent);
+    } else {
+      this.#start(tenant, part);
+    }
+    await part.done;
+    for (const line of lines)
+      if (this.#last.get(line) === part)
+        this.#last.delete(line);
+  }
+  #start(tenant, part) {
+    part.until = performance.now() + this.retryFor;
+    this.budget.earn();
+    this.#enqueue(tenant, part);
+  }
   #enqueue(tenant, submission) {
     if (this.#queues.get(tenant)?.push(submission))
       return;
@@ -952,10 +1156,7 @@ var Submitter = class {
   async #drain(tenant, queue) {
     let failures = 0;
     for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
-      const jobs = [];
-      for (const submission of batch)
-        for (const job of submission.pending)
-          jobs.push(job.text);
+      const jobs = batch.flatMap((submission) => submission.pending);
       try {
         const results = await this.#send(tenant, jobs);
         this.#distribute(tenant, batch, results);
@@ -971,10 +1172,10 @@ var Submitter = class {
     this.#queues.delete(tenant);
   }
   async #send(tenant, jobs) {
-    if (jobs.length === 1 && jobs[0].length > JOB_BYTES_MAX) {
+    if (jobs.length === 1 && jobs[0].text.length > JOB_BYTES_MAX) {
       return [badField("job", "is above 1 MiB: pass a reference to the data")];
     }
-    const body = `{"jobs":[${jobs.join()}]}`;
+    const body = `{"jobs":[${jobs.map((job) => job.text).join()}]}`;
     try {
       const { results } = await this.transport.post("JobService/SubmitBatch", body, { tenant });
       if (results?.length !== jobs.length)
@@ -989,9 +1190,19 @@ var Submitter = class {
   }
   /** A job that the server cannot decode spoils its whole request, until it is sent alone. */
   async #bisect(tenant, jobs) {
-    const send = (half) => this.#send(tenant, half).catch((error) => half.map(() => failedCall(error)));
+    const send = async (half) => {
+      if (half.length === 0)
+        return [];
+      return this.#send(tenant, half).catch((error) => half.map(() => failedCall(error)));
+    };
     const middle = jobs.length >> 1;
-    return [...await send(jobs.slice(0, middle)), ...await send(jobs.slice(middle))];
+    const first = await send(jobs.slice(0, middle));
+    const failed = new Set(first.map((r, i) => r instanceof FairleadError ? jobs[i].order : ""));
+    const behind = ({ order }) => order !== void 0 && failed.has(order);
+    const later = jobs.slice(middle);
+    const second = await send(later.filter((job) => !behind(job)));
+    let next = 0;
+    return [...first, ...later.map((job) => behind(job) ? afterRejection() : second[next++])];
   }
   #distribute(tenant, batch, results) {
     const now2 = performance.now();
@@ -1027,7 +1238,9 @@ function take(queue) {
   let [taken, jobs, size] = [0, 0, 0];
   for (; taken < queue.length; taken++) {
     const submission = queue[taken];
-    if (submission.pending.length === 0 || submission.signal?.aborted)
+    if (submission.signal?.aborted)
+      submission.abandon();
+    if (submission.pending.length === 0)
       continue;
     jobs += submission.pending.length;
     size += submission.size;
@@ -1378,9 +1591,13 @@ function readText(setting, path) {
 
 // src/schedule.ts
 import { randomUUID as randomUUID3 } from "node:crypto";
-var OPTIONS2 = {
+var OPTIONS3 = {
   cron: true,
   every: true,
+  everyDays: true,
+  everyWeeks: true,
+  weekdays: true,
+  localTime: true,
   at: true,
   timeZone: true,
   start: true,
@@ -1392,20 +1609,21 @@ var OPTIONS2 = {
   paused: true
 };
 async function encodeSchedule(job, options) {
-  checkOptions("a schedule", options, OPTIONS2);
-  const { cron, every, at } = options ?? {};
-  if ([cron, every, at].filter((given) => given !== void 0).length !== 1) {
-    throw badField("options", "of a schedule need exactly one of cron, every and at");
+  checkOptions("a schedule", options, OPTIONS3);
+  const { cron, every, everyDays, everyWeeks, at, end } = options ?? {};
+  if ([cron, every, everyDays, everyWeeks, at].filter((x) => x !== void 0).length !== 1) {
+    const names = "cron, every, everyDays, everyWeeks and at";
+    throw badField("options", `of a schedule need exactly one of ${names}`);
   }
   if (every !== void 0 && !(every > 0 && every % 1e3 === 0)) {
     throw badField("every", `is ${every}: give milliseconds in steps of 1000`);
   }
   return {
-    cron: every ? `@every ${every / 1e3}s` : cron,
+    cron: calendarInterval(options) ?? (every ? `@every ${every / 1e3}s` : cron),
     at: encodeTime("at", at),
     timeZone: options.timeZone,
     startTime: encodeTime("start", options.start),
-    endTime: encodeTime("end", options.end),
+    endTime: encodeTime("end", typeof end === "string" ? endOfDay(end, options) : end),
     overlap: encodeEnum("OVERLAP_", options.overlap),
     catchUp: encodeEnum("CATCH_UP_", options.catchUp),
     catchUpWindow: encodeDuration("catchUpWindow", options.catchUpWindow),
@@ -1413,7 +1631,41 @@ async function encodeSchedule(job, options) {
     job: await toMessage(job)
   };
 }
-function decodeSchedule({ id, spec, paused, status = {} }) {
+function calendarInterval({ everyDays, everyWeeks, weekdays, localTime }) {
+  if (weekdays && everyWeeks === void 0)
+    throw badField("weekdays", "needs everyWeeks");
+  if ((everyDays ?? everyWeeks) === void 0 !== (localTime === void 0)) {
+    throw badField("localTime", 'goes with everyDays or everyWeeks, as in "09:00"');
+  }
+  if (localTime === void 0)
+    return void 0;
+  const interval = everyWeeks === void 0 ? `${everyDays}d` : `${everyWeeks}w`;
+  return `@every ${interval}${weekdays?.length ? ` on ${weekdays}` : ""} at ${localTime}`;
+}
+var DAY = 864e5;
+function endOfDay(date, { timeZone }) {
+  const utc = new Date(`${date}T00:00:00Z`);
+  if (utc.toJSON()?.slice(0, 10) !== date) {
+    throw badField("end", `is "${date}": give a Date, or a date such as "2027-03-31"`);
+  }
+  let local;
+  try {
+    local = new Intl.DateTimeFormat("en-US", { timeZone: timeZone || "UTC", dateStyle: "medium" });
+  } catch {
+    throw badField("timeZone", `is "${timeZone}": give a name such as Europe/Berlin`);
+  }
+  let [within, after] = [utc.getTime() - DAY, utc.getTime() + 2 * DAY];
+  while (after - within > 1e3) {
+    const middle = within + 1e3 * Math.floor((after - within) / 2e3);
+    if (Date.parse(`${local.format(middle)} UTC`) > utc.getTime())
+      after = middle;
+    else
+      within = middle;
+  }
+  return new Date(within);
+}
+function decodeSchedule(schedule) {
+  const { id, spec, paused, plan = "", status = {} } = schedule;
   return {
     id,
     operation: spec?.job?.operation ?? "",
@@ -1430,7 +1682,8 @@ function decodeSchedule({ id, spec, paused, status = {} }) {
     submitted: Number(status.submitted ?? 0),
     skipped: Number(status.skipped ?? 0),
     missed: Number(status.missed ?? 0),
-    rejection: status.refusal ?? ""
+    rejection: status.refusal ?? "",
+    plan
   };
 }
 var Schedule = class {
@@ -1604,7 +1857,7 @@ function fail(span, error, message) {
 
 // src/client.ts
 var RETRY_FOR_MAX = 15e4;
-var OPTIONS3 = { ...CONNECTION_OPTIONS, tenant: true, retryFor: true };
+var OPTIONS4 = { ...CONNECTION_OPTIONS, tenant: true, retryFor: true };
 var Client = class {
   #channel;
   #tenant;
@@ -1616,7 +1869,7 @@ var Client = class {
       this.#channel = shared;
       return;
     }
-    checkOptions("a client", options, OPTIONS3);
+    checkOptions("a client", options, OPTIONS4);
     const retryFor = inRange("retryFor", options.retryFor ?? 3e4, 0, RETRY_FOR_MAX);
     const endpoint = resolve("application", options);
     this.#channel = new Channel(endpoint, retryFor, findTracing(options.openTelemetry));
@@ -1738,8 +1991,10 @@ var Client = class {
 };
 var Job = class {
   id;
-  /** The server already had this job, from an earlier submission or try with its key. */
+  /** The server already had this job, under its key or as the one waiting for its unique key. */
   duplicate;
+  /** The waiting job that this one replaced under its unique key, or empty. */
+  replacedId;
   /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
   sidelined;
   /** Why the job will probably miss its deadline, or empty. */
@@ -1752,6 +2007,7 @@ var Job = class {
   constructor(channel, tenant, accepted) {
     this.id = accepted.jobId;
     this.duplicate = accepted.duplicate ?? false;
+    this.replacedId = accepted.replacedJobId ?? "";
     this.sidelined = accepted.sidelined ?? false;
     this.deadlineWarning = accepted.deadlineWarning ?? "";
     this.quotaWarning = accepted.quotaWarning ?? "";
@@ -1772,9 +2028,16 @@ var Job = class {
   wait(options) {
     return this.#channel.within(options, (signal) => this.ended(signal));
   }
-  /** Fetches the job as it stands, with its progress. */
+  /** Fetches the job as it stands, with its progress and attempts. `logs` adds their logs. */
   async info(options) {
-    return decodeJob((await this.#call("JobService/GetJob", options)).job);
+    const { logs, ...rest2 } = { ...options };
+    const request2 = { jobId: this.id, includeLogs: logs || void 0 };
+    const { job } = await this.#channel.call(this.#tenant, "JobService/GetJob", request2, rest2);
+    return decodeJob(job);
+  }
+  /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+  async runNow(options) {
+    return (await this.#call("JobService/RunJobNow", options)).changed ?? false;
   }
   /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
   async cancel(options) {
@@ -2065,6 +2328,58 @@ var Checkpoints = class {
   }
 };
 
+// src/log.ts
+import { format as format2 } from "node:util";
+var RESEND_EVERY = 10;
+function createLogger(write) {
+  const at = (level) => (...values) => write(`${new Date().toISOString()} ${level} ${format2(...values)}
+`);
+  return { info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
+}
+var Tail = class {
+  constructor(bytesMax) {
+    this.bytesMax = bytesMax;
+  }
+  #text = "";
+  #truncated = false;
+  #extensionsToSkip = 0;
+  add(line) {
+    this.#text += line;
+    this.#extensionsToSkip = 0;
+    if (this.#text.length > 2 * this.bytesMax)
+      this.#trim();
+  }
+  /** The log as an Outcome or an Extension carries it. */
+  get fields() {
+    this.#trim();
+    return { log: this.#text, logTruncated: this.#truncated };
+  }
+  /** The most bytes of log that the next extension carries. */
+  get bytesDue() {
+    return this.#extensionsToSkip > 0 ? 0 : Math.min(3 * this.#text.length, this.bytesMax);
+  }
+  /** Like `fields`, but undefined if a recent extension had the same log. */
+  forExtension() {
+    if (--this.#extensionsToSkip >= 0)
+      return void 0;
+    this.#extensionsToSkip = RESEND_EVERY - 1;
+    return this.fields;
+  }
+  /** Notes that an extension did not arrive. */
+  resend() {
+    this.#extensionsToSkip = 0;
+  }
+  /** Also makes the text valid Unicode, which the server insists on. */
+  #trim() {
+    const bytes = Buffer.from(this.#text);
+    let start = Math.max(0, bytes.length - this.bytesMax);
+    while ((bytes[start] & 192) === 128)
+      start++;
+    this.#truncated ||= start > 0;
+    this.#text = bytes.toString("utf8", start);
+  }
+};
+
 // src/attempt.ts
 var USAGE_DELAY = 200;
 var RESOURCES = "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_bytes calls".split(" ");
@@ -2102,6 +2417,9 @@ var Attempt = class {
   // made on demand: it costs more than a short job
   #stopped;
   #used;
+  #logger;
+  #logged = false;
+  #keepsLog = false;
   #usageDue = false;
   #warnedOfUsage = false;
   constructor(lease, send, warn) {
@@ -2124,11 +2442,38 @@ var Attempt = class {
   get signal() {
     return (this.#controller ??= new AbortController()).signal;
   }
+  get sequence() {
+    return this.#lease.sequence ?? "";
+  }
+  get fireTime() {
+    const time = new Date(this.labels["fairlead.fire-time"]);
+    return Number.isNaN(time.getTime()) ? void 0 : time;
+  }
+  get batchId() {
+    return this.labels["fairlead.batch"] ?? "";
+  }
+  get logger() {
+    return this.#logger ??= createLogger((line) => {
+      const { logBytesMax } = this.#lease;
+      if (!logBytesMax)
+        return;
+      this.#logged = true;
+      const end = line.slice(-logBytesMax - 1);
+      this.#send({ type: "logged", key: leaseKey(this.#lease), line: end });
+    });
+  }
   // These are properties, so that a handler can destructure its task.
   progress = (fraction, text2 = "") => {
     const bounded2 = fraction > 0 ? Math.min(fraction, 1) : 0;
     const progress = { fraction: bounded2, text: clip(text2, PROGRESS_LENGTH_MAX) };
     this.#send({ type: "progress", key: leaseKey(this.#lease), progress });
+  };
+  keepLog = () => void (this.#keepsLog = true);
+  child = (job) => {
+    if (!this.batchId)
+      return job;
+    const batchParent = `${this.id}:${this.#lease.token}`;
+    return withFields(job, { batchId: this.batchId, batchParent, class: this.#lease.class });
   };
   use = (resources) => {
     const used = this.#used ??= /* @__PURE__ */ Object.create(null);
@@ -2200,9 +2545,17 @@ var Attempt = class {
         verdict = failure("the handler threw a value that cannot be read");
       }
     }
+    if (this.#logged && !this.#reportsLog(verdict)) {
+      this.#send({ type: "logged", key: leaseKey(this.#lease) });
+    }
     const runTime = encodeDuration("runTime", performance.now() - this.started);
     const outcome = { jobId: this.id, token: this.#lease.token, runTime, resources: this.#used };
     return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
+  }
+  /** A handler that ended as it chose to sends its log only on request. */
+  #reportsLog({ failure: failure2, release }) {
+    const wanted = this.#keepsLog || "fairlead.keep-log" in this.labels;
+    return wanted || !!failure2 || !!(release && this.#stopped);
   }
   #threw(error) {
     const control = findControl(error);
@@ -2218,7 +2571,8 @@ var Attempt = class {
     if (control)
       return failure(describe(error), { fatal: true });
     if (this.#stopped === "timed_out") {
-      return failure(`execution time-out of ${this.timeout / 1e3}s`);
+      const timedOut = this.#lease.logBytesMax ? true : void 0;
+      return failure(`execution time-out of ${this.timeout / 1e3}s`, { timedOut });
     }
     return this.#stopped ? { release: {} } : failure(describe(error));
   }
@@ -2498,7 +2852,7 @@ var GROUPS_MAX = 64;
 var HOUR = 36e5;
 var SIGNAL_ECHO = 1e3;
 var OPERATIONS_LOGGED_MAX = 20;
-var OPTIONS4 = {
+var OPTIONS5 = {
   ...CONNECTION_OPTIONS,
   slots: true,
   prefetch: true,
@@ -2524,7 +2878,7 @@ var Worker = class {
   #stop;
   /** The worker looks for its server when it starts, in the same way as a `Client`. */
   constructor(options = {}) {
-    checkOptions("a worker", options, OPTIONS4);
+    checkOptions("a worker", options, OPTIONS5);
     const {
       slots = count("FAIRLEAD_WORKER_SLOTS", SLOTS_MAX) || defaultSlots(),
       prefetch = count("FAIRLEAD_WORKER_PREFETCH", SLOTS_MAX),
@@ -2653,7 +3007,7 @@ var Worker = class {
 var defaultSlots = () => Math.max(SLOTS_DEFAULT_MIN, cpus().length);
 function startSession(workerData) {
   const options = { workerData, execArgv: [] };
-  return true ? new Thread('"use strict";var ke=Object.create;var Y=Object.defineProperty;var xe=Object.getOwnPropertyDescriptor;var Se=Object.getOwnPropertyNames;var Re=Object.getPrototypeOf,Ae=Object.prototype.hasOwnProperty;var Ee=(o,e,t,r)=>{if(e&&typeof e=="object"||typeof e=="function")for(let n of Se(e))!Ae.call(o,n)&&n!==t&&Y(o,n,{get:()=>e[n],enumerable:!(r=xe(e,n))||r.enumerable});return o};var S=(o,e,t)=>(t=o!=null?ke(Re(o)):{},Ee(e||!o||!o.__esModule?Y(t,"default",{value:o,enumerable:!0}):t,o));var be=require("node:crypto"),j=require("node:timers/promises"),v=require("node:worker_threads");var u=o=>o.jobId+o.token;var T=class{constructor(e){this.warn=e}problem="not connected yet";#t=!1;#e;#n;answered(){this.#n!==void 0&&this.warn("the server is reachable again"),this.#t=!0,this.problem=this.#e=this.#n=void 0}isFinal(e,{code:t,message:r}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#e??=e,!this.#t||e-this.#e>=6e4)return!0}else this.#e=void 0;return e-(this.#n??-1/0)>=6e4&&(this.#n=e,this.warn(`a call to the server failed; the worker keeps trying: ${r}`)),!1}};var m=class extends Error{constructor(t,r,n={}){let{cause:s,...i}=n;super(r,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,i)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function q(o){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new m(o.code,e(o.message),{reason:o.reason??"",field:e(o.field),limit:o.limit??"",scope:o.scope??"",value:Number(o.value??0),bound:Number(o.bound??0),retryAfter:1e3*parseFloat(o.retryAfter??"0s"),existingJobId:o.existingJobId??"",outcomeUnknown:o.reason==="OUTCOME_UNKNOWN"})}function w(o,e){let t={reason:"BAD_FIELD",field:o};return new m("invalid_argument",`${o} ${e}`,t)}function p(o){if(o instanceof m)return o;throw o}var Te=32;function K(o){let[e,t]=[0,0];for(;e<Math.min(o.length,500)&&t<Te;)o[e++].checkpoint&&t++;return o.splice(0,e)}function V(o){let{ref:e,lease:t,started:r,progress:n,checkpoint:s,canYield:i}=o,a=t?.checkpointBytesMax?o.used:void 0,c=t?.checkpointBytesMax&&r===void 0?!0:void 0;return{...e,progress:n,resources:a,unstarted:c,canYield:i,checkpoint:s?.state}}function G(o,e,{checkpoints:t=[],yields:r=[]},n){let s=new Map(t.map(a=>[u(a),a])),i=new Set(r.map(u));o.forEach((a,c)=>{let[d,l]=[u(a.ref),e[c]];if(i.has(d)!==!!a.asked&&n({type:"yield",key:d,asked:a.asked=i.has(d)}),!l)return;let f=s.get(d),h=f?f.rejection?.message:"its lease is no longer valid";!h&&a.checkpoint===l&&(a.checkpoint=void 0);let g=f?.rejection?.retryAfter!==void 0;n({type:"stored",key:d,version:l.version,error:h,again:g})})}var A=require("node:timers/promises");var M=S(require("node:http")),se=S(require("node:https")),oe=require("node:url");function Q(o){let e=o.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=Z(Buffer.from(e.value,"base64")),r=s=>t.get(s)?.toString(),n=Z(t.get(9)??Buffer.alloc(0));if(!r(1))throw new Error("the rejection has no code");return{code:r(1),reason:r(2),message:r(3)??"",field:r(4),limit:r(5),scope:r(6),value:r(7),bound:r(8),retryAfter:`${(Number(n.get(1)??0)+Number(n.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:r(10)}}function Z(o){let e=0,t=i=>{if(i<0||e+i>o.length)throw new Error("the message is truncated");return o.subarray(e,e+=i)},r=()=>{for(let i=0n,a=0n;a<70n;a+=7n){let[c]=t(1);if(i|=BigInt(c&127)<<a,c<128)return BigInt.asIntN(64,i)}throw new Error("a varint is too long")},n={0:r,1:()=>t(8),2:()=>t(Number(r())),5:()=>t(4)},s=new Map;for(;e<o.length;){let i=Number(r());s.set(i>>3,n[i&7]())}return s}var Oe=S(require("node:http")),Le=S(require("node:https")),B=require("node:net"),te=require("node:url");function ee(o,e=0){return e+Math.random()*Math.min(2e3,50*2**(o-1))}var tt=10/1e3;var O=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let r=!t.reason&&e>2e3&&e<this.ms;return r&&(this.ms=Math.max(2e3,e*3/4)),r}};function J(o){let{protocol:e,hostname:t,port:r,auth:n}=(0,te.urlToHttpOptions)(new URL(o)),s={};n&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(n).toString("base64")}`);let i=(0,B.isIP)(t)?"":t;return{protocol:e,hostname:t,port:r,servername:i,headers:s}}var R=class extends Error{};function re(o,e,t){let r=o,n=r.createConnection.bind(o),s=`${t.hostname}:${t.port||443}`,i={...J(e),method:"CONNECT",path:s,agent:!1};i.headers.Host=s,r.createConnection=(a,c)=>{let d=(i.protocol==="https:"?Le:Oe).request(i),l=setTimeout(()=>d.destroy(new Error("timed out")),1e4),f=h=>{clearTimeout(l),c(new R(`the proxy ${new URL(e).host} failed: ${h}`))};d.on("error",h=>f(h.message||`${h.code}`)),d.on("connect",({statusCode:h=0},g)=>{if(h<200||h>299)return g.destroy(),f(`HTTP ${h}`);clearTimeout(l);try{c(null,n({...a,socket:g.setNoDelay()},c))}catch(F){g.destroy(),c(F)}}),d.end()}}var ne={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},D="not a Fairlead response",L=class{#t;#e;#n;#s;#r;constructor(e,t){let r=new URL(e.url),{tls:n,proxy:s}=e,{protocol:i,hostname:a,port:c}=(0,oe.urlToHttpOptions)(r);this.#t=e.url;let d=s&&!n?J(s):void 0,l=d??{protocol:i,hostname:a,port:c},f=l.protocol==="https:";this.#e=f?new se.Agent({...ne,...n}):new M.Agent(ne),s&&n&&re(this.#e,s,r),this.#n={...l,method:"POST",agent:this.#e},this.#s=`${d?e.url:r.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#r={...d&&{...d.headers,Host:r.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#r["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,r){let{tenant:n,cell:s,signal:i,timeout:a=1e4}=r;i?.throwIfAborted();let c=this.#s+e,d=M.request({...this.#n,path:c,headers:this.#r,signal:i});n&&d.setHeader("Fairlead-Tenant",encodeURIComponent(n)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=setTimeout(()=>d.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),h;try{h=await Pe(d,t)}catch(g){throw i?.throwIfAborted(),this.#a(d,g)}finally{clearTimeout(f)}return i?.throwIfAborted(),_e(h)}close(){this.#e.maxFreeSockets=0;for(let e of Object.values(this.#e.freeSockets).flat())e?.destroy()}#a(e,t){let r=t.message||t.code;if(e.socket?.authorizationError)return new m("unauthenticated",`the certificate of ${this.#t} is not trusted (${r}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let n=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof R,s=`${n?"cannot connect to":"no answer from"} ${this.#t}: ${r}`;return new m("unavailable",s,{outcomeUnknown:!n,cause:t})}};function Pe(o,e){return new Promise((t,r)=>{o.on("error",r).on("response",n=>{let s=[];n.on("data",i=>s.push(i)),n.on("error",r).on("end",()=>t({head:n,chunks:s}))}),o.end(e)})}function _e({head:o,chunks:e}){let t=o.statusCode??0,r=Buffer.concat(e).toString(),n;try{let s=JSON.parse(r);if(t===200&&s&&typeof s=="object")return s;n=q(Q(s.details))}catch{let s=Math.max(0,1e3*Number(o.headers["retry-after"])||0);n=U(`HTTP ${t} ${JSON.stringify(r.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw n}function U(o,e){let t=`${D} (${o}): check the address and any proxy`;return new m("unavailable",t,{outcomeUnknown:!0,...e})}var ie=1e4,P=1e3,$e=250,Ie=16,ae=({jobId:o,token:e})=>({jobId:o,token:e}),ce=(o="0s")=>1e3*parseFloat(o),_=class{constructor(e,t){this.transport=e;this.host=t}#t;#e=[];#n=0;#s=ie;#r=!1;async post(e,t,r){let n=this.#t??await this.#a(r.signal);return e==="Lease"?this.#x(n,t,r):this.#e.length===0?this.#d(n,e,t,r):this.#g(n,t,r)}byCell(e){return[void 0,...this.#e].map(r=>e.filter(({ref:n})=>this.#o(n)===r))}async leave(){if(this.#r=!0,!this.#t?.cell&&!this.#t?.unassigned)return;let e=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",e,{timeout:P}).catch(p)}async flush(){return await this.#u(),this.#e.reduce((e,t)=>e+t.unsent.size,0)}async#a(e){try{return await this.#m(e)}catch(t){e?.throwIfAborted();let{code:r,message:n,outcomeUnknown:s}=p(t);if(!(n.includes(D)&&!s)&&r!=="permission_denied"&&r!=="unimplemented")throw t;return this.#h({})}}async#l(){for(await(0,A.setTimeout)(this.#s);!this.#r;await(0,A.setTimeout)(this.#s))await this.#m().catch(p)}async#c(){for(;;)await(0,A.setTimeout)($e),await this.#u()}async#m(e){let{request:t}=this.host,r=Math.min(t.slots,this.host.held().length),{cell:n,group:s}=this.#t??{},i=JSON.stringify({...t,slotsBusy:r,cell:n,group:s}),a=await this.transport.post("FleetService/Assign",i,{signal:e});return this.#s=Math.max(100,ce(a.interval)||ie),this.#h(a)}#h(e){let t=this.#t;if(t&&t.cell===e.cell&&t.group===e.group&&t.unassigned===e.unassigned)return t;e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#n++;let r=this.host.request.session+(t?`-${this.#n}`:""),n={...e,session:r,calls:0,leases:new Map,unsent:new Map};if(this.#t=n,t){for(let s of this.host.held())this.#o(s)||t.leases.set(u(s),s);this.#e.push(t),this.host.announce()}else this.#l(),this.#c();return n}#o(e){return this.#e.find(t=>t.leases.has(u(e)))}async#d(e,t,r,n){let s={};if(e.unassigned)return s;let{session:i,cell:a}=e,c=JSON.stringify({...r,session:i});e.calls++;try{s=await this.transport.post(`WorkerService/${t}`,c,{...n,cell:a})}finally{e.calls--}if(e!==this.#t)for(let d of s.leases??[])e.leases.set(u(d),ae(d));return s}async#x(e,t,r){let n=t.held.filter(d=>!this.#o(d)),s=t.slots-(t.held.length-n.length);if(e.unassigned||s<1)return(0,A.setTimeout)(ce(t.wait),{},{signal:r.signal});let i=e.cell?!0:void 0,a=s<t.slots?{prefetch:0}:{},c={...t,...a,slots:s,held:n,floating:i,group:e.group};return e.last=c,this.#d(e,"Lease",c,r)}async#g(e,t,r){let{outcomes:n=[],extensions:[s]=[]}=t,i=s&&this.#o(s);if(i)return this.#d(i,"Report",t,{timeout:P});let a=n.map(h=>this.#o(h)??e),c=h=>n.filter((g,F)=>a[F]===h),d=new Map;for(let h of new Set(a))h!==e&&d.set(h,await this.#i(h,c(h)));let l={...t,outcomes:c(e)},f=await this.#d(e,"Report",l,r);return d.set(e,f),{...f,results:a.map(h=>d.get(h)?.results?.shift()??{})}}async#i(e,t){let r={};try{r=await this.#d(e,"Report",{outcomes:t},{timeout:P})}catch(n){if(p(n).code!=="not_found"){for(let s of t)e.unsent.set(u(s),s);return r}}for(let n of t)e.unsent.delete(u(n));return r}async#u(){for(let e of[...this.#e]){let{leases:t,unsent:r}=e,n=new Set(this.host.held().map(u)),s=[...t.keys()].filter(i=>!n.has(i));for(let i of s)t.delete(i);s.length>0&&this.host.announce(),e.last&&e.calls===0&&await this.#S(e,e.last),r.size>0&&await this.#i(e,[...r.values()].slice(0,Ie)),t.size+r.size+e.calls===0&&!e.last&&(this.#e=this.#e.filter(i=>i!==e))}}async#S(e,t){e.last=void 0;let r=[...e.leases.values(),...e.unsent.values()].map(ae),n={...t,sequence:t.sequence+1,held:r,wait:"0s",leaving:!0};await this.#d(e,"Lease",n,{timeout:P}).catch(p)}};var de=require("node:events"),le=require("node:http");async function he(o,e){let t=(0,le.createServer)(({url:s=""},i)=>{let a=e.get(s.split("?")[0]),c=a?a():`not found: use ${[...e.keys()].join(" or ")}`;i.writeHead(c?a?503:404:200,{"Content-Type":"text/plain"}),i.end(`${c??"ok"}\n`)});try{await(0,de.once)(t.listen(o),"listening")}catch(s){throw w("healthListen",`cannot be used: ${s.message}`)}let{address:r,port:n}=t.address();return`http://${r.includes(":")?`[${r}]`:r}:${n}`}var Ce=2,ue=64,H=1e3,$=class{constructor(e){this.capacity=e}held=new Map;active=0;draining=!1;blocked=!1;#t=[];#e=new Set;#n=0;#s=!1;grant({jobId:e,token:t},r,n){let s={jobId:e,token:t};this.held.set(u(s),{ref:s,expires:r,lease:n}),this.active++}end(e){let t=this.held.get(u(e));!t||t.ended||(t.ended=!0,this.active--,this.#t.push(e))}get accepting(){return!this.draining&&!this.blocked}get room(){return Math.max(0,this.capacity-this.held.size)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.room>0&&(this.#s||this.active===this.held.size)}get canReport(){return this.#t.length>0&&this.#e.size<Ce}get reportIsFull(){return this.#t.length>=ue||this.active===0}openReport(){let[e,t]=[0,0];for(let s of this.#t){if(t+=je(s),e===ue||e>0&&t>1048576)break;e++}this.#e.add(++this.#n);let r=Math.max(0,this.capacity-this.held.size+e),n=this.accepting?Math.min(H,r):0;return{sequence:this.#n,outcomes:this.#t.splice(0,e),maxJobs:n}}closeReport(e,t){this.#e.delete(e.sequence),this.#s=t===0;for(let r of e.outcomes)this.held.delete(u(r))}overtaken(e){return e.sequence<this.#n}get answeredSequence(){return Math.min(this.#n+1,...this.#e)-1}};function je({success:o,failure:e,checkpoint:t}){let r=o?.result??t;return 2*(e?.error.length??0)+(r?.json??r?.data??"").length}var I=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#t=new Int32Array(e)}#t;#e=[];#n=0;#s=0;beat(){Atomics.add(this.#t,0,1)}start([e,t]){return Atomics.compareExchange(this.#t,e,t,-t)===t}get beats(){return Atomics.load(this.#t,0)}issue(){let e=this.#e.pop()??++this.#n;return this.#s=this.#s%2147483647+1,Atomics.store(this.#t,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#t,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#t,e,t,0)===t}discard([e]){Atomics.store(this.#t,e,0),this.#e.push(e)}};var pe=require("node:fs"),me=require("node:timers/promises");var fe=50,Fe=1e3,N=class{constructor(e,t,r,n){this.settings=e;this.ledger=t;this.tickets=r;this.send=n;this.#t=e.offer.slots}failure;#t;#e=new Set;#n=0;#s=0;#r=Promise.resolve();get stuck(){return this.#e.size}returned(e){this.#e.size>0&&this.#e.delete(u(e))}check(e){let{ledger:t,tickets:r}=this,{beats:n}=r;[this.#s,this.#n]=[n===this.#n?this.#s+1:0,n],t.blocked=this.#s>=fe,this.#s===fe&&W("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:i}=s;!i||s.ended||(r.hasStarted(i.ticket)?this.#l(s,i,e):this.#a()&&r.takeBack(i.ticket)&&t.end({...s.ref,release:{}}))}this.stuck>0&&(t.blocked||2*this.stuck>=this.#t)&&(this.failure??=`${this.stuck} of ${this.#t} slots are stuck: restart the worker`)}async finish(){await this.#r,!(!this.failure||!this.ledger.blocked)&&(W(`${this.failure}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL"))}#a(){return this.ledger.blocked||this.stuck>0&&this.ledger.active+this.stuck>this.#t}#l(e,t,r){let n=parseFloat(t.executionTimeout??"Infinity");if(r-(e.started??=r)<1e3*n+this.settings.timeoutGrace||this.#s>2&&!this.ledger.blocked)return;let s=`execution time-out of ${n}s: the handler did not stop`;this.ledger.end({...e.ref,failure:{error:s},checkpoint:e.checkpoint?.state}),this.#e.add(u(t)),this.send({type:"stuck",key:u(t),error:s});let a=`the handler of ${`${t.jobId} (${t.operation}, tenant ${t.tenant})`} is stuck; its slot is out of service`;if(!this.ledger.blocked){let d="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${a}. ${d}`})}let c=d=>W(`${a}:\n${d}`);this.#r=this.#r.then(Be).then(c)}};function W(o){try{(0,pe.writeSync)(2,`fairlead: ${o}\n`)}catch{}}async function Be(){let o="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:n})=>t.set(n.scriptId,n.url));let r=new Promise(n=>e.once("Debugger.paused",({params:s})=>{let i=s.callFrames.slice(0,30).map(({functionName:a,location:c})=>{let d=`${t.get(c.scriptId)}:${c.lineNumber+1}`;return`    at ${a||"<anonymous>"} (${d})`});n(i.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([r,(0,me.setTimeout)(Fe,o)]).finally(()=>{e.disconnect()})}catch{return o}}var C=class{constructor(e,t,r){this.slots=e;this.minimum=t;this.horizon=r;this.size=t}size;#t={since:0,ended:0,busy:0,heldMax:0};#e=0;#n=0;#s=0;#r=!1;observe(e,t,r){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let n=this.#t;return this.#e>0&&(n.busy+=e-this.#n),n.ended+=Math.max(0,this.#e-r),n.heldMax=Math.max(n.heldMax,t),this.#e=r,this.#n=e,e-n.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:r,heldMax:n}=this.#t;this.#t={since:e,ended:0,busy:0,heldMax:0};let s=this.#e-this.slots>Math.max(this.minimum,t),i=s&&this.#r;this.#r=s,i&&(this.#s=e+100*5*this.horizon);let a=t*this.horizon/Math.max(r,1e-6),c=Math.min(a,2*(n-this.slots),256),d=c>=1&&e>=this.#s?2**Math.floor(Math.log2(c)):0;return this.size=Math.max(this.minimum,d),i}};var{hasOwnProperty:At}=Object.prototype;var ge=require("node:crypto"),Je=(0,ge.randomUUID)(),vt=new RegExp(`"${Je}(-?\\\\d+)"`,"g");var De=1e12;function Ue(o,e){if(!Number.isFinite(e))throw w(o,`is ${e}: give milliseconds`);return e}function ye(o,e){if(e!==void 0){if(Ue(o,e)<=De)return`${(e/1e3).toFixed(9)}s`;throw w(o,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var He=1,We=3e3,Xe=1e3,ze=1e4,Ye=500,X=1e3,y=o=>v.parentPort?.postMessage(JSON.stringify(o)),k=o=>y({type:"log",level:"warn",message:o});function x(o,e){o.length>0&&y({type:"recall",keys:o,reason:e})}var z=class{constructor(e){this.settings=e;if(this.#s=new L(e.endpoint,e.cell),this.#r=new $(e.offer.slots+e.offer.prefetch),this.#a=new C(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#l=new I(e.tickets),this.#c=new N(e,this.#r,this.#l,y),e.cell||e.offer.group)return;let{worker:t,operations:r,classes:n,slots:s}=e.offer;this.#o=new _(this.#s,{request:{session:this.#t,worker:t,operations:r,classes:n,slots:s,labels:e.labels},held:()=>[...this.#r.held.values()].map(i=>i.ref),announce:()=>void(this.#r.draining||this.#p()),warn:k})}#t=(0,be.randomUUID)();#e=new T(k);#n=new O;#s;#r;#a;#l;#c;#m=performance.now();#h=!1;#o;#d=0;#x=0;#g=0;#i;#u;async start(){let{health:e}=this.settings;try{let t=e&&await he(e,this.#S());t&&y({type:"log",level:"info",message:`health endpoint: ${t}/-/health`})}catch(t){return this.#b(p(t))}setInterval(()=>this.#P(),100),this.#f()}#S(){let e=()=>this.#c.failure,t=()=>e()??(this.#r.draining?"stopping":this.#e.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":for(let t of e.outcomes)this.#c.returned(t),this.#r.end(t);return this.#f();case"progress":{let t=this.#r.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#r.held.get(e.key);t&&(t.used=e.resources);return}case"checkpoint":case"canYield":{let t=this.#r.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R()):void 0}case"stop":this.#d++,this.#b()}}#f(e=!1){let t=this.#r;for(t.accepting&&this.#v();t.canReport&&(e||t.reportIsFull);)this.#O(t.openReport());t.canReport?this.#u??=setTimeout(()=>this.#f(!0),He):(clearTimeout(this.#u),this.#u=void 0);let r=performance.now()-this.#g>ze;t.accepting&&!this.#i&&(t.wantsLease||r)&&this.#p()}#v(){let[e,t,r]=[this.#r,this.#a,performance.now()],{offer:n}=this.settings;if(t.observe(r,e.held.size,e.active)){let d=[...e.held].filter(([,l])=>!l.ended);x(d.slice(t.slots+t.minimum).map(([l])=>l))}let{stuck:s}=this.#c,[i,a]=[t.slots-s,s>0?0:t.size];e.capacity=i+a,!(!(i!==n.slots||a!==n.prefetch)||e.held.size>e.capacity)&&(this.#i&&r-this.#g<Ye||(Object.assign(n,{slots:i,prefetch:a}),this.#p()))}async#p(){this.#i?.abort();let{signal:e}=this.#i=new AbortController,t={...this.settings.offer,maxJobs:Math.min(H,this.#r.capacity),sequence:++this.#x,reportSequence:this.#r.answeredSequence,held:this.#r.live.map(r=>r.ref)};try{if(this.#r.accepting)await this.#T(t,e);else{let r={...t,maxJobs:1,wait:"0.001s"};this.#y(await this.#k("Lease",r,{signal:e,timeout:X}))}}catch(r){e.aborted||p(r)}e.aborted||(this.#i=void 0,this.#f())}async#T(e,t){let r=this.#r.room>0;for(let n=0;;){let s=this.#g=performance.now(),i=this.settings.health&&this.#e.problem,a=r&&!i?this.#n.ms:0,c={...e,wait:ye("wait",a)};try{let d=await this.#k("Lease",c,{signal:t,timeout:a+1e4}),l=performance.now()-s;this.#n.answered(l),this.#y(d),a>0&&!d.leases&&l<1e3&&await(0,j.setTimeout)(100);return}catch(d){let l=p(d);if(this.#n.wasCut(performance.now()-s,l))continue;await this.#E(++n,l)}}}async#O(e){let t,r=0;for(;;)try{if(t=await this.#k("Report",e,{}),t.results?.length===e.outcomes.length)break;throw U("results are missing")}catch(n){await this.#E(++r,p(n))}for(let n of e.outcomes){let s=this.#r.held.get(u(n))?.lease?.ticket;s&&this.#l.discard(s)}this.#r.closeReport(e,t.leases?.length??0),t.results.forEach(({rejection:n},s)=>{n&&this.#L(e.outcomes[s],n)}),this.#y(t),r>0&&this.#r.overtaken(e)&&this.#p(),this.#f()}#L({jobId:e,token:t,release:r,runTime:n},{reason:s,message:i}){if(r||k(`the outcome of ${e} does not count: ${i}`),s!=="BAD_FIELD"||!n)return;let a={error:`the server rejected the result: ${i}`,fatal:!0};y({type:"log",level:"error",message:`${e} failed permanently: ${a.error}`}),this.#r.grant({jobId:e,token:t},1/0),this.#r.end({jobId:e,token:t,failure:a})}#y({cancels:e=[],recalls:t=[],leases:r=[]}){let n=this.#r;for(let a of e.map(u)){let c=n.held.get(a);!c||c.cancelled||(c.cancelled=!0,x([a],"cancelled"))}x(t.map(u));let s=performance.now()+this.settings.leaseDuration,i=r.map(a=>Object.assign(a,{ticket:this.#l.issue()}));for(let a of i)n.grant(a,s,a),n.accepting||n.end({jobId:a.jobId,token:a.token,release:{}});r.length>0&&n.accepting&&y({type:"add",leases:i})}async#R(){if(!this.#h){this.#h=!0;for(let e=this.#A();e.length>0;e=this.#A())await this.#M(e);this.#h=!1}}#A(){let e=[...this.#r.held.values()],t=Math.min(We,this.settings.leaseDuration/3),r=e.some(n=>n.checkpoint??n.canYield)?Xe:t;return performance.now()-this.#m<r?e.filter(n=>n.checkpoint?.awaited):(this.#m=performance.now(),e)}async#M(e){let{leaseDuration:t}=this.settings,r=Math.min(1e4,t/3),n=(this.#o?.byCell(e)??[e]).filter(s=>s.length>0);for(;n.length>0;){let s=K(n[0]);n[0].length===0&&n.shift();let[i,a]=[performance.now(),s.map(c=>c.checkpoint)];for(let c of a)c&&(c.awaited=!1);try{let c=s.map(V),d=await this.#k("Report",{extensions:c},{timeout:r});this.#y(d);for(let l of s)l.expires=i+t;G(s,a,d,y)}catch(c){p(c)}}}#P(){let e=performance.now()+100,r=this.#r.live.filter(s=>!s.ended&&s.expires<e).map(s=>u(s.ref));x(r,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let n=this.#r.blocked;this.#c.check(performance.now()),this.#r.blocked&&!n&&this.#i&&this.#p(),this.#c.failure&&this.#b(),this.#R(),this.#f()}async#b(e){let t=this.#r,{held:r}=t,{drainTimeout:n,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0,x([...r.keys()]),this.#i&&this.#p();let i=this.#o?.leave(),a=()=>t.active===0;await this.#w(a,100,0),a()||k(`stopping: ${t.active} running jobs have ${n/1e3} s`),await this.#w(a,n,0),x([...r.keys()],"shutdown"),await this.#w(a,s,X),a()||k(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:l,checkpoint:f}of r.values())t.end({...l,release:{},checkpoint:f?.state});await this.#w(()=>r.size===0&&!this.#i,1e4,X),await i;let c=r.size+(await this.#o?.flush()??0);c>0&&k(`${c} outcomes were not reported; those jobs run again`);let d=this.#c.failure;await this.#c.finish(),y({type:"end",refusal:e&&{...e,message:e.message},stuck:d})}async#w(e,t,r){let n=performance.now()+t;for(;!e()&&performance.now()<n;)this.#d>1&&(n=Math.min(n,performance.now()+r)),await(0,j.setTimeout)(100/10)}async#k(e,t,r){let n=()=>JSON.stringify({session:this.#t,...t}),s=await(this.#o?.post(e,t,r)??this.#s.post(`WorkerService/${e}`,n(),r));return this.#e.answered(),s}async#E(e,t){this.#e.isFinal(performance.now(),t)&&this.#b(t),await(0,j.setTimeout)(ee(e,t.retryAfter))}},we=new z(v.workerData);v.parentPort?.on("message",o=>we.handle(JSON.parse(o)));we.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
+  return true ? new Thread('"use strict";var xe=Object.create;var q=Object.defineProperty;var Se=Object.getOwnPropertyDescriptor;var Re=Object.getOwnPropertyNames;var Ee=Object.getPrototypeOf,Ae=Object.prototype.hasOwnProperty;var ve=(o,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of Re(e))!Ae.call(o,r)&&r!==t&&q(o,r,{get:()=>e[r],enumerable:!(n=Se(e,r))||n.enumerable});return o};var S=(o,e,t)=>(t=o!=null?xe(Ee(o)):{},ve(e||!o||!o.__esModule?q(t,"default",{value:o,enumerable:!0}):t,o));var we=require("node:crypto"),j=require("node:timers/promises"),v=require("node:worker_threads");var u=o=>o.jobId+o.token;var T=class{constructor(e){this.warn=e}problem="not connected yet";#e=!1;#t;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#e=!0,this.problem=this.#t=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#t??=e,!this.#e||e-this.#t>=6e4)return!0}else this.#t=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};var m=class extends Error{constructor(t,n,r={}){let{cause:s,...i}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,i)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function K(o){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new m(o.code,e(o.message),{reason:o.reason??"",field:e(o.field),limit:o.limit??"",scope:o.scope??"",value:Number(o.value??0),bound:Number(o.bound??0),retryAfter:1e3*parseFloat(o.retryAfter??"0s"),existingJobId:o.existingJobId??"",outcomeUnknown:o.reason==="OUTCOME_UNKNOWN"})}function w(o,e){let t={reason:"BAD_FIELD",field:o};return new m("invalid_argument",`${o} ${e}`,t)}function p(o){if(o instanceof m)return o;throw o}var Oe=32,Me=96<<10;function V(o){let[e,t,n]=[0,0,0];for(let r of o){if(t===Oe||n>Me||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return o.splice(0,e)}function G(o){let{ref:e,lease:t,started:n,progress:r,checkpoint:s,canYield:i}=o,a=t?.checkpointBytesMax?o.used:void 0,c=t?.checkpointBytesMax&&n===void 0?!0:void 0,d={progress:r,resources:a,unstarted:c,canYield:i,checkpoint:s?.state};return{...e,...d,...o.log?.forExtension()}}function Z(o,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(a=>[u(a),a])),i=new Set(n.map(u));o.forEach((a,c)=>{let[d,l]=[u(a.ref),e[c]];if(i.has(d)!==!!a.asked&&r({type:"yield",key:d,asked:a.asked=i.has(d)}),!l)return;let f=s.get(d),h=f?f.rejection?.message:"its lease is no longer valid";!h&&a.checkpoint===l&&(a.checkpoint=void 0);let g=f?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:h,again:g})})}var E=require("node:timers/promises");var L=S(require("node:http")),oe=S(require("node:https")),ie=require("node:url");function ee(o){let e=o.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=Q(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=Q(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function Q(o){let e=0,t=i=>{if(i<0||e+i>o.length)throw new Error("the message is truncated");return o.subarray(e,e+=i)},n=()=>{for(let i=0n,a=0n;a<70n;a+=7n){let[c]=t(1);if(i|=BigInt(c&127)<<a,c<128)return BigInt.asIntN(64,i)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<o.length;){let i=Number(n());s.set(i>>3,r[i&7]())}return s}var Le=S(require("node:http")),_e=S(require("node:https")),J=require("node:net"),ne=require("node:url");function te(o,e=0){return e+Math.random()*Math.min(2e3,50*2**(o-1))}var st=10/1e3;var O=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};function D(o){let{protocol:e,hostname:t,port:n,auth:r}=(0,ne.urlToHttpOptions)(new URL(o)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let i=(0,J.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:i,headers:s}}var R=class extends Error{};function re(o,e,t){let n=o,r=n.createConnection.bind(o),s=`${t.hostname}:${t.port||443}`,i={...D(e),method:"CONNECT",path:s,agent:!1};i.headers.Host=s,n.createConnection=(a,c)=>{let d=(i.protocol==="https:"?_e:Le).request(i),l=setTimeout(()=>d.destroy(new Error("timed out")),1e4),f=h=>{clearTimeout(l),c(new R(`the proxy ${new URL(e).host} failed: ${h}`))};d.on("error",h=>f(h.message||`${h.code}`)),d.on("connect",({statusCode:h=0},g)=>{if(h<200||h>299)return g.destroy(),f(`HTTP ${h}`);clearTimeout(l);try{c(null,r({...a,socket:g.setNoDelay()},c))}catch(F){g.destroy(),c(F)}}),d.end()}}var se={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},U="not a Fairlead response",M=class{#e;#t;#r;#s;#n;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:i,hostname:a,port:c}=(0,ie.urlToHttpOptions)(n);this.#e=e.url;let d=s&&!r?D(s):void 0,l=d??{protocol:i,hostname:a,port:c},f=l.protocol==="https:";this.#t=f?new oe.Agent({...se,...r}):new L.Agent(se),s&&r&&re(this.#t,s,n),this.#r={...l,method:"POST",agent:this.#t},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#n={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#n["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:i,timeout:a=1e4}=n;i?.throwIfAborted();let c=this.#s+e,d=L.request({...this.#r,path:c,headers:this.#n,signal:i});r&&d.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=setTimeout(()=>d.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),h;try{h=await $e(d,t)}catch(g){throw i?.throwIfAborted(),this.#a(d,g)}finally{clearTimeout(f)}return i?.throwIfAborted(),Ie(h)}close(){this.#t.maxFreeSockets=0;for(let e of Object.values(this.#t.freeSockets).flat())e?.destroy()}#a(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new m("unauthenticated",`the certificate of ${this.#e} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof R,s=`${r?"cannot connect to":"no answer from"} ${this.#e}: ${n}`;return new m("unavailable",s,{outcomeUnknown:!r,cause:t})}};function $e(o,e){return new Promise((t,n)=>{o.on("error",n).on("response",r=>{let s=[];r.on("data",i=>s.push(i)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),o.end(e)})}function Ie({head:o,chunks:e}){let t=o.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=K(ee(s.details))}catch{let s=Math.max(0,1e3*Number(o.headers["retry-after"])||0);r=H(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function H(o,e){let t=`${U} (${o}): check the address and any proxy`;return new m("unavailable",t,{outcomeUnknown:!0,...e})}var ae=1e4,_=1e3,Ne=250,Ce=16,ce=({jobId:o,token:e})=>({jobId:o,token:e}),de=(o="0s")=>1e3*parseFloat(o),P=class{constructor(e,t){this.transport=e;this.host=t}#e;#t=[];#r=0;#s=ae;#n=!1;async post(e,t,n){let r=this.#e??await this.#a(n.signal);return e==="Lease"?this.#x(r,t,n):this.#t.length===0?this.#d(r,e,t,n):this.#g(r,t,n)}byCell(e){return[void 0,...this.#t].map(n=>e.filter(({ref:r})=>this.#o(r)===n))}async leave(){if(this.#n=!0,!this.#e?.cell&&!this.#e?.unassigned)return;let e=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",e,{timeout:_}).catch(p)}async flush(){return await this.#u(),this.#t.reduce((e,t)=>e+t.unsent.size,0)}async#a(e){try{return await this.#m(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=p(t);if(!(r.includes(U)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;return this.#h({})}}async#l(){for(await(0,E.setTimeout)(this.#s);!this.#n;await(0,E.setTimeout)(this.#s))await this.#m().catch(p)}async#c(){for(;;)await(0,E.setTimeout)(Ne),await this.#u()}async#m(e){let{request:t}=this.host,n=Math.min(t.slots,this.host.held().length),{cell:r,group:s}=this.#e??{},i=JSON.stringify({...t,slotsBusy:n,cell:r,group:s}),a=await this.transport.post("FleetService/Assign",i,{signal:e});return this.#s=Math.max(100,de(a.interval)||ae),this.#h(a)}#h(e){let t=this.#e;if(t&&t.cell===e.cell&&t.group===e.group&&t.unassigned===e.unassigned)return t;e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#r++;let n=this.host.request.session+(t?`-${this.#r}`:""),r={...e,session:n,calls:0,leases:new Map,unsent:new Map};if(this.#e=r,t){for(let s of this.host.held())this.#o(s)||t.leases.set(u(s),s);this.#t.push(t),this.host.announce()}else this.#l(),this.#c();return r}#o(e){return this.#t.find(t=>t.leases.has(u(e)))}async#d(e,t,n,r){let s={};if(e.unassigned)return s;let{session:i,cell:a}=e,c=JSON.stringify({...n,session:i});e.calls++;try{s=await this.transport.post(`WorkerService/${t}`,c,{...r,cell:a})}finally{e.calls--}if(e!==this.#e)for(let d of s.leases??[])e.leases.set(u(d),ce(d));return s}async#x(e,t,n){let r=t.held.filter(d=>!this.#o(d)),s=t.slots-(t.held.length-r.length);if(e.unassigned||s<1)return(0,E.setTimeout)(de(t.wait),{},{signal:n.signal});let i=e.cell?!0:void 0,a=s<t.slots?{prefetch:0}:{},c={...t,...a,slots:s,held:r,floating:i,group:e.group};return e.last=c,this.#d(e,"Lease",c,n)}async#g(e,t,n){let{outcomes:r=[],extensions:[s]=[]}=t,i=s&&this.#o(s);if(i)return this.#d(i,"Report",t,{timeout:_});let a=r.map(h=>this.#o(h)??e),c=h=>r.filter((g,F)=>a[F]===h),d=new Map;for(let h of new Set(a))h!==e&&d.set(h,await this.#i(h,c(h)));let l={...t,outcomes:c(e)},f=await this.#d(e,"Report",l,n);return d.set(e,f),{...f,results:a.map(h=>d.get(h)?.results?.shift()??{})}}async#i(e,t){let n={};try{n=await this.#d(e,"Report",{outcomes:t},{timeout:_})}catch(r){if(p(r).code!=="not_found"){for(let s of t)e.unsent.set(u(s),s);return n}}for(let r of t)e.unsent.delete(u(r));return n}async#u(){for(let e of[...this.#t]){let{leases:t,unsent:n}=e,r=new Set(this.host.held().map(u)),s=[...t.keys()].filter(i=>!r.has(i));for(let i of s)t.delete(i);s.length>0&&this.host.announce(),e.last&&e.calls===0&&await this.#S(e,e.last),n.size>0&&await this.#i(e,[...n.values()].slice(0,Ce)),t.size+n.size+e.calls===0&&!e.last&&(this.#t=this.#t.filter(i=>i!==e))}}async#S(e,t){e.last=void 0;let n=[...e.leases.values(),...e.unsent.values()].map(ce),r={...t,sequence:t.sequence+1,held:n,wait:"0s",leaving:!0};await this.#d(e,"Lease",r,{timeout:_}).catch(p)}};var le=require("node:events"),he=require("node:http");async function ue(o,e){let t=(0,he.createServer)(({url:s=""},i)=>{let a=e.get(s.split("?")[0]),c=a?a():`not found: use ${[...e.keys()].join(" or ")}`;i.writeHead(c?a?503:404:200,{"Content-Type":"text/plain"}),i.end(`${c??"ok"}\n`)});try{await(0,le.once)(t.listen(o),"listening")}catch(s){throw w("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var je=2,fe=64,W=1e3,$=class{constructor(e){this.capacity=e}held=new Map;active=0;draining=!1;blocked=!1;#e=[];#t=new Set;#r=0;#s=!1;grant({jobId:e,token:t},n,r){let s={jobId:e,token:t};this.held.set(u(s),{ref:s,expires:n,lease:r}),this.active++}end(e){let t=this.held.get(u(e));!t||t.ended||(t.ended=!0,this.active--,this.#e.push(t.log?{...e,...t.log.fields}:e))}get accepting(){return!this.draining&&!this.blocked}get room(){return Math.max(0,this.capacity-this.held.size)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.room>0&&(this.#s||this.active===this.held.size)}get canReport(){return this.#e.length>0&&this.#t.size<je}get reportIsFull(){return this.#e.length>=fe||this.active===0}openReport(){let[e,t]=[0,0];for(let s of this.#e){if(t+=Fe(s),e===fe||e>0&&t>1048576)break;e++}this.#t.add(++this.#r);let n=Math.max(0,this.capacity-this.held.size+e),r=this.accepting?Math.min(W,n):0;return{sequence:this.#r,outcomes:this.#e.splice(0,e),maxJobs:r}}closeReport(e,t){this.#t.delete(e.sequence),this.#s=t===0;for(let n of e.outcomes)this.held.delete(u(n))}overtaken(e){return e.sequence<this.#r}get answeredSequence(){return Math.min(this.#r+1,...this.#t)-1}};function Fe({success:o,failure:e,checkpoint:t,log:n=""}){let r=o?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var Je=10;var I=class{constructor(e){this.bytesMax=e}#e="";#t=!1;#r=0;add(e){this.#e+=e,this.#r=0,this.#e.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#e,logTruncated:this.#t}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#e.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=Je-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#e),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#t||=t>0,this.#e=e.toString("utf8",t)}};var N=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#e=new Int32Array(e)}#e;#t=[];#r=0;#s=0;beat(){Atomics.add(this.#e,0,1)}start([e,t]){return Atomics.compareExchange(this.#e,e,t,-t)===t}get beats(){return Atomics.load(this.#e,0)}issue(){let e=this.#t.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#e,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#e,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#e,e,t,0)===t}discard([e]){Atomics.store(this.#e,e,0),this.#t.push(e)}};var me=require("node:fs"),ge=require("node:timers/promises");var pe=50,De=1e3,C=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#e=e.offer.slots}failure;#e;#t=new Set;#r=0;#s=0;#n=Promise.resolve();get stuck(){return this.#t.size}returned(e){this.#t.size>0&&this.#t.delete(u(e))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#s,this.#r]=[r===this.#r?this.#s+1:0,r],t.blocked=this.#s>=pe,this.#s===pe&&X("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:i}=s;!i||s.ended||(n.hasStarted(i.ticket)?this.#l(s,i,e):this.#a()&&n.takeBack(i.ticket)&&t.end({...s.ref,release:{}}))}this.stuck>0&&(t.blocked||2*this.stuck>=this.#e)&&(this.failure??=`${this.stuck} of ${this.#e} slots are stuck: restart the worker`)}async finish(){await this.#n,!(!this.failure||!this.ledger.blocked)&&(X(`${this.failure}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL"))}#a(){return this.ledger.blocked||this.stuck>0&&this.ledger.active+this.stuck>this.#e}#l(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#s>2&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,i={error:s,timedOut:t.logBytesMax?!0:void 0};this.ledger.end({...e.ref,failure:i,checkpoint:e.checkpoint?.state}),this.#t.add(u(t)),this.send({type:"stuck",key:u(t),error:s});let c=`the handler of ${`${t.jobId} (${t.operation}, tenant ${t.tenant})`} is stuck; its slot is out of service`;if(!this.ledger.blocked){let l="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${c}. ${l}`})}let d=l=>X(`${c}:\n${l}`);this.#n=this.#n.then(Ue).then(d)}};function X(o){try{(0,me.writeSync)(2,`fairlead: ${o}\n`)}catch{}}async function Ue(){let o="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let i=s.callFrames.slice(0,30).map(({functionName:a,location:c})=>{let d=`${t.get(c.scriptId)}:${c.lineNumber+1}`;return`    at ${a||"<anonymous>"} (${d})`});r(i.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,ge.setTimeout)(De,o)]).finally(()=>{e.disconnect()})}catch{return o}}var B=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#e={since:0,ended:0,busy:0,heldMax:0};#t=0;#r=0;#s=0;#n=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#e;return this.#t>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#t-n),r.heldMax=Math.max(r.heldMax,t),this.#t=n,this.#r=e,e-r.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:n,heldMax:r}=this.#e;this.#e={since:e,ended:0,busy:0,heldMax:0};let s=this.#t-this.slots>Math.max(this.minimum,t),i=s&&this.#n;this.#n=s,i&&(this.#s=e+100*5*this.horizon);let a=t*this.horizon/Math.max(n,1e-6),c=Math.min(a,2*(r-this.slots),256),d=c>=1&&e>=this.#s?2**Math.floor(Math.log2(c)):0;return this.size=Math.max(this.minimum,d),i}};var{hasOwnProperty:Ot}=Object.prototype;var ye=require("node:crypto"),He=(0,ye.randomUUID)(),Lt=new RegExp(`"${He}(-?\\\\d+)"`,"g");var We=1e12;function Xe(o,e){if(!Number.isFinite(e))throw w(o,`is ${e}: give milliseconds`);return e}function be(o,e){if(e!==void 0){if(Xe(o,e)<=We)return`${(e/1e3).toFixed(9)}s`;throw w(o,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var ze=1,Ye=3e3,qe=1e3,Ke=1e4,Ve=500,z=1e3,y=o=>v.parentPort?.postMessage(JSON.stringify(o)),k=o=>y({type:"log",level:"warn",message:o});function x(o,e){o.length>0&&y({type:"recall",keys:o,reason:e})}var Y=class{constructor(e){this.settings=e;if(this.#s=new M(e.endpoint,e.cell),this.#n=new $(e.offer.slots+e.offer.prefetch),this.#a=new B(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#l=new N(e.tickets),this.#c=new C(e,this.#n,this.#l,y),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#o=new P(this.#s,{request:{session:this.#e,worker:t,operations:n,classes:r,slots:s,labels:e.labels},held:()=>[...this.#n.held.values()].map(i=>i.ref),announce:()=>void(this.#n.draining||this.#p()),warn:k})}#e=(0,we.randomUUID)();#t=new T(k);#r=new O;#s;#n;#a;#l;#c;#m=performance.now();#h=!1;#o;#d=0;#x=0;#g=0;#i;#u;async start(){let{health:e}=this.settings;try{let t=e&&await ue(e,this.#S());t&&y({type:"log",level:"info",message:`health endpoint: ${t}/-/health`})}catch(t){return this.#b(p(t))}setInterval(()=>this.#_(),100),this.#f()}#S(){let e=()=>this.#c.failure,t=()=>e()??(this.#n.draining?"stopping":this.#t.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":for(let t of e.outcomes)this.#c.returned(t),this.#n.end(t);return this.#f();case"progress":{let t=this.#n.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#n.held.get(e.key);t&&(t.used=e.resources);return}case"logged":{let t=this.#n.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new I(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#n.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R()):void 0}case"stop":this.#d++,this.#b()}}#f(e=!1){let t=this.#n;for(t.accepting&&this.#v();t.canReport&&(e||t.reportIsFull);)this.#O(t.openReport());t.canReport?this.#u??=setTimeout(()=>this.#f(!0),ze):(clearTimeout(this.#u),this.#u=void 0);let n=performance.now()-this.#g>Ke;t.accepting&&!this.#i&&(t.wantsLease||n)&&this.#p()}#v(){let[e,t,n]=[this.#n,this.#a,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let d=[...e.held].filter(([,l])=>!l.ended);x(d.slice(t.slots+t.minimum).map(([l])=>l))}let{stuck:s}=this.#c,[i,a]=[t.slots-s,s>0?0:t.size];e.capacity=i+a,!(!(i!==r.slots||a!==r.prefetch)||e.held.size>e.capacity)&&(this.#i&&n-this.#g<Ve||(Object.assign(r,{slots:i,prefetch:a}),this.#p()))}async#p(){this.#i?.abort();let{signal:e}=this.#i=new AbortController,t={...this.settings.offer,maxJobs:Math.min(W,this.#n.capacity),sequence:++this.#x,reportSequence:this.#n.answeredSequence,held:this.#n.live.map(n=>n.ref)};try{if(this.#n.accepting)await this.#T(t,e);else{let n={...t,maxJobs:1,wait:"0.001s"};this.#y(await this.#k("Lease",n,{signal:e,timeout:z}))}}catch(n){e.aborted||p(n)}e.aborted||(this.#i=void 0,this.#f())}async#T(e,t){let n=this.#n.room>0;for(let r=0;;){let s=this.#g=performance.now(),i=this.settings.health&&this.#t.problem,a=n&&!i?this.#r.ms:0,c={...e,wait:be("wait",a)};try{let d=await this.#k("Lease",c,{signal:t,timeout:a+1e4}),l=performance.now()-s;this.#r.answered(l),this.#y(d),a>0&&!d.leases&&l<1e3&&await(0,j.setTimeout)(100);return}catch(d){let l=p(d);if(this.#r.wasCut(performance.now()-s,l))continue;await this.#A(++r,l)}}}async#O(e){let t,n=0;for(;;)try{if(t=await this.#k("Report",e,{}),t.results?.length===e.outcomes.length)break;throw H("results are missing")}catch(r){await this.#A(++n,p(r))}for(let r of e.outcomes){let s=this.#n.held.get(u(r))?.lease?.ticket;s&&this.#l.discard(s)}this.#n.closeReport(e,t.leases?.length??0),t.results.forEach(({rejection:r},s)=>{r&&this.#M(e.outcomes[s],r)}),this.#y(t),n>0&&this.#n.overtaken(e)&&this.#p(),this.#f()}#M({jobId:e,token:t,release:n,runTime:r},{reason:s,message:i}){if(n||k(`the outcome of ${e} does not count: ${i}`),s!=="BAD_FIELD"||!r)return;let a={error:`the server rejected the result: ${i}`,fatal:!0};y({type:"log",level:"error",message:`${e} failed permanently: ${a.error}`}),this.#n.grant({jobId:e,token:t},1/0),this.#n.end({jobId:e,token:t,failure:a})}#y({cancels:e=[],recalls:t=[],leases:n=[]}){let r=this.#n;for(let a of e.map(u)){let c=r.held.get(a);!c||c.cancelled||(c.cancelled=!0,x([a],"cancelled"))}x(t.map(u));let s=performance.now()+this.settings.leaseDuration,i=n.map(a=>Object.assign(a,{ticket:this.#l.issue()}));for(let a of i)r.grant(a,s,a),r.accepting||r.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&r.accepting&&y({type:"add",leases:i})}async#R(){if(!this.#h){this.#h=!0;for(let e=this.#E();e.length>0;e=this.#E())await this.#L(e);this.#h=!1}}#E(){let e=[...this.#n.held.values()],t=Math.min(Ye,this.settings.leaseDuration/3),n=e.some(r=>r.checkpoint??r.canYield)?qe:t;return performance.now()-this.#m<n?e.filter(r=>r.checkpoint?.awaited):(this.#m=performance.now(),e)}async#L(e){let{leaseDuration:t}=this.settings,n=Math.min(1e4,t/3),r=(this.#o?.byCell(e)??[e]).filter(s=>s.length>0);for(;r.length>0;){let s=V(r[0]);r[0].length===0&&r.shift();let[i,a]=[performance.now(),s.map(c=>c.checkpoint)];for(let c of a)c&&(c.awaited=!1);try{let c=s.map(G),d=await this.#k("Report",{extensions:c},{timeout:n});this.#y(d);for(let l of s)l.expires=i+t;Z(s,a,d,y)}catch(c){p(c);for(let d of s)d.log?.resend()}}}#_(){let e=performance.now()+100,n=this.#n.live.filter(s=>!s.ended&&s.expires<e).map(s=>u(s.ref));x(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#n.blocked;this.#c.check(performance.now()),this.#n.blocked&&!r&&this.#i&&this.#p(),this.#c.failure&&this.#b(),this.#R(),this.#f()}async#b(e){let t=this.#n,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0,x([...n.keys()]),this.#i&&this.#p();let i=this.#o?.leave(),a=()=>t.active===0;await this.#w(a,100,0),a()||k(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#w(a,r,0),x([...n.keys()],"shutdown"),await this.#w(a,s,z),a()||k(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:l,checkpoint:f}of n.values())t.end({...l,release:{},checkpoint:f?.state});await this.#w(()=>n.size===0&&!this.#i,1e4,z),await i;let c=n.size+(await this.#o?.flush()??0);c>0&&k(`${c} outcomes were not reported; those jobs run again`);let d=this.#c.failure;await this.#c.finish(),y({type:"end",refusal:e&&{...e,message:e.message},stuck:d})}async#w(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)this.#d>1&&(r=Math.min(r,performance.now()+n)),await(0,j.setTimeout)(100/10)}async#k(e,t,n){let r=()=>JSON.stringify({session:this.#e,...t}),s=await(this.#o?.post(e,t,n)??this.#s.post(`WorkerService/${e}`,r(),n));return this.#t.answered(),s}async#A(e,t){this.#t.isFinal(performance.now(),t)&&this.#b(t),await(0,j.setTimeout)(te(e,t.retryAfter))}},ke=new Y(v.workerData);v.parentPort?.on("message",o=>ke.handle(JSON.parse(o)));ke.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
 }
 function onStopSignal(stop) {
   let [last, listening] = [-Infinity, true];
@@ -2721,7 +3075,7 @@ function relay(thread, slots, log) {
 }
 
 // src/rehearse.ts
-var OPTIONS5 = {
+var OPTIONS6 = {
   tenant: true,
   attempt: true,
   lastCheckpoint: true,
@@ -2730,10 +3084,11 @@ var OPTIONS5 = {
 };
 var ATTEMPTS_DEFAULT = 25;
 var TIMEOUT_DEFAULT = "3600s";
+var LOG_BYTES_DEFAULT = 8 << 10;
 var ignore = () => {
 };
 async function run(target, job, options = {}) {
-  checkOptions("a test run", options, OPTIONS5);
+  checkOptions("a test run", options, OPTIONS6);
   const lease = await leaseOf(job, options);
   const { registry } = target instanceof Worker ? target : new Worker().on(job.operation, target);
   if (!registry.handlers.has(lease.operation)) {
@@ -2741,7 +3096,10 @@ async function run(target, job, options = {}) {
   }
   const [key, progress] = [leaseKey(lease), []];
   let checkpoint = lease.checkpoint;
+  const log = new Tail(LOG_BYTES_DEFAULT);
   const receive = (message) => {
+    if (message.type === "logged")
+      log.add(message.line ?? "");
     if (message.type === "progress")
       progress.push(message.progress);
     if (message.type === "canYield") {
@@ -2771,7 +3129,8 @@ async function run(target, job, options = {}) {
     delay: delay ? Math.round(1e3 * parseFloat(delay)) : void 0,
     progress,
     checkpoint: decodePayload(rest2.checkpoint ?? checkpoint),
-    resources: { ...rest2.resources }
+    resources: { ...rest2.resources },
+    log: log.fields.log
   };
 }
 async function leaseOf(job, options) {
@@ -2788,8 +3147,10 @@ async function leaseOf(job, options) {
     attemptsFailed: attempt - 1,
     executionTimeout: message.executionTimeout ?? TIMEOUT_DEFAULT,
     checkpoint: encodePayload("lastCheckpoint", options.lastCheckpoint),
-    checkpointBytesMax: Infinity
+    checkpointBytesMax: Infinity,
     // the attempt enforces the usual limit
+    logBytesMax: LOG_BYTES_DEFAULT,
+    labels: { ...message.labels, ...message.batchId && { "fairlead.batch": message.batchId } }
   };
 }
 
@@ -2848,6 +3209,7 @@ export {
   Client,
   FairleadError,
   Fatal,
+  InvalidWebhook,
   Job,
   JobFailed,
   RetryAfter,
@@ -2861,5 +3223,6 @@ export {
   insertOutbox,
   operation,
   outboxStatement,
-  testing_exports as testing
+  testing_exports as testing,
+  verifyWebhook
 };

@@ -67,8 +67,10 @@ export declare class Client {
 export declare class Job<R = unknown> {
     #private;
     readonly id: string;
-    /** The server already had this job, from an earlier submission or try with its key. */
+    /** The server already had this job, under its key or as the one waiting for its unique key. */
     readonly duplicate: boolean;
+    /** The waiting job that this one replaced under its unique key, or empty. */
+    readonly replacedId: string;
     /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
     readonly sidelined: boolean;
     /** Why the job will probably miss its deadline, or empty. */
@@ -79,8 +81,12 @@ export declare class Job<R = unknown> {
     result(options?: CallOptions): Promise<R>;
     /** Waits until the job has ended in any way. */
     wait(options?: CallOptions): Promise<JobInfo<R>>;
-    /** Fetches the job as it stands, with its progress. */
-    info(options?: CallOptions): Promise<JobInfo<R>>;
+    /** Fetches the job as it stands, with its progress and attempts. `logs` adds their logs. */
+    info(options?: CallOptions & {
+        logs?: boolean;
+    }): Promise<JobInfo<R>>;
+    /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+    runNow(options?: CallOptions): Promise<boolean>;
     /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
     cancel(options?: CallOptions): Promise<boolean>;
     /** Runs a job again that finished without success. It keeps its conditions by default. */

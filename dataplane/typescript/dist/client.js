@@ -148,8 +148,10 @@ exports.Client = Client;
 /** The handle of an accepted job. */
 class Job {
     id;
-    /** The server already had this job, from an earlier submission or try with its key. */
+    /** The server already had this job, under its key or as the one waiting for its unique key. */
     duplicate;
+    /** The waiting job that this one replaced under its unique key, or empty. */
+    replacedId;
     /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
     sidelined;
     /** Why the job will probably miss its deadline, or empty. */
@@ -162,6 +164,7 @@ class Job {
     constructor(channel, tenant, accepted) {
         this.id = accepted.jobId;
         this.duplicate = accepted.duplicate ?? false;
+        this.replacedId = accepted.replacedJobId ?? "";
         this.sidelined = accepted.sidelined ?? false;
         this.deadlineWarning = accepted.deadlineWarning ?? "";
         this.quotaWarning = accepted.quotaWarning ?? "";
@@ -182,9 +185,16 @@ class Job {
     wait(options) {
         return this.#channel.within(options, (signal) => this.ended(signal));
     }
-    /** Fetches the job as it stands, with its progress. */
+    /** Fetches the job as it stands, with its progress and attempts. `logs` adds their logs. */
     async info(options) {
-        return (0, job_1.decodeJob)((await this.#call("JobService/GetJob", options)).job);
+        const { logs, ...rest } = { ...options };
+        const request = { jobId: this.id, includeLogs: logs || undefined };
+        const { job } = await this.#channel.call(this.#tenant, "JobService/GetJob", request, rest);
+        return (0, job_1.decodeJob)(job);
+    }
+    /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+    async runNow(options) {
+        return (await this.#call("JobService/RunJobNow", options)).changed ?? false;
     }
     /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */
     async cancel(options) {

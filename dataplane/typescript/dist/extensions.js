@@ -5,12 +5,19 @@ exports.answerCheckpoints = exports.extensionOf = exports.takeChunk = void 0;
 const api_1 = require("./api");
 /** Keeps a Report below the server's request size limit, even if every byte is escaped. */
 const CHECKPOINTS_MAX = 32;
+/** The same for logs. */
+const LOGS_BYTES_MAX = 96 << 10;
 /** Removes and returns the first leases, as many as one Report may extend. */
 function takeChunk(all) {
-    let [count, checkpoints] = [0, 0];
-    while (count < Math.min(all.length, api_1.BATCH_ITEMS_MAX) && checkpoints < CHECKPOINTS_MAX) {
-        if (all[count++].checkpoint)
+    let [count, checkpoints, logs] = [0, 0, 0];
+    for (const held of all) {
+        const full = checkpoints === CHECKPOINTS_MAX || logs > LOGS_BYTES_MAX;
+        if (full || count === api_1.BATCH_ITEMS_MAX)
+            break;
+        if (held.checkpoint)
             checkpoints++;
+        logs += held.log?.bytesDue ?? 0;
+        count++;
     }
     return all.splice(0, count);
 }
@@ -20,7 +27,8 @@ function extensionOf(held) {
     // An older server rejects these fields.
     const resources = lease?.checkpointBytesMax ? held.used : undefined;
     const unstarted = lease?.checkpointBytesMax && started === undefined ? true : undefined;
-    return { ...ref, progress, resources, unstarted, canYield, checkpoint: checkpoint?.state };
+    const fields = { progress, resources, unstarted, canYield, checkpoint: checkpoint?.state };
+    return { ...ref, ...fields, ...held.log?.forExtension() };
 }
 exports.extensionOf = extensionOf;
 /** Passes the response to an extension on to the handlers. `sent` has each lease's checkpoint. */

@@ -31,7 +31,7 @@ var __importStar = (this && this.__importStar) || function (mod) {
     return result;
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Worker = exports.testing = exports.Yield = exports.Stopped = exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Schedule = exports.outboxStatement = exports.insertOutbox = exports.operation = exports.WorkerStuck = exports.FairleadError = exports.JobFailed = exports.Job = exports.Client = exports.BatchError = exports.Batch = void 0;
+exports.Worker = exports.verifyWebhook = exports.InvalidWebhook = exports.testing = exports.Yield = exports.Stopped = exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Schedule = exports.outboxStatement = exports.insertOutbox = exports.operation = exports.WorkerStuck = exports.FairleadError = exports.JobFailed = exports.Job = exports.Client = exports.BatchError = exports.Batch = void 0;
 var batch_1 = require("./batch");
 Object.defineProperty(exports, "Batch", { enumerable: true, get: function () { return batch_1.Batch; } });
 var client_1 = require("./client");
@@ -56,5 +56,8 @@ Object.defineProperty(exports, "Snooze", { enumerable: true, get: function () { 
 Object.defineProperty(exports, "Stopped", { enumerable: true, get: function () { return task_1.Stopped; } });
 Object.defineProperty(exports, "Yield", { enumerable: true, get: function () { return task_1.Yield; } });
 exports.testing = __importStar(require("./testing"));
+var webhook_1 = require("./webhook");
+Object.defineProperty(exports, "InvalidWebhook", { enumerable: true, get: function () { return webhook_1.InvalidWebhook; } });
+Object.defineProperty(exports, "verifyWebhook", { enumerable: true, get: function () { return webhook_1.verifyWebhook; } });
 var worker_1 = require("./worker");
 Object.defineProperty(exports, "Worker", { enumerable: true, get: function () { return worker_1.Worker; } });

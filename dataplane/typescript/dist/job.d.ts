@@ -1,5 +1,6 @@
 import type * as api from "./api";
 import { type StandardSchema } from "./schema";
+import { type Webhook } from "./webhook";
 export declare type JobClass = "interactive" | "batch";
 export declare type JobState = "delayed" | "ready" | "leased" | "succeeded" | "failed" | "cancelled" | "expired" | "quarantined";
 /** Durations are milliseconds. */
@@ -48,18 +49,25 @@ export interface JobOptions {
         batchIds?: string[];
         runOnFailure?: boolean;
     };
-    /** A URL that is told of the job's end, and the secret that signs the post. */
-    callback?: {
-        url: string;
-        secret: string;
-    };
+    /** A webhook that is told of the job's end. */
+    callback?: Webhook;
+    /** The jobs of a sequence and class run one at a time, in the order of submission. */
+    sequence?: string;
+    /** At most one job of this operation and class waits under this key. */
+    uniqueKey?: string;
+    /** Keep the waiting job, which is the default, or replace it. With a delay, that debounces. */
+    uniquePolicy?: "keep" | "replace";
+    /** How long replacements can postpone the first job; ten delays by default. */
+    delayMax?: number;
+    /** Keep the log of a successful attempt too. */
+    keepLog?: boolean;
     /** The W3C trace context to hand to the worker. */
     traceparent?: string;
     /** The media type of a payload of bytes. */
     contentType?: string;
 }
 /** The options that describe one job, and so cannot be an operation's defaults. */
-declare const PER_JOB: readonly ["key", "delay", "notBefore", "batchId", "after", "traceparent"];
+declare const PER_JOB: readonly ["key", "delay", "notBefore", "batchId", "after", "traceparent", "sequence", "uniqueKey", "uniquePolicy", "delayMax"];
 /** An operation's schema, and the defaults of its jobs. */
 export interface OperationOptions<P = any, Valid = P> extends Omit<JobOptions, typeof PER_JOB[number]> {
     /**
@@ -87,6 +95,8 @@ export interface Operation<P, R, Valid = P> {
  * Applications and workers share it, so an application does not import the handler.
  */
 export declare function operation<P = any, R = any, Valid = P>(name: string, definition?: OperationOptions<P, Valid>): Operation<P, R, Valid>;
+/** Returns a copy of a job with other values for some members of its message. */
+export declare function withFields<R>(job: JobSpec<R>, fields: object): JobSpec<R>;
 export declare function checkedSpec<R>(job: JobSpec<R>): JobSpec<R>;
 /** Returns a valid job in the API's JSON form. */
 export declare function toMessage(job: JobSpec): Promise<api.JobSpec>;
@@ -94,6 +104,23 @@ export declare function toMessage(job: JobSpec): Promise<api.JobSpec>;
 export interface Progress {
     fraction: number;
     text: string;
+}
+export declare type AttemptOutcome = "running" | "succeeded" | "failed" | "timed_out" | "throttled" | "released" | "lost" | "crashed" | "preempted" | "cancelled";
+/** One run of a job. */
+export interface AttemptInfo {
+    number: number;
+    worker: string;
+    startTime: Date | undefined;
+    duration: number;
+    outcome: AttemptOutcome;
+    error: string;
+    /** The end of what the handler logged. Only `Job.info({ logs: true })` fetches it. */
+    log: string;
+    logBytes: number;
+    /** The handler logged more, and the log lacks the beginning. */
+    logTruncated: boolean;
+    /** The log was not kept, because the tenant was over a limit. */
+    logDropped: boolean;
 }
 /** A job as it stood when the server answered. */
 export interface JobInfo<R = unknown> {
@@ -117,6 +144,12 @@ export interface JobInfo<R = unknown> {
     worker: string;
     createTime: Date | undefined;
     finishTime: Date | undefined;
+    /** The first attempt and the latest nine, oldest first. A list has none. */
+    attempts: AttemptInfo[];
+    sequence: string;
+    uniqueKey: string;
+    /** The job that replaced this one under its unique key, or empty. */
+    replacedById: string;
 }
 export declare function decodeJob<R>(job: api.Job): JobInfo<R>;
 export {};

@@ -24,9 +24,10 @@ var __importStar = (this && this.__importStar) || function (mod) {
     return result;
 };
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.decodeJob = exports.toMessage = exports.checkedSpec = exports.operation = void 0;
+exports.decodeJob = exports.toMessage = exports.checkedSpec = exports.withFields = exports.operation = void 0;
 const errors_1 = require("./errors");
 const schema_1 = require("./schema");
+const webhook_1 = require("./webhook");
 const wire = __importStar(require("./wire"));
 const OPTIONS = {
     key: true,
@@ -49,11 +50,27 @@ const OPTIONS = {
     batchId: true,
     after: true,
     callback: true,
+    sequence: true,
+    uniqueKey: true,
+    uniquePolicy: true,
+    delayMax: true,
+    keepLog: true,
     traceparent: true,
     contentType: true,
 };
 /** The options that describe one job, and so cannot be an operation's defaults. */
-const PER_JOB = ["key", "delay", "notBefore", "batchId", "after", "traceparent"];
+const PER_JOB = [
+    "key",
+    "delay",
+    "notBefore",
+    "batchId",
+    "after",
+    "traceparent",
+    "sequence",
+    "uniqueKey",
+    "uniquePolicy",
+    "delayMax",
+];
 /** A job's value for one of these is merged into the default. Any other replaces the default. */
 const MERGED = ["backoff", "labels", "concurrency", "resources", "budgets"];
 const OPERATION_OPTIONS = { schema: true, ...OPTIONS };
@@ -86,6 +103,7 @@ function operation(name, definition = {}) {
             fields: more ? `${fields},${more}` : fields,
             operation: made,
             traceparent: options?.traceparent,
+            order: options?.sequence || options?.uniqueKey ? orderOf(name, parsed(more)) : undefined,
             invalid: schema && check(schema, wire.decodePayload(payload)),
         };
     };
@@ -93,6 +111,22 @@ function operation(name, definition = {}) {
     return made;
 }
 exports.operation = operation;
+const parsed = (members) => JSON.parse(`{${members}}`);
+function orderOf(operation, job) {
+    const jobClass = job.class ?? "CLASS_INTERACTIVE";
+    if (job.sequence)
+        return JSON.stringify([jobClass, job.sequence]);
+    if (job.uniquePolicy !== "UNIQUE_POLICY_REPLACE")
+        return undefined;
+    return JSON.stringify([jobClass, operation, job.uniqueKey]);
+}
+/** Returns a copy of a job with other values for some members of its message. */
+function withFields(job, fields) {
+    const message = { ...parsed(checkedSpec(job).fields), ...fields };
+    const order = orderOf(message.operation, message);
+    return { ...job, fields: JSON.stringify(message).slice(1, -1), order };
+}
+exports.withFields = withFields;
 /** Throws at once if it can. */
 function check(schema, payload) {
     const checked = (0, schema_1.validate)(schema, payload);
@@ -113,7 +147,7 @@ async function toMessage(job) {
     const error = await checkedSpec(job).invalid;
     if (error)
         throw error;
-    return JSON.parse(`{${job.fields}}`);
+    return parsed(job.fields);
 }
 exports.toMessage = toMessage;
 function withDefaults(options, defaults) {
@@ -163,10 +197,41 @@ function encodeOptions(options) {
         concurrencyKeys: concurrency && Object.entries(concurrency).map(([key, max]) => ({ key, max })),
         retention: wire.encodeDuration("retention", retention),
         ...verbatim,
+        callback: (0, webhook_1.checkedWebhook)(options.callback),
+        keepLog: options.keepLog || undefined,
+        ...encodeOrdering(options),
+    };
+}
+function encodeOrdering({ sequence, uniqueKey, uniquePolicy, delayMax }) {
+    if (![undefined, "keep", "replace"].includes(uniquePolicy)) {
+        throw (0, errors_1.badField)("uniquePolicy", `is ${uniquePolicy}: give "keep" or "replace"`);
+    }
+    // An empty one would silently lose the guarantee.
+    if (sequence !== undefined)
+        wire.checkedId("sequence", sequence);
+    if (uniqueKey !== undefined)
+        wire.checkedId("uniqueKey", uniqueKey);
+    return {
+        uniquePolicy: wire.encodeEnum("UNIQUE_POLICY_", uniquePolicy),
+        delayMax: wire.encodeDuration("delayMax", delayMax),
     };
 }
 /** The server would read 0 as "no deadline". */
 const notZero = (ms) => (ms === 0 ? 0.001 : ms);
+function decodeAttempt(attempt) {
+    return {
+        number: attempt.number ?? 0,
+        worker: attempt.worker ?? "",
+        startTime: wire.decodeTime(attempt.startTime),
+        duration: 1000 * parseFloat(attempt.duration ?? "0s"),
+        outcome: wire.decodeEnum("ATTEMPT_OUTCOME_", attempt.outcome),
+        error: attempt.error ?? "",
+        log: attempt.log ?? "",
+        logBytes: attempt.logBytes ?? 0,
+        logTruncated: attempt.logTruncated ?? false,
+        logDropped: attempt.logDropped ?? false,
+    };
+}
 function decodeJob(job) {
     return {
         id: job.id,
@@ -186,6 +251,10 @@ function decodeJob(job) {
         worker: job.worker ?? "",
         createTime: wire.decodeTime(job.createTime),
         finishTime: wire.decodeTime(job.finishTime),
+        attempts: (job.attempts ?? []).map(decodeAttempt),
+        sequence: job.sequence ?? "",
+        uniqueKey: job.uniqueKey ?? "",
+        replacedById: job.replacedByJobId ?? "",
     };
 }
 exports.decodeJob = decodeJob;

@@ -1,5 +1,6 @@
 import { type LeaseRef, type Outcome, type Payload } from "./api";
 import type { Progress } from "./job";
+import type { Tail } from "./log";
 import type { Granted } from "./messages";
 export declare const ASK_MAX = 1000;
 export interface Held {
@@ -18,6 +19,8 @@ export interface Held {
         version: number;
         awaited: boolean;
     };
+    /** What its handler has logged. */
+    log?: Tail;
     canYield?: boolean;
     asked?: boolean;
     cancelled?: boolean;

@@ -36,7 +36,7 @@ class Ledger {
             return;
         held.ended = true;
         this.active--;
-        this.#ended.push(outcome);
+        this.#ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
     }
     get accepting() {
         return !this.draining && !this.blocked;
@@ -87,7 +87,8 @@ class Ledger {
 }
 exports.Ledger = Ledger;
 /** At least a third of the encoded size. The server takes requests of 4 times the bound. */
-function sizeOf({ success, failure, checkpoint }) {
+function sizeOf({ success, failure, checkpoint, log = "" }) {
     const payload = success?.result ?? checkpoint;
-    return 2 * (failure?.error.length ?? 0) + (payload?.json ?? payload?.data ?? "").length;
+    const texts = log.length + (failure?.error.length ?? 0);
+    return 2 * texts + (payload?.json ?? payload?.data ?? "").length;
 }

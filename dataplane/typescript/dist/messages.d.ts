@@ -91,6 +91,12 @@ export declare type ToSession = {
     state: Payload;
     version: number;
     awaited: boolean;
+}
+/** Adds a line to the attempt's log. Without a line, its outcome goes without the log. */
+ | {
+    type: "logged";
+    key: string;
+    line?: string;
 } | {
     type: "canYield";
     key: string;

@@ -26,6 +26,8 @@ export interface RunResult<R = unknown> {
     /** The last checkpoint. */
     checkpoint: unknown;
     resources: Record<string, number>;
+    /** The end of what the handler logged, whatever the outcome. */
+    log: string;
 }
 /**
  * Runs one attempt of a job in this process, with a worker's middleware and failure hooks or with a

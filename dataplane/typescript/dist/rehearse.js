@@ -6,6 +6,7 @@ const api_1 = require("./api");
 const attempt_1 = require("./attempt");
 const errors_1 = require("./errors");
 const job_1 = require("./job");
+const log_1 = require("./log");
 const runner_1 = require("./runner");
 const wire_1 = require("./wire");
 const worker_1 = require("./worker");
@@ -18,6 +19,7 @@ const OPTIONS = {
 };
 const ATTEMPTS_DEFAULT = 25;
 const TIMEOUT_DEFAULT = "3600s";
+const LOG_BYTES_DEFAULT = 8 << 10;
 const ignore = () => { };
 /**
  * Runs one attempt of a job in this process, with a worker's middleware and failure hooks or with a
@@ -32,7 +34,10 @@ async function run(target, job, options = {}) {
     }
     const [key, progress] = [(0, api_1.leaseKey)(lease), []];
     let checkpoint = lease.checkpoint;
+    const log = new log_1.Tail(LOG_BYTES_DEFAULT);
     const receive = (message) => {
+        if (message.type === "logged")
+            log.add(message.line ?? "");
         if (message.type === "progress")
             progress.push(message.progress);
         if (message.type === "canYield") {
@@ -63,6 +68,7 @@ async function run(target, job, options = {}) {
         progress,
         checkpoint: (0, wire_1.decodePayload)(rest.checkpoint ?? checkpoint),
         resources: { ...rest.resources },
+        log: log.fields.log,
     };
 }
 exports.run = run;
@@ -80,6 +86,8 @@ async function leaseOf(job, options) {
         attemptsFailed: attempt - 1,
         executionTimeout: message.executionTimeout ?? TIMEOUT_DEFAULT,
         checkpoint: (0, wire_1.encodePayload)("lastCheckpoint", options.lastCheckpoint),
-        checkpointBytesMax: Infinity, // the attempt enforces the usual limit
+        checkpointBytesMax: Infinity,
+        logBytesMax: LOG_BYTES_DEFAULT,
+        labels: { ...message.labels, ...(message.batchId && { "fairlead.batch": message.batchId }) },
     };
 }

@@ -1,18 +1,27 @@
 import type * as api from "./api";
 import type { CallOptions } from "./client";
 import { type JobSpec, type JobState } from "./job";
-/** Set one of `cron`, `every` and `at`. Durations are milliseconds. */
+/** Set one of `cron`, `every`, `everyDays`, `everyWeeks` and `at`. Durations are milliseconds. */
 export interface ScheduleOptions {
     /** Five crontab fields, or a shortcut such as "@daily". */
     cron?: string;
     /** A fixed interval, in whole seconds. */
     every?: number;
+    /** A number of calendar days, counted from `start` or the schedule's creation. */
+    everyDays?: number;
+    /** The same in weeks. */
+    everyWeeks?: number;
+    /** The days of those weeks. */
+    weekdays?: ("mon" | "tue" | "wed" | "thu" | "fri" | "sat" | "sun")[];
+    /** The time of day for `everyDays` and `everyWeeks`, such as "09:00". */
+    localTime?: string;
     /** The only fire time. */
     at?: Date;
-    /** The IANA time zone of `cron`; UTC by default. */
+    /** The IANA time zone of `cron` and `localTime`; UTC by default. */
     timeZone?: string;
     start?: Date;
-    end?: Date;
+    /** A date such as "2027-03-31" includes that whole day in the time zone. */
+    end?: Date | string;
     /** What happens while the previous job is unfinished; "skip" by default. */
     overlap?: "skip" | "queue" | "allow" | "cancel";
     /** Which missed fire times still get a job; "one" by default. */
@@ -41,6 +50,8 @@ export interface ScheduleInfo {
     missed: number;
     /** Why the job is being rejected, or empty. */
     rejection: string;
+    /** The plan that defines the schedule, or empty for the tenant's own. */
+    plan: string;
 }
 export interface ScheduleRun {
     fireTime: Date;
@@ -50,7 +61,7 @@ export interface ScheduleRun {
     state: JobState | undefined;
 }
 export declare function encodeSchedule(job: JobSpec, options: ScheduleOptions): Promise<object>;
-export declare function decodeSchedule({ id, spec, paused, status }: api.Schedule): ScheduleInfo;
+export declare function decodeSchedule(schedule: api.Schedule): ScheduleInfo;
 /** The handle of a schedule. */
 export declare class Schedule {
     #private;

@@ -32,6 +32,10 @@ const wire = __importStar(require("./wire"));
 const OPTIONS = {
     cron: true,
     every: true,
+    everyDays: true,
+    everyWeeks: true,
+    weekdays: true,
+    localTime: true,
     at: true,
     timeZone: true,
     start: true,
@@ -44,19 +48,20 @@ const OPTIONS = {
 };
 async function encodeSchedule(job, options) {
     (0, errors_1.checkOptions)("a schedule", options, OPTIONS);
-    const { cron, every, at } = options ?? {};
-    if ([cron, every, at].filter((given) => given !== undefined).length !== 1) {
-        throw (0, errors_1.badField)("options", "of a schedule need exactly one of cron, every and at");
+    const { cron, every, everyDays, everyWeeks, at, end } = options ?? {};
+    if ([cron, every, everyDays, everyWeeks, at].filter((x) => x !== undefined).length !== 1) {
+        const names = "cron, every, everyDays, everyWeeks and at";
+        throw (0, errors_1.badField)("options", `of a schedule need exactly one of ${names}`);
     }
     if (every !== undefined && !(every > 0 && every % 1000 === 0)) {
         throw (0, errors_1.badField)("every", `is ${every}: give milliseconds in steps of 1000`);
     }
     return {
-        cron: every ? `@every ${every / 1000}s` : cron,
+        cron: calendarInterval(options) ?? (every ? `@every ${every / 1000}s` : cron),
         at: wire.encodeTime("at", at),
         timeZone: options.timeZone,
         startTime: wire.encodeTime("start", options.start),
-        endTime: wire.encodeTime("end", options.end),
+        endTime: wire.encodeTime("end", typeof end === "string" ? endOfDay(end, options) : end),
         overlap: wire.encodeEnum("OVERLAP_", options.overlap),
         catchUp: wire.encodeEnum("CATCH_UP_", options.catchUp),
         catchUpWindow: wire.encodeDuration("catchUpWindow", options.catchUpWindow),
@@ -65,7 +70,43 @@ async function encodeSchedule(job, options) {
     };
 }
 exports.encodeSchedule = encodeSchedule;
-function decodeSchedule({ id, spec, paused, status = {} }) {
+function calendarInterval({ everyDays, everyWeeks, weekdays, localTime }) {
+    if (weekdays && everyWeeks === undefined)
+        throw (0, errors_1.badField)("weekdays", "needs everyWeeks");
+    if (((everyDays ?? everyWeeks) === undefined) !== (localTime === undefined)) {
+        throw (0, errors_1.badField)("localTime", 'goes with everyDays or everyWeeks, as in "09:00"');
+    }
+    if (localTime === undefined)
+        return undefined;
+    const interval = everyWeeks === undefined ? `${everyDays}d` : `${everyWeeks}w`;
+    return `@every ${interval}${weekdays?.length ? ` on ${weekdays}` : ""} at ${localTime}`;
+}
+const DAY = 86400000;
+/** Searches for the last second that has the date in the zone, whatever its clocks do that day. */
+function endOfDay(date, { timeZone }) {
+    const utc = new Date(`${date}T00:00:00Z`);
+    if (utc.toJSON()?.slice(0, 10) !== date) {
+        throw (0, errors_1.badField)("end", `is "${date}": give a Date, or a date such as "2027-03-31"`);
+    }
+    let local;
+    try {
+        local = new Intl.DateTimeFormat("en-US", { timeZone: timeZone || "UTC", dateStyle: "medium" });
+    }
+    catch {
+        throw (0, errors_1.badField)("timeZone", `is "${timeZone}": give a name such as Europe/Berlin`);
+    }
+    let [within, after] = [utc.getTime() - DAY, utc.getTime() + 2 * DAY];
+    while (after - within > 1000) {
+        const middle = within + 1000 * Math.floor((after - within) / 2000);
+        if (Date.parse(`${local.format(middle)} UTC`) > utc.getTime())
+            after = middle;
+        else
+            within = middle;
+    }
+    return new Date(within);
+}
+function decodeSchedule(schedule) {
+    const { id, spec, paused, plan = "", status = {} } = schedule;
     return {
         id,
         operation: spec?.job?.operation ?? "",
@@ -83,6 +124,7 @@ function decodeSchedule({ id, spec, paused, status = {} }) {
         skipped: Number(status.skipped ?? 0),
         missed: Number(status.missed ?? 0),
         rejection: status.refusal ?? "",
+        plan,
     };
 }
 exports.decodeSchedule = decodeSchedule;

@@ -12,6 +12,7 @@ const extensions_1 = require("./extensions");
 const floating_1 = require("./floating");
 const health_1 = require("./health");
 const ledger_1 = require("./ledger");
+const log_1 = require("./log");
 const messages_1 = require("./messages");
 const retry_1 = require("./retry");
 const tickets_1 = require("./tickets");
@@ -111,6 +112,16 @@ class Session {
                 const held = this.#ledger.held.get(message.key);
                 if (held)
                     held.used = message.resources;
+                return;
+            }
+            case "logged": {
+                const held = this.#ledger.held.get(message.key);
+                if (!held?.lease?.logBytesMax)
+                    return;
+                if (message.line === undefined)
+                    held.log = undefined;
+                else
+                    (held.log ??= new log_1.Tail(held.lease.logBytesMax)).add(message.line);
                 return;
             }
             case "checkpoint":
@@ -330,6 +341,8 @@ class Session {
             }
             catch (error) {
                 (0, errors_1.failedCall)(error); // each lease has time for another try
+                for (const held of part)
+                    held.log?.resend();
             }
         }
     }

@@ -15,6 +15,6 @@ export declare class Submitter {
     private readonly budget;
     private readonly retryFor;
     constructor(transport: Transport, budget: Budget, retryFor: number);
-    /** Resolves with a result for each job. After an abort it may never settle. */
+    /** Resolves with a result for each job. After an abort the results mean nothing. */
     submit(tenant: string, specs: Iterable<JobSpec>, caller: Caller): Promise<Result[]>;
 }

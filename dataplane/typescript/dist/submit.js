@@ -1,5 +1,7 @@
 "use strict";
 // Shares requests among concurrent submissions: each tenant has one SubmitBatch in flight.
+// A submission with ordered jobs, such as those of a sequence, joins the queue only when the
+// earlier submissions with the same order keys have ended, after all their retries.
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Submitter = void 0;
 const node_crypto_1 = require("node:crypto");
@@ -9,50 +11,91 @@ const errors_1 = require("./errors");
 const job_1 = require("./job");
 const retry_1 = require("./retry");
 const transport_1 = require("./transport");
+function afterRejection() {
+    const message = "an earlier job of the same sequence or unique key was not accepted";
+    const reason = "EARLIER_JOB_REJECTED";
+    return new errors_1.FairleadError("aborted", `${message}: submit it first`, { reason });
+}
 /** Jobs of one caller that fit into one request. */
 class Submission {
     size;
+    failed;
     results = [];
     done;
     /** `unknown` marks a job that an earlier try may have created. */
     pending;
+    /** The order keys of its jobs. */
+    orders = new Set();
     until = 0;
     failures = 0;
     /** An error that outlasted the time for retries. */
     gaveUp;
     signal;
-    /** Settles when asynchronous schemas have checked the payloads, if there are any. */
-    validated;
-    #finish;
-    constructor(specs, size, { signal, traceparent }) {
+    /** The verdicts of asynchronous schemas on the payloads, if there are any. */
+    invalid;
+    #resolve;
+    /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
+    #broken = new Set();
+    /** `failed` has the order keys of the call's jobs that were not accepted. */
+    constructor(specs, size, { signal, traceparent }, failed) {
         this.size = size;
+        this.failed = failed;
         const prefix = (0, node_crypto_1.randomUUID)();
         const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
         this.signal = signal;
-        this.pending = specs.map(({ key, fields, traceparent: own }, index) => {
+        this.pending = specs.map(({ key, fields, order, traceparent: own }, index) => {
             const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
             const text = `{${fields}${retryKey}${own === undefined ? trace : ""}}`;
-            return { index, text, unknown: false };
+            if (order)
+                this.orders.add(order);
+            return { index, text, order, unknown: false };
         });
-        this.done = new Promise((resolve) => (this.#finish = resolve));
-        if (specs.some((spec) => spec.invalid))
-            this.validated = this.#dropInvalid(specs);
+        this.done = new Promise((resolve) => (this.#resolve = resolve));
+        if (specs.some((spec) => spec.invalid)) {
+            this.invalid = Promise.all(specs.map((spec) => spec.invalid));
+        }
     }
-    async #dropInvalid(specs) {
-        const errors = await Promise.all(specs.map((spec) => spec.invalid));
-        errors.forEach((error, index) => error && (this.results[index] = error));
-        this.pending = this.pending.filter(({ index }) => !errors[index]);
+    /** Fails the invalid jobs, and those that would overtake a job of the call that has failed. */
+    dropUnsendable(invalid = []) {
+        this.pending = this.pending.filter(({ index, order }) => {
+            const behind = order && (this.failed.has(order) || this.#broken.has(order));
+            const error = invalid[index] ?? (behind ? afterRejection() : undefined);
+            if (error)
+                this.results[index] = error;
+            if (error && order)
+                this.#broken.add(order);
+            return !error;
+        });
         if (this.pending.length === 0)
             this.#finish();
+    }
+    #finish() {
+        for (const order of this.#broken)
+            this.failed.add(order);
+        this.#resolve();
+    }
+    /** Sends nothing more, because the caller has given up. */
+    abandon() {
+        for (const { index } of this.pending.splice(0)) {
+            this.results[index] = new errors_1.FairleadError("aborted", "the caller gave up");
+        }
+        this.#finish();
     }
     /** Takes a result for each pending job. Returns the wait asked for those still pending. */
     record(now, next) {
         let wait = 0;
+        const retried = new Set();
         this.pending = this.pending.filter((job) => {
             let result = next();
             if (result instanceof errors_1.FairleadError) {
                 job.unknown ||= result.outcomeUnknown;
-                if ((0, retry_1.worthRetrying)(result, this.until - now)) {
+                let again = (0, retry_1.worthRetrying)(result, this.until - now);
+                if (job.order) {
+                    // It is sent again or given up together with the earlier job of its key.
+                    again = !this.failed.has(job.order) && (again || retried.has(job.order));
+                    (again ? retried : this.failed).add(job.order);
+                }
+                if (again) {
                     wait = Math.max(wait, result.retryAfter);
                     return true;
                 }
@@ -74,18 +117,19 @@ function* split(specs, caller) {
     }
     let part = [];
     let size = 0;
+    const failed = new Set();
     for (const spec of specs) {
         // A code unit has at most 3 bytes, and the server takes requests of 4 times the bound.
         const { length } = (0, job_1.checkedSpec)(spec).fields;
         if (part.length === api_1.BATCH_ITEMS_MAX || (size > 0 && size + length > api_1.BATCH_BYTES_MAX)) {
-            yield new Submission(part, size, caller);
+            yield new Submission(part, size, caller, failed);
             [part, size] = [[], 0];
         }
         part.push(spec);
         size += length;
     }
     if (size > 0)
-        yield new Submission(part, size, caller);
+        yield new Submission(part, size, caller, failed);
 }
 /** Requests that a batch prepares ahead, so that the server does not wait for the encoding. */
 const LOOKAHEAD = 2;
@@ -97,29 +141,37 @@ class Submitter {
     retryFor;
     /** A tenant has a queue only while it has jobs to send. */
     #queues = new Map();
+    /** The last submission in line for each tenant and order key. */
+    #last = new Map();
     constructor(transport, budget, retryFor) {
         this.transport = transport;
         this.budget = budget;
         this.retryFor = retryFor;
     }
-    /** Resolves with a result for each job. After an abort it may never settle. */
+    /** Resolves with a result for each job. After an abort the results mean nothing. */
     async submit(tenant, specs, caller) {
         const parts = [];
         let gaveUp;
+        // Ordered jobs take their turns before the first await, or a later call could overtake.
+        let eager = Array.isArray(specs) && specs.some((spec) => spec?.order);
         for (const part of split(specs, caller)) {
-            if (part.validated)
-                await part.validated;
+            eager ||= part.orders.size > 0;
+            if (part.invalid && !eager)
+                part.dropUnsendable(await part.invalid);
+            if (caller.signal?.aborted)
+                break;
             if (gaveUp) {
                 // Or each further part would wait as long again.
                 const unsent = (0, errors_1.withOutcome)(gaveUp, false);
                 part.record(performance.now(), () => unsent);
             }
-            else {
-                part.until = performance.now() + this.retryFor;
-                this.budget.earn();
-                this.#enqueue(tenant, part);
+            else if (eager) {
+                void this.#takeTurn(tenant, part);
             }
-            if (parts.push(part) > LOOKAHEAD) {
+            else {
+                this.#start(tenant, part);
+            }
+            if (parts.push(part) > LOOKAHEAD && !eager) {
                 const oldest = parts[parts.length - 1 - LOOKAHEAD];
                 await oldest.done;
                 await (0, promises_1.setImmediate)(); // lets the next request leave first
@@ -133,6 +185,37 @@ class Submitter {
         }
         return results;
     }
+    async #takeTurn(tenant, part) {
+        const lines = [...part.orders].map((order) => JSON.stringify(tenant) + order);
+        const earlier = new Set(lines.map((line) => this.#last.get(line)));
+        for (const line of lines)
+            this.#last.set(line, part);
+        part.until = performance.now() + this.retryFor;
+        let gaveUp;
+        for (const other of earlier) {
+            await other?.done;
+            gaveUp ??= other?.gaveUp;
+        }
+        earlier.clear();
+        part.dropUnsendable(await part.invalid);
+        if (gaveUp && performance.now() >= part.until) {
+            // Otherwise each call in the line would wait for the server as long again.
+            const unsent = (0, errors_1.withOutcome)(gaveUp, false);
+            part.record(performance.now(), () => unsent);
+        }
+        else {
+            this.#start(tenant, part);
+        }
+        await part.done;
+        for (const line of lines)
+            if (this.#last.get(line) === part)
+                this.#last.delete(line);
+    }
+    #start(tenant, part) {
+        part.until = performance.now() + this.retryFor;
+        this.budget.earn();
+        this.#enqueue(tenant, part);
+    }
     #enqueue(tenant, submission) {
         if (this.#queues.get(tenant)?.push(submission))
             return;
@@ -143,10 +226,7 @@ class Submitter {
     async #drain(tenant, queue) {
         let failures = 0;
         for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
-            const jobs = [];
-            for (const submission of batch)
-                for (const job of submission.pending)
-                    jobs.push(job.text);
+            const jobs = batch.flatMap((submission) => submission.pending);
             try {
                 const results = await this.#send(tenant, jobs);
                 this.#distribute(tenant, batch, results);
@@ -163,10 +243,10 @@ class Submitter {
         this.#queues.delete(tenant);
     }
     async #send(tenant, jobs) {
-        if (jobs.length === 1 && jobs[0].length > JOB_BYTES_MAX) {
+        if (jobs.length === 1 && jobs[0].text.length > JOB_BYTES_MAX) {
             return [(0, errors_1.badField)("job", "is above 1 MiB: pass a reference to the data")];
         }
-        const body = `{"jobs":[${jobs.join()}]}`;
+        const body = `{"jobs":[${jobs.map((job) => job.text).join()}]}`;
         try {
             const { results } = await this.transport.post("JobService/SubmitBatch", body, { tenant });
             if (results?.length !== jobs.length)
@@ -182,9 +262,19 @@ class Submitter {
     }
     /** A job that the server cannot decode spoils its whole request, until it is sent alone. */
     async #bisect(tenant, jobs) {
-        const send = (half) => this.#send(tenant, half).catch((error) => half.map(() => (0, errors_1.failedCall)(error)));
+        const send = async (half) => {
+            if (half.length === 0)
+                return [];
+            return this.#send(tenant, half).catch((error) => half.map(() => (0, errors_1.failedCall)(error)));
+        };
         const middle = jobs.length >> 1;
-        return [...(await send(jobs.slice(0, middle))), ...(await send(jobs.slice(middle)))];
+        const first = await send(jobs.slice(0, middle));
+        const failed = new Set(first.map((r, i) => (r instanceof errors_1.FairleadError ? jobs[i].order : "")));
+        const behind = ({ order }) => order !== undefined && failed.has(order);
+        const later = jobs.slice(middle);
+        const second = await send(later.filter((job) => !behind(job)));
+        let next = 0;
+        return [...first, ...later.map((job) => (behind(job) ? afterRejection() : second[next++]))];
     }
     #distribute(tenant, batch, results) {
         const now = performance.now();
@@ -223,7 +313,9 @@ function take(queue) {
     let [taken, jobs, size] = [0, 0, 0];
     for (; taken < queue.length; taken++) {
         const submission = queue[taken];
-        if (submission.pending.length === 0 || submission.signal?.aborted)
+        if (submission.signal?.aborted)
+            submission.abandon();
+        if (submission.pending.length === 0)
             continue;
         jobs += submission.pending.length;
         size += submission.size;

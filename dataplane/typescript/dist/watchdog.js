@@ -82,7 +82,8 @@ class Watchdog {
         if (this.#missed > 2 && !this.ledger.blocked)
             return; // first learn whether the loop is blocked
         const error = `execution time-out of ${timeout}s: the handler did not stop`;
-        this.ledger.end({ ...held.ref, failure: { error }, checkpoint: held.checkpoint?.state });
+        const failure = { error, timedOut: lease.logBytesMax ? true : undefined }; // as in attempt.ts
+        this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
         this.#stuck.add((0, api_1.leaseKey)(lease));
         this.send({ type: "stuck", key: (0, api_1.leaseKey)(lease), error });
         const job = `${lease.jobId} (${lease.operation}, tenant ${lease.tenant})`;

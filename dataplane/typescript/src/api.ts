@@ -31,6 +31,8 @@ export interface JobSpec {
   executionTimeout?: string;
   retry?: { attemptsMax?: number };
   traceparent?: string;
+  labels?: Record<string, string>;
+  batchId?: string;
 }
 
 export interface SubmitResult {
@@ -39,6 +41,7 @@ export interface SubmitResult {
   sidelined?: boolean;
   deadlineWarning?: string;
   quotaWarning?: string;
+  replacedJobId?: string;
   rejection?: Rejection;
 }
 
@@ -60,6 +63,23 @@ export interface Job {
   worker?: string;
   createTime?: string;
   finishTime?: string;
+  attempts?: Attempt[];
+  sequence?: string;
+  uniqueKey?: string;
+  replacedByJobId?: string;
+}
+
+export interface Attempt {
+  number?: number;
+  worker?: string;
+  startTime?: string;
+  duration?: string;
+  outcome?: string;
+  error?: string;
+  log?: string;
+  logBytes?: number;
+  logTruncated?: boolean;
+  logDropped?: boolean;
 }
 
 export interface LeaseRef {
@@ -81,15 +101,19 @@ export interface Lease extends LeaseRef {
   traceparent?: string;
   checkpoint?: Payload;
   checkpointBytesMax?: number;
+  logBytesMax?: number;
+  sequence?: string;
 }
 
 export interface Outcome extends LeaseRef {
   checkpoint?: Payload;
   success?: { result?: Payload };
-  failure?: { error: string; fatal?: boolean; retryAfter?: string };
+  failure?: { error: string; fatal?: boolean; retryAfter?: string; timedOut?: boolean };
   release?: { delay?: string };
   runTime?: string;
   resources?: Record<string, number>;
+  log?: string;
+  logTruncated?: boolean;
 }
 
 export interface WorkerAnswer {
@@ -113,6 +137,7 @@ export interface Schedule {
   id: string;
   spec?: { cron?: string; timeZone?: string; job?: { operation: string } };
   paused?: boolean;
+  plan?: string;
   status?: {
     nextTimes?: string[];
     runs?: { fireTime: string; kind: string; jobId?: string; state?: string }[];
@@ -141,6 +166,7 @@ export interface Answers {
   "JobService/ListJobs": { jobs?: Job[]; nextPageToken?: string };
   "JobService/CancelJob": { cancelled?: boolean };
   "JobService/RetryJob": { job: Job };
+  "JobService/RunJobNow": { changed?: boolean };
   "JobService/ExplainJob": { message: string };
   "JobService/WaitJob": { job: Job; done?: boolean };
   "JobService/WaitJobs": { jobs?: Job[]; rejections?: Record<string, Rejection> };
@@ -155,6 +181,8 @@ export interface Answers {
   "ScheduleService/BackfillSchedule": { backfill?: { total?: string } };
   "BatchService/CreateBatch": { batch: Batch };
   "BatchService/CloseBatch": { batch: Batch };
+  "BatchService/CancelBatch": { batch: Batch };
+  "BatchService/DeleteBatch": object;
   "BatchService/GetBatch": { batch: Batch };
   "BatchService/WaitBatch": { batch: Batch; done?: boolean };
   "FleetService/Assign": Assignment;

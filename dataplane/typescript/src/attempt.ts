@@ -6,7 +6,8 @@ import { describe, ERROR_LENGTH_MAX, findControl } from "./causes";
 import { Checkpoints } from "./checkpoints";
 import { badField, inRange } from "./errors";
 import type { Change } from "./intact";
-import type { JobClass } from "./job";
+import { type JobClass, type JobSpec, withFields } from "./job";
+import { createLogger, type Logger } from "./log";
 import { type ToSession, TURN_MAX } from "./messages";
 import { RetryAfter, Snooze, Stopped, Yield } from "./task";
 import type { Handler, Step, StopReason, Task } from "./task";
@@ -53,6 +54,9 @@ export class Attempt implements Task {
   #controller?: AbortController; // made on demand: it costs more than a short job
   #stopped?: StopReason;
   #used?: Record<string, number>;
+  #logger?: Logger;
+  #logged = false;
+  #keepsLog = false;
   #usageDue = false;
   #warnedOfUsage = false;
 
@@ -78,11 +82,43 @@ export class Attempt implements Task {
     return (this.#controller ??= new AbortController()).signal;
   }
 
+  get sequence(): string {
+    return this.#lease.sequence ?? "";
+  }
+
+  get fireTime(): Date | undefined {
+    const time = new Date(this.labels["fairlead.fire-time"]);
+    return Number.isNaN(time.getTime()) ? undefined : time;
+  }
+
+  get batchId(): string {
+    return this.labels["fairlead.batch"] ?? "";
+  }
+
+  get logger(): Logger {
+    return (this.#logger ??= createLogger((line) => {
+      const { logBytesMax } = this.#lease;
+      if (!logBytesMax) return;
+      this.#logged = true;
+      // One more than fits, so that the session sees that the log is truncated.
+      const end = line.slice(-logBytesMax - 1);
+      this.#send({ type: "logged", key: leaseKey(this.#lease), line: end });
+    }));
+  }
+
   // These are properties, so that a handler can destructure its task.
   readonly progress = (fraction: number, text = ""): void => {
     const bounded = fraction > 0 ? Math.min(fraction, 1) : 0;
     const progress = { fraction: bounded, text: wire.clip(text, PROGRESS_LENGTH_MAX) };
     this.#send({ type: "progress", key: leaseKey(this.#lease), progress });
+  };
+
+  readonly keepLog = (): void => void (this.#keepsLog = true);
+
+  readonly child = <R>(job: JobSpec<R>): JobSpec<R> => {
+    if (!this.batchId) return job;
+    const batchParent = `${this.id}:${this.#lease.token}`;
+    return withFields(job, { batchId: this.batchId, batchParent, class: this.#lease.class });
   };
 
   readonly use = (resources: Record<string, number>): void => {
@@ -161,9 +197,18 @@ export class Attempt implements Task {
         verdict = failure("the handler threw a value that cannot be read");
       }
     }
+    if (this.#logged && !this.#reportsLog(verdict)) {
+      this.#send({ type: "logged", key: leaseKey(this.#lease) });
+    }
     const runTime = wire.encodeDuration("runTime", performance.now() - this.started);
     const outcome = { jobId: this.id, token: this.#lease.token, runTime, resources: this.#used };
     return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
+  }
+
+  /** A handler that ended as it chose to sends its log only on request. */
+  #reportsLog({ failure, release }: Verdict): boolean {
+    const wanted = this.#keepsLog || "fairlead.keep-log" in this.labels;
+    return wanted || !!failure || !!(release && this.#stopped);
   }
 
   #threw(error: unknown): Verdict {
@@ -179,7 +224,8 @@ export class Attempt implements Task {
     }
     if (control) return failure(describe(error), { fatal: true });
     if (this.#stopped === "timed_out") {
-      return failure(`execution time-out of ${this.timeout / 1000}s`);
+      const timedOut = this.#lease.logBytesMax ? true : undefined; // an older server rejects it
+      return failure(`execution time-out of ${this.timeout / 1000}s`, { timedOut });
     }
     // The error most likely comes from the stop, so no attempt is spent.
     return this.#stopped ? { release: {} } : failure(describe(error));
@@ -203,6 +249,6 @@ export class Attempt implements Task {
 
 const now = () => performance.now();
 
-function failure(text: string, more?: { fatal?: boolean; retryAfter?: string }): Verdict {
+function failure(text: string, more?: Partial<Outcome["failure"]>): Verdict {
   return { failure: { error: wire.clip(text, ERROR_LENGTH_MAX), ...more } };
 }

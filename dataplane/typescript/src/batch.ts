@@ -5,6 +5,7 @@ import type { Channel } from "./channel";
 import type { CallOptions } from "./client";
 import { checkOptions } from "./errors";
 import { type JobClass, type JobSpec, toMessage } from "./job";
+import { checkedWebhook, type Webhook } from "./webhook";
 import * as wire from "./wire";
 
 export interface BatchOptions {
@@ -12,8 +13,8 @@ export interface BatchOptions {
   class?: JobClass;
   /** How many milliseconds it is kept once it has no unfinished job; a day by default. */
   retention?: number;
-  /** A webhook for the end of the batch, and the secret that signs it. */
-  callback?: { url: string; secret: string };
+  /** A webhook for the end of the batch. */
+  callback?: Webhook;
 }
 
 /** A follow-up job without a payload gets `{ batch: id }`. */
@@ -41,7 +42,7 @@ const COUNTS = [
 export interface BatchInfo {
   id: string;
   class: JobClass;
-  state: "open" | "closed" | "succeeded" | "failed";
+  state: "open" | "closed" | "succeeded" | "failed" | "cancelled";
   counts: Record<typeof COUNTS[number], number>;
   /** The ids of the follow-up jobs, or empty. */
   thenJobId: string;
@@ -57,7 +58,7 @@ export function encodeBatch(batchId: string, options: BatchOptions): object {
     batchId,
     class: wire.encodeEnum("CLASS_", options.class),
     retention: wire.encodeDuration("retention", options.retention),
-    callback: options.callback,
+    callback: checkedWebhook(options.callback),
   };
 }
 
@@ -95,6 +96,18 @@ export class Batch {
     }
     const to = "BatchService/CloseBatch";
     return decodeBatch((await this.#channel.call(this.#tenant, to, request, options)).batch);
+  }
+
+  /** Closes the batch for good. The server then cancels its unfinished jobs: see `wait`. */
+  async cancel(options?: CallOptions): Promise<BatchInfo> {
+    const [to, request] = ["BatchService/CancelBatch", { batchId: this.id }] as const;
+    return decodeBatch((await this.#channel.call(this.#tenant, to, request, options)).batch);
+  }
+
+  /** Deletes the batch and its jobs, once it and the jobs that depend on it have finished. */
+  async delete(options?: CallOptions): Promise<void> {
+    const [to, request] = ["BatchService/DeleteBatch", { batchId: this.id }] as const;
+    await this.#channel.call(this.#tenant, to, request, options);
   }
 
   /** Fetches the batch with its counts and a forecast. */

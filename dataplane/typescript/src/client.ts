@@ -191,8 +191,10 @@ export class Client {
 /** The handle of an accepted job. */
 export class Job<R = unknown> {
   readonly id: string;
-  /** The server already had this job, from an earlier submission or try with its key. */
+  /** The server already had this job, under its key or as the one waiting for its unique key. */
   readonly duplicate: boolean;
+  /** The waiting job that this one replaced under its unique key, or empty. */
+  readonly replacedId: string;
   /** The job is beyond its tenant's limits, and runs only in room that nobody else wants. */
   readonly sidelined: boolean;
   /** Why the job will probably miss its deadline, or empty. */
@@ -206,6 +208,7 @@ export class Job<R = unknown> {
   constructor(channel: Channel, tenant: string, accepted: SubmitResult) {
     this.id = accepted.jobId;
     this.duplicate = accepted.duplicate ?? false;
+    this.replacedId = accepted.replacedJobId ?? "";
     this.sidelined = accepted.sidelined ?? false;
     this.deadlineWarning = accepted.deadlineWarning ?? "";
     this.quotaWarning = accepted.quotaWarning ?? "";
@@ -227,9 +230,17 @@ export class Job<R = unknown> {
     return this.#channel.within(options, (signal) => this.ended(signal));
   }
 
-  /** Fetches the job as it stands, with its progress. */
-  async info(options?: CallOptions): Promise<JobInfo<R>> {
-    return decodeJob((await this.#call("JobService/GetJob", options)).job);
+  /** Fetches the job as it stands, with its progress and attempts. `logs` adds their logs. */
+  async info(options?: CallOptions & { logs?: boolean }): Promise<JobInfo<R>> {
+    const { logs, ...rest } = { ...options };
+    const request = { jobId: this.id, includeLogs: logs || undefined };
+    const { job } = await this.#channel.call(this.#tenant, "JobService/GetJob", request, rest);
+    return decodeJob(job);
+  }
+
+  /** Ends the job's delay or backoff. Resolves with false if it had none left. */
+  async runNow(options?: CallOptions): Promise<boolean> {
+    return (await this.#call("JobService/RunJobNow", options)).changed ?? false;
   }
 
   /** Ends the job and stops its handler. Resolves with false if it had ended by itself. */

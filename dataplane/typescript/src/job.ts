@@ -3,6 +3,7 @@
 import type * as api from "./api";
 import { badField, checkOptions, type FairleadError, type Names } from "./errors";
 import { type StandardSchema, validate } from "./schema";
+import { checkedWebhook, type Webhook } from "./webhook";
 import * as wire from "./wire";
 
 export type JobClass = "interactive" | "batch";
@@ -56,8 +57,18 @@ export interface JobOptions {
   batchId?: string;
   /** Jobs and closed batches that must have succeeded first; with `runOnFailure`, have ended. */
   after?: { jobIds?: string[]; batchIds?: string[]; runOnFailure?: boolean };
-  /** A URL that is told of the job's end, and the secret that signs the post. */
-  callback?: { url: string; secret: string };
+  /** A webhook that is told of the job's end. */
+  callback?: Webhook;
+  /** The jobs of a sequence and class run one at a time, in the order of submission. */
+  sequence?: string;
+  /** At most one job of this operation and class waits under this key. */
+  uniqueKey?: string;
+  /** Keep the waiting job, which is the default, or replace it. With a delay, that debounces. */
+  uniquePolicy?: "keep" | "replace";
+  /** How long replacements can postpone the first job; ten delays by default. */
+  delayMax?: number;
+  /** Keep the log of a successful attempt too. */
+  keepLog?: boolean;
   /** The W3C trace context to hand to the worker. */
   traceparent?: string;
   /** The media type of a payload of bytes. */
@@ -85,12 +96,28 @@ const OPTIONS: Names<JobOptions> = {
   batchId: true,
   after: true,
   callback: true,
+  sequence: true,
+  uniqueKey: true,
+  uniquePolicy: true,
+  delayMax: true,
+  keepLog: true,
   traceparent: true,
   contentType: true,
 };
 
 /** The options that describe one job, and so cannot be an operation's defaults. */
-const PER_JOB = ["key", "delay", "notBefore", "batchId", "after", "traceparent"] as const;
+const PER_JOB = [
+  "key",
+  "delay",
+  "notBefore",
+  "batchId",
+  "after",
+  "traceparent",
+  "sequence",
+  "uniqueKey",
+  "uniquePolicy",
+  "delayMax",
+] as const;
 /** A job's value for one of these is merged into the default. Any other replaces the default. */
 const MERGED = ["backoff", "labels", "concurrency", "resources", "budgets"] as const;
 
@@ -120,6 +147,8 @@ export interface JobSpec<R = unknown> {
   readonly operation: Operation<any, any>;
   /** @internal */
   readonly traceparent?: string;
+  /** @internal Jobs with the same value must reach the server in the order of their submission. */
+  readonly order?: string;
   /** @internal The verdict of an asynchronous schema. It never rejects. */
   readonly invalid?: Promise<FairleadError | undefined>;
 }
@@ -162,11 +191,28 @@ export function operation<P = any, R = any, Valid = P>(
       fields: more ? `${fields},${more}` : fields,
       operation: made,
       traceparent: options?.traceparent,
+      order: options?.sequence || options?.uniqueKey ? orderOf(name, parsed(more)) : undefined,
       invalid: schema && check(schema, wire.decodePayload(payload)),
     };
   };
   const made = Object.defineProperties(make, { name: { value: name }, schema: { value: schema } });
   return made;
+}
+
+const parsed = (members: string) => JSON.parse(`{${members}}`);
+
+function orderOf(operation: string, job: Record<string, unknown>): string | undefined {
+  const jobClass = job.class ?? "CLASS_INTERACTIVE";
+  if (job.sequence) return JSON.stringify([jobClass, job.sequence]);
+  if (job.uniquePolicy !== "UNIQUE_POLICY_REPLACE") return undefined;
+  return JSON.stringify([jobClass, operation, job.uniqueKey]);
+}
+
+/** Returns a copy of a job with other values for some members of its message. */
+export function withFields<R>(job: JobSpec<R>, fields: object): JobSpec<R> {
+  const message = { ...parsed(checkedSpec(job).fields), ...fields };
+  const order = orderOf(message.operation, message);
+  return { ...job, fields: JSON.stringify(message).slice(1, -1), order };
 }
 
 /** Throws at once if it can. */
@@ -189,7 +235,7 @@ export function checkedSpec<R>(job: JobSpec<R>): JobSpec<R> {
 export async function toMessage(job: JobSpec): Promise<api.JobSpec> {
   const error = await checkedSpec(job).invalid;
   if (error) throw error;
-  return JSON.parse(`{${job.fields}}`);
+  return parsed(job.fields);
 }
 
 function withDefaults(options: JobOptions, defaults: JobOptions): JobOptions {
@@ -236,6 +282,22 @@ function encodeOptions(options: JobOptions): object {
     concurrencyKeys: concurrency && Object.entries(concurrency).map(([key, max]) => ({ key, max })),
     retention: wire.encodeDuration("retention", retention),
     ...verbatim,
+    callback: checkedWebhook(options.callback),
+    keepLog: options.keepLog || undefined, // an older server rejects the field
+    ...encodeOrdering(options),
+  };
+}
+
+function encodeOrdering({ sequence, uniqueKey, uniquePolicy, delayMax }: JobOptions): object {
+  if (![undefined, "keep", "replace"].includes(uniquePolicy)) {
+    throw badField("uniquePolicy", `is ${uniquePolicy}: give "keep" or "replace"`);
+  }
+  // An empty one would silently lose the guarantee.
+  if (sequence !== undefined) wire.checkedId("sequence", sequence);
+  if (uniqueKey !== undefined) wire.checkedId("uniqueKey", uniqueKey);
+  return {
+    uniquePolicy: wire.encodeEnum("UNIQUE_POLICY_", uniquePolicy),
+    delayMax: wire.encodeDuration("delayMax", delayMax),
   };
 }
 
@@ -246,6 +308,50 @@ const notZero = (ms: number) => (ms === 0 ? 0.001 : ms);
 export interface Progress {
   fraction: number;
   text: string;
+}
+
+export type AttemptOutcome =
+  | "running"
+  | "succeeded"
+  | "failed"
+  | "timed_out"
+  | "throttled"
+  | "released"
+  | "lost"
+  | "crashed"
+  | "preempted"
+  | "cancelled";
+
+/** One run of a job. */
+export interface AttemptInfo {
+  number: number;
+  worker: string;
+  startTime: Date | undefined;
+  duration: number;
+  outcome: AttemptOutcome;
+  error: string;
+  /** The end of what the handler logged. Only `Job.info({ logs: true })` fetches it. */
+  log: string;
+  logBytes: number;
+  /** The handler logged more, and the log lacks the beginning. */
+  logTruncated: boolean;
+  /** The log was not kept, because the tenant was over a limit. */
+  logDropped: boolean;
+}
+
+function decodeAttempt(attempt: api.Attempt): AttemptInfo {
+  return {
+    number: attempt.number ?? 0,
+    worker: attempt.worker ?? "",
+    startTime: wire.decodeTime(attempt.startTime),
+    duration: 1000 * parseFloat(attempt.duration ?? "0s"),
+    outcome: wire.decodeEnum("ATTEMPT_OUTCOME_", attempt.outcome),
+    error: attempt.error ?? "",
+    log: attempt.log ?? "",
+    logBytes: attempt.logBytes ?? 0,
+    logTruncated: attempt.logTruncated ?? false,
+    logDropped: attempt.logDropped ?? false,
+  };
 }
 
 /** A job as it stood when the server answered. */
@@ -270,6 +376,12 @@ export interface JobInfo<R = unknown> {
   worker: string;
   createTime: Date | undefined;
   finishTime: Date | undefined;
+  /** The first attempt and the latest nine, oldest first. A list has none. */
+  attempts: AttemptInfo[];
+  sequence: string;
+  uniqueKey: string;
+  /** The job that replaced this one under its unique key, or empty. */
+  replacedById: string;
 }
 
 export function decodeJob<R>(job: api.Job): JobInfo<R> {
@@ -291,5 +403,9 @@ export function decodeJob<R>(job: api.Job): JobInfo<R> {
     worker: job.worker ?? "",
     createTime: wire.decodeTime(job.createTime),
     finishTime: wire.decodeTime(job.finishTime),
+    attempts: (job.attempts ?? []).map(decodeAttempt),
+    sequence: job.sequence ?? "",
+    uniqueKey: job.uniqueKey ?? "",
+    replacedById: job.replacedByJobId ?? "",
   };
 }

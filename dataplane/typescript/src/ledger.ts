@@ -2,6 +2,7 @@
 
 import { BATCH_BYTES_MAX, leaseKey, type LeaseRef, type Outcome, type Payload } from "./api";
 import type { Progress } from "./job";
+import type { Tail } from "./log";
 import type { Granted } from "./messages";
 
 /** While the server writes one Report to disk, the handlers fill the next. */
@@ -22,6 +23,8 @@ export interface Held {
   used?: Record<string, number>;
   /** The checkpoint that the server does not have yet. */
   checkpoint?: { state: Payload; version: number; awaited: boolean };
+  /** What its handler has logged. */
+  log?: Tail;
   canYield?: boolean;
   asked?: boolean;
   cancelled?: boolean;
@@ -61,7 +64,7 @@ export class Ledger {
     if (!held || held.ended) return;
     held.ended = true;
     this.active--;
-    this.#ended.push(outcome);
+    this.#ended.push(held.log ? { ...outcome, ...held.log.fields } : outcome);
   }
 
   get accepting(): boolean {
@@ -120,7 +123,8 @@ export class Ledger {
 }
 
 /** At least a third of the encoded size. The server takes requests of 4 times the bound. */
-function sizeOf({ success, failure, checkpoint }: Outcome): number {
+function sizeOf({ success, failure, checkpoint, log = "" }: Outcome): number {
   const payload = success?.result ?? checkpoint;
-  return 2 * (failure?.error.length ?? 0) + (payload?.json ?? payload?.data ?? "").length;
+  const texts = log.length + (failure?.error.length ?? 0);
+  return 2 * texts + (payload?.json ?? payload?.data ?? "").length;
 }

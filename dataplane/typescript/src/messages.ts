@@ -56,5 +56,7 @@ export type ToSession =
   | { type: "progress"; key: string; progress: Progress }
   | { type: "used"; key: string; resources: Record<string, number> }
   | { type: "checkpoint"; key: string; state: Payload; version: number; awaited: boolean }
+  /** Adds a line to the attempt's log. Without a line, its outcome goes without the log. */
+  | { type: "logged"; key: string; line?: string }
   | { type: "canYield"; key: string }
   | { type: "stop" };

@@ -4,6 +4,7 @@ import { type Lease, leaseKey, type Payload } from "./api";
 import { Attempt } from "./attempt";
 import { badField, checkOptions, inRange, type Names } from "./errors";
 import { type JobSpec, type Progress, toMessage } from "./job";
+import { Tail } from "./log";
 import type { ToSession } from "./messages";
 import { isFinal, Runner } from "./runner";
 import type { Handler } from "./task";
@@ -44,10 +45,13 @@ export interface RunResult<R = unknown> {
   /** The last checkpoint. */
   checkpoint: unknown;
   resources: Record<string, number>;
+  /** The end of what the handler logged, whatever the outcome. */
+  log: string;
 }
 
 const ATTEMPTS_DEFAULT = 25;
 const TIMEOUT_DEFAULT = "3600s";
+const LOG_BYTES_DEFAULT = 8 << 10;
 const ignore = () => {};
 
 /**
@@ -67,7 +71,9 @@ export async function run<R>(
   }
   const [key, progress] = [leaseKey(lease), [] as Progress[]];
   let checkpoint: Payload | undefined = lease.checkpoint;
+  const log = new Tail(LOG_BYTES_DEFAULT);
   const receive = (message: ToSession) => {
+    if (message.type === "logged") log.add(message.line ?? "");
     if (message.type === "progress") progress.push(message.progress);
     if (message.type === "canYield") {
       task.checkpoints?.handle({ type: "yield", key, asked: options.shouldYield ?? false });
@@ -96,6 +102,7 @@ export async function run<R>(
     progress,
     checkpoint: decodePayload(rest.checkpoint ?? checkpoint),
     resources: { ...rest.resources },
+    log: log.fields.log,
   };
 }
 
@@ -114,5 +121,7 @@ async function leaseOf(job: JobSpec, options: RunOptions): Promise<Lease> {
     executionTimeout: message.executionTimeout ?? TIMEOUT_DEFAULT,
     checkpoint: encodePayload("lastCheckpoint", options.lastCheckpoint),
     checkpointBytesMax: Infinity, // the attempt enforces the usual limit
+    logBytesMax: LOG_BYTES_DEFAULT,
+    labels: { ...message.labels, ...(message.batchId && { "fairlead.batch": message.batchId }) },
   };
 }

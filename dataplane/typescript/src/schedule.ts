@@ -8,18 +8,27 @@ import { badField, checkOptions, type Names } from "./errors";
 import { type JobSpec, type JobState, toMessage } from "./job";
 import * as wire from "./wire";
 
-/** Set one of `cron`, `every` and `at`. Durations are milliseconds. */
+/** Set one of `cron`, `every`, `everyDays`, `everyWeeks` and `at`. Durations are milliseconds. */
 export interface ScheduleOptions {
   /** Five crontab fields, or a shortcut such as "@daily". */
   cron?: string;
   /** A fixed interval, in whole seconds. */
   every?: number;
+  /** A number of calendar days, counted from `start` or the schedule's creation. */
+  everyDays?: number;
+  /** The same in weeks. */
+  everyWeeks?: number;
+  /** The days of those weeks. */
+  weekdays?: ("mon" | "tue" | "wed" | "thu" | "fri" | "sat" | "sun")[];
+  /** The time of day for `everyDays` and `everyWeeks`, such as "09:00". */
+  localTime?: string;
   /** The only fire time. */
   at?: Date;
-  /** The IANA time zone of `cron`; UTC by default. */
+  /** The IANA time zone of `cron` and `localTime`; UTC by default. */
   timeZone?: string;
   start?: Date;
-  end?: Date;
+  /** A date such as "2027-03-31" includes that whole day in the time zone. */
+  end?: Date | string;
   /** What happens while the previous job is unfinished; "skip" by default. */
   overlap?: "skip" | "queue" | "allow" | "cancel";
   /** Which missed fire times still get a job; "one" by default. */
@@ -35,6 +44,10 @@ export interface ScheduleOptions {
 const OPTIONS: Names<ScheduleOptions> = {
   cron: true,
   every: true,
+  everyDays: true,
+  everyWeeks: true,
+  weekdays: true,
+  localTime: true,
   at: true,
   timeZone: true,
   start: true,
@@ -63,6 +76,8 @@ export interface ScheduleInfo {
   missed: number;
   /** Why the job is being rejected, or empty. */
   rejection: string;
+  /** The plan that defines the schedule, or empty for the tenant's own. */
+  plan: string;
 }
 
 export interface ScheduleRun {
@@ -75,19 +90,20 @@ export interface ScheduleRun {
 
 export async function encodeSchedule(job: JobSpec, options: ScheduleOptions): Promise<object> {
   checkOptions("a schedule", options, OPTIONS);
-  const { cron, every, at } = options ?? {};
-  if ([cron, every, at].filter((given) => given !== undefined).length !== 1) {
-    throw badField("options", "of a schedule need exactly one of cron, every and at");
+  const { cron, every, everyDays, everyWeeks, at, end } = options ?? {};
+  if ([cron, every, everyDays, everyWeeks, at].filter((x) => x !== undefined).length !== 1) {
+    const names = "cron, every, everyDays, everyWeeks and at";
+    throw badField("options", `of a schedule need exactly one of ${names}`);
   }
   if (every !== undefined && !(every > 0 && every % 1000 === 0)) {
     throw badField("every", `is ${every}: give milliseconds in steps of 1000`);
   }
   return {
-    cron: every ? `@every ${every / 1000}s` : cron,
+    cron: calendarInterval(options) ?? (every ? `@every ${every / 1000}s` : cron),
     at: wire.encodeTime("at", at),
     timeZone: options.timeZone,
     startTime: wire.encodeTime("start", options.start),
-    endTime: wire.encodeTime("end", options.end),
+    endTime: wire.encodeTime("end", typeof end === "string" ? endOfDay(end, options) : end),
     overlap: wire.encodeEnum("OVERLAP_", options.overlap),
     catchUp: wire.encodeEnum("CATCH_UP_", options.catchUp),
     catchUpWindow: wire.encodeDuration("catchUpWindow", options.catchUpWindow),
@@ -96,7 +112,41 @@ export async function encodeSchedule(job: JobSpec, options: ScheduleOptions): Pr
   };
 }
 
-export function decodeSchedule({ id, spec, paused, status = {} }: api.Schedule): ScheduleInfo {
+function calendarInterval({ everyDays, everyWeeks, weekdays, localTime }: ScheduleOptions) {
+  if (weekdays && everyWeeks === undefined) throw badField("weekdays", "needs everyWeeks");
+  if (((everyDays ?? everyWeeks) === undefined) !== (localTime === undefined)) {
+    throw badField("localTime", 'goes with everyDays or everyWeeks, as in "09:00"');
+  }
+  if (localTime === undefined) return undefined;
+  const interval = everyWeeks === undefined ? `${everyDays}d` : `${everyWeeks}w`;
+  return `@every ${interval}${weekdays?.length ? ` on ${weekdays}` : ""} at ${localTime}`;
+}
+
+const DAY = 86_400_000;
+
+/** Searches for the last second that has the date in the zone, whatever its clocks do that day. */
+function endOfDay(date: string, { timeZone }: ScheduleOptions): Date {
+  const utc = new Date(`${date}T00:00:00Z`);
+  if (utc.toJSON()?.slice(0, 10) !== date) {
+    throw badField("end", `is "${date}": give a Date, or a date such as "2027-03-31"`);
+  }
+  let local: Intl.DateTimeFormat;
+  try {
+    local = new Intl.DateTimeFormat("en-US", { timeZone: timeZone || "UTC", dateStyle: "medium" });
+  } catch {
+    throw badField("timeZone", `is "${timeZone}": give a name such as Europe/Berlin`);
+  }
+  let [within, after] = [utc.getTime() - DAY, utc.getTime() + 2 * DAY];
+  while (after - within > 1000) {
+    const middle = within + 1000 * Math.floor((after - within) / 2000);
+    if (Date.parse(`${local.format(middle)} UTC`) > utc.getTime()) after = middle;
+    else within = middle;
+  }
+  return new Date(within);
+}
+
+export function decodeSchedule(schedule: api.Schedule): ScheduleInfo {
+  const { id, spec, paused, plan = "", status = {} } = schedule;
   return {
     id,
     operation: spec?.job?.operation ?? "",
@@ -114,6 +164,7 @@ export function decodeSchedule({ id, spec, paused, status = {} }: api.Schedule):
     skipped: Number(status.skipped ?? 0),
     missed: Number(status.missed ?? 0),
     rejection: status.refusal ?? "",
+    plan,
   };
 }
 

@@ -12,6 +12,7 @@ import { answerCheckpoints, extensionOf, takeChunk } from "./extensions";
 import { Floating } from "./floating";
 import { serveHealth } from "./health";
 import { ASK_MAX, type Held, Ledger, type Report } from "./ledger";
+import { Tail } from "./log";
 import { type Settings, TICK, type ToSession, type ToSlots } from "./messages";
 import { backoff, PollLength, TRY_TIMEOUT } from "./retry";
 import type { StopReason } from "./task";
@@ -112,6 +113,13 @@ class Session {
       case "used": {
         const held = this.#ledger.held.get(message.key);
         if (held) held.used = message.resources;
+        return;
+      }
+      case "logged": {
+        const held = this.#ledger.held.get(message.key);
+        if (!held?.lease?.logBytesMax) return;
+        if (message.line === undefined) held.log = undefined;
+        else (held.log ??= new Tail(held.lease.logBytesMax)).add(message.line);
         return;
       }
       case "checkpoint":
@@ -310,6 +318,7 @@ class Session {
         answerCheckpoints(part, checkpoints, answer, send);
       } catch (error) {
         failedCall(error); // each lease has time for another try
+        for (const held of part) held.log?.resend();
       }
     }
   }

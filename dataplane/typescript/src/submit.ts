@@ -1,4 +1,6 @@
 // Shares requests among concurrent submissions: each tenant has one SubmitBatch in flight.
+// A submission with ordered jobs, such as those of a sequence, joins the queue only when the
+// earlier submissions with the same order keys have ended, after all their retries.
 
 import { randomUUID } from "node:crypto";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
@@ -16,49 +18,99 @@ export interface Caller {
   traceparent?: string;
 }
 
+/** A job's JSON text and order key. */
+interface Outgoing {
+  text: string;
+  order?: string;
+}
+
+function afterRejection(): FairleadError {
+  const message = "an earlier job of the same sequence or unique key was not accepted";
+  const reason = "EARLIER_JOB_REJECTED";
+  return new FairleadError("aborted", `${message}: submit it first`, { reason });
+}
+
 /** Jobs of one caller that fit into one request. */
 class Submission {
   readonly results: Result[] = [];
   readonly done: Promise<void>;
   /** `unknown` marks a job that an earlier try may have created. */
-  pending: { index: number; text: string; unknown: boolean }[];
+  pending: (Outgoing & { index: number; unknown: boolean })[];
+  /** The order keys of its jobs. */
+  readonly orders = new Set<string>();
   until = 0;
   failures = 0;
   /** An error that outlasted the time for retries. */
   gaveUp?: FairleadError;
   readonly signal?: AbortSignal;
-  /** Settles when asynchronous schemas have checked the payloads, if there are any. */
-  readonly validated?: Promise<void>;
-  #finish!: () => void;
+  /** The verdicts of asynchronous schemas on the payloads, if there are any. */
+  readonly invalid?: Promise<(FairleadError | undefined)[]>;
+  #resolve!: () => void;
+  /** The order keys of the jobs that it did not send. Its earlier jobs are still sent. */
+  readonly #broken = new Set<string>();
 
-  constructor(specs: JobSpec[], readonly size: number, { signal, traceparent }: Caller) {
+  /** `failed` has the order keys of the call's jobs that were not accepted. */
+  constructor(
+    specs: JobSpec[],
+    readonly size: number,
+    { signal, traceparent }: Caller,
+    private readonly failed: Set<string>,
+  ) {
     const prefix = randomUUID();
     const trace = traceparent ? `,"traceparent":${JSON.stringify(traceparent)}` : "";
     this.signal = signal;
-    this.pending = specs.map(({ key, fields, traceparent: own }, index) => {
+    this.pending = specs.map(({ key, fields, order, traceparent: own }, index) => {
       const retryKey = key ? "" : `,"idempotencyKey":"${prefix}${index}","retryKey":true`;
       const text = `{${fields}${retryKey}${own === undefined ? trace : ""}}`;
-      return { index, text, unknown: false };
+      if (order) this.orders.add(order);
+      return { index, text, order, unknown: false };
     });
-    this.done = new Promise((resolve) => (this.#finish = resolve));
-    if (specs.some((spec) => spec.invalid)) this.validated = this.#dropInvalid(specs);
+    this.done = new Promise((resolve) => (this.#resolve = resolve));
+    if (specs.some((spec) => spec.invalid)) {
+      this.invalid = Promise.all(specs.map((spec) => spec.invalid));
+    }
   }
 
-  async #dropInvalid(specs: JobSpec[]): Promise<void> {
-    const errors = await Promise.all(specs.map((spec) => spec.invalid));
-    errors.forEach((error, index) => error && (this.results[index] = error));
-    this.pending = this.pending.filter(({ index }) => !errors[index]);
+  /** Fails the invalid jobs, and those that would overtake a job of the call that has failed. */
+  dropUnsendable(invalid: (FairleadError | undefined)[] = []): void {
+    this.pending = this.pending.filter(({ index, order }) => {
+      const behind = order && (this.failed.has(order) || this.#broken.has(order));
+      const error = invalid[index] ?? (behind ? afterRejection() : undefined);
+      if (error) this.results[index] = error;
+      if (error && order) this.#broken.add(order);
+      return !error;
+    });
     if (this.pending.length === 0) this.#finish();
+  }
+
+  #finish(): void {
+    for (const order of this.#broken) this.failed.add(order);
+    this.#resolve();
+  }
+
+  /** Sends nothing more, because the caller has given up. */
+  abandon(): void {
+    for (const { index } of this.pending.splice(0)) {
+      this.results[index] = new FairleadError("aborted", "the caller gave up");
+    }
+    this.#finish();
   }
 
   /** Takes a result for each pending job. Returns the wait asked for those still pending. */
   record(now: number, next: () => Result): number {
     let wait = 0;
+    const retried = new Set<string>();
     this.pending = this.pending.filter((job) => {
       let result = next();
       if (result instanceof FairleadError) {
         job.unknown ||= result.outcomeUnknown;
-        if (worthRetrying(result, this.until - now)) {
+        let again = worthRetrying(result, this.until - now);
+        if (job.order) {
+          // It is sent again or given up together with the earlier job of its key.
+          again = !this.failed.has(job.order) && (again || retried.has(job.order));
+          (again ? retried : this.failed).add(job.order);
+        }
+        if (again) {
           wait = Math.max(wait, result.retryAfter);
           return true;
         }
@@ -79,17 +131,18 @@ function* split(specs: Iterable<JobSpec>, caller: Caller): Generator<Submission>
   }
   let part: JobSpec[] = [];
   let size = 0;
+  const failed = new Set<string>();
   for (const spec of specs) {
     // A code unit has at most 3 bytes, and the server takes requests of 4 times the bound.
     const { length } = checkedSpec(spec).fields;
     if (part.length === BATCH_ITEMS_MAX || (size > 0 && size + length > BATCH_BYTES_MAX)) {
-      yield new Submission(part, size, caller);
+      yield new Submission(part, size, caller, failed);
       [part, size] = [[], 0];
     }
     part.push(spec);
     size += length;
   }
-  if (size > 0) yield new Submission(part, size, caller);
+  if (size > 0) yield new Submission(part, size, caller, failed);
 }
 
 /** Requests that a batch prepares ahead, so that the server does not wait for the encoding. */
@@ -100,6 +153,8 @@ const JOB_BYTES_MAX = 4 << 20;
 export class Submitter {
   /** A tenant has a queue only while it has jobs to send. */
   readonly #queues = new Map<string, Submission[]>();
+  /** The last submission in line for each tenant and order key. */
+  readonly #last = new Map<string, Submission>();
 
   constructor(
     private readonly transport: Transport,
@@ -107,22 +162,26 @@ export class Submitter {
     private readonly retryFor: number,
   ) {}
 
-  /** Resolves with a result for each job. After an abort it may never settle. */
+  /** Resolves with a result for each job. After an abort the results mean nothing. */
   async submit(tenant: string, specs: Iterable<JobSpec>, caller: Caller): Promise<Result[]> {
     const parts: Submission[] = [];
     let gaveUp: FairleadError | undefined;
+    // Ordered jobs take their turns before the first await, or a later call could overtake.
+    let eager = Array.isArray(specs) && specs.some((spec) => spec?.order);
     for (const part of split(specs, caller)) {
-      if (part.validated) await part.validated;
+      eager ||= part.orders.size > 0;
+      if (part.invalid && !eager) part.dropUnsendable(await part.invalid);
+      if (caller.signal?.aborted) break;
       if (gaveUp) {
         // Or each further part would wait as long again.
         const unsent = withOutcome(gaveUp, false);
         part.record(performance.now(), () => unsent);
+      } else if (eager) {
+        void this.#takeTurn(tenant, part);
       } else {
-        part.until = performance.now() + this.retryFor;
-        this.budget.earn();
-        this.#enqueue(tenant, part);
+        this.#start(tenant, part);
       }
-      if (parts.push(part) > LOOKAHEAD) {
+      if (parts.push(part) > LOOKAHEAD && !eager) {
         const oldest = parts[parts.length - 1 - LOOKAHEAD];
         await oldest.done;
         await nextTurn(); // lets the next request leave first
@@ -137,6 +196,35 @@ export class Submitter {
     return results;
   }
 
+  async #takeTurn(tenant: string, part: Submission): Promise<void> {
+    const lines = [...part.orders].map((order) => JSON.stringify(tenant) + order);
+    const earlier = new Set(lines.map((line) => this.#last.get(line)));
+    for (const line of lines) this.#last.set(line, part);
+    part.until = performance.now() + this.retryFor;
+    let gaveUp: FairleadError | undefined;
+    for (const other of earlier) {
+      await other?.done;
+      gaveUp ??= other?.gaveUp;
+    }
+    earlier.clear();
+    part.dropUnsendable(await part.invalid);
+    if (gaveUp && performance.now() >= part.until) {
+      // Otherwise each call in the line would wait for the server as long again.
+      const unsent = withOutcome(gaveUp, false);
+      part.record(performance.now(), () => unsent);
+    } else {
+      this.#start(tenant, part);
+    }
+    await part.done;
+    for (const line of lines) if (this.#last.get(line) === part) this.#last.delete(line);
+  }
+
+  #start(tenant: string, part: Submission): void {
+    part.until = performance.now() + this.retryFor;
+    this.budget.earn();
+    this.#enqueue(tenant, part);
+  }
+
   #enqueue(tenant: string, submission: Submission): void {
     if (this.#queues.get(tenant)?.push(submission)) return;
     const queue = [submission];
@@ -147,8 +235,7 @@ export class Submitter {
   async #drain(tenant: string, queue: Submission[]): Promise<void> {
     let failures = 0;
     for (let batch = take(queue); batch.length > 0; batch = take(queue)) {
-      const jobs: string[] = [];
-      for (const submission of batch) for (const job of submission.pending) jobs.push(job.text);
+      const jobs = batch.flatMap((submission) => submission.pending);
       try {
         const results = await this.#send(tenant, jobs);
         this.#distribute(tenant, batch, results);
@@ -164,11 +251,11 @@ export class Submitter {
     this.#queues.delete(tenant);
   }
 
-  async #send(tenant: string, jobs: string[]): Promise<Result[]> {
-    if (jobs.length === 1 && jobs[0].length > JOB_BYTES_MAX) {
+  async #send(tenant: string, jobs: Outgoing[]): Promise<Result[]> {
+    if (jobs.length === 1 && jobs[0].text.length > JOB_BYTES_MAX) {
       return [badField("job", "is above 1 MiB: pass a reference to the data")];
     }
-    const body = `{"jobs":[${jobs.join()}]}`;
+    const body = `{"jobs":[${jobs.map((job) => job.text).join()}]}`;
     try {
       const { results } = await this.transport.post("JobService/SubmitBatch", body, { tenant });
       if (results?.length !== jobs.length) throw foreign("results are missing");
@@ -181,11 +268,19 @@ export class Submitter {
   }
 
   /** A job that the server cannot decode spoils its whole request, until it is sent alone. */
-  async #bisect(tenant: string, jobs: string[]): Promise<Result[]> {
-    const send = (half: string[]) =>
-      this.#send(tenant, half).catch((error) => half.map(() => failedCall(error)));
+  async #bisect(tenant: string, jobs: Outgoing[]): Promise<Result[]> {
+    const send = async (half: Outgoing[]): Promise<Result[]> => {
+      if (half.length === 0) return [];
+      return this.#send(tenant, half).catch((error) => half.map(() => failedCall(error)));
+    };
     const middle = jobs.length >> 1;
-    return [...(await send(jobs.slice(0, middle))), ...(await send(jobs.slice(middle)))];
+    const first = await send(jobs.slice(0, middle));
+    const failed = new Set(first.map((r, i) => (r instanceof FairleadError ? jobs[i].order : "")));
+    const behind = ({ order }: Outgoing) => order !== undefined && failed.has(order);
+    const later = jobs.slice(middle);
+    const second = await send(later.filter((job) => !behind(job)));
+    let next = 0;
+    return [...first, ...later.map((job) => (behind(job) ? afterRejection() : second[next++]))];
   }
 
   #distribute(tenant: string, batch: Submission[], results: Result[]): void {
@@ -223,7 +318,8 @@ function take(queue: Submission[]): Submission[] {
   let [taken, jobs, size] = [0, 0, 0];
   for (; taken < queue.length; taken++) {
     const submission = queue[taken];
-    if (submission.pending.length === 0 || submission.signal?.aborted) continue;
+    if (submission.signal?.aborted) submission.abandon();
+    if (submission.pending.length === 0) continue;
     jobs += submission.pending.length;
     size += submission.size;
     if (batch.length > 0 && (jobs > BATCH_ITEMS_MAX || size > BATCH_BYTES_MAX)) break;

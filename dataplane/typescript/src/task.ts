@@ -1,6 +1,7 @@
 // What a handler gets, and what it may throw.
 
-import type { JobClass } from "./job";
+import type { JobClass, JobSpec } from "./job";
+import type { Logger } from "./log";
 import { milliseconds } from "./wire";
 
 export type Handler<P, R> = (task: Task<P>) => R | PromiseLike<R>;
@@ -42,6 +43,22 @@ export interface Task<P = unknown> {
   readonly deadline: Date | undefined;
   /** How many milliseconds this attempt may run. */
   readonly timeout: number;
+  /** The job's sequence, or empty. */
+  readonly sequence: string;
+  /** The time for which a schedule submitted the job. Retries and delays do not change it. */
+  readonly fireTime: Date | undefined;
+  /** The job's batch, or empty. */
+  readonly batchId: string;
+  /**
+   * Returns the job as a member of this task's batch, which accepts it even if it is closed. Submit
+   * it before the handler returns. Give it a key that does not depend on the attempt, so that a
+   * retry does not add it again. If this task is in no batch, the job is unchanged.
+   */
+  child<R>(job: JobSpec<R>): JobSpec<R>;
+  /** Writes to the attempt's log, whose end the server keeps after a failure. It prints nothing. */
+  readonly logger: Logger;
+  /** Keeps this attempt's log even if the attempt succeeds. */
+  keepLog(): void;
   /** Aborts when the attempt must stop. Its reason is a `Stopped`. */
   readonly signal: AbortSignal;
   /** Says how far the work is, from 0 to 1. The next lease extension carries the latest. */

@@ -83,7 +83,8 @@ export class Watchdog {
     if (now - (held.started ??= now) < 1000 * timeout + this.settings.timeoutGrace) return;
     if (this.#missed > 2 && !this.ledger.blocked) return; // first learn whether the loop is blocked
     const error = `execution time-out of ${timeout}s: the handler did not stop`;
-    this.ledger.end({ ...held.ref, failure: { error }, checkpoint: held.checkpoint?.state });
+    const failure = { error, timedOut: lease.logBytesMax ? true : undefined }; // as in attempt.ts
+    this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
     this.#stuck.add(leaseKey(lease));
     this.send({ type: "stuck", key: leaseKey(lease), error });
     const job = `${lease.jobId} (${lease.operation}, tenant ${lease.tenant})`;

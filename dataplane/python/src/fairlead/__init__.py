@@ -23,9 +23,10 @@ from ._errors import (
     Unavailable,
     WorkerStuck,
 )
-from ._job import JobClass, JobInfo, JobSpec, JobState, Operation, Progress
+from ._job import AttemptInfo, JobClass, JobInfo, JobSpec, JobState, Operation, Progress
 from ._schedule import Schedule, ScheduleInfo
 from ._task import Fatal, RetryAfter, Snooze, Stopped, StopReason, Task, Yield
+from ._webhook import InvalidWebhook, Webhook, verify_webhook
 from ._worker import Worker
 
 __version__ = "0.1.0"
@@ -35,6 +36,7 @@ __all__ = [
     "AlreadyExists",
     "AsyncClient",
     "AsyncJob",
+    "AttemptInfo",
     "BatchError",
     "BatchInfo",
     "Client",
@@ -43,6 +45,7 @@ __all__ = [
     "FairleadError",
     "Fatal",
     "InvalidArgument",
+    "InvalidWebhook",
     "Job",
     "JobClass",
     "JobFailed",
@@ -63,7 +66,9 @@ __all__ = [
     "Task",
     "Unauthenticated",
     "Unavailable",
+    "Webhook",
     "Worker",
     "WorkerStuck",
     "Yield",
+    "verify_webhook",
 ]

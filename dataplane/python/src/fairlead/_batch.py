@@ -8,8 +8,9 @@ from typing import Any, Literal
 
 from . import _wire as wire
 from ._channel import Call
-from ._job import JobClass, JobSpec, encode_callback, to_message
+from ._job import JobClass, JobSpec, to_message
 from ._retry import TRY_TIMEOUT
+from ._webhook import Callback, encode_callback
 from ._wire import Duration, Message
 
 _COUNTS = "total waiting running succeeded failed cancelled expired quarantined".split()
@@ -20,7 +21,7 @@ class BatchInfo:
     """A job batch's state when the server answered."""
 
     id: str
-    state: Literal["open", "closed", "succeeded", "failed"]
+    state: Literal["open", "closed", "succeeded", "failed", "cancelled"]
     counts: Mapping[str, int]
     """The total, and how many are waiting, running, succeeded, failed, cancelled and so on."""
     then_job_id: str
@@ -33,7 +34,7 @@ async def create(
     batch_id: str,
     job_class: JobClass,
     retention: Duration | None,
-    callback: tuple[str, str] | None,
+    callback: Callback | None,
 ) -> BatchInfo:
     request: Message = {"batchId": batch_id, "class": wire.encode_class("job_class", job_class)}
     if retention is not None:
@@ -47,6 +48,14 @@ async def close(call: Call, batch_id: str, *jobs: JobSpec[Any] | None) -> BatchI
     names = ("then", "onSuccess", "onFailure")
     followers = {name: to_message(job) for name, job in zip(names, jobs) if job is not None}
     return _decode(await call("BatchService/CloseBatch", {"batchId": batch_id, **followers}))
+
+
+async def cancel(call: Call, batch_id: str) -> BatchInfo:
+    return _decode(await call("BatchService/CancelBatch", {"batchId": batch_id}))
+
+
+async def delete(call: Call, batch_id: str) -> None:
+    await call("BatchService/DeleteBatch", {"batchId": batch_id})
 
 
 async def get(call: Call, batch_id: str) -> BatchInfo:

@@ -35,6 +35,7 @@ from ._job import (
 )
 from ._schedule import Schedule, ScheduleInfo
 from ._submit import Submission, split
+from ._webhook import Callback
 from ._wire import Duration, Message
 
 R = TypeVar("R")
@@ -99,16 +100,23 @@ class _BaseClient:
         """Yield the parts of a batch in order. The caller waits for each before taking the next."""
         sent: deque[Submission] = deque()
         gave_up = None
+        # Ordered jobs take their turns before the caller waits, or a later call could overtake.
+        eager = isinstance(jobs, (list, tuple)) and any(checked_job(job)._order for job in jobs)
         for part in split(jobs):
+            eager = eager or bool(part.order)
             if gave_up:  # or each further part would wait as long again
                 part.record_all(monotonic(), with_outcome(gave_up, unknown=False))
             else:
                 self._channel.submit(self._tenant, part)
             sent.append(part)
-            if len(sent) > LOOKAHEAD:
+            if len(sent) > LOOKAHEAD and not eager:
                 yield (oldest := sent.popleft())
                 gave_up = gave_up or oldest.gave_up
-        yield from sent
+        try:
+            yield from sent
+        finally:  # nothing more is sent for a caller that was interrupted
+            for part in sent:
+                part.done.cancel()
 
     def _handles(self, part: Submission, kind: type[_BaseJob]) -> list[Any]:
         return [
@@ -128,8 +136,13 @@ class _BaseJob:
 
     @property
     def duplicate(self) -> bool:
-        """The server already had this job, from an earlier submission or try with its key."""
+        """The server already had this job, under its key or as the one waiting for its unique key."""
         return bool(self._accepted.get("duplicate"))
+
+    @property
+    def replaced_id(self) -> str:
+        """The waiting job that this one replaced under its unique key, or empty."""
+        return str(self._accepted.get("replacedJobId", ""))
 
     @property
     def sidelined(self) -> bool:
@@ -243,7 +256,7 @@ class Client(_BaseClient):
         *,
         job_class: JobClass = "interactive",
         retention: Duration | None = None,
-        callback: tuple[str, str] | None = None,
+        callback: Callback | None = None,
         timeout: Duration | None = None,
     ) -> BatchInfo:
         """Open a job batch. Jobs of its class join it with the option `batch=batch_id`."""
@@ -260,6 +273,14 @@ class Client(_BaseClient):
     ) -> BatchInfo:
         """Close a job batch and submit its follow-up jobs. `then` runs whatever the outcome."""
         return self._do(timeout, batches.close, batch_id, then, on_success, on_failure)
+
+    def cancel_batch(self, batch_id: str, *, timeout: Duration | None = None) -> BatchInfo:
+        """Close a job batch for good. The server then cancels its jobs: see `wait_batch`."""
+        return self._do(timeout, batches.cancel, batch_id)
+
+    def delete_batch(self, batch_id: str, *, timeout: Duration | None = None) -> None:
+        """Delete a job batch and its jobs, once it and the jobs that depend on it have finished."""
+        self._do(timeout, batches.delete, batch_id)
 
     def get_batch(self, batch_id: str, *, timeout: Duration | None = None) -> BatchInfo:
         """Fetch a job batch with its counts."""
@@ -296,9 +317,14 @@ class Job(_BaseJob, Generic[R]):
         """Wait until the job has ended in any way."""
         return decode_job(_block(_watch([self]), _until(timeout))[0], self._operation)
 
-    def info(self, *, timeout: Duration | None = None) -> JobInfo[R]:
-        """Fetch the job as it stands, with its progress."""
-        return decode_job(_answer(self._call("GetJob"), timeout)["job"], self._operation)
+    def info(self, *, logs: bool = False, timeout: Duration | None = None) -> JobInfo[R]:
+        """Fetch the job as it stands, with its progress and attempts. `logs` adds their logs."""
+        answer = _answer(self._call("GetJob", includeLogs=logs), timeout)
+        return decode_job(answer["job"], self._operation)
+
+    def run_now(self, *, timeout: Duration | None = None) -> bool:
+        """End the job's delay or backoff. Return False if it had none left."""
+        return bool(_answer(self._call("RunJobNow"), timeout).get("changed"))
 
     def cancel(self, *, timeout: Duration | None = None) -> bool:
         """End the job and stop its handler. Return False if it had ended by itself."""
@@ -416,7 +442,7 @@ class AsyncClient(_BaseClient):
         *,
         job_class: JobClass = "interactive",
         retention: Duration | None = None,
-        callback: tuple[str, str] | None = None,
+        callback: Callback | None = None,
         timeout: Duration | None = None,
     ) -> BatchInfo:
         """See `Client.create_batch`."""
@@ -433,6 +459,14 @@ class AsyncClient(_BaseClient):
     ) -> BatchInfo:
         """See `Client.close_batch`."""
         return await self._do(timeout, batches.close, batch_id, then, on_success, on_failure)
+
+    async def cancel_batch(self, batch_id: str, *, timeout: Duration | None = None) -> BatchInfo:
+        """See `Client.cancel_batch`."""
+        return await self._do(timeout, batches.cancel, batch_id)
+
+    async def delete_batch(self, batch_id: str, *, timeout: Duration | None = None) -> None:
+        """See `Client.delete_batch`."""
+        await self._do(timeout, batches.delete, batch_id)
 
     async def get_batch(self, batch_id: str, *, timeout: Duration | None = None) -> BatchInfo:
         """See `Client.get_batch`."""
@@ -469,11 +503,14 @@ class AsyncJob(_BaseJob, Generic[R]):
         """See `Job.wait`."""
         return decode_job((await _gather(_watch([self]), _until(timeout)))[0], self._operation)
 
-    async def info(self, *, timeout: Duration | None = None) -> JobInfo[R]:
+    async def info(self, *, logs: bool = False, timeout: Duration | None = None) -> JobInfo[R]:
         """See `Job.info`."""
-        return decode_job(
-            (await _answer_async(self._call("GetJob"), timeout))["job"], self._operation
-        )
+        answer = await _answer_async(self._call("GetJob", includeLogs=logs), timeout)
+        return decode_job(answer["job"], self._operation)
+
+    async def run_now(self, *, timeout: Duration | None = None) -> bool:
+        """See `Job.run_now`."""
+        return bool((await _answer_async(self._call("RunJobNow"), timeout)).get("changed"))
 
     async def cancel(self, *, timeout: Duration | None = None) -> bool:
         """See `Job.cancel`."""

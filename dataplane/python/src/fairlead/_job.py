@@ -10,7 +10,8 @@ from typing import Any, Generic, Literal, TypeVar, cast, overload
 
 from . import _typed as typed
 from . import _wire as wire
-from ._errors import JobFailed, NotFound, bad_field
+from ._errors import JobFailed, NotFound, bad_field, checked_id
+from ._webhook import Callback, encode_callback
 from ._wire import Duration, Message
 
 P = TypeVar("P")
@@ -20,24 +21,39 @@ JobClass = Literal["interactive", "batch"]
 JobState = Literal[
     "delayed", "ready", "leased", "succeeded", "failed", "cancelled", "expired", "quarantined"
 ]
+AttemptOutcome = Literal[
+    "running",
+    "succeeded",
+    "failed",
+    "timed_out",
+    "throttled",
+    "released",
+    "lost",
+    "crashed",
+    "preempted",
+    "cancelled",
+]
+OrderKey = tuple[str, ...]
+"""Jobs with the same key must reach the server in the order of their submission."""
 
 
 # The options that describe an operation and not one of its jobs.
 DEFAULTABLE = (
     "job_class rank priority deadline timeout attempts_max backoff labels concurrency retention "
-    "cost resources preemptible budgets"
+    "cost resources preemptible budgets keep_log"
 ).split()
 
 
 class JobSpec(Generic[R]):
     """A job that is ready to be submitted. Calling an `Operation` makes one."""
 
-    __slots__ = ("_fields", "_operation", "_traced", "key")
+    __slots__ = ("_fields", "_operation", "_traced", "_order", "key")
 
     def __init__(
-        self, fields: str, key: str | None, operation: Operation[Any, R], traced: bool
+        self, fields: str, key: str | None, operation: Operation[Any, R], options: Message
     ) -> None:
-        self._fields, self._operation, self._traced = fields, operation, traced
+        self._fields, self._operation, self._traced = fields, operation, "traceparent" in options
+        self._order = _order_key(operation.name, options) if options else None
         self.key = key
 
     def _encode(self, retry_key: str, traceparent: str) -> str:
@@ -49,6 +65,15 @@ class JobSpec(Generic[R]):
         return f'{{{fields},"idempotencyKey":"{retry_key}","retryKey":true}}'
 
 
+def _order_key(operation: str, options: Message) -> OrderKey | None:
+    job_class = options.get("class", "CLASS_INTERACTIVE")
+    if "sequence" in options:
+        return job_class, options["sequence"]
+    if options.get("uniquePolicy") == "UNIQUE_POLICY_REPLACE" and "uniqueKey" in options:
+        return job_class, operation, options["uniqueKey"]
+    return None
+
+
 def checked_job(job: object) -> JobSpec[Any]:
     if not isinstance(job, JobSpec):
         raise TypeError(f"{type(job).__name__} is not a job: call an Operation with a payload")
@@ -57,6 +82,11 @@ def checked_job(job: object) -> JobSpec[Any]:
 
 def to_message(job: JobSpec[Any]) -> Message:
     return cast(Message, json.loads(f"{{{checked_job(job)._fields}}}"))
+
+
+def with_fields(job: JobSpec[R], fields: Message) -> JobSpec[R]:
+    message = {**to_message(job), **fields}
+    return JobSpec(wire.dumps(message)[1:-1], job.key, job._operation, message)
 
 
 class Operation(Generic[P, R]):
@@ -126,7 +156,12 @@ class Operation(Generic[P, R]):
         after: Sequence[str] = (),
         after_batches: Sequence[str] = (),
         run_on_failure: bool = False,
-        callback: tuple[str, str] | None = None,
+        callback: Callback | None = None,
+        sequence: str | None = None,
+        unique_key: str | None = None,
+        unique_policy: Literal["keep", "replace"] | None = None,
+        delay_max: Duration | None = None,
+        keep_log: bool | None = None,
         traceparent: str | None = None,
         content_type: str = "",
     ) -> JobSpec[R]:
@@ -154,7 +189,13 @@ class Operation(Generic[P, R]):
             after: The ids of jobs that must have succeeded first.
             after_batches: The same of closed batches.
             run_on_failure: Run once those have ended, however they did.
-            callback: A URL that is told of the job's end, and the secret that signs the post.
+            callback: A `Webhook` that is told of the job's end, or its URL and secret.
+            sequence: The jobs of a sequence and class run one at a time, in submission order.
+            unique_key: At most one job of this operation and class waits under this key.
+            unique_policy: "keep" the waiting job, which is the default, or "replace" it. With a
+                delay, "replace" debounces.
+            delay_max: How long replacements can postpone the first job; ten delays by default.
+            keep_log: Keep the log of a successful attempt too.
             traceparent: The W3C trace context to hand to the worker.
             content_type: The media type of a payload of bytes.
         """
@@ -206,13 +247,19 @@ class Operation(Generic[P, R]):
             spec["callback"] = encode_callback(callback)
         if traceparent:
             spec["traceparent"] = traceparent
+        if (sequence, unique_key, unique_policy, delay_max) != (None, None, None, None):
+            spec.update(_ordering(sequence, unique_key, unique_policy, delay_max))
+        if keep_log:
+            spec["keepLog"] = True
         if self._defaults:
             spec = _with_defaults(spec, self._defaults)
+            if keep_log is False:
+                spec.pop("keepLog", None)
         try:
             fields = f"{fields},{wire.dumps(spec)[1:-1]}" if spec else fields
         except (TypeError, ValueError) as error:
             raise bad_field("job", f"has an option without a JSON form: {error}") from None
-        return JobSpec(fields, key, self, "traceparent" in spec)
+        return JobSpec(fields, key, self, spec)
 
 
 def _with_defaults(spec: Message, defaults: Message) -> Message:
@@ -230,10 +277,23 @@ def _after(jobs: Sequence[str], batches: Sequence[str], run_on_failure: bool) ->
     return {"jobIds": list(jobs), "batchIds": list(batches), "runOnFailure": run_on_failure}
 
 
-def encode_callback(callback: Sequence[str]) -> Message:
-    if len(callback) != 2:
-        raise bad_field("callback", "is no pair: give (url, secret)")
-    return {"url": callback[0], "secret": callback[1]}
+def _ordering(
+    sequence: str | None, unique_key: str | None, policy: str | None, delay_max: Duration | None
+) -> Message:
+    spec: Message = {}
+    for name, field, value in (
+        ("sequence", "sequence", sequence),
+        ("unique_key", "uniqueKey", unique_key),
+    ):
+        if value is not None:  # an empty one would silently lose the guarantee
+            spec[field] = checked_id(name, value)
+    if policy is not None:
+        if policy not in ("keep", "replace"):
+            raise bad_field("unique_policy", f"is {policy!r}: give 'keep' or 'replace'")
+        spec["uniquePolicy"] = "UNIQUE_POLICY_" + policy.upper()
+    if delay_max is not None:
+        spec["delayMax"] = wire.encode_duration("delay_max", delay_max)
+    return spec
 
 
 def _retry_policy(attempts_max: int | None, backoff: tuple[Duration, Duration] | None) -> Message:
@@ -249,6 +309,41 @@ class Progress:
 
     fraction: float
     text: str
+
+
+@dataclass(frozen=True)
+class AttemptInfo:
+    """One run of a job."""
+
+    number: int
+    worker: str
+    start_time: datetime | None
+    duration: float
+    """In seconds."""
+    outcome: AttemptOutcome
+    error: str
+    log: str
+    """The end of what the handler logged. Only `Job.info(logs=True)` fetches it."""
+    log_bytes: int
+    log_truncated: bool
+    """The handler logged more, and the log lacks the beginning."""
+    log_dropped: bool
+    """The log was not kept, because the tenant was over a limit."""
+
+
+def _decode_attempt(attempt: Message) -> AttemptInfo:
+    return AttemptInfo(
+        number=attempt.get("number", 0),
+        worker=attempt.get("worker", ""),
+        start_time=wire.decode_time(attempt.get("startTime")),
+        duration=float(attempt.get("duration", "0s")[:-1]),
+        outcome=wire.decode_enum("ATTEMPT_OUTCOME_", attempt.get("outcome", "")),
+        error=attempt.get("error", ""),
+        log=attempt.get("log", ""),
+        log_bytes=attempt.get("logBytes", 0),
+        log_truncated=attempt.get("logTruncated", False),
+        log_dropped=attempt.get("logDropped", False),
+    )
 
 
 @dataclass(frozen=True)
@@ -275,6 +370,12 @@ class JobInfo(Generic[R]):
     worker: str
     create_time: datetime | None
     finish_time: datetime | None
+    attempts: Sequence[AttemptInfo] = ()
+    """The first attempt and the latest nine, oldest first. A listing has none."""
+    sequence: str = ""
+    unique_key: str = ""
+    replaced_by_id: str = ""
+    """The job that replaced this one under its unique key."""
 
 
 def decode_job(job: Message, operation: Operation[Any, Any] | None = None) -> JobInfo[Any]:
@@ -301,6 +402,10 @@ def decode_job(job: Message, operation: Operation[Any, Any] | None = None) -> Jo
         worker=job.get("worker", ""),
         create_time=wire.decode_time(job.get("createTime")),
         finish_time=wire.decode_time(job.get("finishTime")),
+        attempts=tuple(map(_decode_attempt, job.get("attempts", ()))),
+        sequence=job.get("sequence", ""),
+        unique_key=job.get("uniqueKey", ""),
+        replaced_by_id=job.get("replacedByJobId", ""),
     )
 
 

@@ -56,7 +56,7 @@ def raised(task: Task[Any], error: BaseException) -> str:
     if task.stopped == "timed_out":
         late = TimeoutError(f"execution time-out of {task.timeout:g}s")
         late.__cause__ = error
-        return _failure(task, str(late), late)
+        return _failure(task, str(late), late, **_timed_out(task))
     if task.stopped:  # the error most likely comes from the stop, so no attempt is spent
         return RELEASE
     frames = [f for f in traceback.extract_tb(error.__traceback__) if f.filename != _RUNNER]
@@ -96,7 +96,20 @@ def _summary(error: BaseException) -> str:
 
 def stuck(task: Task[Any]) -> str:
     text = f"execution time-out of {task.timeout:g}s: the handler did not stop"
-    return _failure(task, text, TimeoutError(text))
+    return _failure(task, text, TimeoutError(text), **_timed_out(task))
+
+
+def _timed_out(task: Task[Any]) -> dict[str, bool]:
+    return {"timedOut": True} if "logBytesMax" in task._lease else {}  # older servers reject it
+
+
+def with_log(task: Task[Any], fields: str) -> str:
+    """Add the log, unless the handler ended as it chose to and nobody asked to keep it."""
+    wanted = task._keep_log or "fairlead.keep-log" in task.labels
+    interrupted = task.stopped and not fields.startswith('"success"')
+    if task._log and (wanted or interrupted or fields.startswith('"failure"')):
+        return f"{fields},{wire.dumps(task._log.fields())[1:-1]}"
+    return fields
 
 
 def with_checkpoint(task: Task[Any], fields: str) -> str:

@@ -20,6 +20,7 @@ from . import _typed as typed
 from . import _wire as wire
 from ._background import settle
 from ._job import Operation
+from ._log import capture_records, capturing
 from ._task import Fatal, Task
 
 log = logging.getLogger("fairlead")
@@ -41,6 +42,7 @@ class Registry:
     routes: dict[str, Route] = field(default_factory=dict)
     middleware: list[Middleware] = field(default_factory=list)
     hooks: list[FailureHook] = field(default_factory=list)
+    capture_logging: bool = True
 
 
 class Runner:
@@ -57,6 +59,9 @@ class Runner:
         self.notifying: set[Future[None]] = set()
         """The failure hooks that run in threads of their own."""
         self._tracing = tracing.installed()
+        self._captures = registry.capture_logging
+        if self._captures:
+            capture_records()
         self._around, self._around_async = list(registry.middleware), list(registry.middleware)
         if blocking := self.routes.keys() - self.asynchronous:
             if any(inspect.isasyncgenfunction(inspect.unwrap(m)) for m in self._around):
@@ -79,6 +84,8 @@ class Runner:
 
     def _run(self, task: Task[Any]) -> str:
         operation, handler = self.routes[task.operation]
+        if self._captures:
+            capturing.set(task._add_record)
         try:
             _read_payload(task, operation)
             if self._around:
@@ -102,6 +109,8 @@ class Runner:
         with self._tracing.processing(task) if self._tracing else _UNTRACED:
             operation, handler = self.routes[task.operation]
             task._coroutine, loop = asyncio.current_task(), asyncio.get_running_loop()
+            if self._captures:
+                capturing.set(task._add_record)
             try:
                 task.check()
                 _read_payload(task, operation)

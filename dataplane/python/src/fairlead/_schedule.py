@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import secrets
+from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import date, datetime, time, timezone
 from typing import Any, Literal, get_args
+from zoneinfo import ZoneInfo
 
 from . import _wire as wire
 from ._channel import Call
@@ -27,43 +29,55 @@ class Schedule:
         *,
         cron: str | None = None,
         every: Duration | None = None,
+        every_days: int | None = None,
+        every_weeks: int | None = None,
+        weekdays: Sequence[str] = (),
+        local_time: str | None = None,
         at: datetime | None = None,
         time_zone: str = "",
         start: datetime | None = None,
-        end: datetime | None = None,
+        end: datetime | date | None = None,
         overlap: Overlap | None = None,
         catch_up: CatchUp | None = None,
         catch_up_window: Duration | None = None,
         spread: Duration | None = None,
     ) -> None:
-        """Describe a schedule. Give one of cron, every and at.
+        """Describe a schedule. Give one of cron, every, every_days, every_weeks and at.
 
         Args:
             job: It cannot have a key, a batch, dependencies or a webhook.
             cron: Five crontab fields, or a shortcut such as "@daily".
             every: A fixed interval in whole seconds.
+            every_days: A number of calendar days, counted from `start` or the schedule's creation.
+            every_weeks: The same in weeks.
+            weekdays: The days of those weeks, such as ["mon", "thu"].
+            local_time: The time of day for every_days and every_weeks, such as "09:00".
             at: The only fire time.
-            time_zone: The IANA name of the zone for cron; UTC by default.
+            time_zone: The IANA name of the zone for cron and local_time; UTC by default.
             start: No fire time is earlier.
-            end: No fire time is later.
+            end: No fire time is later. A date includes that whole day in the time zone.
             overlap: What happens while the previous job is unfinished; "skip" by default.
             catch_up: Which missed fire times get a job after an outage; "one" by default.
             catch_up_window: How late such a job may be; a day by default.
             spread: Lets the server delay jobs by up to this long, to smooth its load.
         """
-        if sum(when is not None for when in (cron, every, at)) != 1:
-            raise bad_field("schedule", "needs exactly one of cron, every and at")
+        if sum(when is not None for when in (cron, every, every_days, every_weeks, at)) != 1:
+            problem = "needs exactly one of cron, every, every_days, every_weeks and at"
+            raise bad_field("schedule", problem)
+        cron = _calendar_interval(every_days, every_weeks, weekdays, local_time) or cron
+        if end is not None and not isinstance(end, datetime):
+            end = _end_of_day(end, time_zone)
         if every is not None:
             cron = "@every " + wire.encode_duration("every", every).replace(".000000", "")
         self.id = id
         self._spec: Message = {"job": to_message(job), "cron": cron or "", "timeZone": time_zone}
-        for name, field, time in (
+        for name, field, moment in (
             ("at", "at", at),
             ("start", "startTime", start),
             ("end", "endTime", end),
         ):
-            if time is not None:
-                self._spec[field] = wire.encode_time(name, time)
+            if moment is not None:
+                self._spec[field] = wire.encode_time(name, moment)
         if overlap is not None:
             self._spec["overlap"] = _choice("overlap", overlap, Overlap)
         if catch_up is not None:
@@ -72,6 +86,31 @@ class Schedule:
             self._spec["catchUpWindow"] = wire.encode_duration("catch_up_window", catch_up_window)
         if spread is not None:
             self._spec["spread"] = wire.encode_duration("spread", spread)
+
+
+def _calendar_interval(
+    days: int | None, weeks: int | None, weekdays: Sequence[str], local_time: str | None
+) -> str | None:
+    if weekdays and weeks is None:
+        raise bad_field("weekdays", "needs every_weeks")
+    if (days is None and weeks is None) != (local_time is None):
+        raise bad_field("local_time", 'goes with every_days or every_weeks, as in "09:00"')
+    if local_time is None:
+        return None
+    names = weekdays if isinstance(weekdays, str) else ",".join(weekdays)
+    interval = f"{days}d" if weeks is None else f"{weeks}w"
+    return f"@every {interval}{names and ' on '}{names} at {local_time}"
+
+
+def _end_of_day(day: date, time_zone: str) -> datetime:
+    if not isinstance(day, date):
+        raise bad_field("end", f"is {day!r:.60}: give a date, or a datetime with a time zone")
+    try:
+        zone = ZoneInfo(time_zone) if time_zone else timezone.utc
+    except (KeyError, ValueError, OSError):
+        remedy = "check the name, install tzdata, or give the end as a datetime"
+        raise bad_field("time_zone", f"is {time_zone!r:.60}, which is unknown: {remedy}") from None
+    return datetime.combine(day, time(23, 59, 59, fold=1), zone)
 
 
 @dataclass(frozen=True)
@@ -90,6 +129,8 @@ class ScheduleInfo:
     missed: int
     rejection: str
     """Why the schedule's job is currently rejected, or empty."""
+    plan: str = ""
+    """The plan that defines the schedule, or empty for the tenant's own."""
 
 
 async def put(call: Call, schedule: Schedule) -> ScheduleInfo:
@@ -143,4 +184,5 @@ def _decode(schedule: Message) -> ScheduleInfo:
         skipped=int(status.get("skipped", 0)),
         missed=int(status.get("missed", 0)),
         rejection=status.get("refusal", ""),
+        plan=schedule.get("plan", ""),
     )

@@ -40,6 +40,8 @@ EXTEND_EVERY_MAX = 3.0
 CHECKPOINT_EVERY = 1.0
 # Keeps a Report below the server's request size limit, even if every byte is escaped.
 CHECKPOINTS_MAX = 32
+# The same for logs, after escaping.
+LOGS_BYTES_MAX = 256 << 10
 # Only a Lease tells a restarted server what a worker offers, so a full worker sends one too.
 ANNOUNCE_EVERY = 10.0
 # A Lease that is open this long waits for jobs, so replacing it is unlikely to lose any.
@@ -143,7 +145,7 @@ class Session:
     def _finished(self, task: Task[Any], fields: str) -> None:
         """Called by handlers' threads. Waking the network thread costs more than a short job."""
         ledger = self._ledger
-        ledger.ended.append((task, fields))
+        ledger.ended.append((task, outcome.with_log(task, fields) if task._log else fields))
         if not self._woken and (not self._lingering or ledger.report_is_full()):
             if ledger.can_report():
                 self.wake()
@@ -329,14 +331,18 @@ class Session:
         held, duration = self._ledger.held, self._settings.lease_duration
         while tasks:
             size = CHECKPOINTS_MAX if any(t._checkpoints for t in tasks) else BATCH_ITEMS_MAX
-            part, tasks, sent = tasks[:size], tasks[size:], monotonic()
-            extensions = [_extension(task) for task in part]
+            extensions, sent = _extensions(tasks[:size]), monotonic()
+            part, tasks = tasks[: len(extensions)], tasks[len(extensions) :]
             body = dumps({"session": self._id, "extensions": extensions})
-            with suppress(FairleadError):  # each lease has time for another try
+            try:
                 answer = await self._post("Report", body, min(TRY_TIMEOUT, duration / 3))
                 self._receive(answer)
                 held.update((task, sent + duration) for task in part if task in held)
                 _answer_checkpoints(part, extensions, answer)
+            except FairleadError:  # each lease has time for another try
+                for task in part:
+                    if task._log:
+                        task._log.resend()
 
     async def _watch_clock(self) -> None:
         while True:
@@ -424,6 +430,18 @@ class Session:
 
 def _ref(task: Task[Any]) -> Message:
     return {"jobId": task.id, "token": task._lease["token"]}
+
+
+def _extensions(tasks: list[Task[Any]]) -> list[Message]:
+    """Return the extensions of the first tasks, as many as have room for their logs."""
+    extensions, size = [], 0
+    for task in tasks:
+        extensions.append(_extension(task))
+        if task._log and (logged := task._log.for_extension()):
+            extensions[-1].update(logged)
+            if (size := size + len(dumps(logged))) > LOGS_BYTES_MAX:
+                break
+    return extensions
 
 
 def _extension(task: Task[Any]) -> Message:

@@ -1,4 +1,8 @@
-"""Shares requests among concurrent submissions: each tenant has one SubmitBatch in flight."""
+"""Shares requests among concurrent submissions: each tenant has one SubmitBatch in flight.
+
+A submission with ordered jobs, such as those of a sequence, joins the queue only when the earlier
+submissions with the same order keys have ended, after all their retries.
+"""
 
 from __future__ import annotations
 
@@ -8,26 +12,35 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
 from time import monotonic
-from typing import Any, Union
+from typing import Any, Optional, Union
 
 from . import _tracing as tracing
 from ._background import settle, spawn
 from ._errors import FairleadError, bad_field, from_rejection, timed_out, with_outcome
-from ._job import JobSpec, checked_job
+from ._job import JobSpec, OrderKey, checked_job
 from ._retry import Budget, backoff, rest, worth_retrying
 from ._transport import Transport, foreign
 from ._wire import BATCH_BYTES_MAX, BATCH_ITEMS_MAX, Message
 
 Result = Union[Message, FairleadError]
+Outgoing = tuple[str, Optional[OrderKey]]
+"""A job's JSON text and order key."""
 
 # No server takes a job whose encoding is larger. Sending it would hold up other tenants' calls.
 JOB_BYTES_MAX = 4 << 20
+EARLIER_JOB_REJECTED = "EARLIER_JOB_REJECTED"
+
+
+def _after_rejection() -> FairleadError:
+    message = "an earlier job of the same sequence or unique key was not accepted: submit it first"
+    return from_rejection({"code": "aborted", "reason": EARLIER_JOB_REJECTED, "message": message})
 
 
 class Submission:
     """Jobs of one caller that fit into one request."""
 
-    def __init__(self, specs: list[JobSpec[Any]], size: int) -> None:
+    def __init__(self, specs: list[JobSpec[Any]], size: int, failed: set[OrderKey]) -> None:
+        """`failed` has the order keys of the call's jobs that were not accepted."""
         prefix, parent = secrets.token_hex(16), tracing.traceparent()
         self.specs, self.size = specs, size
         self.pending = {i: spec._encode(f"{prefix}{i}", parent) for i, spec in enumerate(specs)}
@@ -35,13 +48,42 @@ class Submission:
         self.done: Future[None] = Future()
         self.until = 0.0
         self.failures = 0
-        self.gave_up: FairleadError | None = None  # outlasted the time for retries
+        self.gave_up: FairleadError | None = None  # why the caller sends no further parts
+        self.outlasted: FairleadError | None = None  # an error that outlasted the time for retries
         self._last_error: FairleadError | None = None
         self._unknown: set[int] = set()  # jobs that an earlier try may have created
+        self.order = {i: spec._order for i, spec in enumerate(specs) if spec._order}
+        self._failed = failed
+        self.ended: asyncio.Event | None = None
+        """Set when none of its ordered jobs will be sent again."""
+
+    def outgoing(self) -> list[Outgoing]:
+        return [(text, self.order.get(i)) for i, text in self.pending.items()]
+
+    def begin_turn(self) -> None:
+        """Fail the jobs that would overtake one that failed in an earlier part of the call."""
+        for i, key in self.order.items():
+            if key in self._failed:
+                del self.pending[i]
+                self.results[i] = _after_rejection()
+        if not self.pending:
+            self.end()
+
+    async def wait_for_end(self) -> None:
+        if self.ended:
+            await self.ended.wait()
+
+    def end(self, error: BaseException | None = None) -> None:
+        """Send nothing more. Jobs that are still pending were given up by the caller."""
+        settle(self.done, error)
+        if self.ended:
+            self._failed.update(self.order[i] for i in self.pending if i in self.order)
+            self.ended.set()
 
     def record(self, now: float, results: Iterator[Result]) -> float:
         """Take a result for each pending job. Return the wait asked for those still pending."""
         tried, self.pending, wait = self.pending, {}, 0.0
+        retried: set[OrderKey] = set()
         for i, result in zip(tried, results):
             if not isinstance(result, FairleadError):
                 self.results[i] = result
@@ -49,14 +91,19 @@ class Submission:
             self._last_error = result
             if result.outcome_unknown:
                 self._unknown.add(i)
-            if worth_retrying(result, self.until - now):
+            again = worth_retrying(result, self.until - now)
+            if key := self.order.get(i):
+                # It is sent again or given up together with the earlier job of its key.
+                again = key not in self._failed and (again or key in retried)
+                (retried if again else self._failed).add(key)
+            if again:
                 self.pending[i], wait = tried[i], max(wait, result.retry_after)
                 continue
             self.results[i] = with_outcome(result, unknown=i in self._unknown)
             if result.transient and now >= self.until:
-                self.gave_up = result
+                self.gave_up = self.outlasted = result
         if not self.pending:
-            settle(self.done, None)
+            self.end()
         return wait
 
     def record_all(self, now: float, error: FairleadError) -> None:
@@ -76,15 +123,16 @@ def split(specs: Iterable[JobSpec[Any]]) -> Iterator[Submission]:
         raise TypeError("jobs are asynchronous: collect them first, [job async for job in jobs]")
     part: list[JobSpec[Any]] = []
     size = 0
+    failed: set[OrderKey] = set()
     for spec in specs:
         length = len(checked_job(spec)._fields)
         if len(part) == BATCH_ITEMS_MAX or part and size + length > BATCH_BYTES_MAX:
-            yield Submission(part, size)
+            yield Submission(part, size, failed)
             part, size = [], 0
         part.append(spec)
         size += length
     if part:
-        yield Submission(part, size)
+        yield Submission(part, size, failed)
 
 
 class Submitter:
@@ -93,11 +141,37 @@ class Submitter:
     def __init__(self, transport: Transport, budget: Budget, retry_for: float) -> None:
         self._transport, self._budget, self._retry_for = transport, budget, retry_for
         self._queues: dict[str, deque[Submission]] = {}
+        self._last: dict[tuple[str, OrderKey], Submission] = {}  # the end of each key's line
 
     def add(self, tenant: str, submission: Submission) -> None:
         submission.until = monotonic() + self._retry_for
         self._budget.earn()
-        self._enqueue(tenant, submission)
+        if not submission.order:
+            return self._enqueue(tenant, submission)
+        submission.ended = asyncio.Event()
+        lines = {(tenant, key) for key in submission.order.values()}
+        earlier = {self._last[line] for line in lines if line in self._last}
+        self._last.update(dict.fromkeys(lines, submission))
+        spawn(self._take_turn(tenant, submission, earlier))
+
+    async def _take_turn(
+        self, tenant: str, submission: Submission, earlier: set[Submission]
+    ) -> None:
+        gave_up = None
+        while earlier:
+            await (other := earlier.pop()).wait_for_end()
+            gave_up = gave_up or other.outlasted
+        if gave_up and (now := monotonic()) >= submission.until:
+            # Otherwise each call in the line would wait for the server as long again.
+            submission.record_all(now, with_outcome(gave_up, unknown=False))
+        else:
+            submission.until = monotonic() + self._retry_for
+            submission.begin_turn()
+            self._enqueue(tenant, submission)
+        await submission.wait_for_end()
+        for key in submission.order.values():
+            if self._last.get((tenant, key)) is submission:
+                del self._last[tenant, key]
 
     def _enqueue(self, tenant: str, submission: Submission) -> None:
         if tenant not in self._queues:
@@ -109,7 +183,7 @@ class Submitter:
         queue, failures = self._queues[tenant], 0
         while batch := _take(queue):
             try:
-                jobs = [job for submission in batch for job in submission.pending.values()]
+                jobs = [job for submission in batch for job in submission.outgoing()]
                 results = await self._send(tenant, jobs)
                 self._distribute(tenant, batch, results)
                 if any(submission.pending for submission in batch):
@@ -120,13 +194,13 @@ class Submitter:
                 await asyncio.sleep(self._requeue(queue, batch, failures, error))
             except Exception as error:  # whatever went wrong, no caller may wait for ever
                 for submission in batch:
-                    settle(submission.done, error)
+                    submission.end(error)
         del self._queues[tenant]
 
-    async def _send(self, tenant: str, jobs: list[str]) -> list[Result]:
-        if len(jobs) == 1 and len(jobs[0]) > JOB_BYTES_MAX:
+    async def _send(self, tenant: str, jobs: list[Outgoing]) -> list[Result]:
+        if len(jobs) == 1 and len(jobs[0][0]) > JOB_BYTES_MAX:
             return [bad_field("job", "is above 1 MiB: pass a reference to the data")]
-        body = f'{{"jobs":[{",".join(jobs)}]}}'
+        body = f'{{"jobs":[{",".join([text for text, _ in jobs])}]}}'
         try:
             answer = await self._transport.post("JobService/SubmitBatch", body, tenant)
         except FairleadError as error:
@@ -138,15 +212,18 @@ class Submitter:
             raise foreign(f"{len(results)} results for {len(jobs)} jobs")
         return [from_rejection(r["rejection"]) if "rejection" in r else r for r in results]
 
-    async def _bisect(self, tenant: str, jobs: list[str]) -> list[Result]:
+    async def _bisect(self, tenant: str, jobs: list[Outgoing]) -> list[Result]:
         """A job that the server cannot decode spoils its whole request, until it is sent alone."""
         results: list[Result] = []
         middle = len(jobs) // 2
         for half in (jobs[:middle], jobs[middle:]):
+            failed = {k for (_, k), r in zip(jobs, results) if k and isinstance(r, FairleadError)}
+            sent = [job for job in half if job[1] not in failed]
             try:
-                results += await self._send(tenant, half)
+                answers = iter(await self._send(tenant, sent) if sent else [])
             except FairleadError as error:
-                results += [error] * len(half)
+                answers = iter([error] * len(sent))
+            results += [_after_rejection() if key in failed else next(answers) for _, key in half]
         return results
 
     def _distribute(self, tenant: str, batch: list[Submission], results: list[Result]) -> None:
@@ -181,7 +258,7 @@ def _take(queue: deque[Submission]) -> list[Submission]:
     jobs = size = 0
     while queue:
         if queue[0].done.done():  # failed, or cancelled by its caller
-            queue.popleft()
+            queue.popleft().end()
             continue
         jobs, size = jobs + len(queue[0].pending), size + queue[0].size
         if batch and (jobs > BATCH_ITEMS_MAX or size > BATCH_BYTES_MAX):

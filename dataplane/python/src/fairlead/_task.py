@@ -13,13 +13,15 @@ from typing import Any, Generic, Literal, NamedTuple, TypeVar
 from . import _wire as wire
 from ._checkpoint import Checkpoints
 from ._errors import check_range
-from ._job import JobClass
+from ._job import JobClass, JobSpec, with_fields
+from ._log import Tail, TaskLogger
 from ._wire import Duration, Message
 
 log = logging.getLogger("fairlead")
 
 P = TypeVar("P")
 C = TypeVar("C")
+R = TypeVar("R")
 
 StopReason = Literal["cancelled", "timed_out", "lease_lost", "shutdown"]
 
@@ -95,7 +97,9 @@ class Task(Generic[P]):
     _started: float | None = None
     _coroutine: asyncio.Task[None] | None = None
     _thread = 0
-    _draining = _notified = _warned_of_usage = False
+    _draining = _notified = _warned_of_usage = _keep_log = False
+    _log: Tail | None = None
+    _logger: TaskLogger | None = None
     _failure: Failure | None = None
     _checkpoints: Checkpoints | None = None
     _progress: Message | None = None
@@ -140,6 +144,51 @@ class Task(Generic[P]):
     def timeout(self) -> float:
         """How many seconds this attempt may run."""
         return float(self._lease.get("executionTimeout", "inf").removesuffix("s"))
+
+    @property
+    def sequence(self) -> str:
+        """The job's sequence, or empty."""
+        return str(self._lease.get("sequence", ""))
+
+    @property
+    def fire_time(self) -> datetime | None:
+        """The time for which a schedule submitted the job. Retries and delays do not change it."""
+        try:
+            return wire.decode_time(self.labels.get("fairlead.fire-time"))
+        except ValueError:  # any submitter can set the label
+            return None
+
+    @property
+    def batch_id(self) -> str:
+        """The job's batch, or empty."""
+        return self.labels.get("fairlead.batch", "")
+
+    def child(self, job: JobSpec[R]) -> JobSpec[R]:
+        """Return the job as a member of this task's batch, which accepts it even if it is closed.
+
+        Submit it before the handler returns. Give it a key that does not depend on the attempt, so
+        that a retry does not add it again. If this task is in no batch, the job is unchanged.
+        """
+        if not self.batch_id:
+            return job
+        parent = f"{self.id}:{self._lease['token']}"
+        job_class = wire.encode_class("job_class", self.job_class)
+        return with_fields(
+            job, {"batchId": self.batch_id, "batchParent": parent, "class": job_class}
+        )
+
+    @property
+    def logger(self) -> logging.Logger:
+        """Writes INFO and above to the attempt's log, whose end the server keeps after a failure.
+
+        It works in any thread, and passes its records on to the logger "fairlead.task".
+        """
+        self._logger = self._logger or TaskLogger(self._add_record)
+        return self._logger
+
+    def keep_log(self) -> None:
+        """Keep this attempt's log even if the attempt succeeds."""
+        self._keep_log = True
 
     def check(self) -> None:
         """Raise Stopped if the attempt must stop. Call it between the steps of long work."""
@@ -242,6 +291,11 @@ class Task(Generic[P]):
         """Most jobs have none, so they are made on demand."""
         self._checkpoints = self._checkpoints or Checkpoints(self._lease)
         return self._checkpoints
+
+    def _add_record(self, record: logging.LogRecord) -> None:
+        if bytes_max := self._lease.get("logBytesMax"):
+            # Most jobs log nothing, so the log is made on demand. setdefault is atomic.
+            (self._log or vars(self).setdefault("_log", Tail(bytes_max))).add(record)
 
     def _stop(self, reason: StopReason) -> None:
         with _stopping:

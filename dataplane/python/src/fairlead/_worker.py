@@ -80,6 +80,7 @@ class Worker:
         timeout_grace: Duration = 10,
         stop_at_lease_end: bool | None = None,
         health_listen: str | None = None,
+        capture_logging: bool = True,
         ca_file: str | os.PathLike[str] | None = None,
         ssl_context: ssl.SSLContext | None = None,
         allow_plain: bool | None = None,
@@ -114,6 +115,8 @@ class Worker:
                 not overlap. By default they go on while the server is out of reach.
             health_listen: An address such as ":8081" for the probes /-/health and /-/ready;
                 FAIRLEAD_WORKER_HEALTH_LISTEN by default.
+            capture_logging: Copy the `logging` records of a handler to its attempt's log, which the
+                job's tenant can read. Without it, only `task.logger` writes there.
         """
         if slots is None:
             slots = setting(None, "WORKER_SLOTS", number, 0) or max(
@@ -154,7 +157,7 @@ class Worker:
             resolve("worker", addr, token, ca_file, ssl_context, allow_plain),
             cell or os.getenv("FAIRLEAD_WORKER_CELL"),
         )
-        self._registry = Registry()
+        self._registry = Registry(capture_logging=capture_logging)
         self._member: Member | None = None
         self._session: Session | None = None
         self._stops = 0

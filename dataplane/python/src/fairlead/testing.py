@@ -42,7 +42,7 @@ R = TypeVar("R")
 
 _START_TIMEOUT = 60
 # The server's defaults.
-_ATTEMPTS_MAX, _TIMEOUT = 25, "3600s"
+_ATTEMPTS_MAX, _TIMEOUT, _LOG_BYTES_MAX = 25, "3600s", 8 << 10
 
 
 @dataclass(frozen=True)
@@ -57,6 +57,8 @@ class Outcome(Generic[R]):
     """The seconds that RetryAfter or Snooze asked for."""
     checkpoint: Any
     progress: Progress | None
+    log: str = ""
+    """The end of what the handler logged, whatever the outcome."""
 
 
 def run(
@@ -108,6 +110,9 @@ def _task(
     attempts_max = lease.get("retry", {}).get("attemptsMax", _ATTEMPTS_MAX)
     check_range("attempt", attempt, 1, attempts_max)
     lease.update(jobId="job_test", token="test", checkpointBytesMax=BYTES_MAX)
+    lease["logBytesMax"] = _LOG_BYTES_MAX
+    if "batchId" in lease:
+        lease["labels"] = {**lease.get("labels", {}), "fairlead.batch": lease["batchId"]}
     lease.update(attempt=attempt, attemptsFailed=attempt - 1, attemptsMax=attempts_max)
     if checkpoint is not None:
         lease["checkpoint"] = json.loads(wire.encode_payload("checkpoint", checkpoint))
@@ -136,7 +141,8 @@ def _outcome(job: JobSpec[R], task: Task[Any], fields: str) -> Outcome[R]:
     delay = report.get("delay") or report.get("retryAfter")
     checkpoint = wire.decode_payload(task._own_checkpoints()._latest)
     progress = Progress(**task._progress) if task._progress else None
-    return Outcome(state, result, error, delay and float(delay[:-1]), checkpoint, progress)
+    log = task._log.fields()["log"] if task._log else ""
+    return Outcome(state, result, error, delay and float(delay[:-1]), checkpoint, progress, log)
 
 
 @dataclass(frozen=True)

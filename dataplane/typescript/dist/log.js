@@ -1,0 +1,59 @@
+"use strict";
+// An attempt's log. The handler's thread formats each line and sends it at once, so that the
+// session has it even if the handler then blocks the event loop.
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.Tail = exports.createLogger = void 0;
+const node_util_1 = require("node:util");
+/** An unchanged log is sent with every tenth extension, because a new leader does not know it. */
+const RESEND_EVERY = 10;
+function createLogger(write) {
+    const at = (level) => (...values) => write(`${new Date().toISOString()} ${level} ${(0, node_util_1.format)(...values)}\n`);
+    return { info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
+}
+exports.createLogger = createLogger;
+/** The last bytes of a log. */
+class Tail {
+    bytesMax;
+    #text = "";
+    #truncated = false;
+    #extensionsToSkip = 0;
+    constructor(bytesMax) {
+        this.bytesMax = bytesMax;
+    }
+    add(line) {
+        this.#text += line;
+        this.#extensionsToSkip = 0;
+        if (this.#text.length > 2 * this.bytesMax)
+            this.#trim();
+    }
+    /** The log as an Outcome or an Extension carries it. */
+    get fields() {
+        this.#trim();
+        return { log: this.#text, logTruncated: this.#truncated };
+    }
+    /** The most bytes of log that the next extension carries. */
+    get bytesDue() {
+        return this.#extensionsToSkip > 0 ? 0 : Math.min(3 * this.#text.length, this.bytesMax);
+    }
+    /** Like `fields`, but undefined if a recent extension had the same log. */
+    forExtension() {
+        if (--this.#extensionsToSkip >= 0)
+            return undefined;
+        this.#extensionsToSkip = RESEND_EVERY - 1;
+        return this.fields;
+    }
+    /** Notes that an extension did not arrive. */
+    resend() {
+        this.#extensionsToSkip = 0;
+    }
+    /** Also makes the text valid Unicode, which the server insists on. */
+    #trim() {
+        const bytes = Buffer.from(this.#text);
+        let start = Math.max(0, bytes.length - this.bytesMax);
+        while ((bytes[start] & 0xc0) === 0x80)
+            start++; // the rest of a character that was cut
+        this.#truncated ||= start > 0;
+        this.#text = bytes.toString("utf8", start);
+    }
+}
+exports.Tail = Tail;

@@ -320,7 +320,8 @@ func (s *State) CheckAfter(l *Lane, k *Links) error {
 		}
 		if k.Parent != nil && (d.Batch != "" || !j.InBatch(k.Batch)) {
 			return &cell.FieldError{
-				Field: "after", Problem: fmt.Sprintf("names %v, which is not in the batch %q", d, k.Batch),
+				Field:   "job.after",
+				Problem: fmt.Sprintf("names %v, which is not in the batch %q", d, k.Batch),
 				Remedy: "with batch_parent, name only jobs of the same batch, because any other " +
 					"could be waiting for that batch",
 			}

@@ -347,6 +347,10 @@ func (r *linkRun) act() {
 	switch n := r.random.IntN(10); {
 	case n < 1:
 		r.changeBatch()
+	case n < 2 && r.random.IntN(3) == 0: // more waiters than one entry notifies
+		for j, left := r.known(), 4; j != nil && left > 0 && r.s.Job(j.id) != nil; left-- {
+			r.submitLinked(engine.Links{After: []engine.Dependency{{Job: j.id}}}, true)
+		}
 	case n < 5:
 		r.submitLinked(r.links())
 	default:
@@ -419,7 +423,6 @@ func TestLinksAgainstModel(t *testing.T) {
 			r.compare()
 		}
 	}
-	t.Log(seen)
 	for _, want := range []string{
 		"retry", "moved while telling", "follower 0", "follower 1", "follower 2", "cancel",
 		"child true of closed true", "child false of closed true",

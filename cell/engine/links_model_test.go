@@ -414,7 +414,13 @@ func (r *linkRun) compare() {
 func TestLinksAgainstModel(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
-	for seed := range linkSeeds() {
+	wanted := []string{
+		"retry", "moved while telling", "follower 0", "follower 1", "follower 2", "cancel",
+		"child true of closed true", "child false of closed true",
+	}
+	unseen := func(what string) bool { return seen[what] == 0 }
+	const seedsMax = 64 // further seeds run only until each rare case has occurred
+	for seed := uint64(0); seed < linkSeeds() || seed < seedsMax && slices.ContainsFunc(wanted, unseen); seed++ {
 		r := newLinkRun(t, seed, seen)
 		for range 150 {
 			r.act()
@@ -423,10 +429,7 @@ func TestLinksAgainstModel(t *testing.T) {
 			r.compare()
 		}
 	}
-	for _, want := range []string{
-		"retry", "moved while telling", "follower 0", "follower 1", "follower 2", "cancel",
-		"child true of closed true", "child false of closed true",
-	} {
+	for _, want := range wanted {
 		if seen[want] == 0 {
 			t.Errorf("no run had: %s", want)
 		}

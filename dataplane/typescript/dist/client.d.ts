@@ -67,7 +67,7 @@ export declare class Client {
 export declare class Job<R = unknown> {
     #private;
     readonly id: string;
-    /** The server already had this job, under its key or as the one waiting for its unique key. */
+    /** The server already had this job, under its idempotency key or its unique key. */
     readonly duplicate: boolean;
     /** The waiting job that this one replaced under its unique key, or empty. */
     readonly replacedId: string;

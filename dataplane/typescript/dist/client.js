@@ -148,7 +148,7 @@ exports.Client = Client;
 /** The handle of an accepted job. */
 class Job {
     id;
-    /** The server already had this job, under its key or as the one waiting for its unique key. */
+    /** The server already had this job, under its idempotency key or its unique key. */
     duplicate;
     /** The waiting job that this one replaced under its unique key, or empty. */
     replacedId;

@@ -1,5 +1,5 @@
 /** Takes the same arguments as `console`. */
-export declare type Logger = Record<"info" | "warn" | "error", (...values: unknown[]) => void>;
+export declare type Logger = Record<"debug" | "info" | "warn" | "error", (...values: unknown[]) => void>;
 export declare function createLogger(write: (line: string) => void): Logger;
 /** The last bytes of a log. */
 export declare class Tail {

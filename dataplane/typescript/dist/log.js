@@ -8,7 +8,7 @@ const node_util_1 = require("node:util");
 const RESEND_EVERY = 10;
 function createLogger(write) {
     const at = (level) => (...values) => write(`${new Date().toISOString()} ${level} ${(0, node_util_1.format)(...values)}\n`);
-    return { info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
+    return { debug: at("DEBUG"), info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
 }
 exports.createLogger = createLogger;
 /** The last bytes of a log. */

@@ -191,7 +191,7 @@ export class Client {
 /** The handle of an accepted job. */
 export class Job<R = unknown> {
   readonly id: string;
-  /** The server already had this job, under its key or as the one waiting for its unique key. */
+  /** The server already had this job, under its idempotency key or its unique key. */
   readonly duplicate: boolean;
   /** The waiting job that this one replaced under its unique key, or empty. */
   readonly replacedId: string;

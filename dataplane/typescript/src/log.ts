@@ -4,7 +4,7 @@
 import { format } from "node:util";
 
 /** Takes the same arguments as `console`. */
-export type Logger = Record<"info" | "warn" | "error", (...values: unknown[]) => void>;
+export type Logger = Record<"debug" | "info" | "warn" | "error", (...values: unknown[]) => void>;
 
 /** An unchanged log is sent with every tenth extension, because a new leader does not know it. */
 const RESEND_EVERY = 10;
@@ -14,7 +14,7 @@ export function createLogger(write: (line: string) => void): Logger {
     (level: string) =>
     (...values: unknown[]) =>
       write(`${new Date().toISOString()} ${level} ${format(...values)}\n`);
-  return { info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
+  return { debug: at("DEBUG"), info: at("INFO"), warn: at("WARN"), error: at("ERROR") };
 }
 
 /** The last bytes of a log. */

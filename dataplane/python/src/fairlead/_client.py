@@ -136,7 +136,7 @@ class _BaseJob:
 
     @property
     def duplicate(self) -> bool:
-        """The server already had this job, under its key or as the one waiting for its unique key."""
+        """The server already had this job, under its idempotency key or its unique key."""
         return bool(self._accepted.get("duplicate"))
 
     @property

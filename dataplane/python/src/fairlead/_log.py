@@ -69,7 +69,7 @@ class TaskLogger(logging.Logger):
     """Writes to one attempt's log from any thread, however the application has set up logging."""
 
     def __init__(self, add: Callable[[logging.LogRecord], None]) -> None:
-        super().__init__(_forwarded.name, logging.INFO)
+        super().__init__(_forwarded.name, logging.DEBUG)
         self._add = add
 
     def isEnabledFor(self, level: int) -> bool:

@@ -179,7 +179,7 @@ class Task(Generic[P]):
 
     @property
     def logger(self) -> logging.Logger:
-        """Writes INFO and above to the attempt's log, whose end the server keeps after a failure.
+        """Writes every level to the attempt's log, whose end the server keeps after a failure.
 
         It works in any thread, and passes its records on to the logger "fairlead.task".
         """

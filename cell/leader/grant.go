@@ -190,10 +190,14 @@ func (l *Leader) pick(s *session, beyond bool) (sched.Grant, bool) {
 	if d.open>>s.offer&1 == 0 || d.dry[s.offer]>>classes&1 == 1 {
 		return sched.Grant{}, false
 	}
-	g, ok := l.sched.Next(sched.Ask{
+	ask := sched.Ask{
 		Now: at, Offer: s.offer, Classes: s.classes, Beyond: beyond,
 		Worker: sched.Worker{Name: s.id.Name, Slots: s.slots},
-	})
+	}
+	if beyond && l.sched.FullOfLongJobs(ask) {
+		return sched.Grant{}, false // other workers may still prefetch
+	}
+	g, ok := l.sched.Next(ask)
 	if !ok {
 		d.dry[s.offer] |= 1 << classes
 		d.open &= l.sched.Takeable()

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -28,5 +29,45 @@ func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 	if w.runFor(5 * time.Second); p.started == 0 || flood[3].started != p.started {
 		t.Errorf("the reserved job starts at %v, and the held job at %v",
 			w.since(p.started), w.since(flood[3].started))
+	}
+}
+
+// Beside long jobs, short ones share the few slots that are held for them. Without prefetch such a
+// slot runs one job per commit, so a slower disk makes their queue grow without limit.
+func TestInstantJobsKeepUpBesideLongOnes(t *testing.T) {
+	for _, workers := range []int{1, 3} {
+		w := handlersWorld(t, 1, "flood", "quiet", "newcomer")
+		w.unchecked = true
+		w.commit = func() time.Duration { return 5 * time.Millisecond }
+		for i := range workers {
+			w.worker(fmt.Sprint("w", i), 4, 2).start()
+		}
+		instant := func() *plan {
+			return w.submitMany(1, plan{tenant: "quiet", run: 100 * time.Microsecond}, engine.Spec{})[0]
+		}
+		for range 20 {
+			instant()
+			w.runFor(50 * time.Millisecond)
+		}
+		w.submitMany(100, plan{tenant: "flood", run: time.Hour}, engine.Spec{Operation: "op"})
+		w.runFor(5 * time.Second)
+		var jobs []*plan
+		var newcomer *plan
+		for i := range 1000 {
+			jobs = append(jobs, instant())
+			if w.runFor(4 * time.Millisecond); i == 500 {
+				newcomer = w.submitMany(1, plan{tenant: "newcomer", run: time.Millisecond}, engine.Spec{})[0]
+			}
+		}
+		w.runFor(time.Minute)
+		longest := time.Duration(0)
+		for _, p := range append(jobs, newcomer) {
+			if longest = max(longest, p.started.Sub(p.at)); p.started == 0 {
+				t.Fatalf("%d workers: %s never started", workers, p.name)
+			}
+		}
+		if longest > 50*time.Millisecond {
+			t.Errorf("%d workers: a job waited %v", workers, longest)
+		}
 	}
 }

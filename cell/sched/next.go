@@ -76,20 +76,17 @@ func (s *Scheduler) Next(ask Ask) (Grant, bool) {
 }
 
 // admitsTo returns the longest job length that the worker currently receives, or false if it
-// receives none. No job is prefetched behind a long job, where it would wait long. No long job is
-// prefetched either, because it would delay short ones.
+// receives none. No long job is prefetched, because it would delay short ones.
 func (s *Scheduler) admitsTo(ask Ask) (length, bool) {
 	c := s.workerPoolOf(ask.Offer, ask.Classes)
-	if c == nil {
+	switch {
+	case c == nil:
 		return long, true
-	}
-	if !ask.Beyond || !s.headroomEnabled() {
+	case !ask.Beyond || !s.headroomEnabled():
 		return c.admits(), true
+	default:
+		return quick, s.longsOf(ask.Offer)[quick] == 0 || s.prefetchesBesideLong(ask, c)
 	}
-	if s.longsOf(ask.Offer)[quick] == 0 {
-		return quick, true
-	}
-	return long, false
 }
 
 // turn picks the next lane among jobs of length up to admits. It returns the pick, its rotation and
@@ -109,9 +106,9 @@ func (s *Scheduler) turn(
 			return pick, set, pick.Lane.Value.lanes[c.Index()].best(set, operations, long)
 		}
 	}
-	turns := set
-	if !ask.Beyond {
-		turns = rotation(set, admits)
+	turns := rotation(set, admits)
+	if ask.Beyond {
+		turns = s.prefetchRotation(ask)
 	}
 	pick, ok := s.turns.Next(s.now, c, turns)
 	if !ok {
@@ -157,6 +154,9 @@ func (s *Scheduler) nextOf(c cell.Class, ask Ask, admits length) (Grant, bool) {
 		if q.length != was && (turns != set || ask.Beyond) {
 			continue
 		}
+		if ask.Beyond && turns != set && !s.instant(j) {
+			return Grant{}, false
+		}
 		s.lending.tiers[c.Index()][set] = pick.Tier
 		g := s.grant(j, ask, pick, turns)
 		g.Reclaim = s.reclaimed(c)
@@ -190,6 +190,7 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	s.assignLease(le, pool)
 	if pool != nil {
 		pool.latest = le.class()
+		s.noteHeldSlotUse(pool, le)
 	}
 	s.countLease(le)
 	s.blockFullKeys(&le.keys)

@@ -43,6 +43,8 @@ type workerPool struct {
 	// vacatedAt.
 	vacated   int64
 	vacatedAt cell.Instant
+	// slowUntil is when the short jobs in held slots that are not instant should have finished.
+	slowUntil cell.Instant
 	starved   cell.Instant // since when a quiet job waits while backlogs hold the headroom, or 0
 }
 

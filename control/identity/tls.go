@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 )
 
 // errNoCertificate fails the handshake if a peer omits a required certificate. In TLS 1.3 only a
@@ -77,6 +78,33 @@ func (s *Store) client(expect Expect, protocols []string) *tls.Config {
 		},
 	}
 }
+
+// Recheck returns a check for a long-lived connection to another agent, whose handshake verified
+// the certificates only once. The check fails if the peer's certificate has expired or its
+// authority is no longer trusted. It returns renew if this agent's own credentials have been
+// replaced or have expired. It is cheap while nothing changes, and is not safe for concurrent use.
+func (s *Store) Recheck(cs tls.ConnectionState) func() (renew bool, err error) {
+	opened := s.current.Load()
+	var verified *credentials
+	var until time.Time
+	return func() (bool, error) {
+		m, now := s.current.Load(), s.now()
+		if m != verified || now.After(until) {
+			// An agent's certificate is valid for both ends of a connection.
+			if err := verifyChain(cs, x509.VerifyOptions{Roots: m.roots, CurrentTime: now}); err != nil {
+				return false, err
+			}
+			verified, until = m, now.Add(recheckInterval)
+			if expires := cs.PeerCertificates[0].NotAfter; expires.Before(until) {
+				until = expires
+			}
+		}
+		return m != opened || now.After(m.leaf.NotAfter), nil
+	}
+}
+
+// recheckInterval is how late [Store.Recheck] may notice that an authority's certificate expired.
+const recheckInterval = time.Minute
 
 // verifyChain verifies a server's certificate as crypto/tls does, except for the host name.
 func verifyChain(cs tls.ConnectionState, options x509.VerifyOptions) error {

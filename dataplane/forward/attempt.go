@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -53,7 +52,9 @@ func (u *upstream) forward(ctx context.Context, c *call, w http.ResponseWriter) 
 		case outcomeNotLeader:
 			u.markNotLeader(r, hint)
 		case outcomeNotSent:
-			u.markUnreachable(r)
+			if ctx.Err() == nil { // a caller that gives up says nothing about the agent
+				u.markUnreachable(r)
+			}
 		case outcomeLost:
 			if !c.safe || c.clientStream {
 				return u.lost(ctx, r, err)
@@ -116,9 +117,20 @@ func (u *upstream) attempt(
 ) (out outcome, hint string, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	tracked := u.track(r, cancel)
+	tracked, stream := u.track(r, cancel)
 	defer u.untrack(r, tracked)
+	if stream != nil && c.cellStreamed && c.verb == http.MethodPost {
+		if out, hint, err = c.sendOn(ctx, stream, w); out != outcomeNotSent || ctx.Err() != nil {
+			return out, hint, err
+		}
+	}
+	return c.sendPlain(ctx, r, w)
+}
 
+// sendPlain is an attempt with an HTTP request of its own.
+func (c *call) sendPlain(
+	ctx context.Context, r *replica, w http.ResponseWriter,
+) (out outcome, hint string, err error) {
 	sent := &sendTracker{}
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { sent.connected.Store(true) },
@@ -136,7 +148,7 @@ func (u *upstream) attempt(
 	if resp.Header.Get(wire.HeaderNotLeader) == "1" {
 		return outcomeNotLeader, resp.Header.Get(wire.HeaderLeader), nil
 	}
-	if c.buffersAll || c.follows && resp.Header.Get(wire.HeaderLane) != "" {
+	if c.holds(resp.Header) {
 		if c.response, err = bufferResponse(resp); err != nil {
 			return outcomeLost, "", causeOf(ctx, err)
 		}
@@ -154,6 +166,11 @@ func (u *upstream) attempt(
 	return outcomeAnswered, "", nil
 }
 
+// holds reports whether a response with these headers is buffered instead of passed on.
+func (c *call) holds(h http.Header) bool {
+	return c.buffersAll || c.follows && h[wire.HeaderLane] != nil
+}
+
 // causeOf returns the reason why the forwarder canceled the attempt, or else err.
 func causeOf(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
@@ -164,17 +181,19 @@ func causeOf(ctx context.Context, err error) error {
 
 // requestTo builds the outgoing request for replica r.
 func (c *call) requestTo(ctx context.Context, r *replica, sent *sendTracker) *http.Request {
-	in := c.request
 	out := &http.Request{
-		Method: in.Method, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: c.header.Clone(),
+		Method: c.verb, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: c.header.Clone(),
 		Host: r.Address,
-		URL:  &url.URL{Scheme: "https", Host: r.Address, Path: in.URL.Path, RawQuery: in.URL.RawQuery},
+		URL:  &url.URL{Scheme: "https", Host: r.Address, Path: c.procedure, RawQuery: c.query},
+	}
+	if c.streamed != nil {
+		gateway.SetTimeout(out.Header, c.streamed.Timeout)
 	}
 	switch {
 	case c.clientStream:
 		// A follower then redirects before the stream is read, so the leader can still get it.
 		out.Header.Set("Expect", "100-continue")
-		out.Body, out.ContentLength = sent.body(in.Body), -1
+		out.Body, out.ContentLength = sent.body(c.plain.Body), -1
 	case len(c.body) > 0:
 		out.ContentLength = int64(len(c.body))
 		out.GetBody = func() (io.ReadCloser, error) { return sent.body(io.NopCloser(bytes.NewReader(c.body))), nil }
@@ -233,12 +252,7 @@ func (b *sentBody) Read(p []byte) (int, error) {
 // copyResponse writes resp, of which held has been read already, and flushes as data arrives. If
 // the rest breaks off, it aborts the caller's connection, because the status has been sent.
 func copyResponse(w http.ResponseWriter, resp *http.Response, held []byte) {
-	h := w.Header()
-	if refusal, ok := resp.Header[wire.HeaderRefusal]; ok {
-		h[wire.HeaderRefusal] = refusal // the gateway reads and removes it
-	}
-	gateway.StripHeaders(resp.Header)
-	maps.Copy(h, resp.Header)
+	copyHeaders(w, resp.Header)
 	w.WriteHeader(resp.StatusCode)
 	out := http.NewResponseController(w)
 	if _, err := w.Write(held); err != nil {
@@ -267,8 +281,24 @@ func copyResponse(w http.ResponseWriter, resp *http.Response, held []byte) {
 			panic(http.ErrAbortHandler)
 		}
 	}
-	gateway.StripHeaders(resp.Trailer)
-	for name, values := range resp.Trailer {
-		h[http.TrailerPrefix+name] = values
+	copyTrailers(w, resp.Trailer)
+}
+
+// copyHeaders passes on a response's headers, apart from those of agents.
+func copyHeaders(w http.ResponseWriter, h http.Header) {
+	if refusal, ok := h[wire.HeaderRefusal]; ok {
+		w.Header()[wire.HeaderRefusal] = refusal // the gateway reads and removes it
+	}
+	gateway.CopyHeaders(w.Header(), h)
+}
+
+func copyTrailers(w http.ResponseWriter, trailer http.Header) {
+	if len(trailer) == 0 {
+		return
+	}
+	public := http.Header{}
+	gateway.CopyHeaders(public, trailer)
+	for name, values := range public {
+		w.Header()[http.TrailerPrefix+name] = values
 	}
 }

@@ -1,12 +1,15 @@
 package forward
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
 
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
 )
@@ -39,6 +42,14 @@ type Config struct {
 	// certificates and must not share connections with other transports. It is called twice per
 	// agent, because probes must not queue behind calls. Required.
 	Transport func(to gateway.Peer) http.RoundTripper
+	// Dial opens a connection to an agent for a cell stream, and must reject other agents'
+	// certificates. If it is nil, every call is a plain request.
+	Dial func(ctx context.Context, to gateway.Peer, address string) (net.Conn, error)
+	// Recheck checks the certificates of open streams. Optional.
+	Recheck cellstream.Recheck
+	// Stream is the flow control of each stream. A call that does not fit is a plain request, and a
+	// BytesMax of 0 disables streams. Default [cellstream.DefaultLimits].
+	Stream cellstream.Limits
 	// InFlightPerCellMax limits the requests in flight to one cell or to the control plane,
 	// including long polls. Excess requests get unavailable, CELL_OVERLOADED. Default 8,192; a hung
 	// request takes about 20 KiB.
@@ -87,6 +98,8 @@ type Config struct {
 // DefaultConfig returns the defaults that are documented on [Config].
 func DefaultConfig() Config {
 	return Config{
+		Stream: cellstream.DefaultLimits(),
+
 		InFlightPerCellMax:   8192,
 		InFlightPerTenantMax: 2048,
 		ParkedPerCellMax:     1024,
@@ -129,6 +142,10 @@ func (c Config) Validate() error {
 		errs = append(errs,
 			fmt.Errorf("gateway: BytesPerCellMax is %d: give at least the %d that one request may have",
 				c.BytesPerCellMax, gateway.RequestBytesMax))
+	}
+	if c.Stream.BytesMax > cellstream.BytesMost {
+		errs = append(errs, fmt.Errorf("gateway: Stream.BytesMax is %d: give at most %d",
+			c.Stream.BytesMax, cellstream.BytesMost))
 	}
 	errs = append(errs, c.validateWaiting()...)
 	if c.ProbeSilence < c.ProbeEvery {

@@ -2,9 +2,9 @@
 // or of the control plane, in whatever protocol they arrived.
 //
 // Start with [Forwarder] in forward.go. The files upstream.go, attempt.go and probe.go find the
-// leader and retry. The files follow.go and redirect.go follow a migration, and merge*.go combine
-// the responses of two cells. A [Watcher] keeps the routes and API keys current, and stores them on
-// disk for control plane outages.
+// leader and retry, and stream.go keeps a stream to it for the frequent calls. The files follow.go
+// and redirect.go follow a migration, and merge*.go combine the responses of two cells. A [Watcher]
+// keeps the routes and API keys current, and stores them on disk for control plane outages.
 //
 // A lane's home is the cell that serves it. A tenant's two lanes are apart while they have
 // different homes.

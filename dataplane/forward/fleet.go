@@ -43,7 +43,7 @@ func assignWorker(ctx context.Context, req *pb.AssignRequest) (*pb.AssignRespons
 	ctx, cancel := context.WithTimeout(ctx, assignTimeout)
 	defer cancel()
 	resp, err := callUnary[pb.AssignRequest, pb.AssignResponse](
-		ctx, controlTransport{e}, e.c.request.URL.Path, req)
+		ctx, controlTransport{e}, e.c.procedure, req)
 	if err == nil || connect.CodeOf(err) == connect.CodeInvalidArgument && rejection.From(err) != nil {
 		return resp, gateway.RelayError(err)
 	}

@@ -29,7 +29,7 @@ func follows(c *call) bool {
 // follow sends c to u, and then follows redirects until a cell accepts it. Most responses have no
 // redirect and pass through unchanged. It returns a rejection if no cell accepts the request.
 func (f *Forwarder) follow(ctx context.Context, c *call, u *upstream, w http.ResponseWriter) error {
-	merge := f.merge[c.request.URL.Path]
+	merge := f.merge[c.procedure]
 	lane, _ := f.cfg.Routes().Lane(c.caller.Tenant)
 	if merge != nil && needsBoth(c, lane) {
 		return c.serveMerged(ctx, merge, &mergeRequest{redirectState: f.newRedirectState(c)}, w)
@@ -88,7 +88,7 @@ func (f *Forwarder) newRedirectState(c *call) redirectState {
 // setEpochs adds the known epochs of the caller's lanes to the request.
 func (c *call) setEpochs(lane route.Lane) {
 	if lane.Tenant != "" {
-		c.header.Set(wire.HeaderEpochs, epochsOf(lane))
+		c.header[wire.HeaderEpochs] = []string{epochsOf(lane)}
 	}
 }
 
@@ -98,10 +98,10 @@ func (c *call) setEpochs(lane route.Lane) {
 func needsBoth(c *call, lane route.Lane) bool {
 	switch {
 	case c.service == fairleadv1connect.WorkerServiceName,
-		c.request.URL.Path == fairleadv1connect.ScheduleServiceCreateScheduleProcedure,
-		c.request.URL.Path == fairleadv1connect.JobServiceWaitJobsProcedure:
+		c.procedure == fairleadv1connect.ScheduleServiceCreateScheduleProcedure,
+		c.procedure == fairleadv1connect.JobServiceWaitJobsProcedure:
 		return lane.Apart()
-	case c.request.URL.Path == fairleadv1connect.JobServiceListJobsProcedure:
+	case c.procedure == fairleadv1connect.JobServiceListJobsProcedure:
 		return lane.Apart() || mayContinue(c)
 	default:
 		return false
@@ -125,7 +125,7 @@ var errLaneMoved = errors.New("gateway: the lane is in another cell")
 func (f *Forwarder) send(
 	ctx context.Context, c *call, u *upstream, lane route.Lane, w http.ResponseWriter,
 ) (left bool, err error) {
-	if c.request.URL.Path != fairleadv1connect.WorkerServiceLeaseProcedure || f.cfg.Changed == nil {
+	if c.procedure != fairleadv1connect.WorkerServiceLeaseProcedure || f.cfg.Changed == nil {
 		return false, u.once(ctx, c, w)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -205,7 +205,8 @@ func (a *bufferedResponse) response(req *http.Request) *http.Response {
 
 // writeTo sends the response to the caller, without the agents' headers.
 func (a *bufferedResponse) writeTo(w http.ResponseWriter) {
-	resp := a.response(nil)
-	defer func() { _ = resp.Body.Close() }() // it is in memory
-	copyResponse(w, resp, []byte{})
+	copyHeaders(w, a.header)
+	copyTrailers(w, a.trailer) // first, because HTTP/1.1 must know that there are any
+	w.WriteHeader(a.status)
+	_, _ = w.Write(a.body) // the caller may have disconnected
 }

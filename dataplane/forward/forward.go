@@ -41,7 +41,9 @@ type Forwarder struct {
 	merge   map[string]http.Handler // by procedure; see mergers
 	done    chan struct{}           // closed by Close
 	probes  sync.WaitGroup          // added to only with spawning held
+	streams sync.WaitGroup          // added to only by probes
 
+	callers   gateway.CallerCache
 	waiting   waiting       // requests that wait for a migration
 	alternate atomic.Uint64 // alternates which of a tenant's two homes is asked first
 	fallback  fallback
@@ -57,10 +59,12 @@ type Forwarder struct {
 // method describes how a procedure is forwarded.
 type method struct {
 	wire.Procedure
+	procedure    string // the path
 	service      string
 	clientStream bool // the request is not buffered, so it cannot be retried
 	serverStream bool // the response is passed on as it arrives
 	safe         bool // has no side effect
+	cellStreamed bool // a cell stream may carry it
 }
 
 // New returns a forwarder, or an error if cfg is invalid. The caller must close it.
@@ -100,7 +104,8 @@ func forwardedMethods() map[string]method {
 				}
 				options, ok := m.Options().(*descriptorpb.MethodOptions)
 				out[procedure] = method{
-					Procedure: n, service: string(s.FullName()),
+					Procedure: n, procedure: procedure, service: string(s.FullName()),
+					cellStreamed: gateway.CellStreamed(procedure),
 					clientStream: m.IsStreamingClient(), serverStream: m.IsStreamingServer(),
 					safe: ok && options.GetIdempotencyLevel() == descriptorpb.MethodOptions_NO_SIDE_EFFECTS,
 				}
@@ -136,7 +141,7 @@ func (f *Forwarder) spawn(ctx context.Context, run func(context.Context)) {
 }
 
 // Close stops the probes and rejects new requests. Requests in flight continue until their server
-// ends them.
+// ends them; see [Forwarder.Wait].
 func (f *Forwarder) Close() {
 	f.spawning.Lock()
 	if !f.closed {
@@ -152,46 +157,80 @@ func (f *Forwarder) Close() {
 	}
 }
 
+// Wait waits for the streams of a closed forwarder, each of which ends with its last call.
+func (f *Forwarder) Wait() { f.streams.Wait() }
+
 // ServeHTTP implements [http.Handler]. It must run behind [gateway.Gateway.Handler].
 func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if err := f.serve(w, r); err != nil {
+	c := &call{
+		verb: r.Method, query: r.URL.RawQuery, header: gateway.ForwardHeader(r),
+		named: cell.ID(r.Header.Get(wire.HeaderCell)), plain: r,
+	}
+	ctx := r.Context()
+	if d, ok := gateway.TimeoutOf(r.Header); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, d, errDeadline)
+		defer cancel()
+	}
+	if err := f.serve(ctx, w, r.URL.Path, c); err != nil {
 		// Respond even if the context has ended: a slow body ends it, but the sender still listens.
 		gateway.WriteError(f.cfg.Refusals, f.log, w, r, err)
 	}
 }
 
-// serve responds to r, or returns a rejection.
-func (f *Forwarder) serve(w http.ResponseWriter, r *http.Request) error {
-	m, ok := f.methods[r.URL.Path]
-	if !ok {
-		return gateway.RejectProcedure(r.URL.Path)
+// ServeCall implements [gateway.CallHandler].
+func (f *Forwarder) ServeCall(ctx context.Context, w http.ResponseWriter, in *gateway.Call) bool {
+	c := &call{verb: http.MethodPost, header: in.Header, body: in.Body, streamed: in}
+	if named := in.Header[wire.HeaderCell]; len(named) > 0 {
+		c.named = cell.ID(named[0])
+		delete(in.Header, wire.HeaderCell)
 	}
-	caller, _ := gateway.CallerFrom(r.Context()) // zero for an anonymous procedure
-	ctx, cancel := withTimeoutOf(r)
-	defer cancel()
-	now := time.Now()
-	c := &call{method: m, caller: caller, request: r, began: now, arrived: now}
+	if in.Timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, in.Timeout, errDeadline)
+		defer cancel()
+	}
+	if err := f.serve(ctx, w, in.Procedure, c); err != nil {
+		gateway.WriteError(f.cfg.Refusals, f.log, w, in.Request(ctx), err)
+	}
+	in.Body = nil // no limit counts it while a rejection is delayed
+	return true
+}
+
+// serve responds to c, or returns a rejection.
+func (f *Forwarder) serve(ctx context.Context, w http.ResponseWriter, path string, c *call) error {
+	var ok bool
+	if c.method, ok = f.methods[path]; !ok {
+		return gateway.RejectProcedure(path)
+	}
+	c.caller, _ = gateway.CallerFrom(ctx) // zero for an anonymous procedure
+	c.arrived = time.Now()
+	c.began = c.arrived
 	u, err := f.find(ctx, c)
 	if err != nil {
 		return err
 	}
-	if c.header, err = gateway.ForwardHeader(r, caller); err != nil {
-		return err
-	}
-	if f.cfg.Rates != nil && u.cell != control && caller.Tenant != "" {
-		f.cfg.Rates.SendHits(caller.Tenant, c.header)
-	}
-	if !m.clientStream {
-		c.body, err = u.readBody(w, r, caller.Bounded())
-		c.account = u
-		defer c.releaseBody()
-		if err != nil {
+	if c.caller.Key != "" {
+		if c.header[wire.HeaderCaller], err = f.callers.Encode(c.caller); err != nil {
 			return err
 		}
 	}
-	if r.URL.Path == fairleadv1connect.FleetServiceAssignProcedure {
+	if f.cfg.Rates != nil && u.cell != control && c.caller.Tenant != "" {
+		f.cfg.Rates.SendHits(c.caller.Tenant, c.header)
+	}
+	defer c.releaseBody()
+	if c.streamed != nil {
+		err = c.moveBody(u)
+	} else if !c.clientStream {
+		c.body, err = u.readBody(w, c.plain, c.caller.Bounded())
+		c.account = u
+	}
+	if err != nil {
+		return err
+	}
+	if path == fairleadv1connect.FleetServiceAssignProcedure {
 		e := &mergeRequest{redirectState: f.newRedirectState(c)}
-		return c.serveMerged(ctx, f.merge[r.URL.Path], e, w)
+		return c.serveMerged(ctx, f.merge[path], e, w)
 	}
 	c.follows = follows(c)
 	if !c.follows {
@@ -213,16 +252,30 @@ func (u *upstream) once(ctx context.Context, c *call, w http.ResponseWriter) err
 type call struct {
 	method
 	caller  cell.Caller
-	request *http.Request
+	named   cell.ID // the cell that the caller asked for, if any
+	verb    string  // the HTTP method
+	query   string
 	header  http.Header // the outgoing headers
 	body    []byte      // nil for a client stream
 	began   time.Time   // the first attempt at the current upstream
 	arrived time.Time
 
+	// How it arrived. Both are nil for a call that a merge handler makes.
+	plain    *http.Request
+	streamed *gateway.Call
+
 	account    *upstream         // the upstream that body counts against, if any
 	follows    bool              // buffer a response that has a redirect
 	buffersAll bool              // buffer every response
 	response   *bufferedResponse // the buffered response, if any
+}
+
+// asRequest returns c as it arrived, for a merge handler.
+func (c *call) asRequest(ctx context.Context) *http.Request {
+	if c.streamed != nil {
+		return c.streamed.Request(ctx)
+	}
+	return c.plain.WithContext(ctx)
 }
 
 // releaseBody releases the body's reservation.
@@ -300,7 +353,7 @@ func locate(t *route.Table, c *call) (cell.ID, error) {
 	if c.ServedBy != wire.NamedCell {
 		return control, nil
 	}
-	named := cell.ID(c.request.Header.Get(wire.HeaderCell))
+	named := c.named
 	switch {
 	case c.caller.Tenant != "":
 		id, err := home(t, c.caller.Tenant)
@@ -365,15 +418,6 @@ func (f *Forwarder) upstream(table *route.Table, id cell.ID) (*upstream, error) 
 // errDeadline cancels a request at the caller's deadline.
 var errDeadline = errors.New("gateway: the caller's deadline has passed")
 
-// withTimeoutOf returns r's context with the deadline from its Connect or gRPC header.
-func withTimeoutOf(r *http.Request) (context.Context, context.CancelFunc) {
-	d, ok := gateway.TimeoutOf(r.Header)
-	if !ok {
-		return context.WithCancel(r.Context())
-	}
-	return context.WithTimeoutCause(r.Context(), d, errDeadline)
-}
-
 // bodyChunk is the initial size of a body's buffer.
 const bodyChunk = 4 << 10
 
@@ -394,9 +438,13 @@ func (u *upstream) readBody(
 // fill doubles its buffer as needed, and reserves the memory before allocating it.
 func (u *upstream) fill(r *http.Request, tenant cell.TenantID) ([]byte, error) {
 	var data []byte
+	size := bodyChunk
+	if r.ContentLength > 0 && r.ContentLength < bodyChunk {
+		size = int(r.ContentLength) + 1 // the last read, which finds the end, needs space too
+	}
 	for {
 		if len(data) == cap(data) {
-			grown := make([]byte, len(data), max(bodyChunk, 2*cap(data)))
+			grown := make([]byte, len(data), max(size, 2*cap(data)))
 			if err := u.reserve(tenant, int64(cap(grown)-cap(data))); err != nil {
 				return data, err
 			}

@@ -76,7 +76,7 @@ func mergeRequestOf(ctx context.Context) (*mergeRequest, error) {
 func (c *call) serveMerged(
 	ctx context.Context, h http.Handler, e *mergeRequest, w http.ResponseWriter,
 ) error {
-	r := c.request.WithContext(context.WithValue(ctx, mergeRequestKey{}, e))
+	r := c.asRequest(context.WithValue(ctx, mergeRequestKey{}, e))
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(c.body)), int64(len(c.body))
 	h.ServeHTTP(w, r)
 	return nil
@@ -84,7 +84,7 @@ func (c *call) serveMerged(
 
 // decodeFirst decodes the first cell's response.
 func decodeFirst[Q, A any](ctx context.Context, e *mergeRequest) (*A, error) {
-	contentType := e.c.request.Header.Get("Content-Type")
+	contentType := e.c.header.Get("Content-Type")
 	var options []connect.ClientOption
 	switch {
 	case strings.HasPrefix(contentType, "application/grpc-web"):
@@ -95,7 +95,7 @@ func decodeFirst[Q, A any](ctx context.Context, e *mergeRequest) (*A, error) {
 	if strings.Contains(contentType, "json") {
 		options = append(options, connect.WithProtoJSON())
 	}
-	return callUnary[Q, A](ctx, replay{e.first}, e.c.request.URL.Path, new(Q), options...)
+	return callUnary[Q, A](ctx, replay{e.first}, e.c.procedure, new(Q), options...)
 }
 
 // replay is an HTTP client that returns a buffered response.
@@ -136,7 +136,7 @@ func callCell[Q, A any](
 ) (*A, upstreamResult, error) {
 	began := time.Now()
 	transport := &cellTransport{mergeRequest: e, to: to, header: header}
-	result, err := callUnary[Q, A](ctx, transport, e.c.request.URL.Path, req)
+	result, err := callUnary[Q, A](ctx, transport, e.c.procedure, req)
 	e.served(began)
 	if transport.response == nil {
 		return nil, upstreamResult{}, gateway.RelayError(err)
@@ -188,7 +188,7 @@ func (ct *cellTransport) send(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	sub := &call{
-		method: ct.c.method, caller: ct.c.caller, request: req, header: req.Header.Clone(), body: body,
+		method: ct.c.method, caller: ct.c.caller, verb: req.Method, header: req.Header.Clone(), body: body,
 		began: time.Now(), account: u, buffersAll: true,
 	}
 	defer sub.releaseBody()

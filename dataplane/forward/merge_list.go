@@ -75,11 +75,11 @@ func parsePage(text string) (page, bool, error) {
 // mayContinue reports whether a ListJobs call may have one of this package's tokens. It returns
 // true if it cannot tell, because the message is compressed or encoded in the URL.
 func mayContinue(c *call) bool {
-	h := c.request.Header
+	h := c.header
 	if h.Get("Content-Encoding") != "" || h.Get("Grpc-Encoding") != "" {
 		return true
 	}
-	query := c.request.URL.RawQuery
+	query := c.query
 	return bytes.Contains(c.body, []byte(pagePrefix)) || strings.Contains(query, pagePrefix) ||
 		strings.Contains(query, "base64=1") ||
 		strings.Contains(query, "compression=")

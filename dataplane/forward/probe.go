@@ -102,9 +102,9 @@ func (u *upstream) due(n int) []*replica {
 
 // probe asks r whether it is the leader.
 func (u *upstream) probe(ctx context.Context, r *replica) {
-	ctx, cancel := context.WithTimeout(ctx, min(probeTimeout, u.f.cfg.ProbeSilence/unansweredMin))
+	limited, cancel := context.WithTimeout(ctx, min(probeTimeout, u.f.cfg.ProbeSilence/unansweredMin))
 	defer cancel()
-	status, err := fetchStatus(ctx, r)
+	status, err := fetchStatus(limited, r)
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -117,6 +117,7 @@ func (u *upstream) probe(ctx context.Context, r *replica) {
 	r.status, r.statusAt, r.silentSince, r.unanswered = status, now, time.Time{}, 0
 	r.failures, r.backoffUntil = 0, time.Time{}
 	u.observeLocked(r)
+	u.syncStreamLocked(ctx, r)
 }
 
 // certificateFault describes an expired certificate if that caused err, and otherwise returns "".
@@ -228,6 +229,9 @@ func (u *upstream) cancelStale(now time.Time) bool {
 		return true
 	}
 	u.probing = false
+	for _, r := range u.replicas {
+		r.retireStream()
+	}
 	return false
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
@@ -66,6 +67,10 @@ type replica struct {
 	silentSince time.Time            // the first unanswered probe; zero if the last was answered
 	unanswered  int                  // consecutive failed probes
 	certificate string               // the last probe's certificate problem, if any
+
+	stream    *cellstream.Client // nil while it has none
+	dialing   bool
+	dialAfter time.Time // set after a failure to open a stream
 }
 
 // inFlightCall is a request in flight to a replica.
@@ -103,6 +108,7 @@ func (u *upstream) close() {
 }
 
 func (r *replica) close() {
+	r.retireStream()
 	for _, t := range []http.RoundTripper{r.calls, r.probes} {
 		if c, ok := t.(interface{ CloseIdleConnections() }); ok {
 			c.CloseIdleConnections()
@@ -282,8 +288,8 @@ func (u *upstream) markServed(r *replica) {
 	}
 }
 
-// track registers a request to r, so that probes can cancel it.
-func (u *upstream) track(r *replica, cancel context.CancelCauseFunc) *inFlightCall {
+// track registers a request to r, so that probes can cancel it. It returns r's stream, if any.
+func (u *upstream) track(r *replica, cancel context.CancelCauseFunc) (*inFlightCall, *cellstream.Client) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	tracked := &inFlightCall{cancel: cancel}
@@ -291,7 +297,7 @@ func (u *upstream) track(r *replica, cancel context.CancelCauseFunc) *inFlightCa
 		tracked.term = r.status.Term
 	}
 	r.inFlight[tracked] = struct{}{}
-	return tracked
+	return tracked, r.stream
 }
 
 func (u *upstream) untrack(r *replica, tracked *inFlightCall) {

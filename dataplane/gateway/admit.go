@@ -13,8 +13,8 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// This file defines the order of the gateway's checks. The first check that fails decides the
-// response, and nothing reads the body before step 5.
+// This file defines the order of the gateway's checks, for plain requests and for calls on a stream
+// alike. The first check that fails decides the response, and nothing reads the body before step 5.
 //
 //	 1. connection and address limits
 //	 2. the procedure exists and is public; an anonymous one has its own limit and skips to 10
@@ -32,120 +32,114 @@ import (
 // after the request has released everything it held. The agent that serves the request then applies
 // [Decoder] and [Pacer], in that order.
 
-// serve runs steps 1 and 2. It returns the caller for the access log, or the zero caller.
-func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, next http.Handler) cell.Caller {
-	from, leave, err := g.admitAddress(r)
+// serve runs steps 1 and 2.
+func (g *Gateway) serve(ctx context.Context, w http.ResponseWriter, r *request, next handlers) {
+	from, leave, err := g.admitAddress(r.origin)
 	if err != nil {
 		w.Header().Set("Connection", "close")
-		g.reject(w, r, err)
-		return cell.Caller{}
+		g.reject(w, r.http(ctx), err)
+		return
 	}
 	defer leave()
 
-	path := r.URL.Path
-	proc, ok := wire.Lookup(path)
-	switch {
+	var ok bool
+	switch r.proc, ok = wire.Lookup(r.path); {
 	case !ok:
-		g.reject(w, r, RejectProcedure(path))
-	case proc.Internal():
-		g.reject(w, r, rejectInternal(path))
-	case !proc.Anonymous:
-		return g.serveWithKey(w, r, proc, from, next)
-	case !g.enterAnonymous(path, proc.InFlightMax):
-		g.reject(w, r, rejectAnonymous(path, proc.InFlightMax))
+		g.reject(w, r.http(ctx), RejectProcedure(r.path))
+	case r.proc.Internal():
+		g.reject(w, r.http(ctx), rejectInternal(r.path))
+	case !r.proc.Anonymous:
+		g.serveWithKey(ctx, w, r, from, next)
+	case !g.enterAnonymous(r.path, r.proc.InFlightMax):
+		g.reject(w, r.http(ctx), rejectAnonymous(r.path, r.proc.InFlightMax))
 	default:
-		defer g.leaveAnonymous(path, proc.InFlightMax)
-		g.serveBounded(w, r, proc, next)
+		defer g.leaveAnonymous(r.path, r.proc.InFlightMax)
+		g.serveBounded(ctx, w, r, next)
 	}
-	return cell.Caller{}
 }
 
-// serveWithKey runs steps 3 to 5.
+// serveWithKey runs steps 3 to 5, which set the request's caller.
 func (g *Gateway) serveWithKey(
-	w http.ResponseWriter, r *http.Request, proc wire.Procedure, from netip.Addr, next http.Handler,
-) cell.Caller {
-	c, err := g.authenticate(r, from)
+	ctx context.Context, w http.ResponseWriter, r *request, from netip.Addr, next handlers,
+) {
+	c, err := g.authenticate(r.origin, from)
 	if err == nil {
-		err = checkScope(proc, r.URL.Path, c)
+		err = checkScope(r.proc, r.path, c)
 	}
 	if err == nil {
-		c, err = g.actFor(r, proc, c)
+		c, err = g.actFor(ctx, r, c)
 	}
-	switch {
+	switch r.caller = c; {
 	case err == nil:
-		g.serveAuthorized(w, r, proc, c, next)
+		g.serveAuthorized(ctx, w, r, next)
 	case errors.Is(err, errFirstUse):
-		g.serveFirstUse(w, r, proc, c, next) // calls serveAuthorized once the tenant exists
+		g.serveFirstUse(ctx, w, r, next) // calls serveAuthorized once the tenant exists
 	default:
-		g.reject(w, r, err)
+		g.reject(w, r.http(ctx), err)
 	}
-	return c
 }
 
 // serveAuthorized runs step 6, and throttles the rejections of later steps.
 func (g *Gateway) serveAuthorized(
-	w http.ResponseWriter, r *http.Request, proc wire.Procedure, c cell.Caller, next http.Handler,
+	ctx context.Context, w http.ResponseWriter, r *request, next handlers,
 ) {
 	var err error
-	if c.Operates() && g.cfg.Accesses != nil {
-		err = g.cfg.Accesses.add(r.Context(), c, r.URL.Path, proc.Scope == cell.PermissionSubmit)
+	if r.caller.Operates() && g.cfg.Accesses != nil {
+		err = g.cfg.Accesses.add(ctx, r.caller, r.path, r.proc.Scope == cell.PermissionSubmit)
 	}
-	if proc.AllTenants != 0 && g.cfg.Accesses != nil {
-		err = g.cfg.Accesses.addForAll(r.Context(), c, r.URL.Path, proc.AllTenants)
+	if r.proc.AllTenants != 0 && g.cfg.Accesses != nil {
+		err = g.cfg.Accesses.addForAll(ctx, r.caller, r.path, r.proc.AllTenants)
 	}
 	if err != nil {
-		g.reject(w, r, err)
+		g.reject(w, r.http(ctx), err)
 		return
 	}
 	arrived, out := time.Now(), &rejectionWriter{ResponseWriter: w}
-	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, &c))
-	if r.URL.Path == fairleadv1connect.StreamServiceCallProcedure {
-		err = g.serveStream(w, r, c, next)
+	ctx = context.WithValue(ctx, callerKey{}, &r.caller)
+	if r.path == fairleadv1connect.StreamServiceCallProcedure {
+		err = g.serveStream(w, r.http(ctx), r.caller, next)
 	} else {
-		err = g.serveLimited(out, r, proc, c, next)
+		err = g.serveLimited(ctx, out, r, next)
 	}
 	if err != nil {
-		g.throttle.delay(r, c.Bounded(), arrived, 1)
-		g.reject(w, r, err)
+		g.throttle.delay(ctx, r, arrived, 1)
+		g.reject(w, r.http(ctx), err)
 	} else if out.jobs > 0 {
-		g.throttle.delay(r, c.Bounded(), arrived, out.jobs)
+		g.throttle.delay(ctx, r, arrived, out.jobs)
 		out.release()
 	}
 }
 
 // serveLimited runs steps 7 to 9 and installs step 11. It returns the rejection of step 7 or 8.
 func (g *Gateway) serveLimited(
-	out *rejectionWriter, r *http.Request, proc wire.Procedure, c cell.Caller, next http.Handler,
+	ctx context.Context, out *rejectionWriter, r *request, next handlers,
 ) error {
-	leave, err := g.cfg.Rates.admit(c.Bounded(), proc, r.ContentLength)
+	leave, err := g.cfg.Rates.admit(r.caller.Bounded(), r.proc, r.length)
 	if err != nil {
 		return err
 	}
 	defer leave()
-	if bound, ok := g.enter(c); !ok {
-		return rejectRequests(c, bound)
+	if bound, ok := g.enter(r.caller); !ok {
+		return rejectRequests(r.caller, bound)
 	}
-	defer g.leave(c)
-	w, r, end := g.watchKey(out, r, proc)
+	defer g.leave(r.caller)
+	ctx, w, end := g.watchKey(ctx, out, r)
 	defer end()
-	if r.URL.Path == fairleadv1connect.JobServiceSubmitProcedure {
-		next = g.cache.handler(out, c.Tenant, next)
-	}
-	g.serveBounded(w, r, proc, next)
+	g.serveBounded(ctx, w, r, g.cache.before(out, r, next))
 	return nil
 }
 
 // serveBounded runs step 10.
 func (g *Gateway) serveBounded(
-	w http.ResponseWriter, r *http.Request, proc wire.Procedure, next http.Handler,
+	ctx context.Context, w http.ResponseWriter, r *request, next handlers,
 ) {
-	bound := cmp.Or(proc.BytesMax, RequestBytesMax)
+	bound := cmp.Or(r.proc.BytesMax, RequestBytesMax)
 	if err := checkBody(r, bound); err != nil {
-		g.reject(w, r, err)
+		g.reject(w, r.http(ctx), err)
 		return
 	}
-	if !proc.StreamsBody {
-		r.Body = &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, bound), bound: bound}
+	if r.proc.StreamsBody {
+		bound = 0
 	}
-	next.ServeHTTP(w, r)
+	next.serve(ctx, w, r, bound)
 }

@@ -15,7 +15,9 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -34,101 +36,114 @@ func AgentEndpoint(cfg AgentEndpointConfig, next http.Handler) (http.Handler, er
 	if cfg.Peer == nil {
 		return nil, errors.New("gateway: Peer is nil: configure how an agent's certificate is read")
 	}
+	d := &agentEndpoint{cfg: cfg, next: handlers{cfg.Refusals.attach(next, true), cfg.Calls}}
 	if cfg.Rates != nil {
-		next = newRejectionCache(&rejectionThrottle{}, cfg.Rates, cfg.Refusals, slog.Default()).behindGateways(next)
+		d.cache = newRejectionCache(&rejectionThrottle{}, cfg.Rates, cfg.Refusals, slog.Default())
 	}
-	return &agentEndpoint{
-		cfg: cfg, next: cfg.Refusals.attach(next, true),
-	}, nil
+	return d, nil
 }
 
+// gatewayRoles lists the agents that may forward requests.
+var gatewayRoles = []string{wire.RoleControl, wire.RoleGateway}
+
 type agentEndpoint struct {
-	cfg  AgentEndpointConfig
-	next http.Handler
+	cfg     AgentEndpointConfig
+	next    handlers
+	cache   *rejectionCache // nil without Rates
+	callers CallerCache
 }
 
 func (d *agentEndpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == PathHealth {
-		d.next.ServeHTTP(w, r)
+		d.next.plain.ServeHTTP(w, r)
 		return
 	}
-	peer, ok := d.cfg.Peer(r)
-	if !ok {
+	switch peer, ok := d.cfg.Peer(r); {
+	case !ok:
 		d.reject(w, r, rejectNonAgent())
-		return
+	case r.URL.Path == cellstream.Path && d.cfg.Streams != nil:
+		d.serveStream(w, r, peer)
+	default:
+		d.serve(r.Context(), w, peer, plainRequest(r))
 	}
-	leader, bound, r, err := d.admit(peer, r)
+}
+
+// serve checks and serves a plain request or a call on a stream.
+func (d *agentEndpoint) serve(ctx context.Context, w http.ResponseWriter, peer Peer, r *request) {
+	leader, bound, err := d.authorize(peer, r)
+	forwarded := r.caller.Key != ""
+	if forwarded {
+		ctx = context.WithValue(ctx, callerKey{}, &r.caller)
+	}
 	if err == nil && bound > 0 {
 		err = checkBody(r, bound)
 	}
 	if err != nil {
-		d.reject(w, r, err)
+		d.reject(w, r.http(ctx), err)
 		return
 	}
 	if leader && d.cfg.Leads != nil {
 		if leads, name := d.cfg.Leads(); !leads {
-			d.notLeader(w, r, name)
+			d.notLeader(w, r.http(ctx), name)
 			return
 		}
 	}
-	if c, ok := CallerFrom(r.Context()); ok && d.cfg.Rates != nil {
-		d.cfg.Rates.receiveHits(c.Tenant, r.Header)
-		leave, err := d.cfg.Rates.admit(c.Bounded(), procedureAt(r.URL.Path), r.ContentLength)
+	if forwarded && d.cfg.Rates != nil {
+		d.cfg.Rates.receiveHits(r.caller.Tenant, r.header)
+		leave, err := d.cfg.Rates.admit(r.caller.Bounded(), r.proc, r.length)
 		if err != nil {
 			w.Header().Set(wire.HeaderRefusal, wire.EncodeRefusal(1, 0))
-			d.reject(w, r, err)
+			d.reject(w, r.http(ctx), err)
 			return
 		}
 		defer leave()
 	}
-	if bound > 0 {
-		r.Body = &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, bound), bound: bound}
+	if d.cache != nil && r.path == fairleadv1connect.JobServiceSubmitProcedure {
+		d.cache.serveForwarded(ctx, w, r, bound, d.next)
+		return
 	}
-	d.next.ServeHTTP(w, r)
+	d.next.serve(ctx, w, r, bound)
 }
 
-// admit authorizes r. It returns whether only the leader may serve it, the limit on its body (0 for
-// none), and r with its caller in the context.
-func (d *agentEndpoint) admit(
-	peer Peer, r *http.Request,
-) (leader bool, bound int64, _ *http.Request, err error) {
-	procedure := r.URL.Path
-	header := r.Header.Get(wire.HeaderCaller)
-	r.Header.Del(wire.HeaderCaller)
-	proc, ok := wire.Lookup(procedure)
-	if procedure == PathLeader {
+// authorize sets r's procedure, and its caller if a gateway forwarded it. It returns whether only
+// the leader may serve r, and the limit on its body (0 for none).
+func (d *agentEndpoint) authorize(peer Peer, r *request) (leader bool, bound int64, err error) {
+	header := first(r.header, wire.HeaderCaller)
+	delete(r.header, wire.HeaderCaller)
+	proc, ok := wire.Lookup(r.path)
+	if r.path == PathLeader {
 		proc.AgentRoles = []string{wire.RoleControl, wire.RoleCell, wire.RoleGateway}
 	}
-	if len(proc.AgentRoles) > 0 {
+	if r.proc = proc; len(proc.AgentRoles) > 0 {
 		if !slices.Contains(proc.AgentRoles, peer.Role) {
-			return false, 0, r, rejectRole(procedure, peer, proc.AgentRoles)
+			return false, 0, rejectRole(r.path, peer, proc.AgentRoles)
 		}
-		return proc.LeaderOnly, RequestBytesMax, r, nil
+		return proc.LeaderOnly, RequestBytesMax, nil
 	}
 	switch {
 	case !ok || proc.Internal():
-		return false, 0, r, RejectProcedure(procedure)
-	case peer.Role != wire.RoleControl && peer.Role != wire.RoleGateway:
-		return false, 0, r, rejectRole(procedure, peer, []string{wire.RoleControl, wire.RoleGateway})
+		return false, 0, RejectProcedure(r.path)
+	case !slices.Contains(gatewayRoles, peer.Role):
+		return false, 0, rejectRole(r.path, peer, gatewayRoles)
 	case proc.Scope == 0: // gateways serve health and reflection themselves
-		return false, 0, r, RejectProcedure(procedure)
+		return false, 0, RejectProcedure(r.path)
 	}
-	c, err := wire.DecodeCaller(header)
+	c, err := d.callers.decode(header)
 	if err != nil {
-		return false, 0, r, rejectKey(fmt.Sprintf(
+		return false, 0, rejectKey(fmt.Sprintf(
 			"agent %s forwarded a request without its caller: %v", peer.Name, err))
 	}
-	err = checkScope(proc, procedure, c)
+	err = checkScope(proc, r.path, c)
 	if err == nil && proc.ForTenant && c.Tenant == "" {
-		err = rejectNoTenant(procedure, proc, c)
+		err = rejectNoTenant(r.path, proc, c)
 	}
 	if err != nil {
-		return false, 0, r, err
+		return false, 0, err
 	}
-	if !proc.StreamsBody {
+	if r.caller = c; !proc.StreamsBody {
 		bound = cmp.Or(proc.BytesMax, RequestBytesMax)
 	}
-	return true, bound, r.WithContext(context.WithValue(r.Context(), callerKey{}, &c)), nil
+	return true, bound, nil
 }
 
 // notLeader redirects r to the leader.
@@ -172,6 +187,8 @@ type LeaderStatus struct {
 	LeaderName  string `json:"leader_name"` // as far as the agent knows
 	Term        uint64 `json:"term"`
 	LoadPercent int    `json:"load_percent"`
+	// Stream is the [cellstream.Version] that the agent accepts, or 0 if it accepts no streams.
+	Stream int `json:"stream,omitempty"`
 }
 
 // LeaderHandler serves [PathLeader]. Mount it behind [AgentEndpoint].

@@ -113,7 +113,7 @@ func (r *Rates) SendHits(tenant cell.TenantID, h http.Header) {
 
 // receiveHits records the counts that [Rates.SendHits] sent.
 func (r *Rates) receiveHits(tenant cell.TenantID, h http.Header) {
-	if text := h.Get(wire.HeaderHits); text != "" && r.count != nil {
+	if text := first(h, wire.HeaderHits); text != "" && r.count != nil {
 		wire.DecodeHits(text, func(name string, n int64) { r.count(tenant, name, false, n) })
 	}
 }

@@ -63,6 +63,9 @@ type Config struct {
 	Tenants Tenants
 	// Accesses audits the calls that operators make for tenants. Optional.
 	Accesses *Accesses
+	// Calls serves the calls on SDKs' streams in place of the handler that [Gateway.Handler] wraps,
+	// which saves an HTTP request for each. Optional.
+	Calls CallHandler
 	// Log receives the access log at debug level. Default [slog.Default].
 	Log *slog.Logger
 	// Tracer records authenticated requests that have a sampled traceparent. Optional.

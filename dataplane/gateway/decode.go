@@ -127,17 +127,11 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 // Handler wraps next with the decoder. It must run behind [Gateway.Handler] or [AgentEndpoint].
 func (d *Decoder) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s, ok := d.requests[r.URL.Path]
-		if !ok || r.Method != http.MethodPost && r.Method != http.MethodGet {
+		if d.requests[r.URL.Path] == nil || r.Method != http.MethodPost && r.Method != http.MethodGet {
 			next.ServeHTTP(w, r)
 			return
 		}
-		caller, _ := CallerFrom(r.Context()) // zero for an anonymous procedure
-		in := &incoming{
-			d: d, ctx: r.Context(), shape: s, tenant: caller.Bounded(),
-			tenantMax: d.termsOf(caller.Bounded()).Of(cell.TermDecodingBytesMax),
-			bound:     cmp.Or(procedureAt(r.URL.Path).BytesMax, RequestBytesMax),
-		}
+		in := d.begin(r.Context(), r.URL.Path)
 		defer in.release()
 		declared := max(0, r.ContentLength) // already charged on admission
 		r, err := in.prepare(w, r)
@@ -152,6 +146,16 @@ func (d *Decoder) Handler(next http.Handler) http.Handler {
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// begin returns the empty reservations of a request by the caller in ctx.
+func (d *Decoder) begin(ctx context.Context, procedure string) *incoming {
+	caller, _ := CallerFrom(ctx) // zero for an anonymous procedure
+	return &incoming{
+		d: d, ctx: ctx, shape: d.requests[procedure], tenant: caller.Bounded(),
+		tenantMax: d.termsOf(caller.Bounded()).Of(cell.TermDecodingBytesMax),
+		bound:     cmp.Or(procedureAt(procedure).BytesMax, RequestBytesMax),
+	}
 }
 
 func (d *Decoder) termsOf(tenant cell.TenantID) cell.Terms {
@@ -226,6 +230,17 @@ func (in *incoming) prepare(w http.ResponseWriter, r *http.Request) (*http.Reque
 		return nil, err
 	}
 	return withBody(r, &bufferedBody{in: in, data: data}, len(data)), nil
+}
+
+// reserveMessage reserves the memory for an uncompressed message that has been read already.
+func (in *incoming) reserveMessage(message []byte) error {
+	if len(message) == 0 {
+		return nil
+	}
+	if err := in.reserve(int64(len(message))); err != nil {
+		return err
+	}
+	return in.reserveDecoding(message)
 }
 
 // reserveDecoding measures a message and reserves the memory for decoding it.

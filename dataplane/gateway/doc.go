@@ -7,8 +7,9 @@
 //   - [Rates], [Decoder] and [Pacer], which limit a tenant's request rate, memory and CPU;
 //   - [AgentEndpoint], which admits calls from other agents by their role, and takes the caller
 //     from the header that the forwarding gateway set;
-//   - stream.go, which turns each message on an SDK's stream into a plain request that passes the
-//     same checks;
+//   - stream.go and agent_stream.go, which turn each message on an SDK's or a gateway's stream
+//     into a [Call] that passes the same checks as a plain request;
+//   - [Services], which passes such calls to a cell's handlers;
 //   - codec.go, which defines the JSON that requests may use.
 //
 // The rules for each procedure come from package wire. A procedure without a row is rejected for

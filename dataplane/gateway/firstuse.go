@@ -15,7 +15,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // errFirstUse reports that a request names a missing tenant that its API key may create.
@@ -35,11 +34,12 @@ type firstUseKey struct{}
 
 // serveFirstUse serves a request for which [Gateway.actFor] returned errFirstUse.
 func (g *Gateway) serveFirstUse(
-	w http.ResponseWriter, r *http.Request, proc wire.Procedure, c cell.Caller, next http.Handler,
+	ctx context.Context, w http.ResponseWriter, initial *request, next handlers,
 ) {
+	c := initial.caller
 	decoder, err := g.firstUseDecoder()
 	if err != nil || !g.enterLookup(c.Key) {
-		g.reject(w, r, cmp.Or(err, rejectLookups()))
+		g.reject(w, initial.http(ctx), cmp.Or(err, rejectLookups()))
 		return
 	}
 	leave := sync.OnceFunc(func() { g.leaveLookup(c.Key) })
@@ -50,7 +50,9 @@ func (g *Gateway) serveFirstUse(
 		leave()
 		switch {
 		case u.exists:
-			g.serveAuthorized(w, r, proc, c, next)
+			again := plainRequest(r)
+			again.proc, again.caller, again.origin = initial.proc, c, initial.origin
+			g.serveAuthorized(ctx, w, again, next)
 		case u.err != nil:
 			g.reject(w, r, u.err)
 		default:
@@ -61,8 +63,8 @@ func (g *Gateway) serveFirstUse(
 	})
 	// The decoder shares memory by tenant. Invented tenants must not multiply a key's share.
 	byKey := &cell.Caller{Key: c.Key, Tenant: cell.TenantID(c.Key)}
-	r = r.WithContext(context.WithValue(r.Context(), callerKey{}, byKey))
-	g.serveBounded(w, r, proc, decoder.Handler(decoded))
+	g.serveBounded(context.WithValue(ctx, callerKey{}, byKey), w, initial,
+		handlers{plain: decoder.Handler(decoded)})
 }
 
 // try offers the request to the control plane and leaves its body unread. It returns the response

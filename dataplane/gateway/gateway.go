@@ -93,35 +93,39 @@ func CallerFrom(ctx context.Context) (cell.Caller, bool) {
 // known procedures, with the caller in the context and a limited body. Errors from next are given a
 // typed rejection.
 func (g *Gateway) Handler(next http.Handler) http.Handler {
-	next = typed(next, g.cfg.Refusals)
-	next = g.cfg.Refusals.attach(next, false)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.handle(w, r, next) })
+	h := handlers{plain: g.cfg.Refusals.attach(typed(next, g.cfg.Refusals), false)}
+	if g.cfg.Calls != nil {
+		h.calls = typedCalls{g.cfg.Calls, g.cfg.Refusals}
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		growStack(0)
+		g.handle(r.Context(), w, plainRequest(r), h)
+	})
 }
 
 // handle serves a plain request or a call on a stream, and records its span and log line.
-func (g *Gateway) handle(w http.ResponseWriter, r *http.Request, next http.Handler) {
-	growStack(0)
+func (g *Gateway) handle(ctx context.Context, w http.ResponseWriter, r *request, next handlers) {
 	traced := g.traces(r)
-	if !traced && !g.log.Enabled(r.Context(), slog.LevelDebug) {
-		g.serve(w, r, next)
+	if !traced && !g.log.Enabled(ctx, slog.LevelDebug) {
+		g.serve(ctx, w, r, next)
 		return
 	}
 	start := time.Now()
 	sw := &statusWriter{ResponseWriter: w, status: http.StatusOK}
-	c := g.serve(sw, r, next)
+	g.serve(ctx, sw, r, next)
 	if traced {
-		g.recordSpan(r, c, start, sw.status)
+		g.recordSpan(ctx, r, start, sw.status)
 	}
-	g.log.DebugContext(r.Context(), "request", "procedure", logPath(r.URL.Path), "status", sw.status,
-		"proto", r.Proto,
-		"tenant", string(c.Tenant), "key", c.Key, "remote", r.RemoteAddr, "duration", time.Since(start))
+	g.log.DebugContext(ctx, "request", "procedure", logPath(r.path), "status", sw.status,
+		"proto", r.origin.Proto, "tenant", string(r.caller.Tenant), "key", r.caller.Key,
+		"remote", r.origin.RemoteAddr, "duration", time.Since(start))
 }
 
 func (g *Gateway) authenticate(r *http.Request, from netip.Addr) (cell.Caller, error) {
 	if identify, ok := sessionOf(r.Context()); ok {
 		return identify()
 	}
-	s, err := secretOf(r.Header.Get("Authorization"))
+	s, err := secretOf(first(r.Header, "Authorization"))
 	if err != nil {
 		return cell.Caller{}, err
 	}
@@ -198,14 +202,14 @@ func (g *Gateway) leaveAnonymous(procedure string, bound int) {
 }
 
 // checkBody rejects a request whose headers declare too large a body or an unsupported protocol.
-func checkBody(r *http.Request, bound int64) error {
-	if r.ContentLength > bound {
-		return rejectRequestBytes(r.ContentLength, bound)
+func checkBody(r *request, bound int64) error {
+	if r.length > bound {
+		return rejectRequestBytes(r.length, bound)
 	}
-	if r.Method != http.MethodPost {
+	if r.plain != nil && r.plain.Method != http.MethodPost {
 		return nil // Connect allows GET without side effects, and otherwise responds with 405
 	}
-	header := r.Header.Get("Content-Type")
+	header := first(r.header, "Content-Type")
 	if knownType(header) {
 		return nil
 	}
@@ -216,7 +220,7 @@ func checkBody(r *http.Request, bound int64) error {
 }
 
 func knownType(t string) bool {
-	return t == "application/proto" || t == "application/json" ||
+	return t == protoType || t == jsonType ||
 		strings.HasPrefix(t, "application/grpc") || strings.HasPrefix(t, "application/connect+")
 }
 

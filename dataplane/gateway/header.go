@@ -3,73 +3,72 @@ package gateway
 import (
 	"net/http"
 	"net/textproto"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// hopByHop returns the headers that apply to a single connection and must not be forwarded.
-func hopByHop() []string {
-	return []string{
-		"Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization",
-		"Te", "Trailer", "Transfer-Encoding",
-		"Upgrade", "Expect",
+// first is [http.Header.Get] for a name in canonical form.
+func first(h http.Header, name string) string {
+	if values := h[name]; len(values) > 0 {
+		return values[0]
 	}
+	return ""
 }
 
-// StripHeaders removes hop-by-hop headers and all Fairlead-* headers.
-func StripHeaders(h http.Header) {
-	for _, list := range h["Connection"] {
-		for name := range strings.SplitSeq(list, ",") {
-			h.Del(textproto.TrimString(name))
-		}
-	}
-	for _, name := range hopByHop() {
-		h.Del(name)
-	}
-	for name := range h {
-		if len(name) >= len(wire.HeaderPrefix) &&
-			strings.EqualFold(name[:len(wire.HeaderPrefix)], wire.HeaderPrefix) {
-			delete(h, name)
+// CopyHeaders copies the headers that may cross a gateway: all but hop-by-hop and Fairlead-*
+// headers. The values are shared.
+func CopyHeaders(to, from http.Header) {
+	for name, values := range from {
+		if isEndToEnd(name, from["Connection"]) {
+			to[name] = slices.Clip(values)
 		}
 	}
 }
 
-// ForwardHeader returns the headers for forwarding r to an [AgentEndpoint]. It removes credentials,
-// hop-by-hop headers and the headers that only agents may send, and adds the authenticated caller.
-func ForwardHeader(r *http.Request, caller cell.Caller) (http.Header, error) {
-	h := r.Header.Clone()
-	trailers := strings.Contains(strings.ToLower(strings.Join(h["Te"], ",")), "trailers")
-	StripHeaders(h)
-	h.Del("Authorization")
-	h.Del("Cookie")
-	if trailers {
+// isEndToEnd reports whether a header may cross a gateway, given the Connection header.
+func isEndToEnd(name string, connection []string) bool {
+	switch name {
+	case "Connection", "Proxy-Connection", "Keep-Alive", "Proxy-Authenticate", "Proxy-Authorization",
+		"Te", "Trailer", "Transfer-Encoding", "Upgrade", "Expect":
+		return false
+	}
+	for _, list := range connection {
+		for listed := range strings.SplitSeq(list, ",") {
+			if strings.EqualFold(textproto.TrimString(listed), name) {
+				return false
+			}
+		}
+	}
+	return !strings.EqualFold(name[:min(len(name), len(wire.HeaderPrefix))], wire.HeaderPrefix)
+}
+
+// ForwardHeader returns the headers for forwarding r to an [AgentEndpoint], apart from its caller.
+// It removes credentials, hop-by-hop headers and the headers that only agents may send.
+func ForwardHeader(r *http.Request) http.Header {
+	h := http.Header{}
+	CopyHeaders(h, r.Header)
+	delete(h, "Authorization")
+	delete(h, "Cookie")
+	if strings.Contains(strings.ToLower(strings.Join(r.Header["Te"], ",")), "trailers") {
 		h.Set("Te", "trailers") // gRPC requires it
 	}
 	if _, ok := h["User-Agent"]; !ok {
 		h["User-Agent"] = nil // suppresses net/http's default
 	}
-	if caller.Key == "" {
-		return h, nil
-	}
-	text, err := wire.EncodeCaller(caller)
-	if err != nil {
-		return nil, err
-	}
-	h.Set(wire.HeaderCaller, text)
 	setRefusedHeader(r.Context(), h)
-	return h, nil
+	return h
 }
 
 // TimeoutOf returns the caller's timeout from the Connect or gRPC header. It returns false if the
 // header is missing or malformed; the serving agent rejects a malformed one.
 func TimeoutOf(h http.Header) (time.Duration, bool) {
 	const digitsMax = 10
-	text, unit := h.Get("Connect-Timeout-Ms"), time.Millisecond
-	if t := h.Get("Grpc-Timeout"); t != "" {
+	text, unit := first(h, timeoutHeader), time.Millisecond
+	if t := first(h, "Grpc-Timeout"); t != "" {
 		units := map[byte]time.Duration{
 			'H': time.Hour, 'M': time.Minute, 'S': time.Second, 'm': time.Millisecond,
 			'u': time.Microsecond, 'n': time.Nanosecond,

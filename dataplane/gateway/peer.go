@@ -1,6 +1,10 @@
 package gateway
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/fairlead/fairlead/dataplane/cellstream"
+)
 
 // Peer identifies an agent by its certificate.
 type Peer struct {
@@ -22,4 +26,10 @@ type AgentEndpointConfig struct {
 	Rates *Rates
 	// Refusals counts rejections. Optional.
 	Refusals *Refusals
+	// Streams accepts gateways' streams. Optional. Gateways open one only to an agent that sets
+	// [LeaderStatus.Stream].
+	Streams *cellstream.Server
+	// Calls serves the calls on those streams in place of the wrapped handler, which saves an HTTP
+	// request for each. Optional.
+	Calls CallHandler
 }

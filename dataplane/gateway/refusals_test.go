@@ -5,7 +5,6 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
@@ -27,12 +26,8 @@ func TestRefusalsReachTheStatus(t *testing.T) {
 		}
 	})
 	outer.attach(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		out, err := ForwardHeader(r, cell.Caller{Key: "k"})
-		if err != nil {
-			t.Fatal(err)
-		}
 		inside := httptest.NewRequestWithContext(t.Context(), http.MethodPost, fairleadv1connect.StatusServiceGetStatusProcedure, http.NoBody)
-		inside.Header = out
+		inside.Header = ForwardHeader(r)
 		inner.attach(see, true).ServeHTTP(w, inside)
 	}), false).ServeHTTP(httptest.NewRecorder(), r)
 	if len(got) != 2 || got["gateway UNAUTHENTICATED"] != 2 || got["cell REQUEST_RATE"] != 1 {

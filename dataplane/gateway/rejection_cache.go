@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"log/slog"
@@ -75,35 +76,30 @@ func newRejectionCache(
 	return &rejectionCache{throttle: s, rates: rates, refusals: refusals, log: log}
 }
 
-// handler returns the handler for a tenant's Submit call, which writes to w.
-func (rc *rejectionCache) handler(
-	w *rejectionWriter, tenant cell.TenantID, next http.Handler,
-) http.Handler {
-	if !rc.throttle.isThrottled(time.Now(), tenant) {
+// before returns next, preceded by the cache if r is a throttled tenant's Submit. The request
+// writes to w.
+func (rc *rejectionCache) before(w *rejectionWriter, r *request, next handlers) handlers {
+	tenant := r.caller.Tenant
+	if r.path != fairleadv1connect.JobServiceSubmitProcedure || !rc.throttle.isThrottled(time.Now(), tenant) {
 		return next
 	}
-	return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		rc.submit(w, r, tenant, next)
-	})
+	return handlers{plain: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		rc.submit(w, r, tenant, next.plain)
+	})}
 }
 
-// behindGateways wraps next for a cell whose gateways are other processes. Those gateways delay
-// rejections, so this handler does not, and passes [wire.HeaderRefusal] on.
-func (rc *rejectionCache) behindGateways(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != fairleadv1connect.JobServiceSubmitProcedure {
-			next.ServeHTTP(w, r)
-			return
-		}
-		c, _ := CallerFrom(r.Context())
-		out := &rejectionWriter{ResponseWriter: w}
-		rc.handler(out, c.Tenant, next).ServeHTTP(out, r)
-		if out.jobs > 0 {
-			rc.throttle.schedule(time.Now(), c.Tenant, 1)
-			w.Header().Set(wire.HeaderRefusal, wire.EncodeRefusal(int(out.jobs), out.certain))
-			out.release()
-		}
-	})
+// serveForwarded serves a Submit in a cell whose gateways are other processes. Those gateways delay
+// rejections, so it does not, and passes [wire.HeaderRefusal] on.
+func (rc *rejectionCache) serveForwarded(
+	ctx context.Context, w http.ResponseWriter, r *request, bound int64, next handlers,
+) {
+	out := &rejectionWriter{ResponseWriter: w}
+	rc.before(out, r, next).serve(ctx, out, r, bound)
+	if out.jobs > 0 {
+		rc.throttle.schedule(time.Now(), r.caller.Tenant, 1)
+		w.Header().Set(wire.HeaderRefusal, wire.EncodeRefusal(int(out.jobs), out.certain))
+		out.release()
+	}
 }
 
 // submit serves a submission from the cache, or else calls next and caches its rejection.

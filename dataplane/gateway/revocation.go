@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // keyCheckEvery is how often an open request's API key is checked again. A revocation must take
@@ -23,27 +21,32 @@ var errKeyEnded = errors.New("gateway: the request's key was revoked or expired"
 // watchKey ends a request when its API key is revoked or expires. A body that is still arriving is
 // not read further, so the request has no effect. A long-lived request (a poll, wait or stream)
 // ends with a rejection. Any other request that was read in time gets its response, since it may
-// have been applied. The caller must serve the returned writer and request, and then call end.
+// have been applied. The caller must use the returned context and writer, and then call end.
 func (g *Gateway) watchKey(
-	w http.ResponseWriter, r *http.Request, proc wire.Procedure,
-) (_ http.ResponseWriter, _ *http.Request, end func()) {
-	secret, err := secretOf(r.Header.Get("Authorization"))
+	ctx context.Context, w http.ResponseWriter, r *request,
+) (_ context.Context, _ http.ResponseWriter, end func()) {
+	if r.call != nil && !r.proc.LongLived {
+		return ctx, w, func() {} // its body has arrived
+	}
+	secret, err := secretOf(first(r.origin.Header, "Authorization"))
 	if err != nil {
-		return w, r, func() {} // the request was not authenticated by an API key
+		return ctx, w, func() {} // the request was not authenticated by an API key
 	}
 	k := &liveKey{dir: g.dir, hash: secret.Hash()}
-	if !proc.LongLived {
-		r.Body = &liveBody{ReadCloser: r.Body, key: k, checked: time.Now()}
-		return w, r, func() {}
+	if !r.proc.LongLived {
+		r.plain = r.http(ctx)
+		r.plain.Body = &liveBody{ReadCloser: r.plain.Body, key: k, checked: time.Now()}
+		return ctx, w, func() {}
 	}
-	ctx, cancel := context.WithCancelCause(r.Context())
+	watched, cancel := context.WithCancelCause(ctx)
 	h := &longLivedWriter{
-		ResponseWriter: w, key: k, header: maps.Clone(w.Header()), stream: proc.StreamsBody, cancel: cancel,
+		ResponseWriter: w, key: k, header: maps.Clone(w.Header()), stream: r.proc.StreamsBody,
+		cancel: cancel,
 	}
 	h.watch()
-	return h, r.WithContext(ctx), func() {
+	return watched, h, func() {
 		if err := h.end(); err != nil {
-			g.reject(w, r, err)
+			g.reject(w, r.http(ctx), err)
 		}
 		cancel(nil)
 	}

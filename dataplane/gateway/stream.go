@@ -15,8 +15,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/limit"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -49,20 +49,12 @@ const (
 	streamSpare = 16
 )
 
-// streamedProcedures lists the calls that are frequent enough to benefit from a stream.
-var streamedProcedures = []string{
-	fairleadv1connect.JobServiceSubmitProcedure,
-	fairleadv1connect.JobServiceSubmitBatchProcedure,
-	fairleadv1connect.WorkerServiceLeaseProcedure,
-	fairleadv1connect.WorkerServiceReportProcedure,
-}
-
 type callStream = connect.BidiStream[fairleadv1.CallRequest, fairleadv1.CallResponse]
 
 // serveStream serves a stream, or returns a rejection. The stream itself grants nothing: each of
 // its calls passes all of the gateway's checks.
 func (g *Gateway) serveStream(
-	w http.ResponseWriter, r *http.Request, c cell.Caller, next http.Handler,
+	w http.ResponseWriter, r *http.Request, c cell.Caller, next handlers,
 ) error {
 	leave, err := g.cfg.Rates.admit(c.Bounded(), wire.Procedure{}, 0)
 	if err != nil {
@@ -88,7 +80,7 @@ func (g *Gateway) serveStream(
 	defer g.leave(c)
 	s := &stream{
 		g: g, w: w, r: r, next: next, key: liveKey{dir: g.dir, hash: secret.Hash()},
-		ledger: newStreamLedger(g.cfg.StreamCallsMax),
+		ledger: newStreamLedger(g.cfg.StreamCallsMax), calls: limit.NewPool(),
 	}
 	buffered := *r
 	buffered.Body = io.NopCloser(bufio.NewReaderSize(r.Body, streamReadBytes))
@@ -110,17 +102,21 @@ type stream struct {
 	g      *Gateway
 	w      http.ResponseWriter
 	r      *http.Request
-	next   http.Handler
+	next   handlers
 	key    liveKey
 	ledger *streamLedger
-	tasks  sync.WaitGroup // all goroutines except the handler's, which writes
+	calls  *limit.Pool
+	tasks  sync.WaitGroup // the reader and the watcher; the handler's goroutine writes
 }
 
 // run returns once the stream has closed and all its calls have responses. Its error describes the
 // caller's fault, if any.
 func (s *stream) run(_ context.Context, messages *callStream) error {
 	over := make(chan struct{})
-	s.tasks.Go(func() { s.ledger.close(s.read(messages)) })
+	s.tasks.Go(func() {
+		defer s.calls.Close()
+		s.ledger.close(s.read(messages))
+	})
 	s.tasks.Go(func() { s.ledger.close(s.watch(over)) })
 	cause := s.write(messages)
 	close(over)
@@ -161,7 +157,7 @@ func (s *stream) begin(m *fairleadv1.CallRequest) error {
 		cancel()
 		return err
 	}
-	s.tasks.Go(func() {
+	s.calls.Go(func() {
 		defer cancel()
 		s.serve(ctx, m)
 	})

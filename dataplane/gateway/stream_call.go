@@ -6,13 +6,12 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"io"
+	"log/slog"
 	"net/http"
-	"net/url"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -24,50 +23,27 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-const protoType = "application/proto"
+// The values of these headers are shared by all calls.
+var protoTypeValues, gzipValues = []string{protoType}, []string{"gzip"}
 
-// inheritedHeaders are copied from a stream to its calls. They identify the caller, its address and
-// the cell.
-var inheritedHeaders = [...]string{
-	"Authorization", "User-Agent", "X-Forwarded-For", "Forwarded", wire.HeaderCell,
-}
-
-// serve turns a call into a plain request, so that both take the same path through the gateway.
+// serve passes a call through the gateway's checks and queues its response.
 func (s *stream) serve(ctx context.Context, m *fairleadv1.CallRequest) {
-	w := &callWriter{ledger: s.ledger, header: http.Header{}}
-	id, r := m.GetId(), s.request(ctx, m)
+	id, r := m.GetId(), s.request(m)
 	m.Reset()
-	defer func() {
-		// Handlers abort a response by panicking, and there is no HTTP server here to recover.
-		v := recover()
-		if v != nil && v != http.ErrAbortHandler { //nolint:errorlint // net/http compares it the same way
-			s.g.log.ErrorContext(ctx, "panic in a handler; please report this line",
-				"procedure", r.URL.Path, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
-		}
-		// A handler whose context has ended may write nothing, which would look like success.
-		answer := w.response(v != nil || w.status == 0 && ctx.Err() != nil)
-		answer.Id = id
-		s.ledger.respond(answer, w.reserved)
-	}()
-	s.g.handle(w, r, s.next)
+	w := &callWriter{ledger: s.ledger, header: http.Header{}}
+	answer := w.response(w.run(ctx, s.g.log, r.call, func() { s.g.handle(ctx, w, r, s.next) }))
+	answer.Id = id
+	s.ledger.respond(answer, w.reserved)
 }
 
-// request converts m to a plain request.
-func (s *stream) request(ctx context.Context, m *fairleadv1.CallRequest) *http.Request {
-	h := http.Header{"Content-Type": {protoType}}
-	for _, name := range inheritedHeaders {
-		if values, ok := s.r.Header[name]; ok {
-			h[name] = slices.Clip(values)
-		}
-	}
-	if tenant := m.GetTenant(); tenant != "" {
-		h[wire.HeaderTenant] = []string{cell.EscapeID(tenant)}
-	}
-	if ms := m.GetTimeoutMs(); ms > 0 {
-		h["Connect-Timeout-Ms"] = []string{strconv.FormatUint(uint64(ms), 10)}
+// request returns the call in m, with the stream's credentials, address and cell.
+func (s *stream) request(m *fairleadv1.CallRequest) *request {
+	h := http.Header{"Content-Type": protoTypeValues}
+	if named, ok := s.r.Header[wire.HeaderCell]; ok {
+		h[wire.HeaderCell] = slices.Clip(named)
 	}
 	if m.GetAcceptGzip() {
-		h["Accept-Encoding"] = []string{"gzip"}
+		h["Accept-Encoding"] = gzipValues
 	}
 	if text := m.GetTraceparent(); text != "" {
 		// The value is encoded again, because invalid header bytes would make a forwarder treat the
@@ -77,32 +53,19 @@ func (s *stream) request(ctx context.Context, m *fairleadv1.CallRequest) *http.R
 			h[tracing.Header] = []string{text}
 		}
 	}
-	r := http.Request{
-		Method: http.MethodPost, URL: &url.URL{Path: m.GetProcedure()}, Header: h,
-		Proto: s.r.Proto, ProtoMajor: s.r.ProtoMajor, Host: s.r.Host, RemoteAddr: s.r.RemoteAddr,
-		Body: &callBody{m.GetBody()}, ContentLength: int64(len(m.GetBody())),
+	r := callRequest(&Call{
+		Procedure: m.GetProcedure(), Header: h, Body: m.GetBody(),
+		Timeout: time.Duration(m.GetTimeoutMs()) * time.Millisecond,
+	})
+	if r.origin = s.r; m.GetTenant() != "" {
+		r.tenants = []string{cell.EscapeID(m.GetTenant())}
 	}
-	return r.WithContext(ctx)
+	return r
 }
-
-// callBody drops its bytes once they are read, because no limit counts them while a call waits.
-type callBody struct{ rest []byte }
-
-func (b *callBody) Read(p []byte) (int, error) {
-	n := copy(p, b.rest)
-	if b.rest = b.rest[n:]; len(b.rest) > 0 {
-		return n, nil
-	}
-	b.rest = nil
-	return n, io.EOF
-}
-
-// Close implements [io.Closer].
-func (*callBody) Close() error { return nil }
 
 // callWriter buffers the response to a call on a stream.
 type callWriter struct {
-	ledger   *streamLedger
+	ledger   *streamLedger // limits the buffered responses of an SDK's stream; otherwise nil
 	header   http.Header
 	status   int // 0 until the response begins
 	body     []byte
@@ -119,7 +82,7 @@ func (w *callWriter) WriteHeader(status int) { w.status = cmp.Or(w.status, statu
 // space could otherwise deadlock.
 func (w *callWriter) Write(p []byte) (int, error) {
 	w.WriteHeader(http.StatusOK)
-	if w.reserved == 0 {
+	if w.reserved == 0 && w.ledger != nil {
 		w.ledger.reserve(len(p))
 		w.reserved = len(p)
 	}
@@ -127,13 +90,27 @@ func (w *callWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// run calls serve, which writes the response to c, and reports whether that response is complete.
+func (w *callWriter) run(ctx context.Context, log *slog.Logger, c *Call, serve func()) (complete bool) {
+	defer func() {
+		// Handlers abort a response by panicking, and there is no HTTP server here to recover.
+		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // as in net/http
+			log.ErrorContext(ctx, "panic in a handler; please report this line",
+				"procedure", c.Procedure, "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+		}
+	}()
+	serve()
+	// A handler whose context has ended may write nothing, which would look like success.
+	return w.status != 0 || ctx.Err() == nil
+}
+
 // response converts the written response to a message. If it broke off, the outcome is unknown.
-func (w *callWriter) response(broke bool) *fairleadv1.CallResponse {
+func (w *callWriter) response(complete bool) *fairleadv1.CallResponse {
 	ok := w.status == 0 || w.status == http.StatusOK
-	if !broke && ok && w.header.Get("Content-Type") == protoType {
-		return &fairleadv1.CallResponse{Body: w.body, Gzip: w.header.Get("Content-Encoding") == "gzip"}
+	if complete && ok && first(w.header, "Content-Type") == protoType {
+		return &fairleadv1.CallResponse{Body: w.body, Gzip: first(w.header, "Content-Encoding") == "gzip"}
 	}
-	if r := rejectionOfBody(w.body); r != nil && !broke && !ok {
+	if r := rejectionOfBody(w.body); r != nil && complete && !ok {
 		return &fairleadv1.CallResponse{Rejection: r}
 	}
 	return &fairleadv1.CallResponse{Rejection: &fairleadv1.Rejection{

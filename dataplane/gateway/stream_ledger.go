@@ -3,12 +3,16 @@ package gateway
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
+
+// yieldsMax limits how often the writer waits for more responses before it writes.
+const yieldsMax = 4
 
 // streamLedger enforces a stream's limits and queues its responses until they are written. It is
 // safe for concurrent use.
@@ -131,6 +135,13 @@ func (l *streamLedger) take(
 	l.drained.Broadcast()
 	for len(l.out) == 0 && (!l.closing || len(l.open) > 0) {
 		l.writable.Wait()
+	}
+	// Calls that share a log entry respond together. Yielding lets them share a write too.
+	for i, seen := 0, 0; i < yieldsMax && seen < len(l.out) && seen < len(l.open)-1; i++ {
+		seen = len(l.out)
+		l.mu.Unlock()
+		runtime.Gosched()
+		l.mu.Lock()
 	}
 	batch := l.out
 	l.out, l.writing, l.queued = written[:0], l.queued, 0

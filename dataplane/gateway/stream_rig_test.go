@@ -51,6 +51,7 @@ func newStreamRig(t *testing.T, change func(*Config)) *streamRig {
 	if err != nil {
 		t.Fatal(err)
 	}
+	g.cfg.Calls = NewServices(r, fairleadv1connect.UnimplementedWorkerServiceHandler{}, decoder, nil)
 	door := g.Handler(decoder.Handler(mux))
 	r.server = Server(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		r.serve(w, req, door)

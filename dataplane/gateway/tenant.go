@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"fmt"
-	"net/http"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -36,18 +35,18 @@ type Tenants interface {
 // actFor returns c acting for the tenant that r names, or c unchanged if r needs no name. It
 // returns a rejection if c may not act for the tenant, and errFirstUse if the request may create
 // it.
-func (g *Gateway) actFor(r *http.Request, proc wire.Procedure, c cell.Caller) (cell.Caller, error) {
+func (g *Gateway) actFor(ctx context.Context, r *request, c cell.Caller) (cell.Caller, error) {
+	proc := r.proc
 	if proc.Scope == 0 {
 		return c, nil // grpcurl sends the headers of its actual call with its reflection requests
 	}
-	values := r.Header.Values(wire.HeaderTenant)
-	if len(values) == 0 {
+	if len(r.tenants) == 0 {
 		if proc.ForTenant && c.Tenant == "" {
-			return c, rejectNoTenant(r.URL.Path, proc, c)
+			return c, rejectNoTenant(r.path, proc, c)
 		}
 		return c, nil
 	}
-	id, err := namedTenant(values)
+	id, err := namedTenant(r.tenants)
 	if err != nil {
 		return c, err
 	}
@@ -57,14 +56,14 @@ func (g *Gateway) actFor(r *http.Request, proc wire.Procedure, c cell.Caller) (c
 	case c.Tenant != "":
 		return c, nil
 	case !proc.ForTenant:
-		return c, rejectTenantHeader(r.URL.Path)
+		return c, rejectTenantHeader(r.path)
 	case g.cfg.Tenants == nil:
-		return c, rejectNoTenant(r.URL.Path, proc, c)
+		return c, rejectNoTenant(r.path, proc, c)
 	}
 	parent, known := g.cfg.Tenants.Tenant(id)
 	// The gateway may not know yet that the tenant has joined the organization.
 	if !known || c.Organization != "" && parent != c.Organization {
-		found, err := g.findTenant(r.Context(), proc, c, id)
+		found, err := g.findTenant(ctx, proc, c, id)
 		if err != nil {
 			return c, err
 		}

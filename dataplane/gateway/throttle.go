@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"maps"
 	"net/http"
 	"sync"
@@ -53,8 +54,9 @@ type tenantRejections struct {
 // delay counts the rejection of a call with the given number of jobs, and waits until it may be
 // sent.
 func (s *rejectionThrottle) delay(
-	r *http.Request, tenant cell.TenantID, arrived time.Time, jobs int64,
+	ctx context.Context, r *request, arrived time.Time, jobs int64,
 ) {
+	tenant := r.caller.Bounded()
 	if tenant == "" {
 		return
 	}
@@ -63,11 +65,11 @@ func (s *rejectionThrottle) delay(
 	if wait <= 0 {
 		return
 	}
-	if timeout, ok := TimeoutOf(r.Header); ok {
+	if timeout, ok := r.timeout(); ok {
 		// A caller that timed out would not learn that nothing was done.
 		wait = min(wait, time.Until(arrived.Add(timeout/2)))
 	}
-	limit.Sleep(r.Context(), wait)
+	limit.Sleep(ctx, wait)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.delayed.Add(tenant, -cost)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"net/http"
 	"strings"
@@ -21,19 +22,26 @@ func typed(next http.Handler, refusals *Refusals) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		t := &typedWriter{ResponseWriter: w}
 		next.ServeHTTP(t, r)
-		if !t.buffered {
-			return
+		if t.buffered {
+			t.finish(r, refusals)
 		}
-		err := t.typedError()
-		if err == nil {
-			w.WriteHeader(t.status)
-			_, _ = w.Write(t.body.Bytes()) // the caller may have disconnected
-			return
-		}
-		refusals.record(r, err)
-		w.Header().Del("Content-Length")
-		_ = errorWriter.Write(w, r, err) // likewise
 	})
+}
+
+// typedCalls is [typed] for calls.
+type typedCalls struct {
+	next     CallHandler
+	refusals *Refusals
+}
+
+// ServeCall implements [CallHandler].
+func (h typedCalls) ServeCall(ctx context.Context, w http.ResponseWriter, c *Call) bool {
+	t := &typedWriter{ResponseWriter: w}
+	served := h.next.ServeCall(ctx, t, c)
+	if t.buffered {
+		t.finish(c.Request(ctx), h.refusals)
+	}
+	return served
 }
 
 // typedWriter buffers an error response until it is complete.
@@ -69,6 +77,19 @@ func (w *typedWriter) Flush() {
 
 // Unwrap supports [http.ResponseController].
 func (w *typedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// finish writes the buffered error.
+func (w *typedWriter) finish(r *http.Request, refusals *Refusals) {
+	err := w.typedError()
+	if err == nil {
+		w.ResponseWriter.WriteHeader(w.status)
+		_, _ = w.ResponseWriter.Write(w.body.Bytes()) // the caller may have disconnected
+		return
+	}
+	refusals.record(r, err)
+	w.Header().Del("Content-Length")
+	_ = errorWriter.Write(w.ResponseWriter, r, err) // likewise
+}
 
 // typedError converts the buffered response to a typed error. It returns nil if it is one already.
 func (w *typedWriter) typedError() error {

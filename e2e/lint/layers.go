@@ -349,16 +349,17 @@ func dataplaneLayers() []Layer {
 			Path: "dataplane/gateway", Kind: Edge,
 			May: []string{
 				"cell", "cell/admit", "cell/text/document", "cell/tally", "dataplane/limit",
-				"proto/wire", pb, rpc, rejection, tracing,
+				"dataplane/cellstream", "proto/wire", pb, rpc, rejection, tracing,
 			},
 		},
 		{
 			Path: "dataplane/forward", Kind: Edge,
 			May: []string{
 				"cell", "cell/admit", "dataplane/gateway", "dataplane/limit", "dataplane/route",
-				"placement/fleet", "proto/wire", pb, rpc, rejection,
+				"dataplane/cellstream", "placement/fleet", "proto/wire", pb, rpc, rejection,
 			},
 		},
+		{Path: "dataplane/cellstream", Kind: Edge, May: []string{"dataplane/limit"}},
 		{Path: "dataplane/limit", Kind: Edge},
 		{
 			Path: "dataplane/signin", Kind: Edge,

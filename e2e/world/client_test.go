@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -121,6 +122,10 @@ func (c client) call(requests ...proto.Message) (proto.Message, error) {
 func (c client) send(
 	ctx context.Context, p procedure, header http.Header, requests []proto.Message,
 ) (wire []byte, err error) {
+	// About half of the calls that an SDK would stream are streamed.
+	if size := proto.Size(requests[0]); gateway.CellStreamed(p.Path) && size%2 == 0 && size < streamedBytesMax {
+		return c.sendStreamed(ctx, p, header, requests[0])
+	}
 	conn := connect.NewClient[emptypb.Empty, emptypb.Empty](
 		&http.Client{Transport: transport{net: c.net, alive: c.alive}}, "https://"+gatewayName+p.Path)
 	if !p.method.IsStreamingClient() && !p.method.IsStreamingServer() {

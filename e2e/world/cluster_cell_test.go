@@ -43,7 +43,8 @@ func bootCell(p *process) (http.Handler, error) {
 	p.register(pb.AgentRole_AGENT_ROLE_CELL, s.Close)
 	rates, o := newRates(s.Terms), gateway.HandlerOptions()
 	rates.AskAboutKeys(s.RefusesKey)
-	return p.agentEndpoint(s.Leading, rates,
+	calls := gateway.NewServices(s.Jobs(), s.Workers(), must(gateway.NewDecoder(gateway.DecoderConfig{})), nil)
+	return p.agentEndpoint(s.Leading, rates, countedCalls{calls},
 		gateway.Mounted(rpc.NewJobServiceHandler(s.Jobs(), o...)),
 		gateway.Mounted(rpc.NewBulkServiceHandler(s.Bulks(), o...)),
 		gateway.Mounted(rpc.NewBatchServiceHandler(s.Batches(), o...)),

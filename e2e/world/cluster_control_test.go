@@ -51,7 +51,7 @@ func bootControl(p *process) (http.Handler, error) {
 	})
 	p.register(pb.AgentRole_AGENT_ROLE_CONTROL, nil)
 	o := gateway.HandlerOptions()
-	return p.agentEndpoint(s.Leads, nil,
+	return p.agentEndpoint(s.Leads, nil, nil,
 		gateway.Mounted(rpc.NewOrganizationServiceHandler(s.Organizations(), o...)),
 		gateway.Mounted(rpc.NewTenantServiceHandler(s.Tenants(), o...)),
 		gateway.Mounted(rpc.NewDeletionServiceHandler(s.Deletions(), o...)),

@@ -30,14 +30,18 @@ func bootGateway(p *process) (http.Handler, error) {
 	fc.Routes, fc.Changed, fc.Rates, fc.Log = watcher.Table, watcher.Changed, rates, logger
 	fc.ProbeEvery = fc.ProbeSilence // as rarely as possible, to save CPU time
 	fc.Transport = func(gateway.Peer) http.RoundTripper { return p.transport() }
+	fc.Dial = p.transport().dialStream
 	forwarder, err := forward.New(fc)
 	if err != nil {
 		return nil, err
 	}
-	p.onExit(forwarder.Close)
+	p.onExit(func() {
+		forwarder.Close()
+		forwarder.Wait()
+	})
 
 	tenants, gc := tenantDirectory{watcher, registry}, gateway.DefaultConfig()
-	gc.Rates, gc.Log = rates, logger
+	gc.Rates, gc.Log, gc.Calls = rates, logger, forwarder
 	gc.Tenants, gc.Accesses = tenants, gateway.NewAccesses(tenants, logger)
 	g, err := gateway.New(gc, watcher)
 	if err != nil {

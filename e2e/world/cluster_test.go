@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -172,17 +173,20 @@ func (p *process) register(role pb.AgentRole, fence func()) {
 
 // agentEndpoint puts an agent's services behind the checks for calls from other agents.
 func (p *process) agentEndpoint(
-	leads func() bool, rates *gateway.Rates, services ...gateway.Mount,
+	leads func() bool, rates *gateway.Rates, calls gateway.CallHandler, services ...gateway.Mount,
 ) (http.Handler, error) {
-	mux := muxOf(services)
+	mux, stream := muxOf(services), 0
+	if calls != nil {
+		stream = cellstream.Version
+	}
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(func() gateway.LeaderStatus {
 		term := p.disk.term.Load()
-		return gateway.LeaderStatus{Name: p.peer.Name, Open: true, Leader: leads(), Term: term}
+		return gateway.LeaderStatus{Name: p.peer.Name, Open: true, Leader: leads(), Term: term, Stream: stream}
 	}))
 	return gateway.AgentEndpoint(gateway.AgentEndpointConfig{
 		Peer:  func(r *http.Request) (gateway.Peer, bool) { return peerOf(r.Context()) },
 		Leads: func() (bool, string) { return leads(), "" },
-		Rates: rates,
+		Rates: rates, Streams: &cellstream.Server{}, Calls: calls,
 	}, mux)
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -48,7 +49,7 @@ func startCellHost(ctx context.Context, n *node) (_ roleHost, err error) {
 	if n.cell, err = newCell(n.process, o); err != nil {
 		return nil, err
 	}
-	h.cellRole = n.cell
+	h.cellRole, n.streams.Recheck = n.cell, n.store.Recheck
 	h.leading.start(ctx, h.leadUnlessFenced)
 	return h, nil
 }
@@ -131,6 +132,7 @@ func (h *cellHost) handler() http.Handler {
 	b := h.node.admission
 	endpoint, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{
 		Peer: h.node.peer, Leads: h.leadership, Rates: b.rates, Refusals: b.rejections,
+		Streams: &h.node.streams, Calls: b.services(h.server),
 	},
 		b.decoder.Handler(b.pacer.Handler(mux)))
 	if err != nil {
@@ -154,7 +156,7 @@ func (h *cellHost) status() gateway.LeaderStatus {
 	leads, leader := h.leadership()
 	return gateway.LeaderStatus{
 		Name: h.node.cfg.Agent.Name, Open: h.ready(), Leader: leads, LeaderName: leader,
-		Term: h.log.Stats().Term, LoadPercent: h.load(),
+		Term: h.log.Stats().Term, LoadPercent: h.load(), Stream: cellstream.Version,
 	}
 }
 

@@ -155,6 +155,7 @@ func (a *Agent) startGateway(ctx context.Context, own *dump.Process, signIn sign
 		keys: control, tenants: control, audit: control, health: a.serving,
 		services: append(cellServices(a.cell.server),
 			controlServices(control, control.Registry(), a.price)...),
+		calls:   a.admission.services(a.cell.server),
 		cells:   func() []string { return []string{cellName} },
 		dumpers: func() dumpers { return dumpers{a.role: cmp.Or(own, &dump.Process{}).Dump} },
 		signIn:  signIn,

@@ -34,6 +34,7 @@ type gatewayOptions struct {
 	audit   gateway.Audit
 	// services are either local handlers or the router's forwarding handlers.
 	services []gateway.Mount
+	calls    gateway.CallHandler // serves streamed calls in their place
 	router   *router
 	cells    func() []string
 	dumpers  debugService
@@ -49,6 +50,7 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 		return nil, err
 	}
 	gc.Tenants, gc.Accesses, gc.Tracer = o.tenants, gateway.NewAccesses(o.audit, p.logger), p.tracer
+	gc.Calls = o.calls
 	r := &gatewayRole{router: o.router}
 	if r.server, err = gateway.New(gc, o.keys); err != nil {
 		return nil, err
@@ -106,6 +108,7 @@ func (r *gatewayRole) stop() {
 func (r *gatewayRole) close() {
 	r.auditing.end()
 	if r.router != nil {
+		r.router.forwarder.Wait()
 		r.router.sharing.end()
 		r.router.watching.end()
 	}

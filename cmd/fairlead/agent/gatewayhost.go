@@ -44,6 +44,7 @@ func (n *node) newRouter() (r *router, err error) {
 	n.admission.terms.set(r.watcher.Terms)
 	fc := forward.DefaultConfig()
 	fc.Routes, fc.Changed, fc.Transport = r.watcher.Table, r.watcher.Changed, n.transports.to
+	fc.Dial, fc.Recheck = n.transports.dial, n.store.Recheck
 	fc.ParkMax, fc.Log = a.ParkMax, n.logger
 	limitForwarder(&fc, a.Limits.Gateway, n.admission)
 	r.forwarder, err = forward.New(fc)
@@ -67,7 +68,7 @@ func (n *node) startGateway(ctx context.Context) error {
 	tenants := newRemoteTenants(r.watcher, n.toControl)
 	n.gateway, err = newGateway(ctx, n.process, gatewayOptions{
 		keys: r.watcher, tenants: tenants, audit: tenants, services: r.forwarder.Mounts(), router: r,
-		cells: r.cellNames, dumpers: n.dumpers,
+		calls: r.forwarder, cells: r.cellNames, dumpers: n.dumpers,
 		health: n.healthy,
 		signIn: signin.Config{Cluster: n.id.ClusterID, Secrets: n.sessionSecrets()},
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 )
@@ -79,6 +80,11 @@ func (a admission) attach(server *cellnode.Node) {
 	})
 }
 
+// services returns the handler for the streamed calls to a cell in the same process.
+func (a admission) services(server *cellnode.Node) *gateway.Services {
+	return gateway.NewServices(server.Jobs(), server.Workers(), a.decoder, a.pacer)
+}
+
 // termSource supplies the tenants' own limits. Until a role sets it, no tenant has any.
 type termSource struct {
 	lookup atomic.Pointer[func(cell.TenantID) cell.Terms]
@@ -130,6 +136,10 @@ func limitForwarder(fc *forward.Config, d agentconfig.GatewayLimits, a admission
 	fc.Decoder, fc.Refusals, fc.Rates = a.decoder, a.rejections, a.rates
 	fc.InFlightPerCellMax, fc.InFlightPerTenantMax = d.InFlightPerCellMax, d.InFlightPerTenantMax
 	fc.ParkedPerCellMax, fc.BytesPerCellMax = d.ParkedPerCellMax, int64(d.BufferedBytesPerCellMax)
+	fc.Stream = cellstream.Limits{
+		BytesMax: int64(d.CellStreamBytesMax), TenantBytesMax: int64(d.CellStreamTenantBytesMax),
+		BodyBytesMax: int64(d.CellStreamBodyBytesMax),
+	}
 	fc.WaitingMax, fc.WaitingPerTenantMax = d.WaitingRequestsMax, d.WaitingRequestsMax/8
 	fc.WaitingBytesMax, fc.WaitingBytesPerTenantMax = int64(d.WaitingBytesMax), int64(d.WaitingBytesMax)/4
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/proto/timezone"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -64,7 +65,8 @@ type process struct {
 
 	listener       net.Listener
 	http           *http.Server
-	served         chan error // receives the result of Serve
+	streams        cellstream.Server // gateways' streams to a cell, which http no longer tracks
+	served         chan error        // receives the result of Serve
 	cancelRequests context.CancelFunc
 	stopping       atomic.Bool
 	monitor        monitor
@@ -193,6 +195,7 @@ func (p *process) drain() error {
 	if p.requestGrace > 0 {
 		defer time.AfterFunc(p.requestGrace, p.cancelRequests).Stop()
 	}
+	p.streams.Shutdown(ctx)
 	err := p.http.Shutdown(ctx)
 	p.cancelRequests()
 	if p.requestGrace > 0 && errors.Is(err, context.DeadlineExceeded) {

@@ -3,6 +3,7 @@ package agent
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -47,10 +48,8 @@ func (l transports) to(p gateway.Peer) http.RoundTripper {
 	protocols.SetHTTP2(true)
 	dialer := net.Dialer{Timeout: peerDialTimeout}
 	return &http.Transport{
-		DialContext: dialer.DialContext,
-		TLSClientConfig: l.store.ClientTLS(identity.Expect{
-			Role: identity.Role(p.Role), Cell: cell.ID(p.Cell), Name: p.Name,
-		}),
+		DialContext:           dialer.DialContext,
+		TLSClientConfig:       l.clientTLS(p),
 		TLSHandshakeTimeout:   peerDialTimeout,
 		ForceAttemptHTTP2:     true,
 		DisableCompression:    true, // forwarded bodies pass through unchanged
@@ -59,6 +58,16 @@ func (l transports) to(p gateway.Peer) http.RoundTripper {
 		ExpectContinueTimeout: peerExpectTimeout,
 		HTTP2:                 &http.HTTP2Config{SendPingTimeout: peerPingAfter, PingTimeout: peerPingTimeout},
 	}
+}
+
+// dial opens a connection of its own to one agent, for a cell stream.
+func (l transports) dial(ctx context.Context, p gateway.Peer, address string) (net.Conn, error) {
+	dialer := tls.Dialer{Config: l.clientTLS(p)}
+	return dialer.DialContext(ctx, "tcp", address)
+}
+
+func (l transports) clientTLS(p gateway.Peer) *tls.Config {
+	return l.store.ClientTLS(identity.Expect{Role: identity.Role(p.Role), Cell: cell.ID(p.Cell), Name: p.Name})
 }
 
 // clientOptions returns the options for clients of other agents.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 )
@@ -69,6 +70,16 @@ type GatewayLimits struct {
 	// BufferedBytesPerCellMax limits the request bodies buffered for one cell. Further requests get
 	// 503, or 429 for a tenant that holds a quarter of the limit.
 	BufferedBytesPerCellMax setting.Size `mapstructure:"buffered-bytes-per-cell-max" role:"control,gateway"`
+	// CellStreamBytesMax limits the open calls on a gateway's stream to one cell, up to 256 MiB. A
+	// call counts as its size plus 1 KiB. Further calls are sent as separate HTTP requests, which
+	// cost more CPU. 0 disables these streams.
+	CellStreamBytesMax setting.Size `mapstructure:"cell-stream-bytes-max" role:"control,gateway"`
+	// CellStreamTenantBytesMax is the same limit for one tenant. Platform workers together may use
+	// a quarter of the stream.
+	CellStreamTenantBytesMax setting.Size `mapstructure:"cell-stream-tenant-bytes-max" role:"control,gateway"`
+	// CellStreamBodyBytesMax limits the body of a call on such a stream. A larger one is sent as a
+	// separate HTTP request.
+	CellStreamBodyBytesMax setting.Size `mapstructure:"cell-stream-body-bytes-max" role:"control,gateway"`
 	// WaitingRequestsMax limits the requests held while their tenants switch cells. One tenant can
 	// use an eighth. Further ones get 503.
 	WaitingRequestsMax int `mapstructure:"waiting-requests-max" role:"control,gateway"`
@@ -100,9 +111,12 @@ func DefaultGatewayLimits() GatewayLimits {
 		ConnectionsMax: g.ConnectionsMax, ConnectionsPerAddressMax: g.ConnectionsPerIPMax,
 		BadKeysPerAddressRate: g.BadKeysPerAddressRate,
 		InFlightPerCellMax:    f.InFlightPerCellMax, InFlightPerTenantMax: f.InFlightPerTenantMax,
-		ParkedPerCellMax:        f.ParkedPerCellMax,
-		BufferedBytesPerCellMax: setting.Size(f.BytesPerCellMax),
-		WaitingRequestsMax:      f.WaitingMax, WaitingBytesMax: setting.Size(f.WaitingBytesMax),
+		ParkedPerCellMax:         f.ParkedPerCellMax,
+		BufferedBytesPerCellMax:  setting.Size(f.BytesPerCellMax),
+		CellStreamBytesMax:       setting.Size(f.Stream.BytesMax),
+		CellStreamTenantBytesMax: setting.Size(f.Stream.TenantBytesMax),
+		CellStreamBodyBytesMax:   setting.Size(f.Stream.BodyBytesMax),
+		WaitingRequestsMax:       f.WaitingMax, WaitingBytesMax: setting.Size(f.WaitingBytesMax),
 	}
 }
 
@@ -132,6 +146,12 @@ func (d GatewayLimits) check(c *limitCheck) {
 	within(c, "parked-per-cell-max", d.ParkedPerCellMax, 1, openMax, remedyCount)
 	within(c, "buffered-bytes-per-cell-max", d.BufferedBytesPerCellMax,
 		setting.Size(2*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
+	within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 0, cellstream.BytesMost,
+		"give a size such as 16MiB, or 0 for no streams")
+	within(c, "cell-stream-tenant-bytes-max", d.CellStreamTenantBytesMax, 4<<10, cellstream.BytesMost,
+		"give a size such as 512KiB")
+	within(c, "cell-stream-body-bytes-max", d.CellStreamBodyBytesMax, 1<<10, gateway.RequestBytesMax,
+		"give a size such as 64KiB")
 	within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax, remedyCount)
 	within(c, "waiting-bytes-max", d.WaitingBytesMax,
 		setting.Size(waitingPart*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")

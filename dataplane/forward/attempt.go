@@ -119,11 +119,16 @@ func (u *upstream) attempt(
 	defer cancel(nil)
 	tracked, stream := u.track(r, cancel)
 	defer u.untrack(r, tracked)
-	if stream != nil && c.cellStreamed && c.verb == http.MethodPost {
+	if !c.cellStreamed || c.verb != http.MethodPost {
+		return c.sendPlain(ctx, r, w)
+	}
+	if stream != nil {
 		if out, hint, err = c.sendOn(ctx, stream, w); out != outcomeNotSent || ctx.Err() != nil {
+			u.f.attempts.streamed.Add(1)
 			return out, hint, err
 		}
 	}
+	u.f.attempts.plain.Add(1)
 	return c.sendPlain(ctx, r, w)
 }
 

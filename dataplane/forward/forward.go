@@ -47,6 +47,7 @@ type Forwarder struct {
 	waiting   waiting       // requests that wait for a migration
 	alternate atomic.Uint64 // alternates which of a tenant's two homes is asked first
 	fallback  fallback
+	attempts  struct{ streamed, plain atomic.Int64 } // of the calls that streams can carry
 
 	mu        sync.Mutex            // acquired before an upstream's mutex
 	upstreams map[cell.ID]*upstream // "" for the control plane

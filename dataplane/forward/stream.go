@@ -23,6 +23,12 @@ const (
 	dialBackoff = 5 * time.Second
 )
 
+// Attempts returns how often submissions, leases and reports were sent on a stream, and how often as
+// plain requests.
+func (f *Forwarder) Attempts() (streamed, plain int64) {
+	return f.attempts.streamed.Load(), f.attempts.plain.Load()
+}
+
 // syncStreamLocked opens or retires r's stream after a probe. ctx ends when probing does.
 func (u *upstream) syncStreamLocked(ctx context.Context, r *replica) {
 	if !u.wantsStreamLocked(r) {

@@ -18,12 +18,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/route"
@@ -101,9 +103,11 @@ type server struct {
 	fairleadv1connect.UnimplementedWorkerServiceHandler
 	fairleadv1connect.UnimplementedClusterServiceHandler
 	*httptest.Server
-	name string
+	name    string
+	streams cellstream.Server
 
 	mu     sync.Mutex
+	stream int // the version that it offers
 	leads  bool
 	leader string
 	term   uint64
@@ -179,6 +183,7 @@ type reality struct {
 	door    *httptest.Server
 	fwd     *Forwarder
 	ca      *authority
+	dialed  atomic.Pointer[net.Conn] // the last stream
 }
 
 func newReality(t *testing.T, change ...func(*Config)) *reality {
@@ -204,6 +209,12 @@ func newReality(t *testing.T, change ...func(*Config)) *reality {
 	cfg.Routes = func() *route.Table { return table }
 	cert := w.ca.issue("gateway/g-1")
 	cfg.Transport = func(gateway.Peer) http.RoundTripper { return w.transport(t, &cert) }
+	cfg.Dial = func(ctx context.Context, _ gateway.Peer, address string) (net.Conn, error) {
+		dialer := tls.Dialer{Config: &tls.Config{RootCAs: w.ca.pool, Certificates: []tls.Certificate{cert}}}
+		conn, err := dialer.DialContext(ctx, "tcp", address)
+		w.dialed.Store(&conn)
+		return conn, err
+	}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -217,7 +228,7 @@ func newReality(t *testing.T, change ...func(*Config)) *reality {
 	}
 	dir := fakeDirectory{"s": tenantKey(cell.PermissionSubmit, cell.PermissionRead), "platform": platformKey(cell.Permissions()...)}
 	w.door = httptest.NewUnstartedServer(nil)
-	w.door.Config = gateway.Server(open(t, dir, nil).Handler(mux))
+	w.door.Config = gateway.Server(open(t, dir, func(c *gateway.Config) { c.Calls = w.fwd }).Handler(mux))
 	w.door.EnableHTTP2 = true
 	w.door.TLS = &tls.Config{Certificates: []tls.Certificate{w.ca.issue("gateway/g-1")}}
 	w.door.StartTLS()
@@ -225,6 +236,7 @@ func newReality(t *testing.T, change ...func(*Config)) *reality {
 		w.door.CloseClientConnections()
 		w.door.Close()
 		w.fwd.Close()
+		w.fwd.Wait()
 	})
 	return w
 }
@@ -252,13 +264,17 @@ func (w *reality) start(t *testing.T, name string) *server {
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(func() gateway.LeaderStatus {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return gateway.LeaderStatus{Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term}
+		return gateway.LeaderStatus{Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term, Stream: s.stream}
 	}))
+	decoder, err := gateway.NewDecoder(gateway.DecoderConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
 	h, err := gateway.AgentEndpoint(gateway.AgentEndpointConfig{Peer: peerOf, Leads: func() (bool, string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.leads, s.leader
-	}}, mux)
+	}, Streams: &s.streams, Calls: gateway.NewServices(s, s, decoder, nil)}, decoder.Handler(mux))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -49,6 +49,7 @@ type fakeAgent struct {
 	lose   bool            // takes requests and breaks the connection
 	seen   []*http.Request // that it has answered
 	probes int
+	stream int // the version that it offers
 	serve  http.HandlerFunc
 }
 
@@ -72,7 +73,7 @@ func (a *fakeAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 		a.probes++
 	}
 	dead, hung, slow, lose, leads := a.dead, a.hung, a.slow, a.lose, a.leads
-	status := gateway.LeaderStatus{Name: a.name, Open: true, Leader: a.leads, LeaderName: a.leader, Term: a.term}
+	status := gateway.LeaderStatus{Name: a.name, Open: true, Leader: a.leads, LeaderName: a.leader, Term: a.term, Stream: a.stream}
 	serve := a.serve
 	a.mu.Unlock()
 	w := httptest.NewRecorder()

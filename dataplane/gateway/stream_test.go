@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/tracing"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func inBubbles[T any](t *testing.T, cases map[string]T, check func(*testing.T, T)) {
@@ -383,7 +384,7 @@ func TestAStreamedCallCarriesItsTrace(t *testing.T) {
 		c := r.client("acme", func(c *client.Config) { c.TracerProvider = noop.NewTracerProvider() })
 		r.set(func() {
 			r.before = func(ctx context.Context, _ cell.TenantID) error {
-				info, _ := connect.CallInfoForHandlerContext(ctx)
+				info, _ := wire.CallInfoFrom(ctx)
 				if got := info.RequestHeader().Get(tracing.Header); got != parent {
 					return fmt.Errorf("the traceparent is %q", got)
 				}

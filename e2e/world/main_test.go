@@ -58,6 +58,9 @@ func TestWorld(t *testing.T) {
 	t.Cleanup(func() {
 		if runs >= coverageSeedsMin && !t.Failed() {
 			checkCoverage(t, succeeded)
+			if directCalls.Load() == 0 {
+				t.Error("no call reached a cell on a stream")
+			}
 		}
 	})
 	for _, seed := range parseRanges(t, seeds) {

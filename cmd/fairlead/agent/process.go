@@ -233,7 +233,10 @@ func (p *process) metricSources() metrics.Sources {
 		}
 	}
 	if g := p.gateway; g != nil && g.router != nil {
-		s.Routes = &metrics.Routes{Heard: g.router.watcher.Heard, KeysStaleMax: g.router.keysStaleMax}
+		s.Routes = &metrics.Routes{
+			Heard: g.router.watcher.Heard, KeysStaleMax: g.router.keysStaleMax,
+			Forwarded: g.router.forwarder.Attempts,
+		}
 	}
 	return s
 }

@@ -98,7 +98,9 @@ func (f fakeAgent) Summary() (measure.Summary, bool) {
 func (f fakeAgent) sources() Sources {
 	log := func() Log { return f }
 	return Sources{
-		Role: "gateway", Messages: &Messages{}, CertificateExpires: time.Now, Routes: &Routes{Heard: time.Now},
+		Role: "gateway", Messages: &Messages{}, CertificateExpires: time.Now, Routes: &Routes{
+			Heard: time.Now, Forwarded: func() (int64, int64) { return 1, 1 },
+		},
 		Memory: func() replica.Memory { return replica.Memory{} }, PacerPause: func() float64 { return 0 },
 		Refusals: func() map[string]int64 {
 			return map[string]int64{"CELL_OVERLOADED": 1, "NOT_APPLIED": 1}

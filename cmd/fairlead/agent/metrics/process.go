@@ -35,6 +35,7 @@ func writeProcess(w writer, s *Sources) {
 type Routes struct {
 	Heard        func() time.Time // the last contact, or zero
 	KeysStaleMax time.Duration
+	Forwarded    func() (streamed, plain int64) // calls that were sent along the routes
 }
 
 func (r *Routes) write(w writer, started time.Time) {
@@ -47,6 +48,12 @@ func (r *Routes) write(w writer, started time.Time) {
 			"never has.")
 	w.gauge("fairlead_routes_age_limit_seconds", r.KeysStaleMax.Seconds(),
 		"The age at which the gateway rejects every API key (keys-stale-max).")
+	streamed, plain := r.Forwarded()
+	for transport, n := range map[string]int64{"stream": streamed, "http": plain} {
+		w.with("transport", transport).counter("fairlead_forwarded_calls_total", float64(n),
+			"Submissions, leases and reports sent to cells, on a stream or as separate HTTP "+
+				"requests, which cost more CPU.")
+	}
 }
 
 // Messages counts the errors that an agent logs, so that an error without its own metric still

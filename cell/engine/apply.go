@@ -217,10 +217,25 @@ func (s *State) setPolicy(t *Tenant, p *cell.TenantPolicy) {
 		s.touchTenant(t)
 	}
 	t.Policy = *p
+	t.Policy.PlanSchedules = s.internPlanSchedules(p.PlanSchedules)
 	s.enroll(t)
 	if kept := startsKept(t); kept != len(t.starts.at) {
 		t.starts.keep(kept)
 	}
+}
+
+// internPlanSchedules lets the tenants of a plan share one copy of its schedules. Forgetting the
+// known values only costs further copies.
+func (s *State) internPlanSchedules(v cell.PlanSchedules) cell.PlanSchedules {
+	const knownMax = 1024
+	if known, ok := s.planSchedules[v]; ok || v == "" {
+		return known
+	}
+	if s.planSchedules == nil || len(s.planSchedules) == knownMax {
+		s.planSchedules = map[cell.PlanSchedules]cell.PlanSchedules{}
+	}
+	s.planSchedules[v] = v
+	return v
 }
 
 func (s *State) newTenant(id cell.TenantID, mode cell.Mode) *Tenant {

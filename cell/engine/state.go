@@ -60,6 +60,8 @@ type State struct {
 
 	posting map[*Lane]struct{} // lanes with callbacks that are due
 
+	planSchedules map[cell.PlanSchedules]cell.PlanSchedules // see internPlanSchedules
+
 	tracked    []*Lane          // unordered
 	trackings  uint64           // trackers created since the process started
 	digests    uint64           // digests created since the process started

@@ -23,6 +23,8 @@ type Change struct {
 	Rank shed.Rank
 	// Cancels lists jobs to cancel. Finished and unknown jobs are skipped.
 	Cancels []cell.JobID
+	// Exempt stores the object even if the lane is full. The caller must limit such objects.
+	Exempt bool
 
 	// Err is the reason nothing was done. If the job was rejected, JobResult has the error too.
 	Err       error
@@ -55,7 +57,7 @@ func (l *Leader) sealChange(c *Call, x *Change) sealResult {
 	if _, taken := d.objects[name]; taken || slices.ContainsFunc(x.Cancels, d.busy) {
 		return deferred
 	}
-	more, err := l.checkObject(f)
+	more, err := l.checkObject(f, x.Exempt)
 	if x.Err = err; err != nil {
 		d.bytes += refusalBytes
 		return l.finishIdle(c)
@@ -83,7 +85,7 @@ func (l *Leader) sealChange(c *Call, x *Change) sealResult {
 }
 
 // checkObject returns the growth that a fact causes in its lane, or the reason to reject it.
-func (l *Leader) checkObject(f *engine.ObjectFact) (growth, error) {
+func (l *Leader) checkObject(f *engine.ObjectFact, exempt bool) (growth, error) {
 	if l.Level() < cell.Level4 {
 		return growth{}, ErrObjectsNeedLevel
 	}
@@ -96,6 +98,9 @@ func (l *Leader) checkObject(f *engine.ObjectFact) (growth, error) {
 		if more.bytes <= objectGrowthFree {
 			return more, nil
 		}
+	}
+	if exempt {
+		return more, nil
 	}
 	return more, l.checkShare(l.laneState(f.Lane), more)
 }

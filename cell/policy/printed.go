@@ -41,6 +41,8 @@ func (r *reader) printed(n *yaml.Node, at string) {
 			return scalar(variety, v)
 		case name == "kind" || isStatus(kind, name):
 			return nil
+		case name == "schedules" && kind == KindPlan && valueOf(n, "createTime") != nil:
+			return nil // only the ids are printed
 		case name == "weight" && v.Value == "1" && printedWithoutPlan(n):
 			return nil // a printed default must not override a plan that was added since
 		case name == "terms":

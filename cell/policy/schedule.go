@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"strings"
 
 	yaml "go.yaml.in/yaml/v3"
 
@@ -12,11 +13,24 @@ import (
 // KindSchedule is the kind of a [Schedule].
 const KindSchedule = "schedule"
 
-// Schedule is a tenant's schedule as written in a file. It goes to the tenant's cell and not to the
-// control plane, so it is not an [Object].
-type Schedule struct {
+// ScheduleOwner is the tenant or the plan that a schedule belongs to. Exactly one is set.
+type ScheduleOwner struct {
 	Tenant cell.TenantID
-	ID     string
+	Plan   cell.PlanID
+}
+
+func (o ScheduleOwner) String() string {
+	if o.Plan != "" {
+		return "plan:" + string(o.Plan)
+	}
+	return string(o.Tenant)
+}
+
+// Schedule is a schedule as written in a file. Schedules have their own calls, and a tenant's
+// schedule is stored in its cell, so it is not an [Object].
+type Schedule struct {
+	ScheduleOwner
+	ID string
 	// Paused is nil when the file leaves it out.
 	Paused *bool
 	// Fields are the single values of the spec, by their names in the API.
@@ -39,9 +53,9 @@ func (r *reader) schedule(n *yaml.Node, at string) {
 			s.Fields[name], _ = r.Scalar(n, at)
 		}})
 	}
-	var tenant string
+	var tenant, plan string
 	keys := append([]key{
-		r.Text("id", &s.ID), r.Text("tenant", &tenant),
+		r.Text("id", &s.ID), r.Text("tenant", &tenant), r.Text("plan", &plan),
 		{"paused", func(n *yaml.Node, at string) {
 			if s.Paused = new(false); n.Decode(s.Paused) != nil {
 				r.Fault(n.Line, at, fmt.Sprintf("is %.40q", n.Value), "write true or false")
@@ -56,7 +70,20 @@ func (r *reader) schedule(n *yaml.Node, at string) {
 		return
 	}
 	var err error
-	s.Tenant, err = cell.ParseTenantID(document.Under(at, "tenant"), tenant)
+	switch {
+	case plan != "" && tenant != "" && strings.HasPrefix(s.ID, cell.PlanSchedulePrefix):
+		r.listsSchedules = true
+		return // a printed list of a tenant's schedules includes its plan's, which are read-only
+	case plan != "" && tenant != "":
+		r.Fault(n.Line, document.Under(at, "plan"), "cannot be combined with tenant", "give one of them")
+	case plan != "":
+		s.Plan, err = cell.PlanID(plan), cell.CheckID(document.Under(at, "plan"), plan)
+	case tenant == "":
+		r.Fault(n.Line, document.Under(at, "tenant"), "is missing",
+			"give a tenant, or a plan to run the job for each of its tenants")
+	default:
+		s.Tenant, err = cell.ParseTenantID(document.Under(at, "tenant"), tenant)
+	}
 	r.faultsOf(n.Line, "", err)
 	r.faultsOf(n.Line, "", cell.CheckID(document.Under(at, "id"), s.ID))
 	if s.Job == nil {

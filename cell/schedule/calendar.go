@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,8 @@ type Calendar struct {
 	// fields match local times, which are given to it as if they were UTC. The library's own
 	// handling of zones repeats a local time that occurs twice.
 	fields *cron.SpecSchedule
+	// cycle restricts fields to every few days or weeks.
+	cycle dayCycle
 }
 
 // NewCalendar returns the calendar of t, or a *[cell.FieldError].
@@ -67,10 +70,13 @@ func NewCalendar(t Times) (Calendar, error) {
 	// In lower case, because the parser takes the H of THU for a hash expression.
 	words := strings.Fields(strings.ToLower(t.Cron))
 	var err error
-	if len(words) > 0 && words[0] == "@every" {
+	switch {
+	case len(words) == 0 || words[0] != "@every":
+		c.fields, err = parseFields(t.Cron, words)
+	case slices.Contains(words, "at") || slices.Contains(words, "on"):
+		err = c.parseCycle(words[1:])
+	default:
 		c.every, err = parseEvery(strings.Join(words[1:], " "))
-	} else {
-		c.fields, err = parseFields(t.Cron, strings.Join(words, " "))
 	}
 	return c, err
 }
@@ -79,17 +85,24 @@ func parseEvery(text string) (time.Duration, error) {
 	d, err := cell.ParseDuration(text)
 	if err != nil || d < time.Second || d%time.Second != 0 {
 		return 0, fault("cron", fmt.Sprintf("has the interval %.40q", text),
-			"give 1s or more in whole seconds, such as @every 90s or @every 7d")
+			"give 1s or more in whole seconds, such as @every 90s, or days at a local time, such as "+
+				"@every 3d at 09:00")
 	}
 	return d, nil
 }
 
-func parseFields(given, text string) (*cron.SpecSchedule, error) {
+func parseFields(given string, words []string) (*cron.SpecSchedule, error) {
+	text := strings.Join(words, " ")
 	if strings.Contains(text, "tz=") {
 		return nil, fault("cron", "names a time zone", "set time_zone instead")
 	}
-	const form = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
-		cron.Extended | cron.DowOrDom
+	form := cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
+		cron.Extended
+	// In Vixie cron, a date must match both day fields if either starts with an asterisk, even with
+	// a step, as in */2. The library does that only for a bare asterisk.
+	if len(words) == 5 && words[2][0] != '*' && words[4][0] != '*' {
+		form |= cron.DowOrDom
+	}
 	parsed, err := cron.MustNewParser(form).WithMaxSearchYears(searchYears).Parse(text)
 	fields, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
@@ -128,7 +141,7 @@ func (c Calendar) Next(after cell.Instant) cell.Instant {
 // every hour follows real time. Any other fires once per local time: at the first occurrence of a
 // repeated time, and at the clock change for a skipped one.
 func (c Calendar) nextMatch(after cell.Instant) cell.Instant {
-	zone := cmp.Or(c.times.Zone, time.UTC)
+	zone := c.zone()
 	from := int64(after / second) // exclusive, in seconds
 	for {
 		t := time.Unix(from+1, 0).In(zone)
@@ -141,7 +154,7 @@ func (c Calendar) nextMatch(after cell.Instant) cell.Instant {
 				local = lastBefore
 			}
 		}
-		match := c.fields.Next(time.Unix(local, 0).UTC())
+		match := c.nextLocal(local)
 		if match.IsZero() {
 			return 0
 		}
@@ -154,6 +167,8 @@ func (c Calendar) nextMatch(after cell.Instant) cell.Instant {
 		from = end.Unix() - 1
 	}
 }
+
+func (c Calendar) zone() *time.Location { return cmp.Or(c.times.Zone, time.UTC) }
 
 func offsetAt(t time.Time) int64 {
 	_, offset := t.Zone()

@@ -197,8 +197,12 @@ func (r Rule) beginning(now cell.Instant) cell.Instant {
 }
 
 // Begin starts a new schedule at its next fire time.
-func (s *Schedule) Begin(now cell.Instant) {
-	s.Next, s.Behind, s.Waiting, s.Refusal = s.unfired(s.beginning(now)), 0, 0, ""
+func (s *Schedule) Begin(now cell.Instant) { s.BeginAfter(now, 0) }
+
+// BeginAfter is Begin for a schedule that took effect at since, and must ignore the fire times up
+// to exclude.
+func (s *Schedule) BeginAfter(since, exclude cell.Instant) {
+	s.Next, s.Behind, s.Waiting, s.Refusal = s.unfired(max(s.beginning(since), exclude)), 0, 0, ""
 	if s.Paused {
 		s.Pause()
 	}

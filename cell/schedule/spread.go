@@ -38,3 +38,22 @@ func (s *Schedule) Place(now cell.Instant, load *Load, seed uint64) {
 	}
 	load.Add(first.Add(s.Offset))
 }
+
+// gapsCompared is how many fire times FixOffset examines to find the shortest interval.
+const gapsCompared = 8
+
+// FixOffset gives a schedule the offset that a uniformly distributed hash selects within the
+// spread. Unlike Place, it gives the same offset in every cell. The offset is less than the
+// intervals between the first fire times after since.
+func (s *Schedule) FixOffset(since cell.Instant, hash uint64) {
+	window, t := s.Spread, s.Calendar.Next(since)
+	for range gapsCompared {
+		following := s.Calendar.Next(t)
+		if t == 0 || following == 0 {
+			break
+		}
+		window, t = min(window, following.Sub(t)), following
+	}
+	milliseconds := uint64(max(1, window.Milliseconds()))
+	s.Offset = time.Duration(hash%milliseconds) * time.Millisecond //nolint:gosec // below the spread
+}

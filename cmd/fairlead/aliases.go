@@ -44,6 +44,7 @@ func renamedFlags() []flagName {
 		{"checkpoint", "since", []string{"audit verify"}},
 		{"idempotency-key", "key", []string{"job submit"}},
 		{"timezone", "time-zone", []string{"schedule"}},
+		{"time-zone", "timezone", []string{"tenant", "plan"}},
 	}
 }
 

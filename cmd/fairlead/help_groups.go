@@ -68,7 +68,7 @@ func observabilityFlags() helpGroup {
 
 func tenantFlagGroups() []helpGroup {
 	return []helpGroup{
-		{"General flags", "display-name plan default inherit organization"},
+		{"General flags", "display-name plan default inherit organization time-zone"},
 		{"Fair share flags", "weight reservation compute-limit credit running-max starts objective"},
 		{"Rate limit and quota flags", "submit-rate submit-burst quota billing-day " +
 			"submit-cost-rate submit-cost-burst critical-rate overflow observe deadline-policy budgets"},
@@ -83,8 +83,8 @@ func tenantFlagGroups() []helpGroup {
 
 func jobFlagGroups() []helpGroup {
 	return []helpGroup{
-		{"Schedule flags", "cron every at timezone start end spread overlap catch-up " +
-			"catch-up-window paused"},
+		{"Schedule flags", "plan cron every at on timezone start end spread overlap catch-up " +
+			"catch-up-window paused update"},
 		{"Job flags", "operation payload payload-file data-file content-type batch-file " +
 			"idempotency-key label retention keep-log"},
 		{"Timing and retry flags", "delay not-before deadline attempt-timeout max-attempts"},

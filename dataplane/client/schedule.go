@@ -13,11 +13,14 @@ import (
 // Schedule submits a job at set times. ID, Job.Operation and either Cron or At are required.
 // [fairleadv1.ScheduleSpec] documents the other fields' defaults and limits.
 type Schedule struct {
-	ID       string
-	Cron     string    // such as "30 2 * * mon-fri", "@daily" or "@every 10m"
+	ID string
+	// Cron is an expression such as "30 2 * * mon-fri", "@daily", "@every 10m", "@every 3d at 09:00"
+	// or "@every 2w on mon,thu at 09:00".
+	Cron     string
 	TimeZone string    // for Cron, such as Europe/Berlin; UTC when empty
 	At       time.Time // the only fire time
-	// Start and End bound the fire times of Cron.
+	// Start and End bound the fire times of Cron, and are included. To include a whole day, end at
+	// its 23:59:59.
 	Start, End    time.Time
 	Overlap       fairleadv1.Overlap // skip when 0
 	CatchUp       fairleadv1.CatchUp // one when 0
@@ -68,12 +71,23 @@ func callSchedule[Q, A any](
 // CreateSchedule creates a schedule. It is idempotent, and returns [ErrAlreadyExists] if the ID
 // exists with a different spec.
 func (c *Client) CreateSchedule(ctx context.Context, s Schedule) (*fairleadv1.Schedule, error) {
+	return c.createSchedule(ctx, s, false)
+}
+
+// DeclareSchedule creates a schedule, or updates it if its spec differs. An unchanged declaration
+// changes nothing and a pause is always kept, so every instance of an application can call it at
+// startup. If instances declare different specs, the last call wins.
+func (c *Client) DeclareSchedule(ctx context.Context, s Schedule) (*fairleadv1.Schedule, error) {
+	return c.createSchedule(ctx, s, true)
+}
+
+func (c *Client) createSchedule(ctx context.Context, s Schedule, update bool) (*fairleadv1.Schedule, error) {
 	spec, err := s.spec()
 	if err != nil {
 		return nil, err
 	}
 	answer, err := callSchedule(ctx, c, s.ID, c.schedules().CreateSchedule,
-		&fairleadv1.CreateScheduleRequest{Id: s.ID, Spec: spec, Paused: s.Paused})
+		&fairleadv1.CreateScheduleRequest{Id: s.ID, Spec: spec, Paused: s.Paused, UpdateExisting: update})
 	return answer.GetSchedule(), err
 }
 

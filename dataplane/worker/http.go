@@ -65,7 +65,8 @@ type HTTPConfig struct {
 // Where known, requests carry Fairlead-Job-Id, Fairlead-Attempt, Fairlead-Operation,
 // Fairlead-Tenant, Fairlead-Class, Fairlead-Deadline and Traceparent. Idempotency-Key is the job
 // ID, so it is the same for every attempt. A job of a batch also gets Fairlead-Batch-Id and
-// Fairlead-Batch-Parent; see [Task.Child].
+// Fairlead-Batch-Parent; see [Task.Child]. A job of a schedule gets Fairlead-Schedule, and its fire
+// time in Fairlead-Fire-Time (RFC 3339, UTC).
 //
 // Any response may report resource usage in Fairlead-Usage, such as "tokens=812, calls=3" (see
 // [Use]). Invalid entries are ignored and logged.
@@ -222,6 +223,13 @@ func (p *poster) request(ctx context.Context, task *Task) (*http.Request, error)
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		set("Fairlead-Deadline", deadline.UTC().Format(time.RFC3339Nano))
+	}
+	// Any submitter can set these labels, so only values that a schedule could have set are sent.
+	if fired, err := time.Parse(time.RFC3339, task.Labels["fairlead.fire-time"]); err == nil {
+		set("Fairlead-Fire-Time", fired.UTC().Format(time.RFC3339))
+	}
+	if id := task.Labels["fairlead.schedule"]; cell.CheckScheduleID("", id) == nil {
+		set("Fairlead-Schedule", id)
 	}
 	set("Traceparent", task.Traceparent)
 	return req, nil

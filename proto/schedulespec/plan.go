@@ -1,13 +1,16 @@
 package schedulespec
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/schedule"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/timezone"
 )
 
 // PlanSpreadDefault is the spread of a plan's schedule that names none. Without it, all tenants of
@@ -36,4 +39,16 @@ func EncodePlan(m *pb.StoredPlanSchedules) (cell.PlanSchedules, error) {
 		return "", fmt.Errorf("encoding the plan's schedules: %w", err)
 	}
 	return cell.PlanSchedules(data), nil
+}
+
+// TenantRule returns the rule that a plan's schedule has for a tenant in the given time zone.
+func TenantRule(
+	spec *pb.ScheduleSpec, created cell.Instant, zone cell.TimeZone,
+) (schedule.Rule, error) {
+	r, err := StoredRule(spec, created)
+	r.Spread = cmp.Or(r.Spread, PlanSpreadDefault)
+	if err = cmp.Or(err, timezone.CheckName("time_zone", string(zone))); err == nil && zone != "" {
+		r.Calendar = r.Calendar.In(timezone.Find(string(zone)))
+	}
+	return r, err
 }

@@ -236,7 +236,7 @@ func (s *Service) scheduledOperations(ctx context.Context, tenant cell.TenantID)
 	}
 	var operations []cell.Operation
 	for _, data := range records {
-		if m := new(pb.StoredSchedule); proto.Unmarshal(data, m) == nil {
+		if m := new(pb.StoredSchedule); proto.Unmarshal(data, m) == nil && m.GetRetired() == 0 {
 			operations = append(operations, cell.Operation(m.GetSpec().GetJob().GetOperation()))
 		}
 	}

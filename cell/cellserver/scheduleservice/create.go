@@ -45,7 +45,7 @@ func (s *Service) createSchedule(
 	ctx context.Context, req *fairleadv1.CreateScheduleRequest,
 ) (*fairleadv1.CreateScheduleResponse, error) {
 	n, err := s.parseRef(ctx, req.GetId())
-	if err != nil {
+	if err = cmp.Or(err, cell.CheckID("id", n.id)); err != nil {
 		return nil, err
 	}
 	now := s.timeOfDay()
@@ -61,12 +61,8 @@ func (s *Service) createSchedule(
 			return false, err
 		}
 		if release == nil {
-			old := s.loadSchedule(existing)
-			if !proto.Equal(old.spec, x.spec) {
-				return false, fmt.Errorf("schedule %s %w", n.id, errScheduleExists)
-			}
-			resp = &fairleadv1.CreateScheduleResponse{Schedule: old.message(timesShown), Duplicate: true}
-			return false, nil
+			resp, logged, err = s.redeclare(ctx, n, s.loadSchedule(existing), req)
+			return logged, err
 		}
 		defer release()
 		if err := cmp.Or(convert.Under("spec.", x.Upcoming(now)), s.replica.CheckDisk()); err != nil {
@@ -85,6 +81,23 @@ func (s *Service) createSchedule(
 		return !req.GetDryRun(), err
 	})
 	return resp, err
+}
+
+// redeclare handles a request to create a schedule that already exists.
+func (s *Service) redeclare(
+	ctx context.Context, n scheduleRef, x *storedSchedule, req *fairleadv1.CreateScheduleRequest,
+) (_ *fairleadv1.CreateScheduleResponse, logged bool, _ error) {
+	if proto.Equal(x.spec, req.GetSpec()) {
+		return &fairleadv1.CreateScheduleResponse{Schedule: x.message(timesShown), Duplicate: true}, false, nil
+	}
+	if !req.GetUpdateExisting() {
+		return nil, false, fmt.Errorf("schedule %s %w", n.id, errScheduleExists)
+	}
+	change, err := s.replaceSpec(ctx, x, s.timeOfDay(), req.GetSpec(), req.GetDryRun())
+	if change != nil {
+		err = s.commitFor(ctx, n, change)
+	}
+	return &fairleadv1.CreateScheduleResponse{Schedule: x.message(timesShown), Updated: true}, change != nil, err
 }
 
 // reserveSchedule returns the existing schedule of that name. If there is none, it reserves the
@@ -145,7 +158,7 @@ func (s *Service) checkCanCreate(v replica.View, n scheduleRef, lane cell.Lane) 
 	}
 	count := int64(len(s.creating[n.tenant]) + 1)
 	for _, c := range cell.Classes() {
-		count += int64(t.Lane(c).ObjectCount(engine.ObjectSchedule))
+		count += int64(t.Lane(c).ObjectCount(engine.ObjectSchedule) - len(planObjects(t.Lane(c))))
 	}
 	bound := t.Policy.Terms.Or(cell.TermSchedulesMax, s.cfg.Schedules.SchedulesMax)
 	if count <= bound {
@@ -157,9 +170,21 @@ func (s *Service) checkCanCreate(v replica.View, n scheduleRef, lane cell.Lane) 
 	}
 }
 
+// ruleOf returns the rule of a new spec, if every replica can evaluate it.
+func (s *Service) ruleOf(spec *fairleadv1.ScheduleSpec, created cell.Instant) (schedule.Rule, error) {
+	rule, err := schedulespec.Rule(spec, created)
+	if level := rule.Calendar.Level(); err == nil && level > max(s.replica.Level(), cell.Level4) {
+		err = &cell.FieldError{
+			Field: "cron", Problem: fmt.Sprintf("has a local time, which needs feature level %d", level),
+			Remedy: "run fairlead cluster upgrade once every agent runs this release",
+		}
+	}
+	return rule, err
+}
+
 // setSpec validates a spec and assigns it to x.
 func (s *Service) setSpec(x *storedSchedule, now cell.Instant, spec *fairleadv1.ScheduleSpec) error {
-	rule, err := schedulespec.Rule(spec, x.created)
+	rule, err := s.ruleOf(spec, x.created)
 	if err = cmp.Or(err, checkTemplate(spec.GetJob())); err != nil {
 		return convert.Under("spec.", err)
 	}
@@ -303,7 +328,7 @@ func (s *Service) CheckFirstSchedule(
 	x := &storedSchedule{created: now}
 	x.id, x.lane.Tenant, x.Paused = req.GetId(), c.Tenant(), req.GetPaused()
 	x.spec, x.updated, x.generation = spec, now, 1
-	x.Rule, err = schedulespec.Rule(spec, now)
+	x.Rule, err = s.ruleOf(spec, now)
 	err = cmp.Or(cell.CheckID("id", x.id), convert.Under("spec.", cmp.Or(err, checkTemplate(spec.GetJob()))))
 	if err != nil {
 		return nil, err

@@ -37,6 +37,11 @@ func (s *Service) stepSchedule(ctx context.Context, o scheduleObject) error {
 		return err // the rejection is not stored either
 	}
 	x, now := s.loadSchedule(o), s.timeOfDay()
+	if x.retired != 0 {
+		change := x.change(now)
+		change.Object.Delete = change.Object.Due <= now
+		return s.commitSchedule(ctx, change)
+	}
 	if x.tenantPaused {
 		return errTenantPaused
 	}
@@ -93,16 +98,16 @@ func rejectionText(err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), rejectionBytesMax)], "")
 }
 
-// loadSchedule decodes a schedule and looks up the states of its jobs.
+// loadSchedule decodes a schedule and looks up the states of its jobs. A plan's schedule is brought
+// up to date with the tenant's policy, so that it never fires by an outdated definition.
 func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 	x := decodeSchedule(o)
 	x.fault = cmp.Or(x.fault, s.decryptSpec(x))
-	limits := s.server.LimitsOf(o.lane.Tenant)
-	x.Retention = cmp.Or(x.spec.GetJob().GetRetention().AsDuration(), limits.RetentionDefault)
-	x.Retention = min(x.Retention, cmp.Or(limits.Retention, x.Retention))
+	var pauses cell.Pauses
+	var source planSource
 	s.replica.View(func(v replica.View) {
 		if t := v.State.Tenant(o.lane.Tenant); t != nil {
-			_, x.tenantPaused = t.Policy.Pauses.Of(o.lane.Class, cell.Operation(x.spec.GetJob().GetOperation()))
+			pauses, source = t.Policy.Pauses, planSourceOf(t)
 		}
 		x.Observe(func(id cell.JobID) engine.JobState {
 			if j := v.State.JobOf(o.lane.Tenant, id); j != nil {
@@ -111,6 +116,13 @@ func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 			return 0
 		})
 	})
+	if fromPlan(o.id) {
+		x.follow(s.timeOfDay(), source)
+	}
+	_, x.tenantPaused = pauses.Of(o.lane.Class, cell.Operation(x.spec.GetJob().GetOperation()))
+	limits := s.server.LimitsOf(o.lane.Tenant)
+	x.Retention = cmp.Or(x.spec.GetJob().GetRetention().AsDuration(), limits.RetentionDefault)
+	x.Retention = min(x.Retention, cmp.Or(limits.Retention, x.Retention))
 	return x
 }
 

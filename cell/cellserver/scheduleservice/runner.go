@@ -80,6 +80,7 @@ func (s *Service) fireSchedules(ctx context.Context) {
 	var turns sync.WaitGroup
 	defer turns.Wait()
 	turns.Go(func() { s.realignSchedules(ctx) })
+	turns.Go(func() { s.syncPlans(ctx) })
 	done := make(chan *scheduleTurn, FiringLanesMax)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -126,7 +127,7 @@ func (r *scheduleRunner) scan() time.Duration {
 	scanned := 0
 	add := func(l *engine.Lane) {
 		if _, paused := l.Tenant.Policy.Pauses.Of(l.ID.Class, ""); !paused {
-			due = append(due, dueLane{id: l.ID, of: fairqueue.OwnerOf(l)})
+			due = append(due, dueLane{id: l.ID, of: firingOwner(l, now)})
 		}
 		scanned++
 	}
@@ -171,6 +172,23 @@ func (r *scheduleRunner) scan() time.Duration {
 	}
 	r.rescan = began.Add(fairqueue.ScanPause(scanned))
 	return max(sleep, fairqueue.ScanPause(scanned))
+}
+
+// firingOwner returns the owner whose share a lane's turn uses. All lanes in which only plans'
+// schedules are due share one owner, so that a plan with many tenants neither delays the tenants'
+// own schedules nor takes more of the log than one organization.
+func firingOwner(l *engine.Lane, now cell.Instant) fairqueue.Owner {
+	own := l.Tenant.Policy.PlanSchedules == ""
+	if !own {
+		l.DueObjects(engine.ObjectSchedule, now, func(o *engine.Object) bool {
+			own = !fromPlan(o.ID)
+			return !own
+		})
+	}
+	if own {
+		return fairqueue.OwnerOf(l)
+	}
+	return fairqueue.Owner{}
 }
 
 // next begins the next turn, or returns nil if no lane can have one.

@@ -33,6 +33,8 @@ var (
 		"already exists with a different spec: update it, or use another id")
 	errScheduleStale  = errors.New("was changed concurrently: read it again")
 	errScheduleFaulty = errors.New("cannot fire")
+	errScheduleOfPlan = errors.New("is defined by the tenant's plan: an operator can change it " +
+		"for all tenants with --plan, or pause its operation for this one with fairlead tenant pause")
 )
 
 const (
@@ -58,6 +60,9 @@ type Service struct {
 	// lock guards them.
 	awaited  map[cell.JobID]string
 	released map[cell.Lane][]string
+	// unsynced has the tenants whose schedules may differ from their plan's. The cell's lock guards
+	// it.
+	unsynced tenantQueue
 
 	loadMu  sync.Mutex // guards load and counted; taken before the cell's lock
 	load    *schedule.Load
@@ -76,6 +81,7 @@ func New(server *cellserver.Server) *Service {
 		{Err: errScheduleUnknown, Code: connect.CodeNotFound, Reason: rejection.ReasonNotFound},
 		{Err: errScheduleStale, Code: connect.CodeAborted, Reason: cellserver.ReasonChanged},
 		wrongState(errScheduleFaulty), wrongState(schedule.ErrRunning), wrongState(schedule.ErrBackfilling),
+		wrongState(errScheduleOfPlan),
 	}...)
 	return &Service{
 		server: server, replica: server.Replica(), cfg: server.Config(),
@@ -89,7 +95,8 @@ func (s *Service) Hooks() replica.Hooks {
 	return replica.Hooks{Run: s.fireSchedules, Applied: s.applied}
 }
 
-func (s *Service) applied(_ replica.View, a *replica.Applied) {
+func (s *Service) applied(v replica.View, a *replica.Applied) {
+	s.noteChangedTenantsLocked(v, a)
 	for _, j := range a.Ended {
 		s.jobEndedLocked(j)
 	}
@@ -107,7 +114,7 @@ type scheduleRef struct {
 func (s *Service) parseRef(ctx context.Context, id string) (scheduleRef, error) {
 	tenant, noTenant := s.server.CallerTenant(ctx)
 	known, badEpochs := cellserver.EpochsOf(ctx)
-	return scheduleRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, cell.CheckID("id", id))
+	return scheduleRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, cell.CheckScheduleID("id", id))
 }
 
 // scheduleAbsentError means that a schedule is not here. It wraps a redirect if the tenant's other
@@ -131,7 +138,7 @@ func findSchedule(v replica.View, n scheduleRef) (scheduleObject, error) {
 		if l == nil || cellserver.Elsewhere(l) {
 			continue
 		}
-		if o := l.Object(engine.ObjectSchedule, n.id); o != nil {
+		if o := l.Object(engine.ObjectSchedule, n.id); o != nil && !isRetired(o) {
 			return copyScheduleObject(o), cellserver.CheckReadable(l, n.known[c.Index()])
 		}
 	}
@@ -187,6 +194,9 @@ func (s *Service) editSchedule(
 	if err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
+	if fromPlan(id) {
+		_ = s.syncTenant(ctx, n.tenant) // so that a new schedule is found; syncPlans retries
+	}
 	err = s.retryOnConflict(ctx, func() (bool, error) {
 		o, err := replica.Query2(s.replica, func(v replica.View) (scheduleObject, error) {
 			return findSchedule(v, n)
@@ -194,7 +204,9 @@ func (s *Service) editSchedule(
 		if err != nil {
 			return false, err
 		}
-		x = s.loadSchedule(o)
+		if x = s.loadSchedule(o); x.retired != 0 {
+			return false, &scheduleAbsentError{id: id, where: errScheduleUnknown}
+		}
 		change, err := edit(x, s.timeOfDay())
 		if change == nil || err != nil {
 			return false, err
@@ -232,41 +244,48 @@ func (s *Service) UpdateSchedule(
 	ctx context.Context, req *fairleadv1.UpdateScheduleRequest,
 ) (*fairleadv1.UpdateScheduleResponse, error) {
 	update := func(x *storedSchedule, now cell.Instant) (*leader.Change, error) {
-		was, is, previous := x.spec, req.GetSpec(), x.Rule
-		if is != nil && proto.Equal(was, is) {
-			return nil, nil
+		if err := x.checkOwn(); err != nil || req.GetSpec() != nil && proto.Equal(x.spec, req.GetSpec()) {
+			return nil, err
 		}
 		if g := req.GetGeneration(); g != 0 && g != x.generation {
 			return nil, fmt.Errorf("schedule %s %w", x.id, errScheduleStale)
 		}
-		if err := cmp.Or(s.setSpec(x, now, is), s.replica.CheckDisk()); err != nil {
-			return nil, err
-		}
-		retimed := !schedulespec.SameTimes(was, is)
-		if retimed {
-			if err := x.Upcoming(now); err != nil {
-				return nil, convert.Under("spec.", err)
-			}
-			x.Retime(now, previous)
-		}
-		if req.GetDryRun() {
-			return nil, nil
-		}
-		if err := s.checkScheduleBudgets(x.lane.Tenant, was, is); err != nil {
-			return nil, err
-		}
-		if retimed || was.GetSpread().AsDuration() != x.Spread {
-			if err := s.chooseOffset(ctx, x, now); err != nil {
-				return nil, err
-			}
-		}
-		return x.change(now), nil
+		return s.replaceSpec(ctx, x, now, req.GetSpec(), req.GetDryRun())
 	}
 	x, err := s.editSchedule(ctx, req.GetId(), update)
 	if err != nil {
 		return nil, err
 	}
 	return &fairleadv1.UpdateScheduleResponse{Schedule: x.message(timesShown)}, nil
+}
+
+// replaceSpec gives x another spec. It returns the change that stores x, or nil for a dry run.
+func (s *Service) replaceSpec(
+	ctx context.Context, x *storedSchedule, now cell.Instant, is *fairleadv1.ScheduleSpec, dryRun bool,
+) (*leader.Change, error) {
+	was, previous := x.spec, x.Rule
+	if err := cmp.Or(s.setSpec(x, now, is), s.replica.CheckDisk()); err != nil {
+		return nil, err
+	}
+	retimed := !schedulespec.SameTimes(was, is)
+	if retimed {
+		if err := x.Upcoming(now); err != nil {
+			return nil, convert.Under("spec.", err)
+		}
+		x.Retime(now, previous)
+	}
+	if dryRun {
+		return nil, nil
+	}
+	if err := s.checkScheduleBudgets(x.lane.Tenant, was, is); err != nil {
+		return nil, err
+	}
+	if retimed || was.GetSpread().AsDuration() != x.Spread {
+		if err := s.chooseOffset(ctx, x, now); err != nil {
+			return nil, err
+		}
+	}
+	return x.change(now), nil
 }
 
 // DeleteSchedule removes a schedule.
@@ -276,7 +295,7 @@ func (s *Service) DeleteSchedule(
 	remove := func(x *storedSchedule, _ cell.Instant) (*leader.Change, error) {
 		change := x.write(0, nil)
 		change.Object.Delete = true
-		return change, nil
+		return change, x.checkOwn()
 	}
 	if _, err := s.editSchedule(ctx, req.GetId(), remove); err != nil {
 		return nil, err
@@ -308,8 +327,8 @@ func (s *Service) ResumeSchedule(
 
 func setPaused(paused bool) func(*storedSchedule, cell.Instant) (*leader.Change, error) {
 	return func(x *storedSchedule, now cell.Instant) (*leader.Change, error) {
-		if x.Paused == paused {
-			return nil, nil
+		if err := x.checkOwn(); err != nil || x.Paused == paused {
+			return nil, err
 		}
 		if x.updated = now; paused {
 			x.Pause()
@@ -407,6 +426,7 @@ func (s *Service) ListSchedules(
 	if err := cmp.Or(noTenant, badEpochs, badSize, badToken); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
+	_ = s.syncTenant(ctx, tenant) // so that the plan's new schedules are listed; syncPlans retries
 	resp := &fairleadv1.ListSchedulesResponse{}
 	err := s.replica.Read(ctx, func() error {
 		page := schedulePage{size: size}
@@ -414,7 +434,9 @@ func (s *Service) ListSchedules(
 			return page.fill(v.State.Tenant(tenant), class, from, known)
 		})
 		for _, o := range page.objects {
-			resp.Schedules = append(resp.Schedules, s.loadSchedule(o).message(1))
+			if x := s.loadSchedule(o); x.retired == 0 {
+				resp.Schedules = append(resp.Schedules, x.message(1))
+			}
 			s.replica.Yield(ctx)
 		}
 		resp.NextPageToken = page.next

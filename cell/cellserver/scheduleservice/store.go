@@ -35,7 +35,7 @@ func copyScheduleObject(o *engine.Object) scheduleObject {
 func (o *scheduleObject) write(due cell.Instant, data []byte) *leader.Change {
 	return &leader.Change{Object: engine.ObjectFact{
 		Lane: o.lane, Kind: engine.ObjectSchedule, ID: o.id, Was: o.version, Due: due, Data: data,
-	}}
+	}, Exempt: fromPlan(o.id)}
 }
 
 // storedSchedule is a decoded schedule.
@@ -51,6 +51,10 @@ type storedSchedule struct {
 	fault error
 	// tenantPaused is true while a pause of the tenant covers the schedule's job.
 	tenantPaused bool
+
+	planOrigin
+	// followed is true if the schedule was changed to match its plan after it was decoded.
+	followed bool
 }
 
 func decodeSchedule(o scheduleObject) *storedSchedule {
@@ -62,7 +66,15 @@ func decodeSchedule(o scheduleObject) *storedSchedule {
 		scheduleObject: o, spec: m.GetSpec(), generation: m.GetGeneration(),
 		created: cell.Instant(m.GetCreated()), updated: cell.Instant(m.GetUpdated()),
 	}
-	x.Rule, x.fault = schedulespec.StoredRule(x.spec, x.created)
+	x.planOrigin = planOrigin{
+		plan: m.GetPlan(), planUpdated: m.GetPlanUpdated(),
+		zone: cell.TimeZone(m.GetTenantTimeZone()), retired: cell.Instant(m.GetRetired()),
+	}
+	if fromPlan(o.id) {
+		x.Rule, x.fault = schedulespec.TenantRule(x.spec, x.created, x.zone)
+	} else {
+		x.Rule, x.fault = schedulespec.StoredRule(x.spec, x.created)
+	}
 	x.State = schedule.State{
 		Paused: m.GetPaused(), Next: cell.Instant(m.GetNext()), Offset: time.Duration(m.GetOffset()),
 		Behind: cell.Instant(m.GetBehind()), Waiting: cell.Instant(m.GetWaiting()),
@@ -103,6 +115,8 @@ func (x *storedSchedule) change(now cell.Instant) *leader.Change {
 		Waiting: int64(x.Waiting), Refusal: x.Refusal, Submitted: x.Submitted, Skipped: x.Skipped,
 		Missed: x.Missed, BackfillNext: int64(b.Next), BackfillEnd: int64(b.End),
 		BackfillAgain: b.Again, BackfillTotal: b.Total, BackfillSubmitted: b.Submitted,
+		Plan: x.plan, PlanUpdated: x.planUpdated, TenantTimeZone: string(x.zone),
+		Retired: int64(x.retired),
 	}
 	for _, s := range x.Fired {
 		m.Fired = append(m.Fired,
@@ -121,6 +135,9 @@ func (x *storedSchedule) change(now cell.Instant) *leader.Change {
 	if err != nil {
 		// Its strings came from a request, or were made valid UTF-8.
 		panic("cellserver: " + err.Error())
+	}
+	if x.retired != 0 {
+		return x.write(x.retired.Add(retiredKept), data)
 	}
 	return x.write(x.Due(now), data)
 }
@@ -154,8 +171,8 @@ func (x *storedSchedule) message(times int) *fairleadv1.Schedule {
 		status.Runs = append(status.Runs, run)
 	}
 	return &fairleadv1.Schedule{
-		Kind: "Schedule", Tenant: string(x.lane.Tenant), Id: x.id, Spec: x.spec, Paused: x.Paused,
-		Status: status,
+		Kind: "Schedule", Tenant: string(x.lane.Tenant), Id: x.id, Spec: x.effectiveSpec(),
+		Paused: x.Paused, Status: status, Plan: x.plan,
 	}
 }
 

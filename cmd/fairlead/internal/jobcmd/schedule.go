@@ -6,6 +6,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -27,13 +30,21 @@ const dryRunTimes = 5
 func scheduleCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("schedule", "Run jobs on a cron schedule or at set times",
 		`A schedule submits a job at each of its fire times, and never submits two for the same
-time. It runs in the tenant's cell, so it needs no separate process.`,
+time. It runs in the tenant's cell, so it needs no separate process.
+
+With --plan, the commands manage a plan's schedules, which run once for each tenant of the plan.`,
 		`  fairlead schedule create nightly report.build --cron '0 3 * * *' --timezone Europe/Berlin
+  fairlead schedule create digest mail.digest --plan standard --cron '0 8 * * *' --spread 30m
   fairlead schedule list
   fairlead schedule run nightly --wait`,
 		scheduleCreateCommand(a), scheduleGetCommand(a), scheduleListCommand(a),
 		scheduleUpdateCommand(a), scheduleDeleteCommand(a), schedulePauseCommand(a),
 		scheduleResumeCommand(a), scheduleRunCommand(a), scheduleBackfillCommand(a))
+	for _, sub := range cmd.Commands() {
+		if sub.Name() != "run" && sub.Name() != "backfill" {
+			sub.Flags().String("plan", "", "manage the schedules of this `plan` instead of a tenant's")
+		}
+	}
 	return a.AddTenantFlag(cmd)
 }
 
@@ -44,7 +55,16 @@ func suggestSchedule(a *cli.App, verb, id string) string {
 
 // completeSchedule offers the ids on the first page of the tenant's schedules.
 func completeSchedule(a *cli.App) cobra.CompletionFunc {
-	return cli.FirstArguments(1, a.Complete(cli.RoleTenant, cli.ScheduleNames))
+	return cli.FirstArguments(1, func(
+		cmd *cobra.Command, args []string, prefix string,
+	) ([]string, cobra.ShellCompDirective) {
+		if !cmd.Flags().Changed("plan") {
+			return a.Complete(cli.RoleTenant, cli.ScheduleNames)(cmd, args, prefix)
+		}
+		return a.Complete(cli.RoleAdmin, func(ctx context.Context, s *cli.Session) ([]string, error) {
+			return cli.ScheduleNames(ctx, ForPlan(s, planFlag(cmd)))
+		})(cmd, args, prefix)
+	})
 }
 
 // scheduleFlags are the flags shared by schedule create and schedule update.
@@ -81,13 +101,17 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 	flags.String("cron", "",
 		"cron `expression` (minute, hour, day of month, month, day of week), or a shortcut such as "+
 			"@daily")
-	flags.Var(cli.NewDuration(0), "every",
-		"fire at this interval, counted from --start or from the schedule's creation")
-	flags.String("at", "", "fire once at this `time`, such as '2030-01-31 08:00' or 2h from now")
+	flags.String("every", "",
+		"fire at this `duration`, such as 10m, 3d or 2w, counted from --start or from the schedule's "+
+			"creation")
+	flags.String("at", "",
+		"fire once at this `time`, such as '2030-01-31 08:00' or 2h from now; with --every, the "+
+			"local time of day, such as 09:00")
+	flags.String("on", "", "with --every and --at, the `weekdays` to fire on, such as mon,thu")
 	flags.String("timezone", "",
 		"time `zone` for --cron and for times without an offset, such as Europe/Berlin (default UTC)")
 	flags.String("start", "", "do not fire before this `time`")
-	flags.String("end", "", "do not fire after this `time`")
+	flags.String("end", "", "do not fire after this `time`; a date includes that day")
 	flags.Var(cli.NewEnum("", overlapNames()), "overlap",
 		"what to do if an earlier job is unfinished: skip (default), queue, allow, or cancel the "+
 			"earlier job")
@@ -96,7 +120,8 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 	flags.String("catch-up-window", "",
 		"maximum `duration` by which a catch-up job may be late (default 24h)")
 	flags.String("spread", "",
-		"delay each job by up to this `duration`, to a second in which few other schedules fire")
+		"delay each job by up to this `duration`, so that few fire together (default none; 5m with "+
+			"--plan)")
 	flags.BoolVar(&f.dryRun, "dry-run", false,
 		"validate the schedule and show its fire times without changing anything")
 
@@ -114,7 +139,7 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 func applyScheduleFlags(
 	a *cli.App, cmd *cobra.Command, f *scheduleFlags, spec *fairleadv1.ScheduleSpec,
 ) error {
-	if err := cli.Exclusive(cmd, "cron", "every", "at"); err != nil {
+	if err := cmp.Or(cli.Exclusive(cmd, "cron", "every"), cli.Exclusive(cmd, "cron", "at")); err != nil {
 		return err
 	}
 	given, texts := cmd.Flags().Changed, map[string]string{}
@@ -123,8 +148,13 @@ func applyScheduleFlags(
 			texts[field] = cmd.Flags().Lookup(flag).Value.String()
 		}
 	}
-	if given("every") {
-		texts["cron"] = "@every " + cmp.Or(texts["cron"], "0s")
+	if given("every") || given("on") {
+		every, err := everyExpression(cmd)
+		if err != nil {
+			return err
+		}
+		texts["cron"] = every
+		delete(texts, "at")
 	}
 	if given("cron") || given("every") || given("at") {
 		spec.Cron, spec.At = "", nil
@@ -154,6 +184,29 @@ func applyScheduleFlags(
 	return checkSpec(spec.GetJob(), flagFields)
 }
 
+// everyExpression returns the cron expression for --every, --on and --at.
+func everyExpression(cmd *cobra.Command) (string, error) {
+	value := func(flag string) string { return cmd.Flags().Lookup(flag).Value.String() }
+	every, given := value("every"), cmd.Flags().Changed
+	switch {
+	case given("on") && (!given("every") || !given("at")):
+		return "", failure.Usagef("write it as --every 2w --on mon,thu --at 09:00",
+			"--on requires --every and --at")
+	case given("on"):
+		return "@every " + every + " on " + strings.ReplaceAll(value("on"), ", ", ",") + " at " + value("at"), nil
+	case given("at"):
+		return "@every " + every + " at " + value("at"), nil
+	}
+	if weeks, err := strconv.ParseUint(strings.TrimSuffix(every, "w"), 10, 16); err == nil &&
+		strings.HasSuffix(every, "w") {
+		every = strconv.FormatUint(7*weeks, 10) + "d"
+	}
+	if d, err := cell.ParseDuration(every); err == nil {
+		every = cell.FormatDuration(d) // equal intervals must give equal specs
+	}
+	return "@every " + every, nil
+}
+
 // asScheduleFlag rewrites a field error to name the flag instead of the field.
 func asScheduleFlag(cmd *cobra.Command, err error) error {
 	fault, ok := errors.AsType[*cell.FieldError](err)
@@ -170,12 +223,16 @@ func asScheduleFlag(cmd *cobra.Command, err error) error {
 
 func scheduleCreateCommand(a *cli.App) *cobra.Command {
 	var f scheduleFlags
-	var paused bool
+	var paused, update bool
 	cmd := &cobra.Command{
 		Use: "create SCHEDULE OPERATION", Short: "Create a schedule",
 		Long: `Create a schedule that submits jobs for OPERATION. Specify one of --cron, --every
 and --at. The job flags are those of "fairlead job submit". Each job gets the labels
-fairlead.schedule and fairlead.fire-time.
+fairlead.schedule and fairlead.fire-time. --every with --at counts calendar days or weeks and
+keeps the local time.
+
+With --plan, the schedule runs once for each present and future tenant of the plan, in the tenant's
+time zone if it has one and otherwise in --timezone. Each tenant has a fixed offset within --spread.
 
 A time that daylight saving skips fires when the clocks change. A time that daylight saving
 repeats fires once. Use --dry-run, which needs no server, to test an expression.`,
@@ -184,15 +241,18 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 			"  fairlead schedule create sync crm.sync --every 10m --payload '{\"full\": false}' " +
 			"--overlap queue\n" +
 			"  fairlead schedule create billing invoice.run --cron @daily --spread 10m --class batch\n" +
+			"  fairlead schedule create review team.review --every 2w --on mon --at 09:00 --update\n" +
+			"  fairlead schedule create digest mail.digest --plan standard --cron '0 8 * * *'\n" +
 			"  fairlead schedule create reminder mail.send --at 2h\n" +
 			"  fairlead schedule create last-friday payroll --cron '0 9 * * fri#L' --dry-run",
 		Args: cli.Arguments(false, "SCHEDULE", "OPERATION"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &fairleadv1.CreateScheduleRequest{
-				Id: args[0], Paused: paused,
+				Id: args[0], Paused: paused, UpdateExisting: update,
 				Spec: &fairleadv1.ScheduleSpec{Job: &fairleadv1.JobSpec{Operation: args[1]}},
 			}
-			err := cmp.Or(cell.CheckID("SCHEDULE", args[0]), applyScheduleFlags(a, cmd, &f, req.Spec))
+			err := cmp.Or(cell.CheckNewTenantID("--tenant", cell.TenantID(a.Tenant.ID)), checkPlanFlag(cmd),
+				cell.CheckID("SCHEDULE", args[0]), applyScheduleFlags(a, cmd, &f, req.Spec))
 			if err != nil {
 				return err
 			}
@@ -205,6 +265,8 @@ repeats fires once. Use --dry-run, which needs no server, to test an expression.
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
+	cmd.Flags().BoolVar(&update, "update", false,
+		"if the schedule exists with other settings, replace them; a pause is kept")
 	return cmd
 }
 
@@ -212,6 +274,9 @@ func createSchedule(
 	a *cli.App, cmd *cobra.Command, req *fairleadv1.CreateScheduleRequest, dryRun bool,
 ) error {
 	times, err := schedulespec.FirstTimes(req.GetSpec(), a.Now(), dryRunTimes)
+	if req.GetUpdateExisting() && !dryRun { // an unchanged schedule may have no fire time left
+		_, err = schedulespec.Rule(req.GetSpec(), cell.InstantOf(a.Now()))
+	}
 	if err != nil {
 		return asScheduleFlag(cmd, err)
 	}
@@ -222,7 +287,7 @@ func createSchedule(
 	if dryRun {
 		x := &fairleadv1.Schedule{
 			Kind: "Schedule", Tenant: a.Tenant.ID, Id: req.GetId(), Spec: req.GetSpec(),
-			Paused: req.GetPaused(), Status: &fairleadv1.ScheduleStatus{},
+			Plan: planFlag(cmd), Paused: req.GetPaused(), Status: &fairleadv1.ScheduleStatus{},
 		}
 		for _, t := range times {
 			x.Status.NextTimes = append(x.Status.NextTimes, timestamppb.New(t))
@@ -230,9 +295,16 @@ func createSchedule(
 		a.Notef("Dry run: nothing was sent.")
 		return describeSchedule(a, a.Printer(l), x)
 	}
-	s, err := a.Dial(l, cli.RoleTenant)
+	role := cli.RoleTenant
+	if planFlag(cmd) != "" {
+		role = cli.RoleAdmin
+	}
+	s, err := a.Dial(l, role)
 	if err != nil {
 		return err
+	}
+	if plan := planFlag(cmd); plan != "" {
+		s, a.TargetFlags = ForPlan(s, plan), append(a.TargetFlags, display.Flag("plan", plan))
 	}
 	resp, err := cli.CallWithRetry(cmd.Context(), a, s, s.Timeout, false, "create the schedule "+req.GetId(),
 		s.Schedules.CreateSchedule, req)
@@ -241,6 +313,8 @@ func createSchedule(
 	}
 	if resp.GetDuplicate() {
 		a.Notef("The schedule already exists with these settings. Nothing was changed.")
+	} else if resp.GetUpdated() {
+		a.Notef("Updated the existing schedule.")
 	}
 	defer a.Hintf("%s", suggestSchedule(a, "get", req.GetId()))
 	return describeSchedule(a, s.Out, resp.GetSchedule())
@@ -257,7 +331,7 @@ values. The class cannot be changed, and jobs that were already submitted are no
 		Example: `  fairlead schedule update nightly --cron '30 4 * * mon-fri' --dry-run
   fairlead schedule update nightly --payload '{"format": "pdf"}' --spread none`,
 		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		RunE: withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
 			x, err := getSchedule(cmd.Context(), s, args[0])
 			if err != nil {
 				return err
@@ -303,9 +377,12 @@ func scheduleGetCommand(a *cli.App) *cobra.Command {
 		Use: "get SCHEDULE", Short: "Show a schedule, its next fire times and its recent runs",
 		Long: `Show a schedule, with times in the schedule's time zone. "fairlead apply"
 accepts the output of -o yaml.`,
-		Example: "  fairlead schedule get nightly\n  fairlead schedule get nightly -o yaml",
-		Args:    cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		Example: `  fairlead schedule get nightly
+  fairlead schedule get nightly -o yaml
+  fairlead schedule get digest --plan standard
+  fairlead schedule get plan/digest --tenant acme`,
+		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
+		RunE: withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
 			x, err := getSchedule(cmd.Context(), s, args[0])
 			if err != nil {
 				return err
@@ -320,18 +397,21 @@ func scheduleListCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List schedules with their next fire time and last outcome",
 		Long: `List the tenant's schedules by id, first for the interactive class and then for
-the batch class.`,
-		Example: "  fairlead schedule list\n  fairlead schedule list --tenant acme -o wide",
-		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+the batch class. The ids of those that come from its plan start with plan/.`,
+		Example: `  fairlead schedule list
+  fairlead schedule list --tenant acme -o wide
+  fairlead schedule list --all-plans`,
+		Args: cli.Arguments(false),
+		RunE: withSchedules(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
 			page := func(size int32, token string) ([]*fairleadv1.Schedule, string, error) {
 				resp, err := cli.Call(cmd.Context(), s, "list schedules", s.Schedules.ListSchedules,
 					&fairleadv1.ListSchedulesRequest{PageSize: size, PageToken: token})
 				return resp.GetSchedules(), resp.GetNextPageToken(), err
 			}
-			return cli.WritePages(s.Out, schedulesView(a), limit, page)
+			return cli.WritePages(s.Out, schedulesView(a, cmd), limit, page)
 		}),
 	}
+	cmd.Flags().Bool("all-plans", false, "list the schedules of all plans")
 	cli.LimitFlag(cmd, &limit)
 	return cmd
 }
@@ -343,8 +423,12 @@ func scheduleDeleteCommand(a *cli.App) *cobra.Command {
 		Long:    "Delete a schedule. Jobs that it has already submitted still run.",
 		Example: "  fairlead schedule delete nightly --yes",
 		Args:    cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			if err := a.Confirm(cmd.Context(), yes, "Delete the schedule "+args[0]+"?"); err != nil {
+		RunE: withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+			question := "Delete the schedule " + args[0] + "?"
+			if plan := planFlag(cmd); plan != "" {
+				question = "Delete the schedule " + args[0] + " for all tenants of plan " + plan + "?"
+			}
+			if err := a.Confirm(cmd.Context(), yes, question); err != nil {
 				return err
 			}
 			resp, err := cli.Call(cmd.Context(), s, "delete the schedule "+args[0],
@@ -367,7 +451,7 @@ func schedulePauseCommand(a *cli.App) *cobra.Command {
 		Use: "pause SCHEDULE...", Short: "Pause schedules",
 		Long: `Stop schedules from firing until they are resumed. Submitted jobs and a backfill
 in progress continue.`,
-		Example: "  fairlead schedule pause nightly",
+		Example: "  fairlead schedule pause nightly\n  fairlead schedule pause digest --plan standard",
 		Args:    cli.Arguments(true, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
 		RunE: pauseSchedules(a, true),
 	}
@@ -385,8 +469,8 @@ unless you backfill them.`,
 }
 
 func pauseSchedules(a *cli.App, paused bool) func(*cobra.Command, []string) error {
-	return a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-		return cli.ForEach(a, s.Out, schedulesView(a), args, func(id string) (*fairleadv1.Schedule, error) {
+	return withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+		return cli.ForEach(a, s.Out, schedulesView(a, cmd), args, func(id string) (*fairleadv1.Schedule, error) {
 			return PauseSchedule(cmd.Context(), s, id, paused)
 		})
 	})
@@ -456,7 +540,7 @@ allow.
 
 Times without an offset are in the schedule's time zone. Both ends of the range are included.`,
 		Example: `  fairlead schedule backfill nightly --from -7d --dry-run
-  fairlead schedule backfill nightly --from 2026-03-01 --to '2026-03-31 23:59' --again --wait
+  fairlead schedule backfill nightly --from 2026-03-01 --to 2026-03-31 --again --wait
   fairlead schedule backfill nightly --stop`,
 		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),
 		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
@@ -475,7 +559,7 @@ Times without an offset are in the schedule's time zone. Both ends of the range 
 	flags := cmd.Flags()
 	flags.StringVar(&f.from, "from", "",
 		"start of the range: a `time` such as 2026-03-01, or -7d from now")
-	flags.StringVar(&f.to, "to", "", "end `time` of the range (default now)")
+	flags.StringVar(&f.to, "to", "", "end `time` of the range; a date includes that day (default now)")
 	flags.BoolVar(&f.again, "again", false, "include fire times that already had a job")
 	flags.BoolVar(&f.stop, "stop", false, "stop the backfill in progress")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "count the fire times without changing anything")
@@ -490,7 +574,7 @@ func backfill(ctx context.Context, a *cli.App, s *cli.Session, id string, f back
 	}
 	zone := zoneOf(x.GetSpec())
 	start, badStart := parseScheduleTime("--from", cmp.Or(f.from, cell.None), zone, a.Now())
-	end, badEnd := parseScheduleTime("--to", cmp.Or(f.to, cell.None), zone, a.Now())
+	end, badEnd := parseScheduleEnd("--to", cmp.Or(f.to, cell.None), zone, a.Now())
 	if err := errors.Join(badStart, badEnd); err != nil {
 		return err
 	}

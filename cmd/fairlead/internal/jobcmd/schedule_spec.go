@@ -54,7 +54,7 @@ func setScheduleFields(spec *fairleadv1.ScheduleSpec, texts map[string]string, n
 		case "start_time":
 			spec.StartTime, err = parseScheduleTime(name, text, zoneOf(spec), now)
 		case "end_time":
-			spec.EndTime, err = parseScheduleTime(name, text, zoneOf(spec), now)
+			spec.EndTime, err = parseScheduleEnd(name, text, zoneOf(spec), now)
 		case "catch_up_window":
 			spec.CatchUpWindow, err = parseScheduleDuration(name, text)
 		case "spread":
@@ -108,9 +108,10 @@ func parseScheduleTime(
 	if text == cell.None {
 		return nil, nil
 	}
-	for _, layout := range []string{
-		time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly,
-	} {
+	if date, err := time.Parse(time.DateOnly, text); err == nil {
+		return timestamppb.New(schedule.DayStart(date, zone)), nil
+	}
+	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
 		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), zone); err == nil {
 			return timestamppb.New(t), nil
 		}
@@ -123,6 +124,16 @@ func parseScheduleTime(
 		remedy += ", or as a duration from now, such as 2h or -7d"
 	}
 	return nil, &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: remedy}
+}
+
+// parseScheduleEnd is parseScheduleTime for the end of a range. A date includes its whole day.
+func parseScheduleEnd(
+	field, text string, zone *time.Location, now time.Time,
+) (*timestamppb.Timestamp, error) {
+	if date, err := time.Parse(time.DateOnly, text); err == nil {
+		return timestamppb.New(schedule.DayEnd(date, zone)), nil
+	}
+	return parseScheduleTime(field, text, zone, now)
 }
 
 // ScheduleFields returns the fields of a spec as text, in a fixed order. Equivalent specs have

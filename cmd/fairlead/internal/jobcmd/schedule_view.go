@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -14,9 +15,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
-func schedulesView(a *cli.App) output.View[*fairleadv1.Schedule] {
+func schedulesView(a *cli.App, cmd *cobra.Command) output.View[*fairleadv1.Schedule] {
+	if ofPlans(cmd) {
+		return planSchedulesView(a)
+	}
 	return output.View[*fairleadv1.Schedule]{
 		Columns: output.Columns(
 			"SCHEDULE", "OPERATION", "WHEN", "ZONE", "STATE", "NEXT", "LAST", "OUTCOME", "[CLASS]",
@@ -41,6 +46,52 @@ func schedulesView(a *cli.App) output.View[*fairleadv1.Schedule] {
 		},
 		Name: (*fairleadv1.Schedule).GetId,
 	}
+}
+
+func planSchedulesView(a *cli.App) output.View[*fairleadv1.Schedule] {
+	return output.View[*fairleadv1.Schedule]{
+		Columns: output.Columns(
+			"PLAN", "SCHEDULE", "OPERATION", "WHEN", "ZONE", "SPREAD", "STATE", "NEXT", "TENANTS",
+			"[CLASS]", "[OVERLAP]", "[CATCH-UP]",
+		),
+		Row: func(x *fairleadv1.Schedule) []string {
+			spec, status, next := x.GetSpec(), x.GetStatus(), output.None
+			if times := status.GetNextTimes(); len(times) > 0 {
+				next = untilFiring(a, times[0], status)
+			}
+			return []string{
+				output.Safe(x.GetPlan()), output.Safe(x.GetId()), output.Safe(spec.GetJob().GetOperation()),
+				output.Cut(whenText(spec), 40), output.Safe(cmp.Or(spec.GetTimeZone(), "UTC")),
+				cell.FormatDuration(spreadOf(x)), scheduleState(x), next, cli.Decimal(status.GetTenants()),
+				scheduleClass(spec.GetJob()), overlapText(spec), catchUpText(spec),
+			}
+		},
+		Name: (*fairleadv1.Schedule).GetId,
+	}
+}
+
+func spreadOf(x *fairleadv1.Schedule) time.Duration {
+	if d := x.GetSpec().GetSpread().AsDuration(); d != 0 || x.GetPlan() == "" {
+		return d
+	}
+	return schedulespec.PlanSpreadDefault
+}
+
+// zoneText describes the time zone of a schedule.
+func zoneText(x *fairleadv1.Schedule) string {
+	zone := output.Safe(cmp.Or(x.GetSpec().GetTimeZone(), "UTC"))
+	if x.GetPlan() != "" && x.GetTenant() == "" && x.GetSpec().GetAt() == nil {
+		return "in each tenant's time zone, or else " + zone
+	}
+	return zone
+}
+
+func planText(x *fairleadv1.Schedule) string {
+	plan := output.Safe(x.GetPlan())
+	if plan == "" || x.GetTenant() != "" || x.GetStatus().GetGeneration() == 0 {
+		return plan
+	}
+	return plan + " (" + display.Plural(x.GetStatus().GetTenants(), "tenant") + ")"
 }
 
 // untilFiring formats the time until the job for a fire time is submitted.
@@ -153,7 +204,7 @@ func schedulePairs(a *cli.App, x *fairleadv1.Schedule, wide bool) []output.Pair 
 		window := cmp.Or(spec.GetCatchUpWindow().AsDuration(), schedule.WindowDefault)
 		catchUp += " within " + cell.FormatDuration(window)
 	}
-	if d := spec.GetSpread().AsDuration(); d > 0 {
+	if d := spreadOf(x); d > 0 {
 		if spread = cell.FormatDuration(d); status.GetOffset() != nil {
 			spread += "; submits " + output.ProtoDuration(status.GetOffset()) + " after each fire time"
 		}
@@ -167,10 +218,11 @@ func schedulePairs(a *cli.App, x *fairleadv1.Schedule, wide bool) []output.Pair 
 	}
 	pairs := []output.Pair{
 		{Key: "Schedule", Value: output.Safe(x.GetId())},
+		{Key: "Plan", Value: planText(x)},
 		{Key: "State", Value: scheduleState(x)},
 		{Key: "Reason", Value: waitingText(status)},
 		{Key: "Since", Value: a.TimeWithAge(status.GetWaitTime())},
-		{Key: "When", Value: whenText(spec) + " (" + output.Safe(cmp.Or(spec.GetTimeZone(), "UTC")) + ")"},
+		{Key: "When", Value: whenText(spec) + " (" + zoneText(x) + ")"},
 		{Key: "Start", Value: fireTimeText(spec.GetStartTime(), zone)},
 		{Key: "End", Value: fireTimeText(spec.GetEndTime(), zone)},
 		{Key: "Spread", Value: spread},

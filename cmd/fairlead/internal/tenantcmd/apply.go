@@ -57,8 +57,8 @@ If the files list any plans, --prune deletes all other plans, and likewise for c
 Deleting an object that is in use is rejected. Tenants and organizations are never pruned; the
 command lists those that the files omit.
 
-Each schedule names its tenant. If the files list schedules, --prune also deletes the other
-schedules of the tenants in the files, including schedules that an application created.`,
+Each schedule names its tenant or its plan. If the files list schedules, --prune also deletes the
+other schedules of the tenants and plans in the files, including those that an application created.`,
 		Example: `  fairlead apply -f docs/plans.yaml --dry-run
   fairlead apply -f manifests/ --prune
   fairlead tenant get acme -o yaml | fairlead apply -f -`,

@@ -38,7 +38,21 @@ type scheduleChange struct {
 	current *fairleadv1.Schedule
 }
 
-func (c *scheduleChange) name() string { return string(c.source.Tenant) + "/" + c.source.ID }
+func (c *scheduleChange) name() string { return c.source.ScheduleOwner.String() + "/" + c.source.ID }
+
+// schedulesOf returns the context and the session with which to manage an owner's schedules.
+func schedulesOf(
+	ctx context.Context, s *cli.Session, owner policy.ScheduleOwner,
+) (context.Context, *cli.Session) {
+	if owner.Plan != "" {
+		return ctx, jobcmd.ForPlan(s, string(owner.Plan))
+	}
+	return cli.ForTenant(ctx, owner.Tenant), s
+}
+
+func compareOwners(a, b policy.ScheduleOwner) int {
+	return cmp.Or(cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Plan, b.Plan))
+}
 
 func (c *scheduleChange) paused() bool {
 	if c.source.Paused != nil {
@@ -89,7 +103,7 @@ func (c *scheduleChange) locate(err error) error {
 	return f
 }
 
-// scheduleChanges holds all schedules that a manifest names or prunes, sorted by tenant and id.
+// scheduleChanges holds all schedules that a manifest names or prunes, sorted by owner and id.
 type scheduleChanges []*scheduleChange
 
 // addTo adds the schedule changes to the control plane's diff.
@@ -112,7 +126,7 @@ func (changes scheduleChanges) addTo(r *fairleadv1.ApplyManifestResponse) {
 }
 
 // compareSchedules reads the manifest's schedules and has their cells validate the changed ones.
-// With prune, it also includes the other schedules of the tenants that the manifest names.
+// With prune, it also includes the other schedules of the tenants and plans that the manifest names.
 func compareSchedules(
 	ctx context.Context, a *cli.App, s *cli.Session, m policy.Manifest, prune bool,
 ) (scheduleChanges, error) {
@@ -121,36 +135,42 @@ func compareSchedules(
 	if err != nil {
 		return nil, manifestProblem(err)
 	}
-	declared := map[cell.TenantID]bool{}
+	declared := map[policy.ScheduleOwner]bool{}
 	for _, o := range m.Objects {
-		if id := cell.TenantID(o.ID); o.Kind == policy.KindTenant {
-			if declared[id] = true; prune && wanted[id] == nil {
-				wanted[id] = map[string]*scheduleChange{}
-			}
+		owner := policy.ScheduleOwner{Tenant: cell.TenantID(o.ID)}
+		if o.Kind == policy.KindPlan {
+			owner = policy.ScheduleOwner{Plan: cell.PlanID(o.ID)}
+		} else if o.Kind != policy.KindTenant {
+			continue
+		}
+		if declared[owner] = true; prune && wanted[owner] == nil {
+			wanted[owner] = map[string]*scheduleChange{}
 		}
 	}
-	tenants := slices.Sorted(maps.Keys(wanted))
-	absent := make([]bool, len(tenants))
-	err = inParallel(ctx, a, "Reading the schedules of tenants", len(tenants), func(i int) error {
-		err := matchSchedules(ctx, s, tenants[i], wanted[tenants[i]], prune)
-		if absent[i] = connect.CodeOf(err) == connect.CodeNotFound; absent[i] && declared[tenants[i]] {
-			return nil // the manifest creates the tenant
+	owners := slices.SortedFunc(maps.Keys(wanted), compareOwners)
+	absent := make([]bool, len(owners))
+	err = inParallel(ctx, a, "Reading schedules", len(owners), func(i int) error {
+		err := matchSchedules(ctx, s, owners[i], wanted[owners[i]], prune)
+		if absent[i] = connect.CodeOf(err) == connect.CodeNotFound; !absent[i] {
+			return err
+		} else if declared[owners[i]] {
+			return nil // the manifest creates the owner
 		}
-		return err
+		return cmp.Or(cell.CheckNewTenantID("tenant", owners[i].Tenant), err)
 	})
 	if err != nil {
 		return nil, err
 	}
 	var changes scheduleChanges
-	for _, tenant := range tenants {
-		for _, id := range slices.Sorted(maps.Keys(wanted[tenant])) {
-			changes = append(changes, wanted[tenant][id])
+	for _, owner := range owners {
+		for _, id := range slices.Sorted(maps.Keys(wanted[owner])) {
+			changes = append(changes, wanted[owner][id])
 		}
 	}
 	faults := make([]error, len(changes))
 	err = inParallel(ctx, a, "Checking schedules", len(changes), func(i int) error {
 		c := changes[i]
-		at, _ := slices.BinarySearch(tenants, c.source.Tenant)
+		at, _ := slices.BinarySearchFunc(owners, c.source.ScheduleOwner, compareOwners)
 		err := checkSchedule(ctx, s, c, absent[at], a.Now())
 		if errors.As(err, new(*cell.FieldError)) || connect.CodeOf(err) == connect.CodeInvalidArgument {
 			faults[i], err = c.locate(err), nil
@@ -163,8 +183,8 @@ func compareSchedules(
 	return changes, err
 }
 
-func readSchedules(all []policy.Schedule) (map[cell.TenantID]map[string]*scheduleChange, error) {
-	wanted := map[cell.TenantID]map[string]*scheduleChange{}
+func readSchedules(all []policy.Schedule) (map[policy.ScheduleOwner]map[string]*scheduleChange, error) {
+	wanted := map[policy.ScheduleOwner]map[string]*scheduleChange{}
 	var faults []error
 	for _, source := range all {
 		c := &scheduleChange{source: source}
@@ -172,32 +192,33 @@ func readSchedules(all []policy.Schedule) (map[cell.TenantID]map[string]*schedul
 		if c.spec, err = jobcmd.ManifestSchedule(source); err != nil {
 			faults = append(faults, c.locate(err))
 		}
-		if wanted[source.Tenant] == nil {
-			wanted[source.Tenant] = map[string]*scheduleChange{}
+		if wanted[source.ScheduleOwner] == nil {
+			wanted[source.ScheduleOwner] = map[string]*scheduleChange{}
 		}
-		if other := wanted[source.Tenant][source.ID]; other != nil {
+		if other := wanted[source.ScheduleOwner][source.ID]; other != nil {
 			faults = append(faults, c.locate(
 				fmt.Errorf("it is also at %s:%d: give it once", other.source.File, other.source.Line)))
 		}
-		wanted[source.Tenant][source.ID] = c
+		wanted[source.ScheduleOwner][source.ID] = c
 	}
 	return wanted, errors.Join(faults...)
 }
 
-// matchSchedules pairs a tenant's existing schedules with the wanted ones.
+// matchSchedules pairs an owner's existing schedules with the wanted ones.
 func matchSchedules(
-	ctx context.Context, s *cli.Session, tenant cell.TenantID, wanted map[string]*scheduleChange, prune bool,
+	ctx context.Context, s *cli.Session, owner policy.ScheduleOwner, wanted map[string]*scheduleChange,
+	prune bool,
 ) error {
+	ctx, s = schedulesOf(ctx, s, owner)
 	for req := (&fairleadv1.ListSchedulesRequest{PageSize: cli.PageSizeMax}); ; {
-		resp, err := cli.Call(cli.ForTenant(ctx, tenant), s, "list the schedules of "+string(tenant),
-			s.Schedules.ListSchedules, req)
+		resp, err := cli.Call(ctx, s, "list the schedules of "+owner.String(), s.Schedules.ListSchedules, req)
 		if err != nil {
 			return err
 		}
 		for _, current := range resp.GetSchedules() {
 			id := current.GetId()
-			if wanted[id] == nil && prune {
-				wanted[id] = &scheduleChange{source: policy.Schedule{Tenant: tenant, ID: id}}
+			if wanted[id] == nil && prune && current.GetPlan() == string(owner.Plan) {
+				wanted[id] = &scheduleChange{source: policy.Schedule{ScheduleOwner: owner, ID: id}}
 			}
 			if wanted[id] != nil {
 				wanted[id].current = current
@@ -209,7 +230,7 @@ func matchSchedules(
 	}
 }
 
-// checkSchedule has the cell validate a new or changed spec. If the tenant does not exist yet, it
+// checkSchedule has the server validate a new or changed spec. If the owner does not exist yet, it
 // validates locally.
 func checkSchedule(
 	ctx context.Context, s *cli.Session, c *scheduleChange, absent bool, now time.Time,
@@ -230,7 +251,8 @@ func checkSchedule(
 }
 
 func writeSchedule(ctx context.Context, s *cli.Session, c *scheduleChange, dryRun bool) (err error) {
-	ctx, id := cli.ForTenant(ctx, c.source.Tenant), c.source.ID
+	ctx, s = schedulesOf(ctx, s, c.source.ScheduleOwner)
+	id := c.source.ID
 	if c.current == nil {
 		_, err = cli.Call(ctx, s, "create the schedule "+c.name(), s.Schedules.CreateSchedule,
 			&fairleadv1.CreateScheduleRequest{Id: id, Spec: c.spec, Paused: c.paused(), DryRun: dryRun})
@@ -253,7 +275,8 @@ func applySchedules(
 	r.Applied = r.GetApplied() || len(r.GetChanges()) > before
 	err := inParallel(ctx, a, "Deleting schedules", len(changes), func(i int) (err error) {
 		if c := changes[i]; c.spec == nil {
-			_, err = cli.Call(cli.ForTenant(ctx, c.source.Tenant), s, "delete the schedule "+c.name(),
+			ctx, s := schedulesOf(ctx, s, c.source.ScheduleOwner)
+			_, err = cli.Call(ctx, s, "delete the schedule "+c.name(),
 				s.Schedules.DeleteSchedule, &fairleadv1.DeleteScheduleRequest{Id: c.source.ID})
 		}
 		if connect.CodeOf(err) == connect.CodeNotFound {
@@ -270,7 +293,8 @@ func applySchedules(
 			err = writeSchedule(ctx, s, c, false)
 		}
 		if err == nil && c.current != nil && c.paused() != c.current.GetPaused() {
-			_, err = jobcmd.PauseSchedule(cli.ForTenant(ctx, c.source.Tenant), s, c.source.ID, c.paused())
+			ctx, s := schedulesOf(ctx, s, c.source.ScheduleOwner)
+			_, err = jobcmd.PauseSchedule(ctx, s, c.source.ID, c.paused())
 		}
 		return err
 	})

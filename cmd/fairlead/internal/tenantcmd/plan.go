@@ -145,8 +145,8 @@ func planDeleteCommand(a *cli.App) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "delete PLAN", Short: "Delete an unused plan",
-		Long: `Delete a plan. The request is rejected while a tenant or an organization uses
-the plan.`,
+		Long: `Delete a plan and its schedules. The request is rejected while a tenant or an
+organization uses the plan.`,
 		Example: "  fairlead tenant list --plan trial\n  fairlead plan delete trial --yes",
 		Args:    cli.Arguments(false, "PLAN"),
 		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {
@@ -211,6 +211,7 @@ func describePlan(a *cli.App, out *output.Printer, p *fairleadv1.Plan) error {
 		{Key: "Default plan", Value: output.Safe(p.GetOrganization())},
 		{Key: "Tenants", Value: cli.Decimal(p.GetTenants())},
 		{Key: "Organizations", Value: cli.Decimal(p.GetOrganizations())},
+		{Key: "Schedules", Value: output.Safe(strings.Join(p.GetSchedules(), ", "))},
 		{Key: "Created", Value: a.TimeWithAge(p.GetCreateTime())},
 		{Key: "Updated", Value: a.TimeWithAge(p.GetUpdateTime())},
 	}

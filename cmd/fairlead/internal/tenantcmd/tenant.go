@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/timezone"
 )
 
 func tenantCommand(a *cli.App) *cobra.Command {
@@ -45,6 +46,7 @@ type tenantFlags struct {
 	terms        termFlags
 	quotas       quotaFlag
 	budgets      repeatedValue
+	timeZone     string
 }
 
 func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
@@ -68,12 +70,16 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 	f.terms.add(cmd)
 	f.quotas.add(cmd)
 	flags.Var(&f.budgets, "budgets", cell.SettingBudgets.Help())
+	flags.StringVar(&f.timeZone, "time-zone", "", cell.SettingTimeZone.Help())
 	f.placement.add(cmd, updates)
 }
 
 // check returns all errors that can be found without a server.
 func (f *tenantFlags) check() error {
 	errs := []error{f.shareFlags.check(), f.placement.check(), f.terms.check(), f.quotas.check()}
+	if f.timeZone != cell.None {
+		errs = append(errs, timezone.CheckName("--time-zone", f.timeZone))
+	}
 	if len(f.budgets) > 0 {
 		_, err := cell.ParseBudgetList("--budgets", f.budgets.String())
 		errs = append(errs, err)
@@ -102,7 +108,7 @@ func (f *tenantFlags) createRequest(cmd *cobra.Command, id string) *fairleadv1.C
 		ReservationBatch: f.reservation.Amounts["batch"],
 		Limit:            f.limit, RunningMax: f.runningMax, Terms: f.terms.given(cmd),
 		Quotas: f.quotas.given().GetQuotas(), Budgets: f.budgets.String(),
-		Plan: f.plan, Overrides: f.overrides(cmd),
+		Plan: f.plan, Overrides: f.overrides(cmd), TimeZone: f.timeZone,
 	}
 	if cmd.Flags().Changed("credit") {
 		req.Credit = f.credit.credit()
@@ -131,6 +137,7 @@ func (f *tenantFlags) updateRequest(cmd *cobra.Command, id string) *fairleadv1.U
 		Terms:      f.terms.given(cmd), Quotas: f.quotas.given(),
 		Budgets: cli.IfSet(cmd, "budgets", f.budgets.String()),
 		Plan:    cli.IfSet(cmd, "plan", f.plan), Inherit: f.inherit,
+		TimeZone: cli.IfSet(cmd, "time-zone", f.timeZone),
 	}
 	if cmd.Flags().Changed("credit") {
 		req.Credit = f.credit.credit()
@@ -212,7 +219,7 @@ jobs. New placement rules affect future placement decisions and do not move the 
 				return failure.Usagef("specify one of --display-name, --organization, --weight, "+
 					"--reservation, --compute-limit, --credit, --running-max, --starts, "+
 					"--backlog-jobs-max, --backlog-bytes-max, "+termNames()+", --quota, --budgets, --require, "+
-					"--apart, --compute-min, --cell, --anywhere, --plan, --inherit",
+					"--apart, --compute-min, --cell, --anywhere, --plan, --inherit, --time-zone",
 					"no changes specified")
 			}
 			s, err := a.Connect(cmd, cli.RoleAdmin)
@@ -353,6 +360,9 @@ func printTenant(a *cli.App, p *output.Printer, t *fairleadv1.Tenant) error {
 	pairs = append(pairs, pausePairs(a, t.GetPauses())...)
 	pairs = append(pairs, termPairs(t.GetTerms(), p.Format == output.FormatWide)...)
 	pairs = append(pairs, quotaPairs(t.GetQuotas())...)
+	if zone := t.GetTimeZone(); zone != "" {
+		pairs = append(pairs, output.Pair{Key: "Time zone", Value: output.Safe(zone)})
+	}
 	if budgets := t.GetBudgets(); budgets != "" {
 		pairs = append(pairs, output.Pair{Key: "Budgets", Value: output.Safe(budgets)})
 	}

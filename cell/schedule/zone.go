@@ -1,0 +1,62 @@
+package schedule
+
+import (
+	"math/bits"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// DayStart returns the first instant of date's day in a zone. It differs from midnight where
+// daylight saving time skips or repeats midnight.
+func DayStart(date time.Time, zone *time.Location) time.Time {
+	const step = 15 * time.Minute // every clock change is a multiple of it
+	year, month, day := date.Date()
+	t := time.Date(year, month, day, 12, 0, 0, 0, zone)
+	for t.Add(-step).Day() == t.Day() {
+		t = t.Add(-step)
+	}
+	return t
+}
+
+// DayEnd returns the last second of date's day in a zone.
+func DayEnd(date time.Time, zone *time.Location) time.Time {
+	year, month, day := date.Date()
+	return DayStart(time.Date(year, month, day+1, 0, 0, 0, 0, time.UTC), zone).Add(-time.Second)
+}
+
+// In returns the calendar with the same local times and dates in another zone. A start or an end
+// that is the boundary of a day stays the boundary of that day. Intervals and single times do not
+// depend on the zone.
+func (c Calendar) In(zone *time.Location) Calendar {
+	if c.fields == nil {
+		return c
+	}
+	move := func(bound *cell.Instant, boundary func(time.Time, *time.Location) time.Time) {
+		if t := bound.Time().In(c.zone()); *bound != 0 && t.Equal(boundary(t, c.zone())) {
+			*bound = cell.InstantOf(boundary(t, zone))
+		}
+	}
+	move(&c.times.Start, DayStart)
+	move(&c.times.End, DayEnd)
+	c.times.Zone = zone
+	return c
+}
+
+// Rezone is [Schedule.Retime] for a calendar that differs from the previous one only in its zone. A
+// schedule with one fire time a day keeps the date of its next run, so that no date is repeated or
+// left out. That run is due at once if the new zone is already past it.
+func (s *Schedule) Rezone(now cell.Instant, previous Rule) {
+	const minutes = 1<<60 - 1
+	switch f := s.Calendar.fields; {
+	case f == nil:
+	case bits.OnesCount64(f.Hour&everyHour) != 1 || bits.OnesCount64(f.Minute&minutes) != 1:
+		s.Retime(now, previous)
+	case s.Next != 0:
+		date := s.Next.Time().In(previous.Calendar.zone())
+		s.Next = s.Calendar.Next(cell.InstantOf(DayStart(date, s.Calendar.zone())) - 1)
+	}
+}
+
+// Bounds returns the start and the end of the calendar, each 0 if there is none.
+func (c Calendar) Bounds() (start, end cell.Instant) { return c.times.Start, c.times.End }

@@ -148,6 +148,7 @@ func TestScheduleRefusals(t *testing.T) {
 		"job.idempotency_key": func(s *pb.ScheduleSpec) { s.Job.IdempotencyKey = "k" },
 		"job.payload.json":    func(s *pb.ScheduleSpec) { s.Job.Payload = document("{") },
 		"job.batch_id":        func(s *pb.ScheduleSpec) { s.Job.BatchId = "b" },
+		"job.unique_key":      func(s *pb.ScheduleSpec) { s.Job.UniqueKey = "k" },
 		"job.after":           func(s *pb.ScheduleSpec) { s.Job.After = &pb.After{} },
 		"job.callback":        func(s *pb.ScheduleSpec) { s.Job.Callback = &pb.Callback{} },
 		"job.labels": func(s *pb.ScheduleSpec) {

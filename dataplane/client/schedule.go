@@ -26,8 +26,8 @@ type Schedule struct {
 	CatchUp       fairleadv1.CatchUp // one when 0
 	CatchUpWindow time.Duration      // 24 h when 0
 	Spread        time.Duration      // the longest delay of a job after its fire time
-	// Job must not have an IdempotencyKey, NotBefore, Deadline, Traceparent, batch, dependency or
-	// callback.
+	// Job must not have an IdempotencyKey, UniqueKey, NotBefore, Deadline, Traceparent, batch,
+	// dependency or callback.
 	Job Job
 	// Paused creates the schedule in the paused state. Updates ignore it.
 	Paused bool

@@ -184,10 +184,13 @@ func TestHTTPRequest(t *testing.T) {
 	}))
 	defer s.Close()
 	cfg := HTTPConfig{URL: s.URL + "/path?q=secret", Header: http.Header{"authorization": {"Bearer x"}}, AllowPlain: true, AllowPrivate: true}
-	if got := post(t, cfg, postTask()); got.Verdict != VerdictSuccess {
+	task := postTask()
+	task.Labels = map[string]string{"fairlead.schedule": "plan/digest", "fairlead.fire-time": "2030-01-31T08:00:00Z"}
+	if got := post(t, cfg, task); got.Verdict != VerdictSuccess {
 		t.Fatalf("outcome %+v", got)
 	}
 	for name, want := range map[string]string{
+		"Fairlead-Schedule": "plan/digest", "Fairlead-Fire-Time": "2030-01-31T08:00:00Z",
 		"Authorization": "Bearer x", "Content-Type": "application/json", "Idempotency-Key": "job_1", "Fairlead-Attempt": "3",
 		"Fairlead-Operation": "op", "Fairlead-Tenant": "acme", "Fairlead-Class": "batch", "Traceparent": "00-aa-bb-01",
 	} {

@@ -104,7 +104,9 @@ func TestSchedulesInACluster(t *testing.T) {
 	m.cutOver()
 	fireOn()
 	for _, class := range cell.Classes() {
-		wantEverySecondOnce(t, whale, class.String())
+		s, err := whale.PauseSchedule(ctx, class.String())
+		must(s, err)
+		wantEverySecondOnce(t, whale, s)
 	}
 }
 
@@ -124,12 +126,10 @@ func runTicks(t *testing.T, c *harness.Cluster, cellName string) {
 	t.Cleanup(func() { t.Log("the worker ended with:", <-ended) })
 }
 
-func wantEverySecondOnce(t *testing.T, tenant *client.Client, id string) {
+// wantEverySecondOnce checks the jobs of a paused schedule.
+func wantEverySecondOnce(t *testing.T, tenant *client.Client, s *fairleadv1.Schedule) {
 	t.Helper()
-	s, err := tenant.PauseSchedule(t.Context(), id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	id := s.GetId()
 	var got, want []string
 	filter := client.Filter{Labels: map[string]string{schedule.LabelSchedule: id}}
 	for j, err := range tenant.List(t.Context(), filter) {

@@ -31,6 +31,7 @@ func (m *model) observeFact(in cell.ID, at cell.Instant, f engine.Fact, j *engin
 	switch f := f.(type) {
 	case *engine.SubmitFact:
 		m.checkAdmission(known, j)
+		m.checkPlanFiring(known, j)
 		m.checkJoin(in, f, j)
 	case *engine.RetryFact:
 		known.state = j.State

@@ -235,7 +235,9 @@ func (s *step) schedule() *pb.ScheduleSpec {
 func scheduleGenerators() []*generator {
 	return []*generator{
 		request(schedules, 10, func(s *step) *pb.CreateScheduleRequest {
-			return &pb.CreateScheduleRequest{Id: scheduleID, Spec: s.schedule(), DryRun: s.chance(10)}
+			return &pb.CreateScheduleRequest{
+				Id: scheduleID, Spec: s.schedule(), DryRun: s.chance(10), UpdateExisting: s.chance(40),
+			}
 		}),
 		request(schedules, 3, func(s *step) *pb.UpdateScheduleRequest {
 			return &pb.UpdateScheduleRequest{Id: scheduleID, Spec: s.schedule()}

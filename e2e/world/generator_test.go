@@ -27,6 +27,7 @@ type generator struct {
 var generators = sync.OnceValue(func() []*generator {
 	return slices.Concat(
 		jobGenerators(), workerGenerators(), bulkGenerators(), batchGenerators(), scheduleGenerators(),
+		planScheduleGenerators(),
 		tenantGenerators(), planGenerators(), budgetGenerators(), keyGenerators(),
 		migrationGenerators(), cellGenerators(), clusterGenerators(), backupGenerators(),
 		monitoringGenerators(), faultGenerators(),

@@ -253,6 +253,7 @@ func (o operator) verifyService() {
 		o.achieve(goal, &pb.UpdateTenantRequest{Id: t.GetId(), Quotas: &pb.QuotaList{}})
 		o.await(goal, o.probeTenant)
 	}
+	o.verifyPlanSchedule(tenants)
 	o.await("every job finishes", func() error {
 		j, ok := o.model.unfinishedJob()
 		if !ok {

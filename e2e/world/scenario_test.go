@@ -27,6 +27,7 @@ const (
 	ownWorkers      feature = "own-workers"
 	pauses          feature = "pauses"
 	plans           feature = "plans"
+	planSchedules   feature = "plan-schedules"
 	quotas          feature = "quotas"
 	schedules       feature = "schedules"
 	typos           feature = "typos"
@@ -53,6 +54,7 @@ var featureOdds = map[feature]uint64{
 	batches: 50, budgets: 50, bulk: 40, deletions: 50, encryption: 50, evacuations: 60, firstUse: 30,
 	migrations: 85, ownWorkers: 50, pauses: 50, plans: 30, quotas: 40, schedules: 40, typos: 40,
 	floatingWorkers: 50,
+	planSchedules:   40,
 	webhooks:        30, tinyBacklog: 30, tinyCellResults: 30, tinyObjects: 30, tinyResults: 40,
 	cellLoss: 35, controlRestore: 35, crashes: 60, lossyNetwork: 40, partitions: 50, slowDisks: 30,
 	organizationLimits: 50, spares: 40,

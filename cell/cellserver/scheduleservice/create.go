@@ -237,6 +237,11 @@ func checkTemplate(job *fairleadv1.JobSpec) error {
 	case job.GetIdempotencyKey() != "" || job.GetRetryKey():
 		return refuse("idempotency_key",
 			"leave it out: each fire time already gets at most one job")
+	case job.GetUniqueKey() != "" || job.GetUniquePolicy() != 0 || job.GetDelayMax() != nil:
+		return &cell.FieldError{
+			Field: "job.unique_key", Problem: "is not supported in a schedule",
+			Remedy: "use the overlap policy skip to keep an unfinished job, or cancel to replace it",
+		}
 	case job.GetNotBefore() != nil:
 		return refuse("not_before", "use delay")
 	case job.GetDeadline() != nil:

@@ -202,7 +202,7 @@ func everyExpression(cmd *cobra.Command) (string, error) {
 		every = strconv.FormatUint(7*weeks, 10) + "d"
 	}
 	if d, err := cell.ParseDuration(every); err == nil {
-		every = cell.FormatDuration(d) // equal intervals must give equal specs
+		every = cli.NewDuration(d).String() // equal intervals must give equal specs
 	}
 	return "@every " + every, nil
 }

@@ -127,13 +127,13 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			for _, st := range slices.Compact(slices.Sorted(slices.Values(w.states))) {
 				*w.total += l.Count(st)
 			}
-			w.nextLane()
+			w.nextLane(t)
 			return false, nil
 		}
 		for w.spent = 0; w.spent < listPiece; {
 			j := l.After(w.seq)
 			if j == nil || j.Seq > w.last || !w.mayMatchLane(l) {
-				w.nextLane()
+				w.nextLane(t)
 				return false, nil
 			}
 			if w.scanned >= w.scanMax {
@@ -177,9 +177,12 @@ func (w *walk) inScope(j *engine.Job) bool {
 		(w.batch == "" || j.InBatch(w.batch))
 }
 
-// nextLane moves on to the tenant's other lane, or ends the walk.
-func (w *walk) nextLane() {
-	if w.filter.class != 0 || w.walkPosition.class == cell.ClassBatch {
+// nextLane moves on to the tenant's other lane, or ends the walk. Most tenants use one lane, and
+// skipping the other halves the steps of an operation across many tenants.
+func (w *walk) nextLane(t *engine.Tenant) {
+	batch := t.Lane(cell.ClassBatch)
+	if w.filter.class != 0 || w.walkPosition.class == cell.ClassBatch ||
+		batch.Mode == cell.ModeOpen && !w.mayMatchLane(batch) {
 		w.done = true
 		return
 	}

@@ -10,7 +10,7 @@ type helpGroup struct {
 func commandGroups() []helpGroup {
 	return []helpGroup{
 		{"Everyday commands", "dev job worker tenant key status"},
-		{"Run jobs", "schedule batch bulk outbox"},
+		{"Run jobs", "schedule batch bulk operation outbox"},
 		{"Manage tenants", "plan organization budget quota usage cost apply"},
 		{"Monitor and troubleshoot", "top incident objective console audit health debug"},
 		{"Operate a cluster", "server agent cluster cell placement migrate backup tls config"},
@@ -27,9 +27,9 @@ func flagGroups(command string) []helpGroup {
 	case "job submit", "schedule create", "schedule update":
 		return jobFlagGroups()
 	case "job list", "job count", "job failures", "job cancel", "job retry", "job delete",
-		"job prioritize":
+		"job prioritize", "job run-now":
 		return []helpGroup{
-			{"Filter flags", "state operation class label error error-group"},
+			{"Filter flags", "state operation class label error error-group id idempotency-key all-tenants"},
 			{"Time filter flags", "submitted-after submitted-before ended-after ended-before " +
 				"newer-than older-than"},
 			{"Bulk operation flags", "all dry-run yes detach rate"},

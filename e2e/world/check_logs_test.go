@@ -46,6 +46,9 @@ func (m *model) observeFact(in cell.ID, at cell.Instant, f engine.Fact, j *engin
 		if known.tenant.paused {
 			m.fail("a paused tenant starts nothing", "%s granted %v of %v", in, j.ID, known.lane)
 		}
+		if m.pause.confirmed && known.operation == plainOperation {
+			m.fail("a paused operation starts nothing", "%s granted %v of %v", in, j.ID, known.lane)
+		}
 		m.checkBudget(in, at, known)
 	}
 }

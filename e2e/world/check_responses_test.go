@@ -36,6 +36,8 @@ func (w *world) checkResponse(x exchanged, wire []byte) {
 	case *pb.GetJobResponse:
 		req, _ := x.request.(*pb.GetJobRequest)
 		w.checkLogs(req, resp.GetJob())
+	case *pb.PauseOperationResponse:
+		w.model.confirmOperationPause(resp, x.began)
 	case *pb.LeaseResponse:
 		for _, l := range resp.GetLeases() {
 			if json := l.GetPayload().GetJson(); l.GetPayload() != nil && json != `"`+padding+`"` {

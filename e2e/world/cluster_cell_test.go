@@ -47,6 +47,7 @@ func bootCell(p *process) (http.Handler, error) {
 	return p.agentEndpoint(s.Leading, rates, countedCalls{calls},
 		gateway.Mounted(rpc.NewJobServiceHandler(s.Jobs(), o...)),
 		gateway.Mounted(rpc.NewBulkServiceHandler(s.Bulks(), o...)),
+		gateway.Mounted(rpc.NewCellScanServiceHandler(s.Scans(), o...)),
 		gateway.Mounted(rpc.NewBatchServiceHandler(s.Batches(), o...)),
 		gateway.Mounted(rpc.NewScheduleServiceHandler(s.Schedules(), o...)),
 		gateway.Mounted(rpc.NewWorkerServiceHandler(s.Workers(), o...)),

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/incident"
 	"github.com/fairlead/fairlead/dataplane/route"
+	"github.com/fairlead/fairlead/dataplane/search"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -51,7 +52,7 @@ func bootGateway(p *process) (http.Handler, error) {
 	p.run(gc.Accesses.Run)
 	p.register(pb.AgentRole_AGENT_ROLE_GATEWAY, nil)
 
-	services := forwarder.Mounts()
+	services := withCrossTenant(forwarder.Mounts(), watcher)
 	incidents := incident.New(incident.Config{
 		API: gateway.Local{Handler: muxOf(services)},
 		Cells: func() (names []string) {
@@ -65,6 +66,20 @@ func bootGateway(p *process) (http.Handler, error) {
 	own := gateway.Mounted(rpc.NewIncidentServiceHandler(incidents, gateway.HandlerOptions()...))
 	services = slices.DeleteFunc(services, func(m gateway.Mount) bool { return m.Path == own.Path })
 	return g.Handler(muxOf(append(services, own))), nil
+}
+
+// withCrossTenant replaces the forwarded CrossTenantService with the gateway's own.
+func withCrossTenant(services []gateway.Mount, watcher *forward.Watcher) []gateway.Mount {
+	own := gateway.Mounted(rpc.NewCrossTenantServiceHandler(search.New(search.Config{
+		API: gateway.Local{Handler: muxOf(services)}, AsOperator: gateway.AsOperator,
+		Cells: func() (names []string) {
+			for _, c := range watcher.Table().Cells() {
+				names = append(names, string(c.Name))
+			}
+			return names
+		},
+	}), gateway.HandlerOptions()...))
+	return append(slices.DeleteFunc(services, func(m gateway.Mount) bool { return m.Path == own.Path }), own)
 }
 
 func newRates(terms func(cell.TenantID) cell.Terms) *gateway.Rates {

@@ -30,6 +30,7 @@ var generators = sync.OnceValue(func() []*generator {
 		planScheduleGenerators(),
 		tenantGenerators(), planGenerators(), budgetGenerators(), keyGenerators(),
 		migrationGenerators(), cellGenerators(), clusterGenerators(), backupGenerators(),
+		searchGenerators(),
 		monitoringGenerators(), faultGenerators(),
 	)
 })

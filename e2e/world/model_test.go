@@ -24,6 +24,7 @@ type model struct {
 	// restored is set from a restore of the control plane until the operator has finished with it.
 	restored bool
 	lostCell cell.ID
+	pause    operationPause
 
 	tenants  map[cell.TenantID]*tenant // the latest tenant of each id
 	byMarker map[string]*tenant        // also their predecessors
@@ -123,6 +124,9 @@ func (m *model) applyControlEntry(view state.View, data []byte) {
 	if audited, ok := c.(command.Audited); ok {
 		c = audited.Command
 	}
+	if _, ok := c.(command.ResumeOperation); ok {
+		m.pause = operationPause{lifted: time.Now()}
+	}
 	before := m.control
 	m.control = view
 	for _, id := range tenantIDs {
@@ -190,6 +194,7 @@ func (m *model) restoreControl(view state.View) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.control, m.restored = view, true
+	m.pause = operationPause{lifted: time.Now()}
 	m.budgets.unsettle()
 	for _, t := range m.tenants {
 		t.paused, t.resumed = false, time.Now()

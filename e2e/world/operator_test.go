@@ -245,6 +245,7 @@ func (o operator) verifyService() {
 		tenants = list.GetTenants()
 		return err
 	})
+	o.achieve(goal, &pb.ResumeOperationRequest{Operation: plainOperation})
 	o.achieve(goal, &pb.DeleteBudgetRequest{Id: heldBudget})
 	o.achieve(goal, &pb.DeleteBudgetRequest{Id: rateBudget})
 	for _, t := range tenants {

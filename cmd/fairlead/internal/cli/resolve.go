@@ -2,99 +2,237 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
+	"connectrpc.com/connect"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// Limits for resolving a job id from a prefix.
+// Limits for resolving a short job id.
 const (
-	prefixDigitsMin = 4  // a shorter prefix would match almost any job
-	resolvePagesMax = 20 // 10,000 jobs take about a second; older jobs need their full id
-	candidatesMax   = 10 // shown when a prefix is ambiguous
+	resolvePagesMax = 20 // a page covers 20,000 jobs; older jobs need their full id
+	candidatesMax   = 10 // shown when a short id is ambiguous
 )
 
-// ResolveJobID returns the job id that equals arg or has arg as a unique prefix, with or without
-// "job_". The API has no prefix search, so it lists jobs newest first until a whole page is older
-// than any possible match.
+// jobLookup is a session's state for finding jobs of any tenant.
+type jobLookup struct {
+	app *App
+	// own is the session as the user configured it, and operator the one that searches. Both are nil
+	// until a search is needed.
+	own, operator *Session
+	tenants       map[string]string // of the jobs that a search has found
+}
+
+// ResolveJobID returns the job id that equals arg, or starts or ends with it. For an operator who
+// has named no tenant, it finds the job among all tenants and calls [Session.ActForJob].
 func (s *Session) ResolveJobID(ctx context.Context, arg string) (string, error) {
-	prefix := cell.JobIDPrefix + strings.ToLower(strings.TrimPrefix(arg, cell.JobIDPrefix))
-	if _, err := cell.ParseJobID("JOB", prefix); err == nil {
-		return prefix, nil
+	part, err := cell.ParseIDPart("JOB", arg)
+	if fe, ok := errors.AsType[*cell.FieldError](err); ok {
+		return "", failure.Usagef(fe.Remedy, "%s", fe.Problem)
 	}
-	if err := checkPrefix(arg, prefix); err != nil {
+	if err := s.ActForJob(""); err != nil {
 		return "", err
 	}
+	id, err := s.findOwnJob(ctx, arg, &part)
+	if !s.maySearch(err) {
+		if _, whole := part.Whole(); whole {
+			return id, nil // the command's own call reports any error better
+		}
+		return id, err
+	}
+	found, searchErr := s.findAnyJob(ctx, arg)
+	switch c, _ := errors.AsType[*failure.Call](searchErr); {
+	case searchErr == nil:
+		return found, s.ActForJob(found)
+	case c == nil || !unsupported(c.Err):
+		return "", searchErr
+	case id != "":
+		return id, nil
+	default:
+		return "", err
+	}
+}
+
+// unsupported reports whether the API key is not an operator's, or the server is too old to search.
+func unsupported(err error) bool {
+	code := connect.CodeOf(err)
+	return code == connect.CodePermissionDenied || code == connect.CodeUnimplemented
+}
+
+// maySearch reports whether the lookup of a job that failed with err should go on in all tenants.
+// That is so for a platform key, and if the CLI itself has chosen a key of fairlead dev.
+func (s *Session) maySearch(err error) bool {
+	if err == nil || s.Target.Tenant != "" {
+		return false
+	}
+	return RejectionOf(err).GetReason() == rejection.ReasonTenantMissing ||
+		s.choseKey() && failure.Explain(err).Code == failure.NotFound
+}
+
+func (s *Session) choseKey() bool { return s.Target.KeyTenant != "" && s.Config.Config.Client.As == "" }
+
+// findOwnJob looks for a job of the session's tenant. It returns a whole id even with an error.
+func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart) (string, error) {
+	if id, whole := part.Whole(); whole {
+		if s.Target.Tenant != "" || s.Target.KeyTenant != "" && !s.choseKey() {
+			return id.String(), nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, min(s.Timeout, CellTimeout))
+		defer cancel()
+		if _, err := s.Jobs.GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id.String()}); err != nil {
+			return id.String(), s.CallError("look up the job "+arg, err)
+		}
+		return id.String(), nil
+	}
 	var found []string
-	token := ""
+	prefix := cell.JobIDPrefix + strings.TrimPrefix(strings.ToLower(arg), cell.JobIDPrefix)
+	req := &fairleadv1.ListJobsRequest{PageSize: PageSizeMax, IdPart: arg}
 	for range resolvePagesMax {
-		req := &fairleadv1.ListJobsRequest{PageSize: PageSizeMax, PageToken: token}
 		resp, err := Call(ctx, s, "look up the job "+arg, s.Jobs.ListJobs, req)
 		if err != nil {
 			return "", err
 		}
-		older := len(resp.GetJobs()) > 0 // more jobs may follow an empty page
+		before := len(found)
 		for _, j := range resp.GetJobs() {
-			if strings.HasPrefix(j.GetId(), prefix) {
+			// An older server ignores the condition.
+			if id, err := cell.ParseJobID("", j.GetId()); err == nil && part.Matches(id) {
 				found = append(found, j.GetId())
 			}
-			older = older && j.GetId() < prefix
 		}
-		token = resp.GetNextPageToken()
-		if token == "" || older {
-			return s.pickOne(arg, found)
+		// Ids start with the time, so the jobs with one prefix are adjacent.
+		passed := before > 0 && len(found) == before && strings.HasPrefix(found[0], prefix)
+		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" || passed || len(found) > 1 {
+			return pickOne(arg, found, &failure.Problem{
+				Code: failure.NotFound, What: fmt.Sprintf("this tenant has no job whose id starts or ends with %q", arg),
+				Remedy: "list its jobs with: " + display.Command("job list", s.targetFlags),
+			})
 		}
-		if len(found) > candidatesMax {
-			return s.pickOne(arg, found)
-		}
-	}
-	if len(found) > 1 {
-		return s.pickOne(arg, found)
 	}
 	return "", &failure.Problem{
-		Code: failure.NotFound,
-		What: fmt.Sprintf("%.40q does not identify exactly one of the newest %d jobs", arg,
-			resolvePagesMax*PageSizeMax),
+		Code:   failure.NotFound,
+		What:   fmt.Sprintf("%.40q does not identify exactly one of the tenant's newest jobs", arg),
 		Remedy: "use the full id that was returned on submission",
 	}
 }
 
-func checkPrefix(arg, prefix string) error {
-	digits := strings.TrimPrefix(prefix, cell.JobIDPrefix)
-	bad := strings.ContainsFunc(digits, func(r rune) bool {
-		return !strings.ContainsRune("0123456789abcdef-", r)
-	})
-	switch {
-	case bad:
-		return failure.Usagef("use the id that was returned on submission (job_ and a UUID), or a "+
-			"prefix of it", "%.60q is not a job id", arg)
-	case len(digits) < prefixDigitsMin:
-		return failure.Usagef(fmt.Sprintf("use at least %d digits", prefixDigitsMin),
-			"the job id prefix %q is too short", arg)
-	default:
-		return nil
+// findAnyJob searches all tenants for a job, and remembers its tenant.
+func (s *Session) findAnyJob(ctx context.Context, arg string) (string, error) {
+	operator, err := s.operator()
+	if err != nil {
+		return "", err
 	}
+	resp, err := Call(ctx, operator, "look up the job "+arg, operator.CrossTenant.SearchJobs,
+		&fairleadv1.SearchJobsRequest{Filter: &fairleadv1.JobFilter{IdPart: arg}, PageSize: candidatesMax + 1})
+	if err != nil {
+		return "", err
+	}
+	var found []string
+	for _, j := range resp.GetJobs() {
+		found = append(found, j.GetJob().GetId()+" of "+output.Safe(j.GetTenant()))
+	}
+	// Without every cell's answer, only a whole id is known to be unique.
+	part, _ := cell.ParseIDPart("", arg)
+	if _, whole := part.Whole(); len(resp.GetGaps()) > 0 && (len(found) == 0 || len(found) == 1 && !whole) {
+		p := GapProblem("cannot tell which job "+arg+" is", resp.GetGaps())
+		p.Remedy = "try again, or name the job's tenant with --tenant"
+		if len(found) == 1 {
+			p.Remedy = "use the full id if you mean " + found[0]
+		}
+		return "", p
+	}
+	if _, err := pickOne(arg, found, &failure.Problem{
+		Code: failure.NotFound, What: fmt.Sprintf("no tenant has a job whose id starts or ends with %q", arg),
+		Remedy: "list the jobs with: " + display.Command("job list", display.Switch("all-tenants"), s.targetFlags),
+	}); err != nil {
+		return "", err
+	}
+	id, tenant := resp.GetJobs()[0].GetJob().GetId(), resp.GetJobs()[0].GetTenant()
+	s.lookup.tenants[id] = tenant
+	s.lookup.app.Notef("Job %s belongs to tenant %s.", output.Safe(id), output.Safe(tenant))
+	return id, nil
 }
 
-func (s *Session) pickOne(arg string, found []string) (string, error) {
+// operator returns the session that searches all tenants.
+func (s *Session) operator() (_ *Session, err error) {
+	k := s.lookup
+	if k.operator != nil {
+		return k.operator, nil
+	}
+	target := s.Target
+	if s.choseKey() {
+		creds, err := config.ReadCredentials(s.Config.Config.Dev.Dir)
+		if err != nil {
+			return nil, err
+		}
+		key, err := chooseKey(creds.Keys, "", RoleAdmin, "")
+		if err != nil {
+			return nil, err
+		}
+		target.Token, target.KeyTenant = key.Secret, ""
+		target.KeyName = "the API key " + key.Name + " from " + s.Config.Config.Dev.Dir
+	}
+	k.own, k.tenants = new(*s), map[string]string{}
+	k.operator, err = k.app.DialTarget(s.Config, target)
+	return k.operator, err
+}
+
+// ActForJob makes the session's calls act for the tenant of a job that [Session.ResolveJobID] has
+// found among all tenants. For any other id, it restores the session as the user configured it.
+func (s *Session) ActForJob(id string) error {
+	k := s.lookup
+	if k.operator == nil {
+		return nil
+	}
+	next := k.own
+	if tenant, found := k.tenants[id]; found {
+		target := k.operator.Target
+		target.Tenant = tenant
+		var err error
+		if next, err = k.app.DialTarget(s.Config, target); err != nil {
+			return err
+		}
+		next.lookup, next.Out = k, s.Out
+	}
+	*s = *next
+	return nil
+}
+
+func pickOne(arg string, found []string, none error) (string, error) {
 	switch len(found) {
 	case 0:
-		return "", &failure.Problem{
-			Code: failure.NotFound, What: fmt.Sprintf("this tenant has no job whose id starts with %q", arg),
-			Remedy: "list its jobs with: " + display.Command("job list", s.targetFlags),
-		}
+		return "", none
 	case 1:
 		return found[0], nil
 	}
-	shown := found
-	if len(shown) > candidatesMax {
-		shown = append(shown[:candidatesMax:candidatesMax], "...")
+	if len(found) > candidatesMax {
+		found = append(found[:candidatesMax:candidatesMax], "...")
 	}
-	p := failure.Usagef("use a longer prefix", "the prefix %q matches more than one job", arg)
-	p.Why = strings.Join(shown, "\n")
+	p := failure.Usagef("use more digits of the id", "%q matches more than one job", arg)
+	p.Why = strings.Join(found, "\n")
 	return "", p
+}
+
+// GapProblem returns the error for a result that does not cover the whole cluster.
+func GapProblem(what string, gaps []*fairleadv1.SearchGap) *failure.Problem {
+	lines := make([]string, len(gaps))
+	for i, g := range gaps {
+		where := "cell " + g.GetCell()
+		if g.GetTenant() != "" {
+			where = "tenant " + g.GetTenant() + " in " + where
+		}
+		lines[i] = output.Safe(where + ": " + g.GetProblem())
+	}
+	return &failure.Problem{
+		Code: failure.Unreachable, What: what, Why: strings.Join(lines, "\n"),
+		Remedy: "run the command again, and check the cells with: fairlead cell list",
+	}
 }

@@ -216,6 +216,7 @@ func ReadToken(path string) (string, error) {
 type Session struct {
 	Jobs          fairleadv1connect.JobServiceClient
 	Bulks         fairleadv1connect.BulkServiceClient
+	CrossTenant   fairleadv1connect.CrossTenantServiceClient
 	Batches       fairleadv1connect.BatchServiceClient
 	Schedules     fairleadv1connect.ScheduleServiceClient
 	Organizations fairleadv1connect.OrganizationServiceClient
@@ -242,6 +243,7 @@ type Session struct {
 	Conn        *client.Conn
 	Target      Target
 	targetFlags []display.Option // for suggested commands
+	lookup      *jobLookup
 	Timeout     time.Duration
 	Out         *output.Printer // prints results in the requested format
 }
@@ -325,6 +327,7 @@ func (a *App) DialTarget(l *config.Loaded, id Target) (*Session, error) {
 	return &Session{
 		Jobs:          fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, opts...),
 		Bulks:         fairleadv1connect.NewBulkServiceClient(conn.HTTP, conn.URL, opts...),
+		CrossTenant:   fairleadv1connect.NewCrossTenantServiceClient(conn.HTTP, conn.URL, opts...),
 		Batches:       fairleadv1connect.NewBatchServiceClient(conn.HTTP, conn.URL, opts...),
 		Schedules:     fairleadv1connect.NewScheduleServiceClient(conn.HTTP, conn.URL, opts...),
 		Organizations: fairleadv1connect.NewOrganizationServiceClient(conn.HTTP, conn.URL, opts...),
@@ -350,6 +353,7 @@ func (a *App) DialTarget(l *config.Loaded, id Target) (*Session, error) {
 		Conn:          conn,
 		Target:        id,
 		targetFlags:   a.TargetFlags,
+		lookup:        &jobLookup{app: a},
 		Timeout:       l.Config.Client.RequestTimeout,
 		Out:           a.Printer(l),
 	}, nil

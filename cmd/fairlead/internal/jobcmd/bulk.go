@@ -32,19 +32,26 @@ func bulkCommand(a *cli.App) *cobra.Command {
 	cmd := cli.Group("bulk", "Monitor and stop bulk operations",
 		`A bulk operation cancels, retries, deletes or reprioritizes many jobs. You start one by
 passing --all to the "fairlead job" command of that name. It is stored in the tenant's cell and
-continues after a restart, a leader change or a migration.`,
+continues after a restart, a leader change or a migration.
+
+An operation that was started with --all-tenants has a part for each tenant with matching jobs. Pass
+--all-tenants to these commands to follow or stop all parts together.`,
 		"  fairlead bulk list\n  fairlead bulk list --tenant acme",
 		bulkListCommand(a), bulkGetCommand(a), bulkWaitCommand(a), bulkStopCommand(a))
 	return a.AddTenantFlag(cmd)
 }
 
 func bulkListCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{
+	var scope tenantScope
+	return scope.add(&cobra.Command{
 		Use: "list", Short: "List bulk operations, newest first",
 		Long:    "List the tenant's running and recently finished bulk operations.",
-		Example: "  fairlead bulk list\n  fairlead bulk list -o wide",
+		Example: "  fairlead bulk list\n  fairlead bulk list -o wide\n  fairlead bulk list --all-tenants",
 		Args:    cli.Arguments(false),
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		RunE: scope.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+			if scope.allTenants {
+				return searchBulks(cmd.Context(), a, s)
+			}
 			resp, err := cli.Call(cmd.Context(), s, "list bulk operations", s.Bulks.ListBulks,
 				&fairleadv1.ListBulksRequest{})
 			if err != nil {
@@ -52,7 +59,7 @@ func bulkListCommand(a *cli.App) *cobra.Command {
 			}
 			return output.WriteList(s.Out, bulkView(a), resp.GetBulks())
 		}),
-	}
+	}, "list cross-tenant operations and those of every tenant (operators only)")
 }
 
 // withBulkArgument sets up a command whose argument is one bulk operation.
@@ -61,10 +68,11 @@ func withBulkArgument(
 ) *cobra.Command {
 	cmd.Args = cli.Arguments(false, "BULK")
 	cmd.ValidArgsFunction = cli.FirstArguments(1, a.Complete(cli.RoleTenant, cli.BulkNames))
-	cmd.RunE = a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
+	var scope tenantScope
+	cmd.RunE = scope.run(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
 		return run(cmd.Context(), s, args[0])
 	})
-	return cmd
+	return scope.add(cmd, "the operation was started with --all-tenants (operators only)")
 }
 
 func getBulk(ctx context.Context, s *cli.Session, id string) (*fairleadv1.Bulk, error) {
@@ -130,6 +138,9 @@ func bulkStopCommand(a *cli.App) *cobra.Command {
 
 // suggestBulk returns a bulk command for the user to paste.
 func suggestBulk(a *cli.App, verb string, b *fairleadv1.Bulk) string {
+	if b.GetAllTenants() && a.Tenant.ID == "" {
+		return a.Suggest("bulk "+verb, b.GetId(), display.Switch("all-tenants"))
+	}
 	return a.Suggest("bulk "+verb, b.GetId())
 }
 
@@ -306,6 +317,7 @@ func describeBulk(a *cli.App, p *output.Printer, b *fairleadv1.Bulk) error {
 	add(true, "Action", w.verb)
 	add(w.action == fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE, "Priority", fmt.Sprint(spec.GetPriority()))
 	add(true, "Jobs", filterText(spec.GetFilter(), w.usual))
+	add(b.GetAllTenants(), "Scope", "all tenants")
 	add(spec.GetRate() > 0, "Rate", display.Number(spec.GetRate())+" per second")
 	add(true, "State", bulkStateText(b))
 	add(b.GetWaiting() != nil, "Waiting", b.GetWaiting().GetMessage())

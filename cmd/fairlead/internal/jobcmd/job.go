@@ -16,13 +16,16 @@ func jobCommand(a *cli.App) *cobra.Command {
 API key's own tenant, or for the tenant in --tenant.
 
 A platform or organization key can submit and read jobs for any of its tenants. An operator's key
-can read, explain, cancel and retry jobs, and that access is audited.
+can read, explain, cancel and retry jobs, and that access is audited. An operator needs no --tenant
+for a job id, and can search and change the jobs of all tenants with --all-tenants.
 
-You can shorten a job id to a unique prefix, such as job_0190a1b2 or 0190a1b2.`,
+You can shorten a job id to its first or last digits, such as job_0190a1b2, 0190a1b2 or 9f3c2a, as
+long as only one job matches.`,
 		"  fairlead job submit invoice.export --payload '{\"invoice\": 42}'\n  fairlead job list --state ready\n  fairlead job list --tenant acme",
 		jobSubmitCommand(a), jobGetCommand(a), jobListCommand(a), jobWaitCommand(a),
 		jobLogsCommand(a), jobCancelCommand(a), jobRetryCommand(a), jobExplainCommand(a),
-		jobCountCommand(a), jobFailuresCommand(a), jobDeleteCommand(a), jobPrioritizeCommand(a))
+		jobRunNowCommand(a), jobCountCommand(a), jobFailuresCommand(a),
+		jobDeleteCommand(a), jobPrioritizeCommand(a))
 	return a.AddTenantFlag(cmd)
 }
 
@@ -59,19 +62,27 @@ func jobListCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Short: "List jobs, newest first",
 		Long: `List one tenant's jobs, newest first, without payloads or results. Running jobs
-have the state leased.`,
+have the state leased.
+
+With --all-tenants, an operator searches every cell. If a cell does not answer, the command prints
+the other cells' jobs, names that cell and exits with code 3.`,
 		Example: "  fairlead job list --limit 20\n  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
-			"  fairlead job list --error 'connection refused' --ended-after 2h",
+			"  fairlead job list --error 'connection refused' --ended-after 2h\n" +
+			"  fairlead job list --all-tenants --idempotency-key order-4711",
 		Args:    cli.Arguments(false),
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return chosen.check(cmd) },
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		RunE: chosen.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
 			f := chosen.filter(a.Now())
+			if chosen.allTenants {
+				return searchJobs(cmd.Context(), a, s, f, limit)
+			}
 			filter := &fairleadv1.ListJobsRequest{
 				States: f.GetStates(), Operation: f.GetOperation(), Class: f.GetClass(),
 				Labels: f.GetLabels(), OlderThan: f.GetOlderThan(), NewerThan: f.GetNewerThan(),
 				ErrorContains: f.GetErrorContains(), ErrorGroup: f.GetErrorGroup(),
 				SubmittedAfter: f.GetSubmittedAfter(), SubmittedBefore: f.GetSubmittedBefore(),
 				EndedAfter: f.GetEndedAfter(), EndedBefore: f.GetEndedBefore(),
+				IdPart: f.GetIdPart(), IdempotencyKey: f.GetIdempotencyKey(),
 			}
 			return cli.WritePages(s.Out, jobView(a), limit,
 				func(size int32, token string) ([]*fairleadv1.Job, string, error) {
@@ -99,7 +110,8 @@ already finished is reported and left unchanged, which is not an error.
 
 With --all, the command counts the jobs that match the filters, asks for confirmation, and cancels
 them on the server while showing progress. Jobs submitted in the meantime are not affected. Ctrl-C
-stops the operation. With --detach, it continues in the background.`,
+stops the operation. With --detach, it continues in the background. An operator can use
+--all-tenants in place of --all.`,
 		Example: `  fairlead job cancel 0190a1b2
   fairlead job cancel --all --state ready --operation invoice.export --label batch=7 --dry-run
   fairlead job cancel --all --state ready,delayed --older-than 2h --yes`,
@@ -150,11 +162,13 @@ attempt to stop. --now and --drop-deadline override these conditions, except for
 concurrency keys. A job whose deadline has passed is retried only with --drop-deadline.
 
 With --all, the server retries every job that matches the filters. By default it selects failed,
-expired and quarantined jobs. Cancelled jobs require --state cancelled.`,
+expired and quarantined jobs. Cancelled jobs require --state cancelled. With --all-tenants, an
+operator retries the matching jobs of every tenant, and the tenants take turns.`,
 		Example: `  fairlead job retry 0190a1b2
   fairlead job retry 0190a1b2 --now --drop-deadline
   fairlead job retry --all --operation invoice.export --newer-than 6h --dry-run
-  fairlead job retry --all --state failed --label batch=7 --yes`,
+  fairlead job retry --all --state failed --label batch=7 --yes
+  fairlead job retry --all-tenants --operation invoice.export --ended-after 2h --dry-run`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if many.all {
 				return changeAll(a, cmd, &many, fairleadv1.BulkAction_BULK_ACTION_RETRY)

@@ -36,6 +36,9 @@ type filterFlags struct {
 	older, newer *cli.DurationValue
 
 	errorText, errorGroup string
+	idPart, key           string
+
+	tenantScope
 
 	submittedAfter, submittedBefore, endedAfter, endedBefore cli.AgoValue
 }
@@ -43,7 +46,10 @@ type filterFlags struct {
 // searchFlags lists the filter flags that were introduced with stored bulk operations. An older
 // server would ignore them.
 func searchFlags() []string {
-	return []string{"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before"}
+	return []string{
+		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before", "id",
+		"idempotency-key",
+	}
 }
 
 // filterNames lists all filter flags.
@@ -68,6 +74,9 @@ func (f *filterFlags) add(cmd *cobra.Command, states []string) {
 		"only jobs whose last error contains this `text`, ignoring case")
 	flags.StringVar(&f.errorGroup, "error-group", "",
 		"only jobs in this error `group`, as shown by fairlead job failures")
+	flags.StringVar(&f.idPart, "id", "", "only jobs whose id starts or ends with these `digits`")
+	flags.StringVar(&f.key, "idempotency-key", "", "only jobs with this idempotency `key`")
+	f.tenantScope.add(cmd, "select the jobs of every tenant (operators only)")
 	const when = " this `time`, date or duration ago"
 	flags.Var(&f.submittedAfter, "submitted-after", "only jobs submitted since"+when)
 	flags.Var(&f.submittedBefore, "submitted-before", "only jobs submitted before"+when)
@@ -87,7 +96,7 @@ func (f *filterFlags) check(cmd *cobra.Command) error {
 		}
 	}
 	// Reject an empty value, because an unset shell variable would otherwise select every job.
-	for _, name := range []string{"error", "error-group"} {
+	for _, name := range []string{"error", "error-group", "id", "idempotency-key"} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
 			errs = append(errs, &cell.FieldError{
 				Field: "--" + name, Problem: "is empty",
@@ -95,13 +104,17 @@ func (f *filterFlags) check(cmd *cobra.Command) error {
 			})
 		}
 	}
+	if f.idPart != "" {
+		_, err := cell.ParseIDPart("--id", f.idPart)
+		errs = append(errs, err)
+	}
 	return errors.Join(errs...)
 }
 
 func (f *filterFlags) filter(now time.Time) *fairleadv1.JobFilter {
 	m := &fairleadv1.JobFilter{
 		Operation: f.operation, Class: cli.ClassOf(f.class.Value), Labels: f.labels.Labels,
-		ErrorContains: f.errorText, ErrorGroup: f.errorGroup,
+		ErrorContains: f.errorText, ErrorGroup: f.errorGroup, IdPart: f.idPart, IdempotencyKey: f.key,
 		SubmittedAfter: f.submittedAfter.At(now), SubmittedBefore: f.submittedBefore.At(now),
 		EndedAfter: f.endedAfter.At(now), EndedBefore: f.endedBefore.At(now),
 	}
@@ -140,6 +153,9 @@ func filterText(f *fairleadv1.JobFilter, usual []string) string {
 	add(f.GetNewerThan() != nil, "newer than ", cli.NewDuration(f.GetNewerThan().AsDuration()).String())
 	add(f.GetErrorContains() != "", "error containing ", `"`+f.GetErrorContains()+`"`)
 	add(f.GetErrorGroup() != "", "error group ", f.GetErrorGroup())
+	add(len(f.GetJobIds()) > 0, "", display.Count(int64(len(f.GetJobIds())), "selected job", "selected jobs"))
+	add(f.GetIdPart() != "", "id ", f.GetIdPart())
+	add(f.GetIdempotencyKey() != "", "idempotency key ", f.GetIdempotencyKey())
 	at("submitted after ", f.GetSubmittedAfter())
 	at("submitted before ", f.GetSubmittedBefore())
 	at("finished after ", f.GetEndedAfter())
@@ -172,7 +188,13 @@ func (f *bulkFlags) add(cmd *cobra.Command, states []string) {
 	cli.YesFlag(cmd, &f.yes)
 	named := cli.Arguments(true, "JOB")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		switch {
+		switch f.all = f.all || f.allTenants; {
+		case f.allTenants && len(args) > 0:
+			return failure.Usagef("omit --all-tenants: an operator's API key finds the job's tenant",
+				"--all-tenants cannot be combined with the job id %.60q", args[0])
+		case f.allTenants && proto.Size(f.filter(time.Now())) == 0:
+			return failure.Usagef("add a filter, such as --operation or --state",
+				"--all-tenants without a filter would change every tenant's jobs")
 		case f.all && len(args) > 0:
 			return failure.Usagef("specify only one of them",
 				"--all cannot be combined with the job id %.60q", args[0])
@@ -196,7 +218,7 @@ func (f *bulkFlags) addFilterOnly(cmd *cobra.Command, states []string) {
 	f.add(cmd, states)
 	check := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if !f.all || len(args) > 0 {
+		if !f.all && !f.allTenants || len(args) > 0 {
 			return failure.Usagef("use --all with filters such as --operation or --label",
 				"job %s selects jobs by filter, not by id", cmd.Name())
 		}
@@ -241,28 +263,46 @@ func bulkWorkOf(action fairleadv1.BulkAction) bulkWork {
 		w.verb, w.done, w.usual = "delete", "deleted", deletableStates()
 	case fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE:
 		w.verb, w.done, w.usual = "prioritize", "prioritized", waitingStates()
+	case fairleadv1.BulkAction_BULK_ACTION_RUN_NOW:
+		w.verb, w.done, w.usual = "run", "released", liveStates()[:1]
 	case fairleadv1.BulkAction_BULK_ACTION_UNSPECIFIED:
 	}
 	return w
 }
 
-// changeAll counts the matching jobs, asks for confirmation and has the server change them.
-func changeAll(a *cli.App, cmd *cobra.Command, f *bulkFlags, action fairleadv1.BulkAction) error {
-	s, err := a.Connect(cmd, cli.RoleTenant)
-	if err != nil {
-		return err
+// countChange counts the jobs that an action would change, and describes them.
+func countChange(
+	ctx context.Context, a *cli.App, s *cli.Session, w bulkWork, filter *fairleadv1.JobFilter,
+) (matching int64, jobs string, err error) {
+	if all, ok := s.Bulks.(*clusterBulks); ok {
+		return all.count(ctx, a, w.action, filter)
 	}
-	ctx, w, filter := cmd.Context(), bulkWorkOf(action), f.filter(a.Now())
-	matching, err := countJobs(ctx, s, filter, w.usual)
-	if err != nil {
-		return err
-	}
-	jobs, verb := display.Number(matching)+" jobs", "match"
-	if matching == 1 {
-		jobs, verb = "1 job", "matches"
-	}
+	matching, err = countJobs(ctx, s, filter, w.usual)
+	jobs = display.Count(matching, "job", "jobs")
 	if tenant := cmp.Or(s.Target.Tenant, s.Target.KeyTenant); tenant != "" {
 		jobs += " of " + output.Safe(tenant)
+	}
+	return matching, jobs, err
+}
+
+// changeAll counts the matching jobs, asks for confirmation and has the server change them.
+func changeAll(a *cli.App, cmd *cobra.Command, f *bulkFlags, action fairleadv1.BulkAction) error {
+	return f.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		return changeMatching(a, cmd, s, f, action)
+	})(cmd, nil)
+}
+
+func changeMatching(
+	a *cli.App, cmd *cobra.Command, s *cli.Session, f *bulkFlags, action fairleadv1.BulkAction,
+) error {
+	ctx, w, filter := cmd.Context(), bulkWorkOf(action), f.filter(a.Now())
+	matching, jobs, err := countChange(ctx, a, s, w, filter)
+	if err != nil {
+		return err
+	}
+	verb := "match"
+	if matching == 1 {
+		verb = "matches"
 	}
 	what := fmt.Sprintf("%s %s (%s)", jobs, verb, filterText(filter, w.usual))
 	if proto.Size(filter) == 0 {
@@ -290,7 +330,8 @@ func changeAll(a *cli.App, cmd *cobra.Command, f *bulkFlags, action fairleadv1.B
 	id := fmt.Sprintf("bulk_%012x", rand.Uint64()>>16)
 	b, err := startBulk(ctx, a, s, &fairleadv1.StartBulkRequest{Id: id, Spec: spec})
 	switch {
-	case storedBulksUnsupported(err) && w.step != nil && !slices.ContainsFunc(storedFlags(), cmd.Flags().Changed):
+	case storedBulksUnsupported(err) && w.step != nil && !f.allTenants &&
+		!slices.ContainsFunc(storedFlags(), cmd.Flags().Changed):
 		return changeByCalls(ctx, a, s, spec, w, matching)
 	case err != nil:
 		return stopInterrupted(ctx, s, id, err)

@@ -31,7 +31,10 @@ func jobCountCommand(a *cli.App) *cobra.Command {
 job list".`,
 		Example: `  fairlead job count --state ready,delayed
   fairlead job count --error timeout --ended-after 1h`,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+		RunE: chosen.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+			if chosen.allTenants {
+				return countMatches(cmd.Context(), a, s, chosen.filter(a.Now()))
+			}
 			n, err := countJobs(cmd.Context(), s, chosen.filter(a.Now()), nil)
 			if err != nil {
 				return err
@@ -53,11 +56,18 @@ func jobFailuresCommand(a *cli.App) *cobra.Command {
 first. Errors that differ only in numbers, ids, addresses or quoted text form one group. Use
 --state delayed,ready to see why jobs are being retried.
 
-Pass a group's id as --error-group to list, count, retry, cancel or delete its jobs.`,
+Pass a group's id as --error-group to list, count, retry, cancel or delete its jobs.
+
+With --all-tenants, an operator groups the failures of the whole cluster. Each of the 500 largest
+groups then shows how many tenants it affects, and an example job.`,
 		Example: `  fairlead job failures
   fairlead job failures --operation invoice.export --ended-after 6h -o wide
-  fairlead job failures --state delayed,ready`,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+  fairlead job failures --state delayed,ready
+  fairlead job failures --all-tenants --ended-after 1h`,
+		RunE: chosen.run(a, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
+			if chosen.allTenants {
+				return searchFailures(cmd.Context(), a, s, chosen.filter(a.Now()), limit)
+			}
 			var groups []*fairleadv1.FailureGroup
 			err := cli.WritePages(s.Out, failureView(a), limit,
 				func(int32, string) (_ []*fairleadv1.FailureGroup, _ string, err error) {

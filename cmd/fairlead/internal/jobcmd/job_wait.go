@@ -84,14 +84,21 @@ func withTimeout(ctx context.Context, d time.Duration) (context.Context, context
 // waitAll waits for the jobs in sequence, which takes no longer than the slowest job, and prints
 // them. The error reflects their final states.
 func waitAll(ctx context.Context, a *cli.App, s *cli.Session, ids []string) error {
-	c, err := waitClient(a, s)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+	clients := map[cli.Target]*client.Client{} // an operator's jobs may belong to several tenants
 	var jobs []*fairleadv1.Job
 	for _, id := range ids {
-		j, err := waitOne(ctx, a, s, c, id)
+		if err := s.ActForJob(id); err != nil {
+			return err
+		}
+		if clients[s.Target] == nil {
+			c, err := waitClient(a, s)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			clients[s.Target] = c
+		}
+		j, err := waitOne(ctx, a, s, clients[s.Target], id)
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,6 @@ func AddCommands(a *cli.App, root *cobra.Command) {
 	root.AddCommand(
 		tenantCommand(a), organizationCommand(a), keyCommand(a), planCommand(a),
 		budgetCommand(a), quotaCommand(a), objectiveCommand(a), applyCommand(a),
-		auditCommand(a),
+		auditCommand(a), operationCommand(a),
 	)
 }

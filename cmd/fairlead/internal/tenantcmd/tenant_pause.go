@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // pauseFlags select the part of a tenant's work to pause or resume.
@@ -141,7 +142,7 @@ paused time.`,
 				a.Notef("No matching pause was in effect.")
 			}
 			for _, p := range resp.GetTenant().GetPauses() {
-				left := cell.Pause{Class: cell.Class(p.GetClass()), Operation: cell.Operation(p.GetOperation())}
+				left := wire.PauseOf(p)
 				a.Notef("Still paused: %s. To resume it: %s", output.Safe(left.What()),
 					output.Safe(leader.ResumeCommand(cell.TenantID(args[0]), left)))
 			}
@@ -158,9 +159,7 @@ paused time.`,
 func pausePairs(a *cli.App, ps []*fairleadv1.TenantPause) []output.Pair {
 	var pairs []output.Pair
 	for _, p := range ps {
-		text := cell.Pause{
-			Class: cell.Class(p.GetClass()), Operation: cell.Operation(p.GetOperation()),
-		}.What() + " since " + a.TimeWithAge(p.GetPauseTime())
+		text := wire.PauseOf(p).What() + " since " + a.TimeWithAge(p.GetPauseTime())
 		if p.GetRefuse() {
 			text += ", new jobs rejected"
 		}

@@ -1,0 +1,52 @@
+package jobcmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func jobRunNowCommand(a *cli.App) *cobra.Command {
+	var many bulkFlags
+	cmd := &cobra.Command{
+		Use: "run-now JOB... | --all", Short: "End the delay or retry backoff of jobs",
+		Long: `Make delayed jobs ready now, instead of at their start time or after the backoff that
+follows a failed attempt. A job keeps its remaining attempts. It still waits for its dependencies,
+for earlier jobs of its sequence, for any pause and for its turn.
+
+A job that is already ready or running is left unchanged. For a finished job, use "fairlead job
+retry". With --all or --all-tenants, the server releases every delayed job that matches the
+filters, including jobs that were scheduled for later on purpose.`,
+		Example: `  fairlead job run-now 0190a1b2
+  fairlead job run-now --all --operation invoice.export --error 'connection refused' --dry-run`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if many.all {
+				return changeAll(a, cmd, &many, fairleadv1.BulkAction_BULK_ACTION_RUN_NOW)
+			}
+			s, err := a.Connect(cmd, cli.RoleTenant)
+			if err != nil {
+				return err
+			}
+			return cli.ForEach(a, s.Out, jobView(a), args, func(arg string) (*fairleadv1.Job, error) {
+				id, err := s.ResolveJobID(cmd.Context(), arg)
+				if err != nil {
+					return nil, err
+				}
+				resp, err := cli.Call(cmd.Context(), s, "run the job "+id, s.Jobs.RunJobNow,
+					&fairleadv1.RunJobNowRequest{JobId: id})
+				switch state := resp.GetJob().GetState(); {
+				case err != nil:
+				case state == fairleadv1.JobState_JOB_STATE_DELAYED:
+					a.Notef("Job %s has no delay left, but is not ready yet. To see why, run: %s", id,
+						a.Suggest("job explain", id))
+				case !resp.GetChanged():
+					a.Notef("Job %s was not delayed: it is %s.", id, stateText(state))
+				}
+				return resp.GetJob(), err
+			})
+		},
+	}
+	many.add(cmd, liveStates()[:1])
+	return cmd
+}

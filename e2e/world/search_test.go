@@ -118,12 +118,24 @@ func (o operator) submitToAll() map[string]string {
 	return owners
 }
 
+// splitTenant leaves a tenant's classes in two cells until advanceMigrations, and returns the target.
+func (o operator) splitTenant(tenant string) (target string) {
+	resp, _ := o.insist(&pb.StartMigrationRequest{
+		Tenant: tenant, Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(time.Minute)},
+	}).(*pb.StartMigrationResponse)
+	o.achieve("a class moves", &pb.ControlMigrationRequest{
+		Tenant: tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
+	})
+	pause(o.alive, 15*time.Second)
+	return resp.GetMigration().GetTarget()
+}
+
 func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 	runScript(t, func(o operator) {
 		const goal = "a search covers the cluster"
 		want := o.submitToAll()
 		first, _ := o.insist(&pb.SearchJobsRequest{PageSize: 5}).(*pb.SearchJobsResponse)
-		target := o.moveOneClass(tenantIDs[0])
+		target := o.splitTenant(tenantIDs[0])
 		rest, _ := o.insist(&pb.SearchJobsRequest{PageToken: first.GetNextPageToken()}).(*pb.SearchJobsResponse)
 		all, got := slices.Concat(first.GetJobs(), rest.GetJobs()), map[string]string{}
 		for _, j := range all {
@@ -173,16 +185,16 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		o.insist(&pb.CreateTenantRequest{Id: late.tenant})
 		o.await(goal, late.probeTenant)
 		o.insist(&pb.PauseTenantRequest{Id: late.tenant, Operation: plainOperation})
-		o.moveOneClass(tenantIDs[0])
+		o.splitTenant(tenantIDs[0])
 
 		start := &pb.StartClusterBulkRequest{Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW}}
 		o.insist(start)
 		o.insist(start)
-		start.Spec.Action = pb.BulkAction_BULK_ACTION_CANCEL
-		if _, err := o.call(start); connect.CodeOf(err) != connect.CodeAlreadyExists {
+		other := &pb.StartClusterBulkRequest{Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL}}
+		if _, err := o.call(other); connect.CodeOf(err) != connect.CodeAlreadyExists {
 			o.fail(goal, "the same id with another action: %v", err)
 		}
-		o.await(goal, func() error {
+		o.awaitFor(5*time.Minute, goal, func() error {
 			resp, err := call[*pb.GetClusterBulkResponse](o.quietly(), &pb.GetClusterBulkRequest{Id: "redo"})
 			if b := resp.GetBulk(); b.GetBulk().GetState() != pb.BulkState_BULK_STATE_DONE ||
 				b.GetBulk().GetChanged() != int64(len(jobs)) || b.GetTenants() != initialTenants {

@@ -184,6 +184,13 @@ func (s sampler) Objective(id cell.Lane) cell.Objective {
 	return defaults[id.Class.Index()]
 }
 
+func (s sampler) Plan(id cell.TenantID) cell.PlanID {
+	if t := s.l.state.Tenant(id); t != nil {
+		return t.Policy.Plan
+	}
+	return ""
+}
+
 func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	l := s.l
 	lane := l.state.Lane(id)
@@ -211,6 +218,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	x.Ready = max(0, lane.Count(engine.Ready)-x.Sidelined-int64(b.use.granting))
 	x.Delayed, x.Leased = lane.Count(engine.Delayed), lane.Count(engine.Leased)
 	x.Operations = l.operationsOf(lane)
+	x.Offers = l.offersOf(id, x.Operations)
 	if x.Ready > 0 {
 		x.Oldest, _ = l.longestWait(id)
 	}
@@ -227,6 +235,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	x := measure.CellSample{
 		Slots: l.liveSlots(now), SlotTime: l.sched.SlotTime(), ByUnit: l.cfg.Costing.ByUnit,
 		Silent: l.silentSlots(now),
+		Offers: l.sampleOffers(now),
 		Policy: func(id cell.TenantID) cell.TenantPolicy { return l.state.Tenant(id).Policy },
 	}
 	for i, c := range cell.Classes() {

@@ -31,6 +31,8 @@ type Cell struct {
 	situation  Situation
 	runs       [2]runMean
 	active     [2]int // lanes in the last round
+	plans      []*plan
+	rejected   *rejections
 }
 
 // runMean is a moving average of the attempts that ended in a class.
@@ -111,9 +113,12 @@ type Job struct {
 // Watch includes a lane in rounds until it has no jobs.
 func (c *Cell) Watch(id cell.Lane) { c.activity(c.tenant(id.Tenant), id) }
 
-// SetObjectives updates a tenant's SLOs.
+// SetObjectives updates a tenant's SLOs and its plan.
 func (c *Cell) SetObjectives(p *cell.TenantPolicy) {
 	t := c.byID[p.Tenant]
+	if t != nil {
+		t.plan = c.plan(p.Plan)
+	}
 	for i, class := range cell.Classes() {
 		if t != nil && t.lanes[i].activity != nil {
 			t.lanes[i].activity.objective = p.Terms.Objective(class, c.cfg.Objectives)
@@ -135,6 +140,7 @@ func (c *Cell) Submitted(j Job) {
 	c.activity(t, j.Lane)
 	c.row(t, j).add(countSubmitted, 1)
 	c.class(j.Lane).Submitted++
+	t.plan.Submitted++
 	if j.Sidelined {
 		c.class(j.Lane).SubmittedSidelined++
 	}
@@ -153,7 +159,11 @@ func (c *Cell) Refused(j Job, reason string, jobs int64) {
 			class.Refused = append(class.Refused, Count{Name: reason})
 		}
 	}
-	c.row(c.tenant(j.Lane.Tenant), j).add(countRefused+key(i), jobs)
+	t := c.tenant(j.Lane.Tenant)
+	c.row(t, j).add(countRefused+key(i), jobs)
+	t.plan.Rejected += jobs
+	t.rejected = t.rejected.with(c.now, c.reasons[i], jobs)
+	c.rejected = c.rejected.with(c.now, c.reasons[i], jobs)
 	c.class(j.Lane).Refused[i].Value += jobs
 }
 
@@ -175,6 +185,7 @@ func (c *Cell) Started(j Job, w *cell.Wait) {
 		}
 	}
 	c.operation(j, !j.Private).Wait.Add(waited)
+	t.plan.Wait.Add(waited)
 	c.activity(t, j.Lane).leave(c.now.Add(-waited))
 	c.countWait(t, j.Lane, r, waited, w)
 }
@@ -206,6 +217,7 @@ func (c *Cell) Ended(j Job, x Attempt) {
 	r.add(countOutcome+key(x.Outcome), 1)
 	r.add(countCost, int64(x.Cost))
 	op.Outcomes[x.Outcome]++
+	t.plan.end(x)
 	op.Cost = cell.Cost(plus(int64(op.Cost), int64(x.Cost)))
 	if x.Outcome == Lost && !j.Private {
 		c.conditions.losses++
@@ -283,6 +295,9 @@ func (c *Cell) Summary() Summary {
 		x.Refused, x.WaitParts = slices.Clone(x.Refused), slices.Clone(x.WaitParts)
 		x.Operations, x.PeriodsMissed = slices.Clone(x.Operations), slices.Clone(x.PeriodsMissed)
 		x.TenantsBroken = slices.Clone(x.TenantsBroken)
+	}
+	for _, p := range c.plans {
+		s.Plans = append(s.Plans, p.PlanSummary)
 	}
 	return s
 }

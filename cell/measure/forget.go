@@ -51,6 +51,7 @@ func (x *Incident) removeTenant(id cell.TenantID) {
 	}
 	x.Affected, x.Holders = without(x.Affected, id), without(x.Holders, id)
 	x.worst.affected, x.worst.holders = without(x.worst.affected, id), without(x.worst.holders, id)
+	x.totals = slices.DeleteFunc(x.totals, func(t laneTotal) bool { return t.lane.Tenant == id })
 	x.Policies = slices.DeleteFunc(slices.Clone(x.Policies),
 		func(p cell.TenantPolicy) bool { return p.Tenant == id })
 }

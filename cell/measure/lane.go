@@ -43,8 +43,9 @@ type activity struct {
 
 	run  float64 // seconds that its attempts take, a moving average
 	used float64 // slots, a moving average
-	// operations is from the last round that found live jobs.
+	// operations and offers are from the last round that found live jobs.
 	operations []OperationJobs
+	offers     uint64
 
 	// As of the last round.
 	ready, overdue  int64
@@ -198,6 +199,7 @@ func (c *Cell) countWait(t *tenant, id cell.Lane, r row, waited time.Duration, w
 	a.overdue = max(0, a.overdue-1) // or it would count twice until the next round
 	r.add(countLate+key(condition), 1)
 	c.class(id).Late[condition]++
+	t.plan.Late++
 	x := l.troubled()
 	x.unjudged++
 	if s.late == 1 && s.cause == cause.Unknown {

@@ -21,6 +21,7 @@ type fakeLeader struct {
 	lanes map[cell.TenantID]LaneSample
 	slots int64
 	usual cell.TenantPolicy
+	plans map[cell.TenantID]cell.PlanID
 }
 
 const start = cell.Instant(500_000 * time.Hour)
@@ -37,6 +38,7 @@ func newLeader(change func(*Config)) *fakeLeader {
 }
 
 func (f *fakeLeader) Objective(cell.Lane) cell.Objective { return f.c.cfg.Objectives[1] }
+func (f *fakeLeader) Plan(id cell.TenantID) cell.PlanID  { return f.plans[id] }
 func (f *fakeLeader) Cell(cell.Instant) CellSample       { return CellSample{Slots: f.slots} }
 
 func (f *fakeLeader) Lane(now cell.Instant, id cell.Lane) LaneSample {

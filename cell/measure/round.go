@@ -13,6 +13,7 @@ import (
 // Source is the leader as the statistics query it.
 type Source interface {
 	Objective(cell.Lane) cell.Objective
+	Plan(cell.TenantID) cell.PlanID
 	Lane(now cell.Instant, id cell.Lane) LaneSample
 	Cell(now cell.Instant) CellSample
 }
@@ -36,6 +37,9 @@ type LaneSample struct {
 	Strange   bool
 	// Operations counts the live jobs. It is valid until the next sample.
 	Operations []OperationJobs
+	// Offers has the Offer.Bit of the workers of its main operation: the one that has waited longest,
+	// or else the one with the most jobs. It is 0 if that is unknown.
+	Offers uint64
 }
 
 // CellSample is a cell at one moment.
@@ -46,6 +50,8 @@ type CellSample struct {
 	ByUnit   bool // cost is not slot time
 	// Silent counts the slots of workers that seem to have died but whose leases have not expired.
 	Silent int64
+	// Offers divides the slots by the operations that they run. It is empty if all run the same.
+	Offers []Offer
 	// Policy returns the policy of a tenant that has statistics. It may be nil.
 	Policy func(cell.TenantID) cell.TenantPolicy
 }
@@ -107,8 +113,11 @@ type laneData struct {
 	unoffered         cell.Operation
 	strange           bool
 	operations        []OperationJobs
+	offers            uint64
+	running, ready    int64
 
 	// Decide sets the remaining fields.
+	pool      *pool
 	diagnosis cause.Diagnosis
 	flood     bool
 	// catchingUp is set if verdict is the original cause of the backlog, which may have ended.
@@ -179,6 +188,9 @@ func (r *Round) Collect() bool {
 			delete(c.byID, t.id)
 			continue
 		}
+		if t.rejected != nil && c.now.Sub(t.rejected.last) > RejectionWindow {
+			t.rejected = nil
+		}
 		if h.untidy || len(h.open) > 0 && h.at != c.all.at || len(h.closed) > c.historyBytesMax*17/16 {
 			work += h.bytes() / pieceBytes
 			c.pack(t)
@@ -216,9 +228,9 @@ func (r *Round) collectLane(t *tenant, id cell.Lane) int {
 	x.estimate(&s, run, a.objective.Within, class.slotCost, r.cell.Slots)
 	x.run = time.Duration(run * float64(time.Second))
 	if len(s.Operations) > 0 {
-		a.operations = append(a.operations[:0], s.Operations...)
+		a.operations, a.offers = append(a.operations[:0], s.Operations...), s.Offers
 	}
-	x.operations = a.operations
+	x.operations, x.offers, x.running, x.ready = a.operations, a.offers, s.Running, s.Ready
 	x.unoffered, x.strange = s.Unoffered, s.Strange && r.cell.Slots > 0
 	if a.overdue > 0 {
 		l.troubled().witness(&s.Oldest, a.objective.Within)

@@ -40,8 +40,8 @@ func TestRoundIsLightUnderTheLock(t *testing.T) {
 	if r.applied != tenants {
 		t.Fatalf("the round covered %d lanes, want %d", r.applied, tenants)
 	}
-	if locked > 16*tenants || unlocked > 800*tenants {
-		t.Errorf("bytes per tenant: %d under the lock and %d outside, want at most 16 and 800",
+	if locked > 16*tenants || unlocked > 850*tenants {
+		t.Errorf("bytes per tenant: %d under the lock and %d outside, want at most 16 and 850",
 			locked/tenants, unlocked/tenants)
 	}
 }

@@ -61,14 +61,16 @@ func (x *laneData) estimate(
 // takes about as long as sorting the active lanes.
 func (r *Round) Decide() {
 	var floods [2]int64
-	spare := r.cell.Slots
+	spare, pools := r.cell.Slots, r.pools()
 	for i := range r.classes {
 		class, other := &r.classes[i], &r.classes[1-i].gauges
 		g, nominal := &class.gauges, r.cell.Nominal
 		g.SlotsNominal = nominal[i]
 		g.SlotsLent = max(0, min(nominal[i]-g.SlotsUsed, other.SlotsUsed-nominal[1-i]))
 		other.SlotsBorrowed = g.SlotsLent
-		class.divide(r.lost, r.lent(i))
+		for _, p := range pools {
+			class.divide(p.lanes[i], max(r.lost, float64(p.silent)/float64(max(1, p.slots))), p.lentSlots(i))
+		}
 		for _, x := range class.lanes {
 			if x.catchingUp {
 				r.signs.short = r.signs.short || !x.diagnosis.Cause.Own()
@@ -87,29 +89,14 @@ func (r *Round) Decide() {
 	}
 }
 
-// lent returns how many of a class's slots the other class uses. While the other class is
-// saturated, this is all that the class has left unused on average, so that the two add up while
-// slots change hands.
-func (r *Round) lent(class int) float64 {
-	own, other := &r.classes[class], &r.classes[1-class].gauges
-	if own.gauges.SlotsLent == 0 && (other.Ready == 0 || other.SlotsUsed < r.cell.Nominal[1-class]) {
-		return 0
-	}
-	idle := float64(r.cell.Nominal[class])
-	for _, x := range own.lanes {
-		idle -= x.used
-	}
-	return max(0, idle)
-}
-
-// divide gives each lane its fair share of the class's usage, and a cause if it is late.
-func (x *classRound) divide(lost, lent float64) {
-	if !slices.ContainsFunc(x.lanes, func(l *laneData) bool { return l.backlog > 0 || l.late > 0 }) {
+// divide gives each lane of a pool its fair share of their usage, and a cause if it is late.
+func (x *classRound) divide(lanes []*laneData, lost, lent float64) {
+	if !slices.ContainsFunc(lanes, func(l *laneData) bool { return l.backlog > 0 || l.late > 0 }) {
 		return // all demand was met
 	}
-	class := cause.Class{Span: useSpan, Lost: lost, Lanes: make([]cause.Lane, len(x.lanes))}
+	class := cause.Class{Span: useSpan, Lost: lost, Lanes: make([]cause.Lane, len(lanes))}
 	class.Lent = cell.Rate(min(lent*x.slotCost, float64(cell.RateMax)))
-	for i, l := range x.lanes {
+	for i, l := range lanes {
 		class.Lanes[i] = cause.Lane{
 			Claim: l.claim, Used: cell.Rate(min(l.used*x.slotCost, float64(cell.RateMax))),
 			Backlog: cell.Cost(min(l.backlog*x.slotCost, math.MaxInt64/2)), Oldest: l.oldest,
@@ -122,7 +109,7 @@ func (x *classRound) divide(lost, lent float64) {
 	if err != nil {
 		return // policies changed during collection; the next round is consistent
 	}
-	for i, l := range x.lanes {
+	for i, l := range lanes {
 		l.flood, l.demand = d.Noisy(i), float64(d.Claims[i].Demand)/x.slotCost
 		l.owed = float64(d.Shares[i].Final-class.Lanes[i].Used) / x.slotCost
 		switch {

@@ -42,7 +42,9 @@ type Party struct {
 	Run       time.Duration  // of its jobs
 	Unoffered cell.Operation // that it waits for
 	rank      float64
-	ownBefore bool // it was late through its own load before it was affected
+	offers    uint64
+	ended     int64 // late waits since the round before
+	ownBefore bool  // it was late through its own load before it was affected
 }
 
 // Incident is a period in which lanes of a class were late for reasons outside their control.
@@ -54,17 +56,19 @@ type Incident struct {
 	// jobs that delayed them.
 	Onset, From, To cell.Instant
 	Over            bool
-	Slots           int64
+	Slots           int64 // that can run the jobs of the most affected lane
 	Lanes, Late     int64 // affected lanes and late jobs
 	// Affected and Holders are of the last round, or of the worst one when the incident is over.
+	// The late jobs and the longest waits of Affected cover the whole incident.
 	Affected, Holders []Party
 	// Policies holds the initial parties' policies, before any mitigation.
 	Policies []cell.TenantPolicy
 
-	ended int64         // late waits
-	named cell.TenantID // the latest result of NoisyNeighbor
-	tally cause.Tally
-	worst *impact
+	ended  int64         // late waits
+	named  cell.TenantID // the latest result of NoisyNeighbor
+	tally  cause.Tally
+	worst  *impact
+	totals []laneTotal
 }
 
 // NoisyNeighbor returns the noisy neighbor. If slots are short and the verdict names nobody, it returns
@@ -98,15 +102,17 @@ func (x *Incident) relapses(now cell.Instant, v cause.Diagnosis) bool {
 
 // roundView is one round's view of the situation.
 type roundView struct {
-	harms                      [2]impact
-	holders, nearest, ownDoing []Party
-	victims                    bool
+	harms             [2]impact
+	holders           holders
+	nearest, ownDoing []Party
+	victims           bool
 }
 
 // impact holds the affected lanes of one class in a round.
 type impact struct {
 	affected, holders     []Party
 	lanes, ended, overdue int64
+	slots                 int64 // that can run the jobs of the most affected lane
 	first, last           cell.Instant
 	tally                 cause.Tally
 }
@@ -120,14 +126,14 @@ func (c *Cell) Situation() Situation {
 
 // observeLane adds one active lane to the round's view.
 func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
-	p := Party{Standing: *s, Run: x.run, Unoffered: x.unoffered}
+	p := Party{Standing: *s, Run: x.run, Unoffered: x.unoffered, offers: x.offers}
 	seen, within := &r.seen, s.Objective.Within
-	own, other := &r.classes[s.Lane.Class.Index()].gauges, &r.classes[1-s.Lane.Class.Index()].gauges
-	if own.SlotsBorrowed > 0 && other.Ready > 0 { // the other class wants its lent slots back
-		p.Entitled *= 1 - float64(own.SlotsBorrowed)/float64(own.SlotsUsed)
+	own := s.Lane.Class.Index()
+	if borrowed := x.pool.lent[1-own]; borrowed > 0 && x.pool.ready[1-own] > 0 {
+		p.Entitled *= 1 - float64(borrowed)/float64(x.pool.used[own]) // the other class wants them back
 	}
 	late := l.lateness != nil && r.followLateness(l.lateness, x, &p)
-	keepTop(&seen.holders, &p, s.Slots)
+	seen.holders.add(&p)
 	switch {
 	case !s.Now.Broken || !late:
 		if !s.Noisy && s.Now.OnTime+s.Ready > 0 {
@@ -139,6 +145,7 @@ func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
 		keepTop(&seen.ownDoing, &p, float64(s.Now.Late))
 	default:
 		h := &seen.harms[s.Lane.Class.Index()]
+		p.ended = l.lateness.uncounted
 		keepTop(&h.affected, &p, float64(s.Now.Late))
 		if first := r.began.Add(-max(0, s.Oldest-within)); h.lanes == 0 || first < h.first {
 			h.first = first
@@ -207,10 +214,12 @@ func (r *Round) conclude() {
 			return x.mistaken(&h, s.OwnDoing) && x.Class == class
 		})
 		x := s.latest(class)
-		if h.holders = r.seen.holders; h.lanes == 0 {
+		if h.lanes == 0 {
 			x.end()
 			continue
 		}
+		offers := h.affected[0].offers
+		h.holders, h.slots = r.seen.holders.of(offers), r.cell.slotsOf(offers)
 		if x == nil || x.Over && !x.relapses(r.began, h.tally.Diagnosis()) {
 			if len(s.Incidents) == IncidentsMax {
 				oldest := slices.IndexFunc(s.Incidents, func(x Incident) bool { return x.Over })
@@ -219,7 +228,6 @@ func (r *Round) conclude() {
 			s.Incidents = append(s.Incidents, r.begin(class, &h))
 			x = s.latest(class)
 		}
-		x.Slots = r.cell.Slots
 		x.follow(&h)
 	}
 }
@@ -248,10 +256,11 @@ func (r *Round) begin(class cell.Class, h *impact) Incident {
 
 func (x *Incident) follow(h *impact) {
 	x.Over, x.To, x.Diagnosis = false, h.last, h.tally.Diagnosis()
-	x.Lanes, x.Affected, x.Holders = h.lanes, h.affected, h.holders
+	listed := x.addTotals(h.affected)
+	x.Lanes, x.Slots, x.Affected, x.Holders = h.lanes, h.slots, x.withTotals(h.affected), h.holders
 	x.named = cmp.Or(x.NoisyNeighbor(), x.named)
 	x.ended += h.ended
-	x.Late = max(x.Late, h.lanes, x.ended+h.overdue)
+	x.Late = max(x.Late, h.lanes, listed, x.ended+h.overdue)
 	x.tally.Add(x.Diagnosis, 1+h.ended+h.overdue)
 	if h.lanes > x.worst.lanes || h.lanes == x.worst.lanes && h.overdue > x.worst.overdue {
 		x.worst = h
@@ -259,8 +268,54 @@ func (x *Incident) follow(h *impact) {
 }
 
 func (x *Incident) end() {
-	if x != nil {
+	if x != nil && !x.Over {
 		x.Over, x.Diagnosis = true, x.tally.Diagnosis()
-		x.Lanes, x.Affected, x.Holders = x.worst.lanes, x.worst.affected, x.worst.holders
+		x.Lanes, x.Slots, x.Holders = x.worst.lanes, x.worst.slots, x.worst.holders
+		x.Affected = x.withTotals(x.worst.affected)
 	}
+}
+
+// laneTotal is a lane's part of an incident.
+type laneTotal struct {
+	lane        cell.Lane
+	ended, late int64
+	longest     time.Duration
+}
+
+func (x *Incident) totalOf(lane cell.Lane) int {
+	return slices.IndexFunc(x.totals, func(t laneTotal) bool { return t.lane == lane })
+}
+
+// addTotals adds a round to the totals of its most affected lanes, and returns the late jobs of all
+// lanes that have one.
+func (x *Incident) addTotals(affected []Party) (late int64) {
+	const totalsMax = 10 * PartiesMax
+	for _, p := range affected {
+		i := x.totalOf(p.Lane)
+		if i < 0 && len(x.totals) < totalsMax {
+			i, x.totals = len(x.totals), append(x.totals, laneTotal{lane: p.Lane})
+		}
+		if i >= 0 {
+			t := &x.totals[i]
+			t.ended += p.ended
+			t.late, t.longest = max(t.late, 1, t.ended+p.Overdue), max(t.longest, p.Longest)
+		}
+	}
+	for _, t := range x.totals {
+		late += t.late
+	}
+	return late
+}
+
+// withTotals returns the lanes with their figures for the whole incident, so that they add up to
+// the incident's.
+func (x *Incident) withTotals(affected []Party) []Party {
+	affected = slices.Clone(affected)
+	for k := range affected {
+		if p, i := &affected[k], x.totalOf(affected[k].Lane); i >= 0 {
+			p.Now.Late, p.Longest = x.totals[i].late, x.totals[i].longest
+		}
+	}
+	slices.SortStableFunc(affected, func(a, b Party) int { return cmp.Compare(b.Now.Late, a.Now.Late) })
+	return affected
 }

@@ -13,6 +13,7 @@ import (
 type Standing struct {
 	Lane      cell.Lane
 	Objective cell.Objective
+	Plan      cell.PlanID // set only by a Search and in a Snapshot
 	// Now is the last five minutes, or one period's length if that is less. Period is the present
 	// period so far.
 	Now, Period                Attainment
@@ -150,7 +151,9 @@ func (x *Search) Step(c *Cell) bool {
 		t := c.tenants[x.next]
 		for i, class := range cell.Classes() {
 			if l := &t.lanes[i]; l.hadJobs() && (x.Class == 0 || x.Class == class) {
-				x.consider(c.standing(l, cell.Lane{Tenant: t.id, Class: class}))
+				s := c.standing(l, cell.Lane{Tenant: t.id, Class: class})
+				s.Plan = c.source.Plan(t.id)
+				x.consider(s)
 			}
 		}
 	}

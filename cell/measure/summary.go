@@ -28,6 +28,7 @@ type Summary struct {
 	Tenants   int64           // tenants with statistics
 	Bytes     int64           // approximate memory of the statistics
 	Classes   [2]ClassSummary // by cell.Class.Index
+	Plans     []PlanSummary
 }
 
 // ClassSummary is one class of a Summary.

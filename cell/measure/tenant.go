@@ -23,7 +23,7 @@ const (
 	openSumsMax = 1024
 
 	// These are approximate record sizes, including index entries.
-	tenantBytes, activityBytes, troubleBytes, missedBytes, nameBytes = 272, 240, 224, 80, 24
+	tenantBytes, activityBytes, troubleBytes, missedBytes, nameBytes = 288, 240, 224, 80, 24
 )
 
 // tenant holds the statistics of a tenant that had jobs in the last day.
@@ -35,13 +35,15 @@ type tenant struct {
 	crowded    bool // an operation found no number
 	forgotten  bool // it was deleted
 	lanes      [2]lane
+	plan       *plan
+	rejected   *rejections // nil without recent rejections
 }
 
 func (c *Cell) tenant(id cell.TenantID) *tenant {
 	t := c.byID[id]
 	if t == nil {
 		t = &tenant{id: cell.TenantID(strings.Clone(string(id)))}
-		t.history.at = c.all.at
+		t.history.at, t.plan = c.all.at, c.plan(c.source.Plan(id))
 		for i := range t.lanes {
 			t.lanes[i].period = c.period()
 		}
@@ -70,10 +72,10 @@ func (t *tenant) number(op cell.Operation) int {
 	return i + 1
 }
 
-// row adds an event's sums to both its tenant's history and the cell's.
+// row adds an event's sums to the histories of its tenant, its plan and the cell.
 type row struct {
-	tenant, all *vector
-	key         key
+	tenant, plan, all *vector
+	key               key
 }
 
 func (c *Cell) row(t *tenant, j Job) row {
@@ -84,13 +86,14 @@ func (c *Cell) row(t *tenant, j Job) row {
 		}
 	}
 	h.at = c.all.at
-	return row{&h.open, &c.all.open, rowOf(t.number(j.Operation), j.Lane.Class.Index())}
+	return row{&h.open, t.plan.sums(c.all.at), &c.all.open, rowOf(t.number(j.Operation), j.Lane.Class.Index())}
 }
 
 func (r row) add(k key, n int64) {
 	if n > 0 {
 		r.tenant.add(r.key|k, n)
 		r.all.add(r.key.withoutOperation()|k, n)
+		r.plan.add(r.key.withoutOperation()|k, n)
 	}
 }
 

@@ -84,6 +84,7 @@ func (c *Cell) OfTenant(id cell.TenantID) *Snapshot {
 	s.operations = slices.Clone(t.operations)
 	for i, class := range cell.Classes() {
 		s.Standings[i] = c.standing(&t.lanes[i], cell.Lane{Tenant: id, Class: class})
+		s.Standings[i].Plan = c.source.Plan(id)
 		if x := t.lanes[i].lateness; x != nil {
 			s.Missed[i] = slices.Clone(x.missed)
 		}
@@ -251,6 +252,15 @@ func (s Sketch) Count() int64 {
 		return 0
 	}
 	return int64(s.sketch.GetCount())
+}
+
+// All yields each distinct duration with its count, in no particular order.
+func (s Sketch) All(yield func(time.Duration, int64) bool) {
+	if s.sketch != nil {
+		s.sketch.ForEach(func(value, count float64) (stop bool) {
+			return !yield(time.Duration(value*float64(resolution)), int64(count))
+		})
+	}
 }
 
 // Percentile returns the duration that p percent are at or below, by nearest rank; 0 when there

@@ -2,20 +2,206 @@ package controlserver
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
 
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// GetClusterHealth returns an empty result.
-func (clusterService) GetClusterHealth(
-	context.Context, *pb.GetClusterHealthRequest,
+const (
+	// statelessShown is how long a silent gateway or standby is reported. Its name is transient, so
+	// its replacement is likely to have another.
+	statelessShown = 15 * time.Minute
+
+	// An outbox is stuck if its oldest row has waited for outboxPendingMax, or if no relay has
+	// reported for outboxSilenceMax. It is forgotten after outboxKept without a report.
+	outboxPendingMax, outboxSilenceMax, outboxKept = 5 * time.Minute, 2 * time.Minute, time.Hour
+	// outboxesMax limits the outboxes of the platform, and those of all tenants together, of which
+	// each has at most tenantOutboxesMax.
+	outboxesMax, tenantOutboxesMax = 1000, 4
+)
+
+// GetClusterHealth implements ClusterService.
+func (s clusterService) GetClusterHealth(
+	ctx context.Context, _ *pb.GetClusterHealthRequest,
 ) (*pb.GetClusterHealthResponse, error) {
-	return &pb.GetClusterHealthResponse{}, nil
+	h := s.Health()
+	if h == nil {
+		return nil, s.fail(ctx, errNotLeading)
+	}
+	return &pb.GetClusterHealthResponse{Problems: h.GetProblems()}, nil
 }
 
-// ReportOutbox returns an empty result.
-func (clusterService) ReportOutbox(
-	context.Context, *pb.ReportOutboxRequest,
+// Health returns the control plane's part of the health summary, or nil unless this replica leads.
+func (s *Server) Health() *pb.Health {
+	r, err := s.leading()
+	if err != nil {
+		return nil
+	}
+	var found problem.Set
+	view := s.machine.View()
+	found.Add(s.deadAgents(r, view)...)
+	found.Add(r.outboxes.stuck(s.instant(), view)...)
+	for m := range view.LiveMigrations() {
+		if m.Held != "" {
+			found.Add(problem.Of(problem.HeldMigrations, problem.Warning, &pb.ProblemSubject{
+				MigrationId: string(m.ID), Tenant: string(m.Tenant), Cell: string(m.Source),
+				Detail: string(m.Held),
+			}))
+		}
+	}
+	if b := s.BackupStatus(); b.GetStale() {
+		found.Add(&pb.Problem{
+			Kind: problem.StaleBackup, Severity: problem.Warning, Count: 1, StartTime: b.GetNewestTime(),
+			Detail: b.GetLastError(),
+		})
+	}
+	return found.Part()
+}
+
+// deadAgents returns a problem for each agent that should be running and is silent.
+func (s *Server) deadAgents(r *leadership, view state.View) (all []*pb.Problem) {
+	observed, now, gossip := r.observed(), s.instant(), map[string]string{}
+	if s.cfg.Members != nil {
+		for _, m := range s.cfg.Members() {
+			gossip[m.GetName()] = m.GetState()
+		}
+	}
+	unheard := int64(0)
+	for a := range view.Agents("") {
+		_, heard := observed.Agents[a.Name]
+		last, rumor := observed.LastSeen(a.Name), gossip[string(a.Name)]
+		if c, ok := view.Cell(a.Cell); a.Name == s.cfg.Name || a.Cell != "" && (!ok || !c.Serves()) {
+			continue
+		}
+		// Gossip may know of a death before a new leader has listened for long enough.
+		dead := observed.Silent(a.Name, now, *s.cfg.Reconcile) || !heard && rumor == "dead"
+		if a.Role == command.RoleGateway || a.Role == command.RoleStandby {
+			dead = dead && rumor != "left" && (heard || rumor == "dead") && now.Sub(last) < statelessShown
+		} else if !heard && !dead {
+			unheard++
+		}
+		if dead {
+			p := problem.Of(problem.DeadAgents, problem.Warning, &pb.ProblemSubject{
+				Agent: string(a.Name), Cell: string(a.Cell), Detail: fmt.Sprintf(
+					"%s has not reported to the control plane for %s", a.Name, display.Duration(now.Sub(last))),
+			})
+			p.StartTime, all = wire.Time(last), append(all, p)
+		}
+	}
+	if unheard > 0 {
+		all = append(all, problem.Of(problem.NoData, problem.Warning, &pb.ProblemSubject{
+			Detail: "the control plane's new leader has not heard from " +
+				display.Count(unheard, "agent", "agents") + " yet",
+		}))
+	}
+	return all
+}
+
+// ReportOutbox implements ClusterService.
+func (s clusterService) ReportOutbox(
+	ctx context.Context, req *pb.ReportOutboxRequest,
 ) (*pb.ReportOutboxResponse, error) {
+	var caller cell.Caller
+	if s.cfg.Caller != nil {
+		caller, _ = s.cfg.Caller(ctx)
+	}
+	r, err := s.leading()
+	if err == nil {
+		err = cell.CheckKey("name", req.GetName())
+	}
+	if err == nil {
+		err = r.outboxes.report(s.instant(), caller.Tenant, req)
+	}
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
 	return &pb.ReportOutboxResponse{}, nil
+}
+
+// outboxes holds the latest report of each outbox table. Only the leader has it, and relays refill
+// it within seconds of an election.
+type outboxes struct {
+	mu      sync.Mutex
+	reports map[outboxID]outboxReport
+}
+
+type outboxID struct {
+	tenant cell.TenantID // empty for the platform
+	name   string
+}
+
+type outboxReport struct {
+	*pb.ReportOutboxRequest
+
+	at cell.Instant
+}
+
+func (o *outboxes) report(now cell.Instant, tenant cell.TenantID, req *pb.ReportOutboxRequest) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	id := outboxID{tenant, req.GetName()}
+	if req.GetStopping() {
+		delete(o.reports, id)
+		return nil
+	}
+	if _, known := o.reports[id]; !known {
+		own, peers := 0, 0
+		for other, r := range o.reports {
+			if now.Sub(r.at) > outboxKept {
+				delete(o.reports, other)
+			} else if (other.tenant == "") == (tenant == "") {
+				if peers++; other.tenant == tenant {
+					own++
+				}
+			}
+		}
+		if peers >= outboxesMax || tenant != "" && own >= tenantOutboxesMax {
+			return &cell.FieldError{
+				Field: "name", Problem: fmt.Sprintf("is one outbox too many: a tenant may report %d, "+
+					"and the cluster %d", tenantOutboxesMax, outboxesMax),
+				Remedy: "monitor this relay through its own metrics",
+			}
+		}
+	}
+	if o.reports == nil {
+		o.reports = map[outboxID]outboxReport{}
+	}
+	o.reports[id] = outboxReport{req, now}
+	return nil
+}
+
+func (o *outboxes) stuck(now cell.Instant, view state.View) (all []*pb.Problem) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, id := range slices.SortedFunc(maps.Keys(o.reports), func(a, b outboxID) int {
+		return slices.Compare([]string{string(a.tenant), a.name}, []string{string(b.tenant), b.name})
+	}) {
+		r, s := o.reports[id], &pb.ProblemSubject{Outbox: id.name, Tenant: string(id.tenant)}
+		_, exists := view.Tenant(id.tenant)
+		switch silence, oldest := now.Sub(r.at), r.GetOldestPending().AsDuration(); {
+		case silence > outboxKept || id.tenant != "" && !exists:
+			delete(o.reports, id)
+		case silence > outboxSilenceMax:
+			s.Detail = "no relay has reported for " + display.Duration(silence)
+		case r.GetUnreadable():
+			s.Detail = "its relay cannot read the table"
+		case oldest > outboxPendingMax:
+			s.Detail = fmt.Sprintf("%s pending, the oldest for %s",
+				display.Count(r.GetPending(), "row is", "rows are"), display.Duration(oldest))
+		}
+		if s.Detail != "" {
+			all = append(all, problem.Of(problem.StuckOutbox, problem.Warning, s))
+		}
+	}
+	return all
 }

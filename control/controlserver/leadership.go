@@ -29,6 +29,7 @@ type leadership struct {
 	placer     *placer
 	reconciler *reconciler
 	healer     *healer
+	outboxes   outboxes
 	moves      *Moves
 	budgets    *budgetDivider
 	fleet      *fleetManager

@@ -55,6 +55,8 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	if err := e.readScene(ctx); err != nil {
 		return nil, err
 	}
+	whole := e.seen.GetEndTime() != nil && e.from <= instant(e.seen.GetStartTime()) &&
+		e.to >= instant(e.seen.GetEndTime())
 	err := e.diagnose(ctx)
 	if err == nil && len(e.Affected) == 0 && !e.forecast {
 		err = e.zoomIn(ctx)
@@ -66,9 +68,14 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	if e.Incident = e.seen; err != nil || len(e.Affected) == 0 {
 		return &e.Findings, err
 	}
-	if e.forecast {
+	switch {
+	case e.forecast:
 		e.Work = e.digest.Forecast(e.Outlook(e.Observed, instant(e.seen.GetStartTime())))
-	} else {
+	case whole: // the leader's figures stand, because the overview shows them too
+	case e.seen != nil:
+		e.Caveats = append(e.Caveats, "The figures cover only the part of the incident in the period.")
+	}
+	if e.Observed = e.Observed.Around(e.Affected[0]); !e.forecast && !whole {
 		e.Incident = e.Recorded()
 	}
 	e.Held = max(e.Peak(e.Observed), summary.Held(e.Incident))
@@ -247,7 +254,7 @@ func (e *analysis) planMove(ctx context.Context) {
 		}
 	}
 	if e.Move != nil {
-		c := s.situation(ctx, e.Move.GetTarget()).GetCell()
+		c := s.situation(forCell(ctx, e.Move.GetTarget()), e.Move.GetTarget()).GetCell()
 		e.MoveSlots = max(0, c.GetSlots()-c.GetUsedInteractive()-c.GetUsedBatch())
 	}
 }

@@ -96,10 +96,11 @@ func instant(t *timestamppb.Timestamp) cell.Instant {
 func (s *Service) investigate(
 	ctx context.Context, req *pb.GetIncidentRequest,
 ) (*pb.GetIncidentResponse, error) {
-	o, err := s.overview(ctx, req.GetCell())
+	cells, err := s.situationsOf(ctx, req.GetCell())
 	if err != nil {
 		return nil, err
 	}
+	o := summary.Overview(time.Now(), cells, nil)
 	now := instant(o.GetTime())
 	from, to := instant(req.GetFrom()), min(now, cmp.Or(instant(req.GetTo()), now))
 	if from != 0 {

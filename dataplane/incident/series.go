@@ -1,21 +1,52 @@
 package incident
 
 import (
+	"cmp"
 	"context"
+	"time"
 
+	"github.com/fairlead/fairlead/cell/health"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
-// GetSeries returns an empty result.
-func (*Service) GetSeries(
-	context.Context, *pb.GetSeriesRequest,
+// GetSeries returns the sum of the cells' recent activity.
+func (s *Service) GetSeries(
+	ctx context.Context, req *pb.GetSeriesRequest,
 ) (*pb.GetSeriesResponse, error) {
-	return &pb.GetSeriesResponse{}, nil
+	window := cmp.Or(req.GetWindow().AsDuration(), time.Hour)
+	step, err := health.Step("window", window)
+	if refusal, bad := rejection.Error(err); bad {
+		return nil, refusal
+	}
+	names, err := s.cells(req.GetCell())
+	if err != nil {
+		return nil, err
+	}
+	cells := askCells(ctx, names, func(ctx context.Context, _ string) *pb.GetCellSeriesResponse {
+		resp, _ := s.situations.GetCellSeries(ctx, &pb.GetCellSeriesRequest{Window: req.GetWindow()})
+		return resp // nil is listed as missing
+	})
+	return summary.Series(time.Now(), window, step, names, cells), nil
 }
 
-// ListPlanMeasures returns an empty result.
-func (*Service) ListPlanMeasures(
-	context.Context, *pb.ListPlanMeasuresRequest,
+// ListPlanMeasures returns the sum of the cells' statistics by plan.
+func (s *Service) ListPlanMeasures(
+	ctx context.Context, req *pb.ListPlanMeasuresRequest,
 ) (*pb.ListPlanMeasuresResponse, error) {
-	return &pb.ListPlanMeasuresResponse{}, nil
+	window := cmp.Or(req.GetWindow().AsDuration(), time.Hour)
+	if refusal, bad := rejection.Error(measure.CheckWindow("window", window)); bad {
+		return nil, refusal
+	}
+	names, err := s.cells(req.GetCell())
+	if err != nil {
+		return nil, err
+	}
+	cells := askCells(ctx, names, func(ctx context.Context, _ string) *pb.GetCellPlansResponse {
+		resp, _ := s.situations.GetCellPlans(ctx, &pb.GetCellPlansRequest{Window: req.GetWindow()})
+		return resp // nil is listed as missing
+	})
+	return summary.Plans(names, cells), nil
 }

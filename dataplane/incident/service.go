@@ -22,6 +22,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -57,6 +58,7 @@ type Service struct {
 	situations rpc.SituationServiceClient
 	history    rpc.HistoryServiceClient
 	migrations rpc.MigrationServiceClient
+	cluster    rpc.ClusterServiceClient
 	advising   sync.WaitGroup
 
 	turn chan struct{} // a semaphore that guards last
@@ -84,6 +86,7 @@ func New(cfg Config) *Service {
 		cfg: cfg, turn: make(chan struct{}, 1), situations: rpc.NewSituationServiceClient(cfg.API, url),
 		history:    rpc.NewHistoryServiceClient(cfg.API, url),
 		migrations: rpc.NewMigrationServiceClient(cfg.API, url),
+		cluster:    rpc.NewClusterServiceClient(cfg.API, url),
 	}
 }
 
@@ -97,42 +100,78 @@ func (s *Service) Close() {
 	s.advising.Wait()
 }
 
-// GetOverview returns the SLO status of the cells. It never waits for a replay.
+// GetOverview returns the health summary and the status of the cells. It never waits for a replay.
 func (s *Service) GetOverview(
 	ctx context.Context, req *pb.GetOverviewRequest,
 ) (*pb.GetOverviewResponse, error) {
-	o, err := s.overview(ctx, req.GetCell())
-	if err == nil && len(o.GetIncidents()) > 0 {
+	control := make(chan *pb.Health, 1)
+	go func() { control <- s.controlHealth(ctx) }()
+	cells, err := s.situationsOf(ctx, req.GetCell())
+	others := <-control
+	if err != nil {
+		return nil, err
+	}
+	o := summary.Overview(time.Now(), cells, others)
+	if len(o.GetIncidents()) > 0 {
 		s.advise(ctx, o)
 	}
-	return o, err
+	return o, nil
 }
 
-func (s *Service) overview(ctx context.Context, only string) (*pb.GetOverviewResponse, error) {
-	names := s.cfg.Cells()
-	if slices.Sort(names); only != "" {
-		if !slices.Contains(names, only) {
-			return nil, rejection.New(connect.CodeNotFound, &pb.Rejection{
-				Reason: rejection.ReasonNotFound, Field: "cell",
-				Message: fmt.Sprintf("cell %.40q does not exist: use one of %.200s",
-					only, strings.Join(names, ", ")),
-			})
-		}
-		names = []string{only}
+// controlHealth returns the control plane's part of the health summary.
+func (s *Service) controlHealth(ctx context.Context) *pb.Health {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, err := s.cluster.GetClusterHealth(forCell(ctx, ""), &pb.GetClusterHealthRequest{})
+	if err == nil {
+		return &pb.Health{Problems: resp.GetProblems()}
 	}
-	cells := make([]*pb.GetSituationResponse, len(names))
+	p := &pb.Problem{
+		Kind: problem.ControlDown, Severity: problem.Critical, Count: 1, Detail: failureText(err),
+	}
+	if p.Detail == summary.OlderRelease {
+		p = problem.Of(problem.NoData, problem.Warning,
+			&pb.ProblemSubject{Detail: "the control plane's leader runs an older release"})
+	}
+	return &pb.Health{Problems: []*pb.Problem{p}}
+}
+
+// cells returns the names of all cells in order, or only the given one.
+func (s *Service) cells(only string) ([]string, error) {
+	names := s.cfg.Cells()
+	if slices.Sort(names); only == "" {
+		return names, nil
+	}
+	if !slices.Contains(names, only) {
+		return nil, rejection.New(connect.CodeNotFound, &pb.Rejection{
+			Reason: rejection.ReasonNotFound, Field: "cell",
+			Message: fmt.Sprintf("cell %.40q does not exist: use one of %.200s",
+				only, strings.Join(names, ", ")),
+		})
+	}
+	return []string{only}, nil
+}
+
+// askCells calls ask for all cells at once, each with a context for one call to that cell.
+func askCells[T any](ctx context.Context, names []string, ask func(context.Context, string) T) []T {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	results := make([]T, len(names))
 	var asked sync.WaitGroup
 	for i, name := range names {
-		asked.Go(func() { cells[i] = s.situation(ctx, name) })
+		asked.Go(func() { results[i] = ask(forCell(ctx, name), name) })
 	}
 	asked.Wait()
-	return summary.Overview(time.Now(), cells), nil
+	return results
+}
+
+func (s *Service) situationsOf(ctx context.Context, only string) ([]*pb.GetSituationResponse, error) {
+	names, err := s.cells(only)
+	return askCells(ctx, names, s.situation), err
 }
 
 func (s *Service) situation(ctx context.Context, name string) *pb.GetSituationResponse {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	resp, err := s.situations.GetSituation(forCell(ctx, name), &pb.GetSituationRequest{})
+	resp, err := s.situations.GetSituation(ctx, &pb.GetSituationRequest{})
 	if err == nil {
 		return resp
 	}
@@ -154,12 +193,12 @@ func forCell(ctx context.Context, cell string) context.Context {
 func failureText(err error) string {
 	code := connect.CodeOf(err)
 	if code == connect.CodeUnimplemented || code == connect.CodePermissionDenied {
-		return "the cell's leader runs an older release"
+		return summary.OlderRelease
 	}
 	if e, ok := errors.AsType[*connect.Error](err); ok && code != connect.CodeDeadlineExceeded {
 		return e.Message()
 	}
-	return "the cell did not respond within " + callTimeout.String()
+	return "there was no response within " + callTimeout.String()
 }
 
 // advise replaces the generic advice with the latest forecast for the worst incident, and starts a
@@ -173,7 +212,9 @@ func (s *Service) advise(ctx context.Context, o *pb.GetOverviewResponse) {
 		instant(was.GetStartTime()) == instant(x.GetStartTime())
 	if known.GetForecast() && fresh && was.GetCell() == x.GetCell() &&
 		was.GetCause() == x.GetCause() && was.GetNeighbour() == x.GetNeighbour() {
-		o.Verdict.Lead, x.Events = known.GetVerdict().GetHeadline(), was.GetEvents()
+		if x.Events = was.GetEvents(); o.GetVerdict().GetState() == summary.Late {
+			o.Verdict.Lead = known.GetVerdict().GetHeadline()
+		}
 	}
 	if age < s.advice.ttl || s.cancel != nil || s.closed {
 		return

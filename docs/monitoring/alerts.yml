@@ -1,20 +1,16 @@
 # Prometheus alerts for one Fairlead cluster, scraped as the job "fairlead".
 # critical: tenants are affected now or soon will be. warning: it can wait for working hours.
+# fairlead_health_problem is the health summary that fairlead status shows.
 groups:
   - name: fairlead-tenants
     rules:
-      # Counts tenants, not jobs: a small tenant does not move any percentile of the cell.
-      # The metric covers five minutes already. A tenant that delays itself causes no page.
+      # A small tenant counts as much as a large one. A tenant that delays itself causes no page.
       # A new leader gets a minute to find the cause of a backlog that it inherited.
       - alert: FairleadObjectiveBroken
         expr: |
-          sum by (cell, class) (
-            fairlead_objective_tenants_broken{cause!~"own_volume|own_limit|unknown_operation|budget"}
-              unless (
-                fairlead_objective_tenants_broken{cause="unknown"}
-                  and on (cell) time() - fairlead_measures_start_timestamp_seconds < 60
-              )
-          ) > 0
+          max by (cell, class) (label_replace(
+            fairlead_health_problem{kind="late_jobs",severity="critical"}, "class", "$1", "name", ".*/(.*)"
+          ))
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -22,12 +18,15 @@ groups:
           runbook: docs/operate/troubleshooting.md#slo-breached
 
       - alert: FairleadOperationUnknown
-        expr: sum by (cell) (fairlead_objective_tenants_broken{cause="unknown_operation"}) > 0
+        expr: |
+          max by (cell, operation) (label_replace(
+            fairlead_health_problem{kind="no_worker"}, "operation", "$1", "name", "(.*)"
+          ))
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'A tenant of {{ $labels.cell }} is waiting for an operation that no worker has ever run'
-          runbook: docs/operate/troubleshooting.md#slo-breached
+          summary: 'No worker in {{ $labels.cell }} offers {{ $labels.operation }}'
+          runbook: docs/operate/troubleshooting.md#jobs-wait
 
       - alert: FairleadWorkersShort
         expr: |
@@ -41,13 +40,71 @@ groups:
 
       - alert: FairleadJobsFailing
         expr: |
-          sum by (cell, operation) (rate(fairlead_outcomes_total{outcome="failed"}[5m]))
-            / sum by (cell, operation) (rate(fairlead_outcomes_total[5m])) > 0.2
+          max by (cell, operation) (label_replace(
+            fairlead_health_problem{kind="failing_jobs"}, "operation", "$1", "name", "(.*)"
+          ))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Attempts of {{ $labels.operation }} are failing in {{ $labels.cell }}'
+          runbook: docs/operate/troubleshooting.md#jobs-fail
+
+      - alert: FairleadOperationDown
+        expr: |
+          max by (cell, operation) (label_replace(
+            fairlead_health_problem{kind="failing_jobs",severity="critical"}, "operation", "$1", "name", "(.*)"
+          ))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Most attempts of {{ $labels.operation }} are failing in {{ $labels.cell }}'
+          runbook: docs/operate/troubleshooting.md#jobs-fail
+
+      - alert: FairleadSchedulesStalled
+        expr: max by (cell) (fairlead_health_problem{kind="stalled_schedules"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Schedules in {{ $labels.cell }} submit no jobs'
+          runbook: docs/operate/troubleshooting.md#schedule-stalled
+
+      - alert: FairleadWebhooksFailing
+        expr: max by (cell) (fairlead_health_problem{kind="failing_webhooks"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Webhooks of {{ $labels.cell }} cannot be delivered'
+          runbook: docs/operate/troubleshooting.md#webhooks-fail
+
+      - alert: FairleadBatchesStalled
+        expr: max by (cell) (fairlead_health_problem{kind="stalled_batches"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Job batches in {{ $labels.cell }} were never closed'
+          runbook: docs/operate/troubleshooting.md#job-batch-stalled
+
+      - alert: FairleadBudgetExhausted
+        expr: |
+          max by (cell, budget) (label_replace(
+            fairlead_health_problem{kind="exhausted_budget"}, "budget", "$1", "name", "(.*)"
+          ))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Jobs in {{ $labels.cell }} miss their SLO waiting for the budget {{ $labels.budget }}'
+          runbook: docs/operate/troubleshooting.md#budget-exhausted
+
+      - alert: FairleadRejectionsConcentrated
+        expr: |
+          max by (cell, tenant) (label_replace(
+            fairlead_health_problem{kind="rejections"}, "tenant", "$1", "name", "(.*)"
+          ))
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'Over a fifth of the attempts of {{ $labels.operation }} fail in {{ $labels.cell }}'
-          runbook: docs/operate/troubleshooting.md#jobs-fail
+          summary: '{{ $labels.tenant }} has most of the rejections in {{ $labels.cell }}'
+          runbook: docs/operate/troubleshooting.md#tenant-at-its-limit
 
       - alert: FairleadAttemptsLost
         expr: |
@@ -84,7 +141,7 @@ groups:
           runbook: docs/operate/troubleshooting.md#tenant-too-large
 
       - alert: FairleadMigrationHeld
-        expr: max(fairlead_migrations_held) > 0
+        expr: max(fairlead_health_problem{kind="held_migrations"})
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -187,12 +244,15 @@ groups:
 
   - name: fairlead-outbox
     rules:
+      # Relays also report to the control plane, which covers those that are not scraped.
       - alert: FairleadOutboxStuck
-        expr: fairlead_outbox_readable == 0 or fairlead_outbox_oldest_pending_seconds > 300
+        expr: |
+          fairlead_outbox_readable == 0 or fairlead_outbox_oldest_pending_seconds > 300
+            or on () max(fairlead_health_problem{kind="stuck_outbox"})
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The outbox relay {{ $labels.instance }} cannot read or submit its rows'
+          summary: 'The outbox relay {{ or $labels.instance "that fairlead status names" }} cannot read or submit its rows'
           runbook: docs/operate/troubleshooting.md#outbox-stuck
 
       - alert: FairleadOutboxRowsGivenUp
@@ -251,7 +311,7 @@ groups:
           runbook: docs/operate/troubleshooting.md#disk-full
 
       - alert: FairleadBackupStale
-        expr: fairlead_backup_age_seconds > 3 * fairlead_backup_interval_seconds
+        expr: fairlead_backup_age_seconds and on () fairlead_health_problem{kind="stale_backup"}
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -6,14 +6,14 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown"}
-        values: 0x29 1x60
-      - series: fairlead_measures_start_timestamp_seconds{cell="a"}
-        values: 0x29 1790x60
+      - series: fairlead_health_problem{cell="a",kind="late_jobs",severity="warning",name="a/batch"}
+        values: 3x29 stale
+      - series: fairlead_health_problem{cell="a",kind="late_jobs",severity="critical",name="a/batch"}
+        values: _x30 3x60
     alert_rule_test:
-      - {alertname: FairleadObjectiveBroken, eval_time: 31m, exp_alerts: []}
+      - {alertname: FairleadObjectiveBroken, eval_time: 29m, exp_alerts: []}
       - alertname: FairleadObjectiveBroken
-        eval_time: 32m
+        eval_time: 89m
         exp_alerts:
           - exp_labels: {cell: a, class: batch, severity: critical}
             exp_annotations:
@@ -22,31 +22,131 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="own_volume"}
-        values: 3x29 3x60
-      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="own_limit"}
-        values: 2x29 2x60
-      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown_operation"}
-        values: 1x29 1x60
-      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="neighbour"}
-        values: 0x29 1x60
+      - series: fairlead_health_problem{cell="a",kind="no_worker",severity="warning",name="op"}
+        values: _x30 3x60
     alert_rule_test:
-      - {alertname: FairleadObjectiveBroken, eval_time: 29m, exp_alerts: []}
-      - {alertname: FairleadOperationUnknown, eval_time: 5m, exp_alerts: []}
+      - {alertname: FairleadOperationUnknown, eval_time: 29m, exp_alerts: []}
       - alertname: FairleadOperationUnknown
-        eval_time: 29m
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, operation: op, severity: warning}
+            exp_annotations:
+              summary: No worker in a offers op
+              runbook: docs/operate/troubleshooting.md#jobs-wait
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="failing_jobs",severity="warning",name="op"}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadJobsFailing, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadJobsFailing
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, operation: op, severity: warning}
+            exp_annotations:
+              summary: Attempts of op are failing in a
+              runbook: docs/operate/troubleshooting.md#jobs-fail
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="failing_jobs",severity="warning",name="op"}
+        values: 3x29 stale
+      - series: fairlead_health_problem{cell="a",kind="failing_jobs",severity="critical",name="op"}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadOperationDown, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadOperationDown
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, operation: op, severity: critical}
+            exp_annotations:
+              summary: Most attempts of op are failing in a
+              runbook: docs/operate/troubleshooting.md#jobs-fail
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="stalled_schedules",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadSchedulesStalled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadSchedulesStalled
+        eval_time: 89m
         exp_alerts:
           - exp_labels: {cell: a, severity: warning}
             exp_annotations:
-              summary: A tenant of a is waiting for an operation that no worker has ever run
-              runbook: docs/operate/troubleshooting.md#slo-breached
-      - alertname: FairleadObjectiveBroken
+              summary: Schedules in a submit no jobs
+              runbook: docs/operate/troubleshooting.md#schedule-stalled
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="failing_webhooks",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadWebhooksFailing, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadWebhooksFailing
         eval_time: 89m
         exp_alerts:
-          - exp_labels: {cell: a, class: batch, severity: critical}
+          - exp_labels: {cell: a, severity: warning}
             exp_annotations:
-              summary: Tenants of a miss their batch SLO
-              runbook: docs/operate/troubleshooting.md#slo-breached
+              summary: Webhooks of a cannot be delivered
+              runbook: docs/operate/troubleshooting.md#webhooks-fail
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="stalled_batches",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadBatchesStalled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadBatchesStalled
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Job batches in a were never closed
+              runbook: docs/operate/troubleshooting.md#job-batch-stalled
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="exhausted_budget",severity="warning",name="sms"}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadBudgetExhausted, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadBudgetExhausted
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, budget: sms, severity: warning}
+            exp_annotations:
+              summary: Jobs in a miss their SLO waiting for the budget sms
+              runbook: docs/operate/troubleshooting.md#budget-exhausted
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="a",kind="rejections",severity="warning",name="acme"}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadRejectionsConcentrated, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadRejectionsConcentrated
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, tenant: acme, severity: warning}
+            exp_annotations:
+              summary: acme has most of the rejections in a
+              runbook: docs/operate/troubleshooting.md#tenant-at-its-limit
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_health_problem{cell="",kind="stuck_outbox",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadOutboxStuck, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadOutboxStuck
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The outbox relay that fairlead status names cannot read or submit its rows
+              runbook: docs/operate/troubleshooting.md#outbox-stuck
 
   - interval: 1m
     input_series:
@@ -65,22 +165,6 @@ tests:
             exp_annotations:
               summary: a has too few slots to meet its SLOs
               runbook: docs/operate/troubleshooting.md#too-few-workers
-
-  - interval: 1m
-    input_series:
-      - series: fairlead_outcomes_total{cell="a",operation="op",outcome="failed"}
-        values: 0+10x29 300+50x60
-      - series: fairlead_outcomes_total{cell="a",operation="op",outcome="succeeded"}
-        values: 0+90x29 2700+50x60
-    alert_rule_test:
-      - {alertname: FairleadJobsFailing, eval_time: 29m, exp_alerts: []}
-      - alertname: FairleadJobsFailing
-        eval_time: 89m
-        exp_alerts:
-          - exp_labels: {cell: a, operation: op, severity: warning}
-            exp_annotations:
-              summary: Over a fifth of the attempts of op fail in a
-              runbook: docs/operate/troubleshooting.md#jobs-fail
 
   - interval: 1m
     input_series:
@@ -146,8 +230,8 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: fairlead_migrations_held
-        values: 0x29 1x60
+      - series: fairlead_health_problem{cell="",kind="held_migrations",severity="warning",name=""}
+        values: _x30 3x60
     alert_rule_test:
       - {alertname: FairleadMigrationHeld, eval_time: 29m, exp_alerts: []}
       - alertname: FairleadMigrationHeld
@@ -382,6 +466,8 @@ tests:
         values: 0+60x90
       - series: fairlead_backup_interval_seconds{instance="x"}
         values: 900x90
+      - series: fairlead_health_problem{cell="",kind="stale_backup",severity="warning",name=""}
+        values: _x46 1x60
     alert_rule_test:
       - {alertname: FairleadBackupStale, eval_time: 45m, exp_alerts: []}
       - alertname: FairleadBackupStale

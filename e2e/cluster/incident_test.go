@@ -72,7 +72,7 @@ func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 		bundled <- fmt.Sprint(out, err)
 	})
 	sees("incident --cell cell-a --from 10m --to "+over, `hooli +cause(?s:.*)acme +affected`)
-	sees("top", `No status from cell-b|status of cell-b is unknown`) // beside an incident, or alone
+	sees("top", `cell-b (does|do) not respond`)
 
 	// A bundle has what is left, the dumps of replicas that do not lead included.
 	bundle := <-bundled

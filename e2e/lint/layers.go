@@ -68,6 +68,7 @@ func Layers() []Layer {
 			{Path: rpc, Kind: Wire, May: []string{pb}},
 			{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
 			{Path: "proto/costline", Kind: Wire, May: []string{pb}},
+			{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},
 			{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
 			{Path: "proto/webhook", Kind: Wire},
 			{Path: "proto/timezone", Kind: Wire, May: []string{"cell"}},
@@ -114,6 +115,7 @@ func cellLayers() []Layer {
 			Why:  "tables of characters",
 		},
 		{Path: "cell/tally", Kind: Pure, May: []string{"cell"}},
+		{Path: "cell/health", Kind: Pure, May: []string{"cell"}},
 		{
 			Path: "cell/text/document", Kind: Pure, May: []string{"cell", "cell/text/textfile"},
 			Also: []string{"go.yaml.in/yaml/v3", "io"}, Why: "decoding is a function of bytes; io.EOF ends it",
@@ -154,7 +156,8 @@ func engineLayers() []Layer {
 		},
 		{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/engine"}},
 		{
-			Path: "cell/measure", Kind: Pure, May: []string{"cell", "cell/allocate", "cell/cause"},
+			Path: "cell/measure", Kind: Pure,
+			May: []string{"cell", "cell/allocate", "cell/cause", "cell/tally"},
 			Also: []string{
 				"github.com/DataDog/sketches-go/ddsketch",
 				"github.com/DataDog/sketches-go/ddsketch/mapping",
@@ -245,7 +248,7 @@ func serverLayers() []Layer {
 				"cell/cellserver/internal/convert", "cell/clock", "cell/engine",
 				"cell/history/costing", "cell/history/hours", "cell/leader", "cell/measure",
 				"cell/replica", "cell/sched", "cell/shed", "cell/tally", "proto/costline", pb, rpc,
-				"proto/wire",
+				"proto/wire", "cell/health", "proto/problem",
 			},
 		},
 		{
@@ -335,7 +338,7 @@ func controlLayers() []Layer {
 				"cell/budget", "cell/text/document", "cell/policy", "control/manifest", "control/orgshare",
 				"control/command", "control/state", "control/reconcile", "control/consensus", pb, rpc, rejection,
 				"cell/cause", "cell/history/costing", "cell/history/hours", "control/contract", "control/quote",
-				"cell/schedule", "proto/schedulespec", "proto/timezone", "proto/wire",
+				"cell/schedule", "proto/schedulespec", "proto/timezone", "proto/wire", "proto/problem",
 			},
 		},
 	}
@@ -382,11 +385,12 @@ func dataplaneLayers() []Layer {
 			May: []string{
 				"cell", "cell/cause", "cell/history/flight", "cell/history/scene", "cell/sim/remedy",
 				"cell/sim/replay", "dataplane/client", "dataplane/incident/summary", "proto/wire", pb, rpc, rejection,
+				"cell/health", "cell/measure", "proto/problem",
 			},
 		},
 		{
 			Path: "dataplane/incident/summary", Kind: Edge,
-			May: []string{"cell", "cell/sim/remedy", "cell/sim/replay", pb},
+			May: []string{"cell", "cell/sim/remedy", "cell/sim/replay", pb, "proto/problem"},
 		},
 		{
 			Path: "dataplane/search", Kind: Edge,

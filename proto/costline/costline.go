@@ -9,22 +9,28 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Merge returns one line for each tenant and organization, the most expensive first, and their sum.
+// Merge returns one line for each tenant, organization and plan, the most expensive first, and
+// their sum.
 func Merge(lines []*fairleadv1.CostLine) (merged []*fairleadv1.CostLine, sum *fairleadv1.CostLine) {
 	sum = &fairleadv1.CostLine{}
-	byName := map[[2]string]*fairleadv1.CostLine{}
+	byName := map[[3]string]*fairleadv1.CostLine{}
 	for _, l := range lines {
-		name := [2]string{l.GetTenant(), l.GetOrganization()}
+		name := [3]string{l.GetTenant(), l.GetOrganization()}
+		if l.GetTenant() == "" { // a cell that a tenant has left may know an older plan of it
+			name[2] = l.GetPlan()
+		}
 		if byName[name] == nil {
 			byName[name] = &fairleadv1.CostLine{Tenant: name[0], Organization: name[1]}
 			merged = append(merged, byName[name])
 		}
+		byName[name].Plan = cmp.Or(byName[name].Plan, l.GetPlan())
 		add(byName[name], l)
 		add(sum, l)
 	}
 	slices.SortFunc(merged, func(a, b *fairleadv1.CostLine) int {
 		return cmp.Or(cmp.Compare(b.TotalMicros, a.TotalMicros),
-			cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Organization, b.Organization))
+			cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Organization, b.Organization),
+			cmp.Compare(a.Plan, b.Plan))
 	})
 	return merged, sum
 }

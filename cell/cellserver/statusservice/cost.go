@@ -16,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/costing"
+	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/proto/costline"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -57,6 +58,11 @@ func (s *Service) costReport(
 	if err := cmp.Or(costing.CheckPrice("slot_hour_micros", price), ruleErr, err); err != nil {
 		return nil, err
 	}
+	if req.GetByPlan() && req.GetByOrganization() {
+		return nil, &cell.FieldError{
+			Field: "by_plan", Problem: "is set together with by_organization", Remedy: "set only one",
+		}
+	}
 	coverage := &fairleadv1.CostCoverage{Cell: s.cfg.Cell}
 	resp := &fairleadv1.GetCostReportResponse{
 		From: wire.Time(from), To: wire.Time(to), Rule: costRuleTo(rule), SlotHourMicros: int64(price),
@@ -80,8 +86,29 @@ func (s *Service) costReport(
 		}
 		resp.Lines = append(resp.Lines, costLineTo(&l, rule))
 	}
+	if err := s.addPlans(ctx, resp.Lines, req.GetByPlan()); err != nil {
+		return nil, err
+	}
 	resp.Lines, resp.Total = costline.Merge(resp.Lines)
 	return resp, nil
+}
+
+// addPlans gives each tenant's line its current plan. In a report by plan, that replaces its other
+// names.
+func (s *Service) addPlans(ctx context.Context, lines []*fairleadv1.CostLine, byPlan bool) error {
+	return s.replica.Scan(ctx, func(v replica.View) (bool, error) {
+		piece := lines[:min(len(lines), censusPiece)]
+		for _, l := range piece {
+			if t := v.State.Tenant(cell.TenantID(l.Tenant)); t != nil {
+				l.Plan = string(t.Policy.Plan)
+			}
+			if byPlan && l.Tenant != "" {
+				l.Tenant, l.Organization, l.Plan = "", "", cmp.Or(l.Plan, string(cell.NoPlan))
+			}
+		}
+		lines = lines[len(piece):]
+		return len(lines) > 0, nil
+	})
 }
 
 // costPeriod returns the whole hours that a request overlaps, up to now.

@@ -3,26 +3,128 @@ package statusservice
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/shed"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// GetTenantHealth returns an empty result.
-func (Measures) GetTenantHealth(
-	context.Context, *pb.GetTenantHealthRequest,
+// cellHealth returns the cell's problems other than late jobs. x is nil if there is no survey.
+func (s *Service) cellHealth(x *surveyResult) *pb.Health {
+	h := &pb.Health{}
+	add := func(kind pb.ProblemKind, severity pb.Severity, detail string) {
+		subject := &pb.ProblemSubject{Cell: s.cfg.Cell, Detail: detail}
+		h.Problems = append(h.Problems, problem.Of(kind, severity, subject))
+	}
+	if x != nil {
+		h = proto.CloneOf(x.health)
+	}
+	if x == nil {
+		add(problem.NoData, problem.Warning, "its leader has not examined all tenants yet")
+	} else if s.cfg.Leader.Measure.Off {
+		add(problem.NoData, problem.Warning, errMeasuresOff.Error())
+	}
+	if overload := s.overloadStatus(); s.diskStatus().GetFull() {
+		add(problem.Overload, problem.Critical, "its leader's disk is full")
+	} else if overload.GetLevel() > 0 && overload.GetMode() == string(shed.Enforce) {
+		add(problem.Overload, problem.Critical, overload.GetMessage())
+	}
+	return h
+}
+
+// Report is a cell's health and its counters, for metrics.
+type Report struct {
+	Health *pb.Health
+	// Inventory is nil until the leader has examined all tenants.
+	Inventory *Inventory
+	Totals    Totals
+}
+
+// Report returns the same problems as the overview shows for this cell, or nil on a follower.
+func (s *Service) Report(ctx context.Context) *Report {
+	if !s.replica.Term().Leading() {
+		return nil
+	}
+	x, r := s.survey(ctx), &Report{}
+	if x != nil {
+		r.Inventory = &x.Inventory
+	}
+	late := &pb.Health{}
+	s.replica.View(func(v replica.View) {
+		r.Totals = s.recent.totals
+		if m := v.Measures(); m != nil {
+			for _, incident := range m.Situation().Incidents {
+				if !incident.Over {
+					late.Problems = append(late.Problems, problem.OfIncident(
+						s.Situation().incidentTo(&incident), s.replica.Now().Sub(m.Coverage().Since)))
+				}
+			}
+		}
+	})
+	r.Health = problem.Summarize(late, s.cellHealth(x))
+	return r
+}
+
+// GetTenantHealth returns the health summary of the caller's tenant.
+func (h Measures) GetTenantHealth(
+	ctx context.Context, _ *pb.GetTenantHealthRequest,
 ) (*pb.GetTenantHealthResponse, error) {
-	return &pb.GetTenantHealthResponse{}, nil
+	s := h.service
+	id, err := s.server.CallerTenant(ctx)
+	if err != nil {
+		return nil, s.server.Fail(ctx, err)
+	}
+	x := s.newSurvey(id)
+	err = s.replica.Read(ctx, func() error {
+		if err := replica.Query(s.replica, x.ownLanes); err != nil {
+			return err
+		}
+		return s.replica.Search(ctx, x.step)
+	})
+	if err != nil {
+		return nil, s.server.Fail(ctx, err)
+	}
+	return &pb.GetTenantHealthResponse{Tenant: string(id), Health: problem.Summarize(x.found.Part())}, nil
 }
 
-// GetCellSeries returns an empty result.
-func (Situation) GetCellSeries(
-	context.Context, *pb.GetCellSeriesRequest,
-) (*pb.GetCellSeriesResponse, error) {
-	return &pb.GetCellSeriesResponse{}, nil
+// ownLanes reports a tenant's breached SLOs to that tenant, including those that it caused itself.
+func (x *survey) ownLanes(v replica.View) error {
+	t, m := v.State.Tenant(x.only), v.Measures()
+	if t == nil {
+		return engine.ErrTenantUnknown
+	}
+	unknown := ""
+	for _, class := range cell.Classes() {
+		switch l := t.Lane(class); {
+		case cellserver.Elsewhere(l):
+			unknown = "the tenant is being migrated, and some of its jobs are not included"
+		case m == nil:
+			unknown = "waiting times are not being measured"
+		default:
+			if standing, ok := m.Standing(l.ID); ok && standing.Now.Broken {
+				x.found.Add(x.late(&standing))
+			}
+		}
+	}
+	if unknown != "" {
+		x.found.Add(problem.Of(problem.NoData, problem.Warning, &pb.ProblemSubject{Detail: unknown}))
+	}
+	return nil
 }
 
-// GetCellPlans returns an empty result.
-func (Situation) GetCellPlans(
-	context.Context, *pb.GetCellPlansRequest,
-) (*pb.GetCellPlansResponse, error) {
-	return &pb.GetCellPlansResponse{}, nil
+func (x *survey) late(standing *measure.Standing) *pb.Problem {
+	s := x.subject(x.only)
+	s.Class, s.Count = wire.Class(standing.Lane.Class), standing.Now.Late
+	severity := problem.Warning
+	if standing.Overdue > 0 && !standing.Now.Cause.Own() {
+		severity = problem.Critical
+	}
+	return problem.Of(problem.LateJobs, severity, s)
 }

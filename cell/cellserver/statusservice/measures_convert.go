@@ -24,7 +24,7 @@ func (h Measures) objectiveTo(s *measure.Standing, operator bool) *pb.ObjectiveS
 		Now: attainmentTo(s.Now, operator), Period: attainmentTo(s.Period, operator),
 		PeriodsKept: s.PeriodsKept, PeriodsMissed: s.PeriodsMissed, Ready: s.Ready, Overdue: s.Overdue,
 		OldestWait: wire.Duration(s.Oldest), LongestWait: durationpb.New(s.Longest),
-		Noisy: s.Noisy, SlotsUsed: s.Slots, SlotsEntitled: s.Entitled,
+		Noisy: s.Noisy, SlotsUsed: s.Slots, SlotsEntitled: s.Entitled, Plan: string(s.Plan),
 	}
 	if operator {
 		m.Cell = h.service.cfg.Cell

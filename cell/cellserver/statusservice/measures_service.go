@@ -38,6 +38,17 @@ func windowOf(d *durationpb.Duration) (time.Duration, error) {
 // read calls use with the lock held, and confirms that this replica still leads, because a former
 // leader would show every tenant as starved.
 func (h Measures) read(ctx context.Context, use func(replica.View, *measure.Cell)) error {
+	return h.view(ctx, func(v replica.View) error {
+		m, err := measuresOf(v)
+		if err == nil {
+			use(v, m)
+		}
+		return err
+	})
+}
+
+// view is read for callers that need no statistics.
+func (h Measures) view(ctx context.Context, use func(replica.View) error) error {
 	const header = wire.HeaderCell // gateways route by it; fairlead dev passes it on
 	s := h.service
 	if info, ok := wire.CallInfoFrom(ctx); ok {
@@ -49,7 +60,7 @@ func (h Measures) read(ctx context.Context, use func(replica.View, *measure.Cell
 			}
 		}
 	}
-	return s.replica.Read(ctx, func() error { return s.withMeasures(use) })
+	return s.replica.Read(ctx, func() error { return replica.Query(s.replica, use) })
 }
 
 // GetTenantMeasures returns the statistics of the caller's tenant.

@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/health"
 	"github.com/fairlead/fairlead/cell/tally"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -30,6 +31,54 @@ type activityLog struct {
 	entry  activity     // the counts of the current entry
 	counts [len(activity{})]tally.Count
 	errors *tally.Table // by operation
+
+	attempts, posts health.Failures // by operation, and by a webhook's host
+	series          health.Series
+	away            awayLanes
+	totals          Totals
+}
+
+// Totals counts the events that this replica has applied since its process started.
+type Totals struct {
+	WebhooksDelivered, WebhooksRetried, WebhooksAbandoned int64
+	BatchesSucceeded, BatchesFailed                       int64
+}
+
+// awayLanes holds the copies of lanes that another cell serves. Their jobs are not this cell's
+// backlog.
+type awayLanes struct {
+	lanes   map[cell.Lane]bool
+	jobs    int64
+	counted cell.Instant
+}
+
+func (a *awayLanes) note(l *engine.Lane) {
+	if l == nil || !cellserver.Elsewhere(l) {
+		return
+	}
+	if a.lanes == nil {
+		a.lanes = map[cell.Lane]bool{}
+	}
+	a.lanes[l.ID], a.counted = true, 0
+}
+
+// count returns the unfinished jobs of the lanes. If there are many lanes, it is up to a second old.
+func (a *awayLanes) count(state *engine.State) int64 {
+	const few = 8
+	if len(a.lanes) > few && state.Time().Sub(a.counted) < time.Second {
+		return a.jobs
+	}
+	a.jobs, a.counted = 0, state.Time()
+	for id := range a.lanes {
+		l, jobs := state.Lane(id), int64(0)
+		if l != nil && cellserver.Elsewhere(l) {
+			jobs, _ = l.Live()
+		}
+		if a.jobs += jobs; jobs == 0 && (l == nil || l.Mode != cell.ModeStaged) {
+			delete(a.lanes, id)
+		}
+	}
+	return a.jobs
 }
 
 // activity has one counter for each kind of event.
@@ -62,6 +111,8 @@ func (x *activityLog) add(state *engine.State, f engine.Fact, r *engine.Result) 
 		x.entry[didStart]++
 	case *engine.OutcomeFact:
 		x.end(state, f, r)
+	case *engine.PostFact:
+		x.post(state, f, r)
 	}
 }
 
@@ -71,36 +122,89 @@ func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.
 	switch f.Kind {
 	case engine.OutcomeSuccess:
 		x.entry[didSucceed]++
+		if j := state.Tried(f.ID); j != nil {
+			x.attempts.Succeed(state.Time(), j.Lane.ID.Tenant, string(j.Spec.Operation))
+		}
 		return
 	case engine.OutcomeFailure, engine.OutcomeFatal:
 		x.entry[didFail]++
-	case engine.OutcomeLoss:
+	case engine.OutcomeLoss, engine.OutcomeCrash:
 		x.entry[didLose]++
-		text = "its worker stopped responding"
-	case engine.OutcomeCrash:
-		x.entry[didLose]++
-		text = "its worker died while running only this job"
+		text = lossText(f.Kind)
 	case engine.OutcomeNone, engine.OutcomeRelease, engine.OutcomePreempt:
 		return
 	default:
 		return
 	}
-	if r.State == engine.Ready || r.State == engine.Delayed {
+	retried := r.State == engine.Ready || r.State == engine.Delayed
+	if retried {
 		x.entry[didRetry]++
 	}
 	if j := state.Job(f.ID); j != nil {
 		x.errors.Add(state.Time(), string(j.Spec.Operation), text, string(j.Lane.ID.Tenant))
+		x.attempts.Fail(state.Time(), failureOf(j, string(j.Spec.Operation), retried))
+	}
+}
+
+func lossText(kind engine.OutcomeKind) string {
+	if kind == engine.OutcomeCrash {
+		return "its worker died while running only this job"
+	}
+	return "its worker stopped responding"
+}
+
+func failureOf(j *engine.Job, name string, retried bool) health.Failure {
+	return health.Failure{
+		Tenant: j.Lane.ID.Tenant, Name: name, Job: j.ID, First: j.Failed+j.Lost == 1, Retried: retried,
+	}
+}
+
+// post counts a webhook's delivery attempt.
+func (x *activityLog) post(state *engine.State, f *engine.PostFact, r *engine.Result) {
+	retried := r.State == engine.Delayed
+	switch {
+	case f.Error == "":
+		x.totals.WebhooksDelivered++
+	case retried:
+		x.totals.WebhooksRetried++
+	default:
+		x.totals.WebhooksAbandoned++
+	}
+	j := state.Job(f.ID)
+	if j == nil || j.Spec.Links == nil {
+		return
+	}
+	if host := j.Spec.Links.Callback.Receiver(); f.Error == "" {
+		x.posts.Succeed(state.Time(), j.Lane.ID.Tenant, host)
+	} else {
+		x.posts.Fail(state.Time(), failureOf(j, host, retried))
 	}
 }
 
 // endEntry adds the current entry's counts to the totals.
-func (x *activityLog) endEntry(now cell.Instant) {
+func (x *activityLog) endEntry(state *engine.State, a *engine.Applied) {
+	now := state.Time()
 	if x.began == 0 {
 		x.began = now
 	}
 	for i, n := range x.entry {
 		x.counts[i].Add(now, n)
 	}
+	for _, id := range a.Lanes {
+		x.away.note(state.Lane(id))
+	}
+	for _, finished := range a.Batches {
+		if b, _ := state.Lane(finished.Lane).Batch(finished.ID); b.Failures() > 0 {
+			x.totals.BatchesFailed++
+		} else {
+			x.totals.BatchesSucceeded++
+		}
+	}
+	live, _ := state.Live()
+	x.series.Add(now, health.Activity{
+		Submitted: x.entry[didSubmit], Succeeded: x.entry[didSucceed],
+		Failed: x.entry[didFail] + x.entry[didLose], Backlog: max(0, live-x.away.count(state)),
+	})
 	x.entry = activity{}
 }
 

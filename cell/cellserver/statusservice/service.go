@@ -1,11 +1,15 @@
 package statusservice
 
 import (
+	"context"
+	"sync"
+
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/health"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -16,8 +20,9 @@ type Service struct {
 	replica *replica.Replica
 	cfg     *cellserver.Config
 
-	recent activityLog // guarded by the cell's lock
-	late   lateLanes   // owned by the sampling goroutine
+	recent  activityLog // guarded by the cell's lock
+	late    lateLanes   // owned by the sampling goroutine
+	surveys surveyor
 }
 
 // New returns the service. The caller must add its Hooks to the server's replica.
@@ -27,13 +32,20 @@ func New(server *cellserver.Server) *Service {
 	})
 	return &Service{
 		server: server, replica: server.Replica(), cfg: server.Config(),
-		recent: newActivityLog(),
+		recent: newActivityLog(), surveys: surveyor{asks: make(chan chan *surveyResult)},
 	}
 }
 
 // Hooks returns the hooks that the service needs on its replica.
 func (s *Service) Hooks() replica.Hooks {
-	return replica.Hooks{Run: s.sampleMeasures, Applied: s.applied, Restoring: s.restoring}
+	return replica.Hooks{Run: s.run, Applied: s.applied, Restoring: s.restoring}
+}
+
+func (s *Service) run(ctx context.Context) {
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() { s.runSurveys(ctx) })
+	s.sampleMeasures(ctx)
 }
 
 func (s *Service) applied(v replica.View, a *replica.Applied) {
@@ -42,15 +54,28 @@ func (s *Service) applied(v replica.View, a *replica.Applied) {
 			s.recent.add(v.State, f, r)
 		}
 	}
-	s.recent.endEntry(v.State.Time())
+	s.recent.endEntry(v.State, &a.Applied)
 	for _, id := range a.Erased {
 		s.recent.errors.Forget(func(owner string) bool { return owner == string(id) })
+		s.recent.attempts.Forget(id)
+		s.recent.posts.Forget(id)
+		s.surveys.last.Store(nil)
 	}
 }
 
-// restoring clears the recent errors, because a snapshot may skip a tenant's deletion.
-func (s *Service) restoring(*engine.State) (install func()) {
-	return func() { s.recent.errors.Forget(func(string) bool { return true }) }
+// restoring clears the recent errors, because a snapshot may skip a tenant's deletion, and the
+// series, because it skips some time.
+func (s *Service) restoring(state *engine.State) (install func()) {
+	away := awayLanes{}
+	for i := range state.LaneCount() {
+		away.note(state.LaneAt(i))
+	}
+	return func() {
+		x := &s.recent
+		x.errors.Forget(func(string) bool { return true })
+		x.attempts, x.posts, x.series = health.Failures{}, health.Failures{}, health.Series{}
+		x.away = away
+	}
 }
 
 // Activity returns the cell's recent activity and its most frequent errors, on any replica.

@@ -21,15 +21,18 @@ type Situation struct{ service *Service }
 // Situation returns the handler of SituationService.
 func (s *Service) Situation() Situation { return Situation{service: s} }
 
-// GetSituation returns the incidents that the last sampling round found.
+// GetSituation returns the cell's problems, and the incidents that the last sampling round found.
 func (h Situation) GetSituation(
 	ctx context.Context, _ *pb.GetSituationRequest,
 ) (*pb.GetSituationResponse, error) {
 	s := h.service
 	var seen measure.Situation
 	var sum measure.Summary
-	err := s.Measures().read(ctx, func(_ replica.View, m *measure.Cell) {
-		seen, sum = m.Situation(), m.Summary()
+	err := s.Measures().view(ctx, func(v replica.View) error {
+		if m := v.Measures(); m != nil {
+			seen, sum = m.Situation(), m.Summary()
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, s.server.Fail(ctx, err)
@@ -41,14 +44,17 @@ func (h Situation) GetSituation(
 		Waiting: interactive.Ready + batch.Ready, Tenants: sum.Tenants,
 		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since),
 	}}
+	if resp.Health = s.cellHealth(s.survey(ctx)); sum.Since == 0 {
+		resp.Cell.State, resp.Cell.Problem = pb.VerdictState_VERDICT_STATE_UNKNOWN, errMeasuresOff.Error()
+	}
 	if overload := s.overloadStatus(); overload.GetLevel() > 0 {
 		resp.Cell.Overload = overload.GetMessage()
 	}
 	for _, x := range seen.Incidents {
-		resp.Incidents = append(resp.Incidents, h.incidentTo(&x))
-		if !x.Over {
+		m := h.incidentTo(&x)
+		if resp.Incidents = append(resp.Incidents, m); !x.Over {
 			resp.Cell.State = pb.VerdictState_VERDICT_STATE_LATE
-			resp.Cell.Harmed += x.Lanes
+			resp.Cell.Harmed += m.GetTenantsHarmed()
 		}
 	}
 	for _, p := range seen.Nearest {
@@ -75,6 +81,7 @@ func (h Situation) incidentTo(x *measure.Incident) *pb.Incident {
 	for _, p := range x.Affected {
 		if p.Lane.Tenant == x.Neighbour && len(x.Affected) > 1 {
 			m.TenantsHarmed--
+			m.LateJobs = max(m.TenantsHarmed, m.LateJobs-p.Now.Late)
 			continue
 		}
 		listed[p.Lane] = true

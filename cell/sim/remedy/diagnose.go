@@ -9,7 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim/replay"
 )
 
-// The thresholds of a diagnosis, in parts of the cell's slots.
+// The thresholds of a diagnosis, in parts of the slots that can run a lane's jobs.
 const (
 	lostMax  = 0.15 // more is a fault
 	fullMin  = 0.7  // used; a quarter may be kept for short jobs
@@ -38,7 +38,7 @@ type Witness struct {
 
 // Diagnose finds a period's affected lanes and the cause.
 func Diagnose(o *replay.Observed, w Witness) Diagnosis {
-	d, c := Diagnosis{Own: map[cell.Lane]bool{}}, newCrowd(o)
+	d, crowds := Diagnosis{Own: map[cell.Lane]bool{}}, map[uint64]*crowd{}
 	var tally cause.Tally
 	for _, l := range o.Lanes {
 		affected, seen := w.Affected[l.ID]
@@ -46,7 +46,10 @@ func Diagnose(o *replay.Observed, w Witness) Diagnosis {
 			continue
 		}
 		if !seen {
-			v := c.judge(l)
+			if crowds[l.Workers] == nil {
+				crowds[l.Workers] = newCrowd(o.Around(l))
+			}
+			v := crowds[l.Workers].judge(l)
 			if affected = !v.Cause.Own() && !w.All; affected {
 				tally.Add(v, l.Late)
 			}
@@ -90,7 +93,7 @@ func While(l *replay.Lane, s *replay.Series) float64 {
 	return sum / cmp.Or(weight, 1)
 }
 
-// crowd aggregates all lanes.
+// crowd aggregates the lanes that compete for the same workers.
 type crowd struct {
 	*replay.Observed
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/history/scene"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 )
 
@@ -43,5 +44,22 @@ func TestOneDeadlineIsNotEverybodys(t *testing.T) {
 		if got := r.Lane(batch(tenant)).Streams()[0].Patience; got != want {
 			t.Errorf("jobs of %s expire after %v, want %v", tenant, got, want)
 		}
+	}
+}
+
+func TestIdleWorkersOfAnotherOperationHideNoNeighbour(t *testing.T) {
+	s := sceneAt(2*time.Minute, 8)
+	s.AddWorkers(scene.Workers{
+		Operations: []cell.Operation{"mail"}, Classes: [2]bool{true, true}, Count: 1, Slots: 32,
+	})
+	r := newTape(t, s)
+	events := life("acme", 8, time.Second, 100*time.Second, 101*time.Second)
+	for i := range 8 {
+		events = append(events, life("hooli", i, 0, 0, 100*time.Second)...)
+	}
+	r.add(events...)
+	c := r.finish()
+	if len(c.Affected) != 1 || c.Neighbour != "hooli" {
+		t.Fatalf("%+v", c.Diagnosis)
 	}
 }

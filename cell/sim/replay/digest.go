@@ -58,6 +58,7 @@ type Stream struct {
 	arrived   cell.Instant  // arrival of the last job
 	ran, cost cell.Estimate // ran is in microseconds
 	withdrawn int64         // jobs that ended while they waited
+	late      int64         // jobs that started late or are overdue
 	until     cell.Instant
 }
 
@@ -201,7 +202,9 @@ func (d *Digest) start(s *Stream, e *flight.Event) {
 	if len(d.running) < runningMax {
 		d.running[attemptID{s, e.Job}] = started{ready, e.At}
 	}
+	before := s.Lane.Late
 	d.waited(s.Lane, ready, e.At, 1)
+	s.late += s.Lane.Late - before
 }
 
 func (d *Digest) end(s *Stream, e *flight.Event) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/history/scene"
 )
 
 // Steps is how many equal steps a period is divided into.
@@ -23,7 +24,8 @@ type Observed struct {
 	Partial     bool          // there were too many lanes and operations
 	Bounds      Bounds        // may be changed before the first block is added
 
-	byID map[cell.Lane]*Lane
+	byID    map[cell.Lane]*Lane
+	workers []scene.Workers
 }
 
 // Lane is the recorded history of one lane.
@@ -39,6 +41,8 @@ type Lane struct {
 	FirstLate, LastLate cell.Instant
 	Run                 time.Duration // of the longest attempt, ended or not
 	Asked               float64       // slot-seconds of all its work
+	// Workers has a bit for each of the scene's workers that run its main operation.
+	Workers uint64
 
 	streams []*Stream
 }

@@ -75,7 +75,9 @@ func (d *Digest) Finish() *Work {
 		}
 	}
 	for _, s := range d.order {
+		before := s.Lane.Late
 		d.finishWaiting(s, waiting[s])
+		s.late += s.Lane.Late - before
 	}
 	if len(d.slots) == 0 {
 		d.countSlots(d.From, d.scene.Slots())
@@ -88,6 +90,7 @@ func (d *Digest) Finish() *Work {
 	for _, b := range w.Batches {
 		b.Stream.Lane.Asked += float64(b.Jobs) * b.Run.Seconds()
 	}
+	d.findWorkers(w.Batches)
 	w.From, w.To, w.Streams, w.Slots, d.batches = d.From, d.To, d.order, d.slots, nil
 	return w
 }

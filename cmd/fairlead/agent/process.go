@@ -13,6 +13,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
@@ -219,12 +220,14 @@ func (p *process) metricSources() metrics.Sources {
 	if c := p.cell; c != nil {
 		s.Cell = &metrics.Cell{
 			Name: c.name, Server: c.server, DiskFreeMin: int64(p.limits.Disk.DiskFreeMin),
-			Log: func() metrics.Log { return c.log.current() },
+			Report: func() *statusservice.Report { return c.server.StatusService.Report(context.Background()) },
+			Log:    func() metrics.Log { return c.log.current() },
 		}
 	}
 	if c := p.control; c != nil {
 		s.Control = &metrics.Control{
 			Healing: c.server.Healing,
+			Health:  c.server.Health,
 			View:    func() metrics.ControlView { return c.machine.View() },
 			Survey:  c.server.Survey,
 			Log:     func() metrics.Log { return c.log.current() },

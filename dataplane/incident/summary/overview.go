@@ -2,8 +2,8 @@
 // mitigation helps. The console and the top, status and incident commands all show these sentences.
 // Start with [Overview] and [Findings.Report].
 //
-// The package has no I/O and no clock. The status depends on SLOs and not on load, and a cell that
-// does not respond is never reported as healthy.
+// The package has no I/O and no clock. The status follows from the health summary of package
+// problem, in which a cell that does not respond is never healthy.
 package summary
 
 import (
@@ -16,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // Short names for the API's states and roles.
@@ -23,6 +24,7 @@ const (
 	Kept    = pb.VerdictState_VERDICT_STATE_KEPT
 	Late    = pb.VerdictState_VERDICT_STATE_LATE
 	Unknown = pb.VerdictState_VERDICT_STATE_UNKNOWN
+	Problem = pb.VerdictState_VERDICT_STATE_PROBLEM
 
 	Cause       = pb.PartyRole_PARTY_ROLE_CAUSE
 	Affected    = pb.PartyRole_PARTY_ROLE_HARMED
@@ -32,9 +34,12 @@ const (
 // listedMax limits the lists of lanes, and pastMax limits the list of past incidents.
 const listedMax, pastMax = 10, 50
 
-// Overview returns the combined status of the cells. It takes ownership of their messages.
-func Overview(now time.Time, cells []*pb.GetSituationResponse) *pb.GetOverviewResponse {
-	o := &pb.GetOverviewResponse{Time: timestamppb.New(now)}
+// Overview returns the combined status of the cells and of the control plane, whose part of the
+// health summary may be nil. It takes ownership of their messages.
+func Overview(
+	now time.Time, cells []*pb.GetSituationResponse, control *pb.Health,
+) *pb.GetOverviewResponse {
+	o, parts := &pb.GetOverviewResponse{Time: timestamppb.New(now)}, []*pb.Health{control}
 	for _, c := range cells {
 		o.Cells = append(o.Cells, c.GetCell())
 		o.Nearest = append(o.Nearest, c.GetNearest()...)
@@ -46,7 +51,15 @@ func Overview(now time.Time, cells []*pb.GetSituationResponse) *pb.GetOverviewRe
 				o.Past = append(o.Past, x)
 			}
 		}
+		parts = append(parts, cellHealth(now, c))
 	}
+	if len(cells) == 0 {
+		parts = append(parts, &pb.Health{Problems: []*pb.Problem{{
+			Kind: problem.NoData, Severity: problem.Warning, Count: 1,
+			Summary: "The cluster has no cell yet.", Command: "fairlead cell create --help",
+		}}})
+	}
+	o.Health = problem.Summarize(parts...)
 	o.Incidents = highest(o.Incidents, len(o.Incidents), (*pb.Incident).GetLateJobs)
 	o.Past = highest(o.Past, pastMax, func(x *pb.Incident) int64 { return x.EndTime.Seconds })
 	o.OwnDoing = highest(o.OwnDoing, listedMax, (*pb.Party).GetLateJobs)
@@ -64,57 +77,30 @@ func highest[T any, R cmp.Ordered](all []T, n int, rank func(T) R) []T {
 }
 
 func overallStatus(now time.Time, o *pb.GetOverviewResponse) *pb.Verdict {
-	var silent []*pb.CellOverview
-	sum := &pb.CellOverview{}
+	sum, all := &pb.CellOverview{}, true
 	for _, c := range o.Cells {
-		if c.State == Unknown {
-			silent = append(silent, c)
-		}
+		all = all && c.State != Unknown
 		sum.Slots += c.Slots
 		sum.UsedInteractive += c.UsedInteractive
 		sum.UsedBatch += c.UsedBatch
 		sum.Tenants += c.Tenants
 	}
-	var v *pb.Verdict
-	switch {
-	case len(o.Incidents) > 0:
-		v = breachedStatus(now, o, sum, len(silent) == 0)
-	case len(o.Cells) == 0:
-		v = &pb.Verdict{
-			State: Unknown, Mark: "Unknown", Headline: "The cluster has no cell yet.",
-			Next: "fairlead cell create --help",
-		}
-	case len(silent) > 0:
-		v = &pb.Verdict{
-			State: Unknown, Mark: "Unknown", Lead: sentence(silent[0].Problem),
-			Headline: fmt.Sprintf("The SLO status of %s is unknown.", silent[0].Cell),
-			Next:     display.Command("cell get", silent[0].Cell),
-		}
-		if n := len(o.Cells) - len(silent); n > 0 {
-			v.Kept = "All SLOs are met in " + display.Count(n, "other cell.", "other cells.")
-		}
-		silent = silent[1:]
+	switch problems := o.Health.Problems; {
+	case len(problems) == 0:
+		return healthyStatus(now, o, sum)
+	case problems[0].Kind == problem.LateJobs:
+		return breachedStatus(now, o, sum, all)
 	default:
-		v = healthyStatus(now, o, sum)
+		return problemStatus(now, o)
 	}
-	for _, c := range silent {
-		v.Notes = append(v.Notes, sentence("No status from "+c.Cell+": "+c.Problem))
-	}
-	for _, c := range o.Cells {
-		if c.Overload != "" {
-			v.Notes = append(v.Notes, sentence("In "+c.Cell+": "+c.Overload))
-		}
-		if c.State == Kept && c.Slots == 0 && c.Waiting > 0 {
-			v.Notes = append(v.Notes, fmt.Sprintf("%s has no worker, and %s.",
-				c.Cell, display.Count(c.Waiting, "job is waiting", "jobs are waiting")))
-		}
-	}
-	return v
 }
 
 func breachedStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOverview, all bool) *pb.Verdict {
-	x, since, affected := o.Incidents[0], now, int64(0)
-	v := &pb.Verdict{State: Late, Headline: x.Summary, Lead: advice(x), Next: "fairlead incident"}
+	first, since, affected := o.Health.Problems[0], now, int64(0)
+	x := o.Incidents[slices.IndexFunc(o.Incidents, func(x *pb.Incident) bool {
+		return problem.OfIncident(x, 0).Name == first.Name
+	})]
+	v := &pb.Verdict{State: Late, Headline: x.Summary, Lead: advice(x), Next: first.Command}
 	for _, other := range o.Incidents {
 		if affected += other.TenantsHarmed; other.StartTime.AsTime().Before(since) {
 			since = other.StartTime.AsTime()
@@ -122,9 +108,6 @@ func breachedStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOvervi
 	}
 	v.Mark = fmt.Sprintf("%s breached for %s, since %s",
 		display.Count(affected, "SLO", "SLOs"), about(now.Sub(since)), Clock(now, since))
-	if more := o.Incidents[1:]; len(more) > 0 {
-		v.Notes = append(v.Notes, fmt.Sprintf("And %d more: %s", len(more), more[0].Summary))
-	}
 	if !slices.ContainsFunc(withRole(x, Affected), Overdue) {
 		v.Notes = append(v.Notes,
 			"No job of "+affectedText(x)+" is overdue now. If that continues, the incident ends "+

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func TestOverview(t *testing.T) {
@@ -17,7 +18,7 @@ func TestOverview(t *testing.T) {
 	}
 	type cells = []*pb.GetSituationResponse
 	cellWith := func(name string, late int64, end *timestamppb.Timestamp) *pb.GetSituationResponse {
-		c := &pb.GetSituationResponse{Cell: &pb.CellOverview{
+		c := &pb.GetSituationResponse{Health: &pb.Health{}, Cell: &pb.CellOverview{
 			Cell: name, State: Kept, Slots: 40, UsedBatch: 40, Tenants: 10, KnownSince: ago(60),
 		}}
 		if late > 0 {
@@ -30,6 +31,14 @@ func TestOverview(t *testing.T) {
 		}
 		return c
 	}
+	failingIn := func(name string) *pb.GetSituationResponse {
+		c := cellWith(name, 0, nil)
+		p := problem.Of(problem.FailingJobs, problem.Critical, &pb.ProblemSubject{Tenant: name, Count: 50})
+		p.Name, p.Total, c.Health.Problems = "mail", 50, []*pb.Problem{p}
+		return c
+	}
+	failing, older := failingIn("a"), cellWith("a", 0, nil)
+	older.Health = nil
 	silent := &pb.GetSituationResponse{Cell: &pb.CellOverview{Cell: "c", State: Unknown}}
 	for name, c := range map[string]struct {
 		cells cells
@@ -38,17 +47,19 @@ func TestOverview(t *testing.T) {
 	}{
 		"no cell":       {nil, Unknown, "no cell"},
 		"full and calm": {cells{cellWith("a", 0, nil)}, Kept, "met; 40 of 40 slots are in use"},
-		"silent":        {cells{cellWith("a", 0, nil), silent}, Unknown, "SLO status of c"},
-		"also silent":   {cells{cellWith("a", 9, nil), silent}, Late, "No status from c"},
+		"silent":        {cells{cellWith("a", 0, nil), silent}, Unknown, "c does not respond"},
+		"also silent":   {cells{cellWith("a", 9, nil), silent}, Unknown, "2 problems|c does not respond"},
+		"older release": {cells{older}, Unknown, "checks are unavailable in a"},
+		"failing":       {cells{failing, failingIn("b")}, Problem, "1 problem|mail is failing for a and 1 other tenant: 100 of 100 attempts failed."},
 		"over":          {cells{cellWith("a", 9, ago(6))}, Kept, "No SLO breach for 6 min, since 02:41"},
 		"the worse": {
 			cells{cellWith("a", 9, nil), cellWith("b", 99, nil)},
 			Late,
 			"since 02:32|hooli holds 31 of 40 slots in b; acme and 2 others miss their " +
-				"SLO.|And 1 more",
+				"SLO.",
 		},
 	} {
-		v := Overview(now, c.cells).GetVerdict()
+		v := Overview(now, c.cells, nil).GetVerdict()
 		text := v.Mark + "|" + v.Headline + "|" + strings.Join(v.Notes, "|")
 		if v.State != c.state || !strings.Contains(text, c.says) {
 			t.Errorf("%s: %v, %s", name, v.State, text)

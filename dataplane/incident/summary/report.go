@@ -147,7 +147,7 @@ func (f *Findings) Report(others ...*pb.Incident) *pb.GetIncidentResponse {
 	for _, other := range others[:min(len(others), othersMax)] {
 		flags := "--cell " + other.Cell
 		if end := other.EndTime; end != nil {
-			flags += " --to " + end.AsTime().Add(time.Second).Format(time.RFC3339)
+			flags += " --until " + end.AsTime().Add(time.Second).Format(time.RFC3339)
 		}
 		r.Verdict.Notes = append(r.Verdict.Notes, "Other incident ("+flags+"): "+other.Summary)
 	}
@@ -177,8 +177,12 @@ func (f *Findings) recommend(title string) string {
 	best, nothing := f.Comparison.Remedies[0], f.Comparison.Nothing
 	switch {
 	case !f.Work.Forecast && best.Helps:
-		return fmt.Sprintf("%s: %s would have been late instead of %s.",
+		text := fmt.Sprintf("%s: %s would have been late instead of %s",
 			title, display.Count(best.Late, "job", "jobs"), display.Number(nothing.Late))
+		if nothing.Late != f.Incident.LateJobs {
+			text += " in the simulation"
+		}
+		return text + "."
 	case !f.Work.Forecast && nothing.Overdue == 0:
 		return "With today's policies and working workers, no job would have been late."
 	case !f.Work.Forecast:

@@ -3,6 +3,7 @@ package metrics
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/shed"
@@ -17,6 +18,8 @@ type Cell struct {
 	Log         func() Log
 	Server      CellServer
 	DiskFreeMin int64
+	// Report returns nil on a follower.
+	Report func() *statusservice.Report
 }
 
 // CellServer is the part of a running cell that metrics are read from.
@@ -41,6 +44,9 @@ func (c *Cell) write(w writer) {
 	}
 	if summary, ok := c.Server.Summary(); ok {
 		writeSummary(w, &summary)
+	}
+	if report := c.Report(); report != nil {
+		writeReport(w, report)
 	}
 }
 
@@ -67,6 +73,9 @@ func writeSummary(w writer, s *measure.Summary) {
 	w.gauge("fairlead_measures_gap_seconds", s.Gap.Seconds(),
 		"Time between the previous leader's last log entry and this leader's first statistics.")
 	w.gauge("fairlead_measures_bytes", float64(s.Bytes), "Approximate memory used by statistics.")
+	for i := range s.Plans {
+		writePlan(w.with("plan", s.Plans[i].Name), &s.Plans[i])
+	}
 	for _, class := range cell.Classes() {
 		of, c := w.with("class", class.String()), &s.Classes[class.Index()]
 		writeJobs(of, c)

@@ -21,6 +21,8 @@ const unplacedMax = 1000
 type Control struct {
 	Log  func() Log
 	View func() ControlView
+	// Health returns nil unless the replica leads.
+	Health func() *fairleadv1.Health
 	// Healing may be nil.
 	Healing func() (groups []controlserver.GroupHealth, standbys int)
 	// Survey returns nil until the leader's autopilot has surveyed the cluster.
@@ -45,6 +47,9 @@ func (c *Control) write(w writer) {
 	// Only the leader describes the cluster, so that a sum over agents counts everything once.
 	if !writeLog(w.with("cell", "").with("log", "control"), c.Log()) {
 		return
+	}
+	if h := c.Health(); h != nil {
+		writeHealth(w.with("cell", ""), h)
 	}
 	view := c.View()
 	w.gauge("fairlead_control_tenants", float64(view.TenantsLen()), "Tenants in the cluster.")

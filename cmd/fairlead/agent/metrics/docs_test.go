@@ -98,7 +98,7 @@ func TestReference(t *testing.T) {
 		},
 		{
 			"A cell's leader", "Counters restart with each leader, so apply `rate` before `sum`.\n" +
-				"Gauges can be a few seconds old. These metrics need `limits.measures`.",
+				"Gauges can be a few seconds old. Most of these need `limits.measures`.",
 			agent(true, true, false),
 		},
 		{

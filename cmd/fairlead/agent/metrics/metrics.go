@@ -1,7 +1,8 @@
 // Package metrics serves an agent's metrics to Prometheus. Start reading at [Handler].
 //
-// Values are read at scrape time from data that the agent keeps anyway, without a pass over tenants
-// or jobs. No label names a tenant, and no caller can make a metric family grow without limit.
+// Values are read at scrape time from data that the agent keeps anyway, without a pass over jobs.
+// The health summary's pass over tenants is paced and shared with other callers. Only short lists
+// of the worst cases name a tenant, and no caller can make a metric family grow without limit.
 package metrics
 
 import (

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/shed"
@@ -26,6 +27,7 @@ import (
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement/fleet"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // fakeAgent has every source, and a summary as large as one can get.
@@ -92,7 +94,26 @@ func (f fakeAgent) Summary() (measure.Summary, bool) {
 	c.OnTime[measure.Overload], c.Late[measure.Overload] = 7, 2
 	s := measure.Summary{Classes: [2]measure.ClassSummary{c, c}}
 	s.Classes[cell.ClassBatch.Index()].SlotsWanted = 12
+	s.Plans = []measure.PlanSummary{{Name: "free", Rejected: 4}}
 	return s, f.leads
+}
+
+func everyProblem() *fairleadv1.Health {
+	h := &fairleadv1.Health{}
+	for kind := problem.CellDown; kind <= problem.NoData; kind++ {
+		h.Problems = append(h.Problems,
+			&fairleadv1.Problem{Kind: kind, Severity: problem.Critical, Name: "x", Count: 50})
+	}
+	return h
+}
+
+func (f fakeAgent) report() *statusservice.Report {
+	if !f.leads {
+		return nil
+	}
+	return &statusservice.Report{Health: everyProblem(), Inventory: &statusservice.Inventory{
+		SchedulesStalled: 2, Budgets: []statusservice.BudgetBacklog{{ID: "sms", Jobs: 3}},
+	}}
 }
 
 func (f fakeAgent) sources() Sources {
@@ -105,8 +126,9 @@ func (f fakeAgent) sources() Sources {
 		Refusals: func() map[string]int64 {
 			return map[string]int64{"CELL_OVERLOADED": 1, "NOT_APPLIED": 1}
 		},
-		Cell: &Cell{Name: "cell-a", Log: log, Server: f},
+		Cell: &Cell{Name: "cell-a", Log: log, Server: f, Report: f.report},
 		Control: &Control{
+			Health: func() *fairleadv1.Health { return everyProblem() },
 			Survey: func() *reconcile.Survey { return &reconcile.Survey{} },
 			Log:    log, View: func() ControlView { return f },
 			Backups: func() *fairleadv1.GetBackupStatusResponse { return &fairleadv1.GetBackupStatusResponse{} },
@@ -128,6 +150,11 @@ func (f fakeAgent) scrape(t *testing.T) string {
 func TestValues(t *testing.T) {
 	text := fakeAgent{leads: true}.scrape(t)
 	for _, want := range []string{
+		`health_problem{cell="cell-a",kind="failing_jobs",name="x",severity="critical"} 50`,
+		`health_problem{cell="",kind="dead_agents",name="x",severity="critical"} 50`,
+		`schedules{cell="cell-a",state="stalled"} 2`,
+		`budget_waiting_jobs{budget="sms",cell="cell-a"} 3`,
+		`plan_jobs_total{cell="cell-a",event="rejected",plan="free"} 4`,
 		`slots_wanted{cell="cell-a",class="batch"} 12`,
 		`slots_wanted{cell="cell-a",class="interactive"} 0`,
 		`jobs_started_total{cell="cell-a",class="batch",condition="overload"} 9`,

@@ -15,7 +15,7 @@ func (s Style) Overview(o *pb.GetOverviewResponse) string { return s.overview(o)
 
 func (s Style) overview(o *pb.GetOverviewResponse) *page {
 	p := &page{Style: s}
-	p.addSummary(o.GetVerdict())
+	p.addHealth(o)
 	for _, x := range o.GetIncidents() {
 		p.parties(fmt.Sprintf("Slot use and %[2]s waits in %[1]s",
 			x.GetCell(), class(x.GetClass())),

@@ -107,20 +107,13 @@ func (p *page) addSummary(v *pb.Verdict) {
 }
 
 func signOf(state pb.VerdictState) (color, sign string) {
-	if state == summary.Late {
+	if state == summary.Late || state == summary.Problem {
 		return red, "▲"
 	}
 	if state == summary.Kept {
 		return green, "✓"
 	}
 	return yellow, "?"
-}
-
-// Verdict formats an SLO summary.
-func (s Style) Verdict(v *pb.Verdict) string {
-	p := &page{Style: s}
-	p.addSummary(v)
-	return p.String()
 }
 
 func duration(d *durationpb.Duration) string { return display.Duration(d.AsDuration()) }

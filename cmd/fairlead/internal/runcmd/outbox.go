@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -171,7 +172,7 @@ func relayOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 			BatchSize: c.BatchSize, Concurrency: c.Concurrency, PollInterval: c.PollInterval,
 			ClaimTimeout: c.ClaimTimeout, KeyWindow: c.KeyWindow, Retention: c.Retention,
 			PollIntervalMax: c.PollIntervalMax, GiveUpAfter: c.GiveUpAfter,
-			CountBacklog: agentconfig.Listens(c.MetricsListen),
+			CountBacklog: true,
 		},
 		Table: table, Jobs: s.Jobs, Parse: cli.ParseSpec,
 		Logger: cli.NewLogger(a.Err, c.LogLevel, c.LogFormat),
@@ -188,6 +189,9 @@ func relayOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 		defer stop()
 	}
 	relay.Logger.Info("outbox relay is up", "table", table.String(), "server", s.Target.Addr)
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	reporting.Go(func() { outbox.Report(ctx, s.Cluster, table.String(), relay.Status) })
 	relay.Run(ctx)
 	relay.Logger.Info("outbox relay has stopped", "submitted", relay.Status().Submitted)
 	return nil

@@ -1,6 +1,6 @@
 // Package statuscmd implements the monitoring commands: status, top, incident, cost, console,
-// health, debug and the measures subcommands of tenant and cell. Start with [AddCommands] and
-// status.go.
+// health, debug, tenant health and the measures subcommands of tenant, plan and cell. Start with
+// [AddCommands] and status.go.
 package statuscmd
 
 import (
@@ -15,6 +15,7 @@ func AddCommands(a *cli.App, root *cobra.Command) {
 		statusCommand(a), topCommand(a), incidentCommand(a), costCommand(a),
 		consoleCommand(a), healthCommand(a), debugCommand(a),
 	)
-	cli.Subcommand(root, "tenant").AddCommand(tenantMeasuresCommand(a))
+	cli.Subcommand(root, "tenant").AddCommand(tenantHealthCommand(a), tenantMeasuresCommand(a))
+	cli.Subcommand(root, "plan").AddCommand(planMeasuresCommand(a))
 	cli.Subcommand(root, "cell").AddCommand(cellMeasuresCommand(a))
 }

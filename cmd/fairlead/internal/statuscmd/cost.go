@@ -36,14 +36,14 @@ type costFlags struct {
 
 func costCommand(a *cli.App) *cobra.Command {
 	return cli.Group("cost", "Report the cost of each tenant",
-		"Allocate the cost of worker slots to tenants or organizations.",
+		"Allocate the cost of worker slots to tenants, organizations or plans.",
 		"  fairlead cost report --price slot_hour=0.04", costReportCommand(a))
 }
 
 func costReportCommand(a *cli.App) *cobra.Command {
 	c := costFlags{
 		rule:   cli.NewEnum("usage", []string{"usage", "reservation", "equal"}),
-		by:     cli.NewEnum("tenant", []string{"tenant", "organization"}),
+		by:     cli.NewEnum("tenant", []string{"tenant", "organization", "plan"}),
 		format: cli.NewFormatFlag(cli.FormatCSV),
 	}
 	cmd := &cobra.Command{
@@ -58,11 +58,13 @@ parts:
 
 The range shows the lowest and highest total under any rule. A job is on time if it started within
 its SLO. The period defaults to the last 24 hours, and is widened to whole UTC hours. The exit
-code is 3 if a cell is missing from the report.
+code is 3 if a cell is missing from the report. With --by plan, a tenant counts for the plan that it
+has now.
 
 Requires an API key with the operate scope.`,
 		Example: `  fairlead cost report --price slot_hour=0.04
   fairlead cost report --price slot_hour=0.04 --rule reservation --by organization --since 7d
+  fairlead cost report --price slot_hour=0.04 --by plan
   fairlead cost report --price slot_hour=0.04 --since 2026-11-01 --until 2026-12-01 -o csv`,
 		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error { return runCostReport(a, cmd, &c) },
@@ -93,7 +95,7 @@ func (c *costFlags) request(now time.Time) (*fairleadv1.GetCostReportRequest, er
 	return &fairleadv1.GetCostReportRequest{
 		From: from, To: cmp.Or(to, timestamppb.New(now)), // the same period for all cells
 		Rule: fairleadv1.CostRule(rule), SlotHourMicros: int64(price),
-		ByOrganization: c.by.Value == "organization",
+		ByOrganization: c.by.Value == "organization", ByPlan: c.by.Value == "plan",
 	}, err
 }
 
@@ -126,7 +128,7 @@ func runCostReport(a *cli.App, cmd *cobra.Command, c *costFlags) error {
 			missing = append(missing, x.GetCell())
 		}
 	}
-	if err := printCost(a, format, report); err != nil || len(missing) == 0 {
+	if err := printCost(a, format, req.GetByPlan(), report); err != nil || len(missing) == 0 {
 		return err
 	}
 	return &failure.Problem{

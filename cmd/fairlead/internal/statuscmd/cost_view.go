@@ -1,6 +1,7 @@
 package statuscmd
 
 import (
+	"cmp"
 	"encoding/csv"
 	"fmt"
 	"slices"
@@ -14,7 +15,7 @@ import (
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-func printCost(a *cli.App, format string, r *fairleadv1.GetCostReportResponse) error {
+func printCost(a *cli.App, format string, byPlan bool, r *fairleadv1.GetCostReportResponse) error {
 	if format == cli.FormatCSV {
 		for _, note := range costNotes(r) {
 			a.Notef("%s", note)
@@ -30,16 +31,33 @@ func printCost(a *cli.App, format string, r *fairleadv1.GetCostReportResponse) e
 	var rows [][]string
 	for _, l := range r.GetLines() {
 		name := l.GetTenant()
-		if name+l.GetOrganization() == "" {
+		if name+l.GetOrganization()+l.GetPlan() == "" {
 			name = "(no tenant)"
 		}
 		rows = append(rows, costRow(name, l, decimals))
 	}
 	columns := output.Columns(
-		"TENANT", "ORGANIZATION", "DIRECT", "RETRIED", "RESERVED", "SHARED", "TOTAL", "RANGE BY RULE",
+		"TENANT", "ORGANIZATION", "PLAN", "DIRECT", "RETRIED", "RESERVED", "SHARED", "TOTAL", "RANGE BY RULE",
 		"[SLOT HOURS]", "[JOBS]", "ON TIME", "PER ON-TIME JOB",
 	)
-	if err := p.Section(columns, append(rows, costRow("(all)", r.GetTotal(), decimals))); err != nil {
+	rows = append(rows, costRow("(all)", r.GetTotal(), decimals))
+	// The first three columns name a line. Drop those that a report by plan or without plans lacks.
+	drop := func(from, to int) {
+		columns = slices.Delete(columns, from, to)
+		for i, row := range rows {
+			rows[i] = slices.Delete(row, from, to)
+		}
+	}
+	switch planned := func(l *fairleadv1.CostLine) bool { return l.GetPlan() != "" }; {
+	case !slices.ContainsFunc(r.GetLines(), planned):
+		drop(2, 3)
+	case byPlan:
+		for _, row := range rows {
+			row[2] = cmp.Or(row[0], row[2])
+		}
+		drop(0, 2)
+	}
+	if err := p.Section(columns, rows); err != nil {
 		return err
 	}
 	return p.Text("\n" + strings.Join(costNotes(r), "\n"))
@@ -58,7 +76,7 @@ func costRow(name string, l *fairleadv1.CostLine, decimals int) []string {
 		perJob = currency(l.GetPerOnTimeJobMicros(), 9)
 	}
 	return []string{
-		output.Safe(name), output.Safe(l.GetOrganization()),
+		output.Safe(name), output.Safe(l.GetOrganization()), output.Safe(l.GetPlan()),
 		money(l.GetDirectMicros()), money(l.GetRetriedMicros()), money(l.GetReservedMicros()),
 		money(l.GetSharedMicros()), money(l.GetTotalMicros()), spread,
 		fmt.Sprintf("%.3f", l.GetUsedSlotHours()),
@@ -122,20 +140,21 @@ func costRecords(r *fairleadv1.GetCostReportResponse) [][]string {
 		"tenant", "organization", "direct", "retried", "reserved", "shared", "total",
 		"total_by_usage", "total_by_reservation", "total_by_equal", "used_slot_hours", "jobs",
 		"on_time_jobs", "per_on_time_job", "rule", "slot_hour_price", "from", "to", "recorded_percent",
+		"plan",
 	}}
 	for _, l := range r.GetLines() {
 		perJob := ""
 		if l.GetOnTimeJobs() > 0 {
 			perJob = currency(l.GetPerOnTimeJobMicros(), 12)
 		}
-		records = append(records, append([]string{
+		records = append(records, slices.Concat([]string{
 			display.Spreadsheet(l.GetTenant()), display.Spreadsheet(l.GetOrganization()),
 			money(l.GetDirectMicros()), money(l.GetRetriedMicros()), money(l.GetReservedMicros()),
 			money(l.GetSharedMicros()), money(l.GetTotalMicros()), money(l.GetTotalByUsageMicros()),
 			money(l.GetTotalByReservationMicros()), money(l.GetTotalByEqualMicros()),
 			fmt.Sprintf("%.6f", l.GetUsedSlotHours()),
 			cli.Decimal(l.GetJobs()), cli.Decimal(l.GetOnTimeJobs()), perJob,
-		}, basis...))
+		}, basis, []string{display.Spreadsheet(l.GetPlan())}))
 	}
 	return records
 }

@@ -18,8 +18,8 @@ import (
 )
 
 // windowFlag adds --window, and returns a function that validates and returns its value.
-func windowFlag(cmd *cobra.Command) func() (*durationpb.Duration, error) {
-	window := cli.NewDuration(5 * time.Minute)
+func windowFlag(cmd *cobra.Command, usual time.Duration) func() (*durationpb.Duration, error) {
+	window := cli.NewDuration(usual)
 	cmd.Flags().Var(window, "window", "time window: 1m, 5m, 1h or 24h")
 	cli.CompleteFlag(cmd, "window", cli.CompleteWords("1m", "5m", "1h", "24h"))
 	return func() (*durationpb.Duration, error) {
@@ -40,7 +40,7 @@ tenant caused a wait.`,
 			"  fairlead tenant measures acme --window 24h -o wide",
 		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
 	}
-	checkedWindow := windowFlag(cmd)
+	checkedWindow := windowFlag(cmd, 5*time.Minute)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		window, err := checkedWindow()
 		if err != nil {
@@ -69,7 +69,7 @@ Requires an API key with the operate or admin scope.`,
 	}
 	var named string
 	cli.CellFlag(cmd, &named, "`cell` to show, as an alternative to the argument")
-	checkedWindow := windowFlag(cmd)
+	checkedWindow := windowFlag(cmd, 5*time.Minute)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		window, err := checkedWindow()
 		if err != nil {

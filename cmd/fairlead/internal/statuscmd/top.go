@@ -12,7 +12,6 @@ import (
 	"golang.org/x/term"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/incidentview"
@@ -27,10 +26,10 @@ func topCommand(a *cli.App) *cobra.Command {
 	var once, watch bool
 	interval := cli.NewDuration(time.Second)
 	cmd := &cobra.Command{
-		Use: "top", Short: "Watch SLOs and noisy neighbors live",
-		Long: `Show live whether all SLOs are met, across all cells. If not, the view shows the
-affected tenants and who holds the slots. Otherwise it shows the tenants that are closest to a
-breach.
+		Use: "top", Short: "Watch health, SLOs and noisy neighbors live",
+		Long: `Show the health summary of all cells live, worst problem first. If SLOs are breached,
+the view shows the affected tenants and who holds the slots. Otherwise it shows the tenants that
+are closest to a breach.
 
   up, down   select a tenant   /   find a tenant by name
   enter      show details      i   compare mitigations (fairlead incident)
@@ -101,27 +100,27 @@ func printOverview(a *cli.App, p *output.Printer, o *pb.GetOverviewResponse, rep
 		}
 	}
 	_, err := io.WriteString(p.Out, incidentStyle(a).Overview(o))
-	if next := o.GetVerdict().GetNext(); next != "" {
+	if next := o.GetVerdict().GetNext(); next != "" && len(o.GetHealth().GetProblems()) == 0 {
 		// The flags go first, because the command may end with "--" and its arguments.
 		a.Hintf("%s", strings.Replace(next, "fairlead", "fairlead"+a.TargetText(), 1))
 	}
 	return err
 }
 
-// printSummary prints the SLO summary above a status. It ignores errors, because the status is
-// useful without a summary, as with an earlier release.
+// printSummary prints the health summary above a status. The status is useful without it, as with
+// an earlier release, so an error is only mentioned.
 func printSummary(ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer) {
 	if !p.Human() {
 		return
 	}
-	if o, err := getOverview(ctx, s, s.Target.Cell); err == nil {
-		if len(o.GetIncidents()) > 0 {
-			o.Verdict.Notes = append(o.Verdict.Notes,
-				"Compare mitigations: "+display.Command("incident", a.TargetFlags))
-		}
-		// If this write fails, writing the status fails too and reports the error.
-		_, _ = io.WriteString(p.Out, incidentStyle(a).Verdict(o.GetVerdict())+"\n")
+	o, err := getOverview(ctx, s, s.Target.Cell)
+	if err != nil {
+		o = &pb.GetOverviewResponse{Verdict: &pb.Verdict{
+			Mark: "Unknown", Headline: "The health summary is unavailable.", Lead: err.Error(),
+		}}
 	}
+	// If this write fails, writing the status fails too and reports the error.
+	_, _ = io.WriteString(p.Out, incidentStyle(a).Health(o)+"\n")
 }
 
 func top(

@@ -125,7 +125,9 @@ func planListCommand(a *cli.App) *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use: "list", Short: "List plans",
-		Long:    "List plans by id.",
+		Long: `List plans by id, with their tenants' activity in the last hour: the 95th percentile
+of waits, the share of all completed jobs, rejected jobs, and the share of all cost. For more, use
+fairlead plan measures.`,
 		Example: "  fairlead plan list\n  fairlead plan list -o wide",
 		Args:    cli.Arguments(false),
 		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
@@ -134,7 +136,7 @@ func planListCommand(a *cli.App) *cobra.Command {
 				resp, err := cli.Call(cmd.Context(), s, "list plans", s.Plans.ListPlans, req)
 				return resp.GetPlans(), resp.GetNextPageToken(), err
 			}
-			return cli.WritePages(s.Out, plansView(a), limit, page)
+			return cli.WritePages(s.Out, withActivity(cmd.Context(), a, s, plansView(a)), limit, page)
 		}),
 	}
 	cli.LimitFlag(cmd, &limit)

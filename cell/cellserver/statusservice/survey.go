@@ -1,0 +1,290 @@
+package statusservice
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/replica"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+const (
+	// surveyPiece limits the tenants and objects that are visited per hold of the cell's lock.
+	surveyPiece = 128
+	// A survey that took at least surveySlow is reused for surveyRest times as long, at most
+	// surveyRestMax, however many operators and scrapers ask.
+	surveySlow, surveyRest, surveyRestMax = 5 * time.Millisecond, 50, 15 * time.Second
+	// surveyWait is how long a caller waits for a new survey before it takes the previous one, if
+	// that is younger than surveyAgeMax. A gateway waits twice as long for the cell.
+	surveyWait, surveyAgeMax = time.Second, time.Minute
+
+	// unservedMin is how long jobs may wait without a worker, which covers a worker's restart. It
+	// is shortened to the lane's SLO target.
+	unservedMin = 10 * time.Second
+	// batchIdleMax is how long an open job batch may be without unfinished jobs.
+	batchIdleMax = time.Hour
+	// A tenant is reported from rejectionsMin rejected jobs on, until none is rejected for
+	// rejectionsCalm.
+	rejectionsMin, rejectionsCalm = 100, time.Minute
+)
+
+// Inventory counts a cell's schedules, job batches, webhooks and budget backlogs.
+type Inventory struct {
+	SchedulesActive, SchedulesPaused, SchedulesStalled int64
+	BatchesOpen, BatchesClosed, BatchesStalled         int64
+	Webhooks                                           int64
+	Budgets                                            []BudgetBacklog
+}
+
+// BudgetBacklog is a budget's share in a cell, and the jobs that wait for it.
+type BudgetBacklog struct {
+	ID                cell.BudgetID
+	Share, Used, Jobs int64
+}
+
+// surveyResult is a finished survey of the cell. It is never modified.
+type surveyResult struct {
+	Inventory
+
+	health         *pb.Health
+	began, expires time.Time
+}
+
+// surveyor runs the surveys of the whole cell one at a time, and only on demand.
+type surveyor struct {
+	asks chan chan *surveyResult
+	last atomic.Pointer[surveyResult]
+}
+
+// runSurveys answers requests for a survey until ctx is done.
+func (s *Service) runSurveys(ctx context.Context) {
+	defer s.surveys.last.Store(nil)
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case reply := <-s.surveys.asks:
+			result := s.surveys.last.Load()
+			if began := time.Now(); result == nil || !began.Before(result.expires) {
+				x := s.newSurvey("")
+				if result = nil; s.replica.Scan(ctx, x.step) == nil {
+					result = &surveyResult{Inventory: x.Inventory, health: x.found.Part(), began: began}
+				}
+				if took := time.Since(began); result != nil && took >= surveySlow {
+					result.expires = time.Now().Add(min(surveyRest*took, surveyRestMax))
+				}
+				s.surveys.last.Store(result)
+			}
+			reply <- result
+		}
+	}
+}
+
+// survey returns a recent survey of the cell, or nil if there is none.
+func (s *Service) survey(ctx context.Context) *surveyResult {
+	ctx, cancel := context.WithTimeout(ctx, surveyWait)
+	defer cancel()
+	reply := make(chan *surveyResult, 1)
+	select {
+	case s.surveys.asks <- reply:
+		select {
+		case result := <-reply:
+			return result
+		case <-ctx.Done():
+		}
+	case <-ctx.Done():
+	}
+	if last := s.surveys.last.Load(); last != nil && time.Since(last.began) < surveyAgeMax {
+		return last
+	}
+	return nil
+}
+
+// survey looks for problems in a cell's tenants, a few at a time. It skips lanes that are
+// elsewhere, since their own cell reports them.
+type survey struct {
+	Inventory
+
+	service  *Service
+	only     cell.TenantID // the only tenant to visit, for its own summary
+	cell     string        // empty in a tenant's own summary
+	now      cell.Instant
+	coverage *leader.Coverage
+	found    problem.Set
+	failing  failingJobs
+
+	tenant int    // the position: a tenant's index,
+	stage  int    // the part of it that is next,
+	from   string // and the object at which that part continues
+	work   int    // done in this step
+}
+
+func (s *Service) newSurvey(only cell.TenantID) *survey {
+	x := &survey{service: s, only: only, now: s.replica.Now(), failing: failingJobs{}}
+	if only == "" {
+		x.cell = s.cfg.Cell
+	}
+	return x
+}
+
+func (x *survey) step(v replica.View) (more bool, err error) {
+	if v.Leader == nil {
+		return false, replica.ErrNotLeading
+	}
+	if x.coverage == nil {
+		x.coverage = v.Leader.Coverage(x.now)
+	}
+	for x.work = 0; x.work < surveyPiece; x.work++ {
+		var t *engine.Tenant
+		if x.only == "" && x.tenant < v.State.TenantCount() {
+			t = v.State.TenantAt(x.tenant)
+		} else if x.only != "" && x.tenant == 0 {
+			t = v.State.Tenant(x.only)
+		}
+		if t == nil {
+			x.finish(v)
+			return false, nil
+		}
+		if x.visit(v, t) {
+			x.tenant, x.stage = x.tenant+1, 0
+		}
+	}
+	return true, nil
+}
+
+// visit continues with a tenant, and reports whether it is done. Each lane has two stages: its
+// schedules and its job batches.
+func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
+	for classes := cell.Classes(); x.stage < 2*len(classes); x.stage++ {
+		l, from := t.Lane(classes[x.stage/2]), x.from
+		switch x.from = ""; {
+		case cellserver.Elsewhere(l):
+		case x.stage%2 == 0:
+			l.Objects(engine.ObjectSchedule, from, func(o *engine.Object) bool {
+				return x.proceed(o.ID) && x.schedule(v, o)
+			})
+		default:
+			l.Batches(from, func(b *engine.Batch) bool { return x.proceed(b.ID) && x.batch(l, b) })
+		}
+		if x.from != "" {
+			return false
+		}
+	}
+	here := false
+	for _, class := range cell.Classes() {
+		if l := t.Lane(class); !cellserver.Elsewhere(l) {
+			here, x.Webhooks = true, x.Webhooks+l.Callbacks()
+			x.unserved(v, l)
+		}
+	}
+	if here {
+		x.failures(v, t.Policy.Tenant)
+		x.rejections(v, t.Policy.Tenant)
+	}
+	return true
+}
+
+// proceed counts one more object, or remembers it for the next step.
+func (x *survey) proceed(id string) bool {
+	if x.work++; x.work > surveyPiece {
+		x.from = id
+	}
+	return x.from == ""
+}
+
+func (x *survey) subject(tenant cell.TenantID) *pb.ProblemSubject {
+	return &pb.ProblemSubject{Cell: x.cell, Tenant: string(tenant)}
+}
+
+func (x *survey) warn(kind pb.ProblemKind, name string, since cell.Instant, s *pb.ProblemSubject) *pb.Problem {
+	p := problem.Of(kind, problem.Warning, s)
+	p.Name, p.StartTime = name, wire.Time(since)
+	return p
+}
+
+func (x *survey) batch(l *engine.Lane, b *engine.Batch) bool {
+	switch {
+	case b.Finished != 0:
+	case b.Closed != 0:
+		x.BatchesClosed++
+	case b.Live() > 0 || x.now.Sub(b.Changed()) < batchIdleMax:
+		x.BatchesOpen++
+	default:
+		x.BatchesStalled++
+		s := x.subject(l.ID.Tenant)
+		s.BatchId = b.ID
+		s.Detail = "it has had no unfinished job for over an hour; its follow-up jobs and webhook " +
+			"wait until it is closed"
+		x.found.Add(x.warn(problem.StalledBatches, "", b.Changed(), s))
+	}
+	return true
+}
+
+// unserved reports the lane's jobs that no worker can run. That is only a warning, because it may
+// be a tenant's typo. If it makes jobs late through no fault of their tenant, that is an incident.
+func (x *survey) unserved(v replica.View, l *engine.Lane) {
+	if l.Count(engine.Ready) == 0 {
+		return
+	}
+	x.work++
+	target := l.Tenant.Policy.Terms.Objective(l.ID.Class, x.service.cfg.Leader.Measure.Objectives)
+	for u := range v.Leader.Unserved(x.now, x.coverage, l.ID) {
+		if x.work++; u.Waited > min(unservedMin, target.Within) {
+			s := x.subject(l.ID.Tenant)
+			s.Operation, s.Class, s.Count = string(u.Operation), wire.Class(l.ID.Class), u.Jobs
+			x.found.Add(x.warn(problem.NoWorker, s.Operation, x.now.Add(-u.Waited), s))
+		}
+	}
+}
+
+// rejections reports a tenant that has most of the cell's rejections. In its own summary, other
+// tenants' rejections do not matter.
+func (x *survey) rejections(v replica.View, tenant cell.TenantID) {
+	m := v.Measures()
+	if m == nil {
+		return
+	}
+	own, all := m.Rejections(tenant), int64(0)
+	if own.Jobs < rejectionsMin || x.now.Sub(own.Last) > rejectionsCalm {
+		return
+	}
+	if x.only == "" {
+		all = m.Rejections("").Jobs
+	}
+	if 2*own.Jobs > all {
+		s := x.subject(tenant)
+		s.Count, s.Detail = own.Jobs, "the last reason was "+own.Reason
+		p := x.warn(problem.Rejections, s.Tenant, 0, s)
+		p.Total = all
+		x.found.Add(p)
+	}
+}
+
+// finish adds the problems that need the totals of all tenants.
+func (x *survey) finish(v replica.View) {
+	x.finishFailures()
+	if x.only != "" {
+		return
+	}
+	delayed := false // a budget that delays nobody beyond their SLO works as intended
+	if m := v.Measures(); m != nil {
+		delayed = m.Breached(cause.Budget) > 0
+	}
+	_, shares := v.State.Budgets()
+	for _, share := range shares {
+		used, jobs := v.Leader.BudgetBacklog(share.ID)
+		x.Budgets = append(x.Budgets, BudgetBacklog{share.ID, share.Units, used, jobs})
+		if delayed && jobs > 0 {
+			s := &pb.ProblemSubject{Cell: x.cell, BudgetId: string(share.ID), Count: jobs}
+			x.found.Add(x.warn(problem.ExhaustedBudget, s.BudgetId, 0, s))
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package statusservice
+
+import (
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/health"
+	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tally"
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// outageMin is the number of failures from which an operation that mostly fails is critical.
+const outageMin = 10
+
+// failingJobs collects the tenants' failures by operation.
+type failingJobs map[string]*failingOperation
+
+type failingOperation struct {
+	health.Counts // of all tenants with failures, recovered or not
+
+	// unrecovered has every tenant that still fails, and mostly those that stand out even if the
+	// operation works for the others.
+	unrecovered, mostly problem.Set
+}
+
+// failures collects a tenant's failing operations and reports its failing webhooks.
+func (x *survey) failures(v replica.View, tenant cell.TenantID) {
+	recent := &x.service.recent
+	unfinished := func(id cell.JobID) bool {
+		j := v.State.JobOf(tenant, id)
+		return j != nil && !j.State.Ended()
+	}
+	for _, f := range recent.attempts.Of(x.now, tenant, unfinished) {
+		op := x.failing[f.Name]
+		if op == nil {
+			op = &failingOperation{}
+			x.failing[f.Name] = op
+		}
+		if op.Add(f.Counts); f.Recovered {
+			continue
+		}
+		op.unrecovered.Add(x.failure(v, problem.FailingJobs, tenant, &f))
+		if f.Mostly() {
+			op.mostly.Add(x.failure(v, problem.FailingJobs, tenant, &f))
+		}
+	}
+	for _, f := range recent.posts.Of(x.now, tenant, unfinished) {
+		// One failed delivery is normal, if its retry succeeds soon.
+		lasts := f.Failed > 1 || f.Retried == 0 || x.now.Sub(f.Since) > time.Minute
+		if !f.Recovered && f.Often() && lasts {
+			x.found.Add(x.failure(v, problem.FailingWebhooks, tenant, &f))
+		}
+	}
+}
+
+func (x *survey) failure(
+	v replica.View, kind pb.ProblemKind, tenant cell.TenantID, f *health.Failing,
+) *pb.Problem {
+	x.work += 2
+	s := x.subject(tenant)
+	s.JobId, s.Count = f.Job.String(), f.Failed
+	if j := v.State.JobOf(tenant, f.Job); j != nil {
+		s.Detail = errorLine(j)
+	}
+	p := x.warn(kind, "", f.Since, s)
+	p.Total, p.Retried = f.Total(), f.Retried
+	if kind == problem.FailingJobs {
+		p.Name, s.Operation = f.Name, f.Name
+	} else {
+		s.Receiver = f.Name
+	}
+	return p
+}
+
+// errorLine returns the line of a job's error that says what went wrong: the last one of a Python
+// traceback, and otherwise the first.
+func errorLine(j *engine.Job) string {
+	const widthMax = 200
+	if j.LastOutcome == engine.OutcomeLoss || j.LastOutcome == engine.OutcomeCrash {
+		return lossText(j.LastOutcome)
+	}
+	text := strings.TrimSpace(j.Error)
+	line, _, _ := strings.Cut(text, "\n")
+	if strings.Contains(text, "Traceback (most recent call last)") {
+		line = text[strings.LastIndexByte(text, '\n')+1:]
+	}
+	return display.Cut(tally.Shorten(line), widthMax)
+}
+
+// finishFailures reports the operations that fail often in the whole cell, and otherwise the
+// tenants for which they mostly fail.
+func (x *survey) finishFailures() {
+	for name, op := range x.failing {
+		if x.only == "" {
+			op.Succeeded = max(op.Succeeded, x.service.recent.attempts.Succeeded(x.now, name))
+		}
+		if !op.Often() {
+			x.found.Add(op.mostly.All()...)
+			continue
+		}
+		for _, p := range op.unrecovered.All() {
+			p.Count, p.Total, p.Retried = op.Failed, op.Total(), op.Retried
+			if op.Mostly() && op.Failed >= outageMin {
+				p.Severity = problem.Critical
+			}
+			x.found.Add(p)
+		}
+	}
+}

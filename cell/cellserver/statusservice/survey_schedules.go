@@ -1,0 +1,114 @@
+package statusservice
+
+import (
+	"fmt"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tally"
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+const (
+	// rejectedMin is how long a schedule's job may be rejected. A rate limit passes sooner.
+	rejectedMin = 5 * time.Second
+	// An unfinished run stalls its schedule once it has blocked a fire time for blockedMax, or
+	// skipsMax fire times for blockedMin.
+	blockedMin, blockedMax, skipsMax = time.Minute, 10 * time.Minute, 3
+	// overdueMax is how long a fire time may go unprocessed, as when a time zone is unknown.
+	overdueMax = 5 * time.Minute
+	// missedShown is how long a schedule without further fire times is reported for missing its
+	// last one.
+	missedShown = 24 * time.Hour
+)
+
+// schedule counts a schedule, and reports it if it is stalled.
+func (x *survey) schedule(v replica.View, o *engine.Object) bool {
+	tenant := o.Lane.ID.Tenant
+	m, err := scheduleState(o.Data)
+	var stall scheduleStall
+	switch {
+	case err != nil:
+		stall.why = "its record is damaged"
+	case m.GetRetired() != 0:
+		return true
+	case m.GetPaused():
+		x.SchedulesPaused++
+		return true
+	case o.Lane.Tenant.Policy.Pauses == "": // an operator's pause stops schedules on purpose
+		stall = stallOf(m, x.now.Add(-x.service.replica.Ahead()), func(id cell.JobID) bool {
+			j := v.State.JobOf(tenant, id)
+			return j != nil && !j.State.Ended()
+		})
+	}
+	if stall.why == "" {
+		x.SchedulesActive++
+		return true
+	}
+	x.SchedulesStalled++
+	s := x.subject(tenant)
+	s.ScheduleId, s.Detail, s.JobId = o.ID, stall.why, stall.job
+	x.found.Add(x.warn(problem.StalledSchedules, "", stall.since, s))
+	return true
+}
+
+// scheduleState decodes a stored schedule without its spec, which may hold a large payload.
+func scheduleState(data []byte) (*pb.StoredSchedule, error) {
+	const specField = 1
+	if number, _, size := protowire.ConsumeField(data); size > 0 && number == specField {
+		data = data[size:]
+	}
+	m := &pb.StoredSchedule{}
+	return m, proto.Unmarshal(data, m)
+}
+
+// scheduleStall says why a schedule submits no jobs. The zero value means that it works.
+type scheduleStall struct {
+	why   string
+	since cell.Instant
+	job   string // the unfinished run, if that is the reason
+}
+
+func stallOf(m *pb.StoredSchedule, now cell.Instant, unfinished func(cell.JobID) bool) scheduleStall {
+	waiting, next := cell.Instant(m.GetWaiting()), cell.Instant(m.GetNext())
+	if m.GetRefusal() != "" {
+		if now.Sub(waiting) < rejectedMin {
+			return scheduleStall{}
+		}
+		return scheduleStall{why: "its job is rejected: " + tally.Shorten(m.GetRefusal()), since: waiting}
+	}
+	if due := next.Add(time.Duration(m.GetOffset())); waiting == 0 && next != 0 &&
+		now.Sub(max(due, cell.Instant(m.GetUpdated()))) > overdueMax {
+		return scheduleStall{why: "its fire time has passed without a job", since: due}
+	}
+	var last *pb.StoredSchedule_Run
+	var running string
+	for _, last = range m.GetRuns() {
+		if id := (cell.JobID{}); copy(id[:], last.GetJob()) > 0 && last.GetCount() == 0 && unfinished(id) {
+			running = id.String()
+		}
+	}
+	// Fire times from before an edit or the end of a pause were dropped on purpose.
+	at := cell.Instant(last.GetTime())
+	since := max(at, cell.Instant(m.GetUpdated()))
+	switch blocked := now.Sub(since); {
+	case running != "" && waiting != 0 && now.Sub(waiting) >= blockedMax:
+		return scheduleStall{"it waits for its unfinished job " + running, waiting, running}
+	case running != "" && last.GetKind() == pb.RunKind_RUN_KIND_SKIPPED &&
+		(blocked >= blockedMax || blocked >= blockedMin && last.GetCount() >= skipsMax):
+		return scheduleStall{fmt.Sprintf("it has skipped %s because its job %s has not finished",
+			display.Count(last.GetCount(), "fire time", "fire times"), running), since, running}
+	case last.GetKind() == pb.RunKind_RUN_KIND_MISSED && at == since && waiting == 0 &&
+		(next != 0 || blocked < missedShown):
+		return scheduleStall{why: "it missed its last fire time", since: at}
+	default:
+		return scheduleStall{}
+	}
+}

@@ -1,0 +1,244 @@
+package health
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+const (
+	// Window is the period over which attempts are counted.
+	Window = 10 * time.Minute
+	// TenantNamesMax limits the names that are tracked for one tenant. A new one replaces the one
+	// that failed longest ago.
+	TenantNamesMax = 16
+	// totalsMax limits the names whose successes are counted for the whole cell.
+	totalsMax = 1024
+
+	// A name has recovered once as many attempts in a row have succeeded as jobs had failed, at
+	// most streakEnough, and nothing has failed for calm. After streakCertain successes in a row
+	// its failures are forgotten at once, because a busy name is never free of errors for long.
+	streakEnough, streakCertain = 20, 100
+	calm                        = 10 * time.Second
+
+	buckets = 20
+)
+
+// Counts holds the results of attempts.
+type Counts struct {
+	// Failed includes lost attempts. Retried counts the failures that were followed by a retry.
+	Failed, Retried, Succeeded int64
+}
+
+// Add adds other to c.
+func (c *Counts) Add(other Counts) {
+	c.Failed += other.Failed
+	c.Retried += other.Retried
+	c.Succeeded += other.Succeeded
+}
+
+// Total returns the number of attempts.
+func (c Counts) Total() int64 { return c.Failed + c.Succeeded }
+
+// Often reports whether at least a fifth of the attempts failed. One or two failures count only if
+// nothing succeeded.
+func (c Counts) Often() bool {
+	return c.Failed > 0 && 5*c.Failed >= c.Total() && (c.Failed >= 3 || c.Succeeded == 0)
+}
+
+// Mostly reports whether at least half of the attempts failed, and too many to be a coincidence
+// among thousands of tenants.
+func (c Counts) Mostly() bool { return c.Failed >= 5 && 2*c.Failed >= c.Total() }
+
+// window holds the Counts of the last Window. It is smaller than three tally.Counts, because there
+// can be one for every tenant.
+type window struct {
+	latest int64 // the number of the newest bucket, counted from the epoch
+	counts [buckets]bucket
+}
+
+type bucket struct{ failed, retried, succeeded uint32 }
+
+func bucketOf(t cell.Instant) int64 { return int64(t) / int64(Window/buckets) }
+
+func (w *window) at(now cell.Instant) *bucket {
+	n := bucketOf(now)
+	for w.latest = max(w.latest, n-buckets); w.latest < n; {
+		w.latest++
+		w.counts[w.latest%buckets] = bucket{}
+	}
+	return &w.counts[w.latest%buckets]
+}
+
+func (w *window) sum(now cell.Instant) (c Counts) {
+	for n := max(0, max(w.latest, bucketOf(now))-buckets+1); n <= w.latest; n++ {
+		b := w.counts[n%buckets]
+		c.Add(Counts{int64(b.failed), int64(b.retried), int64(b.succeeded)})
+	}
+	return c
+}
+
+// Failures tracks the attempts of the tenants that have failures, by name: an operation, or the
+// host of a webhook. The zero value is empty.
+type Failures struct {
+	tenants map[cell.TenantID][]*record
+	totals  map[string]*window // all tenants' successes
+	swept   cell.Instant
+}
+
+// record holds a tenant's attempts of one name, from its first failure on.
+type record struct {
+	window
+
+	name        string
+	first, last cell.Instant // failures
+	job         cell.JobID   // of the last failure
+	jobs        int64        // that failed since the last recovery
+	streak      int64        // successes since the last failure
+}
+
+func (r *record) recovered(now cell.Instant) bool {
+	return r.streak >= min(max(1, r.jobs), streakEnough) && now.Sub(r.last) >= calm
+}
+
+// Failure is an attempt that failed or was lost.
+type Failure struct {
+	Tenant cell.TenantID
+	Name   string
+	Job    cell.JobID
+	// First is set for the job's first failure, and Retried if the job will run again.
+	First, Retried bool
+}
+
+// Fail counts a failure.
+func (f *Failures) Fail(now cell.Instant, x Failure) {
+	r := f.record(x.Tenant, x.Name)
+	if r.first == 0 || r.recovered(now) {
+		r.first, r.jobs = now, 0
+	}
+	if x.First {
+		r.jobs++
+	}
+	r.last, r.job, r.streak = now, x.Job, 0
+	b := r.at(now)
+	if b.failed++; x.Retried {
+		b.retried++
+	}
+}
+
+func (f *Failures) record(tenant cell.TenantID, name string) *record {
+	records := f.tenants[tenant]
+	if i := indexOf(records, name); i >= 0 {
+		return records[i]
+	}
+	r := &record{name: strings.Clone(name)}
+	if len(records) == TenantNamesMax {
+		oldest := slices.MinFunc(records, func(a, b *record) int { return cmp.Compare(a.last, b.last) })
+		*oldest = *r
+		return oldest
+	}
+	if f.tenants == nil {
+		f.tenants = map[cell.TenantID][]*record{}
+	}
+	f.tenants[tenant] = append(records, r)
+	return r
+}
+
+func indexOf(records []*record, name string) int {
+	return slices.IndexFunc(records, func(r *record) bool { return r.name == name })
+}
+
+// Succeed counts a success.
+func (f *Failures) Succeed(now cell.Instant, tenant cell.TenantID, name string) {
+	if t := f.total(now, name); t != nil {
+		t.at(now).succeeded++
+	}
+	records := f.tenants[tenant]
+	if i := indexOf(records, name); i >= 0 {
+		records[i].at(now).succeeded++
+		if records[i].streak++; records[i].streak >= streakCertain {
+			f.keep(tenant, slices.Delete(records, i, i+1))
+		}
+	}
+}
+
+// total returns a name's total, or nil if there are too many names.
+func (f *Failures) total(now cell.Instant, name string) *window {
+	t := f.totals[name]
+	if t != nil {
+		return t
+	}
+	if len(f.totals) >= totalsMax && now.Sub(f.swept) > time.Minute {
+		f.swept = now
+		for name, t := range f.totals { // order-free: every expired total is dropped
+			if t.latest <= bucketOf(now)-buckets {
+				delete(f.totals, name)
+			}
+		}
+	}
+	if len(f.totals) >= totalsMax {
+		return nil
+	}
+	if f.totals == nil {
+		f.totals = map[string]*window{}
+	}
+	t = &window{}
+	f.totals[strings.Clone(name)] = t
+	return t
+}
+
+func (f *Failures) keep(tenant cell.TenantID, records []*record) {
+	if len(records) == 0 {
+		delete(f.tenants, tenant)
+	} else {
+		f.tenants[tenant] = records
+	}
+}
+
+// Forget drops a tenant's records.
+func (f *Failures) Forget(tenant cell.TenantID) { delete(f.tenants, tenant) }
+
+// Succeeded returns all tenants' successes of a name in the last Window, or 0 if they are unknown.
+func (f *Failures) Succeeded(now cell.Instant, name string) int64 {
+	if t := f.totals[name]; t != nil {
+		return t.sum(now).Succeeded
+	}
+	return 0
+}
+
+// Failing is a tenant's recent attempts of a name that had failures.
+type Failing struct {
+	Counts
+
+	Name  string
+	Since cell.Instant
+	Job   cell.JobID // of the latest failure
+	// Recovered is set if the failures have been followed by enough successes.
+	Recovered bool
+}
+
+// Of returns a tenant's names with recent failures, and drops the expired ones. Failures do not
+// expire while the last failed job is unfinished and nothing has succeeded since, so that a long
+// backoff does not hide them.
+func (f *Failures) Of(
+	now cell.Instant, tenant cell.TenantID, unfinished func(cell.JobID) bool,
+) (all []Failing) {
+	records := f.tenants[tenant]
+	if len(records) == 0 {
+		return nil
+	}
+	f.keep(tenant, slices.DeleteFunc(records, func(r *record) bool {
+		counts := r.sum(now)
+		if counts.Failed == 0 && r.streak == 0 && unfinished(r.job) {
+			counts = r.sum(r.last)
+		}
+		if counts.Failed > 0 {
+			all = append(all, Failing{counts, r.name, r.first, r.job, r.recovered(now)})
+		}
+		return counts.Failed == 0
+	}))
+	return all
+}

@@ -1,0 +1,97 @@
+package leader
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/sched"
+)
+
+// Coverage records which operations the live workers offer, at one moment.
+type Coverage struct {
+	sets [2]uint64 // the offer sets that have slots, by cell.Class.Index
+	own  map[cell.TenantID][]*session
+}
+
+// Coverage returns the current coverage, in a time that is proportional to the number of workers.
+func (l *Leader) Coverage(now cell.Instant) *Coverage {
+	c := &Coverage{own: map[cell.TenantID][]*session{}}
+	for _, s := range l.sessions { // order-free: sets
+		switch {
+		case s.gone(now):
+		case s.private():
+			c.own[s.id.Tenant] = append(c.own[s.id.Tenant], s)
+		case s.offered:
+			for i, takes := range s.classes {
+				if takes {
+					c.sets[i] |= 1 << s.offer
+				}
+			}
+		}
+	}
+	return c
+}
+
+// Unserved yields a lane's waiting jobs that no worker can run, by operation.
+func (l *Leader) Unserved(now cell.Instant, c *Coverage, id cell.Lane) iter.Seq[sched.Unserved] {
+	return func(yield func(sched.Unserved) bool) {
+		for u := range l.sched.Unserved(now, id, c.sets[id.Class.Index()]) {
+			offers := func(s *session) bool {
+				_, offered := slices.BinarySearch(s.operations, u.Operation)
+				return offered && s.classes[id.Class.Index()]
+			}
+			if !slices.ContainsFunc(c.own[id.Tenant], offers) && !yield(u) {
+				return
+			}
+		}
+	}
+}
+
+// BudgetBacklog returns a budget's units in use and the jobs that wait for it.
+func (l *Leader) BudgetBacklog(id cell.BudgetID) (used, jobs int64) {
+	return l.sched.BudgetBacklog(id)
+}
+
+// sampleOffers returns the slots of each set of operations, or nothing if there is only one set.
+func (l *Leader) sampleOffers(now cell.Instant) []measure.Offer {
+	var byID [sched.OffersMax]measure.Offer
+	var open uint64
+	for _, s := range l.sessions { // order-free: sums
+		if !s.offered || s.private() {
+			continue
+		}
+		o := &byID[s.offer]
+		o.Bit = 1 << s.offer
+		if open |= o.Bit; !s.gone(now) {
+			o.Slots += s.slots
+		}
+		if s.silent(now) {
+			o.Silent += s.slots
+		}
+	}
+	if open&(open-1) == 0 {
+		return nil
+	}
+	var offers []measure.Offer
+	for id, o := range byID {
+		if o.Bit != 0 {
+			o.Overlaps = l.sched.Overlaps(sched.OfferID(id)) & open
+			offers = append(offers, o)
+		}
+	}
+	return offers
+}
+
+// offersOf returns the offer sets of a lane's main operation. See [measure.LaneSample].
+func (l *Leader) offersOf(id cell.Lane, operations []measure.OperationJobs) uint64 {
+	if sets, waits := l.sched.WaitingSets(id); waits || len(operations) == 0 {
+		return sets
+	}
+	most := slices.MaxFunc(operations, func(a, b measure.OperationJobs) int {
+		return cmp.Compare(a.Jobs, b.Jobs)
+	})
+	return l.sched.OfferSets(most.Operation)
+}

@@ -1,0 +1,130 @@
+package measure
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// Offer is the workers that offer one set of operations. Sets of offers are bitmaps.
+type Offer struct {
+	// Bit identifies the offer. Overlaps has the offers that share an operation with it.
+	Bit, Overlaps uint64
+	Slots, Silent int64 // as in CellSample
+}
+
+// pool is a group of offers that share no operation with any other, and the lanes that use it. Only
+// lanes of one pool compete, so shares are computed for each pool.
+type pool struct {
+	offers        uint64
+	slots, silent int64
+	lanes         [2][]*laneData // by cell.Class.Index, like the next four
+	// lent is the part of a class's nominal slots that the other class uses.
+	nominal, used, ready, lent [2]int64
+}
+
+// pools divides the round's lanes among the pools. Lanes that no worker serves have one without
+// slots.
+func (r *Round) pools() []*pool {
+	var pools []*pool
+	for _, o := range r.cell.Offers {
+		p := &pool{offers: o.Bit | o.Overlaps, slots: o.Slots, silent: o.Silent}
+		pools = append(slices.DeleteFunc(pools, func(other *pool) bool {
+			if other.offers&(o.Bit|o.Overlaps) == 0 {
+				return false
+			}
+			p.offers, p.slots, p.silent = p.offers|other.offers, p.slots+other.slots, p.silent+other.silent
+			return true
+		}), p)
+	}
+	last := &pool{}
+	if len(pools) < 2 {
+		last.slots, last.silent, pools = r.cell.Slots, r.cell.Silent, nil
+		last.lanes = [2][]*laneData{r.classes[0].lanes, r.classes[1].lanes}
+	}
+	pools = append(pools, last)
+	for i := range r.classes {
+		for _, l := range r.classes[i].lanes {
+			l.pool = last
+			if at := slices.IndexFunc(pools, func(p *pool) bool { return p.offers&l.offers != 0 }); at >= 0 {
+				l.pool = pools[at]
+			}
+			if len(pools) > 1 {
+				l.pool.lanes[i] = append(l.pool.lanes[i], l)
+			}
+			l.pool.used[i] += l.running
+			l.pool.ready[i] += l.ready
+		}
+	}
+	for _, p := range pools {
+		p.lend(&r.cell)
+	}
+	return pools
+}
+
+// lend divides the pool's slots between the classes in the same proportion as the cell's.
+func (p *pool) lend(c *CellSample) {
+	if p.nominal = c.Nominal; p.slots != c.Slots {
+		p.nominal[0] = int64(math.Round(float64(c.Nominal[0]*p.slots) / float64(max(1, c.Slots))))
+		p.nominal[1] = max(0, p.slots-p.nominal[0])
+	}
+	for i := range p.lent {
+		p.lent[i] = max(0, min(p.nominal[i]-p.used[i], p.used[1-i]-p.nominal[1-i]))
+	}
+}
+
+// lentSlots returns how many of a class's slots the other class uses. While the other class is
+// saturated, this is all that the class has left unused on average, so that the two add up while
+// slots change hands.
+func (p *pool) lentSlots(class int) float64 {
+	if other := 1 - class; p.lent[class] == 0 && (p.ready[other] == 0 || p.used[other] < p.nominal[other]) {
+		return 0
+	}
+	idle := float64(p.nominal[class])
+	for _, x := range p.lanes[class] {
+		idle -= x.used
+	}
+	return max(0, idle)
+}
+
+// slotsOf returns the slots of some offers, or the cell's if none of them has a worker.
+func (c *CellSample) slotsOf(offers uint64) int64 {
+	slots := int64(0)
+	for _, o := range c.Offers {
+		if o.Bit&offers != 0 {
+			slots += o.Slots
+		}
+	}
+	return cmp.Or(slots, c.Slots)
+}
+
+// holders keeps the lanes that hold the most slots, separately for each set of offers.
+type holders []offerHolders
+
+type offerHolders struct {
+	offers uint64
+	top    []Party
+}
+
+func (h *holders) add(p *Party) {
+	if p.Slots <= 0 {
+		return
+	}
+	i := slices.IndexFunc(*h, func(x offerHolders) bool { return x.offers == p.offers })
+	if i < 0 {
+		i, *h = len(*h), append(*h, offerHolders{offers: p.offers})
+	}
+	keepTop(&(*h)[i].top, p, p.Slots)
+}
+
+// of returns the largest holders that compete for some offers. No offers means all.
+func (h holders) of(offers uint64) (top []Party) {
+	for _, x := range h {
+		if offers == 0 || x.offers == 0 || x.offers&offers != 0 {
+			for _, p := range x.top {
+				keepTop(&top, &p, p.Slots)
+			}
+		}
+	}
+	return top
+}

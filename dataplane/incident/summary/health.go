@@ -1,0 +1,52 @@
+package summary
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+// OlderRelease explains why a cell or the control plane reports no health.
+const OlderRelease = "its leader runs an older release"
+
+// cellHealth returns a cell's part of the health summary. Its incidents must have been described.
+func cellHealth(now time.Time, c *pb.GetSituationResponse) *pb.Health {
+	h, about := c.GetHealth(), c.GetCell()
+	if h == nil {
+		p := problem.Of(problem.NoData, problem.Warning,
+			&pb.ProblemSubject{Cell: about.GetCell(), Detail: OlderRelease})
+		if about.GetState() == Unknown {
+			p.Kind, p.Severity, p.Subjects[0].Detail = problem.CellDown, problem.Critical, about.Problem
+		}
+		h = &pb.Health{Problems: []*pb.Problem{p}}
+	}
+	for _, x := range c.GetIncidents() {
+		if x.GetEndTime() == nil {
+			h.Problems = append(h.Problems, problem.OfIncident(x, now.Sub(about.GetKnownSince().AsTime())))
+		}
+	}
+	return h
+}
+
+// problemStatus returns the status if the worst problem is not an incident.
+func problemStatus(now time.Time, o *pb.GetOverviewResponse) *pb.Verdict {
+	worst := o.Health.Problems[0]
+	v := &pb.Verdict{
+		State: Problem, Headline: worst.Summary, Lead: worst.Detail, Next: worst.Command,
+		Mark: display.Count(int64(len(o.Health.Problems))+o.Health.Omitted, "problem", "problems"),
+	}
+	if worst.Kind == problem.CellDown || worst.Kind == problem.ControlDown || worst.Kind == problem.NoData {
+		v.State = Unknown
+	}
+	if worst.StartTime != nil {
+		format := "%s, since %s"
+		if len(o.Health.Problems) > 1 {
+			format = "%s, the worst since %s"
+		}
+		v.Mark = fmt.Sprintf(format, v.Mark, Clock(now, worst.StartTime.AsTime()))
+	}
+	return v
+}

@@ -1,0 +1,154 @@
+// Package problem builds the health summary. Cells and the control plane report their problems, and
+// [Summarize] merges, orders and describes them. Commands, the console and metrics all show these
+// problems and make no judgment of their own.
+//
+// The package has no I/O and no clock.
+package problem
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// Short names for the API's kinds and severities.
+const (
+	CellDown         = pb.ProblemKind_PROBLEM_KIND_CELL_DOWN
+	ControlDown      = pb.ProblemKind_PROBLEM_KIND_CONTROL_DOWN
+	LateJobs         = pb.ProblemKind_PROBLEM_KIND_LATE_JOBS
+	FailingJobs      = pb.ProblemKind_PROBLEM_KIND_FAILING_JOBS
+	NoWorker         = pb.ProblemKind_PROBLEM_KIND_NO_WORKER
+	Overload         = pb.ProblemKind_PROBLEM_KIND_OVERLOAD
+	DeadAgents       = pb.ProblemKind_PROBLEM_KIND_DEAD_AGENTS
+	StalledSchedules = pb.ProblemKind_PROBLEM_KIND_STALLED_SCHEDULES
+	FailingWebhooks  = pb.ProblemKind_PROBLEM_KIND_FAILING_WEBHOOKS
+	StuckOutbox      = pb.ProblemKind_PROBLEM_KIND_STUCK_OUTBOX
+	HeldMigrations   = pb.ProblemKind_PROBLEM_KIND_HELD_MIGRATIONS
+	StaleBackup      = pb.ProblemKind_PROBLEM_KIND_STALE_BACKUP
+	Rejections       = pb.ProblemKind_PROBLEM_KIND_REJECTIONS
+	ExhaustedBudget  = pb.ProblemKind_PROBLEM_KIND_EXHAUSTED_BUDGET
+	StalledBatches   = pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES
+	NoData           = pb.ProblemKind_PROBLEM_KIND_NO_DATA
+
+	Warning  = pb.Severity_SEVERITY_WARNING
+	Critical = pb.Severity_SEVERITY_CRITICAL
+)
+
+const (
+	// SubjectsMax limits the subjects of a problem.
+	SubjectsMax = 5
+	// LinesMax limits the problems of one kind in a summary.
+	LinesMax = 3
+	// partLinesMax is the same limit for one cell's part. It is larger, so that a problem which
+	// several cells share is rarely undercounted.
+	partLinesMax = 20
+)
+
+// Label returns a kind's name in metrics, such as failing_jobs.
+func Label(k pb.ProblemKind) string {
+	return strings.ToLower(strings.TrimPrefix(k.String(), "PROBLEM_KIND_"))
+}
+
+// Of returns a problem that consists of one subject, which counts as at least 1.
+func Of(kind pb.ProblemKind, severity pb.Severity, s *pb.ProblemSubject) *pb.Problem {
+	s.Count = max(1, s.Count)
+	return &pb.Problem{
+		Kind: kind, Severity: severity, Count: s.Count, Tenants: int64(min(1, len(s.Tenant))),
+		Subjects: []*pb.ProblemSubject{s},
+	}
+}
+
+// Set merges the problems that have the same kind and name. The zero value is empty.
+type Set struct {
+	byName map[key]*line
+}
+
+type key struct {
+	kind pb.ProblemKind
+	name string
+}
+
+type line struct {
+	*pb.Problem
+
+	tenant string // of the last problem added, if it had exactly one
+}
+
+// Add adds problems and takes ownership of them. Consecutive problems of one tenant count as one
+// tenant.
+func (s *Set) Add(problems ...*pb.Problem) {
+	if s.byName == nil {
+		s.byName = map[key]*line{}
+	}
+	for _, p := range problems {
+		tenant := ""
+		if p.Tenants == 1 && len(p.Subjects) > 0 {
+			tenant = p.Subjects[0].Tenant
+		}
+		l := s.byName[key{p.Kind, p.Name}]
+		if l == nil {
+			s.byName[key{p.Kind, p.Name}] = &line{p, tenant}
+			continue
+		}
+		if tenant == "" || tenant != l.tenant {
+			l.Tenants += p.Tenants
+		}
+		l.tenant, l.Severity = tenant, max(l.Severity, p.Severity)
+		l.Count, l.Total, l.Retried = l.Count+p.Count, l.Total+p.Total, l.Retried+p.Retried
+		if l.StartTime == nil || p.StartTime != nil && p.StartTime.AsTime().Before(l.StartTime.AsTime()) {
+			l.StartTime = p.StartTime
+		}
+		l.Subjects = append(l.Subjects, p.Subjects...)
+		slices.SortStableFunc(l.Subjects, func(a, b *pb.ProblemSubject) int {
+			return cmp.Compare(b.Count, a.Count)
+		})
+		l.Subjects = l.Subjects[:min(len(l.Subjects), SubjectsMax)]
+	}
+}
+
+// All returns the problems, worst first.
+func (s *Set) All() []*pb.Problem {
+	all := make([]*pb.Problem, 0, len(s.byName))
+	for _, l := range s.byName {
+		all = append(all, l.Problem)
+	}
+	slices.SortFunc(all, func(a, b *pb.Problem) int {
+		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.Kind, b.Kind),
+			cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// Part returns the problems as one part of a summary.
+func (s *Set) Part() *pb.Health { return s.worst(partLinesMax) }
+
+func (s *Set) worst(linesMax int) *pb.Health {
+	h, lines := &pb.Health{}, map[pb.ProblemKind]int{}
+	for _, p := range s.All() {
+		if lines[p.Kind]++; lines[p.Kind] > linesMax {
+			h.Omitted++
+		} else {
+			h.Problems = append(h.Problems, p)
+		}
+	}
+	return h
+}
+
+// Summarize merges the parts of a summary, and gives each problem its text and its command. It
+// takes ownership of the parts.
+func Summarize(parts ...*pb.Health) *pb.Health {
+	var s Set
+	omitted := int64(0)
+	for _, part := range parts {
+		s.Add(part.GetProblems()...)
+		omitted = max(omitted, part.GetOmitted()) // cells may have omitted the same problems
+	}
+	h := s.worst(LinesMax)
+	h.Omitted += omitted
+	for _, p := range h.Problems {
+		describe(p)
+	}
+	return h
+}

@@ -1,0 +1,149 @@
+package problem
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// describe fills in a problem's summary, detail and command, unless it has its own.
+func describe(p *pb.Problem) {
+	s := &pb.ProblemSubject{}
+	if len(p.Subjects) > 0 {
+		s = p.Subjects[0]
+	}
+	summary, command := jobText(p, s)
+	if summary == "" {
+		summary, command = clusterText(p, s)
+	}
+	p.Summary, p.Command = cmp.Or(p.Summary, summary), cmp.Or(p.Command, command)
+	p.Detail = cmp.Or(p.Detail, s.Detail)
+}
+
+// jobText describes the problems of tenants' work. It returns nothing for other kinds.
+func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
+	tenant, whose := display.Flag("tenant", s.Tenant), s.Tenant
+	if p.Tenants > 1 {
+		whose += " and " + display.Count(p.Tenants-1, "other tenant", "other tenants")
+	}
+	switch p.Kind {
+	case LateJobs:
+		return fmt.Sprintf("%s of %s missed the SLO in the last five minutes.",
+			display.Count(p.Count, "job", "jobs"), whose), display.Command("tenant measures", s.Tenant)
+	case FailingJobs:
+		return fmt.Sprintf("%s is failing for %s: %s.", p.Name, whose, attemptsText(p)),
+			display.Command("job logs", s.JobId, tenant)
+	case FailingWebhooks:
+		return fmt.Sprintf("Webhooks of %s are failing: %s.", whose, attemptsText(p)),
+			display.Command("job get", s.JobId, tenant)
+	case NoWorker:
+		return fmt.Sprintf("No worker offers %s; %s of %s %s waiting.", p.Name,
+				display.Count(p.Count, "job", "jobs"), whose, verb(p.Count, "is", "are")),
+			display.Command("worker", display.Flag("operation", p.Name), display.Flag("cell", s.Cell),
+				display.Flag("exec", "COMMAND"))
+	case StalledSchedules:
+		return fmt.Sprintf("%s of %s %s stalled.", objects(p, "Schedule", "schedules", s.ScheduleId),
+			whose, verb(p.Count, "is", "are")), display.Command("schedule get", s.ScheduleId, tenant)
+	case StalledBatches:
+		return fmt.Sprintf("%s of %s %s never closed.", objects(p, "Job batch", "job batches", s.BatchId),
+			whose, verb(p.Count, "was", "were")), display.Command("batch get", s.BatchId, tenant)
+	case Rejections:
+		summary = fmt.Sprintf("%s of %s were rejected in the last ten minutes",
+			display.Count(p.Count, "job", "jobs"), whose)
+		if p.Total > 0 {
+			summary += fmt.Sprintf(", %d%% of the rejections in %s", 100*p.Count/p.Total, s.Cell)
+		}
+		return summary + ".", display.Command("usage", s.Tenant)
+	case ExhaustedBudget:
+		return fmt.Sprintf("Budget %s is exhausted; %s waiting for it, and SLOs are missed.", p.Name,
+			display.Count(p.Count, "job is", "jobs are")), display.Command("budget get", p.Name)
+	default:
+		return "", ""
+	}
+}
+
+// clusterText describes the problems of the cluster's parts.
+func clusterText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
+	cells := names(p, (*pb.ProblemSubject).GetCell)
+	switch p.Kind {
+	case CellDown:
+		return fmt.Sprintf("%s %s not respond, so the health of %s tenants is unknown.", cells,
+			verb(p.Count, "does", "do"), verb(p.Count, "its", "their")), display.Command("cell get", s.Cell)
+	case ControlDown:
+		return "The control plane does not respond, so the health of agents, migrations and " +
+			"backups is unknown.", display.Command("cluster members")
+	case Overload:
+		return fmt.Sprintf("%s %s new jobs to protect %s.", cells, verb(p.Count, "rejects", "reject"),
+			verb(p.Count, "itself", "themselves")), display.Command("status", display.Flag("cell", s.Cell))
+	case DeadAgents:
+		return fmt.Sprintf("%s %s %s down.", verb(p.Count, "Agent", "Agents"),
+				names(p, (*pb.ProblemSubject).GetAgent), verb(p.Count, "is", "are")),
+			display.Command("cluster get")
+	case StuckOutbox:
+		return fmt.Sprintf("%s %s %s stuck.", verb(p.Count, "Outbox", "Outboxes"),
+				names(p, (*pb.ProblemSubject).GetOutbox), verb(p.Count, "is", "are")),
+			display.Command("outbox status", display.Flag("database", "URL"))
+	case HeldMigrations:
+		return fmt.Sprintf("The %s of %s %s held.", verb(p.Count, "migration", "migrations"),
+				names(p, (*pb.ProblemSubject).GetTenant), verb(p.Count, "is", "are")),
+			display.Command("migrate status", display.Flag("tenant", s.Tenant))
+	case StaleBackup:
+		return "There is no recent complete backup.", display.Command("backup list")
+	case NoData:
+		if s.Cell == "" {
+			return "Some health checks are unavailable.", ""
+		}
+		return "Some health checks are unavailable in " + cells + ".",
+			display.Command("status", display.Flag("cell", s.Cell))
+	default: // a later release reported it
+		return "There is a problem that this release cannot describe.", ""
+	}
+}
+
+func attemptsText(p *pb.Problem) string {
+	text := fmt.Sprintf("%s of %s failed", display.Number(p.Count),
+		display.Count(p.Total, "attempt", "attempts"))
+	switch p.Retried {
+	case 0:
+		return text
+	case p.Count:
+		return text + ", and retries continue"
+	default:
+		return text + ", " + display.Number(p.Count-p.Retried) + " of them permanently"
+	}
+}
+
+func verb(n int64, one, many string) string {
+	if n == 1 {
+		return one
+	}
+	return many
+}
+
+// objects names a problem's only object, or counts them.
+func objects(p *pb.Problem, one, many, id string) string {
+	if p.Count == 1 {
+		return one + " " + id
+	}
+	return display.Number(p.Count) + " " + many
+}
+
+// names lists the first subjects of a problem that counts its subjects, as in "a, b, c and 2 more".
+func names(p *pb.Problem, name func(*pb.ProblemSubject) string) string {
+	const namedMax = 3
+	var list []string
+	for _, s := range p.Subjects[:min(len(p.Subjects), namedMax)] {
+		list = append(list, name(s))
+	}
+	if more := p.Count - int64(len(list)); more > 0 {
+		list = append(list, display.Number(more)+" more")
+	}
+	if list = slices.Compact(list); len(list) < 2 {
+		return strings.Join(list, "")
+	}
+	return strings.Join(list[:len(list)-1], ", ") + " and " + list[len(list)-1]
+}

@@ -1,7 +1,6 @@
 package statuscmd
 
 import (
-	"cmp"
 	"encoding/csv"
 	"fmt"
 	"slices"
@@ -53,7 +52,9 @@ func printCost(a *cli.App, format string, byPlan bool, r *fairleadv1.GetCostRepo
 		drop(2, 3)
 	case byPlan:
 		for _, row := range rows {
-			row[2] = cmp.Or(row[0], row[2])
+			if row[0] != output.None { // the total, or slots without a tenant
+				row[2] = row[0]
+			}
 		}
 		drop(0, 2)
 	}

@@ -160,3 +160,26 @@ func TestRestoreIntoANewCluster(t *testing.T) {
 		}
 	}
 }
+
+// A backup from a cell's first seconds predates its agents' reports that they have logs. After a
+// rebuild, those agents must still not form the cell again: it would serve without its jobs.
+func TestRebuildDoesNotFormACellWithTenantsAgain(t *testing.T) {
+	for _, rebuilt := range []bool{false, true} {
+		saved, running := platform(t), platform(t)
+		saved.head.cluster.FeatureLevel = cell.Level6
+		if rebuilt {
+			running = New()
+			apply(t, running, 1, command.CreateCluster{ID: "cl-1", Time: 5000})
+			apply(t, running, 2, register("eu-a", "eu"))
+		}
+		saved.Keep(running.View())
+		// The cell us has no tenants, and spare is not a voter.
+		for name, want := range map[command.AgentName]bool{
+			"eu-a": rebuilt, "eu-b": rebuilt, "eu-c": rebuilt, "spare": false, "us-a": false,
+		} {
+			if a, _ := saved.View().Agent(name); a.LogOpen != want {
+				t.Errorf("rebuilt %v: %s is recorded with a log: %v", rebuilt, name, a.LogOpen)
+			}
+		}
+	}
+}

@@ -344,6 +344,7 @@ func (s *State) keepRecovery(running View, restores int64) {
 		s.keepCells(running)
 		s.keepDeletions(running)
 	}
+	s.assumeLogs(running)
 	by := cell.Epoch(restores) * EpochsPerRestore //nolint:gosec // not negative
 	if by > 0 {
 		s.raiseEpochs(by)
@@ -370,6 +371,23 @@ func (s *State) keepCells(running View) {
 				a.LogOpen = a.LogOpen || saved.LogOpen
 			}
 			s.agents.put(a)
+		}
+	}
+}
+
+// assumeLogs records that the voters of a cell with tenants have logs, if the running state does not
+// know that cell. Agents report their logs only every few seconds, so a backup of a new cell may
+// lack the reports, and its agents would then form it again without any jobs.
+func (s *State) assumeLogs(running View) {
+	for c := range s.View().Cells("") {
+		if _, known := running.Cell(c.ID); known || c.Tenants == 0 {
+			continue
+		}
+		for _, voter := range c.Voters {
+			if a, ok := s.agents.get(string(voter.Name)); ok {
+				a.LogOpen = true
+				s.agents.put(a)
+			}
 		}
 	}
 }

@@ -134,9 +134,6 @@ func startBackedUp(t *testing.T, replicas int) (*harness.Cluster, client.Config)
 	})
 	submitRescued(t, c.Client("acme"), 0, rescuedJobs)
 	submitRescued(t, c.Client("globex"), 0, rescuedJobs)
-	// The backup must record that the agents have logs, which they report every 2 s and the API
-	// does not show. Otherwise they would form their cell again, empty, after a restore.
-	harness.Pause(t, 7*time.Second)
 	admin := c.ClientConfig("admin")
 	runAdmin(t, admin, "backup create", "cells/"+pool, "cells/"+rescueCell, succeeded)
 	return c, admin

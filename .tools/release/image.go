@@ -13,7 +13,7 @@ const (
 	imageUser = 10001
 )
 
-// image returns an OCI archive with what the Dockerfile builds, for each architecture. It needs no
+// image returns an OCI archive of the Dockerfile's image for each architecture. It needs no
 // container engine and no emulator.
 func (r *release) image(byArch map[string]tree) []byte {
 	layout := tree{"oci-layout": {data: encode(object{"imageLayoutVersion": "1.0.0"})}}

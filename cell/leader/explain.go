@@ -57,7 +57,7 @@ func (r Reason) String() string {
 // OfSlots reports whether the job is waiting for a slot, and therefore for the jobs that hold
 // slots.
 func (r Reason) OfSlots() bool {
-	switch r { //nolint:exhaustive // the others are waited for whoever holds slots
+	switch r { //nolint:exhaustive // the others do not depend on who holds slots
 	case ReasonClassSlots, ReasonOwnQueue, ReasonTurn, ReasonHeldBack, ReasonReservation,
 		ReasonSidelined:
 		return true

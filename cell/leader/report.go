@@ -139,7 +139,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	}
 	j, pre := l.state.CheckOutcome(f)
 	if pre.Err == nil && !pre.Duplicate && (le == nil || le.session.id.Tenant != r.Session.Tenant) {
-		pre.Err = engine.ErrLeaseStale // somebody else's worker
+		pre.Err = engine.ErrLeaseStale // the lease belongs to another worker
 	}
 	if le != nil && le.parted && errors.Is(pre.Err, engine.ErrJobUnknown) { // its lane was wiped
 		pre.Err = l.state.Lane(le.laneState.lane).CheckLane(0)

@@ -338,7 +338,7 @@ func (q *queue) groups() []*keyGroup {
 // checkQueue verifies that every key group is awake or asleep on one of its own keys, that the top
 // is runnable, and that no wakeup was lost.
 func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key]int) int {
-	f.err(q.awake.check("awake strands"))
+	f.err(q.awake.check("awake key groups"))
 	jobs, awake := 0, 0
 	for i, w := range q.asleep {
 		if w.queueAt != i || w.queue != q || s.waits[keyWaitID{w.key, q}] != w {
@@ -351,7 +351,7 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 		f.err(st.jobs.check("jobs of a strand"))
 		for _, j := range st.jobs.all() {
 			if j.group != st || (s.fifoTenant == nil && j.owner != t) || st.queue != q {
-				f.add("%v is in a strand that is not its own", j.ID)
+				f.add("%v is in the wrong key group", j.ID)
 			}
 		}
 		for _, k := range st.keys {
@@ -366,14 +366,14 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 		k := st.asleep.key
 		f.err(st.asleep.groups.check("strands asleep"))
 		if !st.keys.has(k) || st.asleep.queue != q || st.asleep.queueAt >= len(q.asleep) || q.asleep[st.asleep.queueAt] != st.asleep {
-			f.add("a strand of %s sleeps at key %s, which it does not carry", t.node.ID(), k.name)
+			f.add("a key group of %s waits for key %s, which it does not have", t.node.ID(), k.name)
 		}
 		if k.hasCapacity() && !k.opening && !q.guarded(k, st) {
-			f.add("a strand of %s sleeps at key %s, of which %d of %d are held, and nobody awake stands before it", t.node.ID(), k.name, k.held, k.max)
+			f.add("a key group of %s waits for key %s, with %d of %d held and no awake group before it", t.node.ID(), k.name, k.held, k.max)
 		}
 	}
 	if jobs != q.size || awake != q.awake.len() {
-		f.add("a queue of %s has %d jobs and %d awake strands, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, q.awake.len())
+		f.add("a queue of %s has %d jobs and %d awake key groups, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, q.awake.len())
 	}
 	want := q.awake.first()
 	if q.paused || q.closed != nil {
@@ -381,11 +381,11 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 	}
 	switch {
 	case q.unsettled && q.top != nil:
-		f.add("a queue of %s offers what is not known to be able to run", t.node.ID())
+		f.add("a queue of %s offers a job that may be blocked", t.node.ID())
 	case !q.unsettled && q.top != want:
-		f.add("a queue of %s does not offer its best", t.node.ID())
+		f.add("a queue of %s does not offer its best job", t.node.ID())
 	case q.top != nil && q.top.keys.full() != nil:
-		f.add("a queue of %s offers what key %s blocks", t.node.ID(), q.top.keys.full().name)
+		f.add("a queue of %s offers a job that key %s blocks", t.node.ID(), q.top.keys.full().name)
 	}
 	return jobs
 }

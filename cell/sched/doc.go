@@ -57,10 +57,10 @@
 // # Headroom
 //
 // A few slots are held back from backlogs, so that short jobs and quiet tenants' jobs start quickly
-// under any load. See headroom.go and prefetch.go. Run times are measured from the tenant's own jobs of the
-// operation, or from all tenants' jobs. Each offer set has up to three rotations: for all jobs, for
-// short jobs, and for short and quiet jobs. The latter two are opened when slots are first held,
-// and are filled incrementally.
+// under any load. See headroom.go and prefetch.go. Run times are measured from the tenant's own
+// jobs of the operation, or from all tenants' jobs. Each offer set has up to three rotations: for
+// all jobs, for short jobs, and for short and quiet jobs. The latter two are opened when slots are
+// first held, and are filled incrementally.
 //
 // # Budgets
 //

@@ -72,7 +72,7 @@ func (c *checker) record(r *Record) {
 			c.fault("job %d is still running after %v, of %v", j.ID, c.run.End-r.Start, j.Service)
 		}
 		if r.State == StateCompleted && r.Preempted == 0 && r.Charged != j.Charge() {
-			c.fault("job %d was charged %d for what costs %d", j.ID, r.Charged, j.Charge())
+			c.fault("job %d was charged %d but costs %d", j.ID, r.Charged, j.Charge())
 		}
 	case StateExpired:
 		if j.Deadline == 0 || j.Deadline > c.run.End {

@@ -26,11 +26,13 @@ type Opener func(file string) (io.ReadCloser, error)
 //	summary: one line            # for lists
 //	seed: 1                      # for all random values
 //	workers:                     # slots; a trace has a rule of its own for how many
-//	  - {slots: 8, operations: [mail], group: 2}   # operations: default all; group: for the shuffle shards in policy.tenants, default none
-//	backlog_max: 200             # waiting jobs of a tenant beyond which more are rejected; default no limit
-//	until: 30s                   # cut it short; default until all is done
-//	unit: slot_seconds                # the unit of cost
-//	policy: {...}                # the policy of `fairlead` and the weights of `drr`: a policy file's content, or its name
+//	  - slots: 8
+//	    operations: [mail]       # default all
+//	    group: 2                 # for the shuffle shards in policy.tenants; default none
+//	backlog_max: 200             # a tenant's limit of waiting jobs; default no limit
+//	until: 30s                   # ends the run early; default until all jobs finish
+//	unit: slot_seconds           # the unit of cost
+//	policy: {...}                # a policy file's content or name, for `fairlead` and `drr`
 //	cohorts:                     # the workload: see below
 //	trace: {file: day.csv, form: csv, seed: 1, tenants: 20}   # or a trace, of which only file must be given;
 //	                             # columns: [arrival=created_at, run=duration:ms] maps columns to fields

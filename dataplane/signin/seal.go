@@ -41,7 +41,7 @@ func (s *Server) seal(p purpose, expires time.Time, content []byte) string {
 	return base64.RawURLEncoding.EncodeToString(sealed)
 }
 
-// open reverses seal. It returns false for what has expired or was not sealed for the purpose.
+// open reverses seal. It returns false if the text has expired or has another purpose.
 func (s *Server) open(p purpose, text string) (expires time.Time, content []byte, ok bool) {
 	sealed, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil {

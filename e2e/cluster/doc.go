@@ -1,4 +1,4 @@
-// Package cluster tests clusters of real processes under faults: agents that are killed, stopped and cut off, links that are cut in one
-// direction or both, disks that hang, while jobs are submitted, run, cancelled and looked at. What callers were told is checked against a model
-// of one machine that never fails.
+// Package cluster tests clusters of real processes under faults. While jobs are submitted, run,
+// cancelled and read, the tests kill and pause agents, cut links in one or both directions, and
+// hang disks. The callers' responses are checked against a model of one machine that never fails.
 package cluster

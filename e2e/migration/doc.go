@@ -1,5 +1,6 @@
-// Package migration is a simulation of tenants that move, over the packages that decide in production: two cells' state machines, control's, and what the
-// driver is told to do next. Time, the network, crashes and who drives are the simulation's; the same seed gives the same run.
+// Package migration simulates tenant migrations with the production packages: the state machines of
+// two cells and the control plane, and the driver's decisions. The simulation controls time, the
+// network, crashes and the choice of driver, so the same seed gives the same run.
 //
-// It is its tests: there is nothing in it to import.
+// The package contains only tests.
 package migration

@@ -77,7 +77,7 @@ func (c *Case) Assume() {
 	c.JobTime = max(time.Millisecond, cmp.Or(c.JobTime, mean, c.Objective().Within/10))
 	c.Load = cmp.Or(c.Load, loadDefault*c.Tenant.Reservation[c.Class.Index()].Float(),
 		seconds/Period.Seconds(), 1)
-	// Jobs that are far shorter than the objective delay nobody more, and only cost time here.
+	// Jobs that are far shorter than the SLO target add no delay, and only slow the simulation.
 	c.FloodTime = max(cmp.Or(c.FloodTime, longest, c.JobTime), c.Objective().Within/10)
 }
 

@@ -143,7 +143,7 @@ func (d *Digest) event(e *flight.Event) {
 func (d *Digest) countSlots(at cell.Instant, slots int64) {
 	ran := func(s *Stream) bool { return s.Started }
 	if len(d.slots) == 0 && slots == 0 && slices.ContainsFunc(d.order, ran) {
-		d.slots = []SlotCount{{d.From, d.scene.Slots()}} // there were some, and nobody counted them
+		d.slots = []SlotCount{{d.From, d.scene.Slots()}} // no slot counts were recorded
 	}
 	switch last := len(d.slots) - 1; {
 	case last >= 0 && (at > d.To || d.slots[last].Slots == slots):

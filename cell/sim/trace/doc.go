@@ -14,7 +14,7 @@
 //	arrival_ms    arrival time: milliseconds since the trace's start, with any decimals, or a timestamp
 //	tenant        the job's tenant
 //	service_ms    how long it ran, in milliseconds; without it the job did not run to its end and is left out
-//	job           its number, unique in the trace; at equal times lower numbers come first. Default: its place among the records, from 0
+//	job           its unique number, which breaks ties; default its position, from 0
 //	organization  the tenant's parent; default none
 //	class         interactive or batch; default batch
 //	operation     the job's operation; default work

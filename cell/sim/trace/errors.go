@@ -11,7 +11,7 @@ import (
 type SyntaxError struct {
 	Form    Form
 	Line    int    // from 1
-	Column  int    // in bytes from 1, of what is wrong; 0 for the whole line
+	Column  int    // the error's position in bytes, from 1; 0 for the whole line
 	Field   string // the column's name, where there is one
 	Problem string
 	Remedy  string

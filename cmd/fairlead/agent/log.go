@@ -173,7 +173,7 @@ const handOverTimeout = 3 * time.Second
 // HandOver transfers leadership if this replica has it, so that stopping the agent causes no
 // election delay.
 func (l *replicatedLog) HandOver(logger *slog.Logger) {
-	if s := l.Stats(); !s.Leader || s.Voters < 2 { //nolint:mnd // somebody else
+	if s := l.Stats(); !s.Leader || s.Voters < 2 { //nolint:mnd // a handover needs another voter
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)

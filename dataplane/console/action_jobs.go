@@ -2,151 +2,247 @@ package console
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
-	"time"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// bulkTime limits one bulk action, because proxies time out longer requests.
-const bulkTime = 20 * time.Second
+// A jobAction is a change that can be made to one job or to many.
+type jobAction struct {
+	Name    string // in URLs, and the CLI's command
+	Verb    string
+	action  pb.BulkAction
+	states  string // the states that it applies to
+	effects []string
+}
 
-func cancelJob(ctx context.Context, v *visit) (*proposal, error) {
-	return changeJob(ctx, v, "Cancel", func(ctx context.Context) (string, error) {
-		got, err := api(v, rpc.NewJobServiceClient).CancelJob(ctx,
-			&pb.CancelJobRequest{JobId: v.get("id")})
+func jobActions() []jobAction {
+	return []jobAction{
+		{"retry", "Retry", pb.BulkAction_BULK_ACTION_RETRY, stateUnsuccessful + ",cancelled", []string{
+			"A retried job returns to the queue with a fresh set of attempts.",
+		}},
+		{"run-now", "Run now", pb.BulkAction_BULK_ACTION_RUN_NOW, "delayed", []string{
+			"The job's delay or backoff ends, and the job waits for its turn like any other.",
+			"It still waits for its dependencies, its sequence, its concurrency keys and any pause.",
+		}},
+		{"cancel", "Cancel", pb.BulkAction_BULK_ACTION_CANCEL, "delayed,ready,leased", []string{
+			"A waiting job will not start. For a running job, the worker is told to stop.",
+			"A cancelled job can be retried until its retention period ends.",
+		}},
+		{
+			"delete", "Delete", pb.BulkAction_BULK_ACTION_DELETE,
+			stateUnsuccessful + ",cancelled,succeeded",
+			[]string{"A deleted job is removed with its result and its logs. This cannot be undone."},
+		},
+	}
+}
+
+// jobActionNamed returns the zero action for an unknown name.
+func jobActionNamed(name string) jobAction {
+	for _, a := range jobActions() {
+		if a.Name == name {
+			return a
+		}
+	}
+	return jobAction{}
+}
+
+// phrase puts an object after the verb: "Retry the job", "Run the job now".
+func (a jobAction) phrase(object string) string {
+	verb, adverb, _ := strings.Cut(a.Verb, " ")
+	return strings.TrimSpace(verb + " " + object + " " + adverb)
+}
+
+func (a jobAction) appliesTo(s pb.JobState) bool {
+	return slices.Contains(strings.Split(a.states, ","), stateOf(s).Name())
+}
+
+// among returns those of the states that the action applies to.
+func (a jobAction) among(states []pb.JobState) []pb.JobState {
+	return slices.DeleteFunc(slices.Clone(states), func(s pb.JobState) bool { return !a.appliesTo(s) })
+}
+
+func (a jobAction) allURL(f jobFilter) string {
+	return href("do/jobs", f.pairs("action", a.Name, "scope", "all")...)
+}
+
+// needSubmit blocks a proposal for a caller who may only read.
+func (p *proposal) needSubmit(c Caller) {
+	if !c.changesJobs() {
+		p.Blocked = "This action requires the submit scope."
+	}
+}
+
+// changeJob proposes the named action for one job.
+func changeJob(name string) action {
+	a := jobActionNamed(name)
+	return func(ctx context.Context, v *visit) (*proposal, error) {
+		tenant, err := v.tenant()
+		if err != nil {
+			return nil, err
+		}
+		j, err := getJob(forTenant(ctx, tenant), v, false)
+		if err != nil {
+			return nil, err
+		}
+		p := &proposal{
+			Question: a.phrase(fmt.Sprintf("%s %s job %s",
+				v.possessive(tenant), j.GetOperation(), shortID(j.GetId()))) + "?",
+			Effects: a.effects, Button: a.phrase("the job"), Back: jobURL(tenant, j.GetId()),
+			Commands: []string{command("job "+a.Name, "", j.GetId(), "tenant", v.get("tenant"))},
+			do: func(ctx context.Context) (string, error) {
+				return a.changeOne(forTenant(ctx, tenant), v, j.GetId())
+			},
+		}
+		if !a.appliesTo(j.GetState()) {
+			p.Blocked = "This action does not apply to a job that " + stateOf(j.GetState()).one + "."
+		}
+		p.needSubmit(v.Caller)
+		return p, nil
+	}
+}
+
+func (a jobAction) changeOne(ctx context.Context, v *visit, id string) (string, error) {
+	client := api(v, rpc.NewJobServiceClient)
+	switch a.Name {
+	case "retry":
+		_, err := client.RetryJob(ctx, &pb.RetryJobRequest{JobId: id})
+		return "The job was retried.", err
+	case "run-now":
+		got, err := client.RunJobNow(ctx, &pb.RunJobNowRequest{JobId: id})
+		if got.GetJob().GetState() == pb.JobState_JOB_STATE_DELAYED {
+			return "The job has no delay left, but it still waits for other jobs.", err
+		}
+		return "The job's delay has ended.", err
+	default:
+		got, err := client.CancelJob(ctx, &pb.CancelJobRequest{JobId: id})
 		if !got.GetCancelled() {
 			return "The job had already finished.", err
 		}
 		return "The job was cancelled.", err
-	})
-}
-
-func retryJob(ctx context.Context, v *visit) (*proposal, error) {
-	return changeJob(ctx, v, "Retry", func(ctx context.Context) (string, error) {
-		_, err := api(v, rpc.NewJobServiceClient).RetryJob(ctx, &pb.RetryJobRequest{JobId: v.get("id")})
-		return "The job was retried.", err
-	})
-}
-
-// jobProposal returns the fields shared by single-job and bulk actions.
-func jobProposal(v *visit, verb string, state jobState) *proposal {
-	p := &proposal{Effects: []string{
-		"A waiting job will not start. For a running job, the worker is told to stop.",
-		"A cancelled job can be retried until its retention period ends.",
-	}}
-	if verb == "Retry" {
-		p.Effects = []string{"A retried job returns to the queue, and its attempt count is reset."}
 	}
-	if !v.changesJobs() {
-		p.Blocked = "This action requires the submit scope."
-	} else if state.action != verb {
-		p.Blocked = "You cannot " + words(verb) + " a job that " + state.one + "."
-	}
-	return p
 }
 
-func changeJob(
-	ctx context.Context, v *visit, verb string,
-	change func(context.Context) (string, error),
-) (*proposal, error) {
-	tenant, err := v.tenant()
-	if err != nil {
+// bulkSpec reads the operation that a URL describes. The scope must be explicit, so that an empty
+// selection never means every job.
+func bulkSpec(v *visit, a jobAction, f jobFilter) (*pb.BulkSpec, error) {
+	filter, err := f.parse(v.now)
+	switch scope := v.get("scope"); {
+	case err != nil:
 		return nil, err
-	}
-	j, err := getJob(forTenant(ctx, tenant), v)
-	if err != nil {
-		return nil, err
-	}
-	p := jobProposal(v, verb, stateOf(j.GetState()))
-	p.Question = fmt.Sprintf("%s %s's job %s, %s?",
-		verb, tenant, shortID(j.GetId()), j.GetOperation())
-	p.Commands = []string{command("job "+words(verb), "", j.GetId(), "tenant", v.get("tenant"))}
-	p.Button, p.Back = verb+" the job", href("job", "tenant", v.get("tenant"), "id", j.GetId())
-	p.do = func(ctx context.Context) (string, error) {
-		return change(forTenant(ctx, tenant))
-	}
-	return p, nil
-}
-
-// A bulkStep changes some of the jobs that match.
-type bulkStep func(ctx context.Context, f *pb.JobFilter, token string) (bulkResult, error)
-
-type bulkResult struct {
-	changed int64
-	next    string
-	refusal *pb.Rejection
-}
-
-func cancelJobs(ctx context.Context, v *visit) (*proposal, error) {
-	client := api(v, rpc.NewJobServiceClient)
-	step := func(ctx context.Context, f *pb.JobFilter, token string) (bulkResult, error) {
-		got, err := client.CancelJobs(ctx, &pb.CancelJobsRequest{Filter: f, PageToken: token})
-		return bulkResult{got.GetCancelled(), got.GetNextPageToken(), nil}, err
-	}
-	return changeJobs(ctx, v, "Cancel", "Cancelled", step)
-}
-
-func retryJobs(ctx context.Context, v *visit) (*proposal, error) {
-	client := api(v, rpc.NewJobServiceClient)
-	step := func(ctx context.Context, f *pb.JobFilter, token string) (bulkResult, error) {
-		got, err := client.RetryJobs(ctx, &pb.RetryJobsRequest{Filter: f, PageToken: token})
-		return bulkResult{got.GetRetried(), got.GetNextPageToken(), got.GetRejection()}, err
-	}
-	return changeJobs(ctx, v, "Retry", "Retried", step)
-}
-
-func changeJobs(
-	ctx context.Context, v *visit, verb, done string, step bulkStep,
-) (*proposal, error) {
-	tenant, err := v.tenant()
-	if err != nil {
-		return nil, err
-	}
-	f := filterOf(v)
-	filter, err := f.parse()
-	if err != nil {
-		return nil, err
-	}
-	n, more, err := countJobs(forTenant(ctx, tenant), v, filter)
-	if err != nil {
-		return nil, err
-	}
-	state := stateOf(filter.GetStates()[0])
-	p := jobProposal(v, verb, state)
-	p.Question = fmt.Sprintf("%s %s%s of %s's jobs that %s?",
-		verb, atLeast(more), display.Number(n), tenant, state.many)
-	p.Effects = append(p.Effects,
-		"The action applies to every job that matches when you confirm, which may be more than "+
-			"are counted here.")
-	p.Commands = []string{command("job "+words(verb)+" --all", f.pairs()...)}
-	p.Button, p.Back = verb+" these jobs", href("jobs", f.pairs()...)
-	p.do = func(ctx context.Context) (string, error) {
-		result, err := step.repeat(forTenant(ctx, tenant), filter)
-		return done + " " + result, err
-	}
-	return p, nil
-}
-
-func (step bulkStep) repeat(ctx context.Context, f *pb.JobFilter) (string, error) {
-	var changed int64
-	var token, rejected string
-	for end := time.Now().Add(bulkTime); ; {
-		r, err := step(ctx, f, token)
-		changed, token = changed+r.changed, r.next
-		if r.refusal != nil {
-			rejected = " Some were rejected: " + r.refusal.GetMessage() + "."
+	case a.Name == "":
+		return nil, reject(connect.CodeInvalidArgument, "the action must be retry, run-now, cancel or delete")
+	case scope == "selected" && len(v.query["job"]) == 0:
+		return nil, reject(connect.CodeInvalidArgument,
+			"no job is selected: go back and tick the jobs to change")
+	case scope == "selected":
+		filter = &pb.JobFilter{JobIds: v.query["job"]}
+		filter.States, _ = parseStates(a.states)
+	case scope != "all":
+		return nil, reject(connect.CodeInvalidArgument, "the scope must be selected or all")
+	case f.State != "":
+		if filter.States = a.among(filter.GetStates()); len(filter.GetStates()) == 0 {
+			return nil, reject(connect.CodeInvalidArgument,
+				"this action does not apply to jobs in the chosen state")
 		}
-		switch {
-		case err != nil && changed > 0:
-			return jobs(changed) + ", then stopped on an error. " + reason(err), nil
-		case token == "":
-			return jobs(changed) + "." + rejected, err
-		case r.refusal.GetLimit() != "" || time.Now().After(end):
-			return jobs(changed) + "." + rejected + " More jobs match: repeat the action to " +
-				"continue.", nil
-		}
+	case a.Name == "retry": // somebody cancelled the others on purpose
+		filter.States, _ = parseStates(stateUnsuccessful)
+	default:
+		filter.States, _ = parseStates(a.states)
 	}
+	return &pb.BulkSpec{Action: a.action, Filter: filter}, nil
+}
+
+// changeJobs proposes a bulk operation for one tenant or for all.
+func changeJobs(ctx context.Context, v *visit) (*proposal, error) {
+	ctx, tenant, err := v.scope(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a, f := jobActionNamed(v.get("action")), filterOf(v).pinned(v.now)
+	spec, err := bulkSpec(v, a, f)
+	if err != nil {
+		return nil, err
+	}
+	// The form carries the operation's ID and absolute times, so that sending it twice is harmless.
+	id, post := v.get("bulk"), v.without("bulk")
+	if id == "" {
+		id = "bulk_" + strings.ToLower(rand.Text()[:12])
+	}
+	post.Set("bulk", id)
+	post.Set("from", f.From)
+	post.Set("to", f.To)
+	p := &proposal{
+		Effects: slices.Concat(a.effects, []string{
+			"The server works through the jobs in the background. You can watch and stop it.",
+		}),
+		Facts: describeFilter(spec.GetFilter()), Commands: a.commands(v, f, spec),
+		Button: a.phrase("these jobs"), Back: href("jobs", f.pairs()...),
+		Post: v.path + "?" + post.Encode(),
+	}
+	p.do = func(ctx context.Context) (string, error) {
+		return p.startBulk(forTenant(ctx, tenant), v, tenant, id, spec)
+	}
+	if p.needSubmit(v.Caller); v.confirmed {
+		return p, nil
+	}
+	count, more, err := countJobs(ctx, v, tenant, spec.GetFilter())
+	owner := tenant
+	if tenant == "" {
+		owner = display.Count(count.GetTenants(), "tenant", "tenants")
+	}
+	p.Question = a.phrase(atLeast(more)+jobs(count.GetJobs())+" of "+owner) + "?"
+	p.gaps = count.GetGaps()
+	if count.GetJobs() == 0 && !more {
+		p.Question, p.Blocked = a.phrase("jobs")+"?", "This action applies to none of the chosen jobs."
+	} else if v.get("scope") == "all" {
+		p.Effects = append(p.Effects, "The action applies to every job that matches when you "+
+			"confirm, which may be more than are counted here.")
+	}
+	return p, err
+}
+
+func (a jobAction) commands(v *visit, f jobFilter, spec *pb.BulkSpec) []string {
+	if ids := spec.GetFilter().GetJobIds(); len(ids) > 0 {
+		if v.allTenants() || a.Name == "delete" {
+			return nil
+		}
+		return []string{display.Command("job "+a.Name, ids, display.Flag("tenant", f.Tenant))}
+	}
+	var states []string
+	for _, s := range spec.GetFilter().GetStates() {
+		states = append(states, stateOf(s).Name())
+	}
+	f.State = strings.Join(states, ",")
+	return []string{f.command(v, "job "+a.Name+" --all")}
+}
+
+func (p *proposal) startBulk(
+	ctx context.Context, v *visit, tenant, id string, spec *pb.BulkSpec,
+) (string, error) {
+	const started = "The bulk operation has started"
+	p.next = bulkURL(tenant, id)
+	if tenant != "" {
+		_, err := api(v, rpc.NewBulkServiceClient).StartBulk(ctx, &pb.StartBulkRequest{Id: id, Spec: spec})
+		return started + ".", err
+	}
+	got, err := api(v, rpc.NewCrossTenantServiceClient).StartClusterBulk(ctx,
+		&pb.StartClusterBulkRequest{Id: id, Spec: spec})
+	switch {
+	case len(got.GetGaps()) > 0:
+		p.next = p.Post
+		return started + ", except in " + gapNames(got.GetGaps()) +
+			". Confirm again to reach the remaining tenants; no job is changed twice.", err
+	case got.GetBulk().GetTenants() == 0:
+		p.next = p.Back
+		return "No job matched, so nothing was changed.", err
+	}
+	return started + ".", err
 }

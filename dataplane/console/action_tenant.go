@@ -208,7 +208,7 @@ func resumeTenant(ctx context.Context, v *visit) (*proposal, error) {
 	return &proposal{
 		Question: "Resume " + id + "?", Button: "Resume the tenant", Back: href("tenant", "tenant", id),
 		Effects: append(pauseNotes(x.GetTenant()),
-			"All pauses are lifted. Waiting jobs start in order, within the tenant's normal share."),
+			"The tenant's own pauses are lifted. Waiting jobs start in order, within its normal share."),
 		Commands: []string{command("tenant resume --all", "", id)},
 		do: func(ctx context.Context) (string, error) {
 			_, err := api(v, rpc.NewTenantServiceClient).ResumeTenant(ctx,

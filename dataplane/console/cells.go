@@ -15,6 +15,7 @@ type cellsView struct {
 	Cells      []cellRow
 	Migrations []migrationRow
 	Next       string
+	Agents     []agentRow
 }
 
 type cellRow struct {
@@ -68,13 +69,15 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 	} else if errMigrations == nil && v.get("page") == "" && view.Next == "" {
 		p.Lead = "No migration is in progress."
 	}
+	view.Agents, err = agentRows(ctx, v, o.GetHealth())
+	p.missing("the agents", err)
 	p.missing("the cells' replicas", errCells)
 	p.missing("migrations in progress", errMigrations)
 	return p, nil
 }
 
 func cellsSummary(o *pb.GetOverviewResponse) summary {
-	v := summary{Tone: toneOf(o.GetVerdict().GetState()), Mark: o.GetVerdict().GetMark()}
+	v := summary{Tone: overviewSummary(o).Tone, Mark: o.GetVerdict().GetMark()}
 	var used, slots, known int64
 	for _, c := range cellRows(o, nil) {
 		if c.GetProblem() == "" {

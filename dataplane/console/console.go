@@ -51,6 +51,8 @@ type Caller struct {
 	Name string
 	// Tenant is empty unless the caller is bound to one tenant.
 	Tenant cell.TenantID
+	// Organization is empty unless the caller is bound to an organization's tenants.
+	Organization cell.OrganizationID
 	// Scopes are the names of the caller's scopes, such as read.
 	Scopes []string
 	// HTTP and URL reach the API with the caller's identity. All calls are unary.
@@ -58,12 +60,18 @@ type Caller struct {
 	URL  string
 	// Token is sent back in the field "token" of every form that posts.
 	Token string
-	// RecordView audits a view of a job's payload. The payload is not shown if it fails.
-	RecordView func(ctx context.Context, tenant cell.TenantID, job string) error
+	// RecordView audits a view of a job's "Payload" or "Logs", which is not shown if it fails.
+	RecordView func(ctx context.Context, tenant cell.TenantID, what, job string) error
 }
 
 // Operator reports whether the caller may see the whole cluster.
 func (c Caller) Operator() bool { return c.Tenant == "" && (c.has("operate") || c.has("admin")) }
+
+func (c Caller) admin() bool { return c.Operator() && c.has("admin") }
+
+func (c Caller) customer() bool { return c.Tenant != "" || c.Organization != "" }
+
+func (c Caller) submits() bool { return c.admin() || c.has("submit") }
 
 func (c Caller) changesJobs() bool { return c.Operator() || c.has("submit") }
 

@@ -37,6 +37,7 @@ func FuzzPages(f *testing.F) {
 		f.Add(seed, "")
 		f.Add(seed, "check=loss&cell="+evil+"&id="+evil)
 		f.Add(seed, "tenant="+evil+"&state=ready&set=weight&to=2&operation="+evil)
+		f.Add(seed, "action=retry&scope=all&from=1h&logs=1&q="+evil+"&error="+evil+"&group="+evil)
 	}
 	f.Add(uint64(0), "tenant=%ff&window=x&from=y&class=z&label=l&set=limit&to=NaN")
 	c := New(Config{Name: markup})
@@ -60,7 +61,10 @@ func TestTenantCannotAskForAnother(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	as := api.caller("acme", "read", "submit")
 	for _, path := range []string{
-		"", "tenant", "contract", "jobs", "job", "payload", "tenants", "placement", "do/cancel-jobs",
+		"", "tenant", "contract", "jobs", "job", "payload", "tenants", "placement", "do/jobs",
+		"find", "failures", "schedules", "schedule", "plan-schedule", "batches", "batch", "bulks",
+		"bulk", "plans", "plan", "budgets", "budget", "do/stop-bulk", "do/pause-schedule",
+		"do/run-schedule", "do/cancel-batch", "do/delete-batch", "do/pause-operation",
 	} {
 		status, body := serve(c, request(t, as, http.MethodGet, path+"?tenant=hooli&state=ready"))
 		if status == http.StatusOK || strings.Contains(body, "hooli") || len(api.tenants) > 0 {
@@ -75,7 +79,7 @@ func TestPayloadIsShownOnlyOnceAudited(t *testing.T) {
 	api.answer("GetJob", &pb.GetJobResponse{Job: &pb.Job{Payload: secret, Result: secret}})
 	as := api.caller("acme", "read")
 	for _, audit := range []error{nil, errors.New("the audit is away")} {
-		as.RecordView = func(context.Context, cell.TenantID, string) error { return audit }
+		as.RecordView = func(context.Context, cell.TenantID, string, string) error { return audit }
 		for _, path := range paths() {
 			_, body := serve(c, request(t, as, http.MethodGet, path))
 			shown := strings.Contains(body, secret.GetJson())
@@ -111,9 +115,12 @@ func TestBadInputChangesNothing(t *testing.T) {
 	for _, target := range []string{
 		"update?tenant=a&set=running_max&to=0.5", "update?tenant=a&set=weight&to=NaN",
 		"update?tenant=a&set=limit&to=", "update?tenant=a&set=plan&to=1", "update?tenant=a",
-		"cancel-jobs?tenant=a", "cancel-jobs?tenant=a&state=ready&class=bulk",
-		"cancel-jobs?tenant=a&state=ready&label=x", "cancel-jobs?state=ready",
-		"cancel-jobs?tenant=a&state=ready&operation=%zz",
+		"jobs?action=cancel", "jobs?scope=all", "jobs?action=cancel&scope=selected",
+		"jobs?action=cancel&scope=all&class=bulk", "jobs?action=cancel&scope=all&label=x",
+		"jobs?action=cancel&scope=all&operation=%zz", "jobs?action=cancel&scope=all&state=failed",
+		"jobs?action=retry&scope=all&from=yesterday", "jobs?action=retry&scope=all&from=-1h",
+		"jobs?action=retry&scope=all&from=1h&time=started", "jobs?action=retry&scope=all&state=failed,",
+		"pause-operation",
 	} {
 		status, _ := serve(c, request(t, api.caller("", "admin"), http.MethodPost, "do/"+target))
 		if status != http.StatusBadRequest || len(api.changes) > 0 {
@@ -141,10 +148,15 @@ func TestOnlySLOBreachesAreRed(t *testing.T) {
 
 func TestPagesWorkWithoutControlPlane(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
-	for _, method := range []string{"ListCells", "ListMigrations", "ListTenants", "ExplainTenant"} {
+	for _, method := range []string{
+		"ListCells", "ListMigrations", "ListTenants", "ExplainTenant",
+		"ListPlans", "ListPlanSchedules", "ListOperationPauses", "ShowPlacement", "ListMembers",
+	} {
 		api.answer(method, nil)
 	}
-	for _, target := range []string{"cells", "tenants", "tenant?tenant=acme"} {
+	for _, target := range []string{
+		"cells", "tenants", "tenant?tenant=acme", "plans", "schedules", "jobs", "find?q=acme",
+	} {
 		status, body := serve(c, request(t, api.caller("", "admin"), http.MethodGet, target))
 		if status != http.StatusOK || !strings.Contains(body, "Unknown: ") {
 			t.Errorf("%s: status %d:\n%s", target, status, body)

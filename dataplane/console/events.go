@@ -31,6 +31,8 @@ type update struct {
 	Last bool `json:"last,omitempty"`
 	// Problem says why the page could not be made. The browser keeps what it shows.
 	Problem string `json:"problem,omitempty"`
+
+	refresh time.Duration // of the page
 }
 
 func (c *Console) stream(ctx context.Context, w http.ResponseWriter, rt route, v *visit) {
@@ -58,7 +60,7 @@ func (c *Console) stream(ctx context.Context, w http.ResponseWriter, rt route, v
 		}
 		began := time.Now()
 		u := c.update(ctx, rt, v)
-		rest = max(c.cfg.Refresh, min(restFactor*time.Since(began), streamLife/2))
+		rest = max(c.cfg.Refresh, u.refresh, min(restFactor*time.Since(began), streamLife/2))
 		if u.Main == shown {
 			u.Main = ""
 		} else {
@@ -77,9 +79,9 @@ func (c *Console) update(ctx context.Context, rt route, v *visit) update {
 		main, err = c.main(p)
 	}
 	if err != nil {
-		return update{Problem: reason(err), Last: !problemPage(err).Live}
+		return update{Problem: sentence(v.message(reason(err))), Last: !errorPage(err).Live}
 	}
-	return update{Time: v.now, Title: p.Title, Main: main, Last: !p.Live}
+	return update{Time: v.now, Title: p.Title, Main: main, Last: !p.Live, refresh: p.refresh}
 }
 
 // send writes an event and reports whether the browser is still connected.

@@ -26,6 +26,7 @@ const markup = `"'><x-evil a=b>`
 type fakeAPI struct {
 	mu      sync.Mutex
 	random  *rand.Rand               // nil for empty messages
+	texts   map[string]string        // replace the markup in the fields with these names
 	answers map[string]proto.Message // by the method's name; nil for unavailable
 	changes []proto.Message          // requests with side effects
 	tenants []string                 // that calls were made for
@@ -90,6 +91,8 @@ func (f *fakeAPI) fill(m protoreflect.Message) {
 			for range 1 + f.random.IntN(2) {
 				list.Append(f.value(list.NewElement()))
 			}
+		case f.texts[string(field.Name())] != "" && field.Kind() == protoreflect.StringKind:
+			m.Set(field, protoreflect.ValueOf(f.texts[string(field.Name())]))
 		case field.Enum() != nil: // one of a later release, too
 			n := f.random.IntN(field.Enum().Values().Len() + 1)
 			m.Set(field, protoreflect.ValueOf(protoreflect.EnumNumber(n)))
@@ -122,7 +125,7 @@ func (f *fakeAPI) value(zero protoreflect.Value) protoreflect.Value {
 func (f *fakeAPI) caller(tenant cell.TenantID, scopes ...string) Caller {
 	return Caller{
 		Name: markup, Tenant: tenant, Scopes: scopes, HTTP: f, URL: "http://api.invalid",
-		RecordView: func(context.Context, cell.TenantID, string) error { return nil },
+		RecordView: func(context.Context, cell.TenantID, string, string) error { return nil },
 	}
 }
 

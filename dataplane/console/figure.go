@@ -13,8 +13,9 @@ const (
 	fillCause = "cause" // a tenant that takes more than its share
 	fillOwn   = "own"   // the page's tenant, or affected tenants
 	fillRest  = "rest"
-	fillOver  = "over" // beyond an SLO target
+	fillOver  = "over" // beyond an SLO target, or failed
 	fillBand  = "band"
+	fillGap   = "track" // no data, or no progress
 )
 
 // A box is a rectangle in per cent of its figure. The content security policy forbids styles in

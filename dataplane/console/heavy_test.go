@@ -28,7 +28,7 @@ func TestFloodOfPagesWaitsBehindItself(t *testing.T) {
 				_, err := c.build(t.Context(), costly, &visit{Caller: api.caller("hooli", "read")})
 				if err == nil {
 					made.Add(1)
-				} else if problemPage(err).status != http.StatusTooManyRequests {
+				} else if errorPage(err).status != http.StatusTooManyRequests {
 					t.Error(err)
 				}
 			})

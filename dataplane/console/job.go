@@ -3,26 +3,33 @@ package console
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
+// The labels that the cell gives to the jobs of a batch and of a schedule.
+const (
+	batchLabel    = "fairlead.batch"
+	scheduleLabel = "fairlead.schedule"
+)
+
 // jobView has no payload or result: only [payloadPage], which is audited, shows them.
 type jobView struct {
-	Why    *pb.ExplainJobResponse
-	Life   []stage
-	Split  *split
-	Facts  facts
-	Error  string
-	Waited string
+	Why      *pb.ExplainJobResponse
+	Attempts []attemptRow
+	Logs     link // to this page with the logs
+	Life     []stage
+	Split    *split
+	Facts    facts
+	Error    string // the whole of an error that no attempt shows
+	Waited   string
 }
 
 // A stage is one period of a job's life.
@@ -32,13 +39,18 @@ type stage struct {
 	Wait wait
 }
 
-func getJob(ctx context.Context, v *visit) (*pb.Job, error) {
-	got, err := api(v, rpc.NewJobServiceClient).GetJob(ctx, &pb.GetJobRequest{JobId: v.get("id")})
+func getJob(ctx context.Context, v *visit, withLogs bool) (*pb.Job, error) {
+	got, err := api(v, rpc.NewJobServiceClient).GetJob(ctx,
+		&pb.GetJobRequest{JobId: v.get("id"), IncludeLogs: withLogs})
 	return got.GetJob(), err
 }
 
 func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
-	j, err := getJob(ctx, v)
+	if tenant == "" {
+		return &page{redirect: href("find", "q", v.get("id"))}, nil
+	}
+	withLogs := v.get("logs") != ""
+	j, err := getJob(ctx, v, withLogs)
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +60,43 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		return nil, err
 	}
 	sloTarget := slosOf(ctx, v).within(j)
+	view := jobViewOf(v, tenant, j, why, sloTarget)
+	p := &page{
+		template: "job", summary: jobSummary(j, why, sloTarget), Title: "Job " + shortID(j.GetId()),
+		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")), Data: view,
+		Live: j.GetFinishTime() == nil && !withLogs, // every update would be audited
+	}
+	if withLogs {
+		p.Command = command("job logs", "", j.GetId(), "tenant", v.get("tenant"))
+		err := v.RecordView(ctx, cell.TenantID(tenant), "Logs", j.GetId())
+		p.missing("the logs", err)
+		withLogs = err == nil
+	}
+	view.Attempts = attemptRows(v.Caller, j, withLogs)
+	if text := logsLabel(j); text != "" && !withLogs {
+		view.Logs = link{text, href("job", "tenant", v.get("tenant"), "id", j.GetId(), "logs", "1")}
+	}
+	if !slices.ContainsFunc(view.Attempts, func(r attemptRow) bool { return r.ErrorLine != "" }) {
+		_, view.Error = splitError(v.Caller, j.GetError())
+	}
+	if left, ok := timeToStart(ctx, v, j, why); ok {
+		p.Notes = []string{"At the rate of the last minute, it will start in about " +
+			display.Duration(left) + "."}
+	}
+	for _, a := range jobActions() {
+		if a.Name == "run-now" && why.GetNextTime() == nil { // it waits for other jobs, not for a time
+			continue
+		}
+		if a.appliesTo(j.GetState()) && a.Name != "delete" && v.changesJobs() {
+			p.offer(a.Verb+"…", href("do/"+a.Name+"-job", "tenant", v.get("tenant"), "id", j.GetId()))
+		}
+	}
+	return p, nil
+}
+
+func jobViewOf(
+	v *visit, tenant string, j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration,
+) *jobView {
 	parts, waited := map[string]time.Duration{}, why.GetWait().GetTotal().AsDuration()
 	for _, part := range why.GetWait().GetParts() {
 		parts[part.GetName()] = part.GetTime().AsDuration()
@@ -56,24 +105,14 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	for _, n := range why.GetWait().GetNeighbours() {
 		neighbours = append(neighbours, n.GetName())
 	}
-	p := &page{
-		template: "job", summary: jobSummary(j, why, sloTarget), Title: "Job " + shortID(j.GetId()),
-		Command: command("job explain", "", j.GetId(), "tenant", v.get("tenant")),
-		Live:    j.GetFinishTime() == nil,
-		Data: jobView{
-			Why: why, Life: life(v.now, j, waited, sloTarget), Split: splitWait(parts, neighbours),
-			Facts: jobFacts(j, tenant), Error: j.GetError(), Waited: display.Duration(waited),
-		},
+	view := &jobView{
+		Why: why, Life: life(v.now, j, waited, sloTarget), Split: splitWait(parts, neighbours),
+		Facts: jobFacts(j, tenant), Waited: display.Duration(waited),
 	}
-	if left, ok := timeToStart(ctx, v, j, why); ok {
-		p.Notes = []string{"At the rate of the last minute, it will start in about " +
-			display.Duration(left) + "."}
+	if why.GetReason() == pb.WaitReason_WAIT_REASON_SEQUENCE && len(why.GetHolders()) > 0 {
+		view.Facts.job("Head of the sequence", tenant, why.GetHolders()[0])
 	}
-	if action := stateOf(j.GetState()).action; action != "" && v.changesJobs() {
-		p.offer(action+"…",
-			href("do/"+strings.ToLower(action)+"-job", "tenant", v.get("tenant"), "id", j.GetId()))
-	}
-	return p, nil
+	return view
 }
 
 // timeToStart estimates the remaining wait of a job that is blocked only by its tenant's queue.
@@ -98,19 +137,31 @@ func timeToStart(
 }
 
 func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) summary {
-	v := summary{
-		Headline: "This job " + stateOf(j.GetState()).one + ".", Lead: sentence(why.GetMessage()),
-	}
-	if p := j.GetProgress(); p != nil {
-		v.Headline = fmt.Sprintf("This job is running and is %d %% done.", int(100*p.GetFraction()))
+	operation, state := j.GetOperation(), stateOf(j.GetState())
+	v := summary{Headline: operation + " " + state.one + "."}
+	if j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+		v.Error = errorLine(j.GetError())
 	}
 	if j.GetFinishTime() != nil {
-		v.Mark = "Finished " + date(j.GetFinishTime())
-	}
-	if j.GetFinishTime() != nil || j.GetState() == pb.JobState_JOB_STATE_LEASED {
+		v.Tone, v.Mark = state.Tone(), "Job "+shortID(j.GetId())+", finished "+date(j.GetFinishTime())
+		if j.GetAttempt() > 1 {
+			v.Headline = fmt.Sprintf("%s %s after %d attempts.", operation, state.one, j.GetAttempt())
+		}
 		return v
 	}
-	v.Headline = "This job is waiting " + waitsFor(why.GetReason(), j.GetClass())
+	v.Mark = "Job " + shortID(j.GetId())
+	// The explanation of a backoff quotes the error, which is already shown.
+	if why.GetReason() != pb.WaitReason_WAIT_REASON_BACKOFF {
+		v.Lead = sentence(firstLine(why.GetMessage()))
+	}
+	if j.GetState() == pb.JobState_JOB_STATE_LEASED {
+		v.Headline = operation + " is running."
+		if p := j.GetProgress(); p != nil {
+			v.Headline = fmt.Sprintf("%s is running and is %d %% done.", operation, int(100*p.GetFraction()))
+		}
+		return v
+	}
+	v.Headline = operation + " is waiting " + waitsFor(why.GetReason(), j.GetClass())
 	if ahead := why.GetPosition() - 1; ahead > 0 {
 		v.Headline += ", behind " + display.Count(ahead, "earlier job", "earlier jobs")
 	}
@@ -130,8 +181,8 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 	return v
 }
 
-// life divides the time since a job was accepted. A job keeps only its last wait and attempt, so
-// earlier ones are one stage.
+// life divides the time since a job was accepted. A job keeps only its last wait, so everything
+// before that is one stage.
 func life(now time.Time, j *pb.Job, waited, sloTarget time.Duration) (stages []stage) {
 	born, end := j.GetCreateTime().AsTime(), now
 	if j.GetFinishTime() != nil {
@@ -176,19 +227,32 @@ func jobFacts(j *pb.Job, tenant string) (f facts) {
 	f.add("Class", className(j.GetClass()))
 	f.add("Id", j.GetId())
 	f.add("Idempotency key", j.GetIdempotencyKey())
-	f.add("Accepted", date(j.GetCreateTime()))
+	f.add("Sequence", j.GetSequence())
+	if key := j.GetUniqueKey(); key != "" {
+		f.add("Unique key", key+" ("+enum(j.GetUniquePolicy(), "UNIQUE_POLICY_")+")")
+	}
+	f.job("Replaced by", tenant, j.GetReplacedByJobId())
+	f.link("Batch", j.GetBatchId(), href("batch", "tenant", tenant, "id", j.GetBatchId()))
+	schedule := j.GetLabels()[scheduleLabel]
+	f.link("Schedule", schedule, href("schedule", "tenant", tenant, "id", schedule))
+	for _, id := range j.GetAfter().GetJobIds() {
+		f.job("Runs after", tenant, id)
+	}
+	for _, id := range j.GetAfter().GetBatchIds() {
+		f.link("Runs after", "batch "+id, href("batch", "tenant", tenant, "id", id))
+	}
+	f.time("Accepted", j.GetCreateTime())
 	f.add("Progress", j.GetProgress().GetText())
 	f.add("Attempts", fmt.Sprintf("%d failed of at most %d; %d lost with a worker",
 		j.GetFailedAttempts(), j.GetRetry().GetAttemptsMax(), j.GetLostAttempts()))
-	if j.GetDeadline() != nil {
-		f.add("Deadline", date(j.GetDeadline()))
-	}
+	f.time("Deadline", j.GetDeadline())
 	for _, k := range j.GetConcurrencyKeys() {
 		f.add("Concurrency key", fmt.Sprintf("%s, %d at a time", k.GetKey(), k.GetMax()))
 	}
-	for _, name := range slices.Sorted(maps.Keys(j.GetLabels())) {
-		label := name + "=" + j.GetLabels()[name]
-		f.link("Label", label, href("jobs", "tenant", tenant, "label", label))
+	for name, value := range sorted(j.GetLabels()) {
+		if label := name + "=" + value; name != batchLabel && name != scheduleLabel {
+			f.link("Label", label, href("jobs", "tenant", tenant, "label", label))
+		}
 	}
 	if n := len(content(j.GetPayload())) + len(content(j.GetResult())); n > 0 {
 		f.link("Payload and result", "Show "+size(int64(n))+" (recorded in the audit log)",

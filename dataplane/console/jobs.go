@@ -7,86 +7,212 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 const (
-	// previewRows is how many jobs of each state are shown when no state is chosen.
+	// previewRows is how many jobs of each state a tenant's summary shows.
 	previewRows = 12
 	// waitingRows is how many waiting jobs are read for that. The API lists the newest first, and
 	// the oldest matter most.
 	waitingRows = 500
 	// explainedMax limits the ExplainJob calls of one page.
 	explainedMax = 8
-	// searchTime is how long the page of one state looks for its first job.
-	searchTime = time.Second
 )
 
 type jobsView struct {
-	Filter   jobFilter
-	States   []jobState
+	Form     filterForm
+	Paused   []*pb.TenantPause
 	Sections []*jobSection
 }
 
-// A jobSection is the jobs in one state.
+// A jobSection is a list of jobs.
 type jobSection struct {
-	State, Title string
-	Note         string
-	Groups       []*jobGroup
-	Buttons      []link
+	ID, Title string
+	Note      string
+	Groups    []*jobGroup
+	Buttons   []link
+	// Actions are offered for the selected jobs, or for all that match Filter.
+	Actions []jobAction
+	Filter  jobFilter
 }
 
-// A jobGroup is jobs that wait for the same thing. Other states have one group without a reason.
+// A jobGroup is jobs that wait for the same thing. Other jobs are in one group without a reason.
 type jobGroup struct {
 	Reason, Message string
 	Rows            []jobRow
+	// ShowTenant and Selectable add a column each.
+	ShowTenant, Selectable bool
 }
 
 type jobRow struct {
 	*pb.Job
-	URL  string
-	Wait *wait // of a job that waits for its first attempt
-	When string
+	Tenant, URL string
+	Status      jobState
+	ErrorLine   string
+	Wait        *wait // of a job that waits for its first attempt
+	When        string
 }
 
 func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	f := filterOf(v)
-	view := &jobsView{Filter: f, States: jobStates()}
+	view := &jobsView{Form: f.form(v, "any")}
 	p := &page{
-		template: "jobs", Title: "Jobs of " + tenant, Command: command("job list", f.pairs()...),
+		template: "jobs", Title: "Jobs of " + tenantOrAll(tenant), Command: f.command(v, "job list"),
 		Live: v.get("page") == "", Data: view,
 	}
-	states := []string{f.State}
-	if f.State == "" {
-		states = []string{"ready", "leased", "delayed", "failed", "succeeded"}
+	var slos classSLOs
+	if tenant != "" {
+		slos = slosOf(ctx, v)
 	}
-	slos := slosOf(ctx, v)
-	var counts []string
-	for _, state := range states {
-		f.State = state
-		s, err := listJobs(ctx, v, f, slos)
-		if err != nil {
-			return nil, err
+	build := view.list
+	if tenant != "" && f == (jobFilter{Tenant: f.Tenant}) {
+		build = view.summarize
+	}
+	if err := build(ctx, v, p, tenant, slos); err != nil {
+		return nil, err
+	}
+	if len(view.Sections) == 0 {
+		p.Headline = "No job of " + tenantOrAny(tenant) + " matches."
+		p.Lead = "Finished jobs are listed until their retention period ends."
+	} else if first := view.Sections[0]; first.ID == "ready" && tenant != "" && first.Groups != nil {
+		p.addWaiting(first.Groups, slos)
+	}
+	if tenant == "" {
+		p.refresh = scanRefresh
+		view.Paused = p.offerPause(ctx, v, f.Operation)
+	}
+	return p, nil
+}
+
+// list shows one page of the jobs that match the filter.
+func (view *jobsView) list(
+	ctx context.Context, v *visit, p *page, tenant string, slos classSLOs,
+) error {
+	f := filterOf(v).pinned(v.now)
+	filter, err := f.parse(v.now)
+	if err != nil {
+		return err
+	}
+	list, err := listJobs(ctx, v, tenant,
+		&pb.SearchJobsRequest{Filter: filter, PageSize: pageRows, PageToken: v.get("page")}, 1)
+	if err != nil {
+		return err
+	}
+	p.addGaps(list.GetGaps())
+	n, next := int64(len(list.GetJobs())), list.GetNextPageToken()
+	if n == 0 && next == "" {
+		return nil
+	}
+	s := &jobSection{ID: "list", Title: "Newest first", Filter: f}
+	view.Sections = []*jobSection{s}
+	more := next != "" || v.get("page") != ""
+	if more && tenant != "" { // counting all tenants' jobs would double the cost of the page
+		var count *pb.CountMatchesResponse
+		if count, more, err = countJobs(ctx, v, tenant, filter); err != nil {
+			return err
 		}
-		if len(s.Groups)+len(s.Buttons) > 0 {
+		n = count.GetJobs()
+	}
+	state := jobState{one: "matches", many: "match"}
+	if len(filter.GetStates()) == 1 {
+		state, s.ID = stateOf(filter.GetStates()[0]), f.State
+	}
+	p.Headline = fmt.Sprintf("Of %s jobs, %s%s.",
+		v.possessive(tenant), atLeast(more), display.Count(n, state.one, state.many))
+	if next != "" {
+		s.Buttons = []link{{"Show older jobs", href("jobs", f.pairs("page", next)...)}}
+	}
+	if len(list.GetJobs()) == 0 {
+		s.Note, s.Buttons[0].Text = "None of the newest jobs matches.", "Search older jobs"
+	}
+	rows := jobRows(v, list.GetJobs(), slos)
+	if slices.ContainsFunc(rows, func(r jobRow) bool { return r.ErrorLine != "" }) {
+		p.offer("Group by error", href("failures", filterOf(v).pairs()...))
+	}
+	for _, a := range jobActions() {
+		applies := func(r jobRow) bool { return a.appliesTo(r.GetState()) }
+		if v.changesJobs() && slices.ContainsFunc(rows, applies) {
+			s.Actions = append(s.Actions, a)
+		}
+	}
+	if s.ID == "ready" && tenant != "" {
+		s.Groups = groupJobs(ctx, v, rows, pageRows)
+	} else if len(rows) > 0 {
+		s.Groups = []*jobGroup{{Rows: rows, ShowTenant: tenant == ""}}
+	}
+	for _, g := range s.Groups {
+		g.Selectable = len(s.Actions) > 0
+	}
+	return nil
+}
+
+// summarize shows a few of a tenant's jobs in each of the main states.
+func (view *jobsView) summarize(
+	ctx context.Context, v *visit, p *page, tenant string, slos classSLOs,
+) error {
+	var counts []string
+	for _, state := range []pb.JobState{
+		pb.JobState_JOB_STATE_READY, pb.JobState_JOB_STATE_LEASED, pb.JobState_JOB_STATE_DELAYED,
+		pb.JobState_JOB_STATE_FAILED, pb.JobState_JOB_STATE_SUCCEEDED,
+	} {
+		s, err := previewJobs(ctx, v, tenant, stateOf(state), slos)
+		if err != nil {
+			return err
+		}
+		if s != nil {
 			view.Sections, counts = append(view.Sections, s), append(counts, s.Title)
 		}
 	}
-	if len(counts) == 0 {
-		p.Headline = "No job of " + tenant + " matches."
-		p.Lead = "Finished jobs are listed until their retention period ends."
-		return p, nil
+	if len(counts) == 0 { // the tenant may have jobs in the other states
+		return view.list(ctx, v, p, tenant, slos)
 	}
-	p.Headline = fmt.Sprintf("Of %s's jobs, %s.",
-		tenant, strings.Join(counts[:min(2, len(counts))], " and "))
-	if first := view.Sections[0]; first.State == "ready" && len(first.Groups) > 0 {
-		p.addWaiting(first.Groups, slos)
+	view.Form.States[0].Text = "summary"
+	p.Headline = fmt.Sprintf("Of %s jobs, %s.",
+		v.possessive(tenant), strings.Join(counts[:min(2, len(counts))], " and "))
+	return nil
+}
+
+// previewJobs returns nil if no job is in the state.
+func previewJobs(
+	ctx context.Context, v *visit, tenant string, state jobState, slos classSLOs,
+) (*jobSection, error) {
+	req := &pb.SearchJobsRequest{
+		Filter: &pb.JobFilter{States: []pb.JobState{state.state}}, PageSize: previewRows,
 	}
-	return p, nil
+	if state.state == pb.JobState_JOB_STATE_READY {
+		req.PageSize = waitingRows
+	}
+	list, err := listJobs(ctx, v, tenant, req, 0)
+	count, more := &pb.CountMatchesResponse{Jobs: int64(len(list.GetJobs()))}, false
+	if list.GetNextPageToken() != "" {
+		count, more, err = countJobs(ctx, v, tenant, req.GetFilter())
+	}
+	if err != nil || count.GetJobs() == 0 && !more {
+		return nil, err
+	}
+	f := jobFilter{Tenant: v.get("tenant"), State: state.Name()}
+	s := &jobSection{
+		ID: f.State, Title: atLeast(more) + display.Count(count.GetJobs(), state.one, state.many),
+		Buttons: []link{{"Show all", href("jobs", f.pairs()...)}},
+	}
+	rows := jobRows(v, list.GetJobs(), slos)
+	if req.GetPageSize() == waitingRows && len(rows) > 0 {
+		slices.Reverse(rows)
+		s.Note = "These jobs have waited longest."
+		if list.GetNextPageToken() != "" {
+			s.Note = fmt.Sprintf("Of the newest %d jobs, these have waited longest.", len(rows))
+		}
+	}
+	for _, a := range jobActions() {
+		if a.appliesTo(state.state) && a.Name != "delete" && v.changesJobs() {
+			s.Buttons = append(s.Buttons, link{a.phrase("all") + "…", a.allURL(f)})
+		}
+	}
+	s.Groups = groupJobs(ctx, v, rows, previewRows)
+	return s, nil
 }
 
 func (v *summary) addWaiting(groups []*jobGroup, slos classSLOs) {
@@ -132,104 +258,49 @@ func (p classSLOs) within(j *pb.Job) time.Duration {
 	return o.GetWithin().AsDuration()
 }
 
-func listJobs(ctx context.Context, v *visit, f jobFilter, slos classSLOs) (*jobSection, error) {
-	filter, err := f.parse()
-	if err != nil {
-		return nil, err
-	}
-	req := &pb.ListJobsRequest{
-		States: filter.GetStates(), Operation: filter.GetOperation(), Class: filter.GetClass(),
-		Labels: filter.GetLabels(), PageSize: previewRows,
-	}
-	if v.get("state") != "" {
-		req.PageSize, req.PageToken = pageRows, v.get("page")
-	} else if f.State == "ready" {
-		req.PageSize = waitingRows
-	}
-	list, err := searchJobs(ctx, v, req)
-	if err != nil {
-		return nil, err
-	}
-	state, next := stateOf(filter.GetStates()[0]), list.GetNextPageToken()
-	listed := int64(len(list.GetJobs()))
-	n, more := listed, false
-	if next != "" || req.GetPageToken() != "" {
-		if n, more, err = countJobs(ctx, v, filter); err != nil {
-			return nil, err
-		}
-	}
-	s := &jobSection{State: f.State, Title: atLeast(more) + display.Count(n, state.one, state.many)}
-	rows := jobRows(v, list.GetJobs(), slos)
-	if req.GetPageSize() == waitingRows && len(rows) > 0 {
-		slices.Reverse(rows)
-		s.Note = "These jobs have waited longest."
-		if next != "" {
-			s.Note = fmt.Sprintf("Of the newest %d jobs, these have waited longest.", listed)
-		}
-		s.Buttons = []link{{"Show all", href("jobs", f.pairs()...)}}
-	} else if next != "" && (n > listed || more) {
-		s.Note = fmt.Sprintf("This page shows %d of them, newest first.", listed)
-		s.Buttons = []link{{"Show older jobs", href("jobs", append(f.pairs(), "page", next)...)}}
-		if listed == 0 {
-			s.Note, s.Buttons[0].Text = "Many newer jobs are listed before them.",
-				"Search older jobs"
-		}
-	}
-	if n > 0 && state.action != "" && v.changesJobs() {
-		to := href("do/"+strings.ToLower(state.action)+"-jobs", f.pairs()...)
-		s.Buttons = append(s.Buttons, link{state.action + " all that " + state.many + "…", to})
-	}
-	s.Groups = groupJobs(ctx, v, rows)
-	return s, nil
-}
-
-// searchJobs skips empty pages when a state is chosen. Each call scans a limited number of jobs,
-// newest first, so running jobs come after the whole backlog.
-func searchJobs(
-	ctx context.Context, v *visit, first *pb.ListJobsRequest,
-) (*pb.ListJobsResponse, error) {
-	client, req := api(v, rpc.NewJobServiceClient), proto.CloneOf(first)
-	for began := time.Now(); ; {
-		list, err := client.ListJobs(ctx, req)
-		req.PageToken = list.GetNextPageToken()
-		if len(list.GetJobs()) > 0 || req.GetPageToken() == "" || v.get("state") == "" ||
-			time.Since(began) > searchTime {
-			return list, err
-		}
-	}
-}
-
-func jobRows(v *visit, list []*pb.Job, slos classSLOs) []jobRow {
+func jobRows(v *visit, list []*pb.TenantJob, slos classSLOs) []jobRow {
 	waited := func(j *pb.Job) time.Duration {
 		return min(v.now.Sub(j.GetCreateTime().AsTime()), v.now.Sub(j.GetNotBefore().AsTime()))
 	}
 	var scale time.Duration
-	for _, j := range list {
-		scale = widen(scale, waited(j), slos.within(j))
+	for _, found := range list {
+		if j := found.GetJob(); j.GetState() == pb.JobState_JOB_STATE_READY {
+			scale = widen(scale, waited(j), slos.within(j))
+		}
 	}
-	rows := make([]jobRow, len(list))
-	for i, j := range list {
-		r := jobRow{Job: j, URL: href("job", "tenant", v.get("tenant"), "id", j.GetId())}
+	var rows []jobRow
+	for _, found := range list {
+		j := found.GetJob()
+		r := jobRow{
+			Job: j, Tenant: found.GetTenant(), URL: jobURL(found.GetTenant(), j.GetId()),
+			Status: stateOf(j.GetState()), ErrorLine: errorLine(j.GetError()),
+		}
 		switch {
+		case j == nil:
+			continue
 		case j.GetFinishTime() != nil:
-			r.When = "finished " + date(j.GetFinishTime())
+			r.When = date(j.GetFinishTime())
 		case j.GetState() == pb.JobState_JOB_STATE_LEASED:
 			r.When = display.Duration(v.now.Sub(j.GetLeaseTime().AsTime())) + " on " + j.GetWorker()
 		case j.GetAttempt() > 0:
-			r.When = fmt.Sprintf("waiting for attempt %d", j.GetAttempt()+1)
-		case j.GetState() == pb.JobState_JOB_STATE_DELAYED:
-			r.When = "not before " + date(j.GetNotBefore())
-		default:
+			r.When = fmt.Sprintf("before attempt %d", j.GetAttempt()+1)
+		case j.GetState() == pb.JobState_JOB_STATE_READY:
 			r.Wait = newWait(waited(j), slos.within(j), scale)
+		case j.GetNotBefore().AsTime().After(v.now):
+			r.When = "until " + date(j.GetNotBefore())
+		default:
+			r.When = "behind other jobs"
 		}
-		rows[i] = r
+		rows = append(rows, r)
 	}
 	return rows
 }
 
+func jobURL(tenant, id string) string { return href("job", "tenant", tenant, "id", id) }
+
 // groupJobs asks why one job of each kind waits. Jobs of the same class, operation and concurrency
 // keys wait for the same thing.
-func groupJobs(ctx context.Context, v *visit, rows []jobRow) []*jobGroup {
+func groupJobs(ctx context.Context, v *visit, rows []jobRow, rowsMax int) []*jobGroup {
 	var groups []*jobGroup
 	client := api(v, rpc.NewJobServiceClient)
 	explained := map[string]*pb.ExplainJobResponse{}
@@ -242,13 +313,13 @@ func groupJobs(ctx context.Context, v *visit, rows []jobRow) []*jobGroup {
 				explained[kind], _ = client.ExplainJob(ctx, &pb.ExplainJobRequest{JobId: r.GetId()})
 			}
 			g.Reason = waitsFor(explained[kind].GetReason(), r.GetClass())
-			g.Message = explained[kind].GetMessage()
+			g.Message = v.message(firstLine(explained[kind].GetMessage()))
 		}
 		i := slices.IndexFunc(groups, func(other *jobGroup) bool { return other.Reason == g.Reason })
 		if i < 0 {
 			i, groups = len(groups), append(groups, &g)
 		}
-		if v.get("state") != "" || len(groups[i].Rows) < previewRows {
+		if len(groups[i].Rows) < rowsMax {
 			groups[i].Rows = append(groups[i].Rows, r)
 		}
 	}

@@ -1,39 +1,50 @@
 package console
 
 import (
-	"context"
+	"net/url"
+	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// A jobState holds the wording for a state and the action available in it.
+// A jobState holds the wording for a state.
 type jobState struct {
 	state     pb.JobState
+	Label     string
 	one, many string // the verb
-	action    string // Cancel, Retry, or empty
 }
 
 // Name is the state in URLs and commands.
 func (s jobState) Name() string { return enum(s.state, "JOB_STATE_") }
 
-// Verb is the state in the filter's menu.
-func (s jobState) Verb() string { return s.one }
+func (s jobState) Tone() tone {
+	switch {
+	case s.state == pb.JobState_JOB_STATE_SUCCEEDED:
+		return toneGood
+	case slices.Contains(strings.Split(stateUnsuccessful, ","), s.Name()):
+		return toneBad
+	}
+	return ""
+}
 
 func jobStates() []jobState {
 	return []jobState{
-		{pb.JobState_JOB_STATE_READY, "waits", "wait", "Cancel"},
-		{pb.JobState_JOB_STATE_LEASED, "runs", "run", "Cancel"},
-		{pb.JobState_JOB_STATE_DELAYED, "is delayed", "are delayed", "Cancel"},
-		{pb.JobState_JOB_STATE_FAILED, "failed", "failed", "Retry"},
-		{pb.JobState_JOB_STATE_QUARANTINED, "is quarantined", "are quarantined", "Retry"},
-		{pb.JobState_JOB_STATE_EXPIRED, "expired", "expired", "Retry"},
-		{pb.JobState_JOB_STATE_CANCELLED, "was cancelled", "were cancelled", "Retry"},
-		{pb.JobState_JOB_STATE_SUCCEEDED, "succeeded", "succeeded", ""},
+		{pb.JobState_JOB_STATE_READY, "waiting", "waits", "wait"},
+		{pb.JobState_JOB_STATE_LEASED, "running", "runs", "run"},
+		{pb.JobState_JOB_STATE_DELAYED, "delayed", "is delayed", "are delayed"},
+		{pb.JobState_JOB_STATE_FAILED, "failed", "failed", "failed"},
+		{pb.JobState_JOB_STATE_QUARANTINED, "quarantined", "is quarantined", "are quarantined"},
+		{pb.JobState_JOB_STATE_EXPIRED, "expired", "expired", "expired"},
+		{pb.JobState_JOB_STATE_CANCELLED, "cancelled", "was cancelled", "were cancelled"},
+		{pb.JobState_JOB_STATE_SUCCEEDED, "succeeded", "succeeded", "succeeded"},
 	}
 }
 
@@ -43,37 +54,75 @@ func stateOf(state pb.JobState) jobState {
 			return s
 		}
 	}
-	return jobState{state: state, one: "has finished", many: "have finished"}
+	return jobState{state, "finished", "has finished", "have finished"}
 }
 
-// A jobFilter is the filter in a URL. Its names match the CLI's flags.
-type jobFilter struct{ Tenant, State, Class, Operation, Label string }
+// The sets of states that the filter offers besides single states.
+const (
+	stateUnsuccessful = "failed,quarantined,expired"
+	// stateFailing adds the states of jobs that will be retried.
+	stateFailing = stateUnsuccessful + ",delayed,ready,leased"
+)
+
+// A jobFilter is the filter in a URL.
+type jobFilter struct {
+	Tenant, State, Class, Operation, Label string
+	Error, Group, ID, Key                  string
+	// From and To limit the time of submission, or the finish time if Time is "finished".
+	Time, From, To string
+}
 
 func filterOf(v *visit) jobFilter {
 	return jobFilter{
 		v.get("tenant"), v.get("state"), v.get("class"), v.get("operation"), v.get("label"),
+		v.get("error"), v.get("group"), v.get("part"), v.get("key"),
+		v.get("time"), v.get("from"), v.get("to"),
 	}
 }
 
-func (f jobFilter) pairs() []string {
-	return []string{
+func (f jobFilter) pairs(more ...string) []string {
+	return append([]string{
 		"tenant", f.Tenant, "state", f.State, "class", f.Class, "operation", f.Operation,
-		"label", f.Label,
+		"label", f.Label, "error", f.Error, "group", f.Group, "part", f.ID, "key", f.Key,
+		"time", f.Time, "from", f.From, "to", f.To,
+	}, more...)
+}
+
+// Values returns the filter as a form's hidden fields.
+func (f jobFilter) Values() url.Values { return queryOf(f.pairs()) }
+
+// command returns the CLI command that selects the same jobs.
+func (f jobFilter) command(v *visit, verb string) string {
+	if v.allTenants() {
+		verb = strings.TrimSuffix(verb, " --all") + " --all-tenants"
 	}
+	event := "submitted"
+	if f.Time == "finished" {
+		event = "ended"
+	}
+	return command(verb, "tenant", f.Tenant, "state", f.State, "class", f.Class,
+		"operation", f.Operation, "label", f.Label, "error", f.Error, "error-group", f.Group,
+		"id", f.ID, "idempotency-key", f.Key, event+"-after", f.From, event+"-before", f.To)
+}
+
+// pinned returns the filter with absolute times, so that it selects the same jobs later.
+func (f jobFilter) pinned(now time.Time) jobFilter {
+	for _, text := range []*string{&f.From, &f.To} {
+		if t, err := parseMoment("", *text, now); err == nil {
+			*text = stamp(t)
+		}
+	}
+	return f
 }
 
 // parse rejects unknown values, because ignoring one would apply an action to more jobs.
-func (f jobFilter) parse() (*pb.JobFilter, error) {
-	out := &pb.JobFilter{Operation: f.Operation}
-	var names []string
-	for _, s := range jobStates() {
-		if names = append(names, s.Name()); s.Name() == f.State {
-			out.States = []pb.JobState{s.state}
-		}
+func (f jobFilter) parse(now time.Time) (out *pb.JobFilter, err error) {
+	out = &pb.JobFilter{
+		Operation: f.Operation, ErrorContains: f.Error, ErrorGroup: f.Group, IdPart: f.ID,
+		IdempotencyKey: f.Key,
 	}
-	if out.States == nil {
-		return nil, reject(connect.CodeInvalidArgument,
-			"the state must be one of "+strings.Join(names, ", "))
+	if out.States, err = parseStates(f.State); err != nil {
+		return nil, err
 	}
 	if f.Class != "" {
 		class, err := cell.ParseClass("class", f.Class)
@@ -89,25 +138,120 @@ func (f jobFilter) parse() (*pb.JobFilter, error) {
 		}
 		out.Labels = map[string]string{name: value}
 	}
-	return out, nil
+	from, to := &out.SubmittedAfter, &out.SubmittedBefore
+	switch f.Time {
+	case "":
+	case "finished":
+		from, to = &out.EndedAfter, &out.EndedBefore
+	default:
+		return nil, reject(connect.CodeInvalidArgument, "time must be empty or finished")
+	}
+	if *from, err = parseMoment("from", f.From, now); err == nil {
+		*to, err = parseMoment("to", f.To, now)
+	}
+	return out, err
 }
 
-// countJobs counts jobs with a limited number of calls, and reports whether there may be more.
-func countJobs(ctx context.Context, v *visit, f *pb.JobFilter) (n int64, more bool, err error) {
-	const callsMax = 3 // each class takes one at least
-	client, req := api(v, rpc.NewJobServiceClient), &pb.CountJobsRequest{Filter: f}
-	for range callsMax {
-		count, err := client.CountJobs(ctx, req)
-		if n, req.PageToken = n+count.GetJobs(), count.GetNextPageToken(); req.GetPageToken() == "" {
-			return n, false, err
+func parseStates(text string) (states []pb.JobState, _ error) {
+	if text == "" {
+		return nil, nil
+	}
+	var names []string
+	for _, s := range jobStates() {
+		names = append(names, s.Name())
+	}
+	for name := range strings.SplitSeq(text, ",") {
+		i := slices.Index(names, name)
+		if i < 0 {
+			return nil, reject(connect.CodeInvalidArgument,
+				"the state must be one of "+strings.Join(names, ", "))
+		}
+		states = append(states, jobStates()[i].state)
+	}
+	return states, nil
+}
+
+// parseMoment reads a time, or how long ago it was, such as 90m or 2d.
+func parseMoment(field, text string, now time.Time) (*timestamppb.Timestamp, error) {
+	ago, err := time.ParseDuration(text)
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		var n uint64
+		n, err = strconv.ParseUint(days, 10, 12)
+		ago = time.Duration(n) * 24 * time.Hour
+	}
+	if err == nil && ago >= 0 {
+		return timestamppb.New(now.Add(-ago).Truncate(time.Second)), nil
+	}
+	t, err := parseTime(field, strings.Replace(text, " ", "T", 1))
+	if err != nil {
+		return nil, &cell.FieldError{
+			Field: field, Problem: "is not a valid time",
+			Remedy: "write how long ago it was, such as 15m or 2d, or a time in UTC, such as " +
+				"2026-12-15 02:32",
 		}
 	}
-	return n, true, nil
+	return t, nil
 }
 
-func atLeast(more bool) string {
-	if more {
-		return "at least "
+// describeFilter lists the conditions of a filter.
+func describeFilter(f *pb.JobFilter) (d facts) {
+	d.add("Operation", f.GetOperation())
+	if f.GetClass() != pb.Class_CLASS_UNSPECIFIED {
+		d.add("Class", className(f.GetClass()))
 	}
-	return ""
+	for name, value := range sorted(f.GetLabels()) {
+		d.add("Label", name+"="+value)
+	}
+	d.add("Error contains", f.GetErrorContains())
+	d.add("Error group", f.GetErrorGroup())
+	d.add("Id", f.GetIdPart())
+	d.add("Idempotency key", f.GetIdempotencyKey())
+	d.time("Submitted from", f.GetSubmittedAfter())
+	d.time("Submitted before", f.GetSubmittedBefore())
+	d.time("Finished from", f.GetEndedAfter())
+	d.time("Finished before", f.GetEndedBefore())
+	if age := f.GetOlderThan(); age != nil {
+		d.add("Older than", duration(age))
+	}
+	if age := f.GetNewerThan(); age != nil {
+		d.add("Newer than", duration(age))
+	}
+	if n := len(f.GetJobIds()); n > 0 {
+		d.add("Selection", display.Count(n, "selected job", "selected jobs"))
+	}
+	var states []string
+	for _, s := range f.GetStates() {
+		states = append(states, stateOf(s).Label)
+	}
+	d.add("State", strings.Join(states, ", "))
+	return d
+}
+
+// A filterForm is the form above a list of jobs or failures.
+type filterForm struct {
+	jobFilter
+	AskTenant bool
+	States    []link     // each URL is a value of the parameter state
+	Carried   url.Values // the parameters that have no field
+	Clear     string
+}
+
+// form returns the filter's form. unset describes the list when no state is chosen.
+func (f jobFilter) form(v *visit, unset string) filterForm {
+	form := filterForm{
+		jobFilter: f, AskTenant: v.Tenant == "",
+		States:  []link{{unset, ""}, {"unsuccessful", stateUnsuccessful}},
+		Carried: jobFilter{Group: f.Group, ID: f.ID, Key: f.Key}.Values(),
+	}
+	for _, s := range jobStates() {
+		form.States = append(form.States, link{s.Label, s.Name()})
+	}
+	form.States = append(form.States, link{"unsuccessful or unfinished", stateFailing})
+	if !slices.ContainsFunc(form.States, func(l link) bool { return l.URL == f.State }) {
+		form.States = append(form.States, link{f.State, f.State})
+	}
+	if f != (jobFilter{Tenant: f.Tenant}) {
+		form.Clear = href(strings.TrimPrefix(v.path, Prefix), "tenant", f.Tenant)
+	}
+	return form
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
 // pageTimeout bounds the calls for one page.
@@ -25,15 +26,17 @@ type route struct {
 	// tab is the entry of the navigation that the page belongs to, and ownTab the same for a
 	// tenant.
 	tab, ownTab string
+	sub         string // the path of its entry in the second level of the navigation, if any
 	build       builder
 	timeout     time.Duration // pageTimeout when 0
 }
 
-// tone is the CSS class that shows whether an SLO is breached.
+// tone is the CSS class that shows whether something is wrong.
 type tone string
 
 const (
 	toneBad  tone = "bad"
+	toneWarn tone = "warn"
 	toneGood tone = "good"
 )
 
@@ -42,6 +45,7 @@ type summary struct {
 	Tone       tone
 	Mark       string
 	Headline   string
+	Error      string // a handler's error, on one line
 	Lead       string
 	Buttons    []link
 	Commands   []string
@@ -69,6 +73,18 @@ func (f *facts) link(name, value, to string) {
 	}
 }
 
+func (f *facts) time(name string, t *timestamppb.Timestamp) {
+	if t != nil {
+		f.add(name, exactTime(t))
+	}
+}
+
+func (f *facts) job(name, tenant, id string) {
+	if id != "" {
+		f.link(name, shortID(id), jobURL(tenant, id))
+	}
+}
+
 type page struct {
 	summary
 	Title   string
@@ -76,22 +92,28 @@ type page struct {
 	Live    bool
 	Data    any // of the template
 
-	template string // rendered after the summary; may be empty
-	status   int    // 200 when 0
-	redirect string // in place of all the above
-	notice   string // for the page that is redirected to
+	health   healthView    // rendered between the summary and the template
+	refresh  time.Duration // the least time between updates, if above the configured one
+	template string        // rendered after the summary; may be empty
+	status   int           // 200 when 0
+	redirect string        // in place of all the above
+	notice   string        // for the page that is redirected to
 }
 
 // href returns a page's URL with name and value pairs, omitting empty values. IDs go in the query
 // and never in the path, because a tenant may be named "..".
 func href(path string, pairs ...string) string {
+	return (&url.URL{Path: Prefix + path, RawQuery: queryOf(pairs).Encode()}).String()
+}
+
+func queryOf(pairs []string) url.Values {
 	q := url.Values{}
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] != "" {
 			q.Set(pairs[i], pairs[i+1])
 		}
 	}
-	return (&url.URL{Path: Prefix + path, RawQuery: q.Encode()}).String()
+	return q
 }
 
 func (c *Console) handle(rt route) http.HandlerFunc {
@@ -108,8 +130,9 @@ func (c *Console) handle(rt route) http.HandlerFunc {
 		}
 		p, err := c.build(r.Context(), rt, v)
 		if err != nil {
-			p = problemPage(err)
+			p = errorPage(err)
 			p.Live = p.Live && r.Method == http.MethodGet
+			p.hideCommands(caller)
 		}
 		if p.redirect != "" {
 			leaveNotice(w, p.notice)
@@ -121,6 +144,9 @@ func (c *Console) handle(rt route) http.HandlerFunc {
 			f.Tab = cmp.Or(rt.ownTab, rt.tab)
 		} else {
 			f.About = v.get("tenant")
+		}
+		if f.Subtabs = subtabs(caller, rt, f.About); caller.Operator() {
+			f.About = "" // an operator searches all tenants
 		}
 		f.Notice = takeNotice(w, r)
 		c.write(w, f)
@@ -153,7 +179,11 @@ func (c *Console) build(ctx context.Context, rt route, v *visit) (*page, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(rt.timeout, pageTimeout))
 	defer cancel()
-	return rt.build(ctx, v)
+	p, err := rt.build(ctx, v)
+	if err == nil {
+		p.hideCommands(v.Caller)
+	}
+	return p, err
 }
 
 // noticeCookie carries an action's result to the next page, on any gateway. A URL parameter would

@@ -16,11 +16,11 @@ const dumpBytesMax = 4096
 type payloadView struct{ Name, About, Text string }
 
 func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
-	j, err := getJob(ctx, v)
+	j, err := getJob(ctx, v, false)
 	if err != nil {
 		return nil, err
 	}
-	if err := v.RecordView(ctx, cell.TenantID(tenant), j.GetId()); err != nil {
+	if err := v.RecordView(ctx, cell.TenantID(tenant), "Payload", j.GetId()); err != nil {
 		return nil, err
 	}
 	result := showPayload("Result", j.GetResult())
@@ -35,7 +35,7 @@ func payloadPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 	p.Mark = "This view is recorded in the audit log"
 	p.Headline = "Payload and result of job " + shortID(j.GetId()) + "."
-	p.offer("Back to the job", href("job", "tenant", v.get("tenant"), "id", j.GetId()))
+	p.offer("Back to the job", jobURL(tenant, j.GetId()))
 	return p, nil
 }
 

@@ -25,6 +25,7 @@ type frame struct {
 	Cluster string
 	Tabs    []link
 	Tab     string
+	Subtabs []subtab
 	About   string // the tenant in which the search field looks for a job ID
 	Now     time.Time
 	Notice  string
@@ -35,6 +36,9 @@ type frame struct {
 func (c *Console) main(p *page) (template.HTML, error) {
 	var b bytes.Buffer
 	err := c.templates().ExecuteTemplate(&b, "summary", p.summary)
+	if err == nil {
+		err = c.templates().ExecuteTemplate(&b, "health.html", p.health)
+	}
 	if err == nil && p.template != "" {
 		err = c.templates().ExecuteTemplate(&b, p.template+".html", p.Data)
 	}

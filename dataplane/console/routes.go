@@ -7,15 +7,28 @@ const replayTimeout = time.Minute
 
 // routes lists the pages.
 func routes() []route {
+	const jobs, tenants = "Jobs", "Tenants"
 	return []route{
 		{path: "{$}", tab: "Overview", build: homePage},
-		{path: "find", build: findPage},
-		{path: "tenants", tab: "Tenants", build: forOperators(tenantsPage)},
-		{path: "tenant", tab: "Tenants", ownTab: "Overview", build: ofTenant(tenantPage)},
-		{path: "contract", tab: "Tenants", ownTab: "SLO report", build: ofTenant(contractPage)},
-		{path: "jobs", tab: "Jobs", build: ofTenant(jobsPage)},
-		{path: "job", tab: "Jobs", build: ofTenant(jobPage)},
-		{path: "payload", tab: "Jobs", build: ofTenant(payloadPage)},
+		{path: "find", build: ofTenantOrAll(findPage)},
+		{path: "tenants", tab: tenants, sub: "tenants", build: forOperators(tenantsPage)},
+		{path: "tenant", tab: tenants, ownTab: "Overview", build: ofTenant(tenantPage)},
+		{path: "contract", tab: tenants, ownTab: "SLO report", build: ofTenant(contractPage)},
+		{path: "plans", tab: tenants, sub: "plans", build: forOperators(plansPage)},
+		{path: "plan", tab: tenants, sub: "plans", build: forOperators(planPage)},
+		{path: "budgets", tab: tenants, sub: "budgets", build: forAdmins(budgetsPage)},
+		{path: "budget", tab: tenants, sub: "budgets", build: forAdmins(budgetPage)},
+		{path: "jobs", tab: jobs, sub: "jobs", build: ofTenantOrAll(jobsPage)},
+		{path: "job", tab: jobs, sub: "jobs", build: ofTenantOrAll(jobPage)},
+		{path: "payload", tab: jobs, sub: "jobs", build: ofTenant(payloadPage)},
+		{path: "failures", tab: jobs, sub: "failures", build: ofTenantOrAll(failuresPage)},
+		{path: "schedules", tab: jobs, sub: "schedules", build: ofTenantOrAll(schedulesPage)},
+		{path: "schedule", tab: jobs, sub: "schedules", build: ofTenant(schedulePage)},
+		{path: "plan-schedule", tab: jobs, sub: "schedules", build: forOperators(planSchedulePage)},
+		{path: "batches", tab: jobs, sub: "batches", build: ofTenantOrAll(batchesPage)},
+		{path: "batch", tab: jobs, sub: "batches", build: ofTenant(batchPage)},
+		{path: "bulks", tab: jobs, sub: "bulks", build: ofTenantOrAll(bulksPage)},
+		{path: "bulk", tab: jobs, sub: "bulks", build: ofTenantOrAll(bulkPage)},
 		{path: "cells", tab: "Cells", build: forOperators(cellsPage)},
 		{path: "placement", tab: "Placement", build: forOperators(placementPage)},
 		{path: "workers", tab: "Workers", build: forOperators(workersPage)},
@@ -44,4 +57,35 @@ func tabs(c Caller) []link {
 	default:
 		return []link{{"Overview", Prefix}, {"Jobs", href("jobs")}}
 	}
+}
+
+type subtab struct {
+	link
+	Current bool
+}
+
+// subtabs returns the second level of the navigation. Its links stay within the given tenant.
+func subtabs(c Caller, rt route, tenant string) (out []subtab) {
+	add := func(text, path, tenant string) {
+		out = append(out, subtab{link{text, href(path, "tenant", tenant)}, path == rt.sub})
+	}
+	switch {
+	case rt.sub == "":
+	case rt.tab == "Jobs":
+		add("Jobs", "jobs", tenant)
+		add("Failures", "failures", tenant)
+		add("Schedules", "schedules", tenant)
+		add("Batches", "batches", tenant)
+		add("Bulk operations", "bulks", tenant)
+		if tenant != "" && c.Operator() {
+			out = append(out, subtab{link: link{"Show all tenants", href(rt.sub)}})
+		}
+	case c.Operator():
+		add("Tenants", "tenants", "")
+		add("Plans", "plans", "")
+		if c.has("admin") {
+			add("Budgets", "budgets", "")
+		}
+	}
+	return out
 }

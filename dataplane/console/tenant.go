@@ -66,6 +66,7 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	default:
 		return nil, err
 	}
+	p.addTenantHealth(ctx, v, tenant)
 	p.missing("the tenant's usage", errUsage)
 	view.Limits, view.Hits = limitRows(usage), limitHits(usage)
 	p.Notes = append(p.Notes, rejectionNotes(usage)...)
@@ -132,7 +133,8 @@ func (t *tenantView) countJobs(waiting int64) {
 	}
 	t.Jobs.link("Running", jobs(int64(held+0.5)), list("leased"))
 	t.Jobs.link("Succeeded in "+t.Window, jobs(succeeded), list("succeeded"))
-	t.Jobs.link("Failed in "+t.Window, display.Count(failed, "attempt", "attempts"), list("failed"))
+	t.Jobs.link("Failed in "+t.Window, display.Count(failed, "attempt", "attempts"),
+		href("failures", "tenant", t.Tenant, "state", stateFailing))
 	for _, why := range slices.Sorted(maps.Keys(rejected)) {
 		t.Jobs.add("Rejected in "+t.Window, jobs(rejected[why])+": "+words(why))
 	}
@@ -140,14 +142,16 @@ func (t *tenantView) countJobs(waiting int64) {
 
 func (t *tenantView) operated(v *visit, tenant *pb.Tenant) {
 	t.Policy.add("Name", tenant.GetDisplayName())
-	t.Policy.add("Plan", tenant.GetPlan())
+	t.Policy.link("Plan", tenant.GetPlan(), href("plan", "id", tenant.GetPlan()))
+	t.Policy.add("Time zone", tenant.GetTimeZone())
 	t.Policy.add("Organization", tenant.GetOrganization())
 	t.Policy.link("Cell", tenant.GetCell(), href("placement", "tenant", t.Tenant))
 	for _, s := range settings() {
 		t.Policy.add(s.Title, s.text(s.of(tenant)))
 	}
 	pause := link{"Pause…", href("do/pause", "tenant", t.Tenant)}
-	if len(tenant.GetPauses()) > 0 {
+	own := func(p *pb.TenantPause) bool { return !p.GetAllTenants() }
+	if slices.ContainsFunc(tenant.GetPauses(), own) {
 		pause = link{"Resume…", href("do/resume", "tenant", t.Tenant)}
 	}
 	t.Actions = []link{pause, {"Migrate to another cell…", href("do/move", "tenant", t.Tenant)}}
@@ -161,6 +165,9 @@ func pauseNotes(t *pb.Tenant) (notes []string) {
 		what := cmp.Or(p.GetOperation(), "every operation")
 		if p.GetClass() != pb.Class_CLASS_UNSPECIFIED {
 			what += " in " + className(p.GetClass())
+		}
+		if p.GetAllTenants() {
+			what += ", for all tenants"
 		}
 		notes = append(notes, fmt.Sprintf("Paused since %s: %s.", date(p.GetPauseTime()), what))
 	}

@@ -1,8 +1,10 @@
 package console
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -77,6 +79,29 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 	}
 	v.addOtherLanes(m, worst, owner)
 	return v
+}
+
+// addTenantHealth lists the tenant's problems, and leads with the worst. Late jobs keep the page's
+// own summary, which has more detail.
+func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
+	h, err := healthOf(ctx, v, tenant)
+	if p.missing("current problems", err); err != nil && p.Tone == toneGood {
+		p.Tone = ""
+	}
+	p.setHealth(v, tenant, h)
+	problems := h.GetProblems()
+	if len(problems) == 0 {
+		return
+	}
+	if worst := problems[0]; worst.GetKind() != pb.ProblemKind_PROBLEM_KIND_LATE_JOBS ||
+		p.Tone != toneBad {
+		p.Notes = append([]string{strings.TrimSpace(p.Headline + " " + p.Lead)}, p.Notes...)
+		p.Tone, p.Headline, p.Lead = severityTone(worst), worst.GetSummary(), ""
+		p.Mark = display.Count(int64(len(problems))+h.GetOmitted(), "problem", "problems")
+		if v.Tenant == "" {
+			p.Mark = tenant + " has " + p.Mark
+		}
+	}
 }
 
 func (v *summary) addOtherLanes(

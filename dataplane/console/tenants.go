@@ -12,6 +12,7 @@ import (
 
 type tenantsView struct {
 	Cell     string // when one cell's tenants are ranked
+	Plan     string // when only one plan's tenants are listed
 	Orders   []link
 	Ranked   []partyRow
 	Tenants  []*pb.Tenant
@@ -39,10 +40,13 @@ func tenantsPage(ctx context.Context, v *visit) (*page, error) {
 		p.Command = command("objective list", "cell", view.Cell)
 		return p, view.rank(ctx, v)
 	}
-	if v.get("page") == "" {
+	if view.Policies {
+		view.Plan = v.get("plan")
+	}
+	if v.get("page") == "" && view.Plan == "" {
 		view.Ranked = partyRows(notable(o), 0)
 	}
-	p.Command = "fairlead tenant list"
+	p.Command = command("tenant list", "plan", view.Plan)
 	p.missing("the list of all tenants", view.list(ctx, v))
 	return p, nil
 }
@@ -56,20 +60,25 @@ func choice(text, to string, chosen bool) link {
 }
 
 func tenantsSummary(o *pb.GetOverviewResponse) summary {
-	v := summaryOf(o.GetVerdict())
+	v := overviewSummary(o)
 	var active, affected int64
 	for _, c := range o.GetCells() {
 		active, affected = active+c.GetTenants(), affected+c.GetHarmed()
 	}
 	had := display.Count(active, "tenant", "tenants") + " had jobs in the last day"
-	switch v.Tone {
-	case toneBad:
+	if v.Tone != toneGood {
 		v.Lead = v.Headline
+	}
+	switch {
+	case affected > 0:
 		v.Headline = fmt.Sprintf("%s; %s breached.",
 			had, display.Count(affected, "SLO is", "SLOs are"))
 		v.offer("Compare mitigations", href("incident"))
-	case toneGood:
+	case v.Tone == toneGood:
 		v.Headline = had + "; no SLO is breached."
+	default:
+		v.Headline = had + "."
+		v.offer("Show all problems", Prefix)
 	}
 	return v
 }
@@ -96,7 +105,7 @@ func (t *tenantsView) list(ctx context.Context, v *visit) error {
 	defer cancel()
 	if t.Policies {
 		list, err := api(v, rpc.NewTenantServiceClient).ListTenants(ctx,
-			&pb.ListTenantsRequest{PageSize: pageRows, PageToken: v.get("page")})
+			&pb.ListTenantsRequest{Plan: t.Plan, PageSize: pageRows, PageToken: v.get("page")})
 		t.Tenants, t.Next = list.GetTenants(), v.with("page", list.GetNextPageToken())
 		return err
 	}

@@ -1,8 +1,11 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
+	"iter"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -23,7 +26,9 @@ func functions() template.FuncMap {
 		"duration": duration, "number": display.Number, "amount": amount, "size": size,
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
 		"cut": display.Cut, "money": money, "cause": causeText, "shown": display.Block,
-		"useBar": useBar, "loadBar": loadBar,
+		"useBar": useBar, "loadBar": loadBar, "errorLine": errorLine, "exactTime": exactTime, "label": asLabel,
+		"failing": func() string { return stateFailing },
+		"link":    func(text, to string) link { return link{text, to} },
 	}
 }
 
@@ -62,9 +67,58 @@ func sentence(text string) string {
 	return strings.TrimSuffix(text, ".") + "."
 }
 
+// asLabel turns the rest of a sentence, such as "is paused", into a table's entry.
+func asLabel(predicate string) string {
+	return strings.TrimPrefix(strings.TrimPrefix(predicate, "is "), "was ")
+}
+
+func tenantOrAll(tenant string) string { return cmp.Or(tenant, "all tenants") }
+
+func tenantOrAny(tenant string) string { return cmp.Or(tenant, "any tenant") }
+
+// possessive returns "acme's", or "your" for the caller's own tenant.
+func (c Caller) possessive(tenant string) string {
+	switch {
+	case c.Tenant != "":
+		return "your"
+	case tenant == "":
+		return "all tenants'"
+	}
+	return tenant + "'s"
+}
+
+// listHeadline says how many objects a tenant has, or all tenants have.
+func (v *visit) listHeadline(tenant string, n int, one, many string, more bool) string {
+	count := display.Count(n, one, many)
+	switch {
+	case more || v.get("page") != "":
+		return "This page lists " + count + " of " + tenantOrAll(tenant) + "."
+	case n == 0 && tenant == "":
+		return "No tenant has " + many + "."
+	case n == 0:
+		return tenant + " has no " + many + "."
+	case tenant == "":
+		return "Tenants have " + count + "."
+	}
+	return tenant + " has " + count + "."
+}
+
+// sorted ranges over a map in the order of its keys.
+func sorted[V any](m map[string]V) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for _, key := range slices.Sorted(maps.Keys(m)) {
+			if !yield(key, m[key]) {
+				return
+			}
+		}
+	}
+}
+
 func words(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", " ")) }
 
 func date(t *timestamppb.Timestamp) string { return t.AsTime().Format("2 Jan, 15:04") }
+
+func exactTime(t *timestamppb.Timestamp) string { return t.AsTime().Format("2 Jan, 15:04:05") }
 
 func clock(t *timestamppb.Timestamp) string { return t.AsTime().Format("15:04") }
 
@@ -119,4 +173,9 @@ func command(verb string, pairs ...string) string {
 		}
 	}
 	return display.Command(verb, arguments...)
+}
+
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(text, "\n")
+	return line
 }

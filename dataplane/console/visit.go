@@ -21,6 +21,10 @@ type visit struct {
 	// queryErr is the error from parsing the query. Ignoring a malformed parameter could widen an
 	// action.
 	queryErr error
+	// confirmed is set when the user has confirmed an action, whose preview is then not needed.
+	confirmed bool
+	// failures lets the updates of an open overview share one search.
+	failures recentFailures
 }
 
 func newVisit(c Caller, u *url.URL) *visit {
@@ -35,12 +39,8 @@ func (v *visit) with(name, value string) string {
 	if value == "" {
 		return ""
 	}
-	q := url.Values{name: {value}}
-	for other, values := range v.query {
-		if other != name {
-			q[other] = values
-		}
-	}
+	q := v.without(name)
+	q.Set(name, value)
 	return v.path + "?" + q.Encode()
 }
 

@@ -72,6 +72,7 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		noteEnough(p, o)
 	}
 	noteFault(p, o)
+	p.showProblems(v, "", o.GetHealth(), pb.ProblemKind_PROBLEM_KIND_NO_WORKER)
 	return p, nil
 }
 

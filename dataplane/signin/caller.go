@@ -14,13 +14,13 @@ import (
 func (s *Server) consoleCaller(r *http.Request, v visitor) console.Caller {
 	c := console.Caller{
 		Name: strings.TrimPrefix(v.Key, personPrefix), Tenant: v.Tenant, Token: v.token,
-		URL: "http://gateway",
+		Organization: v.Organization, URL: "http://gateway",
 		HTTP: localClient{
 			api: s.cfg.API, remote: r.RemoteAddr,
 			identify: func() (cell.Caller, error) { return s.identify(v.session) },
 		},
-		RecordView: func(ctx context.Context, tenant cell.TenantID, job string) error {
-			return s.recordView(ctx, v.Caller, cmp.Or(v.Tenant, tenant), job)
+		RecordView: func(ctx context.Context, tenant cell.TenantID, what, job string) error {
+			return s.recordView(ctx, v.Caller, cmp.Or(v.Tenant, tenant), what, job)
 		},
 	}
 	for _, p := range v.Permissions {

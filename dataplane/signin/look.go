@@ -17,22 +17,24 @@ const auditTimeout = 5 * time.Second
 
 // recordView audits that c is about to view a job's payload and result.
 func (s *Server) recordView(
-	ctx context.Context, c cell.Caller, tenant cell.TenantID, job string,
+	ctx context.Context, c cell.Caller, tenant cell.TenantID, what, job string,
 ) error {
 	if !operator(c) && s.views.count(time.Now(), tenant) > s.cfg.LooksPerHour {
 		return connect.NewError(connect.CodeResourceExhausted, fmt.Errorf(
-			"a tenant may view %d payloads per hour (console.looks-per-hour): use fairlead job get",
+			"a tenant may view %d payloads and logs per hour here; use fairlead job get, or raise "+
+				"console.looks-per-hour",
 			s.cfg.LooksPerHour))
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	err := s.cfg.Audit.RecordAccess(ctx, c.Key, tenant, map[string]int64{"ViewPayload:" + job: 1})
+	err := s.cfg.Audit.RecordAccess(ctx, c.Key, tenant,
+		map[string]int64{"View" + what + ":" + job: 1})
 	if err != nil {
 		s.cfg.Logger.WarnContext(ctx, "payload not shown: the audit log is unavailable",
 			"error", err)
 		return connect.NewError(connect.CodeUnavailable, errors.New(
-			"every payload view is audited, and the control plane did not accept the record: try "+
-				"again"))
+			"every view of a payload or log is audited, and the control plane did not accept the "+
+				"record: try again"))
 	}
 	return nil
 }

@@ -153,7 +153,7 @@ func (fakePages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/console/events":
 		<-r.Context().Done()
 	case "/console/payload":
-		fmt.Fprint(w, c.RecordView(r.Context(), "globex", "job_1"))
+		fmt.Fprint(w, c.RecordView(r.Context(), "globex", "Payload", "job_1"))
 	default:
 		answer := "ok"
 		audit := rpc.NewAuditServiceClient(c.HTTP, c.URL)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -45,6 +46,8 @@ type tab struct {
 	testing.TB
 	ctx  context.Context //nolint:containedctx // to chromedp, the context is the tab
 	base string
+	// commands are the suggested commands that have been checked.
+	commands map[string]bool
 }
 
 func newTab(tb testing.TB) *tab {
@@ -61,7 +64,7 @@ func newTab(tb testing.TB) *tab {
 	ctx, closeTab := chromedp.NewContext(ctx)
 	var wg sync.WaitGroup
 	tb.Cleanup(func() { closeTab(); stop(); wg.Wait() })
-	t := &tab{TB: tb, ctx: ctx}
+	t := &tab{TB: tb, ctx: ctx, commands: map[string]bool{}}
 	t.must(chromedp.Do(ctx, chromedp.EmulateViewport(1440, 900)))
 	messages := chromedp.Console(ctx)
 	wg.Go(func() {
@@ -155,6 +158,43 @@ func (t *tab) await(selector, text string) {
 	}
 }
 
+// reloadUntil is await for a page that does not update itself, or does so slowly.
+func (t *tab) reloadUntil(selector, text string) {
+	t.Helper()
+	for end := time.Now().Add(waitTimeout); !strings.Contains(t.text(selector), text); {
+		if time.Now().After(end) {
+			t.Fatalf("%s does not say %q: %s", selector, text, t.text("body"))
+		}
+		harness.Pause(t, 300*time.Millisecond)
+		t.load(chromedp.Reload())
+	}
+}
+
+// subcommand matches the start of a command, up to its arguments.
+var subcommand = regexp.MustCompile(`^fairlead( [a-z][a-z-]*){1,2}`)
+
+// checkCommands checks that the CLI has the commands and flags that the page suggests.
+func (t *tab) checkCommands() {
+	t.Helper()
+	for _, line := range eval[[]string](t, `[...document.querySelectorAll(
+		"footer code, :is(#summary, #health, #commands, #undo) .cmd")].map((e) => e.textContent)`) {
+		args := strings.Fields(subcommand.FindString(line))
+		if len(args) == 0 || t.commands[line] {
+			continue
+		}
+		t.commands[line] = true
+		help, err := exec.CommandContext(t.ctx, harness.Binary(t), append(args[1:], "--help")...).Output()
+		t.must(err)
+		for _, want := range append(flagName.FindAllString(line, -1), strings.Join(args, " ")) {
+			if !regexp.MustCompile(want + `\s`).Match(help) {
+				t.Errorf("the page suggests %q, but the command's help lacks %q", line, want)
+			}
+		}
+	}
+}
+
+var flagName = regexp.MustCompile(` --[a-z-]+`)
+
 func (t *tab) emulate(width int64, scheme string) {
 	t.Helper()
 	run(t, chromedp.EmulateViewport(width, 900))
@@ -167,6 +207,7 @@ func (t *tab) emulate(width int64, scheme string) {
 // inspect looks at the open page on a phone and on a desktop, in dark and in light.
 func (t *tab) inspect(name string) {
 	t.Helper()
+	t.checkCommands()
 	for _, width := range []int64{390, 1440} {
 		for _, scheme := range []string{"dark", "light"} {
 			view := fmt.Sprintf("%s-%d-%s", name, width, scheme)

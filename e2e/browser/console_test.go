@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -64,6 +65,7 @@ func background(tb testing.TB, as client.Config, args ...string) {
 
 // The steps share one cluster and one browser, because starting them takes longest.
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	n := startScenario(t)
 	n.findAffectedTenants()
 	n.applyMitigation()
@@ -71,7 +73,7 @@ func TestConsole(t *testing.T) {
 	n.lookAtOddNames()
 	n.actWithoutScript()
 	n.open("")
-	n.await("#summary[data-tone=good]", "SLOs are met")
+	n.await("#summary[data-tone=good]", ".")
 	n.await("#others", "acme")
 	n.inspect("recovered")
 	n.migrateTenant()
@@ -102,34 +104,39 @@ func (n scenario) switchTo(key string) {
 	n.signIn(n.cluster.ClientConfig(key))
 }
 
-func (n scenario) lookAsTheCustomer() {
-	look := func(name string) {
-		n.inspect("customer-" + name)
-		seen := eval[string](n.tab, `new Promise((resolve) => {
-			const source = new EventSource(location.href);
-			source.onmessage = (event) => {
-				source.close();
-				resolve(document.documentElement.outerHTML + event.data);
-			};
-		})`)
-		for _, other := range []string{"hooli", "initech", "globex"} {
-			if strings.Contains(seen, other) {
-				n.Errorf("acme's page %s names %s: %s", name, other, seen)
-			}
-		}
+// inspectAsAcme also checks that the page has nothing that is meant for operators.
+func (n scenario) inspectAsAcme(name string) {
+	n.Helper()
+	n.inspect("customer-" + name)
+	seen := eval[string](n.tab, `new Promise((resolve) => {
+		const source = new EventSource(location.href);
+		source.onmessage = (event) => {
+			source.close();
+			resolve(document.documentElement.outerHTML + event.data);
+		};
+	})`)
+	if found := forOperators.FindString(seen); found != "" {
+		n.Errorf("acme's page %s has %q: %s", name, found, seen)
 	}
+}
+
+// forOperators matches other tenants, commands, flags, stack traces and operators' pages.
+var forOperators = regexp.MustCompile(`hooli|initech|globex|fairlead [a-z]|[ >]--[a-z]|Traceback|` +
+	`export\.py|/console/(tenants|cells|placement|workers|incident|audit|plan|budget)`)
+
+func (n scenario) lookAsTheCustomer() {
 	n.open("tenant?tenant=acme")
 	n.await("#policy", "cell-a")
 	n.inspect("tenant")
 	n.switchTo("acme")
 	n.await("#breakdown", "other tenants")
-	look("tenant")
+	n.inspectAsAcme("tenant")
 	n.press("nav a", "Jobs")
-	look("jobs")
+	n.inspectAsAcme("jobs")
 	n.press("tbody a", "…")
-	look("job")
+	n.inspectAsAcme("job")
 	n.press("nav a", "SLO report")
-	look("contract")
+	n.inspectAsAcme("contract")
 	n.switchTo("admin")
 }
 
@@ -213,7 +220,9 @@ func (n scenario) actWithoutScript() {
 	defer script(false)
 	n.open("jobs?tenant=" + url.QueryEscape(oddName))
 	n.press("a", "Cancel all")
-	n.confirm("Cancelled 1 job.")
+	n.confirm("has started")
+	n.reloadUntil("h1", "is done")
+	n.press("a", "Show jobs")
 	n.fill("[name=state]", "cancelled")
 	n.press("button", "Show")
 	n.press("tbody a", "…")

@@ -37,7 +37,8 @@ func BenchmarkFirstRender(b *testing.B) {
 		"signin": "signin", "overview": "", "tenants": "tenants", "tenant": "tenant?tenant=t0",
 		"jobs": "jobs?tenant=t0", "job": "job?tenant=t0&id=" + job, "contract": "contract?tenant=t0",
 		"cells": "cells", "placement": "placement", "workers": "workers", "incident": "incident",
-		"audit": "audit",
+		"audit": "audit", "all-jobs": "jobs", "failures": "failures", "schedules": "schedules",
+		"batches": "batches", "bulks": "bulks", "plans": "plans", "search": "find?q=t1",
 	}
 	times := map[string][]float64{}
 	for b.Loop() {

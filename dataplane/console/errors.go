@@ -1,14 +1,18 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func reject(code connect.Code, why string) error { return connect.NewError(code, errors.New(why)) }
@@ -17,19 +21,8 @@ func missingPage(context.Context, *visit) (*page, error) {
 	return nil, reject(connect.CodeNotFound, "the console has no page at this address")
 }
 
-// forOperators rejects other users with one clear message, before the API would reject each call.
-func forOperators(build builder) builder {
-	return func(ctx context.Context, v *visit) (*page, error) {
-		if !v.Operator() {
-			return nil, reject(connect.CodePermissionDenied,
-				"this page is for operators: sign in with the operate or admin scope")
-		}
-		return build(ctx, v)
-	}
-}
-
-// problemPage shows an error. The API worded it for this caller, so it leaks nothing.
-func problemPage(err error) *page {
+// errorPage shows an error. The API worded it for this caller, so it leaks nothing.
+func errorPage(err error) *page {
 	code := connect.CodeOf(err)
 	if _, ok := errors.AsType[*cell.FieldError](err); ok {
 		code = connect.CodeInvalidArgument
@@ -73,4 +66,38 @@ func (v *summary) missing(what string, err error) {
 	if err != nil {
 		v.Gaps = append(v.Gaps, "Unknown: "+what+". "+reason(err))
 	}
+}
+
+// unanswered notes that a page lacks the data of a cell, or of a tenant in it.
+func (v *summary) unanswered(name, why string) {
+	gap := "This page lacks the data of " + name + ": " + cmp.Or(why, "it did not answer") + "."
+	if !slices.Contains(v.Gaps, gap) {
+		v.Gaps = append(v.Gaps, gap)
+	}
+}
+
+func (v *summary) addGaps(gaps []*pb.SearchGap) {
+	for _, g := range gaps {
+		v.unanswered(gapName(g), g.GetProblem())
+	}
+}
+
+func gapName(g *pb.SearchGap) string {
+	if g.GetTenant() != "" {
+		return g.GetTenant() + " in " + g.GetCell()
+	}
+	return g.GetCell()
+}
+
+// gapNames names the first gaps. A notice has to fit in a cookie.
+func gapNames(gaps []*pb.SearchGap) string {
+	const namesMax = 3
+	var names []string
+	for _, g := range gaps[:min(namesMax, len(gaps))] {
+		names = append(names, gapName(g))
+	}
+	if len(gaps) > namesMax {
+		names = append(names, "and "+display.Number(int64(len(gaps)-namesMax))+" more")
+	}
+	return strings.Join(names, ", ")
 }

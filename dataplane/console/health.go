@@ -1,0 +1,169 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// The server decides what is a problem. This file only adds links to its health summary.
+
+type healthView struct {
+	Problems []problemRow
+	Omitted  int64
+}
+
+type problemRow struct {
+	Tone            tone
+	Severity        string
+	Summary, Detail string
+	URL             string // the page that shows more
+	Subjects        []link
+	Since           string
+	Command         string // for a problem that has no page
+}
+
+// healthOf returns the health summary of a tenant, or of the cluster if tenant is empty.
+func healthOf(ctx context.Context, v *visit, tenant string) (*pb.Health, error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	if tenant == "" {
+		o, err := overview(ctx, v)
+		return o.GetHealth(), err
+	}
+	got, err := api(v, rpc.NewMeasureServiceClient).GetTenantHealth(ctx, &pb.GetTenantHealthRequest{})
+	return got.GetHealth(), err
+}
+
+// addProblems lists the problems of one kind above a list of the objects that they concern. The
+// affected objects may be on any page of that list.
+func (p *page) addProblems(ctx context.Context, v *visit, tenant string, kind pb.ProblemKind) {
+	h, err := healthOf(ctx, v, tenant)
+	p.missing("current problems", err)
+	p.showProblems(v, tenant, h, kind)
+}
+
+func (p *page) showProblems(v *visit, tenant string, h *pb.Health, kind pb.ProblemKind) {
+	only := slices.DeleteFunc(slices.Clone(h.GetProblems()),
+		func(x *pb.Problem) bool { return x.GetKind() != kind })
+	p.setHealth(v, tenant, &pb.Health{Problems: only})
+	if len(only) > 0 && p.Mark == "" {
+		p.Tone, p.Mark = severityTone(only[0]), "Needs attention"
+	}
+}
+
+func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
+	p.health = healthView{Omitted: h.GetOmitted()}
+	for _, x := range h.GetProblems() {
+		r := problemRow{
+			Tone: severityTone(x), Severity: enum(x.GetSeverity(), "SEVERITY_"),
+			Summary: x.GetSummary(), Detail: v.message(errorLine(x.GetDetail())),
+			URL: problemURL(v.Caller, tenant, x),
+		}
+		if x.GetStartTime() != nil {
+			r.Since = date(x.GetStartTime())
+		}
+		for _, s := range x.GetSubjects() {
+			l := subjectLink(v.Caller, cmp.Or(tenant, s.GetTenant()), x.GetKind(), s)
+			if l.Text != "" && !slices.Contains(r.Subjects, l) {
+				r.Subjects = append(r.Subjects, l)
+			}
+		}
+		if r.URL == "" && v.Operator() {
+			r.Command = x.GetCommand()
+		}
+		p.health.Problems = append(p.health.Problems, r)
+	}
+}
+
+func severityTone(x *pb.Problem) tone {
+	if x.GetSeverity() == pb.Severity_SEVERITY_WARNING {
+		return toneWarn
+	}
+	return toneBad
+}
+
+// problemURL returns the page that lists everything that a problem affects, or "" if the caller has
+// no such page.
+func problemURL(c Caller, tenant string, x *pb.Problem) string {
+	var first *pb.ProblemSubject
+	if len(x.GetSubjects()) > 0 {
+		first = x.GetSubjects()[0]
+	}
+	operation := first.GetOperation()
+	pages := map[pb.ProblemKind]string{
+		pb.ProblemKind_PROBLEM_KIND_LATE_JOBS: href("jobs", "tenant", tenant, "state", "ready"),
+		pb.ProblemKind_PROBLEM_KIND_FAILING_JOBS: href("failures",
+			"tenant", tenant, "operation", operation, "state", stateFailing),
+		pb.ProblemKind_PROBLEM_KIND_NO_WORKER: href("jobs",
+			"tenant", tenant, "operation", operation, "state", "ready"),
+		pb.ProblemKind_PROBLEM_KIND_FAILING_WEBHOOKS: href("failures",
+			"tenant", tenant, "operation", webhookOperation, "state", stateFailing),
+		pb.ProblemKind_PROBLEM_KIND_STALLED_SCHEDULES: href("schedules", "tenant", tenant),
+		pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES:   href("batches", "tenant", tenant),
+		pb.ProblemKind_PROBLEM_KIND_REJECTIONS: href("tenant",
+			"tenant", cmp.Or(tenant, first.GetTenant())) + "#limits",
+	}
+	if c.Operator() {
+		pages[pb.ProblemKind_PROBLEM_KIND_LATE_JOBS] = href("incident", "cell", first.GetCell())
+		pages[pb.ProblemKind_PROBLEM_KIND_DEAD_AGENTS] = href("cells") + "#agents"
+		for _, kind := range []pb.ProblemKind{
+			pb.ProblemKind_PROBLEM_KIND_CELL_DOWN, pb.ProblemKind_PROBLEM_KIND_OVERLOAD,
+			pb.ProblemKind_PROBLEM_KIND_HELD_MIGRATIONS, pb.ProblemKind_PROBLEM_KIND_NO_DATA,
+		} {
+			pages[kind] = href("cells")
+		}
+	}
+	if c.admin() {
+		pages[pb.ProblemKind_PROBLEM_KIND_EXHAUSTED_BUDGET] = href("budgets")
+	}
+	return pages[x.GetKind()]
+}
+
+// subjectLink links to the most specific object of a subject. The link has no URL if the caller has
+// no page for it.
+func subjectLink(c Caller, tenant string, kind pb.ProblemKind, s *pb.ProblemSubject) link {
+	owned := func(what, path, id string) link {
+		if c.Tenant == "" {
+			what = tenant + ": " + what
+		}
+		return link{what, href(path, "tenant", tenant, "id", id)}
+	}
+	restricted := func(allowed bool, text, to string) link {
+		if !allowed {
+			to = ""
+		}
+		return link{text, to}
+	}
+	switch {
+	case s.GetScheduleId() != "":
+		return owned("schedule "+s.GetScheduleId(), "schedule", s.GetScheduleId())
+	case s.GetBatchId() != "":
+		return owned("batch "+s.GetBatchId(), "batch", s.GetBatchId())
+	case s.GetJobId() != "":
+		return owned("job "+shortID(s.GetJobId()), "job", s.GetJobId())
+	case s.GetBudgetId() != "":
+		return restricted(c.admin(), "budget "+s.GetBudgetId(), href("budget", "id", s.GetBudgetId()))
+	case s.GetOutbox() != "":
+		return link{Text: "outbox " + s.GetOutbox()}
+	case !c.Operator():
+		return link{}
+	case s.GetMigrationId() != "":
+		return link{"migration of " + tenant, href("cells", "move", s.GetMigrationId())}
+	case s.GetAgent() != "":
+		return link{s.GetAgent(), href("cells") + "#agents"}
+	case kind == pb.ProblemKind_PROBLEM_KIND_NO_WORKER && tenant != "":
+		return link{
+			tenant + ": " + display.Count(s.GetCount(), "waiting job", "waiting jobs"),
+			href("jobs", "tenant", tenant, "operation", s.GetOperation(), "state", "ready"),
+		}
+	case tenant != "":
+		return link{tenant, href("tenant", "tenant", tenant)}
+	default:
+		return link{s.GetCell(), href("cells")}
+	}
+}

@@ -1,0 +1,149 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/fairlead/fairlead/cell"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestLogsAreShownOnlyOnceAudited(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	const secret = "4711081542"
+	api.answer("GetJob", &pb.GetJobResponse{Job: &pb.Job{
+		Id: "job_1", Attempts: []*pb.Attempt{{Number: 1, Log: secret, LogBytes: 10}},
+	}})
+	as := api.caller("acme", "read")
+	for _, audit := range []error{nil, errors.New("the audit log is unavailable")} {
+		for _, query := range []string{"", "?logs=1"} {
+			for _, path := range paths() {
+				var audited string
+				as.RecordView = func(_ context.Context, _ cell.TenantID, what, job string) error {
+					audited = what + " " + job
+					return audit
+				}
+				_, body := serve(c, request(t, as, http.MethodGet, path+query))
+				want := path == "job" && query != "" && audit == nil
+				if shown := strings.Contains(body, secret); shown != want {
+					t.Errorf("%s%s, audit's error %v: shown is %v", path, query, audit, shown)
+				}
+				if want && (audited != "Logs job_1" || strings.Contains(body, "live.js")) {
+					t.Errorf("audited %q, or the page updates itself:\n%s", audited, body)
+				}
+			}
+		}
+	}
+}
+
+// A user who sends the form twice, or much later, starts the one operation that was shown.
+func TestBulkActionIsTheOneShown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failed := []pb.JobState{pb.JobState_JOB_STATE_FAILED}
+		for _, test := range []struct {
+			query string
+			want  *pb.BulkSpec
+		}{
+			{"action=retry&scope=all&state=failed,delayed&error=x&time=finished&from=1h&job=a", &pb.BulkSpec{
+				Action: pb.BulkAction_BULK_ACTION_RETRY,
+				Filter: &pb.JobFilter{
+					States: failed, ErrorContains: "x", EndedAfter: timestamppb.New(time.Now().Add(-time.Hour)),
+				},
+			}},
+			{"action=run-now&scope=selected&operation=mail&job=a&job=b", &pb.BulkSpec{
+				Action: pb.BulkAction_BULK_ACTION_RUN_NOW,
+				Filter: &pb.JobFilter{
+					States: []pb.JobState{pb.JobState_JOB_STATE_DELAYED}, JobIds: []string{"a", "b"},
+				},
+			}},
+		} {
+			c, api, query, want := New(Config{}), &fakeAPI{}, test.query, test.want
+			api.answer("CountMatches", &pb.CountMatchesResponse{Jobs: 2})
+			as := api.caller("", "operate")
+			_, body := serve(c, request(t, as, http.MethodGet, "do/jobs?"+query))
+			post := regexp.MustCompile(`id="confirm" method="post" action="(.*?)"`).FindStringSubmatch(body)
+			for range 2 {
+				serve(c, request(t, as, http.MethodPost, html.UnescapeString(post[1])))
+				time.Sleep(time.Minute)
+			}
+			var sent pb.StartClusterBulkRequest
+			proto.Merge(&sent, api.changes[0])
+			if !proto.Equal(sent.GetSpec(), want) || sent.GetId() == "" ||
+				!proto.Equal(api.changes[0], api.changes[1]) {
+				t.Errorf("%s: sent %v", query, api.changes)
+			}
+		}
+	})
+}
+
+func TestPagesNameCellsThatDidNotAnswer(t *testing.T) {
+	c, api := New(Config{}), &fakeAPI{}
+	gaps := []*pb.SearchGap{{Cell: "east", Problem: "it is down"}}
+	for method, answer := range map[string]proto.Message{
+		"SearchJobs":       &pb.SearchJobsResponse{Gaps: gaps},
+		"CountMatches":     &pb.CountMatchesResponse{Gaps: gaps},
+		"SearchFailures":   &pb.SearchFailuresResponse{Gaps: gaps},
+		"SearchSchedules":  &pb.SearchSchedulesResponse{Gaps: gaps},
+		"SearchBatches":    &pb.SearchBatchesResponse{Gaps: gaps},
+		"SearchBulks":      &pb.SearchBulksResponse{Gaps: gaps},
+		"GetClusterBulk":   &pb.GetClusterBulkResponse{Gaps: gaps},
+		"ListPlanMeasures": &pb.ListPlanMeasuresResponse{MissingCells: []string{"east"}},
+	} {
+		api.answer(method, answer)
+	}
+	for _, target := range []string{
+		"", "jobs", "failures", "schedules", "batches", "bulks", "bulk?id=a", "plans", "find?q=abcd",
+		"do/jobs?action=retry&scope=all",
+	} {
+		_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, target))
+		if strings.Count(body, "lacks the data of east") != 1 {
+			t.Errorf("%s:\n%s", target, body)
+		}
+	}
+}
+
+func TestSearchLeadsOnlyToACertainMatch(t *testing.T) {
+	job := &pb.TenantJob{Tenant: "acme", Job: &pb.Job{Id: "job_1"}}
+	tenants := func(ids ...string) *pb.ShowPlacementResponse {
+		list := &pb.ShowPlacementResponse{}
+		for _, id := range ids {
+			list.Assignments = append(list.Assignments, &pb.Assignment{Tenant: id})
+		}
+		return list
+	}
+	one := []*pb.TenantJob{job}
+	for name, c := range map[string]struct {
+		jobs    *pb.SearchJobsResponse
+		tenants *pb.ShowPlacementResponse
+		want    string
+	}{
+		"one job":         {&pb.SearchJobsResponse{Jobs: one}, tenants(), jobURL("acme", "job_1")},
+		"two jobs":        {&pb.SearchJobsResponse{Jobs: append(one, job)}, tenants(), ""},
+		"a cell is down":  {&pb.SearchJobsResponse{Jobs: one, Gaps: []*pb.SearchGap{{}}}, tenants(), ""},
+		"job and tenant":  {&pb.SearchJobsResponse{Jobs: one}, tenants("hoo"), ""},
+		"one prefix":      {nil, tenants("hooli", "hooli"), href("tenant", "tenant", "hooli")},
+		"two prefixes":    {nil, tenants("hooli", "hoover"), ""},
+		"the whole name":  {nil, tenants("hoo", "hooli"), href("tenant", "tenant", "hoo")},
+		"an older server": {nil, tenants("acme"), ""},
+	} {
+		api, w := &fakeAPI{}, httptest.NewRecorder()
+		api.answer("SearchJobs", c.jobs)
+		api.answer("ShowPlacement", c.tenants)
+		api.answer("ExplainTenant", nil)
+		New(Config{}).ServeHTTP(w, request(t, api.caller("", "operate"), http.MethodGet, "find?q=hoo"))
+		if got := w.Header().Get("Location"); got != c.want || w.Code >= http.StatusBadRequest {
+			t.Errorf("%s: status %d, to %q", name, w.Code, got)
+		}
+	}
+}

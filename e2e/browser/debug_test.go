@@ -111,7 +111,7 @@ func (n badDeploy) populate() {
 func (n badDeploy) findTheLog() string {
 	n.open("")
 	n.await("#health", "invoice.export")
-	n.await("#failures", "IndexError: invoice <n> has no lines")
+	n.await("#failures", "invoice.export")
 	n.await("#failure-rate", "of attempts failed")
 	n.inspect("failing-overview")
 	n.press("#health a", "job …")

@@ -32,8 +32,8 @@ type Console struct {
 	// TenantPagesMax limits the pages that one gateway renders for a tenant at a time. Further
 	// requests wait, and get 429 after 10 seconds.
 	TenantPagesMax int `mapstructure:"tenant-pages-max"`
-	// LooksPerHour limits the payloads per hour that one gateway shows a tenant, so that no tenant
-	// can flood the audit log.
+	// LooksPerHour limits the payloads and logs per hour that one gateway shows a tenant, so that no
+	// tenant can flood the audit log.
 	LooksPerHour int  `mapstructure:"looks-per-hour"`
 	OIDC         OIDC `mapstructure:"oidc"`
 }

@@ -76,6 +76,9 @@ func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 	if len(view.Sections) == 0 {
 		p.Headline = "No job of " + tenantOrAny(tenant) + " matches."
+		if f == (jobFilter{Tenant: f.Tenant}) && len(p.Gaps) == 0 {
+			p.Headline = v.listHeadline(tenant, 0, "job", "jobs", false)
+		}
 		p.Lead = "Finished jobs are listed until their retention period ends."
 	} else if first := view.Sections[0]; first.ID == "ready" && tenant != "" && first.Groups != nil {
 		p.addWaiting(first.Groups, slos)

@@ -62,7 +62,7 @@ func (p *page) hideCommands(c Caller) {
 var (
 	// stackHeader matches the lines that introduce a stack trace in Python and Go.
 	stackHeader = regexp.MustCompile(
-		`Traceback \(most recent call last\):\s*$|^goroutine \d+ .*\[.*\]:$`)
+		`Traceback \(most recent call last\):|^goroutine \d+ .*\[.*\]:$`)
 	// pythonFrame is followed by indented lines that quote the source.
 	pythonFrame = regexp.MustCompile(`^[\s|]*File ".*", line \d+`)
 	// goFrame follows a line that names the function.

@@ -150,9 +150,11 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 		return v
 	}
 	v.Mark = "Job " + shortID(j.GetId())
-	// The explanation of a backoff quotes the error, which is already shown.
-	if why.GetReason() != pb.WaitReason_WAIT_REASON_BACKOFF {
-		v.Lead = sentence(firstLine(why.GetMessage()))
+	// Two explanations quote an error with its stack trace flattened into the sentence.
+	if why.GetReason() == pb.WaitReason_WAIT_REASON_SEQUENCE {
+		v.Lead = "The jobs of the sequence " + why.GetKey() + " run one at a time, in order."
+	} else if why.GetReason() != pb.WaitReason_WAIT_REASON_BACKOFF {
+		v.Lead = sentence(why.GetMessage())
 	}
 	if j.GetState() == pb.JobState_JOB_STATE_LEASED {
 		v.Headline = operation + " is running."

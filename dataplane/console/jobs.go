@@ -316,7 +316,7 @@ func groupJobs(ctx context.Context, v *visit, rows []jobRow, rowsMax int) []*job
 				explained[kind], _ = client.ExplainJob(ctx, &pb.ExplainJobRequest{JobId: r.GetId()})
 			}
 			g.Reason = waitsFor(explained[kind].GetReason(), r.GetClass())
-			g.Message = v.message(firstLine(explained[kind].GetMessage()))
+			g.Message = v.message(explained[kind].GetMessage())
 		}
 		i := slices.IndexFunc(groups, func(other *jobGroup) bool { return other.Reason == g.Reason })
 		if i < 0 {

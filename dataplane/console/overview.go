@@ -104,6 +104,9 @@ func overviewSummary(o *pb.GetOverviewResponse) summary {
 	s := summaryOf(o.GetVerdict())
 	if problems := o.GetHealth().GetProblems(); len(problems) > 0 {
 		s.Tone = severityTone(problems[0])
+		if s.Lead == problems[0].GetDetail() { // the list of problems shows it as code
+			s.Lead = ""
+		}
 	}
 	return s
 }

@@ -26,7 +26,7 @@ func functions() template.FuncMap {
 		"duration": duration, "number": display.Number, "amount": amount, "size": size,
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
 		"cut": display.Cut, "money": money, "cause": causeText, "shown": display.Block,
-		"useBar": useBar, "loadBar": loadBar, "errorLine": errorLine, "exactTime": exactTime, "label": asLabel,
+		"useBar": useBar, "loadBar": loadBar, "exactTime": exactTime, "label": asLabel,
 		"failing": func() string { return stateFailing },
 		"link":    func(text, to string) link { return link{text, to} },
 	}
@@ -173,9 +173,4 @@ func command(verb string, pairs ...string) string {
 		}
 	}
 	return display.Command(verb, arguments...)
-}
-
-func firstLine(text string) string {
-	line, _, _ := strings.Cut(text, "\n")
-	return line
 }

@@ -40,11 +40,11 @@ func activityCharts(s *pb.GetSeriesResponse) []activityChart {
 		return nil
 	}
 	return []activityChart{
-		seriesChart(s, "throughput", "Throughput", " jobs succeeded per minute", fillOwn, amount,
+		seriesChart(s, "throughput", "Throughput", "Successful jobs per minute", fillOwn, amount,
 			func(p *pb.SeriesPoint) float64 { return 60 * p.GetThroughput() }),
-		seriesChart(s, "backlog", "Backlog", " unfinished jobs", fillRest, amount,
+		seriesChart(s, "backlog", "Backlog", "Unfinished jobs", fillRest, amount,
 			func(p *pb.SeriesPoint) float64 { return float64(p.GetBacklog()) }),
-		seriesChart(s, "failure-rate", "Failure rate", " of attempts failed", fillOver,
+		seriesChart(s, "failure-rate", "Failure rate", "Failed attempts", fillOver,
 			func(x float64) string { return amount(x) + " %" },
 			func(p *pb.SeriesPoint) float64 { return 100 * p.GetFailureRate() }),
 	}
@@ -64,18 +64,23 @@ func seriesChart(
 	from := points[0].GetStartTime().AsTime()
 	c := newChart(from, points[len(points)-1].GetStartTime().AsTime().Add(step), layout,
 		roundUp(most), format)
-	c.Label = fmt.Sprintf("%s since %s: at most %s%s", title, from.Format(layout), format(most), unit)
+	c.Label = fmt.Sprintf("%s since %s: at most %s", unit, from.Format(layout), format(most))
 	c.Head = []string{"UTC", title}
 	out := activityChart{chart: c, ID: id, Title: title, Latest: "No data yet."}
-	for _, p := range points {
+	gapStart := from
+	for i, p := range points {
 		start := p.GetStartTime().AsTime()
 		if p.GetSeconds() == 0 {
-			c.column(fillGap, start, start.Add(step), 0, c.top)
+			if i+1 == len(points) || points[i+1].GetSeconds() > 0 {
+				c.column(fillGap, gapStart, start.Add(step), 0, c.top)
+				c.Key = []part{{Fill: fillGap, Name: "no data"}}
+			}
 			continue
 		}
+		gapStart = start.Add(step)
 		c.column(fill, start, start.Add(step), 0, value(p))
 		text := format(value(p))
-		out.Latest = "Now " + text + unit + "."
+		out.Latest = unit + ": " + text + " now."
 		if p.GetPartial() {
 			text += " (incomplete)"
 		}

@@ -45,7 +45,8 @@ func attemptRows(c Caller, j *pb.Job, withLogs bool) (rows []attemptRow) {
 // splitError returns an error's summary line, and its whole text if that says more.
 func splitError(c Caller, text string) (line, whole string) {
 	line, whole = errorLine(text), strings.TrimSpace(c.handlerText(plainLog(text)))
-	if strings.TrimSpace(strings.ReplaceAll(whole, stackOmitted, "")) == line || whole == line {
+	rest := strings.Fields(strings.ReplaceAll(whole, stackOmitted, ""))
+	if whole == line || slices.Equal(rest, strings.Fields(line)) {
 		return line, ""
 	}
 	return line, whole

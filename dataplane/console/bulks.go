@@ -122,12 +122,14 @@ func bulkConditions(b *pb.Bulk) (f facts) {
 	return append(f, describeFilter(b.GetSpec().GetFilter())...)
 }
 
-func getBulk(ctx context.Context, v *visit, tenant string) (*pb.GetClusterBulkResponse, error) {
+func getBulk(
+	ctx context.Context, v *visit, tenant, id string,
+) (*pb.GetClusterBulkResponse, error) {
 	if tenant == "" {
 		return api(v, rpc.NewCrossTenantServiceClient).GetClusterBulk(ctx,
-			&pb.GetClusterBulkRequest{Id: v.get("id")})
+			&pb.GetClusterBulkRequest{Id: id})
 	}
-	got, err := api(v, rpc.NewBulkServiceClient).GetBulk(ctx, &pb.GetBulkRequest{Id: v.get("id")})
+	got, err := api(v, rpc.NewBulkServiceClient).GetBulk(ctx, &pb.GetBulkRequest{Id: id})
 	return &pb.GetClusterBulkResponse{Bulk: &pb.ClusterBulk{Bulk: got.GetBulk(), Tenant: tenant}}, err
 }
 
@@ -137,7 +139,7 @@ type bulkView struct {
 }
 
 func bulkPage(ctx context.Context, v *visit, tenant string) (*page, error) {
-	got, err := getBulk(ctx, v, tenant)
+	got, err := getBulk(ctx, v, tenant, v.get("id"))
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +186,7 @@ func stopBulk(ctx context.Context, v *visit) (*proposal, error) {
 	if err != nil {
 		return nil, err
 	}
-	got, err := getBulk(ctx, v, tenant)
+	got, err := getBulk(ctx, v, tenant, v.get("id"))
 	row, id := bulkRowOf(got.GetBulk()), v.get("id")
 	p := &proposal{
 		Question: fmt.Sprintf("Stop the bulk operation “%s” for %s?", words(row.Verb), row.Owner.Text),

@@ -69,6 +69,9 @@ func cellsPage(ctx context.Context, v *visit) (*page, error) {
 	} else if errMigrations == nil && v.get("page") == "" && view.Next == "" {
 		p.Lead = "No migration is in progress."
 	}
+	p.showProblems(v, "", o.GetHealth(), pb.ProblemKind_PROBLEM_KIND_CELL_DOWN,
+		pb.ProblemKind_PROBLEM_KIND_CONTROL_DOWN, pb.ProblemKind_PROBLEM_KIND_OVERLOAD,
+		pb.ProblemKind_PROBLEM_KIND_DEAD_AGENTS, pb.ProblemKind_PROBLEM_KIND_HELD_MIGRATIONS)
 	view.Agents, err = agentRows(ctx, v, o.GetHealth())
 	p.missing("the agents", err)
 	p.missing("the cells' replicas", errCells)

@@ -30,6 +30,11 @@ func findPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	if q == tenant {
 		return &page{redirect: href("tenant", "tenant", tenant)}, nil
 	}
+	if strings.HasPrefix(q, "bulk_") {
+		if _, err := getBulk(ctx, v, tenant, q); err == nil {
+			return &page{redirect: bulkURL(tenant, q)}, nil
+		}
+	}
 	view := &findView{}
 	p := &page{template: "find", Title: "Search", Data: view}
 	var byID, byKey jobSearch

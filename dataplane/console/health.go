@@ -47,9 +47,9 @@ func (p *page) addProblems(ctx context.Context, v *visit, tenant string, kind pb
 	p.showProblems(v, tenant, h, kind)
 }
 
-func (p *page) showProblems(v *visit, tenant string, h *pb.Health, kind pb.ProblemKind) {
+func (p *page) showProblems(v *visit, tenant string, h *pb.Health, kinds ...pb.ProblemKind) {
 	only := slices.DeleteFunc(slices.Clone(h.GetProblems()),
-		func(x *pb.Problem) bool { return x.GetKind() != kind })
+		func(x *pb.Problem) bool { return !slices.Contains(kinds, x.GetKind()) })
 	p.setHealth(v, tenant, &pb.Health{Problems: only})
 	if len(only) > 0 && p.Mark == "" {
 		p.Tone, p.Mark = severityTone(only[0]), "Needs attention"

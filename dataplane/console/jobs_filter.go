@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -217,7 +216,7 @@ func describeFilter(f *pb.JobFilter) (d facts) {
 		d.add("Newer than", duration(age))
 	}
 	if n := len(f.GetJobIds()); n > 0 {
-		d.add("Selection", display.Count(n, "selected job", "selected jobs"))
+		d.add("Selection", jobs(n))
 	}
 	var states []string
 	for _, s := range f.GetStates() {

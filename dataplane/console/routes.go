@@ -62,12 +62,13 @@ func tabs(c Caller) []link {
 type subtab struct {
 	link
 	Current bool
+	Leave   bool // it leaves the tenant, instead of opening another section
 }
 
 // subtabs returns the second level of the navigation. Its links stay within the given tenant.
 func subtabs(c Caller, rt route, tenant string) (out []subtab) {
 	add := func(text, path, tenant string) {
-		out = append(out, subtab{link{text, href(path, "tenant", tenant)}, path == rt.sub})
+		out = append(out, subtab{link: link{text, href(path, "tenant", tenant)}, Current: path == rt.sub})
 	}
 	switch {
 	case rt.sub == "":
@@ -78,7 +79,7 @@ func subtabs(c Caller, rt route, tenant string) (out []subtab) {
 		add("Batches", "batches", tenant)
 		add("Bulk operations", "bulks", tenant)
 		if tenant != "" && c.Operator() {
-			out = append(out, subtab{link: link{"Show all tenants", href(rt.sub)}})
+			out = append(out, subtab{link: link{"Show all tenants", href(rt.sub)}, Leave: true})
 		}
 	case c.Operator():
 		add("Tenants", "tenants", "")

@@ -5,6 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -32,6 +35,7 @@ type scheduleRow struct {
 	Upcoming       string
 	Tone           tone
 	State, Problem string
+	LastRun        string
 }
 
 func schedulesPage(ctx context.Context, v *visit, tenant string) (*page, error) {
@@ -112,16 +116,16 @@ func scheduleRowOf(v *visit, tenant string, s *pb.Schedule) scheduleRow {
 		When: spec.GetCron() + ", " + cmp.Or(spec.GetTimeZone(), "UTC"), Upcoming: "–",
 	}
 	if spec.GetAt() != nil {
-		r.When = "once, on " + date(spec.GetAt())
+		r.When = "once, on " + fireTime(spec.GetAt())
 	}
 	if next := status.GetNextTimes(); len(next) > 0 {
-		r.Upcoming = date(next[0])
+		r.Upcoming = fireTime(next[0])
 	}
 	if tenant == "" {
 		r.Owner = link{s.GetPlan(), href("plan", "id", s.GetPlan())}
 		r.URL = href("plan-schedule", "plan", s.GetPlan(), "id", s.GetId())
 	}
-	switch runs := status.GetRuns(); {
+	switch {
 	case s.GetPaused():
 		r.State = "is paused"
 	case status.GetRefusal() != "":
@@ -130,16 +134,26 @@ func scheduleRowOf(v *visit, tenant string, s *pb.Schedule) scheduleRow {
 		r.Tone, r.State = toneWarn, "waits for its previous job"
 	case tenant == "":
 		r.State = "runs for " + display.Count(status.GetTenants(), "tenant", "tenants")
-	case len(runs) == 0:
-		r.State = "has not run yet"
+	case len(status.GetNextTimes()) == 0:
+		r.State = "has ended"
 	default:
-		r.State, r.Tone = runResult(runs[0])
-		r.State = "is active; last run: " + r.State
-		if len(status.GetNextTimes()) == 0 {
-			r.State = "has ended" + r.State[len("is active"):]
+		r.State = "is active"
+	}
+	if runs := status.GetRuns(); len(runs) > 0 {
+		result, resultTone := runResult(runs[0])
+		if r.LastRun = "last run: " + result; r.Tone == "" && !s.GetPaused() {
+			r.Tone = resultTone
 		}
 	}
 	return r
+}
+
+// fireTime includes the year, because a schedule's times can be years apart.
+func fireTime(t *timestamppb.Timestamp) string {
+	if t == nil {
+		return ""
+	}
+	return strings.TrimSuffix(t.AsTime().Format("2 Jan 2006, 15:04:05"), ":00")
 }
 
 func runResult(r *pb.ScheduleRun) (string, tone) {
@@ -195,12 +209,13 @@ func schedulePage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		template: "schedule", Title: "Schedule " + s.GetId(), Live: true, Data: view,
 		Command: scheduleCommand(v, "get", tenant),
 	}
-	p.Headline, p.Lead = "The schedule "+s.GetId()+" "+row.State+".", sentence(row.Problem)
+	p.Headline = "The schedule " + s.GetId() + " " + row.State + "."
+	p.Lead = sentence(cmp.Or(row.Problem, row.LastRun))
 	if since := s.GetStatus().GetWaitTime(); since != nil && !s.GetPaused() {
 		p.Tone, p.Mark = row.Tone, "Waiting since "+date(since)
 	}
 	for _, t := range s.GetStatus().GetNextTimes() {
-		view.Upcoming = append(view.Upcoming, exactTime(t))
+		view.Upcoming = append(view.Upcoming, fireTime(t))
 	}
 	for _, r := range s.GetStatus().GetRuns() {
 		view.Runs = append(view.Runs, runRowOf(tenant, r))
@@ -232,11 +247,11 @@ func scheduleCommand(v *visit, verb, tenant string) string {
 }
 
 func runRowOf(tenant string, r *pb.ScheduleRun) runRow {
-	row := runRow{Time: exactTime(r.GetFireTime())}
+	row := runRow{Time: fireTime(r.GetFireTime())}
 	row.Result, row.Tone = runResult(r)
 	times := display.Count(r.GetCount(), "fire time", "fire times")
 	row.Note = map[pb.RunKind]string{
-		pb.RunKind_RUN_KIND_MANUAL:   "started by hand",
+		pb.RunKind_RUN_KIND_MANUAL:   "started manually",
 		pb.RunKind_RUN_KIND_BACKFILL: "part of a backfill",
 		pb.RunKind_RUN_KIND_SKIPPED:  times + ", because an earlier job had not finished",
 		pb.RunKind_RUN_KIND_MISSED:   times + ", too late to catch up",
@@ -261,8 +276,8 @@ func scheduleFacts(v *visit, tenant string, r scheduleRow) (f facts) {
 	if tenant == "" {
 		f.add("Time zone", "each tenant's own, if it has one")
 	}
-	f.time("Starts", spec.GetStartTime())
-	f.time("Ends", spec.GetEndTime())
+	f.add("Starts", fireTime(spec.GetStartTime()))
+	f.add("Ends", fireTime(spec.GetEndTime()))
 	if spread := spec.GetSpread(); spread.AsDuration() > 0 {
 		f.add("Spread over", duration(spread))
 	}

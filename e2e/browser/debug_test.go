@@ -60,6 +60,25 @@ func TestBadDeploy(t *testing.T) {
 	n.loseACell()
 }
 
+// A single server has no gossip and no separate cells, but every page must be complete.
+func TestSingleServer(t *testing.T) {
+	t.Parallel()
+	harness.NeedCluster(t)
+	tab, server := newTab(t), harness.NewServer(t, harness.Config{Tenants: []string{"acme"}})
+	server.Start()
+	tab.signIn(server.ClientConfig("admin"))
+	for _, page := range []string{
+		"", "jobs", "failures", "schedules", "batches", "bulks", "plans", "budgets", "cells",
+		"find?q=abcd", "find?q=ac",
+	} {
+		tab.open(page)
+		if top := tab.text("#summary"); strings.Contains(top, "!") {
+			t.Errorf("%s is incomplete: %s", page, top)
+		}
+	}
+	tab.await("h1", "acme")
+}
+
 // as runs a command with a tenant's API key.
 func (n badDeploy) as(tenant string, args ...string) string {
 	token := "FAIRLEAD_TOKEN=" + string(n.cluster.ClientConfig(tenant).Token)
@@ -112,7 +131,7 @@ func (n badDeploy) findTheLog() string {
 	n.open("")
 	n.await("#health", "invoice.export")
 	n.await("#failures", "invoice.export")
-	n.await("#failure-rate", "of attempts failed")
+	n.await("#failure-rate", "Failed attempts")
 	n.inspect("failing-overview")
 	n.press("#health a", "job …")
 	n.await("h1", "invoice.export failed after 2 attempts")

@@ -8,14 +8,32 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// runBatch takes a batch through its life. It is closed while its jobs run and add their children.
+func runBatch(s *step) {
+	class := s.class()
+	id := s.batchID(class)
+	s.try(&pb.CreateBatchRequest{BatchId: id, Class: class})
+	for range 2 {
+		j := s.plainJob()
+		j.Class, j.BatchId = class, id
+		s.try(&pb.SubmitRequest{Job: j})
+	}
+	s.try(&pb.CloseBatchRequest{BatchId: id})
+	s.try(&pb.WaitBatchRequest{BatchId: id, Timeout: s.seconds(3)})
+	s.try(&pb.CancelBatchRequest{BatchId: id})
+	s.try(&pb.WaitBatchRequest{BatchId: id, Timeout: s.seconds(3)})
+	s.try(&pb.DeleteBatchRequest{BatchId: id, DryRun: s.chance(10)})
+}
+
 // addChild adds a job to the batch of an attempt, which may have ended. Children add none.
 func (w worker) addChild(l *pb.JobLease) {
 	id := l.GetLabels()[engine.LabelBatch]
 	if id == "" || l.GetLabels()[behaviorLabel] == "" {
 		return
 	}
-	w.inCell("").withKey("").forTenant(l.GetTenant()).try(&pb.SubmitRequest{Job: &pb.JobSpec{
-		Operation: w.forTenant(l.GetTenant()).defaultOperation(), Class: l.GetClass(),
+	c := client{world: w.world, name: w.session, tenant: l.GetTenant()}
+	c.try(&pb.SubmitRequest{Job: &pb.JobSpec{
+		Operation: c.defaultOperation(), Class: l.GetClass(),
 		IdempotencyKey: fmt.Sprint("child-of-", l.GetJobId()),
 		BatchId:        id, BatchParent: l.GetJobId() + ":" + l.GetToken(),
 	}})

@@ -209,9 +209,7 @@ func batchGenerators() []*generator {
 		request(batches, 3, func(s *step) *pb.CancelBatchRequest {
 			return &pb.CancelBatchRequest{BatchId: s.batchID(s.class()), DryRun: s.chance(10)}
 		}),
-		request(batches, 5, func(s *step) *pb.DeleteBatchRequest {
-			return &pb.DeleteBatchRequest{BatchId: s.batchID(s.class()), DryRun: s.chance(10)}
-		}),
+		script[*pb.DeleteBatchRequest](batches, 8, runBatch),
 		request(batches, 2, func(s *step) *pb.GetBatchRequest {
 			return &pb.GetBatchRequest{BatchId: s.batchID(s.class())}
 		}),

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -85,6 +86,8 @@ func runOf(
 	if flags.GetDeadlineAfter() != nil {
 		flags.Deadline = nil // derived from DeadlineAfter and the local clock
 	}
+	// Without the lease token, every attempt of a parent gives its children the same keys.
+	flags.BatchParent, _, _ = strings.Cut(flags.GetBatchParent(), ":")
 	text, err := proto.MarshalOptions{Deterministic: true}.Marshal(flags)
 	if err != nil {
 		return fileRun{}, fmt.Errorf("building the job from the flags: %w", err)

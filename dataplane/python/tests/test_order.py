@@ -78,7 +78,8 @@ class Order(unittest.IsolatedAsyncioTestCase):
         for own, parts in calls:
             for part in parts:
                 await asyncio.wait_for(part.wait_for_end(), 90)
-            patient, stopped = not any(part.done.cancelled() for part in parts), set()
+            patient = not any(part.done.cancelled() for part in parts)
+            stopped: set[str] = set()
             for n, name in own.items():
                 if n in server.accepted:
                     self.assertNotIn(name, stopped, f"{n} follows a job that was not accepted")

@@ -37,7 +37,7 @@ test("a schedule is created, replaced, run and deleted", async () => {
   await nightly.pause();
   await nightly.delete();
   await assert.rejects(nightly.info(), { code: "not_found" });
-  await assert.rejects(client.setSchedule("x", report(), {}), /one of cron, every and at/);
+  await assert.rejects(client.setSchedule("x", report(), {}), /exactly one of cron, every/);
   await assert.rejects(client.setSchedule("x", report(), { cron: "no" }), /cron/);
 });
 

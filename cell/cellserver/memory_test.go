@@ -35,7 +35,7 @@ var backlogs = []struct {
 func (d *door) fail() {
 	ctx := as(d.t.Context(), platformWorker())
 	poll := &pb.LeaseRequest{
-		Session: "JBSWY3DPEHPK3PXPJBSWY3DPEH", Worker: "worker-7f9c4-x2k8q/1",
+		Session: "JBSWY3DPEHPK3PXPJBSWY3DPEH", Worker: "worker-7f9c4-x2k8q-1",
 		Operations: []string{"report.render"}, Slots: 100,
 	}
 	for stateOf(d.s).Count(engine.Ready) > 0 {

@@ -32,6 +32,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 		Operation: "op", NotBefore: le.Created + 1, Deadline: le.Created + 2,
 		ExecutionTimeout: time.Hour, Retry: engine.Retry{AttemptsMax: 9},
 	}
+	le.LogBytesMax = 8 << 10
 	var leases []leader.Leased
 	want := &fairleadv1.ReportResponse{}
 	for _, p := range []engine.Payload{
@@ -45,7 +46,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 		le.Checkpoint = p
 		leases = append(leases, le)
 		want.Leases = append(want.Leases, &fairleadv1.JobLease{
-			JobId: le.JobID.String(), Token: "0.0.7", Tenant: "acme", Operation: "op",
+			JobId: le.JobID.String(), Token: "0.0.7", Tenant: "acme", Operation: "op", LogBytesMax: 8 << 10,
 			Class: fairleadv1.Class_CLASS_BATCH, Attempt: 3, AttemptsMax: 9, AttemptsFailed: 2,
 			Payload: convert.PayloadTo(&p), Labels: cellserver.LabelsTo(labels), Traceparent: "trace",
 			CreateTime: timestamppb.New(at), NotBefore: timestamppb.New(at.Add(1)),

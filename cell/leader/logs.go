@@ -89,8 +89,11 @@ func (l *Leader) addLog(j *engine.Job, t engine.Token, log *engine.Log, finished
 // be nil.
 func (l *Leader) addLateLog(j *engine.Job, o *Outcome) {
 	if o.Log != nil && j != nil && j.Lane.CheckLane(0) == nil && j.AwaitsLog(o.Token) {
-		// A pinned job counts as backlog.
-		l.addLog(j, o.Token, o.Log, j.State.Ended() && !j.Pinned())
+		finished := j.State.Ended() && !j.Pinned() // a pinned job counts as backlog
+		if finished {
+			l.draft.claim(j.ID) // a retry must wait until the job's size includes the log
+		}
+		l.addLog(j, o.Token, o.Log, finished)
 	}
 }
 

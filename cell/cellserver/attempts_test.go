@@ -81,20 +81,7 @@ func TestLogIsProtectedLikeAPayload(t *testing.T) {
 // The cell ends these attempts itself. Each keeps the log of its last extension, until its worker
 // delivers the rest.
 func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
-	for outcome, interrupt := range map[string]func(*world, *pb.JobLease){
-		"LOST": func(*world, *pb.JobLease) { time.Sleep(time.Minute) },
-		"TIMED_OUT": func(w *world, l *pb.JobLease) {
-			for range 12 {
-				time.Sleep(10 * time.Second)
-				w.extendWithLog(l, "")
-			}
-		},
-		"CANCELLED": func(w *world, l *pb.JobLease) {
-			if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: l.GetJobId()}); err != nil {
-				w.t.Fatal(err)
-			}
-		},
-	} {
+	for _, outcome := range []string{"LOST", "TIMED_OUT", "CANCELLED"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := open(t, atLevel6)
 			id := w.submit(w.acme, &pb.JobSpec{Operation: "op", ExecutionTimeout: durationpb.New(90 * time.Second)})
@@ -105,7 +92,19 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 			if d := w.job(w.acme, id).GetAttempts()[0].GetDuration().AsDuration(); d != time.Second {
 				t.Errorf("it has been running for %v", d)
 			}
-			interrupt(w, l)
+			switch outcome {
+			case "LOST":
+				time.Sleep(time.Minute)
+			case "TIMED_OUT":
+				for range 12 {
+					time.Sleep(10 * time.Second)
+					w.extendWithLog(l, "")
+				}
+			default:
+				if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: id}); err != nil {
+					t.Fatal(err)
+				}
+			}
 			var later []string
 			if outcome != "CANCELLED" {
 				w.leaseOne(w.worker, "other", "op")

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/ordering"
 )
 
 // hashScheme is a way of hashing the request body stored with an idempotency key. Keys outlive
@@ -80,9 +81,15 @@ func (h Jobs) retryOtherHashes(
 	for other := range hashSchemes {
 		second := &leader.Submit{Epochs: call.Epochs, Again: true, Late: call.Late}
 		var of []int
+		var retried ordering.Failures[struct{}] // jobs rejected behind these get another chance too
 		for k := range call.Results {
 			job := jobs[at[k]]
 			_, taken := errors.AsType[*engine.KeyTakenError](call.Results[k].Err)
+			if behind, ok := errors.AsType[*leader.BehindError](call.Results[k].Err); ok {
+				if _, resent := retried.Before(job); resent && errors.As(behind.Earlier, new(*engine.KeyTakenError)) {
+					second.Items, of = append(second.Items, call.Items[k]), append(of, k)
+				}
+			}
 			if !taken {
 				continue
 			}
@@ -92,6 +99,7 @@ func (h Jobs) retryOtherHashes(
 			}
 			second.Items = append(second.Items, f)
 			of = append(of, k)
+			retried.Add(job, struct{}{})
 		}
 		if len(of) == 0 {
 			continue

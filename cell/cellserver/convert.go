@@ -169,6 +169,7 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 	} else {
 		m.NotBefore = wire.Time(j.Spec.NotBefore)
 	}
+	orderingTo(m, j)
 	if !j.State.Ended() {
 		m.FinishTime = nil
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/shed"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -114,6 +115,7 @@ func errorMappings() []ErrorMapping {
 		{leader.ErrRunNowNeedsLevel, connect.CodeFailedPrecondition, reasonLevel},
 		{errBulkNeedsLevel, connect.CodeFailedPrecondition, reasonLevel},
 		{errScanLost, connect.CodeAborted, ReasonChanged},
+		{leader.ErrOrderingNeedsLevel, connect.CodeFailedPrecondition, reasonLevel},
 		{leader.ErrPollReplaced, connect.CodeAborted, reasonPollReplaced},
 		{errUndecryptable, connect.CodeFailedPrecondition, reasonDataKey},
 		{errNoCaller, connect.CodeUnauthenticated, rejection.ReasonUnauthenticated},
@@ -126,6 +128,10 @@ func errorMappings() []ErrorMapping {
 func (s *Server) rejectionOf(err error) (connect.Code, *fairleadv1.Rejection) {
 	if code, r, ok := rejection.Of(err); ok {
 		return code, r
+	}
+	if e, ok := errors.AsType[*leader.BehindError](err); ok {
+		_, earlier := s.rejectionOf(e.Earlier)
+		return connect.CodeAborted, ordering.Behind(earlier)
 	}
 	if code, r := loadRejection(err); r != nil {
 		return code, r

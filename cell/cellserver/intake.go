@@ -72,6 +72,9 @@ func (s *Server) admit(
 		return err
 	}
 	labelKeepLog(job, &in.job)
+	if err = s.admitOrdering(job, &in.job); err != nil {
+		return err
+	}
 	s.toLogTime(job, &in.job.Spec)
 	if err = limits.Spec(now, "", &in.job); err != nil {
 		return err
@@ -89,6 +92,7 @@ func (in *intake) late(err error) bool {
 // pack completes the fact for the job that admit has validated.
 func (s *Server) pack(job *fairleadv1.JobSpec, in *intake, f *engine.SubmitFact) {
 	f.Spec = in.job.Spec
+	addSequenceKey(f.Class, &f.Spec)
 	if begin := len(in.contents); begin+len(in.job.Payload.Data) <= intakeBytesMax/2 {
 		in.contents = in.job.Append(in.contents)
 		f.Spec.Content = in.contents[begin:]

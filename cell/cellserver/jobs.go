@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -55,7 +56,8 @@ func (h Jobs) Submit(ctx context.Context, req *fairleadv1.SubmitRequest) (*fairl
 	return &fairleadv1.SubmitResponse{
 		JobId: r.JobID.String(), State: convert.StateTo(r.State), Duplicate: r.Duplicate,
 		Sidelined: r.Sidelined, DeadlineWarning: call.DeadlineWarning(r.JobID),
-		QuotaWarning: quotaWarning(call.Standings, req.GetJob().GetOperation()),
+		QuotaWarning:  quotaWarning(call.Standings, req.GetJob().GetOperation()),
+		ReplacedJobId: optionalID(r.Replaced),
 	}, nil
 }
 
@@ -84,6 +86,7 @@ func (h Jobs) SubmitBatch(
 			item.JobId, item.State, item.Duplicate = r.JobID.String(), convert.StateTo(r.State), r.Duplicate
 			item.Sidelined, item.DeadlineWarning = r.Sidelined, call.DeadlineWarning(r.JobID)
 			item.QuotaWarning = quotaWarning(call.Standings, req.GetJobs()[i].GetOperation())
+			item.ReplacedJobId = optionalID(r.Replaced)
 		}
 		resp.Results[i] = item
 	}
@@ -113,25 +116,8 @@ func (h Jobs) submit(
 	if room := s.replica.CheckCapacity(); room != nil {
 		return results, s.rejectAll(ctx, room, tenant, known, jobs, results)
 	}
-	in, now, limits := s.getIntake(), s.replica.Now(), s.LimitsOf(tenant)
 	call.Epochs = known
-	for i, job := range jobs {
-		f := engine.SubmitFact{ID: newJobID(now), Tenant: tenant}
-		if err := s.admit(now, limits, job, in, &f); in.late(err) {
-			if call.Late == nil {
-				call.Late = map[cell.JobID]error{}
-			}
-			call.Late[f.ID] = convert.Under(prefix(i), err)
-		} else if err != nil {
-			s.countOversize(tenant, err, len(in.job.Payload.Data) > limits.PayloadBytesMax)
-			results[i].Err = convert.Under(prefix(i), err)
-			continue
-		}
-		s.pack(job, in, &f)
-		setRank(call, f.ID, job.GetRank())
-		in.facts, in.at = append(in.facts, f), append(in.at, i)
-	}
-	call.Items = in.facts
+	in := s.admitAll(tenant, call, jobs, prefix, results)
 	if len(call.Items) == 0 {
 		return results, nil
 	}
@@ -166,6 +152,38 @@ func (h Jobs) submit(
 		return results, s.replica.ConfirmRejection(ctx, term)
 	}
 	return results, nil
+}
+
+// admitAll puts the valid jobs into the call, and the errors of the others into results.
+func (s *Server) admitAll(
+	tenant cell.TenantID, call *leader.Submit, jobs []*fairleadv1.JobSpec, prefix func(int) string,
+	results []engine.Result,
+) *intake {
+	in, now, limits := s.getIntake(), s.replica.Now(), s.LimitsOf(tenant)
+	var invalid ordering.Failures[error]
+	for i, job := range jobs {
+		if earlier, failed := invalid.Before(job); failed {
+			results[i].Err = &leader.BehindError{Earlier: earlier}
+			continue
+		}
+		f := engine.SubmitFact{ID: newJobID(now), Tenant: tenant}
+		if err := s.admit(now, limits, job, in, &f); in.late(err) {
+			if call.Late == nil {
+				call.Late = map[cell.JobID]error{}
+			}
+			call.Late[f.ID] = convert.Under(prefix(i), err)
+		} else if err != nil {
+			s.countOversize(tenant, err, len(in.job.Payload.Data) > limits.PayloadBytesMax)
+			results[i].Err = convert.Under(prefix(i), err)
+			invalid.Add(job, results[i].Err)
+			continue
+		}
+		s.pack(job, in, &f)
+		setRank(call, f.ID, job.GetRank())
+		in.facts, in.at = append(in.facts, f), append(in.at, i)
+	}
+	call.Items = in.facts
+	return in
 }
 
 func submittedBytes(items []engine.SubmitFact) (bytes int64) {

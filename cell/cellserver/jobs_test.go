@@ -38,6 +38,7 @@ func TestEnumsAreInOrder(t *testing.T) {
 		leader.ReasonPaused:            fairleadv1.WaitReason_WAIT_REASON_PAUSED,
 		leader.ReasonSidelined:         fairleadv1.WaitReason_WAIT_REASON_SIDELINED,
 		leader.ReasonAfter:             fairleadv1.WaitReason_WAIT_REASON_AFTER,
+		leader.ReasonSequence:          fairleadv1.WaitReason_WAIT_REASON_SEQUENCE,
 		leader.ReasonReceiver:          fairleadv1.WaitReason_WAIT_REASON_RECEIVER,
 		leader.ReasonBudget:            fairleadv1.WaitReason_WAIT_REASON_BUDGET,
 		leader.ReasonThrottled:         fairleadv1.WaitReason_WAIT_REASON_THROTTLED,

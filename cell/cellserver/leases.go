@@ -33,6 +33,7 @@ const (
 	leaseCheckpoint         = 20
 	leaseCheckpointBytesMax = 21
 	leaseLogBytesMax        = 100
+	leaseSequence           = 110
 
 	// leaseHeadBytes is the approximate encoded size of these fields.
 	leaseHeadBytes = 192
@@ -88,6 +89,9 @@ func appendLease(b []byte, le *leader.Leased) []byte {
 	b = appendTime(b, leaseExecutionTimeout, int64(le.Spec.ExecutionTimeout))
 	b = appendTime(b, leaseDuration, int64(le.Duration))
 	b = appendNumber(b, leaseLogBytesMax, int64(le.LogBytesMax))
+	if k := le.Spec.Links; k != nil && k.Sequence != "" {
+		b = appendText(b, leaseSequence, k.Sequence)
+	}
 	if le.CanCheckpoint {
 		b = appendNumber(b, leaseCheckpointBytesMax, admit.CheckpointBytesMax)
 	}

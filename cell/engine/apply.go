@@ -19,6 +19,8 @@ type Applied struct {
 	Woken, Expired []*Job
 	// Ended lists the jobs that finished in this entry.
 	Ended []*Job
+	// Replaced lists those of them that a job with the same unique key cancelled.
+	Replaced []*Job
 	// Imported lists the jobs that an import added or changed, Removed the jobs that an import or a
 	// wipe deleted, and Lanes the lanes whose mode changed.
 	Imported []*Job
@@ -40,6 +42,8 @@ type Result struct {
 	Duplicate bool
 	// Sidelined is set if the submitted job is in its lane's overflow queue.
 	Sidelined bool
+	// Replaced is the waiting job that the submitted job replaced, if any.
+	Replaced cell.JobID
 	// Index is the log index at which a lane operation took effect, now or earlier.
 	Index uint64
 	// Cursor is the lane's cursor after an import.
@@ -107,7 +111,7 @@ func (s *State) applyAccounts(e *Entry) {
 func (s *State) applyFact(f Fact, a *Applied) Result {
 	switch f := f.(type) {
 	case *SubmitFact:
-		return s.applySubmit(f)
+		return s.applySubmit(f, a)
 	case *OutcomeFact:
 		return s.applyOutcome(f, a)
 	case *GrantFact:
@@ -272,7 +276,7 @@ func (s *State) applyLimits(f *LimitsFact) Result {
 	return Result{}
 }
 
-func (s *State) applySubmit(f *SubmitFact) Result {
+func (s *State) applySubmit(f *SubmitFact, a *Applied) Result {
 	// Only the leader counts pinned results against a submission. An earlier fact of this entry may
 	// have pinned more, which must not reject a job that the leader has accepted.
 	x := Extra{CellBytes: -s.pinnedBytes}
@@ -310,7 +314,7 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 		j = new(*j)
 		j.Spec.Content = j.Spec.Content.clone() // the fact's content aliases the entry
 		if j.Spec.Links != nil {
-			s.acceptLinks(j)
+			r.Replaced = s.acceptLinks(j, a)
 		}
 		s.insert(j, true)
 		s.mark(j)
@@ -318,7 +322,7 @@ func (s *State) applySubmit(f *SubmitFact) Result {
 	if f.Spec.Key != "" {
 		s.addKey(l, hash, liveKey(j))
 	}
-	return Result{JobID: j.ID, State: j.State, Sidelined: j.Spec.Sidelined}
+	return Result{JobID: j.ID, State: j.State, Sidelined: j.Spec.Sidelined, Replaced: r.Replaced}
 }
 
 // insert adds a job to every index. accepted is true for a new submission and false for an import.

@@ -36,6 +36,7 @@
 //   - The held count of a tenant or concurrency key equals its number of live leases.
 //   - A lane's live jobs and bytes are the sums over its jobs.
 //   - An idempotency key refers to one job.
+//   - Only the head of a sequence can be ready or leased, and one job waits under a unique key.
 //   - Timers match the jobs' states exactly, and only those of open lanes fire.
 //   - Each changed record of a tracked lane has one number, that of its last change.
 //   - Time never goes back.
@@ -53,6 +54,7 @@
 //     checkpoint.go, attempts.go, history.go.
 //   - Retention and idempotency keys: finished.go, pin.go, keys.go, keyset.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
+//   - Sequences and unique keys: ordering.go.
 //   - Migration: move.go, modes.go, track.go, export.go, import.go, digest.go, credit.go.
 //   - Encoding: wire.go, codec.go, fields.go, records.go, portable.go, content.go.
 //   - Snapshots: snapshot.go, restore.go, restore_read.go, restore_build.go.

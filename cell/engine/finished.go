@@ -43,7 +43,8 @@ func (l *jobList) remove(j *Job) {
 
 // A lane's finished jobs are divided into tiers, which are evicted in this order.
 const (
-	tierSucceeded = iota
+	tierReplaced = iota // see Ordering.Replace
+	tierSucceeded
 	tierAbandoned // cancelled or expired
 	tierFailed    // failed or quarantined
 	tierPinned    // not evicted: see pin.go
@@ -61,6 +62,8 @@ func (j *Job) tier() int {
 	switch {
 	case j.Pinned():
 		return tierPinned
+	case j.Replaced():
+		return tierReplaced
 	case j.State == Succeeded:
 		return tierSucceeded
 	case j.State == Failed || j.State == Quarantined:
@@ -74,6 +77,9 @@ func (j *Job) tier() int {
 func (j *Job) Retention() time.Duration {
 	if j.State == Failed || j.State == Quarantined {
 		return max(j.Spec.Retention, time.Duration(j.Spec.Retry.FailedRetentionSeconds)*time.Second)
+	}
+	if j.Replaced() {
+		return min(j.Spec.Retention, ReplacedRetention)
 	}
 	return j.Spec.Retention
 }
@@ -129,7 +135,7 @@ func (s *State) victims(l *Lane, size func(tierSums) int64) []tierLists {
 	for _, t := range l.tiers[:tierPinned] {
 		total += size(t)
 	}
-	t := tierSucceeded
+	t := tierReplaced
 	for t < tierFailed && size(l.tiers[t])*tierReserveParts <= total {
 		t++
 	}

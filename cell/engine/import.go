@@ -68,13 +68,9 @@ func (s *State) checkImport(l *Lane, records []portable, restingMax int64) error
 			continue
 		}
 		j := p.job
-		if had := l.numbered(j.Seq); had != nil && had.ID != j.ID {
-			return fmt.Errorf("job %v has the number of %v: %w", j.ID, had.ID, ErrFormat)
+		if err := l.checkNumbers(j, numbers); err != nil {
+			return err
 		}
-		if id, ok := numbers[j.Seq]; ok && id != j.ID {
-			return fmt.Errorf("job %v has the number of %v: %w", j.ID, id, ErrFormat)
-		}
-		numbers[j.Seq] = j.ID
 		had := s.Job(j.ID)
 		if had != nil && had.Lane != l {
 			return fmt.Errorf("job %v: %w", j.ID, ErrJobIDTaken)
@@ -108,6 +104,24 @@ func (s *State) checkImport(l *Lane, records []portable, restingMax int64) error
 				Remedy: "migrate the tenant to a cell with more capacity, or raise the limit",
 			}
 		}
+	}
+	return nil
+}
+
+// checkNumbers returns an error if an imported job has the acceptance number or the place of
+// another job, in the lane or in numbers, to which it adds the job's.
+func (l *Lane) checkNumbers(j *Job, numbers map[uint64]cell.JobID) error {
+	if had := l.numbered(j.Seq); had != nil && had.ID != j.ID {
+		return fmt.Errorf("job %v has the number of %v: %w", j.ID, had.ID, ErrFormat)
+	}
+	if l.placeTaken(j) {
+		return fmt.Errorf("job %v has another job's place in its sequence: %w", j.ID, ErrFormat)
+	}
+	for _, n := range [...]uint64{j.Seq, j.place()} {
+		if id, ok := numbers[n]; ok && id != j.ID {
+			return fmt.Errorf("job %v has the number of %v: %w", j.ID, id, ErrFormat)
+		}
+		numbers[n] = j.ID
 	}
 	return nil
 }
@@ -182,6 +196,10 @@ func (s *State) freeKey(l *Lane, h keyHash) {
 
 // importJob creates or updates a job to match the source, and returns it.
 func (s *State) importJob(l *Lane, p *portable) *Job {
+	if n := max(p.job.Seq, p.job.place()); n > s.accepted {
+		s.passed += n - s.accepted
+		s.accepted = n
+	}
 	j := s.Job(p.job.ID)
 	if j != nil && j.Seq != p.job.Seq { // the id was reused
 		s.importGone(j)
@@ -195,10 +213,6 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 		if j.State.Ended() {
 			j.finishSeq = s.number()
 			j.finishedList().push(j)
-		}
-		if j.Seq > s.accepted {
-			s.passed += j.Seq - s.accepted
-			s.accepted = j.Seq
 		}
 		s.insert(j, false)
 		s.mark(j)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -51,6 +52,8 @@ func (d Dependency) String() string {
 // only for jobs accepted before it. A job that joins a closed batch can depend only on jobs of that
 // batch, so it is as if it had been accepted before the batch was closed.
 type Links struct {
+	Ordering
+
 	Batch string // the batch that the job belongs to
 	After []Dependency
 	When  When
@@ -88,7 +91,7 @@ func (k *Links) Bytes() int {
 	if k == nil {
 		return 0
 	}
-	n := linksBytes + len(k.Batch) + k.Callback.bytes()
+	n := linksBytes + k.Ordering.bytes() + len(k.Batch) + k.Callback.bytes()
 	for _, d := range k.After {
 		n += dependencyBytes + len(d.Batch)
 	}
@@ -97,7 +100,7 @@ func (k *Links) Bytes() int {
 
 // Delays reports whether the job always starts as delayed when it is accepted or retried. The
 // leader can then wait for Apply to report it ready.
-func (k *Links) Delays() bool { return k != nil && (k.Post || len(k.After) > 0) }
+func (k *Links) Delays() bool { return k != nil && (k.Post || len(k.After) > 0 || k.Ordered()) }
 
 // Awaited yields the unsatisfied dependencies with their indexes in After.
 func (k *Links) Awaited(yield func(int, Dependency) bool) {
@@ -108,17 +111,17 @@ func (k *Links) Awaited(yield func(int, Dependency) bool) {
 	}
 }
 
-// Blocked reports whether the job waits for its dependencies.
+// Blocked reports whether the job waits for its dependencies or its turn in a sequence.
 func (j *Job) Blocked() bool {
 	k := j.Spec.Links
-	return k != nil && k.Pending != 0 && k.RuledOut == "" && j.State == Delayed
+	return k != nil && (k.Pending != 0 || k.Behind) && k.RuledOut == "" && j.State == Delayed
 }
 
-// Withheld reports whether the job is a callback or has unsatisfied dependencies. Its time in the
-// cell then does not count as waiting for a slot.
+// Withheld reports whether the job is a callback, has unsatisfied dependencies or is behind others
+// in a sequence. Its time in the cell then does not count as waiting for a slot.
 func (j *Job) Withheld() bool {
 	k := j.Spec.Links
-	return k != nil && (k.Post || k.Pending != 0)
+	return k != nil && (k.Post || k.Pending != 0 || k.Behind)
 }
 
 // links encodes optional Links behind a flag, so that later fields can follow.
@@ -145,12 +148,16 @@ func (w *wire) links(to **Links) {
 	unsigned(&in, &k.Pending)
 	signed(&in, &k.Newest)
 	text(&in, &k.RuledOut)
-	if k.Callback.credentials(&in, k.Parent != nil); in.more(k.Parent != nil) {
-		if w.reading {
-			k.Parent = &Parent{}
+	later := k.Parent != nil || k.Ordered()
+	if k.Callback.credentials(&in, later); in.more(later) {
+		parent := *cmp.Or(k.Parent, &Parent{})
+		in.fixed(parent.Job[:])
+		if in.token(&parent.Token); w.reading && parent != (Parent{}) {
+			k.Parent = new(parent)
 		}
-		in.fixed(k.Parent.Job[:])
-		in.token(&k.Parent.Token)
+	}
+	if in.more(k.Ordered()) {
+		k.Ordering.fields(&in)
 	}
 	if w.reading {
 		in.valid(k.consistent(), "a job's dependencies are contradictory")
@@ -180,6 +187,7 @@ type laneLinks struct {
 	receivers  map[string]endpoints    // callbacks that are due
 	dependents map[Dependency]int64    // jobs that name each dependency in After
 	callbacks  int64                   // jobs that have a callback, or post one
+	ordered    orderIndex
 }
 
 // endpoints holds the due callbacks of one receiver by endpoint, in the order of acceptance.
@@ -209,7 +217,9 @@ func (s *State) indexLinks(j *Job, n int64) {
 	if l.links == nil {
 		l.links = newLaneLinks()
 	}
-	l.links.add(j, n)
+	if l.links.add(j, n); n > 0 {
+		j.shareShape()
+	}
 	switch {
 	case !j.Spec.Links.Post:
 	case len(l.links.receivers) == 0:
@@ -233,6 +243,7 @@ func newLaneLinks() *laneLinks {
 
 func (x *laneLinks) add(j *Job, n int64) {
 	k := j.Spec.Links
+	x.ordered.add(j, n)
 	if x.jobs += n; k.Callback.URL != "" {
 		x.callbacks += n
 	}
@@ -269,22 +280,29 @@ func (x *laneLinks) addPost(j *Job, n int64) {
 }
 
 func enlist[K comparable](queues map[K]*order[Job], key K, j *Job, n int64) {
+	enlistAt(queues, key, j.Seq, j, n)
+}
+
+func enlistAt[K comparable](queues map[K]*order[Job], key K, place uint64, j *Job, n int64) {
 	q := queues[key]
 	if q == nil {
 		q = &order[Job]{}
 		queues[key] = q
 	}
 	if n > 0 {
-		q.put(j.Seq, j)
-	} else if q.take(j.Seq); q.len() == 0 {
+		q.put(place, j)
+	} else if q.take(place); q.len() == 0 {
 		delete(queues, key)
 	}
 }
 
 // precheckLinks is precheck for a job's links. Its inputs change only through a BatchFact, another
-// follow-up job, a fact about the job's parent, or at the end of an entry.
+// follow-up job, a fact about the job's parent or its unique key, or at the end of an entry.
 func (s *State) precheckLinks(l *Lane, f *SubmitFact, closes string) (r Result, done bool) {
 	k := f.Spec.Links
+	if j := l.Waiting(f.Spec.Operation, k.Unique); j != nil && !k.Replace {
+		return Result{JobID: j.ID, State: j.State, Duplicate: true, Sidelined: j.Spec.Sidelined}, true
+	}
 	for _, d := range k.After {
 		if d.Batch == "" {
 			continue
@@ -330,9 +348,9 @@ func (s *State) CheckAfter(l *Lane, k *Links) error {
 	return nil
 }
 
-// acceptLinks counts a new job in its batch and evaluates its dependencies. The job must not be
-// indexed yet.
-func (s *State) acceptLinks(j *Job) {
+// acceptLinks counts a new job in its batch, orders it and evaluates its dependencies. The job must
+// not be indexed yet. It returns the job that the new one replaced, if any.
+func (s *State) acceptLinks(j *Job, a *Applied) (replaced cell.JobID) {
 	k, l := *j.Spec.Links, j.Lane
 	k.Post, k.Pending, k.RuledOut, k.Parent = false, 1<<len(k.After)-1, "", nil
 	j.Spec.edit().Links = &k
@@ -350,10 +368,14 @@ func (s *State) acceptLinks(j *Job) {
 		b.Next[k.When] = Follower{Job: j.ID, BodyHash: j.BodyHash}
 		s.putBatch(l, &b)
 	}
-	if k.Delays() {
+	if k.Ordered() {
+		replaced = s.acceptOrdering(j, a)
+	}
+	if len(k.After) > 0 {
 		j.State = Delayed
 		s.evaluateDependencies(j, false)
 	}
+	return replaced
 }
 
 // retryLinks undoes the effects of a job's finish on its batch and waiters, and reports whether the
@@ -372,6 +394,9 @@ func (s *State) retryLinks(j *Job) (delayed bool) {
 		b.Ended[j.State-Succeeded]--
 		b.Finished = 0
 		s.putBatch(l, &b)
+	}
+	if k.Sequence != "" {
+		s.rejoinSequence(j)
 	}
 	if len(k.After) > 0 {
 		s.evaluateDependencies(j, true)
@@ -452,8 +477,8 @@ const endMarkerPrefix = "~"
 
 func endMarkerID(id cell.JobID) string { return endMarkerPrefix + id.String() }
 
-// endLinks notes a job's end for its batch, its waiters, its callback and its dependencies, in
-// constant time.
+// endLinks notes a job's end for its batch, its waiters, its callback, its sequence and its
+// dependencies, in constant time.
 func (s *State) endLinks(j *Job, a *Applied) {
 	l, k := j.Lane, j.Spec.Links
 	if l.waiter(awaited{Dependency: Dependency{Job: j.ID}}) != nil {
@@ -468,6 +493,9 @@ func (s *State) endLinks(j *Job, a *Applied) {
 	if b, ok := j.batch(k.Batch); ok {
 		b.count(s.time, j)
 		s.finishBatch(l, &b, a)
+	}
+	if k.Sequence != "" && !k.Behind {
+		s.advanceSequence(l, k.Sequence)
 	}
 	s.releaseDependencies(j)
 }
@@ -544,6 +572,7 @@ func (c *checker) links(l *Lane) {
 	if got == nil {
 		got = newLaneLinks()
 	}
+	c.ordering(l, &got.ordered, &want.ordered)
 	_, posting := c.state.posting[l]
 	if got.jobs != want.jobs || got.callbacks != want.callbacks ||
 		!maps.Equal(got.running, want.running) || !maps.Equal(got.dependents, want.dependents) ||

@@ -83,7 +83,8 @@ func (rs *restorer) buildLanes(jobs []readJob, slabs []readSlab) {
 	var ended []readJob
 	for _, r := range jobs {
 		j := r.job
-		if j.Seq == 0 || j.Lane.numbered(j.Seq) != nil || j.Seq > s.accepted {
+		if j.Seq == 0 || j.Lane.numbered(j.Seq) != nil || max(j.Seq, j.place()) > s.accepted ||
+			j.Lane.placeTaken(j) {
 			rs.contradiction("job %v, number %d of %d, appears twice or was never accepted",
 				j.ID, j.Seq, s.accepted)
 			return

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -116,7 +117,7 @@ func (s *State) PrecheckRetry(f *RetryFact, x Extra) Result {
 		r.Err = &StateError{JobID: j.ID, State: j.State, Asked: eventRetry.String()}
 		return r
 	}
-	if r.Err = j.checkRejoin(); r.Err != nil {
+	if r.Err = cmp.Or(j.checkRejoin(), j.checkUniqueRetry()); r.Err != nil {
 		return r
 	}
 	if j.Dropped {

@@ -59,16 +59,20 @@ type shapeName struct {
 	priority                      int32
 }
 
+func (sp *shape) name() shapeName {
+	return shapeName{
+		sp.Operation, sp.Budgets, sp.KeyWindow, sp.ExecutionTimeout, sp.Retention, sp.Cost, sp.Retry,
+		sp.Priority,
+	}
+}
+
 // keep is like Spec.Kept but reuses an equal cached shape. A nil receiver shares nothing.
 func (all *shapes) keep(sp *Spec) JobSpec {
 	if all == nil || sp.NotBefore != 0 || sp.Deadline != 0 || sp.Keys != nil ||
 		sp.Resources != nil || sp.Links != nil {
 		return sp.Kept()
 	}
-	name := shapeName{
-		sp.Operation, sp.Budgets, sp.KeyWindow, sp.ExecutionTimeout, sp.Retention, sp.Cost, sp.Retry,
-		sp.Priority,
-	}
+	name := (*shape)(sp).name()
 	if all.last == nil || name != all.name || !all.last.Equal(&sp.Scheduling) {
 		all.last, all.name = all.find(name, sp), name
 	}

@@ -206,7 +206,8 @@ func (s *State) Keys() int64 { return s.keyRecords }
 // the process runs.
 func (s *State) Totals() (accepted, ended uint64) { return s.accepted, s.ended - s.numbered }
 
-// Passed returns how many sequence numbers imports have skipped since the process started.
+// Passed returns how many sequence numbers went to no new job since the process started: imports
+// skip some, and a retry within a sequence takes one.
 func (s *State) Passed() uint64 { return s.passed }
 
 // Count returns how many of the lane's jobs are in state st.

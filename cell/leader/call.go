@@ -80,7 +80,8 @@ type Submit struct {
 	// rejected.
 	DeadlinesObserved int64
 
-	warnings map[cell.JobID]*DeadlineError
+	warnings   map[cell.JobID]*DeadlineError
+	rejections map[orderKey]error
 	// Hits lists the limits that accepted jobs exceeded. Standings is the status of the tenant's
 	// rate limits and quotas after the last item.
 	Hits      []admit.Hit

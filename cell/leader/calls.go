@@ -259,6 +259,9 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 	if d.keyTaken(b, f.Spec.Key) || l.linksWait(f) {
 		return deferred
 	}
+	if r, handled := l.submitUnique(s, b, f, to); handled {
+		return r
+	}
 	if r, done := l.checkSubmission(s, b, f, d.extra(b)); done {
 		if _, opening := d.tenants[f.Tenant]; opening && errors.Is(r.Err, engine.ErrTenantUnknown) {
 			return deferred
@@ -268,14 +271,12 @@ func (l *Leader) submit(s *Submit, f *engine.SubmitFact, result *engine.Result, 
 	} else if !l.accept(s, b, f, to) {
 		*result = l.refusal(s, b, engine.Result{JobID: f.ID, Err: engine.ErrJobIDTaken})
 	}
+	s.noteRejection(f, result.Err)
 	return sealed
 }
 
-// checkSubmission completes a submission's fact and checks it. It returns true, with the result, if
-// the submission is rejected or is a duplicate.
-func (l *Leader) checkSubmission(
-	s *Submit, b *laneState, f *engine.SubmitFact, extra engine.Extra,
-) (engine.Result, bool) {
+// complete fills in the parts of a submission's fact that depend on the call and the feature level.
+func (l *Leader) complete(s *Submit, f *engine.SubmitFact) {
 	f.Epoch, f.Packed = s.Epochs.of(f.Class), l.Level() >= cell.Level4
 	if l.Level() < cell.Level2 {
 		f.Spec.KeyWindow = 0 // The first release would ignore it and keep the key longer.
@@ -283,10 +284,22 @@ func (l *Leader) checkSubmission(
 	if l.Level() < cell.Level6 {
 		f.Spec.Retry.FailedRetentionSeconds = 0 // older replicas would skip it, and forget the job sooner
 	}
+}
+
+// checkSubmission completes a submission's fact and checks it. It returns true, with the result, if
+// the submission is rejected or is a duplicate.
+func (l *Leader) checkSubmission(
+	s *Submit, b *laneState, f *engine.SubmitFact, extra engine.Extra,
+) (engine.Result, bool) {
+	l.complete(s, f)
 	more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
 	r, done := l.state.Precheck(f, extra)
 	if late := s.Late[f.ID]; late != nil && (!done || errors.As(r.Err, new(*cell.LimitError))) {
 		r, done = engine.Result{Err: late}, true
+	}
+	if err := s.behindRejection(f); err != nil && !r.Duplicate &&
+		!errors.As(r.Err, new(*engine.KeyTakenError)) {
+		return engine.Result{JobID: f.ID, Err: err}, true
 	}
 	if !done {
 		r.Err = cmp.Or(l.refusePaused(f), l.checkLinks(b, f.Spec.Links), l.refuseBudgets(f))
@@ -309,8 +322,15 @@ func (l *Leader) checkSubmission(
 
 // submitted updates the scheduler after a submission is applied, and returns its error, if any.
 func (l *Leader) submitted(result *engine.Result) error {
-	if result.State == engine.Delayed {
-		l.rebind(result.JobID) // again: a job requeued in this entry may have set an older limit
+	if result.State != engine.Delayed {
+		return result.Err
+	}
+	if j := l.state.Job(result.JobID); j != nil {
+		// Bind again, because a job requeued in this entry may have set an older limit.
+		l.bind(j.Lane.ID.Tenant, j.Spec.Keys, j.Seq)
+		if j.Spec.Links.Ordered() {
+			result.State = j.State // the end of the entry may have released it
+		}
 	}
 	return result.Err
 }
@@ -356,6 +376,7 @@ func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, to ref) b
 	}
 	d.add(f, submitBytes(f), to)
 	l.acceptLinks(b, f.Spec.Links)
+	l.acceptUnique(b, &f.Spec)
 	l.take(b, f)
 	l.spendAllowance(s, b, f)
 	b.retries = min(retriesMax, b.retries+l.cfg.RetryShare)
@@ -536,8 +557,8 @@ func (l *Leader) settleFact(f *flight, fact int, result *engine.Result) error {
 	var unexpected error
 	switch {
 	case c.Submit != nil:
-		c.Submit.Results[r.item] = *result
 		unexpected = l.submitted(result)
+		c.Submit.Results[r.item] = *result
 		if f.ahead > 0 && unexpected != nil && errors.As(unexpected, new(*cell.LimitError)) {
 			// The previous entry's callbacks used the last capacity
 			l.withdraw(c.Submit.Items[r.item].ID)
@@ -582,13 +603,6 @@ func (l *Leader) settleFact(f *flight, fact int, result *engine.Result) error {
 func (l *Leader) bind(tenant cell.TenantID, keys []cell.ConcurrencyKey, seq uint64) {
 	for _, k := range keys {
 		l.sched.Bound(tenant, k, seq)
-	}
-}
-
-// rebind is like bind for a job that is already in the state.
-func (l *Leader) rebind(id cell.JobID) {
-	if j := l.state.Job(id); j != nil {
-		l.bind(j.Lane.ID.Tenant, j.Spec.Keys, j.Seq)
 	}
 }
 

@@ -76,7 +76,7 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 	if rng.IntN(3) > 0 {
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 	}
-	c := &chaosRun{world: w, rng: rng, gentle: gentle, lossy: 0.2 * float64(rng.IntN(3)), ops: []cell.Operation{"op", "pdf", "mail"}}
+	c := &chaosRun{world: w, rng: rng, gentle: gentle, unordered: seed%3 != 1, lossy: 0.2 * float64(rng.IntN(3)), ops: []cell.Operation{"op", "pdf", "mail"}}
 	if seed%2 == 1 {
 		c.deal = rand.New(rand.NewPCG(seed, 3))
 	}
@@ -107,6 +107,8 @@ type chaosRun struct {
 	ops    []cell.Operation
 	gentle bool
 	epoch  cell.Epoch
+	// unordered leaves out sequences and unique keys.
+	unordered bool
 }
 
 func (c *chaosRun) loseEntries(p float64) {
@@ -284,6 +286,19 @@ func (c *chaosRun) job() job {
 	if rng.IntN(3) == 0 {
 		j.spec.Key = fmt.Sprint("key", rng.IntN(30))
 	}
+	var o engine.Ordering
+	if !c.unordered && rng.IntN(5) == 0 {
+		o.Sequence = fmt.Sprint("s", rng.IntN(3))
+	}
+	if !c.unordered && rng.IntN(5) == 0 {
+		o.Unique, o.Replace = fmt.Sprint("u", rng.IntN(2)), rng.IntN(2) == 0
+	}
+	if o != (engine.Ordering{}) {
+		j.spec.Links = &engine.Links{Ordering: o}
+		if o.Sequence != "" {
+			j.spec.Keys = append(j.spec.Keys, engine.SequenceKey(cell.ClassBatch, o.Sequence))
+		}
+	}
 	if rng.IntN(20) == 0 {
 		j.run = time.Duration(rng.IntN(60)) * time.Second
 	}
@@ -322,7 +337,7 @@ func (c *chaosRun) settle() {
 			continue // refused, or its key stands for another
 		}
 		j := w.state.Job(p.id)
-		if j == nil && w.state.Limits().FinishedJobsMax < 1000 {
+		if j == nil && (w.state.Limits().FinishedJobsMax < 1000 || w.replaced[p.id]) {
 			continue // forgotten since it ended
 		}
 		if j == nil {

@@ -43,7 +43,7 @@
 //   - Admission control: capacity.go, allowance.go, sideline.go, overload.go, deadline.go.
 //   - Workers: session.go, poll.go, grant.go, report.go, lease.go, loss.go, resume.go.
 //   - Long, hung and crashing handlers: checkpoint.go, timeout.go, stopping.go, trial.go.
-//   - Other calls: bulk.go, retry.go, change.go, links.go, budgets.go, move.go, erase.go.
+//   - Other calls: bulk.go, retry.go, change.go, links.go, ordering.go, budgets.go, move.go, erase.go.
 //   - Accounts and statistics: lanestate.go, measures.go, waits.go, scene.go.
 //   - Diagnosis: explain.go, explaintenant.go, workers.go, check.go.
 package leader

@@ -23,6 +23,7 @@ type draft struct {
 	// A second call about one of these jobs must wait
 	jobs          map[cell.JobID]struct{}
 	keys          map[laneKey]struct{}             // idempotency keys taken
+	unique        map[uniqueKey]struct{}           // unique keys taken
 	tenants       map[cell.TenantID]struct{}       // policies changed
 	organizations map[cell.OrganizationID]struct{} // policies changed
 	parents       map[cell.OrganizationID]struct{} // organizations of charged lanes
@@ -71,6 +72,7 @@ func (d *draft) reset(now, at cell.Instant, seed uint64) {
 		now: now, seed: seed, entry: &engine.Entry{Time: at, Facts: make([]engine.Fact, 0, facts)},
 		refs: emptied(d.refs), jobs: clearOrMake(d.jobs), keys: clearOrMake(d.keys),
 		tenants:       clearOrMake(d.tenants),
+		unique:        clearOrMake(d.unique),
 		objects:       clearOrMake(d.objects),
 		organizations: clearOrMake(d.organizations), grown: clearOrMake(d.grown),
 		parents: clearOrMake(d.parents), parts: clearOrMake(d.parts), laneStates: emptied(d.laneStates),

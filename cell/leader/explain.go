@@ -46,7 +46,7 @@ func (r Reason) String() string {
 		"turn", "running cap", "concurrency key", "start rate",
 		"limit", "organization's limit", "held back", "reservation", "stopping",
 		"moving", "paused", "sidelined", ReasonAfter: "after", ReasonReceiver: "receiver",
-		ReasonBudget: "budget", ReasonThrottled: "throttled",
+		ReasonBudget: "budget", ReasonThrottled: "throttled", ReasonSequence: "sequence",
 	}
 	if int(r) < len(names) && names[r] != "" {
 		return names[r]
@@ -129,6 +129,7 @@ func (l *Leader) explainJob(now cell.Instant, j *engine.Job) Explanation {
 		}
 	case engine.Ready:
 		l.explainReady(&x, staff, now)
+		explainSequenceKey(&x)
 		if j.Spec.Sidelined && x.Reason != ReasonSidelined {
 			x.Message = "it is in the overflow queue, and " + x.Message
 		}
@@ -203,6 +204,8 @@ func endedMessage(j *engine.Job) string {
 	}
 	text := fmt.Sprintf("it %s at %s", how, j.Finished.Time().Format(time.RFC3339))
 	switch {
+	case j.Replaced():
+		text += fmt.Sprintf(", because %v replaced it", j.Ordering().ReplacedBy)
 	case j.State == engine.Quarantined:
 		text += fmt.Sprintf(": %d workers died while running it alone", j.Crashes)
 	case j.State == engine.Failed && j.Error != "":

@@ -40,7 +40,8 @@ type Leader struct {
 	laneStates          map[cell.Lane]*laneState
 	debts               debts
 	moves               moves
-	recalled            []cell.JobID // to preempt once their grants are committed
+	recalled            []cell.JobID            // to preempt once their grants are committed
+	wokenUnique         map[cell.JobID]struct{} // see noteWoken
 	drain               drainRate
 	announced           *engine.SlotCount // for the next entry
 	lateness            []engine.Lateness // for the next entries
@@ -170,6 +171,7 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	l.chargeOverruns()
 	l.deliverWithheld()
 	l.grant()
+	clear(l.wokenUnique)
 	l.preempt() // after the grants: slots that are now free need no preemption
 	l.sched.ReviewYields(d.entry.Time)
 	l.closePolls(&l.polls)
@@ -225,6 +227,7 @@ func (l *Leader) Applied(now cell.Instant, a engine.Applied) ([]*Call, error) {
 	}
 	for _, j := range a.Woken {
 		l.more = true
+		l.noteWoken(j)
 		if err := l.addWoken(j); err != nil && refused == nil {
 			refused = err
 		}

@@ -235,13 +235,16 @@ func (l *Leader) sealPost(c *Call, x *Link) sealResult {
 // awaitedNamed is how many dependencies an explanation names.
 const awaitedNamed = 10
 
-// explainLinks explains a job that is delayed by dependencies or is a callback. It returns false
-// for any other job.
+// explainLinks explains a job that is delayed by its sequence or dependencies, or is a callback. It
+// returns false for any other job.
 func (l *Leader) explainLinks(x *Explanation, now cell.Instant) bool {
 	j := x.Job
 	switch {
 	case j.IsPost():
 		explainPost(x, now)
+		return true
+	case j.Behind():
+		l.explainSequence(x, now)
 		return true
 	case !j.Blocked():
 		return false

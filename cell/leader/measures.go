@@ -147,6 +147,9 @@ func (l *Leader) measureApplied(d *flight, a *engine.Applied) {
 				le.laneState.use.granting = max(0, le.laneState.use.granting-1)
 			}
 		case *engine.SubmitFact:
+			if a.Results[i].Duplicate {
+				continue
+			}
 			lane := cell.Lane{Tenant: f.Tenant, Class: f.Class}
 			m.Submitted(measure.Job{Lane: lane, Operation: f.Spec.Operation, Sidelined: f.Spec.Sidelined})
 		case *engine.PolicyFact:
@@ -162,6 +165,9 @@ func (l *Leader) measureApplied(d *flight, a *engine.Applied) {
 	}
 	for _, j := range a.Expired {
 		m.Dropped(jobOf(j), measure.Expired, d.entry.Time.Sub(readySince(j)))
+	}
+	for _, j := range a.Replaced {
+		m.Dropped(jobOf(j), measure.Cancelled, 0) // its successor inherits the wait
 	}
 	for _, j := range a.Imported {
 		l.measureFound(j)

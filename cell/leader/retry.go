@@ -75,8 +75,15 @@ func (l *Leader) retry(x *Retry, to ref) sealResult {
 		return sealed
 	}
 	// The job takes its idempotency key again, which a submission in this entry may have taken.
-	if d.keyTaken(b, j.Spec.Key) || !d.claim(x.JobID) {
+	if d.keyTaken(b, j.Spec.Key) || d.uniqueTaken(b, j.Spec.Operation, j.Spec.Links) ||
+		!d.claim(x.JobID) {
 		return deferred
+	}
+	if j.Attempt == 0 {
+		d.takeUnique(b, j.Spec.Operation, j.Spec.Links)
+	}
+	if j.Ordering().Sequence != "" {
+		d.accepted++ // its new place
 	}
 	d.takeKey(b, j.Spec.Key)
 	d.grow(b, l.organizationOf(x.Tenant), more)

@@ -202,6 +202,7 @@ func (x *twin) checkPlan(p *plan) {
 		x.tb.Errorf("%s is still where its lane is not", p.name)
 	}
 	switch j := x.sides[side].state.Job(p.id); {
+	case j == nil && (x.sides[0].replaced[p.id] || x.sides[1].replaced[p.id]):
 	case j == nil:
 		x.tb.Errorf("%s was accepted, and is gone", p.name)
 	case !j.State.Ended():

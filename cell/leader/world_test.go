@@ -22,13 +22,14 @@ var errLost = errors.New("the entry was lost")
 // world drives a leader and its state in virtual time, with a log that writes and reads each entry. At one instant completions come first,
 // then arrivals, then whatever the leader seals.
 type world struct {
-	tb    testing.TB
-	cfg   Config
-	rng   *rand.Rand
-	state *engine.State
-	lead  *Leader
-	now   cell.Instant
-	index uint64
+	replaced map[cell.JobID]bool // jobs that are kept only briefly
+	tb       testing.TB
+	cfg      Config
+	rng      *rand.Rand
+	state    *engine.State
+	lead     *Leader
+	now      cell.Instant
+	index    uint64
 	// commit is how long an entry takes to be durable; loseEntry how likely it is to get lost, applied or not.
 	commit    func() time.Duration
 	loseEntry float64
@@ -330,6 +331,12 @@ func (w *world) apply(entry []byte) engine.Applied {
 // checkBounds holds every grant of an entry to the bounds of its tenant and its keys: nothing starts beyond them, whatever was lowered before.
 func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 	w.tb.Helper()
+	for _, j := range a.Replaced {
+		if w.replaced == nil {
+			w.replaced = map[cell.JobID]bool{}
+		}
+		w.replaced[j.ID] = true
+	}
 	if w.cfg.Sched.Policy == sched.PolicyFIFO || w.unbounded {
 		return
 	}
@@ -337,7 +344,8 @@ func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 		if p, ok := f.(*engine.PolicyFact); ok && w.rated[p.Policy.Tenant] != p.Policy.Starts {
 			w.rated[p.Policy.Tenant], w.grants[p.Policy.Tenant] = p.Policy.Starts, nil
 		}
-		if _, ok := f.(*engine.SubmitFact); ok && (a.Results[i].Err != nil || a.Results[i].Duplicate) {
+		if f, ok := f.(*engine.SubmitFact); ok &&
+			(a.Results[i].Err != nil || a.Results[i].Duplicate && !f.Spec.Links.Ordered()) {
 			w.tb.Fatalf("at %v: a submission was logged in vain: %+v", w.since(w.now), a.Results[i])
 		}
 		if g, ok := f.(*engine.GrantFact); !ok || g.Resume || a.Results[i].Err != nil {

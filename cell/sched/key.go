@@ -30,8 +30,8 @@ type key struct {
 func (k *key) hasCapacity() bool { return k.held < k.max && k.closed == nil }
 
 // keySet holds the concurrency keys of a job or lease, sorted by name and padded with nil. Besides
-// the submitter's keys, a job may have one that enforces its schedule's overlap policy, and one
-// for its budget keys.
+// the submitter's keys, a job may have one for its sequence or its schedule's overlap policy, and
+// one for its budget keys.
 type keySet [cell.ConcurrencyKeysMax + 2]*key
 
 // full returns the first key that is at its limit, or nil.

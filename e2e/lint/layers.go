@@ -71,6 +71,7 @@ func Layers() []Layer {
 			{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},
 			{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
 			{Path: "proto/webhook", Kind: Wire},
+			{Path: "proto/ordering", Kind: Wire, May: []string{pb}},
 			{Path: "proto/timezone", Kind: Wire, May: []string{"cell"}},
 			{
 				Path: "proto/schedulespec", Kind: Wire,
@@ -219,6 +220,7 @@ func serverLayers() []Layer {
 			Path: "cell/cellserver", Kind: Edge,
 			May: []string{
 				"cell", "cell/admit", "cell/callback", "cell/cellserver/internal/convert",
+				"proto/ordering",
 				"cell/cellserver/internal/fairqueue", "cell/crypt", "cell/engine", "cell/leader",
 				"cell/measure", "cell/replica", "cell/sched", "cell/shed", "cell/tally",
 				"cell/text/textfile", pb, rpc, rejection, "proto/timezone", tracing, "proto/wire",
@@ -374,7 +376,7 @@ func dataplaneLayers() []Layer {
 		},
 		{
 			Path: "dataplane/client", Kind: Edge,
-			May: []string{"cell", "cell/text/textfile", pb, rpc, rejection, tracing},
+			May: []string{"cell", "cell/text/textfile", pb, "proto/ordering", rpc, rejection, tracing},
 		},
 		{
 			Path: "dataplane/worker", Kind: Edge,
@@ -396,7 +398,7 @@ func dataplaneLayers() []Layer {
 			Path: "dataplane/search", Kind: Edge,
 			May: []string{"cell", "dataplane/client", "proto/wire", pb, rpc, rejection},
 		},
-		{Path: "dataplane/outbox", Kind: Edge, May: []string{"cell", "dataplane/client", "proto/wire", pb}},
+		{Path: "dataplane/outbox", Kind: Edge, May: []string{"cell", "dataplane/client", "proto/ordering", "proto/wire", pb}},
 		{Path: "dataplane/worker/workertest", Kind: Wiring},
 	}
 }

@@ -166,7 +166,8 @@ func (x *storedSchedule) guardOverlap(f schedule.Firing, spec *engine.Spec) {
 	forced := f.Kind == schedule.KindManual && len(x.Live()) > len(f.Cancel)
 	key := engine.OverlapKey(x.id)
 	named := slices.ContainsFunc(spec.Keys, func(k cell.ConcurrencyKey) bool { return k.Key == key.Key })
-	if x.Overlap != schedule.OverlapAllow && !forced && !named {
+	sequenced := spec.Links != nil && spec.Links.Sequence != "" // its key does the same
+	if x.Overlap != schedule.OverlapAllow && !forced && !named && !sequenced {
 		spec.Keys = append(slices.Clip(spec.Keys), key)
 	}
 }

@@ -201,6 +201,8 @@ func (s *Service) runTime(j *engine.Job) time.Duration {
 
 // captureScheduling copies a job's scheduling options into its trace record.
 func captureScheduling(m *fairleadv1.TraceRecord, s *cell.Scheduling) {
-	m.Priority, m.Preemptible, m.ConcurrencyKeys = s.Priority, s.Preemptible, convert.KeysTo(s.Keys)
+	m.Priority, m.Preemptible = s.Priority, s.Preemptible
+	// A trace has no space for the keys that the cell adds to a full set.
+	m.ConcurrencyKeys = convert.KeysTo(s.Keys[:min(len(s.Keys), cell.ConcurrencyKeysMax)])
 	m.Sidelined = s.Sidelined
 }

@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -30,15 +31,17 @@ func (r *Recorder) Apply(s *engine.State, index uint64, e *engine.Entry) engine.
 		}
 	})
 	r.releasedLocked(now.At, a.Woken)
-	for _, j := range a.Expired {
-		if j.Withheld() {
+	for _, j := range slices.Concat(a.Expired, a.Replaced) {
+		if j.Withheld() || j.Replaced() && j.WakeAt > now.At {
 			continue
 		}
 		event := flight.Event{
 			Kind: flight.End, Source: sourceOf(j.Lane, j.Spec.Operation), Job: j.Seq,
 			Flags: flight.Final, State: uint8(j.State),
 		}
-		r.markLate(now.At, j, &event)
+		if !j.Replaced() { // its successor inherits the wait
+			r.markLate(now.At, j, &event)
+		}
 		r.block.Add(&event)
 	}
 	for _, id := range a.Lanes {

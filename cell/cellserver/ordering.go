@@ -1,0 +1,142 @@
+package cellserver
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
+)
+
+// delayMaxFactor is the default of a job's delay_max, as a multiple of its delay.
+const delayMaxFactor = 10
+
+// admitOrdering validates a job's sequence and unique key, and stores them in to.
+func (s *Server) admitOrdering(job *pb.JobSpec, to *admit.Job) error {
+	if job.GetSequence() == "" && job.GetUniqueKey() == "" && job.GetUniquePolicy() == 0 &&
+		job.GetDelayMax() == nil {
+		return nil
+	}
+	if s.replica.Level() < cell.Level6 {
+		return leader.ErrOrderingNeedsLevel
+	}
+	o := engine.Ordering{
+		Sequence: job.GetSequence(), Unique: job.GetUniqueKey(),
+		Replace: job.GetUniquePolicy() == pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
+	}
+	var badSequence, badDelay error
+	if o.Sequence != "" {
+		badSequence = cell.CheckKey("sequence", o.Sequence)
+	}
+	o.DelayMax, badDelay = delayMaxOf(job, o.Replace)
+	if err := cmp.Or(badSequence, checkUnique(job), badDelay); err != nil {
+		return err
+	}
+	if !o.Replace && o.Sequence == "" && o.Unique == "" {
+		return nil // a delay_max of 0
+	}
+	if to.Links == nil {
+		to.Links = &engine.Links{}
+	}
+	to.Links.Ordering = o
+	return nil
+}
+
+func checkUnique(job *pb.JobSpec) error {
+	policy := job.GetUniquePolicy()
+	switch _, known := pb.UniquePolicy_name[int32(policy)]; {
+	case !known:
+		return &cell.FieldError{
+			Field: "unique_policy", Problem: fmt.Sprintf("is %d, which is unknown", policy),
+			Remedy: "use keep or replace",
+		}
+	case job.GetUniqueKey() == "" && policy != 0:
+		return &cell.FieldError{
+			Field: "unique_policy", Problem: "is set without unique_key",
+			Remedy: "give a unique key, or leave the policy out",
+		}
+	case job.GetUniqueKey() == "":
+		return nil
+	case job.GetBatchId() != "" || job.GetAfter() != nil || job.GetCallback() != nil:
+		return &cell.FieldError{
+			Field: "unique_key", Problem: "cannot be combined with a job batch, after or callback",
+			Remedy: "leave one of them out, because the job may never be created or run",
+		}
+	default:
+		return cell.CheckKey("unique_key", job.GetUniqueKey())
+	}
+}
+
+// delayMaxOf returns a job's delay_max or its default. A not_before time gets no default, so that
+// replacing can move a job to any later time.
+func delayMaxOf(job *pb.JobSpec, replace bool) (time.Duration, error) {
+	delay := job.GetDelay().AsDuration()
+	limit, err := wire.ParseDuration("delay_max", job.GetDelayMax())
+	switch {
+	case err != nil:
+		return 0, err
+	case limit == 0 && replace:
+		return min(delayMaxFactor*delay, admit.DelayMax), nil
+	case limit == 0:
+		return 0, nil
+	case !replace:
+		return 0, &cell.FieldError{
+			Field: "delay_max", Problem: "is set for a job that replaces none",
+			Remedy: "give a unique key with the policy replace, or leave it out",
+		}
+	case limit < delay || limit > admit.DelayMax:
+		return 0, &cell.FieldError{
+			Field:   "delay_max",
+			Problem: fmt.Sprintf("is %v, outside the job's delay of %v to 365 days", limit, delay),
+			Remedy:  "use a value in that range, or none for ten times the delay",
+		}
+	default:
+		return limit, nil
+	}
+}
+
+// addSequenceKey gives a validated job the concurrency key of its sequence, which does not count
+// towards the submitter's keys.
+func addSequenceKey(class cell.Class, spec *engine.Spec) {
+	if spec.Links != nil && spec.Links.Sequence != "" {
+		spec.Keys = append(spec.Keys, engine.SequenceKey(class, spec.Links.Sequence))
+	}
+}
+
+// orderingTo adds a job's sequence and unique key to its message, and hides the sequence's key.
+func orderingTo(m *pb.Job, j *engine.Job) {
+	if !j.Spec.Links.Ordered() {
+		return
+	}
+	o := j.Ordering()
+	m.Sequence, m.UniqueKey, m.DelayMax = o.Sequence, o.Unique, wire.Duration(o.DelayMax)
+	m.ReplacedByJobId = optionalID(o.ReplacedBy)
+	if o.Replace {
+		m.UniquePolicy = pb.UniquePolicy_UNIQUE_POLICY_REPLACE
+	} else if o.Unique != "" {
+		m.UniquePolicy = pb.UniquePolicy_UNIQUE_POLICY_KEEP
+	}
+	if j.Behind() {
+		m.NotBefore = wire.Time(j.Spec.NotBefore)
+	}
+	if o.Sequence != "" {
+		own := engine.SequenceKey(j.Lane.ID.Class, o.Sequence)
+		m.ConcurrencyKeys = convert.KeysTo(slices.DeleteFunc(slices.Clone(j.Spec.Keys),
+			func(k cell.ConcurrencyKey) bool { return k == own }))
+	}
+}
+
+// optionalID returns a job id as text, or "" for the zero id.
+func optionalID(id cell.JobID) string {
+	if id == (cell.JobID{}) {
+		return ""
+	}
+	return id.String()
+}

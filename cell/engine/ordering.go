@@ -1,0 +1,300 @@
+package engine
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Ordering is the part of Links that puts a job in a sequence or under a unique key. It needs
+// cell.Level6.
+//
+// The records decide everything, and the indexes only find them. An import can therefore deliver
+// jobs in any order.
+type Ordering struct {
+	// Sequence names the jobs of a lane that run one at a time, in the order of their places. The
+	// first unfinished one is the head. The job must also have the sequence's SequenceKey.
+	Sequence string
+	// Unique names at most one job of a lane and operation that is waiting and has never started.
+	// A second job is a duplicate of the first, unless it has Replace.
+	Unique  string
+	Replace bool
+	// DelayMax limits NotBefore, counted from the arrival of the first job that this one replaces.
+	// 0 is no limit.
+	DelayMax time.Duration
+
+	// The state sets the rest.
+
+	// Behind is set until the job becomes the head of its sequence.
+	Behind bool
+	// Place is the acceptance number that a retry gave the job, or 0 if its place is Job.Seq.
+	Place uint64
+	// ReplacedBy is the job's successor under its unique key.
+	ReplacedBy cell.JobID
+}
+
+const (
+	// ReplacedRetention is the longest that a replaced job is kept.
+	ReplacedRetention = 3 * time.Minute
+	// orderingBytes approximates the memory of an index and of settings that a job does not share.
+	orderingBytes = 256
+	// shapesCompared is how many predecessors in its sequence a job may share its settings with.
+	shapesCompared = 3
+)
+
+// SequenceKey returns the concurrency key of a sequence's jobs. It keeps a new head from starting
+// while the worker of a cancelled or timed-out head is still running. The name is hashed to fit.
+func SequenceKey(class cell.Class, sequence string) cell.ConcurrencyKey {
+	sum := sha256.Sum256(append([]byte{byte(class)}, sequence...))
+	return cell.ConcurrencyKey{Key: "fairlead.sequence/" + hex.EncodeToString(sum[:10]), Max: 1}
+}
+
+// Ordered reports whether the job has a sequence or a unique key.
+func (k *Links) Ordered() bool { return k != nil && (k.Sequence != "" || k.Unique != "") }
+
+func (o *Ordering) bytes() int {
+	if o.Sequence == "" && o.Unique == "" {
+		return 0
+	}
+	return orderingBytes + len(o.Sequence) + len(o.Unique)
+}
+
+func (o *Ordering) fields(w *wire) {
+	text(w, &o.Sequence)
+	text(w, &o.Unique)
+	w.bool(&o.Replace)
+	signed(w, &o.DelayMax)
+	w.bool(&o.Behind)
+	unsigned(w, &o.Place)
+	replaced := o.ReplacedBy != cell.JobID{}
+	if w.bool(&replaced); replaced {
+		w.fixed(o.ReplacedBy[:])
+	}
+	w.valid(o.Place < keyPlaces && (o.Sequence != "" || !o.Behind && o.Place == 0),
+		"a job's place in its sequence is invalid")
+}
+
+// Ordering returns the job's sequence and unique key, which are empty for most jobs.
+func (j *Job) Ordering() Ordering {
+	if j.Spec.Links == nil {
+		return Ordering{}
+	}
+	return j.Spec.Links.Ordering
+}
+
+// Behind reports whether the job waits for an earlier job of its sequence.
+func (j *Job) Behind() bool { return j.Blocked() && j.Spec.Links.Behind }
+
+// Replaced reports whether a later job with the same unique key cancelled the job.
+func (j *Job) Replaced() bool {
+	return j.Spec.Links != nil && j.Spec.Links.ReplacedBy != cell.JobID{}
+}
+
+// place returns the number that orders the job within its sequence.
+func (j *Job) place() uint64 { return cmp.Or(j.Ordering().Place, j.Seq) }
+
+// uniqueName is a unique key within a lane.
+type uniqueName struct {
+	operation cell.Operation
+	key       string
+}
+
+// orderIndex is the part of laneLinks for sequences and unique keys.
+type orderIndex struct {
+	sequences map[string]*order[Job] // unfinished jobs by place
+	// unique has one job for each key in an open lane. A copy may get a successor before it learns
+	// that the predecessor was replaced.
+	unique map[uniqueName]*order[Job]
+}
+
+// add adds an unfinished job to the index, or removes it if n is -1.
+func (x *orderIndex) add(j *Job, n int64) {
+	k := j.Spec.Links
+	if k.Sequence != "" {
+		if x.sequences == nil {
+			x.sequences = map[string]*order[Job]{}
+		}
+		enlistAt(x.sequences, k.Sequence, j.place(), j, n)
+	}
+	// A grant changes the state before it counts the attempt.
+	if k.Unique != "" && j.State != Leased && j.Attempt == 0 {
+		if x.unique == nil {
+			x.unique = map[uniqueName]*order[Job]{}
+		}
+		enlist(x.unique, uniqueName{j.Spec.Operation, k.Unique}, j, n)
+	}
+}
+
+// sequence returns a sequence's unfinished jobs, or nil if it has none.
+func (l *Lane) sequence(name string) *order[Job] {
+	if l.links == nil {
+		return nil
+	}
+	return l.links.ordered.sequences[name]
+}
+
+// Head returns the first unfinished job of a sequence, or nil.
+func (l *Lane) Head(sequence string) *Job {
+	if q := l.sequence(sequence); q != nil {
+		return q.first()
+	}
+	return nil
+}
+
+// Ahead returns the number of jobs before an unfinished job in its sequence.
+func (j *Job) Ahead() int64 {
+	q := j.Lane.sequence(j.Spec.Links.Sequence)
+	return int64(q.len()) - q.behind(j.place()) - 1
+}
+
+// Waiting returns the job that holds a unique key, or nil.
+func (l *Lane) Waiting(op cell.Operation, key string) *Job {
+	if l.links != nil {
+		if q := l.links.ordered.unique[uniqueName{op, key}]; q != nil {
+			return q.first()
+		}
+	}
+	return nil
+}
+
+// placeTaken reports whether another job of the lane has the place of a decoded job.
+func (l *Lane) placeTaken(j *Job) bool {
+	if j.Spec.Links == nil || j.State.Ended() {
+		return false
+	}
+	q := l.sequence(j.Spec.Links.Sequence)
+	return q != nil && q.at(j.place()) != nil && q.at(j.place()).ID != j.ID
+}
+
+// shareShape makes an indexed job that waits in a sequence share its settings with an equal
+// predecessor, which more than halves its memory. Sharing is not replicated.
+func (j *Job) shareShape() {
+	k := j.Spec.Links
+	if !k.Behind || !j.Spec.onlySequenced() {
+		return
+	}
+	q, other := j.Lane.sequence(k.Sequence), j
+	for range shapesCompared {
+		if other = q.before(other.place()); other == nil {
+			return
+		}
+		sp := other.Spec.shape
+		if sp.onlySequenced() && sp.name() == j.Spec.name() && sp.Equal(&j.Spec.Scheduling) &&
+			sp.Links.Ordering == k.Ordering && sp.Links.When == k.When {
+			j.Spec.shape = sp
+			return
+		}
+	}
+}
+
+// onlySequenced reports whether a shape with links has nothing that is particular to one job.
+func (sp *shape) onlySequenced() bool {
+	k := sp.Links
+	return sp.NotBefore == 0 && sp.Deadline == 0 && sp.Resources == nil &&
+		k.Batch == "" && len(k.After) == 0 && k.Callback.URL == ""
+}
+
+// acceptOrdering cancels the job that a new job replaces, and puts the new job at the tail of its
+// sequence. The new job must have its own shape and links, and must not be indexed yet.
+func (s *State) acceptOrdering(j *Job, a *Applied) (replaced cell.JobID) {
+	k := j.Spec.Links
+	k.Place, k.ReplacedBy = 0, cell.JobID{}
+	if old := j.Lane.Waiting(j.Spec.Operation, k.Unique); old != nil {
+		// The arrival time also keeps the position in the lane's queue, or frequent replacements
+		// would starve the job behind a backlog.
+		replaced, j.Created = old.ID, min(old.Created, j.Created)
+		s.replace(old, j.ID, a)
+	}
+	if k.DelayMax > 0 {
+		j.Spec.NotBefore = min(j.Spec.NotBefore, after(j.Created, k.DelayMax))
+	}
+	k.Behind = j.Lane.Head(k.Sequence) != nil
+	j.State, j.WakeAt = Delayed, max(j.Created, j.Spec.NotBefore, 1)
+	return replaced
+}
+
+// replace cancels a waiting job in favor of its successor.
+func (s *State) replace(j *Job, by cell.JobID, a *Applied) {
+	s.touch(j)
+	s.ownProgress(j)
+	j.editLinks().ReplacedBy = by
+	j.Error = fmt.Sprintf("not run: replaced by %v", by)
+	s.end(j, eventCancel, a)
+	a.Replaced = append(a.Replaced, j)
+}
+
+// editLinks gives the job a private copy of its links and returns it for modification.
+func (j *Job) editLinks() *Links {
+	k := new(*j.Spec.Links)
+	j.Spec.edit().Links = k
+	return k
+}
+
+// advanceSequence releases the new head of a sequence whose head has just finished.
+func (s *State) advanceSequence(l *Lane, sequence string) {
+	j := l.Head(sequence)
+	if j == nil {
+		return
+	}
+	s.touch(j)
+	s.disarm(j)
+	k := *j.Spec.Links
+	k.Behind = false
+	s.setLinks(j, &k)
+	s.arm(j)
+}
+
+// rejoinSequence puts a job that is being retried at the tail of its sequence. Its place is a new
+// acceptance number, so that later submissions follow it.
+func (s *State) rejoinSequence(j *Job) {
+	s.accepted++
+	s.passed++
+	k := j.editLinks()
+	k.Place, k.Behind = s.accepted, j.Lane.Head(k.Sequence) != nil
+}
+
+// checkUniqueRetry returns an error if retrying a finished job would undo a replacement, or leave
+// two jobs waiting under one unique key.
+func (j *Job) checkUniqueRetry() error {
+	o, why := j.Ordering(), ""
+	switch other := j.Lane.Waiting(j.Spec.Operation, o.Unique); {
+	case j.Replaced():
+		why = fmt.Sprintf("it was replaced by %v", o.ReplacedBy)
+	case other != nil && j.Attempt == 0:
+		why = fmt.Sprintf("%v is waiting under the same unique key", other.ID)
+	default:
+		return nil
+	}
+	return &StateError{JobID: j.ID, State: j.State, Asked: "retry: " + why}
+}
+
+// ordering checks a lane's index of sequences and unique keys against the expected one. In a lane
+// that is not being copied or wiped, it also checks the rules.
+func (c *checker) ordering(l *Lane, got, want *orderIndex) {
+	if !maps.EqualFunc(got.sequences, want.sequences, sameJobs) ||
+		!maps.EqualFunc(got.unique, want.unique, sameJobs) {
+		c.fault("the index of the sequences and unique keys of %v differs from its jobs", l.ID)
+	}
+	if !l.holds() {
+		return
+	}
+	for name, q := range want.sequences { // order-free: each is checked alone
+		for place, j := range q.all {
+			if behind := j != q.first(); j.Spec.Links.Behind != behind || behind && j.State != Delayed ||
+				place > c.state.accepted {
+				c.fault("%v is %v at place %d of sequence %q, whose head is %v",
+					j.ID, j.State, place, name, q.first().ID)
+			}
+		}
+	}
+	for name, q := range want.unique { // order-free: each is checked alone
+		if q.len() > 1 {
+			c.fault("%d jobs of %v wait under the unique key %q", q.len(), l.ID, name.key)
+		}
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
@@ -173,6 +174,7 @@ type Client struct {
 	// retryKeys is set if the server may forget generated idempotency keys once retries are over.
 	retryKeys bool
 	batches   *coalescer
+	order     *orderLocks
 	tracer    trace.Tracer // nil when tracing is off
 	tenant    string       // Config.Tenant
 
@@ -197,6 +199,7 @@ func New(cfg Config) (*Client, error) {
 		tenant:    cfg.Tenant,
 		service:   newJobService(conn),
 		retry:     newRetrier(cfg),
+		order:     &orderLocks{},
 		retryKeys: cfg.retryWindow() <= repeatMax, // longer retries need longer-lived keys
 	}
 	c.batches = newCoalescer(cfg.BatchesInFlight, cfg.TenantBatchesInFlight,
@@ -272,9 +275,14 @@ func singleJobError(e *Error) *Error {
 
 // submit sends a job until it is accepted or retrying cannot help.
 func (c *Client) submit(ctx context.Context, spec *fairleadv1.JobSpec) (Submitted, error) {
+	lock, err := c.order.acquire(ctx, cmp.Or(c.actingAs.tenant(), c.tenant), spec)
+	if err != nil {
+		return Submitted{IdempotencyKey: spec.GetIdempotencyKey()}, err
+	}
+	defer lock.release()
 	c.retry.addCalls(1)
 	for tries := c.retry.tries(); ; {
-		result, err := c.batches.submit(ctx, c.actingAs, spec)
+		result, err := c.batches.submit(ctx, c.actingAs, spec, lock)
 		if err != nil {
 			// The batch's retries are exhausted
 			return Submitted{IdempotencyKey: spec.GetIdempotencyKey()}, err
@@ -308,7 +316,7 @@ func submittedOf(spec *fairleadv1.JobSpec, r *fairleadv1.SubmitResult) Submitted
 		ID: r.GetJobId(), State: r.GetState(), Duplicate: r.GetDuplicate(),
 		IdempotencyKey: spec.GetIdempotencyKey(),
 		Sidelined:      r.GetSidelined(), DeadlineWarning: r.GetDeadlineWarning(),
-		QuotaWarning: r.GetQuotaWarning(),
+		QuotaWarning: r.GetQuotaWarning(), ReplacedID: r.GetReplacedJobId(),
 	}
 }
 
@@ -337,7 +345,8 @@ type BatchResult struct {
 
 // SubmitBatch submits any number of jobs, in requests of at most 500 jobs and 1 MiB, and returns
 // one result per job, in order. Failed requests are retried. Individually rejected jobs are not;
-// their [Error.RetryAfter] says how long to wait.
+// their [Error.RetryAfter] says how long to wait. After a job of a sequence has failed, the later
+// jobs of that sequence fail with [ErrAborted], so submitting the failed jobs again keeps the order.
 //
 // The returned error is that of the first failed request, and each job of a failed request also
 // carries that request's error. If a job cannot be encoded, SubmitBatch returns that error and
@@ -354,27 +363,59 @@ func (c *Client) SubmitBatch(ctx context.Context, jobs []Job) ([]BatchResult, er
 	}
 	c.retry.addCalls(len(jobs))
 	spans := c.startSpans(ctx, specs...)
-	var first error
+	lock, first := c.order.acquire(ctx, cmp.Or(c.actingAs.tenant(), c.tenant), specs...)
+	if first != nil {
+		for i := range results {
+			results[i].Err = first
+			spans.End(i, "", first)
+		}
+		return results, first
+	}
+	defer lock.release()
+	var failed ordering.Failures[error]
 	for from := 0; from < len(specs); {
 		to := batchEnd(specs, from)
-		answers, err := c.sendBatch(ctx, specs[from:to])
-		for i := from; i < to; i++ {
-			switch {
-			case err != nil:
-				results[i].Err = err
-			case answers[i-from].GetRejection() != nil:
-				results[i].Err = FromRejection(answers[i-from].GetRejection())
-			default:
-				results[i].Submitted = submittedOf(specs[i], answers[i-from])
-			}
-			spans.End(i, results[i].ID, results[i].Err)
-		}
-		if first == nil {
+		if err := c.sendInOrder(ctx, specs[from:to], results[from:to], &failed); first == nil {
 			first = err
 		}
-		from = to
+		for ; from < to; from++ {
+			spans.End(from, results[from].ID, results[from].Err)
+		}
 	}
 	return results, first
+}
+
+// sendInOrder sends one request and fills in its results. It leaves out the jobs that would
+// overtake a failed one, and adds new failures to failed.
+func (c *Client) sendInOrder(
+	ctx context.Context, specs []*fairleadv1.JobSpec, results []BatchResult,
+	failed *ordering.Failures[error],
+) error {
+	sent, at := make([]*fairleadv1.JobSpec, 0, len(specs)), make([]int, 0, len(specs))
+	for i, spec := range specs {
+		if earlier, blocked := failed.Before(spec); blocked {
+			results[i].Err = behind(earlier)
+		} else {
+			sent, at = append(sent, spec), append(at, i)
+		}
+	}
+	if len(sent) == 0 {
+		return nil
+	}
+	answers, err := c.sendBatch(ctx, sent)
+	for k, i := range at {
+		switch {
+		case err != nil:
+			results[i].Err = err
+		case answers[k].GetRejection() != nil:
+			results[i].Err = FromRejection(answers[k].GetRejection())
+		default:
+			results[i].Submitted = submittedOf(specs[i], answers[k])
+			continue
+		}
+		failed.Add(specs[i], results[i].Err)
+	}
+	return err
 }
 
 // batchEnd returns the end index of the request that starts at from.

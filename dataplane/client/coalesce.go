@@ -51,6 +51,7 @@ type queue struct {
 type submission struct {
 	spec  *fairleadv1.JobSpec
 	bytes int
+	lock  *orderLock    // kept until the request ends, even if the caller gives up
 	done  chan struct{} // closed once result and err are set
 
 	result *fairleadv1.SubmitResult
@@ -108,12 +109,12 @@ func newCoalescer(
 // submit returns the server's result for spec. If ctx ends first, it returns an *[Error] that says
 // whether the job may have been accepted.
 func (c *coalescer) submit(
-	ctx context.Context, as *actingTenant, spec *fairleadv1.JobSpec,
+	ctx context.Context, as *actingTenant, spec *fairleadv1.JobSpec, lock *orderLock,
 ) (*fairleadv1.SubmitResult, error) {
 	if ctx.Err() != nil {
 		return nil, contextError(ctx, nil, false)
 	}
-	s := &submission{spec: spec, bytes: specBytes(spec), done: make(chan struct{})}
+	s := &submission{spec: spec, bytes: specBytes(spec), lock: lock, done: make(chan struct{})}
 	if !c.enqueue(ctx, as, s) {
 		return nil, &Error{Code: connect.CodeCanceled, Message: ErrClosed.Error(), cause: ErrClosed}
 	}
@@ -207,6 +208,7 @@ func (c *coalescer) seal(cancel context.CancelCauseFunc) *flight {
 		}
 		for _, s := range f.submissions {
 			s.flight = f
+			s.lock.retain()
 		}
 		if f.waiting = len(f.submissions); f.waiting > 1 {
 			f.awake = make(chan struct{})
@@ -258,6 +260,7 @@ func (c *coalescer) sendFlight(ctx context.Context, f *flight) {
 		} else {
 			s.result = results[i]
 		}
+		s.lock.release()
 		close(s.done)
 	}
 	f.gather()

@@ -36,7 +36,8 @@ var (
 	// ErrNotNow is returned when the job's state does not allow the call, such as a retry of a
 	// running job.
 	ErrNotNow = errors.New("not in the job's present state")
-	// ErrAborted is returned when the lease is no longer the job's current lease.
+	// ErrAborted is returned when the lease is no longer the job's current lease, or when a job was
+	// not accepted because an earlier job of its sequence failed in the same call.
 	ErrAborted = errors.New("aborted")
 	// ErrClosed is returned after [Client.Close].
 	ErrClosed = errors.New("client is closed")

@@ -62,6 +62,17 @@ type Job struct {
 	After After
 	// Callback is the webhook to send when the job finishes.
 	Callback Callback
+
+	// Sequence names the jobs of one class that run one at a time, in the order of submission. A
+	// client sends the calls for one sequence one after another, in the order in which they began.
+	Sequence string
+	// UniqueKey lets at most one job of the operation and class wait under this key. A job releases
+	// it when it starts.
+	UniqueKey string
+	// UniquePolicy is [UniqueKeep] or [UniqueReplace], which debounces together with Delay.
+	UniquePolicy fairleadv1.UniquePolicy
+	// DelayMax limits how long replacements postpone the job; ten times Delay when 0.
+	DelayMax time.Duration
 }
 
 // RetryPolicy controls how often and how soon a failed job is retried.
@@ -75,7 +86,7 @@ type RetryPolicy struct {
 type Submitted struct {
 	ID             string
 	State          fairleadv1.JobState
-	Duplicate      bool   // the same job was already submitted with this idempotency key
+	Duplicate      bool   // the job already existed under this idempotency key or unique key
 	IdempotencyKey string // the idempotency key that was sent
 	// Sidelined is set if the job exceeded a rate limit or quota and went to the overflow queue. It
 	// runs when there is spare capacity.
@@ -84,6 +95,8 @@ type Submitted struct {
 	DeadlineWarning string
 	// QuotaWarning names a quota that is nearly used up; empty otherwise.
 	QuotaWarning string
+	// ReplacedID is the waiting job that this one replaced, if any.
+	ReplacedID string
 }
 
 // NewIdempotencyKey returns a unique idempotency key with 128 random bits.
@@ -131,6 +144,10 @@ func (j *Job) spec() (*fairleadv1.JobSpec, error) {
 		After:            j.After.message(),
 		Callback:         j.Callback.message(),
 		Budgets:          j.Budgets,
+		Sequence:         j.Sequence,
+		UniqueKey:        j.UniqueKey,
+		UniquePolicy:     j.UniquePolicy,
+		DelayMax:         durationProto(j.DelayMax),
 	}
 	for _, k := range j.ConcurrencyKeys {
 		s.ConcurrencyKeys = append(s.ConcurrencyKeys, &fairleadv1.ConcurrencyKey{Key: k.Key, Max: k.Max})
@@ -178,6 +195,8 @@ func checkText(s *fairleadv1.JobSpec) error {
 		}
 	}
 	return cmp.Or(
+		checkUTF8("job.sequence", s.GetSequence()),
+		checkUTF8("job.unique_key", s.GetUniqueKey()),
 		checkUTF8("job.batch_id", s.GetBatchId()),
 		checkUTF8("job.after", s.GetAfter().GetJobIds()...),
 		checkUTF8("job.after", s.GetAfter().GetBatchIds()...),
@@ -218,7 +237,7 @@ func specBytes(s *fairleadv1.JobSpec) int {
 	if s.After != nil || s.Callback != nil {
 		n += proto.Size(s.GetAfter()) + proto.Size(s.GetCallback())
 	}
-	return n + len(s.BatchId)
+	return n + len(s.Sequence) + len(s.UniqueKey) + len(s.BatchId)
 }
 
 func classProto(c cell.Class) fairleadv1.Class {

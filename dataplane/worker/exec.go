@@ -91,7 +91,7 @@ type ExecConfig struct {
 // FAIRLEAD_JOB_ID, FAIRLEAD_OPERATION, FAIRLEAD_TENANT, FAIRLEAD_CLASS, FAIRLEAD_ATTEMPT,
 // FAIRLEAD_DEADLINE (when the attempt will be stopped, in RFC 3339), TRACEPARENT and, for a
 // scheduled job, FAIRLEAD_FIRE_TIME. A job of a batch gets FAIRLEAD_BATCH_ID and
-// FAIRLEAD_BATCH_PARENT; see [Task.Child].
+// FAIRLEAD_BATCH_PARENT; see [Task.Child]. A job of a sequence gets FAIRLEAD_SEQUENCE.
 //
 // On Unix the program runs in its own process group. When the context ends, the group gets SIGTERM,
 // and then SIGKILL after KillGrace or immediately after [Worker.Halt]. Processes left in the group
@@ -323,7 +323,7 @@ func inheritedEnv(env []string) []string {
 		case "FAIRLEAD_TOKEN", "FAIRLEAD_JOB_ID", "FAIRLEAD_OPERATION", "FAIRLEAD_TENANT",
 			"FAIRLEAD_CLASS", "FAIRLEAD_ATTEMPT", "FAIRLEAD_BATCH_ID", "FAIRLEAD_BATCH_PARENT",
 			"FAIRLEAD_DEADLINE", "FAIRLEAD_FIRE_TIME", envUsageFile, envCheckpointFile,
-			envYieldFile, "TRACEPARENT":
+			envYieldFile, "FAIRLEAD_SEQUENCE", "TRACEPARENT":
 			return true
 		default:
 			return false
@@ -340,6 +340,9 @@ func taskEnv(ctx context.Context, task *Task) []string {
 	if task.BatchID != "" {
 		env = append(env, "FAIRLEAD_BATCH_ID="+task.BatchID,
 			"FAIRLEAD_BATCH_PARENT="+string(task.BatchParent))
+	}
+	if task.Sequence != "" {
+		env = append(env, "FAIRLEAD_SEQUENCE="+task.Sequence)
 	}
 	if task.Tenant != "" {
 		env = append(env, "FAIRLEAD_TENANT="+task.Tenant)

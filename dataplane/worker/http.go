@@ -66,7 +66,8 @@ type HTTPConfig struct {
 // Fairlead-Tenant, Fairlead-Class, Fairlead-Deadline and Traceparent. Idempotency-Key is the job
 // ID, so it is the same for every attempt. A job of a batch also gets Fairlead-Batch-Id and
 // Fairlead-Batch-Parent; see [Task.Child]. A job of a schedule gets Fairlead-Schedule, and its fire
-// time in Fairlead-Fire-Time (RFC 3339, UTC).
+// time in Fairlead-Fire-Time (RFC 3339, UTC). A job of a sequence gets Fairlead-Sequence, escaped
+// like the tenant.
 //
 // Any response may report resource usage in Fairlead-Usage, such as "tokens=812, calls=3" (see
 // [Use]). Invalid entries are ignored and logged.
@@ -214,6 +215,7 @@ func (p *poster) request(ctx context.Context, task *Task) (*http.Request, error)
 	set("Idempotency-Key", task.ID)
 	set("Fairlead-Job-Id", task.ID)
 	set("Fairlead-Attempt", strconv.Itoa(task.Attempt))
+	set("Fairlead-Sequence", cell.EscapeID(task.Sequence))
 	set("Fairlead-Batch-Id", task.BatchID)
 	set("Fairlead-Batch-Parent", string(task.BatchParent))
 	set("Fairlead-Operation", task.Operation)

@@ -29,6 +29,8 @@ type Task struct {
 	LastCheckpoint client.Payload
 	// LastAttempt is set if the job fails permanently when this attempt fails.
 	LastAttempt bool
+	// Sequence is the job's sequence, if any. Its later jobs wait until this one has finished.
+	Sequence string
 	// BatchID is the job's batch, and BatchParent lets this attempt add jobs to it. Both are empty
 	// if the job is in no batch. See [Task.Child].
 	BatchID     string
@@ -77,6 +79,7 @@ func taskOf(l *fairleadv1.JobLease) *Task {
 		Attempt:          int(l.GetAttempt()),
 		Labels:           l.GetLabels(),
 		Traceparent:      l.GetTraceparent(),
+		Sequence:         l.GetSequence(),
 		ExecutionTimeout: l.GetExecutionTimeout().AsDuration(),
 		LastCheckpoint:   client.PayloadOf(l.GetCheckpoint()),
 		LastAttempt:      l.GetAttemptsMax() > 0 && l.GetAttemptsFailed()+1 >= l.GetAttemptsMax(),

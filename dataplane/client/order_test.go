@@ -1,0 +1,102 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func limitedOnce(keys ...string) func(*fairleadv1.JobSpec) *fairleadv1.Rejection {
+	return func(spec *fairleadv1.JobSpec) *fairleadv1.Rejection {
+		at := slices.Index(keys, spec.GetIdempotencyKey())
+		if at < 0 {
+			return nil
+		}
+		keys = slices.Delete(keys, at, at+1)
+		return &fairleadv1.Rejection{
+			Code: "resource_exhausted", Reason: "SUBMIT_RATE", RetryAfter: durationpb.New(3 * time.Second),
+		}
+	}
+}
+
+// No call overtakes one that is in flight, backs off or is still queued, and other sequences pass.
+func TestCallsOfASequenceTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer()
+		s.judge = limitedOnce("1")
+		s.before = func(_ context.Context, batch int, _ []*fairleadv1.JobSpec) error {
+			time.Sleep(time.Second / time.Duration(batch)) // later requests are faster
+			return nil
+		}
+		c := direct(t, s, Config{BatchesInFlight: 8})
+		job := func(key, sequence string) Job { return Job{Operation: "op", IdempotencyKey: key, Sequence: sequence} }
+		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		var all sync.WaitGroup
+		for _, call := range []func(){
+			func() { _, _ = c.Submit(t.Context(), job("1", "a")) },
+			func() { _, _ = c.Submit(short, job("gave up", "a")) },
+			func() { _, _ = c.SubmitBatch(t.Context(), []Job{job("2", "a"), job("3", "b"), job("4", "a")}) },
+			func() { _, _ = c.Submit(t.Context(), job("5", "b")) },
+			func() { _, _ = c.Submit(t.Context(), job("0", "c")) },
+		} {
+			all.Go(call)
+			synctest.Wait()
+		}
+		all.Wait()
+		for n := range 6 {
+			if got := s.jobs[fmt.Sprint(n)]; got != fmt.Sprint("job-", n) {
+				t.Errorf("job %d was accepted as %s", n, got)
+			}
+		}
+		if len(s.jobs) != 6 || len(c.order.queues) != 0 {
+			t.Errorf("%d jobs were accepted, and %d queues are left", len(s.jobs), len(c.order.queues))
+		}
+	})
+}
+
+func TestAbandonedRequestStillHoldsItsSequence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer()
+		s.before = func(_ context.Context, batch int, _ []*fairleadv1.JobSpec) error {
+			time.Sleep(time.Second / time.Duration(batch*batch))
+			return nil
+		}
+		c := direct(t, s, Config{BatchesInFlight: 2})
+		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, _ = c.Submit(short, Job{Operation: "op", Sequence: "a"})
+		if got, err := c.Submit(t.Context(), Job{Operation: "op", Sequence: "a"}); got.ID != "job-1" {
+			t.Errorf("the second job is %q: %v", got.ID, err)
+		}
+	})
+}
+
+func TestLaterRequestsLeaveOutFailedSequences(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newFakeServer()
+		s.judge = limitedOnce(fmt.Sprint(batchJobsMax - 2))
+		jobs := make([]Job, batchJobsMax+2)
+		for i := range jobs {
+			jobs[i] = Job{Operation: "op", IdempotencyKey: fmt.Sprint(i), Sequence: fmt.Sprint(i % 2)}
+		}
+		results, err := direct(t, s, Config{}).SubmitBatch(t.Context(), jobs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		behind, other := results[batchJobsMax].Err, results[batchJobsMax+1].Err
+		if !errors.Is(behind, ErrAborted) || AsError(behind).RetryAfter != 3*time.Second || other != nil ||
+			len(s.jobs) != batchJobsMax {
+			t.Errorf("%d jobs were accepted, and the last two got %v and %v", len(s.jobs), behind, other)
+		}
+	})
+}

@@ -9,6 +9,9 @@
 // outcome stays unknown for as long as keys are kept, the row is left to an operator and not sent
 // again.
 //
+// The rows of a sequence are sent in the order of insertion. While one of them is claimed or
+// postponed, no relay claims the others.
+//
 // Tenants take turns, one batch at a time. A relay holds no transaction, lock or connection while
 // it waits for Fairlead.
 package outbox

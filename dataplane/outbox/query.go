@@ -52,6 +52,14 @@ type result[T any] struct {
 func query[T any](
 	ctx context.Context, t *Table, timeout *adaptiveTimeout, scan pgx.RowToFunc[T], sql string,
 	args ...any,
+) (result[T], error) {
+	return queryLocked(ctx, t, timeout, nil, scan, sql, args...)
+}
+
+// queryLocked is like query, but first takes the claimLock of a tenant, if one is given.
+func queryLocked[T any](
+	ctx context.Context, t *Table, timeout *adaptiveTimeout, tenant *string, scan pgx.RowToFunc[T],
+	sql string, args ...any,
 ) (r result[T], err error) {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeoutMax)
 	defer cancel()
@@ -64,6 +72,9 @@ func query[T any](
 	var batch pgx.Batch
 	var readOnly bool
 	batch.Queue("BEGIN ISOLATION LEVEL READ COMMITTED")
+	if tenant != nil {
+		batch.Queue(statement(claimLock, t.name), *tenant)
+	}
 	batch.Queue(statement(sql, t.name), args...).Query(func(rows pgx.Rows) (err error) {
 		r.rows, err = pgx.CollectRows(rows, scan)
 		return err

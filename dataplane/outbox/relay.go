@@ -185,7 +185,7 @@ func (r *Relay) batch(
 		log.Debug("outbox rows submitted", "rows", len(byState[stateSubmitted]))
 		return advanced, nil
 	}
-	if !slices.ContainsFunc(marks, func(m mark) bool { return !m.missing }) {
+	if !slices.ContainsFunc(marks, func(m mark) bool { return !m.missing && !m.behind }) {
 		return deferred, marks
 	}
 	if answered {

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/ordering"
 )
 
 // The values of the state column.
@@ -61,6 +62,8 @@ type mark struct {
 	overQuota string // the row's operation, if a quota rejected it
 	// missing reports that the row names something that does not exist yet, such as a batch.
 	missing bool
+	// behind reports that the row only waits for an earlier row of its sequence.
+	behind bool
 }
 
 // ParseFunc parses the options column.
@@ -120,11 +123,16 @@ func (r row) markForResult(result *fairleadv1.SubmitResult, giveUpAfter time.Dur
 	e.Message = batchIndexPrefix.ReplaceAllString(e.Message, "")
 	missing := errors.Is(e, client.ErrNotFound) || e.Reason == "BATCH_OPEN"
 	hopeless := errors.Is(e, client.ErrInvalid) || e.Reason == "BATCH_CLOSED" ||
-		e.Reason == "BATCH_CLASS" ||
+		e.Reason == "BATCH_CLASS" || e.Reason == "BATCH_CANCELLED" || e.Reason == "BATCH_PARENT" ||
 		missing && r.Tries >= triesMin && giveUpAfter > 0 && r.AgeSeconds >= giveUpAfter.Seconds()
 	switch {
 	case e.ExistingJobID != "": // the row was edited after an earlier attempt created its job
 		return r.submitted(e.ExistingJobID)
+	case e.Reason == ordering.ReasonEarlierRejected:
+		// The earlier row's delay holds this one back too, unless that row has failed for good.
+		m := r.marked(statePending, e.Error())
+		m.behind = true
+		return m
 	case !hopeless:
 		m := r.postponed(e)
 		m.missing = missing

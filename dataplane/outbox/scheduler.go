@@ -18,6 +18,9 @@ const (
 	// memory that stalled batches use.
 	stalledAfter      = 200 * time.Millisecond
 	batchesPerSlotMax = 10
+	// A claim that finds nothing has read all rows of the tenant's blocked sequences. The tenant
+	// then rests for idleRestFactor times as long as the claim took.
+	idleRestFactor = 4
 	// forgetAfter is how long the state of a tenant without rows is kept.
 	forgetAfter = 10 * retryDelayMax
 )
@@ -51,6 +54,7 @@ type tenantState struct {
 	probe    bool      // the last call failed, so the next one risks only one row
 	failures int       // consecutive turns without progress
 	next     time.Time // when the last turn and its backoff ended
+	began    time.Time // of the last turn
 }
 
 // order sorts the due tenants, least recently served first.
@@ -84,7 +88,7 @@ func (t *scheduler) begin(now time.Time, tenant string) (tenantState, bool) {
 	if t.full(now) || s.running || now.Before(s.next) || s.probe && t.probing >= t.slots/2 {
 		return *s, false
 	}
-	s.running, t.holding[tenant] = true, now
+	s.running, s.began, t.holding[tenant] = true, now, now
 	t.running++
 	if s.probe {
 		t.probing++
@@ -102,6 +106,7 @@ func (t *scheduler) end(now time.Time, tenant string, o outcome) {
 	s.running, s.next = false, now
 	switch o {
 	case idle:
+		s.next = now.Add(min(idleRestFactor*now.Sub(s.began), backoffMax))
 	case advanced:
 		s.failures, s.probe = 0, false
 	case deferred:

@@ -22,3 +22,7 @@ CREATE INDEX IF NOT EXISTS "{name}_pending"
     ON {table} (tenant, next_try_at) WHERE state = 'pending';
 CREATE INDEX IF NOT EXISTS "{name}_submitted"
     ON {table} (marked_at) WHERE state = 'submitted';
+-- Keeps sequences fast in a large backlog. Only rows that are in flight or postponed are in it.
+CREATE INDEX IF NOT EXISTS "{name}_ordered"
+    ON {table} (tenant) WHERE state = 'pending' AND tries > 0
+        AND {key} IS NOT NULL;

@@ -44,7 +44,9 @@ func Schema(table string) string { return statement(schema, table) }
 
 func statement(sql, table string) string {
 	id := pgx.Identifier(strings.Split(table, "."))
-	return strings.NewReplacer("{table}", id.Sanitize(), "{name}", id[len(id)-1]).Replace(sql)
+	return strings.NewReplacer(
+		"{table}", id.Sanitize(), "{name}", id[len(id)-1], "{key}", orderKey,
+	).Replace(sql)
 }
 
 // Table is an outbox table in PostgreSQL. All its times come from the database's clock. It is safe
@@ -130,54 +132,6 @@ func (t *Table) dueTenants(ctx context.Context) (result[string], error) {
 				ORDER BY tenant, next_try_at LIMIT 1) following
 		)
 		SELECT tenant FROM head WHERE next_try_at <= now()`)
-}
-
-// claim returns up to n of a tenant's due rows and hides them from other relays for the given time.
-// Rows that were never tried go first, but leave an eighth of the batch to the oldest, so that
-// retries are not starved. It skips the operations in except. Measuring a row requires reading it,
-// so the query first uses stored sizes to exclude rows that cannot fit.
-func (t *Table) claim(
-	ctx context.Context, tenant string, except []string, n int, hide time.Duration,
-) ([]row, error) {
-	claimed, err := query(ctx, t, &t.claimTimeout, pgx.RowToStructByPos[row], `
-		WITH untried AS MATERIALIZED (
-			SELECT id, next_try_at, sent_at, operation, payload, options
-			FROM {table} WHERE state = 'pending' AND tenant = $1 AND next_try_at <= now()
-				AND operation <> ALL (coalesce($6::text[], '{}')) AND tries = 0
-			ORDER BY next_try_at LIMIT $2::int - $2::int / 8 FOR NO KEY UPDATE SKIP LOCKED
-		), oldest AS MATERIALIZED (
-			SELECT id, next_try_at, sent_at, operation, payload, options
-			FROM {table} WHERE state = 'pending' AND tenant = $1 AND next_try_at <= now()
-				AND operation <> ALL (coalesce($6::text[], '{}')) AND id NOT IN (SELECT id FROM untried)
-			ORDER BY next_try_at LIMIT $2::int - (SELECT count(*) FROM untried)
-			FOR NO KEY UPDATE SKIP LOCKED
-		), due AS MATERIALIZED (
-			SELECT *, pg_column_size(operation)::bigint
-				+ coalesce(pg_column_size(payload), 0) + coalesce(pg_column_size(options), 0) AS stored
-			FROM (TABLE untried UNION ALL TABLE oldest) both_kinds
-		), measured AS MATERIALIZED (
-			SELECT id, next_try_at, sent_at, octet_length(operation)::bigint
-				+ coalesce(octet_length(payload::text), 0)
-				+ coalesce(octet_length(options::text), 0) AS bytes
-			FROM (SELECT *, sum(stored) OVER (ORDER BY next_try_at, id) AS total FROM due) summed
-			WHERE total - stored < $4
-		), batch AS (
-			SELECT *, sum(bytes) OVER (ORDER BY next_try_at, id) - bytes AS bytes_before FROM measured
-		), claimed AS (
-			UPDATE {table} o SET tries = tries + 1, sent_at = coalesce(o.sent_at, now()),
-				next_try_at = now() + make_interval(secs => $3)
-			FROM batch WHERE o.id = batch.id AND bytes_before < $4
-			RETURNING batch.*, created_at, tries, operation, payload, options
-		)
-		SELECT id::text, tries, bytes,
-			CASE WHEN bytes <= $5 THEN operation ELSE '' END,
-			coalesce(CASE WHEN bytes <= $5 THEN payload::text END, ''),
-			coalesce(CASE WHEN bytes <= $5 THEN nullif(options::text, 'null') END, '{}'),
-			sent_at IS NOT NULL, coalesce(extract(epoch FROM now() - sent_at), 0)::float8,
-			extract(epoch FROM now() - least(greatest(created_at, 'epoch'), now()))::float8
-		FROM claimed ORDER BY bytes_before`,
-		tenant, n, hide.Seconds(), batchBytes, rowBytesMax, except)
-	return claimed.rows, err
 }
 
 // mark records the results of claimed rows. A job id is always recorded. Any other result is

@@ -26,6 +26,7 @@ func TestOutbox(t *testing.T) {
 		"spent quota": spentQuota, "hidden rows": hiddenRows, "missing batch": missingBatch,
 		"silent connections": silentConnections, "serializable": serializableDefault,
 		"monitoring": monitoring, "Go helper": goHelper,
+		"sequences": sequencesKeepTheirOrder, "blocked sequence": blockedSequence,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, newWorld(t, pg)) })
 	}

@@ -89,6 +89,7 @@ func jobFlagGroups() []helpGroup {
 			"idempotency-key label retention keep-log"},
 		{"Timing and retry flags", "delay not-before deadline attempt-timeout max-attempts"},
 		{"Scheduling flags", "class priority rank concurrency-key budget preemptible cost resource"},
+		{"Ordering flags", "sequence unique-key unique-policy delay-max"},
 		{"Dependency and webhook flags", "batch batch-parent after after-batch run-on-failure " +
 			"callback callback-secret-file callback-second-secret-file callback-authorization-file"},
 		{"Waiting flags", "wait wait-timeout"},

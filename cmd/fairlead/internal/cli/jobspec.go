@@ -21,8 +21,8 @@ import (
 )
 
 // ParseSpec parses a job in the API's JSON form, with three extensions: payload.json may be the
-// document itself, whose text is preserved; a class or a rank may use its short name; and durations
-// may use the command line's syntax.
+// document itself, whose text is preserved; a class, a rank or a unique policy may use its short
+// name; and durations may use the command line's syntax.
 func ParseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 	if !utf8.Valid(line) {
 		return nil, errors.New("the text is not valid UTF-8")
@@ -48,6 +48,11 @@ func ParseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 	if rank := RankOf(strings.Trim(string(fields["rank"]), `"`)); rank != 0 {
 		fields["rank"] = fmt.Appendf(nil, "%d", rank)
 	}
+	for _, name := range []string{"uniquePolicy", "unique_policy"} {
+		if policy := UniquePolicyOf(strings.Trim(string(fields[name]), `"`)); policy != 0 {
+			fields[name] = fmt.Appendf(nil, "%d", policy)
+		}
+	}
 	normalizeDurations(fields)
 	rest, err := json.Marshal(fields)
 	if err != nil {
@@ -59,6 +64,14 @@ func ParseSpec(line []byte) (*fairleadv1.JobSpec, error) {
 	}
 	spec.Payload = payload
 	return spec, nil
+}
+
+// UniquePolicyNames lists the policies of unique keys, in the order of their numbers.
+func UniquePolicyNames() []string { return []string{"keep", "replace"} }
+
+// UniquePolicyOf returns the policy with the given name, or 0 for an unknown name.
+func UniquePolicyOf(name string) fairleadv1.UniquePolicy {
+	return fairleadv1.UniquePolicy(slices.Index(UniquePolicyNames(), name) + 1)
 }
 
 // ParseObject splits a JSON object into its fields.
@@ -176,6 +189,8 @@ func expectedValue(d protoreflect.FieldDescriptor) string {
 		return "a string"
 	case d.Kind() == protoreflect.BoolKind:
 		return "true or false"
+	case d.Name() == "unique_policy":
+		return "keep or replace"
 	case d.Kind() == protoreflect.EnumKind:
 		return "interactive or batch"
 	default:

@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -50,6 +52,10 @@ type fileSubmitter struct {
 	bytes     int
 	responded bool // whether the server has responded
 	caveats   caveats
+	// failed has the first rejected line of each sequence. If a line cannot be parsed, its sequence
+	// is unknown, and unparsed stops all of them.
+	failed   ordering.Failures[int]
+	unparsed int
 
 	accepted, duplicates, rejected int
 	lastSent                       int          // the last line that was sent and needs no retry
@@ -186,6 +192,7 @@ func (b *fileSubmitter) enqueue(ctx context.Context, line fileLine) error {
 		b.reject(line.number, failure.Usage,
 			fmt.Sprintf("the line is longer than %d bytes: store the data elsewhere and submit a "+
 				"reference to it", lineBytesMax))
+		b.unparsed = cmp.Or(b.unparsed, line.number)
 		return nil
 	}
 	if err := checkLayout(line); err != nil {
@@ -194,6 +201,11 @@ func (b *fileSubmitter) enqueue(ctx context.Context, line fileLine) error {
 	spec, err := b.spec(line)
 	if err != nil {
 		b.reject(line.number, failure.Usage, err.Error())
+		if spec == nil {
+			b.unparsed = cmp.Or(b.unparsed, line.number)
+		} else {
+			b.failed.Add(spec, line.number)
+		}
 		return nil
 	}
 	size := proto.Size(spec)
@@ -202,8 +214,22 @@ func (b *fileSubmitter) enqueue(ctx context.Context, line fileLine) error {
 			return err
 		}
 	}
+	if earlier := b.overtaken(spec); earlier != 0 {
+		b.reject(line.number, failure.Usage, fmt.Sprintf(
+			"not sent, to keep the order of its sequence or unique key: line %d was rejected", earlier))
+		return nil
+	}
 	b.pending, b.bytes = append(b.pending, queued{spec, line.number}), b.bytes+size
 	return nil
+}
+
+// overtaken returns the rejected line that a job might overtake, or 0.
+func (b *fileSubmitter) overtaken(spec *fairleadv1.JobSpec) int {
+	if _, ordered := ordering.KeyOf(spec); !ordered {
+		return 0
+	}
+	earlier, _ := b.failed.Before(spec)
+	return cmp.Or(earlier, b.unparsed)
 }
 
 // checkLayout returns an error if the first line shows that the file does not have one job per
@@ -272,6 +298,7 @@ func (b *fileSubmitter) send(ctx context.Context) error {
 				})
 			}
 			b.reject(b.pending[0].line, failure.OfRejection(why), why.GetMessage())
+			b.failed.Add(b.pending[0].spec, b.pending[0].line)
 			break
 		}
 		pause := backoff.Next(n, why.GetRetryAfter().AsDuration())
@@ -332,6 +359,7 @@ func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection
 			continue
 		default:
 			b.reject(q.line, failure.OfRejection(rejected), rejected.GetMessage())
+			b.failed.Add(q.spec, q.line)
 		}
 		b.lastSent = max(b.lastSent, q.line)
 	}

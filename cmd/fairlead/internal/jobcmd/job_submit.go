@@ -33,6 +33,7 @@ type submitFlags struct {
 	key                                         string
 	scheduling                                  schedulingFlags
 	links                                       linkFlags
+	ordering                                    orderingFlags
 	delay, timeout, retention, waitTimeout      *cli.DurationValue
 	notBefore, deadline                         cli.TimeValue
 	cost                                        int64
@@ -70,13 +71,16 @@ With --wait, the command waits until the job finishes. --wait-timeout limits tha
   {"operation": "mail.send", "payload": {"json": {"to": "a@b"}}}
 
 OPERATION and the flags supply defaults for each line. Rejected lines are reported by number and
-do not stop the others. The same file with the same flags identifies the same jobs until 24 hours
-after they finish, so you can rerun an interrupted command. --idempotency-key names the run: use
-it to submit a file again as new jobs, or to safely repeat piped input.`,
+do not stop the others, except for later jobs of the same sequence. The same file with the same
+flags identifies the same jobs until 24 hours after they finish, so you can rerun an interrupted
+command. --idempotency-key names the run: use it to submit a file again as new jobs, or to safely
+repeat piped input.`,
 		Example: `  fairlead job submit invoice.export --payload '{"invoice": 42}'
   echo '{"invoice": 42}' | fairlead job submit invoice.export - --class batch --wait
   fairlead job submit mail.send --payload '{"to": "a@b"}' --delay 10m --max-attempts 3 --label campaign=spring
   fairlead job submit report --class batch ` + schedulingExample + ` --resource cpu_ms=900
+  fairlead job submit ledger.post --payload '{"amount": 5}' --sequence account-17
+  fairlead job submit search.reindex --unique-key doc-42 --unique-policy replace --delay 30s
   seq 1000 | sed 's/.*/{"payload":{"json":{"n":&}}}/' | fairlead job submit count --batch-file -`,
 		Args: cobra.MatchAll(cobra.MaximumNArgs(2), cli.UTF8Arguments),
 		RunE: func(cmd *cobra.Command, args []string) error { return submit(a, cmd, args, f) },
@@ -101,6 +105,7 @@ func (f *submitFlags) add(cmd *cobra.Command) {
 			"--batch-file, the name of the run (default: generated)")
 	f.scheduling.add(cmd)
 	f.links.add(cmd)
+	f.ordering.add(cmd)
 	flags.Var(f.delay, "delay", "do not start the job until this much time has passed")
 	flags.Var(&f.notBefore, "not-before",
 		"do not start the job before this time: RFC 3339 or a duration from now")
@@ -181,7 +186,7 @@ func submit(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) error
 		defer cancel()
 		return waitAll(ctx, a, s, []string{resp.GetJobId()})
 	}
-	return printSubmitted(a, p, resp)
+	return printSubmitted(a, p, spec, resp)
 }
 
 // resourceNames lists the resources that a job can declare.
@@ -221,7 +226,9 @@ func printRequest(a *cli.App, p *output.Printer, req *fairleadv1.SubmitRequest) 
 	return p.Object("", req)
 }
 
-func printSubmitted(a *cli.App, p *output.Printer, resp *fairleadv1.SubmitResponse) error {
+func printSubmitted(
+	a *cli.App, p *output.Printer, spec *fairleadv1.JobSpec, resp *fairleadv1.SubmitResponse,
+) error {
 	if p.Human() {
 		columns := output.Columns("JOB", "STATE", "DUPLICATE")
 		row := []string{output.Safe(resp.GetJobId()), stateText(resp.GetState()), yesNo(resp.GetDuplicate())}
@@ -231,10 +238,7 @@ func printSubmitted(a *cli.App, p *output.Printer, resp *fairleadv1.SubmitRespon
 	} else if err := p.Object(resp.GetJobId(), resp); err != nil {
 		return err
 	}
-	if resp.GetDuplicate() {
-		a.Notef("This job was already submitted with the same idempotency key. No duplicate was " +
-			"created.")
-	}
+	noteExisting(a, spec, resp)
 	a.Hintf("%s", a.Suggest("job wait", resp.GetJobId()))
 	return nil
 }
@@ -251,6 +255,9 @@ func readSpec(a *cli.App, cmd *cobra.Command, args []string, f *submitFlags) (*f
 	}
 	f.scheduling.fill(spec)
 	if err := fillLinks(a, cmd, &f.links, spec); err != nil {
+		return nil, err
+	}
+	if err := f.ordering.fill(cmd, spec); err != nil {
 		return nil, err
 	}
 	if len(args) > 0 {

@@ -91,6 +91,7 @@ func printJob(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
 		{Key: "Error", Value: strings.TrimSpace(j.GetError())},
 	}
 	pairs = append(pairs, linkPairs(j)...)
+	pairs = append(pairs, orderingPairs(j)...)
 	if p.Wide() {
 		pairs = append(pairs, jobDetails(j)...)
 	}

@@ -91,6 +91,7 @@ func templateFlags() map[string]protoreflect.Name {
 		"attempt-timeout": "execution_timeout", "cost": "cost", "max-attempts": "retry",
 		"label":    "labels",
 		"resource": "resources", "retention": "retention", "keep-log": "keep_log",
+		"sequence": "sequence",
 	}
 	maps.Copy(flags, schedulingFields())
 	return flags

@@ -1,0 +1,93 @@
+package jobcmd
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
+	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// orderingFlags are the flags of job submit for sequences and unique jobs.
+type orderingFlags struct {
+	sequence, uniqueKey string
+	policy              *cli.EnumValue
+	delayMax            *cli.DurationValue
+}
+
+func (f *orderingFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.sequence, "sequence", "",
+		"run the jobs of one class with this `name` one at a time, in the order of submission")
+	flags.StringVar(&f.uniqueKey, "unique-key", "",
+		"let at most one job of the operation wait under this `key`")
+	f.policy, f.delayMax = cli.NewEnum("", cli.UniquePolicyNames()), cli.NewDuration(0)
+	flags.Var(f.policy, "unique-policy",
+		"if a job is waiting under the unique key: keep it (default), or replace it, which "+
+			"debounces with --delay")
+	flags.Var(f.delayMax, "delay-max",
+		"with --unique-policy replace, the longest delay since the first replaced job "+
+			"(default: 10 times --delay)")
+}
+
+// fill sets the job's fields. A bulk file's lines may supply the unique key, so the server checks
+// how the fields combine.
+func (f *orderingFlags) fill(cmd *cobra.Command, spec *fairleadv1.JobSpec) error {
+	given := cmd.Flags().Changed
+	spec.Sequence, spec.UniqueKey = f.sequence, f.uniqueKey
+	spec.UniquePolicy = cli.UniquePolicyOf(f.policy.Value)
+	if given("delay-max") {
+		if f.delayMax.Value <= 0 {
+			return failure.Usagef("use a duration such as 5m", "--delay-max is %v, but must be above 0",
+				f.delayMax.Value)
+		}
+		spec.DelayMax = durationpb.New(f.delayMax.Value)
+	}
+	// An unset shell variable must not silently drop the guarantee.
+	var badSequence, badKey error
+	if given("sequence") {
+		badSequence = cell.CheckKey("--sequence", f.sequence)
+	}
+	if given("unique-key") {
+		badKey = cell.CheckKey("--unique-key", f.uniqueKey)
+	}
+	return errors.Join(badSequence, badKey)
+}
+
+// orderingPairs returns the rows of job get for a job's sequence and unique key.
+func orderingPairs(j *fairleadv1.Job) []output.Pair {
+	unique := j.GetUniqueKey()
+	if unique != "" {
+		unique += " (" + output.Enum(j.GetUniquePolicy(), "UNIQUE_POLICY_")
+		if j.GetDelayMax() != nil {
+			unique += ", delayed by at most " + output.ProtoDuration(j.GetDelayMax())
+		}
+		unique += ")"
+	}
+	return presentPairs(
+		output.Pair{Key: "Sequence", Value: j.GetSequence()},
+		output.Pair{Key: "Unique key", Value: unique},
+		output.Pair{Key: "Replaced by", Value: j.GetReplacedByJobId()},
+	)
+}
+
+// noteExisting explains a submission that returned or replaced an existing job.
+func noteExisting(a *cli.App, spec *fairleadv1.JobSpec, resp *fairleadv1.SubmitResponse) {
+	keeps := spec.GetUniqueKey() != "" &&
+		spec.GetUniquePolicy() != fairleadv1.UniquePolicy_UNIQUE_POLICY_REPLACE
+	switch {
+	case resp.GetReplacedJobId() != "":
+		a.Notef("It replaced the waiting job %s.", output.Safe(resp.GetReplacedJobId()))
+	case resp.GetDuplicate() && keeps:
+		a.Notef("This job was already submitted with the same unique key or idempotency key. No " +
+			"duplicate was created.")
+	case resp.GetDuplicate():
+		a.Notef("This job was already submitted with the same idempotency key. No duplicate was " +
+			"created.")
+	}
+}

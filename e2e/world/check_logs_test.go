@@ -42,6 +42,7 @@ func (m *model) observeFact(in cell.ID, at cell.Instant, f engine.Fact, j *engin
 		}
 	}
 	m.updateJob(in, known, j)
+	m.checkOrder(in, m.cells[in], f, known, j)
 	if granted && !grant.Resume {
 		if known.tenant.paused {
 			m.fail("a paused tenant starts nothing", "%s granted %v of %v", in, j.ID, known.lane)

@@ -28,6 +28,9 @@ func (w *world) checkResponse(x exchanged, wire []byte) {
 	case *pb.SubmitResponse:
 		w.checkAccepted(x, resp.GetJobId())
 	case *pb.SubmitBatchResponse:
+		if req, ok := x.request.(*pb.SubmitBatchRequest); ok {
+			w.checkListOrder(req, resp)
+		}
 		for _, result := range resp.GetResults() {
 			if result.GetRejection() == nil {
 				w.checkAccepted(x, result.GetJobId())

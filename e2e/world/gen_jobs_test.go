@@ -101,6 +101,7 @@ func (s *step) job() *pb.JobSpec {
 	if s.sometimes(webhooks, 20) {
 		j.Callback = s.webhook()
 	}
+	s.addOrdering(j)
 	return j
 }
 

@@ -55,6 +55,8 @@ type lane struct {
 	finished bool
 	jobs     []*job
 	keys     map[string]cell.JobID // by idempotency key
+	// ordered has the jobs with a sequence or a unique key, by their last submission or retry.
+	ordered []*job
 }
 
 type job struct {
@@ -65,6 +67,7 @@ type job struct {
 	state     engine.JobState
 	webhook   bool
 	attempts  map[int32]string // those that have ended, by number
+	sequence  string
 	// gone says that the job may be missing: it finished and was evicted, or its cell was lost.
 	gone bool
 }
@@ -234,7 +237,7 @@ func (l *lane) forgive() {
 	for _, j := range l.jobs {
 		j.gone = true
 	}
-	l.keys = nil
+	l.keys, l.ordered = nil, nil
 }
 
 // allowQuotaReset lets a tenant use its quota once more.

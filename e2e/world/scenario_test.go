@@ -30,6 +30,7 @@ const (
 	planSchedules   feature = "plan-schedules"
 	quotas          feature = "quotas"
 	schedules       feature = "schedules"
+	sequences       feature = "sequences"
 	typos           feature = "typos"
 	webhooks        feature = "webhooks"
 
@@ -55,6 +56,7 @@ var featureOdds = map[feature]uint64{
 	migrations: 85, ownWorkers: 50, pauses: 50, plans: 30, quotas: 40, schedules: 40, typos: 40,
 	floatingWorkers: 50,
 	planSchedules:   40,
+	sequences:       60,
 	webhooks:        30, tinyBacklog: 30, tinyCellResults: 30, tinyObjects: 30, tinyResults: 40,
 	cellLoss: 35, controlRestore: 35, crashes: 60, lossyNetwork: 40, partitions: 50, slowDisks: 30,
 	organizationLimits: 50, spares: 40,

@@ -97,27 +97,30 @@ func (r *sequenceRun) run(faults bool) time.Duration {
 		submitters.Go(func() { r.submit(ctx, i, moved) })
 	}
 	if faults {
-		r.await(10)
+		r.await(10, began)
 		kills[0]()
-		r.await(20)
+		r.await(20, began)
 		r.c.MustLead(pool).Process.Kill()
-		r.await(30)
+		r.await(30, began)
 		m := newMoves(r.tb, r.c, "whale")
 		m.start(dedicated)
 		kills[1]()
 		m.cutOver()
+		r.tb.Logf("migrated after %.1f s", time.Since(began).Seconds())
 	}
 	close(moved)
-	r.await(100)
+	r.await(99, began)
+	r.await(100, began)
 	return time.Since(began)
 }
 
-func (r *sequenceRun) await(percent int) {
+func (r *sequenceRun) await(percent int, began time.Time) {
 	harness.Eventually(r.tb, 20*time.Minute, fmt.Sprint(percent, " % have succeeded"), func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return r.finished*100 >= r.jobs*percent || r.tb.Failed()
 	})
+	r.tb.Logf("%d %% after %.1f s", percent, time.Since(began).Seconds())
 }
 
 // submit submits every sequenceSubmitters-th sequence. The last tenth waits for the migration, so

@@ -200,10 +200,17 @@ func TestControlMigration(t *testing.T) {
 				t.Errorf("%v", a)
 			}
 		}
+		reported := func() bool { return strings.Contains(c.Health().String(), id) }
+		if !reported() {
+			t.Errorf("the health summary lacks the held migration: %v", c.Health())
+		}
 		for range 2 {
 			if a, _ := ask(resume, false); a.GetMigration().GetHeld() != "" {
 				t.Errorf("%v", a)
 			}
+		}
+		if reported() {
+			t.Errorf("the health summary has the resumed migration: %v", c.Health())
 		}
 		if a, _ := ask(throttle, false); a.GetMigration().GetOptions().GetBytesPerSecond() != 1<<20 {
 			t.Errorf("%v", a)

@@ -189,7 +189,7 @@ func (d *draft) saveTenant(old cell.TenantPolicy, t Tenant, c command.PlanChange
 	if err := cmp.Or(d.enrollTenant(&t, c, 0), d.findParent(p.Organization)); err != nil {
 		return err
 	}
-	if *p != old || t.Plan != oldPlan && d.schedulesOf(oldPlan) != "" {
+	if *p != old || t.Plan != oldPlan {
 		d.Tenants, d.parents[p.Organization] = append(d.Tenants, t.ID()), true
 	}
 	if old.Tenant == "" || p.Terms != old.Terms || p.Organization != old.Organization {

@@ -4,13 +4,19 @@
 groups:
   - name: fairlead-tenants
     rules:
-      # A small tenant counts as much as a large one. A tenant that delays itself causes no page.
+      # Counts tenants, not jobs: a small tenant does not move any percentile of the cell.
+      # The metric covers five minutes already. A tenant that delays itself causes no page.
       # A new leader gets a minute to find the cause of a backlog that it inherited.
+      # The health summary shows the same late jobs, but a brief incident can end between scrapes.
       - alert: FairleadObjectiveBroken
         expr: |
-          max by (cell, class) (label_replace(
-            fairlead_health_problem{kind="late_jobs",severity="critical"}, "class", "$1", "name", ".*/(.*)"
-          ))
+          sum by (cell, class) (
+            fairlead_objective_tenants_broken{cause!~"own_volume|own_limit|unknown_operation|budget"}
+              unless (
+                fairlead_objective_tenants_broken{cause="unknown"}
+                  and on (cell) time() - fairlead_measures_start_timestamp_seconds < 60
+              )
+          ) > 0
         for: 15s
         labels: {severity: critical}
         annotations:

@@ -6,10 +6,30 @@ evaluation_interval: 1m
 tests:
   - interval: 1m
     input_series:
-      - series: fairlead_health_problem{cell="a",kind="late_jobs",severity="warning",name="a/batch"}
-        values: 3x29 stale
-      - series: fairlead_health_problem{cell="a",kind="late_jobs",severity="critical",name="a/batch"}
-        values: _x30 3x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown"}
+        values: 0x29 1x60
+      - series: fairlead_measures_start_timestamp_seconds{cell="a"}
+        values: 0x29 1790x60
+    alert_rule_test:
+      - {alertname: FairleadObjectiveBroken, eval_time: 31m, exp_alerts: []}
+      - alertname: FairleadObjectiveBroken
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {cell: a, class: batch, severity: critical}
+            exp_annotations:
+              summary: Tenants of a miss their batch SLO
+              runbook: docs/operate/troubleshooting.md#slo-breached
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="own_volume"}
+        values: 3x29 3x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="own_limit"}
+        values: 2x29 2x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="unknown_operation"}
+        values: 1x29 1x60
+      - series: fairlead_objective_tenants_broken{cell="a",class="batch",cause="neighbour"}
+        values: 0x29 1x60
     alert_rule_test:
       - {alertname: FairleadObjectiveBroken, eval_time: 29m, exp_alerts: []}
       - alertname: FairleadObjectiveBroken

@@ -241,6 +241,7 @@ func TestRunbookLostServer(t *testing.T) {
 	runAdmin(t, admin, "backup create --target "+local, succeeded)
 	bucket.Close()
 	await("the failure is reported", func() bool { return status.GetLastError() != "" && status.GetStale() })
+	runAdmin(t, admin, "status", "There is no recent complete backup.", "backup list")
 	wantServed(t, acme, rescuedJobs)
 	s.Kill()
 	restore := "backup restore --target " + local + " --dir " + s.Dir()

@@ -255,7 +255,9 @@ func TestMaskedTenantFiresItsAlert(t *testing.T) {
 	} {
 		for _, q := range documentedQueries(t, file, key) {
 			result, err := p.query(strings.TrimSuffix(q, " > 0"))
-			if err != nil || len(result) == 0 && !strings.Contains(q, "refus") { // none was refused
+			// Nothing was rejected, there is no budget, and the problem may be over.
+			optional := regexp.MustCompile("refus|_budget_|_health_problem").MatchString(q)
+			if err != nil || len(result) == 0 && !optional {
 				t.Errorf("%s: %s has no result; error: %v", file, q, err)
 			}
 		}

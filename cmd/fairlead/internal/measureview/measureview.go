@@ -104,7 +104,7 @@ func Objectives() output.View[*pb.ObjectiveStatus] {
 		Columns: output.Columns(
 			"TENANT", "CLASS", "SLO", "NOW", "PERIOD", "LATE", "LONGEST WAIT", "CAUSE",
 			"[CELL]", "[WAITING]", "[SLOTS]", "[SHARE]", "[NOISY]", "[PERIODS MET]",
-			"[PERIODS MISSED]",
+			"[PERIODS MISSED]", "[PLAN]",
 		),
 		Name: (*pb.ObjectiveStatus).GetTenant,
 		Row: func(o *pb.ObjectiveStatus) []string {
@@ -115,7 +115,7 @@ func Objectives() output.View[*pb.ObjectiveStatus] {
 				cmp.Or(cause(o.GetNow()), cause(o.GetPeriod()), output.None),
 				o.GetCell(), number(o.GetReady()), fmt.Sprintf("%.1f", o.GetSlotsUsed()),
 				fmt.Sprintf("%.1f", o.GetSlotsEntitled()), strconv.FormatBool(o.GetNoisy()),
-				number(o.GetPeriodsKept()), number(o.GetPeriodsMissed()),
+				number(o.GetPeriodsKept()), number(o.GetPeriodsMissed()), output.Safe(o.GetPlan()),
 			}
 		},
 	}

@@ -3,6 +3,7 @@ package cellserver_test
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -14,6 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
@@ -43,6 +45,10 @@ func (w *world) searchPages(f *pb.JobFilter, size int32) (ids []string) {
 		for _, j := range resp.GetJobs() {
 			ids = append(ids, j.GetJob().GetId())
 			req.BeforeTime, req.BeforeJobId = j.GetJob().GetCreateTime(), j.GetJob().GetId()
+			id, _ := cell.ParseJobID("", req.GetBeforeJobId())
+			if at := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16)); at.After(req.GetBeforeTime().AsTime()) {
+				req.BeforeTime = timestamppb.New(at)
+			}
 		}
 	}
 }
@@ -258,5 +264,43 @@ func TestChangesOfThisReleaseNeedLevel6(t *testing.T) {
 		for _, err := range []error{one, selected, all} {
 			refused(t, "at level 5", err, connect.CodeFailedPrecondition, "FEATURE_LEVEL", "")
 		}
+	})
+}
+
+// A job that replaces another has that job's creation time, but is the lane's newest.
+func TestSearchPagesPastReplacingJobs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, scansTenants)
+		debounced := &pb.JobSpec{
+			Operation: "op", Delay: durationpb.New(24 * time.Hour), UniqueKey: "u", UniquePolicy: pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
+		}
+		var want []string
+		for i := range 20 {
+			job := &pb.JobSpec{Operation: "op"}
+			if i%19 == 0 {
+				job = debounced
+			}
+			want = append(want, w.submit([]context.Context{w.acme, w.globex}[i%19%2], job))
+			time.Sleep(5 * time.Second)
+		}
+		slices.Reverse(want)
+		if got := w.searchPages(nil, 2); !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
+
+func TestRunNowKeepsTheOrderOfASequence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, scansTenants)
+		job := &pb.JobSpec{Operation: "op", Sequence: "s", Delay: durationpb.New(time.Hour)}
+		head, next := w.submit(w.acme, job), w.submit(w.acme, job)
+		w.wantBulkDone(w.beginBulk(&pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW}), 2)
+		w.wantState(w.acme, head, engine.Ready)
+		w.wantState(w.acme, next, engine.Delayed)
+		w.report(w.worker, &pb.ReportRequest{
+			Session: "s", Outcomes: []*pb.Outcome{succeeded(w.leaseOne(w.worker, "s", "op"), "1")},
+		})
+		w.wantState(w.acme, next, engine.Ready)
 	})
 }

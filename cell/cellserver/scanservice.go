@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"hash/fnv"
 	"maps"
@@ -24,8 +25,9 @@ import (
 const (
 	// scanLimitMax is one more than a page, so that a gateway can tell whether another follows.
 	scanLimitMax = admit.PageMax + 1
-	// clockSkewMax is how far the creation times in a migrated lane may be out of order.
-	clockSkewMax = time.Minute
+	// rankSkewMax is how far a job's rank may be out of the order of acceptance. That happens if its
+	// time comes from its id or from another cell's clock.
+	rankSkewMax = time.Minute
 )
 
 // Scans serves CellScanService.
@@ -110,6 +112,13 @@ type jobRank struct {
 	id      cell.JobID
 }
 
+// rankOf ranks a job by its creation time, or by the time in its id if that is later, because a job
+// that replaces another inherits the older one's creation time. Gateways use the same order.
+func rankOf(j *engine.Job) jobRank {
+	millis := int64(binary.BigEndian.Uint64(j.ID[:8]) >> 16) //nolint:gosec // 48 bits
+	return jobRank{max(j.Created, cell.Instant(millis*int64(time.Millisecond))), j.ID}
+}
+
 // compare orders the newest job first.
 func (a jobRank) compare(b jobRank) int {
 	if a.created != b.created {
@@ -182,22 +191,25 @@ func (n *newestJobs) lookUp(ids []cell.JobID) {
 }
 
 func (n *newestJobs) visit(l *engine.Lane) bool {
-	var skew time.Duration
-	if l.Epoch != 0 {
-		skew = clockSkewMax
-	}
 	if n.seq == 0 && n.bound.created != 0 {
-		n.seq = l.FirstAfter(n.bound.created.Add(skew))
+		n.seq = l.FirstAfter(n.bound.created.Add(rankSkewMax))
 		n.spent += listedSteps
 	}
 	tooOld := func(j *engine.Job) bool {
-		return len(n.found) == n.limit && j.Created.Add(skew) < n.found[n.limit-1].created
+		if len(n.found) < n.limit {
+			return false
+		}
+		at := rankOf(j).created
+		if l.Epoch != 0 || j.Spec.Links != nil || at != j.Created {
+			at = at.Add(rankSkewMax)
+		}
+		return at < n.found[n.limit-1].created
 	}
 	return n.jobs(l, n.filter, tooOld, n.add)
 }
 
 func (n *newestJobs) add(j *engine.Job) bool {
-	r := jobRank{j.Created, j.ID}
+	r := rankOf(j)
 	if n.bound.created != 0 && r.compare(n.bound) <= 0 {
 		return true
 	}

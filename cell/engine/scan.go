@@ -84,9 +84,9 @@ func (c *cursor[T]) previous() *T {
 	return nil
 }
 
-// FirstAfter returns a sequence number that separates the lane's jobs created after a time from
-// the others, for use as Scan's before. It assumes that creation times rise with the numbers, which
-// after a migration holds only as far as the cells' clocks agreed.
+// FirstAfter returns a sequence number from which on all of the lane's jobs were accepted after a
+// time, for use as Scan's before. After a migration that holds only as far as the cells' clocks
+// agreed.
 func (l *Lane) FirstAfter(at cell.Instant) uint64 {
 	newest := l.previous(math.MaxUint64)
 	if newest == nil || newest.Created <= at {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -52,7 +53,7 @@ func (s *Service) SearchJobs(ctx context.Context, req *pb.SearchJobsRequest) (*p
 func newest(jobs []*pb.TenantJob, most int32) []*pb.TenantJob {
 	slices.SortFunc(jobs, func(a, b *pb.TenantJob) int {
 		return cmp.Or(
-			b.GetJob().GetCreateTime().AsTime().Compare(a.GetJob().GetCreateTime().AsTime()),
+			cmp.Compare(rankTime(b.GetJob()), rankTime(a.GetJob())),
 			strings.Compare(b.GetJob().GetId(), a.GetJob().GetId()),
 			strings.Compare(b.GetTenant(), a.GetTenant())) // a deleted copy is last
 	})
@@ -60,11 +61,19 @@ func newest(jobs []*pb.TenantJob, most int32) []*pb.TenantJob {
 	return jobs[:min(len(jobs), int(most))]
 }
 
+// rankTime returns the time by which cells order a job, in nanoseconds: its creation time, or the
+// time in its id if that is later.
+func rankTime(j *pb.Job) int64 {
+	id, _ := cell.ParseJobID("", j.GetId())                // a cell wrote it
+	millis := int64(binary.BigEndian.Uint64(id[:8]) >> 16) //nolint:gosec // 48 bits
+	return max(j.GetCreateTime().AsTime().UnixNano(), millis*int64(time.Millisecond))
+}
+
 // jobToken returns the token of the page after a job. It names no cell, so it survives migrations.
 func jobToken(last *pb.Job) string {
 	id, _ := cell.ParseJobID("", last.GetId()) // a cell wrote it
 	return base64.RawURLEncoding.EncodeToString(
-		binary.AppendVarint(id[:], last.GetCreateTime().AsTime().UnixNano()))
+		binary.AppendVarint(id[:], rankTime(last)))
 }
 
 func parseJobToken(token string, into *pb.ScanCellRequest) error {

@@ -18,7 +18,7 @@ import (
 )
 
 // searchTenants is the number of tenants that share the benchmark's jobs.
-const searchTenants = 100
+const searchTenants = 80
 
 // BenchmarkSearch times the first page of searches over FAIRLEAD_SEARCH_JOBS jobs (1,000,000 by
 // default), of which a quarter have failed. All searches but the first read every job. It also times

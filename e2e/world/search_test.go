@@ -1,7 +1,6 @@
 package world
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -121,7 +120,7 @@ func (o operator) submitToAll() map[string]string {
 // splitTenant leaves a tenant's classes in two cells until advanceMigrations, and returns the target.
 func (o operator) splitTenant(tenant string) (target string) {
 	resp, _ := o.insist(&pb.StartMigrationRequest{
-		Tenant: tenant, Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(time.Minute)},
+		Tenant: tenant, Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(5 * time.Second)},
 	}).(*pb.StartMigrationResponse)
 	o.achieve("a class moves", &pb.ControlMigrationRequest{
 		Tenant: tenant, Action: pb.MigrationAction_MIGRATION_ACTION_SWITCH,
@@ -165,6 +164,14 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 			o.fail(goal, "without %s, after %v: %v", target, time.Since(began), resp)
 		}
 		o.nodes[target].isolate(false)
+		o.await(goal, func() error { // the jobs would outlast the run
+			resp, err := call[*pb.StartClusterBulkResponse](o.client,
+				&pb.StartClusterBulkRequest{Id: "end", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL}})
+			if len(resp.GetGaps()) > 0 {
+				return fmt.Errorf("gaps: %v", resp.GetGaps())
+			}
+			return err
+		})
 	})
 }
 
@@ -198,7 +205,7 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 			resp, err := call[*pb.GetClusterBulkResponse](o.quietly(), &pb.GetClusterBulkRequest{Id: "redo"})
 			if b := resp.GetBulk(); b.GetBulk().GetState() != pb.BulkState_BULK_STATE_DONE ||
 				b.GetBulk().GetChanged() != int64(len(jobs)) || b.GetTenants() != initialTenants {
-				return fmt.Errorf("%v: %w", resp, cmp.Or(err, o.advanceMigrations(), errNotYet))
+				return errors.Join(err, o.advanceMigrations(), fmt.Errorf("not done: %v", resp))
 			}
 			return nil
 		})
@@ -209,8 +216,6 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		o.wantStates(goal, map[engine.JobState]int{engine.Ready: 2, engine.Succeeded: len(jobs)})
 	})
 }
-
-var errNotYet = errors.New("not yet")
 
 func (o operator) wantStates(goal string, want map[engine.JobState]int) {
 	got := map[engine.JobState]int{}

@@ -94,7 +94,8 @@ func evacuateCell(ctx context.Context, v *visit) (*proposal, error) {
 	tried, err := client.EvacuateCell(ctx, &pb.EvacuateCellRequest{Name: name, DryRun: true})
 	return &proposal{
 		Question: "Move every tenant off " + name + "?",
-		Effects:  append([]string{name + " will accept no new tenants."}, planEffects(tried.GetPlan())...),
+		Effects: append([]string{name + " will accept no new tenants."},
+			planEffects(tried.GetPlan())...),
 		Commands: []string{command("cell evacuate", "", name)},
 		Button:   "Evacuate the cell", Back: href("cells"),
 		do: func(ctx context.Context) (string, error) {

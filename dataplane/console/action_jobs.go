@@ -138,7 +138,8 @@ func bulkSpec(v *visit, a jobAction, f jobFilter) (*pb.BulkSpec, error) {
 	case err != nil:
 		return nil, err
 	case a.Name == "":
-		return nil, reject(connect.CodeInvalidArgument, "the action must be retry, run-now, cancel or delete")
+		return nil, reject(connect.CodeInvalidArgument,
+			"the action must be retry, run-now, cancel or delete")
 	case scope == "selected" && len(v.query["job"]) == 0:
 		return nil, reject(connect.CodeInvalidArgument,
 			"no job is selected: go back and tick the jobs to change")
@@ -230,7 +231,8 @@ func (p *proposal) startBulk(
 	const started = "The bulk operation has started"
 	p.next = bulkURL(tenant, id)
 	if tenant != "" {
-		_, err := api(v, rpc.NewBulkServiceClient).StartBulk(ctx, &pb.StartBulkRequest{Id: id, Spec: spec})
+		_, err := api(v, rpc.NewBulkServiceClient).StartBulk(ctx,
+			&pb.StartBulkRequest{Id: id, Spec: spec})
 		return started + ".", err
 	}
 	got, err := api(v, rpc.NewCrossTenantServiceClient).StartClusterBulk(ctx,

@@ -26,7 +26,8 @@ func (p *page) offerPause(ctx context.Context, v *visit, operation string) []*pb
 	p.missing("paused operations", err)
 	paused := func(x *pb.TenantPause) bool { return x.GetOperation() == operation }
 	if operation != "" && !slices.ContainsFunc(pauses, paused) {
-		p.offer("Pause the operation for all tenants…", href("do/pause-operation", "operation", operation))
+		p.offer("Pause the operation for all tenants…",
+			href("do/pause-operation", "operation", operation))
 	}
 	return pauses
 }

@@ -37,7 +37,8 @@ func agentRows(ctx context.Context, v *visit, h *pb.Health) (rows []agentRow, _ 
 	}
 	order := []tone{toneBad, toneWarn, "", toneGood}
 	slices.SortFunc(rows, func(a, b agentRow) int {
-		return cmp.Or(slices.Index(order, a.Tone)-slices.Index(order, b.Tone), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(slices.Index(order, a.Tone)-slices.Index(order, b.Tone),
+			cmp.Compare(a.Name, b.Name))
 	})
 	return rows, err
 }

@@ -189,7 +189,8 @@ func stopBulk(ctx context.Context, v *visit) (*proposal, error) {
 	got, err := getBulk(ctx, v, tenant, v.get("id"))
 	row, id := bulkRowOf(got.GetBulk()), v.get("id")
 	p := &proposal{
-		Question: fmt.Sprintf("Stop the bulk operation “%s” for %s?", words(row.Verb), row.Owner.Text),
+		Question: fmt.Sprintf("Stop the bulk operation “%s” for %s?",
+			words(row.Verb), row.Owner.Text),
 		Effects: []string{
 			"No further job is changed. Earlier changes are not undone: " + row.Progress + ".",
 		},

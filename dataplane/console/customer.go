@@ -113,7 +113,8 @@ func errorLine(text string) string {
 	line := lines[0]
 	// A program's error is its exit status, followed by its standard error.
 	status := exitStatus.FindString(text)
-	if at := strings.Index(text, "Traceback (most recent call last)"); at == 0 || at > 0 && status != "" {
+	at := strings.Index(text, "Traceback (most recent call last)")
+	if at == 0 || at > 0 && status != "" {
 		line = status + strings.TrimPrefix(lines[len(lines)-1], status)
 	}
 	return display.Cut(strings.TrimSpace(line), errorLineWidth)

@@ -55,7 +55,7 @@ func TestWithoutCommands(t *testing.T) {
 		"it is paused; to resume it, run: fairlead tenant resume a --class batch": "it is paused",
 		"does not exist: see fairlead schedule list":                              "does not exist",
 		"too many: cancel them, or have an operator raise --operations-max":       "too many",
-		"the job a--b of fairlead.callback waits":                                 "the job a--b of fairlead.callback waits",
+		"a--b of fairlead.callback":                                               "a--b of fairlead.callback",
 	} {
 		if got := withoutCommands(text); got != want {
 			t.Errorf("%q became %q", text, got)

@@ -1,5 +1,5 @@
-// Package console serves the web console, whose pages show which tenants are affected, the cause,
-// and possible mitigations. Start reading at routes.go and page.go.
+// Package console serves the web console, whose pages show the cluster's health, its tenants and
+// their jobs. Start reading at routes.go and page.go.
 //
 // The console is an API client. Every page calls the API as the signed-in user, so the gateway
 // enforces permissions, rate limits and tenant isolation, and users share no data. The console uses

@@ -159,7 +159,8 @@ func jobSummary(j *pb.Job, why *pb.ExplainJobResponse, sloTarget time.Duration) 
 	if j.GetState() == pb.JobState_JOB_STATE_LEASED {
 		v.Headline = operation + " is running."
 		if p := j.GetProgress(); p != nil {
-			v.Headline = fmt.Sprintf("%s is running and is %d %% done.", operation, int(100*p.GetFraction()))
+			v.Headline = fmt.Sprintf("%s is running and is %d %% done.",
+				operation, int(100*p.GetFraction()))
 		}
 		return v
 	}

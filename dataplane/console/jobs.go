@@ -76,7 +76,9 @@ func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	}
 	if len(view.Sections) == 0 {
 		p.Headline = "No job of " + tenantOrAny(tenant) + " matches."
-		if f == (jobFilter{Tenant: f.Tenant}) && len(p.Gaps) == 0 {
+		if v.get("page") != "" {
+			p.Headline = "No older job matches."
+		} else if f == (jobFilter{Tenant: f.Tenant}) && len(p.Gaps) == 0 {
 			p.Headline = v.listHeadline(tenant, 0, "job", "jobs", false)
 		}
 		p.Lead = "Finished jobs are listed until their retention period ends."

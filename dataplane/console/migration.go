@@ -26,7 +26,8 @@ func migrationStatus(m *pb.Migration) string {
 	case s >= pb.MigrationState_MIGRATION_STATE_ABORTING && m.GetEndTime() != nil:
 		return "stays in " + m.GetSource() + ": its migration to " + m.GetTarget() + " was rolled back"
 	case s >= pb.MigrationState_MIGRATION_STATE_ABORTING:
-		return "stays in " + m.GetSource() + ": its migration to " + m.GetTarget() + " is being rolled back"
+		return "stays in " + m.GetSource() + ": its migration to " + m.GetTarget() +
+			" is being rolled back"
 	case s >= pb.MigrationState_MIGRATION_STATE_CUT_OVER:
 		return "has moved " + way
 	case s == pb.MigrationState_MIGRATION_STATE_SEEDING:
@@ -39,13 +40,15 @@ func migrationStatus(m *pb.Migration) string {
 
 func migrationSummary(m *pb.Migration) summary {
 	v := summary{
-		Mark: "Started " + date(m.GetCreateTime()), Headline: m.GetTenant() + " " + migrationStatus(m) + ".",
+		Mark:     "Started " + date(m.GetCreateTime()),
+		Headline: m.GetTenant() + " " + migrationStatus(m) + ".",
 	}
 	if m.GetEndTime() != nil {
 		v.Mark = "Finished " + date(m.GetEndTime())
 		return v
 	}
-	v.Lead = "The tenant keeps working during the migration. The next step is to " + m.GetNextStep() + "."
+	v.Lead = "The tenant keeps working during the migration. The next step is to " +
+		m.GetNextStep() + "."
 	v.Notes = []string{sentence(m.GetUndo())}
 	for _, g := range m.GetGates() {
 		if g.GetVerdict() == pb.GateVerdict_GATE_VERDICT_FAIL {
@@ -117,7 +120,8 @@ func migrationSteps(m *pb.Migration) []migrationStep {
 		steps = append(steps, step)
 	}
 	steps = append(steps, migrationStep{
-		Text: m.GetSource() + " keeps a copy for rollback for " + duration(m.GetOptions().GetRollbackWindow()),
+		Text: m.GetSource() + " keeps a copy for rollback for " +
+			duration(m.GetOptions().GetRollbackWindow()),
 		Done: s > pb.MigrationState_MIGRATION_STATE_CUT_OVER,
 	})
 	if i := slices.IndexFunc(steps, func(s migrationStep) bool { return !s.Done }); i >= 0 {

@@ -5,8 +5,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/e2e/harness"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -45,7 +49,9 @@ func TestBadDeploy(t *testing.T) {
 	})}, filepath.Join(t.TempDir(), "fixed")}
 	n.cluster.CLI(nil, "cluster", "upgrade", "--yes")
 	n.signIn(n.cluster.ClientConfig("admin"))
-	for _, page := range []string{"jobs", "failures", "schedules", "batches", "bulks", "plans", "budgets"} {
+	for _, page := range []string{
+		"jobs", "failures", "schedules", "batches", "bulks", "plans", "budgets",
+	} {
 		n.open(page)
 		n.inspect("empty-" + page)
 	}
@@ -56,6 +62,7 @@ func TestBadDeploy(t *testing.T) {
 	n.browseSchedules()
 	n.browsePlansAndBudgets()
 	n.retryAfterFix()
+	n.pageAndCancel()
 	n.cancelAndDeleteBatch()
 	n.loseACell()
 }
@@ -85,6 +92,18 @@ func (n badDeploy) as(tenant string, args ...string) string {
 	return strings.TrimSpace(n.cluster.CLI([]string{"FAIRLEAD_TOKEN_FILE=", token}, args...))
 }
 
+func (n badDeploy) submit(tenant string, jobs []*pb.JobSpec) {
+	conn := n.cluster.Conn(tenant)
+	got, err := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...).
+		SubmitBatch(n.Context(), &pb.SubmitBatchRequest{Jobs: jobs})
+	n.must(err)
+	for _, r := range got.GetResults() {
+		if r.GetRejection() != nil {
+			n.Fatal(r.GetRejection())
+		}
+	}
+}
+
 func (n badDeploy) populate() {
 	for _, args := range []string{
 		"plan create pro --weight 4", "plan create " + longName, "tenant update acme --plan pro",
@@ -94,8 +113,9 @@ func (n badDeploy) populate() {
 		n.cluster.CLI(nil, strings.Fields(args)...)
 	}
 	for _, cell := range []string{"cell-a", "cell-b"} {
-		background(n, n.cluster.ClientConfig("worker"), "worker", "--cell", cell, "--name", cell+"-worker",
-			"--operation", "invoice.export", "--", "/bin/sh", "-c", brokenHandler, "handler", n.fixed)
+		background(n, n.cluster.ClientConfig("worker"), "worker", "--cell", cell,
+			"--name", cell+"-worker", "--operation", "invoice.export",
+			"--", "/bin/sh", "-c", brokenHandler, "handler", n.fixed)
 		n.startWorker(cell)
 	}
 	for _, tenant := range []string{"globex-" + longName, "globex", "acme"} {
@@ -109,16 +129,12 @@ func (n badDeploy) populate() {
 				IdempotencyKey: fmt.Sprint("order-", i, "-", tenant), Sequence: fmt.Sprint("account-", i),
 			})
 		}
-		conn := n.cluster.Conn(tenant)
-		got, err := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...).
-			SubmitBatch(n.Context(), &pb.SubmitBatchRequest{Jobs: jobs})
-		n.must(err)
-		for _, r := range got.GetResults() {
-			if r.GetRejection() != nil {
-				n.Fatal(r.GetRejection())
-			}
-		}
+		n.submit(tenant, jobs)
 	}
+	// A schedule whose jobs are rejected.
+	n.as("acme", "schedule", "create", "sync", "crm.sync", "--every", "1s", "--paused")
+	n.cluster.CLI(nil, "tenant", "pause", "acme", "--operation", "crm.sync", "--refuse")
+	n.as("acme", "schedule", "resume", "sync")
 	n.as("acme", "job", "submit", "echo", "--delay", "1h", "--unique-key", "reindex")
 	n.open("failures")
 	n.reloadUntil("h1", "12 have failed")
@@ -135,7 +151,8 @@ func (n badDeploy) findTheLog() string {
 	n.inspect("failing-overview")
 	n.press("#health a", "job …")
 	n.await("h1", "invoice.export failed after 2 attempts")
-	if top := n.text("#summary"); !strings.Contains(top, "IndexError") || strings.Contains(top, "File") {
+	top := n.text("#summary")
+	if !strings.Contains(top, "IndexError") || strings.Contains(top, "File") {
 		n.Errorf("the page does not start with one line of the error: %s", top)
 	}
 	n.await("#facts", "Sequence account-")
@@ -148,7 +165,7 @@ func (n badDeploy) findTheLog() string {
 		}
 	}
 	n.inspect("logs")
-	job := strings.TrimSuffix(strings.TrimPrefix(eval[string](n.tab, "document.title"), "Job "), " - Fairlead")
+	job := strings.Fields(eval[string](n.tab, "document.title"))[1]
 	n.press("nav a", "Audit")
 	n.await("#records", "ViewLogs")
 	n.open("?window=24h")
@@ -191,6 +208,9 @@ func (n badDeploy) lookAsAcme() {
 			n.Errorf("%s has %q", page, found)
 		}
 	}
+	n.open("schedule?id=sync")
+	n.await("h1", "is stalled")
+	n.inspectAsAcme("stalled")
 	n.find("order-1-globex")
 	n.await("h1", "Nothing matches")
 	n.find("order-1-acme")
@@ -255,7 +275,8 @@ func (n badDeploy) retryAfterFix() {
 	n.confirm("paused for all tenants")
 	n.await("#paused", "invoice.export")
 	n.must(os.WriteFile(n.fixed, nil, 0o600))
-	eval[int](n.tab, `[...document.querySelectorAll("[name=job]")].slice(3, 5).map((e) => e.click()).length`)
+	eval[int](n.tab,
+		`[...document.querySelectorAll("[name=job]")].slice(3, 5).map((e) => e.click()).length`)
 	n.inspect("all-jobs")
 	n.press("button", "Selected jobs…")
 	n.await("h1", "Retry 2 jobs of")
@@ -276,6 +297,26 @@ func (n badDeploy) retryAfterFix() {
 	n.confirm("resumed")
 	n.open("jobs?operation=invoice.export&state=succeeded")
 	n.reloadUntil("h1", "12 succeeded")
+}
+
+// pageAndCancel checks that "all matching jobs" reaches beyond the page that is shown.
+func (n badDeploy) pageAndCancel() {
+	later := &pb.JobSpec{Operation: "archive", Delay: durationpb.New(time.Hour)}
+	for _, tenant := range []string{"acme", "globex"} {
+		n.submit(tenant, slices.Repeat([]*pb.JobSpec{later}, 28))
+	}
+	n.open("jobs?operation=archive&from=1h")
+	n.press("a", "Show older jobs")
+	if rows := eval[int](n.tab, `document.querySelectorAll("[name=job]").length`); rows != 6 {
+		n.Errorf("the second page has %d jobs", rows)
+	}
+	n.fill("[name=action]", "cancel")
+	n.press("button", "All matching jobs…")
+	n.await("h1", "Cancel 56 jobs of 2 tenants?")
+	n.confirm("has started")
+	n.await("#summary", "56 of 56 jobs changed")
+	n.open("do/stop-bulk" + eval[string](n.tab, "location.search"))
+	n.confirm("was stopped")
 }
 
 func (n badDeploy) cancelAndDeleteBatch() {

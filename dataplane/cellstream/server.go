@@ -181,12 +181,7 @@ func (n *session) startLocked(ctx context.Context, id uint64, data []byte) error
 	if err != nil {
 		return err
 	}
-	var cancel context.CancelFunc
-	if timeout > 0 {
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-	} else {
-		ctx, cancel = context.WithCancel(ctx)
-	}
+	ctx, cancel := CallContext(ctx, timeout)
 	n.open[id] = cancel
 	n.pool.Go(func() {
 		defer cancel()
@@ -200,4 +195,12 @@ func (n *session) startLocked(ctx context.Context, id uint64, data []byte) error
 		n.signal()
 	})
 	return nil
+}
+
+// CallContext returns the context of a call with a timeout, or with none if that is 0.
+func CallContext(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if timeout > 0 {
+		return context.WithTimeout(ctx, timeout)
+	}
+	return context.WithCancel(ctx)
 }

@@ -186,11 +186,6 @@ func (f *Forwarder) ServeCall(ctx context.Context, w http.ResponseWriter, in *ga
 		c.named = cell.ID(named[0])
 		delete(in.Header, wire.HeaderCell)
 	}
-	if in.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, in.Timeout, errDeadline)
-		defer cancel()
-	}
 	if err := f.serve(ctx, w, in.Procedure, c); err != nil {
 		gateway.WriteError(f.cfg.Refusals, f.log, w, in.Request(ctx), err)
 	}

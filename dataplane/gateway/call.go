@@ -32,7 +32,7 @@ var streamedProcedures = []string{
 type Call struct {
 	Procedure string
 	Header    http.Header   // has no credentials
-	Timeout   time.Duration // 0 if there is none, or if the context has it already
+	Timeout   time.Duration // as an SDK gave it, or else 0; the context has the deadline
 	Body      []byte
 }
 

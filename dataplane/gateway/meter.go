@@ -108,7 +108,11 @@ func (s *shape) field(n protowire.Number) *fieldShape {
 type meter struct {
 	cost  int64
 	bound int64
-	items map[*fieldShape]int // elements so far, for the fields that need a count
+	// The elements so far, for the fields that need a count. Most requests have only one such
+	// field, which saves the map.
+	first      *fieldShape
+	firstItems int
+	items      map[*fieldShape]int
 }
 
 // errCostly stops a measurement at the limit.
@@ -121,11 +125,17 @@ func (m *meter) add(n int64) error {
 	return nil
 }
 
-func (m *meter) addItems(p *fieldShape, n int) {
+// addItems counts n more elements of p, and returns their total.
+func (m *meter) addItems(p *fieldShape, n int) int {
+	if m.first == nil || m.first == p {
+		m.first, m.firstItems = p, m.firstItems+n
+		return m.firstItems
+	}
 	if m.items == nil {
 		m.items = make(map[*fieldShape]int, 2)
 	}
 	m.items[p] += n
+	return m.items[p]
 }
 
 // count counts an element of p, and fails if the list is too long.
@@ -133,7 +143,7 @@ func (m *meter) count(p *fieldShape) error {
 	if p.itemsMax == 0 {
 		return nil
 	}
-	if m.addItems(p, 1); m.items[p] > p.itemsMax {
+	if m.addItems(p, 1) > p.itemsMax {
 		// The exact count is not reported, because finishing the scan would defeat the limit.
 		return &cell.FieldError{
 			Field: string(p.field.Name()), Problem: fmt.Sprintf("has more than %d items", p.itemsMax),
@@ -223,8 +233,7 @@ func (m *meter) value(value []byte, p *fieldShape, depth int) error {
 		return m.add(costField + costElement + roundUp(length))
 	default: // a packed list, or a wrong wire type
 		// A list that is split into many packed pieces is copied for each piece.
-		before := int64(m.items[p])
-		m.addItems(p, len(value))
+		before := int64(m.addItems(p, len(value))) - length
 		return m.add(costField + costPacked*length + 8*before)
 	}
 }

@@ -73,11 +73,6 @@ func (s *Services) ServeCall(ctx context.Context, w http.ResponseWriter, c *Call
 	if !ok || !isSimple(c.Header) {
 		return false
 	}
-	if c.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
-		defer cancel()
-	}
 	in := s.decoder.begin(ctx, c.Procedure)
 	defer in.release()
 	in.json = first(c.Header, "Content-Type") == jsonType

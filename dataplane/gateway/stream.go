@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/limit"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -112,6 +113,7 @@ type stream struct {
 // run returns once the stream has closed and all its calls have responses. Its error describes the
 // caller's fault, if any.
 func (s *stream) run(_ context.Context, messages *callStream) error {
+	defer context.AfterFunc(s.r.Context(), s.ledger.abandon)()
 	over := make(chan struct{})
 	s.tasks.Go(func() {
 		defer s.calls.Close()
@@ -130,6 +132,7 @@ func (s *stream) run(_ context.Context, messages *callStream) error {
 
 // read starts incoming calls. It never waits for a call, so that calls cannot block each other.
 func (s *stream) read(messages *callStream) error {
+	base := context.WithoutCancel(s.r.Context()) // the ledger cancels the calls
 	for {
 		m, err := messages.Receive()
 		switch {
@@ -140,7 +143,7 @@ func (s *stream) read(messages *callStream) error {
 		case m.GetCancel():
 			err = s.ledger.cancel(m.GetId())
 		default:
-			err = s.begin(m)
+			err = s.begin(base, m)
 		}
 		if err != nil {
 			return err
@@ -148,11 +151,11 @@ func (s *stream) read(messages *callStream) error {
 	}
 }
 
-func (s *stream) begin(m *fairleadv1.CallRequest) error {
+func (s *stream) begin(base context.Context, m *fairleadv1.CallRequest) error {
 	if err := checkCall(m); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(s.r.Context())
+	ctx, cancel := cellstream.CallContext(base, timeoutOfCall(m))
 	if taken, err := s.ledger.begin(m.GetId(), cancel); !taken {
 		cancel()
 		return err
@@ -162,6 +165,10 @@ func (s *stream) begin(m *fairleadv1.CallRequest) error {
 		s.serve(ctx, m)
 	})
 	return nil
+}
+
+func timeoutOfCall(m *fairleadv1.CallRequest) time.Duration {
+	return time.Duration(m.GetTimeoutMs()) * time.Millisecond
 }
 
 func checkCall(m *fairleadv1.CallRequest) error {

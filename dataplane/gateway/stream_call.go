@@ -11,7 +11,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -55,7 +54,7 @@ func (s *stream) request(m *fairleadv1.CallRequest) *request {
 	}
 	r := callRequest(&Call{
 		Procedure: m.GetProcedure(), Header: h, Body: m.GetBody(),
-		Timeout: time.Duration(m.GetTimeoutMs()) * time.Millisecond,
+		Timeout: timeoutOfCall(m),
 	})
 	if r.origin = s.r; m.GetTenant() != "" {
 		r.tenants = []string{cell.EscapeID(m.GetTenant())}

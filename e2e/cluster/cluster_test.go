@@ -52,14 +52,16 @@ func recovery(t *testing.T, l *load, what string) time.Duration {
 // A cluster forms, places tenants, and loses nothing when the leader of control and that of a cell are killed and come back.
 func TestClusterSurvivesItsLeaders(t *testing.T) {
 	harness.NeedCluster(t)
+	streams := newCellStreams(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 3, "cell-b": 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": "cell-a", "globex": "cell-b"},
+		Placed: map[string]string{"acme": "cell-a", "globex": "cell-b"}, Each: streams.configure,
 	})
 	a := startLoad(t, c, "acme", "cell-a", 1, 2, 2)
 	b := startLoad(t, c, "globex", "cell-b", 2, 1, 1)
 	a.awaitStreams(t)
 	b.awaitStreams(t)
+	streams.await(t)
 
 	control := c.MustLead("")
 	control.Process.Kill()
@@ -70,6 +72,7 @@ func TestClusterSurvivesItsLeaders(t *testing.T) {
 	leader := c.MustLead("cell-a")
 	leader.Process.Kill()
 	recovery(t, a, "a cell's leader was killed")
+	streams.await(t)
 	leader.Launch()
 
 	follower := c.Replicas("cell-a")[slices.IndexFunc(c.Replicas("cell-a"), func(x *harness.Agent) bool { return x != leader })]

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -44,6 +44,13 @@ func (scripted) SubmitBatch(ctx context.Context, req *pb.SubmitBatchRequest) (*p
 	}
 	c, _ := CallerFrom(ctx)
 	return &pb.SubmitBatchResponse{Results: []*pb.SubmitResult{{JobId: string(c.Tenant)}}}, nil
+}
+
+// errorInfoValue matches the encoding of a map, whose order is random. Its debug form follows it.
+var errorInfoValue = regexp.MustCompile(`ErrorInfo","value":"[^"]*"`)
+
+func stable(w *httptest.ResponseRecorder) string {
+	return errorInfoValue.ReplaceAllString(w.Body.String(), "")
 }
 
 // A call on a gateway's stream gets the response that it would get as a plain request.
@@ -101,7 +108,7 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 			w.Header().Del("Content-Length")
 		}
 		if plain.Code != tt.status || streamed.Code != tt.status ||
-			!reflect.DeepEqual(plain.Header(), streamed.Header()) || !bytes.Equal(plain.Body.Bytes(), streamed.Body.Bytes()) {
+			!reflect.DeepEqual(plain.Header(), streamed.Header()) || stable(plain) != stable(streamed) {
 			t.Errorf("%s, plain and streamed:\n%d %v %.400s\n%d %v %.400s", name,
 				plain.Code, plain.Header(), plain.Body, streamed.Code, streamed.Header(), streamed.Body)
 		}

@@ -197,6 +197,23 @@ func TestPlanScheduleWaitsForAPausedOrFullTenant(t *testing.T) {
 	})
 }
 
+func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, withLevel6)
+		p := onPlan(t, "acme", definition("*/2 * * * *"))
+		p.Pauses, _ = cell.NewPauses("", []cell.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
+		w.promise(p)
+		time.Sleep(5 * time.Minute)
+		if due := stateOf(w.Node).NextDue(engine.ObjectSchedule); due.Time().Before(time.Now()) {
+			t.Errorf("it has been due since %v", due.Time())
+		}
+		p.Pauses = ""
+		w.promise(p)
+		time.Sleep(time.Second)
+		w.wantFired("1 00:04")
+	})
+}
+
 // The target of this migration has a policy from before the schedule existed.
 func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -115,7 +115,9 @@ func BenchmarkPlanSchedule(b *testing.B) {
 	for i := range n {
 		text = fmt.Appendf(text, "- {id: tenant-%d, plan: pro}\n", i)
 	}
+	began := time.Now()
 	c.CLI(nil, "apply", "-f", manifestFile(b, string(text)))
+	b.Logf("created the tenants in %v", time.Since(began))
 	f := &firings{jobs: map[string]string{}}
 	f.work(b, c.ClientConfig("worker"), "cell-a")
 	f.work(b, c.ClientConfig("worker"), "cell-b")
@@ -125,8 +127,13 @@ func BenchmarkPlanSchedule(b *testing.B) {
 		c.CLI(nil, "schedule", "create", "digest", "digest", "--plan", "pro", "--at", "1s",
 			"--class", "batch", "--spread", fmt.Sprint(numberOf(b, "FAIRLEAD_SPREAD_SECONDS", 10), "s"))
 		b.ReportMetric(time.Since(began).Seconds(), "create-s")
+		var logged time.Time
 		harness.Eventually(b, 10*time.Minute, "every tenant has had its job", func() bool {
 			tenants, _ := f.count()
+			if time.Since(logged) > 10*time.Second {
+				logged = time.Now()
+				b.Logf("after %v, %d tenants have had their job", time.Since(began), tenants)
+			}
 			return tenants >= n
 		})
 		b.ReportMetric(time.Since(began).Seconds(), "all-ran-s")

@@ -42,6 +42,9 @@ func (s *Service) stepSchedule(ctx context.Context, o scheduleObject) error {
 		change.Object.Delete = change.Object.Due <= now
 		return s.commitSchedule(ctx, change)
 	}
+	if x.tenantPaused && fromPlan(o.id) {
+		return s.park(ctx, x, now)
+	}
 	if x.tenantPaused {
 		return errTenantPaused
 	}

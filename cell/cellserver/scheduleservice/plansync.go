@@ -15,9 +15,11 @@ import (
 )
 
 const (
-	// syncTenantsMax limits the tenants whose plan schedules are written concurrently. A change to
-	// a large plan thus takes as much of the log as one organization's firings.
-	syncTenantsMax = FiringLanesPerShareMax
+	// syncTenantsMax limits the tenants whose plan schedules are written concurrently. Their new
+	// records about fill one log entry.
+	syncTenantsMax = 128
+	// parkedMax is when a parked schedule is looked at again, unless its tenant is resumed earlier.
+	parkedMax = time.Hour
 	// syncRetryDelay is the pause after a write has failed, for example on a full disk.
 	syncRetryDelay = time.Second
 	// syncScanStep is the number of tenants that a new leader examines per hold of the cell's lock.
@@ -141,7 +143,7 @@ func (s *Service) syncTenant(ctx context.Context, id cell.TenantID) error {
 	for {
 		objects, err := s.planInstances(id)
 		for _, o := range objects {
-			if x := s.loadSchedule(o); x.followed && err == nil && (o.version != 0 || x.retired == 0) {
+			if x := s.loadSchedule(o); err == nil && x.needsWrite(s.timeOfDay()) {
 				if err = s.replica.CheckDisk(); err == nil {
 					err = s.commitSchedule(ctx, x.change(s.timeOfDay()))
 					s.Wake()
@@ -152,6 +154,25 @@ func (s *Service) syncTenant(ctx context.Context, id cell.TenantID) error {
 			return err
 		}
 	}
+}
+
+// needsWrite reports whether a plan's schedule has changed, or is parked although its pause is over.
+func (x *storedSchedule) needsWrite(now cell.Instant) bool {
+	if x.retired != 0 {
+		return x.followed && x.version != 0
+	}
+	due := x.Due(now)
+	return x.followed || !x.tenantPaused && due != 0 && x.due > max(due, now)
+}
+
+// park postpones a plan's schedule whose operation is paused. A tenant's own schedule simply stays
+// due, but a pause for all tenants would keep the runner busy with every tenant of the plan.
+func (s *Service) park(ctx context.Context, x *storedSchedule, now cell.Instant) error {
+	change := x.change(now)
+	change.Object.Due = now.Add(parkedMax)
+	err := s.commitSchedule(ctx, change)
+	s.replica.View(func(replica.View) { s.unsynced.add(x.lane.Tenant) }) // the pause may be over
+	return err
 }
 
 // planInstances returns the plan schedules in a tenant's open lanes, and an object with version 0

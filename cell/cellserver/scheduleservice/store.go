@@ -24,11 +24,12 @@ type scheduleObject struct {
 	lane    cell.Lane
 	id      string
 	version uint64
+	due     cell.Instant
 	data    []byte
 }
 
 func copyScheduleObject(o *engine.Object) scheduleObject {
-	return scheduleObject{lane: o.Lane.ID, id: o.ID, version: o.Version, data: o.Data}
+	return scheduleObject{lane: o.Lane.ID, id: o.ID, version: o.Version, due: o.Due, data: o.Data}
 }
 
 // write returns the change that replaces the object, unless it was changed concurrently.

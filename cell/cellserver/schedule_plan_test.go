@@ -2,7 +2,6 @@ package cellserver_test
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -256,12 +255,10 @@ func fireTimeOf(content *engine.Content) time.Time {
 }
 
 // Tenants in four zones get exactly one job a day, although the leader changes while their
-// schedules are being created and while they fire. FAIRLEAD_FULL runs it with 100,000 tenants.
+// schedules are being created and while they fire. BenchmarkPlanSchedule in e2e/cluster has the
+// full size.
 func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
-	tenants := 400
-	if os.Getenv("FAIRLEAD_FULL") != "" {
-		tenants = 100_000
-	}
+	const tenants = 400
 	zones := []cell.TimeZone{"", "Asia/Kathmandu", "Europe/Berlin", "America/New_York"}
 	synctest.Test(t, func(t *testing.T) {
 		w, leapTo := openLeaping(t)

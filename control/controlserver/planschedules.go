@@ -117,7 +117,7 @@ func (e *planScheduleEdit) exists() error {
 		return nil
 	}
 	err, _ := reject(connect.CodeNotFound, rejection.ReasonNotFound, "id", fmt.Errorf(
-		"plan %s has no schedule %s: see fairlead schedule list --plan %[1]s", e.plan.ID, e.id))
+		"plan %s has no schedule %s: check the id, or create it", e.plan.ID, e.id))
 	return err
 }
 

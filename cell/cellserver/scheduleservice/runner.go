@@ -20,6 +20,9 @@ const (
 	// FiringLanesPerShareMax limits those of one organization. Its turns can still fill a log
 	// entry, so the limit does not slow an organization that is alone.
 	FiringLanesPerShareMax = 32
+	// firingPlanLanesMax limits those of all plans together. Their turns have one schedule each, so
+	// it takes more of them to fill a log entry.
+	firingPlanLanesMax = FiringLanesMax / 2
 	// TurnSchedulesMax limits the schedules of a lane's turn, which also ends at turnBytesMax.
 	TurnSchedulesMax = 16
 	turnBytesMax     = 64 << 10
@@ -170,13 +173,13 @@ func (r *scheduleRunner) scan() time.Duration {
 	for _, d := range ready {
 		r.queue.Push(d.of, d.id)
 	}
-	r.rescan = began.Add(fairqueue.ScanPause(scanned))
+	r.rescan = time.Now().Add(fairqueue.ScanPause(scanned)) // a slow scan must not use up its pause
 	return max(sleep, fairqueue.ScanPause(scanned))
 }
 
 // firingOwner returns the owner whose share a lane's turn uses. All lanes in which only plans'
 // schedules are due share one owner, so that a plan with many tenants neither delays the tenants'
-// own schedules nor takes more of the log than one organization.
+// own schedules nor floods the log.
 func firingOwner(l *engine.Lane, now cell.Instant) fairqueue.Owner {
 	own := l.Tenant.Policy.PlanSchedules == ""
 	if !own {
@@ -196,7 +199,10 @@ func (r *scheduleRunner) next() *scheduleTurn {
 	if r.running == FiringLanesMax {
 		return nil
 	}
-	of, id, ok := r.queue.Pop(func(of fairqueue.Owner) bool { return r.firing[of] < FiringLanesPerShareMax })
+	of, id, ok := r.queue.Pop(func(of fairqueue.Owner) bool {
+		return r.firing[of] < FiringLanesPerShareMax ||
+			of == fairqueue.Owner{} && r.firing[of] < firingPlanLanesMax
+	})
 	if !ok {
 		return nil
 	}

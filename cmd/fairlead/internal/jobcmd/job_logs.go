@@ -164,7 +164,7 @@ func hasLog(j *fairleadv1.Job) bool {
 func attemptName(x *fairleadv1.Attempt) string { return cli.Decimal(int64(x.GetNumber())) }
 
 func outcomeText(x *fairleadv1.Attempt) string {
-	return strings.ReplaceAll(output.Enum(x.GetOutcome(), "ATTEMPT_OUTCOME_"), "_", " ")
+	return output.Enum(x.GetOutcome(), "ATTEMPT_OUTCOME_")
 }
 
 func attemptHeading(a *cli.App, x *fairleadv1.Attempt) string {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -13,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -49,22 +51,31 @@ func (s *Session) ResolveJobID(ctx context.Context, arg string) (string, error) 
 		}
 		return id, err
 	}
-	found, searchErr := s.findAnyJob(ctx, arg)
-	switch c, _ := errors.AsType[*failure.Call](searchErr); {
-	case searchErr == nil:
-		return found, s.ActForJob(found)
-	case c == nil || !unsupported(c.Err):
-		return "", searchErr
-	case id != "":
-		return id, nil
-	default:
-		return "", err
+	if operator, unusable := s.operator(); unusable == nil {
+		found, searchErr := s.findAnyJob(ctx, operator, arg)
+		if searchErr == nil {
+			return found, s.ActForJob(found)
+		}
+		if !unsupported(searchErr) && (!s.choseKey() || failure.Explain(searchErr).Code != failure.NotFound) {
+			return "", searchErr
+		}
 	}
+	if id != "" {
+		return id, nil
+	}
+	return "", err
 }
 
 // unsupported reports whether the API key is not an operator's, or the server is too old to search.
 func unsupported(err error) bool {
-	code := connect.CodeOf(err)
+	c, ok := errors.AsType[*failure.Call](err)
+	if !ok {
+		return false
+	}
+	if e, ok := errors.AsType[*client.ForeignError](c.Err); ok {
+		return e.Status == http.StatusNotFound
+	}
+	code := connect.CodeOf(c.Err)
 	return code == connect.CodePermissionDenied || code == connect.CodeUnimplemented
 }
 
@@ -125,11 +136,7 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 }
 
 // findAnyJob searches all tenants for a job, and remembers its tenant.
-func (s *Session) findAnyJob(ctx context.Context, arg string) (string, error) {
-	operator, err := s.operator()
-	if err != nil {
-		return "", err
-	}
+func (s *Session) findAnyJob(ctx context.Context, operator *Session, arg string) (string, error) {
 	resp, err := Call(ctx, operator, "look up the job "+arg, operator.CrossTenant.SearchJobs,
 		&fairleadv1.SearchJobsRequest{Filter: &fairleadv1.JobFilter{IdPart: arg}, PageSize: candidatesMax + 1})
 	if err != nil {

@@ -33,6 +33,10 @@ func TestConformance(t *testing.T) {
 		"yield":          {run: iterationYields},
 		"stuck":          {run: stuckWorkerExits("hang")},
 		"stuck loop":     {run: stuckWorkerExits("block")},
+		"sequences":      {run: sequencesKeepTheirOrder},
+		"limited order":  {run: rateLimitsKeepTheOrder},
+		"broken order":   {run: rejectedJobStopsItsSequence},
+		"hung logs":      {run: interruptedAttemptsHaveLogs},
 		"features":       {run: featuresWork},
 		"blocked loop":   {run: blockedWorkerHoldsNoOtherJobs},
 	} {

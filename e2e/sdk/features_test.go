@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -31,7 +32,13 @@ func featureChecks() map[string]func(r *rig, w *featureWorker) {
 		"Middleware":                     middlewareWrapsHandlers,
 		"Failure hook":                   failureHookKnowsTheFinalFailure,
 		"Outbox":                         outboxRowHasTheJob,
-		"Schedules":                      scheduleIsCreated,
+		"Schedules":                      scheduleIsDeclared,
+		"Cancel a batch":                 batchIsCancelledAndDeleted,
+		"Child jobs":                     retriedParentAddsOneChild,
+		"Task logger":                    logsAreKept,
+		"Run now":                        delayedJobRunsNow,
+		"Unique jobs":                    uniqueJobsAreKeptOrReplaced,
+		"Verify webhooks":                webhookIsVerified,
 		"Job batches":                    batchIsClosed,
 		"Tests without a server":         handlerRunsAlone,
 		"Settings":                       settingsNameAProxy,
@@ -78,11 +85,12 @@ func featuresWork(r *rig) {
 	port, err := launch.FreePort()
 	must(r, err)
 	health := "127.0.0.1:" + strconv.Itoa(port)
-	offers := worker.OperationsMax - len(handlers().Operations())
+	offers := worker.OperationsMax - len(handlers(request{}).Operations())
 	w := &featureWorker{health: health, driver: startDriver(r.T, r.language, request{
 		Do: "work", Offers: offers, Env: map[string]string{
 			"FAIRLEAD_DEV_DIR": r.server.Dir(), "FAIRLEAD_WORKER_HEALTH_LISTEN": health,
 		},
+		ChildAddr: r.server.Addr(), ChildToken: r.key("acme"),
 	})}
 	r.reaches(r.submitDirectly(job{Operation: "op" + strconv.Itoa(offers-1)}), "succeeded")
 	checks := featureChecks()
@@ -159,16 +167,54 @@ func outboxRowHasTheJob(r *rig, _ *featureWorker) {
 	options := &fairleadv1.JobSpec{}
 	must(r, protojson.Unmarshal([]byte(row[4]), options))
 	definedSpec(r, options)
+
+	for _, j := range []job{
+		{Operation: "echo", JSON: "1", Sequence: "order-7", KeepLog: true, Webhook: testWebhook("http://127.0.0.1/")},
+		{Operation: "echo", JSON: "1", UniqueKey: "order-7", UniquePolicy: "replace", Delay: 5, DelayMax: 60},
+	} {
+		must(r, json.Unmarshal([]byte(r.do(request{Do: "outbox", Jobs: []job{j}})[0].Text), &row))
+		must(r, protojson.Unmarshal([]byte(row[4]), options))
+		hook := options.GetCallback()
+		got := job{
+			Operation: row[2], JSON: row[3], Sequence: options.GetSequence(), KeepLog: options.GetKeepLog(),
+			UniqueKey: options.GetUniqueKey(), Delay: options.GetDelay().AsDuration().Seconds(),
+			DelayMax: options.GetDelayMax().AsDuration().Seconds(),
+		}
+		if hook != nil {
+			got.Webhook = []string{hook.GetUrl(), hook.GetSecret(), hook.GetSecondSecret(), hook.GetAuthorization()}
+		}
+		if options.GetUniquePolicy() == fairleadv1.UniquePolicy_UNIQUE_POLICY_REPLACE {
+			got.UniquePolicy = "replace"
+		}
+		equal(r, "the row", fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", j))
+	}
 }
 
-func scheduleIsCreated(r *rig, _ *featureWorker) {
+// scheduleIsDeclared updates a paused schedule. Its end is a day on which the clocks change.
+func scheduleIsDeclared(r *rig, _ *featureWorker) {
+	_, err := r.witness.CreateSchedule(r.Context(),
+		client.Schedule{ID: "nightly", Cron: "0 2 * * *", Job: client.Job{Operation: "old", Class: defined.Class}})
+	must(r, err)
+	_, err = r.witness.PauseSchedule(r.Context(), "nightly")
+	must(r, err)
 	accepted(r, 0, r.do(request{Do: "schedule"}))
 	s, err := r.witness.GetSchedule(r.Context(), "nightly")
 	must(r, err)
-	equal(r, "the times", s.GetSpec().GetCron(), "0 2 * * *")
+	equal(r, "the times", s.GetSpec().GetCron(), "@every 2w on mon,thu at 09:00")
+	equal(r, "the end", s.GetSpec().GetEndTime().AsTime(), scheduleEnd)
+	equal(r, "paused", s.GetPaused(), true)
 	definedSpec(r, s.GetSpec().GetJob())
 	must(r, r.witness.DeleteSchedule(r.Context(), "nightly"))
+
+	fired := job{Operation: "context", Sequence: "größe", Labels: map[string]string{
+		"fairlead.fire-time": scheduleEnd.Format(time.RFC3339),
+	}}
+	equal(r, "what the handler saw", r.reaches(r.submitDirectly(fired), "succeeded").GetResult().GetJson(),
+		fmt.Sprintf(`["größe",%d]`, scheduleEnd.Unix()))
 }
+
+// scheduleEnd is the last second of 29 March 2037 in Berlin.
+var scheduleEnd = time.Date(2037, time.March, 29, 21, 59, 59, 0, time.UTC)
 
 func batchIsClosed(r *rig, _ *featureWorker) {
 	count := func() int64 {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/webhook"
 )
 
 // streamWidth is how many jobs a stream submits at a time.
@@ -90,6 +92,10 @@ func goApplication(ctx context.Context, cfg client.Config, req request) (err err
 		}
 	case "cancel":
 		_, _, err = c.Cancel(ctx, req.IDs[0])
+	case "run_now":
+		_, err = c.RunNow(ctx, req.IDs[0])
+	case "attempts":
+		return emitAttempts(ctx, c, req.IDs[0])
 	case "wait":
 		emit(described(c.Wait(ctx, req.IDs[0])))
 	case "wait_all":
@@ -101,7 +107,7 @@ func goApplication(ctx context.Context, cfg client.Config, req request) (err err
 			emit(described(j, nil))
 		}
 	default:
-		return goFeature(ctx, c, req.Do)
+		return goFeature(ctx, c, req)
 	}
 	return err
 }
@@ -112,9 +118,12 @@ var defined = client.Operation[int, int]{
 	Retry: client.RetryPolicy{AttemptsMax: 2},
 }
 
-func goFeature(ctx context.Context, c *client.Client, do string) (err error) {
+func goFeature(ctx context.Context, c *client.Client, req request) (err error) {
 	job := defined.Job(41)
-	switch do {
+	if len(req.Jobs) > 0 {
+		job = req.Jobs[0].native()
+	}
+	switch req.Do {
 	case "define":
 		emit(submitted(c.Submit(ctx, job)))
 	case "outbox":
@@ -125,7 +134,14 @@ func goFeature(ctx context.Context, c *client.Client, do string) (err error) {
 		}
 		_, err = client.InsertOutbox(ctx, exec, client.OutboxRow{Tenant: "acme", Job: job})
 	case "schedule":
-		_, err = c.CreateSchedule(ctx, client.Schedule{ID: "nightly", Cron: "0 2 * * *", Job: job})
+		_, err = c.DeclareSchedule(ctx, client.Schedule{
+			ID: "nightly", Cron: "@every 2w on mon,thu at 09:00", TimeZone: "Europe/Berlin",
+			End: scheduleEnd, Job: job,
+		})
+	case "end_group":
+		return cancelAndDelete(ctx, c, "doomed")
+	case "verify":
+		return verify(req.Post)
 	case "group":
 		_, err = c.CreateBatch(ctx, client.Batch{ID: "import", Class: cell.ClassBatch})
 		if err == nil {
@@ -134,8 +150,44 @@ func goFeature(ctx context.Context, c *client.Client, do string) (err error) {
 	case "rehearse":
 		// workertest.Run wraps this call, and needs a test.
 		task := &worker.Task{Operation: job.Operation, Payload: job.Payload, LastAttempt: true}
-		emit(event{Result: string(worker.Execute(ctx, handlers(), task).Result.Body())})
+		emit(event{Result: string(worker.Execute(ctx, handlers(req), task).Result.Body())})
 	}
+	return err
+}
+
+func emitAttempts(ctx context.Context, c *client.Client, id string) error {
+	attempts, err := c.Attempts(ctx, id)
+	for _, a := range attempts {
+		outcome := strings.ToLower(strings.TrimPrefix(a.GetOutcome().String(), "ATTEMPT_OUTCOME_"))
+		emit(event{State: outcome, Message: a.GetError(), Text: a.GetLog(), Truncated: a.GetLogTruncated()})
+	}
+	return err
+}
+
+func cancelAndDelete(ctx context.Context, c *client.Client, id string) error {
+	if _, err := c.CancelBatch(ctx, id); err != nil {
+		return err
+	}
+	b, err := c.WaitBatch(ctx, id)
+	if err != nil {
+		return err
+	}
+	emit(event{State: strings.ToLower(strings.TrimPrefix(b.GetState().String(), "BATCH_STATE_"))})
+	return c.DeleteBatch(ctx, id)
+}
+
+func verify(p *post) error {
+	header := http.Header{}
+	for name, value := range p.Headers {
+		header.Set(name, value)
+	}
+	var ended struct{ Job event }
+	if webhook.VerifyAny(header, p.Secrets, time.Now(), []byte(p.Body)) != nil {
+		emit(event{State: "invalid"})
+		return nil //nolint:nilerr // the event reports it
+	}
+	err := json.Unmarshal([]byte(p.Body), &ended)
+	emit(event{ID: ended.Job.ID})
 	return err
 }
 
@@ -163,6 +215,17 @@ func (j job) native() client.Job {
 		Operation: j.Operation, IdempotencyKey: j.Key, Labels: j.Labels,
 		Priority: seconds(j.Priority), DeadlineAfter: seconds(j.Deadline),
 		ExecutionTimeout: seconds(j.Timeout), Retry: client.RetryPolicy{AttemptsMax: j.Attempts},
+		Delay: seconds(j.Delay), DelayMax: seconds(j.DelayMax), KeepLog: j.KeepLog,
+		Sequence: j.Sequence, UniqueKey: j.UniqueKey,
+	}
+	if j.UniquePolicy == "replace" {
+		native.UniquePolicy = fairleadv1.UniquePolicy_UNIQUE_POLICY_REPLACE
+	}
+	if w := j.Webhook; w != nil {
+		native.Callback = client.Callback{
+			URL: w[0], Secret: client.Token(w[1]), SecondSecret: client.Token(w[2]),
+			Authorization: client.Token(w[3]),
+		}
 	}
 	if j.Bytes != nil {
 		native.Payload = client.Bytes("", j.Bytes)
@@ -173,7 +236,7 @@ func (j job) native() client.Job {
 }
 
 func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
-	settings, r := worker.Config{Client: cfg}, handlers()
+	settings, r := worker.Config{Client: cfg}, handlers(req)
 	if req.Token == "" {
 		if settings, err = worker.ConfigFromEnv(); err != nil {
 			return err
@@ -210,7 +273,7 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 }
 
 // handlers returns the operations that every driver's worker offers.
-func handlers() *worker.Registry {
+func handlers(req request) *worker.Registry {
 	r := worker.NewRegistry()
 	echo := func(_ context.Context, t *worker.Task) (client.Payload, error) {
 		return t.Payload, nil
@@ -231,6 +294,12 @@ func handlers() *worker.Registry {
 		return strings.Repeat("x", j.Args), nil
 	})
 	worker.Handle(r, "fail_once", failOnce)
+	worker.Handle(r, "chatty", chatty)
+	worker.HandleResult(r, "context", func(_ context.Context, j *worker.Job[any]) (any, error) {
+		fired, err := time.Parse(time.RFC3339, j.Labels["fairlead.fire-time"])
+		return []any{j.Sequence, fired.Unix()}, err
+	})
+	worker.Handle(r, "parent", req.parent)
 	worker.Handle(r, "hold", hold)
 	// In the other languages, block also keeps its thread or event loop to itself.
 	for _, operation := range []string{"block", "hang"} {
@@ -254,6 +323,34 @@ func handlers() *worker.Registry {
 		return fmt.Errorf("cannot print: %w", cause)
 	})
 	return r
+}
+
+// chatty logs, and then ends in the way that the payload names.
+func chatty(_ context.Context, j *worker.Job[string]) error {
+	for i := 0; j.Args == "flood" && i < 100; i++ {
+		j.Logger().Info(strings.Repeat("🦀", 100))
+	}
+	j.Logger().Info("größe 7")
+	if j.Args == "keep" {
+		j.KeepLog()
+	} else if j.Args != "succeed" {
+		return worker.Fatal(errors.New("out of paper"))
+	}
+	return nil
+}
+
+// parent adds the same job to its batch in every attempt, and fails all but the last.
+func (req request) parent(ctx context.Context, j *worker.Job[any]) error {
+	c, err := client.New(client.Config{Addr: req.ChildAddr, Token: client.Token(req.ChildToken)})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_, err = c.Submit(ctx, j.Child(client.Job{Operation: "attempt", IdempotencyKey: "child-of-" + j.ID}))
+	if err == nil && !j.LastAttempt {
+		err = errors.New("once more")
+	}
+	return err
 }
 
 // crashOnce exits right after storing a checkpoint, which the next attempt returns.
@@ -291,6 +388,7 @@ func failOnce(_ context.Context, j *worker.Job[string]) error {
 
 // hold runs until the file exists that the payload names, or until it is stopped.
 func hold(ctx context.Context, j *worker.Job[string]) error {
+	j.Logger().Info("holding")
 	emit(event{ID: j.ID, State: "started"})
 	worker.Progress(ctx, 0.25, "größe 1/4")
 	for {
@@ -314,7 +412,7 @@ func submitted(s client.Submitted, err error) event {
 			Message: e.Message, RetryAfter: e.RetryAfter.Seconds(), Unknown: e.Unknown,
 		}
 	}
-	return event{ID: s.ID, Duplicate: s.Duplicate}
+	return event{ID: s.ID, Duplicate: s.Duplicate, Replaced: s.ReplacedID}
 }
 
 func described(j *fairleadv1.Job, err error) event {

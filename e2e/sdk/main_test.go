@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 // request is what a driver is asked to do. Durations are seconds.
 type request struct {
 	// Do is submit (concurrently), batch, stream, get, list, cancel, wait, wait_all, work, or one of
-	// define, outbox, schedule, group and rehearse; see goFeature.
+	// those in goFeature.
 	Do       string  `json:"do"`
 	Addr     string  `json:"addr"`
 	Token    string  `json:"token"`
@@ -55,6 +55,12 @@ type request struct {
 	Jobs []job    `json:"jobs,omitempty"`
 	IDs  []string `json:"ids,omitempty"`
 	From int      `json:"from"` // stream submits jobs with the keys From, From+1, ... without end
+
+	// A worker's handlers submit jobs to ChildAddr with the API key ChildToken.
+	ChildAddr  string `json:"childAddr,omitempty"`
+	ChildToken string `json:"childToken,omitempty"`
+	// Post is the webhook to verify.
+	Post *post `json:"post,omitempty"`
 
 	Cell           string  `json:"cell,omitempty"`
 	Slots          int     `json:"slots"`
@@ -75,12 +81,29 @@ type job struct {
 	Deadline  float64           `json:"deadline,omitempty"`
 	Timeout   float64           `json:"timeout,omitempty"`
 	Attempts  int               `json:"attempts,omitempty"`
+
+	Delay        float64  `json:"delay,omitempty"`
+	DelayMax     float64  `json:"delay_max,omitempty"`
+	Sequence     string   `json:"sequence,omitempty"`
+	UniqueKey    string   `json:"unique_key,omitempty"`
+	UniquePolicy string   `json:"unique_policy,omitempty"`
+	KeepLog      bool     `json:"keep_log,omitempty"`
+	Webhook      []string `json:"webhook,omitempty"` // URL, secret, second secret and authorization
+}
+
+// post is a webhook as its receiver got it, and the secrets that the receiver knows.
+type post struct {
+	Headers map[string]string `json:"headers"`
+	Body    string            `json:"body"`
+	Secrets []string          `json:"secrets"`
 }
 
 // event is a line that a driver prints: a job, an error, or what a handler does.
 type event struct {
 	ID        string
 	Duplicate bool
+	Replaced  string
+	Truncated bool   // an attempt's log, which is in Text
 	State     string // of a job; or "started", or why a handler was stopped
 	Result    string // as JSON text
 	Fraction  float64

@@ -21,13 +21,14 @@ function show(value) {
   } else if (value instanceof Error) {
     throw value;
   } else {
-    const { id, duplicate, state, result, progress } = value;
-    emit({ id, duplicate, state, result: stringify(result), ...progress });
+    const { id, duplicate, state, result, progress, replacedId: replaced } = value;
+    emit({ id, duplicate, replaced, state, result: stringify(result), ...progress });
   }
 }
 
 function native(job) {
   const payload = job.bytes ? Buffer.from(job.bytes, "base64") : job.json && parse(job.json);
+  const [url, secret, secondSecret, authorization] = job.webhook ?? [];
   return fairlead.operation(job.operation)(payload, {
     key: job.key,
     labels: job.labels,
@@ -35,6 +36,13 @@ function native(job) {
     deadline: ms(job.deadline),
     timeout: ms(job.timeout),
     attemptsMax: job.attempts,
+    delay: ms(job.delay),
+    delayMax: ms(job.delay_max),
+    sequence: job.sequence,
+    uniqueKey: job.unique_key,
+    uniquePolicy: job.unique_policy,
+    keepLog: job.keep_log,
+    callback: url && { url, secret, secondSecret, authorization },
   });
 }
 
@@ -61,6 +69,13 @@ async function application() {
       return;
     case "cancel":
       return jobs[0].cancel();
+    case "run_now":
+      return jobs[0].runNow();
+    case "attempts":
+      for (const a of (await jobs[0].info({ logs: true })).attempts) {
+        emit({ state: a.outcome, message: a.error, text: a.log, truncated: a.logTruncated });
+      }
+      return;
     case "wait":
       return show(await jobs[0].wait());
     case "wait_all":
@@ -76,10 +91,30 @@ async function feature(client, job) {
       return show(await client.submit(job));
     case "outbox": {
       const query = async (_, values) => emit({ text: JSON.stringify(values) });
-      return fairlead.insertOutbox({ query }, "acme", job);
+      return fairlead.insertOutbox({ query }, "acme", request.jobs ? native(request.jobs[0]) : job);
     }
     case "schedule":
-      return client.setSchedule("nightly", job, { cron: "0 2 * * *" });
+      return client.setSchedule("nightly", job, {
+        everyWeeks: 2,
+        weekdays: ["mon", "thu"],
+        localTime: "09:00",
+        timeZone: "Europe/Berlin",
+        end: "2037-03-29",
+      });
+    case "end_group": {
+      const batch = client.batch("doomed");
+      await batch.cancel();
+      emit({ state: (await batch.wait()).state });
+      return batch.delete();
+    }
+    case "verify":
+      try {
+        const { headers, body, secrets } = request.post;
+        return emit({ id: fairlead.verifyWebhook(headers, body, secrets).job.id });
+      } catch (error) {
+        if (error instanceof fairlead.InvalidWebhook) return emit({ state: "invalid" });
+        throw error;
+      }
     case "group":
       return (await client.createBatch("import", { class: "batch" })).close({ then: job });
     case "rehearse": {
@@ -113,6 +148,19 @@ function whose({ tenant, labels, use }) {
   return [tenant, labels];
 }
 
+function chatty({ payload, logger, keepLog }) {
+  if (payload === "flood") for (let i = 0; i < 100; i++) logger.info("🦀".repeat(100));
+  logger.info("größe %d", 7);
+  if (payload === "keep") keepLog();
+  else if (payload !== "succeed") throw new fairlead.Fatal("out of paper");
+}
+
+async function parent({ id, child, lastAttempt }) {
+  const client = new fairlead.Client({ addr: request.childAddr, token: request.childToken });
+  await client.submit(child(fairlead.operation("attempt")(null, { key: `child-of-${id}` })));
+  if (!lastAttempt) throw new Error("once more");
+}
+
 // A worker on a slow machine may release a job unstarted, so the first run need not be attempt 1.
 const failed = new Set();
 
@@ -128,6 +176,7 @@ function failOnce(task) {
 }
 
 function started(task) {
+  task.logger.info("holding");
   emit({ id: task.id, state: "started" });
   task.progress(0.25, "größe 1/4");
 }
@@ -178,6 +227,9 @@ function work() {
     .on("whose", whose)
     .on("fill", (task) => "x".repeat(task.payload))
     .on("fail_once", failOnce)
+    .on("chatty", chatty)
+    .on("context", (task) => [task.sequence, task.fireTime / 1000])
+    .on("parent", parent)
     .on("hold", hold)
     .on("block", block)
     .on("hang", () => new Promise(() => {}))

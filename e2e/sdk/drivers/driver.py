@@ -6,12 +6,14 @@ import asyncio
 import base64
 import itertools
 import json
+import logging
 import os
 import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
+from datetime import date
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -48,13 +50,16 @@ def show(*values: Any) -> None:
             progress = vars(v.progress) if v.progress else {}
             emit(id=v.id, state=v.state, result="" if v.result is None else text, **progress)
         else:
-            emit(id=v.id, duplicate=v.duplicate)
+            emit(id=v.id, duplicate=v.duplicate, replaced=v.replaced_id)
 
 
 def native(job: dict[str, Any]) -> fairlead.JobSpec[Any]:
     operation = fairlead.Operation[Any, Any](job.pop("operation"))
     payload = base64.b64decode(job.pop("bytes", "")) or json.loads(job.pop("json", "null"))
-    return operation(payload, attempts_max=job.pop("attempts", None), **job)
+    if "webhook" in job:
+        job["callback"] = fairlead.Webhook(*job.pop("webhook"))
+    unique_key = job.pop("unique_key", None)
+    return operation(payload, attempts_max=job.pop("attempts", None), unique_key=unique_key, **job)
 
 
 async def call(method: Callable[..., Any], *args: object) -> Any:
@@ -86,6 +91,11 @@ async def application(do: str) -> None:
         show(*[job async for job in client.jobs()] if ASYNC else client.jobs())
     elif do == "cancel":
         await call(jobs[0].cancel)
+    elif do == "run_now":
+        await call(jobs[0].run_now)
+    elif do == "attempts":
+        for a in (await call(partial(jobs[0].info, logs=True))).attempts:
+            emit(state=a.outcome, message=a.error, text=a.log, truncated=a.log_truncated)
     elif do == "wait":
         show(await call(jobs[0].wait))
     elif do == "wait_all":
@@ -102,9 +112,31 @@ async def feature(client: Any, do: str) -> None:
         show(await call(client.submit, job))
     elif do == "outbox":
         cursor = SimpleNamespace(execute=lambda _, row: emit(text=json.dumps(row)))
-        outbox.insert(cursor, job, tenant="acme")
+        outbox.insert(
+            cursor, native(REQUEST["jobs"][0]) if "jobs" in REQUEST else job, tenant="acme"
+        )
     elif do == "schedule":
-        await call(client.set_schedule, fairlead.Schedule("nightly", job, cron="0 2 * * *"))
+        schedule = fairlead.Schedule(
+            "nightly",
+            job,
+            every_weeks=2,
+            weekdays=["mon", "thu"],
+            local_time="09:00",
+            time_zone="Europe/Berlin",
+            end=date(2037, 3, 29),
+        )
+        await call(client.set_schedule, schedule)
+    elif do == "end_group":
+        await call(client.cancel_batch, "doomed")
+        emit(state=(await call(client.wait_batch, "doomed")).state)
+        await call(client.delete_batch, "doomed")
+    elif do == "verify":
+        post = REQUEST["post"]
+        try:
+            event = fairlead.verify_webhook(post["headers"], post["body"].encode(), post["secrets"])
+            emit(id=event["job"]["id"])
+        except fairlead.InvalidWebhook:
+            emit(state="invalid")
     elif do == "group":
         await call(partial(client.create_batch, "import", job_class="batch"))
         await call(partial(client.close_batch, "import", then=job))
@@ -142,6 +174,30 @@ def whose(task: Task[None]) -> object:
     return [task.tenant, task.labels]
 
 
+def chatty(task: Task[str]) -> None:
+    if task.payload == "flood":
+        for _ in range(100):
+            task.logger.info("🦀" * 100)
+    task.logger.info("größe %d", 7)
+    logging.getLogger("library").error("from a library")
+    if task.payload == "keep":
+        task.keep_log()
+    elif task.payload != "succeed":
+        raise fairlead.Fatal("out of paper")
+
+
+def context(task: Task[None]) -> object:
+    return [task.sequence, task.fire_time and int(task.fire_time.timestamp())]
+
+
+def parent(task: Task[None]) -> None:
+    with fairlead.Client(REQUEST["childAddr"], REQUEST["childToken"]) as client:
+        job = fairlead.Operation[None, int]("attempt")(None, key=f"child-of-{task.id}")
+        client.submit(task.child(job))
+    if not task.last_attempt:
+        raise OSError("once more")
+
+
 def fail_once(task: Task[str]) -> None:
     if task.id not in FAILED:
         FAILED.add(task.id)
@@ -155,6 +211,7 @@ def fail_once(task: Task[str]) -> None:
 
 @contextmanager
 def holding(task: Task[str]) -> Iterator[Path]:
+    task.logger.info("holding")
     emit(id=task.id, state="started")
     task.progress(0.25, "größe 1/4")
     try:
@@ -247,6 +304,9 @@ def work() -> None:
     on("whose", whose)
     on("fill", lambda task: "x" * task.payload)
     on("fail_once", fail_once)
+    on("chatty", chatty)
+    on("context", context)
+    on("parent", parent)
     on("block", block)
     worker.on("hold")(hold_async if ASYNC else hold)
     worker.on("hang")(hang_async if ASYNC else block)

@@ -33,6 +33,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 		ExecutionTimeout: time.Hour, Retry: engine.Retry{AttemptsMax: 9},
 	}
 	le.LogBytesMax = 8 << 10
+	le.Spec.Links = &engine.Links{Ordering: engine.Ordering{Sequence: "ledger"}}
 	var leases []leader.Leased
 	want := &fairleadv1.ReportResponse{}
 	for _, p := range []engine.Payload{
@@ -52,6 +53,7 @@ func TestLeaseInEveryEncoding(t *testing.T) {
 			CreateTime: timestamppb.New(at), NotBefore: timestamppb.New(at.Add(1)),
 			Deadline: timestamppb.New(at.Add(2)), ExecutionTimeout: durationpb.New(time.Hour),
 			LeaseDuration: durationpb.New(le.Duration), Checkpoint: convert.PayloadTo(&p), CheckpointBytesMax: 16 << 10,
+			Sequence: "ledger",
 		})
 	}
 	whole := want.GetLeases()[0].ProtoReflect()

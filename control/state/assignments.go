@@ -142,8 +142,8 @@ func (v View) TenantsIn(id cell.ID) []cell.TenantID {
 // tenants, if the cell must know the tenant.
 func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
 	t, _ := v.Tenant(tenant)
-	// A single process has no cluster record, and no older agent.
-	if cluster, ok := v.Cluster(); !ok || cluster.FeatureLevel >= cell.Level6 {
+	// A single process registers no agents and never raises the recorded level.
+	if v.head.cluster.FeatureLevel >= cell.Level6 || v.agents.len() == 0 {
 		t.Policy.Plan = t.Plan
 	}
 	t.Policy.PlanSchedules = v.schedulesOf(t.Plan)

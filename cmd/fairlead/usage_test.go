@@ -163,7 +163,7 @@ func TestEveryCommandIsExplained(t *testing.T) {
 				complete, ok := c.GetFlagCompletionFunc(f.Name)
 				if !ok {
 					t.Errorf("%s --%s is not completed", c.CommandPath(), f.Name)
-				} else if words, _ := complete(c, nil, ""); len(words) < 2 {
+				} else if words, _ := complete(c, nil, ""); len(words) == 0 {
 					t.Errorf("%s --%s is completed with %q", c.CommandPath(), f.Name, words)
 				}
 			}

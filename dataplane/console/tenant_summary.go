@@ -93,10 +93,11 @@ func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
 	if len(problems) == 0 {
 		return
 	}
-	if worst := problems[0]; worst.GetKind() != pb.ProblemKind_PROBLEM_KIND_LATE_JOBS ||
-		p.Tone != toneBad {
+	worst, breached := problems[0], p.Tone == toneBad
+	p.Tone = severityTone(worst)
+	if worst.GetKind() != pb.ProblemKind_PROBLEM_KIND_LATE_JOBS || !breached {
 		p.Notes = append([]string{strings.TrimSpace(p.Headline + " " + p.Lead)}, p.Notes...)
-		p.Tone, p.Headline, p.Lead = severityTone(worst), worst.GetSummary(), ""
+		p.Headline, p.Lead = worst.GetSummary(), ""
 		p.Mark = display.Count(int64(len(problems))+h.GetOmitted(), "problem", "problems")
 		if v.Tenant == "" {
 			p.Mark = tenant + " has " + p.Mark

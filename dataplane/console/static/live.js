@@ -22,7 +22,7 @@ function inUse(part) {
   return (
     part.contains(document.activeElement) ||
     part.contains(pressed) ||
-    part.querySelector("details[open]:not(.more), [type=checkbox]:checked") !== null ||
+    part.querySelector("details[open], [type=checkbox]:checked") !== null ||
     (!selection.isCollapsed && selection.containsNode(part, true))
   );
 }

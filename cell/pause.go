@@ -46,7 +46,8 @@ func (p Pause) flags() (flags int) {
 // comparePart orders pauses by class and operation, broadest first. A tenant's own pause precedes
 // the same pause of all tenants.
 func comparePart(a, b Pause) int {
-	return cmp.Or(cmp.Compare(a.Class, b.Class), strings.Compare(string(a.Operation), string(b.Operation)),
+	return cmp.Or(cmp.Compare(a.Class, b.Class),
+		strings.Compare(string(a.Operation), string(b.Operation)),
 		cmp.Compare(a.flags()&pauseAllTenants, b.flags()&pauseAllTenants))
 }
 
@@ -130,7 +131,8 @@ func countPauses(list []Pause, allTenants bool) (n int) {
 
 // Own returns ps without the pauses of all tenants.
 func (ps Pauses) Own() Pauses {
-	return format(slices.DeleteFunc(slices.Collect(ps.All()), func(p Pause) bool { return p.AllTenants }))
+	return format(slices.DeleteFunc(slices.Collect(ps.All()),
+		func(p Pause) bool { return p.AllTenants }))
 }
 
 // Join returns a tenant's own pauses together with the pauses of all tenants.

@@ -69,7 +69,8 @@ func TestChangeOfTheBillingDay(t *testing.T) {
 			u, now, left := merged.Clone(), cell.InstantOf(c.now), c.until.Sub(c.now)
 			q.followBillingDay(&u)
 			q.advance(now, &u)
-			got, full := q.standing(now, &u.Counts[0]), q.check(now, &u.Counts[0], Demand{Class: cell.ClassBatch}, false)
+			got, full := q.standing(now, &u.Counts[0]),
+				q.check(now, &u.Counts[0], Demand{Class: cell.ClassBatch}, false)
 			if got.Used != want || got.Reset != left || (full != nil) != c.kept || c.kept && full.RetryAfter != left {
 				t.Errorf("%s: %+v and %+v, want %d used for %v", name, got, full, want, left)
 			}

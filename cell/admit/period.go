@@ -12,7 +12,9 @@ type Zones func(name string) *time.Location
 // PeriodEnd returns when the hour, day or month that includes now ends in a zone. When clocks
 // change, a day has 23 or 25 hours, and the hour that comes twice is two periods. A month
 // begins on billingDay, or on its last day if it is shorter; 0 is the first.
-func PeriodEnd(now cell.Instant, per cell.Period, billingDay int, zone *time.Location) cell.Instant {
+func PeriodEnd(
+	now cell.Instant, per cell.Period, billingDay int, zone *time.Location,
+) cell.Instant {
 	t := time.Unix(0, int64(now)).In(zone)
 	year, month, day := t.Date()
 	switch per {

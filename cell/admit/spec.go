@@ -49,7 +49,8 @@ func (l Limits) fill(s *Job) {
 	}
 	if s.Retention == 0 {
 		s.Retention = l.RetentionDefault
-		s.Retry.FailedRetentionSeconds = int32(l.FailedRetentionDefault / time.Second) //nolint:gosec // at most 30 days
+		//nolint:gosec // at most 30 days
+		s.Retry.FailedRetentionSeconds = int32(l.FailedRetentionDefault / time.Second)
 	}
 	if s.Retry.AttemptsMax == 0 {
 		s.Retry.AttemptsMax = l.AttemptsDefault

@@ -171,7 +171,8 @@ func TestCredentialsReachOnlyTheReceiver(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if webhook.Verify(r.Header, unknown, time.Now(), body) == nil || r.Header.Get("Authorization") != authorization {
+		if webhook.Verify(r.Header, unknown, time.Now(), body) == nil ||
+			r.Header.Get("Authorization") != authorization {
 			t.Errorf("the headers are %v", r.Header)
 		}
 		http.Redirect(w, r, "/elsewhere", http.StatusTemporaryRedirect)
@@ -202,7 +203,8 @@ func TestCheckCredentials(t *testing.T) {
 	} {
 		err := callback.CheckCredentials("c", c[0], c[1])
 		fault, _ := errors.AsType[*cell.FieldError](err)
-		if (err == nil) != (c[2] == "") || err != nil && (fault.Field != c[2] || strings.Contains(err.Error(), "sesame")) {
+		if (err == nil) != (c[2] == "") ||
+			err != nil && (fault.Field != c[2] || strings.Contains(err.Error(), "sesame")) {
 			t.Errorf("%.40q with %q: %v", c[0], c[1], err)
 		}
 	}

@@ -140,8 +140,13 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 		kept          int
 	}{"backlog": {100 << 10, 1 << 30, 126}, "rate": {0, 64 << 10, 8}} {
 		synctest.Test(t, func(t *testing.T) {
-			w := open(t, func(cfg *cellserver.Config) { cfg.Leader.Level, cfg.Leader.LogBytesPerSecond = cell.Level6, c.rate })
-			policy := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogBytesMax: c.backlog}
+			w := open(t, func(cfg *cellserver.Config) {
+				cfg.Leader.Level,
+					cfg.Leader.LogBytesPerSecond = cell.Level6, c.rate
+			})
+			policy := cell.TenantPolicy{
+				Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogBytesMax: c.backlog,
+			}
 			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{policy}); err != nil {
 				t.Fatal(err)
 			}

@@ -48,7 +48,8 @@ func TestRunningJobAddsToItsBatch(t *testing.T) {
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch})
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "other", Class: batch})
 		a.submit(a.acme, &pb.JobSpec{Operation: "parent", Class: batch, BatchId: "b"})
-		then := a.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: &pb.JobSpec{Operation: "then"}}).GetThenJobId()
+		then := a.closeBatch(&pb.CloseBatchRequest{BatchId: "b",
+			Then: &pb.JobSpec{Operation: "then"}}).GetThenJobId()
 
 		first := a.leaseOne(a.worker, "w", "parent")
 		child := a.submit(a.acme, childOf(first, "one"))
@@ -251,7 +252,8 @@ func TestCancelBatchRacesWithSubmissions(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		w.wantBatch("b", pb.BatchState_BATCH_STATE_CANCELLED, accepted)
-		w.wantRejected(&pb.JobSpec{Operation: "row", BatchId: "b"}, connect.CodeFailedPrecondition, "BATCH_CANCELLED", "")
+		w.wantRejected(&pb.JobSpec{Operation: "row", BatchId: "b"}, connect.CodeFailedPrecondition,
+			"BATCH_CANCELLED", "")
 		if resp := w.cancelBatch("b"); resp.GetBulk() != nil || errs[0] != nil {
 			t.Errorf("a finished batch: %v; the first job: %v", resp, errs[0])
 		}
@@ -294,7 +296,8 @@ func TestWebhookCredentialsMoveAndStayHidden(t *testing.T) {
 		receivers.wantPosts("private", 2)
 		list, err := b.Jobs().ListJobs(b.acme, &pb.ListJobsRequest{Class: batch, Whole: true})
 		shown := list.String() + closed.String() + lease.String()
-		if len(list.GetJobs()) != 3 || strings.Contains(shown, linkSecret) || strings.Contains(shown, linkAuthorization) {
+		if len(list.GetJobs()) != 3 || strings.Contains(shown, linkSecret) ||
+			strings.Contains(shown, linkAuthorization) {
 			t.Errorf("the tenant sees %s, %v", shown, err)
 		}
 		hook.Authorization = "Bearer a\r\nX-Admin: 1"

@@ -86,7 +86,8 @@ func (h Jobs) retryOtherHashes(
 			job := jobs[at[k]]
 			_, taken := errors.AsType[*engine.KeyTakenError](call.Results[k].Err)
 			if behind, ok := errors.AsType[*leader.BehindError](call.Results[k].Err); ok {
-				if _, resent := retried.Before(job); resent && errors.As(behind.Earlier, new(*engine.KeyTakenError)) {
+				if _, resent := retried.Before(job); resent &&
+					errors.As(behind.Earlier, new(*engine.KeyTakenError)) {
 					second.Items, of = append(second.Items, call.Items[k]), append(of, k)
 				}
 			}

@@ -147,7 +147,9 @@ func (h Bulks) writeBulk(ctx context.Context, f engine.ObjectFact) error {
 }
 
 // storedBulks returns a tenant's operations, newest first, or only the one with a nonempty id.
-func (h Bulks) storedBulks(ctx context.Context, tenant cell.TenantID, id string) ([]*storedBulk, error) {
+func (h Bulks) storedBulks(
+	ctx context.Context, tenant cell.TenantID, id string,
+) ([]*storedBulk, error) {
 	s := h.server
 	known, err := EpochsOf(ctx)
 	if err != nil {
@@ -175,7 +177,9 @@ func (h Bulks) storedBulks(ctx context.Context, tenant cell.TenantID, id string)
 	return all, err
 }
 
-func (h Bulks) storedBulk(ctx context.Context, tenant cell.TenantID, id string) (*storedBulk, error) {
+func (h Bulks) storedBulk(
+	ctx context.Context, tenant cell.TenantID, id string,
+) (*storedBulk, error) {
 	if err := cell.CheckID("id", id); err != nil {
 		return nil, err
 	}
@@ -201,7 +205,8 @@ func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
 	}
 	switch p := spec.GetPriority(); {
 	case !known:
-		return wrong("action", "use cancel, retry, delete, prioritize or run now", "is %v", spec.GetAction())
+		return wrong("action", "use cancel, retry, delete, prioritize or run now", "is %v",
+			spec.GetAction())
 	case p != 0 && action != leader.ActionPrioritize:
 		return wrong("priority", "leave it out", "is set, but the action is %v", spec.GetAction())
 	case p < -cell.PriorityMax || p > cell.PriorityMax:
@@ -275,7 +280,8 @@ func (h Bulks) startBulk(
 		return nil, err
 	}
 	if i := slices.IndexFunc(all, func(b *storedBulk) bool { return b.was.ID == id }); i >= 0 {
-		if was := all[i].GetBulk(); !proto.Equal(was.GetSpec(), spec) || was.GetAllTenants() != m.GetAllTenants() {
+		if was := all[i].GetBulk(); !proto.Equal(was.GetSpec(), spec) ||
+			was.GetAllTenants() != m.GetAllTenants() {
 			return nil, errBulkTaken
 		}
 		return all[i].GetBulk(), nil
@@ -320,7 +326,8 @@ func (h Bulks) newBulk(tenant cell.TenantID, id string, f *filter) (*storedBulk,
 // oldest finished one if necessary. Cross-tenant operations are counted separately, so that neither
 // a tenant nor an operator can block the other.
 func (h Bulks) checkBulkLimits(ctx context.Context, all []*storedBulk, allTenants bool) error {
-	all = slices.DeleteFunc(all, func(b *storedBulk) bool { return b.GetBulk().GetAllTenants() != allTenants })
+	all = slices.DeleteFunc(all,
+		func(b *storedBulk) bool { return b.GetBulk().GetAllTenants() != allTenants })
 	s := h.server
 	ended := slices.DeleteFunc(slices.Clone(all), func(b *storedBulk) bool { return !b.ended() })
 	if running, most := len(all)-len(ended), s.cfg.Bulk.RunningMax; running >= most {

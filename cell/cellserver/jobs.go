@@ -197,7 +197,8 @@ func submittedBytes(items []engine.SubmitFact) (bytes int64) {
 // gets the lane's error, because that cell may have capacity, and the others get room. It returns
 // room if no lane is elsewhere.
 func (s *Server) rejectAll(
-	ctx context.Context, room error, tenant cell.TenantID, known leader.Epochs, jobs []*fairleadv1.JobSpec, results []engine.Result,
+	ctx context.Context, room error, tenant cell.TenantID, known leader.Epochs,
+	jobs []*fairleadv1.JobSpec, results []engine.Result,
 ) error {
 	return s.replica.ReadView(ctx, func(v replica.View) error {
 		away := false

@@ -46,7 +46,8 @@ func DefaultLinkConfig() LinkConfig {
 
 // admitLinks validates a job's batch, dependencies and webhook, and stores them in to.
 func (s *Server) admitLinks(job *pb.JobSpec, to *admit.Job) error {
-	if job.GetBatchId()+job.GetBatchParent() == "" && job.GetAfter() == nil && job.GetCallback() == nil {
+	if job.GetBatchId()+job.GetBatchParent() == "" && job.GetAfter() == nil &&
+		job.GetCallback() == nil {
 		return nil
 	}
 	if s.replica.Level() < cell.Level4 {

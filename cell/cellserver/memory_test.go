@@ -23,7 +23,11 @@ var backlogs = []struct {
 }{
 	{"unkeyed", func(d *door) { d.submit(false) }, 480},
 	{"waiting", func(d *door) { d.submit(true) }, 540},
-	{"delayed", func(d *door) { d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) }) }, 580},
+	{
+		"delayed",
+		func(d *door) { d.submit(true, func(j *pb.JobSpec) { j.Delay = durationpb.New(time.Hour) }) },
+		580,
+	},
 	{"retrying", func(d *door) {
 		year := durationpb.New(365 * 24 * time.Hour)
 		d.submit(true, func(j *pb.JobSpec) { j.Retry = &pb.RetryPolicy{DelayMin: year, DelayMax: year} })

@@ -125,7 +125,8 @@ func TestTimeBehindTheHeadIsNoWait(t *testing.T) {
 		w.mustCancelJob(r[0].GetJobId())
 		time.Sleep(time.Second)
 		w.wantNext("w", r[1].GetJobId())
-		if got := w.job(w.acme, r[1].GetJobId()).GetWait().GetTotal().AsDuration(); got.Round(time.Second) != time.Second {
+		if got := w.job(w.acme, r[1].GetJobId()).GetWait().GetTotal().AsDuration(); got.Round(
+			time.Second) != time.Second {
 			t.Errorf("it waited %v", got)
 		}
 	})
@@ -238,7 +239,9 @@ func TestConstantReplacementsStarveNoJob(t *testing.T) {
 func TestDebouncingEndsAtTenDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, keepingConditions)
-		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(3 * time.Second)}
+		job := &pb.JobSpec{
+			Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(3 * time.Second),
+		}
 		var last string
 		for range 15 {
 			last = w.submit(w.acme, job)
@@ -264,7 +267,12 @@ func TestOrderingFieldsAreChecked(t *testing.T) {
 			{"unique_policy", &pb.JobSpec{UniquePolicy: replace}},
 			{"unique_policy", &pb.JobSpec{UniqueKey: "u", UniquePolicy: 9}},
 			{"delay_max", &pb.JobSpec{UniqueKey: "u", DelayMax: minute}},
-			{"delay_max", &pb.JobSpec{UniqueKey: "u", UniquePolicy: replace, DelayMax: durationpb.New(time.Second), Delay: minute}},
+			{
+				"delay_max",
+				&pb.JobSpec{
+					UniqueKey: "u", UniquePolicy: replace, DelayMax: durationpb.New(time.Second), Delay: minute,
+				},
+			},
 		} {
 			c.job.Operation = "op"
 			_, err := w.Jobs().Submit(w.acme, &pb.SubmitRequest{Job: c.job})

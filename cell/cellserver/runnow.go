@@ -10,7 +10,9 @@ import (
 )
 
 // RunJobNow ends a job's delay or backoff.
-func (h Jobs) RunJobNow(ctx context.Context, req *pb.RunJobNowRequest) (*pb.RunJobNowResponse, error) {
+func (h Jobs) RunJobNow(
+	ctx context.Context, req *pb.RunJobNowRequest,
+) (*pb.RunJobNowResponse, error) {
 	resp, err := h.runNow(ctx, req.GetJobId())
 	if err != nil {
 		return nil, h.server.Fail(ctx, err)
@@ -23,7 +25,9 @@ func (h Jobs) runNow(ctx context.Context, id string) (*pb.RunJobNowResponse, err
 	if err != nil {
 		return nil, err
 	}
-	x := &leader.Bulk{Tenant: n.tenant, Action: leader.ActionRunNow, Jobs: []cell.JobID{n.id}, Epochs: n.known}
+	x := &leader.Bulk{
+		Tenant: n.tenant, Action: leader.ActionRunNow, Jobs: []cell.JobID{n.id}, Epochs: n.known,
+	}
 	x.States, _ = statesFor(leader.ActionRunNow)
 	if err := h.server.replica.Do(ctx, &leader.Call{Bulk: x}); err != nil {
 		return nil, err

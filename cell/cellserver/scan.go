@@ -40,7 +40,9 @@ type scanState struct {
 }
 
 func newScanState() scanState {
-	return scanState{turn: make(chan struct{}, 1), order: rand.Uint64(), switched: map[cell.TenantID]time.Time{}}
+	return scanState{
+		turn: make(chan struct{}, 1), order: rand.Uint64(), switched: map[cell.TenantID]time.Time{},
+	}
 }
 
 func (s *scanState) hooks() replica.Hooks {
@@ -137,7 +139,9 @@ func (w *scan) isOpen(l *engine.Lane) bool {
 // jobs calls take for the lane's next matching jobs, newest first, and reports whether it is
 // finished with the lane. That is so at the first job for which enough, which may be nil, returns
 // true. If take returns false, the piece ends before that job.
-func (w *scan) jobs(l *engine.Lane, f *filter, enough, take func(*engine.Job) bool) (finished bool) {
+func (w *scan) jobs(
+	l *engine.Lane, f *filter, enough, take func(*engine.Job) bool,
+) (finished bool) {
 	if f.class != 0 && f.class != l.ID.Class || !f.mayMatchLane(l) {
 		return true
 	}

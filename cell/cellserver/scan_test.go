@@ -46,7 +46,8 @@ func (w *world) searchPages(f *pb.JobFilter, size int32) (ids []string) {
 			ids = append(ids, j.GetJob().GetId())
 			req.BeforeTime, req.BeforeJobId = j.GetJob().GetCreateTime(), j.GetJob().GetId()
 			id, _ := cell.ParseJobID("", req.GetBeforeJobId())
-			if at := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16)); at.After(req.GetBeforeTime().AsTime()) {
+			if at := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16)); at.After(
+				req.GetBeforeTime().AsTime()) {
 				req.BeforeTime = timestamppb.New(at)
 			}
 		}
@@ -79,7 +80,8 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 			time.Sleep(time.Duration(random.IntN(2)) * time.Second)
 		}
 		slices.SortFunc(all, func(a, b *pb.Job) int {
-			return cmp.Or(b.GetCreateTime().AsTime().Compare(a.GetCreateTime().AsTime()), cmp.Compare(b.GetId(), a.GetId()))
+			return cmp.Or(b.GetCreateTime().AsTime().Compare(a.GetCreateTime().AsTime()),
+				cmp.Compare(b.GetId(), a.GetId()))
 		})
 		one := all[len(all)/2]
 		for f, match := range map[*pb.JobFilter]func(*pb.Job) bool{
@@ -87,11 +89,17 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 			{Operation: "op1"}:         func(j *pb.Job) bool { return j.GetOperation() == "op1" },
 			inStates(engine.Cancelled): func(j *pb.Job) bool { return j.GetFinishTime() != nil },
 
-			{Class: pb.Class_CLASS_BATCH}:             func(j *pb.Job) bool { return j.GetClass() == pb.Class_CLASS_BATCH },
+			{Class: pb.Class_CLASS_BATCH}: func(
+				j *pb.Job) bool {
+				return j.GetClass() == pb.Class_CLASS_BATCH
+			},
 			{IdempotencyKey: one.GetIdempotencyKey()}: func(j *pb.Job) bool { return j == one },
 			{IdPart: "…" + one.GetId()[30:]}:          func(j *pb.Job) bool { return j == one },
 			{JobIds: []string{one.GetId()}}:           func(j *pb.Job) bool { return j == one },
-			{IdPart: one.GetId()[:17]}:                func(j *pb.Job) bool { return j.GetId()[:17] == one.GetId()[:17] },
+			{IdPart: one.GetId()[:17]}: func(
+				j *pb.Job) bool {
+				return j.GetId()[:17] == one.GetId()[:17]
+			},
 		} {
 			var want []string
 			for _, j := range all {
@@ -224,7 +232,9 @@ func TestRunNow(t *testing.T) {
 		}
 		hour := durationpb.New(time.Hour)
 		first := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: hour})
-		second := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: hour, After: &pb.After{JobIds: []string{first}}})
+		second := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", Delay: hour, After: &pb.After{JobIds: []string{first}},
+		})
 		run(second, true, engine.Delayed)
 		run(second, false, engine.Delayed)
 		_, err := w.Jobs().RunJobNow(w.globex, &pb.RunJobNowRequest{JobId: first})
@@ -239,7 +249,9 @@ func TestRunNow(t *testing.T) {
 		w.wantState(w.acme, second, engine.Delayed)
 
 		other := w.submit(w.acme, &pb.JobSpec{Operation: "other", Delay: hour})
-		third := w.submit(w.acme, &pb.JobSpec{Operation: "op", Delay: hour, After: &pb.After{JobIds: []string{other}}})
+		third := w.submit(w.acme, &pb.JobSpec{
+			Operation: "op", Delay: hour, After: &pb.After{JobIds: []string{other}},
+		})
 		run(third, true, engine.Delayed)
 		run(other, true, engine.Ready)
 		w.report(w.worker, &pb.ReportRequest{
@@ -272,7 +284,8 @@ func TestSearchPagesPastReplacingJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, scansTenants)
 		debounced := &pb.JobSpec{
-			Operation: "op", Delay: durationpb.New(24 * time.Hour), UniqueKey: "u", UniquePolicy: pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
+			Operation: "op", Delay: durationpb.New(24 * time.Hour), UniqueKey: "u",
+			UniquePolicy: pb.UniquePolicy_UNIQUE_POLICY_REPLACE,
 		}
 		var want []string
 		for i := range 20 {

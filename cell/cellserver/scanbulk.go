@@ -27,8 +27,8 @@ const (
 	scanWriters = 32
 )
 
-// bulks returns the sum of one cross-tenant operation or, without an id, the sums of all of them and
-// the first of the tenants' own.
+// bulks returns the sum of one cross-tenant operation or, without an id, the sums of all of them
+// and the first of the tenants' own.
 func (w *scan) bulks(ctx context.Context, id string, limit int) ([]*pb.ClusterBulk, error) {
 	stored, err := w.storedBulks(ctx, id, scanBulksMax)
 	return slices.DeleteFunc(sumBulks(stored), func(b *pb.ClusterBulk) bool {
@@ -42,7 +42,9 @@ func (w *scan) bulks(ctx context.Context, id string, limit int) ([]*pb.ClusterBu
 
 // storedBulks returns all operations or, with an id, the parts of that cross-tenant operation. It
 // ends the piece after about most of them.
-func (w *scan) storedBulks(ctx context.Context, id string, most int) (all []*storedBulk, err error) {
+func (w *scan) storedBulks(
+	ctx context.Context, id string, most int,
+) (all []*storedBulk, err error) {
 	err = w.lanes(ctx, func(l *engine.Lane) bool {
 		l.Objects(engine.ObjectBulk, id, func(o *engine.Object) bool {
 			if w.spent += listedSteps; id == "" || o.ID == id {
@@ -78,7 +80,9 @@ func (h Scans) ChangeCellBulk(
 	c := &bulkChange{scan: w, id: req.GetId(), spec: req.GetSpec()}
 	switch {
 	case req.GetStop() == (req.GetSpec() != nil):
-		err = &cell.FieldError{Field: "spec", Problem: "or stop must be set, but not both", Remedy: "set one"}
+		err = &cell.FieldError{
+			Field: "spec", Problem: "or stop must be set, but not both", Remedy: "set one",
+		}
 	case req.GetStop():
 		err = c.stop(ctx)
 	default:
@@ -154,7 +158,9 @@ func (c *bulkChange) start(ctx context.Context) error {
 }
 
 // concerned returns the tenants that need a part, and adds the parts that already exist to c.
-func (c *bulkChange) concerned(ctx context.Context, f *filter) (tenants []cell.TenantID, err error) {
+func (c *bulkChange) concerned(
+	ctx context.Context, f *filter,
+) (tenants []cell.TenantID, err error) {
 	var stored []*storedBulk
 	err = c.lanes(ctx, func(l *engine.Lane) bool {
 		tenant, home := l.ID.Tenant, l.Tenant.Lane(cell.ClassInteractive)
@@ -209,7 +215,9 @@ func (c *bulkChange) specFor(tenant cell.TenantID, f *filter) *pb.BulkSpec {
 
 // forEach changes the tenants' parts. A tenant that is migrating or at its limit becomes a gap, and
 // any other error fails the call.
-func (c *bulkChange) forEach(tenants []cell.TenantID, change func(cell.TenantID) (*pb.Bulk, error)) error {
+func (c *bulkChange) forEach(
+	tenants []cell.TenantID, change func(cell.TenantID) (*pb.Bulk, error),
+) error {
 	for group := range slices.Chunk(tenants, scanWriters) {
 		parts, errs := make([]*pb.Bulk, len(group)), make([]error, len(group))
 		var writes sync.WaitGroup
@@ -224,7 +232,9 @@ func (c *bulkChange) forEach(tenants []cell.TenantID, change func(cell.TenantID)
 				c.parts = append(c.parts, wire.BulkPart(tenant, parts[i]))
 			case errors.Is(err, errBulkUnknown), moved && c.erased(lane.Lane):
 			case moved, errors.As(err, new(*cell.LimitError)):
-				c.gaps = append(c.gaps, &pb.SearchGap{Tenant: tenant, Problem: c.server.bulkWaiting(err).GetMessage()})
+				c.gaps = append(c.gaps, &pb.SearchGap{
+					Tenant: tenant, Problem: c.server.bulkWaiting(err).GetMessage(),
+				})
 			default:
 				return err
 			}
@@ -234,5 +244,6 @@ func (c *bulkChange) forEach(tenants []cell.TenantID, change func(cell.TenantID)
 }
 
 func (c *bulkChange) erased(id cell.Lane) bool {
-	return replica.Query(c.server.replica, func(v replica.View) bool { return v.State.Lane(id).Erased() })
+	return replica.Query(c.server.replica,
+		func(v replica.View) bool { return v.State.Lane(id).Erased() })
 }

@@ -39,7 +39,9 @@ var _ fairleadv1connect.CellScanServiceHandler = Scans{}
 func (s *Server) Scans() Scans { return Scans{s} }
 
 // ScanCell reads a piece of the cell's tenants.
-func (h Scans) ScanCell(ctx context.Context, req *pb.ScanCellRequest) (*pb.ScanCellResponse, error) {
+func (h Scans) ScanCell(
+	ctx context.Context, req *pb.ScanCellRequest,
+) (*pb.ScanCellResponse, error) {
 	s, resp := h.server, &pb.ScanCellResponse{}
 	err := s.replica.Read(ctx, func() error {
 		w, err := s.newScan(req.GetResume())
@@ -235,7 +237,9 @@ func (w *scan) count(ctx context.Context, f *filter) ([]*pb.ScanGroup, error) {
 		}
 		return true
 	})
-	return []*pb.ScanGroup{{Group: &pb.FailureGroup{Jobs: g.jobs}, TenantHashes: tenantHashes(g.tenants)}}, err
+	return []*pb.ScanGroup{
+		{Group: &pb.FailureGroup{Jobs: g.jobs}, TenantHashes: tenantHashes(g.tenants)},
+	}, err
 }
 
 func (w *scan) failures(ctx context.Context, f *filter) (all []*pb.ScanGroup, err error) {

@@ -71,7 +71,8 @@ func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 		w.finishJobs(w.globex, 3, "secret of globex")
 		w.wantProblem(problem.FailingJobs, "acme and 1 other tenant: 53 of 53")
 		own := w.ownHealth(w.acme).String()
-		if !strings.Contains(own, "50 of 50") || strings.Contains(own, "globex") || strings.Contains(own, "cell-1") {
+		if !strings.Contains(own, "50 of 50") || strings.Contains(own, "globex") ||
+			strings.Contains(own, "cell-1") {
 			t.Errorf("acme sees %s", own)
 		}
 		w.finishJobs(w.acme, 20, "")
@@ -151,7 +152,9 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 			t.Log(name)
 			w := open(t, atLevel6)
 			w.shareReserved()
-			w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{Cron: "@every 1m", Overlap: c.overlap, Job: naming("db", 1)})
+			w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{
+				Cron: "@every 1m", Overlap: c.overlap, Job: naming("db", 1),
+			})
 			<-time.After(90 * time.Second)
 			w.wantProblem(problem.StalledSchedules, "")
 			c.stop(w)
@@ -248,7 +251,8 @@ func TestProblemsMoveWithTheirLane(t *testing.T) {
 		<-time.After(11 * time.Second)
 		a.wantProblem(problem.NoWorker, "")
 		b.wantProblem(problem.NoWorker, "op")
-		if own := a.ownHealth(a.acme).String(); copied != 1 || backlogs() != 1 || !strings.Contains(own, "being migrated") {
+		if own := a.ownHealth(a.acme).String(); copied != 1 || backlogs() != 1 ||
+			!strings.Contains(own, "being migrated") {
 			t.Errorf("backlogs of %d and %d; %s", copied, backlogs(), own)
 		}
 	})
@@ -272,7 +276,8 @@ func BenchmarkHealthSurvey(b *testing.B) {
 		ctx := as(b.Context(), application(p.Tenant))
 		_, err := d.s.Jobs().Submit(ctx, &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "op"}})
 		if err == nil {
-			_, err = d.s.Schedules().CreateSchedule(ctx, &pb.CreateScheduleRequest{Id: "s", Spec: cronSpec("@yearly", 0)})
+			_, err = d.s.Schedules().CreateSchedule(ctx,
+				&pb.CreateScheduleRequest{Id: "s", Spec: cronSpec("@yearly", 0)})
 		}
 		if err != nil {
 			b.Fatal(err)

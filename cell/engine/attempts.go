@@ -92,7 +92,8 @@ func (j *Job) Attempts() []Attempt {
 		if a.Error == "" {
 			continue
 		}
-		if a.Error == shorten(j.Error, attemptErrorBytes) || a.Error == shorten(j.Error, briefErrorBytes) {
+		if a.Error == shorten(j.Error, attemptErrorBytes) ||
+			a.Error == shorten(j.Error, briefErrorBytes) {
 			all[i].Error = j.Error
 		}
 		break

@@ -265,7 +265,8 @@ func (l *Lane) CheckDelete(b *Batch, now cell.Instant) error {
 	switch {
 	case b.Finished == 0:
 		return &BatchError{b.ID, ErrBatchUnfinished}
-	case l.hasDependents(Dependency{Batch: b.ID}), l.pins[b.ID] != nil, now <= max(b.Created, b.changed):
+	case l.hasDependents(Dependency{Batch: b.ID}), l.pins[b.ID] != nil,
+		now <= max(b.Created, b.changed):
 		return &BatchError{b.ID, ErrBatchAwaited}
 	default:
 		return nil

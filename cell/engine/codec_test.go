@@ -122,14 +122,20 @@ func goldenFacts() map[string]engine.Fact {
 		},
 
 		"limits-history-level6": &engine.LimitsFact{Limits: historyLimits},
-		"post-history-level6":   &engine.PostFact{ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9},
+		"post-history-level6": &engine.PostFact{
+			ID: id, Attempt: 36, Error: "e", WakeAt: 37, Throttled: true, Ran: 9,
+		},
 		"outcome-history-level6": &engine.OutcomeFact{
-			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`)},
-			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9, Epoch: 12, Throttled: true,
+			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{
+				Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`),
+			},
+			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9,
+			Epoch: 12, Throttled: true,
 			TimedOut: true, Brief: true,
 		},
 		"log-level6": &engine.LogFact{ID: id, Token: token, Log: engine.Log{
-			Text: engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: []byte("line")}, Truncated: true, Dropped: true,
+			Text:      engine.Payload{Kind: engine.PayloadData, ContentType: "x/y", Data: []byte("line")},
+			Truncated: true, Dropped: true,
 		}},
 
 		"policy-encrypted": &engine.PolicyFact{Policy: encrypted},
@@ -269,7 +275,8 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-history-level6", "-level6", "-budgeted", "-linked", "-sidelined", "-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
+	for _, suffix := range []string{"-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
+		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}

@@ -111,7 +111,9 @@ func (c *checker) total(t *laneSums) {
 	s := c.state
 	if t.counts != s.counts || t.liveJobs != s.liveJobs || t.liveBytes != s.liveBytes ||
 		t.finishedBytes != s.finishedBytes+s.inactiveBytes {
-		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, its lanes come to %+v", s.counts, s.liveJobs,
+		c.fault("the cell counts %v by state, %d live jobs of %d bytes and %d bytes of ended ones, "+
+			"its lanes come to %+v",
+			s.counts, s.liveJobs,
 			s.liveBytes, s.finishedBytes+s.inactiveBytes, *t)
 	}
 	if s.noMigration != (migrationState{}) || s.noContents.laneSums != (laneSums{}) ||

@@ -250,8 +250,8 @@ func TestReplacedJobsSpareTheHistory(t *testing.T) {
 	}
 }
 
-// sequencedBytes returns the heap bytes per job of a backlog in sequences, with 200 bytes of payload
-// and an idempotency key as in submitPlain.
+// sequencedBytes returns the heap bytes per job of a backlog in sequences, with 200 bytes of
+// payload and an idempotency key as in submitPlain.
 func sequencedBytes(tb testing.TB, jobs, sequences uint64) uint64 {
 	c := newCrowd(tb, 0)
 	content := engine.Parts{Payload: engine.Payload{Kind: engine.PayloadJSON, Data: make([]byte, 200)}}.Pack()

@@ -82,7 +82,9 @@ func TestSeriesEqualsALog(t *testing.T) {
 		at      cell.Instant
 		backlog int64
 	}
-	pause := rapid.SampledFrom([]time.Duration{0, 7 * time.Second, 9 * time.Minute, 5 * time.Hour, 30 * time.Hour})
+	pause := rapid.SampledFrom([]time.Duration{
+		0, 7 * time.Second, 9 * time.Minute, 5 * time.Hour, 30 * time.Hour,
+	})
 	rapid.Check(t, func(t *rapid.T) {
 		var s Series
 		var log []event

@@ -22,7 +22,8 @@ const (
 )
 
 // ErrRunNowNeedsLevel is returned when replicas of the previous release would not know the change.
-var ErrRunNowNeedsLevel = errors.New("running a job now needs feature level 6: run fairlead cluster upgrade")
+var ErrRunNowNeedsLevel = errors.New(
+	"running a job now needs feature level 6: run fairlead cluster upgrade")
 
 // Bulk changes many of a tenant's jobs. A job that is no longer in one of States is skipped, so
 // that cancelling waiting jobs does not stop one that has since started.

@@ -76,7 +76,10 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 	if rng.IntN(3) > 0 {
 		w.commit = func() time.Duration { return time.Duration(w.rng.IntN(4)) * time.Millisecond }
 	}
-	c := &chaosRun{world: w, rng: rng, gentle: gentle, unordered: seed%3 != 1, lossy: 0.2 * float64(rng.IntN(3)), ops: []cell.Operation{"op", "pdf", "mail"}}
+	c := &chaosRun{
+		world: w, rng: rng, gentle: gentle, unordered: seed%3 != 1, lossy: 0.2 * float64(rng.IntN(3)),
+		ops: []cell.Operation{"op", "pdf", "mail"},
+	}
 	if seed%2 == 1 {
 		c.deal = rand.New(rand.NewPCG(seed, 3))
 	}

@@ -208,7 +208,9 @@ func (l *Leader) checkHeld(f *faults) {
 			f.add("%v is leased, and the scheduler does not hold it", le.job)
 			continue
 		case h.Lane != lane || h.Private != le.private || !le.private && h.Charged != le.charged:
-			f.add("the scheduler holds %v in %v, private %v, charged %d; its lease is in %v, private %v, charged %d", le.job, h.Lane, h.Private,
+			f.add("the scheduler holds %v in %v, private %v, charged %d; its lease is in %v, private "+
+				"%v, charged %d",
+				le.job, h.Lane, h.Private,
 				h.Charged, lane, le.private, le.charged)
 		}
 		tenants[lane.Tenant]++

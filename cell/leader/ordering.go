@@ -106,7 +106,9 @@ func (l *Leader) predecessor(b *laneState, spec *engine.Spec) *engine.Job {
 
 // submitUnique handles a submission with a unique key that cannot take the usual path, and reports
 // whether it did.
-func (l *Leader) submitUnique(s *Submit, b *laneState, f *engine.SubmitFact, to ref) (sealResult, bool) {
+func (l *Leader) submitUnique(
+	s *Submit, b *laneState, f *engine.SubmitFact, to ref,
+) (sealResult, bool) {
 	d, k := &l.draft, f.Spec.Links
 	if k == nil || k.Unique == "" {
 		return sealed, false

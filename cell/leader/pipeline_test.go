@@ -34,7 +34,10 @@ func busyWorld(t *testing.T, seed uint64) *world {
 	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
 	millis := func(below int) time.Duration { return time.Duration(rng.IntN(below)) * time.Millisecond }
 	w.commit = func() time.Duration { return time.Millisecond + millis(2) }
-	c := &chaosRun{world: w, rng: rng, gentle: seed%2 == 0, unordered: seed%5 != 4, ops: []cell.Operation{"mail", "op", "pdf"}}
+	c := &chaosRun{
+		world: w, rng: rng, gentle: seed%2 == 0, unordered: seed%5 != 4,
+		ops: []cell.Operation{"mail", "op", "pdf"},
+	}
 	tenants := []cell.TenantID{"a", "b", "c", "d"}
 	for _, name := range tenants {
 		c.epoch++

@@ -77,7 +77,8 @@ func (p *pool) lend(c *CellSample) {
 // saturated, this is all that the class has left unused on average, so that the two add up while
 // slots change hands.
 func (p *pool) lentSlots(class int) float64 {
-	if other := 1 - class; p.lent[class] == 0 && (p.ready[other] == 0 || p.used[other] < p.nominal[other]) {
+	if other := 1 - class; p.lent[class] == 0 &&
+		(p.ready[other] == 0 || p.used[other] < p.nominal[other]) {
 		return 0
 	}
 	idle := float64(p.nominal[class])

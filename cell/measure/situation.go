@@ -316,6 +316,7 @@ func (x *Incident) withTotals(affected []Party) []Party {
 			p.Now.Late, p.Longest = x.totals[i].late, x.totals[i].longest
 		}
 	}
-	slices.SortStableFunc(affected, func(a, b Party) int { return cmp.Compare(b.Now.Late, a.Now.Late) })
+	slices.SortStableFunc(affected,
+		func(a, b Party) int { return cmp.Compare(b.Now.Late, a.Now.Late) })
 	return affected
 }

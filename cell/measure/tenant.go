@@ -86,7 +86,9 @@ func (c *Cell) row(t *tenant, j Job) row {
 		}
 	}
 	h.at = c.all.at
-	return row{&h.open, t.plan.sums(c.all.at), &c.all.open, rowOf(t.number(j.Operation), j.Lane.Class.Index())}
+	return row{
+		&h.open, t.plan.sums(c.all.at), &c.all.open, rowOf(t.number(j.Operation), j.Lane.Class.Index()),
+	}
 }
 
 func (r row) add(k key, n int64) {

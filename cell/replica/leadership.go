@@ -34,7 +34,8 @@ func (r *Replica) Lead(log Log) error {
 	if r.Leading() {
 		panic("cellserver: Lead while leading")
 	}
-	ctx, cancel := context.WithCancelCause(context.Background()) //nolint:forbidigo // the loop outlives this call and ends with Follow
+	//nolint:forbidigo // the loop outlives this call and ends with Follow
+	ctx, cancel := context.WithCancelCause(context.Background())
 	err := r.beforeLead(ctx)
 	if err == nil {
 		err = r.makeLeader(ctx, r.review, func(lead *leader.Leader) { r.beginTerm(lead, log) })

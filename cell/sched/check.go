@@ -130,14 +130,15 @@ func (s *Scheduler) checkLeases(f *violations, refs map[*key]int) {
 			ending[le.class()]++
 		}
 		if (le.suspended() || le.private) && (le.due != 0 || le.victim) {
-			f.add("the lease of %v, private %v, suspended %v, falls due at %d, and may be revoked: %v", le.job.ID, le.private, le.suspended(), le.due, le.victim)
+			f.add("the lease of %v, private %v, suspended %v, falls due at %d, and may be revoked: %v",
+				le.job.ID, le.private, le.suspended(), le.due, le.victim)
 		}
 		if v := &s.leases.victims[le.class()][le.offer]; le.victim && !v.Has(le) {
 			f.add("the lease of %v is not among those that may be revoked", le.job.ID)
 		}
 	}
 	if used != s.bulkheads.used || ending != s.leases.ending {
-		f.add("%v leases live and %v are ending, and %v and %v are counted", used, ending, s.bulkheads.used, s.leases.ending)
+		f.add("live, ending leases: %v, %v; counted %v, %v", used, ending, s.bulkheads.used, s.leases.ending)
 	}
 	present := 0
 	for t := range s.known() { // order-free: a count
@@ -159,7 +160,7 @@ func (s *Scheduler) checkLeases(f *violations, refs map[*key]int) {
 	}
 	for t := range s.known() { // order-free: entries are independent
 		if int64(t.held) != held[t] || t.taken() != taken[t] {
-			f.add("tenant %s has %d leases, and %d are counted; %v in slots, and %v", t.node.ID(), held[t], t.held, taken[t], t.taken())
+			f.add("%s: %d leases, not %d; slots %v, not %v", t.node.ID(), held[t], t.held, taken[t], t.taken())
 		}
 		for _, k := range t.keys { // order-free: entries are independent
 			if k.held != carried[k] {
@@ -197,7 +198,8 @@ func (s *Scheduler) checkOffers(f *violations) {
 		}
 	}
 	if live != o.live || grouped != o.grouped || !slices.Equal(groups, o.groups) {
-		f.add("sets %b have workers, %b have groups, %b by group, and %b, %b and %b are kept", live, grouped, groups, o.live, o.grouped, o.groups)
+		f.add("sets %b have workers, %b have groups, %b by group, and %b, %b and %b are kept",
+			live, grouped, groups, o.live, o.grouped, o.groups)
 	}
 }
 
@@ -221,7 +223,8 @@ func (s *Scheduler) checkTenant(f *violations, t *tenant, refs map[*key]int) {
 			f.add("tenant %s holds %d of %d, and capped is %v", t.node.ID(), t.held, c.runningMax, c.capped)
 		}
 		if c.paced != (c.starts.next(c.rate) > s.now && s.fifoTenant == nil) {
-			f.add("tenant %s may start at %d, it is %d, and paced is %v", t.node.ID(), c.starts.next(c.rate), s.now, c.paced)
+			f.add("tenant %s may start at %d, it is %d, and paced is %v",
+				t.node.ID(), c.starts.next(c.rate), s.now, c.paced)
 		}
 	}
 	if len(t.estimates) > EstimatesMax {
@@ -266,7 +269,8 @@ func (s *Scheduler) checkLane(f *violations, t *tenant, l *lane, refs map[*key]i
 			paused += q.size
 		}
 		if q.paused != t.paused(l.class.Index(), q.operation.name) {
-			f.add("%s's queue of %s is paused: %v, and its policy says otherwise", t.node.ID(), q.operation.name, q.paused)
+			f.add("%s's queue of %s is paused: %v, and its policy says otherwise",
+				t.node.ID(), q.operation.name, q.paused)
 		}
 		s.checkSets(f, q)
 		if !q.offers() || l.suspended() {
@@ -291,7 +295,8 @@ func (s *Scheduler) checkLane(f *violations, t *tenant, l *lane, refs map[*key]i
 			counted = l.offered[set]
 		}
 		if active := l.active>>set&1 == 1; n != counted || active != (n > 0) || l.node().Active(drr.SetID(set)) != active {
-			f.add("%s has %d queues for set %d, %d are counted, and active is %v", t.node.ID(), n, set, counted, active)
+			f.add("%s has %d queues for set %d, %d are counted, and active is %v",
+				t.node.ID(), n, set, counted, active)
 		}
 	}
 	if list := s.runnable.lanes[l.class.Index()]; l.active != 0 && (l.at >= len(list) || list[l.at] != l) {
@@ -369,11 +374,13 @@ func (s *Scheduler) checkQueue(f *violations, t *tenant, q *queue, refs map[*key
 			f.add("a key group of %s waits for key %s, which it does not have", t.node.ID(), k.name)
 		}
 		if k.hasCapacity() && !k.opening && !q.guarded(k, st) {
-			f.add("a key group of %s waits for key %s, with %d of %d held and no awake group before it", t.node.ID(), k.name, k.held, k.max)
+			f.add("a key group of %s waits for key %s (%d of %d held) behind no awake group",
+				t.node.ID(), k.name, k.held, k.max)
 		}
 	}
 	if jobs != q.size || awake != q.awake.len() {
-		f.add("a queue of %s has %d jobs and %d awake key groups, and %d and %d are counted", t.node.ID(), jobs, awake, q.size, q.awake.len())
+		f.add("a queue of %s has %d jobs and %d awake key groups, and %d and %d are counted",
+			t.node.ID(), jobs, awake, q.size, q.awake.len())
 	}
 	want := q.awake.first()
 	if q.paused || q.closed != nil {

@@ -28,7 +28,8 @@ func (s *Scheduler) Overlaps(id OfferID) (sets uint64) {
 func (s *Scheduler) WaitingSets(id cell.Lane) (sets uint64, waits bool) {
 	var oldest cell.Instant
 	for _, q := range s.someQueues(id) {
-		if group := q.awake.first(); group != nil && !q.paused && (!waits || group.head().since() < oldest) {
+		if group := q.awake.first(); group != nil && !q.paused &&
+			(!waits || group.head().since() < oldest) {
 			sets, waits, oldest = q.operation.sets, true, group.head().since()
 		}
 	}

@@ -56,7 +56,9 @@ func (c *Calendar) parseCycle(words []string) (err error) {
 		after = c.times.Start - 1
 	}
 	first := c.nextMatch(after).Time().In(c.zone())
-	c.cycle = dayCycle{period: period, selected: 1, origin: (first.Unix() + offsetAt(first)) / secondsPerDay}
+	c.cycle = dayCycle{
+		period: period, selected: 1, origin: (first.Unix() + offsetAt(first)) / secondsPerDay,
+	}
 	if weekly { // weeks begin on Monday, as in ISO 8601
 		c.cycle.selected = daysPerWeek
 		c.cycle.origin -= int64(first.Weekday()+daysPerWeek-time.Monday) % daysPerWeek

@@ -89,7 +89,8 @@ func completionCommand(root *cobra.Command) {
 		if c.Name() == "completion" {
 			like := cli.Group("completion", "Generate shell completion scripts", "", "")
 			c.Short, c.Args, c.RunE = like.Short, like.Args, like.RunE
-			c.Example = "  source <(fairlead completion bash)\n  fairlead completion fish > ~/.config/fish/completions/fairlead.fish"
+			c.Example = "  source <(fairlead completion bash)\n" +
+				"  fairlead completion fish > ~/.config/fish/completions/fairlead.fish"
 		}
 	}
 }

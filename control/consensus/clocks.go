@@ -74,7 +74,8 @@ func (c *clocks) doubts() bool {
 
 // answer writes the current time to a connection that requested it.
 func (c *clocks) answer(conn net.Conn) error {
-	_, err := conn.Write(binary.BigEndian.AppendUint64(nil, uint64(c.wall().UnixNano()))) //nolint:gosec // read back the same
+	//nolint:gosec // read back the same
+	_, err := conn.Write(binary.BigEndian.AppendUint64(nil, uint64(c.wall().UnixNano())))
 	return err
 }
 
@@ -234,7 +235,8 @@ func (g *Group) watchClocks() {
 // transferForClock transfers leadership because this replica's clock is wrong, and reports whether
 // it succeeded.
 func (g *Group) transferForClock(off time.Duration) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*g.cfg.ElectionTimeout) //nolint:forbidigo // of no call
+	//nolint:forbidigo // of no call
+	ctx, cancel := context.WithTimeout(context.Background(), 2*g.cfg.ElectionTimeout)
 	defer cancel()
 	err := g.transferUnready(ctx)
 	if g.raft.State() != raft.Leader {

@@ -10,5 +10,6 @@ func freeBytes(dir string) (int64, error) {
 	if err := syscall.Statfs(dir, &fs); err != nil {
 		return 0, err
 	}
-	return int64(fs.Bavail) * int64(fs.Bsize), nil //nolint:unconvert // sizes differ between systems; no disk has 2^63 bytes
+	//nolint:unconvert // sizes differ between systems; no disk has 2^63 bytes
+	return int64(fs.Bavail) * int64(fs.Bsize), nil
 }

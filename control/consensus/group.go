@@ -444,7 +444,8 @@ func (g *Group) close() error {
 	g.proposals.drain()
 	g.files.snapshots.closing.Store(true)
 	if g.network != nil && g.failure.Load() == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*g.cfg.ElectionTimeout) //nolint:forbidigo // Close has none
+		//nolint:forbidigo // Close has none
+		ctx, cancel := context.WithTimeout(context.Background(), 2*g.cfg.ElectionTimeout)
 		g.handOver(ctx)
 		cancel()
 	}

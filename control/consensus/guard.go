@@ -65,7 +65,8 @@ var (
 )
 
 func newGuard(
-	log raft.LogStore, stable raft.StableStore, m *mark, p *presence, r *reserve, deadline time.Duration, onFatal func(error),
+	log raft.LogStore, stable raft.StableStore, m *mark, p *presence, r *reserve,
+	deadline time.Duration, onFatal func(error),
 ) *guard {
 	g := &guard{log: log, stable: stable, presence: p, reserve: r, deadline: deadline, onFatal: onFatal}
 	g.mu.mark = m

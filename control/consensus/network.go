@@ -134,7 +134,8 @@ func (n *network) silence() {
 // AppendEntries implements raft.Transport. Heartbeats pass through here several times per election
 // timeout, so their responses keep the contacts current.
 func (n *network) AppendEntries(
-	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse,
 ) error {
 	round := n.rounds.Load()
 	var committed uint64

@@ -43,7 +43,8 @@ type segmentLog struct {
 
 // openSegments opens the log in dir.
 func openSegments(
-	dir string, segmentBytes int, votes raft.StableStore, at progress, p *presence, r *reserve, logger raftLogger,
+	dir string, segmentBytes int, votes raft.StableStore, at progress, p *presence, r *reserve,
+	logger raftLogger,
 ) (*segmentLog, error) {
 	path := filepath.Join(dir, segmentsDirName)
 	if err := os.MkdirAll(path, 0o700); err != nil {

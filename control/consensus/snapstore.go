@@ -235,7 +235,8 @@ func decodeHeader(r io.Reader) (header snapshotHeader, size int64, err error) {
 // appendFramed appends body with a magic string, its length and its checksum.
 func appendFramed(raw []byte, magic string, body []byte) []byte {
 	raw = append(raw, magic...)
-	raw = binary.LittleEndian.AppendUint32(raw, uint32(len(body))) //nolint:gosec // a header, at most headerBytesMax
+	//nolint:gosec // a header, at most headerBytesMax
+	raw = binary.LittleEndian.AppendUint32(raw, uint32(len(body)))
 	raw = append(raw, body...)
 	return binary.LittleEndian.AppendUint32(raw, crc32.Checksum(body, castagnoli()))
 }

@@ -314,7 +314,9 @@ func (e *noTenantError) Error() string {
 	if e.similar != "" {
 		return fmt.Sprintf("tenant %.140q does not exist: did you mean %s?", e.id, e.similar)
 	}
-	return fmt.Sprintf("tenant %.140q does not exist: check the id, or create it with fairlead tenant create", e.id)
+	return fmt.Sprintf("tenant %.140q does not exist: check the id, or create it with fairlead "+
+		"tenant create",
+		e.id)
 }
 
 // RecordAccess adds an audit record of how often an operator's API key called each method on behalf

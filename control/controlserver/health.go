@@ -146,7 +146,9 @@ type outboxReport struct {
 	at cell.Instant
 }
 
-func (o *outboxes) report(now cell.Instant, tenant cell.TenantID, req *pb.ReportOutboxRequest) error {
+func (o *outboxes) report(
+	now cell.Instant, tenant cell.TenantID, req *pb.ReportOutboxRequest,
+) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	id := outboxID{tenant, req.GetName()}

@@ -260,7 +260,8 @@ func policyFor(v state.View, tenant cell.TenantID, id cell.ID) (cell.TenantPolic
 // withParents returns organizations plus the tenants' organizations that satisfy wanted, without
 // duplicates.
 func (l *cellLink) withParents(
-	organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy, wanted func(cell.OrganizationPolicy) bool,
+	organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy,
+	wanted func(cell.OrganizationPolicy) bool,
 ) []cell.OrganizationPolicy {
 	view := l.machine.View()
 	all := slices.Clone(organizations)

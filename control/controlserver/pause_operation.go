@@ -28,7 +28,8 @@ func (s tenantService) PauseOperation(
 	ctx context.Context, r *pb.PauseOperationRequest,
 ) (*pb.PauseOperationResponse, error) {
 	op := cell.Operation(r.GetOperation())
-	changed, pending, err := s.changeOperation(ctx, command.PauseOperation{Operation: op, Time: s.instant()})
+	changed, pending, err := s.changeOperation(ctx,
+		command.PauseOperation{Operation: op, Time: s.instant()})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}

@@ -125,7 +125,8 @@ func (e *planScheduleEdit) create(ctx context.Context, spec *pb.ScheduleSpec, pa
 	if len(e.id) > cell.PlanScheduleIDBytesMax {
 		return &cell.FieldError{
 			Field: "id", Remedy: "use a shorter id",
-			Problem: fmt.Sprintf("has %d bytes, but the limit is %d", len(e.id), cell.PlanScheduleIDBytesMax),
+			Problem: fmt.Sprintf("has %d bytes, but the limit is %d", len(e.id),
+				cell.PlanScheduleIDBytesMax),
 		}
 	}
 	e.def = &schedulespec.Definition{Id: e.id, Paused: paused, Created: int64(e.now)}

@@ -27,19 +27,20 @@ const (
 func (s planService) CreatePlanSchedule(
 	ctx context.Context, r *pb.CreatePlanScheduleRequest,
 ) (*pb.CreatePlanScheduleResponse, error) {
-	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(), func(e *planScheduleEdit) error {
-		switch {
-		case e.def == nil:
-			return e.create(ctx, r.GetSpec(), r.GetPaused())
-		case proto.Equal(e.def.GetSpec(), r.GetSpec()):
-			return nil
-		case r.GetUpdateExisting():
-			return e.setSpec(ctx, r.GetSpec())
-		}
-		err, _ := reject(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id", fmt.Errorf(
-			"schedule %s already exists with a different spec: update it, or use another id", e.id))
-		return err
-	})
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(),
+		func(e *planScheduleEdit) error {
+			switch {
+			case e.def == nil:
+				return e.create(ctx, r.GetSpec(), r.GetPaused())
+			case proto.Equal(e.def.GetSpec(), r.GetSpec()):
+				return nil
+			case r.GetUpdateExisting():
+				return e.setSpec(ctx, r.GetSpec())
+			}
+			err, _ := reject(connect.CodeAlreadyExists, rejection.ReasonAlreadyExists, "id", fmt.Errorf(
+				"schedule %s already exists with a different spec: update it, or use another id", e.id))
+			return err
+		})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
@@ -52,17 +53,18 @@ func (s planService) CreatePlanSchedule(
 func (s planService) UpdatePlanSchedule(
 	ctx context.Context, r *pb.UpdatePlanScheduleRequest,
 ) (*pb.UpdatePlanScheduleResponse, error) {
-	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(), func(e *planScheduleEdit) error {
-		if err := e.exists(); err != nil || proto.Equal(e.def.GetSpec(), r.GetSpec()) {
-			return err
-		}
-		if g := r.GetGeneration(); g != 0 && g != e.def.GetGeneration() {
-			err, _ := reject(connect.CodeAborted, reasonStale, "generation",
-				fmt.Errorf("schedule %s was changed concurrently: read it again", e.id))
-			return err
-		}
-		return e.setSpec(ctx, r.GetSpec())
-	})
+	e, err := s.editPlanSchedule(ctx, r.GetPlan(), r.GetId(), r.GetDryRun(),
+		func(e *planScheduleEdit) error {
+			if err := e.exists(); err != nil || proto.Equal(e.def.GetSpec(), r.GetSpec()) {
+				return err
+			}
+			if g := r.GetGeneration(); g != 0 && g != e.def.GetGeneration() {
+				err, _ := reject(connect.CodeAborted, reasonStale, "generation",
+					fmt.Errorf("schedule %s was changed concurrently: read it again", e.id))
+				return err
+			}
+			return e.setSpec(ctx, r.GetSpec())
+		})
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}

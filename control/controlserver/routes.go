@@ -315,7 +315,8 @@ func controlAgents(v state.View) []*fairleadv1.Agent {
 // watcher's index, then deltas, and a heartbeat every second. Any control agent serves it from its
 // applied state, and ends the stream when it cannot be sure that this state is current.
 func (s registry) WatchRoutes(
-	ctx context.Context, req *fairleadv1.WatchRoutesRequest, stream *connect.ServerStream[fairleadv1.WatchRoutesResponse],
+	ctx context.Context, req *fairleadv1.WatchRoutesRequest,
+	stream *connect.ServerStream[fairleadv1.WatchRoutesResponse],
 ) error {
 	if _, err := s.peer(ctx); err != nil {
 		return s.fail(ctx, err)

@@ -32,7 +32,8 @@ const reasonCorrupt = "CORRUPT"
 // SaveSnapshot implements ClusterService. It streams the state of the control plane or of a cell's
 // leader.
 func (s clusterService) SaveSnapshot(
-	ctx context.Context, req *fairleadv1.SaveSnapshotRequest, stream *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
+	ctx context.Context, req *fairleadv1.SaveSnapshotRequest,
+	stream *connect.ServerStream[fairleadv1.SaveSnapshotResponse],
 ) error {
 	w := &chunkWriter{send: func(data []byte) error {
 		return stream.Send(&fairleadv1.SaveSnapshotResponse{Data: data})

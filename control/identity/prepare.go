@@ -135,7 +135,8 @@ type preparation struct {
 
 // once returns a file's contents, creating the file if it is missing.
 func (p *preparation) once(
-	path string, read func(string) ([]byte, error), write func(string, []byte) error, make func() ([]byte, error),
+	path string, read func(string) ([]byte, error), write func(string, []byte) error,
+	make func() ([]byte, error),
 ) ([]byte, error) {
 	content, err := read(path)
 	if err == nil {

@@ -117,7 +117,8 @@ type raftConn struct {
 func (c *raftConn) authenticate() error {
 	c.once.Do(func() {
 		defer c.t.pending.Add(-1)
-		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout) //nolint:forbidigo // raft passes no context
+		//nolint:forbidigo // raft passes no context
+		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 		defer cancel()
 		if c.err = handshake(ctx, c.Conn); c.err != nil {
 			c.t.log.Warn("rejected a connection to the Raft port",

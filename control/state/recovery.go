@@ -375,9 +375,9 @@ func (s *State) keepCells(running View) {
 	}
 }
 
-// assumeLogs records that the voters of a cell with tenants have logs, if the running state does not
-// know that cell. Agents report their logs only every few seconds, so a backup of a new cell may
-// lack the reports, and its agents would then form it again without any jobs.
+// assumeLogs records that the voters of a cell with tenants have logs, if the running state does
+// not know that cell. Agents report their logs only every few seconds, so a backup of a new cell
+// may lack the reports, and its agents would then form it again without any jobs.
 func (s *State) assumeLogs(running View) {
 	for c := range s.View().Cells("") {
 		if _, known := running.Cell(c.ID); known || c.Tenants == 0 {

@@ -147,8 +147,8 @@ func (c *Client) Accepts() bool {
 	return !c.retired && c.err == nil
 }
 
-// Call sends r with ctx's deadline and waits for its response. After any error but [ErrNotSent], the
-// outcome is unknown.
+// Call sends r with ctx's deadline and waits for its response. After any error but [ErrNotSent],
+// the outcome is unknown.
 func (c *Client) Call(ctx context.Context, r *Request) (Response, error) {
 	if int64(len(r.Body)) > c.limits.BodyBytesMax || ctx.Err() != nil {
 		return Response{}, ErrNotSent

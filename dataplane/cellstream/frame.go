@@ -43,7 +43,8 @@ type frame struct {
 }
 
 func appendFrame(b []byte, f frame) []byte {
-	b = binary.BigEndian.AppendUint32(append(b, byte(f.kind)), uint32(len(f.data))) //nolint:gosec // at most pieceBytes
+	//nolint:gosec // at most pieceBytes
+	b = binary.BigEndian.AppendUint32(append(b, byte(f.kind)), uint32(len(f.data)))
 	return append(binary.BigEndian.AppendUint64(b, f.id), f.data...)
 }
 
@@ -105,7 +106,9 @@ func appendString(b []byte, s string) []byte {
 var errMalformed = fmt.Errorf("%w: a message is malformed", errProtocol)
 
 // decodeMessage is the inverse of encodeMessage. The body is a part of data.
-func decodeMessage(data []byte, first ...*string) (number uint64, h http.Header, body []byte, err error) {
+func decodeMessage(
+	data []byte, first ...*string,
+) (number uint64, h http.Header, body []byte, err error) {
 	number, n := binary.Uvarint(data)
 	if n <= 0 {
 		return 0, nil, nil, errMalformed

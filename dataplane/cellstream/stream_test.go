@@ -407,7 +407,8 @@ func TestOpenFailsWithoutAnUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(t.Context(), conn, "cell", DefaultLimits(), nil); !strings.Contains(fmt.Sprint(err), "426") {
+	if _, err := Open(t.Context(), conn, "cell", DefaultLimits(),
+		nil); !strings.Contains(fmt.Sprint(err), "426") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -346,7 +346,8 @@ type BatchResult struct {
 // SubmitBatch submits any number of jobs, in requests of at most 500 jobs and 1 MiB, and returns
 // one result per job, in order. Failed requests are retried. Individually rejected jobs are not;
 // their [Error.RetryAfter] says how long to wait. After a job of a sequence has failed, the later
-// jobs of that sequence fail with [ErrAborted], so submitting the failed jobs again keeps the order.
+// jobs of that sequence fail with [ErrAborted], so submitting the failed jobs again keeps the
+// order.
 //
 // The returned error is that of the first failed request, and each job of a failed request also
 // carries that request's error. If a job cannot be encoded, SubmitBatch returns that error and
@@ -553,9 +554,9 @@ func (c *Client) RetryWith(ctx context.Context, id string, o RetryOptions) (*fai
 }
 
 // RunNow ends a job's wait for its not-before time or its retry backoff, and returns the job. The
-// job still waits for its dependencies, its sequence and its turn. A job that is ready or running is
-// returned unchanged, and a finished job is an error. It returns [ErrNotFound] if there is no such
-// job.
+// job still waits for its dependencies, its sequence and its turn. A job that is ready or running
+// is returned unchanged, and a finished job is an error. It returns [ErrNotFound] if there is no
+// such job.
 func (c *Client) RunNow(ctx context.Context, id string) (*fairleadv1.Job, error) {
 	if err := checkJobID(id); err != nil {
 		return nil, err

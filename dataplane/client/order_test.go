@@ -38,7 +38,11 @@ func TestCallsOfASequenceTakeTurns(t *testing.T) {
 			return nil
 		}
 		c := direct(t, s, Config{BatchesInFlight: 8})
-		job := func(key, sequence string) Job { return Job{Operation: "op", IdempotencyKey: key, Sequence: sequence} }
+		job := func(key, sequence string) Job {
+			return Job{
+				Operation: "op", IdempotencyKey: key, Sequence: sequence,
+			}
+		}
 		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		var all sync.WaitGroup

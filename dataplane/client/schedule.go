@@ -81,7 +81,9 @@ func (c *Client) DeclareSchedule(ctx context.Context, s Schedule) (*fairleadv1.S
 	return c.createSchedule(ctx, s, true)
 }
 
-func (c *Client) createSchedule(ctx context.Context, s Schedule, update bool) (*fairleadv1.Schedule, error) {
+func (c *Client) createSchedule(
+	ctx context.Context, s Schedule, update bool,
+) (*fairleadv1.Schedule, error) {
 	spec, err := s.spec()
 	if err != nil {
 		return nil, err

@@ -57,8 +57,8 @@ func limitHits(u *pb.GetUsageResponse) (f facts) {
 	return f
 }
 
-// rejectionNotes returns notes about rejected jobs for the summary. Rejected jobs never wait, so the
-// page would otherwise look healthy.
+// rejectionNotes returns notes about rejected jobs for the summary. Rejected jobs never wait, so
+// the page would otherwise look healthy.
 func rejectionNotes(u *pb.GetUsageResponse) (notes []string) {
 	if u.GetLimitedBy() == "" { // which leaves out the quotas of single operations
 		for _, l := range u.GetLimits() {

@@ -166,7 +166,8 @@ func (c Config) validateWaiting() []error {
 	}
 	if c.WaitingBytesPerTenantMax < 2*gateway.RequestBytesMax {
 		errs = append(errs,
-			fmt.Errorf("gateway: WaitingBytesPerTenantMax is %d: give at least the %d that one request's buffer may have",
+			fmt.Errorf("gateway: WaitingBytesPerTenantMax is %d: give at least the %d that one "+
+				"request's buffer may have",
 				c.WaitingBytesPerTenantMax, 2*gateway.RequestBytesMax))
 	}
 	if c.WaitingBytesPerTenantMax > c.WaitingBytesMax/waitingShare {

@@ -188,7 +188,8 @@ func (ct *cellTransport) send(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	sub := &call{
-		method: ct.c.method, caller: ct.c.caller, verb: req.Method, header: req.Header.Clone(), body: body,
+		method: ct.c.method, caller: ct.c.caller, verb: req.Method, header: req.Header.Clone(),
+		body:  body,
 		began: time.Now(), account: u, buffersAll: true,
 	}
 	defer sub.releaseBody()

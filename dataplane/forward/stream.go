@@ -23,8 +23,8 @@ const (
 	dialBackoff = 5 * time.Second
 )
 
-// Attempts returns how often submissions, leases and reports were sent on a stream, and how often as
-// plain requests.
+// Attempts returns how often submissions, leases and reports were sent on a stream, and how often
+// as plain requests.
 func (f *Forwarder) Attempts() (streamed, plain int64) {
 	return f.attempts.streamed.Load(), f.attempts.plain.Load()
 }
@@ -71,7 +71,9 @@ func (u *upstream) dial(ctx context.Context, r *replica) (*cellstream.Client, er
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	cfg := &u.f.cfg
-	conn, err := cfg.Dial(ctx, gateway.Peer{Role: wire.RoleCell, Name: r.Name, Cell: string(u.cell)}, r.Address)
+	conn, err := cfg.Dial(ctx, gateway.Peer{
+		Role: wire.RoleCell, Name: r.Name, Cell: string(u.cell),
+	}, r.Address)
 	if err != nil {
 		return nil, err
 	}

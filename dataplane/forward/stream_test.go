@@ -95,7 +95,9 @@ func TestStreamsCarryEveryProtocol(t *testing.T) {
 func TestLargeBodiesAndOlderCellsGetPlainRequests(t *testing.T) {
 	w := newStreamedReality(t)
 	_, before := w.fwd.Attempts()
-	_, err := w.jobs(t).Submit(t.Context(), &pb.SubmitRequest{Job: &pb.JobSpec{Operation: strings.Repeat("x", 1<<20)}})
+	_, err := w.jobs(t).Submit(t.Context(), &pb.SubmitRequest{
+		Job: &pb.JobSpec{Operation: strings.Repeat("x", 1<<20)},
+	})
 	if _, plain := w.fwd.Attempts(); err != nil || plain != before+1 {
 		t.Errorf("a large body: %d plain requests, %v", plain-before, err)
 	}

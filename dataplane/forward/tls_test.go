@@ -264,7 +264,9 @@ func (w *reality) start(t *testing.T, name string) *server {
 	mux.Handle(gateway.PathLeader, gateway.LeaderHandler(func() gateway.LeaderStatus {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return gateway.LeaderStatus{Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term, Stream: s.stream}
+		return gateway.LeaderStatus{
+			Name: name, Open: true, Leader: s.leads, LeaderName: s.leader, Term: s.term, Stream: s.stream,
+		}
 	}))
 	decoder, err := gateway.NewDecoder(gateway.DecoderConfig{})
 	if err != nil {

@@ -289,7 +289,9 @@ func (u *upstream) markServed(r *replica) {
 }
 
 // track registers a request to r, so that probes can cancel it. It returns r's stream, if any.
-func (u *upstream) track(r *replica, cancel context.CancelCauseFunc) (*inFlightCall, *cellstream.Client) {
+func (u *upstream) track(
+	r *replica, cancel context.CancelCauseFunc,
+) (*inFlightCall, *cellstream.Client) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	tracked := &inFlightCall{cancel: cancel}

@@ -73,7 +73,9 @@ func (a *fakeAgent) RoundTrip(r *http.Request) (*http.Response, error) {
 		a.probes++
 	}
 	dead, hung, slow, lose, leads := a.dead, a.hung, a.slow, a.lose, a.leads
-	status := gateway.LeaderStatus{Name: a.name, Open: true, Leader: a.leads, LeaderName: a.leader, Term: a.term, Stream: a.stream}
+	status := gateway.LeaderStatus{
+		Name: a.name, Open: true, Leader: a.leads, LeaderName: a.leader, Term: a.term, Stream: a.stream,
+	}
 	serve := a.serve
 	a.mu.Unlock()
 	w := httptest.NewRecorder()

@@ -22,15 +22,16 @@ func (d *agentEndpoint) serveStream(w http.ResponseWriter, r *http.Request, peer
 		d.reject(w, r, rejectRole(r.URL.Path, peer, gatewayRoles))
 		return
 	}
-	err := d.cfg.Streams.Serve(w, r, func(ctx context.Context, m *cellstream.Request) cellstream.Response {
-		call := &Call{Procedure: m.Procedure, Header: m.Header, Body: m.Body}
-		m.Body = nil
-		w := &callWriter{header: http.Header{}}
-		if !w.run(ctx, slog.Default(), call, func() { d.serveCall(ctx, w, peer, call) }) {
-			return cellstream.Response{}
-		}
-		return cellstream.Response{Status: max(w.status, http.StatusOK), Header: w.header, Body: w.body}
-	})
+	err := d.cfg.Streams.Serve(w, r,
+		func(ctx context.Context, m *cellstream.Request) cellstream.Response {
+			call := &Call{Procedure: m.Procedure, Header: m.Header, Body: m.Body}
+			m.Body = nil
+			w := &callWriter{header: http.Header{}}
+			if !w.run(ctx, slog.Default(), call, func() { d.serveCall(ctx, w, peer, call) }) {
+				return cellstream.Response{}
+			}
+			return cellstream.Response{Status: max(w.status, http.StatusOK), Header: w.header, Body: w.body}
+		})
 	if !errors.Is(err, io.EOF) {
 		slog.DebugContext(r.Context(), "a gateway's stream ended", "agent", peer.Name, "error", err)
 	}

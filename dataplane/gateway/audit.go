@@ -110,7 +110,9 @@ func (a *Accesses) add(ctx context.Context, c cell.Caller, procedure string, cha
 }
 
 // addForAll is add for a procedure that reaches the jobs of all tenants.
-func (a *Accesses) addForAll(ctx context.Context, c cell.Caller, procedure string, how wire.Audit) error {
+func (a *Accesses) addForAll(
+	ctx context.Context, c cell.Caller, procedure string, how wire.Audit,
+) error {
 	c.Tenant = wire.AuditAllTenants
 	return a.add(ctx, c, procedure, how == wire.AuditChange)
 }

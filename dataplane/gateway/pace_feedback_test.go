@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// The model cell answers a light tenant in base when it is idle, and takes added longer when a heavy
-// tenant's request is running. The controller must meet the budget if that is possible, without
-// pausing much longer than necessary.
+// The model cell answers a light tenant in base when it is idle, and takes added longer when a
+// heavy tenant's request is running. The controller must meet the budget if that is possible,
+// without pausing much longer than necessary.
 func TestFeedbackFindsTheShortestPauses(t *testing.T) {
 	const budget = 4 * time.Millisecond
 	for _, every := range []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Second} {

@@ -174,7 +174,8 @@ func rejectDecodeWork(tenant cell.TenantID, denial *limit.Denial) error {
 		Reason: strings.ToUpper(LimitDecodingTurns), Limit: LimitDecodingTurns, Scope: string(scope),
 		Value: denial.Value, Bound: denial.Bound,
 		RetryAfter: durationpb.New(RetryAfter),
-		Message: fmt.Sprintf("too many large requests of %s are being decoded (%s): nothing was done, send fewer at once or smaller ones",
+		Message: fmt.Sprintf("too many large requests of %s are being decoded (%s): nothing was "+
+			"done, send fewer at once or smaller ones",
 			owner, LimitDecodingTurns),
 	})
 }

@@ -80,7 +80,8 @@ func newRejectionCache(
 // writes to w.
 func (rc *rejectionCache) before(w *rejectionWriter, r *request, next handlers) handlers {
 	tenant := r.caller.Tenant
-	if r.path != fairleadv1connect.JobServiceSubmitProcedure || !rc.throttle.isThrottled(time.Now(), tenant) {
+	if r.path != fairleadv1connect.JobServiceSubmitProcedure ||
+		!rc.throttle.isThrottled(time.Now(), tenant) {
 		return next
 	}
 	return handlers{plain: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

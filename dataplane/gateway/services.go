@@ -114,7 +114,8 @@ func (m method) serve(ctx context.Context, c *Call, in *incoming) (_ proto.Messa
 	c.Body = nil
 	in.releaseBody()
 	if err != nil {
-		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("unmarshal message: %w", err))
+		return nil, connect.NewError(connect.CodeInvalidArgument,
+			fmt.Errorf("unmarshal message: %w", err))
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -137,7 +138,8 @@ func codedError(err error) error {
 	return connect.NewError(code, err)
 }
 
-// writeMessage responds with m, encoded as the request's headers ask. It writes nothing if it fails.
+// writeMessage responds with m, encoded as the request's headers ask. It writes nothing if it
+// fails.
 func writeMessage(w http.ResponseWriter, request http.Header, m proto.Message) error {
 	marshal := proto.Marshal
 	if first(request, "Content-Type") == jsonType {

@@ -29,7 +29,9 @@ type scripted struct {
 	rpc.UnimplementedWorkerServiceHandler
 }
 
-func (scripted) SubmitBatch(ctx context.Context, req *pb.SubmitBatchRequest) (*pb.SubmitBatchResponse, error) {
+func (scripted) SubmitBatch(
+	ctx context.Context, req *pb.SubmitBatchRequest,
+) (*pb.SubmitBatchResponse, error) {
 	info, _ := wire.CallInfoFrom(ctx)
 	info.ResponseHeader().Set("Ratelimit", info.RequestHeader().Get(wire.HeaderEpochs))
 	for _, job := range req.GetJobs() {
@@ -56,7 +58,9 @@ func stable(w *httptest.ResponseRecorder) string {
 // A call on a gateway's stream gets the response that it would get as a plain request.
 func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 	terms, _ := cell.ParseTerms("terms", map[string]int64{"decoding_bytes_max": 1 << 20})
-	decoder, err := NewDecoder(DecoderConfig{Terms: func(cell.TenantID) cell.Terms { return terms.Onto(cell.Terms{}) }})
+	decoder, err := NewDecoder(DecoderConfig{
+		Terms: func(cell.TenantID) cell.Terms { return terms.Onto(cell.Terms{}) },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +140,8 @@ func TestOnlyGatewaysOpenStreamsAndOnlyForStreamedProcedures(t *testing.T) {
 	w, call := httptest.NewRecorder(), &Call{
 		Procedure: rpc.LaneServiceWipeLaneProcedure, Header: http.Header{"Content-Type": {protoType}},
 	}
-	if h.(*agentEndpoint).serveCall(t.Context(), w, Peer{Role: wire.RoleControl}, call); w.Code != http.StatusForbidden {
+	if h.(*agentEndpoint).serveCall(t.Context(), w, Peer{Role: wire.RoleControl},
+		call); w.Code != http.StatusForbidden {
 		t.Errorf("an internal procedure got %d", w.Code)
 	}
 }

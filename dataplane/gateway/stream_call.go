@@ -90,7 +90,9 @@ func (w *callWriter) Write(p []byte) (int, error) {
 }
 
 // run calls serve, which writes the response to c, and reports whether that response is complete.
-func (w *callWriter) run(ctx context.Context, log *slog.Logger, c *Call, serve func()) (complete bool) {
+func (w *callWriter) run(
+	ctx context.Context, log *slog.Logger, c *Call, serve func(),
+) (complete bool) {
 	defer func() {
 		// Handlers abort a response by panicking, and there is no HTTP server here to recover.
 		if v := recover(); v != nil && v != http.ErrAbortHandler { //nolint:errorlint // as in net/http

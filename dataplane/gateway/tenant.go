@@ -171,12 +171,16 @@ func rejectTenantHeader(procedure string) error {
 // rejectAbsentTenant rejects a tenant that does not exist or is outside the key's organization,
 // without revealing which. why is the control plane's error, if it was asked.
 func rejectAbsentTenant(c cell.Caller, id cell.TenantID, why error) error {
-	message := fmt.Sprintf("the header %s names tenant %s, which does not exist: check the id, or create the tenant first", wire.HeaderTenant, id)
+	message := fmt.Sprintf("the header %s names tenant %s, which does not exist: check the id, "+
+		"or create the tenant first",
+		wire.HeaderTenant, id)
 	if r := rejection.From(why); r != nil {
 		message = r.GetMessage() + " (the header " + wire.HeaderTenant + " names it)"
 	}
 	if c.Organization != "" {
-		message = fmt.Sprintf("the header %s names tenant %s, and organization %s has none of that id: check the id, or create the tenant in it first; first use needs an id with the organization's tenant prefix",
+		message = fmt.Sprintf("the header %s names tenant %s, and organization %s has none of that "+
+			"id: check the id, or create the tenant in it first; first use needs "+
+			"an id with the organization's tenant prefix",
 			wire.HeaderTenant, id, c.Organization)
 	}
 	return rejection.New(connect.CodeNotFound, &fairleadv1.Rejection{

@@ -165,7 +165,9 @@ func askCells[T any](ctx context.Context, names []string, ask func(context.Conte
 	return results
 }
 
-func (s *Service) situationsOf(ctx context.Context, only string) ([]*pb.GetSituationResponse, error) {
+func (s *Service) situationsOf(
+	ctx context.Context, only string,
+) ([]*pb.GetSituationResponse, error) {
 	names, err := s.cells(only)
 	return askCells(ctx, names, s.situation), err
 }

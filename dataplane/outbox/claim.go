@@ -93,9 +93,9 @@ const claimRows = `
 		extract(epoch FROM now() - least(greatest(created_at, 'epoch'), now()))::float8
 	FROM claimed ORDER BY place, id`
 
-// claim returns up to n of a tenant's due rows, in the order in which to submit them, and hides them
-// from other relays for the given time. It skips the operations in except, unless later rows of
-// their sequences are due.
+// claim returns up to n of a tenant's due rows, in the order in which to submit them, and hides
+// them from other relays for the given time. It skips the operations in except, unless later rows
+// of their sequences are due.
 func (t *Table) claim(
 	ctx context.Context, tenant string, except []string, n int, hide time.Duration,
 ) ([]row, error) {

@@ -19,7 +19,9 @@ import (
 )
 
 // SearchBulks returns the newest bulk operations.
-func (s *Service) SearchBulks(ctx context.Context, req *pb.SearchBulksRequest) (*pb.SearchBulksResponse, error) {
+func (s *Service) SearchBulks(
+	ctx context.Context, req *pb.SearchBulksRequest,
+) (*pb.SearchBulksResponse, error) {
 	limit, err := sizeOf("limit", req.GetLimit(), pageDefault, pageMax)
 	if err != nil {
 		return nil, err
@@ -28,14 +30,19 @@ func (s *Service) SearchBulks(ctx context.Context, req *pb.SearchBulksRequest) (
 	if err != nil {
 		return nil, err
 	}
-	return &pb.SearchBulksResponse{Bulks: all[:min(len(all), int(limit))], More: len(all) > int(limit), Gaps: gaps}, nil
+	return &pb.SearchBulksResponse{
+		Bulks: all[:min(len(all), int(limit))], More: len(all) > int(limit), Gaps: gaps,
+	}, nil
 }
 
-func (s *Service) bulks(ctx context.Context, id string, limit int32) ([]*pb.ClusterBulk, []*pb.SearchGap, error) {
+func (s *Service) bulks(
+	ctx context.Context, id string, limit int32,
+) ([]*pb.ClusterBulk, []*pb.SearchGap, error) {
 	scan := &pb.ScanCellRequest{Kind: pb.ScanKind_SCAN_KIND_BULKS, BulkId: id, Limit: limit}
-	cells, gaps, err := scanAll(ctx, s, scan, func(sum *[]*pb.ClusterBulk, _ string, resp *pb.ScanCellResponse) {
-		*sum = append(*sum, resp.GetBulks()...)
-	})
+	cells, gaps, err := scanAll(ctx, s, scan,
+		func(sum *[]*pb.ClusterBulk, _ string, resp *pb.ScanCellResponse) {
+			*sum = append(*sum, resp.GetBulks()...)
+		})
 	return wire.MergeBulks(slices.Concat(cells...)), gaps, err
 }
 
@@ -58,7 +65,8 @@ func notFound(id string, gaps []*pb.SearchGap) error {
 	if len(gaps) == 0 {
 		return rejection.New(connect.CodeNotFound, &pb.Rejection{
 			Reason: rejection.ReasonNotFound, Field: "id",
-			Message: "there is no cross-tenant bulk operation " + id + ": it was never started, or finished long ago",
+			Message: "there is no cross-tenant bulk operation " + id +
+				": it was never started, or finished long ago",
 		})
 	}
 	var cells []string
@@ -90,14 +98,15 @@ func (s *Service) StartClusterBulk(
 	if b == nil {
 		now := timestamppb.Now()
 		b = &pb.ClusterBulk{Bulk: &pb.Bulk{
-			Id: id, Spec: spec, State: pb.BulkState_BULK_STATE_DONE, StartTime: now, EndTime: now, AllTenants: true,
+			Id: id, Spec: spec, State: pb.BulkState_BULK_STATE_DONE, StartTime: now, EndTime: now,
+			AllTenants: true,
 		}}
 	}
 	return &pb.StartClusterBulkResponse{Bulk: b, Gaps: gaps}, nil
 }
 
-// checkRepeat returns an error if the id belongs to an operation with another spec. The cells cannot
-// tell, because the two operations may concern different tenants.
+// checkRepeat returns an error if the id belongs to an operation with another spec. The cells
+// cannot tell, because the two operations may concern different tenants.
 func (s *Service) checkRepeat(ctx context.Context, id string, spec *pb.BulkSpec) error {
 	if err := cell.CheckID("id", id); err != nil {
 		return invalid(err)
@@ -138,13 +147,14 @@ func (s *Service) change(
 	ctx context.Context, req *pb.ChangeCellBulkRequest,
 ) (*pb.ClusterBulk, []*pb.SearchGap, error) {
 	type result = cellResult[[]*pb.ClusterBulk]
-	cells, gaps, err := gather(ctx, s, func(ctx context.Context, resume []byte, r *result) (*pb.ScanProgress, error) {
-		piece := proto.CloneOf(req)
-		piece.Resume = resume
-		resp, err := s.scans.ChangeCellBulk(ctx, piece)
-		r.sum, r.gaps = append(r.sum, resp.GetBulk()), append(r.gaps, resp.GetGaps()...)
-		return resp.GetProgress(), err
-	})
+	cells, gaps, err := gather(ctx, s,
+		func(ctx context.Context, resume []byte, r *result) (*pb.ScanProgress, error) {
+			piece := proto.CloneOf(req)
+			piece.Resume = resume
+			resp, err := s.scans.ChangeCellBulk(ctx, piece)
+			r.sum, r.gaps = append(r.sum, resp.GetBulk()), append(r.gaps, resp.GetGaps()...)
+			return resp.GetProgress(), err
+		})
 	if sums := wire.MergeBulks(slices.Concat(cells...)); len(sums) > 0 {
 		return sums[0], gaps, err
 	}

@@ -63,7 +63,8 @@ func New(cfg Config) *Service {
 	const url = "http://gateway"
 	return &Service{
 		cfg: cfg, scans: rpc.NewCellScanServiceClient(cfg.API, url),
-		schedules: rpc.NewScheduleServiceClient(cfg.API, url), batches: rpc.NewBatchServiceClient(cfg.API, url),
+		schedules: rpc.NewScheduleServiceClient(cfg.API, url),
+		batches:   rpc.NewBatchServiceClient(cfg.API, url),
 	}
 }
 
@@ -77,14 +78,18 @@ type cellResult[T any] struct {
 }
 
 // pieceFunc makes one call to a cell, and adds its response to r.
-type pieceFunc[T any] func(ctx context.Context, resume []byte, r *cellResult[T]) (*pb.ScanProgress, error)
+type pieceFunc[T any] func(
+	ctx context.Context, resume []byte, r *cellResult[T],
+) (*pb.ScanProgress, error)
 
 // gather scans all cells at once, and returns their results and what those do not cover. It returns
 // an error only if the request is at fault or its caller has gone.
 //
 // The cells do not scan at the same instant, so they can both see, or both miss, a lane that
 // switches between them. gather then tries again, and names the tenant if that does not help.
-func gather[T any](ctx context.Context, s *Service, piece pieceFunc[T]) ([]T, []*pb.SearchGap, error) {
+func gather[T any](
+	ctx context.Context, s *Service, piece pieceFunc[T],
+) ([]T, []*pb.SearchGap, error) {
 	first := time.Now()
 	for pause := settlePause; ; pause *= 2 {
 		began, names := time.Now(), slices.Sorted(slices.Values(s.cfg.Cells()))
@@ -117,7 +122,8 @@ func gather[T any](ctx context.Context, s *Service, piece pieceFunc[T]) ([]T, []
 	}
 }
 
-var errTooSlow = fmt.Errorf("it has covered only part of its jobs within %v: narrow the filter", TimeMax)
+var errTooSlow = fmt.Errorf("it has covered only part of its jobs within %v: narrow the filter",
+	TimeMax)
 
 func scanCell[T any](ctx context.Context, name string, piece pieceFunc[T]) cellResult[T] {
 	r, until := cellResult[T]{cell: name}, time.Now().Add(TimeMax)
@@ -149,7 +155,9 @@ func scanCell[T any](ctx context.Context, name string, piece pieceFunc[T]) cellR
 func (r *cellResult[T]) addSwitches(took time.Duration) (settling bool) {
 	for _, x := range r.switches {
 		if age := x.GetAge().AsDuration(); x.GetFenced() || age <= took {
-			r.gaps = append(r.gaps, &pb.SearchGap{Tenant: x.GetTenant(), Problem: "the tenant is being migrated"})
+			r.gaps = append(r.gaps, &pb.SearchGap{
+				Tenant: x.GetTenant(), Problem: "the tenant is being migrated",
+			})
 			settling = settling || age < settleTime
 		}
 	}
@@ -159,10 +167,13 @@ func (r *cellResult[T]) addSwitches(took time.Duration) (settling bool) {
 // allGaps returns the cell's gaps, with one for each tenant.
 func (r *cellResult[T]) allGaps() []*pb.SearchGap {
 	gaps := r.gaps
-	slices.SortStableFunc(gaps, func(a, b *pb.SearchGap) int { return strings.Compare(a.GetTenant(), b.GetTenant()) })
-	gaps = slices.CompactFunc(gaps, func(a, b *pb.SearchGap) bool { return a.GetTenant() == b.GetTenant() })
+	slices.SortStableFunc(gaps,
+		func(a, b *pb.SearchGap) int { return strings.Compare(a.GetTenant(), b.GetTenant()) })
+	gaps = slices.CompactFunc(gaps,
+		func(a, b *pb.SearchGap) bool { return a.GetTenant() == b.GetTenant() })
 	if more := len(gaps) - tenantGapsMax; more > 0 {
-		gaps = append(gaps[:tenantGapsMax], &pb.SearchGap{Problem: fmt.Sprintf("%d more tenants are not covered", more)})
+		gaps = append(gaps[:tenantGapsMax],
+			&pb.SearchGap{Problem: fmt.Sprintf("%d more tenants are not covered", more)})
 	}
 	if r.err != nil {
 		gaps = append(gaps, &pb.SearchGap{Problem: problemOf(r.err)})
@@ -182,7 +193,8 @@ func isCallersFault(err error) bool {
 
 // relay returns a cell's error without the headers of its response.
 func relay(err error) error {
-	return rejection.New(connect.CodeOf(err), cmp.Or(rejection.From(err), &pb.Rejection{Message: err.Error()}))
+	return rejection.New(connect.CodeOf(err),
+		cmp.Or(rejection.From(err), &pb.Rejection{Message: err.Error()}))
 }
 
 // problemOf explains why a call to a cell failed.

@@ -25,18 +25,23 @@ const (
 )
 
 // SearchJobs returns a page of the newest matching jobs.
-func (s *Service) SearchJobs(ctx context.Context, req *pb.SearchJobsRequest) (*pb.SearchJobsResponse, error) {
+func (s *Service) SearchJobs(
+	ctx context.Context, req *pb.SearchJobsRequest,
+) (*pb.SearchJobsResponse, error) {
 	size, badSize := sizeOf("page_size", req.GetPageSize(), pageDefault, pageMax)
-	scan := &pb.ScanCellRequest{Kind: pb.ScanKind_SCAN_KIND_JOBS, Filter: req.GetFilter(), Limit: size + 1}
+	scan := &pb.ScanCellRequest{
+		Kind: pb.ScanKind_SCAN_KIND_JOBS, Filter: req.GetFilter(), Limit: size + 1,
+	}
 	if err := cmp.Or(badSize, parseJobToken(req.GetPageToken(), scan)); err != nil {
 		return nil, err
 	}
-	cells, gaps, err := scanAll(ctx, s, scan, func(sum *[]*pb.TenantJob, name string, resp *pb.ScanCellResponse) {
-		for _, j := range resp.GetJobs() {
-			j.Cell = name
-		}
-		*sum = newest(append(*sum, resp.GetJobs()...), size+1)
-	})
+	cells, gaps, err := scanAll(ctx, s, scan,
+		func(sum *[]*pb.TenantJob, name string, resp *pb.ScanCellResponse) {
+			for _, j := range resp.GetJobs() {
+				j.Cell = name
+			}
+			*sum = newest(append(*sum, resp.GetJobs()...), size+1)
+		})
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +50,8 @@ func (s *Service) SearchJobs(ctx context.Context, req *pb.SearchJobsRequest) (*p
 		resp.Jobs = resp.GetJobs()[:size]
 		resp.NextPageToken = jobToken(resp.GetJobs()[size-1].GetJob())
 	}
-	resp.Jobs = slices.DeleteFunc(resp.GetJobs(), func(j *pb.TenantJob) bool { return j.GetTenant() == "" })
+	resp.Jobs = slices.DeleteFunc(resp.GetJobs(),
+		func(j *pb.TenantJob) bool { return j.GetTenant() == "" })
 	return resp, nil
 }
 
@@ -57,7 +63,8 @@ func newest(jobs []*pb.TenantJob, most int32) []*pb.TenantJob {
 			strings.Compare(b.GetJob().GetId(), a.GetJob().GetId()),
 			strings.Compare(b.GetTenant(), a.GetTenant())) // a deleted copy is last
 	})
-	jobs = slices.CompactFunc(jobs, func(a, b *pb.TenantJob) bool { return a.GetJob().GetId() == b.GetJob().GetId() })
+	jobs = slices.CompactFunc(jobs,
+		func(a, b *pb.TenantJob) bool { return a.GetJob().GetId() == b.GetJob().GetId() })
 	return jobs[:min(len(jobs), int(most))]
 }
 
@@ -151,9 +158,13 @@ func (s *Service) groups(
 }
 
 // CountMatches counts the matching jobs and their tenants.
-func (s *Service) CountMatches(ctx context.Context, req *pb.CountMatchesRequest) (*pb.CountMatchesResponse, error) {
+func (s *Service) CountMatches(
+	ctx context.Context, req *pb.CountMatchesRequest,
+) (*pb.CountMatchesResponse, error) {
 	groups, _, gaps, err := s.groups(ctx,
-		&pb.ScanCellRequest{Kind: pb.ScanKind_SCAN_KIND_COUNT, Filter: req.GetFilter(), Action: req.GetAction()})
+		&pb.ScanCellRequest{
+			Kind: pb.ScanKind_SCAN_KIND_COUNT, Filter: req.GetFilter(), Action: req.GetAction(),
+		})
 	if err != nil {
 		return nil, err
 	}

@@ -50,11 +50,12 @@ func listByTenant[T any](
 	}
 	type located struct{ tenant, cell string }
 	scan := &pb.ScanCellRequest{Kind: kind, Limit: size + 1, AfterTenant: string(after)}
-	cells, gaps, err := scanAll(ctx, s, scan, func(sum *[]located, name string, resp *pb.ScanCellResponse) {
-		for _, tenant := range resp.GetTenants() {
-			*sum = append(*sum, located{tenant, name})
-		}
-	})
+	cells, gaps, err := scanAll(ctx, s, scan,
+		func(sum *[]located, name string, resp *pb.ScanCellResponse) {
+			for _, tenant := range resp.GetTenants() {
+				*sum = append(*sum, located{tenant, name})
+			}
+		})
 	tenants := slices.Concat(cells...)
 	slices.SortFunc(tenants, func(a, b located) int { return cmp.Compare(a.tenant, b.tenant) })
 	tenants = slices.CompactFunc(tenants, func(a, b located) bool { return a.tenant == b.tenant })
@@ -92,7 +93,9 @@ func (s *Service) SearchSchedules(
 	if err != nil {
 		return nil, err
 	}
-	return &pb.SearchSchedulesResponse{Tenants: page.items, NextPageToken: page.token, Gaps: page.gaps}, nil
+	return &pb.SearchSchedulesResponse{
+		Tenants: page.items, NextPageToken: page.token, Gaps: page.gaps,
+	}, nil
 }
 
 func (s *Service) schedulesOf(ctx context.Context, tenant string) (*pb.TenantSchedules, error) {
@@ -129,13 +132,16 @@ func (s *Service) SearchBatches(
 	if err != nil {
 		return nil, err
 	}
-	return &pb.SearchBatchesResponse{Tenants: page.items, NextPageToken: page.token, Gaps: page.gaps}, nil
+	return &pb.SearchBatchesResponse{
+		Tenants: page.items, NextPageToken: page.token, Gaps: page.gaps,
+	}, nil
 }
 
 func (s *Service) batchesOf(ctx context.Context, tenant string) (*pb.TenantBatches, error) {
 	all := &pb.TenantBatches{Tenant: tenant}
 	for _, class := range []pb.Class{pb.Class_CLASS_INTERACTIVE, pb.Class_CLASS_BATCH} {
-		resp, err := s.batches.ListBatches(ctx, &pb.ListBatchesRequest{Class: class, PageSize: objectsPerTenant})
+		resp, err := s.batches.ListBatches(ctx,
+			&pb.ListBatchesRequest{Class: class, PageSize: objectsPerTenant})
 		if err != nil {
 			return nil, err
 		}

@@ -284,7 +284,8 @@ func answerCheckpoints(
 // extensions. The caller holds session.mu.
 func extensionChunk(list []*attempt) (chunk []*attempt, extensions []*fairleadv1.Extension) {
 	most := min(len(list), reportExtensionsMax)
-	for n, logs := 0, 0; len(extensions) < most && n < reportCheckpointsMax && logs < reportLogBytesMax; {
+	for n, logs := 0, 0; len(extensions) < most && n < reportCheckpointsMax &&
+		logs < reportLogBytesMax; {
 		x := list[len(extensions)].extension()
 		logs += len(x.GetLog())
 		if extensions = append(extensions, x); x.GetCheckpoint() != nil {

@@ -150,9 +150,10 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	defer files.remove()
 	cmd := &exec.Cmd{
 		Path: path, Args: p.argv, Dir: p.cfg.Dir,
-		Env:    slices.Concat(p.env, taskEnv(ctx, task), used.env(), files.env()),
-		Stdin:  bytes.NewReader(task.Payload.Body()),
-		Stdout: io.MultiWriter(stdout, task.LogWriter()), Stderr: io.MultiWriter(stderr, task.LogWriter()),
+		Env:       slices.Concat(p.env, taskEnv(ctx, task), used.env(), files.env()),
+		Stdin:     bytes.NewReader(task.Payload.Body()),
+		Stdout:    io.MultiWriter(stdout, task.LogWriter()),
+		Stderr:    io.MultiWriter(stderr, task.LogWriter()),
 		WaitDelay: pipeGrace,
 	}
 	ownGroup(cmd)

@@ -185,7 +185,9 @@ func TestHTTPRequest(t *testing.T) {
 	defer s.Close()
 	cfg := HTTPConfig{URL: s.URL + "/path?q=secret", Header: http.Header{"authorization": {"Bearer x"}}, AllowPlain: true, AllowPrivate: true}
 	task := postTask()
-	task.Labels = map[string]string{"fairlead.schedule": "plan/digest", "fairlead.fire-time": "2030-01-31T08:00:00Z"}
+	task.Labels = map[string]string{
+		"fairlead.schedule": "plan/digest", "fairlead.fire-time": "2030-01-31T08:00:00Z",
+	}
 	if got := post(t, cfg, task); got.Verdict != VerdictSuccess {
 		t.Fatalf("outcome %+v", got)
 	}

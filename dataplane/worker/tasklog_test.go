@@ -35,7 +35,8 @@ func TestLogKeepsItsEnd(t *testing.T) {
 			t.Fatalf("%q is too long or invalid", got.Text)
 		}
 		if utf8.ValidString(all) && (!strings.HasSuffix(all, got.Text) ||
-			len(got.Text) < min(len(all), most-utf8.UTFMax+1) || got.Text != "" && got.Truncated != (len(all) > most)) {
+			len(got.Text) < min(len(all), most-utf8.UTFMax+1) ||
+			got.Text != "" && got.Truncated != (len(all) > most)) {
 			t.Fatalf("%+v is not the end of %q", got, all)
 		}
 	})
@@ -47,13 +48,14 @@ func TestWhichOutcomesHaveALog(t *testing.T) {
 		labels map[string]string
 		kept   bool
 	}{
-		"success":   {end: func(context.Context, *Task) error { return nil }},
-		"snooze":    {end: func(context.Context, *Task) error { return Snooze(time.Second) }},
-		"submitted": {func(context.Context, *Task) error { return nil }, map[string]string{labelKeepLog: "true"}, true},
-		"asked":     {func(_ context.Context, task *Task) error { task.KeepLog(); return nil }, nil, true},
-		"failure":   {func(context.Context, *Task) error { return errors.New("no") }, nil, true},
-		"panic":     {func(context.Context, *Task) error { panic("no") }, nil, true},
-		"timeout":   {func(ctx context.Context, _ *Task) error { <-ctx.Done(); return ctx.Err() }, nil, true},
+		"success": {end: func(context.Context, *Task) error { return nil }},
+		"snooze":  {end: func(context.Context, *Task) error { return Snooze(time.Second) }},
+		"submitted": {func(context.Context, *Task) error { return nil },
+			map[string]string{labelKeepLog: "true"}, true},
+		"asked":   {func(_ context.Context, task *Task) error { task.KeepLog(); return nil }, nil, true},
+		"failure": {func(context.Context, *Task) error { return errors.New("no") }, nil, true},
+		"panic":   {func(context.Context, *Task) error { panic("no") }, nil, true},
+		"timeout": {func(ctx context.Context, _ *Task) error { <-ctx.Done(); return ctx.Err() }, nil, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			reg := NewRegistry()
@@ -62,7 +64,8 @@ func TestWhichOutcomesHaveALog(t *testing.T) {
 				return client.Payload{}, c.end(ctx, task)
 			})
 			out := Execute(t.Context(), reg, &Task{Operation: "op", Labels: c.labels, ExecutionTimeout: time.Minute})
-			if strings.HasSuffix(out.Log.Text, "msg=connecting host=db-1\n") != c.kept || out.TimedOut != (name == "timeout") {
+			if strings.HasSuffix(out.Log.Text, "msg=connecting host=db-1\n") != c.kept ||
+				out.TimedOut != (name == "timeout") {
 				t.Errorf("%s: %+v", name, out)
 			}
 		})
@@ -79,7 +82,9 @@ type logCell struct {
 	last     *fairleadv1.Outcome
 }
 
-func (c *logCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fairleadv1.LeaseResponse, error) {
+func (c *logCell) Lease(
+	ctx context.Context, req *fairleadv1.LeaseRequest,
+) (*fairleadv1.LeaseResponse, error) {
 	resp, err := c.fakeCell.Lease(ctx, req)
 	for _, l := range resp.GetLeases() {
 		l.LogBytesMax = c.bytesMax
@@ -87,7 +92,9 @@ func (c *logCell) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fai
 	return resp, err
 }
 
-func (c *logCell) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (c *logCell) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	c.guard.Lock()
 	for _, x := range req.GetExtensions() {
 		if x.GetLog() != "" {

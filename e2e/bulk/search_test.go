@@ -21,8 +21,8 @@ import (
 const searchTenants = 80
 
 // BenchmarkSearch times the first page of searches over FAIRLEAD_SEARCH_JOBS jobs (1,000,000 by
-// default), of which a quarter have failed. All searches but the first read every job. It also times
-// another tenant's submissions in alternate seconds with and without continuous searches.
+// default), of which a quarter have failed. All searches but the first read every job. It also
+// times another tenant's submissions in alternate seconds with and without continuous searches.
 func BenchmarkSearch(b *testing.B) {
 	jobs, err := strconv.Atoi(cmp.Or(os.Getenv("FAIRLEAD_SEARCH_JOBS"), "1000000"))
 	must(b, err)
@@ -38,7 +38,9 @@ func BenchmarkSearch(b *testing.B) {
 		fillForSearch(b, s, tenants[1:], jobs)
 		admin, neighbour := s.Conn("admin"), s.Client("globex")
 		all := rpc.NewCrossTenantServiceClient(admin.HTTP, admin.URL, admin.Options...)
-		filters := []*pb.JobFilter{{}, {IdPart: "…ffffffffff"}, {IdempotencyKey: "none"}, {ErrorContains: "no such text"}}
+		filters := []*pb.JobFilter{
+			{}, {IdPart: "…ffffffffff"}, {IdempotencyKey: "none"}, {ErrorContains: "no such text"},
+		}
 		took := make([][]time.Duration, len(filters))
 		search := func(i int) {
 			began := time.Now()
@@ -113,7 +115,9 @@ func fillForSearch(b *testing.B, s *harness.Server, tenants []string, jobs int) 
 	conn := s.Conn("worker")
 	worker := rpc.NewWorkerServiceClient(conn.HTTP, conn.URL, conn.Options...)
 	for failed := 0; failed < jobs/4; {
-		resp, err := worker.Lease(b.Context(), &pb.LeaseRequest{Session: "s", Operations: []string{"fails"}, Slots: 500})
+		resp, err := worker.Lease(b.Context(), &pb.LeaseRequest{
+			Session: "s", Operations: []string{"fails"}, Slots: 500,
+		})
 		must(b, err)
 		report := &pb.ReportRequest{Session: "s"}
 		for _, l := range resp.GetLeases() {

@@ -237,7 +237,9 @@ func (m *mortal) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fair
 	return m.Service.Lease(ctx, req)
 }
 
-func (m *mortal) Report(ctx context.Context, req *fairleadv1.ReportRequest) (*fairleadv1.ReportResponse, error) {
+func (m *mortal) Report(
+	ctx context.Context, req *fairleadv1.ReportRequest,
+) (*fairleadv1.ReportResponse, error) {
 	if m.dead.Load() {
 		return nil, errKilled
 	}

@@ -398,7 +398,10 @@ func dataplaneLayers() []Layer {
 			Path: "dataplane/search", Kind: Edge,
 			May: []string{"cell", "dataplane/client", "proto/wire", pb, rpc, rejection},
 		},
-		{Path: "dataplane/outbox", Kind: Edge, May: []string{"cell", "dataplane/client", "proto/ordering", "proto/wire", pb}},
+		{
+			Path: "dataplane/outbox", Kind: Edge,
+			May: []string{"cell", "dataplane/client", "proto/ordering", "proto/wire", pb},
+		},
 		{Path: "dataplane/worker/workertest", Kind: Wiring},
 	}
 }

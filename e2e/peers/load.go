@@ -35,7 +35,8 @@ func parallel(ctx context.Context, n int, f func(ctx context.Context, i int) err
 	return group.Wait()
 }
 
-// load is a number of callers that each submit as fast as they can, for a number of tenants in turn.
+// load is a number of callers that each submit as fast as they can, for a number of tenants in
+// turn.
 type load struct {
 	callers, tenants int
 	// server, if set, adds its CPU time per job to the figures.
@@ -52,8 +53,8 @@ func (l load) submit(ctx context.Context, o options, q queue, size int) (figures
 	})
 }
 
-// run counts the jobs that a worker runs while the callers submit. A limit on the backlog keeps both
-// in step.
+// run counts the jobs that a worker runs while the callers submit. A limit on the backlog keeps
+// both in step.
 func (l load) run(ctx context.Context, o options, q queue) (figures, error) {
 	var handled atomic.Int64
 	backlog, payload := make(chan struct{}, 8*l.callers), o.payload(0)

@@ -169,7 +169,10 @@ func outboxRowHasTheJob(r *rig, _ *featureWorker) {
 	definedSpec(r, options)
 
 	for _, j := range []job{
-		{Operation: "echo", JSON: "1", Sequence: "order-7", KeepLog: true, Webhook: testWebhook("http://127.0.0.1/")},
+		{
+			Operation: "echo", JSON: "1", Sequence: "order-7", KeepLog: true,
+			Webhook: testWebhook("http://127.0.0.1/"),
+		},
 		{Operation: "echo", JSON: "1", UniqueKey: "order-7", UniquePolicy: "replace", Delay: 5, DelayMax: 60},
 	} {
 		must(r, json.Unmarshal([]byte(r.do(request{Do: "outbox", Jobs: []job{j}})[0].Text), &row))

@@ -117,7 +117,8 @@ func (o operator) submitToAll() map[string]string {
 	return owners
 }
 
-// splitTenant leaves a tenant's classes in two cells until advanceMigrations, and returns the target.
+// splitTenant leaves a tenant's classes in two cells until advanceMigrations, and returns the
+// target.
 func (o operator) splitTenant(tenant string) (target string) {
 	resp, _ := o.insist(&pb.StartMigrationRequest{
 		Tenant: tenant, Options: &pb.MigrationOptions{Manual: true, CanaryTime: durationpb.New(5 * time.Second)},
@@ -194,10 +195,14 @@ func TestBadDeployIsPausedAndRunAgainForAllTenants(t *testing.T) {
 		o.insist(&pb.PauseTenantRequest{Id: late.tenant, Operation: plainOperation})
 		o.splitTenant(tenantIDs[0])
 
-		start := &pb.StartClusterBulkRequest{Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW}}
+		start := &pb.StartClusterBulkRequest{
+			Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_RUN_NOW},
+		}
 		o.insist(start)
 		o.insist(start)
-		other := &pb.StartClusterBulkRequest{Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL}}
+		other := &pb.StartClusterBulkRequest{
+			Id: "redo", Spec: &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL},
+		}
 		if _, err := o.call(other); connect.CodeOf(err) != connect.CodeAlreadyExists {
 			o.fail(goal, "the same id with another action: %v", err)
 		}

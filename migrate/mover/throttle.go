@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// The throttle keeps the source's p99 latency within 1.5 times its value without the copy. It judges
-// the source's responses in windows, and raises the rate after each window that met this target.
-// After one that did not, it pauses the copy for a control window to find the cause. If the source
-// is then fast again, the copy was the cause and the rate falls. Otherwise the source has become
-// slower by itself, and the baseline rises instead.
+// The throttle keeps the source's p99 latency within 1.5 times its value without the copy. It
+// judges the source's responses in windows, and raises the rate after each window that met this
+// target. After one that did not, it pauses the copy for a control window to find the cause. If the
+// source is then fast again, the copy was the cause and the rate falls. Otherwise the source has
+// become slower by itself, and the baseline rises instead.
 const (
 	// rateMin is the lowest rate, unless the configured limit is lower, so that a copy always
 	// finishes. A high limit signals urgency and raises the floor to floorShare of the limit.
@@ -71,8 +71,8 @@ func newThrottle(limit int64, baseline time.Duration, now time.Time) *throttle {
 	return t
 }
 
-// update sets the rate limit, whether the copy may pause, and the source's latest p99, which is 0 if
-// unknown. The copy must not pause while the last changes are awaited.
+// update sets the rate limit, whether the copy may pause, and the source's latest p99, which is 0
+// if unknown. The copy must not pause while the last changes are awaited.
 func (t *throttle) update(limit int64, mayPause bool, p99 time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

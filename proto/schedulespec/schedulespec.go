@@ -29,7 +29,9 @@ func StoredRule(spec *pb.ScheduleSpec, created cell.Instant) (schedule.Rule, err
 }
 
 // ruleIn takes the spec's time zone, which is nil if it is unknown.
-func ruleIn(zone *time.Location, spec *pb.ScheduleSpec, created cell.Instant) (schedule.Rule, error) {
+func ruleIn(
+	zone *time.Location, spec *pb.ScheduleSpec, created cell.Instant,
+) (schedule.Rule, error) {
 	at, badAt := wire.ParseTime("at", spec.GetAt())
 	start, badStart := wire.ParseTime("start_time", spec.GetStartTime())
 	end, badEnd := wire.ParseTime("end_time", spec.GetEndTime())

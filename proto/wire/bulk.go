@@ -23,8 +23,8 @@ func BulkPart(tenant string, b *pb.Bulk) *pb.ClusterBulk {
 	return part
 }
 
-// MergeBulks adds up the parts of each cross-tenant operation, and returns the unfinished operations
-// first and then the newest. Its results can be merged again. It modifies its input.
+// MergeBulks adds up the parts of each cross-tenant operation, and returns the unfinished
+// operations first and then the newest. Its results can be merged again. It modifies its input.
 func MergeBulks(parts []*pb.ClusterBulk) []*pb.ClusterBulk {
 	var all []*pb.ClusterBulk
 	sums := map[[2]string]*pb.ClusterBulk{}
@@ -55,7 +55,8 @@ func addBulk(sum, part *pb.ClusterBulk) {
 	s, p := sum.GetBulk(), part.GetBulk()
 	s.Matched, s.Changed = s.GetMatched()+p.GetMatched(), s.GetChanged()+p.GetChanged()
 	s.Passed, s.Refused = s.GetPassed()+p.GetPassed(), s.GetRefused()+p.GetRefused()
-	s.Refusal, s.StoppedBy = cmp.Or(s.GetRefusal(), p.GetRefusal()), cmp.Or(s.GetStoppedBy(), p.GetStoppedBy())
+	s.Refusal, s.StoppedBy = cmp.Or(s.GetRefusal(), p.GetRefusal()),
+		cmp.Or(s.GetStoppedBy(), p.GetStoppedBy())
 	if f := s.GetSpec().GetFilter(); f != nil { // each part has only its tenant's jobs
 		ids := slices.Concat(f.GetJobIds(), p.GetSpec().GetFilter().GetJobIds())
 		slices.Sort(ids)
@@ -67,7 +68,8 @@ func addBulk(sum, part *pb.ClusterBulk) {
 	if p.GetEndTime().AsTime().After(s.GetEndTime().AsTime()) {
 		s.EndTime = p.GetEndTime()
 	}
-	if s.Waiting = cmp.Or(s.GetWaiting(), p.GetWaiting()); sum.GetTenantsWaiting() < sum.GetTenantsUnfinished() {
+	if s.Waiting = cmp.Or(s.GetWaiting(),
+		p.GetWaiting()); sum.GetTenantsWaiting() < sum.GetTenantsUnfinished() {
 		s.Waiting = nil
 	}
 	switch {

@@ -47,8 +47,9 @@ func PauseMessage(p cell.Pause) *fairleadv1.TenantPause {
 // PauseOf reverses [PauseMessage]. It does not validate m.
 func PauseOf(m *fairleadv1.TenantPause) cell.Pause {
 	return cell.Pause{
-		Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()), Refuse: m.GetRefuse(),
-		Since: cell.InstantOf(m.GetPauseTime().AsTime()), AllTenants: m.GetAllTenants(),
+		Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()),
+		Refuse: m.GetRefuse(),
+		Since:  cell.InstantOf(m.GetPauseTime().AsTime()), AllTenants: m.GetAllTenants(),
 	}
 }
 

@@ -190,7 +190,10 @@ func (s *Service) digest(ctx context.Context, m laneRef, bucket int) (*fairleadv
 			return nil, err
 		}
 		d, whole := v.State.Digest(m.lane)
-		resp := &fairleadv1.DigestLaneResponse{Index: v.State.Index(), Change: l.Change, Done: int32(d.Done)} //nolint:gosec // thousandths
+		//nolint:gosec // thousandths
+		resp := &fairleadv1.DigestLaneResponse{
+			Index: v.State.Index(), Change: l.Change, Done: int32(d.Done),
+		}
 		if !whole {
 			s.digests.want(m.lane)
 			return resp, nil

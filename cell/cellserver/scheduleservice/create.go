@@ -88,7 +88,9 @@ func (s *Service) redeclare(
 	ctx context.Context, n scheduleRef, x *storedSchedule, req *fairleadv1.CreateScheduleRequest,
 ) (_ *fairleadv1.CreateScheduleResponse, logged bool, _ error) {
 	if proto.Equal(x.spec, req.GetSpec()) {
-		return &fairleadv1.CreateScheduleResponse{Schedule: x.message(timesShown), Duplicate: true}, false, nil
+		return &fairleadv1.CreateScheduleResponse{
+			Schedule: x.message(timesShown), Duplicate: true,
+		}, false, nil
 	}
 	if !req.GetUpdateExisting() {
 		return nil, false, fmt.Errorf("schedule %s %w", n.id, errScheduleExists)
@@ -97,7 +99,8 @@ func (s *Service) redeclare(
 	if change != nil {
 		err = s.commitFor(ctx, n, change)
 	}
-	return &fairleadv1.CreateScheduleResponse{Schedule: x.message(timesShown), Updated: true}, change != nil, err
+	return &fairleadv1.CreateScheduleResponse{Schedule: x.message(timesShown), Updated: true},
+		change != nil, err
 }
 
 // reserveSchedule returns the existing schedule of that name. If there is none, it reserves the
@@ -171,7 +174,9 @@ func (s *Service) checkCanCreate(v replica.View, n scheduleRef, lane cell.Lane) 
 }
 
 // ruleOf returns the rule of a new spec, if every replica can evaluate it.
-func (s *Service) ruleOf(spec *fairleadv1.ScheduleSpec, created cell.Instant) (schedule.Rule, error) {
+func (s *Service) ruleOf(
+	spec *fairleadv1.ScheduleSpec, created cell.Instant,
+) (schedule.Rule, error) {
 	rule, err := schedulespec.Rule(spec, created)
 	if level := rule.Calendar.Level(); err == nil && level > max(s.replica.Level(), cell.Level4) {
 		err = &cell.FieldError{

@@ -156,7 +156,8 @@ func (s *Service) syncTenant(ctx context.Context, id cell.TenantID) error {
 	}
 }
 
-// needsWrite reports whether a plan's schedule has changed, or is parked although its pause is over.
+// needsWrite reports whether a plan's schedule has changed, or is parked although its pause is
+// over.
 func (x *storedSchedule) needsWrite(now cell.Instant) bool {
 	if x.retired != 0 {
 		return x.followed && x.version != 0

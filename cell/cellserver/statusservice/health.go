@@ -91,7 +91,9 @@ func (h Measures) GetTenantHealth(
 	if err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
-	return &pb.GetTenantHealthResponse{Tenant: string(id), Health: problem.Summarize(x.found.Part())}, nil
+	return &pb.GetTenantHealthResponse{
+		Tenant: string(id), Health: problem.Summarize(x.found.Part()),
+	}, nil
 }
 
 // ownLanes reports a tenant's breached SLOs to that tenant, including those that it caused itself.

@@ -62,7 +62,8 @@ func (a *awayLanes) note(l *engine.Lane) {
 	a.lanes[l.ID], a.counted = true, 0
 }
 
-// count returns the unfinished jobs of the lanes. If there are many lanes, it is up to a second old.
+// count returns the unfinished jobs of the lanes. If there are many lanes, it is up to a second
+// old.
 func (a *awayLanes) count(state *engine.State) int64 {
 	const few = 8
 	if len(a.lanes) > few && state.Time().Sub(a.counted) < time.Second {

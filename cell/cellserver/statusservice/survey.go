@@ -204,7 +204,9 @@ func (x *survey) subject(tenant cell.TenantID) *pb.ProblemSubject {
 	return &pb.ProblemSubject{Cell: x.cell, Tenant: string(tenant)}
 }
 
-func (x *survey) warn(kind pb.ProblemKind, name string, since cell.Instant, s *pb.ProblemSubject) *pb.Problem {
+func (x *survey) warn(
+	kind pb.ProblemKind, name string, since cell.Instant, s *pb.ProblemSubject,
+) *pb.Problem {
 	p := problem.Of(kind, problem.Warning, s)
 	p.Name, p.StartTime = name, wire.Time(since)
 	return p

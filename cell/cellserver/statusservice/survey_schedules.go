@@ -76,7 +76,9 @@ type scheduleStall struct {
 	job   string // the unfinished run, if that is the reason
 }
 
-func stallOf(m *pb.StoredSchedule, now cell.Instant, unfinished func(cell.JobID) bool) scheduleStall {
+func stallOf(
+	m *pb.StoredSchedule, now cell.Instant, unfinished func(cell.JobID) bool,
+) scheduleStall {
 	waiting, next := cell.Instant(m.GetWaiting()), cell.Instant(m.GetNext())
 	if m.GetRefusal() != "" {
 		if now.Sub(waiting) < rejectedMin {
@@ -91,7 +93,8 @@ func stallOf(m *pb.StoredSchedule, now cell.Instant, unfinished func(cell.JobID)
 	var last *pb.StoredSchedule_Run
 	var running string
 	for _, last = range m.GetRuns() {
-		if id := (cell.JobID{}); copy(id[:], last.GetJob()) > 0 && last.GetCount() == 0 && unfinished(id) {
+		if id := (cell.JobID{}); copy(id[:], last.GetJob()) > 0 && last.GetCount() == 0 &&
+			unfinished(id) {
 			running = id.String()
 		}
 	}

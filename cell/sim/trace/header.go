@@ -275,11 +275,13 @@ func guesses() []guess {
 		{"arrival", strings.Fields(`arrival arrivaltime arrivedat createdat created createtime creationtime submittedat submitted submittime submit
 			enqueuedat enqueued queuedat queued insertedat receivedat requestedat requesttime scheduledat timestamp datetime time date ts`)},
 		{
-			"run", strings.Fields(`run runtime service servicetime duration elapsed elapsedtime executiontime exectime processingtime took`),
+			"run",
+			strings.Fields(`run runtime service servicetime duration elapsed elapsedtime executiontime exectime processingtime took`),
 		},
 		{"start", strings.Fields(`startedat started starttime start attemptedat begunat`)},
 		{
-			"end", strings.Fields(`finishedat finished finishtime endedat endtime end completedat completed completiontime finalizedat stoppedat`),
+			"end",
+			strings.Fields(`finishedat finished finishtime endedat endtime end completedat completed completiontime finalizedat stoppedat`),
 		},
 		{"tenant", strings.Fields(`tenant tenantid tenantname customer customerid customername account accountid accountname organization
 			organizationid org orgid company companyid workspace workspaceid client clientid team teamid project projectid user userid username owner`)},

@@ -69,7 +69,8 @@ func readTokens(rows *table, t *Trace, o Options) error {
 	t.Unit = UnitTokens
 	t.note("the trace names no tenants: each request is assigned to one of %d using seed %d, "+
 		"with tenant k's probability proportional to 1/k", o.Tenants, o.Seed)
-	t.note("a request costs its tokens, which it does not declare, and runs %v for each token of the context and %v for each generated",
+	t.note("a request costs its tokens, which it does not declare, and runs %v for each token of "+
+		"the context and %v for each generated",
 		o.Rates.Context, o.Rates.Generated)
 	return nil
 }

@@ -220,8 +220,11 @@ func (p *process) metricSources() metrics.Sources {
 	if c := p.cell; c != nil {
 		s.Cell = &metrics.Cell{
 			Name: c.name, Server: c.server, DiskFreeMin: int64(p.limits.Disk.DiskFreeMin),
-			Report: func() *statusservice.Report { return c.server.StatusService.Report(context.Background()) },
-			Log:    func() metrics.Log { return c.log.current() },
+			Report: func() *statusservice.Report {
+				return c.server.StatusService.Report(
+					context.Background())
+			},
+			Log: func() metrics.Log { return c.log.current() },
 		}
 	}
 	if c := p.control; c != nil {

@@ -67,7 +67,9 @@ func (l transports) dial(ctx context.Context, p gateway.Peer, address string) (n
 }
 
 func (l transports) clientTLS(p gateway.Peer) *tls.Config {
-	return l.store.ClientTLS(identity.Expect{Role: identity.Role(p.Role), Cell: cell.ID(p.Cell), Name: p.Name})
+	return l.store.ClientTLS(identity.Expect{
+		Role: identity.Role(p.Role), Cell: cell.ID(p.Cell), Name: p.Name,
+	})
 }
 
 // clientOptions returns the options for clients of other agents.

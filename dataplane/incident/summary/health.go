@@ -38,7 +38,8 @@ func problemStatus(now time.Time, o *pb.GetOverviewResponse) *pb.Verdict {
 		State: Problem, Headline: worst.Summary, Lead: worst.Detail, Next: worst.Command,
 		Mark: display.Count(int64(len(o.Health.Problems))+o.Health.Omitted, "problem", "problems"),
 	}
-	if worst.Kind == problem.CellDown || worst.Kind == problem.ControlDown || worst.Kind == problem.NoData {
+	if worst.Kind == problem.CellDown || worst.Kind == problem.ControlDown ||
+		worst.Kind == problem.NoData {
 		v.State = Unknown
 	}
 	if worst.StartTime != nil {

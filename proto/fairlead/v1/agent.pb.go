@@ -5670,7 +5670,7 @@ func (x *ListLanesResponse) GetMore() bool {
 	return false
 }
 
-// TenantLanes is what a cell stores about one tenant.
+// TenantLanes describes one tenant's data in a cell.
 type TenantLanes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Policy        *TenantPromise         `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`

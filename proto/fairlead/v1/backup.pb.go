@@ -642,7 +642,7 @@ func (*GetBackupStatusRequest) Descriptor() ([]byte, []int) {
 	return file_fairlead_v1_backup_proto_rawDescGZIP(), []int{9}
 }
 
-// GetBackupStatusResponse is what the control plane's leader knows about backups.
+// GetBackupStatusResponse is the state of backups, as the control plane's leader sees it.
 type GetBackupStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The configured directory or bucket. If it is empty, no backups are scheduled and no other field

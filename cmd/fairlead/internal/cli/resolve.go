@@ -56,7 +56,8 @@ func (s *Session) ResolveJobID(ctx context.Context, arg string) (string, error) 
 		if searchErr == nil {
 			return found, s.ActForJob(found)
 		}
-		if !unsupported(searchErr) && (!s.choseKey() || failure.Explain(searchErr).Code != failure.NotFound) {
+		if !unsupported(searchErr) &&
+			(!s.choseKey() || failure.Explain(searchErr).Code != failure.NotFound) {
 			return "", searchErr
 		}
 	}
@@ -89,7 +90,9 @@ func (s *Session) maySearch(err error) bool {
 		s.choseKey() && failure.Explain(err).Code == failure.NotFound
 }
 
-func (s *Session) choseKey() bool { return s.Target.KeyTenant != "" && s.Config.Config.Client.As == "" }
+func (s *Session) choseKey() bool {
+	return s.Target.KeyTenant != "" && s.Config.Config.Client.As == ""
+}
 
 // findOwnJob looks for a job of the session's tenant. It returns a whole id even with an error.
 func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart) (string, error) {
@@ -123,7 +126,8 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 		passed := before > 0 && len(found) == before && strings.HasPrefix(found[0], prefix)
 		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" || passed || len(found) > 1 {
 			return pickOne(arg, found, &failure.Problem{
-				Code: failure.NotFound, What: fmt.Sprintf("this tenant has no job whose id starts or ends with %q", arg),
+				Code: failure.NotFound, What: fmt.Sprintf(
+					"this tenant has no job whose id starts or ends with %q", arg),
 				Remedy: "list its jobs with: " + display.Command("job list", s.targetFlags),
 			})
 		}
@@ -138,7 +142,9 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 // findAnyJob searches all tenants for a job, and remembers its tenant.
 func (s *Session) findAnyJob(ctx context.Context, operator *Session, arg string) (string, error) {
 	resp, err := Call(ctx, operator, "look up the job "+arg, operator.CrossTenant.SearchJobs,
-		&fairleadv1.SearchJobsRequest{Filter: &fairleadv1.JobFilter{IdPart: arg}, PageSize: candidatesMax + 1})
+		&fairleadv1.SearchJobsRequest{
+			Filter: &fairleadv1.JobFilter{IdPart: arg}, PageSize: candidatesMax + 1,
+		})
 	if err != nil {
 		return "", err
 	}
@@ -148,7 +154,8 @@ func (s *Session) findAnyJob(ctx context.Context, operator *Session, arg string)
 	}
 	// Without every cell's answer, only a whole id is known to be unique.
 	part, _ := cell.ParseIDPart("", arg)
-	if _, whole := part.Whole(); len(resp.GetGaps()) > 0 && (len(found) == 0 || len(found) == 1 && !whole) {
+	if _, whole := part.Whole(); len(resp.GetGaps()) > 0 &&
+		(len(found) == 0 || len(found) == 1 && !whole) {
 		p := GapProblem("cannot tell which job "+arg+" is", resp.GetGaps())
 		p.Remedy = "try again, or name the job's tenant with --tenant"
 		if len(found) == 1 {
@@ -157,8 +164,10 @@ func (s *Session) findAnyJob(ctx context.Context, operator *Session, arg string)
 		return "", p
 	}
 	if _, err := pickOne(arg, found, &failure.Problem{
-		Code: failure.NotFound, What: fmt.Sprintf("no tenant has a job whose id starts or ends with %q", arg),
-		Remedy: "list the jobs with: " + display.Command("job list", display.Switch("all-tenants"), s.targetFlags),
+		Code: failure.NotFound, What: fmt.Sprintf("no tenant has a job whose id starts or ends with %q",
+			arg),
+		Remedy: "list the jobs with: " +
+			display.Command("job list", display.Switch("all-tenants"), s.targetFlags),
 	}); err != nil {
 		return "", err
 	}

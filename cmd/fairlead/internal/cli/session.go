@@ -426,7 +426,8 @@ func Call[Req, Resp any](
 
 // CallWithTimeout is like [Call], but with its own timeout.
 func CallWithTimeout[Req, Resp any](
-	ctx context.Context, s *Session, timeout time.Duration, doing string, method func(context.Context, *Req) (*Resp, error), req *Req,
+	ctx context.Context, s *Session, timeout time.Duration, doing string,
+	method func(context.Context, *Req) (*Resp, error), req *Req,
 ) (*Resp, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

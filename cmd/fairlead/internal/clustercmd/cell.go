@@ -29,7 +29,9 @@ tenants. It keeps running them if the rest of the cluster fails.
 
 Reading, cordoning, draining and evacuating require an API key with the operate scope. The other
 commands require the admin scope.`,
-		"  fairlead cell create cell-b --replicas 3 --label zone=b --capacity-compute 100 --capacity-jobs 100000\n  fairlead cell list\n  fairlead cell drain cell-b --wait",
+		"  fairlead cell create cell-b --replicas 3 --label zone=b --capacity-compute 100 --capacity-jobs 100000\n"+
+			"  fairlead cell list\n"+
+			"  fairlead cell drain cell-b --wait",
 		cellCreateCommand(a), cellListCommand(a), cellGetCommand(a), cellUpdateCommand(a),
 		cellCordonCommand(a, false), cellCordonCommand(a, true),
 		cellDrainCommand(a), cellUndrainCommand(a), cellEvacuateCommand(a), cellDeleteCommand(a),
@@ -158,8 +160,10 @@ func cellUpdateCommand(a *cli.App) *cobra.Command {
 		Long: `Change the specified settings of a cell. --label replaces all labels, and
 --no-labels removes them. The change affects future placement decisions and does not move any
 tenant.`,
-		Example: "  fairlead cell update cell-b --capacity-compute 200\n  fairlead cell update cell-b --label zone=b --label residency=eu\n  fairlead cell update cell-b --worker-groups 0 --hand 0",
-		Args:    cli.Arguments(false, "CELL"),
+		Example: "  fairlead cell update cell-b --capacity-compute 200\n" +
+			"  fairlead cell update cell-b --label zone=b --label residency=eu\n" +
+			"  fairlead cell update cell-b --worker-groups 0 --hand 0",
+		Args: cli.Arguments(false, "CELL"),
 		PreRunE: func(cmd *cobra.Command, args []string) error {
 			_, err := cell.ParseCellID("CELL", args[0])
 			if err := errors.Join(err, f.check(cmd), cli.Exclusive(cmd, "label", "no-labels")); err != nil {
@@ -429,7 +433,8 @@ func (f *waitFlags) check() error {
 // is set, a terminal shows its lines in place instead. An interrupt or a timeout ends only the
 // wait, not the operation; again is the command that resumes the wait.
 func pollCell(
-	ctx context.Context, a *cli.App, s *cli.Session, f *waitFlags, name, resume string, done func(*fairleadv1.Cell) (text string, ok bool), draw func(context.Context) []string,
+	ctx context.Context, a *cli.App, s *cli.Session, f *waitFlags, name, resume string,
+	done func(*fairleadv1.Cell) (text string, ok bool), draw func(context.Context) []string,
 ) (*fairleadv1.Cell, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, f.timeout.Value, errWaitTimeout)
 	defer cancel()
@@ -568,7 +573,8 @@ in progress.`,
 }
 
 func evacuate(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, f *waitFlags, name string, dryRun, watch bool,
+	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, f *waitFlags, name string,
+	dryRun, watch bool,
 ) error {
 	resp, err := cli.Call(ctx, s, "evacuate the cell "+name, s.Cells.EvacuateCell,
 		&fairleadv1.EvacuateCellRequest{Name: name, DryRun: dryRun})

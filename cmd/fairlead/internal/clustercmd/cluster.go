@@ -30,7 +30,9 @@ jobs, and gateways accept connections. "prepare" and "bootstrap" create a cluste
 replicas and snapshots act on the control plane, or on a cell if you pass --cell.
 
 Reading requires an API key with the operate scope, and making changes requires the admin scope.`,
-		"  fairlead cluster get\n  fairlead cluster peers --cell cell-a\n  fairlead cluster snapshot save control.snap",
+		"  fairlead cluster get\n"+
+			"  fairlead cluster peers --cell cell-a\n"+
+			"  fairlead cluster snapshot save control.snap",
 		clusterPrepareCommand(a), clusterBootstrapCommand(a), clusterSeedCommand(a),
 		clusterGetCommand(a), clusterMembersCommand(a),
 		clusterPeersCommand(a), clusterJoinCommand(a), clusterLeaveCommand(a),
@@ -235,8 +237,10 @@ func clusterJoinCommand(a *cli.App) *cobra.Command {
 		Long: `Add a registered agent as a replica of the control plane or of its cell, and wait
 until it has caught up. It then becomes a voter, unless you pass --non-voter. The command is safe
 to repeat.`,
-		Example: "  fairlead cluster join control-4\n  fairlead cluster join cell-a-4 --cell cell-a\n  fairlead cluster join control-4 --non-voter",
-		Args:    cli.Arguments(false, "NAME"),
+		Example: "  fairlead cluster join control-4\n" +
+			"  fairlead cluster join cell-a-4 --cell cell-a\n" +
+			"  fairlead cluster join control-4 --non-voter",
+		Args: cli.Arguments(false, "NAME"),
 		PreRunE: func(cmd *cobra.Command, args []string) error {
 			return errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, cellName))
 		},
@@ -270,8 +274,9 @@ func clusterLeaveCommand(a *cli.App) *cobra.Command {
 		Long: `Remove a replica from the control plane or from a cell. The request is rejected if
 fewer voters than configured would remain. Add another replica first, or pass --force, which asks
 for confirmation.`,
-		Example: "  fairlead cluster leave control-2\n  fairlead cluster leave cell-a-2 --cell cell-a --force --yes",
-		Args:    cli.Arguments(false, "NAME"),
+		Example: "  fairlead cluster leave control-2\n" +
+			"  fairlead cluster leave cell-a-2 --cell cell-a --force --yes",
+		Args: cli.Arguments(false, "NAME"),
 		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := errors.Join(cell.CheckID("NAME", args[0]), cli.CheckCell(cmd, cellName)); err != nil {
 				return err
@@ -350,8 +355,9 @@ func clusterTokenCommand(a *cli.App) *cobra.Command {
 
 The token is valid for one agent of the given role, for a limited time. It identifies the
 cluster's certificate authority, so the agent cannot be tricked into joining another cluster.`,
-		Example: "  fairlead cluster token --role gateway\n  fairlead cluster token --role cell --cell cell-a --name cell-a-4 --lifetime 10m -o json",
-		Args:    cli.Arguments(false),
+		Example: "  fairlead cluster token --role gateway\n" +
+			"  fairlead cluster token --role cell --cell cell-a --name cell-a-4 --lifetime 10m -o json",
+		Args: cli.Arguments(false),
 		PreRunE: func(_ *cobra.Command, _ []string) error {
 			return checkToken(role.Value, cellName, name, lifetime.Value)
 		},

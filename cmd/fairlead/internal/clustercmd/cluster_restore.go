@@ -252,7 +252,8 @@ func ignoreNotFound(err error) error {
 }
 
 func restoreCall[Req, Resp any](
-	ctx context.Context, r *cellRestore, doing string, method func(context.Context, *Req) (*Resp, error), req *Req,
+	ctx context.Context, r *cellRestore, doing string,
+	method func(context.Context, *Req) (*Resp, error), req *Req,
 ) (*Resp, error) {
 	return cli.CallWithRetry(ctx, r.app, r.session, restoreOutageMax, false, doing, method, req)
 }

@@ -43,8 +43,10 @@ func snapshotSaveCommand(a *cli.App) *cobra.Command {
 		Long: `Save the current state of the control plane or of a cell to a file. The file
 appears only when it is complete, and only its owner can read it. Use - as FILE for standard
 output.`,
-		Example: "  fairlead cluster snapshot save control.snap\n  fairlead cluster snapshot save cell-a.snap --cell cell-a\n  fairlead cluster snapshot save - > control.snap",
-		Args:    cli.Arguments(false, "FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
+		Example: "  fairlead cluster snapshot save control.snap\n" +
+			"  fairlead cluster snapshot save cell-a.snap --cell cell-a\n" +
+			"  fairlead cluster snapshot save - > control.snap",
+		Args: cli.Arguments(false, "FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
 		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.CheckCell(cmd, cellName); err != nil {
 				return err
@@ -129,8 +131,10 @@ func snapshotRestoreCommand(a *cli.App) *cobra.Command {
 			"anything.\n\nThe control plane then asks every cell for its tenants, so tenants that moved " +
 			"or were deleted since the snapshot stay that way. See \"fairlead cluster recovery\".\n\n" +
 			cellRestoreHelp,
-		Example: "  fairlead cluster snapshot restore control.snap\n  fairlead cluster snapshot restore control.snap --dry-run\n  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
-		Args:    cli.Arguments(false, "FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
+		Example: "  fairlead cluster snapshot restore control.snap\n" +
+			"  fairlead cluster snapshot restore control.snap --dry-run\n" +
+			"  fairlead cluster snapshot restore control.snap --yes -o json" + cellRestoreExamples,
+		Args: cli.Arguments(false, "FILE"), ValidArgsFunction: cli.CompleteWordsAndFiles(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.CheckCell(cmd, cellName); err != nil {
 				return err

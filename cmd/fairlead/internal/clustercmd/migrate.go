@@ -317,7 +317,8 @@ func served() goal {
 
 // waitMigration waits until a migration has reached its goal, and prints it.
 func waitMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, w *waitFlags, m *fairleadv1.Migration, g goal,
+	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, w *waitFlags,
+	m *fairleadv1.Migration, g goal,
 ) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, w.timeout.Value, errWaitTimeout)
 	defer cancel()

@@ -77,7 +77,8 @@ func controlCommand(a *cli.App, cmd *cobra.Command, c *control) *cobra.Command {
 // confirmControl prints the effects of the action, including what would be lost, and asks for
 // confirmation.
 func confirmControl(
-	ctx context.Context, a *cli.App, s *cli.Session, c *control, m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest,
+	ctx context.Context, a *cli.App, s *cli.Session, c *control, m *fairleadv1.Migration,
+	req *fairleadv1.ControlMigrationRequest,
 ) error {
 	dry := &fairleadv1.ControlMigrationRequest{
 		Id: req.GetId(), Action: req.GetAction(), Class: req.GetClass(),
@@ -93,7 +94,8 @@ func confirmControl(
 
 // runControl applies the action, waits for it if requested, and prints the migration.
 func runControl(
-	ctx context.Context, a *cli.App, s *cli.Session, w *waitFlags, c *control, m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest,
+	ctx context.Context, a *cli.App, s *cli.Session, w *waitFlags, c *control,
+	m *fairleadv1.Migration, req *fairleadv1.ControlMigrationRequest,
 ) error {
 	p := s.Out
 	resp, err := cli.Call(ctx, s, c.doing+" the migration "+m.GetId(), s.Migrations.ControlMigration, req)
@@ -185,7 +187,8 @@ func migrateThrottleCommand(a *cli.App) *cobra.Command {
 while the source cell's latency is higher than before it started, to no less than 1/48 of the
 limit or 384 KiB/s, whichever is higher. Copying is never throttled while a class is paused for
 its switch.`,
-		Example: "  fairlead migrate throttle --tenant acme --bytes-per-second 4MiB\n  fairlead migrate throttle --tenant acme --bytes-per-second 256MiB",
+		Example: "  fairlead migrate throttle --tenant acme --bytes-per-second 4MiB\n" +
+			"  fairlead migrate throttle --tenant acme --bytes-per-second 256MiB",
 	}, c)
 	cmd.Flags().Var(&rate, "bytes-per-second", "maximum copy rate, such as 8MiB (required)")
 	return cmd
@@ -230,7 +233,8 @@ func migrateSwitchCommand(a *cli.App) *cobra.Command {
 		Use: "switch --tenant TENANT", Short: "Switch the next class of a manual migration",
 		Long: `Allow a migration that was started with --manual to switch its next class. Once all
 gates pass, the class is paused briefly and then served by the target cell.`,
-		Example: "  fairlead migrate switch --tenant acme\n  fairlead migrate switch --tenant acme --class batch --wait",
+		Example: "  fairlead migrate switch --tenant acme\n" +
+			"  fairlead migrate switch --tenant acme --class batch --wait",
 	}, &control{
 		action: fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH, doing: "switch a class of",
 		goal: switched, until: "the target cell serves the class",
@@ -262,7 +266,8 @@ func migrateReverseCommand(a *cli.App) *cobra.Command {
 it from the source cell again. Nothing that the target cell accepted is lost. You can reverse a
 migration until its rollback window ends or it is completed. The command shows what it will do and
 asks for confirmation.`,
-		Example: "  fairlead migrate reverse --tenant acme --dry-run\n  fairlead migrate reverse --tenant acme --yes --wait",
+		Example: "  fairlead migrate reverse --tenant acme --dry-run\n" +
+			"  fairlead migrate reverse --tenant acme --yes --wait",
 	}, &control{
 		action: fairleadv1.MigrationAction_MIGRATION_ACTION_REVERSE, doing: "reverse",
 		question: "Move %s back?", until: "the source cell serves the tenant again",
@@ -278,7 +283,8 @@ func migrateCompleteCommand(a *cli.App) *cobra.Command {
 receiving the tenant's changes, and about ten minutes later it starts deleting its copy. After
 that, only a new migration can move the tenant back. The command shows the consequences and asks
 for confirmation.`,
-		Example: "  fairlead migrate complete --tenant acme --dry-run\n  fairlead migrate complete --tenant acme --yes",
+		Example: "  fairlead migrate complete --tenant acme --dry-run\n" +
+			"  fairlead migrate complete --tenant acme --yes",
 	}, &control{
 		action: fairleadv1.MigrationAction_MIGRATION_ACTION_COMPLETE, doing: "complete",
 		question: "Complete the migration of %s? It can then no longer be reversed.",

@@ -30,7 +30,8 @@ cells, and list the differences. Recent changes of an active tenant may still be
 difference is conclusive only if both cells were compared at the same change.
 
 The exit code is 1 if there is a difference.`,
-		Example: "  fairlead migrate diff --tenant acme\n  fairlead migrate diff --tenant acme --class batch -o json",
+		Example: "  fairlead migrate diff --tenant acme\n" +
+			"  fairlead migrate diff --tenant acme --class batch -o json",
 		PreRunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(cmd, args); err != nil {
 				return err
@@ -70,7 +71,8 @@ type (
 )
 
 func diffMigration(
-	ctx context.Context, s *cli.Session, p *output.Printer, m *fairleadv1.Migration, class fairleadv1.Class, limit int,
+	ctx context.Context, s *cli.Session, p *output.Printer, m *fairleadv1.Migration,
+	class fairleadv1.Class, limit int,
 ) error {
 	var views []diffView
 	differ := 0

@@ -61,7 +61,8 @@ serves the tenant, and 1 if the migration ends in any other way.`,
 
 // watchMigration shows a migration until it settles. Its outcome determines the exit code.
 func watchMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, m *fairleadv1.Migration, every, timeout *cli.DurationValue,
+	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer, m *fairleadv1.Migration,
+	every, timeout *cli.DurationValue,
 ) error {
 	if timeout.Value > 0 {
 		var cancel context.CancelFunc
@@ -162,8 +163,10 @@ func migrateListCommand(a *cli.App) *cobra.Command {
 	var limit int
 	cmd := &cobra.Command{
 		Use: "list", Short: "List migrations, newest first",
-		Long:    "List active migrations and the retained finished ones, newest first.",
-		Example: "  fairlead migrate list --live\n  fairlead migrate list --cell cell-a -o wide\n  fairlead migrate list -o name",
+		Long: "List active migrations and the retained finished ones, newest first.",
+		Example: "  fairlead migrate list --live\n" +
+			"  fairlead migrate list --cell cell-a -o wide\n" +
+			"  fairlead migrate list -o name",
 		Args:    cli.Arguments(false),
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return cli.CheckCell(cmd, cellName) },
 		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {

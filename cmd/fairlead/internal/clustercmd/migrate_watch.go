@@ -25,7 +25,8 @@ const FollowOutageMax = time.Minute
 // followMigration polls a migration until done returns true. It returns the last known state, even
 // on error. It passes each new state to onChange or, if that is nil, shows it on standard error.
 func followMigration(
-	ctx context.Context, a *cli.App, s *cli.Session, every time.Duration, m *fairleadv1.Migration, done func(*fairleadv1.Migration) bool, onChange func(*fairleadv1.Migration) error,
+	ctx context.Context, a *cli.App, s *cli.Session, every time.Duration, m *fairleadv1.Migration,
+	done func(*fairleadv1.Migration) bool, onChange func(*fairleadv1.Migration) error,
 ) (*fairleadv1.Migration, error) {
 	b := newStatusArea(a)
 	if onChange == nil {

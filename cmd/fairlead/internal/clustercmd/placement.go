@@ -25,7 +25,10 @@ and its placement rules. These commands show past decisions and plan new ones, a
 out a plan.
 
 These commands require an API key with the operate scope.`,
-		"  fairlead placement show\n  fairlead placement plan\n  fairlead placement check\n  fairlead placement explain acme",
+		"  fairlead placement show\n"+
+			"  fairlead placement plan\n"+
+			"  fairlead placement check\n"+
+			"  fairlead placement explain acme",
 		placementShowCommand(a), placementPlanCommand(a), placementApplyCommand(a),
 		placementCheckCommand(a), placementExplainCommand(a))
 }
@@ -37,8 +40,10 @@ func placementShowCommand(a *cli.App) *cobra.Command {
 		Use: "show", Short: "Show each cell's load and each tenant's cell",
 		Long: `List every cell with its load, the cell of each tenant's lanes, and any tenants
 that could not be placed.`,
-		Example: "  fairlead placement show\n  fairlead placement show --cell cell-a -o wide\n  fairlead placement show --tenant acme -o json",
-		Args:    cli.Arguments(false),
+		Example: "  fairlead placement show\n" +
+			"  fairlead placement show --cell cell-a -o wide\n" +
+			"  fairlead placement show --tenant acme -o json",
+		Args: cli.Arguments(false),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			errs := []error{cli.CheckCell(cmd, cellName)}
 			if cmd.Flags().Changed("tenant") {

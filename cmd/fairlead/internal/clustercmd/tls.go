@@ -30,7 +30,8 @@ role, name and cell. These commands need no server.
 
 To set up a whole cluster at once, use "fairlead cluster prepare". To add an agent without access
 to the certificate authority's key, use "fairlead cluster token".`,
-		"  fairlead tls ca --dir ./pki\n  fairlead tls cert gateway-2 --role gateway --host gateway-2.example.com --ca-dir ./pki --dir ./gateway-2",
+		"  fairlead tls ca --dir ./pki\n"+
+			"  fairlead tls cert gateway-2 --role gateway --host gateway-2.example.com --ca-dir ./pki --dir ./gateway-2",
 		tlsCACommand(a), tlsCertCommand(a))
 }
 

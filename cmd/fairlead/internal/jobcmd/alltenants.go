@@ -34,7 +34,8 @@ func (t *tenantScope) run(
 		case !t.allTenants:
 			return a.WithSession(cli.RoleTenant, run)(cmd, args)
 		case a.Tenant.ID != "":
-			return failure.Usagef("specify only one of them", "--all-tenants cannot be combined with --tenant")
+			return failure.Usagef("specify only one of them",
+				"--all-tenants cannot be combined with --tenant")
 		}
 		s, err := a.Connect(cmd, cli.RoleAdmin)
 		if err != nil {
@@ -72,22 +73,24 @@ func searchJobs(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter
 		Name: func(j *pb.TenantJob) string { return j.GetJob().GetId() },
 	}
 	var gaps []*pb.SearchGap
-	err := cli.WritePages(s.Out, view, limit, func(size int32, token string) ([]*pb.TenantJob, string, error) {
-		resp, err := cli.Call(ctx, s, "search the jobs", s.CrossTenant.SearchJobs,
-			&pb.SearchJobsRequest{Filter: f, PageSize: size, PageToken: token})
-		for _, g := range resp.GetGaps() {
-			if !slices.ContainsFunc(gaps, func(known *pb.SearchGap) bool { return proto.Equal(known, g) }) {
-				gaps = append(gaps, g)
+	err := cli.WritePages(s.Out, view, limit,
+		func(size int32, token string) ([]*pb.TenantJob, string, error) {
+			resp, err := cli.Call(ctx, s, "search the jobs", s.CrossTenant.SearchJobs,
+				&pb.SearchJobsRequest{Filter: f, PageSize: size, PageToken: token})
+			for _, g := range resp.GetGaps() {
+				if !slices.ContainsFunc(gaps, func(known *pb.SearchGap) bool { return proto.Equal(known, g) }) {
+					gaps = append(gaps, g)
+				}
 			}
-		}
-		return resp.GetJobs(), resp.GetNextPageToken(), err
-	})
+			return resp.GetJobs(), resp.GetNextPageToken(), err
+		})
 	return cmp.Or(err, incomplete(gaps))
 }
 
 // countMatches prints the number of matching jobs of all tenants.
 func countMatches(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter) error {
-	resp, err := cli.Call(ctx, s, "count the jobs", s.CrossTenant.CountMatches, &pb.CountMatchesRequest{Filter: f})
+	resp, err := cli.Call(ctx, s, "count the jobs", s.CrossTenant.CountMatches,
+		&pb.CountMatchesRequest{Filter: f})
 	switch {
 	case err != nil:
 	case s.Out.Human():
@@ -100,7 +103,9 @@ func countMatches(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilt
 }
 
 // searchFailures prints the failure groups of all tenants.
-func searchFailures(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter, limit int) error {
+func searchFailures(
+	ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFilter, limit int,
+) error {
 	view := output.View[*pb.FailureGroup]{
 		Columns: output.Columns(
 			"GROUP", "JOBS", "TENANTS", "OPERATION", "FIRST", "LAST", "EXAMPLE", "[EXAMPLE TENANT]", "ERROR",
@@ -116,11 +121,12 @@ func searchFailures(ctx context.Context, a *cli.App, s *cli.Session, f *pb.JobFi
 		Name: (*pb.FailureGroup).GetId,
 	}
 	var resp *pb.SearchFailuresResponse
-	err := cli.WritePages(s.Out, view, limit, func(size int32, _ string) (_ []*pb.FailureGroup, _ string, err error) {
-		resp, err = cli.Call(ctx, s, "group the failures", s.CrossTenant.SearchFailures,
-			&pb.SearchFailuresRequest{Filter: f, Limit: size})
-		return resp.GetGroups(), "", err
-	})
+	err := cli.WritePages(s.Out, view, limit,
+		func(size int32, _ string) (_ []*pb.FailureGroup, _ string, err error) {
+			resp, err = cli.Call(ctx, s, "group the failures", s.CrossTenant.SearchFailures,
+				&pb.SearchFailuresRequest{Filter: f, Limit: size})
+			return resp.GetGroups(), "", err
+		})
 	if n := resp.GetOtherJobs(); n > 0 {
 		a.Notef("%s in smaller groups.", display.Count(n, "more job is", "more jobs are"))
 	}
@@ -186,7 +192,8 @@ type clusterBulkResponse interface {
 
 // untilComplete repeats a call while it has gaps, and stores those that remain.
 func untilComplete[Req any, Resp clusterBulkResponse](
-	ctx context.Context, call func(context.Context, *Req) (Resp, error), req *Req, gaps *[]*pb.SearchGap,
+	ctx context.Context, call func(context.Context, *Req) (Resp, error), req *Req,
+	gaps *[]*pb.SearchGap,
 ) (b *pb.Bulk, err error) {
 	for range gapAttemptsMax {
 		resp, err := call(ctx, req)
@@ -202,20 +209,26 @@ func untilComplete[Req any, Resp clusterBulkResponse](
 	return b, nil
 }
 
-func (c *clusterBulks) StartBulk(ctx context.Context, req *pb.StartBulkRequest) (*pb.StartBulkResponse, error) {
+func (c *clusterBulks) StartBulk(
+	ctx context.Context, req *pb.StartBulkRequest,
+) (*pb.StartBulkResponse, error) {
 	c.id, c.unread = req.GetId(), nil
 	b, err := untilComplete(ctx, c.session.CrossTenant.StartClusterBulk,
 		&pb.StartClusterBulkRequest{Id: req.GetId(), Spec: req.GetSpec()}, &c.unstarted)
 	return &pb.StartBulkResponse{Bulk: b}, err
 }
 
-func (c *clusterBulks) GetBulk(ctx context.Context, req *pb.GetBulkRequest) (*pb.GetBulkResponse, error) {
+func (c *clusterBulks) GetBulk(
+	ctx context.Context, req *pb.GetBulkRequest,
+) (*pb.GetBulkResponse, error) {
 	b, err := untilComplete(ctx, c.session.CrossTenant.GetClusterBulk,
 		&pb.GetClusterBulkRequest{Id: req.GetId()}, &c.unread)
 	return &pb.GetBulkResponse{Bulk: b}, err
 }
 
-func (c *clusterBulks) StopBulk(ctx context.Context, req *pb.StopBulkRequest) (*pb.StopBulkResponse, error) {
+func (c *clusterBulks) StopBulk(
+	ctx context.Context, req *pb.StopBulkRequest,
+) (*pb.StopBulkResponse, error) {
 	c.id = req.GetId()
 	b, err := untilComplete(ctx, c.session.CrossTenant.StopClusterBulk,
 		&pb.StopClusterBulkRequest{Id: req.GetId()}, &c.unstopped)
@@ -227,7 +240,8 @@ func (c *clusterBulks) problem(a *cli.App) error {
 	switch {
 	case len(c.unstopped) > 0:
 		p := cli.GapProblem(c.id+" may still be running for some tenants", c.unstopped)
-		p.Remedy = "when they are available again, run: " + a.Suggest("bulk stop", c.id, display.Switch("all-tenants"))
+		p.Remedy = "when they are available again, run: " +
+			a.Suggest("bulk stop", c.id, display.Switch("all-tenants"))
 		return p
 	case len(c.unstarted) > 0:
 		return cli.GapProblem(c.id+" was not started for some tenants", c.unstarted)

@@ -21,7 +21,9 @@ func (f *batchEndFlags) add(cmd *cobra.Command) *cobra.Command {
 }
 
 // confirm reports whether to go on. title is the capitalized verb, and what is its object.
-func (f *batchEndFlags) confirm(ctx context.Context, a *cli.App, verb, title, what string) (bool, error) {
+func (f *batchEndFlags) confirm(
+	ctx context.Context, a *cli.App, verb, title, what string,
+) (bool, error) {
 	if f.dryRun {
 		a.Notef("Dry run: this would %s %s.", verb, what)
 		return false, nil
@@ -32,7 +34,9 @@ func (f *batchEndFlags) confirm(ctx context.Context, a *cli.App, verb, title, wh
 
 // await waits for the bulk operation on a batch's jobs, which may be nil. An interrupt does not
 // stop the operation, because the batch itself has already changed.
-func (f *batchEndFlags) await(ctx context.Context, a *cli.App, s *cli.Session, b *fairleadv1.Bulk) error {
+func (f *batchEndFlags) await(
+	ctx context.Context, a *cli.App, s *cli.Session, b *fairleadv1.Bulk,
+) error {
 	if b == nil {
 		return nil
 	}
@@ -59,13 +63,16 @@ Jobs that wait for the batch treat it as failed: --then and --on-failure jobs ru
 already finished is left as it is.`,
 		Example: "  fairlead batch cancel import-7 --dry-run\n  fairlead batch cancel import-7 --yes",
 		Args:    batchArgument,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			return cancelBatch(cmd.Context(), a, s, &f, args[0])
-		}),
+		RunE: a.WithSession(cli.RoleTenant,
+			func(cmd *cobra.Command, args []string, s *cli.Session) error {
+				return cancelBatch(cmd.Context(), a, s, &f, args[0])
+			}),
 	})
 }
 
-func cancelBatch(ctx context.Context, a *cli.App, s *cli.Session, f *batchEndFlags, id string) error {
+func cancelBatch(
+	ctx context.Context, a *cli.App, s *cli.Session, f *batchEndFlags, id string,
+) error {
 	call := func(dryRun bool) (*fairleadv1.CancelBatchResponse, error) {
 		return cli.CallWithRetry(ctx, a, s, s.Timeout, false, "cancel the batch "+id,
 			s.Batches.CancelBatch, &fairleadv1.CancelBatchRequest{BatchId: id, DryRun: dryRun})
@@ -106,13 +113,16 @@ Follow-up jobs are kept, and webhooks that are on their way are still delivered.
 idempotency keys stay valid for the rest of their window.`,
 		Example: "  fairlead batch delete import-7 --dry-run\n  fairlead batch delete import-7 --yes",
 		Args:    batchArgument,
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			return deleteBatch(cmd.Context(), a, s, &f, args[0])
-		}),
+		RunE: a.WithSession(cli.RoleTenant,
+			func(cmd *cobra.Command, args []string, s *cli.Session) error {
+				return deleteBatch(cmd.Context(), a, s, &f, args[0])
+			}),
 	})
 }
 
-func deleteBatch(ctx context.Context, a *cli.App, s *cli.Session, f *batchEndFlags, id string) error {
+func deleteBatch(
+	ctx context.Context, a *cli.App, s *cli.Session, f *batchEndFlags, id string,
+) error {
 	call := func(dryRun bool) (*fairleadv1.DeleteBatchResponse, error) {
 		return cli.CallWithRetry(ctx, a, s, s.Timeout, false, "delete the batch "+id,
 			s.Batches.DeleteBatch, &fairleadv1.DeleteBatchRequest{BatchId: id, DryRun: dryRun})

@@ -21,7 +21,9 @@ for a job id, and can search and change the jobs of all tenants with --all-tenan
 
 You can shorten a job id to its first or last digits, such as job_0190a1b2, 0190a1b2 or 9f3c2a, as
 long as only one job matches.`,
-		"  fairlead job submit invoice.export --payload '{\"invoice\": 42}'\n  fairlead job list --state ready\n  fairlead job list --tenant acme",
+		"  fairlead job submit invoice.export --payload '{\"invoice\": 42}'\n"+
+			"  fairlead job list --state ready\n"+
+			"  fairlead job list --tenant acme",
 		jobSubmitCommand(a), jobGetCommand(a), jobListCommand(a), jobWaitCommand(a),
 		jobLogsCommand(a), jobCancelCommand(a), jobRetryCommand(a), jobExplainCommand(a),
 		jobRunNowCommand(a), jobCountCommand(a), jobFailuresCommand(a),
@@ -66,7 +68,8 @@ have the state leased.
 
 With --all-tenants, an operator searches every cell. If a cell does not answer, the command prints
 the other cells' jobs, names that cell and exits with code 3.`,
-		Example: "  fairlead job list --limit 20\n  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
+		Example: "  fairlead job list --limit 20\n" +
+			"  fairlead job list --state failed,quarantined --operation invoice.export -o wide\n" +
 			"  fairlead job list --error 'connection refused' --ended-after 2h\n" +
 			"  fairlead job list --all-tenants --idempotency-key order-4711",
 		Args:    cli.Arguments(false),

@@ -47,7 +47,8 @@ type filterFlags struct {
 // server would ignore them.
 func searchFlags() []string {
 	return []string{
-		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before", "id",
+		"error", "error-group", "submitted-after", "submitted-before", "ended-after", "ended-before",
+		"id",
 		"idempotency-key",
 	}
 }
@@ -153,7 +154,8 @@ func filterText(f *fairleadv1.JobFilter, usual []string) string {
 	add(f.GetNewerThan() != nil, "newer than ", cli.NewDuration(f.GetNewerThan().AsDuration()).String())
 	add(f.GetErrorContains() != "", "error containing ", `"`+f.GetErrorContains()+`"`)
 	add(f.GetErrorGroup() != "", "error group ", f.GetErrorGroup())
-	add(len(f.GetJobIds()) > 0, "", display.Count(int64(len(f.GetJobIds())), "selected job", "selected jobs"))
+	add(len(f.GetJobIds()) > 0, "",
+		display.Count(int64(len(f.GetJobIds())), "selected job", "selected jobs"))
 	add(f.GetIdPart() != "", "id ", f.GetIdPart())
 	add(f.GetIdempotencyKey() != "", "idempotency key ", f.GetIdempotencyKey())
 	at("submitted after ", f.GetSubmittedAfter())

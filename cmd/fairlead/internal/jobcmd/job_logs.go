@@ -43,29 +43,30 @@ Colors are removed and other control characters are escaped. -o wide adds each a
 			}
 			return nil
 		},
-		RunE: a.WithSession(cli.RoleTenant, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-			id, err := s.ResolveJobID(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			resp, err := cli.Call(cmd.Context(), s, "get the job "+id, s.Jobs.GetJob,
-				&fairleadv1.GetJobRequest{JobId: id, IncludeLogs: true})
-			if err != nil {
-				return err
-			}
-			if all {
-				return printLogs(a, s.Out, resp.GetJob())
-			}
-			x, err := chooseAttempt(a, resp.GetJob(), number)
-			if err != nil {
-				return err
-			}
-			if !s.Out.Human() {
-				return s.Out.Object(attemptName(x), x)
-			}
-			a.Notef("%s", attemptHeading(a, x))
-			return printLog(a, s.Out, x)
-		}),
+		RunE: a.WithSession(cli.RoleTenant,
+			func(cmd *cobra.Command, args []string, s *cli.Session) error {
+				id, err := s.ResolveJobID(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				resp, err := cli.Call(cmd.Context(), s, "get the job "+id, s.Jobs.GetJob,
+					&fairleadv1.GetJobRequest{JobId: id, IncludeLogs: true})
+				if err != nil {
+					return err
+				}
+				if all {
+					return printLogs(a, s.Out, resp.GetJob())
+				}
+				x, err := chooseAttempt(a, resp.GetJob(), number)
+				if err != nil {
+					return err
+				}
+				if !s.Out.Human() {
+					return s.Out.Object(attemptName(x), x)
+				}
+				a.Notef("%s", attemptHeading(a, x))
+				return printLog(a, s.Out, x)
+			}),
 	}
 	cmd.Flags().Int32Var(&number, "attempt", 0, "show the attempt with this `number`")
 	cmd.Flags().BoolVar(&all, "all", false, "show every attempt that the job keeps, oldest first")
@@ -158,7 +159,8 @@ func plainLog(text string) string {
 }
 
 func hasLog(j *fairleadv1.Job) bool {
-	return slices.ContainsFunc(j.GetAttempts(), func(x *fairleadv1.Attempt) bool { return x.GetLogBytes() > 0 })
+	return slices.ContainsFunc(j.GetAttempts(),
+		func(x *fairleadv1.Attempt) bool { return x.GetLogBytes() > 0 })
 }
 
 func attemptName(x *fairleadv1.Attempt) string { return cli.Decimal(int64(x.GetNumber())) }

@@ -140,7 +140,8 @@ func (f *scheduleFlags) add(cmd *cobra.Command) {
 func applyScheduleFlags(
 	a *cli.App, cmd *cobra.Command, f *scheduleFlags, spec *fairleadv1.ScheduleSpec,
 ) error {
-	if err := cmp.Or(cli.Exclusive(cmd, "cron", "every"), cli.Exclusive(cmd, "cron", "at")); err != nil {
+	if err := cmp.Or(cli.Exclusive(cmd, "cron", "every"),
+		cli.Exclusive(cmd, "cron", "at")); err != nil {
 		return err
 	}
 	given, texts := cmd.Flags().Changed, map[string]string{}
@@ -194,7 +195,8 @@ func everyExpression(cmd *cobra.Command) (string, error) {
 		return "", failure.Usagef("write it as --every 2w --on mon,thu --at 09:00",
 			"--on requires --every and --at")
 	case given("on"):
-		return "@every " + every + " on " + strings.ReplaceAll(value("on"), ", ", ",") + " at " + value("at"), nil
+		return "@every " + every + " on " + strings.ReplaceAll(value("on"), ", ", ",") + " at " +
+			value("at"), nil
 	case given("at"):
 		return "@every " + every + " at " + value("at"), nil
 	}
@@ -471,9 +473,10 @@ unless you backfill them.`,
 
 func pauseSchedules(a *cli.App, paused bool) func(*cobra.Command, []string) error {
 	return withSchedules(a, func(cmd *cobra.Command, args []string, s *cli.Session) error {
-		return cli.ForEach(a, s.Out, schedulesView(a, cmd), args, func(id string) (*fairleadv1.Schedule, error) {
-			return PauseSchedule(cmd.Context(), s, id, paused)
-		})
+		return cli.ForEach(a, s.Out, schedulesView(a, cmd), args,
+			func(id string) (*fairleadv1.Schedule, error) {
+				return PauseSchedule(cmd.Context(), s, id, paused)
+			})
 	})
 }
 

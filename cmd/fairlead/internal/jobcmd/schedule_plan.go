@@ -109,20 +109,23 @@ func (p planSchedules) UpdateSchedule(
 func (p planSchedules) DeleteSchedule(
 	ctx context.Context, r *pb.DeleteScheduleRequest,
 ) (*pb.DeleteScheduleResponse, error) {
-	_, err := p.plans.DeletePlanSchedule(ctx, &pb.DeletePlanScheduleRequest{Plan: p.plan, Id: r.GetId()})
+	_, err := p.plans.DeletePlanSchedule(ctx,
+		&pb.DeletePlanScheduleRequest{Plan: p.plan, Id: r.GetId()})
 	return &pb.DeleteScheduleResponse{}, err
 }
 
 func (p planSchedules) PauseSchedule(
 	ctx context.Context, r *pb.PauseScheduleRequest,
 ) (*pb.PauseScheduleResponse, error) {
-	resp, err := p.plans.PausePlanSchedule(ctx, &pb.PausePlanScheduleRequest{Plan: p.plan, Id: r.GetId()})
+	resp, err := p.plans.PausePlanSchedule(ctx,
+		&pb.PausePlanScheduleRequest{Plan: p.plan, Id: r.GetId()})
 	return &pb.PauseScheduleResponse{Schedule: resp.GetSchedule()}, err
 }
 
 func (p planSchedules) ResumeSchedule(
 	ctx context.Context, r *pb.ResumeScheduleRequest,
 ) (*pb.ResumeScheduleResponse, error) {
-	resp, err := p.plans.ResumePlanSchedule(ctx, &pb.ResumePlanScheduleRequest{Plan: p.plan, Id: r.GetId()})
+	resp, err := p.plans.ResumePlanSchedule(ctx,
+		&pb.ResumePlanScheduleRequest{Plan: p.plan, Id: r.GetId()})
 	return &pb.ResumeScheduleResponse{Schedule: resp.GetSchedule()}, err
 }

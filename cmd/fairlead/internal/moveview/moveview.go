@@ -268,7 +268,8 @@ const (
 // Bar draws a share as a bar with its percentage.
 func Bar(x float64) string {
 	full := int(share(x) * barWidth)
-	return strings.Repeat("█", full) + strings.Repeat("░", barWidth-full) + fmt.Sprintf(" %3.0f %%", 100*share(x))
+	return strings.Repeat("█", full) + strings.Repeat("░", barWidth-full) + fmt.Sprintf(" %3.0f %%",
+		100*share(x))
 }
 
 // Lines returns the lines that show a migration on a terminal.

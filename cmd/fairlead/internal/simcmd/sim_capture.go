@@ -99,7 +99,8 @@ func runCapture(a *cli.App, cmd *cobra.Command, c *captureFlags) error {
 
 // writeTrace writes a trace from the flight recorder, or else from the jobs that the cell retains.
 func writeTrace(
-	ctx context.Context, a *cli.App, s *cli.Session, c *captureFlags, req *fairleadv1.CaptureTraceRequest, w io.Writer,
+	ctx context.Context, a *cli.App, s *cli.Session, c *captureFlags,
+	req *fairleadv1.CaptureTraceRequest, w io.Writer,
 ) error {
 	form := trace.Form(c.form.Value)
 	if !c.retained {

@@ -36,7 +36,8 @@ func printCost(a *cli.App, format string, byPlan bool, r *fairleadv1.GetCostRepo
 		rows = append(rows, costRow(name, l, decimals))
 	}
 	columns := output.Columns(
-		"TENANT", "ORGANIZATION", "PLAN", "DIRECT", "RETRIED", "RESERVED", "SHARED", "TOTAL", "RANGE BY RULE",
+		"TENANT", "ORGANIZATION", "PLAN", "DIRECT", "RETRIED", "RESERVED", "SHARED", "TOTAL",
+		"RANGE BY RULE",
 		"[SLOT HOURS]", "[JOBS]", "ON TIME", "PER ON-TIME JOB",
 	)
 	rows = append(rows, costRow("(all)", r.GetTotal(), decimals))

@@ -29,22 +29,24 @@ Requires an API key with the operate or admin scope.`,
 	}
 	checkedWindow := windowFlag(cmd, time.Hour)
 	cli.CellFlag(cmd, &req.Cell, "show only this `cell`")
-	cmd.RunE = a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) (err error) {
-		if req.Window, err = checkedWindow(); err != nil {
-			return err
-		}
-		m, err := cli.Call(cmd.Context(), s, "get the plans' metrics", s.Incidents.ListPlanMeasures, req)
-		if err != nil {
-			return err
-		}
-		if err := printPlanMeasures(a, s.Out, m); err != nil || len(m.GetMissingCells()) == 0 {
-			return err
-		}
-		return &failure.Problem{
-			Code: failure.Unreachable, What: "the figures are missing " + strings.Join(m.GetMissingCells(), ", "),
-			Remedy: "see why with: " + display.Command("status"),
-		}
-	})
+	cmd.RunE = a.WithSession(cli.RoleAdmin,
+		func(cmd *cobra.Command, _ []string, s *cli.Session) (err error) {
+			if req.Window, err = checkedWindow(); err != nil {
+				return err
+			}
+			m, err := cli.Call(cmd.Context(), s, "get the plans' metrics", s.Incidents.ListPlanMeasures, req)
+			if err != nil {
+				return err
+			}
+			if err := printPlanMeasures(a, s.Out, m); err != nil || len(m.GetMissingCells()) == 0 {
+				return err
+			}
+			return &failure.Problem{
+				Code:   failure.Unreachable,
+				What:   "the figures are missing " + strings.Join(m.GetMissingCells(), ", "),
+				Remedy: "see why with: " + display.Command("status"),
+			}
+		})
 	return cmd
 }
 

@@ -42,9 +42,12 @@ func statusCommand(a *cli.App) *cobra.Command {
 	lanes, interval := cli.LanesDefault, cli.NewDuration(cli.WatchInterval)
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the status of cells, jobs and workers",
-		Long:    statusHelp,
-		Example: "  fairlead status\n  fairlead status --cell cell-a\n  fairlead status --watch --interval 1s\n  fairlead status -o json",
-		Args:    cli.Arguments(false),
+		Long: statusHelp,
+		Example: "  fairlead status\n" +
+			"  fairlead status --cell cell-a\n" +
+			"  fairlead status --watch --interval 1s\n" +
+			"  fairlead status -o json",
+		Args: cli.Arguments(false),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if lanes < 1 || lanes > cli.LanesMax {
 				return failure.Usagef("use a number in that range", "--lanes is %d, outside 1 to %d", lanes,

@@ -124,7 +124,8 @@ func printSummary(ctx context.Context, a *cli.App, s *cli.Session, p *output.Pri
 }
 
 func top(
-	ctx context.Context, a *cli.App, s *cli.Session, only string, every time.Duration, first *pb.GetOverviewResponse,
+	ctx context.Context, a *cli.App, s *cli.Session, only string, every time.Duration,
+	first *pb.GetOverviewResponse,
 ) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -38,7 +38,9 @@ type scheduleChange struct {
 	current *fairleadv1.Schedule
 }
 
-func (c *scheduleChange) name() string { return c.source.ScheduleOwner.String() + "/" + c.source.ID }
+func (c *scheduleChange) name() string {
+	return c.source.ScheduleOwner.String() + "/" + c.source.ID
+}
 
 // schedulesOf returns the context and the session with which to manage an owner's schedules.
 func schedulesOf(
@@ -126,7 +128,8 @@ func (changes scheduleChanges) addTo(r *fairleadv1.ApplyManifestResponse) {
 }
 
 // compareSchedules reads the manifest's schedules and has their cells validate the changed ones.
-// With prune, it also includes the other schedules of the tenants and plans that the manifest names.
+// With prune, it also includes the other schedules of the tenants and plans that the manifest
+// names.
 func compareSchedules(
 	ctx context.Context, a *cli.App, s *cli.Session, m policy.Manifest, prune bool,
 ) (scheduleChanges, error) {
@@ -183,7 +186,9 @@ func compareSchedules(
 	return changes, err
 }
 
-func readSchedules(all []policy.Schedule) (map[policy.ScheduleOwner]map[string]*scheduleChange, error) {
+func readSchedules(
+	all []policy.Schedule,
+) (map[policy.ScheduleOwner]map[string]*scheduleChange, error) {
 	wanted := map[policy.ScheduleOwner]map[string]*scheduleChange{}
 	var faults []error
 	for _, source := range all {
@@ -211,7 +216,8 @@ func matchSchedules(
 ) error {
 	ctx, s = schedulesOf(ctx, s, owner)
 	for req := (&fairleadv1.ListSchedulesRequest{PageSize: cli.PageSizeMax}); ; {
-		resp, err := cli.Call(ctx, s, "list the schedules of "+owner.String(), s.Schedules.ListSchedules, req)
+		resp, err := cli.Call(ctx, s, "list the schedules of "+owner.String(), s.Schedules.ListSchedules,
+			req)
 		if err != nil {
 			return err
 		}
@@ -268,7 +274,8 @@ func writeSchedule(ctx context.Context, s *cli.Session, c *scheduleChange, dryRu
 // applySchedules makes the changes and adds them to the control plane's result. Deletions come
 // first, to free capacity.
 func applySchedules(
-	ctx context.Context, a *cli.App, s *cli.Session, changes scheduleChanges, r *fairleadv1.ApplyManifestResponse,
+	ctx context.Context, a *cli.App, s *cli.Session, changes scheduleChanges,
+	r *fairleadv1.ApplyManifestResponse,
 ) error {
 	before := len(r.GetChanges())
 	changes.addTo(r)

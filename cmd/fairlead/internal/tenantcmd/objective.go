@@ -74,7 +74,8 @@ Requires an API key with the operate or admin scope.`,
 
 // listObjectives queries the cells concurrently and merges their responses.
 func listObjectives(
-	ctx context.Context, a *cli.App, s *cli.Session, cells []string, req *fairleadv1.ListObjectivesRequest, limit int,
+	ctx context.Context, a *cli.App, s *cli.Session, cells []string,
+	req *fairleadv1.ListObjectivesRequest, limit int,
 ) error {
 	responses := make([]*fairleadv1.ListObjectivesResponse, len(cells))
 	errs := make([]error, len(cells))

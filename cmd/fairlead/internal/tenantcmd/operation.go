@@ -28,7 +28,9 @@ Requires an API key with the operate or admin scope.`,
 		operationPauseCommand(a), operationResumeCommand(a), operationListCommand(a))
 }
 
-func checkOperation(_ *cobra.Command, args []string) error { return cell.CheckID("OPERATION", args[0]) }
+func checkOperation(_ *cobra.Command, args []string) error {
+	return cell.CheckID("OPERATION", args[0])
+}
 
 func operationPauseCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
@@ -90,8 +92,10 @@ func unconfirmed(change string, cells []string) error {
 	}
 	return &failure.Problem{
 		Code: failure.Unreachable,
-		What: "the " + change + " is stored, but not confirmed by " + output.Safe(strings.Join(cells, ", ")),
-		Why:  display.Count(int64(len(cells)), "cell is", "cells are") + " unreachable or still applying it",
+		What: "the " + change + " is stored, but not confirmed by " +
+			output.Safe(strings.Join(cells, ", ")),
+		Why: display.Count(int64(len(cells)), "cell is", "cells are") +
+			" unreachable or still applying it",
 		Remedy: "the control plane keeps trying; run the command again to check, or see the cells with: " +
 			"fairlead cell list",
 	}
@@ -118,7 +122,8 @@ tenant's usual share. Pauses of single tenants stay in effect.`,
 			if err := printChange(s, op, text, resp); err != nil {
 				return err
 			}
-			a.Hintf("%s", a.Suggest("job failures", display.Switch("all-tenants"), display.Flag("operation", op)))
+			a.Hintf("%s", a.Suggest("job failures", display.Switch("all-tenants"),
+				display.Flag("operation", op)))
 			return unconfirmed("end of the pause", resp.GetPendingCells())
 		}),
 	}
@@ -132,7 +137,8 @@ shows the pauses of single tenants.`,
 		Example: "  fairlead operation list",
 		Args:    cli.Arguments(false),
 		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {
-			resp, err := cli.Call(cmd.Context(), s, "list the paused operations", s.Tenants.ListOperationPauses,
+			resp, err := cli.Call(cmd.Context(), s, "list the paused operations",
+				s.Tenants.ListOperationPauses,
 				&pb.ListOperationPausesRequest{})
 			if err != nil {
 				return err

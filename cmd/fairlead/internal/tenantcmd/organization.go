@@ -20,7 +20,8 @@ func organizationCommand(a *cli.App) *cobra.Command {
 compute limit.
 
 These commands require an API key with the admin scope.`,
-		"  fairlead organization create acme --weight 2 --reservation batch=4\n  fairlead tenant create alder --organization acme",
+		"  fairlead organization create acme --weight 2 --reservation batch=4\n"+
+			"  fairlead tenant create alder --organization acme",
 		organizationCreateCommand(a), organizationListCommand(a), organizationGetCommand(a),
 		organizationUpdateCommand(a), organizationDeleteCommand(a))
 	cmd.Aliases = []string{"org"}

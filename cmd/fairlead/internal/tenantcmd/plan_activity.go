@@ -34,7 +34,8 @@ func withActivity(
 		for _, x := range m.GetPlans() {
 			if x.GetPlan() == p.GetId() {
 				return slices.Insert(row(p), at, output.ProtoDuration(x.GetWaitP95()),
-					output.Share(x.GetCompletedShare()), cli.Decimal(x.GetRejected()), output.Share(x.GetCostShare()))
+					output.Share(x.GetCompletedShare()), cli.Decimal(x.GetRejected()), output.Share(
+						x.GetCostShare()))
 			}
 		}
 		return slices.Insert(row(p), at, slices.Repeat([]string{output.None}, 4)...)

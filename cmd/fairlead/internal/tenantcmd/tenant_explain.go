@@ -36,8 +36,10 @@ Machine-readable formats return one sample without waiting. To compute a rate, c
 samples.
 
 Requires an API key with the operate or admin scope.`,
-		Example: "  fairlead tenant explain acme\n  fairlead tenant explain acme --over 10s -o wide\n  fairlead tenant explain acme -o json",
-		Args:    cli.Arguments(false, "TENANT"),
+		Example: "  fairlead tenant explain acme\n" +
+			"  fairlead tenant explain acme --over 10s -o wide\n" +
+			"  fairlead tenant explain acme -o json",
+		Args: cli.Arguments(false, "TENANT"),
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			if over.Value < 0 || over.Value > overMax {
 				return failure.Usagef("use a duration such as 10s, or 0 for a single sample",

@@ -25,13 +25,15 @@ func planField(w *codec.Wire, num int, p *PlanChange) {
 	})
 }
 
-// Level6Settings are the settings that earlier releases would not store, or would leave out of the
-// audit.
-const Level6Settings cell.Settings = 1<<cell.SettingBudgets | 1<<cell.SettingTimeZone
+// Level6Settings returns the settings that earlier releases would not store, or would leave out of
+// the audit.
+func Level6Settings() cell.Settings {
+	return 1<<cell.SettingBudgets | 1<<cell.SettingTimeZone | 1<<cell.TermBillingDay.Setting()
+}
 
 // level6Setting returns the name of the first of the settings that needs [cell.Level6], or "".
 func level6Setting(named cell.Settings) string {
-	for s := range (named & Level6Settings).Each() {
+	for s := range (named & Level6Settings()).Each() {
 		return s.String()
 	}
 	return ""
@@ -44,6 +46,9 @@ func level6Values(p *cell.TenantPolicy) (set cell.Settings) {
 	}
 	if p.TimeZone != "" {
 		set = set.With(cell.SettingTimeZone)
+	}
+	if p.Terms.Of(cell.TermBillingDay) != 0 {
+		set = set.With(cell.TermBillingDay.Setting())
 	}
 	return set
 }

@@ -142,7 +142,7 @@ func (p *parser) budgets(to *cell.BudgetList, text string) {
 // does not need a higher level than it did in earlier releases.
 func (s tenantService) settings() cell.Settings {
 	if s.needLevel(cell.Level6, "budgets") != nil {
-		return cell.AllSettings &^ command.Level6Settings
+		return cell.AllSettings &^ command.Level6Settings()
 	}
 	return cell.AllSettings
 }

@@ -1,6 +1,7 @@
 package controlserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -120,7 +121,7 @@ func (s clusterService) ReportOutbox(
 		err = cell.CheckKey("name", req.GetName())
 	}
 	if err == nil {
-		err = r.outboxes.report(s.instant(), caller.Tenant, req)
+		err = r.outboxes.report(s.instant(), outboxOwner{caller.Tenant, caller.Organization}, req)
 	}
 	if err != nil {
 		return nil, s.fail(ctx, err)
@@ -135,9 +136,18 @@ type outboxes struct {
 	reports map[outboxID]outboxReport
 }
 
+// outboxOwner is the tenant or organization of a relay's API key. The zero value is the platform.
+type outboxOwner struct {
+	tenant       cell.TenantID
+	organization cell.OrganizationID
+}
+
+func (o outboxOwner) isPlatform() bool { return o == outboxOwner{} }
+
 type outboxID struct {
-	tenant cell.TenantID // empty for the platform
-	name   string
+	outboxOwner
+
+	name string
 }
 
 type outboxReport struct {
@@ -146,12 +156,10 @@ type outboxReport struct {
 	at cell.Instant
 }
 
-func (o *outboxes) report(
-	now cell.Instant, tenant cell.TenantID, req *pb.ReportOutboxRequest,
-) error {
+func (o *outboxes) report(now cell.Instant, owner outboxOwner, req *pb.ReportOutboxRequest) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	id := outboxID{tenant, req.GetName()}
+	id := outboxID{owner, req.GetName()}
 	if req.GetStopping() {
 		delete(o.reports, id)
 		return nil
@@ -161,13 +169,13 @@ func (o *outboxes) report(
 		for other, r := range o.reports {
 			if now.Sub(r.at) > outboxKept {
 				delete(o.reports, other)
-			} else if (other.tenant == "") == (tenant == "") {
-				if peers++; other.tenant == tenant {
+			} else if other.isPlatform() == owner.isPlatform() {
+				if peers++; other.outboxOwner == owner {
 					own++
 				}
 			}
 		}
-		if peers >= outboxesMax || tenant != "" && own >= tenantOutboxesMax {
+		if peers >= outboxesMax || !owner.isPlatform() && own >= tenantOutboxesMax {
 			return &cell.FieldError{
 				Field: "name", Problem: fmt.Sprintf("is one outbox too many: a tenant may report %d, "+
 					"and the cluster %d", tenantOutboxesMax, outboxesMax),
@@ -186,7 +194,8 @@ func (o *outboxes) stuck(now cell.Instant, view state.View) (all []*pb.Problem) 
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, id := range slices.SortedFunc(maps.Keys(o.reports), func(a, b outboxID) int {
-		return slices.Compare([]string{string(a.tenant), a.name}, []string{string(b.tenant), b.name})
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant), cmp.Compare(a.organization, b.organization),
+			cmp.Compare(a.name, b.name))
 	}) {
 		r, s := o.reports[id], &pb.ProblemSubject{Outbox: id.name, Tenant: string(id.tenant)}
 		_, exists := view.Tenant(id.tenant)
@@ -200,6 +209,9 @@ func (o *outboxes) stuck(now cell.Instant, view state.View) (all []*pb.Problem) 
 		case oldest > outboxPendingMax:
 			s.Detail = fmt.Sprintf("%s pending, the oldest for %s",
 				display.Count(r.GetPending(), "row is", "rows are"), display.Duration(oldest))
+		}
+		if s.Detail != "" && id.tenant == "" && id.organization != "" {
+			s.Detail += " (organization " + string(id.organization) + ")"
 		}
 		if s.Detail != "" {
 			all = append(all, problem.Of(problem.StuckOutbox, problem.Warning, s))

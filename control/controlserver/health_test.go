@@ -19,7 +19,7 @@ func TestOutboxReports(t *testing.T) {
 	want := func(after time.Duration, req *pb.ReportOutboxRequest, text string) {
 		t.Helper()
 		if now = now.Add(after); req != nil {
-			if req.Name = "t"; o.report(now, "", req) != nil {
+			if req.Name = "t"; o.report(now, outboxOwner{}, req) != nil {
 				t.Fatal("the report was rejected")
 			}
 		}
@@ -39,10 +39,18 @@ func TestOutboxReports(t *testing.T) {
 	want(3*time.Minute, nil, "")
 
 	for i := range tenantOutboxesMax + 1 {
-		err := o.report(now, "hooli", &pb.ReportOutboxRequest{Name: fmt.Sprint(i), Unreadable: true})
+		req := &pb.ReportOutboxRequest{Name: fmt.Sprint(i), Unreadable: true}
+		err := o.report(now, outboxOwner{tenant: "hooli"}, req)
 		if (err != nil) != (i == tenantOutboxesMax) {
 			t.Errorf("outbox %d: %v", i, err)
 		}
 	}
 	want(0, nil, "") // hooli does not exist
+
+	want(0, &pb.ReportOutboxRequest{Unreadable: true}, "cannot read")
+	stop := &pb.ReportOutboxRequest{Name: "t", Stopping: true}
+	if err := o.report(now, outboxOwner{organization: "acme"}, stop); err != nil {
+		t.Fatal(err)
+	}
+	want(0, nil, "cannot read") // an organization cannot withdraw the platform's report
 }

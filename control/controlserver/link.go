@@ -308,21 +308,22 @@ func (l *cellLink) sendChunks(
 			}
 		}
 	}
-	for chunk := range slices.Chunk(tenants, tenantsPerCall(tenants)) {
-		if _, err := configure(nil, chunk); err != nil {
+	for len(tenants) > 0 {
+		n := tenantsPerCall(tenants)
+		if _, err := configure(nil, tenants[:n]); err != nil {
 			return err
 		}
+		tenants = tenants[n:]
 	}
 	return rejected
 }
 
-// tenantsPerCall returns how many of the policies fit in one call with their plans' schedules.
-func tenantsPerCall(tenants []cell.TenantPolicy) int {
-	largest := 1
-	for i := range tenants {
-		largest = max(largest, len(tenants[i].PlanSchedules))
+// tenantsPerCall returns how many of the first policies fit in one call with their plans' schedules.
+func tenantsPerCall(tenants []cell.TenantPolicy) (n int) {
+	for bytes := 0; n < min(len(tenants), policiesPerCall) && bytes < scheduleBytesPerCall; n++ {
+		bytes += len(tenants[n].PlanSchedules)
 	}
-	return min(policiesPerCall, scheduleBytesPerCall/largest)
+	return n
 }
 
 // sendDraining tells the cell whether it is draining, if that has changed.

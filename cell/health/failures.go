@@ -86,7 +86,8 @@ func (w *window) sum(now cell.Instant) (c Counts) {
 type Failures struct {
 	tenants map[cell.TenantID][]*record
 	totals  map[string]*window // all tenants' successes
-	swept   cell.Instant
+	swept   cell.Instant       // when totals were last swept
+	dropped cell.Instant       // see dropStale
 }
 
 // record holds a tenant's attempts of one name, from its first failure on.
@@ -115,6 +116,7 @@ type Failure struct {
 
 // Fail counts a failure.
 func (f *Failures) Fail(now cell.Instant, x Failure) {
+	f.dropStale(now)
 	r := f.record(x.Tenant, x.Name)
 	if r.first == 0 || r.recovered(now) {
 		r.first, r.jobs = now, 0
@@ -126,6 +128,20 @@ func (f *Failures) Fail(now cell.Instant, x Failure) {
 	b := r.at(now)
 	if b.failed++; x.Retried {
 		b.retried++
+	}
+}
+
+// dropStale frees the records without a failure in staleAfter, once in that time. [Failures.Of]
+// drops them much sooner, but only a leader calls it.
+func (f *Failures) dropStale(now cell.Instant) {
+	const staleAfter = 24 * time.Hour
+	if now.Sub(f.dropped) < staleAfter {
+		return
+	}
+	f.dropped = now
+	stale := func(r *record) bool { return now.Sub(r.last) > staleAfter }
+	for tenant, records := range f.tenants { // order-free: each tenant is handled alone
+		f.keep(tenant, slices.DeleteFunc(records, stale))
 	}
 }
 
@@ -201,12 +217,13 @@ func (f *Failures) keep(tenant cell.TenantID, records []*record) {
 // Forget drops a tenant's records.
 func (f *Failures) Forget(tenant cell.TenantID) { delete(f.tenants, tenant) }
 
-// Succeeded returns all tenants' successes of a name in the last Window, or 0 if they are unknown.
-func (f *Failures) Succeeded(now cell.Instant, name string) int64 {
+// Succeeded returns all tenants' successes of a name in the last Window. They are unknown if other
+// names have taken all the counters, which one tenant can cause.
+func (f *Failures) Succeeded(now cell.Instant, name string) (n int64, known bool) {
 	if t := f.totals[name]; t != nil {
-		return t.sum(now).Succeeded
+		return t.sum(now).Succeeded, true
 	}
-	return 0
+	return 0, len(f.totals) < totalsMax
 }
 
 // Failing is a tenant's recent attempts of a name that had failures.

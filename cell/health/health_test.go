@@ -71,9 +71,16 @@ func TestOneTenantCannotCrowdOutAnother(t *testing.T) {
 	if len(own) != 1 || len(flood) != TenantNamesMax || len(f.totals) != totalsMax {
 		t.Errorf("%d and %d names, %d totals", len(own), len(flood), len(f.totals))
 	}
+	if _, known := f.Succeeded(start, "new"); known {
+		t.Error("the successes of a name without a counter are known")
+	}
 	later := start.Add(2 * Window)
-	if f.Succeed(later, "acme", "new"); f.Succeeded(later, "new") != 1 {
+	f.Succeed(later, "acme", "new")
+	if n, known := f.Succeeded(later, "new"); n != 1 || !known {
 		t.Error("expired totals were not replaced")
+	}
+	if f.Fail(start.Add(48*time.Hour), Failure{Tenant: "acme", Name: "new"}); len(f.tenants) != 1 {
+		t.Errorf("after two days without a survey, %d tenants have records", len(f.tenants))
 	}
 }
 

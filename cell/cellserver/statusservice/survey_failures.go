@@ -96,10 +96,11 @@ func errorLine(j *engine.Job) string {
 // tenants for which they mostly fail.
 func (x *survey) finishFailures() {
 	for name, op := range x.failing {
+		succeeded, known := x.service.recent.attempts.Succeeded(x.now, name)
 		if x.only == "" {
-			op.Succeeded = max(op.Succeeded, x.service.recent.attempts.Succeeded(x.now, name))
+			op.Succeeded = max(op.Succeeded, succeeded)
 		}
-		if !op.Often() {
+		if x.only == "" && !known || !op.Often() {
 			x.found.Add(op.mostly.All()...)
 			continue
 		}

@@ -26,7 +26,12 @@ const (
 
 // failurePattern returns the pattern of a job's last error, or "" if the job has not failed.
 func failurePattern(j *engine.Job) string {
-	if pattern := cell.ErrorPattern(j.Error); pattern != "" {
+	text := j.Error
+	if strings.HasPrefix(text, "exit status ") {
+		// A Python program's exception is at the end of its traceback, not after the status.
+		text = text[max(0, strings.Index(text, "Traceback (most recent call last)")):]
+	}
+	if pattern := cell.ErrorPattern(text); pattern != "" {
 		return pattern
 	}
 	if j.State == engine.Failed || j.State == engine.Expired || j.State == engine.Quarantined {

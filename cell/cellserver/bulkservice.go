@@ -355,7 +355,20 @@ func (h Bulks) GetBulk(
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	return &fairleadv1.GetBulkResponse{Bulk: b.GetBulk()}, nil
+	return &fairleadv1.GetBulkResponse{Bulk: h.shown(ctx, b.GetBulk())}, nil
+}
+
+// shown returns b as the caller may see it. An operator's filter for all tenants can name another
+// tenant's jobs or quote their data, so only operators see those fields.
+func (h Bulks) shown(ctx context.Context, b *fairleadv1.Bulk) *fairleadv1.Bulk {
+	caller, _ := h.server.cfg.Caller(ctx)
+	if !b.GetAllTenants() || b.GetSpec().GetFilter() == nil || caller.Operates() {
+		return b
+	}
+	b = proto.CloneOf(b)
+	f := b.GetSpec().GetFilter()
+	f.JobIds, f.IdPart, f.IdempotencyKey, f.Labels, f.ErrorContains = nil, "", "", nil, ""
+	return b
 }
 
 // ListBulks returns the tenant's operations.
@@ -372,7 +385,7 @@ func (h Bulks) ListBulks(
 	}
 	resp := &fairleadv1.ListBulksResponse{}
 	for _, b := range all {
-		resp.Bulks = append(resp.Bulks, b.GetBulk())
+		resp.Bulks = append(resp.Bulks, h.shown(ctx, b.GetBulk()))
 	}
 	return resp, nil
 }
@@ -389,7 +402,7 @@ func (h Bulks) StopBulk(
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	return &fairleadv1.StopBulkResponse{Bulk: b.GetBulk()}, nil
+	return &fairleadv1.StopBulkResponse{Bulk: h.shown(ctx, b.GetBulk())}, nil
 }
 
 func (h Bulks) stopBulk(ctx context.Context, tenant cell.TenantID, id string) (*storedBulk, error) {

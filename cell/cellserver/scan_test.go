@@ -89,8 +89,7 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 			{Operation: "op1"}:         func(j *pb.Job) bool { return j.GetOperation() == "op1" },
 			inStates(engine.Cancelled): func(j *pb.Job) bool { return j.GetFinishTime() != nil },
 
-			{Class: pb.Class_CLASS_BATCH}: func(
-				j *pb.Job) bool {
+			{Class: pb.Class_CLASS_BATCH}: func(j *pb.Job) bool {
 				return j.GetClass() == pb.Class_CLASS_BATCH
 			},
 			{IdempotencyKey: one.GetIdempotencyKey()}: func(j *pb.Job) bool { return j == one },
@@ -210,8 +209,8 @@ func TestSelectionChangesOnlyItsJobs(t *testing.T) {
 		w.changeAll(&pb.ChangeCellBulkRequest{
 			Id: "some", Spec: &pb.BulkSpec{Action: bulkCancel, Filter: &pb.JobFilter{JobIds: []string{a, b}}},
 		})
-		if ids := w.wantBulkDone("some", 1).GetSpec().GetFilter().GetJobIds(); !slices.Equal(ids, []string{a}) {
-			t.Errorf("acme's part names %v", ids)
+		if ids := w.wantBulkDone("some", 1).GetSpec().GetFilter().GetJobIds(); len(ids) > 0 {
+			t.Errorf("acme can read the operator's selection: %v", ids)
 		}
 		w.wantState(w.globex, b, engine.Cancelled)
 		w.wantState(w.acme, kept, engine.Ready)

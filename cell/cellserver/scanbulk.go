@@ -193,8 +193,8 @@ func (c *bulkChange) concerned(
 	return tenants, err
 }
 
-// specFor returns the spec without the ids of other tenants' jobs, because a tenant can read its
-// part.
+// specFor returns the spec with only the ids that may be the tenant's, so that a tenant without any
+// gets no part.
 func (c *bulkChange) specFor(tenant cell.TenantID, f *filter) *pb.BulkSpec {
 	spec := proto.CloneOf(c.spec)
 	if f.ids == nil {

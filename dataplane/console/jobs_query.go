@@ -1,11 +1,10 @@
 package console
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
+	"github.com/fairlead/fairlead/dataplane/client"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -82,28 +81,18 @@ func groupFailures(
 		return got, len(got.GetGaps()) > 0, err
 	}
 	out, req := &pb.SearchFailuresResponse{}, &pb.GroupFailuresRequest{Filter: f}
-	byID := map[string]*pb.FailureGroup{}
 	for calls := 0; calls == 0 || more && calls < scanCallsMax; calls++ {
 		got, err := api(v, rpc.NewBulkServiceClient).GroupFailures(ctx, req)
 		if err != nil {
 			return nil, false, err
 		}
 		for _, g := range got.GetGroups() {
-			sum := byID[g.GetId()]
-			if sum == nil {
-				g.ExampleTenant = tenant
-				byID[g.GetId()], out.Groups = g, append(out.Groups, g)
-				continue
-			}
-			if sum.Jobs += g.GetJobs(); g.GetLastTime().AsTime().After(sum.GetLastTime().AsTime()) {
-				sum.LastTime, sum.ExampleJobId = g.GetLastTime(), g.GetExampleJobId()
-			}
+			g.ExampleTenant = tenant
 		}
+		out.Groups = client.MergeFailures(append(out.Groups, got.GetGroups()...))
 		req.PageToken = got.GetNextPageToken()
 		more = req.GetPageToken() != ""
 	}
-	slices.SortStableFunc(out.GetGroups(),
-		func(a, b *pb.FailureGroup) int { return cmp.Compare(b.GetJobs(), a.GetJobs()) })
 	for len(out.GetGroups()) > limit {
 		last := len(out.GetGroups()) - 1
 		out.OtherJobs, out.Groups = out.GetOtherJobs()+out.GetGroups()[last].GetJobs(), out.Groups[:last]

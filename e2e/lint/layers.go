@@ -372,7 +372,7 @@ func dataplaneLayers() []Layer {
 		},
 		{
 			Path: "dataplane/console", Kind: Edge,
-			May: []string{"cell", "cell/cause", "cell/text/display", pb, rpc},
+			May: []string{"cell", "cell/cause", "cell/text/display", "dataplane/client", pb, rpc},
 		},
 		{
 			Path: "dataplane/client", Kind: Edge,

@@ -161,6 +161,10 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 			<-time.After(12 * time.Minute)
 			w.failover()
 			p := w.wantProblem(problem.StalledSchedules, c.want)
+			w.promise(paused(t, cell.Pause{Operation: "other"}))
+			if name != "quota" { // the new policy has no quota
+				w.wantProblem(problem.StalledSchedules, "|schedule sync ")
+			}
 			if p.Command != "fairlead schedule get sync --tenant acme" || len(w.ownHealth(w.globex).Problems) > 0 {
 				t.Error(p)
 			}
@@ -187,6 +191,49 @@ func TestFailingWebhooksAndOpenBatchesAreReported(t *testing.T) {
 		if totals := w.StatusService.Report(t.Context()).Totals; totals.WebhooksRetried == 0 ||
 			!strings.Contains(p.Subjects[0].Receiver, "down") {
 			t.Error(totals, p)
+		}
+		w.wantProblem(problem.FailingWebhooks, "retries continue.|receiver "+p.Subjects[0].Receiver)
+	})
+}
+
+func TestAnOperatorsPauseIsNotAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, atLevel6)
+		w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{
+			Cron: "@every 1m", Job: &pb.JobSpec{Operation: "op"},
+		})
+		w.promise(paused(t, cell.Pause{Operation: "op"}))
+		<-time.After(12 * time.Minute)
+		w.wantProblem(problem.StalledSchedules, "")
+	})
+}
+
+func TestCancelledWebhooksAreNotSaidToRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, newFakeReceivers(t).configureLevel6)
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Callback: callbackTo("down")})
+		w.runOne("op", true)
+		<-time.After(5 * time.Minute)
+		id := w.wantProblem(problem.FailingWebhooks, "retries continue").Subjects[0].JobId
+		if _, err := w.Jobs().CancelJob(w.acme, &pb.CancelJobRequest{JobId: id}); err != nil {
+			t.Fatal(err)
+		}
+		w.wantProblem(problem.FailingWebhooks, " failed.|receiver ")
+	})
+}
+
+func TestErrorRowsAddUpToAllFailures(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := open(t, atLevel6)
+		for i := range 15 {
+			w.finishJobs(w.acme, 2, strings.Repeat("no ", i+1))
+		}
+		sum, rows := int64(0), w.status().GetFailures()
+		for _, f := range rows {
+			sum += f.GetCount()
+		}
+		if p := w.wantProblem(problem.FailingJobs, "30 of 30"); sum != p.Count || len(rows) != 11 {
+			t.Error(rows)
 		}
 	})
 }

@@ -146,6 +146,16 @@ func TestOnlySLOBreachesAreRed(t *testing.T) {
 	}
 }
 
+func TestALongWaitIsNotCalledWithinTarget(t *testing.T) {
+	o := &pb.ObjectiveStatus{
+		Ready: 1, Within: durationpb.New(seconds(5)), LongestWait: durationpb.New(seconds(273)),
+	}
+	m := &pb.GetTenantMeasuresResponse{Lanes: []*pb.LaneMeasures{{Objective: o}}}
+	if got := tenantSummary(Caller{}, m, 0); !strings.Contains(got.Headline, "longer than") {
+		t.Error(got.Headline)
+	}
+}
+
 func TestPagesWorkWithoutControlPlane(t *testing.T) {
 	c, api := New(Config{}), &fakeAPI{}
 	for _, method := range []string{

@@ -49,6 +49,10 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 			"recently."
 	case !now.GetBroken():
 		v.Headline = fmt.Sprintf("%s start within their target of %s.", subject, sloTarget)
+		if exceedsTarget(o) {
+			v.Headline = fmt.Sprintf("%s have not breached their SLO, but some have waited longer "+
+				"than the target of %s.", subject, sloTarget)
+		}
 		v.Lead = fmt.Sprintf("The longest wait since %s was %s. ",
 			clock(now.GetStartTime()), duration(o.GetLongestWait()))
 	case o.GetOverdue() > 0:
@@ -79,6 +83,12 @@ func tenantSummary(c Caller, m *pb.GetTenantMeasuresResponse, waiting int64) sum
 	}
 	v.addOtherLanes(m, worst, owner)
 	return v
+}
+
+// exceedsTarget reports whether a job has recently waited longer than the SLO target. That need not
+// breach the SLO.
+func exceedsTarget(o *pb.ObjectiveStatus) bool {
+	return o.GetLongestWait().AsDuration() > o.GetWithin().AsDuration()
 }
 
 // addTenantHealth lists the tenant's problems, and leads with the worst. Late jobs keep the page's
@@ -118,7 +128,7 @@ func (v *summary) addOtherLanes(
 		case o.GetNow().GetBroken():
 			v.Notes = append(v.Notes,
 				subject+" are late too, because "+causeText(o.GetNow().GetCause())+".")
-		case o.GetNow().GetOnTime() > 0:
+		case o.GetNow().GetOnTime() > 0 && !exceedsTarget(o):
 			v.Unaffected = subject + " start within their target of " + duration(o.GetWithin()) + "."
 		}
 	}

@@ -55,7 +55,16 @@ func (x *Refusals) record(r *http.Request, err error) {
 	if why := rejection.From(err); why != nil {
 		reason, message = why.GetReason(), why.GetMessage()
 	}
-	x.count(reason, message, caller.Tenant)
+	if reason != rejection.ReasonTenantMissing || !isJobLookup(r.URL.Path) {
+		x.count(reason, message, caller.Tenant)
+	}
+}
+
+// isJobLookup reports whether the CLI calls a procedure to find a job. The CLI cannot tell whether
+// an API key has a tenant, so it expects the rejection, and then searches all tenants.
+func isJobLookup(procedure string) bool {
+	return procedure == fairleadv1connect.JobServiceGetJobProcedure ||
+		procedure == fairleadv1connect.JobServiceListJobsProcedure
 }
 
 func (x *Refusals) count(reason, message string, tenant cell.TenantID) {

@@ -1,6 +1,8 @@
 package statusservice
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -31,6 +33,7 @@ type activityLog struct {
 	entry  activity     // the counts of the current entry
 	counts [len(activity{})]tally.Count
 	errors *tally.Table // by operation
+	failed tally.Count  // all failed and lost attempts, over the same window as errors
 
 	attempts, posts health.Failures // by operation, and by a webhook's host
 	series          health.Series
@@ -96,7 +99,10 @@ const (
 )
 
 func newActivityLog() activityLog {
-	x := activityLog{errors: tally.NewTable(cellserver.RecentWindow, failuresKept)}
+	x := activityLog{
+		errors: tally.NewTable(cellserver.RecentWindow, failuresKept),
+		failed: tally.Over(cellserver.RecentWindow),
+	}
 	for i := range x.counts {
 		x.counts[i] = tally.Over(activityWindow)
 	}
@@ -143,6 +149,7 @@ func (x *activityLog) end(state *engine.State, f *engine.OutcomeFact, r *engine.
 	}
 	if j := state.Job(f.ID); j != nil {
 		x.errors.Add(state.Time(), string(j.Spec.Operation), text, string(j.Lane.ID.Tenant))
+		x.failed.Add(state.Time(), 1)
 		x.attempts.Fail(state.Time(), failureOf(j, string(j.Spec.Operation), retried))
 	}
 }
@@ -222,11 +229,27 @@ func (x *activityLog) status(now, start cell.Instant) (*fairleadv1.Activity, []*
 		Succeeded:      sum(didSucceed),
 		AttemptsFailed: sum(didFail), AttemptsLost: sum(didLose), Retried: sum(didRetry),
 	}
-	var failures []*fairleadv1.FailureCount
-	for _, r := range x.errors.Top(now, failuresShown) {
+	return a, x.failures(now)
+}
+
+// failures returns the most frequent errors. If there are more, a last row without an operation
+// counts them, so that the rows add up to all failed attempts.
+func (x *activityLog) failures(now cell.Instant) (failures []*fairleadv1.FailureCount) {
+	rows, rest := x.errors.Top(now, failuresKept), x.failed.Sum(now)
+	shown := min(len(rows), failuresShown)
+	for _, r := range rows[:shown] {
+		rest -= r.Count
 		failures = append(failures, &fairleadv1.FailureCount{
 			Operation: r.Name, Error: r.Text, Count: r.Count, LastTime: wire.Time(r.Last), Tenant: r.Owner,
 		})
 	}
-	return a, failures
+	if len(rows) > shown {
+		last := slices.MaxFunc(rows[shown:], func(a, b tally.Row) int {
+			return cmp.Compare(a.Last, b.Last)
+		})
+		failures = append(failures, &fairleadv1.FailureCount{
+			Error: "(other errors)", Count: rest, LastTime: wire.Time(last.Last),
+		})
+	}
+	return failures
 }

@@ -64,15 +64,19 @@ func (x *survey) failure(
 	x.work += 2
 	s := x.subject(tenant)
 	s.JobId, s.Count = f.Job.String(), f.Failed
-	if j := v.State.JobOf(tenant, f.Job); j != nil {
+	j := v.State.JobOf(tenant, f.Job)
+	if j != nil {
 		s.Detail = errorLine(j)
 	}
 	p := x.warn(kind, "", f.Since, s)
 	p.Total, p.Retried = f.Total(), f.Retried
 	if kind == problem.FailingJobs {
 		p.Name, s.Operation = f.Name, f.Name
-	} else {
-		s.Receiver = f.Name
+		return p
+	}
+	s.Receiver, s.Detail = f.Name, strings.TrimSuffix("receiver "+f.Name+": "+s.Detail, ": ")
+	if f.Retried == f.Failed && (j == nil || j.State == engine.Cancelled) {
+		p.Retried = 0 // the summary must not say that retries continue
 	}
 	return p
 }

@@ -36,27 +36,37 @@ func (x *survey) schedule(v replica.View, o *engine.Object) bool {
 	var stall scheduleStall
 	switch {
 	case err != nil:
-		stall.why = "its record is damaged"
+		stall.why = "has a damaged record"
 	case m.GetRetired() != 0:
 		return true
 	case m.GetPaused():
 		x.SchedulesPaused++
 		return true
-	case o.Lane.Tenant.Policy.Pauses == "": // an operator's pause stops schedules on purpose
+	default:
 		stall = stallOf(m, x.now.Add(-x.service.replica.Ahead()), func(id cell.JobID) bool {
 			j := v.State.JobOf(tenant, id)
 			return j != nil && !j.State.Ended()
 		})
 	}
-	if stall.why == "" {
+	if stall.why == "" || pausedByOperator(o) {
 		x.SchedulesActive++
 		return true
 	}
 	x.SchedulesStalled++
 	s := x.subject(tenant)
-	s.ScheduleId, s.Detail, s.JobId = o.ID, stall.why, stall.job
+	s.ScheduleId, s.Detail, s.JobId = o.ID, "schedule "+o.ID+" "+stall.why, stall.job
 	x.found.Add(x.warn(problem.StalledSchedules, "", stall.since, s))
 	return true
+}
+
+// pausedByOperator reports whether a pause covers a schedule's job, and so stops it on purpose.
+func pausedByOperator(o *engine.Object) bool {
+	pauses, m := o.Lane.Tenant.Policy.Pauses, &pb.StoredSchedule{}
+	if pauses == "" || proto.Unmarshal(o.Data, m) != nil {
+		return false
+	}
+	_, paused := pauses.Of(o.Lane.ID.Class, cell.Operation(m.GetSpec().GetJob().GetOperation()))
+	return paused
 }
 
 // scheduleState decodes a stored schedule without its spec, which may hold a large payload.
@@ -71,7 +81,7 @@ func scheduleState(data []byte) (*pb.StoredSchedule, error) {
 
 // scheduleStall says why a schedule submits no jobs. The zero value means that it works.
 type scheduleStall struct {
-	why   string
+	why   string // continues a sentence that starts with the schedule's name
 	since cell.Instant
 	job   string // the unfinished run, if that is the reason
 }
@@ -84,11 +94,12 @@ func stallOf(
 		if now.Sub(waiting) < rejectedMin {
 			return scheduleStall{}
 		}
-		return scheduleStall{why: "its job is rejected: " + tally.Shorten(m.GetRefusal()), since: waiting}
+		why := "cannot submit its job: " + tally.Shorten(m.GetRefusal())
+		return scheduleStall{why: why, since: waiting}
 	}
 	if due := next.Add(time.Duration(m.GetOffset())); waiting == 0 && next != 0 &&
 		now.Sub(max(due, cell.Instant(m.GetUpdated()))) > overdueMax {
-		return scheduleStall{why: "its fire time has passed without a job", since: due}
+		return scheduleStall{why: "has passed its fire time without a job", since: due}
 	}
 	var last *pb.StoredSchedule_Run
 	var running string
@@ -103,14 +114,14 @@ func stallOf(
 	since := max(at, cell.Instant(m.GetUpdated()))
 	switch blocked := now.Sub(since); {
 	case running != "" && waiting != 0 && now.Sub(waiting) >= blockedMax:
-		return scheduleStall{"it waits for its unfinished job " + running, waiting, running}
+		return scheduleStall{"waits for its unfinished job " + running, waiting, running}
 	case running != "" && last.GetKind() == pb.RunKind_RUN_KIND_SKIPPED &&
 		(blocked >= blockedMax || blocked >= blockedMin && last.GetCount() >= skipsMax):
-		return scheduleStall{fmt.Sprintf("it has skipped %s because its job %s has not finished",
+		return scheduleStall{fmt.Sprintf("has skipped %s because its job %s has not finished",
 			display.Count(last.GetCount(), "fire time", "fire times"), running), since, running}
 	case last.GetKind() == pb.RunKind_RUN_KIND_MISSED && at == since && waiting == 0 &&
 		(next != 0 || blocked < missedShown):
-		return scheduleStall{why: "it missed its last fire time", since: at}
+		return scheduleStall{why: "missed its last fire time", since: at}
 	default:
 		return scheduleStall{}
 	}

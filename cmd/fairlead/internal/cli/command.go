@@ -90,6 +90,9 @@ func UnknownCommand(parent *cobra.Command, name string) error {
 		remedy = fmt.Sprintf("did you mean %s %s? Available commands: %s", parent.CommandPath(), near,
 			strings.Join(names, ", "))
 	}
+	if parent.Name() == "operation" && name == "retry" {
+		remedy = "retry its failed jobs with: fairlead job retry --all-tenants --operation NAME"
+	}
 	return failure.Usagef(remedy, "%s has no command %.40q", parent.CommandPath(), name)
 }
 

@@ -345,7 +345,7 @@ func stoppedWaiting(
 	case errors.Is(context.Cause(ctx), errWaitTimeout):
 		return &failure.Problem{
 			Code: failure.TimedOut, What: fmt.Sprintf("timed out after %v; the migration continues", timeout),
-			Why:    moveview.Line(m),
+			Why:    moveview.Waiting(m),
 			Remedy: "keep waiting with: " + resume,
 		}
 	case errors.Is(context.Cause(ctx), failure.ErrInterrupted):

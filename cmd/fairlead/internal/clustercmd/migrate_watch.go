@@ -31,14 +31,17 @@ func followMigration(
 	b := newStatusArea(a)
 	if onChange == nil {
 		onChange = func(m *fairleadv1.Migration) error {
-			b.show(moveview.Change(m), output.Safe(m.GetTenant())+": "+moveview.Line(m), moveview.Lines(a.Now(), m))
+			_, failing := moveview.Blocked(m)
+			b.show(moveview.Change(m)+failing, output.Safe(m.GetTenant())+": "+moveview.Waiting(m),
+				moveview.Lines(a.Now(), m))
 			return nil
 		}
 	}
-	good, generation := a.Now(), uint64(0)
+	good, generation, blocked := a.Now(), uint64(0), ""
 	for first := true; ; first = false {
-		if first || m.GetGeneration() != generation {
-			generation = m.GetGeneration()
+		_, failing := moveview.Blocked(m)
+		if first || m.GetGeneration() != generation || failing != blocked {
+			generation, blocked = m.GetGeneration(), failing
 			if err := onChange(m); err != nil {
 				return m, err
 			}

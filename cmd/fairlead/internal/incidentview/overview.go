@@ -2,12 +2,14 @@ package incidentview
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // Overview returns the overview as text.
@@ -44,7 +46,7 @@ func (s Style) overview(o *pb.GetOverviewResponse) *page {
 		})
 	var rows [][]string
 	for _, c := range o.GetCells() {
-		rows = append(rows, cellRow(c))
+		rows = append(rows, cellRow(c, lacksWorker(o, c.GetCell())))
 	}
 	p.heading("Cells")
 	p.table("CELL,SLOS,SLOTS IN USE,BATCH,WAITING,TENANTS", rows)
@@ -67,13 +69,24 @@ func bar[N ~int64](part, whole N) string {
 	return strings.Repeat("█", n) + strings.Repeat("░", width-n)
 }
 
-func cellRow(c *pb.CellOverview) []string {
+// lacksWorker reports whether the health summary has jobs without a worker in a cell. Their wait
+// does not always count as an SLO breach.
+func lacksWorker(o *pb.GetOverviewResponse, cell string) bool {
+	inCell := func(s *pb.ProblemSubject) bool { return s.GetCell() == cell }
+	return slices.ContainsFunc(o.GetHealth().GetProblems(), func(p *pb.Problem) bool {
+		return p.GetKind() == problem.NoWorker && slices.ContainsFunc(p.GetSubjects(), inCell)
+	})
+}
+
+func cellRow(c *pb.CellOverview, noWorker bool) []string {
 	name, slos := display.Line(c.GetCell()), "✓ met"
 	if c.GetState() == summary.Unknown {
 		return []string{name, "? unknown", output.None, output.None, output.None, output.None}
 	}
 	if c.GetState() == summary.Late {
 		slos = fmt.Sprintf("▲ %d breached", c.GetHarmed())
+	} else if noWorker {
+		slos = "! worker missing"
 	}
 	used := c.GetUsedInteractive() + c.GetUsedBatch()
 	return []string{

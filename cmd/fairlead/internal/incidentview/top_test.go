@@ -74,3 +74,15 @@ func TestWhatHelpsMayFollowDoingNothing(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestACellWithUnservedJobsIsNotShownAsMet(t *testing.T) {
+	got := Style{}.Overview(&pb.GetOverviewResponse{
+		Cells: []*pb.CellOverview{{Cell: "a"}, {Cell: "b"}},
+		Health: &pb.Health{Problems: []*pb.Problem{{
+			Kind: pb.ProblemKind_PROBLEM_KIND_NO_WORKER, Subjects: []*pb.ProblemSubject{{Cell: "a"}},
+		}}},
+	})
+	if !strings.Contains(got, "! worker missing") || strings.Count(got, "✓ met") != 1 {
+		t.Error(got)
+	}
+}

@@ -28,8 +28,8 @@ attempt that has a log. The log of a running attempt is a few seconds behind.
 A job keeps its first attempt and its latest nine. A successful attempt keeps its log only if the
 job was submitted with --keep-log or its handler asked for that.
 
-Colors are removed and other control characters are escaped. -o wide adds each attempt's error, and
--o json has the exact text.`,
+A failed attempt's error follows its log. Colors are removed and other control characters are
+escaped; -o json has the exact text.`,
 		Example: `  fairlead job logs 0190a1b2
   fairlead job logs 0190a1b2 --attempt 1
   fairlead job logs 0190a1b2 --all -o json`,
@@ -41,7 +41,7 @@ Colors are removed and other control characters are escaped. -o wide adds each a
 					Remedy: "attempts are numbered from 1",
 				}
 			}
-			return nil
+			return cli.Exclusive(cmd, "attempt", "all")
 		},
 		RunE: a.WithSession(cli.RoleTenant,
 			func(cmd *cobra.Command, args []string, s *cli.Session) error {
@@ -70,7 +70,6 @@ Colors are removed and other control characters are escaped. -o wide adds each a
 	}
 	cmd.Flags().Int32Var(&number, "attempt", 0, "show the attempt with this `number`")
 	cmd.Flags().BoolVar(&all, "all", false, "show every attempt that the job keeps, oldest first")
-	cmd.MarkFlagsMutuallyExclusive("attempt", "all")
 	return cmd
 }
 
@@ -120,7 +119,7 @@ func printLogs(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
 	return nil
 }
 
-// printLog prints an attempt's log, and notes what is missing from it.
+// printLog prints an attempt's log and its error, and notes what is missing from the log.
 func printLog(a *cli.App, p *output.Printer, x *fairleadv1.Attempt) error {
 	failed := strings.TrimSpace(x.GetError())
 	var lines []string
@@ -137,10 +136,8 @@ func printLog(a *cli.App, p *output.Printer, x *fairleadv1.Attempt) error {
 	default:
 		a.Notef("There is no log: the handler logged nothing, or its worker sent none.")
 	}
-	if failed != "" && p.Wide() {
+	if failed != "" {
 		lines = append(lines, "Error: "+plainLog(failed))
-	} else if failed != "" && x.GetLog() == "" {
-		a.Notef("Its error: %s", plainLog(failed))
 	}
 	if len(lines) == 0 {
 		return nil

@@ -115,6 +115,23 @@ func Blocked(m *fairleadv1.Migration) (text, names string) {
 	return strings.Join(all, "; "), strings.Join(of, " ")
 }
 
+// Waiting returns [Line], followed by the failing gates that keep a migration from advancing. A
+// held migration already has its reason.
+func Waiting(m *fairleadv1.Migration) string {
+	if text := failing(m); text != "" {
+		return Line(m) + "; " + text
+	}
+	return Line(m)
+}
+
+func failing(m *fairleadv1.Migration) string {
+	text, _ := Blocked(m)
+	if text == "" || Ended(m) || m.GetHeld() != "" {
+		return ""
+	}
+	return "failing check " + text
+}
+
 // Change returns a key that changes whenever a migration should be reported immediately. Without a
 // terminal, other changes are reported only occasionally.
 func Change(m *fairleadv1.Migration) string {
@@ -289,6 +306,8 @@ func Lines(now time.Time, m *fairleadv1.Migration) []string {
 	}
 	if m.GetHeld() != "" {
 		lines = append(lines, "  held: "+output.Safe(m.GetHeld()))
+	} else if text := failing(m); text != "" {
+		lines = append(lines, "  "+text)
 	}
 	return lines
 }

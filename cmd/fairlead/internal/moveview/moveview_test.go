@@ -162,4 +162,9 @@ func TestBlocked(t *testing.T) {
 		strings.ContainsRune(text, '\x1b') {
 		t.Errorf("%q, %q", text, names)
 	}
+	for _, text := range []string{moveview.Waiting(m), strings.Join(moveview.Lines(now, m), "\n")} {
+		if !strings.Contains(text, "failing check capacity: 87 %") {
+			t.Errorf("%q does not name the failing check", text)
+		}
+	}
 }

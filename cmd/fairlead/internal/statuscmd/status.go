@@ -309,7 +309,7 @@ func printFailures(a *cli.App, p *output.Printer, st *fairleadv1.GetStatusRespon
 	var rows [][]string
 	for _, f := range st.GetFailures() {
 		rows = append(rows, []string{
-			cli.Decimal(f.GetCount()), output.Safe(f.GetOperation()), tenantOrSeveral(f.GetTenant()),
+			cli.Decimal(f.GetCount()), nameOrSeveral(f.GetOperation()), nameOrSeveral(f.GetTenant()),
 			output.Age(a.Now(), f.GetLastTime()),
 			cli.FitText(p, f.GetError()),
 		})
@@ -336,12 +336,12 @@ func printRejections(a *cli.App, p *output.Printer, st *fairleadv1.GetStatusResp
 	), rows)
 }
 
-// tenantOrSeveral formats a tenant. An empty name stands for several tenants.
-func tenantOrSeveral(tenant string) string {
-	if tenant == "" {
+// nameOrSeveral formats a tenant or an operation. An empty name stands for several.
+func nameOrSeveral(name string) string {
+	if name == "" {
 		return "(several)"
 	}
-	return output.Safe(tenant)
+	return output.Safe(name)
 }
 
 func printClasses(a *cli.App, p *output.Printer, st *fairleadv1.GetStatusResponse) error {

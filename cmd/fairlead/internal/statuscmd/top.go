@@ -75,7 +75,28 @@ Requires an API key with the operate or admin scope.`,
 
 func getOverview(ctx context.Context, s *cli.Session, name string) (*pb.GetOverviewResponse, error) {
 	req := &pb.GetOverviewRequest{Cell: name}
-	return cli.Call(ctx, s, "get the overview", s.Incidents.GetOverview, req)
+	o, err := cli.Call(ctx, s, "get the overview", s.Incidents.GetOverview, req)
+	notePauses(ctx, s, o)
+	return o, err
+}
+
+// notePauses adds the operations that are paused for all tenants to a human-readable overview. It
+// ignores errors, because the overview already reports a control plane that does not respond.
+func notePauses(ctx context.Context, s *cli.Session, o *pb.GetOverviewResponse) {
+	if o.GetVerdict() == nil || !s.Out.Human() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	list, _ := s.Tenants.ListOperationPauses(ctx, &pb.ListOperationPausesRequest{})
+	var names []string
+	for _, p := range list.GetPauses() {
+		names = append(names, p.GetOperation())
+	}
+	if len(names) > 0 {
+		o.Verdict.Notes = append(o.Verdict.Notes,
+			"Paused for all tenants: "+strings.Join(names, ", ")+" (see fairlead operation list).")
+	}
 }
 
 // incidentStyle returns the style that suits standard output.
@@ -135,7 +156,9 @@ func top(
 			// Try once with a short timeout, so that the screen soon shows that it is stale.
 			ctx, cancel := context.WithTimeout(ctx, 2*cli.CellTimeout)
 			defer cancel()
-			return s.Incidents.GetOverview(ctx, &pb.GetOverviewRequest{Cell: only})
+			o, err := s.Incidents.GetOverview(ctx, &pb.GetOverviewRequest{Cell: only})
+			notePauses(ctx, s, o)
+			return o, err
 		},
 		Incident: func(name string) (*pb.GetIncidentResponse, error) {
 			return getIncident(ctx, s, &pb.GetIncidentRequest{Cell: cmp.Or(name, only)})

@@ -115,11 +115,12 @@ func splitPeerAddress(peer raft.ServerAddress) (id, address string) {
 	return string(peer[:max(at, 0)]), string(peer[at+1:])
 }
 
-// AppendEntriesPipeline implements raft.Transport.
-func (n *network) AppendEntriesPipeline(
-	id raft.ServerID, target raft.ServerAddress,
-) (raft.AppendPipeline, error) {
-	return n.NetworkTransport.AppendEntriesPipeline(id, peerAddress(id, target))
+// AppendEntriesPipeline implements raft.Transport by declining. Raft stops reading a pipeline's
+// responses after the first rejection, and a request that it sends just then blocks forever, which
+// stalls that follower and the shutdown. Entries that queue during a round trip share the next
+// request instead.
+func (*network) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // RequestVote implements raft.Transport.

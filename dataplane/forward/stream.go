@@ -63,7 +63,7 @@ func (u *upstream) runStream(ctx context.Context, r *replica) {
 	}
 	if err != nil && ctx.Err() == nil {
 		u.f.log.InfoContext(ctx, "no stream to the leader; using plain requests meanwhile",
-			"upstream", u.name(), "agent", r.Name, "error", err)
+			"upstream", u.name(), "leader", r.Name, "error", err)
 	}
 }
 

@@ -166,8 +166,8 @@ func DerivedLimits(l agentconfig.Limits) []DerivedLimit {
 		Key: "decoding-bytes-max", Bytes: m.decoding(), From: part(decodingPercent),
 	})
 	add(l.Gateway.LightRate, DerivedLimit{
-		Key: "light-rate", Bytes: gateway.LightRateDefault(), From: "based on this machine's CPU " +
-			"cores",
+		Key: "light-rate", Bytes: gateway.LightRateDefault(),
+		From: "based on this machine's CPU cores; setting it turns light-latency off",
 	})
 	return all
 }

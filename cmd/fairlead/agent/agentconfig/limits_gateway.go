@@ -146,8 +146,10 @@ func (d GatewayLimits) check(c *limitCheck) {
 	within(c, "parked-per-cell-max", d.ParkedPerCellMax, 1, openMax, remedyCount)
 	within(c, "buffered-bytes-per-cell-max", d.BufferedBytesPerCellMax,
 		setting.Size(2*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
-	within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 0, cellstream.BytesMost,
-		"give a size such as 16MiB, or 0 for no streams")
+	if d.CellStreamBytesMax != 0 {
+		within(c, "cell-stream-bytes-max", d.CellStreamBytesMax, 4<<10, cellstream.BytesMost,
+			"give a size such as 16MiB, or 0 for no streams")
+	}
 	within(c, "cell-stream-tenant-bytes-max", d.CellStreamTenantBytesMax, 4<<10, cellstream.BytesMost,
 		"give a size such as 512KiB")
 	within(c, "cell-stream-body-bytes-max", d.CellStreamBodyBytesMax, 1<<10, gateway.RequestBytesMax,

@@ -97,7 +97,7 @@ func TestPausesRefused(t *testing.T) {
 	if _, err := NewPauses("pauses", []Pause{{}, {}}); err == nil {
 		t.Error("a part is taken twice")
 	}
-	for _, text := range []Pauses{"x", "0 0 1 a", "3 0 1 a\n", "0 2 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n", "0 0 1 a\n0 0 1 a\n", "\n"} {
+	for _, text := range []Pauses{"x", "0 0 1 a", "3 0 1 a\n", "0 4 1 a\n", "0 0 01 a\n", "0 0 1 b\n0 0 1 a\n", "0 0 1 a\n0 0 1 a\n", "\n"} {
 		if text.Valid() {
 			t.Errorf("%q passes", text)
 		}

@@ -107,7 +107,14 @@ func goldenFacts() map[string]engine.Fact {
 	}
 	headroom, reset := *chunk, encrypted
 	headroom.Headroom, reset.QuotaResets, reset.Budgets = true, "resets", "sms"
+	planned := reset
+	planned.Plan, planned.TimeZone, planned.PlanSchedules, planned.PlanJoined = "pro", "UTC", "s", 39
 	maps.Copy(facts, map[string]engine.Fact{
+		"policy-plan-level6": &engine.PolicyFact{Policy: planned},
+		"stage-plan-level6": &engine.StageFact{
+			Lane: stage.Lane, Policy: planned, Move: stage.Move, Epoch: 31,
+		},
+
 		"import-level6": &headroom,
 		"policy-level6": &engine.PolicyFact{Policy: reset},
 		"stage-level6":  &engine.StageFact{Lane: stage.Lane, Policy: reset, Move: stage.Move, Epoch: 31},
@@ -275,7 +282,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
+	for _, suffix := range []string{"-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
 		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix

@@ -58,7 +58,9 @@ func writeErrors(p *page) {
 // serverSource returns the hand-written code that can reject a request.
 func serverSource(p *page) string {
 	var all strings.Builder
-	for _, dir := range []string{"cell", "cmd", "control", "dataplane", "migrate", "proto/rejection"} {
+	for _, dir := range []string{
+		"cell", "cmd", "control", "dataplane", "migrate", "proto/ordering", "proto/rejection",
+	} {
 		p.must(fs.WalkDir(os.DirFS(checkout), dir, func(file string, _ fs.DirEntry, err error) error {
 			if file == "cell/sim" {
 				return fs.SkipDir

@@ -206,6 +206,12 @@ func linkRejection(err error) (connect.Code, *pb.Rejection) {
 		return connect.CodeAlreadyExists,
 			&pb.Rejection{Reason: reasonBatchFinished, Message: err.Error(), Field: "batch_id"}
 	}
+	if e, ok := errors.AsType[*leader.EarlierBatchError](err); ok {
+		return connect.CodeAlreadyExists, &pb.Rejection{
+			Reason: reasonKeyTaken, Message: err.Error(), Field: "idempotency_key",
+			ExistingJobId: e.JobID.String(),
+		}
+	}
 	if e, ok := errors.AsType[*leader.ConditionError](err); ok {
 		return connect.CodeFailedPrecondition,
 			&pb.Rejection{Reason: reasonRetryCondition, Message: err.Error(), Field: e.Override}

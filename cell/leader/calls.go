@@ -294,6 +294,11 @@ func (l *Leader) checkSubmission(
 	l.complete(s, f)
 	more := growthOf(f.Spec.Bytes(), f.Spec.Key != "")
 	r, done := l.state.Precheck(f, extra)
+	if r.Duplicate {
+		if err := l.checkBatchDuplicate(b.lane, f.Spec.Links, r.JobID); err != nil {
+			return engine.Result{JobID: r.JobID, Err: err}, true
+		}
+	}
 	if late := s.Late[f.ID]; late != nil && (!done || errors.As(r.Err, new(*cell.LimitError))) {
 		r, done = engine.Result{Err: late}, true
 	}

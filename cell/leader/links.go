@@ -196,7 +196,8 @@ func (l *Leader) checkLinks(b *laneState, k *engine.Links) error {
 		return nil
 	}
 	lane := l.state.Lane(b.lane)
-	return cmp.Or(l.state.CheckAfter(lane, k), l.checkCallback(lane, &k.Callback))
+	return cmp.Or(l.state.CheckAfter(lane, k), l.checkChildSequence(lane, k),
+		l.checkCallback(lane, &k.Callback))
 }
 
 // acceptLinks notes the links of a job that the entry has accepted.

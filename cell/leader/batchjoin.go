@@ -1,0 +1,84 @@
+package leader
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/engine"
+)
+
+// EarlierBatchError is returned when a job's idempotency key belongs to a job of an earlier batch
+// with the same id. Answering with that job would let the new batch succeed without the work.
+type EarlierBatchError struct {
+	Batch string
+	JobID cell.JobID
+}
+
+func (e *EarlierBatchError) Error() string {
+	return fmt.Sprintf("the idempotency key belongs to %v, a job of an earlier batch with the id %q: "+
+		"use a new idempotency key, for example one with the date in it", e.JobID, e.Batch)
+}
+
+// batchClockSkew is how much older than its batch a job's id may be, because another server's clock
+// may have generated the id.
+const batchClockSkew = time.Minute
+
+// checkBatchDuplicate returns an *EarlierBatchError if the job that a submission repeats is not in
+// the batch that now has the submission's batch id.
+func (l *Leader) checkBatchDuplicate(lane cell.Lane, k *engine.Links, id cell.JobID) error {
+	if k == nil || k.Batch == "" {
+		return nil
+	}
+	b, ok := l.state.Lane(lane).Batch(k.Batch)
+	if !ok {
+		return nil
+	}
+	var earlier bool
+	if j := l.state.Job(id); j != nil {
+		earlier = j.InBatch(b.ID) && j.Spec.Links.Newest < b.Created
+	} else {
+		// A forgotten job has finished, so its batch has counted it. Beyond that, only the time in
+		// its id is known. Entries are ahead of the clock after the clock was set back.
+		submitted := time.UnixMilli(int64(binary.BigEndian.Uint64(id[:8]) >> 16)) //nolint:gosec // 48 bits
+		skew := batchClockSkew + max(0, l.draft.entry.Time.Sub(l.draft.now))
+		earlier = b.Live() == b.Jobs || b.Created.Time().Sub(submitted) > skew
+	}
+	if earlier {
+		return &EarlierBatchError{Batch: b.ID, JobID: id}
+	}
+	return nil
+}
+
+// checkChildSequence rejects a child that would wait in its sequence behind a job that waits for
+// the child's batch. It examines the batch's follow-up jobs and the head of the sequence, because
+// searching a long sequence for every child would stall the cell.
+func (l *Leader) checkChildSequence(lane *engine.Lane, k *engine.Links) error {
+	if k.Parent == nil || k.Sequence == "" {
+		return nil
+	}
+	check := func(j *engine.Job) error {
+		if j == nil || !j.Blocked() || j.Spec.Links.Sequence != k.Sequence {
+			return nil
+		}
+		for _, d := range j.Spec.Links.Awaited {
+			if d.Batch == k.Batch {
+				return &cell.FieldError{
+					Field: "job.sequence",
+					Problem: fmt.Sprintf("is %q, where the job would wait behind %v, which waits for "+
+						"the batch %q", k.Sequence, j.ID, k.Batch),
+					Remedy: "give the job another sequence or none, or the batch could never finish",
+				}
+			}
+		}
+		return nil
+	}
+	err := check(lane.Head(k.Sequence))
+	b, _ := lane.Batch(k.Batch)
+	for _, follower := range b.Next {
+		err = cmp.Or(err, check(l.state.Job(follower.Job)))
+	}
+	return err
+}

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -141,7 +139,7 @@ func applyScheduleFlags(
 	a *cli.App, cmd *cobra.Command, f *scheduleFlags, spec *fairleadv1.ScheduleSpec,
 ) error {
 	if err := cmp.Or(cli.Exclusive(cmd, "cron", "every"),
-		cli.Exclusive(cmd, "cron", "at")); err != nil {
+		cli.Exclusive(cmd, "cron", "at"), cli.Exclusive(cmd, "cron", "on")); err != nil {
 		return err
 	}
 	given, texts := cmd.Flags().Changed, map[string]string{}
@@ -150,11 +148,11 @@ func applyScheduleFlags(
 			texts[field] = cmd.Flags().Lookup(flag).Value.String()
 		}
 	}
-	if given("every") || given("on") {
-		every, err := everyExpression(cmd)
-		if err != nil {
-			return err
-		}
+	every, err := everyExpression(cmd, spec.GetCron())
+	if err != nil {
+		return err
+	}
+	if every != "" {
 		texts["cron"] = every
 		delete(texts, "at")
 	}
@@ -184,30 +182,6 @@ func applyScheduleFlags(
 		}
 	}
 	return checkSpec(spec.GetJob(), flagFields)
-}
-
-// everyExpression returns the cron expression for --every, --on and --at.
-func everyExpression(cmd *cobra.Command) (string, error) {
-	value := func(flag string) string { return cmd.Flags().Lookup(flag).Value.String() }
-	every, given := value("every"), cmd.Flags().Changed
-	switch {
-	case given("on") && (!given("every") || !given("at")):
-		return "", failure.Usagef("write it as --every 2w --on mon,thu --at 09:00",
-			"--on requires --every and --at")
-	case given("on"):
-		return "@every " + every + " on " + strings.ReplaceAll(value("on"), ", ", ",") + " at " +
-			value("at"), nil
-	case given("at"):
-		return "@every " + every + " at " + value("at"), nil
-	}
-	if weeks, err := strconv.ParseUint(strings.TrimSuffix(every, "w"), 10, 16); err == nil &&
-		strings.HasSuffix(every, "w") {
-		every = strconv.FormatUint(7*weeks, 10) + "d"
-	}
-	if d, err := cell.ParseDuration(every); err == nil {
-		every = cli.NewDuration(d).String() // equal intervals must give equal specs
-	}
-	return "@every " + every, nil
 }
 
 // asScheduleFlag rewrites a field error to name the flag instead of the field.
@@ -329,8 +303,9 @@ func scheduleUpdateCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update SCHEDULE", Short: "Update a schedule",
 		Long: `Change the specified settings of a schedule. The value "none" removes --start,
---end or --spread. --label, --resource, --budget and --concurrency-key each replace all previous
-values. The class cannot be changed, and jobs that were already submitted are not affected.`,
+--end or --spread, and an interval's --on or --at. --label, --resource, --budget and
+--concurrency-key each replace all previous values. The class cannot be changed, and jobs that were
+already submitted are not affected.`,
 		Example: `  fairlead schedule update nightly --cron '30 4 * * mon-fri' --dry-run
   fairlead schedule update nightly --payload '{"format": "pdf"}' --spread none`,
 		Args: cli.Arguments(false, "SCHEDULE"), ValidArgsFunction: completeSchedule(a),

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -23,7 +24,8 @@ type dayCycle struct {
 }
 
 // parseCycle reads the words after @every, such as "3d at 09:00" or "2w on mon,thu at 09:00". The
-// cycle begins with the first such time after the start, or else after the creation.
+// cycle begins with the first such time after the start, or else after the creation. With weekdays,
+// only the date counts, so that changing the time of day does not change the weeks.
 func (c *Calendar) parseCycle(words []string) (err error) {
 	wrong := func(problem string) error {
 		return fault("cron", fmt.Sprintf("is %.60q, which %s", c.times.Cron, problem),
@@ -51,6 +53,15 @@ func (c *Calendar) parseCycle(words []string) (err error) {
 	if err != nil || weekly && (strings.Contains(weekdays, "#") || strings.HasSuffix(weekdays, "l")) {
 		return wrong("has no list of weekdays")
 	}
+	if weekly {
+		begin := cmp.Or(c.times.Start, c.times.Created).Time().In(c.zone())
+		day := (begin.Unix() + offsetAt(begin)) / secondsPerDay
+		first := c.fields.Next(time.Unix(day*secondsPerDay-1, 0).UTC())
+		// Weeks begin on Monday, as in ISO 8601.
+		monday := first.Unix()/secondsPerDay - int64(first.Weekday()+daysPerWeek-time.Monday)%daysPerWeek
+		c.cycle = dayCycle{period: period, selected: daysPerWeek, origin: monday}
+		return nil
+	}
 	after := c.times.Created
 	if c.times.Start != 0 {
 		after = c.times.Start - 1
@@ -58,10 +69,6 @@ func (c *Calendar) parseCycle(words []string) (err error) {
 	first := c.nextMatch(after).Time().In(c.zone())
 	c.cycle = dayCycle{
 		period: period, selected: 1, origin: (first.Unix() + offsetAt(first)) / secondsPerDay,
-	}
-	if weekly { // weeks begin on Monday, as in ISO 8601
-		c.cycle.selected = daysPerWeek
-		c.cycle.origin -= int64(first.Weekday()+daysPerWeek-time.Monday) % daysPerWeek
 	}
 	return nil
 }

@@ -44,8 +44,12 @@ func TestCycleSelectsDaysByCounting(t *testing.T) {
 			r.Fatal(err)
 		}
 		after, count := created, 0
-		for at := all.Next(created); count < 60; at = all.Next(at) {
-			if count%n == 0 {
+		from := created
+		if weekly {
+			from = cell.InstantOf(DayStart(created.Time().In(zone), zone)) - 1
+		}
+		for at := all.Next(from); count < 60; at = all.Next(at) {
+			if count%n == 0 && at > created {
 				if after = got.Next(after); after != at {
 					r.Fatalf("%s: %v, want %v", text, after.Time().In(zone), at.Time().In(zone))
 				}
@@ -55,6 +59,17 @@ func TestCycleSelectsDaysByCounting(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCycleWeeksIgnoreTheTimeOfDay(t *testing.T) {
+	created, sunday := instant(t, "2026-12-26 18:46 +0000"), instant(t, "2026-12-27 00:00 +0000")
+	want := []string{"Mon 01-04", "Sat 01-09", "Mon 01-18"}
+	for _, clock := range []string{"00:00", "09:00", "20:00"} {
+		c, err := NewCalendar(Times{Cron: "@every 2w on mon,sat at " + clock, Created: created})
+		if got := dates(c, sunday, 3); err != nil || !slices.Equal(got, want) {
+			t.Errorf("at %s: %v, %v", clock, got, err)
+		}
+	}
 }
 
 func TestCycleCountsFromItsStart(t *testing.T) {

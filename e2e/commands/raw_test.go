@@ -243,7 +243,8 @@ func procedures() []string {
 func keyFor(procedure string) string {
 	switch {
 	case strings.Contains(procedure, "JobService"), strings.Contains(procedure, "BulkService"),
-		strings.Contains(procedure, "BatchService"), strings.Contains(procedure, "ScheduleService"):
+		strings.Contains(procedure, "BatchService"), strings.Contains(procedure, "ScheduleService"),
+		strings.HasSuffix(procedure, "/ReportOutbox"):
 		return "acme"
 	case strings.Contains(procedure, "WorkerService"), strings.Contains(procedure, "StreamService"),
 		strings.Contains(procedure, "FleetService"):

@@ -4,6 +4,7 @@ package postgres_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
 )
@@ -26,7 +27,7 @@ func TestFloodIsReadOnce(t *testing.T) {
 	w.exec(`INSERT INTO fairlead_outbox (tenant, operation, payload) SELECT 'globex', 'a',
 		to_json(repeat('x', 8000 * $2::int)) FROM generate_series(1, $1::int)`, large, blocksEach)
 	w.db.Reset() // sessions report their counts as they end
-	relay := w.relay()
+	began, relay := time.Now(), w.relay()
 	w.untilNone("tenant = 'globex' AND state = 'pending'")
 	relay.Terminate(patience)
 	var updated, scanned, blocks int
@@ -37,7 +38,9 @@ func TestFloodIsReadOnce(t *testing.T) {
 			WHERE relname = 'fairlead_outbox'`).Scan(&updated, &scanned, &blocks))
 		return updated >= 100+2*large
 	})
-	if scanned >= flood || blocks > 15*large*blocksEach {
+	// The relay counts its backlog at the start, and then at most every 15 s.
+	counts := 1 + int(time.Since(began)/(15*time.Second))
+	if scanned >= (counts+1)*flood || blocks > 15*large*blocksEach {
 		t.Errorf("%d rows were scanned, and %d blocks of payloads were touched", scanned, blocks)
 	}
 }

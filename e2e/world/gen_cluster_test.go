@@ -136,7 +136,9 @@ func monitoringGenerators() []*generator {
 		fixed(always, &pb.GetCellSeriesRequest{}),
 		fixed(always, &pb.ListPlanMeasuresRequest{}),
 		fixed(always, &pb.GetCellPlansRequest{}),
-		fixed(always, &pb.ReportOutboxRequest{Name: "outbox", Stopping: true}),
+		script[*pb.ReportOutboxRequest](always, 1, func(s *step) {
+			s.withKey(s.keys.application).try(&pb.ReportOutboxRequest{Name: "outbox", Stopping: true})
+		}),
 		fixed(always, &pb.GetContractRequest{Days: 1}),
 		fixed(always, &pb.ListAuditRequest{}),
 		fixed(always, &pb.ReadRecorderRequest{}),

@@ -257,6 +257,9 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 	if err := f.bootstrap(raft.Configuration{Servers: voters}); err != nil {
 		return nil, err
 	}
+	if n != nil {
+		f.guard.recent = &recentEntries{}
+	}
 	node, err = raft.NewRaft(conf, m, f.guard, f.guard, f.snapshots, transport)
 	if m.restoreErr != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", m.restoreErr)

@@ -34,7 +34,8 @@ type guard struct {
 	deadline time.Duration
 	onFatal  func(error)
 
-	sizes *entrySizes // nil in tests of the guard alone
+	sizes  *entrySizes    // nil in tests of the guard alone
+	recent *recentEntries // likewise, and for a single voter, which reads no recent entries
 
 	stored    atomic.Int64  // bytes of entries written since the process started
 	lastWrite atomic.Int64  // nanoseconds that the last StoreLogs took, fsync included
@@ -164,7 +165,8 @@ func (g *guard) StoreLogs(entries []*raft.Log) error {
 			return err
 		}
 		g.lastWrite.Store(int64(time.Since(start)))
-		for _, entry := range entries {
+		for i, entry := range entries {
+			g.recent.put(sealed[i])
 			stored := g.stored.Add(entryBytes(entry))
 			if g.sizes != nil {
 				g.sizes.note(entry.Index, stored)
@@ -192,6 +194,10 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 	}
 	if kept := g.kept.Load(); kept != nil && index >= kept.first && index-kept.first < uint64(len(kept.entries)) {
 		*entry = kept.entries[index-kept.first]
+		return nil
+	}
+	// The state machine shares a cached entry's bytes, so they are verified too.
+	if g.recent.get(index, entry) && unsealEntry(index, entry) == nil {
 		return nil
 	}
 	err := g.log.GetLog(index, entry)
@@ -253,6 +259,7 @@ func (g *guard) IsMonotonic() bool {
 // that another leader overruled).
 func (g *guard) DeleteRange(low, high uint64) error {
 	g.release()
+	g.recent.clear()
 	last, err := g.LastIndex()
 	if err != nil {
 		return err

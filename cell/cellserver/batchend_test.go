@@ -48,8 +48,10 @@ func TestRunningJobAddsToItsBatch(t *testing.T) {
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: batch})
 		a.createBatch(&pb.CreateBatchRequest{BatchId: "other", Class: batch})
 		a.submit(a.acme, &pb.JobSpec{Operation: "parent", Class: batch, BatchId: "b"})
-		then := a.closeBatch(&pb.CloseBatchRequest{BatchId: "b",
-			Then: &pb.JobSpec{Operation: "then"}}).GetThenJobId()
+		then := a.closeBatch(&pb.CloseBatchRequest{
+			BatchId: "b",
+			Then:    &pb.JobSpec{Operation: "then"},
+		}).GetThenJobId()
 
 		first := a.leaseOne(a.worker, "w", "parent")
 		child := a.submit(a.acme, childOf(first, "one"))

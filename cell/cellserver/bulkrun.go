@@ -207,7 +207,7 @@ func (h Bulks) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err err
 		return 0, cmp.Or(err, x.Record.Result.Err)
 	}
 	if b.ended() {
-		h.logBulkEnd(b)
+		h.logBulkEnd(ctx, b)
 	}
 	return max(least, int64(len(x.Results)), int64(step.walk.scanned/bulkVisitsPerJob)), nil
 }

@@ -423,7 +423,7 @@ func (h Bulks) stopBulk(ctx context.Context, tenant cell.TenantID, id string) (*
 	if err := h.writeBulk(ctx, b.fact(now.Add(s.cfg.Bulk.Retention))); err != nil {
 		return nil, err
 	}
-	h.logBulkEnd(b)
+	h.logBulkEnd(ctx, b)
 	return b, nil
 }
 
@@ -439,9 +439,9 @@ func (b *storedBulk) logLevel() slog.Level {
 	return slog.LevelInfo
 }
 
-func (h Bulks) logBulkEnd(b *storedBulk) {
+func (h Bulks) logBulkEnd(ctx context.Context, b *storedBulk) {
 	m := b.GetBulk()
-	h.server.cfg.Logger.Log(context.Background(), b.logLevel(), "bulk operation finished",
+	h.server.cfg.Logger.Log(ctx, b.logLevel(), "bulk operation finished",
 		"tenant", string(b.was.Lane.Tenant), "bulk", m.GetId(),
 		"state", m.GetState().String(), "changed", m.GetChanged(), "refused", m.GetRefused())
 }

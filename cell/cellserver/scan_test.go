@@ -96,7 +96,8 @@ func TestSearchAgreesWithReadingEveryJob(t *testing.T) {
 			{IdPart: "…" + one.GetId()[30:]}:          func(j *pb.Job) bool { return j == one },
 			{JobIds: []string{one.GetId()}}:           func(j *pb.Job) bool { return j == one },
 			{IdPart: one.GetId()[:17]}: func(
-				j *pb.Job) bool {
+				j *pb.Job,
+			) bool {
 				return j.GetId()[:17] == one.GetId()[:17]
 			},
 		} {
@@ -173,7 +174,7 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{p}); err != nil {
 				t.Fatal(err)
 			}
-			last = as(t.Context(), application(p.Tenant))
+			last = as(t.Context(), application(p.Tenant)) //nolint:fatcontext // it is not nested
 			w.submit(last, &pb.JobSpec{Operation: "op", Class: pb.Class(1 + i%2)})
 		}
 		other := w.submit(w.globex, &pb.JobSpec{Operation: "other"})

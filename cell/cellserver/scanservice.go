@@ -74,7 +74,7 @@ func (w *scan) read(ctx context.Context, req *pb.ScanCellRequest, resp *pb.ScanC
 		}
 	}
 	after := cell.TenantID(req.GetAfterTenant())
-	switch req.GetKind() {
+	switch req.GetKind() { //nolint:exhaustive // the default rejects an unspecified kind
 	case pb.ScanKind_SCAN_KIND_JOBS:
 		newest := &newestJobs{scan: w, filter: &f, limit: limit}
 		if err = newest.parseBound(req); err == nil {

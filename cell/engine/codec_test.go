@@ -282,8 +282,10 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 // goldenWholeOf returns the name of the golden fact of a kind that has all of its fields, as it has grown over the versions.
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
-	for _, suffix := range []string{"-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
-		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole"} {
+	for _, suffix := range []string{
+		"-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
+		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole",
+	} {
 		if _, ok := facts[kind+suffix]; ok {
 			return kind + suffix
 		}

@@ -91,7 +91,7 @@ func (k *Links) Bytes() int {
 	if k == nil {
 		return 0
 	}
-	n := linksBytes + k.Ordering.bytes() + len(k.Batch) + k.Callback.bytes()
+	n := linksBytes + k.orderingBytes() + len(k.Batch) + k.Callback.bytes()
 	for _, d := range k.After {
 		n += dependencyBytes + len(d.Batch)
 	}
@@ -157,7 +157,7 @@ func (w *wire) links(to **Links) {
 		}
 	}
 	if in.more(k.Ordered()) {
-		k.Ordering.fields(&in)
+		k.orderingFields(&in)
 	}
 	if w.reading {
 		in.valid(k.consistent(), "a job's dependencies are contradictory")

@@ -57,14 +57,14 @@ func SequenceKey(class cell.Class, sequence string) cell.ConcurrencyKey {
 // Ordered reports whether the job has a sequence or a unique key.
 func (k *Links) Ordered() bool { return k != nil && (k.Sequence != "" || k.Unique != "") }
 
-func (o *Ordering) bytes() int {
+func (o *Ordering) orderingBytes() int {
 	if o.Sequence == "" && o.Unique == "" {
 		return 0
 	}
 	return orderingBytes + len(o.Sequence) + len(o.Unique)
 }
 
-func (o *Ordering) fields(w *wire) {
+func (o *Ordering) orderingFields(w *wire) {
 	text(w, &o.Sequence)
 	text(w, &o.Unique)
 	w.bool(&o.Replace)
@@ -261,7 +261,8 @@ func (s *State) rejoinSequence(j *Job) {
 // checkUniqueRetry returns an error if retrying a finished job would undo a replacement, or leave
 // two jobs waiting under one unique key.
 func (j *Job) checkUniqueRetry() error {
-	o, why := j.Ordering(), ""
+	var why string
+	o := j.Ordering()
 	switch other := j.Lane.Waiting(j.Spec.Operation, o.Unique); {
 	case j.Replaced():
 		why = fmt.Sprintf("it was replaced by %v", o.ReplacedBy)

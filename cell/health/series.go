@@ -12,7 +12,7 @@ const minutes = 24*60 + 1
 
 // Step returns the step in which a window is charted, or a *[cell.FieldError].
 func Step(field string, window time.Duration) (time.Duration, error) {
-	switch window {
+	switch window { //nolint:exhaustive // a duration is not an enumeration
 	case time.Hour:
 		return time.Minute, nil
 	case 24 * time.Hour:

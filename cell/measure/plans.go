@@ -63,9 +63,10 @@ func (p *plan) sums(now step) *vector {
 
 func (p *plan) end(x Attempt) {
 	p.Cost = cell.Cost(plus(int64(p.Cost), int64(x.Cost)))
-	if x.Outcome == Succeeded {
+	switch x.Outcome { //nolint:exhaustive // the others are neither
+	case Succeeded:
 		p.Succeeded++
-	} else if x.Outcome == Failed || x.Outcome == Lost {
+	case Failed, Lost:
 		p.Failed++
 	}
 }

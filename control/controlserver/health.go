@@ -56,7 +56,7 @@ func (s *Server) Health() *pb.Health {
 		if m.Held != "" {
 			found.Add(problem.Of(problem.HeldMigrations, problem.Warning, &pb.ProblemSubject{
 				MigrationId: string(m.ID), Tenant: string(m.Tenant), Cell: string(m.Source),
-				Detail: string(m.Held),
+				Detail: m.Held,
 			}))
 		}
 	}

@@ -179,7 +179,7 @@ func (e *planScheduleEdit) checkJob(ctx context.Context, job *pb.JobSpec) error 
 		call, cancel := context.WithTimeout(ctx, jobCheckTimeout)
 		_, err := r.link(id).client.checkFirstWork(call, policy, work)
 		cancel()
-		switch connect.CodeOf(err) {
+		switch connect.CodeOf(err) { //nolint:exhaustive // another cell is tried after the others
 		case connect.CodeInvalidArgument, connect.CodeFailedPrecondition, connect.CodeNotFound:
 			return cellError(id, err)
 		default:

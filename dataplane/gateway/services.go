@@ -39,7 +39,7 @@ func methodOf[Q any, P interface {
 	return method{
 		newRequest: func() proto.Message { return P(new(Q)) },
 		call: func(ctx context.Context, req proto.Message) (proto.Message, error) {
-			return handler(ctx, req.(P)) //nolint:forcetypeassert // it is from newRequest
+			return handler(ctx, req.(P)) //nolint:errcheck // it is from newRequest
 		},
 	}
 }

@@ -106,7 +106,8 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		call := &Call{Procedure: submitBatch, Header: r.Header.Clone(), Body: []byte(tt.body)}
 		plain, streamed := httptest.NewRecorder(), httptest.NewRecorder()
 		h.ServeHTTP(plain, r)
-		h.(*agentEndpoint).serveCall(t.Context(), streamed, Peer{Role: wire.RoleGateway, Name: "gateway-1"}, call)
+		endpoint, _ := h.(*agentEndpoint)
+		endpoint.serveCall(t.Context(), streamed, Peer{Role: wire.RoleGateway, Name: "gateway-1"}, call)
 		for _, w := range []*httptest.ResponseRecorder{plain, streamed} {
 			w.Header().Del("Accept-Encoding") // the encodings that Connect offers for requests
 			w.Header().Del("Content-Length")
@@ -140,7 +141,8 @@ func TestOnlyGatewaysOpenStreamsAndOnlyForStreamedProcedures(t *testing.T) {
 	w, call := httptest.NewRecorder(), &Call{
 		Procedure: rpc.LaneServiceWipeLaneProcedure, Header: http.Header{"Content-Type": {protoType}},
 	}
-	if h.(*agentEndpoint).serveCall(t.Context(), w, Peer{Role: wire.RoleControl},
+	endpoint, _ := h.(*agentEndpoint)
+	if endpoint.serveCall(t.Context(), w, Peer{Role: wire.RoleControl},
 		call); w.Code != http.StatusForbidden {
 		t.Errorf("an internal procedure got %d", w.Code)
 	}
@@ -165,7 +167,7 @@ func TestCallerCacheIsNeverStale(t *testing.T) {
 		if _, err := cache.Encode(c); err != nil {
 			t.Fatal(err)
 		}
-		switch field := reflect.ValueOf(&c).Elem().Field(i); field.Kind() {
+		switch field := reflect.ValueOf(&c).Elem().Field(i); field.Kind() { //nolint:exhaustive // Caller has no others
 		case reflect.String:
 			field.SetString("changed")
 		case reflect.Bool:

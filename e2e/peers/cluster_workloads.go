@@ -51,7 +51,7 @@ func serverOf(q queue) *server {
 	if n, ok := q.(natsQueue); ok {
 		return n.server
 	}
-	return q.(*fairlead).server //nolint:forcetypeassert // only these two run as clusters
+	return q.(*fairlead).server //nolint:errcheck // only these two run as clusters
 }
 
 // clusterSubmissions measures submissions in every shape, with no worker.

@@ -91,7 +91,7 @@ func TestThrottleIgnoresSlownessThatTheCopyDidNotCause(t *testing.T) {
 		"none":    func(usual, _ time.Duration) time.Duration { return usual },
 		"lasting": func(usual, _ time.Duration) time.Duration { return 5 * usual },
 		"growing": func(usual, since time.Duration) time.Duration {
-			return usual * (1 + since/time.Minute)
+			return time.Duration(float64(usual) * (1 + since.Minutes()))
 		},
 		"stalls": func(usual, since time.Duration) time.Duration {
 			return usual + max(0, 80*time.Millisecond-since%(7*time.Second))

@@ -30,7 +30,7 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	if p.Tenants > 1 {
 		whose += " and " + display.Count(p.Tenants-1, "other tenant", "other tenants")
 	}
-	switch p.Kind {
+	switch p.Kind { //nolint:exhaustive // clusterText has the others
 	case LateJobs:
 		return fmt.Sprintf("%s of %s missed the SLO in the last five minutes.",
 			display.Count(p.Count, "job", "jobs"), whose), display.Command("tenant measures", s.Tenant)
@@ -69,7 +69,7 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 // clusterText describes the problems of the cluster's parts.
 func clusterText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	cells := names(p, (*pb.ProblemSubject).GetCell)
-	switch p.Kind {
+	switch p.Kind { //nolint:exhaustive // the caller has the others
 	case CellDown:
 		return fmt.Sprintf("%s %s not respond, so the health of %s tenants is unknown.", cells,
 			verb(p.Count, "does", "do"), verb(p.Count, "its", "their")), display.Command("cell get", s.Cell)

@@ -17,8 +17,8 @@ func Series(
 ) *pb.GetSeriesResponse {
 	sum := &pb.GetSeriesResponse{Step: durationpb.New(step)}
 	first := now.Truncate(step).Add(step - window)
-	for i := range window / step {
-		sum.Points = append(sum.Points, &pb.SeriesPoint{StartTime: timestamppb.New(first.Add(i * step))})
+	for at := time.Duration(0); at < window; at += step {
+		sum.Points = append(sum.Points, &pb.SeriesPoint{StartTime: timestamppb.New(first.Add(at))})
 	}
 	reported := make([]int, len(sum.Points))
 	for i, c := range cells {

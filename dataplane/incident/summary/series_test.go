@@ -12,9 +12,9 @@ import (
 
 func TestSeriesAddsUpCellsAndMarksGaps(t *testing.T) {
 	now := time.Date(2030, 12, 15, 2, 47, 30, 0, time.UTC)
-	point := func(ago time.Duration, seconds float64) *pb.SeriesPoint {
+	point := func(ago int, seconds float64) *pb.SeriesPoint {
 		return &pb.SeriesPoint{
-			StartTime: timestamppb.New(now.Truncate(time.Minute).Add(-ago * time.Minute)),
+			StartTime: timestamppb.New(now.Truncate(time.Minute).Add(time.Duration(-ago) * time.Minute)),
 			Seconds:   seconds, Succeeded: 30, Failed: 10, Backlog: 5,
 		}
 	}

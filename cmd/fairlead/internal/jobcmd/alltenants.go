@@ -200,7 +200,7 @@ func untilComplete[Req any, Resp clusterBulkResponse](
 		if err != nil && b == nil {
 			return nil, err
 		} else if err != nil {
-			break // an earlier call has had an effect, and its gaps are known
+			return b, nil //nolint:nilerr // an earlier call has had an effect, and its gaps are known
 		}
 		if b, *gaps = resp.GetBulk().GetBulk(), resp.GetGaps(); len(*gaps) == 0 {
 			break

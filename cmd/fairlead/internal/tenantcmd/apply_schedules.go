@@ -39,7 +39,7 @@ type scheduleChange struct {
 }
 
 func (c *scheduleChange) name() string {
-	return c.source.ScheduleOwner.String() + "/" + c.source.ID
+	return c.source.String() + "/" + c.source.ID
 }
 
 // schedulesOf returns the context and the session with which to manage an owner's schedules.

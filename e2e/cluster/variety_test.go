@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -62,7 +63,7 @@ func variety(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 		Operation: "late",
 		Deadline:  timestamppb.New(time.Now().Add(time.Second)),
 	})
-	submit(&fairleadv1.JobSpec{
+	brief := submit(&fairleadv1.JobSpec{
 		Operation: "brief", Retention: durationpb.New(time.Second),
 		Deadline: timestamppb.New(time.Now().Add(time.Second)),
 	})
@@ -103,4 +104,9 @@ func variety(t *testing.T, c *harness.Cluster, tenant, cellName string) {
 			t.Fatalf("%s: %v, %v", name, reported, err)
 		}
 	}
+	// Callers compare snapshots, so the state must not change by itself afterwards.
+	harness.Eventually(t, time.Minute, "the brief job has expired and is forgotten", func() bool {
+		_, err := jobs.GetJob(t.Context(), &fairleadv1.GetJobRequest{JobId: brief})
+		return connect.CodeOf(err) == connect.CodeNotFound
+	})
 }

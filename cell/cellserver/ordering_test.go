@@ -204,7 +204,9 @@ func TestReplacementsShareAnEntry(t *testing.T) {
 		polled := later(func() error { got = w.wantGranted("w", 1); return nil })
 		synctest.Wait()
 		r := w.submitList(job, job, job)
-		<-polled
+		if err := <-polled; err != nil {
+			t.Fatal(err)
+		}
 		old := w.wantState(w.acme, r[1].GetJobId(), engine.Cancelled)
 		if got[0].GetJobId() != r[2].GetJobId() || old.GetReplacedByJobId() != r[2].GetJobId() ||
 			r[2].GetReplacedJobId() != old.GetId() || old.GetRetention().AsDuration() != engine.ReplacedRetention {

@@ -37,6 +37,8 @@ func (c PlanSchedulesChange) check() error {
 }
 
 func (c PlanSchedulesChange) record() Record {
-	return Record{c.Verb + "-plan-schedule", string(c.Plan),
-		truncateDetail(joinWords(word("schedule", c.ID), quoted("spec", c.Detail)))}
+	return Record{
+		c.Verb + "-plan-schedule", string(c.Plan),
+		truncateDetail(joinWords(word("schedule", c.ID), quoted("spec", c.Detail))),
+	}
 }

@@ -50,8 +50,11 @@ func TestWhichOutcomesHaveALog(t *testing.T) {
 	}{
 		"success": {end: func(context.Context, *Task) error { return nil }},
 		"snooze":  {end: func(context.Context, *Task) error { return Snooze(time.Second) }},
-		"submitted": {func(context.Context, *Task) error { return nil },
-			map[string]string{labelKeepLog: "true"}, true},
+		"submitted": {
+			func(context.Context, *Task) error { return nil },
+			map[string]string{labelKeepLog: "true"},
+			true,
+		},
 		"asked":   {func(_ context.Context, task *Task) error { task.KeepLog(); return nil }, nil, true},
 		"failure": {func(context.Context, *Task) error { return errors.New("no") }, nil, true},
 		"panic":   {func(context.Context, *Task) error { panic("no") }, nil, true},

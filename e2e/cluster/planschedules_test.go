@@ -98,7 +98,11 @@ func (f *firings) work(b *testing.B, config client.Config, cellName string) {
 	}
 	ended := make(chan error)
 	go func() { ended <- w.Run(b.Context()) }()
-	b.Cleanup(func() { <-ended })
+	b.Cleanup(func() {
+		if err := <-ended; err != nil {
+			b.Log("the worker stopped:", err)
+		}
+	})
 }
 
 // BenchmarkPlanSchedule gives a plan with FAIRLEAD_TENANTS tenants in two cells a schedule that is

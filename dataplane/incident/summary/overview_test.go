@@ -50,8 +50,11 @@ func TestOverview(t *testing.T) {
 		"silent":        {cells{cellWith("a", 0, nil), silent}, Unknown, "c does not respond"},
 		"also silent":   {cells{cellWith("a", 9, nil), silent}, Unknown, "2 problems|c does not respond"},
 		"older release": {cells{older}, Unknown, "checks are unavailable in a"},
-		"failing": {cells{failing, failingIn("b")}, Problem,
-			"1 problem|mail is failing for a and 1 other tenant: 100 of 100 attempts failed."},
+		"failing": {
+			cells{failing, failingIn("b")},
+			Problem,
+			"1 problem|mail is failing for a and 1 other tenant: 100 of 100 attempts failed.",
+		},
 		"over": {cells{cellWith("a", 9, ago(6))}, Kept, "No SLO breach for 6 min, since 02:41"},
 		"the worse": {
 			cells{cellWith("a", 9, nil), cellWith("b", 99, nil)},

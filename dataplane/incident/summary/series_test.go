@@ -42,7 +42,8 @@ func TestPlansMergeTheWaitsOfCells(t *testing.T) {
 	}
 	sum := Plans([]string{"a", "b", "c"}, []*pb.GetCellPlansResponse{
 		{Plans: []*pb.PlanMeasures{{Plan: "pro", Succeeded: 300, Cost: 1}, free(96, time.Second)}},
-		{Plans: []*pb.PlanMeasures{free(4, time.Minute)}}, nil,
+		{Plans: []*pb.PlanMeasures{free(4, time.Minute)}},
+		nil,
 	})
 	p := sum.Plans[0]
 	if p.WaitP95.AsDuration() != time.Second || p.WaitP99.AsDuration() != time.Minute ||

@@ -31,8 +31,10 @@ func writeReport(w writer, r *statusservice.Report) {
 		w.with("result", result).counter("fairlead_webhook_attempts_total", float64(n),
 			"Attempts to deliver a webhook.")
 	}
-	for result, n := range map[string]int64{"succeeded": t.BatchesSucceeded,
-		"failed": t.BatchesFailed} {
+	for result, n := range map[string]int64{
+		"succeeded": t.BatchesSucceeded,
+		"failed":    t.BatchesFailed,
+	} {
 		w.with("result", result).counter("fairlead_batches_finished_total", float64(n),
 			"Job batches that finished.")
 	}

@@ -6,11 +6,14 @@ import asyncio
 import itertools
 import json
 import random
+import threading
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
-from fairlead import InvalidArgument, Operation, Unavailable, _submit
+from fairlead import InvalidArgument, Operation, Unavailable, _channel, _submit
+from fairlead._endpoint import resolve
 from fairlead._retry import Budget
 
 STEP = Operation[int, None]("step")
@@ -92,3 +95,19 @@ class Order(unittest.IsolatedAsyncioTestCase):
             self.assertEqual(order, sorted(order))
         await asyncio.sleep(0)
         self.assertFalse(submitter._last)
+
+
+class Threads(unittest.TestCase):
+    def test_first_calls_that_race_share_one_submitter(self) -> None:
+        both_creating, create = threading.Barrier(2), _channel._Link
+
+        def create_together(*args: Any) -> Any:
+            both_creating.wait(90)
+            return create(*args)
+
+        endpoint = resolve("application", "http://127.0.0.1:1", "secret", None, None, None)
+        channel = _channel.Channel(endpoint, 1)
+        self.addCleanup(channel.close)
+        with mock.patch.object(_channel, "_Link", create_together), ThreadPoolExecutor(2) as pool:
+            first, second = pool.map(lambda _: channel._linked().submitter, range(2))
+        self.assertIs(first, second)

@@ -31,7 +31,7 @@ Flow = Callable[..., Coroutine[Any, Any, T]]
 class Channel:
     def __init__(self, endpoint: Endpoint, retry_for: float) -> None:
         self._endpoint, self._retry_for = endpoint, retry_for
-        self._link: _Link | None = None
+        self._links: dict[asyncio.AbstractEventLoop, _Link] = {}
         self._closed = False
 
     def submit(self, tenant: str, submission: Submission) -> None:
@@ -50,17 +50,18 @@ class Channel:
 
     def close(self) -> None:
         self._closed = True
-        if self._link:
-            self._link.close()
+        for link in list(self._links.values()):
+            link.close()
 
     def _linked(self) -> _Link:
         if self._closed:
             raise RuntimeError("the client is closed")
-        # Threads that race here make a link each. The spare ones finish their calls and close.
-        link, loop = self._link, background.loop()
-        if link is None or link.loop is not loop:
-            link = self._link = _Link(loop, self._endpoint, self._retry_for)
-        return link
+        # Threads that race here must agree on one link, or their submissions lose their order.
+        # setdefault needs no lock, which would block every greenlet if gevent patches later.
+        loop = background.loop()
+        return self._links.get(loop) or self._links.setdefault(
+            loop, _Link(loop, self._endpoint, self._retry_for)
+        )
 
 
 class _Link:

@@ -90,6 +90,14 @@ groups:
           summary: 'Job batches in {{ $labels.cell }} were never closed'
           runbook: docs/operate/troubleshooting.md#job-batch-stalled
 
+      - alert: FairleadSequencesDeadlocked
+        expr: max by (cell) (fairlead_health_problem{kind="deadlocks"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Sequences in {{ $labels.cell }} are deadlocked'
+          runbook: docs/operate/troubleshooting.md#sequence-deadlocked
+
       - alert: FairleadBudgetExhausted
         expr: |
           max by (cell, budget) (label_replace(

@@ -128,6 +128,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="deadlocks",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadSequencesDeadlocked, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadSequencesDeadlocked
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Sequences in a are deadlocked
+              runbook: docs/operate/troubleshooting.md#sequence-deadlocked
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="exhausted_budget",severity="warning",name="sms"}
         values: _x30 3x60
     alert_rule_test:

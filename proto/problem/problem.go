@@ -31,6 +31,7 @@ const (
 	ExhaustedBudget  = pb.ProblemKind_PROBLEM_KIND_EXHAUSTED_BUDGET
 	StalledBatches   = pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES
 	NoData           = pb.ProblemKind_PROBLEM_KIND_NO_DATA
+	Deadlocks        = pb.ProblemKind_PROBLEM_KIND_DEADLOCKS
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

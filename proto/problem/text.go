@@ -51,6 +51,9 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	case StalledBatches:
 		return fmt.Sprintf("%s of %s %s never closed.", objects(p, "Job batch", "job batches", s.BatchId),
 			whose, verb(p.Count, "was", "were")), display.Command("batch get", s.BatchId, tenant)
+	case Deadlocks:
+		return fmt.Sprintf("%s of %s %s deadlocked.", display.Count(p.Count, "sequence", "sequences"),
+			whose, verb(p.Count, "is", "are")), display.Command("job explain", s.JobId, tenant)
 	case Rejections:
 		summary = fmt.Sprintf("%s of %s were rejected in the last ten minutes",
 			display.Count(p.Count, "job", "jobs"), whose)

@@ -115,6 +115,9 @@ const (
 	ProblemKind_PROBLEM_KIND_STALLED_BATCHES ProblemKind = 15
 	// Cells that respond but cannot report everything. Subjects: cell.
 	ProblemKind_PROBLEM_KIND_NO_DATA ProblemKind = 16
+	// Sequences whose head waits for a job that cannot run before it. Subjects: cell, tenant, class,
+	// operation, and job_id for the head.
+	ProblemKind_PROBLEM_KIND_DEADLOCKS ProblemKind = 17
 )
 
 // Enum value maps for ProblemKind.
@@ -137,6 +140,7 @@ var (
 		14: "PROBLEM_KIND_EXHAUSTED_BUDGET",
 		15: "PROBLEM_KIND_STALLED_BATCHES",
 		16: "PROBLEM_KIND_NO_DATA",
+		17: "PROBLEM_KIND_DEADLOCKS",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -156,6 +160,7 @@ var (
 		"PROBLEM_KIND_EXHAUSTED_BUDGET":  14,
 		"PROBLEM_KIND_STALLED_BATCHES":   15,
 		"PROBLEM_KIND_NO_DATA":           16,
+		"PROBLEM_KIND_DEADLOCKS":         17,
 	}
 )
 
@@ -1674,7 +1679,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\x99\x04\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xb5\x04\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -1693,7 +1698,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x17PROBLEM_KIND_REJECTIONS\x10\r\x12!\n" +
 	"\x1dPROBLEM_KIND_EXHAUSTED_BUDGET\x10\x0e\x12 \n" +
 	"\x1cPROBLEM_KIND_STALLED_BATCHES\x10\x0f\x12\x18\n" +
-	"\x14PROBLEM_KIND_NO_DATA\x10\x10B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x14PROBLEM_KIND_NO_DATA\x10\x10\x12\x1a\n" +
+	"\x16PROBLEM_KIND_DEADLOCKS\x10\x11B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

@@ -66,6 +66,24 @@ func (h Jobs) measureRejections(
 	})
 }
 
+// MeasureRejected adds submissions that were rejected before they reached a handler to the
+// statistics. Their requests were not read, so they count as interactive jobs without an operation.
+func (s *Server) MeasureRejected(rows []*fairleadv1.TenantRejections) {
+	const rowsPerLock = 256
+	for some := range slices.Chunk(rows, rowsPerLock) {
+		s.replica.View(func(v replica.View) {
+			m := v.Measures()
+			for _, row := range some {
+				lane := cell.Lane{Tenant: cell.TenantID(row.GetTenant()), Class: cell.ClassInteractive}
+				if t := v.State.Tenant(lane.Tenant); m != nil && t != nil && row.GetCount() > 0 &&
+					!t.Lane(lane.Class).Erased() {
+					m.Refused(measure.Job{Lane: lane}, row.GetReason(), row.GetCount())
+				}
+			}
+		})
+	}
+}
+
 // failSubmit is Fail for a submission that is rejected as a whole.
 func (h Jobs) failSubmit(ctx context.Context, err error, jobs ...*fairleadv1.JobSpec) error {
 	answer := h.server.Fail(ctx, err)

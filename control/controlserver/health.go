@@ -35,11 +35,11 @@ const (
 func (s clusterService) GetClusterHealth(
 	ctx context.Context, _ *pb.GetClusterHealthRequest,
 ) (*pb.GetClusterHealthResponse, error) {
-	h := s.Health()
-	if h == nil {
+	r, err := s.leading()
+	if err != nil {
 		return nil, s.fail(ctx, errNotLeading)
 	}
-	return &pb.GetClusterHealthResponse{Problems: h.GetProblems()}, nil
+	return &pb.GetClusterHealthResponse{Problems: s.problems(r)}, nil
 }
 
 // Health returns the control plane's part of the health summary, or nil unless this replica leads.
@@ -49,24 +49,29 @@ func (s *Server) Health() *pb.Health {
 		return nil
 	}
 	var found problem.Set
+	found.Add(s.problems(r)...)
+	return found.Part()
+}
+
+// problems returns one problem for each affected object.
+func (s *Server) problems(r *leadership) []*pb.Problem {
 	view := s.machine.View()
-	found.Add(s.deadAgents(r, view)...)
-	found.Add(r.outboxes.stuck(s.instant(), view)...)
+	all := append(s.deadAgents(r, view), r.outboxes.stuck(s.instant(), view)...)
 	for m := range view.LiveMigrations() {
 		if m.Held != "" {
-			found.Add(problem.Of(problem.HeldMigrations, problem.Warning, &pb.ProblemSubject{
+			all = append(all, problem.Of(problem.HeldMigrations, problem.Warning, &pb.ProblemSubject{
 				MigrationId: string(m.ID), Tenant: string(m.Tenant), Cell: string(m.Source),
 				Detail: m.Held,
 			}))
 		}
 	}
 	if b := s.BackupStatus(); b.GetStale() {
-		found.Add(&pb.Problem{
+		all = append(all, &pb.Problem{
 			Kind: problem.StaleBackup, Severity: problem.Warning, Count: 1, StartTime: b.GetNewestTime(),
 			Detail: b.GetLastError(),
 		})
 	}
-	return found.Part()
+	return all
 }
 
 // deadAgents returns a problem for each agent that should be running and is silent.

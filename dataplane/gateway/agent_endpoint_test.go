@@ -57,6 +57,7 @@ func TestAgentEndpointMatrix(t *testing.T) {
 		"OpenLog": {"control"}, "GetLog": {"control"}, "ChangePeer": {"control"}, "Lead": {"control"}, "Save": {"control"},
 		"ListLanes": {"control"}, "RecoverLog": {"control"}, "MeasureOrganizations": {"control"},
 		"RenewCertificate": {"control", "cell", "gateway"},
+		"CountRejections":  {"control", "gateway"},
 		"Configure":        {"control"}, "MeasureDemand": {"control"}, "ExplainTenancy": {"control"}, "CheckFirstWork": {"control"},
 		"ShareBudgets": {"control"}, "leader": {"control", "cell", "gateway"},
 		"GetLanes": {"control"}, "StageLane": {"control"}, "TrackLane": {"control"}, "ExportLane": {"control"}, "ImportLane": {"control"},

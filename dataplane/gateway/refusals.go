@@ -36,12 +36,16 @@ type Refusals struct {
 	mu     sync.Mutex
 	table  *tally.Table
 	totals map[string]int64 // by reason, since the process started
+
+	unreported map[rejectedSubmission]int64 // nil while there are none
+	pending    chan struct{}                // signals that unreported is no longer nil
 }
 
 // NewRefusals returns a counter for the component named by, which is "gateway" or "cell".
 func NewRefusals(by string) *Refusals {
 	return &Refusals{
 		by: by, table: tally.NewTable(refusalsWindow, reasonsMax), totals: map[string]int64{},
+		pending: make(chan struct{}, 1),
 	}
 }
 
@@ -54,6 +58,9 @@ func (x *Refusals) record(r *http.Request, err error) {
 	reason, message := strings.ToUpper(connect.CodeOf(err).String()), err.Error()
 	if why := rejection.From(err); why != nil {
 		reason, message = why.GetReason(), why.GetMessage()
+		if why.GetLimit() != "" && isSubmission(r.URL.Path) {
+			x.countSubmission(caller.Tenant, reason)
+		}
 	}
 	if reason != rejection.ReasonTenantMissing || !isJobLookup(r.URL.Path) {
 		x.count(reason, message, caller.Tenant)
@@ -145,4 +152,5 @@ func (x *Refusals) Forget(gone func(cell.TenantID) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.table.Forget(func(owner string) bool { return owner != "" && gone(cell.TenantID(owner)) })
+	maps.DeleteFunc(x.unreported, func(k rejectedSubmission, _ int64) bool { return gone(k.tenant) })
 }

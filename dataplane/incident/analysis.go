@@ -254,7 +254,8 @@ func (e *analysis) planMove(ctx context.Context) {
 		}
 	}
 	if e.Move != nil {
-		c := s.situation(forCell(ctx, e.Move.GetTarget()), e.Move.GetTarget()).GetCell()
+		target := e.Move.GetTarget()
+		c := s.situation(forCell(ctx, target), target, &pb.GetSituationRequest{}).GetCell()
 		e.MoveSlots = max(0, c.GetSlots()-c.GetUsedInteractive()-c.GetUsedBatch())
 	}
 }

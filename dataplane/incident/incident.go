@@ -96,7 +96,7 @@ func instant(t *timestamppb.Timestamp) cell.Instant {
 func (s *Service) investigate(
 	ctx context.Context, req *pb.GetIncidentRequest,
 ) (*pb.GetIncidentResponse, error) {
-	cells, err := s.situationsOf(ctx, req.GetCell())
+	cells, err := s.situationsOf(ctx, req.GetCell(), &pb.GetSituationRequest{})
 	if err != nil {
 		return nil, err
 	}

@@ -104,10 +104,7 @@ func (s *Service) Close() {
 func (s *Service) GetOverview(
 	ctx context.Context, req *pb.GetOverviewRequest,
 ) (*pb.GetOverviewResponse, error) {
-	control := make(chan *pb.Health, 1)
-	go func() { control <- s.controlHealth(ctx) }()
-	cells, err := s.situationsOf(ctx, req.GetCell())
-	others := <-control
+	cells, others, err := s.gather(ctx, req.GetCell(), &pb.GetSituationRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +113,17 @@ func (s *Service) GetOverview(
 		s.advise(ctx, o)
 	}
 	return o, nil
+}
+
+// gather asks the cells and the control plane for their parts of the health summary.
+func (s *Service) gather(
+	ctx context.Context, only string, req *pb.GetSituationRequest,
+) (cells []*pb.GetSituationResponse, control *pb.Health, err error) {
+	var asked sync.WaitGroup
+	asked.Go(func() { control = s.controlHealth(ctx) })
+	cells, err = s.situationsOf(ctx, only, req)
+	asked.Wait()
+	return cells, control, err
 }
 
 // controlHealth returns the control plane's part of the health summary.
@@ -166,14 +174,18 @@ func askCells[T any](ctx context.Context, names []string, ask func(context.Conte
 }
 
 func (s *Service) situationsOf(
-	ctx context.Context, only string,
+	ctx context.Context, only string, req *pb.GetSituationRequest,
 ) ([]*pb.GetSituationResponse, error) {
 	names, err := s.cells(only)
-	return askCells(ctx, names, s.situation), err
+	return askCells(ctx, names, func(ctx context.Context, name string) *pb.GetSituationResponse {
+		return s.situation(ctx, name, req)
+	}), err
 }
 
-func (s *Service) situation(ctx context.Context, name string) *pb.GetSituationResponse {
-	resp, err := s.situations.GetSituation(ctx, &pb.GetSituationRequest{})
+func (s *Service) situation(
+	ctx context.Context, name string, req *pb.GetSituationRequest,
+) *pb.GetSituationResponse {
+	resp, err := s.situations.GetSituation(ctx, req)
 	if err == nil {
 		return resp
 	}

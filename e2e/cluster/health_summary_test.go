@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
 func TestStatusNamesDeadAgentsAndSilentLeaders(t *testing.T) {
@@ -43,4 +46,35 @@ func TestStatusNamesDeadAgentsAndSilentLeaders(t *testing.T) {
 		a.Process.Kill()
 	}
 	sees(`\A\? 2 problems`, "cell-b does not respond", "control plane does not respond")
+}
+
+// The gateway and the cell both enforce the rate limit. Each rejection counts once.
+func TestAGatewaysRejectionsCountForThePlan(t *testing.T) {
+	harness.NeedCluster(t)
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
+		BootstrapFlags: []string{"--upgrade"},
+	})
+	c.CLI(nil, "plan", "create", "free", "--request-rate", "1")
+	c.CLI(nil, "tenant", "update", "acme", "--plan", "free")
+	const flood = 150
+	conn := c.Conn("acme")
+	jobs := rpc.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+	for rejected := 0; rejected < flood; {
+		_, err := jobs.Submit(t.Context(), &pb.SubmitRequest{Job: &pb.JobSpec{Operation: "op"}})
+		if strings.Contains(fmt.Sprint(err), "request_rate") {
+			rejected++
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+	counted := regexp.MustCompile(fmt.Sprintf(`(?m)^free +%d `, flood))
+	harness.Eventually(t, 20*time.Second, "the plan has the rejections", func() bool {
+		harness.Pause(t, 300*time.Millisecond)
+		return counted.MatchString(c.CLI(nil, "plan", "measures"))
+	})
+	if out := c.CLI(nil, "top"); !strings.Contains(out, "150 jobs of acme were rejected") {
+		t.Error(out)
+	}
 }

@@ -387,7 +387,7 @@ func dataplaneLayers() []Layer {
 			May: []string{
 				"cell", "cell/cause", "cell/history/flight", "cell/history/scene", "cell/sim/remedy",
 				"cell/sim/replay", "dataplane/client", "dataplane/incident/summary", "proto/wire", pb, rpc, rejection,
-				"cell/health", "cell/measure", "proto/problem",
+				"cell/admit", "cell/health", "cell/measure", "proto/problem",
 			},
 		},
 		{

@@ -135,6 +135,7 @@ func monitoringGenerators() []*generator {
 		fixed(always, &pb.GetSeriesRequest{}),
 		fixed(always, &pb.GetCellSeriesRequest{}),
 		fixed(always, &pb.ListPlanMeasuresRequest{}),
+		fixed(always, &pb.ListProblemsRequest{}),
 		fixed(always, &pb.GetCellPlansRequest{}),
 		script[*pb.ReportOutboxRequest](always, 1, func(s *step) {
 			s.withKey(s.keys.application).try(&pb.ReportOutboxRequest{Name: "outbox", Stopping: true})

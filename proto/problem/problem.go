@@ -115,11 +115,14 @@ func (s *Set) All() []*pb.Problem {
 	for _, l := range s.byName {
 		all = append(all, l.Problem)
 	}
-	slices.SortFunc(all, func(a, b *pb.Problem) int {
-		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.Kind, b.Kind),
-			cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(all, Compare)
 	return all
+}
+
+// Compare orders problems, worst first.
+func Compare(a, b *pb.Problem) int {
+	return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.Kind, b.Kind),
+		cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
 }
 
 // Part returns the problems as one part of a summary.
@@ -139,14 +142,22 @@ func (s *Set) worst(linesMax int) *pb.Health {
 
 // Summarize merges the parts of a summary, and gives each problem its text and its command. It
 // takes ownership of the parts.
-func Summarize(parts ...*pb.Health) *pb.Health {
+func Summarize(parts ...*pb.Health) *pb.Health { return summarize(LinesMax, parts...) }
+
+// SummarizeTenant is like [Summarize] for one tenant's problems. It omits fewer of them, because a
+// tenant has no other list.
+func SummarizeTenant(problems []*pb.Problem) *pb.Health {
+	return summarize(partLinesMax, &pb.Health{Problems: problems})
+}
+
+func summarize(linesMax int, parts ...*pb.Health) *pb.Health {
 	var s Set
 	omitted := int64(0)
 	for _, part := range parts {
 		s.Add(part.GetProblems()...)
 		omitted = max(omitted, part.GetOmitted()) // cells may have omitted the same problems
 	}
-	h := s.worst(LinesMax)
+	h := s.worst(linesMax)
 	h.Omitted += omitted
 	for _, p := range h.Problems {
 		describe(p)

@@ -10,12 +10,12 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
+// namedMax limits the objects that a summary names.
+const namedMax = 3
+
 // describe fills in a problem's summary, detail and command, unless it has its own.
 func describe(p *pb.Problem) {
-	s := &pb.ProblemSubject{}
-	if len(p.Subjects) > 0 {
-		s = p.Subjects[0]
-	}
+	s := Subject(p)
 	summary, command := jobText(p, s)
 	if summary == "" {
 		summary, command = clusterText(p, s)
@@ -137,7 +137,6 @@ func objects(p *pb.Problem, one, many, id string) string {
 
 // names lists the first subjects of a problem that counts its subjects, as in "a, b, c and 2 more".
 func names(p *pb.Problem, name func(*pb.ProblemSubject) string) string {
-	const namedMax = 3
 	var list []string
 	for _, s := range p.Subjects[:min(len(p.Subjects), namedMax)] {
 		list = append(list, name(s))

@@ -237,6 +237,9 @@ var procedures = map[string]Procedure{
 	rpc.IncidentServiceGetOverviewProcedure: {
 		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
 	},
+	rpc.IncidentServiceListProblemsProcedure: {
+		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
+	},
 	rpc.IncidentServiceGetSeriesProcedure: {
 		ServedBy: Gateway, Scope: operate, OrScope: admin, BytesMax: namedBytesMax,
 	},
@@ -442,6 +445,7 @@ var procedures = map[string]Procedure{
 	rpc.TenancyServiceCheckFirstWorkProcedure: controlToLeader,
 
 	rpc.TenancyServiceMeasureOrganizationsProcedure: controlToLeader,
+	rpc.TenancyServiceCountRejectionsProcedure:      gatewayToLeader,
 
 	rpc.LaneServiceGetLanesProcedure:    controlToLeader,
 	rpc.LaneServiceStageLaneProcedure:   controlToLeader,

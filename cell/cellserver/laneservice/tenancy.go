@@ -180,6 +180,14 @@ func (h Tenancy) ExplainTenancy(
 	return &fairleadv1.ExplainTenancyResponse{Explanation: b}, nil
 }
 
+// CountRejections adds the submissions that a gateway rejected to the cell's statistics.
+func (h Tenancy) CountRejections(
+	_ context.Context, req *fairleadv1.CountRejectionsRequest,
+) (*fairleadv1.CountRejectionsResponse, error) {
+	h.service.server.MeasureRejected(req.GetRejections())
+	return &fairleadv1.CountRejectionsResponse{}, nil
+}
+
 // CheckFirstWork checks a request for a tenant that does not exist yet, so that the control plane
 // creates tenants only for work that the cell accepts. It stores nothing, and returns the error
 // that the request would get.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/gateway"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // cellSegmentBytes is the size of a cell's log files, of which two or three exist at a time. It is
@@ -28,6 +30,8 @@ type cellRole struct {
 	log      *replicatedLog
 	recorder *recorder.Recorder
 	leading  background // follows the log's leadership; unused in fairlead dev
+	// reporting adds the submissions that this process rejects to the cell's statistics.
+	reporting background
 }
 
 // cellOptions holds what differs between the cell of fairlead dev and a cluster's.
@@ -43,7 +47,7 @@ type cellOptions struct {
 
 // newCell constructs the process's cell and opens its log. When it returns, the log's files are
 // locked and verified, but may not be replayed yet, and the cell does not lead.
-func newCell(p *process, o cellOptions) (*cellRole, error) {
+func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) {
 	r := &cellRole{name: o.name}
 	sc := cellserver.DefaultConfig(o.name)
 	sc.Version, sc.Leader, sc.Tracer = p.version, p.leader, p.tracer
@@ -79,6 +83,11 @@ func newCell(p *process, o cellOptions) (*cellRole, error) {
 		r.recorder.Close()
 		return nil, err
 	}
+	r.reporting.start(ctx, func(ctx context.Context) {
+		p.admission.rejections.Report(ctx, func(_ context.Context, rows []*pb.TenantRejections) {
+			r.server.MeasureRejected(rows)
+		})
+	})
 	return r, nil
 }
 
@@ -90,6 +99,7 @@ func (r *cellRole) stop(logger *slog.Logger) {
 }
 
 func (r *cellRole) close() error {
+	r.reporting.end()
 	r.recorder.Close() // while the log still locks the directory
 	return r.log.Close()
 }

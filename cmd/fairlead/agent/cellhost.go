@@ -46,7 +46,7 @@ func startCellHost(ctx context.Context, n *node) (_ roleHost, err error) {
 	if h.fence, err = openCellFence(n.dir); err != nil {
 		return nil, err
 	}
-	if n.cell, err = newCell(n.process, o); err != nil {
+	if n.cell, err = newCell(ctx, n.process, o); err != nil {
 		return nil, err
 	}
 	h.cellRole, n.streams.Recheck = n.cell, n.store.Recheck

@@ -84,7 +84,7 @@ func (a *Agent) openRoles(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	a.cell, err = newCell(a.process, cellOptions{
+	a.cell, err = newCell(ctx, a.process, cellOptions{
 		name: cellName, log: a.localLog(cellName, localCellID, "cell", cellName), keys: keys,
 		level: command.FeatureLevelMax(), localCallbacks: a.role == DevName,
 	})

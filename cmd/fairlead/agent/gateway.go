@@ -109,6 +109,7 @@ func (r *gatewayRole) close() {
 	r.auditing.end()
 	if r.router != nil {
 		r.router.forwarder.Wait()
+		r.router.reporting.end()
 		r.router.sharing.end()
 		r.router.watching.end()
 	}

@@ -28,6 +28,7 @@ type router struct {
 	keysStaleMax time.Duration
 	watching     background
 	sharing      background // exchanges console sign-outs with the control plane
+	reporting    background // tells the cells about rejected submissions
 }
 
 func (n *node) newRouter() (r *router, err error) {
@@ -81,6 +82,9 @@ func (n *node) startGateway(ctx context.Context) error {
 	canShare := func() bool { return !site.off && r.watcher.Table().FeatureLevel() >= cell.Level4 }
 	r.sharing.start(ctx, func(ctx context.Context) { site.sessions.Share(ctx, control, canShare) })
 	r.watching.start(ctx, r.watcher.Run)
+	r.reporting.start(ctx, func(ctx context.Context) {
+		n.admission.rejections.Report(ctx, r.forwarder.CountRejections)
+	})
 	return nil
 }
 

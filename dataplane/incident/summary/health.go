@@ -2,6 +2,7 @@ package summary
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -29,6 +30,45 @@ func cellHealth(now time.Time, c *pb.GetSituationResponse) *pb.Health {
 		}
 	}
 	return h
+}
+
+// kindsIn returns the kinds of a cell's problems, worst first. part is the cell's own part of the
+// summary, and the control plane's part adds its dead replicas and held migrations.
+func kindsIn(cell string, part, control *pb.Health) (kinds []pb.ProblemKind) {
+	all := slices.Clone(part.GetProblems())
+	for _, p := range control.GetProblems() {
+		if problem.Subject(p).GetCell() == cell {
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, problem.Compare)
+	for _, p := range all {
+		if !slices.Contains(kinds, p.Kind) {
+			kinds = append(kinds, p.Kind)
+		}
+	}
+	return kinds
+}
+
+// Problems returns one page of the complete list of problems. It takes ownership of the messages.
+func Problems(
+	now time.Time, cells []*pb.GetSituationResponse, control *pb.Health,
+	req *pb.ListProblemsRequest, size int,
+) *pb.ListProblemsResponse {
+	all := control.GetProblems()
+	var missing []string
+	for _, c := range cells {
+		if c.GetHealth() == nil {
+			missing = append(missing, c.GetCell().GetCell())
+		}
+		for _, x := range c.GetIncidents() {
+			describe(x)
+		}
+		all = append(all, cellHealth(now, c).GetProblems()...)
+	}
+	page := problem.Page(all, req, size)
+	page.MissingCells = missing
+	return page
 }
 
 // problemStatus returns the status if the worst problem is not an incident.

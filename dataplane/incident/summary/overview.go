@@ -51,7 +51,8 @@ func Overview(
 				o.Past = append(o.Past, x)
 			}
 		}
-		parts = append(parts, cellHealth(now, c))
+		part := cellHealth(now, c)
+		c.Cell.Problems, parts = kindsIn(c.Cell.Cell, part, control), append(parts, part)
 	}
 	if len(cells) == 0 {
 		parts = append(parts, &pb.Health{Problems: []*pb.Problem{{

@@ -3253,6 +3253,150 @@ func (*FirstWorkResponse_SubmitBatch) isFirstWorkResponse_Response() {}
 
 func (*FirstWorkResponse_CreateSchedule) isFirstWorkResponse_Response() {}
 
+// CountRejectionsRequest is the request of TenancyService.CountRejections.
+type CountRejectionsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The cell ignores tenants that it does not know.
+	Rejections    []*TenantRejections `protobuf:"bytes,1,rep,name=rejections,proto3" json:"rejections,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountRejectionsRequest) Reset() {
+	*x = CountRejectionsRequest{}
+	mi := &file_fairlead_v1_agent_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountRejectionsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountRejectionsRequest) ProtoMessage() {}
+
+func (x *CountRejectionsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_agent_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountRejectionsRequest.ProtoReflect.Descriptor instead.
+func (*CountRejectionsRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *CountRejectionsRequest) GetRejections() []*TenantRejections {
+	if x != nil {
+		return x.Rejections
+	}
+	return nil
+}
+
+// TenantRejections counts a tenant's submissions that were rejected for one reason.
+type TenantRejections struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantRejections) Reset() {
+	*x = TenantRejections{}
+	mi := &file_fairlead_v1_agent_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantRejections) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantRejections) ProtoMessage() {}
+
+func (x *TenantRejections) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_agent_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantRejections.ProtoReflect.Descriptor instead.
+func (*TenantRejections) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *TenantRejections) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TenantRejections) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *TenantRejections) GetCount() int64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// CountRejectionsResponse is the result of TenancyService.CountRejections.
+type CountRejectionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CountRejectionsResponse) Reset() {
+	*x = CountRejectionsResponse{}
+	mi := &file_fairlead_v1_agent_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CountRejectionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CountRejectionsResponse) ProtoMessage() {}
+
+func (x *CountRejectionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_agent_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CountRejectionsResponse.ProtoReflect.Descriptor instead.
+func (*CountRejectionsResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{42}
+}
+
 // CheckFirstWorkRequest is the request of TenancyService.CheckFirstWork.
 type CheckFirstWorkRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3265,7 +3409,7 @@ type CheckFirstWorkRequest struct {
 
 func (x *CheckFirstWorkRequest) Reset() {
 	*x = CheckFirstWorkRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[40]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3421,7 @@ func (x *CheckFirstWorkRequest) String() string {
 func (*CheckFirstWorkRequest) ProtoMessage() {}
 
 func (x *CheckFirstWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[40]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3434,7 @@ func (x *CheckFirstWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFirstWorkRequest.ProtoReflect.Descriptor instead.
 func (*CheckFirstWorkRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CheckFirstWorkRequest) GetTenant() *TenantPromise {
@@ -3318,7 +3462,7 @@ type CheckFirstWorkResponse struct {
 
 func (x *CheckFirstWorkResponse) Reset() {
 	*x = CheckFirstWorkResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[41]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3330,7 +3474,7 @@ func (x *CheckFirstWorkResponse) String() string {
 func (*CheckFirstWorkResponse) ProtoMessage() {}
 
 func (x *CheckFirstWorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[41]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3343,7 +3487,7 @@ func (x *CheckFirstWorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckFirstWorkResponse.ProtoReflect.Descriptor instead.
 func (*CheckFirstWorkResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CheckFirstWorkResponse) GetResponse() *FirstWorkResponse {
@@ -3367,7 +3511,7 @@ type RecordAccessRequest struct {
 
 func (x *RecordAccessRequest) Reset() {
 	*x = RecordAccessRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[42]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3523,7 @@ func (x *RecordAccessRequest) String() string {
 func (*RecordAccessRequest) ProtoMessage() {}
 
 func (x *RecordAccessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[42]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3536,7 @@ func (x *RecordAccessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAccessRequest.ProtoReflect.Descriptor instead.
 func (*RecordAccessRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{42}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecordAccessRequest) GetKey() string {
@@ -3425,7 +3569,7 @@ type RecordAccessResponse struct {
 
 func (x *RecordAccessResponse) Reset() {
 	*x = RecordAccessResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[43]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3581,7 @@ func (x *RecordAccessResponse) String() string {
 func (*RecordAccessResponse) ProtoMessage() {}
 
 func (x *RecordAccessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[43]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3594,7 @@ func (x *RecordAccessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordAccessResponse.ProtoReflect.Descriptor instead.
 func (*RecordAccessResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{43}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{46}
 }
 
 // KeyRoute is a valid API key.
@@ -3470,7 +3614,7 @@ type KeyRoute struct {
 
 func (x *KeyRoute) Reset() {
 	*x = KeyRoute{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[44]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3482,7 +3626,7 @@ func (x *KeyRoute) String() string {
 func (*KeyRoute) ProtoMessage() {}
 
 func (x *KeyRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[44]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3495,7 +3639,7 @@ func (x *KeyRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRoute.ProtoReflect.Descriptor instead.
 func (*KeyRoute) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{44}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *KeyRoute) GetId() string {
@@ -3568,7 +3712,7 @@ type LaneRoute struct {
 
 func (x *LaneRoute) Reset() {
 	*x = LaneRoute{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[45]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3724,7 @@ func (x *LaneRoute) String() string {
 func (*LaneRoute) ProtoMessage() {}
 
 func (x *LaneRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[45]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3737,7 @@ func (x *LaneRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneRoute.ProtoReflect.Descriptor instead.
 func (*LaneRoute) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{45}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LaneRoute) GetTenant() string {
@@ -3663,7 +3807,7 @@ type CellRoute struct {
 
 func (x *CellRoute) Reset() {
 	*x = CellRoute{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[46]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3819,7 @@ func (x *CellRoute) String() string {
 func (*CellRoute) ProtoMessage() {}
 
 func (x *CellRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[46]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3832,7 @@ func (x *CellRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellRoute.ProtoReflect.Descriptor instead.
 func (*CellRoute) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{46}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CellRoute) GetName() string {
@@ -3751,7 +3895,7 @@ type OpenLogRequest struct {
 
 func (x *OpenLogRequest) Reset() {
 	*x = OpenLogRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[47]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3763,7 +3907,7 @@ func (x *OpenLogRequest) String() string {
 func (*OpenLogRequest) ProtoMessage() {}
 
 func (x *OpenLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[47]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3776,7 +3920,7 @@ func (x *OpenLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenLogRequest.ProtoReflect.Descriptor instead.
 func (*OpenLogRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{47}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OpenLogRequest) GetCell() string {
@@ -3802,7 +3946,7 @@ type OpenLogResponse struct {
 
 func (x *OpenLogResponse) Reset() {
 	*x = OpenLogResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[48]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3814,7 +3958,7 @@ func (x *OpenLogResponse) String() string {
 func (*OpenLogResponse) ProtoMessage() {}
 
 func (x *OpenLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[48]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3827,7 +3971,7 @@ func (x *OpenLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenLogResponse.ProtoReflect.Descriptor instead.
 func (*OpenLogResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{48}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{51}
 }
 
 // GetLogRequest is the request for ReplicaService.GetLog.
@@ -3839,7 +3983,7 @@ type GetLogRequest struct {
 
 func (x *GetLogRequest) Reset() {
 	*x = GetLogRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[49]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3995,7 @@ func (x *GetLogRequest) String() string {
 func (*GetLogRequest) ProtoMessage() {}
 
 func (x *GetLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[49]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +4008,7 @@ func (x *GetLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogRequest.ProtoReflect.Descriptor instead.
 func (*GetLogRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{49}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{52}
 }
 
 // GetLogResponse is the response of ReplicaService.GetLog.
@@ -3892,7 +4036,7 @@ type GetLogResponse struct {
 
 func (x *GetLogResponse) Reset() {
 	*x = GetLogResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[50]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3904,7 +4048,7 @@ func (x *GetLogResponse) String() string {
 func (*GetLogResponse) ProtoMessage() {}
 
 func (x *GetLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[50]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +4061,7 @@ func (x *GetLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLogResponse.ProtoReflect.Descriptor instead.
 func (*GetLogResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{50}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetLogResponse) GetOpen() bool {
@@ -4024,7 +4168,7 @@ type ChangePeerRequest struct {
 
 func (x *ChangePeerRequest) Reset() {
 	*x = ChangePeerRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[51]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4036,7 +4180,7 @@ func (x *ChangePeerRequest) String() string {
 func (*ChangePeerRequest) ProtoMessage() {}
 
 func (x *ChangePeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[51]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4049,7 +4193,7 @@ func (x *ChangePeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangePeerRequest.ProtoReflect.Descriptor instead.
 func (*ChangePeerRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{51}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ChangePeerRequest) GetChange() PeerChange {
@@ -4082,7 +4226,7 @@ type ChangePeerResponse struct {
 
 func (x *ChangePeerResponse) Reset() {
 	*x = ChangePeerResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[52]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4238,7 @@ func (x *ChangePeerResponse) String() string {
 func (*ChangePeerResponse) ProtoMessage() {}
 
 func (x *ChangePeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[52]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4251,7 @@ func (x *ChangePeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangePeerResponse.ProtoReflect.Descriptor instead.
 func (*ChangePeerResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{52}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{55}
 }
 
 // LeadRequest is the request for ReplicaService.Lead.
@@ -4121,7 +4265,7 @@ type LeadRequest struct {
 
 func (x *LeadRequest) Reset() {
 	*x = LeadRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[53]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4133,7 +4277,7 @@ func (x *LeadRequest) String() string {
 func (*LeadRequest) ProtoMessage() {}
 
 func (x *LeadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[53]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4146,7 +4290,7 @@ func (x *LeadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadRequest.ProtoReflect.Descriptor instead.
 func (*LeadRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{53}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LeadRequest) GetName() string {
@@ -4165,7 +4309,7 @@ type LeadResponse struct {
 
 func (x *LeadResponse) Reset() {
 	*x = LeadResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[54]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4321,7 @@ func (x *LeadResponse) String() string {
 func (*LeadResponse) ProtoMessage() {}
 
 func (x *LeadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[54]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4334,7 @@ func (x *LeadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeadResponse.ProtoReflect.Descriptor instead.
 func (*LeadResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{54}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{57}
 }
 
 // SaveRequest is the request for ReplicaService.Save.
@@ -4202,7 +4346,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[55]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4358,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[55]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4371,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{55}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{58}
 }
 
 // SaveResponse is one chunk of the response of ReplicaService.Save.
@@ -4240,7 +4384,7 @@ type SaveResponse struct {
 
 func (x *SaveResponse) Reset() {
 	*x = SaveResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[56]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4252,7 +4396,7 @@ func (x *SaveResponse) String() string {
 func (*SaveResponse) ProtoMessage() {}
 
 func (x *SaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[56]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4265,7 +4409,7 @@ func (x *SaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResponse.ProtoReflect.Descriptor instead.
 func (*SaveResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{56}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SaveResponse) GetData() []byte {
@@ -4293,7 +4437,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[57]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4305,7 +4449,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[57]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4318,7 +4462,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{57}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConfigureRequest) GetOrganizations() []*OrganizationPromise {
@@ -4365,7 +4509,7 @@ type ConfigureResponse struct {
 
 func (x *ConfigureResponse) Reset() {
 	*x = ConfigureResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[58]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4377,7 +4521,7 @@ func (x *ConfigureResponse) String() string {
 func (*ConfigureResponse) ProtoMessage() {}
 
 func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[58]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4390,7 +4534,7 @@ func (x *ConfigureResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureResponse.ProtoReflect.Descriptor instead.
 func (*ConfigureResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{58}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{61}
 }
 
 // OrganizationPromise is the policy that an organization's tenants share, in micro-units.
@@ -4410,7 +4554,7 @@ type OrganizationPromise struct {
 
 func (x *OrganizationPromise) Reset() {
 	*x = OrganizationPromise{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[59]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4422,7 +4566,7 @@ func (x *OrganizationPromise) String() string {
 func (*OrganizationPromise) ProtoMessage() {}
 
 func (x *OrganizationPromise) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[59]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4435,7 +4579,7 @@ func (x *OrganizationPromise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrganizationPromise.ProtoReflect.Descriptor instead.
 func (*OrganizationPromise) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{59}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *OrganizationPromise) GetOrganization() string {
@@ -4500,7 +4644,7 @@ type OrganizationShare struct {
 
 func (x *OrganizationShare) Reset() {
 	*x = OrganizationShare{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[60]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4512,7 +4656,7 @@ func (x *OrganizationShare) String() string {
 func (*OrganizationShare) ProtoMessage() {}
 
 func (x *OrganizationShare) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[60]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4525,7 +4669,7 @@ func (x *OrganizationShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrganizationShare.ProtoReflect.Descriptor instead.
 func (*OrganizationShare) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{60}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OrganizationShare) GetLimit() int64 {
@@ -4560,7 +4704,7 @@ type MeasureOrganizationsRequest struct {
 
 func (x *MeasureOrganizationsRequest) Reset() {
 	*x = MeasureOrganizationsRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[61]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4572,7 +4716,7 @@ func (x *MeasureOrganizationsRequest) String() string {
 func (*MeasureOrganizationsRequest) ProtoMessage() {}
 
 func (x *MeasureOrganizationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[61]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4585,7 +4729,7 @@ func (x *MeasureOrganizationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeasureOrganizationsRequest.ProtoReflect.Descriptor instead.
 func (*MeasureOrganizationsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{61}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MeasureOrganizationsRequest) GetOrganizations() []string {
@@ -4606,7 +4750,7 @@ type MeasureOrganizationsResponse struct {
 
 func (x *MeasureOrganizationsResponse) Reset() {
 	*x = MeasureOrganizationsResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[62]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4762,7 @@ func (x *MeasureOrganizationsResponse) String() string {
 func (*MeasureOrganizationsResponse) ProtoMessage() {}
 
 func (x *MeasureOrganizationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[62]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4775,7 @@ func (x *MeasureOrganizationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeasureOrganizationsResponse.ProtoReflect.Descriptor instead.
 func (*MeasureOrganizationsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{62}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MeasureOrganizationsResponse) GetUses() []*OrganizationUse {
@@ -4662,7 +4806,7 @@ type OrganizationUse struct {
 
 func (x *OrganizationUse) Reset() {
 	*x = OrganizationUse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[63]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4674,7 +4818,7 @@ func (x *OrganizationUse) String() string {
 func (*OrganizationUse) ProtoMessage() {}
 
 func (x *OrganizationUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[63]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4687,7 +4831,7 @@ func (x *OrganizationUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrganizationUse.ProtoReflect.Descriptor instead.
 func (*OrganizationUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{63}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *OrganizationUse) GetEpoch() uint64 {
@@ -4786,7 +4930,7 @@ type TenantPromise struct {
 
 func (x *TenantPromise) Reset() {
 	*x = TenantPromise{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[64]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4942,7 @@ func (x *TenantPromise) String() string {
 func (*TenantPromise) ProtoMessage() {}
 
 func (x *TenantPromise) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[64]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +4955,7 @@ func (x *TenantPromise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantPromise.ProtoReflect.Descriptor instead.
 func (*TenantPromise) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{64}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *TenantPromise) GetTenant() string {
@@ -5011,7 +5155,7 @@ type MeasureDemandRequest struct {
 
 func (x *MeasureDemandRequest) Reset() {
 	*x = MeasureDemandRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[65]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5023,7 +5167,7 @@ func (x *MeasureDemandRequest) String() string {
 func (*MeasureDemandRequest) ProtoMessage() {}
 
 func (x *MeasureDemandRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[65]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5036,7 +5180,7 @@ func (x *MeasureDemandRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeasureDemandRequest.ProtoReflect.Descriptor instead.
 func (*MeasureDemandRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{65}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MeasureDemandRequest) GetPageSize() int32 {
@@ -5076,7 +5220,7 @@ type MeasureDemandResponse struct {
 
 func (x *MeasureDemandResponse) Reset() {
 	*x = MeasureDemandResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[66]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5232,7 @@ func (x *MeasureDemandResponse) String() string {
 func (*MeasureDemandResponse) ProtoMessage() {}
 
 func (x *MeasureDemandResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[66]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5245,7 @@ func (x *MeasureDemandResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeasureDemandResponse.ProtoReflect.Descriptor instead.
 func (*MeasureDemandResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{66}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *MeasureDemandResponse) GetTenants() []*TenantUse {
@@ -5162,7 +5306,7 @@ type WorkerDemand struct {
 
 func (x *WorkerDemand) Reset() {
 	*x = WorkerDemand{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[67]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5174,7 +5318,7 @@ func (x *WorkerDemand) String() string {
 func (*WorkerDemand) ProtoMessage() {}
 
 func (x *WorkerDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[67]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5331,7 @@ func (x *WorkerDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDemand.ProtoReflect.Descriptor instead.
 func (*WorkerDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{67}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *WorkerDemand) GetOperations() []*OperationDemand {
@@ -5242,7 +5386,7 @@ type OperationDemand struct {
 
 func (x *OperationDemand) Reset() {
 	*x = OperationDemand{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[68]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5254,7 +5398,7 @@ func (x *OperationDemand) String() string {
 func (*OperationDemand) ProtoMessage() {}
 
 func (x *OperationDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[68]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5267,7 +5411,7 @@ func (x *OperationDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationDemand.ProtoReflect.Descriptor instead.
 func (*OperationDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{68}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *OperationDemand) GetOperation() string {
@@ -5318,7 +5462,7 @@ type PinnedSlots struct {
 
 func (x *PinnedSlots) Reset() {
 	*x = PinnedSlots{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5330,7 +5474,7 @@ func (x *PinnedSlots) String() string {
 func (*PinnedSlots) ProtoMessage() {}
 
 func (x *PinnedSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5343,7 +5487,7 @@ func (x *PinnedSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinnedSlots.ProtoReflect.Descriptor instead.
 func (*PinnedSlots) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{69}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PinnedSlots) GetOperations() []string {
@@ -5392,7 +5536,7 @@ type TenantUse struct {
 
 func (x *TenantUse) Reset() {
 	*x = TenantUse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5404,7 +5548,7 @@ func (x *TenantUse) String() string {
 func (*TenantUse) ProtoMessage() {}
 
 func (x *TenantUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5417,7 +5561,7 @@ func (x *TenantUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUse.ProtoReflect.Descriptor instead.
 func (*TenantUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{70}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *TenantUse) GetTenant() string {
@@ -5472,7 +5616,7 @@ type ExplainTenancyRequest struct {
 
 func (x *ExplainTenancyRequest) Reset() {
 	*x = ExplainTenancyRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5484,7 +5628,7 @@ func (x *ExplainTenancyRequest) String() string {
 func (*ExplainTenancyRequest) ProtoMessage() {}
 
 func (x *ExplainTenancyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5497,7 +5641,7 @@ func (x *ExplainTenancyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenancyRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTenancyRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{71}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ExplainTenancyRequest) GetTenant() string {
@@ -5518,7 +5662,7 @@ type ExplainTenancyResponse struct {
 
 func (x *ExplainTenancyResponse) Reset() {
 	*x = ExplainTenancyResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5530,7 +5674,7 @@ func (x *ExplainTenancyResponse) String() string {
 func (*ExplainTenancyResponse) ProtoMessage() {}
 
 func (x *ExplainTenancyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5543,7 +5687,7 @@ func (x *ExplainTenancyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenancyResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTenancyResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{72}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ExplainTenancyResponse) GetExplanation() []byte {
@@ -5568,7 +5712,7 @@ type ListLanesRequest struct {
 
 func (x *ListLanesRequest) Reset() {
 	*x = ListLanesRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5580,7 +5724,7 @@ func (x *ListLanesRequest) String() string {
 func (*ListLanesRequest) ProtoMessage() {}
 
 func (x *ListLanesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5593,7 +5737,7 @@ func (x *ListLanesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLanesRequest.ProtoReflect.Descriptor instead.
 func (*ListLanesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{73}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListLanesRequest) GetPageSize() int32 {
@@ -5628,7 +5772,7 @@ type ListLanesResponse struct {
 
 func (x *ListLanesResponse) Reset() {
 	*x = ListLanesResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5640,7 +5784,7 @@ func (x *ListLanesResponse) String() string {
 func (*ListLanesResponse) ProtoMessage() {}
 
 func (x *ListLanesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5653,7 +5797,7 @@ func (x *ListLanesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLanesResponse.ProtoReflect.Descriptor instead.
 func (*ListLanesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{74}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListLanesResponse) GetTenants() []*TenantLanes {
@@ -5681,7 +5825,7 @@ type TenantLanes struct {
 
 func (x *TenantLanes) Reset() {
 	*x = TenantLanes{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5693,7 +5837,7 @@ func (x *TenantLanes) String() string {
 func (*TenantLanes) ProtoMessage() {}
 
 func (x *TenantLanes) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5706,7 +5850,7 @@ func (x *TenantLanes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantLanes.ProtoReflect.Descriptor instead.
 func (*TenantLanes) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{75}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *TenantLanes) GetPolicy() *TenantPromise {
@@ -5744,7 +5888,7 @@ type LaneSummary struct {
 
 func (x *LaneSummary) Reset() {
 	*x = LaneSummary{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5756,7 +5900,7 @@ func (x *LaneSummary) String() string {
 func (*LaneSummary) ProtoMessage() {}
 
 func (x *LaneSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5769,7 +5913,7 @@ func (x *LaneSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneSummary.ProtoReflect.Descriptor instead.
 func (*LaneSummary) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{76}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *LaneSummary) GetClass() Class {
@@ -6084,7 +6228,16 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\fsubmit_batch\x18\x01 \x01(\v2 .fairlead.v1.SubmitBatchResponseH\x00R\vsubmitBatch\x12N\n" +
 	"\x0fcreate_schedule\x18\x02 \x01(\v2#.fairlead.v1.CreateScheduleResponseH\x00R\x0ecreateScheduleB\n" +
 	"\n" +
-	"\bresponse\"w\n" +
+	"\bresponse\"W\n" +
+	"\x16CountRejectionsRequest\x12=\n" +
+	"\n" +
+	"rejections\x18\x01 \x03(\v2\x1d.fairlead.v1.TenantRejectionsR\n" +
+	"rejections\"X\n" +
+	"\x10TenantRejections\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x03R\x05count\"\x19\n" +
+	"\x17CountRejectionsResponse\"w\n" +
 	"\x15CheckFirstWorkRequest\x122\n" +
 	"\x06tenant\x18\x01 \x01(\v2\x1a.fairlead.v1.TenantPromiseR\x06tenant\x12*\n" +
 	"\x04work\x18\x02 \x01(\v2\x16.fairlead.v1.FirstWorkR\x04work\"T\n" +
@@ -6338,7 +6491,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x04Lead\x12\x18.fairlead.v1.LeadRequest\x1a\x19.fairlead.v1.LeadResponse\"\x00\x12O\n" +
 	"\n" +
 	"RecoverLog\x12\x1e.fairlead.v1.RecoverLogRequest\x1a\x1f.fairlead.v1.RecoverLogResponse\"\x00\x12?\n" +
-	"\x04Save\x12\x18.fairlead.v1.SaveRequest\x1a\x19.fairlead.v1.SaveResponse\"\x000\x012\x95\x05\n" +
+	"\x04Save\x12\x18.fairlead.v1.SaveRequest\x1a\x19.fairlead.v1.SaveResponse\"\x000\x012\xf5\x05\n" +
 	"\x0eTenancyService\x12L\n" +
 	"\tConfigure\x12\x1d.fairlead.v1.ConfigureRequest\x1a\x1e.fairlead.v1.ConfigureResponse\"\x00\x12[\n" +
 	"\rMeasureDemand\x12!.fairlead.v1.MeasureDemandRequest\x1a\".fairlead.v1.MeasureDemandResponse\"\x03\x90\x02\x01\x12^\n" +
@@ -6346,7 +6499,8 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\tListLanes\x12\x1d.fairlead.v1.ListLanesRequest\x1a\x1e.fairlead.v1.ListLanesResponse\"\x03\x90\x02\x01\x12^\n" +
 	"\x0eCheckFirstWork\x12\".fairlead.v1.CheckFirstWorkRequest\x1a#.fairlead.v1.CheckFirstWorkResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\fShareBudgets\x12 .fairlead.v1.ShareBudgetsRequest\x1a!.fairlead.v1.ShareBudgetsResponse\"\x00\x12p\n" +
-	"\x14MeasureOrganizations\x12(.fairlead.v1.MeasureOrganizationsRequest\x1a).fairlead.v1.MeasureOrganizationsResponse\"\x03\x90\x02\x012\xdd\x05\n" +
+	"\x14MeasureOrganizations\x12(.fairlead.v1.MeasureOrganizationsRequest\x1a).fairlead.v1.MeasureOrganizationsResponse\"\x03\x90\x02\x01\x12^\n" +
+	"\x0fCountRejections\x12#.fairlead.v1.CountRejectionsRequest\x1a$.fairlead.v1.CountRejectionsResponse\"\x002\xdd\x05\n" +
 	"\vLaneService\x12L\n" +
 	"\bGetLanes\x12\x1c.fairlead.v1.GetLanesRequest\x1a\x1d.fairlead.v1.GetLanesResponse\"\x03\x90\x02\x01\x12L\n" +
 	"\tStageLane\x12\x1d.fairlead.v1.StageLaneRequest\x1a\x1e.fairlead.v1.StageLaneResponse\"\x00\x12L\n" +
@@ -6374,7 +6528,7 @@ func file_fairlead_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_fairlead_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
 var file_fairlead_v1_agent_proto_goTypes = []any{
 	(LaneMode)(0),                        // 0: fairlead.v1.LaneMode
 	(AgentOrder)(0),                      // 1: fairlead.v1.AgentOrder
@@ -6419,219 +6573,225 @@ var file_fairlead_v1_agent_proto_goTypes = []any{
 	(*FindTenantResponse)(nil),           // 40: fairlead.v1.FindTenantResponse
 	(*FirstWork)(nil),                    // 41: fairlead.v1.FirstWork
 	(*FirstWorkResponse)(nil),            // 42: fairlead.v1.FirstWorkResponse
-	(*CheckFirstWorkRequest)(nil),        // 43: fairlead.v1.CheckFirstWorkRequest
-	(*CheckFirstWorkResponse)(nil),       // 44: fairlead.v1.CheckFirstWorkResponse
-	(*RecordAccessRequest)(nil),          // 45: fairlead.v1.RecordAccessRequest
-	(*RecordAccessResponse)(nil),         // 46: fairlead.v1.RecordAccessResponse
-	(*KeyRoute)(nil),                     // 47: fairlead.v1.KeyRoute
-	(*LaneRoute)(nil),                    // 48: fairlead.v1.LaneRoute
-	(*CellRoute)(nil),                    // 49: fairlead.v1.CellRoute
-	(*OpenLogRequest)(nil),               // 50: fairlead.v1.OpenLogRequest
-	(*OpenLogResponse)(nil),              // 51: fairlead.v1.OpenLogResponse
-	(*GetLogRequest)(nil),                // 52: fairlead.v1.GetLogRequest
-	(*GetLogResponse)(nil),               // 53: fairlead.v1.GetLogResponse
-	(*ChangePeerRequest)(nil),            // 54: fairlead.v1.ChangePeerRequest
-	(*ChangePeerResponse)(nil),           // 55: fairlead.v1.ChangePeerResponse
-	(*LeadRequest)(nil),                  // 56: fairlead.v1.LeadRequest
-	(*LeadResponse)(nil),                 // 57: fairlead.v1.LeadResponse
-	(*SaveRequest)(nil),                  // 58: fairlead.v1.SaveRequest
-	(*SaveResponse)(nil),                 // 59: fairlead.v1.SaveResponse
-	(*ConfigureRequest)(nil),             // 60: fairlead.v1.ConfigureRequest
-	(*ConfigureResponse)(nil),            // 61: fairlead.v1.ConfigureResponse
-	(*OrganizationPromise)(nil),          // 62: fairlead.v1.OrganizationPromise
-	(*OrganizationShare)(nil),            // 63: fairlead.v1.OrganizationShare
-	(*MeasureOrganizationsRequest)(nil),  // 64: fairlead.v1.MeasureOrganizationsRequest
-	(*MeasureOrganizationsResponse)(nil), // 65: fairlead.v1.MeasureOrganizationsResponse
-	(*OrganizationUse)(nil),              // 66: fairlead.v1.OrganizationUse
-	(*TenantPromise)(nil),                // 67: fairlead.v1.TenantPromise
-	(*MeasureDemandRequest)(nil),         // 68: fairlead.v1.MeasureDemandRequest
-	(*MeasureDemandResponse)(nil),        // 69: fairlead.v1.MeasureDemandResponse
-	(*WorkerDemand)(nil),                 // 70: fairlead.v1.WorkerDemand
-	(*OperationDemand)(nil),              // 71: fairlead.v1.OperationDemand
-	(*PinnedSlots)(nil),                  // 72: fairlead.v1.PinnedSlots
-	(*TenantUse)(nil),                    // 73: fairlead.v1.TenantUse
-	(*ExplainTenancyRequest)(nil),        // 74: fairlead.v1.ExplainTenancyRequest
-	(*ExplainTenancyResponse)(nil),       // 75: fairlead.v1.ExplainTenancyResponse
-	(*ListLanesRequest)(nil),             // 76: fairlead.v1.ListLanesRequest
-	(*ListLanesResponse)(nil),            // 77: fairlead.v1.ListLanesResponse
-	(*TenantLanes)(nil),                  // 78: fairlead.v1.TenantLanes
-	(*LaneSummary)(nil),                  // 79: fairlead.v1.LaneSummary
-	nil,                                  // 80: fairlead.v1.RecordAccessRequest.CallsEntry
-	nil,                                  // 81: fairlead.v1.LaneRoute.TermsEntry
-	nil,                                  // 82: fairlead.v1.TenantPromise.TermsEntry
-	(Class)(0),                           // 83: fairlead.v1.Class
-	(*durationpb.Duration)(nil),          // 84: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),        // 85: google.protobuf.Timestamp
-	(*Peer)(nil),                         // 86: fairlead.v1.Peer
-	(*Agent)(nil),                        // 87: fairlead.v1.Agent
-	(*QuorumRecovery)(nil),               // 88: fairlead.v1.QuorumRecovery
-	(*SubmitRequest)(nil),                // 89: fairlead.v1.SubmitRequest
-	(*SubmitBatchRequest)(nil),           // 90: fairlead.v1.SubmitBatchRequest
-	(*CreateBatchRequest)(nil),           // 91: fairlead.v1.CreateBatchRequest
-	(*CreateScheduleRequest)(nil),        // 92: fairlead.v1.CreateScheduleRequest
-	(*SubmitBatchResponse)(nil),          // 93: fairlead.v1.SubmitBatchResponse
-	(*CreateScheduleResponse)(nil),       // 94: fairlead.v1.CreateScheduleResponse
-	(CellPhase)(0),                       // 95: fairlead.v1.CellPhase
-	(*TenantPause)(nil),                  // 96: fairlead.v1.TenantPause
-	(*ShareBudgetsRequest)(nil),          // 97: fairlead.v1.ShareBudgetsRequest
-	(*ShareBudgetsResponse)(nil),         // 98: fairlead.v1.ShareBudgetsResponse
+	(*CountRejectionsRequest)(nil),       // 43: fairlead.v1.CountRejectionsRequest
+	(*TenantRejections)(nil),             // 44: fairlead.v1.TenantRejections
+	(*CountRejectionsResponse)(nil),      // 45: fairlead.v1.CountRejectionsResponse
+	(*CheckFirstWorkRequest)(nil),        // 46: fairlead.v1.CheckFirstWorkRequest
+	(*CheckFirstWorkResponse)(nil),       // 47: fairlead.v1.CheckFirstWorkResponse
+	(*RecordAccessRequest)(nil),          // 48: fairlead.v1.RecordAccessRequest
+	(*RecordAccessResponse)(nil),         // 49: fairlead.v1.RecordAccessResponse
+	(*KeyRoute)(nil),                     // 50: fairlead.v1.KeyRoute
+	(*LaneRoute)(nil),                    // 51: fairlead.v1.LaneRoute
+	(*CellRoute)(nil),                    // 52: fairlead.v1.CellRoute
+	(*OpenLogRequest)(nil),               // 53: fairlead.v1.OpenLogRequest
+	(*OpenLogResponse)(nil),              // 54: fairlead.v1.OpenLogResponse
+	(*GetLogRequest)(nil),                // 55: fairlead.v1.GetLogRequest
+	(*GetLogResponse)(nil),               // 56: fairlead.v1.GetLogResponse
+	(*ChangePeerRequest)(nil),            // 57: fairlead.v1.ChangePeerRequest
+	(*ChangePeerResponse)(nil),           // 58: fairlead.v1.ChangePeerResponse
+	(*LeadRequest)(nil),                  // 59: fairlead.v1.LeadRequest
+	(*LeadResponse)(nil),                 // 60: fairlead.v1.LeadResponse
+	(*SaveRequest)(nil),                  // 61: fairlead.v1.SaveRequest
+	(*SaveResponse)(nil),                 // 62: fairlead.v1.SaveResponse
+	(*ConfigureRequest)(nil),             // 63: fairlead.v1.ConfigureRequest
+	(*ConfigureResponse)(nil),            // 64: fairlead.v1.ConfigureResponse
+	(*OrganizationPromise)(nil),          // 65: fairlead.v1.OrganizationPromise
+	(*OrganizationShare)(nil),            // 66: fairlead.v1.OrganizationShare
+	(*MeasureOrganizationsRequest)(nil),  // 67: fairlead.v1.MeasureOrganizationsRequest
+	(*MeasureOrganizationsResponse)(nil), // 68: fairlead.v1.MeasureOrganizationsResponse
+	(*OrganizationUse)(nil),              // 69: fairlead.v1.OrganizationUse
+	(*TenantPromise)(nil),                // 70: fairlead.v1.TenantPromise
+	(*MeasureDemandRequest)(nil),         // 71: fairlead.v1.MeasureDemandRequest
+	(*MeasureDemandResponse)(nil),        // 72: fairlead.v1.MeasureDemandResponse
+	(*WorkerDemand)(nil),                 // 73: fairlead.v1.WorkerDemand
+	(*OperationDemand)(nil),              // 74: fairlead.v1.OperationDemand
+	(*PinnedSlots)(nil),                  // 75: fairlead.v1.PinnedSlots
+	(*TenantUse)(nil),                    // 76: fairlead.v1.TenantUse
+	(*ExplainTenancyRequest)(nil),        // 77: fairlead.v1.ExplainTenancyRequest
+	(*ExplainTenancyResponse)(nil),       // 78: fairlead.v1.ExplainTenancyResponse
+	(*ListLanesRequest)(nil),             // 79: fairlead.v1.ListLanesRequest
+	(*ListLanesResponse)(nil),            // 80: fairlead.v1.ListLanesResponse
+	(*TenantLanes)(nil),                  // 81: fairlead.v1.TenantLanes
+	(*LaneSummary)(nil),                  // 82: fairlead.v1.LaneSummary
+	nil,                                  // 83: fairlead.v1.RecordAccessRequest.CallsEntry
+	nil,                                  // 84: fairlead.v1.LaneRoute.TermsEntry
+	nil,                                  // 85: fairlead.v1.TenantPromise.TermsEntry
+	(Class)(0),                           // 86: fairlead.v1.Class
+	(*durationpb.Duration)(nil),          // 87: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),        // 88: google.protobuf.Timestamp
+	(*Peer)(nil),                         // 89: fairlead.v1.Peer
+	(*Agent)(nil),                        // 90: fairlead.v1.Agent
+	(*QuorumRecovery)(nil),               // 91: fairlead.v1.QuorumRecovery
+	(*SubmitRequest)(nil),                // 92: fairlead.v1.SubmitRequest
+	(*SubmitBatchRequest)(nil),           // 93: fairlead.v1.SubmitBatchRequest
+	(*CreateBatchRequest)(nil),           // 94: fairlead.v1.CreateBatchRequest
+	(*CreateScheduleRequest)(nil),        // 95: fairlead.v1.CreateScheduleRequest
+	(*SubmitBatchResponse)(nil),          // 96: fairlead.v1.SubmitBatchResponse
+	(*CreateScheduleResponse)(nil),       // 97: fairlead.v1.CreateScheduleResponse
+	(CellPhase)(0),                       // 98: fairlead.v1.CellPhase
+	(*TenantPause)(nil),                  // 99: fairlead.v1.TenantPause
+	(*ShareBudgetsRequest)(nil),          // 100: fairlead.v1.ShareBudgetsRequest
+	(*ShareBudgetsResponse)(nil),         // 101: fairlead.v1.ShareBudgetsResponse
 }
 var file_fairlead_v1_agent_proto_depIdxs = []int32{
-	83,  // 0: fairlead.v1.LaneView.class:type_name -> fairlead.v1.Class
+	86,  // 0: fairlead.v1.LaneView.class:type_name -> fairlead.v1.Class
 	0,   // 1: fairlead.v1.LaneView.mode:type_name -> fairlead.v1.LaneMode
 	3,   // 2: fairlead.v1.LaneView.move:type_name -> fairlead.v1.Move
 	4,   // 3: fairlead.v1.LaneView.cursor:type_name -> fairlead.v1.LaneCursor
-	84,  // 4: fairlead.v1.LaneView.oldest_wait:type_name -> google.protobuf.Duration
-	84,  // 5: fairlead.v1.LaneView.predicted_wait:type_name -> google.protobuf.Duration
+	87,  // 4: fairlead.v1.LaneView.oldest_wait:type_name -> google.protobuf.Duration
+	87,  // 5: fairlead.v1.LaneView.predicted_wait:type_name -> google.protobuf.Duration
 	6,   // 6: fairlead.v1.LaneView.health:type_name -> fairlead.v1.LaneHealth
-	84,  // 7: fairlead.v1.LaneHealth.window:type_name -> google.protobuf.Duration
+	87,  // 7: fairlead.v1.LaneHealth.window:type_name -> google.protobuf.Duration
 	7,   // 8: fairlead.v1.LaneHealth.windows:type_name -> fairlead.v1.LaneWindow
-	84,  // 9: fairlead.v1.LaneWindow.wait_p99:type_name -> google.protobuf.Duration
+	87,  // 9: fairlead.v1.LaneWindow.wait_p99:type_name -> google.protobuf.Duration
 	5,   // 10: fairlead.v1.GetLanesResponse.lanes:type_name -> fairlead.v1.LaneView
-	85,  // 11: fairlead.v1.GetLanesResponse.time:type_name -> google.protobuf.Timestamp
-	84,  // 12: fairlead.v1.GetLanesResponse.commit_p50:type_name -> google.protobuf.Duration
-	84,  // 13: fairlead.v1.GetLanesResponse.commit_p99:type_name -> google.protobuf.Duration
-	84,  // 14: fairlead.v1.GetLanesResponse.answer_p99:type_name -> google.protobuf.Duration
+	88,  // 11: fairlead.v1.GetLanesResponse.time:type_name -> google.protobuf.Timestamp
+	87,  // 12: fairlead.v1.GetLanesResponse.commit_p50:type_name -> google.protobuf.Duration
+	87,  // 13: fairlead.v1.GetLanesResponse.commit_p99:type_name -> google.protobuf.Duration
+	87,  // 14: fairlead.v1.GetLanesResponse.answer_p99:type_name -> google.protobuf.Duration
 	3,   // 15: fairlead.v1.StageLaneRequest.move:type_name -> fairlead.v1.Move
-	83,  // 16: fairlead.v1.StageLaneRequest.class:type_name -> fairlead.v1.Class
-	67,  // 17: fairlead.v1.StageLaneRequest.tenant:type_name -> fairlead.v1.TenantPromise
-	62,  // 18: fairlead.v1.StageLaneRequest.organization:type_name -> fairlead.v1.OrganizationPromise
+	86,  // 16: fairlead.v1.StageLaneRequest.class:type_name -> fairlead.v1.Class
+	70,  // 17: fairlead.v1.StageLaneRequest.tenant:type_name -> fairlead.v1.TenantPromise
+	65,  // 18: fairlead.v1.StageLaneRequest.organization:type_name -> fairlead.v1.OrganizationPromise
 	3,   // 19: fairlead.v1.TrackLaneRequest.move:type_name -> fairlead.v1.Move
-	83,  // 20: fairlead.v1.TrackLaneRequest.class:type_name -> fairlead.v1.Class
+	86,  // 20: fairlead.v1.TrackLaneRequest.class:type_name -> fairlead.v1.Class
 	3,   // 21: fairlead.v1.ExportLaneRequest.move:type_name -> fairlead.v1.Move
-	83,  // 22: fairlead.v1.ExportLaneRequest.class:type_name -> fairlead.v1.Class
+	86,  // 22: fairlead.v1.ExportLaneRequest.class:type_name -> fairlead.v1.Class
 	4,   // 23: fairlead.v1.ExportLaneRequest.cursor:type_name -> fairlead.v1.LaneCursor
-	84,  // 24: fairlead.v1.ExportLaneRequest.slow_after:type_name -> google.protobuf.Duration
+	87,  // 24: fairlead.v1.ExportLaneRequest.slow_after:type_name -> google.protobuf.Duration
 	4,   // 25: fairlead.v1.ExportLaneResponse.next:type_name -> fairlead.v1.LaneCursor
 	3,   // 26: fairlead.v1.ImportLaneRequest.move:type_name -> fairlead.v1.Move
-	83,  // 27: fairlead.v1.ImportLaneRequest.class:type_name -> fairlead.v1.Class
+	86,  // 27: fairlead.v1.ImportLaneRequest.class:type_name -> fairlead.v1.Class
 	4,   // 28: fairlead.v1.ImportLaneRequest.cursor:type_name -> fairlead.v1.LaneCursor
 	4,   // 29: fairlead.v1.ImportLaneRequest.next:type_name -> fairlead.v1.LaneCursor
 	4,   // 30: fairlead.v1.ImportLaneResponse.cursor:type_name -> fairlead.v1.LaneCursor
 	3,   // 31: fairlead.v1.SetLaneModeRequest.move:type_name -> fairlead.v1.Move
-	83,  // 32: fairlead.v1.SetLaneModeRequest.class:type_name -> fairlead.v1.Class
+	86,  // 32: fairlead.v1.SetLaneModeRequest.class:type_name -> fairlead.v1.Class
 	0,   // 33: fairlead.v1.SetLaneModeRequest.mode:type_name -> fairlead.v1.LaneMode
 	5,   // 34: fairlead.v1.SetLaneModeResponse.lane:type_name -> fairlead.v1.LaneView
 	3,   // 35: fairlead.v1.DigestLaneRequest.move:type_name -> fairlead.v1.Move
-	83,  // 36: fairlead.v1.DigestLaneRequest.class:type_name -> fairlead.v1.Class
+	86,  // 36: fairlead.v1.DigestLaneRequest.class:type_name -> fairlead.v1.Class
 	22,  // 37: fairlead.v1.DigestLaneResponse.records:type_name -> fairlead.v1.LaneRecord
 	3,   // 38: fairlead.v1.WipeLaneRequest.move:type_name -> fairlead.v1.Move
-	83,  // 39: fairlead.v1.WipeLaneRequest.class:type_name -> fairlead.v1.Class
+	86,  // 39: fairlead.v1.WipeLaneRequest.class:type_name -> fairlead.v1.Class
 	3,   // 40: fairlead.v1.ProveLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 41: fairlead.v1.BootstrapRequest.voters:type_name -> fairlead.v1.Peer
-	87,  // 42: fairlead.v1.RegisterRequest.agent:type_name -> fairlead.v1.Agent
-	87,  // 43: fairlead.v1.RegisterResponse.control:type_name -> fairlead.v1.Agent
+	89,  // 41: fairlead.v1.BootstrapRequest.voters:type_name -> fairlead.v1.Peer
+	90,  // 42: fairlead.v1.RegisterRequest.agent:type_name -> fairlead.v1.Agent
+	90,  // 43: fairlead.v1.RegisterResponse.control:type_name -> fairlead.v1.Agent
 	1,   // 44: fairlead.v1.RegisterResponse.order:type_name -> fairlead.v1.AgentOrder
-	88,  // 45: fairlead.v1.RecoverLogResponse.plan:type_name -> fairlead.v1.QuorumRecovery
-	47,  // 46: fairlead.v1.WatchRoutesResponse.keys:type_name -> fairlead.v1.KeyRoute
-	48,  // 47: fairlead.v1.WatchRoutesResponse.lanes:type_name -> fairlead.v1.LaneRoute
-	49,  // 48: fairlead.v1.WatchRoutesResponse.cells:type_name -> fairlead.v1.CellRoute
-	87,  // 49: fairlead.v1.WatchRoutesResponse.control:type_name -> fairlead.v1.Agent
+	91,  // 45: fairlead.v1.RecoverLogResponse.plan:type_name -> fairlead.v1.QuorumRecovery
+	50,  // 46: fairlead.v1.WatchRoutesResponse.keys:type_name -> fairlead.v1.KeyRoute
+	51,  // 47: fairlead.v1.WatchRoutesResponse.lanes:type_name -> fairlead.v1.LaneRoute
+	52,  // 48: fairlead.v1.WatchRoutesResponse.cells:type_name -> fairlead.v1.CellRoute
+	90,  // 49: fairlead.v1.WatchRoutesResponse.control:type_name -> fairlead.v1.Agent
 	41,  // 50: fairlead.v1.FindTenantRequest.work:type_name -> fairlead.v1.FirstWork
 	42,  // 51: fairlead.v1.FindTenantResponse.response:type_name -> fairlead.v1.FirstWorkResponse
-	89,  // 52: fairlead.v1.FirstWork.submit:type_name -> fairlead.v1.SubmitRequest
-	90,  // 53: fairlead.v1.FirstWork.submit_batch:type_name -> fairlead.v1.SubmitBatchRequest
-	91,  // 54: fairlead.v1.FirstWork.create_batch:type_name -> fairlead.v1.CreateBatchRequest
-	92,  // 55: fairlead.v1.FirstWork.create_schedule:type_name -> fairlead.v1.CreateScheduleRequest
-	93,  // 56: fairlead.v1.FirstWorkResponse.submit_batch:type_name -> fairlead.v1.SubmitBatchResponse
-	94,  // 57: fairlead.v1.FirstWorkResponse.create_schedule:type_name -> fairlead.v1.CreateScheduleResponse
-	67,  // 58: fairlead.v1.CheckFirstWorkRequest.tenant:type_name -> fairlead.v1.TenantPromise
-	41,  // 59: fairlead.v1.CheckFirstWorkRequest.work:type_name -> fairlead.v1.FirstWork
-	42,  // 60: fairlead.v1.CheckFirstWorkResponse.response:type_name -> fairlead.v1.FirstWorkResponse
-	80,  // 61: fairlead.v1.RecordAccessRequest.calls:type_name -> fairlead.v1.RecordAccessRequest.CallsEntry
-	85,  // 62: fairlead.v1.KeyRoute.expire_time:type_name -> google.protobuf.Timestamp
-	81,  // 63: fairlead.v1.LaneRoute.terms:type_name -> fairlead.v1.LaneRoute.TermsEntry
-	95,  // 64: fairlead.v1.CellRoute.phase:type_name -> fairlead.v1.CellPhase
-	87,  // 65: fairlead.v1.CellRoute.replicas:type_name -> fairlead.v1.Agent
-	85,  // 66: fairlead.v1.CellRoute.create_time:type_name -> google.protobuf.Timestamp
-	86,  // 67: fairlead.v1.OpenLogRequest.voters:type_name -> fairlead.v1.Peer
-	86,  // 68: fairlead.v1.GetLogResponse.peers:type_name -> fairlead.v1.Peer
-	84,  // 69: fairlead.v1.GetLogResponse.last_contact:type_name -> google.protobuf.Duration
-	2,   // 70: fairlead.v1.ChangePeerRequest.change:type_name -> fairlead.v1.PeerChange
-	86,  // 71: fairlead.v1.ChangePeerRequest.peer:type_name -> fairlead.v1.Peer
-	62,  // 72: fairlead.v1.ConfigureRequest.organizations:type_name -> fairlead.v1.OrganizationPromise
-	67,  // 73: fairlead.v1.ConfigureRequest.tenants:type_name -> fairlead.v1.TenantPromise
-	63,  // 74: fairlead.v1.OrganizationPromise.share:type_name -> fairlead.v1.OrganizationShare
-	66,  // 75: fairlead.v1.MeasureOrganizationsResponse.uses:type_name -> fairlead.v1.OrganizationUse
-	63,  // 76: fairlead.v1.OrganizationUse.wanted:type_name -> fairlead.v1.OrganizationShare
-	84,  // 77: fairlead.v1.TenantPromise.starts_per:type_name -> google.protobuf.Duration
-	82,  // 78: fairlead.v1.TenantPromise.terms:type_name -> fairlead.v1.TenantPromise.TermsEntry
-	96,  // 79: fairlead.v1.TenantPromise.pauses:type_name -> fairlead.v1.TenantPause
-	73,  // 80: fairlead.v1.MeasureDemandResponse.tenants:type_name -> fairlead.v1.TenantUse
-	85,  // 81: fairlead.v1.MeasureDemandResponse.time:type_name -> google.protobuf.Timestamp
-	70,  // 82: fairlead.v1.MeasureDemandResponse.workers:type_name -> fairlead.v1.WorkerDemand
-	71,  // 83: fairlead.v1.WorkerDemand.operations:type_name -> fairlead.v1.OperationDemand
-	72,  // 84: fairlead.v1.WorkerDemand.pinned:type_name -> fairlead.v1.PinnedSlots
-	78,  // 85: fairlead.v1.ListLanesResponse.tenants:type_name -> fairlead.v1.TenantLanes
-	67,  // 86: fairlead.v1.TenantLanes.policy:type_name -> fairlead.v1.TenantPromise
-	79,  // 87: fairlead.v1.TenantLanes.lanes:type_name -> fairlead.v1.LaneSummary
-	83,  // 88: fairlead.v1.LaneSummary.class:type_name -> fairlead.v1.Class
-	0,   // 89: fairlead.v1.LaneSummary.mode:type_name -> fairlead.v1.LaneMode
-	3,   // 90: fairlead.v1.LaneSummary.move:type_name -> fairlead.v1.Move
-	3,   // 91: fairlead.v1.LaneSummary.tracking:type_name -> fairlead.v1.Move
-	27,  // 92: fairlead.v1.RegistryService.Join:input_type -> fairlead.v1.JoinRequest
-	29,  // 93: fairlead.v1.RegistryService.Bootstrap:input_type -> fairlead.v1.BootstrapRequest
-	31,  // 94: fairlead.v1.RegistryService.Register:input_type -> fairlead.v1.RegisterRequest
-	33,  // 95: fairlead.v1.RegistryService.RenewCertificate:input_type -> fairlead.v1.RenewCertificateRequest
-	37,  // 96: fairlead.v1.RegistryService.WatchRoutes:input_type -> fairlead.v1.WatchRoutesRequest
-	39,  // 97: fairlead.v1.RegistryService.FindTenant:input_type -> fairlead.v1.FindTenantRequest
-	45,  // 98: fairlead.v1.RegistryService.RecordAccess:input_type -> fairlead.v1.RecordAccessRequest
-	50,  // 99: fairlead.v1.ReplicaService.OpenLog:input_type -> fairlead.v1.OpenLogRequest
-	52,  // 100: fairlead.v1.ReplicaService.GetLog:input_type -> fairlead.v1.GetLogRequest
-	54,  // 101: fairlead.v1.ReplicaService.ChangePeer:input_type -> fairlead.v1.ChangePeerRequest
-	56,  // 102: fairlead.v1.ReplicaService.Lead:input_type -> fairlead.v1.LeadRequest
-	35,  // 103: fairlead.v1.ReplicaService.RecoverLog:input_type -> fairlead.v1.RecoverLogRequest
-	58,  // 104: fairlead.v1.ReplicaService.Save:input_type -> fairlead.v1.SaveRequest
-	60,  // 105: fairlead.v1.TenancyService.Configure:input_type -> fairlead.v1.ConfigureRequest
-	68,  // 106: fairlead.v1.TenancyService.MeasureDemand:input_type -> fairlead.v1.MeasureDemandRequest
-	74,  // 107: fairlead.v1.TenancyService.ExplainTenancy:input_type -> fairlead.v1.ExplainTenancyRequest
-	76,  // 108: fairlead.v1.TenancyService.ListLanes:input_type -> fairlead.v1.ListLanesRequest
-	43,  // 109: fairlead.v1.TenancyService.CheckFirstWork:input_type -> fairlead.v1.CheckFirstWorkRequest
-	97,  // 110: fairlead.v1.TenancyService.ShareBudgets:input_type -> fairlead.v1.ShareBudgetsRequest
-	64,  // 111: fairlead.v1.TenancyService.MeasureOrganizations:input_type -> fairlead.v1.MeasureOrganizationsRequest
-	8,   // 112: fairlead.v1.LaneService.GetLanes:input_type -> fairlead.v1.GetLanesRequest
-	10,  // 113: fairlead.v1.LaneService.StageLane:input_type -> fairlead.v1.StageLaneRequest
-	12,  // 114: fairlead.v1.LaneService.TrackLane:input_type -> fairlead.v1.TrackLaneRequest
-	14,  // 115: fairlead.v1.LaneService.ExportLane:input_type -> fairlead.v1.ExportLaneRequest
-	16,  // 116: fairlead.v1.LaneService.ImportLane:input_type -> fairlead.v1.ImportLaneRequest
-	18,  // 117: fairlead.v1.LaneService.SetLaneMode:input_type -> fairlead.v1.SetLaneModeRequest
-	20,  // 118: fairlead.v1.LaneService.DigestLane:input_type -> fairlead.v1.DigestLaneRequest
-	23,  // 119: fairlead.v1.LaneService.WipeLane:input_type -> fairlead.v1.WipeLaneRequest
-	25,  // 120: fairlead.v1.LaneService.ProveLane:input_type -> fairlead.v1.ProveLaneRequest
-	28,  // 121: fairlead.v1.RegistryService.Join:output_type -> fairlead.v1.JoinResponse
-	30,  // 122: fairlead.v1.RegistryService.Bootstrap:output_type -> fairlead.v1.BootstrapResponse
-	32,  // 123: fairlead.v1.RegistryService.Register:output_type -> fairlead.v1.RegisterResponse
-	34,  // 124: fairlead.v1.RegistryService.RenewCertificate:output_type -> fairlead.v1.RenewCertificateResponse
-	38,  // 125: fairlead.v1.RegistryService.WatchRoutes:output_type -> fairlead.v1.WatchRoutesResponse
-	40,  // 126: fairlead.v1.RegistryService.FindTenant:output_type -> fairlead.v1.FindTenantResponse
-	46,  // 127: fairlead.v1.RegistryService.RecordAccess:output_type -> fairlead.v1.RecordAccessResponse
-	51,  // 128: fairlead.v1.ReplicaService.OpenLog:output_type -> fairlead.v1.OpenLogResponse
-	53,  // 129: fairlead.v1.ReplicaService.GetLog:output_type -> fairlead.v1.GetLogResponse
-	55,  // 130: fairlead.v1.ReplicaService.ChangePeer:output_type -> fairlead.v1.ChangePeerResponse
-	57,  // 131: fairlead.v1.ReplicaService.Lead:output_type -> fairlead.v1.LeadResponse
-	36,  // 132: fairlead.v1.ReplicaService.RecoverLog:output_type -> fairlead.v1.RecoverLogResponse
-	59,  // 133: fairlead.v1.ReplicaService.Save:output_type -> fairlead.v1.SaveResponse
-	61,  // 134: fairlead.v1.TenancyService.Configure:output_type -> fairlead.v1.ConfigureResponse
-	69,  // 135: fairlead.v1.TenancyService.MeasureDemand:output_type -> fairlead.v1.MeasureDemandResponse
-	75,  // 136: fairlead.v1.TenancyService.ExplainTenancy:output_type -> fairlead.v1.ExplainTenancyResponse
-	77,  // 137: fairlead.v1.TenancyService.ListLanes:output_type -> fairlead.v1.ListLanesResponse
-	44,  // 138: fairlead.v1.TenancyService.CheckFirstWork:output_type -> fairlead.v1.CheckFirstWorkResponse
-	98,  // 139: fairlead.v1.TenancyService.ShareBudgets:output_type -> fairlead.v1.ShareBudgetsResponse
-	65,  // 140: fairlead.v1.TenancyService.MeasureOrganizations:output_type -> fairlead.v1.MeasureOrganizationsResponse
-	9,   // 141: fairlead.v1.LaneService.GetLanes:output_type -> fairlead.v1.GetLanesResponse
-	11,  // 142: fairlead.v1.LaneService.StageLane:output_type -> fairlead.v1.StageLaneResponse
-	13,  // 143: fairlead.v1.LaneService.TrackLane:output_type -> fairlead.v1.TrackLaneResponse
-	15,  // 144: fairlead.v1.LaneService.ExportLane:output_type -> fairlead.v1.ExportLaneResponse
-	17,  // 145: fairlead.v1.LaneService.ImportLane:output_type -> fairlead.v1.ImportLaneResponse
-	19,  // 146: fairlead.v1.LaneService.SetLaneMode:output_type -> fairlead.v1.SetLaneModeResponse
-	21,  // 147: fairlead.v1.LaneService.DigestLane:output_type -> fairlead.v1.DigestLaneResponse
-	24,  // 148: fairlead.v1.LaneService.WipeLane:output_type -> fairlead.v1.WipeLaneResponse
-	26,  // 149: fairlead.v1.LaneService.ProveLane:output_type -> fairlead.v1.ProveLaneResponse
-	121, // [121:150] is the sub-list for method output_type
-	92,  // [92:121] is the sub-list for method input_type
-	92,  // [92:92] is the sub-list for extension type_name
-	92,  // [92:92] is the sub-list for extension extendee
-	0,   // [0:92] is the sub-list for field type_name
+	92,  // 52: fairlead.v1.FirstWork.submit:type_name -> fairlead.v1.SubmitRequest
+	93,  // 53: fairlead.v1.FirstWork.submit_batch:type_name -> fairlead.v1.SubmitBatchRequest
+	94,  // 54: fairlead.v1.FirstWork.create_batch:type_name -> fairlead.v1.CreateBatchRequest
+	95,  // 55: fairlead.v1.FirstWork.create_schedule:type_name -> fairlead.v1.CreateScheduleRequest
+	96,  // 56: fairlead.v1.FirstWorkResponse.submit_batch:type_name -> fairlead.v1.SubmitBatchResponse
+	97,  // 57: fairlead.v1.FirstWorkResponse.create_schedule:type_name -> fairlead.v1.CreateScheduleResponse
+	44,  // 58: fairlead.v1.CountRejectionsRequest.rejections:type_name -> fairlead.v1.TenantRejections
+	70,  // 59: fairlead.v1.CheckFirstWorkRequest.tenant:type_name -> fairlead.v1.TenantPromise
+	41,  // 60: fairlead.v1.CheckFirstWorkRequest.work:type_name -> fairlead.v1.FirstWork
+	42,  // 61: fairlead.v1.CheckFirstWorkResponse.response:type_name -> fairlead.v1.FirstWorkResponse
+	83,  // 62: fairlead.v1.RecordAccessRequest.calls:type_name -> fairlead.v1.RecordAccessRequest.CallsEntry
+	88,  // 63: fairlead.v1.KeyRoute.expire_time:type_name -> google.protobuf.Timestamp
+	84,  // 64: fairlead.v1.LaneRoute.terms:type_name -> fairlead.v1.LaneRoute.TermsEntry
+	98,  // 65: fairlead.v1.CellRoute.phase:type_name -> fairlead.v1.CellPhase
+	90,  // 66: fairlead.v1.CellRoute.replicas:type_name -> fairlead.v1.Agent
+	88,  // 67: fairlead.v1.CellRoute.create_time:type_name -> google.protobuf.Timestamp
+	89,  // 68: fairlead.v1.OpenLogRequest.voters:type_name -> fairlead.v1.Peer
+	89,  // 69: fairlead.v1.GetLogResponse.peers:type_name -> fairlead.v1.Peer
+	87,  // 70: fairlead.v1.GetLogResponse.last_contact:type_name -> google.protobuf.Duration
+	2,   // 71: fairlead.v1.ChangePeerRequest.change:type_name -> fairlead.v1.PeerChange
+	89,  // 72: fairlead.v1.ChangePeerRequest.peer:type_name -> fairlead.v1.Peer
+	65,  // 73: fairlead.v1.ConfigureRequest.organizations:type_name -> fairlead.v1.OrganizationPromise
+	70,  // 74: fairlead.v1.ConfigureRequest.tenants:type_name -> fairlead.v1.TenantPromise
+	66,  // 75: fairlead.v1.OrganizationPromise.share:type_name -> fairlead.v1.OrganizationShare
+	69,  // 76: fairlead.v1.MeasureOrganizationsResponse.uses:type_name -> fairlead.v1.OrganizationUse
+	66,  // 77: fairlead.v1.OrganizationUse.wanted:type_name -> fairlead.v1.OrganizationShare
+	87,  // 78: fairlead.v1.TenantPromise.starts_per:type_name -> google.protobuf.Duration
+	85,  // 79: fairlead.v1.TenantPromise.terms:type_name -> fairlead.v1.TenantPromise.TermsEntry
+	99,  // 80: fairlead.v1.TenantPromise.pauses:type_name -> fairlead.v1.TenantPause
+	76,  // 81: fairlead.v1.MeasureDemandResponse.tenants:type_name -> fairlead.v1.TenantUse
+	88,  // 82: fairlead.v1.MeasureDemandResponse.time:type_name -> google.protobuf.Timestamp
+	73,  // 83: fairlead.v1.MeasureDemandResponse.workers:type_name -> fairlead.v1.WorkerDemand
+	74,  // 84: fairlead.v1.WorkerDemand.operations:type_name -> fairlead.v1.OperationDemand
+	75,  // 85: fairlead.v1.WorkerDemand.pinned:type_name -> fairlead.v1.PinnedSlots
+	81,  // 86: fairlead.v1.ListLanesResponse.tenants:type_name -> fairlead.v1.TenantLanes
+	70,  // 87: fairlead.v1.TenantLanes.policy:type_name -> fairlead.v1.TenantPromise
+	82,  // 88: fairlead.v1.TenantLanes.lanes:type_name -> fairlead.v1.LaneSummary
+	86,  // 89: fairlead.v1.LaneSummary.class:type_name -> fairlead.v1.Class
+	0,   // 90: fairlead.v1.LaneSummary.mode:type_name -> fairlead.v1.LaneMode
+	3,   // 91: fairlead.v1.LaneSummary.move:type_name -> fairlead.v1.Move
+	3,   // 92: fairlead.v1.LaneSummary.tracking:type_name -> fairlead.v1.Move
+	27,  // 93: fairlead.v1.RegistryService.Join:input_type -> fairlead.v1.JoinRequest
+	29,  // 94: fairlead.v1.RegistryService.Bootstrap:input_type -> fairlead.v1.BootstrapRequest
+	31,  // 95: fairlead.v1.RegistryService.Register:input_type -> fairlead.v1.RegisterRequest
+	33,  // 96: fairlead.v1.RegistryService.RenewCertificate:input_type -> fairlead.v1.RenewCertificateRequest
+	37,  // 97: fairlead.v1.RegistryService.WatchRoutes:input_type -> fairlead.v1.WatchRoutesRequest
+	39,  // 98: fairlead.v1.RegistryService.FindTenant:input_type -> fairlead.v1.FindTenantRequest
+	48,  // 99: fairlead.v1.RegistryService.RecordAccess:input_type -> fairlead.v1.RecordAccessRequest
+	53,  // 100: fairlead.v1.ReplicaService.OpenLog:input_type -> fairlead.v1.OpenLogRequest
+	55,  // 101: fairlead.v1.ReplicaService.GetLog:input_type -> fairlead.v1.GetLogRequest
+	57,  // 102: fairlead.v1.ReplicaService.ChangePeer:input_type -> fairlead.v1.ChangePeerRequest
+	59,  // 103: fairlead.v1.ReplicaService.Lead:input_type -> fairlead.v1.LeadRequest
+	35,  // 104: fairlead.v1.ReplicaService.RecoverLog:input_type -> fairlead.v1.RecoverLogRequest
+	61,  // 105: fairlead.v1.ReplicaService.Save:input_type -> fairlead.v1.SaveRequest
+	63,  // 106: fairlead.v1.TenancyService.Configure:input_type -> fairlead.v1.ConfigureRequest
+	71,  // 107: fairlead.v1.TenancyService.MeasureDemand:input_type -> fairlead.v1.MeasureDemandRequest
+	77,  // 108: fairlead.v1.TenancyService.ExplainTenancy:input_type -> fairlead.v1.ExplainTenancyRequest
+	79,  // 109: fairlead.v1.TenancyService.ListLanes:input_type -> fairlead.v1.ListLanesRequest
+	46,  // 110: fairlead.v1.TenancyService.CheckFirstWork:input_type -> fairlead.v1.CheckFirstWorkRequest
+	100, // 111: fairlead.v1.TenancyService.ShareBudgets:input_type -> fairlead.v1.ShareBudgetsRequest
+	67,  // 112: fairlead.v1.TenancyService.MeasureOrganizations:input_type -> fairlead.v1.MeasureOrganizationsRequest
+	43,  // 113: fairlead.v1.TenancyService.CountRejections:input_type -> fairlead.v1.CountRejectionsRequest
+	8,   // 114: fairlead.v1.LaneService.GetLanes:input_type -> fairlead.v1.GetLanesRequest
+	10,  // 115: fairlead.v1.LaneService.StageLane:input_type -> fairlead.v1.StageLaneRequest
+	12,  // 116: fairlead.v1.LaneService.TrackLane:input_type -> fairlead.v1.TrackLaneRequest
+	14,  // 117: fairlead.v1.LaneService.ExportLane:input_type -> fairlead.v1.ExportLaneRequest
+	16,  // 118: fairlead.v1.LaneService.ImportLane:input_type -> fairlead.v1.ImportLaneRequest
+	18,  // 119: fairlead.v1.LaneService.SetLaneMode:input_type -> fairlead.v1.SetLaneModeRequest
+	20,  // 120: fairlead.v1.LaneService.DigestLane:input_type -> fairlead.v1.DigestLaneRequest
+	23,  // 121: fairlead.v1.LaneService.WipeLane:input_type -> fairlead.v1.WipeLaneRequest
+	25,  // 122: fairlead.v1.LaneService.ProveLane:input_type -> fairlead.v1.ProveLaneRequest
+	28,  // 123: fairlead.v1.RegistryService.Join:output_type -> fairlead.v1.JoinResponse
+	30,  // 124: fairlead.v1.RegistryService.Bootstrap:output_type -> fairlead.v1.BootstrapResponse
+	32,  // 125: fairlead.v1.RegistryService.Register:output_type -> fairlead.v1.RegisterResponse
+	34,  // 126: fairlead.v1.RegistryService.RenewCertificate:output_type -> fairlead.v1.RenewCertificateResponse
+	38,  // 127: fairlead.v1.RegistryService.WatchRoutes:output_type -> fairlead.v1.WatchRoutesResponse
+	40,  // 128: fairlead.v1.RegistryService.FindTenant:output_type -> fairlead.v1.FindTenantResponse
+	49,  // 129: fairlead.v1.RegistryService.RecordAccess:output_type -> fairlead.v1.RecordAccessResponse
+	54,  // 130: fairlead.v1.ReplicaService.OpenLog:output_type -> fairlead.v1.OpenLogResponse
+	56,  // 131: fairlead.v1.ReplicaService.GetLog:output_type -> fairlead.v1.GetLogResponse
+	58,  // 132: fairlead.v1.ReplicaService.ChangePeer:output_type -> fairlead.v1.ChangePeerResponse
+	60,  // 133: fairlead.v1.ReplicaService.Lead:output_type -> fairlead.v1.LeadResponse
+	36,  // 134: fairlead.v1.ReplicaService.RecoverLog:output_type -> fairlead.v1.RecoverLogResponse
+	62,  // 135: fairlead.v1.ReplicaService.Save:output_type -> fairlead.v1.SaveResponse
+	64,  // 136: fairlead.v1.TenancyService.Configure:output_type -> fairlead.v1.ConfigureResponse
+	72,  // 137: fairlead.v1.TenancyService.MeasureDemand:output_type -> fairlead.v1.MeasureDemandResponse
+	78,  // 138: fairlead.v1.TenancyService.ExplainTenancy:output_type -> fairlead.v1.ExplainTenancyResponse
+	80,  // 139: fairlead.v1.TenancyService.ListLanes:output_type -> fairlead.v1.ListLanesResponse
+	47,  // 140: fairlead.v1.TenancyService.CheckFirstWork:output_type -> fairlead.v1.CheckFirstWorkResponse
+	101, // 141: fairlead.v1.TenancyService.ShareBudgets:output_type -> fairlead.v1.ShareBudgetsResponse
+	68,  // 142: fairlead.v1.TenancyService.MeasureOrganizations:output_type -> fairlead.v1.MeasureOrganizationsResponse
+	45,  // 143: fairlead.v1.TenancyService.CountRejections:output_type -> fairlead.v1.CountRejectionsResponse
+	9,   // 144: fairlead.v1.LaneService.GetLanes:output_type -> fairlead.v1.GetLanesResponse
+	11,  // 145: fairlead.v1.LaneService.StageLane:output_type -> fairlead.v1.StageLaneResponse
+	13,  // 146: fairlead.v1.LaneService.TrackLane:output_type -> fairlead.v1.TrackLaneResponse
+	15,  // 147: fairlead.v1.LaneService.ExportLane:output_type -> fairlead.v1.ExportLaneResponse
+	17,  // 148: fairlead.v1.LaneService.ImportLane:output_type -> fairlead.v1.ImportLaneResponse
+	19,  // 149: fairlead.v1.LaneService.SetLaneMode:output_type -> fairlead.v1.SetLaneModeResponse
+	21,  // 150: fairlead.v1.LaneService.DigestLane:output_type -> fairlead.v1.DigestLaneResponse
+	24,  // 151: fairlead.v1.LaneService.WipeLane:output_type -> fairlead.v1.WipeLaneResponse
+	26,  // 152: fairlead.v1.LaneService.ProveLane:output_type -> fairlead.v1.ProveLaneResponse
+	123, // [123:153] is the sub-list for method output_type
+	93,  // [93:123] is the sub-list for method input_type
+	93,  // [93:93] is the sub-list for extension type_name
+	93,  // [93:93] is the sub-list for extension extendee
+	0,   // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_agent_proto_init() }
@@ -6656,14 +6816,14 @@ func file_fairlead_v1_agent_proto_init() {
 		(*FirstWorkResponse_SubmitBatch)(nil),
 		(*FirstWorkResponse_CreateSchedule)(nil),
 	}
-	file_fairlead_v1_agent_proto_msgTypes[57].OneofWrappers = []any{}
+	file_fairlead_v1_agent_proto_msgTypes[60].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_agent_proto_rawDesc), len(file_fairlead_v1_agent_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   80,
+			NumMessages:   83,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

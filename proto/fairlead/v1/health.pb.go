@@ -195,9 +195,9 @@ func (ProblemKind) EnumDescriptor() ([]byte, []int) {
 // tenants or cells. Missing data is itself a problem, so an empty list means that all is well.
 type Health struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The problems, worst first: at most three of each kind.
+	// The problems, worst first: at most three of each kind, or twenty for a tenant.
 	Problems []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
-	// The number of further problems that are not listed.
+	// The number of further problems. IncidentService.ListProblems lists them all.
 	Omitted       int64 `protobuf:"varint,2,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -263,8 +263,8 @@ type Problem struct {
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	// The size of the problem. See ProblemKind.
 	Count int64 `protobuf:"varint,7,opt,name=count,proto3" json:"count,omitempty"`
-	// For failing jobs and webhooks, all attempts in the same period, which is the last ten minutes
-	// of activity. For rejections, all rejections of the cell in the last ten minutes.
+	// For failing jobs and webhooks, the affected tenants' attempts since their first failure, within
+	// the last ten minutes of activity. For rejections, all rejections of the cell in ten minutes.
 	Total int64 `protobuf:"varint,8,opt,name=total,proto3" json:"total,omitempty"`
 	// For failing jobs and webhooks, the failed attempts that were followed by a retry.
 	Retried int64 `protobuf:"varint,9,opt,name=retried,proto3" json:"retried,omitempty"`
@@ -547,6 +547,153 @@ func (x *ProblemSubject) GetDetail() string {
 	return ""
 }
 
+// ListProblemsRequest is the request for IncidentService.ListProblems.
+type ListProblemsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only problems of this kind. If unset, all.
+	Kind ProblemKind `protobuf:"varint,1,opt,name=kind,proto3,enum=fairlead.v1.ProblemKind" json:"kind,omitempty"`
+	// Only problems with this Problem.name, such as an operation. If empty, all.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// Only this cell. If empty, all.
+	Cell string `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	// At most 500. Default 100.
+	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The token from the previous page.
+	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProblemsRequest) Reset() {
+	*x = ListProblemsRequest{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProblemsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProblemsRequest) ProtoMessage() {}
+
+func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
+func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ListProblemsRequest) GetKind() ProblemKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ProblemKind_PROBLEM_KIND_UNSPECIFIED
+}
+
+func (x *ListProblemsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListProblemsRequest) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *ListProblemsRequest) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListProblemsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// ListProblemsResponse is the response of IncidentService.ListProblems.
+type ListProblemsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One problem for each affected object, ordered by kind, name and tenant. An incident is one
+	// problem; MeasureService.ListObjectives lists its tenants.
+	Problems []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
+	// Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The cells that did not respond or run an earlier release. Their problems are missing.
+	MissingCells  []string `protobuf:"bytes,3,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProblemsResponse) Reset() {
+	*x = ListProblemsResponse{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProblemsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProblemsResponse) ProtoMessage() {}
+
+func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
+func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListProblemsResponse) GetProblems() []*Problem {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+func (x *ListProblemsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *ListProblemsResponse) GetMissingCells() []string {
+	if x != nil {
+		return x.MissingCells
+	}
+	return nil
+}
+
 // GetTenantHealthRequest is the request for MeasureService.GetTenantHealth.
 type GetTenantHealthRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -556,7 +703,7 @@ type GetTenantHealthRequest struct {
 
 func (x *GetTenantHealthRequest) Reset() {
 	*x = GetTenantHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -568,7 +715,7 @@ func (x *GetTenantHealthRequest) String() string {
 func (*GetTenantHealthRequest) ProtoMessage() {}
 
 func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[3]
+	mi := &file_fairlead_v1_health_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -581,7 +728,7 @@ func (x *GetTenantHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
 }
 
 // GetTenantHealthResponse is the response of MeasureService.GetTenantHealth.
@@ -595,7 +742,7 @@ type GetTenantHealthResponse struct {
 
 func (x *GetTenantHealthResponse) Reset() {
 	*x = GetTenantHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +754,7 @@ func (x *GetTenantHealthResponse) String() string {
 func (*GetTenantHealthResponse) ProtoMessage() {}
 
 func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[4]
+	mi := &file_fairlead_v1_health_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +767,7 @@ func (x *GetTenantHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTenantHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetTenantHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetTenantHealthResponse) GetTenant() string {
@@ -646,7 +793,7 @@ type GetClusterHealthRequest struct {
 
 func (x *GetClusterHealthRequest) Reset() {
 	*x = GetClusterHealthRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -658,7 +805,7 @@ func (x *GetClusterHealthRequest) String() string {
 func (*GetClusterHealthRequest) ProtoMessage() {}
 
 func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[5]
+	mi := &file_fairlead_v1_health_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -671,13 +818,13 @@ func (x *GetClusterHealthRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthRequest.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
 }
 
 // GetClusterHealthResponse is the response of ClusterService.GetClusterHealth.
 type GetClusterHealthResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The problems have no summary or command.
+	// One problem for each affected object, without a summary or command.
 	Problems      []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -685,7 +832,7 @@ type GetClusterHealthResponse struct {
 
 func (x *GetClusterHealthResponse) Reset() {
 	*x = GetClusterHealthResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -697,7 +844,7 @@ func (x *GetClusterHealthResponse) String() string {
 func (*GetClusterHealthResponse) ProtoMessage() {}
 
 func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[6]
+	mi := &file_fairlead_v1_health_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,7 +857,7 @@ func (x *GetClusterHealthResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetClusterHealthResponse.ProtoReflect.Descriptor instead.
 func (*GetClusterHealthResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetClusterHealthResponse) GetProblems() []*Problem {
@@ -738,7 +885,7 @@ type ReportOutboxRequest struct {
 
 func (x *ReportOutboxRequest) Reset() {
 	*x = ReportOutboxRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +897,7 @@ func (x *ReportOutboxRequest) String() string {
 func (*ReportOutboxRequest) ProtoMessage() {}
 
 func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[7]
+	mi := &file_fairlead_v1_health_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +910,7 @@ func (x *ReportOutboxRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxRequest.ProtoReflect.Descriptor instead.
 func (*ReportOutboxRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportOutboxRequest) GetName() string {
@@ -810,7 +957,7 @@ type ReportOutboxResponse struct {
 
 func (x *ReportOutboxResponse) Reset() {
 	*x = ReportOutboxResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -822,7 +969,7 @@ func (x *ReportOutboxResponse) String() string {
 func (*ReportOutboxResponse) ProtoMessage() {}
 
 func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[8]
+	mi := &file_fairlead_v1_health_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -835,7 +982,7 @@ func (x *ReportOutboxResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutboxResponse.ProtoReflect.Descriptor instead.
 func (*ReportOutboxResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
 }
 
 // GetSeriesRequest is the request for IncidentService.GetSeries.
@@ -851,7 +998,7 @@ type GetSeriesRequest struct {
 
 func (x *GetSeriesRequest) Reset() {
 	*x = GetSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +1010,7 @@ func (x *GetSeriesRequest) String() string {
 func (*GetSeriesRequest) ProtoMessage() {}
 
 func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[9]
+	mi := &file_fairlead_v1_health_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +1023,7 @@ func (x *GetSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetSeriesRequest) GetWindow() *durationpb.Duration {
@@ -907,7 +1054,7 @@ type GetSeriesResponse struct {
 
 func (x *GetSeriesResponse) Reset() {
 	*x = GetSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1066,7 @@ func (x *GetSeriesResponse) String() string {
 func (*GetSeriesResponse) ProtoMessage() {}
 
 func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[10]
+	mi := &file_fairlead_v1_health_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1079,7 @@ func (x *GetSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetSeriesResponse) GetStep() *durationpb.Duration {
@@ -980,7 +1127,7 @@ type SeriesPoint struct {
 
 func (x *SeriesPoint) Reset() {
 	*x = SeriesPoint{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1139,7 @@ func (x *SeriesPoint) String() string {
 func (*SeriesPoint) ProtoMessage() {}
 
 func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[11]
+	mi := &file_fairlead_v1_health_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1152,7 @@ func (x *SeriesPoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesPoint.ProtoReflect.Descriptor instead.
 func (*SeriesPoint) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SeriesPoint) GetStartTime() *timestamppb.Timestamp {
@@ -1082,7 +1229,7 @@ type GetCellSeriesRequest struct {
 
 func (x *GetCellSeriesRequest) Reset() {
 	*x = GetCellSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1094,7 +1241,7 @@ func (x *GetCellSeriesRequest) String() string {
 func (*GetCellSeriesRequest) ProtoMessage() {}
 
 func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[12]
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1107,7 +1254,7 @@ func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetCellSeriesRequest) GetWindow() *durationpb.Duration {
@@ -1128,7 +1275,7 @@ type GetCellSeriesResponse struct {
 
 func (x *GetCellSeriesResponse) Reset() {
 	*x = GetCellSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1287,7 @@ func (x *GetCellSeriesResponse) String() string {
 func (*GetCellSeriesResponse) ProtoMessage() {}
 
 func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[13]
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1300,7 @@ func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GetCellSeriesResponse) GetPoints() []*SeriesPoint {
@@ -1176,7 +1323,7 @@ type ListPlanMeasuresRequest struct {
 
 func (x *ListPlanMeasuresRequest) Reset() {
 	*x = ListPlanMeasuresRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1335,7 @@ func (x *ListPlanMeasuresRequest) String() string {
 func (*ListPlanMeasuresRequest) ProtoMessage() {}
 
 func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1348,7 @@ func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListPlanMeasuresRequest) GetWindow() *durationpb.Duration {
@@ -1236,7 +1383,7 @@ type ListPlanMeasuresResponse struct {
 
 func (x *ListPlanMeasuresResponse) Reset() {
 	*x = ListPlanMeasuresResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1395,7 @@ func (x *ListPlanMeasuresResponse) String() string {
 func (*ListPlanMeasuresResponse) ProtoMessage() {}
 
 func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1408,7 @@ func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListPlanMeasuresResponse) GetPlans() []*PlanMeasures {
@@ -1299,7 +1446,8 @@ type PlanMeasures struct {
 	// The plan's id. It is "(none)" for tenants without a plan, and "(other)" for the plans beyond a
 	// cell's first 32.
 	Plan string `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
-	// Jobs that were accepted, and submissions that cells rejected.
+	// Jobs that were accepted, and submissions that were rejected. A call that a gateway rejects
+	// counts as one.
 	Submitted int64 `protobuf:"varint,2,opt,name=submitted,proto3" json:"submitted,omitempty"`
 	Rejected  int64 `protobuf:"varint,3,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	// Attempts that started, and how many of them missed their SLO target.
@@ -1325,7 +1473,7 @@ type PlanMeasures struct {
 
 func (x *PlanMeasures) Reset() {
 	*x = PlanMeasures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1337,7 +1485,7 @@ func (x *PlanMeasures) String() string {
 func (*PlanMeasures) ProtoMessage() {}
 
 func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1350,7 +1498,7 @@ func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanMeasures.ProtoReflect.Descriptor instead.
 func (*PlanMeasures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanMeasures) GetPlan() string {
@@ -1462,7 +1610,7 @@ type GetCellPlansRequest struct {
 
 func (x *GetCellPlansRequest) Reset() {
 	*x = GetCellPlansRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1622,7 @@ func (x *GetCellPlansRequest) String() string {
 func (*GetCellPlansRequest) ProtoMessage() {}
 
 func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1635,7 @@ func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansRequest.ProtoReflect.Descriptor instead.
 func (*GetCellPlansRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetCellPlansRequest) GetWindow() *durationpb.Duration {
@@ -1510,7 +1658,7 @@ type GetCellPlansResponse struct {
 
 func (x *GetCellPlansResponse) Reset() {
 	*x = GetCellPlansResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1670,7 @@ func (x *GetCellPlansResponse) String() string {
 func (*GetCellPlansResponse) ProtoMessage() {}
 
 func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1683,7 @@ func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansResponse.ProtoReflect.Descriptor instead.
 func (*GetCellPlansResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetCellPlansResponse) GetPlans() []*PlanMeasures {
@@ -1598,7 +1746,18 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\breceiver\x18\v \x01(\tR\breceiver\x12\x16\n" +
 	"\x06outbox\x18\f \x01(\tR\x06outbox\x12\x14\n" +
 	"\x05count\x18\r \x01(\x03R\x05count\x12\x16\n" +
-	"\x06detail\x18\x0e \x01(\tR\x06detail\"\x18\n" +
+	"\x06detail\x18\x0e \x01(\tR\x06detail\"\xa7\x01\n" +
+	"\x13ListProblemsRequest\x12,\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04cell\x18\x03 \x01(\tR\x04cell\x12\x1b\n" +
+	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\x95\x01\n" +
+	"\x14ListProblemsResponse\x120\n" +
+	"\bproblems\x18\x01 \x03(\v2\x14.fairlead.v1.ProblemR\bproblems\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12#\n" +
+	"\rmissing_cells\x18\x03 \x03(\tR\fmissingCells\"\x18\n" +
 	"\x16GetTenantHealthRequest\"^\n" +
 	"\x17GetTenantHealthResponse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12+\n" +
@@ -1714,65 +1873,69 @@ func file_fairlead_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_fairlead_v1_health_proto_goTypes = []any{
 	(Severity)(0),                    // 0: fairlead.v1.Severity
 	(ProblemKind)(0),                 // 1: fairlead.v1.ProblemKind
 	(*Health)(nil),                   // 2: fairlead.v1.Health
 	(*Problem)(nil),                  // 3: fairlead.v1.Problem
 	(*ProblemSubject)(nil),           // 4: fairlead.v1.ProblemSubject
-	(*GetTenantHealthRequest)(nil),   // 5: fairlead.v1.GetTenantHealthRequest
-	(*GetTenantHealthResponse)(nil),  // 6: fairlead.v1.GetTenantHealthResponse
-	(*GetClusterHealthRequest)(nil),  // 7: fairlead.v1.GetClusterHealthRequest
-	(*GetClusterHealthResponse)(nil), // 8: fairlead.v1.GetClusterHealthResponse
-	(*ReportOutboxRequest)(nil),      // 9: fairlead.v1.ReportOutboxRequest
-	(*ReportOutboxResponse)(nil),     // 10: fairlead.v1.ReportOutboxResponse
-	(*GetSeriesRequest)(nil),         // 11: fairlead.v1.GetSeriesRequest
-	(*GetSeriesResponse)(nil),        // 12: fairlead.v1.GetSeriesResponse
-	(*SeriesPoint)(nil),              // 13: fairlead.v1.SeriesPoint
-	(*GetCellSeriesRequest)(nil),     // 14: fairlead.v1.GetCellSeriesRequest
-	(*GetCellSeriesResponse)(nil),    // 15: fairlead.v1.GetCellSeriesResponse
-	(*ListPlanMeasuresRequest)(nil),  // 16: fairlead.v1.ListPlanMeasuresRequest
-	(*ListPlanMeasuresResponse)(nil), // 17: fairlead.v1.ListPlanMeasuresResponse
-	(*PlanMeasures)(nil),             // 18: fairlead.v1.PlanMeasures
-	(*GetCellPlansRequest)(nil),      // 19: fairlead.v1.GetCellPlansRequest
-	(*GetCellPlansResponse)(nil),     // 20: fairlead.v1.GetCellPlansResponse
-	nil,                              // 21: fairlead.v1.PlanMeasures.WaitsEntry
-	(*timestamppb.Timestamp)(nil),    // 22: google.protobuf.Timestamp
-	(Class)(0),                       // 23: fairlead.v1.Class
-	(*durationpb.Duration)(nil),      // 24: google.protobuf.Duration
+	(*ListProblemsRequest)(nil),      // 5: fairlead.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),     // 6: fairlead.v1.ListProblemsResponse
+	(*GetTenantHealthRequest)(nil),   // 7: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),  // 8: fairlead.v1.GetTenantHealthResponse
+	(*GetClusterHealthRequest)(nil),  // 9: fairlead.v1.GetClusterHealthRequest
+	(*GetClusterHealthResponse)(nil), // 10: fairlead.v1.GetClusterHealthResponse
+	(*ReportOutboxRequest)(nil),      // 11: fairlead.v1.ReportOutboxRequest
+	(*ReportOutboxResponse)(nil),     // 12: fairlead.v1.ReportOutboxResponse
+	(*GetSeriesRequest)(nil),         // 13: fairlead.v1.GetSeriesRequest
+	(*GetSeriesResponse)(nil),        // 14: fairlead.v1.GetSeriesResponse
+	(*SeriesPoint)(nil),              // 15: fairlead.v1.SeriesPoint
+	(*GetCellSeriesRequest)(nil),     // 16: fairlead.v1.GetCellSeriesRequest
+	(*GetCellSeriesResponse)(nil),    // 17: fairlead.v1.GetCellSeriesResponse
+	(*ListPlanMeasuresRequest)(nil),  // 18: fairlead.v1.ListPlanMeasuresRequest
+	(*ListPlanMeasuresResponse)(nil), // 19: fairlead.v1.ListPlanMeasuresResponse
+	(*PlanMeasures)(nil),             // 20: fairlead.v1.PlanMeasures
+	(*GetCellPlansRequest)(nil),      // 21: fairlead.v1.GetCellPlansRequest
+	(*GetCellPlansResponse)(nil),     // 22: fairlead.v1.GetCellPlansResponse
+	nil,                              // 23: fairlead.v1.PlanMeasures.WaitsEntry
+	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
+	(Class)(0),                       // 25: fairlead.v1.Class
+	(*durationpb.Duration)(nil),      // 26: google.protobuf.Duration
 }
 var file_fairlead_v1_health_proto_depIdxs = []int32{
 	3,  // 0: fairlead.v1.Health.problems:type_name -> fairlead.v1.Problem
 	1,  // 1: fairlead.v1.Problem.kind:type_name -> fairlead.v1.ProblemKind
 	0,  // 2: fairlead.v1.Problem.severity:type_name -> fairlead.v1.Severity
-	22, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
+	24, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
 	4,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
-	23, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
-	2,  // 6: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
-	3,  // 7: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
-	24, // 8: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
-	24, // 9: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
-	24, // 10: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
-	13, // 11: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	22, // 12: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
-	24, // 13: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
-	13, // 14: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	24, // 15: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
-	18, // 16: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	22, // 17: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
-	24, // 18: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
-	24, // 19: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
-	24, // 20: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
-	21, // 21: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
-	24, // 22: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
-	18, // 23: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	22, // 24: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	25, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
+	1,  // 6: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
+	3,  // 7: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
+	2,  // 8: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
+	3,  // 9: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
+	26, // 10: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
+	26, // 11: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
+	26, // 12: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
+	15, // 13: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	24, // 14: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
+	26, // 15: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
+	15, // 16: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	26, // 17: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
+	20, // 18: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	24, // 19: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
+	26, // 20: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
+	26, // 21: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
+	26, // 22: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
+	23, // 23: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
+	26, // 24: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
+	20, // 25: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	24, // 26: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_health_proto_init() }
@@ -1787,7 +1950,7 @@ func file_fairlead_v1_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_health_proto_rawDesc), len(file_fairlead_v1_health_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -581,7 +581,9 @@ type Party struct {
 	// The run time of its jobs, or their time so far if that is longer.
 	Run *durationpb.Duration `protobuf:"bytes,14,opt,name=run,proto3" json:"run,omitempty"`
 	// An operation that it is waiting for and that no worker offers.
-	Unoffered     string `protobuf:"bytes,15,opt,name=unoffered,proto3" json:"unoffered,omitempty"`
+	Unoffered string `protobuf:"bytes,15,opt,name=unoffered,proto3" json:"unoffered,omitempty"`
+	// The tenant's worst problem in the health summary, other than late jobs. Unset if it has none.
+	Problem       ProblemKind `protobuf:"varint,140,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -721,6 +723,13 @@ func (x *Party) GetUnoffered() string {
 	return ""
 }
 
+func (x *Party) GetProblem() ProblemKind {
+	if x != nil {
+		return x.Problem
+	}
+	return ProblemKind_PROBLEM_KIND_UNSPECIFIED
+}
+
 // IncidentEvent is one entry in an incident's timeline.
 type IncidentEvent struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -804,7 +813,9 @@ type CellOverview struct {
 	// When its leader started collecting statistics.
 	KnownSince *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=known_since,json=knownSince,proto3" json:"known_since,omitempty"`
 	// The jobs that it is shedding; empty if it is not overloaded.
-	Overload      string `protobuf:"bytes,12,opt,name=overload,proto3" json:"overload,omitempty"`
+	Overload string `protobuf:"bytes,12,opt,name=overload,proto3" json:"overload,omitempty"`
+	// The kinds of the cell's problems in the health summary, worst first. Only GetOverview sets it.
+	Problems      []ProblemKind `protobuf:"varint,140,rep,packed,name=problems,proto3,enum=fairlead.v1.ProblemKind" json:"problems,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -921,6 +932,13 @@ func (x *CellOverview) GetOverload() string {
 		return x.Overload
 	}
 	return ""
+}
+
+func (x *CellOverview) GetProblems() []ProblemKind {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
 }
 
 // GetIncidentRequest is the request for IncidentService.GetIncident.
@@ -1556,7 +1574,10 @@ func (x *LateSpell) GetEndTime() *timestamppb.Timestamp {
 
 // GetSituationRequest is the request for SituationService.GetSituation.
 type GetSituationRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If it is set, the response's health holds the cell's part of this page, with one more problem
+	// if there is another page.
+	List          *ListProblemsRequest `protobuf:"bytes,140,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1589,6 +1610,13 @@ func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use GetSituationRequest.ProtoReflect.Descriptor instead.
 func (*GetSituationRequest) Descriptor() ([]byte, []int) {
 	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *GetSituationRequest) GetList() *ListProblemsRequest {
+	if x != nil {
+		return x.List
+	}
+	return nil
 }
 
 // GetSituationResponse is the response of SituationService.GetSituation. It has no text for people.
@@ -1804,7 +1832,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\aparties\x18\v \x03(\v2\x12.fairlead.v1.PartyR\aparties\x12\x18\n" +
 	"\asummary\x18\f \x01(\tR\asummary\x12 \n" +
 	"\vexplanation\x18\r \x01(\tR\vexplanation\x122\n" +
-	"\x06events\x18\x0e \x03(\v2\x1a.fairlead.v1.IncidentEventR\x06events\"\xa0\x04\n" +
+	"\x06events\x18\x0e \x03(\v2\x1a.fairlead.v1.IncidentEventR\x06events\"\xd5\x04\n" +
 	"\x05Party\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +
@@ -1823,11 +1851,12 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x04jobs\x18\f \x01(\x03R\x04jobs\x12\x14\n" +
 	"\x05cause\x18\r \x01(\tR\x05cause\x12+\n" +
 	"\x03run\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x03run\x12\x1c\n" +
-	"\tunoffered\x18\x0f \x01(\tR\tunoffered\"g\n" +
+	"\tunoffered\x18\x0f \x01(\tR\tunoffered\x123\n" +
+	"\aproblem\x18\x8c\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\"g\n" +
 	"\rIncidentEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
-	"\x04late\x18\x03 \x01(\bR\x04late\"\x90\x03\n" +
+	"\x04late\x18\x03 \x01(\bR\x04late\"\xc7\x03\n" +
 	"\fCellOverview\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12/\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x19.fairlead.v1.VerdictStateR\x05state\x12\x18\n" +
@@ -1843,7 +1872,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	" \x01(\tR\tcondition\x12;\n" +
 	"\vknown_since\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"knownSince\x12\x1a\n" +
-	"\boverload\x18\f \x01(\tR\boverload\"\x84\x01\n" +
+	"\boverload\x18\f \x01(\tR\boverload\x125\n" +
+	"\bproblems\x18\x8c\x01 \x03(\x0e2\x18.fairlead.v1.ProblemKindR\bproblems\"\x84\x01\n" +
 	"\x12GetIncidentRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
@@ -1900,8 +1930,9 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\tLateSpell\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\x15\n" +
-	"\x13GetSituationRequest\"\x87\x02\n" +
+	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"L\n" +
+	"\x13GetSituationRequest\x125\n" +
+	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\"\x87\x02\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
@@ -1922,9 +1953,10 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x16PARTY_ROLE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10PARTY_ROLE_CAUSE\x10\x01\x12\x15\n" +
 	"\x11PARTY_ROLE_HARMED\x10\x02\x12\x18\n" +
-	"\x14PARTY_ROLE_OWN_DOING\x10\x032\xf6\x02\n" +
+	"\x14PARTY_ROLE_OWN_DOING\x10\x032\xd0\x03\n" +
 	"\x0fIncidentService\x12U\n" +
-	"\vGetOverview\x12\x1f.fairlead.v1.GetOverviewRequest\x1a .fairlead.v1.GetOverviewResponse\"\x03\x90\x02\x01\x12U\n" +
+	"\vGetOverview\x12\x1f.fairlead.v1.GetOverviewRequest\x1a .fairlead.v1.GetOverviewResponse\"\x03\x90\x02\x01\x12X\n" +
+	"\fListProblems\x12 .fairlead.v1.ListProblemsRequest\x1a!.fairlead.v1.ListProblemsResponse\"\x03\x90\x02\x01\x12U\n" +
 	"\vGetIncident\x12\x1f.fairlead.v1.GetIncidentRequest\x1a .fairlead.v1.GetIncidentResponse\"\x03\x90\x02\x01\x12O\n" +
 	"\tGetSeries\x12\x1d.fairlead.v1.GetSeriesRequest\x1a\x1e.fairlead.v1.GetSeriesResponse\"\x03\x90\x02\x01\x12d\n" +
 	"\x10ListPlanMeasures\x12$.fairlead.v1.ListPlanMeasuresRequest\x1a%.fairlead.v1.ListPlanMeasuresResponse\"\x03\x90\x02\x012\xf4\x02\n" +
@@ -1973,15 +2005,18 @@ var file_fairlead_v1_incident_proto_goTypes = []any{
 	(*Health)(nil),                   // 21: fairlead.v1.Health
 	(Class)(0),                       // 22: fairlead.v1.Class
 	(*durationpb.Duration)(nil),      // 23: google.protobuf.Duration
-	(*UpdateTenantRequest)(nil),      // 24: fairlead.v1.UpdateTenantRequest
-	(*GetSeriesRequest)(nil),         // 25: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 26: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 27: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 28: fairlead.v1.GetCellPlansRequest
-	(*GetSeriesResponse)(nil),        // 29: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 30: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 31: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 32: fairlead.v1.GetCellPlansResponse
+	(ProblemKind)(0),                 // 24: fairlead.v1.ProblemKind
+	(*UpdateTenantRequest)(nil),      // 25: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 26: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 27: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 28: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 29: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 30: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 31: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 32: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 33: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 34: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 35: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	20, // 0: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
@@ -2005,56 +2040,61 @@ var file_fairlead_v1_incident_proto_depIdxs = []int32{
 	23, // 18: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
 	23, // 19: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
 	23, // 20: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	20, // 21: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	0,  // 22: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	20, // 23: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	20, // 24: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	20, // 25: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	20, // 26: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	20, // 27: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	4,  // 28: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	5,  // 29: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	12, // 30: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	20, // 31: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	20, // 32: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	11, // 33: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	20, // 34: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	24, // 35: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	13, // 36: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	14, // 37: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	20, // 38: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	15, // 39: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	23, // 40: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	20, // 41: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	20, // 42: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	20, // 43: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	8,  // 44: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	5,  // 45: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	6,  // 46: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	6,  // 47: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	21, // 48: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	20, // 49: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	2,  // 50: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	9,  // 51: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	25, // 52: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	26, // 53: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	16, // 54: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	18, // 55: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	27, // 56: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	28, // 57: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	3,  // 58: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	10, // 59: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	29, // 60: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	30, // 61: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	17, // 62: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	19, // 63: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	31, // 64: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	32, // 65: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	58, // [58:66] is the sub-list for method output_type
-	50, // [50:58] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	24, // 21: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	20, // 22: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	0,  // 23: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	20, // 24: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	24, // 25: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	20, // 26: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	20, // 27: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	20, // 28: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	20, // 29: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	4,  // 30: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	5,  // 31: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	12, // 32: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	20, // 33: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	20, // 34: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	11, // 35: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	20, // 36: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	25, // 37: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	13, // 38: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	14, // 39: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	20, // 40: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	15, // 41: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	23, // 42: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	20, // 43: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	20, // 44: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	20, // 45: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	26, // 46: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	8,  // 47: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	5,  // 48: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	6,  // 49: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	6,  // 50: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	21, // 51: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	20, // 52: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	2,  // 53: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	26, // 54: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	9,  // 55: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	27, // 56: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	28, // 57: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	16, // 58: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	18, // 59: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	29, // 60: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	30, // 61: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	3,  // 62: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	31, // 63: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	10, // 64: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	32, // 65: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	33, // 66: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	17, // 67: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	19, // 68: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	34, // 69: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	35, // 70: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	62, // [62:71] is the sub-list for method output_type
+	53, // [53:62] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }

@@ -967,7 +967,10 @@ type ObjectiveStatus struct {
 	// Its fair share in that time, capped by its demand.
 	SlotsEntitled float64 `protobuf:"fixed64,16,opt,name=slots_entitled,json=slotsEntitled,proto3" json:"slots_entitled,omitempty"`
 	// The tenant's plan; empty for none.
-	Plan          string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
+	Plan string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
+	// The tenant's worst problem in the health summary, other than late jobs. Only ListObjectives sets
+	// it.
+	Problem       ProblemKind `protobuf:"varint,141,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1121,6 +1124,13 @@ func (x *ObjectiveStatus) GetPlan() string {
 	return ""
 }
 
+func (x *ObjectiveStatus) GetProblem() ProblemKind {
+	if x != nil {
+		return x.Problem
+	}
+	return ProblemKind_PROBLEM_KIND_UNSPECIFIED
+}
+
 // Attainment is the result of an SLO over a period.
 type Attainment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1244,7 +1254,8 @@ type WorkMeasures struct {
 	Service *Quantiles `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
 	// By name: succeeded, failed, lost, released, preempted, cancelled, expired.
 	Outcomes map[string]int64 `protobuf:"bytes,5,rep,name=outcomes,proto3" json:"outcomes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Submissions that the cell rejected, by reason.
+	// Rejected submissions, by reason. A gateway does not read the calls that it rejects, so each
+	// counts as one interactive job without an operation.
 	Refused map[string]int64 `protobuf:"bytes,6,rep,name=refused,proto3" json:"refused,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The cost charged for finished attempts, in micro-units.
 	Cost int64 `protobuf:"varint,7,opt,name=cost,proto3" json:"cost,omitempty"`
@@ -1696,7 +1707,7 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"jobsOnTime\x12\x1b\n" +
 	"\tjobs_late\x18\x02 \x01(\x03R\bjobsLate\x12!\n" +
 	"\ftenants_kept\x18\x03 \x01(\x03R\vtenantsKept\x12%\n" +
-	"\x0etenants_broken\x18\x04 \x01(\x03R\rtenantsBroken\"\xf5\x04\n" +
+	"\x0etenants_broken\x18\x04 \x01(\x03R\rtenantsBroken\"\xaa\x05\n" +
 	"\x0fObjectiveStatus\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +
@@ -1717,7 +1728,8 @@ const file_fairlead_v1_measure_proto_rawDesc = "" +
 	"\n" +
 	"slots_used\x18\x0f \x01(\x01R\tslotsUsed\x12%\n" +
 	"\x0eslots_entitled\x18\x10 \x01(\x01R\rslotsEntitled\x12\x13\n" +
-	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\"\x95\x02\n" +
+	"\x04plan\x18\x8c\x01 \x01(\tR\x04plan\x123\n" +
+	"\aproblem\x18\x8d\x01 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\"\x95\x02\n" +
 	"\n" +
 	"Attainment\x129\n" +
 	"\n" +
@@ -1820,8 +1832,9 @@ var file_fairlead_v1_measure_proto_goTypes = []any{
 	(*durationpb.Duration)(nil),       // 22: google.protobuf.Duration
 	(Class)(0),                        // 23: fairlead.v1.Class
 	(*timestamppb.Timestamp)(nil),     // 24: google.protobuf.Timestamp
-	(*GetTenantHealthRequest)(nil),    // 25: fairlead.v1.GetTenantHealthRequest
-	(*GetTenantHealthResponse)(nil),   // 26: fairlead.v1.GetTenantHealthResponse
+	(ProblemKind)(0),                  // 25: fairlead.v1.ProblemKind
+	(*GetTenantHealthRequest)(nil),    // 26: fairlead.v1.GetTenantHealthRequest
+	(*GetTenantHealthResponse)(nil),   // 27: fairlead.v1.GetTenantHealthResponse
 }
 var file_fairlead_v1_measure_proto_depIdxs = []int32{
 	22, // 0: fairlead.v1.GetTenantMeasuresRequest.window:type_name -> google.protobuf.Duration
@@ -1862,36 +1875,37 @@ var file_fairlead_v1_measure_proto_depIdxs = []int32{
 	11, // 35: fairlead.v1.ObjectiveStatus.period:type_name -> fairlead.v1.Attainment
 	22, // 36: fairlead.v1.ObjectiveStatus.oldest_wait:type_name -> google.protobuf.Duration
 	22, // 37: fairlead.v1.ObjectiveStatus.longest_wait:type_name -> google.protobuf.Duration
-	24, // 38: fairlead.v1.Attainment.start_time:type_name -> google.protobuf.Timestamp
-	24, // 39: fairlead.v1.Attainment.end_time:type_name -> google.protobuf.Timestamp
-	13, // 40: fairlead.v1.WorkMeasures.wait:type_name -> fairlead.v1.Quantiles
-	13, // 41: fairlead.v1.WorkMeasures.service:type_name -> fairlead.v1.Quantiles
-	17, // 42: fairlead.v1.WorkMeasures.outcomes:type_name -> fairlead.v1.WorkMeasures.OutcomesEntry
-	18, // 43: fairlead.v1.WorkMeasures.refused:type_name -> fairlead.v1.WorkMeasures.RefusedEntry
-	19, // 44: fairlead.v1.WorkMeasures.on_time:type_name -> fairlead.v1.WorkMeasures.OnTimeEntry
-	20, // 45: fairlead.v1.WorkMeasures.late:type_name -> fairlead.v1.WorkMeasures.LateEntry
-	21, // 46: fairlead.v1.WorkMeasures.wait_seconds:type_name -> fairlead.v1.WorkMeasures.WaitSecondsEntry
-	22, // 47: fairlead.v1.Quantiles.p50:type_name -> google.protobuf.Duration
-	22, // 48: fairlead.v1.Quantiles.p95:type_name -> google.protobuf.Duration
-	22, // 49: fairlead.v1.Quantiles.p99:type_name -> google.protobuf.Duration
-	22, // 50: fairlead.v1.Quantiles.max:type_name -> google.protobuf.Duration
-	24, // 51: fairlead.v1.MeasurePoint.start_time:type_name -> google.protobuf.Timestamp
-	24, // 52: fairlead.v1.MeasurePoint.end_time:type_name -> google.protobuf.Timestamp
-	13, // 53: fairlead.v1.MeasurePoint.wait:type_name -> fairlead.v1.Quantiles
-	14, // 54: fairlead.v1.MeasurePoint.share:type_name -> fairlead.v1.ShareMeasures
-	0,  // 55: fairlead.v1.MeasureService.GetTenantMeasures:input_type -> fairlead.v1.GetTenantMeasuresRequest
-	25, // 56: fairlead.v1.MeasureService.GetTenantHealth:input_type -> fairlead.v1.GetTenantHealthRequest
-	2,  // 57: fairlead.v1.MeasureService.GetCellMeasures:input_type -> fairlead.v1.GetCellMeasuresRequest
-	4,  // 58: fairlead.v1.MeasureService.ListObjectives:input_type -> fairlead.v1.ListObjectivesRequest
-	1,  // 59: fairlead.v1.MeasureService.GetTenantMeasures:output_type -> fairlead.v1.GetTenantMeasuresResponse
-	26, // 60: fairlead.v1.MeasureService.GetTenantHealth:output_type -> fairlead.v1.GetTenantHealthResponse
-	3,  // 61: fairlead.v1.MeasureService.GetCellMeasures:output_type -> fairlead.v1.GetCellMeasuresResponse
-	5,  // 62: fairlead.v1.MeasureService.ListObjectives:output_type -> fairlead.v1.ListObjectivesResponse
-	59, // [59:63] is the sub-list for method output_type
-	55, // [55:59] is the sub-list for method input_type
-	55, // [55:55] is the sub-list for extension type_name
-	55, // [55:55] is the sub-list for extension extendee
-	0,  // [0:55] is the sub-list for field type_name
+	25, // 38: fairlead.v1.ObjectiveStatus.problem:type_name -> fairlead.v1.ProblemKind
+	24, // 39: fairlead.v1.Attainment.start_time:type_name -> google.protobuf.Timestamp
+	24, // 40: fairlead.v1.Attainment.end_time:type_name -> google.protobuf.Timestamp
+	13, // 41: fairlead.v1.WorkMeasures.wait:type_name -> fairlead.v1.Quantiles
+	13, // 42: fairlead.v1.WorkMeasures.service:type_name -> fairlead.v1.Quantiles
+	17, // 43: fairlead.v1.WorkMeasures.outcomes:type_name -> fairlead.v1.WorkMeasures.OutcomesEntry
+	18, // 44: fairlead.v1.WorkMeasures.refused:type_name -> fairlead.v1.WorkMeasures.RefusedEntry
+	19, // 45: fairlead.v1.WorkMeasures.on_time:type_name -> fairlead.v1.WorkMeasures.OnTimeEntry
+	20, // 46: fairlead.v1.WorkMeasures.late:type_name -> fairlead.v1.WorkMeasures.LateEntry
+	21, // 47: fairlead.v1.WorkMeasures.wait_seconds:type_name -> fairlead.v1.WorkMeasures.WaitSecondsEntry
+	22, // 48: fairlead.v1.Quantiles.p50:type_name -> google.protobuf.Duration
+	22, // 49: fairlead.v1.Quantiles.p95:type_name -> google.protobuf.Duration
+	22, // 50: fairlead.v1.Quantiles.p99:type_name -> google.protobuf.Duration
+	22, // 51: fairlead.v1.Quantiles.max:type_name -> google.protobuf.Duration
+	24, // 52: fairlead.v1.MeasurePoint.start_time:type_name -> google.protobuf.Timestamp
+	24, // 53: fairlead.v1.MeasurePoint.end_time:type_name -> google.protobuf.Timestamp
+	13, // 54: fairlead.v1.MeasurePoint.wait:type_name -> fairlead.v1.Quantiles
+	14, // 55: fairlead.v1.MeasurePoint.share:type_name -> fairlead.v1.ShareMeasures
+	0,  // 56: fairlead.v1.MeasureService.GetTenantMeasures:input_type -> fairlead.v1.GetTenantMeasuresRequest
+	26, // 57: fairlead.v1.MeasureService.GetTenantHealth:input_type -> fairlead.v1.GetTenantHealthRequest
+	2,  // 58: fairlead.v1.MeasureService.GetCellMeasures:input_type -> fairlead.v1.GetCellMeasuresRequest
+	4,  // 59: fairlead.v1.MeasureService.ListObjectives:input_type -> fairlead.v1.ListObjectivesRequest
+	1,  // 60: fairlead.v1.MeasureService.GetTenantMeasures:output_type -> fairlead.v1.GetTenantMeasuresResponse
+	27, // 61: fairlead.v1.MeasureService.GetTenantHealth:output_type -> fairlead.v1.GetTenantHealthResponse
+	3,  // 62: fairlead.v1.MeasureService.GetCellMeasures:output_type -> fairlead.v1.GetCellMeasuresResponse
+	5,  // 63: fairlead.v1.MeasureService.ListObjectives:output_type -> fairlead.v1.ListObjectivesResponse
+	60, // [60:64] is the sub-list for method output_type
+	56, // [56:60] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_measure_proto_init() }

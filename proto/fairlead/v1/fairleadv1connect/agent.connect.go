@@ -94,6 +94,9 @@ const (
 	// TenancyServiceMeasureOrganizationsProcedure is the fully-qualified name of the TenancyService's
 	// MeasureOrganizations RPC.
 	TenancyServiceMeasureOrganizationsProcedure = "/fairlead.v1.TenancyService/MeasureOrganizations"
+	// TenancyServiceCountRejectionsProcedure is the fully-qualified name of the TenancyService's
+	// CountRejections RPC.
+	TenancyServiceCountRejectionsProcedure = "/fairlead.v1.TenancyService/CountRejections"
 	// LaneServiceGetLanesProcedure is the fully-qualified name of the LaneService's GetLanes RPC.
 	LaneServiceGetLanesProcedure = "/fairlead.v1.LaneService/GetLanes"
 	// LaneServiceStageLaneProcedure is the fully-qualified name of the LaneService's StageLane RPC.
@@ -640,6 +643,9 @@ type TenancyServiceClient interface {
 	ShareBudgets(context.Context, *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error)
 	// MeasureOrganizations returns the usage and demand of organizations in the cell.
 	MeasureOrganizations(context.Context, *v1.MeasureOrganizationsRequest) (*v1.MeasureOrganizationsResponse, error)
+	// CountRejections adds the submissions that a gateway rejected to the cell's statistics. Gateways
+	// call it, and never repeat a call whose outcome is unknown.
+	CountRejections(context.Context, *v1.CountRejectionsRequest) (*v1.CountRejectionsResponse, error)
 }
 
 // NewTenancyServiceClient constructs a client for the fairlead.v1.TenancyService service. By
@@ -700,6 +706,12 @@ func NewTenancyServiceClient(httpClient connect.HTTPClient, baseURL string, opts
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
+		countRejections: connect.NewClient[v1.CountRejectionsRequest, v1.CountRejectionsResponse](
+			httpClient,
+			baseURL+TenancyServiceCountRejectionsProcedure,
+			connect.WithSchema(tenancyServiceMethods.ByName("CountRejections")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -712,6 +724,7 @@ type tenancyServiceClient struct {
 	checkFirstWork       *connect.Client[v1.CheckFirstWorkRequest, v1.CheckFirstWorkResponse]
 	shareBudgets         *connect.Client[v1.ShareBudgetsRequest, v1.ShareBudgetsResponse]
 	measureOrganizations *connect.Client[v1.MeasureOrganizationsRequest, v1.MeasureOrganizationsResponse]
+	countRejections      *connect.Client[v1.CountRejectionsRequest, v1.CountRejectionsResponse]
 }
 
 // Configure calls fairlead.v1.TenancyService.Configure.
@@ -777,6 +790,15 @@ func (c *tenancyServiceClient) MeasureOrganizations(ctx context.Context, req *v1
 	return nil, err
 }
 
+// CountRejections calls fairlead.v1.TenancyService.CountRejections.
+func (c *tenancyServiceClient) CountRejections(ctx context.Context, req *v1.CountRejectionsRequest) (*v1.CountRejectionsResponse, error) {
+	response, err := c.countRejections.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // TenancyServiceHandler is an implementation of the fairlead.v1.TenancyService service.
 type TenancyServiceHandler interface {
 	// Configure opens lanes and sets their policies. It returns once the change is durable.
@@ -795,6 +817,9 @@ type TenancyServiceHandler interface {
 	ShareBudgets(context.Context, *v1.ShareBudgetsRequest) (*v1.ShareBudgetsResponse, error)
 	// MeasureOrganizations returns the usage and demand of organizations in the cell.
 	MeasureOrganizations(context.Context, *v1.MeasureOrganizationsRequest) (*v1.MeasureOrganizationsResponse, error)
+	// CountRejections adds the submissions that a gateway rejected to the cell's statistics. Gateways
+	// call it, and never repeat a call whose outcome is unknown.
+	CountRejections(context.Context, *v1.CountRejectionsRequest) (*v1.CountRejectionsResponse, error)
 }
 
 // NewTenancyServiceHandler builds an HTTP handler from the service implementation. It returns the
@@ -851,6 +876,12 @@ func NewTenancyServiceHandler(svc TenancyServiceHandler, opts ...connect.Handler
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
+	tenancyServiceCountRejectionsHandler := connect.NewUnaryHandlerSimple(
+		TenancyServiceCountRejectionsProcedure,
+		svc.CountRejections,
+		connect.WithSchema(tenancyServiceMethods.ByName("CountRejections")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/fairlead.v1.TenancyService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case TenancyServiceConfigureProcedure:
@@ -867,6 +898,8 @@ func NewTenancyServiceHandler(svc TenancyServiceHandler, opts ...connect.Handler
 			tenancyServiceShareBudgetsHandler.ServeHTTP(w, r)
 		case TenancyServiceMeasureOrganizationsProcedure:
 			tenancyServiceMeasureOrganizationsHandler.ServeHTTP(w, r)
+		case TenancyServiceCountRejectionsProcedure:
+			tenancyServiceCountRejectionsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -902,6 +935,10 @@ func (UnimplementedTenancyServiceHandler) ShareBudgets(context.Context, *v1.Shar
 
 func (UnimplementedTenancyServiceHandler) MeasureOrganizations(context.Context, *v1.MeasureOrganizationsRequest) (*v1.MeasureOrganizationsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenancyService.MeasureOrganizations is not implemented"))
+}
+
+func (UnimplementedTenancyServiceHandler) CountRejections(context.Context, *v1.CountRejectionsRequest) (*v1.CountRejectionsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.TenancyService.CountRejections is not implemented"))
 }
 
 // LaneServiceClient is a client for the fairlead.v1.LaneService service.

@@ -38,6 +38,9 @@ const (
 	// IncidentServiceGetOverviewProcedure is the fully-qualified name of the IncidentService's
 	// GetOverview RPC.
 	IncidentServiceGetOverviewProcedure = "/fairlead.v1.IncidentService/GetOverview"
+	// IncidentServiceListProblemsProcedure is the fully-qualified name of the IncidentService's
+	// ListProblems RPC.
+	IncidentServiceListProblemsProcedure = "/fairlead.v1.IncidentService/ListProblems"
 	// IncidentServiceGetIncidentProcedure is the fully-qualified name of the IncidentService's
 	// GetIncident RPC.
 	IncidentServiceGetIncidentProcedure = "/fairlead.v1.IncidentService/GetIncident"
@@ -66,6 +69,8 @@ type IncidentServiceClient interface {
 	// GetOverview returns the health summary and the status of all cells. Its cost does not grow with
 	// the number of tenants.
 	GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error)
+	// ListProblems returns everything that the health summary counts, one affected object at a time.
+	ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error)
 	// GetIncident simulates each mitigation on a cell's recorded jobs. It can take several seconds,
 	// and needs the operate scope.
 	GetIncident(context.Context, *v1.GetIncidentRequest) (*v1.GetIncidentResponse, error)
@@ -91,6 +96,13 @@ func NewIncidentServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 			httpClient,
 			baseURL+IncidentServiceGetOverviewProcedure,
 			connect.WithSchema(incidentServiceMethods.ByName("GetOverview")),
+			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+			connect.WithClientOptions(opts...),
+		),
+		listProblems: connect.NewClient[v1.ListProblemsRequest, v1.ListProblemsResponse](
+			httpClient,
+			baseURL+IncidentServiceListProblemsProcedure,
+			connect.WithSchema(incidentServiceMethods.ByName("ListProblems")),
 			connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 			connect.WithClientOptions(opts...),
 		),
@@ -121,6 +133,7 @@ func NewIncidentServiceClient(httpClient connect.HTTPClient, baseURL string, opt
 // incidentServiceClient implements IncidentServiceClient.
 type incidentServiceClient struct {
 	getOverview      *connect.Client[v1.GetOverviewRequest, v1.GetOverviewResponse]
+	listProblems     *connect.Client[v1.ListProblemsRequest, v1.ListProblemsResponse]
 	getIncident      *connect.Client[v1.GetIncidentRequest, v1.GetIncidentResponse]
 	getSeries        *connect.Client[v1.GetSeriesRequest, v1.GetSeriesResponse]
 	listPlanMeasures *connect.Client[v1.ListPlanMeasuresRequest, v1.ListPlanMeasuresResponse]
@@ -129,6 +142,15 @@ type incidentServiceClient struct {
 // GetOverview calls fairlead.v1.IncidentService.GetOverview.
 func (c *incidentServiceClient) GetOverview(ctx context.Context, req *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error) {
 	response, err := c.getOverview.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ListProblems calls fairlead.v1.IncidentService.ListProblems.
+func (c *incidentServiceClient) ListProblems(ctx context.Context, req *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error) {
+	response, err := c.listProblems.CallUnary(ctx, connect.NewRequest(req))
 	if response != nil {
 		return response.Msg, err
 	}
@@ -167,6 +189,8 @@ type IncidentServiceHandler interface {
 	// GetOverview returns the health summary and the status of all cells. Its cost does not grow with
 	// the number of tenants.
 	GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error)
+	// ListProblems returns everything that the health summary counts, one affected object at a time.
+	ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error)
 	// GetIncident simulates each mitigation on a cell's recorded jobs. It can take several seconds,
 	// and needs the operate scope.
 	GetIncident(context.Context, *v1.GetIncidentRequest) (*v1.GetIncidentResponse, error)
@@ -188,6 +212,13 @@ func NewIncidentServiceHandler(svc IncidentServiceHandler, opts ...connect.Handl
 		IncidentServiceGetOverviewProcedure,
 		svc.GetOverview,
 		connect.WithSchema(incidentServiceMethods.ByName("GetOverview")),
+		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
+		connect.WithHandlerOptions(opts...),
+	)
+	incidentServiceListProblemsHandler := connect.NewUnaryHandlerSimple(
+		IncidentServiceListProblemsProcedure,
+		svc.ListProblems,
+		connect.WithSchema(incidentServiceMethods.ByName("ListProblems")),
 		connect.WithIdempotency(connect.IdempotencyNoSideEffects),
 		connect.WithHandlerOptions(opts...),
 	)
@@ -216,6 +247,8 @@ func NewIncidentServiceHandler(svc IncidentServiceHandler, opts ...connect.Handl
 		switch r.URL.Path {
 		case IncidentServiceGetOverviewProcedure:
 			incidentServiceGetOverviewHandler.ServeHTTP(w, r)
+		case IncidentServiceListProblemsProcedure:
+			incidentServiceListProblemsHandler.ServeHTTP(w, r)
 		case IncidentServiceGetIncidentProcedure:
 			incidentServiceGetIncidentHandler.ServeHTTP(w, r)
 		case IncidentServiceGetSeriesProcedure:
@@ -233,6 +266,10 @@ type UnimplementedIncidentServiceHandler struct{}
 
 func (UnimplementedIncidentServiceHandler) GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.IncidentService.GetOverview is not implemented"))
+}
+
+func (UnimplementedIncidentServiceHandler) ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fairlead.v1.IncidentService.ListProblems is not implemented"))
 }
 
 func (UnimplementedIncidentServiceHandler) GetIncident(context.Context, *v1.GetIncidentRequest) (*v1.GetIncidentResponse, error) {

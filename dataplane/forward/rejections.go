@@ -1,0 +1,55 @@
+package forward
+
+import (
+	"context"
+	"net/http"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fairlead/fairlead/cell"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+)
+
+// CountRejections tells the tenants' cells about the submissions that this gateway rejected. The
+// counts of a cell that cannot be reached are dropped.
+func (f *Forwarder) CountRejections(ctx context.Context, rows []*fairleadv1.TenantRejections) {
+	table := f.cfg.Routes()
+	if table.FeatureLevel() < cell.Level6 { // an older cell would count the call as a rejection
+		return
+	}
+	byCell := map[cell.ID][]*fairleadv1.TenantRejections{}
+	for _, row := range rows {
+		if id, err := home(table, cell.TenantID(row.GetTenant())); err == nil {
+			byCell[id] = append(byCell[id], row)
+		}
+	}
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	for id, rows := range byCell {
+		calls.Go(func() {
+			u, err := f.upstream(table, id)
+			if err == nil {
+				err = u.countRejections(ctx, rows)
+			}
+			if err != nil {
+				f.log.DebugContext(ctx, "cannot report rejections", "cell", string(id), "error", err)
+			}
+		})
+	}
+}
+
+func (u *upstream) countRejections(ctx context.Context, rows []*fairleadv1.TenantRejections) error {
+	body, err := proto.Marshal(&fairleadv1.CountRejectionsRequest{Rejections: rows})
+	if err != nil {
+		return err
+	}
+	// It bypasses the limits on calls in flight, which may be the cause of the rejections.
+	return u.forward(ctx, &call{
+		method: method{procedure: fairleadv1connect.TenancyServiceCountRejectionsProcedure},
+		verb:   http.MethodPost, header: http.Header{"Content-Type": {"application/proto"}},
+		body: body, began: time.Now(), buffersAll: true,
+	}, nil)
+}

@@ -71,7 +71,8 @@ type ExecConfig struct {
 // exit code, while the worker is shutting down too, as under systemd: the job is then released.
 //
 // Standard output and standard error are also the attempt's log (see [Task.Logger]). They are
-// separate pipes, so the order of their lines among each other is approximate.
+// separate pipes, so a line of standard output can appear before an earlier line of standard error.
+// On Unix the reverse does not happen.
 //
 // Some failures count against the worker instead of the job (see [Unable]): the program cannot
 // start because it is missing, is being replaced or the system lacks resources; its file was
@@ -152,15 +153,19 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 		Path: path, Args: p.argv, Dir: p.cfg.Dir,
 		Env:       slices.Concat(p.env, taskEnv(ctx, task), used.env(), files.env()),
 		Stdin:     bytes.NewReader(task.Payload.Body()),
-		Stdout:    io.MultiWriter(stdout, task.LogWriter()),
-		Stderr:    io.MultiWriter(stderr, task.LogWriter()),
 		WaitDelay: pipeGrace,
+	}
+	output, err := connectOutput(cmd,
+		io.MultiWriter(stdout, task.LogWriter()), io.MultiWriter(stderr, task.LogWriter()))
+	if err != nil {
+		return client.Payload{}, startError(err)
 	}
 	ownGroup(cmd)
 	// The parent-death signal fires when the starting thread exits, so keep the thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := children.start(cmd); err != nil {
+		output.close()
 		return client.Payload{}, startError(err)
 	}
 	stopped := make(chan struct{})
@@ -175,7 +180,9 @@ func (p *program) run(ctx context.Context, task *Task) (client.Payload, error) {
 	err = waitGroup(cmd, func() {
 		close(stopped)
 		<-killer
+		output.exited()
 	})
+	output.close()
 	stopWatching()
 	watcher.Wait()
 	files.read()

@@ -298,3 +298,17 @@ func TestExecCheckpointsAndYields(t *testing.T) {
 		})
 	}
 }
+
+func TestExecLogEndsWithTheLastError(t *testing.T) {
+	for range 10 {
+		task := execTask(client.Payload{})
+		task.log = new(taskLog).begin(100, nil, nil)
+		h, _ := Exec(ExecConfig{Shell: `printf '%60000s\n' done; echo broken >&2; exit 1`})
+		if _, err := h(t.Context(), task); err == nil {
+			t.Fatal("the program succeeded")
+		}
+		if log := task.log.take(true).Text; !strings.HasSuffix(log, " done\nbroken\n") {
+			t.Fatalf("the log is %q", log)
+		}
+	}
+}

@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	// CellTimeout limits one call to a cell. It is longer than an election.
-	CellTimeout = 3 * time.Second
-	// TimeMax limits all calls to a cell for one request.
-	TimeMax = 25 * time.Second
+	// CellTimeoutDefault is longer than an election.
+	CellTimeoutDefault = 3 * time.Second
+	// TimeMaxDefault is shorter than a caller's default timeout.
+	TimeMaxDefault = 25 * time.Second
 	// A request is repeated while a lane switches cells, for up to settleTime, which is longer than
 	// the switch of a healthy migration.
 	settleTime  = 3 * time.Second
@@ -46,6 +46,9 @@ type Config struct {
 	Cells func() []string
 	// AsOperator returns a context in which the caller acts for a tenant.
 	AsOperator func(context.Context, cell.TenantID) context.Context
+	// CellTimeout limits one call to a cell, and TimeMax all calls to a cell for one request. A
+	// cell that exceeds either becomes a gap in the response. 0 is the default.
+	CellTimeout, TimeMax time.Duration
 }
 
 // Service serves CrossTenantService. It has no state, and is safe for concurrent use.
@@ -61,6 +64,8 @@ var _ rpc.CrossTenantServiceHandler = (*Service)(nil)
 // New returns a service.
 func New(cfg Config) *Service {
 	const url = "http://gateway"
+	cfg.CellTimeout = cmp.Or(cfg.CellTimeout, CellTimeoutDefault)
+	cfg.TimeMax = cmp.Or(cfg.TimeMax, TimeMaxDefault)
 	return &Service{
 		cfg: cfg, scans: rpc.NewCellScanServiceClient(cfg.API, url),
 		schedules: rpc.NewScheduleServiceClient(cfg.API, url),
@@ -96,7 +101,7 @@ func gather[T any](
 		results := make([]cellResult[T], len(names))
 		var scans sync.WaitGroup
 		for i, name := range names {
-			scans.Go(func() { results[i] = scanCell(ctx, name, piece) })
+			scans.Go(func() { results[i] = scanCell(ctx, s, name, piece) })
 		}
 		scans.Wait()
 		if err := ctx.Err(); err != nil {
@@ -111,7 +116,7 @@ func gather[T any](
 				return nil, nil, relay(r.err)
 			}
 			settling = r.addSwitches(took) || settling
-			sums, gaps = append(sums, r.sum), append(gaps, r.allGaps()...)
+			sums, gaps = append(sums, r.sum), append(gaps, r.allGaps(s)...)
 		}
 		if !settling || time.Since(first)+pause+took > settleTime {
 			return sums, gaps, nil
@@ -122,14 +127,13 @@ func gather[T any](
 	}
 }
 
-var errTooSlow = fmt.Errorf("it has covered only part of its jobs within %v: narrow the filter",
-	TimeMax)
-
-func scanCell[T any](ctx context.Context, name string, piece pieceFunc[T]) cellResult[T] {
-	r, until := cellResult[T]{cell: name}, time.Now().Add(TimeMax)
+func scanCell[T any](
+	ctx context.Context, s *Service, name string, piece pieceFunc[T],
+) cellResult[T] {
+	r, until := cellResult[T]{cell: name}, time.Now().Add(s.cfg.TimeMax)
 	var resume []byte
 	for restarts := 0; time.Now().Before(until); {
-		call, cancel := context.WithTimeout(ctx, CellTimeout)
+		call, cancel := context.WithTimeout(ctx, s.cfg.CellTimeout)
 		call, info := connect.NewClientContext(call)
 		info.RequestHeader().Set(wire.HeaderCell, name)
 		p, err := piece(call, resume, &r)
@@ -146,7 +150,8 @@ func scanCell[T any](ctx context.Context, name string, piece pieceFunc[T]) cellR
 			return r
 		}
 	}
-	r.err = errTooSlow
+	r.err = fmt.Errorf("it has covered only part of its jobs within %v: narrow the filter, or "+
+		"raise search-time-max", s.cfg.TimeMax)
 	return r
 }
 
@@ -165,7 +170,7 @@ func (r *cellResult[T]) addSwitches(took time.Duration) (settling bool) {
 }
 
 // allGaps returns the cell's gaps, with one for each tenant.
-func (r *cellResult[T]) allGaps() []*pb.SearchGap {
+func (r *cellResult[T]) allGaps(s *Service) []*pb.SearchGap {
 	gaps := r.gaps
 	slices.SortStableFunc(gaps,
 		func(a, b *pb.SearchGap) int { return strings.Compare(a.GetTenant(), b.GetTenant()) })
@@ -176,7 +181,7 @@ func (r *cellResult[T]) allGaps() []*pb.SearchGap {
 			&pb.SearchGap{Problem: fmt.Sprintf("%d more tenants are not covered", more)})
 	}
 	if r.err != nil {
-		gaps = append(gaps, &pb.SearchGap{Problem: problemOf(r.err)})
+		gaps = append(gaps, &pb.SearchGap{Problem: s.problemOf(r.err)})
 	}
 	for _, g := range gaps {
 		g.Cell = r.cell
@@ -198,11 +203,11 @@ func relay(err error) error {
 }
 
 // problemOf explains why a call to a cell failed.
-func problemOf(err error) string {
+func (s *Service) problemOf(err error) string {
 	e, typed := errors.AsType[*connect.Error](err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "it did not answer within " + CellTimeout.String()
+		return "it did not answer within " + s.cfg.CellTimeout.String()
 	case !typed:
 		return err.Error()
 	case e.Code() == connect.CodeUnimplemented, e.Code() == connect.CodePermissionDenied:

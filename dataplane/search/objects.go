@@ -63,7 +63,7 @@ func listByTenant[T any](
 		tenants = tenants[:size]
 		page.token = base64.RawURLEncoding.EncodeToString([]byte(tenants[size-1].tenant))
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*CellTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*s.cfg.CellTimeout)
 	defer cancel()
 	items, errs := make([]*T, len(tenants)), make([]error, len(tenants))
 	slots := make(chan struct{}, tenantCallsMax)
@@ -78,7 +78,7 @@ func listByTenant[T any](
 	calls.Wait()
 	for i, t := range tenants {
 		if errs[i] != nil && connect.CodeOf(errs[i]) != connect.CodeNotFound {
-			gaps = append(gaps, &pb.SearchGap{Cell: t.cell, Tenant: t.tenant, Problem: problemOf(errs[i])})
+			gaps = append(gaps, &pb.SearchGap{Cell: t.cell, Tenant: t.tenant, Problem: s.problemOf(errs[i])})
 		}
 	}
 	page.items, page.gaps = slices.DeleteFunc(items, func(item *T) bool { return item == nil }), gaps

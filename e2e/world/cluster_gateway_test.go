@@ -71,7 +71,8 @@ func bootGateway(p *process) (http.Handler, error) {
 // withCrossTenant replaces the forwarded CrossTenantService with the gateway's own.
 func withCrossTenant(services []gateway.Mount, watcher *forward.Watcher) []gateway.Mount {
 	own := gateway.Mounted(rpc.NewCrossTenantServiceHandler(search.New(search.Config{
-		API: gateway.Local{Handler: muxOf(services)}, AsOperator: gateway.AsOperator,
+		CellTimeout: searchCellTimeout,
+		API:         gateway.Local{Handler: muxOf(services)}, AsOperator: gateway.AsOperator,
 		Cells: func() (names []string) {
 			for _, c := range watcher.Table().Cells() {
 				names = append(names, string(c.Name))

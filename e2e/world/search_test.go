@@ -12,9 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell/engine"
-	"github.com/fairlead/fairlead/dataplane/search"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
+
+// searchCellTimeout is below the default, so that a test notices if the setting is ignored.
+const searchCellTimeout = 2 * time.Second
 
 func searchGenerators() []*generator {
 	id := func(s *step) string { return pick(s, "sweep", "redo") }
@@ -161,7 +163,7 @@ func TestSearchCoversMigratingTenantsAndNamesStoppedCells(t *testing.T) {
 		began := time.Now()
 		resp, _ := o.insist(&pb.SearchJobsRequest{}).(*pb.SearchJobsResponse)
 		if g := resp.GetGaps(); len(g) != 1 || g[0].GetCell() != target || len(resp.GetJobs()) == 0 ||
-			time.Since(began) > search.CellTimeout+time.Second {
+			time.Since(began) > searchCellTimeout+time.Second/2 {
 			o.fail(goal, "without %s, after %v: %v", target, time.Since(began), resp)
 		}
 		o.nodes[target].isolate(false)

@@ -63,7 +63,7 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 	})
 	services = withLocal(services,
 		gateway.Mounted(rpc.NewIncidentServiceHandler(r.incidents, gateway.HandlerOptions()...)))
-	services = withLocal(services, crossTenantService(services, o.cells))
+	services = withLocal(services, crossTenantService(p, services, o.cells))
 	if r.api, err = gateway.Mux(o.health, services...); err != nil {
 		return nil, err
 	}
@@ -83,9 +83,10 @@ func newGateway(ctx context.Context, p *process, o gatewayOptions) (*gatewayRole
 }
 
 // crossTenantService returns the service that merges the cells' results for operators.
-func crossTenantService(services []gateway.Mount, cells func() []string) gateway.Mount {
+func crossTenantService(p *process, services []gateway.Mount, cells func() []string) gateway.Mount {
 	s := search.New(search.Config{
 		API: gateway.Local{Handler: muxOf(services)}, Cells: cells, AsOperator: gateway.AsOperator,
+		CellTimeout: p.limits.Gateway.SearchCellTimeout, TimeMax: p.limits.Gateway.SearchTimeMax,
 	})
 	return gateway.Mounted(rpc.NewCrossTenantServiceHandler(s, gateway.HandlerOptions()...))
 }

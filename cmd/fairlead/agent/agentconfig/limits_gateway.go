@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
+	"github.com/fairlead/fairlead/dataplane/search"
 )
 
 // GatewayLimits limit the resources that requests can use. They apply to one process, because gateways
@@ -86,6 +87,13 @@ type GatewayLimits struct {
 	// WaitingBytesMax limits the bodies of requests held while their tenants switch cells. One
 	// tenant can use a quarter. Further requests get 503.
 	WaitingBytesMax setting.Size `mapstructure:"waiting-bytes-max" role:"control,gateway"`
+
+	// SearchCellTimeout limits one call to a cell during a cross-tenant search or bulk operation.
+	// The response names a cell that takes longer, and has the other cells' results.
+	SearchCellTimeout time.Duration `mapstructure:"search-cell-timeout" role:"control,gateway"`
+	// SearchTimeMax is the same limit for all calls to a cell for one request. Keep it below the
+	// callers' timeout.
+	SearchTimeMax time.Duration `mapstructure:"search-time-max" role:"control,gateway"`
 }
 
 // These upper limits reflect what one process can have open.
@@ -117,6 +125,7 @@ func DefaultGatewayLimits() GatewayLimits {
 		CellStreamTenantBytesMax: setting.Size(f.Stream.TenantBytesMax),
 		CellStreamBodyBytesMax:   setting.Size(f.Stream.BodyBytesMax),
 		WaitingRequestsMax:       f.WaitingMax, WaitingBytesMax: setting.Size(f.WaitingBytesMax),
+		SearchCellTimeout: search.CellTimeoutDefault, SearchTimeMax: search.TimeMaxDefault,
 	}
 }
 
@@ -157,6 +166,10 @@ func (d GatewayLimits) check(c *limitCheck) {
 	within(c, "waiting-requests-max", d.WaitingRequestsMax, waitingPart, openMax, remedyCount)
 	within(c, "waiting-bytes-max", d.WaitingBytesMax,
 		setting.Size(waitingPart*gateway.RequestBytesMax), decodingMax, "give a size such as 64MiB")
+	within(c, "search-cell-timeout", d.SearchCellTimeout, 100*time.Millisecond, time.Minute,
+		"give a duration such as 3s")
+	within(c, "search-time-max", d.SearchTimeMax, time.Second, 10*time.Minute,
+		"give a duration such as 25s")
 	if len(d.TrustedProxies) > proxiesMax {
 		c.fault("trusted-proxies", "name larger networks", "has %d, but the limit is %d",
 			len(d.TrustedProxies), proxiesMax)

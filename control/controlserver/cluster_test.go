@@ -211,15 +211,19 @@ type fakeCell struct {
 	hang      bool  // calls end only with their contexts
 	fail      error // what calls return
 	onMeasure func()
+	latency   time.Duration
 	lagging   bool // a new replica does not catch up
 	asked     []string
 }
 
 func (f *fakeCell) enter(ctx context.Context, what string) error {
 	f.mu.Lock()
-	hang, fail := f.hang, f.fail
+	hang, fail, latency := f.hang, f.fail, f.latency
 	f.asked = append(f.asked, what)
 	f.mu.Unlock()
+	if what == "configure" && latency > 0 {
+		<-time.After(latency)
+	}
 	if hang {
 		<-ctx.Done()
 		return connect.NewError(connect.CodeDeadlineExceeded, ctx.Err())

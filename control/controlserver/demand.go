@@ -42,6 +42,7 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 	seen := make(map[cell.TenantID]*placement.Meter, len(l.meters))
 	view := x.server.machine.View()
 	hosted := view.TenantsIn(l.cell) // one scan is cheaper than a lookup per tenant
+	var busy []cell.TenantID
 	err := l.client.measure(ctx, func(at cell.Instant, use *fairleadv1.TenantUse) {
 		i, ok := slices.BinarySearch(hosted, cell.TenantID(use.GetTenant()))
 		if !ok {
@@ -52,7 +53,9 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 		if d, deleted := view.Deletion(id); m == nil || deleted && d.Finished >= l.metered {
 			m = &placement.Meter{Hour: x.server.cfg.Reconcile.Placement.Hour}
 		}
-		seen[id] = m
+		if seen[id] = m; use.GetJobs() > 0 {
+			busy = append(busy, id)
+		}
 		for _, h := range m.Observe(at, placement.Reading{
 			Charged: use.GetChargedInteractive() + use.GetChargedBatch(), Jobs: use.GetJobs(),
 			Bytes: use.GetBytes(), Limited: use.GetLimited(),
@@ -67,6 +70,7 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 		l.log.WarnContext(ctx, "cannot read tenant usage from the cell", "error", err)
 	default:
 		l.meters, l.metered = seen, view.Clock()+1 // drops the tenants that have left
+		l.busy = busy
 	}
 	for _, hour := range slices.Sorted(maps.Keys(completed)) {
 		x.recordHour(ctx, l, hour, completed[hour])

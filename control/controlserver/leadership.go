@@ -123,11 +123,13 @@ func (r *leadership) linkLocked(id cell.ID) *cellLink {
 }
 
 // resendAll makes every link send all policies again.
-func (r *leadership) resendAll() {
+func (r *leadership) resendAll() { r.eachLink((*cellLink).reset) }
+
+func (r *leadership) eachLink(do func(*cellLink)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, l := range r.links {
-		l.reset()
+		do(l)
 	}
 }
 

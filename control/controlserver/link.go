@@ -60,12 +60,15 @@ type cellLink struct {
 
 	meters  map[cell.TenantID]*placement.Meter // used only by the cell's goroutine
 	metered cell.Instant                       // the state's clock when meters was built
+	busy    []cell.TenantID                    // the tenants that had jobs then, sorted
 
 	mu      sync.Mutex
 	pending map[policyRef]bool // committed, and not yet sent successfully
 	all     bool               // every policy is pending
 	failure error              // the last attempt's error
 	leader  cellLeader         // the cell's last known leader
+
+	refreshing policyRefresh
 }
 
 func newLink(id cell.ID, client cellClient, machine *Machine, log *slog.Logger) *cellLink {
@@ -364,7 +367,7 @@ func (l *cellLink) run(ctx context.Context, d linkTasks) {
 			}
 		case <-retry.C:
 			due = false
-			if err := l.lockAndFlush(ctx); err != nil && ctx.Err() == nil {
+			if err := l.flushAndRefresh(ctx); err != nil && ctx.Err() == nil {
 				l.log.WarnContext(ctx, "cannot send tenant changes to the cell; retrying", "error", err)
 				l.retry()
 			}

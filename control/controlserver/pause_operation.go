@@ -78,7 +78,7 @@ func (s tenantService) changeOperation(
 		return false, nil, err
 	}
 	if changed = !result.Repeated; changed {
-		r.resendAll()
+		r.eachLink((*cellLink).refresh)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)
 	defer cancel()
@@ -103,8 +103,8 @@ func (s tenantService) changeOperation(
 	return changed, slices.DeleteFunc(pending, func(name string) bool { return name == "" }), nil
 }
 
-// awaitAll reports whether the cell has confirmed all policies since the last reset before ctx
-// ends.
+// awaitAll reports whether the cell has confirmed all policies since the last refresh or reset
+// before ctx ends.
 func (l *cellLink) awaitAll(ctx context.Context) bool {
 	for {
 		select {
@@ -112,7 +112,7 @@ func (l *cellLink) awaitAll(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		}
-		pending := l.isPending(nil)
+		pending := l.isRefreshing()
 		l.lock <- struct{}{}
 		if !pending {
 			return true

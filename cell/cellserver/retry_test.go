@@ -1,6 +1,7 @@
 package cellserver_test
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -284,4 +285,36 @@ func TestBulkRetryOverrides(t *testing.T) {
 		_, err = start("cancel", &pb.BulkSpec{Action: pb.BulkAction_BULK_ACTION_CANCEL, Now: true})
 		refused(t, "now in a cancellation", err, connect.CodeInvalidArgument, "BAD_FIELD", "spec.now")
 	})
+}
+
+// A backlog earns its retry budget as it runs, so that a few failures among many jobs are not held
+// back like a retry storm. Jobs that all fail still are.
+func TestRetryBudgetOfABacklog(t *testing.T) {
+	for failEvery, wantHeld := range map[int]bool{6: false, 1: true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, nil)
+			job := &pb.JobSpec{Operation: "op", Class: batch, Retry: &pb.RetryPolicy{
+				AttemptsMax: 2, DelayMin: durationpb.New(time.Second), DelayMax: durationpb.New(time.Second),
+			}}
+			for range failEvery + 1 {
+				w.submitList(slices.Repeat([]*pb.JobSpec{job}, 150)...)
+			}
+			var last string
+			for n := 0; n < 150*failEvery; {
+				report := &pb.ReportRequest{Session: "w"}
+				for _, l := range w.wantGranted("w", 10) {
+					o := succeeded(l, "1")
+					if n++; n%failEvery == 0 {
+						o, last = failed(l, &pb.Failure{Error: "no"}), l.GetJobId()
+					}
+					report.Outcomes = append(report.Outcomes, o)
+				}
+				w.report(w.worker, report)
+			}
+			wait := time.Until(w.explain(last).GetNextTime().AsTime())
+			if held := wait > time.Second; held != wantHeld {
+				t.Errorf("one job in %d failed, and the last one backs off for %v", failEvery, wait)
+			}
+		})
+	}
 }

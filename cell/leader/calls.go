@@ -384,7 +384,6 @@ func (l *Leader) accept(s *Submit, b *laneState, f *engine.SubmitFact, to ref) b
 	l.acceptUnique(b, &f.Spec)
 	l.take(b, f)
 	l.spendAllowance(s, b, f)
-	b.retries = min(retriesMax, b.retries+l.cfg.RetryShare)
 	return true
 }
 

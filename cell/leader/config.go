@@ -91,7 +91,7 @@ type Config struct {
 	// RetryKeyWindow is how long an idempotency key that only deduplicates submission retries
 	// outlives its job. Default 3 min; the SDK retries for at most two and a half.
 	RetryKeyWindow time.Duration
-	// RetryShare is the retry budget that each new job earns its lane. While other jobs wait,
+	// RetryShare is the retry budget that a first attempt earns its lane. While other jobs wait,
 	// retries beyond the budget get the maximum back-off, and at least RetryHold. Defaults 0.2 and
 	// 30 s.
 	RetryShare float64

@@ -309,7 +309,7 @@ func TestRetryBudget(t *testing.T) {
 				bad++
 			}
 		}
-		if most := 50 + retriesMax; contended != (bad <= most) {
+		if most := 50 + retriesMax + 50/5; contended != (bad <= most) {
 			t.Errorf("%s: %d attempts of 50 failing jobs in 25 s", name, bad)
 		}
 	}

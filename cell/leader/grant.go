@@ -219,6 +219,10 @@ func (l *Leader) granted(r ref, result *engine.Result) error {
 	}
 	j := l.state.Job(le.job)
 	le.token = j.Lease.Token
+	// A backlog would lose its share to retriesMax if jobs earned it at submission.
+	if b := le.laneState; j.Attempt == 1 {
+		b.retries = min(retriesMax, b.retries+l.cfg.RetryShare)
+	}
 	if c == nil {
 		l.more = true // it is withheld, and its worker may be ready
 		return nil

@@ -13,10 +13,6 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// errBulkLaneAway replaces a redirect to the lane that stores bulk operations. A gateway would
-// follow it to a cell that lacks the batch, and report the batch as not found.
-var errBulkLaneAway = errors.New("the tenant is being migrated: try again in a moment")
-
 // CancelBatch cancels a batch and starts the bulk operation that cancels its jobs.
 func (h Batches) CancelBatch(
 	ctx context.Context, req *pb.CancelBatchRequest,
@@ -98,9 +94,6 @@ func (e *batchEnd) commit(ctx context.Context, f *engine.BatchFact) error {
 		// As in writeBulk, the lock is held until the outcome is known.
 		err = s.replica.Commit(context.WithoutCancel(ctx), &leader.Call{Link: x}, &x.Result)
 	}
-	if away, ok := errors.AsType[*engine.LaneError](err); ok && away.Lane != e.lane {
-		return errBulkLaneAway
-	}
 	return err
 }
 
@@ -108,7 +101,7 @@ func (e *batchEnd) commit(ctx context.Context, f *engine.BatchFact) error {
 // operation is still cancelling the batch's jobs, it sets e.bulk instead.
 func (e *batchEnd) reserveBulk(ctx context.Context) error {
 	bulks := e.server.Bulks()
-	all, err := bulks.storedBulks(ctx, e.lane.Tenant, "")
+	all, err := bulks.storedBulks(ctx, e.lane)
 	if err != nil {
 		return err
 	}
@@ -121,7 +114,11 @@ func (e *batchEnd) reserveBulk(ctx context.Context) error {
 			return nil
 		}
 	}
-	return bulks.checkBulkLimits(ctx, all, false)
+	err = bulks.checkBulkLimits(ctx, all, false)
+	if away, ok := errors.AsType[*engine.LaneError](err); ok && away.Lane != e.lane {
+		return nil // an old operation has just left with the other lane, and will expire there
+	}
+	return err
 }
 
 // newBulk returns the record of the operation on the batch's jobs, or nil if it would change none.
@@ -143,9 +140,7 @@ func (e *batchEnd) newBulk(
 	}
 	stored := &storedBulk{
 		BulkRecord: &pb.BulkRecord{Bulk: e.bulk, Class: class, LastInteractive: last},
-		was: engine.ObjectFact{
-			Lane: bulkLane(l.ID.Tenant), Kind: engine.ObjectBulk, ID: e.bulk.GetId(),
-		},
+		was:        engine.ObjectFact{Lane: l.ID, Kind: engine.ObjectBulk, ID: e.bulk.GetId()},
 	}
 	if l.ID.Class == cell.ClassBatch {
 		stored.LastInteractive, stored.LastBatch = 0, last

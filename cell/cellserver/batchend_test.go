@@ -203,8 +203,9 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 			p.copy(class, 0)
 		}
 		p.switchOver(interactive)
-		_, err = a.Batches().CancelBatch(a.acme, &pb.CancelBatchRequest{BatchId: "b"})
-		refused(t, "while the lanes are apart", err, connect.CodeUnavailable, "NOT_APPLIED", "")
+		if again := a.cancelBatch("b").GetBulk().GetId(); again != bulk {
+			t.Errorf("a repetition while the lanes are apart started %s beside %s", again, bulk)
+		}
 		p.switchOver(batch)
 		b.wantBulkDone(bulk, jobs-1)
 		b.wantBatch("b", pb.BatchState_BATCH_STATE_CANCELLED, jobs)
@@ -234,6 +235,34 @@ func TestCancelAndDeleteBatch(t *testing.T) {
 		b.wantBatch("b", pb.BatchState_BATCH_STATE_OPEN, 1)
 		p.check()
 	})
+}
+
+func TestCancelAndDeleteBatchWhileLanesAreApart(t *testing.T) {
+	for _, moved := range []pb.Class{batch, interactive} {
+		for _, class := range []pb.Class{batch, interactive} {
+			synctest.Test(t, func(t *testing.T) {
+				p := openPair(t, withLevel6)
+				a := p.cells[0]
+				a.createBatch(&pb.CreateBatchRequest{BatchId: "b", Class: class})
+				a.submit(a.acme, &pb.JobSpec{Operation: "row", Class: class, BatchId: "b"})
+				p.stage(moved)
+				p.copy(moved, 0)
+				p.switchOver(moved)
+				home, other := p.owner(class), p.owner(batch+interactive-class)
+				bulk := home.cancelBatch("b").GetBulk().GetId()
+				home.wantBulkDone(bulk, 1)
+				// A gateway tries the tenant's other cell after not_found.
+				_, err := other.Bulks().GetBulk(other.acme, &pb.GetBulkRequest{Id: bulk})
+				refused(t, "the other cell", err, connect.CodeNotFound, "NOT_FOUND", "")
+				deleted, err := home.Batches().DeleteBatch(home.acme, &pb.DeleteBatchRequest{BatchId: "b"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				home.wantBulkDone(deleted.GetBulk().GetId(), 1)
+				p.check()
+			})
+		}
+	}
 }
 
 // A job that is accepted just before the cancellation is cancelled too, and none is after it.

@@ -66,7 +66,8 @@ var (
 // Bulks serves BulkService.
 //
 // An operation is stored as one object in its tenant's interactive lane, whichever jobs it affects,
-// because gateways send a tenant's calls there. The leader executes it in runBulks.
+// because gateways send a tenant's calls there. The operation of a job batch is stored in the
+// batch's lane instead, since both change in one log entry. The leader executes them in runBulks.
 type Bulks struct{ server *Server }
 
 var _ fairleadv1connect.BulkServiceHandler = Bulks{}
@@ -78,7 +79,10 @@ func (h Bulks) fail(ctx context.Context, err error) error {
 	r := &fairleadv1.Rejection{Message: err.Error()}
 	switch {
 	case errors.Is(err, errBulkUnknown):
-		r.Reason = rejection.ReasonNotFound
+		var hint redirectHint
+		hint.addError(err)
+		hint.send(ctx)
+		r.Reason, r.Message = rejection.ReasonNotFound, errBulkUnknown.Error()
 		return rejection.New(connect.CodeNotFound, r)
 	case errors.Is(err, errBulkTaken):
 		r.Reason, r.Field = rejection.ReasonAlreadyExists, "id"
@@ -146,28 +150,20 @@ func (h Bulks) writeBulk(ctx context.Context, f engine.ObjectFact) error {
 	return h.server.replica.Commit(context.WithoutCancel(ctx), call, &r.Result)
 }
 
-// storedBulks returns a tenant's operations, newest first, or only the one with a nonempty id.
-func (h Bulks) storedBulks(
-	ctx context.Context, tenant cell.TenantID, id string,
-) ([]*storedBulk, error) {
-	s := h.server
-	known, err := EpochsOf(ctx)
-	if err != nil {
-		return nil, err
-	}
+// storedBulks returns a tenant's operations, newest first. The given lane must be here, and the
+// tenant's other lane is left out unless it is.
+func (h Bulks) storedBulks(ctx context.Context, needed cell.Lane) ([]*storedBulk, error) {
 	var all []*storedBulk
-	err = s.replica.ReadView(ctx, func(v replica.View) error {
-		l := v.State.Lane(bulkLane(tenant))
-		if l == nil {
-			return nil
-		}
-		l.Objects(engine.ObjectBulk, id, func(o *engine.Object) bool {
-			if id == "" || o.ID == id {
+	err := h.readLanes(ctx, needed.Tenant, func(_ replica.View, l *engine.Lane, away error) error {
+		if away == nil {
+			l.Objects(engine.ObjectBulk, "", func(o *engine.Object) bool {
 				all = append(all, storedBulkOf(o))
-			}
-			return id == ""
-		})
-		return CheckReadable(l, known[l.ID.Class.Index()])
+				return true
+			})
+		} else if l.ID == needed {
+			return away
+		}
+		return nil
 	})
 	all = slices.DeleteFunc(all, func(b *storedBulk) bool { return b.decode() != nil }) // runBulks logs it
 	slices.SortFunc(all, func(a, b *storedBulk) int {
@@ -177,17 +173,59 @@ func (h Bulks) storedBulks(
 	return all, err
 }
 
+// storedBulk is findJob for an operation.
 func (h Bulks) storedBulk(
 	ctx context.Context, tenant cell.TenantID, id string,
-) (*storedBulk, error) {
+) (found *storedBulk, _ error) {
 	if err := cell.CheckID("id", id); err != nil {
 		return nil, err
 	}
-	found, err := h.storedBulks(ctx, tenant, id)
-	if err != nil || len(found) == 0 {
-		return nil, cmp.Or(err, errBulkUnknown)
+	var copied error // from a lane that has the operation but is not served here
+	missing := errBulkUnknown
+	err := h.readLanes(ctx, tenant, func(v replica.View, l *engine.Lane, away error) error {
+		switch o := l.Object(engine.ObjectBulk, id); {
+		case o == nil:
+			missing = errors.Join(errBulkUnknown, Absent(v, tenant))
+		case away != nil:
+			copied = away
+		case found == nil:
+			found = storedBulkOf(o)
+		}
+		return nil
+	})
+	if err != nil || found == nil || found.decode() != nil {
+		return nil, cmp.Or(err, copied, missing)
 	}
-	return found[0], nil
+	return found, nil
+}
+
+// readLanes calls read for each of a tenant's lanes, with the lane's error if it is not served
+// here. It returns the first lane's error if neither is.
+func (h Bulks) readLanes(
+	ctx context.Context, tenant cell.TenantID,
+	read func(v replica.View, l *engine.Lane, away error) error,
+) error {
+	known, err := EpochsOf(ctx)
+	if err != nil {
+		return err
+	}
+	return h.server.replica.ReadView(ctx, func(v replica.View) error {
+		t := v.State.Tenant(tenant)
+		if t == nil {
+			return nil
+		}
+		var away [2]error
+		for i, class := range cell.Classes() {
+			away[i] = CheckReadable(t.Lane(class), known[class.Index()])
+			if err := read(v, t.Lane(class), away[i]); err != nil {
+				return err
+			}
+		}
+		if away[1] == nil {
+			return nil
+		}
+		return away[0]
+	})
 }
 
 // bulkPlan validates a spec and returns its action and filter.
@@ -275,7 +313,7 @@ func (h Bulks) startBulk(
 		return nil, err
 	}
 	defer release()
-	all, err := h.storedBulks(ctx, tenant, "")
+	all, err := h.storedBulks(ctx, bulkLane(tenant))
 	if err != nil {
 		return nil, err
 	}
@@ -379,7 +417,7 @@ func (h Bulks) ListBulks(
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	all, err := h.storedBulks(ctx, tenant, "")
+	all, err := h.storedBulks(ctx, bulkLane(tenant))
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}

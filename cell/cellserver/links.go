@@ -231,7 +231,6 @@ func linkRejection(err error) (connect.Code, *pb.Rejection) {
 		{engine.ErrBatchUnfinished, connect.CodeFailedPrecondition, reasonBatchInUse},
 		{engine.ErrBatchAwaited, connect.CodeFailedPrecondition, reasonBatchInUse},
 		{errNeedsLevel6, connect.CodeFailedPrecondition, reasonLevel},
-		{errBulkLaneAway, connect.CodeUnavailable, rejection.ReasonNotApplied},
 		{engine.ErrBatchOpen, connect.CodeFailedPrecondition, reasonBatchOpen},
 		{engine.ErrBatchTaken, connect.CodeAlreadyExists, reasonBatchTaken},
 		{engine.ErrBatchFollowed, connect.CodeAlreadyExists, reasonBatchTaken},

@@ -122,7 +122,7 @@ func TestPlanScheduleFollowsItsDefinition(t *testing.T) {
 		}
 		leapTo(2, 3)
 		w.wantFired("1 00:30", "1 00:40", "1 01:10", "1 01:13")
-		if due := stateOf(w.Node).NextDue(engine.ObjectSchedule); due != 0 {
+		if due := stateOf(w.Node).NextDue(engine.DuePlanSchedule); due != 0 {
 			t.Errorf("its record remains, due at %v", due.Time())
 		}
 	})
@@ -203,7 +203,7 @@ func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 		p.Pauses, _ = cell.NewPauses("", []cell.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
 		w.promise(p)
 		time.Sleep(5 * time.Minute)
-		if due := stateOf(w.Node).NextDue(engine.ObjectSchedule); due.Time().Before(time.Now()) {
+		if due := stateOf(w.Node).NextDue(engine.DuePlanSchedule); due.Time().Before(time.Now()) {
 			t.Errorf("it has been due since %v", due.Time())
 		}
 		p.Pauses = ""

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -29,10 +30,24 @@ func (queuesByDue) Before(p, q *dueQueue) bool {
 	return objectsByDue{}.Before(p.objects[0], q.objects[0])
 }
 
+// DuePlanSchedule takes the place of ObjectSchedule when asking which schedules of plans are due.
+// They have their own queues, so that a tenant's own schedule is found without visiting every
+// tenant of a plan. No object has this kind.
+const DuePlanSchedule ObjectKind = 0
+
+// dueKind returns the queue that the object is in while it has a due time.
+func (o *Object) dueKind() ObjectKind {
+	if o.Kind == ObjectSchedule && strings.HasPrefix(o.ID, cell.PlanSchedulePrefix) {
+		return DuePlanSchedule
+	}
+	return o.Kind
+}
+
 func (s *State) placeDue(o *Object, in bool) {
-	q := &o.Lane.objects.due[o.Kind]
+	kind := o.dueKind()
+	q := &o.Lane.objects.due[kind]
 	q.objects.Place(o, in)
-	s.due[o.Kind].Place(q, o.Lane.isOpen() && len(q.objects) > 0)
+	s.due[kind].Place(q, o.Lane.isOpen() && len(q.objects) > 0)
 }
 
 // placeDueQueues adds a lane's queues to State.due, or removes them.

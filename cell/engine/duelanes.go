@@ -6,16 +6,14 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// DueLanes calls yield for every open lane that has an object of a kind due by until. It returns
-// when the first object of any other lane is due, and 0 for never.
-func (s *State) DueLanes(kind ObjectKind, until cell.Instant, yield func(*Lane)) cell.Instant {
+// DueLanes calls yield for every open lane that has an object of a kind due by until, roughly in
+// the order of their times, until it returns false. Unless it was stopped, it returns when the
+// first object of any other lane is due, and 0 for never.
+func (s *State) DueLanes(kind ObjectKind, until cell.Instant, yield func(*Lane) bool) cell.Instant {
 	queues := s.due[kind]
 	return walkDue(len(queues), until,
 		func(i int) cell.Instant { return queues[i].objects[0].Due },
-		func(i int) bool {
-			yield(queues[i].objects[0].Lane)
-			return true
-		})
+		func(i int) bool { return yield(queues[i].objects[0].Lane) })
 }
 
 // DueObjects calls yield for the lane's objects of a kind that are due by until, roughly in the

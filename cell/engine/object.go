@@ -304,7 +304,7 @@ func (c *checker) objects(l *Lane) {
 		counts[o.Kind]++
 		bytes += ObjectBytes(o.ID, o.Data)
 		if o.seq != seq || o.Lane != l || l.Object(o.Kind, o.ID) != o || !x.byID.Has(o) ||
-			!placed(x.due[o.Kind].objects, o, o.Due != 0) {
+			!placed(x.due[o.dueKind()].objects, o, o.Due != 0) {
 			c.fault("%v %q of %v is out of place", o.Kind, o.ID, l.ID)
 		}
 	}

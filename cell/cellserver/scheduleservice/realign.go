@@ -27,8 +27,12 @@ func (s *Service) realignSchedules(ctx context.Context) {
 	for {
 		var lanes []cell.Lane
 		s.replica.View(func(v replica.View) {
-			v.State.DueLanes(engine.ObjectSchedule, math.MaxInt64,
-				func(l *engine.Lane) { lanes = append(lanes, l.ID) })
+			for _, kind := range []engine.ObjectKind{engine.ObjectSchedule, engine.DuePlanSchedule} {
+				v.State.DueLanes(kind, math.MaxInt64, func(l *engine.Lane) bool {
+					lanes = append(lanes, l.ID)
+					return true
+				})
+			}
 		})
 		for _, id := range lanes {
 			s.realignLane(ctx, id)

@@ -23,6 +23,10 @@ const (
 	// firingPlanLanesMax limits those of all plans together. Their turns have one schedule each, so
 	// it takes more of them to fill a log entry.
 	firingPlanLanesMax = FiringLanesMax / 2
+	// planLanesPerScan limits the lanes with due plan schedules that one scan collects, because a
+	// whole plan can be due at once. While some are left, scans are at most planRescan apart.
+	planLanesPerScan = 8 * firingPlanLanesMax
+	planRescan       = 50 * time.Millisecond
 	// TurnSchedulesMax limits the schedules of a lane's turn, which also ends at turnBytesMax.
 	TurnSchedulesMax = 16
 	turnBytesMax     = 64 << 10
@@ -52,11 +56,20 @@ var errTenantPaused = errors.New("the tenant is paused; the catch-up policy appl
 type scheduleRunner struct {
 	service *Service
 	queue   fairqueue.Queue // filled by the latest scan
+	plans   []cell.Lane     // lanes with due plan schedules; refilled when it is empty
 	rescan  time.Time       // the earliest time of the next scan
 	lanes   map[cell.Lane]*firingLane
 	firing  map[fairqueue.Owner]int // turns in progress
 	running int                     // their sum
 }
+
+// All lanes in which only plans' schedules are due share the zero owner, so that a plan with many
+// tenants neither delays the tenants' own schedules nor floods the log. In the queue, the zero lane
+// stands for the first of scheduleRunner.plans.
+var (
+	planOwner fairqueue.Owner
+	planLane  cell.Lane
+)
 
 // firingLane is the runner's state for a lane that is due or has recently had a turn.
 type firingLane struct {
@@ -117,39 +130,61 @@ func (s *Service) fireSchedules(ctx context.Context) {
 	}
 }
 
-// scan queues the lanes that can have a turn now, and returns the longest time to sleep before the
-// next scan.
-func (r *scheduleRunner) scan() time.Duration {
-	type dueLane struct {
-		id   cell.Lane
-		of   fairqueue.Owner
-		last time.Time
-	}
-	s, now, began := r.service, r.service.timeOfDay(), time.Now()
-	var due []dueLane
-	scanned := 0
-	add := func(l *engine.Lane) {
+// dueLane is a lane in which a scan found work.
+type dueLane struct {
+	id   cell.Lane
+	of   fairqueue.Owner
+	last time.Time
+}
+
+// findDue returns the lanes with due schedules or finished runs, the number of lanes that it
+// visited, and how long it is until the next schedule is due.
+func (r *scheduleRunner) findDue(v replica.View) (due []dueLane, scanned int, sleep time.Duration) {
+	s, now := r.service, r.service.timeOfDay()
+	add := func(l *engine.Lane, of fairqueue.Owner) {
 		if _, paused := l.Tenant.Policy.Pauses.Of(l.ID.Class, ""); !paused {
-			due = append(due, dueLane{id: l.ID, of: firingOwner(l, now)})
+			due = append(due, dueLane{id: l.ID, of: of})
 		}
 		scanned++
 	}
-	var next cell.Instant
-	s.replica.View(func(v replica.View) {
-		next = v.State.DueLanes(engine.ObjectSchedule, now, add)
-		for id := range s.released {
-			if l := v.State.Lane(id); l != nil && l.Mode == cell.ModeOpen && l.Tenant.Policy.Pauses == "" {
-				add(l)
-			} else {
-				delete(s.released, id) // they are due again soon anyway
-			}
+	sleep = duePollMax
+	wakeAt := func(next cell.Instant) {
+		if next != 0 {
+			sleep = min(sleep, next.Sub(now))
 		}
-	})
-
-	sleep, isDue := duePollMax, make(map[cell.Lane]bool, len(due))
-	if next != 0 {
-		sleep = min(sleep, next.Sub(now))
 	}
+	wakeAt(v.State.DueLanes(engine.ObjectSchedule, now, func(l *engine.Lane) bool {
+		add(l, fairqueue.OwnerOf(l))
+		return true
+	}))
+	for id, released := range s.released {
+		switch l := v.State.Lane(id); {
+		case l == nil || l.Mode != cell.ModeOpen || l.Tenant.Policy.Pauses != "":
+			delete(s.released, id) // they are due again soon anyway
+		case fromPlan(released[0]):
+			add(l, planOwner)
+		default:
+			add(l, fairqueue.OwnerOf(l))
+		}
+	}
+	if most := len(due) + planLanesPerScan; len(r.plans) == 0 {
+		wakeAt(v.State.DueLanes(engine.DuePlanSchedule, now, func(l *engine.Lane) bool {
+			add(l, planOwner)
+			return len(due) < most
+		}))
+	}
+	return due, scanned, sleep
+}
+
+// scan queues the lanes that can have a turn now, and returns the longest time to sleep before the
+// next scan.
+func (r *scheduleRunner) scan() (sleep time.Duration) {
+	began, refill := time.Now(), len(r.plans) == 0
+	var due []dueLane
+	var scanned int
+	r.service.replica.View(func(v replica.View) { due, scanned, sleep = r.findDue(v) })
+
+	isDue := make(map[cell.Lane]bool, len(due))
 	ready := due[:0]
 	for _, d := range due {
 		l, repeated := r.lanes[d.id], isDue[d.id]
@@ -171,27 +206,37 @@ func (r *scheduleRunner) scan() time.Duration {
 	slices.SortStableFunc(ready, func(a, b dueLane) int { return a.last.Compare(b.last) })
 	r.queue = fairqueue.Queue{}
 	for _, d := range ready {
-		r.queue.Push(d.of, d.id)
+		if d.of != planOwner {
+			r.queue.Push(d.of, d.id)
+		} else if refill {
+			r.plans = append(r.plans, d.id)
+		}
+	}
+	if len(r.plans) > 0 {
+		r.queue.Push(planOwner, planLane)
+		sleep = min(sleep, planRescan)
 	}
 	r.rescan = time.Now().Add(fairqueue.ScanPause(scanned)) // a slow scan must not use up its pause
 	return max(sleep, fairqueue.ScanPause(scanned))
 }
 
-// firingOwner returns the owner whose share a lane's turn uses. All lanes in which only plans'
-// schedules are due share one owner, so that a plan with many tenants neither delays the tenants'
-// own schedules nor floods the log.
-func firingOwner(l *engine.Lane, now cell.Instant) fairqueue.Owner {
-	own := l.Tenant.Policy.PlanSchedules == ""
-	if !own {
-		l.DueObjects(engine.ObjectSchedule, now, func(o *engine.Object) bool {
-			own = !fromPlan(o.ID)
-			return !own
+// pop returns the next lane that can have a turn.
+func (r *scheduleRunner) pop() (fairqueue.Owner, cell.Lane, bool) {
+	for {
+		of, id, ok := r.queue.Pop(func(of fairqueue.Owner) bool {
+			return r.firing[of] < FiringLanesPerShareMax ||
+				of == planOwner && r.firing[of] < firingPlanLanesMax
 		})
+		if ok && of == planOwner {
+			if id, r.plans = r.plans[0], r.plans[1:]; len(r.plans) > 0 {
+				r.queue.Push(planOwner, planLane)
+			}
+		}
+		// A lane can be in both lists, and a later scan finds it again.
+		if l := r.lanes[id]; !ok || l == nil || !l.busy && !l.restUntil.After(time.Now()) {
+			return of, id, ok
+		}
 	}
-	if own {
-		return fairqueue.OwnerOf(l)
-	}
-	return fairqueue.Owner{}
 }
 
 // next begins the next turn, or returns nil if no lane can have one.
@@ -199,10 +244,7 @@ func (r *scheduleRunner) next() *scheduleTurn {
 	if r.running == FiringLanesMax {
 		return nil
 	}
-	of, id, ok := r.queue.Pop(func(of fairqueue.Owner) bool {
-		return r.firing[of] < FiringLanesPerShareMax ||
-			of == fairqueue.Owner{} && r.firing[of] < firingPlanLanesMax
-	})
+	of, id, ok := r.pop()
 	if !ok {
 		return nil
 	}
@@ -238,6 +280,9 @@ func (s *Service) fillTurn(turn *scheduleTurn, id cell.Lane) {
 		if pauses := l.Tenant.Policy.Pauses; pauses != turn.lane.pauses {
 			turn.lane.pauses, turn.lane.paused = pauses, map[string]uint64{}
 		}
+		// A plan's schedules get at most half of the turn, so that they cannot starve the others.
+		l.DueObjects(engine.DuePlanSchedule, now,
+			func(o *engine.Object) bool { return take(o) && len(turn.objects) < TurnSchedulesMax/2 })
 		l.DueObjects(engine.ObjectSchedule, now, take)
 		for ; len(released) > 0 && !full(); released = released[1:] {
 			if o := l.Object(engine.ObjectSchedule, released[0]); o != nil && o.Due > now {

@@ -48,9 +48,9 @@ func (d Dependency) String() string {
 //
 // A snapshot in progress shares Links with the state, so it is replaced and never modified.
 //
-// Cycles are impossible: a job can depend only on existing jobs and closed batches, so it waits
-// only for jobs accepted before it. A job that joins a closed batch can depend only on jobs of that
-// batch, so it is as if it had been accepted before the batch was closed.
+// Dependencies form no cycle: a job can depend only on existing jobs and closed batches, so it
+// waits only for jobs accepted before it. A job that joins a closed batch can depend only on jobs
+// of that batch, so it is as if it had been accepted before the batch was closed.
 type Links struct {
 	Ordering
 
@@ -188,6 +188,9 @@ type laneLinks struct {
 	dependents map[Dependency]int64    // jobs that name each dependency in After
 	callbacks  int64                   // jobs that have a callback, or post one
 	ordered    orderIndex
+
+	blocked      map[string]*order[Job] // blocked jobs of each batch
+	blockedHeads order[Job]             // heads of sequences that wait for a dependency
 }
 
 // endpoints holds the due callbacks of one receiver by endpoint, in the order of acceptance.
@@ -238,6 +241,7 @@ func newLaneLinks() *laneLinks {
 	return &laneLinks{
 		waiters: map[awaited]*order[Job]{}, running: map[string]int64{},
 		receivers: map[string]endpoints{}, dependents: map[Dependency]int64{},
+		blocked: map[string]*order[Job]{},
 	}
 }
 
@@ -258,6 +262,7 @@ func (x *laneLinks) add(j *Job, n int64) {
 			x.addPost(j, n)
 		}
 	case j.Blocked():
+		x.addBlocked(j, n)
 		for _, d := range k.Awaited {
 			enlist(x.waiters, awaited{d, k.When == WhenFailed}, j, n)
 		}
@@ -280,18 +285,14 @@ func (x *laneLinks) addPost(j *Job, n int64) {
 }
 
 func enlist[K comparable](queues map[K]*order[Job], key K, j *Job, n int64) {
-	enlistAt(queues, key, j.Seq, j, n)
-}
-
-func enlistAt[K comparable](queues map[K]*order[Job], key K, place uint64, j *Job, n int64) {
 	q := queues[key]
 	if q == nil {
 		q = &order[Job]{}
 		queues[key] = q
 	}
 	if n > 0 {
-		q.put(place, j)
-	} else if q.take(place); q.len() == 0 {
+		q.put(j.Seq, j)
+	} else if q.take(j.Seq); q.len() == 0 {
 		delete(queues, key)
 	}
 }
@@ -353,7 +354,7 @@ func (s *State) CheckAfter(l *Lane, k *Links) error {
 func (s *State) acceptLinks(j *Job, a *Applied) (replaced cell.JobID) {
 	k, l := *j.Spec.Links, j.Lane
 	k.Post, k.Pending, k.RuledOut, k.Parent = false, 1<<len(k.After)-1, "", nil
-	j.Spec.edit().Links = &k
+	j.Spec.Links = &k // a new job with links has its own shape
 	if b, ok := l.Batch(k.Batch); ok {
 		b.Jobs++
 		k.Newest = b.Created
@@ -432,7 +433,12 @@ func (s *State) evaluateDependencies(j *Job, retried bool) {
 // setLinks updates the links and wake time of a job that is out of the indexes.
 func (s *State) setLinks(j *Job, k *Links) {
 	j.Spec.edit().Links = k
-	switch {
+	s.setWake(j)
+}
+
+// setWake sets the wake time of a job whose links have changed.
+func (s *State) setWake(j *Job) {
+	switch k := j.Spec.Links; {
 	case k.RuledOut != "":
 		j.WakeAt = max(s.time, 1)
 	case k.Pending == 0:
@@ -495,7 +501,7 @@ func (s *State) endLinks(j *Job, a *Applied) {
 		s.finishBatch(l, &b, a)
 	}
 	if k.Sequence != "" && !k.Behind {
-		s.advanceSequence(l, k.Sequence)
+		s.advanceSequence(j)
 	}
 	s.releaseDependencies(j)
 }
@@ -577,6 +583,8 @@ func (c *checker) links(l *Lane) {
 	if got.jobs != want.jobs || got.callbacks != want.callbacks ||
 		!maps.Equal(got.running, want.running) || !maps.Equal(got.dependents, want.dependents) ||
 		!maps.EqualFunc(got.waiters, want.waiters, sameJobs) || posting != (len(want.receivers) > 0) ||
+		!maps.EqualFunc(got.blocked, want.blocked, sameJobs) ||
+		!sameJobs(&got.blockedHeads, &want.blockedHeads) ||
 		!maps.EqualFunc(got.receivers, want.receivers, sameEndpoints) {
 		c.fault("the index of the linked jobs of %v differs from its jobs", l.ID)
 	}

@@ -83,6 +83,18 @@ func (o *order[T]) put(number uint64, item *T) {
 	}
 }
 
+// restart makes an item the only one. It reuses the memory of the first run.
+func (o *order[T]) restart(number uint64, item *T) {
+	if len(o.runs) == 0 {
+		o.put(number, item)
+		return
+	}
+	r := o.runs[0]
+	clear(r.places)
+	*r = run[T]{places: append(r.places[:0], place[T]{number, item}), count: 1}
+	o.runs, o.count = o.runs[:1], 1
+}
+
 // append adds an item at the end.
 func (o *order[T]) append(p place[T]) {
 	n := len(o.runs)

@@ -110,16 +110,16 @@ type orderIndex struct {
 	// unique has one job for each key in an open lane. A copy may get a successor before it learns
 	// that the predecessor was replaced.
 	unique map[uniqueName]*order[Job]
+	// spare is the emptied queue of a sequence. A job leaves the index at each change of its state,
+	// and would otherwise need a new queue whenever it is alone.
+	spare *order[Job]
 }
 
 // add adds an unfinished job to the index, or removes it if n is -1.
 func (x *orderIndex) add(j *Job, n int64) {
 	k := j.Spec.Links
 	if k.Sequence != "" {
-		if x.sequences == nil {
-			x.sequences = map[string]*order[Job]{}
-		}
-		enlistAt(x.sequences, k.Sequence, j.place(), j, n)
+		x.addToSequence(j, n)
 	}
 	// A grant changes the state before it counts the attempt.
 	if k.Unique != "" && j.State != Leased && j.Attempt == 0 {
@@ -127,6 +127,30 @@ func (x *orderIndex) add(j *Job, n int64) {
 			x.unique = map[uniqueName]*order[Job]{}
 		}
 		enlist(x.unique, uniqueName{j.Spec.Operation, k.Unique}, j, n)
+	}
+}
+
+func (x *orderIndex) addToSequence(j *Job, n int64) {
+	name := j.Spec.Links.Sequence
+	switch q := x.sequences[name]; {
+	case q == nil:
+		if x.sequences == nil {
+			x.sequences = map[string]*order[Job]{}
+		}
+		q, x.spare = x.spare, nil
+		if q == nil {
+			q = &order[Job]{}
+		}
+		q.restart(j.place(), j)
+		x.sequences[name] = q
+	case n > 0:
+		q.put(j.place(), j)
+	case q.len() > 1:
+		q.take(j.place())
+	default:
+		q.replace(j.place(), nil)
+		x.spare = q
+		delete(x.sequences, name)
 	}
 }
 
@@ -183,13 +207,18 @@ func (j *Job) shareShape() {
 		if other = q.before(other.place()); other == nil {
 			return
 		}
-		sp := other.Spec.shape
-		if sp.onlySequenced() && sp.name() == j.Spec.name() && sp.Equal(&j.Spec.Scheduling) &&
-			sp.Links.Ordering == k.Ordering && sp.Links.When == k.When {
-			j.Spec.shape = sp
+		if j.Spec.equals(other.Spec.shape, k.Ordering) {
+			j.Spec.shape = other.Spec.shape
 			return
 		}
 	}
+}
+
+// equals reports whether a shape that is onlySequenced, with the given ordering, is equal to
+// another shape of the same sequence.
+func (sp *shape) equals(other *shape, o Ordering) bool {
+	return other.Links.Ordering == o && other.onlySequenced() && other.name() == sp.name() &&
+		other.Equal(&sp.Scheduling) && other.Links.When == sp.Links.When
 }
 
 // onlySequenced reports whether a shape with links has nothing that is particular to one job.
@@ -235,17 +264,22 @@ func (j *Job) editLinks() *Links {
 	return k
 }
 
-// advanceSequence releases the new head of a sequence whose head has just finished.
-func (s *State) advanceSequence(l *Lane, sequence string) {
-	j := l.Head(sequence)
+// advanceSequence releases the successor of a sequence's head that has just finished.
+func (s *State) advanceSequence(finished *Job) {
+	j := finished.Lane.Head(finished.Spec.Links.Sequence)
 	if j == nil {
 		return
 	}
 	s.touch(j)
 	s.disarm(j)
-	k := *j.Spec.Links
-	k.Behind = false
-	s.setLinks(j, &k)
+	o := j.Spec.Links.Ordering
+	o.Behind = false
+	if j.Spec.onlySequenced() && j.Spec.equals(finished.Spec.shape, o) {
+		j.Spec.shape = finished.Spec.shape // finished jobs then share one shape too
+	} else {
+		j.editLinks().Behind = false
+	}
+	s.setWake(j)
 	s.arm(j)
 }
 

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -53,32 +52,37 @@ func (l *Leader) checkBatchDuplicate(lane cell.Lane, k *engine.Links, id cell.Jo
 }
 
 // checkChildSequence rejects a child that would wait in its sequence behind a job that waits for
-// the child's batch. It examines the batch's follow-up jobs and the head of the sequence, because
-// searching a long sequence for every child would stall the cell.
+// the child's batch. Any other new job follows only jobs that cannot be waiting for it.
 func (l *Leader) checkChildSequence(lane *engine.Lane, k *engine.Links) error {
-	if k.Parent == nil || k.Sequence == "" {
+	if k.Parent == nil {
 		return nil
 	}
-	check := func(j *engine.Job) error {
-		if j == nil || !j.Blocked() || j.Spec.Links.Sequence != k.Sequence {
-			return nil
-		}
-		for _, d := range j.Spec.Links.Awaited {
-			if d.Batch == k.Batch {
-				return &cell.FieldError{
-					Field: "job.sequence",
-					Problem: fmt.Sprintf("is %q, where the job would wait behind %v, which waits for "+
-						"the batch %q", k.Sequence, j.ID, k.Batch),
-					Remedy: "give the job another sequence or none, or the batch could never finish",
-				}
-			}
-		}
+	j := l.state.WouldDeadlock(lane, cell.JobID{}, k)
+	if j == nil {
 		return nil
 	}
-	err := check(lane.Head(k.Sequence))
-	b, _ := lane.Batch(k.Batch)
-	for _, follower := range b.Next {
-		err = cmp.Or(err, check(l.state.Job(follower.Job)))
+	return &cell.FieldError{
+		Field: "job.sequence",
+		Problem: fmt.Sprintf("is %q, where the job would wait behind %v, which waits for the "+
+			"batch %q", k.Sequence, j.ID, k.Batch),
+		Remedy: "give the job another sequence or none, or the batch could never finish",
 	}
-	return err
+}
+
+// checkRetriedSequence rejects a retry that would put a job behind one that waits for it.
+func (l *Leader) checkRetriedSequence(j *engine.Job) error {
+	k := j.Spec.Links
+	if k == nil {
+		return nil
+	}
+	waiter := l.state.WouldDeadlock(j.Lane, j.ID, k)
+	if waiter == nil {
+		return nil
+	}
+	return &ConditionError{
+		JobID: j.ID,
+		Problem: fmt.Sprintf("it would be behind %v in the sequence %q, and that job waits for it",
+			waiter.ID, k.Sequence),
+		Remedy: "retry it after that job has finished, or cancel that job first",
+	}
 }

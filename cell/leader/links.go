@@ -273,6 +273,10 @@ func (l *Leader) explainLinks(x *Explanation, now cell.Instant) bool {
 		engine.WhenFailed: "it runs if a job of %s does not succeed, and is cancelled otherwise",
 	}[k.When]
 	x.Reason, x.Message = ReasonAfter, fmt.Sprintf(format, strings.Join(names, ", "))
+	if behind := l.state.Deadlock(j); behind != nil {
+		x.Message += fmt.Sprintf("; this is a deadlock, because it waits for %v, which is behind "+
+			"it in the sequence %q: cancel one of the two", behind.ID, k.Sequence)
+	}
 	return true
 }
 

@@ -22,14 +22,16 @@ type ConditionError struct {
 	JobID   cell.JobID
 	Problem string
 	// Override is the field of the request that removes the condition: now or drop_deadline. It is
-	// empty if only an operator can remove it.
+	// empty if no request can remove it.
 	Override string
+	// Remedy applies without an Override. If it is empty too, only an operator can help.
+	Remedy string
 }
 
 func (e *ConditionError) Error() string {
 	if e.Override == "" {
-		return fmt.Sprintf("%v was not retried because %s: ask an operator to change that, "+
-			"or submit a new job", e.JobID, e.Problem)
+		return fmt.Sprintf("%v was not retried because %s: %s", e.JobID, e.Problem,
+			cmp.Or(e.Remedy, "ask an operator to change that, or submit a new job"))
 	}
 	return fmt.Sprintf("%v was not retried because %s: to run it anyway, retry it with --%s (%s in the API)",
 		e.JobID, e.Problem, strings.ReplaceAll(e.Override, "_", "-"), e.Override)
@@ -62,7 +64,8 @@ func (l *Leader) retry(x *Retry, to ref) sealResult {
 	x.Result = l.state.PrecheckRetry(f, d.extra(b))
 	// A bulk retry waits at a full backlog, which is pointless for a job that will be rejected.
 	if x.Result.Err == nil || errors.As(x.Result.Err, new(*cell.LimitError)) {
-		if err := cmp.Or(l.checkRetriedBudgets(j), l.checkConditions(j, x.Overrides)); err != nil {
+		if err := cmp.Or(l.checkRetriedBudgets(j), l.checkConditions(j, x.Overrides),
+			l.checkRetriedSequence(j)); err != nil {
 			x.Result.Err = err
 			return sealed
 		}
@@ -108,10 +111,14 @@ func (l *Leader) checkConditions(j *engine.Job, o engine.RetryOverrides) error {
 	known, forgotten := l.state.Unmet(j)
 	switch {
 	case spec.Deadline != 0 && spec.Deadline <= now && !o.DropDeadline:
-		return &ConditionError{j.ID, "its deadline passed at " + at(spec.Deadline), "drop_deadline"}
+		return &ConditionError{
+			JobID: j.ID, Problem: "its deadline passed at " + at(spec.Deadline),
+			Override: "drop_deadline",
+		}
 	case len(forgotten) > 0 && !o.Now:
 		return &ConditionError{
-			j.ID, fmt.Sprintf("it runs after %v, whose outcome is no longer kept", forgotten[0]), "now",
+			JobID: j.ID, Override: "now",
+			Problem: fmt.Sprintf("it runs after %v, whose outcome is no longer kept", forgotten[0]),
 		}
 	case l.Level() >= cell.Level6:
 		return nil
@@ -125,7 +132,7 @@ func (l *Leader) checkConditions(j *engine.Job, o engine.RetryOverrides) error {
 		return ErrOverrideNeedsLevel
 	case delayed && !linked && !o.Now:
 		problem := "it is delayed until " + at(spec.NotBefore) + ", and keeping the delay needs feature level 6"
-		return &ConditionError{j.ID, problem, "now"}
+		return &ConditionError{JobID: j.ID, Problem: problem, Override: "now"}
 	default:
 		return nil
 	}

@@ -160,17 +160,19 @@ func (x *survey) step(v replica.View) (more bool, err error) {
 	return true, nil
 }
 
-// visit continues with a tenant, and reports whether it is done. Each lane has two stages: its
-// schedules and its job batches.
+// visit continues with a tenant, and reports whether it is done. Each lane has three stages: its
+// schedules, its job batches and its sequences.
 func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
-	for classes := cell.Classes(); x.stage < 2*len(classes); x.stage++ {
-		l, from := t.Lane(classes[x.stage/2]), x.from
+	for classes := cell.Classes(); x.stage < 3*len(classes); x.stage++ {
+		l, from := t.Lane(classes[x.stage/3]), x.from
 		switch x.from = ""; {
 		case cellserver.Elsewhere(l):
-		case x.stage%2 == 0:
+		case x.stage%3 == 0:
 			l.Objects(engine.ObjectSchedule, from, func(o *engine.Object) bool {
 				return x.proceed(o.ID) && x.schedule(v, o)
 			})
+		case x.stage%3 == 2:
+			x.deadlocks(v, l, from)
 		default:
 			l.Batches(from, func(b *engine.Batch) bool { return x.proceed(b.ID) && x.batch(l, b) })
 		}

@@ -1,0 +1,130 @@
+package engine
+
+import (
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Dependencies alone form no cycle, and neither do sequences. Together they can, because a retried
+// job and a batch's child go to the tail of their sequence, possibly behind a job that waits for
+// them. Every such cycle passes through the head of a sequence.
+
+// deadlockSearchMax limits the jobs that one search visits, because it holds the cell's lock.
+const deadlockSearchMax = 64
+
+// findAwaited returns the first blocked job that matches, among the given job and those that it
+// waits for directly or indirectly. It may miss one in a large graph, but the graph shrinks to the
+// deadlocked jobs as the others finish.
+func (s *State) findAwaited(from *Job, matches func(*Job) bool) *Job {
+	var room [deadlockSearchMax]*Job
+	queue := room[:0]
+	add := func(j *Job) (full bool) {
+		if j != nil && j.Blocked() && len(queue) < len(room) && !slices.Contains(queue, j) {
+			queue = append(queue, j)
+		}
+		return len(queue) == len(room)
+	}
+	add(from)
+	for i := 0; i < len(queue); i++ {
+		j := queue[i]
+		if matches(j) {
+			return j
+		}
+		if j.Behind() {
+			add(j.Lane.Head(j.Spec.Links.Sequence))
+		}
+		for _, d := range j.Spec.Links.Awaited {
+			if len(queue) == len(room) {
+				break
+			}
+			if d.Batch == "" {
+				add(s.Job(d.Job))
+			} else if members := j.Lane.links.blocked[d.Batch]; members != nil {
+				for _, member := range members.all {
+					if add(member) {
+						break
+					}
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// Deadlock returns the job that keeps a sequence from ever advancing, or nil. That job is behind
+// the sequence's head, and the head waits for it.
+func (s *State) Deadlock(head *Job) *Job {
+	name := head.Ordering().Sequence
+	if name == "" || head.Behind() {
+		return nil
+	}
+	return s.findAwaited(head,
+		func(j *Job) bool { return j.Behind() && j.Spec.Links.Sequence == name })
+}
+
+// BlockedHead returns the lane's first job after the acceptance number seq that is the head of a
+// sequence and waits for a dependency, or nil.
+func (l *Lane) BlockedHead(seq uint64) *Job {
+	if l.links == nil {
+		return nil
+	}
+	return l.links.blockedHeads.after(seq)
+}
+
+// WouldDeadlock returns a job of a sequence that waits for the given job or its batch, and that the
+// given job must therefore not follow. It finds the head, however it waits, and any other job that
+// waits directly. Searching the whole sequence would stall the cell.
+func (s *State) WouldDeadlock(l *Lane, id cell.JobID, k *Links) *Job {
+	head := l.Head(k.Sequence)
+	if head == nil {
+		return nil
+	}
+	own := []Dependency{{Job: id}}
+	if k.Batch != "" {
+		own = append(own, Dependency{Batch: k.Batch})
+	}
+	waits := func(j *Job) bool {
+		for _, d := range j.Spec.Links.Awaited {
+			if slices.Contains(own, d) {
+				return true
+			}
+		}
+		return false
+	}
+	if s.findAwaited(head, waits) != nil {
+		return head
+	}
+	b, _ := l.Batch(k.Batch)
+	var waiters []*Job
+	for _, follower := range b.Next {
+		waiters = append(waiters, s.Job(follower.Job))
+	}
+	for _, d := range own {
+		j := l.waiter(awaited{Dependency: d})
+		for n := 0; j != nil && n < deadlockSearchMax; n++ {
+			waiters, j = append(waiters, j), l.links.waiters[awaited{Dependency: d}].after(j.Seq)
+		}
+	}
+	for _, j := range waiters {
+		if j != nil && j.Blocked() && j.Spec.Links.Sequence == k.Sequence && waits(j) {
+			return j
+		}
+	}
+	return nil
+}
+
+// addBlocked adds a blocked job to the indexes that the searches use, or removes it if n is -1.
+func (x *laneLinks) addBlocked(j *Job, n int64) {
+	k := j.Spec.Links
+	if k.Batch != "" {
+		enlist(x.blocked, k.Batch, j, n)
+	}
+	switch {
+	case k.Sequence == "" || k.Behind:
+	case n > 0:
+		x.blockedHeads.put(j.Seq, j)
+	default:
+		x.blockedHeads.take(j.Seq)
+	}
+}

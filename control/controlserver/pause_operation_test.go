@@ -29,7 +29,7 @@ func TestOperationPauseIsSentInPieces(t *testing.T) {
 			c.check(c.Tenants().CreateTenant(c.ctx, &pb.CreateTenantRequest{Id: fmt.Sprint("t", i)}))
 		}
 		east.set(func() { east.use[busy] = &pb.TenantUse{Tenant: busy, Jobs: 1} })
-		time.Sleep(measureInterval(c.cfg.Reconcile.Placement.Hour) + time.Second)
+		<-time.After(measureInterval(c.cfg.Reconcile.Placement.Hour) + time.Second)
 		east.set(func() { east.latency = time.Second })
 		pending := make(chan []string, 1)
 		go func() {
@@ -54,7 +54,7 @@ func TestOperationPauseIsSentInPieces(t *testing.T) {
 			t.Errorf("while the cell is down: %v, %v", resp, err)
 		}
 		east.set(func() { east.fail = nil })
-		time.Sleep(2 * configureRetryDelay)
+		<-time.After(2 * configureRetryDelay)
 		if n := east.pausedTenants(); n > 0 {
 			t.Errorf("%d tenants are still paused", n)
 		}

@@ -39,6 +39,8 @@
 // into each one's empty directory. Later replicas start without them and wait for a leader to add
 // them.
 //
+//   - A leader sends an entry while it syncs it, and commits it only after that sync: see
+//     overlap.go.
 //   - A leader without a majority steps down after half of [Config.ElectionTimeout], and the others
 //     hold an election after a full one. With the default of 1 s, failover takes 1 to 3 s. A leader
 //     that closes transfers leadership first.

@@ -258,7 +258,7 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 		return nil, err
 	}
 	if n != nil {
-		f.guard.recent = &recentEntries{}
+		f.guard.recent, f.guard.voters, n.log = &recentEntries{}, n.voters, f.guard
 	}
 	node, err = raft.NewRaft(conf, m, f.guard, f.guard, f.snapshots, transport)
 	if m.restoreErr != nil {
@@ -304,8 +304,8 @@ func checkOwner(cfg Config, f *files, node *raft.Raft) error {
 }
 
 // Propose submits data to the log. It blocks only while ProposalsMax proposals are unfinished. A
-// goroutine's proposals enter the log in call order. The group owns data until the proposal
-// completes.
+// goroutine's proposals enter the log in call order. The group retains data, so the caller must
+// not modify it.
 func (g *Group) Propose(data []byte) *Proposal {
 	p := &Proposal{done: make(chan struct{})}
 	if len(data) > g.cfg.EntryBytesMax {

@@ -20,8 +20,8 @@ var errStoreClosed = errors.New("store is closed")
 // guard wraps Raft's log store and stable store. It makes them fail-stop, adds and verifies
 // checksums, and maintains the mark.
 //
-// Writes run on Raft's own goroutine under a [watchdog] timer. Another goroutine would add two
-// handoffs to every entry, and a hung write cannot be interrupted anyway.
+// Writes run under a [watchdog] timer, because a hung write cannot be interrupted. They run on
+// Raft's own goroutine, except for those of overlap.go.
 type guard struct {
 	// floor hides the entries below it, which a snapshot holds: see
 	// snapshotter.forceSnapshotInstall.
@@ -36,6 +36,9 @@ type guard struct {
 
 	sizes  *entrySizes    // nil in tests of the guard alone
 	recent *recentEntries // likewise, and for a single voter, which reads no recent entries
+	voters func() int     // nil where recent is
+
+	background atomic.Pointer[backgroundWrite] // the latest one
 
 	stored    atomic.Int64  // bytes of entries written since the process started
 	lastWrite atomic.Int64  // nanoseconds that the last StoreLogs took, fsync included
@@ -111,9 +114,17 @@ func (g *guard) fail(op string, cause error) error {
 	return *g.failed.Load()
 }
 
-// write runs one write under the deadline. A write that succeeds after the deadline still fails,
-// because the fatal error has already been reported.
+// write runs one write after any that is in the background.
 func (g *guard) write(op string, do func() error) error {
+	if err := g.awaitWrite(); err != nil {
+		return err
+	}
+	return g.writeNow(op, do)
+}
+
+// writeNow runs one write under the deadline. A write that succeeds after the deadline still fails,
+// because the fatal error has already been reported.
+func (g *guard) writeNow(op string, do func() error) error {
 	if err := g.usable(); err != nil {
 		return err
 	}
@@ -158,23 +169,30 @@ func (g *guard) StoreLogs(entries []*raft.Log) error {
 	for i, entry := range entries {
 		sealed[i] = sealEntry(entry)
 	}
-	last := entries[len(entries)-1].Index
-	return g.write("store entries", func() error {
-		start := time.Now()
-		if err := g.log.StoreLogs(sealed); err != nil {
-			return err
+	if g.mayOverlap(entries) {
+		return g.storeInBackground(sealed)
+	}
+	return g.write(opStoreEntries, func() error { return g.store(sealed) })
+}
+
+const opStoreEntries = "store entries"
+
+// store makes sealed entries durable.
+func (g *guard) store(sealed []*raft.Log) error {
+	start := time.Now()
+	if err := g.log.StoreLogs(sealed); err != nil {
+		return err
+	}
+	g.lastWrite.Store(int64(time.Since(start)))
+	for _, entry := range sealed {
+		g.recent.put(entry)
+		stored := g.stored.Add(entryBytes(entry))
+		if g.sizes != nil {
+			g.sizes.note(entry.Index, stored)
 		}
-		g.lastWrite.Store(int64(time.Since(start)))
-		for i, entry := range entries {
-			g.recent.put(sealed[i])
-			stored := g.stored.Add(entryBytes(entry))
-			if g.sizes != nil {
-				g.sizes.note(entry.Index, stored)
-			}
-		}
-		g.installs.Store(0)
-		return g.moveMark(func(at *progress) { at.LastIndex = last })
-	})
+	}
+	g.installs.Store(0)
+	return g.moveMark(func(at *progress) { at.LastIndex = sealed[len(sealed)-1].Index })
 }
 
 // entryBytes returns an entry's size for Config.SnapshotBytes: its data plus the store's
@@ -199,6 +217,9 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 	// The state machine shares a cached entry's bytes, so they are verified too.
 	if g.recent.get(index, entry) && unsealEntry(index, entry) == nil {
 		return nil
+	}
+	if err := g.awaitDurable(index, nil); err != nil {
+		return err
 	}
 	err := g.log.GetLog(index, entry)
 	if errors.Is(err, raft.ErrLogNotFound) {
@@ -237,7 +258,7 @@ func (g *guard) FirstIndex() (uint64, error) { return g.index("read first index"
 func (g *guard) LastIndex() (uint64, error) { return g.index("read last index", g.log.LastIndex) }
 
 func (g *guard) index(op string, read func() (uint64, error)) (uint64, error) {
-	if err := g.usable(); err != nil {
+	if err := g.awaitWrite(); err != nil {
 		return 0, err
 	}
 	index, err := read()
@@ -339,5 +360,8 @@ func (g *guard) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// close rejects any late calls from Raft.
-func (g *guard) close() { g.closed.Store(true) }
+// close waits for a background write, and rejects any late calls from Raft.
+func (g *guard) close() {
+	_ = g.awaitWrite() // OnFatal has reported it
+	g.closed.Store(true)
+}

@@ -38,7 +38,8 @@ type network struct {
 	admission admission
 
 	electionTimeout time.Duration
-	refused         func()                    // called when a follower rejects the entire log
+	refused         func() // called when a follower rejects the entire log
+	log             *guard
 	node            atomic.Pointer[raft.Raft] // nil until it runs
 
 	rounds atomic.Uint64 // counts leadership checks
@@ -153,10 +154,22 @@ func (n *network) AppendEntries(
 		if !resp.Success && resp.Term == args.Term && args.PrevLogEntry == 0 && len(args.Entries) > 0 {
 			n.refused()
 		}
+		if len(args.Entries) > 0 { // Raft commits them when this returns; see overlap.go
+			return n.log.awaitDurable(args.Entries[len(args.Entries)-1].Index, n.closed)
+		}
 	case !heartbeat:
 		n.awaitContact(id)
 	}
 	return err
+}
+
+// voters returns the number of voters in the latest membership, or 0 before Raft runs.
+func (n *network) voters() int {
+	node := n.node.Load()
+	if node == nil {
+		return 0
+	}
+	return countVoters(node.GetConfiguration().Configuration())
 }
 
 // InstallSnapshot implements raft.Transport.

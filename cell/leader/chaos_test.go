@@ -10,10 +10,11 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
 // worlds is how many random worlds each test runs; a seed is the number of its world.
-var worlds = flag.Uint64("worlds", 12, "how many random worlds to run")
+var worlds = flag.Uint64("worlds", testenv.Size[uint64](4, 12), "how many random worlds to run")
 
 // TestNothingLost runs worlds in which answers get lost, polls are given up, workers die and drain, entries get lost, and leaders are made
 // anew, and holds them to: every accepted job ends, once; no success is taken twice; and every lease reaches one worker or comes back, so that

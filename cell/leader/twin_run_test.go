@@ -26,9 +26,6 @@ func runTwins(t *testing.T, gentle bool) {
 	t.Helper()
 	var opened, unfenced, reversed, released, redirected, inherited int
 	moving, seeds := 0, *twins
-	if testing.Short() {
-		seeds = min(seeds, 2)
-	}
 	for seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			x := newTwin(t, seed, gentle)

@@ -14,9 +14,12 @@ import (
 // casesVar says how many random workloads each property is tried on, where the default is what takes seconds.
 const casesVar = "FAIRLEAD_FAIRNESS_CASES"
 
-// seed makes the usual workloads the same on every machine, so that whoever changes something else is not stopped by a workload that nobody
-// has met before. New ones are met when the environment says how many, or -rapid.seed which.
-const seed = "20261130"
+func TestMain(m *testing.M) {
+	if os.Getenv(casesVar) == "" {
+		testenv.FixSeed()
+	}
+	os.Exit(testenv.Run(m))
+}
 
 // cases tries a property on random workloads: on the usual number of them, on a tenth as a sample, or on as many as the environment
 // says.
@@ -30,10 +33,6 @@ func cases(t *testing.T, usual int, property func(*rapid.T)) {
 		var err error
 		if n, err = strconv.Atoi(text); err != nil || n < 1 {
 			t.Fatalf("%s is %q: give a number above 0", casesVar, text)
-		}
-	} else if f := flag.Lookup("rapid.seed"); f.Value.String() == f.DefValue {
-		if err := f.Value.Set(seed); err != nil {
-			t.Fatal(err)
 		}
 	}
 	// rapid reads the flag when a check begins, and tests of this package do not run in parallel.

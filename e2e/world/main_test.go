@@ -38,6 +38,8 @@ const (
 	freezeTimeout = 3 * time.Minute
 )
 
+func TestMain(m *testing.M) { os.Exit(testenv.Run(m)) }
+
 func TestWorld(t *testing.T) {
 	seeds := sampleSeeds
 	switch {

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,6 +23,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/harness"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -49,6 +51,9 @@ type scriptKey struct{}
 // own, which takes it long to start.
 var concurrent = []string{"batch", "interrupt", "sim_capture", "worker"}
 
+// sample names the other scripts that run without FAIRLEAD_FULL.
+var sample = []string{"config", "help", "job", "status", "version"}
+
 // TestScripts runs testdata/script. The flag -rewrite updates the expected files.
 func TestScripts(t *testing.T) {
 	t.Parallel()
@@ -59,11 +64,17 @@ func TestScripts(t *testing.T) {
 		}
 		dir = ""
 	}
+	all := testenv.Full() || testenv.Rewrite() || harness.Named()
 	testscript.Run(t, testscript.Params{
 		Dir:           dir,
 		Files:         files,
 		UpdateScripts: testenv.Rewrite(),
 		Setup: func(e *testscript.Env) error {
+			name := strings.TrimPrefix(filepath.Base(e.WorkDir), "script-")
+			if !all && !slices.Contains(concurrent, name) && !slices.Contains(sample, name) {
+				e.T().Skip("it is not in the sample: name it with -run, or set FAIRLEAD_FULL=1")
+			}
+			e.Setenv("GOGC", "400") // most commands then exit before their first collection
 			e.Values[scriptKey{}] = &script{tb: t}
 			return nil
 		},

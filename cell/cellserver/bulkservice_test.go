@@ -91,7 +91,7 @@ func (w *world) failWith(operation, text string) string {
 
 func TestBulkIsPacedAndStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := open(t, storesBulks)
+		w := open(t, func(c *cellserver.Config) { storesBulks(c); c.Bulk.Retention = time.Hour })
 		w.fillBoth(100)
 		other := w.submit(w.globex, &pb.JobSpec{Operation: "op"})
 		id := w.beginBulk(&pb.BulkSpec{Action: bulkCancel, Rate: 10})

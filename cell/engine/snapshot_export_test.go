@@ -24,7 +24,7 @@ func checkSnapshotExport(t fatalf, snapshot []byte) {
 	}
 	for _, l := range index.Lanes() {
 		state.Track(l.ID)
-		want, _, _, err := state.Export(l.ID, engine.Cursor{}, 1<<20, 1<<20)
+		want, _, _, err := state.Export(l.ID, engine.Cursor{}, 2*len(snapshot), 1<<20)
 		state.AdvanceDigest(l.ID, 1<<20)
 		digest, _ := state.Digest(l.ID)
 		for from := (engine.Cursor{}); from.Seeded != engine.SeededAll; {

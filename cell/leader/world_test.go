@@ -21,6 +21,8 @@ var errLost = errors.New("the entry was lost")
 
 // world drives a leader and its state in virtual time, with a log that writes and reads each entry. At one instant completions come first,
 // then arrivals, then whatever the leader seals.
+//
+// Its methods run millions of times, so they do not call Helper, which walks the stack.
 type world struct {
 	replaced map[cell.JobID]bool // jobs that are kept only briefly
 	tb       testing.TB
@@ -160,7 +162,6 @@ func newWorld(tb testing.TB, cfg Config, limits engine.Limits, seed uint64) *wor
 
 // elect makes a leader anew from the state.
 func (w *world) elect() {
-	w.tb.Helper()
 	lead, err := New(w.cfg, w.state, w.now)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -178,7 +179,6 @@ func (w *world) after(d time.Duration, rank int, do func()) { w.at(w.now.Add(d),
 
 // run lets time pass until there is nothing to do before the time.
 func (w *world) run(until cell.Instant) {
-	w.tb.Helper()
 	w.pump()
 	for {
 		next := until + 1
@@ -215,7 +215,6 @@ func (w *world) call(c *Call, done func()) {
 
 // pump seals entries until there is nothing to seal now.
 func (w *world) pump() {
-	w.tb.Helper()
 	for range 100_000 {
 		if w.lead.InFlight() {
 			w.sealAhead()
@@ -272,7 +271,6 @@ func (w *world) fly(entry []byte, delay time.Duration) {
 
 // settle commits an entry, or loses it.
 func (w *world) settle(entry []byte) {
-	w.tb.Helper()
 	if w.loseEntry > 0 && w.rng.Float64() < w.loseEntry {
 		applied := w.rng.IntN(2) == 0
 		old := w.lead
@@ -299,14 +297,12 @@ func (w *world) settle(entry []byte) {
 // applyBehind applies an entry that was sealed behind a lost one. Without that one its grants may
 // exceed bounds, but no worker hears of them.
 func (w *world) applyBehind(entry []byte, checked bool) {
-	w.tb.Helper()
 	w.unbounded = !checked
 	w.apply(entry)
 	w.unbounded = false
 }
 
 func (w *world) apply(entry []byte) engine.Applied {
-	w.tb.Helper()
 	e, err := engine.DecodeEntry(entry)
 	if err != nil {
 		w.tb.Fatal(err)
@@ -330,7 +326,6 @@ func (w *world) apply(entry []byte) engine.Applied {
 
 // checkBounds holds every grant of an entry to the bounds of its tenant and its keys: nothing starts beyond them, whatever was lowered before.
 func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
-	w.tb.Helper()
 	for _, j := range a.Replaced {
 		if w.replaced == nil {
 			w.replaced = map[cell.JobID]bool{}
@@ -379,7 +374,6 @@ func (w *world) checkBounds(e *engine.Entry, a engine.Applied) {
 
 // checkOrder holds an entry to where it has what moves lanes: a turn alone, and copies at the end.
 func (w *world) checkOrder(e *engine.Entry) {
-	w.tb.Helper()
 	copies := false
 	for _, f := range e.Facts {
 		switch f.(type) {
@@ -398,7 +392,6 @@ func (w *world) checkOrder(e *engine.Entry) {
 }
 
 func (w *world) check() {
-	w.tb.Helper()
 	w.steps++
 	if w.unchecked || w.lead.InFlight() || len(w.order) > 300 && w.steps%(len(w.order)/10) != 0 {
 		return // a large world is looked at now and then: a look walks all of it
@@ -415,7 +408,6 @@ func (w *world) check() {
 // checkRest holds a leader that wants nothing to its word: no open poll could be given a job that waits, and every job that has not ended has a
 // reason.
 func (w *world) checkRest() {
-	w.tb.Helper()
 	if w.unchecked || w.idleAllowed || len(w.order) > 300 || w.steps%4 != 0 {
 		return
 	}
@@ -504,7 +496,6 @@ func (w *world) finish(done []*Call) {
 
 // restart gives the leader up, whatever is in flight, and goes on from a snapshot.
 func (w *world) restart() {
-	w.tb.Helper()
 	walk, err := w.state.BeginSnapshot()
 	if err != nil {
 		w.tb.Fatal(err)

@@ -3,7 +3,9 @@ package world
 import (
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -11,6 +13,15 @@ import (
 // logOf returns what an attempt logs. It names the attempt, and carries the tenant's marker.
 func (m *model) logOf(id string, attempt int32) string {
 	return fmt.Sprintf("%s logged by %s/%d", m.markerOf(id), id, attempt)
+}
+
+// attemptSummary holds the fields that must not change once an attempt has ended.
+type attemptSummary struct {
+	outcome engine.AttemptOutcome
+	worker  string
+	started cell.Instant
+	ran     time.Duration
+	err     string
 }
 
 // checkHistory checks that a job has its first and latest attempts wherever it is seen, and that
@@ -22,19 +33,19 @@ func (m *model) checkHistory(known *job, j *engine.Job) {
 		m.fail(invariant, "%v has %d of %d", j.ID, len(all), j.Attempt)
 	}
 	if known.gone || known.attempts == nil { // a restore may bring back an earlier state
-		known.attempts = map[int32]string{}
+		known.attempts = map[int32]attemptSummary{}
 	}
 	for i, a := range all {
 		if i == 0 && a.Number != 1 || i > 0 && int(j.Attempt-a.Number) != len(all)-1-i {
 			m.fail(invariant, "%v has attempt %d of %d at %d", j.ID, a.Number, j.Attempt, i)
 		}
-		text := fmt.Sprint(a.Outcome, a.Worker, a.Started, a.Ran, a.Error)
-		if was, ok := known.attempts[a.Number]; ok && was != text {
-			m.fail(invariant, "attempt %d of %v was %s, and is %s", a.Number, j.ID, was, text)
+		now := attemptSummary{a.Outcome, a.Worker, a.Started, a.Ran, a.Error}
+		if was, ok := known.attempts[a.Number]; ok && was != now {
+			m.fail(invariant, "attempt %d of %v was %v, and is %v", a.Number, j.ID, was, now)
 		}
 		resumable := a.Outcome == engine.AttemptLost || a.Outcome == engine.AttemptCrashed
 		if a.Outcome != engine.AttemptRunning && !resumable {
-			known.attempts[a.Number] = text
+			known.attempts[a.Number] = now
 		}
 	}
 }

@@ -66,7 +66,7 @@ type job struct {
 	operation cell.Operation
 	state     engine.JobState
 	webhook   bool
-	attempts  map[int32]string // those that have ended, by number
+	attempts  map[int32]attemptSummary // those that have ended, by number
 	sequence  string
 	// gone says that the job may be missing: it finished and was evicted, or its cell was lost.
 	gone bool

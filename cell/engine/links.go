@@ -98,6 +98,15 @@ func (k *Links) Bytes() int {
 	return n
 }
 
+// EntryBytes is what the links count towards the size of a log entry. A sequence's memory is far
+// more than it takes to log or to apply, and small entries would cost a disk sync each.
+func (k *Links) EntryBytes() int {
+	if k.Ordered() && k.Batch == "" && len(k.After) == 0 {
+		return k.Bytes() - linksBytes - orderingBytes + orderingEntryBytes
+	}
+	return k.Bytes()
+}
+
 // Delays reports whether the job always starts as delayed when it is accepted or retried. The
 // leader can then wait for Apply to report it ready.
 func (k *Links) Delays() bool { return k != nil && (k.Post || len(k.After) > 0 || k.Ordered()) }

@@ -43,6 +43,8 @@ const (
 	ReplacedRetention = 3 * time.Minute
 	// orderingBytes approximates the memory of an index and of settings that a job does not share.
 	orderingBytes = 256
+	// orderingEntryBytes approximates their size in the log, with the concurrency key.
+	orderingEntryBytes = 64
 	// shapesCompared is how many predecessors in its sequence a job may share its settings with.
 	shapesCompared = 3
 )

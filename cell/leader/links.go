@@ -202,7 +202,7 @@ func (l *Leader) checkLinks(b *laneState, k *engine.Links) error {
 
 // acceptLinks notes the links of a job that the entry has accepted.
 func (l *Leader) acceptLinks(b *laneState, k *engine.Links) {
-	l.draft.bytes += k.Bytes()
+	l.draft.bytes += k.EntryBytes()
 	if k != nil && k.Follows {
 		l.claimBatch(b.lane, k.After[0].Batch)
 	}

@@ -98,14 +98,11 @@ func (r *Recorder) advanceLocked(p flight.Position, replaying bool) {
 func (r *Recorder) jobLocked(now cell.Instant, f engine.Fact, j *engine.Job) {
 	e := flight.Event{Source: sourceOf(j.Lane, j.Spec.Operation), Job: j.Seq}
 	switch f := f.(type) {
-	case *engine.SubmitFact, *engine.RetryFact:
-		describe(now, j, &e)
-		e.Kind, e.Amount = flight.Arrival, int64(j.Spec.Content.PayloadBytes())
-		_, retried := f.(*engine.RetryFact)
-		e.Flags, e.Overhead = flag(flight.Retried, retried), j.Bytes()-e.Amount
-		if r.cfg.Expected != nil {
-			e.Expected = r.cfg.Expected(j.Lane.Tenant, specOf(f, j))
-		}
+	case *engine.SubmitFact:
+		r.describeArrival(now, j, &f.Spec, &e)
+	case *engine.RetryFact:
+		r.describeArrival(now, j, new(j.Spec.Whole()), &e)
+		e.Flags = flight.Retried
 	case *engine.GrantFact:
 		describe(now, j, &e)
 		objective := j.Lane.Tenant.Policy.Terms.Objective(j.Lane.ID.Class, r.cfg.Objectives)
@@ -146,12 +143,16 @@ func (r *Recorder) jobLocked(now cell.Instant, f engine.Fact, j *engine.Job) {
 	r.block.Add(&e)
 }
 
-// specOf returns the spec of the job that a fact is about. A submission has it without a copy.
-func specOf(f engine.Fact, j *engine.Job) *engine.Spec {
-	if submitted, ok := f.(*engine.SubmitFact); ok {
-		return &submitted.Spec
+// describeArrival makes e the arrival of j, whose spec is given to save a copy.
+func (r *Recorder) describeArrival(
+	now cell.Instant, j *engine.Job, spec *engine.Spec, e *flight.Event,
+) {
+	describe(now, j, e)
+	e.Kind, e.Amount = flight.Arrival, int64(j.Spec.Content.PayloadBytes())
+	e.Overhead = j.Bytes() - e.Amount
+	if r.cfg.Expected != nil {
+		e.Expected = r.cfg.Expected(j.Lane.Tenant, spec)
 	}
-	return new(j.Spec.Whole())
 }
 
 // describe fills in the job's scheduling attributes.

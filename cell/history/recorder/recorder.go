@@ -76,6 +76,7 @@ type Recorder struct {
 	reservations reservations
 	resumed      map[cell.JobID]time.Duration // run time already recorded for a resumed attempt
 	returned     map[cell.JobID]cell.Instant  // when a waiting job came back from a worker
+	spec         engine.Spec                  // saves an allocation for each released job
 	queue        []queued
 	queueBytes   int
 	dropped      int // blocks, since the last warning

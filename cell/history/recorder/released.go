@@ -3,6 +3,7 @@ package recorder
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/history/flight"
 )
 
 // unreleased reports whether the scheduler has never seen the job because of its links. Such a job
@@ -15,7 +16,11 @@ func unreleased(j *engine.Job) bool {
 func (r *Recorder) releasedLocked(now cell.Instant, woken []*engine.Job) {
 	for _, j := range woken {
 		if j.Spec.Links.Delays() && j.Attempt == 0 {
-			r.jobLocked(now, &engine.SubmitFact{}, j)
+			e := flight.Event{Source: sourceOf(j.Lane, j.Spec.Operation), Job: j.Seq}
+			r.spec = j.Spec.Whole()
+			r.describeArrival(now, j, &r.spec, &e)
+			r.block.Add(&e)
 		}
 	}
+	r.spec = engine.Spec{}
 }

@@ -28,6 +28,7 @@ const (
 	jobsPerSequence    = 100
 	sequenceSubmitters = 4
 	failEvery          = 101 // one job in so many fails its first attempt
+	sequenceRunMax     = 20 * time.Minute
 )
 
 // BenchmarkSequences runs the same jobs without and then with sequences, through retries, two dead
@@ -103,9 +104,10 @@ func (r *sequenceRun) run(faults bool) time.Duration {
 		r.c.MustLead(pool).Process.Kill()
 		r.await(30, began)
 		m := newMoves(r.tb, r.c, "whale")
+		m.within = sequenceRunMax // the copy yields to the load on its source
 		m.start(dedicated)
 		kills[1]()
-		m.cutOver()
+		r.awaitCopy(m, began)
 		r.tb.Logf("migrated after %.1f s", time.Since(began).Seconds())
 	}
 	close(moved)
@@ -115,12 +117,27 @@ func (r *sequenceRun) run(faults bool) time.Duration {
 }
 
 func (r *sequenceRun) await(percent int, began time.Time) {
-	harness.Eventually(r.tb, 20*time.Minute, fmt.Sprint(percent, " % have succeeded"), func() bool {
+	harness.Eventually(r.tb, sequenceRunMax, fmt.Sprint(percent, " % have succeeded"), func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return r.finished*100 >= r.jobs*percent || r.tb.Failed()
 	})
 	r.tb.Logf("%d %% after %.1f s", percent, time.Since(began).Seconds())
+}
+
+// awaitCopy logs the run's progress until the migration has cut over.
+func (r *sequenceRun) awaitCopy(m *moves, began time.Time) {
+	logged := time.Now()
+	harness.Eventually(r.tb, sequenceRunMax, "the tenant has moved", func() bool {
+		state := m.now().GetState()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if time.Since(logged) > 10*time.Second {
+			logged = time.Now()
+			r.tb.Logf("%d %% after %.1f s in %v", 100*r.finished/r.jobs, time.Since(began).Seconds(), state)
+		}
+		return state == fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER
+	})
 }
 
 // submit submits every sequenceSubmitters-th sequence. The last tenth waits for the migration, so

@@ -143,8 +143,9 @@ func (l *Leader) follow(now cell.Instant, a *engine.Applied) error {
 		}
 	}
 	var errs []error
-	for _, j := range a.Imported {
-		if l.state.Job(j.ID) == j {
+	for _, was := range a.Imported {
+		// Lookups may return copies, so pointers cannot show whether the entry replaced the job.
+		if j := l.state.Job(was.ID); j != nil && j.Lane == was.Lane && j.Seq == was.Seq {
 			errs = append(errs, l.imported(j))
 		}
 	}

@@ -343,3 +343,38 @@ func TestEndedElsewhere(t *testing.T) {
 		t.Errorf("an extension is answered by %+v and %+v after it came back", r.Cancels, r.Elsewhere)
 	}
 }
+
+// The target stores a backlog compactly, so the leader sees copies of the imported jobs.
+func TestEveryJobOfAnImportedBacklogRuns(t *testing.T) {
+	m, n := newShunt(t), &shunt{world: newWorld(t, testConfig(), engine.DefaultLimits(), 2), t: t}
+	const each = 150
+	var jobs []job
+	for _, notBefore := range []cell.Instant{0, m.now.Add(time.Second)} {
+		for range each {
+			jobs = append(jobs, job{
+				plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Millisecond},
+				spec: engine.Spec{Operation: "op", NotBefore: notBefore},
+			})
+		}
+	}
+	m.submit(jobs...)
+	m.runFor(2 * time.Second)
+	n.runFor(2 * time.Second)
+	n.lane, n.move, n.epoch = m.lane, m.move, 100
+	n.do(&Call{Move: &Move{Fact: &engine.StageFact{
+		Lane: m.lane, Policy: m.state.Tenant("a").Policy, Move: m.move, Epoch: n.epoch,
+	}}})
+	m.do(&Call{Move: &Move{Fact: &engine.TrackFact{Lane: m.lane, Move: m.move}}})
+	m.mode(cell.ModeFenced)
+	m.copyTo(n, engine.Cursor{})
+	n.mode(cell.ModeOpen)
+	if ready := n.state.Lane(n.lane).Count(engine.Ready); ready != 2*each {
+		t.Fatalf("%d jobs were imported", ready)
+	}
+	n.plans = m.plans
+	n.worker("w", 16, 0).start()
+	n.runFor(time.Minute)
+	if left := n.state.Lane(n.lane).Count(engine.Ready); left > 0 {
+		t.Errorf("%d imported jobs did not run", left)
+	}
+}

@@ -32,7 +32,8 @@ type digest struct {
 	number  uint64 // see State.digests
 	buckets [Buckets]sum128
 	// Records before this position in State.walk are included, as are all that changed since the
-	// digest began.
+	// digest began. A shelved or frozen job is included without a changeEntry, so that a migration
+	// does not turn a whole backlog into records.
 	walk uint64
 }
 
@@ -115,6 +116,24 @@ func (d *digest) replace(s *State, t *changeEntry) {
 	}
 }
 
+// passed reports whether the digest, which may be nil, has walked past the job.
+func (d *digest) passed(j *Job) bool { return d != nil && j.Seq <= d.walk }
+
+// addCompact includes a shelved or frozen job.
+func (d *digest) addCompact(s *State, j *Job) {
+	b := &d.buckets[bucketOf(j.ID)]
+	*b = b.plus(s.recordSum(&s.scratch, walked{job: j}))
+}
+
+// adopt remembers what addCompact added for a job that has just become a record. The job must not
+// have changed yet.
+func (d *digest) adopt(s *State, j *Job) {
+	if d.passed(j) {
+		t := s.changeEntryOf(walked{job: j})
+		t.sum, t.digest = s.recordSum(&s.scratch, t.walked), d.number
+	}
+}
+
 // compared reports whether a migration may need the lane's digest.
 func (l *Lane) compared() bool {
 	return l.tracker != nil || (l.Mode == cell.ModeStaged || l.Mode == cell.ModeStandby) && !l.wiping
@@ -135,8 +154,9 @@ func (s *State) AdvanceDigest(lane cell.Lane, steps int) (done bool) {
 		l.digest = d
 	}
 	d.walk = s.walk(l, d.walk, SeededAll, steps, func(r walked) bool {
-		t := s.changeEntryOf(r)
-		if t.digest != d.number {
+		if j := r.job; j != nil && (j.inSlab() || j.thawed) {
+			d.addCompact(s, j)
+		} else if t := s.changeEntryOf(r); t.digest != d.number {
 			d.replace(s, t)
 		}
 		return true

@@ -102,6 +102,7 @@ func (s *State) unfreeze(j *Job) {
 	}
 	j.thawed, j.written, j.timer, j.position = false, record.written, record.timer, record.position
 	s.replaceRecord(j)
+	j.Lane.digest.adopt(s, j)
 	s.freezeLater(j) // the change may leave it waiting
 }
 

@@ -214,8 +214,13 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 			j.finishSeq = s.number()
 			j.finishedList().push(j)
 		}
-		s.insert(j, false)
-		s.mark(j)
+		if s.shelve(j) {
+			s.enterKeys(j, false)
+			s.count(j, 1)
+		} else {
+			s.insert(j, false)
+			s.mark(j)
+		}
 	} else {
 		s.replaceJob(j, p.job)
 	}

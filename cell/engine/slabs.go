@@ -67,11 +67,11 @@ func (s *State) newSlab(l *Lane, jobs, bytes int) *jobSlab {
 	}
 }
 
-// shelvable reports whether a slab record can represent the job and nothing points to it. Jobs in a
-// migrating lane do not qualify, because a changeEntry points to them.
+// shelvable reports whether a slab record can represent the job and nothing points to it. New jobs in a
+// tracked lane do not qualify, because a changeEntry points to them.
 func (j *Job) shelvable() bool {
 	return j.State == Ready && j.untried() && !j.Dropped && j.WakeAt == 0 && j.Spec.Deadline == 0 &&
-		j.Spec.Links == nil && j.ownBytes() <= shelvedBytesMax && !j.Lane.watched()
+		j.Spec.Links == nil && j.ownBytes() <= shelvedBytesMax && j.Lane.tracker == nil
 }
 
 // ownBytes returns the size of the job's unshared data.
@@ -161,14 +161,17 @@ func (p slabPos) readWithoutKey(j *Job) *Job {
 	return j
 }
 
-// shelve puts a job that was just accepted into a slab and the index by id, if its lane has a
-// backlog. It leaves j as the job's copy.
+// shelve puts a job that was just accepted or imported into a slab and the index by id, if its lane
+// has a backlog. It leaves j as the job's copy.
 func (s *State) shelve(j *Job) bool {
 	l := j.Lane
 	if l.counts[Ready] < s.shelveFrom || !j.shelvable() || s.slabs.Full() {
 		return false
 	}
 	b := l.slabStore.before(math.MaxUint64)
+	if b != nil && j.Seq <= b.lastSeq() { // imported changes arrive in any order
+		return false
+	}
 	if b != nil && !b.fits(j) {
 		s.compactLater(b)
 		b = nil
@@ -187,6 +190,9 @@ func (s *State) shelve(j *Job) bool {
 	}
 	j.position = b.position(len(b.jobs) - 1)
 	s.jobs.Add(tagOf(s.seed, j.ID), j.position)
+	if l.digest.passed(j) {
+		l.digest.addCompact(s, j)
+	}
 	return true
 }
 
@@ -214,6 +220,7 @@ func (s *State) unshelve(j *Job) {
 	j.written, j.Spec.Content = p.record().written, j.Spec.Content.clone()
 	s.list(j)
 	s.jobs.Change(tagOf(s.seed, j.ID), was, j.position)
+	l.digest.adopt(s, j)
 
 	l.shelved--
 	b.liveBytes -= j.ownBytes()

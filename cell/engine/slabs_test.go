@@ -195,3 +195,35 @@ func TestTheCollectorDoesNotWalkABacklog(t *testing.T) {
 		}
 	}
 }
+
+// Turning a backlog into records would make the garbage collector delay the cell's other tenants.
+func TestMigrationKeepsABacklogInSlabs(t *testing.T) {
+	const jobs = 600
+	a, b := newSite(t, engine.DefaultLimits()), newSite(t, engine.DefaultLimits())
+	a.must(&engine.PolicyFact{Policy: sitePolicy()})
+	var ids []cell.JobID
+	for i := range jobs {
+		ids = append(ids, a.submit(fmt.Sprint("key-", i)))
+	}
+	b.must(siteStage(2))
+	a.must(&engine.TrackFact{Lane: siteLane, Move: siteMove})
+	b.s.AdvanceDigest(siteLane, 1) // complete before the first import
+	a.s.AdvanceDigest(siteLane, jobs/2)
+	a.copyTo(b)
+	for _, i := range []int{100, jobs - 100} { // before and after the digest's position
+		a.run(ids[i])
+	}
+	a.copyTo(b)
+	var sums []engine.LaneDigest
+	for _, x := range []*site{a, b} {
+		x.s.AdvanceDigest(siteLane, 2*jobs)
+		sum, done := x.s.Digest(siteLane)
+		if n := x.s.Shelved(); !done || n < jobs*3/4 {
+			t.Errorf("%d of %d jobs are in slabs, and the digest is complete: %v", n, jobs, done)
+		}
+		sums = append(sums, sum)
+	}
+	if sums[0] != sums[1] {
+		t.Error("the digests differ")
+	}
+}

@@ -30,7 +30,7 @@ func TestOperationPauseIsSentInPieces(t *testing.T) {
 		}
 		east.set(func() { east.use[busy] = &pb.TenantUse{Tenant: busy, Jobs: 1} })
 		<-time.After(measureInterval(c.cfg.Reconcile.Placement.Hour) + time.Second)
-		east.set(func() { east.latency = time.Second })
+		east.set(func() { east.latency = pauseConfirmTimeout / 10 }) // it takes four or five calls
 		pending := make(chan []string, 1)
 		go func() {
 			resp, err := c.Tenants().PauseOperation(c.ctx, &pb.PauseOperationRequest{Operation: "op"})

@@ -70,6 +70,12 @@ func TestFailingJobsAreReportedUntilTheyRecover(t *testing.T) {
 		}
 		w.finishJobs(w.globex, 3, "secret of globex")
 		w.wantProblem(problem.FailingJobs, "acme and 1 other tenant: 53 of 53")
+		part, err := w.Situation().GetSituation(t.Context(),
+			&pb.GetSituationRequest{List: &pb.ListProblemsRequest{}})
+		if p := part.GetHealth().GetProblems(); len(p) != 2 || p[0].Total != 50 || p[1].Total != 3 ||
+			p[1].Severity != problem.Critical {
+			t.Error(p, err)
+		}
 		own := w.ownHealth(w.acme).String()
 		if !strings.Contains(own, "50 of 50") || strings.Contains(own, "globex") ||
 			strings.Contains(own, "cell-1") {

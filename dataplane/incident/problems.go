@@ -2,7 +2,11 @@ package incident
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
@@ -29,6 +33,16 @@ func (s *Service) ListProblems(
 	cells, control, err := s.gather(ctx, req.GetCell(), &pb.GetSituationRequest{List: req})
 	if err != nil {
 		return nil, err
+	}
+	// The filter would hide that the control plane is down, and an empty list means all is well.
+	fromControl := []pb.ProblemKind{
+		problem.DeadAgents, problem.StuckOutbox, problem.HeldMigrations, problem.StaleBackup,
+	}
+	for _, p := range control.GetProblems() {
+		if p.GetKind() == problem.ControlDown && slices.Contains(fromControl, req.GetKind()) {
+			return nil, connect.NewError(connect.CodeUnavailable,
+				errors.New("the control plane does not respond: "+p.GetDetail()))
+		}
 	}
 	return summary.Problems(time.Now(), cells, control, req, size), nil
 }

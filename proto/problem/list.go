@@ -27,6 +27,22 @@ func Titles(kinds []pb.ProblemKind) string {
 	return strings.Join(titles, ", ")
 }
 
+// Labels returns the labels of all kinds, in the order of a list.
+func Labels() []string {
+	kinds := CellDown.Descriptor().Values()
+	labels := make([]string, kinds.Len()-1)
+	for i := range labels {
+		labels[i] = Label(pb.ProblemKind(kinds.Get(i + 1).Number()))
+	}
+	return labels
+}
+
+// ParseKind returns the kind that has a label or a title, or zero if there is none.
+func ParseKind(text string) pb.ProblemKind {
+	label := strings.NewReplacer(" ", "_", "-", "_").Replace(text)
+	return pb.ProblemKind(pb.ProblemKind_value["PROBLEM_KIND_"+strings.ToUpper(label)])
+}
+
 // Subject returns a problem's first subject, or an empty one.
 func Subject(p *pb.Problem) *pb.ProblemSubject {
 	if len(p.GetSubjects()) == 0 {
@@ -62,10 +78,15 @@ func ListCommand(p *pb.Problem) string {
 // Token returns a problem's position in a list. Positions sort as strings. They do not depend on
 // counts, so a list that changes between two pages repeats and skips nothing that stays in it.
 func Token(p *pb.Problem) string {
-	s := Subject(p)
+	s, head := Subject(p), ""
+	if p.GetKind() == LateJobs { // the name identifies an incident, and its worst tenant changes
+		s = &pb.ProblemSubject{}
+	} else if p.GetKind() == Deadlocks { // in other kinds, the job is only an example
+		head = s.JobId
+	}
 	return hex.EncodeToString([]byte(strings.Join([]string{
 		fmt.Sprintf("%03d", p.GetKind()), p.GetName(), s.Tenant, s.Cell, s.Class.String(),
-		s.ScheduleId, s.BatchId, s.Agent, s.MigrationId, s.Receiver, s.Outbox,
+		s.ScheduleId, s.BatchId, s.Agent, s.MigrationId, s.Receiver, s.Outbox, head,
 	}, "\x00")))
 }
 

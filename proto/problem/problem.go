@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -77,8 +79,8 @@ type line struct {
 	tenant string // of the last problem added, if it had exactly one
 }
 
-// Add adds problems and takes ownership of them. Consecutive problems of one tenant count as one
-// tenant.
+// Add adds problems. It does not modify them, but shares their subjects. Consecutive problems of
+// one tenant count as one tenant.
 func (s *Set) Add(problems ...*pb.Problem) {
 	if s.byName == nil {
 		s.byName = map[key]*line{}
@@ -90,7 +92,7 @@ func (s *Set) Add(problems ...*pb.Problem) {
 		}
 		l := s.byName[key{p.Kind, p.Name}]
 		if l == nil {
-			s.byName[key{p.Kind, p.Name}] = &line{p, tenant}
+			s.byName[key{p.Kind, p.Name}] = &line{proto.CloneOf(p), tenant}
 			continue
 		}
 		if tenant == "" || tenant != l.tenant {

@@ -17,7 +17,7 @@ func TestEveryKindHasATextAndACommand(t *testing.T) {
 			continue
 		}
 		p := Of(kind, Warning, &pb.ProblemSubject{Cell: "a", Tenant: "o'hara; rm", JobId: "j"})
-		Summarize(&pb.Health{Problems: []*pb.Problem{p}})
+		p = Summarize(&pb.Health{Problems: []*pb.Problem{p}}).Problems[0]
 		if !strings.HasSuffix(p.Summary, ".") || strings.Contains(p.Summary, "--") ||
 			!strings.HasPrefix(p.Command, "fairlead ") || strings.Contains(p.Command, "o'hara") {
 			t.Errorf("%v: %q, %q", kind, p.Summary, p.Command)
@@ -50,5 +50,17 @@ func TestASummaryOfManyTenantsIsShortAndWorstFirst(t *testing.T) {
 		"failing_jobs op7 8000 1000,stalled_schedules  20000 10000"
 	if strings.Join(got, ",") != want || h.Omitted != 7 || proto.Size(h) > 2000 {
 		t.Errorf("%q, %d omitted, %d bytes", got, h.Omitted, proto.Size(h))
+	}
+}
+
+func TestPagesSeparateTheDeadlocksOfOneLane(t *testing.T) {
+	all := []*pb.Problem{
+		Of(Deadlocks, Warning, &pb.ProblemSubject{Tenant: "acme", JobId: "b"}),
+		Of(Deadlocks, Warning, &pb.ProblemSubject{Tenant: "acme", JobId: "a"}),
+	}
+	first := Page(all, &pb.ListProblemsRequest{}, 1)
+	second := Page(all, &pb.ListProblemsRequest{PageToken: first.NextPageToken}, 1)
+	if len(second.Problems) != 1 || second.Problems[0] != all[0] || second.NextPageToken != "" {
+		t.Error(first, second)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
@@ -19,12 +20,36 @@ import (
 // cellHealth returns the cell's problems other than late jobs. x is nil if there is no survey.
 func (s *Service) cellHealth(x *surveyResult) *pb.Health {
 	h := &pb.Health{}
-	add := func(kind pb.ProblemKind, severity pb.Severity, detail string) {
-		subject := &pb.ProblemSubject{Cell: s.cfg.Cell, Detail: detail}
-		h.Problems = append(h.Problems, problem.Of(kind, severity, subject))
-	}
 	if x != nil {
 		h = proto.CloneOf(x.health)
+	}
+	h.Problems = append(h.Problems, s.ownProblems(x)...)
+	return h
+}
+
+// listPart returns the cell's part of a page of ListProblems. x is nil if there is no survey.
+func (s *Service) listPart(x *surveyResult, req *pb.ListProblemsRequest) (*pb.Health, error) {
+	size, err := admit.Page("page_size", req.GetPageSize())
+	if err != nil {
+		return nil, err
+	}
+	h, all := &pb.Health{}, s.ownProblems(x)
+	if x != nil {
+		all = append(all, x.objects...)
+	} else {
+		h.Omitted = 1 // a filter may hide the problem which says that the part is incomplete
+	}
+	for _, p := range problem.Select(all, req, size+1) {
+		h.Problems = append(h.Problems, proto.CloneOf(p))
+	}
+	return h, nil
+}
+
+// ownProblems returns the problems of the cell itself, as opposed to those of its tenants.
+func (s *Service) ownProblems(x *surveyResult) (all []*pb.Problem) {
+	add := func(kind pb.ProblemKind, severity pb.Severity, detail string) {
+		subject := &pb.ProblemSubject{Cell: s.cfg.Cell, Detail: detail}
+		all = append(all, problem.Of(kind, severity, subject))
 	}
 	if x == nil {
 		add(problem.NoData, problem.Warning, "its leader has not examined all tenants yet")
@@ -36,7 +61,7 @@ func (s *Service) cellHealth(x *surveyResult) *pb.Health {
 	} else if overload.GetLevel() > 0 && overload.GetMode() == string(shed.Enforce) {
 		add(problem.Overload, problem.Critical, overload.GetMessage())
 	}
-	return h
+	return all
 }
 
 // Report is a cell's health and its counters, for metrics.
@@ -92,7 +117,7 @@ func (h Measures) GetTenantHealth(
 		return nil, s.server.Fail(ctx, err)
 	}
 	return &pb.GetTenantHealthResponse{
-		Tenant: string(id), Health: problem.Summarize(x.found.Part()),
+		Tenant: string(id), Health: problem.SummarizeTenant(x.found.All()),
 	}, nil
 }
 
@@ -111,12 +136,12 @@ func (x *survey) ownLanes(v replica.View) error {
 			unknown = "waiting times are not being measured"
 		default:
 			if standing, ok := m.Standing(l.ID); ok && standing.Now.Broken {
-				x.found.Add(x.late(&standing))
+				x.report(x.late(&standing))
 			}
 		}
 	}
 	if unknown != "" {
-		x.found.Add(problem.Of(problem.NoData, problem.Warning, &pb.ProblemSubject{Detail: unknown}))
+		x.report(problem.Of(problem.NoData, problem.Warning, &pb.ProblemSubject{Detail: unknown}))
 	}
 	return nil
 }

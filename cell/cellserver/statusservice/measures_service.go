@@ -159,8 +159,10 @@ func (h Measures) ListObjectives(
 		return nil, s.server.Fail(ctx, err)
 	}
 	resp := &pb.ListObjectivesResponse{Coverage: h.coverageTo(coverage), TotalSize: search.Total}
+	surveyed := s.survey(ctx)
 	for _, standing := range search.Found {
-		resp.Objectives = append(resp.Objectives, h.objectiveTo(standing, true))
+		o := h.objectiveTo(standing, true)
+		o.Problem, resp.Objectives = surveyed.problemOf(o.GetTenant()), append(resp.Objectives, o)
 	}
 	if search.More {
 		// Numbers and a name cannot fail.

@@ -23,7 +23,7 @@ func (s *Service) Situation() Situation { return Situation{service: s} }
 
 // GetSituation returns the cell's problems, and the incidents that the last sampling round found.
 func (h Situation) GetSituation(
-	ctx context.Context, _ *pb.GetSituationRequest,
+	ctx context.Context, req *pb.GetSituationRequest,
 ) (*pb.GetSituationResponse, error) {
 	s := h.service
 	var seen measure.Situation
@@ -44,17 +44,25 @@ func (h Situation) GetSituation(
 		Waiting: interactive.Ready + batch.Ready, Tenants: sum.Tenants,
 		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since),
 	}}
-	if resp.Health = s.cellHealth(s.survey(ctx)); sum.Since == 0 {
+	surveyed := s.survey(ctx)
+	if req.GetList() == nil {
+		resp.Health = s.cellHealth(surveyed)
+	} else if resp.Health, err = s.listPart(surveyed, req.GetList()); err != nil {
+		return nil, s.server.Fail(ctx, err)
+	}
+	if sum.Since == 0 {
 		resp.Cell.State, resp.Cell.Problem = pb.VerdictState_VERDICT_STATE_UNKNOWN, errMeasuresOff.Error()
 	}
 	if overload := s.overloadStatus(); overload.GetLevel() > 0 {
 		resp.Cell.Overload = overload.GetMessage()
 	}
+	var ongoing []*pb.Party // a past incident does not show current problems
 	for _, x := range seen.Incidents {
 		m := h.incidentTo(&x)
 		if resp.Incidents = append(resp.Incidents, m); !x.Over {
 			resp.Cell.State = pb.VerdictState_VERDICT_STATE_LATE
 			resp.Cell.Harmed += m.GetTenantsHarmed()
+			ongoing = append(ongoing, m.GetParties()...)
 		}
 	}
 	for _, p := range seen.Nearest {
@@ -62,6 +70,9 @@ func (h Situation) GetSituation(
 	}
 	for _, p := range seen.OwnDoing {
 		resp.OwnDoing = append(resp.OwnDoing, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
+	}
+	for _, p := range slices.Concat(ongoing, resp.GetNearest(), resp.GetOwnDoing()) {
+		p.Problem = surveyed.problemOf(p.GetTenant())
 	}
 	return resp, nil
 }

@@ -55,7 +55,17 @@ type surveyResult struct {
 	Inventory
 
 	health         *pb.Health
+	objects        []*pb.Problem          // one for each affected object
+	worst          map[string]*pb.Problem // by tenant
 	began, expires time.Time
+}
+
+// problemOf returns the kind of a tenant's worst problem. r may be nil.
+func (r *surveyResult) problemOf(tenant string) pb.ProblemKind {
+	if r == nil {
+		return pb.ProblemKind_PROBLEM_KIND_UNSPECIFIED
+	}
+	return r.worst[tenant].GetKind()
 }
 
 // surveyor runs the surveys of the whole cell one at a time, and only on demand.
@@ -76,7 +86,7 @@ func (s *Service) runSurveys(ctx context.Context) {
 			if began := time.Now(); result == nil || !began.Before(result.expires) {
 				x := s.newSurvey("")
 				if result = nil; s.replica.Scan(ctx, x.step) == nil {
-					result = &surveyResult{Inventory: x.Inventory, health: x.found.Part(), began: began}
+					result = x.result(began)
 				}
 				if took := time.Since(began); result != nil && took >= surveySlow {
 					result.expires = time.Now().Add(min(surveyRest*took, surveyRestMax))
@@ -119,6 +129,7 @@ type survey struct {
 	now      cell.Instant
 	coverage *leader.Coverage
 	found    problem.Set
+	objects  []*pb.Problem // the problems in found, before they were merged
 	failing  failingJobs
 
 	tenant int    // the position: a tenant's index,
@@ -133,6 +144,24 @@ func (s *Service) newSurvey(only cell.TenantID) *survey {
 		x.cell = s.cfg.Cell
 	}
 	return x
+}
+
+// report adds problems that each concern one object.
+func (x *survey) report(problems ...*pb.Problem) {
+	x.found.Add(problems...)
+	x.objects = append(x.objects, problems...)
+}
+
+func (x *survey) result(began time.Time) *surveyResult {
+	worst := map[string]*pb.Problem{}
+	for _, p := range x.objects {
+		if t := problem.Subject(p).GetTenant(); worst[t] == nil || problem.Compare(p, worst[t]) < 0 {
+			worst[t] = p
+		}
+	}
+	return &surveyResult{
+		Inventory: x.Inventory, health: x.found.Part(), objects: x.objects, worst: worst, began: began,
+	}
 }
 
 func (x *survey) step(v replica.View) (more bool, err error) {
@@ -227,7 +256,7 @@ func (x *survey) batch(l *engine.Lane, b *engine.Batch) bool {
 		s.BatchId = b.ID
 		s.Detail = "it has had no unfinished job for over an hour; its follow-up jobs and webhook " +
 			"wait until it is closed"
-		x.found.Add(x.warn(problem.StalledBatches, "", b.Changed(), s))
+		x.report(x.warn(problem.StalledBatches, "", b.Changed(), s))
 	}
 	return true
 }
@@ -244,7 +273,7 @@ func (x *survey) unserved(v replica.View, l *engine.Lane) {
 		if x.work++; u.Waited > min(unservedMin, target.Within) {
 			s := x.subject(l.ID.Tenant)
 			s.Operation, s.Class, s.Count = string(u.Operation), wire.Class(l.ID.Class), u.Jobs
-			x.found.Add(x.warn(problem.NoWorker, s.Operation, x.now.Add(-u.Waited), s))
+			x.report(x.warn(problem.NoWorker, s.Operation, x.now.Add(-u.Waited), s))
 		}
 	}
 }
@@ -268,7 +297,7 @@ func (x *survey) rejections(v replica.View, tenant cell.TenantID) {
 		s.Count, s.Detail = own.Jobs, "the last reason was "+own.Reason
 		p := x.warn(problem.Rejections, s.Tenant, 0, s)
 		p.Total = all
-		x.found.Add(p)
+		x.report(p)
 	}
 }
 
@@ -288,7 +317,7 @@ func (x *survey) finish(v replica.View) {
 		x.Budgets = append(x.Budgets, BudgetBacklog{share.ID, share.Units, used, jobs})
 		if delayed && jobs > 0 {
 			s := &pb.ProblemSubject{Cell: x.cell, BudgetId: string(share.ID), Count: jobs}
-			x.found.Add(x.warn(problem.ExhaustedBudget, s.BudgetId, 0, s))
+			x.report(x.warn(problem.ExhaustedBudget, s.BudgetId, 0, s))
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (x *survey) deadlocks(v replica.View, l *engine.Lane, from string) {
 			s.Class, s.Operation = wire.Class(l.ID.Class), string(head.Spec.Operation)
 			s.JobId = head.ID.String()
 			s.Detail = fmt.Sprintf("%v waits for %v, which is behind it", head.ID, behind.ID)
-			x.found.Add(x.warn(problem.Deadlocks, "", max(head.Created, behind.Created), s))
+			x.report(x.warn(problem.Deadlocks, "", max(head.Created, behind.Created), s))
 		}
 	}
 }

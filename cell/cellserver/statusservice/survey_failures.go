@@ -25,7 +25,7 @@ type failingOperation struct {
 
 	// unrecovered has every tenant that still fails, and mostly those that stand out even if the
 	// operation works for the others.
-	unrecovered, mostly problem.Set
+	unrecovered, mostly []*pb.Problem
 }
 
 // failures collects a tenant's failing operations and reports its failing webhooks.
@@ -44,16 +44,16 @@ func (x *survey) failures(v replica.View, tenant cell.TenantID) {
 		if op.Add(f.Counts); f.Recovered {
 			continue
 		}
-		op.unrecovered.Add(x.failure(v, problem.FailingJobs, tenant, &f))
-		if f.Mostly() {
-			op.mostly.Add(x.failure(v, problem.FailingJobs, tenant, &f))
+		p := x.failure(v, problem.FailingJobs, tenant, &f)
+		if op.unrecovered = append(op.unrecovered, p); f.Mostly() {
+			op.mostly = append(op.mostly, p)
 		}
 	}
 	for _, f := range recent.posts.Of(x.now, tenant, unfinished) {
 		// One failed delivery is normal, if its retry succeeds soon.
 		lasts := f.Failed > 1 || f.Retried == 0 || x.now.Sub(f.Since) > time.Minute
 		if !f.Recovered && f.Often() && lasts {
-			x.found.Add(x.failure(v, problem.FailingWebhooks, tenant, &f))
+			x.report(x.failure(v, problem.FailingWebhooks, tenant, &f))
 		}
 	}
 }
@@ -105,14 +105,20 @@ func (x *survey) finishFailures() {
 			op.Succeeded = max(op.Succeeded, succeeded)
 		}
 		if x.only == "" && !known || !op.Often() {
-			x.found.Add(op.mostly.All()...)
+			x.report(op.mostly...)
 			continue
 		}
-		for _, p := range op.unrecovered.All() {
-			p.Count, p.Total, p.Retried = op.Failed, op.Total(), op.Retried
+		// The summary has the operation's figures, and the list has each tenant's own.
+		var merged problem.Set
+		for _, p := range op.unrecovered {
 			if op.Mostly() && op.Failed >= outageMin {
 				p.Severity = problem.Critical
 			}
+			merged.Add(p)
+		}
+		x.objects = append(x.objects, op.unrecovered...)
+		for _, p := range merged.All() {
+			p.Count, p.Total, p.Retried = op.Failed, op.Total(), op.Retried
 			x.found.Add(p)
 		}
 	}

@@ -55,7 +55,7 @@ func (x *survey) schedule(v replica.View, o *engine.Object) bool {
 	x.SchedulesStalled++
 	s := x.subject(tenant)
 	s.ScheduleId, s.Detail, s.JobId = o.ID, "schedule "+o.ID+" "+stall.why, stall.job
-	x.found.Add(x.warn(problem.StalledSchedules, "", stall.since, s))
+	x.report(x.warn(problem.StalledSchedules, "", stall.since, s))
 	return true
 }
 

@@ -55,10 +55,14 @@ func Problems(
 	now time.Time, cells []*pb.GetSituationResponse, control *pb.Health,
 	req *pb.ListProblemsRequest, size int,
 ) *pb.ListProblemsResponse {
-	all := control.GetProblems()
+	all := slices.DeleteFunc(control.GetProblems(), func(p *pb.Problem) bool {
+		// A control plane that is down may hide dead replicas of the cell.
+		return req.GetCell() != "" && problem.Subject(p).GetCell() != req.GetCell() &&
+			p.Kind != problem.ControlDown
+	})
 	var missing []string
 	for _, c := range cells {
-		if c.GetHealth() == nil {
+		if c.GetHealth() == nil || c.GetHealth().GetOmitted() > 0 {
 			missing = append(missing, c.GetCell().GetCell())
 		}
 		for _, x := range c.GetIncidents() {

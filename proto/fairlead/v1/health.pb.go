@@ -263,8 +263,8 @@ type Problem struct {
 	Name string `protobuf:"bytes,6,opt,name=name,proto3" json:"name,omitempty"`
 	// The size of the problem. See ProblemKind.
 	Count int64 `protobuf:"varint,7,opt,name=count,proto3" json:"count,omitempty"`
-	// For failing jobs and webhooks, the affected tenants' attempts since their first failure, within
-	// the last ten minutes of activity. For rejections, all rejections of the cell in ten minutes.
+	// For failing jobs and webhooks, all attempts in the same period, which is the last ten minutes
+	// of activity. For rejections, all rejections of the cell in the last ten minutes.
 	Total int64 `protobuf:"varint,8,opt,name=total,proto3" json:"total,omitempty"`
 	// For failing jobs and webhooks, the failed attempts that were followed by a retry.
 	Retried int64 `protobuf:"varint,9,opt,name=retried,proto3" json:"retried,omitempty"`
@@ -637,7 +637,8 @@ type ListProblemsResponse struct {
 	Problems []*Problem `protobuf:"bytes,1,rep,name=problems,proto3" json:"problems,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The cells that did not respond or run an earlier release. Their problems are missing.
+	// The cells that did not respond, have not examined all tenants yet or run an earlier release.
+	// Their problems are missing.
 	MissingCells  []string `protobuf:"bytes,3,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -582,7 +582,8 @@ type Party struct {
 	Run *durationpb.Duration `protobuf:"bytes,14,opt,name=run,proto3" json:"run,omitempty"`
 	// An operation that it is waiting for and that no worker offers.
 	Unoffered string `protobuf:"bytes,15,opt,name=unoffered,proto3" json:"unoffered,omitempty"`
-	// The tenant's worst problem in the health summary, other than late jobs. Unset if it has none.
+	// The tenant's worst problem in this cell, other than late jobs. Unset if it has none, and in a
+	// past incident.
 	Problem       ProblemKind `protobuf:"varint,140,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1576,7 +1577,7 @@ func (x *LateSpell) GetEndTime() *timestamppb.Timestamp {
 type GetSituationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If it is set, the response's health holds the cell's part of this page, with one more problem
-	// if there is another page.
+	// if there is another page. Health.omitted is then positive only if the part is incomplete.
 	List          *ListProblemsRequest `protobuf:"bytes,140,opt,name=list,proto3" json:"list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -968,8 +968,7 @@ type ObjectiveStatus struct {
 	SlotsEntitled float64 `protobuf:"fixed64,16,opt,name=slots_entitled,json=slotsEntitled,proto3" json:"slots_entitled,omitempty"`
 	// The tenant's plan; empty for none.
 	Plan string `protobuf:"bytes,140,opt,name=plan,proto3" json:"plan,omitempty"`
-	// The tenant's worst problem in the health summary, other than late jobs. Only ListObjectives sets
-	// it.
+	// The tenant's worst problem in this cell, other than late jobs. Only ListObjectives sets it.
 	Problem       ProblemKind `protobuf:"varint,141,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -97,7 +97,11 @@ func cellsSummary(o *pb.GetOverviewResponse) summary {
 func cellRows(o *pb.GetOverviewResponse, records []*pb.Cell) (rows []cellRow) {
 	for _, c := range o.GetCells() {
 		used := c.GetUsedBatch() + c.GetUsedInteractive()
-		rows = append(rows, cellRow{CellOverview: c, Tone: toneOf(c.GetState()), Used: used})
+		row := cellRow{CellOverview: c, Tone: toneOf(c.GetState()), Used: used}
+		if row.Tone == toneGood && len(c.GetProblems()) > 0 {
+			row.Tone = toneWarn
+		}
+		rows = append(rows, row)
 	}
 	for _, c := range records {
 		name := c.GetName()

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // The server decides what is a problem. This file only adds links to its health summary.
@@ -15,6 +18,9 @@ import (
 type healthView struct {
 	Problems []problemRow
 	Omitted  int64
+	AllURL   string // the complete list, if the caller may see it
+	Paged    bool   // Problems is a page of the complete list
+	Next     string
 }
 
 type problemRow struct {
@@ -23,6 +29,7 @@ type problemRow struct {
 	Summary, Detail string
 	URL             string // the page that shows more
 	Subjects        []link
+	ListURL         string // the page that lists the subjects, if the summary is abridged
 	Since           string
 	Command         string // for a problem that has no page
 }
@@ -58,6 +65,10 @@ func (p *page) showProblems(v *visit, tenant string, h *pb.Health, kinds ...pb.P
 
 func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 	p.health = healthView{Omitted: h.GetOmitted()}
+	cluster := tenant == "" && v.Operator()
+	if cluster {
+		p.health.AllURL = href("problems")
+	}
 	for _, x := range h.GetProblems() {
 		r := problemRow{
 			Tone: severityTone(x), Severity: enum(x.GetSeverity(), "SEVERITY_"),
@@ -73,11 +84,57 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 				r.Subjects = append(r.Subjects, l)
 			}
 		}
+		if cluster && problem.Abridged(x) {
+			r.ListURL = listURL(x)
+		}
 		if r.URL == "" && v.Operator() {
 			r.Command = x.GetCommand()
 		}
 		p.health.Problems = append(p.health.Problems, r)
 	}
+}
+
+// listURL is the console's counterpart of [problem.ListCommand].
+func listURL(x *pb.Problem) string {
+	if x.GetKind() == problem.LateJobs {
+		return href("tenants", "cell", problem.Subject(x).GetCell())
+	}
+	return href("problems", "kind", problem.Label(x.GetKind()), "name", x.GetName())
+}
+
+// problemsPage shows one page of the complete list of problems.
+func problemsPage(ctx context.Context, v *visit) (*page, error) {
+	kind := v.get("kind")
+	req := &pb.ListProblemsRequest{
+		Kind: problem.ParseKind(kind), Name: v.get("name"), PageSize: pageRows, PageToken: v.get("page"),
+	}
+	if req.GetKind() == 0 && kind != "" {
+		return nil, &cell.FieldError{
+			Field: "kind", Problem: "is not a kind of problem",
+			Remedy: "use one of " + strings.Join(problem.Labels(), ", "),
+		}
+	}
+	list, err := api(v, rpc.NewIncidentServiceClient).ListProblems(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	p := &page{
+		Title: "Problems", Command: command("problem list", "kind", kind, "name", req.GetName()),
+		Live: req.GetPageToken() == "",
+	}
+	p.setHealth(v, "", &pb.Health{Problems: list.GetProblems()})
+	p.health.Paged, p.health.Next = true, v.with("page", list.GetNextPageToken())
+	p.Headline = display.Count(len(list.GetProblems()), "problem is", "problems are") + " on this page."
+	if len(list.GetProblems()) == 0 {
+		p.Headline = "No problems were found."
+	}
+	if kind != "" || req.GetName() != "" {
+		p.offer("Show all problems", p.health.AllURL)
+	}
+	for _, name := range list.GetMissingCells() {
+		p.unanswered(name, "")
+	}
+	return p, nil
 }
 
 func severityTone(x *pb.Problem) tone {

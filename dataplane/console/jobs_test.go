@@ -98,13 +98,14 @@ func TestPagesNameCellsThatDidNotAnswer(t *testing.T) {
 		"SearchBatches":    &pb.SearchBatchesResponse{Gaps: gaps},
 		"SearchBulks":      &pb.SearchBulksResponse{Gaps: gaps},
 		"GetClusterBulk":   &pb.GetClusterBulkResponse{Gaps: gaps},
+		"ListProblems":     &pb.ListProblemsResponse{MissingCells: []string{"east"}},
 		"ListPlanMeasures": &pb.ListPlanMeasuresResponse{MissingCells: []string{"east"}},
 	} {
 		api.answer(method, answer)
 	}
 	for _, target := range []string{
 		"", "jobs", "failures", "schedules", "batches", "bulks", "bulk?id=a", "plans", "find?q=abcd",
-		"do/jobs?action=retry&scope=all",
+		"do/jobs?action=retry&scope=all", "problems",
 	} {
 		_, body := serve(c, request(t, api.caller("", "operate"), http.MethodGet, target))
 		if strings.Count(body, "lacks the data of east") != 1 {

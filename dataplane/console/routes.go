@@ -10,6 +10,7 @@ func routes() []route {
 	const jobs, tenants = "Jobs", "Tenants"
 	return []route{
 		{path: "{$}", tab: "Overview", build: homePage},
+		{path: "problems", tab: "Overview", build: forOperators(problemsPage)},
 		{path: "find", build: ofTenantOrAll(findPage)},
 		{path: "tenants", tab: tenants, sub: "tenants", build: forOperators(tenantsPage)},
 		{path: "tenant", tab: tenants, ownTab: "Overview", build: ofTenant(tenantPage)},

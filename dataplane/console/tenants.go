@@ -128,6 +128,7 @@ func (t *tenantsView) rank(ctx context.Context, v *visit) error {
 			Tenant: o.GetTenant(), Class: o.GetClass(), Cell: o.GetCell(), Waiting: o.GetReady(),
 			WaitLongest: o.GetLongestWait(), Promised: o.GetWithin(), Cause: now.GetCause(),
 			WaitNow: o.GetOldestWait(), LateJobs: now.GetLate(), Jobs: now.GetLate() + now.GetOnTime(),
+			Problem: o.GetProblem(),
 		}
 		if isAffected(now) {
 			p.Role = pb.PartyRole_PARTY_ROLE_HARMED

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // functions returns the template functions.
@@ -27,6 +28,7 @@ func functions() template.FuncMap {
 		"class": className, "short": shortID, "sentence": sentence, "join": strings.Join,
 		"cut": display.Cut, "money": money, "cause": causeText, "shown": display.Block,
 		"useBar": useBar, "loadBar": loadBar, "exactTime": exactTime, "label": asLabel,
+		"title": problem.Title, "titles": problem.Titles,
 		"failing": func() string { return stateFailing },
 		"link":    func(text, to string) link { return link{text, to} },
 	}

@@ -372,7 +372,9 @@ func dataplaneLayers() []Layer {
 		},
 		{
 			Path: "dataplane/console", Kind: Edge,
-			May: []string{"cell", "cell/cause", "cell/text/display", "dataplane/client", pb, rpc},
+			May: []string{
+				"cell", "cell/cause", "cell/text/display", "dataplane/client", pb, rpc, "proto/problem",
+			},
 		},
 		{
 			Path: "dataplane/client", Kind: Edge,

@@ -82,7 +82,8 @@ func commandAliases(name string) []string {
 		return []string{"slo", "objectives"}
 	case "batch":
 		return []string{"batches"}
-	case "job", "worker", "tenant", "key", "schedule", "plan", "organization", "budget", "cell":
+	case "job", "worker", "tenant", "key", "schedule", "plan", "organization", "budget", "cell",
+		"problem":
 		return []string{name + "s"}
 	default:
 		return nil

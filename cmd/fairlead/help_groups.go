@@ -12,7 +12,7 @@ func commandGroups() []helpGroup {
 		{"Everyday commands", "dev job worker tenant key status"},
 		{"Run jobs", "schedule batch bulk operation outbox"},
 		{"Manage tenants", "plan organization budget quota usage cost apply"},
-		{"Monitor and troubleshoot", "top incident objective console audit health debug"},
+		{"Monitor and troubleshoot", "top problem incident objective console audit health debug"},
 		{"Operate a cluster", "server agent cluster cell placement migrate backup tls config"},
 		{"Explore and simulate", "demo sim"},
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -129,6 +130,8 @@ type CellStatus struct {
 	Cell   *fairleadv1.Cell
 	Status *fairleadv1.GetStatusResponse
 	Err    error
+	// Problems are the kinds of the cell's problems, if the caller has the health summary.
+	Problems []fairleadv1.ProblemKind
 }
 
 // CellStatuses requests the status of all cells concurrently.
@@ -213,6 +216,8 @@ func (l *CellStatus) state() string {
 		return "DISK FULL"
 	case few != "":
 		return few
+	case len(l.Problems) > 0:
+		return PhaseText(l.Cell) + ": " + problem.Titles(l.Problems)
 	default:
 		return PhaseText(l.Cell)
 	}

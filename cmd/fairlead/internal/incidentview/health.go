@@ -17,42 +17,55 @@ func (s Style) Health(o *pb.GetOverviewResponse) string {
 
 // addHealth adds the verdict, which describes the worst problem, and then the other problems.
 func (p *page) addHealth(o *pb.GetOverviewResponse) {
-	problems := o.GetHealth().GetProblems()
-	if p.addSummary(o.GetVerdict()); len(problems) > 0 {
-		p.addCommand(problems[0].GetCommand())
-		p.addProblems(problems[1:], o.GetHealth().GetOmitted())
+	p.addSummary(o.GetVerdict())
+	for i, x := range o.GetHealth().GetProblems() {
+		if i > 0 {
+			p.addProblem(x)
+		}
+		if p.addCommand("Next", x.GetCommand()); problem.Abridged(x) {
+			p.addCommand("List", problem.ListCommand(x))
+		}
+	}
+	if omitted := o.GetHealth().GetOmitted(); omitted > 0 {
+		p.addOmitted(omitted)
+		p.addCommand("List", display.Command("problem list"))
 	}
 }
 
 // TenantHealth formats a tenant's own health summary.
 func (s Style) TenantHealth(m *pb.GetTenantHealthResponse) string {
 	p, h := &page{Style: s}, m.GetHealth()
-	if p.addProblems(h.GetProblems(), h.GetOmitted()); len(p.lines) == 0 {
+	for _, x := range h.GetProblems() {
+		p.addProblem(x)
+		p.addCommand("Next", x.GetCommand())
+	}
+	if h.GetOmitted() > 0 {
+		p.addOmitted(h.GetOmitted())
+	}
+	if len(p.lines) == 0 {
 		p.say(green, "✓ "+m.GetTenant()+" has no problems.")
 	}
 	return p.String()
 }
 
-func (p *page) addProblems(problems []*pb.Problem, omitted int64) {
-	for _, x := range problems {
-		if x.GetSeverity() == problem.Critical {
-			p.say(red, "▲ "+x.GetSummary())
-		} else {
-			p.say(yellow, "! "+x.GetSummary())
-		}
-		p.indented("  ", plain, x.GetDetail())
-		p.addCommand(x.GetCommand())
+func (p *page) addProblem(x *pb.Problem) {
+	if x.GetSeverity() == problem.Critical {
+		p.say(red, "▲ "+x.GetSummary())
+	} else {
+		p.say(yellow, "! "+x.GetSummary())
 	}
-	if omitted > 0 {
-		p.say(plain, display.Count(omitted, "smaller problem is", "smaller problems are")+" not shown.")
-	}
+	p.indented("  ", plain, x.GetDetail())
+}
+
+func (p *page) addOmitted(n int64) {
+	p.say(plain, display.Count(n, "smaller problem is", "smaller problems are")+" not shown.")
 }
 
 // addCommand adds a command on one line, so that it can be copied. The flags go first, because the
 // command may end with "--" and its arguments.
-func (p *page) addCommand(command string) {
+func (p *page) addCommand(label, command string) {
 	if command != "" {
 		command = strings.Replace(command, "fairlead", "fairlead"+p.Flags, 1)
-		p.lines = append(p.lines, "  Next: "+display.Line(command))
+		p.lines = append(p.lines, "  "+label+": "+display.Line(command))
 	}
 }

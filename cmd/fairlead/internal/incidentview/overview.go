@@ -2,7 +2,6 @@ package incidentview
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell/text/display"
@@ -46,10 +45,10 @@ func (s Style) overview(o *pb.GetOverviewResponse) *page {
 		})
 	var rows [][]string
 	for _, c := range o.GetCells() {
-		rows = append(rows, cellRow(c, lacksWorker(o, c.GetCell())))
+		rows = append(rows, cellRow(c))
 	}
 	p.heading("Cells")
-	p.table("CELL,SLOS,SLOTS IN USE,BATCH,WAITING,TENANTS", rows)
+	p.table("CELL,STATUS,SLOTS IN USE,BATCH,WAITING,TENANTS", rows)
 	return p
 }
 
@@ -69,28 +68,20 @@ func bar[N ~int64](part, whole N) string {
 	return strings.Repeat("█", n) + strings.Repeat("░", width-n)
 }
 
-// lacksWorker reports whether the health summary has jobs without a worker in a cell. Their wait
-// does not always count as an SLO breach.
-func lacksWorker(o *pb.GetOverviewResponse, cell string) bool {
-	inCell := func(s *pb.ProblemSubject) bool { return s.GetCell() == cell }
-	return slices.ContainsFunc(o.GetHealth().GetProblems(), func(p *pb.Problem) bool {
-		return p.GetKind() == problem.NoWorker && slices.ContainsFunc(p.GetSubjects(), inCell)
-	})
-}
-
-func cellRow(c *pb.CellOverview, noWorker bool) []string {
-	name, slos := display.Line(c.GetCell()), "✓ met"
+func cellRow(c *pb.CellOverview) []string {
+	const statusWidthMax = 32 // leaves space for the figures
+	name, status := display.Line(c.GetCell()), "✓ SLOs met"
 	if c.GetState() == summary.Unknown {
 		return []string{name, "? unknown", output.None, output.None, output.None, output.None}
 	}
 	if c.GetState() == summary.Late {
-		slos = fmt.Sprintf("▲ %d breached", c.GetHarmed())
-	} else if noWorker {
-		slos = "! worker missing"
+		status = fmt.Sprintf("▲ %d breached", c.GetHarmed())
+	} else if len(c.GetProblems()) > 0 {
+		status = display.Cut("! "+problem.Titles(c.GetProblems()), statusWidthMax)
 	}
 	used := c.GetUsedInteractive() + c.GetUsedBatch()
 	return []string{
-		name, slos, fmt.Sprintf("%s %d of %d", bar(used, c.GetSlots()), used, c.GetSlots()),
+		name, status, fmt.Sprintf("%s %d of %d", bar(used, c.GetSlots()), used, c.GetSlots()),
 		display.Number(c.GetUsedBatch()), display.Number(c.GetWaiting()), display.Number(c.GetTenants()),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // Style controls the layout of text.
@@ -130,7 +131,12 @@ func lateOf(p *pb.Party) string {
 	return display.Number(p.GetLateJobs()) + " of " + display.Number(p.GetJobs())
 }
 
+func hasProblem(p *pb.Party) bool { return p.GetProblem() != 0 }
+
 func role(p *pb.Party) string {
+	if p.GetRole() == pb.PartyRole_PARTY_ROLE_UNSPECIFIED && hasProblem(p) {
+		return output.None
+	}
 	return map[pb.PartyRole]string{
 		summary.Cause: "cause", summary.Affected: "affected", summary.SelfDelayed: "self-delayed",
 		pb.PartyRole_PARTY_ROLE_UNSPECIFIED: "ok",
@@ -155,10 +161,17 @@ func (p *page) parties(title, header string, all []*pb.Party, cells func(*pb.Par
 		return
 	}
 	p.heading(title)
+	problems := slices.ContainsFunc(all, hasProblem)
+	if problems {
+		header += ",PROBLEM"
+	}
 	var rows [][]string
 	for i, x := range all {
 		name := display.Cut(display.Line(x.GetTenant()), nameWidthMax)
 		rows = append(rows, append([]string{name}, cells(x)...))
+		if problems {
+			rows[i] = append(rows[i], output.Safe(problem.Title(x.GetProblem())))
+		}
 		p.rows = append(p.rows, row{len(p.lines) + 1 + i, x})
 	}
 	p.table("TENANT,"+header, rows)

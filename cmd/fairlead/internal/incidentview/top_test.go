@@ -10,6 +10,7 @@ import (
 	"charm.land/lipgloss/v2"
 
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 func TestTop(t *testing.T) {
@@ -75,14 +76,28 @@ func TestWhatHelpsMayFollowDoingNothing(t *testing.T) {
 	}
 }
 
-func TestACellWithUnservedJobsIsNotShownAsMet(t *testing.T) {
+func TestCellsAndTenantsShowTheirProblems(t *testing.T) {
 	got := Style{}.Overview(&pb.GetOverviewResponse{
-		Cells: []*pb.CellOverview{{Cell: "a"}, {Cell: "b"}},
-		Health: &pb.Health{Problems: []*pb.Problem{{
-			Kind: pb.ProblemKind_PROBLEM_KIND_NO_WORKER, Subjects: []*pb.ProblemSubject{{Cell: "a"}},
-		}}},
+		Cells:   []*pb.CellOverview{{Cell: "a", Problems: []pb.ProblemKind{problem.NoWorker}}, {Cell: "b"}},
+		Nearest: []*pb.Party{{Tenant: "acme", Problem: problem.FailingJobs}},
 	})
-	if !strings.Contains(got, "! worker missing") || strings.Count(got, "✓ met") != 1 {
+	if !strings.Contains(got, "! no worker") || strings.Count(got, "✓ SLOs met") != 1 ||
+		!strings.Contains(got, "failing jobs") {
+		t.Error(got)
+	}
+}
+
+func TestOnlyAnOperatorsSummaryPointsToTheList(t *testing.T) {
+	h := &pb.Health{Omitted: 2, Problems: []*pb.Problem{{
+		Kind: problem.FailingJobs, Name: "op", Subjects: []*pb.ProblemSubject{{}, {}},
+	}}}
+	const want = "  List: fairlead problem list --kind failing_jobs --name op\n" +
+		"2 smaller problems are not shown.\n  List: fairlead problem list\n"
+	if got := (Style{}).Health(&pb.GetOverviewResponse{Health: h}); !strings.HasSuffix(got, want) {
+		t.Error(got)
+	}
+	got := Style{}.TenantHealth(&pb.GetTenantHealthResponse{Health: h})
+	if strings.Contains(got, "problem list") {
 		t.Error(got)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
 )
 
 // Tenant prints a tenant's metrics.
@@ -102,7 +103,7 @@ func classLines(c *pb.ClassMeasures) (b lines) {
 func Objectives() output.View[*pb.ObjectiveStatus] {
 	return output.View[*pb.ObjectiveStatus]{
 		Columns: output.Columns(
-			"TENANT", "CLASS", "SLO", "NOW", "PERIOD", "LATE", "LONGEST WAIT", "CAUSE",
+			"TENANT", "CLASS", "SLO", "NOW", "PERIOD", "LATE", "LONGEST WAIT", "CAUSE", "PROBLEM",
 			"[CELL]", "[WAITING]", "[SLOTS]", "[SHARE]", "[NOISY]", "[PERIODS MET]",
 			"[PERIODS MISSED]", "[PLAN]",
 		),
@@ -113,6 +114,7 @@ func Objectives() output.View[*pb.ObjectiveStatus] {
 				complianceText(o.GetNow()), complianceText(o.GetPeriod()), number(o.GetNow().GetLate()),
 				output.ProtoDuration(o.GetLongestWait()),
 				cmp.Or(cause(o.GetNow()), cause(o.GetPeriod()), output.None),
+				output.Safe(problem.Title(o.GetProblem())),
 				o.GetCell(), number(o.GetReady()), fmt.Sprintf("%.1f", o.GetSlotsUsed()),
 				fmt.Sprintf("%.1f", o.GetSlotsEntitled()), strconv.FormatBool(o.GetNoisy()),
 				number(o.GetPeriodsKept()), number(o.GetPeriodsMissed()), output.Safe(o.GetPlan()),

@@ -1,6 +1,6 @@
-// Package statuscmd implements the monitoring commands: status, top, incident, cost, console,
-// health, debug, tenant health and the measures subcommands of tenant, plan and cell. Start with
-// [AddCommands] and status.go.
+// Package statuscmd implements the monitoring commands: status, top, problem, incident, cost,
+// console, health, debug, tenant health and the measures subcommands of tenant, plan and cell.
+// Start with [AddCommands] and status.go.
 package statuscmd
 
 import (
@@ -12,7 +12,7 @@ import (
 // AddCommands adds the commands of this package to root.
 func AddCommands(a *cli.App, root *cobra.Command) {
 	root.AddCommand(
-		statusCommand(a), topCommand(a), incidentCommand(a), costCommand(a),
+		statusCommand(a), topCommand(a), problemCommand(a), incidentCommand(a), costCommand(a),
 		consoleCommand(a), healthCommand(a), debugCommand(a),
 	)
 	cli.Subcommand(root, "tenant").AddCommand(tenantHealthCommand(a), tenantMeasuresCommand(a))

@@ -22,7 +22,8 @@ const statusHelp = `Show the health summary: late or failing jobs, missing worke
 schedules, dead agents and other problems, worst first, each with the command to run next. Then
 show a cell's current activity: rates in the last minute, errors and rejections in the last 10
 minutes, disk and memory usage, classes, workers, and the lanes with the oldest waiting jobs. For
-the summary as JSON, use fairlead top -o json.
+the summary as JSON, use fairlead top -o json. For every affected object, use
+fairlead problem list.
 
 FAILED counts attempts whose handler failed, LOST counts attempts whose worker disappeared, and
 RETRIED counts how many of both will run again. Rejections are those of the cell and of the

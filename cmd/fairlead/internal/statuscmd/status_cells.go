@@ -27,7 +27,7 @@ func statusOfCells(
 			err = printRefreshHeader(a, p)
 		}
 		if err == nil {
-			printSummary(ctx, a, s, p)
+			addProblems(statuses, printSummary(ctx, a, s, p))
 			err = cmp.Or(printCellStatuses(p, statuses, every > 0), printAutopilot(ctx, s, p))
 		}
 		if err != nil {
@@ -41,6 +41,17 @@ func statusOfCells(
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(every):
+		}
+	}
+}
+
+// addProblems copies each cell's problems from the overview, which may be nil.
+func addProblems(statuses []cli.CellStatus, o *fairleadv1.GetOverviewResponse) {
+	for _, c := range o.GetCells() {
+		for i := range statuses {
+			if statuses[i].Cell.GetName() == c.GetCell() {
+				statuses[i].Problems = c.GetProblems()
+			}
 		}
 	}
 }

@@ -130,9 +130,11 @@ func printOverview(a *cli.App, p *output.Printer, o *pb.GetOverviewResponse, rep
 
 // printSummary prints the health summary above a status. The status is useful without it, as with
 // an earlier release, so an error is only mentioned.
-func printSummary(ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer) {
+func printSummary(
+	ctx context.Context, a *cli.App, s *cli.Session, p *output.Printer,
+) *pb.GetOverviewResponse {
 	if !p.Human() {
-		return
+		return nil
 	}
 	o, err := getOverview(ctx, s, s.Target.Cell)
 	if err != nil {
@@ -142,6 +144,7 @@ func printSummary(ctx context.Context, a *cli.App, s *cli.Session, p *output.Pri
 	}
 	// If this write fails, writing the status fails too and reports the error.
 	_, _ = io.WriteString(p.Out, incidentStyle(a).Health(o)+"\n")
+	return o
 }
 
 func top(

@@ -36,6 +36,7 @@ func objectiveListCommand(a *cli.App) *cobra.Command {
 		Long: `List each tenant and class that had jobs in the last day, across all cells, worst
 first. NOW is the fraction of jobs that started on time in the last five minutes, and PERIOD is
 the same for the current hour. Jobs that are still waiting past the target count as late.
+PROBLEM is the tenant's worst other problem, such as failing jobs; see fairlead problem list.
 
 Set an SLO with "fairlead tenant update --objective". If a cell does not respond, the command
 lists the other cells and then fails.

@@ -27,6 +27,10 @@ func TestStateOfCell(t *testing.T) {
 		"DOWN: no leader":           {Cell: of(""), Err: refusal},
 		"forming":                   {Cell: &fairleadv1.Cell{Phase: fairleadv1.CellPhase_CELL_PHASE_FORMING, Replicas: 3}},
 		"DOWN: no leader, 1 of 3 replicas are up": {Cell: of("", "a-2", "a-3"), Err: refusal},
+		"open: failing jobs": {
+			Cell: of("a-1"), Status: &fairleadv1.GetStatusResponse{},
+			Problems: []fairleadv1.ProblemKind{fairleadv1.ProblemKind_PROBLEM_KIND_FAILING_JOBS},
+		},
 	} {
 		if got := l.state(); got != want {
 			t.Errorf("%q, want %q", got, want)

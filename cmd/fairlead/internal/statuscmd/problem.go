@@ -19,7 +19,7 @@ import (
 func problemCommand(a *cli.App) *cobra.Command {
 	return cli.Group("problem", "List everything that the health summary counts",
 		`The health summary of fairlead status shows at most three problems of each kind, and
-names only the worst affected objects. The list of problems is complete.`,
+names only the worst affected objects. The list of problems has all of them.`,
 		"  fairlead problem list", problemListCommand(a))
 }
 
@@ -31,7 +31,8 @@ func problemListCommand(a *cli.App) *cobra.Command {
 		Use: "list", Short: "List each tenant, schedule or other object that has a problem",
 		Long: `List the current problems of all cells and of the control plane, with one row for each
 affected object, ordered by kind, name and tenant. An incident is one row; to list its tenants, use
-fairlead objective list --broken.
+fairlead objective list --broken. A cell reports up to 16 failing operations of each tenant, and
+checks up to 16 operations of each tenant and class for a missing worker.
 
 -o wide adds an example error and the command to run next. -o name prints the affected objects. If a
 cell does not respond, the command lists the other cells and exits with code 3.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -303,6 +304,9 @@ func TestExecEndedWithItsWorker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if name == "hangup" && signal.Ignored(syscall.SIGHUP) {
+				t.Skip("the shell inherits that SIGHUP is ignored, as under nohup")
+			}
 			e := newShutdownSignals()
 			if tt.drains {
 				time.AfterFunc(100*time.Millisecond, func() { close(e.draining) })

@@ -170,6 +170,9 @@ func (n badDeploy) findTheLog() string {
 	n.await("#records", "ViewLogs")
 	n.open("?window=24h")
 	n.await("#failures h2", "last day")
+	n.open("problems?kind=failing_jobs")
+	n.await("#health", "invoice.export")
+	n.inspect("problems")
 	return job
 }
 

@@ -117,6 +117,7 @@ func TestInterruptedAttemptsKeepTheirLogs(t *testing.T) {
 			if r := w.endWithLog(released(l, &pb.Release{}), "step 2"); r.GetRejection() == nil {
 				t.Errorf("a late outcome counts: %v", r)
 			}
+			synctest.Wait() // the rejection does not wait for the log's commit
 			w.wantAttempts(id, append([]string{outcome + " step 2"}, later...)...)
 		})
 	}

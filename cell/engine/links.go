@@ -98,8 +98,8 @@ func (k *Links) Bytes() int {
 	return n
 }
 
-// EntryBytes is what the links count towards the size of a log entry. A sequence's memory is far
-// more than it takes to log or to apply, and small entries would cost a disk sync each.
+// EntryBytes returns the size of the links in a log entry. It excludes a sequence's memory
+// overhead, which would fit fewer jobs into each entry and so cause more disk syncs.
 func (k *Links) EntryBytes() int {
 	if k.Ordered() && k.Batch == "" && len(k.After) == 0 {
 		return k.Bytes() - linksBytes - orderingBytes + orderingEntryBytes

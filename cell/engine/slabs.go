@@ -67,8 +67,8 @@ func (s *State) newSlab(l *Lane, jobs, bytes int) *jobSlab {
 	}
 }
 
-// shelvable reports whether a slab record can represent the job and nothing points to it. New jobs in a
-// tracked lane do not qualify, because a changeEntry points to them.
+// shelvable reports whether a slab record can represent the job and nothing points to it. New jobs
+// in a tracked lane do not qualify, because a changeEntry points to them.
 func (j *Job) shelvable() bool {
 	return j.State == Ready && j.untried() && !j.Dropped && j.WakeAt == 0 && j.Spec.Deadline == 0 &&
 		j.Spec.Links == nil && j.ownBytes() <= shelvedBytesMax && j.Lane.tracker == nil

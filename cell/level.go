@@ -16,4 +16,6 @@ const (
 	Level5 = 5
 	// Level6 allows the commands, facts and fields that release 0.7.0 added.
 	Level6 = 6
+	// Level7 allows the commands, facts and fields that release 0.8.0 added.
+	Level7 = 7
 )

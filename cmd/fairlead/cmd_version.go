@@ -22,7 +22,7 @@ var version, commit string
 
 // developmentVersion is the version of a binary that was not built as a release. Raise it after
 // each release.
-const developmentVersion = "0.7.0-dev"
+const developmentVersion = "0.8.0-dev"
 
 // protocol is the API version that this binary uses.
 const protocol = "fairlead.v1"

@@ -53,7 +53,6 @@ func TestCluster(t *testing.T) {
 			}
 		},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--yes")
 	m := newMatrix(t, c.ClientConfig)
 	m.run(c.Addr())
 	m.run("https://" + c.Agents("control")[0].API())

@@ -34,7 +34,6 @@ func TestFirstUseInCluster(t *testing.T) {
 			}
 		},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--yes")
 	testFirstUse(t, c.ClientConfig("admin"))
 }
 

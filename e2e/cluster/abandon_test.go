@@ -22,7 +22,7 @@ func newLoss(t *testing.T) *rescue {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": pool, "globex": pool}, BootstrapFlags: []string{"--upgrade"},
+		Placed: map[string]string{"acme": pool, "globex": pool},
 	})
 	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
 	c.CLI(nil, "tenant", "update", "acme", "--cell", "")

@@ -24,7 +24,6 @@ func BenchmarkBackup(b *testing.B) {
 	target := b.TempDir()
 	c := harness.StartCluster(b, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1}, Tenants: []string{"whale", "quiet"},
-		BootstrapFlags: []string{"--upgrade"},
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = []string{"FAIRLEAD_AGENT_BACKUP_TARGET=" + target}

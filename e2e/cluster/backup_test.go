@@ -125,7 +125,7 @@ func startBackedUp(t *testing.T, replicas int) (*harness.Cluster, client.Config)
 	target, _ := startBucket(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: replicas, rescueCell: 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": pool, "globex": rescueCell}, BootstrapFlags: []string{"--upgrade"},
+		Placed: map[string]string{"acme": pool, "globex": rescueCell},
 		Each: func(a *harness.Agent) {
 			if a.Role == launch.RoleControl {
 				a.Env = append(slices.Clone(bucketEnv), "FAIRLEAD_AGENT_BACKUP_TARGET="+target)

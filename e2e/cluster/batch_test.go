@@ -24,7 +24,6 @@ func TestBatchesMove(t *testing.T) {
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
 		Tenants: []string{"acme"},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		t.Error("a callback reached loopback")
 	}))

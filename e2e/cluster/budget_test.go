@@ -33,9 +33,8 @@ type call struct {
 func startProvider(tb testing.TB) *provider {
 	c := harness.StartCluster(tb, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
-		Tenants:        []string{"flood", "near", "far"},
-		Placed:         map[string]string{"flood": "cell-a", "near": "cell-a", "far": "cell-b"},
-		BootstrapFlags: []string{"--upgrade"},
+		Tenants: []string{"flood", "near", "far"},
+		Placed:  map[string]string{"flood": "cell-a", "near": "cell-a", "far": "cell-b"},
 	})
 	c.CLI(nil, "budget", "create", "sms", "--limit", "100/s", "--operation", "sms")
 	return &provider{Cluster: c, tb: tb}

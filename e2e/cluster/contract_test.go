@@ -32,7 +32,6 @@ func TestContractsAndSessions(t *testing.T) {
 		Tenants: []string{"acme", "globex"},
 		Placed:  map[string]string{"acme": "cell-a", "globex": "cell-a"},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
 	sessionsSpanGateways(t, c)
 	for _, name := range []string{"cell-a", "cell-b"} {
 		c.CLI(nil, "cell", "update", name, "--capacity-compute", "50")

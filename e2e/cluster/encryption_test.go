@@ -35,7 +35,7 @@ func TestEncryptedTenantMovesAndNeedsNoControl(t *testing.T) {
 	keyFile := "FAIRLEAD_AGENT_ENCRYPTION_KEY_FILE=" + masterKeyFile(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale"}, BootstrapFlags: []string{"--upgrade"},
+		Tenants: []string{"whale"},
 		Each: func(a *harness.Agent) {
 			if a.Role != "gateway" {
 				a.Env = append(a.Env, keyFile)

@@ -34,7 +34,7 @@ func newWard(t *testing.T, cfg harness.ClusterConfig) *ward {
 	t.Helper()
 	harness.NeedCluster(t)
 	t.Parallel()
-	cfg.Tenants, cfg.BootstrapFlags = []string{"acme"}, []string{"--upgrade"}
+	cfg.Tenants = []string{"acme"}
 	cfg.Env = []string{"FAIRLEAD_AGENT_REPLACE_AFTER=5s"}
 	c := harness.StartCluster(t, cfg)
 	return &ward{c, t, c.Conn("admin")}

@@ -54,7 +54,6 @@ func TestAGatewaysRejectionsCountForThePlan(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
-		BootstrapFlags: []string{"--upgrade"},
 	})
 	c.CLI(nil, "plan", "create", "free", "--request-rate", "1")
 	c.CLI(nil, "tenant", "update", "acme", "--plan", "free")

@@ -115,7 +115,7 @@ func TestDeleteWhileSubmittingAndMoving(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale", "quiet"}, BootstrapFlags: []string{"--upgrade"},
+		Tenants: []string{"whale", "quiet"},
 	})
 	admin := c.ClientConfig("admin")
 	env := []string{"FAIRLEAD_ADDR=" + admin.Addr, "FAIRLEAD_TOKEN=" + string(admin.Token), "FAIRLEAD_CA_FILE=" + c.CAFile()}

@@ -38,7 +38,6 @@ func TestPlansWorkInANewCluster(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
-		BootstrapFlags: []string{"--upgrade"},
 	})
 	c.CLI(nil, "plan", "create", "small", "--payload-bytes-max", "100")
 	c.CLI(nil, "tenant", "update", "acme", "--plan", "small")
@@ -61,12 +60,13 @@ tenants: [{id: acme, plan: small}, {id: globex, plan: small}, {id: initech, plan
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_POLICY="+file)
 			}
 		},
+		BootstrapFlags: []string{"--upgrade=false"},
 	})
 	c.Bootstrap("--upgrade") // repeated, it leaves the level of a cluster in use alone
 	if _, err := c.TryCLI(nil, "apply", "-f", file); !strings.Contains(fmt.Sprint(err), "level 4") {
 		t.Errorf("below the level: %v", err)
 	}
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
+	c.CLI(nil, "cluster", "upgrade", "--yes")
 	await := func(args ...string) {
 		harness.Eventually(t, time.Minute, strings.Join(args, " "), func() bool {
 			_, err := c.TryCLI(nil, args...)
@@ -100,7 +100,6 @@ func BenchmarkPlans(b *testing.B) {
 		Tenants: []string{"neighbour", "zulu"},
 		Env:     []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", 2*n)},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
 	plans := func(bound int) string {
 		text := []byte("plans:\n")
 		for i := range 5 {

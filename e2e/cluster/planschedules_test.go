@@ -22,7 +22,7 @@ func TestPlanScheduleInACluster(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale"}, BootstrapFlags: []string{"--upgrade"},
+		Tenants: []string{"whale"},
 	})
 	whale, m := c.Client("whale"), newMoves(t, c, "whale")
 	c.CLI(nil, "plan", "create", "pro")
@@ -112,8 +112,7 @@ func BenchmarkPlanSchedule(b *testing.B) {
 	n := numberOf(b, "FAIRLEAD_TENANTS", 100_000)
 	c := harness.StartCluster(b, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1}, Tenants: []string{"neighbour"},
-		Env:            []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", 2*n)},
-		BootstrapFlags: []string{"--upgrade"},
+		Env: []string{fmt.Sprint("FAIRLEAD_AGENT_CELL_TENANTS_MAX=", 2*n)},
 	})
 	text := []byte("plans: [{id: pro}]\ntenants:\n")
 	for i := range n {

@@ -87,7 +87,6 @@ func TestLimitsAreExactThroughThreeGateways(t *testing.T) {
 		Control: 1, Gateways: 3, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 		Dedicated: []string{"cell-b"}, Tenants: append(slices.Collect(maps.Keys(limits)), "rate"),
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
 	update := func(tenant, flags string) {
 		c.CLI(nil, append([]string{"tenant", "update", tenant}, strings.Fields(flags)...)...)
 	}

@@ -16,7 +16,7 @@ func TestQuotaResetDuringAMigration(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1}, Tenants: []string{"acme"},
-		Placed: map[string]string{"acme": "cell-a"}, BootstrapFlags: []string{"--upgrade"},
+		Placed: map[string]string{"acme": "cell-a"},
 	})
 	c.CLI(nil, "tenant", "update", "acme", "--anywhere", "--quota", "jobs=5,per=month")
 	submit := func(jobs int) {

@@ -23,7 +23,6 @@ func TestHistorySurvivesItsLeader(t *testing.T) {
 		Control: 1, Cells: map[string]int{"cell-a": 3, "cell-b": 1},
 		Tenants: []string{"acme", "globex"}, Placed: placed,
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
 	harness.Pause(t, 5*time.Second) // until the cells have heard of it
 	for tenant, cellName := range placed {
 		runOnSevenSlots(t, c, tenant, cellName)

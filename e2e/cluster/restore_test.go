@@ -61,7 +61,7 @@ func newRescue(t *testing.T) *rescue {
 	t.Helper()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, rescueCell: 1}, Tenants: []string{"acme", "globex"},
-		Placed: map[string]string{"acme": pool, "globex": pool}, BootstrapFlags: []string{"--upgrade"},
+		Placed: map[string]string{"acme": pool, "globex": pool},
 	})
 	r := &rescue{Cluster: c, t: t, file: filepath.Join(t.TempDir(), "pool.snap")}
 	jobs := make([]client.Job, rescuedJobs)
@@ -129,7 +129,7 @@ func TestRestoreEndsAMoveIntoTheLostCell(t *testing.T) {
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 1, dedicated: 1, rescueCell: 1},
 		Dedicated: []string{dedicated}, Tenants: []string{"acme"},
-		Placed: map[string]string{"acme": pool}, BootstrapFlags: []string{"--upgrade"},
+		Placed: map[string]string{"acme": pool},
 	})
 	c.CLI(nil, "tenant", "update", "acme", "--cell", "")
 	load := startLoad(t, c, "acme", pool, 5, 1, 1)
@@ -220,7 +220,6 @@ func TestBulkFollowsItsTenant(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{pool: 1, dedicated: 1}, Dedicated: []string{dedicated}, Tenants: []string{"whale"},
-		BootstrapFlags: []string{"--upgrade"},
 		Each: func(a *harness.Agent) {
 			if a.Cell == pool { // so that the old cell cannot finish it
 				a.Env = append(a.Env, "FAIRLEAD_AGENT_LIMITS_BULK_RATE=2")

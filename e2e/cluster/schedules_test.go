@@ -33,7 +33,7 @@ func TestSchedulesInACluster(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
-		Tenants: []string{"whale"}, BootstrapFlags: []string{"--upgrade"},
+		Tenants: []string{"whale"},
 	})
 	ctx, whale, m := t.Context(), c.Client("whale"), newMoves(t, c, "whale")
 	must := func(_ any, err error) {

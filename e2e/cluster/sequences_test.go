@@ -77,7 +77,7 @@ func newSequenceRun(tb testing.TB, jobs int, sequenced bool) *sequenceRun {
 		succeeded: make([]bool, jobs), latest: make([]int, sequences),
 		c: harness.StartCluster(tb, harness.ClusterConfig{
 			Control: 1, Cells: map[string]int{pool: 3, dedicated: 1}, Dedicated: []string{dedicated},
-			Tenants: []string{"whale"}, BootstrapFlags: []string{"--upgrade"},
+			Tenants: []string{"whale"},
 		}),
 	}
 }

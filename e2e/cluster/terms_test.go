@@ -13,7 +13,10 @@ import (
 func TestTermsNeedTheFeatureLevel(t *testing.T) {
 	harness.NeedCluster(t)
 	t.Parallel()
-	c := harness.StartCluster(t, harness.ClusterConfig{Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"}})
+	c := harness.StartCluster(t, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 1}, Tenants: []string{"acme"},
+		BootstrapFlags: []string{"--upgrade=false"},
+	})
 	limit := []string{"tenant", "update", "acme", "--payload-bytes-max", "100"}
 	if _, err := c.TryCLI(nil, limit...); err == nil || !strings.Contains(err.Error(), "cluster upgrade --level 2") {
 		t.Errorf("below the level: %v", err)

@@ -24,7 +24,7 @@ import (
 const drainTimeout = 60 * time.Second
 
 // releasedLevel is the highest feature level of harness.ReleasedCommit.
-const releasedLevel = cell.Level5
+const releasedLevel = cell.Level6
 
 // upgrade is a cluster whose agents run the released binary or today's.
 type upgrade struct {
@@ -131,7 +131,7 @@ func TestUpgradeAndBack(t *testing.T) {
 	}
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Cells: map[string]int{"cell-a": 3}, Tenants: []string{"acme", "globex"},
-		Binaries: maps.Clone(binaries),
+		Binaries: maps.Clone(binaries), BootstrapFlags: []string{"--upgrade=false"},
 	})
 	c.CLI(nil, "cluster", "upgrade", "--level", strconv.Itoa(releasedLevel), "--yes")
 	c.CLI(nil, "tenant", "update", "acme", "--payload-bytes-max", "128KiB")

@@ -39,8 +39,8 @@ type ClusterConfig struct {
 	Network *Network
 	// Binaries overrides the binary of individual agents, by name.
 	Binaries map[string]string
-	// BootstrapFlags are added to fairlead cluster bootstrap. Without --upgrade among them, the
-	// cluster starts at the first feature level, so that tests can cover upgrades.
+	// BootstrapFlags are added to fairlead cluster bootstrap. A test of an old feature level passes
+	// --upgrade=false.
 	BootstrapFlags []string
 	// Env is added to the environment of every agent.
 	Env []string
@@ -104,7 +104,7 @@ func StartCluster(tb testing.TB, cfg ClusterConfig) *Cluster {
 		}
 		a.Launch()
 	}
-	c.Bootstrap(append([]string{"--upgrade=false"}, cfg.BootstrapFlags...)...)
+	c.Bootstrap(cfg.BootstrapFlags...)
 	c.Populate()
 	return c
 }

@@ -42,7 +42,6 @@ func TestEachCause(t *testing.T) {
 		cfg.Tenants, cfg.Cells[cell] = append(cfg.Tenants, tenant), 1
 	}
 	s := scene{harness.StartCluster(t, cfg), t}
-	s.CLI(nil, "cluster", "upgrade", "--level=4", "--yes")
 	s.CLI(nil, "tenant", "update", "own-limit", "--running-max", "1")
 
 	s.work("d", "fault", "op", "300ms")

@@ -100,7 +100,6 @@ func TestMaskedTenantInTheAPI(t *testing.T) {
 		Tenants: []string{"bulk", "cedar", "far"},
 		Placed:  map[string]string{"bulk": "cell-a", "cedar": "cell-a", "far": "cell-b"},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "4", "--yes")
 	c.CLI(nil, "tenant", "update", "cedar", "--objective", "interactive=99%,250ms")
 	conn := c.Conn("cedar")
 	cedar := rpc.NewMeasureServiceClient(conn.HTTP, conn.URL, conn.Options...)

@@ -211,7 +211,6 @@ func TestMaskedTenantFiresItsAlert(t *testing.T) {
 			launched++
 		},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--yes")
 	c.CLI(nil, "tenant", "update", "cedar", "--objective", "interactive=99%,250ms")
 	serveOperation(t, c, "quick")
 	// A whole round that waited for the worker's start would be more than 1 % of all jobs.

@@ -20,7 +20,7 @@ func TestFloatingWorkerServesTwoCells(t *testing.T) {
 			cluster := harness.StartCluster(t, harness.ClusterConfig{
 				Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1},
 				Tenants: []string{"a", "b"}, Placed: map[string]string{"a": "cell-a", "b": "cell-b"},
-				BootstrapFlags: []string{"--upgrade"}, Env: []string{"FAIRLEAD_AGENT_FLEET_INTERVAL=1s"},
+				Env: []string{"FAIRLEAD_AGENT_FLEET_INTERVAL=1s"},
 			})
 			start := func(key string, req request) *driver {
 				req.Addr, req.Token = cluster.Addr(), string(cluster.ClientConfig(key).Token)

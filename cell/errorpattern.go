@@ -21,7 +21,7 @@ const patternWordsMax = 32
 // this function makes such operations miss jobs.
 func ErrorPattern(text string) string {
 	var words []string
-	for word := range strings.FieldsSeq(withoutQuotes(errorLine(text))) {
+	for word := range strings.FieldsSeq(withoutQuotes(errorLine(text, ErrorPatternBytesMax))) {
 		if len(words) == patternWordsMax {
 			break
 		}
@@ -30,10 +30,29 @@ func ErrorPattern(text string) string {
 	return strings.Join(words, " ")
 }
 
-func errorLine(text string) string {
-	const most = ErrorPatternBytesMax
+// FailurePattern returns the pattern by which every view groups a job's error. It is the
+// [ErrorPattern] of the error, or of the traceback if a Python program printed one.
+func FailurePattern(text string) string { return ErrorPattern(fromTraceback(text)) }
+
+// FailureLine returns the whole line of a job's error that its [FailurePattern] stands for.
+func FailureLine(text string) string {
+	return strings.TrimSpace(errorLine(fromTraceback(text), len(text)))
+}
+
+const tracebackHeader = "Traceback (most recent call last)"
+
+// fromTraceback drops the exit status and the output that precede a program's traceback.
+func fromTraceback(text string) string {
+	if !strings.HasPrefix(text, "exit status ") {
+		return text
+	}
+	return text[max(0, strings.Index(text, tracebackHeader)):]
+}
+
+// errorLine reads up to most bytes at each end of the text.
+func errorLine(text string, most int) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(text[:min(len(text), most)]), "\n")
-	if strings.HasPrefix(line, "Traceback (most recent call last)") {
+	if strings.HasPrefix(line, tracebackHeader) {
 		end := strings.TrimSpace(text[max(0, len(text)-most):])
 		line = end[strings.LastIndexByte(end, '\n')+1:]
 	}

@@ -66,7 +66,7 @@ func Abridged(p *pb.Problem) bool {
 // ListCommand returns the command that lists everything that a line of the summary counts.
 func ListCommand(p *pb.Problem) string {
 	if p.GetKind() == LateJobs {
-		return display.Command("objective list --broken", display.Flag("cell", Subject(p).GetCell()))
+		return display.Command("slo list --broken", display.Flag("cell", Subject(p).GetCell()))
 	}
 	if p.GetName() == "" {
 		return display.Command("problem list", display.Flag("kind", Label(p.GetKind())))

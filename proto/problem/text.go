@@ -33,7 +33,7 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	switch p.Kind { //nolint:exhaustive // clusterText has the others
 	case LateJobs:
 		return fmt.Sprintf("%s of %s missed the SLO in the last five minutes.",
-			display.Count(p.Count, "job", "jobs"), whose), display.Command("tenant measures", s.Tenant)
+			display.Count(p.Count, "job", "jobs"), whose), display.Command("tenant metrics", s.Tenant)
 	case FailingJobs:
 		return fmt.Sprintf("%s is failing for %s: %s.", p.Name, whose, attemptsText(p)),
 			display.Command("job logs", s.JobId, tenant)

@@ -980,6 +980,8 @@ type FailureGroup struct {
 	// them.
 	Tenants       int64  `protobuf:"varint,150,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	ExampleTenant string `protobuf:"bytes,151,opt,name=example_tenant,json=exampleTenant,proto3" json:"example_tenant,omitempty"`
+	// The line of the example job's error that the pattern stands for, shortened.
+	ExampleError  string `protobuf:"bytes,170,opt,name=example_error,json=exampleError,proto3" json:"example_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1077,6 +1079,13 @@ func (x *FailureGroup) GetExampleTenant() string {
 	return ""
 }
 
+func (x *FailureGroup) GetExampleError() string {
+	if x != nil {
+		return x.ExampleError
+	}
+	return ""
+}
+
 var File_fairlead_v1_bulk_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_bulk_proto_rawDesc = "" +
@@ -1140,7 +1149,7 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"r\n" +
 	"\x15GroupFailuresResponse\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.fairlead.v1.FailureGroupR\x06groups\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xc7\x02\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xed\x02\n" +
 	"\fFailureGroup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x18\n" +
@@ -1151,7 +1160,8 @@ const file_fairlead_v1_bulk_proto_rawDesc = "" +
 	"\tlast_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12$\n" +
 	"\x0eexample_job_id\x18\a \x01(\tR\fexampleJobId\x12\x19\n" +
 	"\atenants\x18\x96\x01 \x01(\x03R\atenants\x12&\n" +
-	"\x0eexample_tenant\x18\x97\x01 \x01(\tR\rexampleTenant*\xa5\x01\n" +
+	"\x0eexample_tenant\x18\x97\x01 \x01(\tR\rexampleTenant\x12$\n" +
+	"\rexample_error\x18\xaa\x01 \x01(\tR\fexampleError*\xa5\x01\n" +
 	"\n" +
 	"BulkAction\x12\x1b\n" +
 	"\x17BULK_ACTION_UNSPECIFIED\x10\x00\x12\x16\n" +

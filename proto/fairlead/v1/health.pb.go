@@ -118,6 +118,9 @@ const (
 	// Sequences whose head waits for a job that cannot run before it. Subjects: cell, tenant, class,
 	// operation, and job_id for the head.
 	ProblemKind_PROBLEM_KIND_DEADLOCKS ProblemKind = 17
+	// Sequences whose head has been retried or snoozed for over an hour while other jobs wait.
+	// Subjects: as for deadlocks.
+	ProblemKind_PROBLEM_KIND_STALLED_SEQUENCES ProblemKind = 18
 )
 
 // Enum value maps for ProblemKind.
@@ -141,6 +144,7 @@ var (
 		15: "PROBLEM_KIND_STALLED_BATCHES",
 		16: "PROBLEM_KIND_NO_DATA",
 		17: "PROBLEM_KIND_DEADLOCKS",
+		18: "PROBLEM_KIND_STALLED_SEQUENCES",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -161,6 +165,7 @@ var (
 		"PROBLEM_KIND_STALLED_BATCHES":   15,
 		"PROBLEM_KIND_NO_DATA":           16,
 		"PROBLEM_KIND_DEADLOCKS":         17,
+		"PROBLEM_KIND_STALLED_SEQUENCES": 18,
 	}
 )
 
@@ -992,7 +997,9 @@ type GetSeriesRequest struct {
 	// 3600s, in steps of one minute, or 86400s, in steps of 15 minutes. The default is 3600s.
 	Window *durationpb.Duration `protobuf:"bytes,1,opt,name=window,proto3" json:"window,omitempty"`
 	// Only this cell. If empty, the sum of all cells.
-	Cell          string `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
+	Cell string `protobuf:"bytes,2,opt,name=cell,proto3" json:"cell,omitempty"`
+	// If it is set, the response also has the slot use of this period: 600s, 3600s or 86400s.
+	SlotsWindow   *durationpb.Duration `protobuf:"bytes,3,opt,name=slots_window,json=slotsWindow,proto3" json:"slots_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1041,6 +1048,13 @@ func (x *GetSeriesRequest) GetCell() string {
 	return ""
 }
 
+func (x *GetSeriesRequest) GetSlotsWindow() *durationpb.Duration {
+	if x != nil {
+		return x.SlotsWindow
+	}
+	return nil
+}
+
 // GetSeriesResponse is the response of IncidentService.GetSeries.
 type GetSeriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1048,7 +1062,9 @@ type GetSeriesResponse struct {
 	// One point for every step of the window, oldest first. The last step is still in progress.
 	Points []*SeriesPoint `protobuf:"bytes,2,rep,name=points,proto3" json:"points,omitempty"`
 	// The cells that did not respond. No point includes them.
-	MissingCells  []string `protobuf:"bytes,3,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
+	MissingCells []string `protobuf:"bytes,3,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
+	// The slot use of all cells together, if slots_window is set.
+	Slots         *SlotSeries `protobuf:"bytes,4,opt,name=slots,proto3" json:"slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1100,6 +1116,13 @@ func (x *GetSeriesResponse) GetPoints() []*SeriesPoint {
 func (x *GetSeriesResponse) GetMissingCells() []string {
 	if x != nil {
 		return x.MissingCells
+	}
+	return nil
+}
+
+func (x *GetSeriesResponse) GetSlots() *SlotSeries {
+	if x != nil {
+		return x.Slots
 	}
 	return nil
 }
@@ -1219,18 +1242,243 @@ func (x *SeriesPoint) GetFailureRate() float64 {
 	return 0
 }
 
+// SlotSeries shows which tenants used the slots, and how long tenants waited. A cell's part restarts
+// when the cell gets a new leader.
+type SlotSeries struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The step is shorter while there is data for only a part of the window.
+	Step *durationpb.Duration `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	// Up to 120 steps that have data, oldest first.
+	Points        []*SlotPoint `protobuf:"bytes,2,rep,name=points,proto3" json:"points,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotSeries) Reset() {
+	*x = SlotSeries{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotSeries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotSeries) ProtoMessage() {}
+
+func (x *SlotSeries) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotSeries.ProtoReflect.Descriptor instead.
+func (*SlotSeries) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SlotSeries) GetStep() *durationpb.Duration {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *SlotSeries) GetPoints() []*SlotPoint {
+	if x != nil {
+		return x.Points
+	}
+	return nil
+}
+
+// SlotPoint is one step of a SlotSeries. Numbers of slots are averages over the step.
+type SlotPoint struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// Some cell has no data for this step, so the figures may be too low.
+	Partial bool `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"`
+	// The workers' slots, those that ran jobs, and the free slots that were held back from backlogs.
+	Slots float64 `protobuf:"fixed64,3,opt,name=slots,proto3" json:"slots,omitempty"`
+	Used  float64 `protobuf:"fixed64,4,opt,name=used,proto3" json:"used,omitempty"`
+	Held  float64 `protobuf:"fixed64,5,opt,name=held,proto3" json:"held,omitempty"`
+	// The slots of each cell's eight largest users, by tenant.
+	Tenants map[string]float64 `protobuf:"bytes,6,rep,name=tenants,proto3" json:"tenants,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
+	// The longest wait among flooding tenants. Unset if there were none.
+	FloodWait *durationpb.Duration `protobuf:"bytes,7,opt,name=flood_wait,json=floodWait,proto3" json:"flood_wait,omitempty"`
+	// The worst wait in each class among the tenants that were not delayed by their own backlog or
+	// limits. Unset if none of their jobs started or waited.
+	Interactive   *WorstWait `protobuf:"bytes,8,opt,name=interactive,proto3" json:"interactive,omitempty"`
+	Batch         *WorstWait `protobuf:"bytes,9,opt,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotPoint) Reset() {
+	*x = SlotPoint{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotPoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotPoint) ProtoMessage() {}
+
+func (x *SlotPoint) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotPoint.ProtoReflect.Descriptor instead.
+func (*SlotPoint) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SlotPoint) GetStartTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartTime
+	}
+	return nil
+}
+
+func (x *SlotPoint) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *SlotPoint) GetSlots() float64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *SlotPoint) GetUsed() float64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *SlotPoint) GetHeld() float64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *SlotPoint) GetTenants() map[string]float64 {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+func (x *SlotPoint) GetFloodWait() *durationpb.Duration {
+	if x != nil {
+		return x.FloodWait
+	}
+	return nil
+}
+
+func (x *SlotPoint) GetInteractive() *WorstWait {
+	if x != nil {
+		return x.Interactive
+	}
+	return nil
+}
+
+func (x *SlotPoint) GetBatch() *WorstWait {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+// WorstWait is the longest wait that exceeded its SLO target or, if none did, the longest wait.
+type WorstWait struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Wait          *durationpb.Duration   `protobuf:"bytes,1,opt,name=wait,proto3" json:"wait,omitempty"`
+	Target        *durationpb.Duration   `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WorstWait) Reset() {
+	*x = WorstWait{}
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WorstWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WorstWait) ProtoMessage() {}
+
+func (x *WorstWait) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WorstWait.ProtoReflect.Descriptor instead.
+func (*WorstWait) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *WorstWait) GetWait() *durationpb.Duration {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+func (x *WorstWait) GetTarget() *durationpb.Duration {
+	if x != nil {
+		return x.Target
+	}
+	return nil
+}
+
 // GetCellSeriesRequest is the request for SituationService.GetCellSeries.
 type GetCellSeriesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See GetSeriesRequest.
 	Window        *durationpb.Duration `protobuf:"bytes,1,opt,name=window,proto3" json:"window,omitempty"`
+	SlotsWindow   *durationpb.Duration `protobuf:"bytes,2,opt,name=slots_window,json=slotsWindow,proto3" json:"slots_window,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCellSeriesRequest) Reset() {
 	*x = GetCellSeriesRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1242,7 +1490,7 @@ func (x *GetCellSeriesRequest) String() string {
 func (*GetCellSeriesRequest) ProtoMessage() {}
 
 func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[14]
+	mi := &file_fairlead_v1_health_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1255,7 +1503,7 @@ func (x *GetCellSeriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesRequest.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetCellSeriesRequest) GetWindow() *durationpb.Duration {
@@ -1265,18 +1513,27 @@ func (x *GetCellSeriesRequest) GetWindow() *durationpb.Duration {
 	return nil
 }
 
+func (x *GetCellSeriesRequest) GetSlotsWindow() *durationpb.Duration {
+	if x != nil {
+		return x.SlotsWindow
+	}
+	return nil
+}
+
 // GetCellSeriesResponse is the response of SituationService.GetCellSeries.
 type GetCellSeriesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The steps for which the cell has data, oldest first.
-	Points        []*SeriesPoint `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
+	Points []*SeriesPoint `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
+	// Unset if the cell collects no statistics.
+	Slots         *SlotSeries `protobuf:"bytes,2,opt,name=slots,proto3" json:"slots,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetCellSeriesResponse) Reset() {
 	*x = GetCellSeriesResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1545,7 @@ func (x *GetCellSeriesResponse) String() string {
 func (*GetCellSeriesResponse) ProtoMessage() {}
 
 func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[15]
+	mi := &file_fairlead_v1_health_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,12 +1558,19 @@ func (x *GetCellSeriesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellSeriesResponse.ProtoReflect.Descriptor instead.
 func (*GetCellSeriesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetCellSeriesResponse) GetPoints() []*SeriesPoint {
 	if x != nil {
 		return x.Points
+	}
+	return nil
+}
+
+func (x *GetCellSeriesResponse) GetSlots() *SlotSeries {
+	if x != nil {
+		return x.Slots
 	}
 	return nil
 }
@@ -1324,7 +1588,7 @@ type ListPlanMeasuresRequest struct {
 
 func (x *ListPlanMeasuresRequest) Reset() {
 	*x = ListPlanMeasuresRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1600,7 @@ func (x *ListPlanMeasuresRequest) String() string {
 func (*ListPlanMeasuresRequest) ProtoMessage() {}
 
 func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[16]
+	mi := &file_fairlead_v1_health_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1613,7 @@ func (x *ListPlanMeasuresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresRequest.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListPlanMeasuresRequest) GetWindow() *durationpb.Duration {
@@ -1384,7 +1648,7 @@ type ListPlanMeasuresResponse struct {
 
 func (x *ListPlanMeasuresResponse) Reset() {
 	*x = ListPlanMeasuresResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1660,7 @@ func (x *ListPlanMeasuresResponse) String() string {
 func (*ListPlanMeasuresResponse) ProtoMessage() {}
 
 func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[17]
+	mi := &file_fairlead_v1_health_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1673,7 @@ func (x *ListPlanMeasuresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListPlanMeasuresResponse.ProtoReflect.Descriptor instead.
 func (*ListPlanMeasuresResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListPlanMeasuresResponse) GetPlans() []*PlanMeasures {
@@ -1474,7 +1738,7 @@ type PlanMeasures struct {
 
 func (x *PlanMeasures) Reset() {
 	*x = PlanMeasures{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1750,7 @@ func (x *PlanMeasures) String() string {
 func (*PlanMeasures) ProtoMessage() {}
 
 func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[18]
+	mi := &file_fairlead_v1_health_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1763,7 @@ func (x *PlanMeasures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanMeasures.ProtoReflect.Descriptor instead.
 func (*PlanMeasures) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{18}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PlanMeasures) GetPlan() string {
@@ -1611,7 +1875,7 @@ type GetCellPlansRequest struct {
 
 func (x *GetCellPlansRequest) Reset() {
 	*x = GetCellPlansRequest{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1887,7 @@ func (x *GetCellPlansRequest) String() string {
 func (*GetCellPlansRequest) ProtoMessage() {}
 
 func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[19]
+	mi := &file_fairlead_v1_health_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1900,7 @@ func (x *GetCellPlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansRequest.ProtoReflect.Descriptor instead.
 func (*GetCellPlansRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{19}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetCellPlansRequest) GetWindow() *durationpb.Duration {
@@ -1659,7 +1923,7 @@ type GetCellPlansResponse struct {
 
 func (x *GetCellPlansResponse) Reset() {
 	*x = GetCellPlansResponse{}
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1935,7 @@ func (x *GetCellPlansResponse) String() string {
 func (*GetCellPlansResponse) ProtoMessage() {}
 
 func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_health_proto_msgTypes[20]
+	mi := &file_fairlead_v1_health_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1948,7 @@ func (x *GetCellPlansResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCellPlansResponse.ProtoReflect.Descriptor instead.
 func (*GetCellPlansResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{20}
+	return file_fairlead_v1_health_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetCellPlansResponse) GetPlans() []*PlanMeasures {
@@ -1774,14 +2038,16 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\apending\x18\x03 \x01(\x03R\apending\x12@\n" +
 	"\x0eoldest_pending\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\roldestPending\x12\x1a\n" +
 	"\bstopping\x18\x05 \x01(\bR\bstopping\"\x16\n" +
-	"\x14ReportOutboxResponse\"Y\n" +
+	"\x14ReportOutboxResponse\"\x97\x01\n" +
 	"\x10GetSeriesRequest\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\x12\x12\n" +
-	"\x04cell\x18\x02 \x01(\tR\x04cell\"\x99\x01\n" +
+	"\x04cell\x18\x02 \x01(\tR\x04cell\x12<\n" +
+	"\fslots_window\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\vslotsWindow\"\xc8\x01\n" +
 	"\x11GetSeriesResponse\x12-\n" +
 	"\x04step\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04step\x120\n" +
 	"\x06points\x18\x02 \x03(\v2\x18.fairlead.v1.SeriesPointR\x06points\x12#\n" +
-	"\rmissing_cells\x18\x03 \x03(\tR\fmissingCells\"\xad\x02\n" +
+	"\rmissing_cells\x18\x03 \x03(\tR\fmissingCells\x12-\n" +
+	"\x05slots\x18\x04 \x01(\v2\x17.fairlead.v1.SlotSeriesR\x05slots\"\xad\x02\n" +
 	"\vSeriesPoint\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
@@ -1794,11 +2060,35 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"throughput\x18\b \x01(\x01R\n" +
 	"throughput\x12!\n" +
-	"\ffailure_rate\x18\t \x01(\x01R\vfailureRate\"I\n" +
+	"\ffailure_rate\x18\t \x01(\x01R\vfailureRate\"k\n" +
+	"\n" +
+	"SlotSeries\x12-\n" +
+	"\x04step\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04step\x12.\n" +
+	"\x06points\x18\x02 \x03(\v2\x16.fairlead.v1.SlotPointR\x06points\"\xbb\x03\n" +
+	"\tSlotPoint\x129\n" +
+	"\n" +
+	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x18\n" +
+	"\apartial\x18\x02 \x01(\bR\apartial\x12\x14\n" +
+	"\x05slots\x18\x03 \x01(\x01R\x05slots\x12\x12\n" +
+	"\x04used\x18\x04 \x01(\x01R\x04used\x12\x12\n" +
+	"\x04held\x18\x05 \x01(\x01R\x04held\x12=\n" +
+	"\atenants\x18\x06 \x03(\v2#.fairlead.v1.SlotPoint.TenantsEntryR\atenants\x128\n" +
+	"\n" +
+	"flood_wait\x18\a \x01(\v2\x19.google.protobuf.DurationR\tfloodWait\x128\n" +
+	"\vinteractive\x18\b \x01(\v2\x16.fairlead.v1.WorstWaitR\vinteractive\x12,\n" +
+	"\x05batch\x18\t \x01(\v2\x16.fairlead.v1.WorstWaitR\x05batch\x1a:\n" +
+	"\fTenantsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"m\n" +
+	"\tWorstWait\x12-\n" +
+	"\x04wait\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x04wait\x121\n" +
+	"\x06target\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06target\"\x87\x01\n" +
 	"\x14GetCellSeriesRequest\x121\n" +
-	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\"I\n" +
+	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\x12<\n" +
+	"\fslots_window\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\vslotsWindow\"x\n" +
 	"\x15GetCellSeriesResponse\x120\n" +
-	"\x06points\x18\x01 \x03(\v2\x18.fairlead.v1.SeriesPointR\x06points\"`\n" +
+	"\x06points\x18\x01 \x03(\v2\x18.fairlead.v1.SeriesPointR\x06points\x12-\n" +
+	"\x05slots\x18\x02 \x01(\v2\x17.fairlead.v1.SlotSeriesR\x05slots\"`\n" +
 	"\x17ListPlanMeasuresRequest\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\x12\x12\n" +
 	"\x04cell\x18\x02 \x01(\tR\x04cell\"\xc8\x01\n" +
@@ -1839,7 +2129,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xb5\x04\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xd9\x04\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -1859,7 +2149,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1dPROBLEM_KIND_EXHAUSTED_BUDGET\x10\x0e\x12 \n" +
 	"\x1cPROBLEM_KIND_STALLED_BATCHES\x10\x0f\x12\x18\n" +
 	"\x14PROBLEM_KIND_NO_DATA\x10\x10\x12\x1a\n" +
-	"\x16PROBLEM_KIND_DEADLOCKS\x10\x11B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x16PROBLEM_KIND_DEADLOCKS\x10\x11\x12\"\n" +
+	"\x1ePROBLEM_KIND_STALLED_SEQUENCES\x10\x12B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once
@@ -1874,7 +2165,7 @@ func file_fairlead_v1_health_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_health_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_fairlead_v1_health_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_fairlead_v1_health_proto_goTypes = []any{
 	(Severity)(0),                    // 0: fairlead.v1.Severity
 	(ProblemKind)(0),                 // 1: fairlead.v1.ProblemKind
@@ -1892,51 +2183,68 @@ var file_fairlead_v1_health_proto_goTypes = []any{
 	(*GetSeriesRequest)(nil),         // 13: fairlead.v1.GetSeriesRequest
 	(*GetSeriesResponse)(nil),        // 14: fairlead.v1.GetSeriesResponse
 	(*SeriesPoint)(nil),              // 15: fairlead.v1.SeriesPoint
-	(*GetCellSeriesRequest)(nil),     // 16: fairlead.v1.GetCellSeriesRequest
-	(*GetCellSeriesResponse)(nil),    // 17: fairlead.v1.GetCellSeriesResponse
-	(*ListPlanMeasuresRequest)(nil),  // 18: fairlead.v1.ListPlanMeasuresRequest
-	(*ListPlanMeasuresResponse)(nil), // 19: fairlead.v1.ListPlanMeasuresResponse
-	(*PlanMeasures)(nil),             // 20: fairlead.v1.PlanMeasures
-	(*GetCellPlansRequest)(nil),      // 21: fairlead.v1.GetCellPlansRequest
-	(*GetCellPlansResponse)(nil),     // 22: fairlead.v1.GetCellPlansResponse
-	nil,                              // 23: fairlead.v1.PlanMeasures.WaitsEntry
-	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
-	(Class)(0),                       // 25: fairlead.v1.Class
-	(*durationpb.Duration)(nil),      // 26: google.protobuf.Duration
+	(*SlotSeries)(nil),               // 16: fairlead.v1.SlotSeries
+	(*SlotPoint)(nil),                // 17: fairlead.v1.SlotPoint
+	(*WorstWait)(nil),                // 18: fairlead.v1.WorstWait
+	(*GetCellSeriesRequest)(nil),     // 19: fairlead.v1.GetCellSeriesRequest
+	(*GetCellSeriesResponse)(nil),    // 20: fairlead.v1.GetCellSeriesResponse
+	(*ListPlanMeasuresRequest)(nil),  // 21: fairlead.v1.ListPlanMeasuresRequest
+	(*ListPlanMeasuresResponse)(nil), // 22: fairlead.v1.ListPlanMeasuresResponse
+	(*PlanMeasures)(nil),             // 23: fairlead.v1.PlanMeasures
+	(*GetCellPlansRequest)(nil),      // 24: fairlead.v1.GetCellPlansRequest
+	(*GetCellPlansResponse)(nil),     // 25: fairlead.v1.GetCellPlansResponse
+	nil,                              // 26: fairlead.v1.SlotPoint.TenantsEntry
+	nil,                              // 27: fairlead.v1.PlanMeasures.WaitsEntry
+	(*timestamppb.Timestamp)(nil),    // 28: google.protobuf.Timestamp
+	(Class)(0),                       // 29: fairlead.v1.Class
+	(*durationpb.Duration)(nil),      // 30: google.protobuf.Duration
 }
 var file_fairlead_v1_health_proto_depIdxs = []int32{
 	3,  // 0: fairlead.v1.Health.problems:type_name -> fairlead.v1.Problem
 	1,  // 1: fairlead.v1.Problem.kind:type_name -> fairlead.v1.ProblemKind
 	0,  // 2: fairlead.v1.Problem.severity:type_name -> fairlead.v1.Severity
-	24, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
+	28, // 3: fairlead.v1.Problem.start_time:type_name -> google.protobuf.Timestamp
 	4,  // 4: fairlead.v1.Problem.subjects:type_name -> fairlead.v1.ProblemSubject
-	25, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
+	29, // 5: fairlead.v1.ProblemSubject.class:type_name -> fairlead.v1.Class
 	1,  // 6: fairlead.v1.ListProblemsRequest.kind:type_name -> fairlead.v1.ProblemKind
 	3,  // 7: fairlead.v1.ListProblemsResponse.problems:type_name -> fairlead.v1.Problem
 	2,  // 8: fairlead.v1.GetTenantHealthResponse.health:type_name -> fairlead.v1.Health
 	3,  // 9: fairlead.v1.GetClusterHealthResponse.problems:type_name -> fairlead.v1.Problem
-	26, // 10: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
-	26, // 11: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
-	26, // 12: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
-	15, // 13: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	24, // 14: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
-	26, // 15: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
-	15, // 16: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
-	26, // 17: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
-	20, // 18: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	24, // 19: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
-	26, // 20: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
-	26, // 21: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
-	26, // 22: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
-	23, // 23: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
-	26, // 24: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
-	20, // 25: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
-	24, // 26: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	30, // 10: fairlead.v1.ReportOutboxRequest.oldest_pending:type_name -> google.protobuf.Duration
+	30, // 11: fairlead.v1.GetSeriesRequest.window:type_name -> google.protobuf.Duration
+	30, // 12: fairlead.v1.GetSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	30, // 13: fairlead.v1.GetSeriesResponse.step:type_name -> google.protobuf.Duration
+	15, // 14: fairlead.v1.GetSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	16, // 15: fairlead.v1.GetSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	28, // 16: fairlead.v1.SeriesPoint.start_time:type_name -> google.protobuf.Timestamp
+	30, // 17: fairlead.v1.SlotSeries.step:type_name -> google.protobuf.Duration
+	17, // 18: fairlead.v1.SlotSeries.points:type_name -> fairlead.v1.SlotPoint
+	28, // 19: fairlead.v1.SlotPoint.start_time:type_name -> google.protobuf.Timestamp
+	26, // 20: fairlead.v1.SlotPoint.tenants:type_name -> fairlead.v1.SlotPoint.TenantsEntry
+	30, // 21: fairlead.v1.SlotPoint.flood_wait:type_name -> google.protobuf.Duration
+	18, // 22: fairlead.v1.SlotPoint.interactive:type_name -> fairlead.v1.WorstWait
+	18, // 23: fairlead.v1.SlotPoint.batch:type_name -> fairlead.v1.WorstWait
+	30, // 24: fairlead.v1.WorstWait.wait:type_name -> google.protobuf.Duration
+	30, // 25: fairlead.v1.WorstWait.target:type_name -> google.protobuf.Duration
+	30, // 26: fairlead.v1.GetCellSeriesRequest.window:type_name -> google.protobuf.Duration
+	30, // 27: fairlead.v1.GetCellSeriesRequest.slots_window:type_name -> google.protobuf.Duration
+	15, // 28: fairlead.v1.GetCellSeriesResponse.points:type_name -> fairlead.v1.SeriesPoint
+	16, // 29: fairlead.v1.GetCellSeriesResponse.slots:type_name -> fairlead.v1.SlotSeries
+	30, // 30: fairlead.v1.ListPlanMeasuresRequest.window:type_name -> google.protobuf.Duration
+	23, // 31: fairlead.v1.ListPlanMeasuresResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	28, // 32: fairlead.v1.ListPlanMeasuresResponse.start_time:type_name -> google.protobuf.Timestamp
+	30, // 33: fairlead.v1.PlanMeasures.wait_p50:type_name -> google.protobuf.Duration
+	30, // 34: fairlead.v1.PlanMeasures.wait_p95:type_name -> google.protobuf.Duration
+	30, // 35: fairlead.v1.PlanMeasures.wait_p99:type_name -> google.protobuf.Duration
+	27, // 36: fairlead.v1.PlanMeasures.waits:type_name -> fairlead.v1.PlanMeasures.WaitsEntry
+	30, // 37: fairlead.v1.GetCellPlansRequest.window:type_name -> google.protobuf.Duration
+	23, // 38: fairlead.v1.GetCellPlansResponse.plans:type_name -> fairlead.v1.PlanMeasures
+	28, // 39: fairlead.v1.GetCellPlansResponse.start_time:type_name -> google.protobuf.Timestamp
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_health_proto_init() }
@@ -1951,7 +2259,7 @@ func file_fairlead_v1_health_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_health_proto_rawDesc), len(file_fairlead_v1_health_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   22,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

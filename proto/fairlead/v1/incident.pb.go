@@ -23,6 +23,71 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// TenantStatus says how a tenant fares in the competition for slots.
+type TenantStatus int32
+
+const (
+	// The cell collects no statistics.
+	TenantStatus_TENANT_STATUS_UNSPECIFIED TenantStatus = 0
+	// It had no jobs in the last five minutes.
+	TenantStatus_TENANT_STATUS_IDLE    TenantStatus = 1
+	TenantStatus_TENANT_STATUS_ON_TIME TenantStatus = 2
+	// It is delayed by its own backlog or limits.
+	TenantStatus_TENANT_STATUS_SELF_DELAYED TenantStatus = 3
+	// Its SLO is breached for a reason outside its control.
+	TenantStatus_TENANT_STATUS_AFFECTED TenantStatus = 4
+	// It has built up a backlog of at least 20 jobs by submitting more than its share or its limits
+	// allow, and that backlog has not drained yet.
+	TenantStatus_TENANT_STATUS_FLOODING TenantStatus = 5
+)
+
+// Enum value maps for TenantStatus.
+var (
+	TenantStatus_name = map[int32]string{
+		0: "TENANT_STATUS_UNSPECIFIED",
+		1: "TENANT_STATUS_IDLE",
+		2: "TENANT_STATUS_ON_TIME",
+		3: "TENANT_STATUS_SELF_DELAYED",
+		4: "TENANT_STATUS_AFFECTED",
+		5: "TENANT_STATUS_FLOODING",
+	}
+	TenantStatus_value = map[string]int32{
+		"TENANT_STATUS_UNSPECIFIED":  0,
+		"TENANT_STATUS_IDLE":         1,
+		"TENANT_STATUS_ON_TIME":      2,
+		"TENANT_STATUS_SELF_DELAYED": 3,
+		"TENANT_STATUS_AFFECTED":     4,
+		"TENANT_STATUS_FLOODING":     5,
+	}
+)
+
+func (x TenantStatus) Enum() *TenantStatus {
+	p := new(TenantStatus)
+	*p = x
+	return p
+}
+
+func (x TenantStatus) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TenantStatus) Descriptor() protoreflect.EnumDescriptor {
+	return file_fairlead_v1_incident_proto_enumTypes[0].Descriptor()
+}
+
+func (TenantStatus) Type() protoreflect.EnumType {
+	return &file_fairlead_v1_incident_proto_enumTypes[0]
+}
+
+func (x TenantStatus) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TenantStatus.Descriptor instead.
+func (TenantStatus) EnumDescriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{0}
+}
+
 // VerdictState is the overall status in one word.
 type VerdictState int32
 
@@ -67,11 +132,11 @@ func (x VerdictState) String() string {
 }
 
 func (VerdictState) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_incident_proto_enumTypes[0].Descriptor()
+	return file_fairlead_v1_incident_proto_enumTypes[1].Descriptor()
 }
 
 func (VerdictState) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_incident_proto_enumTypes[0]
+	return &file_fairlead_v1_incident_proto_enumTypes[1]
 }
 
 func (x VerdictState) Number() protoreflect.EnumNumber {
@@ -80,7 +145,7 @@ func (x VerdictState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use VerdictState.Descriptor instead.
 func (VerdictState) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{0}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{1}
 }
 
 // PartyRole is a tenant's role in an incident.
@@ -122,11 +187,11 @@ func (x PartyRole) String() string {
 }
 
 func (PartyRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_fairlead_v1_incident_proto_enumTypes[1].Descriptor()
+	return file_fairlead_v1_incident_proto_enumTypes[2].Descriptor()
 }
 
 func (PartyRole) Type() protoreflect.EnumType {
-	return &file_fairlead_v1_incident_proto_enumTypes[1]
+	return &file_fairlead_v1_incident_proto_enumTypes[2]
 }
 
 func (x PartyRole) Number() protoreflect.EnumNumber {
@@ -135,14 +200,16 @@ func (x PartyRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PartyRole.Descriptor instead.
 func (PartyRole) EnumDescriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{1}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{2}
 }
 
 // GetOverviewRequest is the request for IncidentService.GetOverview.
 type GetOverviewRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only this cell. If empty, all.
-	Cell          string `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
+	Cell string `protobuf:"bytes,1,opt,name=cell,proto3" json:"cell,omitempty"`
+	// If it is set, the response also has one page of the cells' tenants.
+	Tenants       *TenantQuery `protobuf:"bytes,170,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -184,6 +251,13 @@ func (x *GetOverviewRequest) GetCell() string {
 	return ""
 }
 
+func (x *GetOverviewRequest) GetTenants() *TenantQuery {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
 // GetOverviewResponse is the response of IncidentService.GetOverview.
 type GetOverviewResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -201,7 +275,11 @@ type GetOverviewResponse struct {
 	// The cells, ordered by name.
 	Cells []*CellOverview `protobuf:"bytes,7,rep,name=cells,proto3" json:"cells,omitempty"`
 	// The health summary. The verdict's state, mark and headline follow from its first problem.
-	Health        *Health `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
+	Health *Health `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
+	// Up to ten flooding lanes, largest backlog first. See TENANT_STATUS_FLOODING.
+	Floods []*Party `protobuf:"bytes,170,rep,name=floods,proto3" json:"floods,omitempty"`
+	// The requested page of tenants.
+	Tenants       *TenantPage `protobuf:"bytes,171,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -292,6 +370,325 @@ func (x *GetOverviewResponse) GetHealth() *Health {
 	return nil
 }
 
+func (x *GetOverviewResponse) GetFloods() []*Party {
+	if x != nil {
+		return x.Floods
+	}
+	return nil
+}
+
+func (x *GetOverviewResponse) GetTenants() *TenantPage {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+// TenantQuery selects a page of tenants with their current load.
+type TenantQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of status (the default), running, backlog, throughput, wait, failures and quota, which list
+	// the largest first, or tenant, plan and cell, which sort by name.
+	Order string `protobuf:"bytes,1,opt,name=order,proto3" json:"order,omitempty"`
+	// Only the tenants of this plan. If empty, all.
+	Plan string `protobuf:"bytes,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	// Only these tenants, at most 500. If empty, all.
+	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
+	// At most 500. Default 100.
+	PageSize int32 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The token from the previous page. A tenant whose load changes between two pages may be listed
+	// twice or not at all.
+	PageToken     string `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantQuery) Reset() {
+	*x = TenantQuery{}
+	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantQuery) ProtoMessage() {}
+
+func (x *TenantQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantQuery.ProtoReflect.Descriptor instead.
+func (*TenantQuery) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TenantQuery) GetOrder() string {
+	if x != nil {
+		return x.Order
+	}
+	return ""
+}
+
+func (x *TenantQuery) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *TenantQuery) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *TenantQuery) GetPageSize() int32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *TenantQuery) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+// TenantPage is the result of a TenantQuery.
+type TenantPage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A tenant whose classes are in two cells during a migration has a row for each cell.
+	Rows []*TenantLoad `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
+	// Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The rows on all pages.
+	TotalSize int64 `protobuf:"varint,3,opt,name=total_size,json=totalSize,proto3" json:"total_size,omitempty"`
+	// The cells that did not respond or run an earlier release. Their tenants are missing.
+	MissingCells  []string `protobuf:"bytes,4,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantPage) Reset() {
+	*x = TenantPage{}
+	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantPage) ProtoMessage() {}
+
+func (x *TenantPage) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantPage.ProtoReflect.Descriptor instead.
+func (*TenantPage) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TenantPage) GetRows() []*TenantLoad {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *TenantPage) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *TenantPage) GetTotalSize() int64 {
+	if x != nil {
+		return x.TotalSize
+	}
+	return 0
+}
+
+func (x *TenantPage) GetMissingCells() []string {
+	if x != nil {
+		return x.MissingCells
+	}
+	return nil
+}
+
+// TenantLoad is a tenant's load on one cell, in both classes.
+type TenantLoad struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Plan   string                 `protobuf:"bytes,2,opt,name=plan,proto3" json:"plan,omitempty"`
+	Cell   string                 `protobuf:"bytes,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Status TenantStatus           `protobuf:"varint,4,opt,name=status,proto3,enum=fairlead.v1.TenantStatus" json:"status,omitempty"`
+	// The tenant's worst problem in this cell, other than late jobs.
+	Problem ProblemKind `protobuf:"varint,5,opt,name=problem,proto3,enum=fairlead.v1.ProblemKind" json:"problem,omitempty"`
+	// Some or all of its jobs are paused.
+	Paused bool `protobuf:"varint,6,opt,name=paused,proto3" json:"paused,omitempty"`
+	// The jobs that workers hold, and the jobs that wait for a slot.
+	Running int64 `protobuf:"varint,7,opt,name=running,proto3" json:"running,omitempty"`
+	Backlog int64 `protobuf:"varint,8,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// Over the last five minutes: the jobs that succeeded per second, the 95th percentile of the
+	// waits, which is unset if no job started, and the attempts that failed or were lost.
+	Throughput float64              `protobuf:"fixed64,9,opt,name=throughput,proto3" json:"throughput,omitempty"`
+	WaitP95    *durationpb.Duration `protobuf:"bytes,10,opt,name=wait_p95,json=waitP95,proto3" json:"wait_p95,omitempty"`
+	Failures   int64                `protobuf:"varint,11,opt,name=failures,proto3" json:"failures,omitempty"`
+	// The used fraction of its fullest quota. Unset if it has no quota.
+	QuotaUsed *float64 `protobuf:"fixed64,12,opt,name=quota_used,json=quotaUsed,proto3,oneof" json:"quota_used,omitempty"`
+	// The page token that continues after this row. Rows are sorted by it.
+	PageToken     string `protobuf:"bytes,13,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantLoad) Reset() {
+	*x = TenantLoad{}
+	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantLoad) ProtoMessage() {}
+
+func (x *TenantLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantLoad.ProtoReflect.Descriptor instead.
+func (*TenantLoad) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TenantLoad) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TenantLoad) GetPlan() string {
+	if x != nil {
+		return x.Plan
+	}
+	return ""
+}
+
+func (x *TenantLoad) GetCell() string {
+	if x != nil {
+		return x.Cell
+	}
+	return ""
+}
+
+func (x *TenantLoad) GetStatus() TenantStatus {
+	if x != nil {
+		return x.Status
+	}
+	return TenantStatus_TENANT_STATUS_UNSPECIFIED
+}
+
+func (x *TenantLoad) GetProblem() ProblemKind {
+	if x != nil {
+		return x.Problem
+	}
+	return ProblemKind_PROBLEM_KIND_UNSPECIFIED
+}
+
+func (x *TenantLoad) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
+func (x *TenantLoad) GetRunning() int64 {
+	if x != nil {
+		return x.Running
+	}
+	return 0
+}
+
+func (x *TenantLoad) GetBacklog() int64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
+}
+
+func (x *TenantLoad) GetThroughput() float64 {
+	if x != nil {
+		return x.Throughput
+	}
+	return 0
+}
+
+func (x *TenantLoad) GetWaitP95() *durationpb.Duration {
+	if x != nil {
+		return x.WaitP95
+	}
+	return nil
+}
+
+func (x *TenantLoad) GetFailures() int64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *TenantLoad) GetQuotaUsed() float64 {
+	if x != nil && x.QuotaUsed != nil {
+		return *x.QuotaUsed
+	}
+	return 0
+}
+
+func (x *TenantLoad) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
 // Verdict is the status summary at the top of a page or a command's output, as plain text.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -314,7 +711,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -326,7 +723,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[2]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -339,7 +736,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Verdict) GetState() VerdictState {
@@ -428,7 +825,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -440,7 +837,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[3]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -453,7 +850,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Incident) GetCell() string {
@@ -591,7 +988,7 @@ type Party struct {
 
 func (x *Party) Reset() {
 	*x = Party{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +1000,7 @@ func (x *Party) String() string {
 func (*Party) ProtoMessage() {}
 
 func (x *Party) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[4]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +1013,7 @@ func (x *Party) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Party.ProtoReflect.Descriptor instead.
 func (*Party) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Party) GetTenant() string {
@@ -744,7 +1141,7 @@ type IncidentEvent struct {
 
 func (x *IncidentEvent) Reset() {
 	*x = IncidentEvent{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -756,7 +1153,7 @@ func (x *IncidentEvent) String() string {
 func (*IncidentEvent) ProtoMessage() {}
 
 func (x *IncidentEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[5]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -769,7 +1166,7 @@ func (x *IncidentEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncidentEvent.ProtoReflect.Descriptor instead.
 func (*IncidentEvent) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *IncidentEvent) GetTime() *timestamppb.Timestamp {
@@ -816,14 +1213,16 @@ type CellOverview struct {
 	// The jobs that it is shedding; empty if it is not overloaded.
 	Overload string `protobuf:"bytes,12,opt,name=overload,proto3" json:"overload,omitempty"`
 	// The kinds of the cell's problems in the health summary, worst first. Only GetOverview sets it.
-	Problems      []ProblemKind `protobuf:"varint,140,rep,packed,name=problems,proto3,enum=fairlead.v1.ProblemKind" json:"problems,omitempty"`
+	Problems []ProblemKind `protobuf:"varint,140,rep,packed,name=problems,proto3,enum=fairlead.v1.ProblemKind" json:"problems,omitempty"`
+	// The connected workers.
+	Workers       int64 `protobuf:"varint,170,opt,name=workers,proto3" json:"workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CellOverview) Reset() {
 	*x = CellOverview{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +1234,7 @@ func (x *CellOverview) String() string {
 func (*CellOverview) ProtoMessage() {}
 
 func (x *CellOverview) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[6]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +1247,7 @@ func (x *CellOverview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CellOverview.ProtoReflect.Descriptor instead.
 func (*CellOverview) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CellOverview) GetCell() string {
@@ -942,6 +1341,13 @@ func (x *CellOverview) GetProblems() []ProblemKind {
 	return nil
 }
 
+func (x *CellOverview) GetWorkers() int64 {
+	if x != nil {
+		return x.Workers
+	}
+	return 0
+}
+
 // GetIncidentRequest is the request for IncidentService.GetIncident.
 type GetIncidentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -959,7 +1365,7 @@ type GetIncidentRequest struct {
 
 func (x *GetIncidentRequest) Reset() {
 	*x = GetIncidentRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1377,7 @@ func (x *GetIncidentRequest) String() string {
 func (*GetIncidentRequest) ProtoMessage() {}
 
 func (x *GetIncidentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[7]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1390,7 @@ func (x *GetIncidentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIncidentRequest.ProtoReflect.Descriptor instead.
 func (*GetIncidentRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetIncidentRequest) GetCell() string {
@@ -1038,7 +1444,7 @@ type GetIncidentResponse struct {
 
 func (x *GetIncidentResponse) Reset() {
 	*x = GetIncidentResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1456,7 @@ func (x *GetIncidentResponse) String() string {
 func (*GetIncidentResponse) ProtoMessage() {}
 
 func (x *GetIncidentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[8]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1469,7 @@ func (x *GetIncidentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetIncidentResponse.ProtoReflect.Descriptor instead.
 func (*GetIncidentResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetIncidentResponse) GetCell() string {
@@ -1164,7 +1570,7 @@ type SlotsHeld struct {
 
 func (x *SlotsHeld) Reset() {
 	*x = SlotsHeld{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1582,7 @@ func (x *SlotsHeld) String() string {
 func (*SlotsHeld) ProtoMessage() {}
 
 func (x *SlotsHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[9]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1595,7 @@ func (x *SlotsHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotsHeld.ProtoReflect.Descriptor instead.
 func (*SlotsHeld) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SlotsHeld) GetStartTime() *timestamppb.Timestamp {
@@ -1262,7 +1668,7 @@ type Remedy struct {
 
 func (x *Remedy) Reset() {
 	*x = Remedy{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1274,7 +1680,7 @@ func (x *Remedy) String() string {
 func (*Remedy) ProtoMessage() {}
 
 func (x *Remedy) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[10]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1287,7 +1693,7 @@ func (x *Remedy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remedy.ProtoReflect.Descriptor instead.
 func (*Remedy) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Remedy) GetKind() string {
@@ -1401,7 +1807,7 @@ type RemedyMove struct {
 
 func (x *RemedyMove) Reset() {
 	*x = RemedyMove{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1819,7 @@ func (x *RemedyMove) String() string {
 func (*RemedyMove) ProtoMessage() {}
 
 func (x *RemedyMove) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[11]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1832,7 @@ func (x *RemedyMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyMove.ProtoReflect.Descriptor instead.
 func (*RemedyMove) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RemedyMove) GetTenant() string {
@@ -1464,7 +1870,7 @@ type RemedyWorkers struct {
 
 func (x *RemedyWorkers) Reset() {
 	*x = RemedyWorkers{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1882,7 @@ func (x *RemedyWorkers) String() string {
 func (*RemedyWorkers) ProtoMessage() {}
 
 func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[12]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1895,7 @@ func (x *RemedyWorkers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyWorkers.ProtoReflect.Descriptor instead.
 func (*RemedyWorkers) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemedyWorkers) GetMore() int64 {
@@ -1531,7 +1937,7 @@ type LateSpell struct {
 
 func (x *LateSpell) Reset() {
 	*x = LateSpell{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1543,7 +1949,7 @@ func (x *LateSpell) String() string {
 func (*LateSpell) ProtoMessage() {}
 
 func (x *LateSpell) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[13]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1556,7 +1962,7 @@ func (x *LateSpell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LateSpell.ProtoReflect.Descriptor instead.
 func (*LateSpell) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LateSpell) GetStartTime() *timestamppb.Timestamp {
@@ -1578,14 +1984,16 @@ type GetSituationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// If it is set, the response's health holds the cell's part of this page, with one more problem
 	// if there is another page. Health.omitted is then positive only if the part is incomplete.
-	List          *ListProblemsRequest `protobuf:"bytes,140,opt,name=list,proto3" json:"list,omitempty"`
+	List *ListProblemsRequest `protobuf:"bytes,140,opt,name=list,proto3" json:"list,omitempty"`
+	// See GetOverviewRequest.
+	Tenants       *TenantQuery `protobuf:"bytes,170,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSituationRequest) Reset() {
 	*x = GetSituationRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +2005,7 @@ func (x *GetSituationRequest) String() string {
 func (*GetSituationRequest) ProtoMessage() {}
 
 func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[14]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,12 +2018,19 @@ func (x *GetSituationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationRequest.ProtoReflect.Descriptor instead.
 func (*GetSituationRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetSituationRequest) GetList() *ListProblemsRequest {
 	if x != nil {
 		return x.List
+	}
+	return nil
+}
+
+func (x *GetSituationRequest) GetTenants() *TenantQuery {
+	if x != nil {
+		return x.Tenants
 	}
 	return nil
 }
@@ -1630,14 +2045,17 @@ type GetSituationResponse struct {
 	OwnDoing  []*Party    `protobuf:"bytes,4,rep,name=own_doing,json=ownDoing,proto3" json:"own_doing,omitempty"`
 	// The cell's problems other than late jobs, without summaries or commands. Unset if the cell runs
 	// an earlier release.
-	Health        *Health `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
+	Health *Health  `protobuf:"bytes,140,opt,name=health,proto3" json:"health,omitempty"`
+	Floods []*Party `protobuf:"bytes,170,rep,name=floods,proto3" json:"floods,omitempty"`
+	// The cell's part of the requested page, with one more row if there is another page.
+	Tenants       *TenantPage `protobuf:"bytes,171,opt,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetSituationResponse) Reset() {
 	*x = GetSituationResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +2067,7 @@ func (x *GetSituationResponse) String() string {
 func (*GetSituationResponse) ProtoMessage() {}
 
 func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[15]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +2080,7 @@ func (x *GetSituationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSituationResponse.ProtoReflect.Descriptor instead.
 func (*GetSituationResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetSituationResponse) GetCell() *CellOverview {
@@ -1700,6 +2118,20 @@ func (x *GetSituationResponse) GetHealth() *Health {
 	return nil
 }
 
+func (x *GetSituationResponse) GetFloods() []*Party {
+	if x != nil {
+		return x.Floods
+	}
+	return nil
+}
+
+func (x *GetSituationResponse) GetTenants() *TenantPage {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
 // ReadSceneRequest is the request for SituationService.ReadScene.
 type ReadSceneRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1711,7 +2143,7 @@ type ReadSceneRequest struct {
 
 func (x *ReadSceneRequest) Reset() {
 	*x = ReadSceneRequest{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1723,7 +2155,7 @@ func (x *ReadSceneRequest) String() string {
 func (*ReadSceneRequest) ProtoMessage() {}
 
 func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[16]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1736,7 +2168,7 @@ func (x *ReadSceneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneRequest.ProtoReflect.Descriptor instead.
 func (*ReadSceneRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{16}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReadSceneRequest) GetIncidentTime() *timestamppb.Timestamp {
@@ -1757,7 +2189,7 @@ type ReadSceneResponse struct {
 
 func (x *ReadSceneResponse) Reset() {
 	*x = ReadSceneResponse{}
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +2201,7 @@ func (x *ReadSceneResponse) String() string {
 func (*ReadSceneResponse) ProtoMessage() {}
 
 func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_incident_proto_msgTypes[17]
+	mi := &file_fairlead_v1_incident_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +2214,7 @@ func (x *ReadSceneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSceneResponse.ProtoReflect.Descriptor instead.
 func (*ReadSceneResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{17}
+	return file_fairlead_v1_incident_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReadSceneResponse) GetScene() []byte {
@@ -1796,9 +2228,10 @@ var File_fairlead_v1_incident_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\n" +
-	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"(\n" +
+	"\x1afairlead/v1/incident.proto\x12\vfairlead.v1\x1a\x17fairlead/v1/admin.proto\x1a\x18fairlead/v1/health.proto\x1a\x15fairlead/v1/job.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"]\n" +
 	"\x12GetOverviewRequest\x12\x12\n" +
-	"\x04cell\x18\x01 \x01(\tR\x04cell\"\x93\x03\n" +
+	"\x04cell\x18\x01 \x01(\tR\x04cell\x123\n" +
+	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xf4\x03\n" +
 	"\x13GetOverviewResponse\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
 	"\averdict\x18\x02 \x01(\v2\x14.fairlead.v1.VerdictR\averdict\x123\n" +
@@ -1807,7 +2240,44 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\anearest\x18\x05 \x03(\v2\x12.fairlead.v1.PartyR\anearest\x12/\n" +
 	"\town_doing\x18\x06 \x03(\v2\x12.fairlead.v1.PartyR\bownDoing\x12/\n" +
 	"\x05cells\x18\a \x03(\v2\x19.fairlead.v1.CellOverviewR\x05cells\x12,\n" +
-	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\"\xbc\x01\n" +
+	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\x12+\n" +
+	"\x06floods\x18\xaa\x01 \x03(\v2\x12.fairlead.v1.PartyR\x06floods\x122\n" +
+	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\"\x85\x01\n" +
+	"\vTenantQuery\x12\x14\n" +
+	"\x05order\x18\x01 \x01(\tR\x05order\x12\x12\n" +
+	"\x04plan\x18\x02 \x01(\tR\x04plan\x12\x10\n" +
+	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x1b\n" +
+	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x05 \x01(\tR\tpageToken\"\xa5\x01\n" +
+	"\n" +
+	"TenantPage\x12+\n" +
+	"\x04rows\x18\x01 \x03(\v2\x17.fairlead.v1.TenantLoadR\x04rows\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x1d\n" +
+	"\n" +
+	"total_size\x18\x03 \x01(\x03R\ttotalSize\x12#\n" +
+	"\rmissing_cells\x18\x04 \x03(\tR\fmissingCells\"\xc3\x03\n" +
+	"\n" +
+	"TenantLoad\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04plan\x18\x02 \x01(\tR\x04plan\x12\x12\n" +
+	"\x04cell\x18\x03 \x01(\tR\x04cell\x121\n" +
+	"\x06status\x18\x04 \x01(\x0e2\x19.fairlead.v1.TenantStatusR\x06status\x122\n" +
+	"\aproblem\x18\x05 \x01(\x0e2\x18.fairlead.v1.ProblemKindR\aproblem\x12\x16\n" +
+	"\x06paused\x18\x06 \x01(\bR\x06paused\x12\x18\n" +
+	"\arunning\x18\a \x01(\x03R\arunning\x12\x18\n" +
+	"\abacklog\x18\b \x01(\x03R\abacklog\x12\x1e\n" +
+	"\n" +
+	"throughput\x18\t \x01(\x01R\n" +
+	"throughput\x124\n" +
+	"\bwait_p95\x18\n" +
+	" \x01(\v2\x19.google.protobuf.DurationR\awaitP95\x12\x1a\n" +
+	"\bfailures\x18\v \x01(\x03R\bfailures\x12\"\n" +
+	"\n" +
+	"quota_used\x18\f \x01(\x01H\x00R\tquotaUsed\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\r \x01(\tR\tpageTokenB\r\n" +
+	"\v_quota_used\"\xbc\x01\n" +
 	"\aVerdict\x12/\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x19.fairlead.v1.VerdictStateR\x05state\x12\x12\n" +
 	"\x04mark\x18\x02 \x01(\tR\x04mark\x12\x1a\n" +
@@ -1857,7 +2327,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\rIncidentEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
-	"\x04late\x18\x03 \x01(\bR\x04late\"\xc7\x03\n" +
+	"\x04late\x18\x03 \x01(\bR\x04late\"\xe2\x03\n" +
 	"\fCellOverview\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12/\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x19.fairlead.v1.VerdictStateR\x05state\x12\x18\n" +
@@ -1874,7 +2344,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\vknown_since\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"knownSince\x12\x1a\n" +
 	"\boverload\x18\f \x01(\tR\boverload\x125\n" +
-	"\bproblems\x18\x8c\x01 \x03(\x0e2\x18.fairlead.v1.ProblemKindR\bproblems\"\x84\x01\n" +
+	"\bproblems\x18\x8c\x01 \x03(\x0e2\x18.fairlead.v1.ProblemKindR\bproblems\x12\x19\n" +
+	"\aworkers\x18\xaa\x01 \x01(\x03R\aworkers\"\x84\x01\n" +
 	"\x12GetIncidentRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12.\n" +
 	"\x04from\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
@@ -1931,19 +2402,29 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\tLateSpell\x129\n" +
 	"\n" +
 	"start_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"L\n" +
+	"\bend_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\"\x81\x01\n" +
 	"\x13GetSituationRequest\x125\n" +
-	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\"\x87\x02\n" +
+	"\x04list\x18\x8c\x01 \x01(\v2 .fairlead.v1.ListProblemsRequestR\x04list\x123\n" +
+	"\atenants\x18\xaa\x01 \x01(\v2\x18.fairlead.v1.TenantQueryR\atenants\"\xe8\x02\n" +
 	"\x14GetSituationResponse\x12-\n" +
 	"\x04cell\x18\x01 \x01(\v2\x19.fairlead.v1.CellOverviewR\x04cell\x123\n" +
 	"\tincidents\x18\x02 \x03(\v2\x15.fairlead.v1.IncidentR\tincidents\x12,\n" +
 	"\anearest\x18\x03 \x03(\v2\x12.fairlead.v1.PartyR\anearest\x12/\n" +
 	"\town_doing\x18\x04 \x03(\v2\x12.fairlead.v1.PartyR\bownDoing\x12,\n" +
-	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\"S\n" +
+	"\x06health\x18\x8c\x01 \x01(\v2\x13.fairlead.v1.HealthR\x06health\x12+\n" +
+	"\x06floods\x18\xaa\x01 \x03(\v2\x12.fairlead.v1.PartyR\x06floods\x122\n" +
+	"\atenants\x18\xab\x01 \x01(\v2\x17.fairlead.v1.TenantPageR\atenants\"S\n" +
 	"\x10ReadSceneRequest\x12?\n" +
 	"\rincident_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fincidentTime\")\n" +
 	"\x11ReadSceneResponse\x12\x14\n" +
-	"\x05scene\x18\x01 \x01(\fR\x05scene*\x93\x01\n" +
+	"\x05scene\x18\x01 \x01(\fR\x05scene*\xb8\x01\n" +
+	"\fTenantStatus\x12\x1d\n" +
+	"\x19TENANT_STATUS_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12TENANT_STATUS_IDLE\x10\x01\x12\x19\n" +
+	"\x15TENANT_STATUS_ON_TIME\x10\x02\x12\x1e\n" +
+	"\x1aTENANT_STATUS_SELF_DELAYED\x10\x03\x12\x1a\n" +
+	"\x16TENANT_STATUS_AFFECTED\x10\x04\x12\x1a\n" +
+	"\x16TENANT_STATUS_FLOODING\x10\x05*\x93\x01\n" +
 	"\fVerdictState\x12\x1d\n" +
 	"\x19VERDICT_STATE_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12VERDICT_STATE_KEPT\x10\x01\x12\x16\n" +
@@ -1979,123 +2460,137 @@ func file_fairlead_v1_incident_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_incident_proto_rawDescData
 }
 
-var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_fairlead_v1_incident_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_fairlead_v1_incident_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_fairlead_v1_incident_proto_goTypes = []any{
-	(VerdictState)(0),                // 0: fairlead.v1.VerdictState
-	(PartyRole)(0),                   // 1: fairlead.v1.PartyRole
-	(*GetOverviewRequest)(nil),       // 2: fairlead.v1.GetOverviewRequest
-	(*GetOverviewResponse)(nil),      // 3: fairlead.v1.GetOverviewResponse
-	(*Verdict)(nil),                  // 4: fairlead.v1.Verdict
-	(*Incident)(nil),                 // 5: fairlead.v1.Incident
-	(*Party)(nil),                    // 6: fairlead.v1.Party
-	(*IncidentEvent)(nil),            // 7: fairlead.v1.IncidentEvent
-	(*CellOverview)(nil),             // 8: fairlead.v1.CellOverview
-	(*GetIncidentRequest)(nil),       // 9: fairlead.v1.GetIncidentRequest
-	(*GetIncidentResponse)(nil),      // 10: fairlead.v1.GetIncidentResponse
-	(*SlotsHeld)(nil),                // 11: fairlead.v1.SlotsHeld
-	(*Remedy)(nil),                   // 12: fairlead.v1.Remedy
-	(*RemedyMove)(nil),               // 13: fairlead.v1.RemedyMove
-	(*RemedyWorkers)(nil),            // 14: fairlead.v1.RemedyWorkers
-	(*LateSpell)(nil),                // 15: fairlead.v1.LateSpell
-	(*GetSituationRequest)(nil),      // 16: fairlead.v1.GetSituationRequest
-	(*GetSituationResponse)(nil),     // 17: fairlead.v1.GetSituationResponse
-	(*ReadSceneRequest)(nil),         // 18: fairlead.v1.ReadSceneRequest
-	(*ReadSceneResponse)(nil),        // 19: fairlead.v1.ReadSceneResponse
-	(*timestamppb.Timestamp)(nil),    // 20: google.protobuf.Timestamp
-	(*Health)(nil),                   // 21: fairlead.v1.Health
-	(Class)(0),                       // 22: fairlead.v1.Class
-	(*durationpb.Duration)(nil),      // 23: google.protobuf.Duration
-	(ProblemKind)(0),                 // 24: fairlead.v1.ProblemKind
-	(*UpdateTenantRequest)(nil),      // 25: fairlead.v1.UpdateTenantRequest
-	(*ListProblemsRequest)(nil),      // 26: fairlead.v1.ListProblemsRequest
-	(*GetSeriesRequest)(nil),         // 27: fairlead.v1.GetSeriesRequest
-	(*ListPlanMeasuresRequest)(nil),  // 28: fairlead.v1.ListPlanMeasuresRequest
-	(*GetCellSeriesRequest)(nil),     // 29: fairlead.v1.GetCellSeriesRequest
-	(*GetCellPlansRequest)(nil),      // 30: fairlead.v1.GetCellPlansRequest
-	(*ListProblemsResponse)(nil),     // 31: fairlead.v1.ListProblemsResponse
-	(*GetSeriesResponse)(nil),        // 32: fairlead.v1.GetSeriesResponse
-	(*ListPlanMeasuresResponse)(nil), // 33: fairlead.v1.ListPlanMeasuresResponse
-	(*GetCellSeriesResponse)(nil),    // 34: fairlead.v1.GetCellSeriesResponse
-	(*GetCellPlansResponse)(nil),     // 35: fairlead.v1.GetCellPlansResponse
+	(TenantStatus)(0),                // 0: fairlead.v1.TenantStatus
+	(VerdictState)(0),                // 1: fairlead.v1.VerdictState
+	(PartyRole)(0),                   // 2: fairlead.v1.PartyRole
+	(*GetOverviewRequest)(nil),       // 3: fairlead.v1.GetOverviewRequest
+	(*GetOverviewResponse)(nil),      // 4: fairlead.v1.GetOverviewResponse
+	(*TenantQuery)(nil),              // 5: fairlead.v1.TenantQuery
+	(*TenantPage)(nil),               // 6: fairlead.v1.TenantPage
+	(*TenantLoad)(nil),               // 7: fairlead.v1.TenantLoad
+	(*Verdict)(nil),                  // 8: fairlead.v1.Verdict
+	(*Incident)(nil),                 // 9: fairlead.v1.Incident
+	(*Party)(nil),                    // 10: fairlead.v1.Party
+	(*IncidentEvent)(nil),            // 11: fairlead.v1.IncidentEvent
+	(*CellOverview)(nil),             // 12: fairlead.v1.CellOverview
+	(*GetIncidentRequest)(nil),       // 13: fairlead.v1.GetIncidentRequest
+	(*GetIncidentResponse)(nil),      // 14: fairlead.v1.GetIncidentResponse
+	(*SlotsHeld)(nil),                // 15: fairlead.v1.SlotsHeld
+	(*Remedy)(nil),                   // 16: fairlead.v1.Remedy
+	(*RemedyMove)(nil),               // 17: fairlead.v1.RemedyMove
+	(*RemedyWorkers)(nil),            // 18: fairlead.v1.RemedyWorkers
+	(*LateSpell)(nil),                // 19: fairlead.v1.LateSpell
+	(*GetSituationRequest)(nil),      // 20: fairlead.v1.GetSituationRequest
+	(*GetSituationResponse)(nil),     // 21: fairlead.v1.GetSituationResponse
+	(*ReadSceneRequest)(nil),         // 22: fairlead.v1.ReadSceneRequest
+	(*ReadSceneResponse)(nil),        // 23: fairlead.v1.ReadSceneResponse
+	(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
+	(*Health)(nil),                   // 25: fairlead.v1.Health
+	(ProblemKind)(0),                 // 26: fairlead.v1.ProblemKind
+	(*durationpb.Duration)(nil),      // 27: google.protobuf.Duration
+	(Class)(0),                       // 28: fairlead.v1.Class
+	(*UpdateTenantRequest)(nil),      // 29: fairlead.v1.UpdateTenantRequest
+	(*ListProblemsRequest)(nil),      // 30: fairlead.v1.ListProblemsRequest
+	(*GetSeriesRequest)(nil),         // 31: fairlead.v1.GetSeriesRequest
+	(*ListPlanMeasuresRequest)(nil),  // 32: fairlead.v1.ListPlanMeasuresRequest
+	(*GetCellSeriesRequest)(nil),     // 33: fairlead.v1.GetCellSeriesRequest
+	(*GetCellPlansRequest)(nil),      // 34: fairlead.v1.GetCellPlansRequest
+	(*ListProblemsResponse)(nil),     // 35: fairlead.v1.ListProblemsResponse
+	(*GetSeriesResponse)(nil),        // 36: fairlead.v1.GetSeriesResponse
+	(*ListPlanMeasuresResponse)(nil), // 37: fairlead.v1.ListPlanMeasuresResponse
+	(*GetCellSeriesResponse)(nil),    // 38: fairlead.v1.GetCellSeriesResponse
+	(*GetCellPlansResponse)(nil),     // 39: fairlead.v1.GetCellPlansResponse
 }
 var file_fairlead_v1_incident_proto_depIdxs = []int32{
-	20, // 0: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
-	4,  // 1: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
-	5,  // 2: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
-	5,  // 3: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
-	6,  // 4: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
-	6,  // 5: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
-	8,  // 6: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
-	21, // 7: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
-	0,  // 8: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
-	22, // 9: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
-	20, // 10: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
-	20, // 11: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
-	20, // 12: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
-	6,  // 13: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
-	7,  // 14: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
-	22, // 15: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
-	1,  // 16: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
-	23, // 17: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
-	23, // 18: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
-	23, // 19: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
-	23, // 20: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
-	24, // 21: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
-	20, // 22: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
-	0,  // 23: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
-	20, // 24: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
-	24, // 25: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
-	20, // 26: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
-	20, // 27: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
-	20, // 28: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
-	20, // 29: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
-	4,  // 30: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
-	5,  // 31: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
-	12, // 32: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
-	20, // 33: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
-	20, // 34: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
-	11, // 35: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
-	20, // 36: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
-	25, // 37: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
-	13, // 38: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
-	14, // 39: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
-	20, // 40: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
-	15, // 41: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
-	23, // 42: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
-	20, // 43: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
-	20, // 44: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
-	20, // 45: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
-	26, // 46: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
-	8,  // 47: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
-	5,  // 48: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
-	6,  // 49: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
-	6,  // 50: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
-	21, // 51: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
-	20, // 52: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
-	2,  // 53: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
-	26, // 54: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
-	9,  // 55: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
-	27, // 56: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
-	28, // 57: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
-	16, // 58: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
-	18, // 59: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
-	29, // 60: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
-	30, // 61: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
-	3,  // 62: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
-	31, // 63: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
-	10, // 64: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
-	32, // 65: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
-	33, // 66: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
-	17, // 67: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
-	19, // 68: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
-	34, // 69: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
-	35, // 70: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
-	62, // [62:71] is the sub-list for method output_type
-	53, // [53:62] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	5,  // 0: fairlead.v1.GetOverviewRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	24, // 1: fairlead.v1.GetOverviewResponse.time:type_name -> google.protobuf.Timestamp
+	8,  // 2: fairlead.v1.GetOverviewResponse.verdict:type_name -> fairlead.v1.Verdict
+	9,  // 3: fairlead.v1.GetOverviewResponse.incidents:type_name -> fairlead.v1.Incident
+	9,  // 4: fairlead.v1.GetOverviewResponse.past:type_name -> fairlead.v1.Incident
+	10, // 5: fairlead.v1.GetOverviewResponse.nearest:type_name -> fairlead.v1.Party
+	10, // 6: fairlead.v1.GetOverviewResponse.own_doing:type_name -> fairlead.v1.Party
+	12, // 7: fairlead.v1.GetOverviewResponse.cells:type_name -> fairlead.v1.CellOverview
+	25, // 8: fairlead.v1.GetOverviewResponse.health:type_name -> fairlead.v1.Health
+	10, // 9: fairlead.v1.GetOverviewResponse.floods:type_name -> fairlead.v1.Party
+	6,  // 10: fairlead.v1.GetOverviewResponse.tenants:type_name -> fairlead.v1.TenantPage
+	7,  // 11: fairlead.v1.TenantPage.rows:type_name -> fairlead.v1.TenantLoad
+	0,  // 12: fairlead.v1.TenantLoad.status:type_name -> fairlead.v1.TenantStatus
+	26, // 13: fairlead.v1.TenantLoad.problem:type_name -> fairlead.v1.ProblemKind
+	27, // 14: fairlead.v1.TenantLoad.wait_p95:type_name -> google.protobuf.Duration
+	1,  // 15: fairlead.v1.Verdict.state:type_name -> fairlead.v1.VerdictState
+	28, // 16: fairlead.v1.Incident.class:type_name -> fairlead.v1.Class
+	24, // 17: fairlead.v1.Incident.start_time:type_name -> google.protobuf.Timestamp
+	24, // 18: fairlead.v1.Incident.end_time:type_name -> google.protobuf.Timestamp
+	24, // 19: fairlead.v1.Incident.onset_time:type_name -> google.protobuf.Timestamp
+	10, // 20: fairlead.v1.Incident.parties:type_name -> fairlead.v1.Party
+	11, // 21: fairlead.v1.Incident.events:type_name -> fairlead.v1.IncidentEvent
+	28, // 22: fairlead.v1.Party.class:type_name -> fairlead.v1.Class
+	2,  // 23: fairlead.v1.Party.role:type_name -> fairlead.v1.PartyRole
+	27, // 24: fairlead.v1.Party.wait_now:type_name -> google.protobuf.Duration
+	27, // 25: fairlead.v1.Party.wait_longest:type_name -> google.protobuf.Duration
+	27, // 26: fairlead.v1.Party.promised:type_name -> google.protobuf.Duration
+	27, // 27: fairlead.v1.Party.run:type_name -> google.protobuf.Duration
+	26, // 28: fairlead.v1.Party.problem:type_name -> fairlead.v1.ProblemKind
+	24, // 29: fairlead.v1.IncidentEvent.time:type_name -> google.protobuf.Timestamp
+	1,  // 30: fairlead.v1.CellOverview.state:type_name -> fairlead.v1.VerdictState
+	24, // 31: fairlead.v1.CellOverview.known_since:type_name -> google.protobuf.Timestamp
+	26, // 32: fairlead.v1.CellOverview.problems:type_name -> fairlead.v1.ProblemKind
+	24, // 33: fairlead.v1.GetIncidentRequest.from:type_name -> google.protobuf.Timestamp
+	24, // 34: fairlead.v1.GetIncidentRequest.to:type_name -> google.protobuf.Timestamp
+	24, // 35: fairlead.v1.GetIncidentResponse.from:type_name -> google.protobuf.Timestamp
+	24, // 36: fairlead.v1.GetIncidentResponse.to:type_name -> google.protobuf.Timestamp
+	8,  // 37: fairlead.v1.GetIncidentResponse.verdict:type_name -> fairlead.v1.Verdict
+	9,  // 38: fairlead.v1.GetIncidentResponse.incident:type_name -> fairlead.v1.Incident
+	16, // 39: fairlead.v1.GetIncidentResponse.remedies:type_name -> fairlead.v1.Remedy
+	24, // 40: fairlead.v1.GetIncidentResponse.trial_from:type_name -> google.protobuf.Timestamp
+	24, // 41: fairlead.v1.GetIncidentResponse.trial_to:type_name -> google.protobuf.Timestamp
+	15, // 42: fairlead.v1.GetIncidentResponse.series:type_name -> fairlead.v1.SlotsHeld
+	24, // 43: fairlead.v1.SlotsHeld.start_time:type_name -> google.protobuf.Timestamp
+	29, // 44: fairlead.v1.Remedy.updates:type_name -> fairlead.v1.UpdateTenantRequest
+	17, // 45: fairlead.v1.Remedy.move:type_name -> fairlead.v1.RemedyMove
+	18, // 46: fairlead.v1.Remedy.workers:type_name -> fairlead.v1.RemedyWorkers
+	24, // 47: fairlead.v1.Remedy.kept_time:type_name -> google.protobuf.Timestamp
+	19, // 48: fairlead.v1.Remedy.spells:type_name -> fairlead.v1.LateSpell
+	27, // 49: fairlead.v1.Remedy.wait_longest:type_name -> google.protobuf.Duration
+	24, // 50: fairlead.v1.Remedy.cause_done_time:type_name -> google.protobuf.Timestamp
+	24, // 51: fairlead.v1.LateSpell.start_time:type_name -> google.protobuf.Timestamp
+	24, // 52: fairlead.v1.LateSpell.end_time:type_name -> google.protobuf.Timestamp
+	30, // 53: fairlead.v1.GetSituationRequest.list:type_name -> fairlead.v1.ListProblemsRequest
+	5,  // 54: fairlead.v1.GetSituationRequest.tenants:type_name -> fairlead.v1.TenantQuery
+	12, // 55: fairlead.v1.GetSituationResponse.cell:type_name -> fairlead.v1.CellOverview
+	9,  // 56: fairlead.v1.GetSituationResponse.incidents:type_name -> fairlead.v1.Incident
+	10, // 57: fairlead.v1.GetSituationResponse.nearest:type_name -> fairlead.v1.Party
+	10, // 58: fairlead.v1.GetSituationResponse.own_doing:type_name -> fairlead.v1.Party
+	25, // 59: fairlead.v1.GetSituationResponse.health:type_name -> fairlead.v1.Health
+	10, // 60: fairlead.v1.GetSituationResponse.floods:type_name -> fairlead.v1.Party
+	6,  // 61: fairlead.v1.GetSituationResponse.tenants:type_name -> fairlead.v1.TenantPage
+	24, // 62: fairlead.v1.ReadSceneRequest.incident_time:type_name -> google.protobuf.Timestamp
+	3,  // 63: fairlead.v1.IncidentService.GetOverview:input_type -> fairlead.v1.GetOverviewRequest
+	30, // 64: fairlead.v1.IncidentService.ListProblems:input_type -> fairlead.v1.ListProblemsRequest
+	13, // 65: fairlead.v1.IncidentService.GetIncident:input_type -> fairlead.v1.GetIncidentRequest
+	31, // 66: fairlead.v1.IncidentService.GetSeries:input_type -> fairlead.v1.GetSeriesRequest
+	32, // 67: fairlead.v1.IncidentService.ListPlanMeasures:input_type -> fairlead.v1.ListPlanMeasuresRequest
+	20, // 68: fairlead.v1.SituationService.GetSituation:input_type -> fairlead.v1.GetSituationRequest
+	22, // 69: fairlead.v1.SituationService.ReadScene:input_type -> fairlead.v1.ReadSceneRequest
+	33, // 70: fairlead.v1.SituationService.GetCellSeries:input_type -> fairlead.v1.GetCellSeriesRequest
+	34, // 71: fairlead.v1.SituationService.GetCellPlans:input_type -> fairlead.v1.GetCellPlansRequest
+	4,  // 72: fairlead.v1.IncidentService.GetOverview:output_type -> fairlead.v1.GetOverviewResponse
+	35, // 73: fairlead.v1.IncidentService.ListProblems:output_type -> fairlead.v1.ListProblemsResponse
+	14, // 74: fairlead.v1.IncidentService.GetIncident:output_type -> fairlead.v1.GetIncidentResponse
+	36, // 75: fairlead.v1.IncidentService.GetSeries:output_type -> fairlead.v1.GetSeriesResponse
+	37, // 76: fairlead.v1.IncidentService.ListPlanMeasures:output_type -> fairlead.v1.ListPlanMeasuresResponse
+	21, // 77: fairlead.v1.SituationService.GetSituation:output_type -> fairlead.v1.GetSituationResponse
+	23, // 78: fairlead.v1.SituationService.ReadScene:output_type -> fairlead.v1.ReadSceneResponse
+	38, // 79: fairlead.v1.SituationService.GetCellSeries:output_type -> fairlead.v1.GetCellSeriesResponse
+	39, // 80: fairlead.v1.SituationService.GetCellPlans:output_type -> fairlead.v1.GetCellPlansResponse
+	72, // [72:81] is the sub-list for method output_type
+	63, // [63:72] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_incident_proto_init() }
@@ -2106,13 +2601,14 @@ func file_fairlead_v1_incident_proto_init() {
 	file_fairlead_v1_admin_proto_init()
 	file_fairlead_v1_health_proto_init()
 	file_fairlead_v1_job_proto_init()
+	file_fairlead_v1_incident_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_incident_proto_rawDesc), len(file_fairlead_v1_incident_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   18,
+			NumEnums:      3,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

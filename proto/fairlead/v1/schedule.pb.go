@@ -1744,7 +1744,9 @@ type StoredSchedule struct {
 	TenantTimeZone string `protobuf:"bytes,122,opt,name=tenant_time_zone,json=tenantTimeZone,proto3" json:"tenant_time_zone,omitempty"`
 	// When the tenant lost the plan's schedule. The record is kept for a while, so that a schedule
 	// that comes back repeats no fire time.
-	Retired       int64 `protobuf:"varint,123,opt,name=retired,proto3" json:"retired,omitempty"`
+	Retired int64 `protobuf:"varint,123,opt,name=retired,proto3" json:"retired,omitempty"`
+	// When the calendar last changed; 0 if that is not known. It needs feature level 7.
+	Retimed       int64 `protobuf:"varint,124,opt,name=retimed,proto3" json:"retimed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1954,6 +1956,13 @@ func (x *StoredSchedule) GetRetired() int64 {
 	return 0
 }
 
+func (x *StoredSchedule) GetRetimed() int64 {
+	if x != nil {
+		return x.Retimed
+	}
+	return 0
+}
+
 // StoredPlanSchedules is the content of cell.PlanSchedules. Times are as in StoredSchedule.
 type StoredPlanSchedules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2063,12 +2072,14 @@ func (x *StoredSchedule_Span) GetLast() int64 {
 
 // Run is a ScheduleRun.
 type StoredSchedule_Run struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Time          int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
-	Kind          RunKind                `protobuf:"varint,2,opt,name=kind,proto3,enum=fairlead.v1.RunKind" json:"kind,omitempty"`
-	Count         int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	Job           []byte                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
-	State         JobState               `protobuf:"varint,5,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Time  int64                  `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	Kind  RunKind                `protobuf:"varint,2,opt,name=kind,proto3,enum=fairlead.v1.RunKind" json:"kind,omitempty"`
+	Count int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Job   []byte                 `protobuf:"bytes,4,opt,name=job,proto3" json:"job,omitempty"`
+	State JobState               `protobuf:"varint,5,opt,name=state,proto3,enum=fairlead.v1.JobState" json:"state,omitempty"`
+	// The job of the schedule was edited after this run was submitted. It needs feature level 7.
+	Outdated      bool `protobuf:"varint,6,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2136,6 +2147,13 @@ func (x *StoredSchedule_Run) GetState() JobState {
 		return x.State
 	}
 	return JobState_JOB_STATE_UNSPECIFIED
+}
+
+func (x *StoredSchedule_Run) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
 }
 
 // Request is a call that must not take effect twice.
@@ -2403,7 +2421,7 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x12\n" +
 	"\x04stop\x18\a \x01(\bR\x04stop\"U\n" +
 	"\x18BackfillScheduleResponse\x129\n" +
-	"\bbackfill\x18\x01 \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\"\xdb\b\n" +
+	"\bbackfill\x18\x01 \x01(\v2\x1d.fairlead.v1.ScheduleBackfillR\bbackfill\"\x91\t\n" +
 	"\x0eStoredSchedule\x12-\n" +
 	"\x04spec\x18\x01 \x01(\v2\x19.fairlead.v1.ScheduleSpecR\x04spec\x12\x1e\n" +
 	"\n" +
@@ -2432,16 +2450,18 @@ const file_fairlead_v1_schedule_proto_rawDesc = "" +
 	"\x04plan\x18x \x01(\tR\x04plan\x12!\n" +
 	"\fplan_updated\x18y \x01(\x03R\vplanUpdated\x12(\n" +
 	"\x10tenant_time_zone\x18z \x01(\tR\x0etenantTimeZone\x12\x18\n" +
-	"\aretired\x18{ \x01(\x03R\aretired\x1a0\n" +
+	"\aretired\x18{ \x01(\x03R\aretired\x12\x18\n" +
+	"\aretimed\x18| \x01(\x03R\aretimed\x1a0\n" +
 	"\x04Span\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\x03R\x04last\x1a\x98\x01\n" +
+	"\x04last\x18\x02 \x01(\x03R\x04last\x1a\xb4\x01\n" +
 	"\x03Run\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12(\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x14.fairlead.v1.RunKindR\x04kind\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x12\x10\n" +
 	"\x03job\x18\x04 \x01(\fR\x03job\x12+\n" +
-	"\x05state\x18\x05 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x1a+\n" +
+	"\x05state\x18\x05 \x01(\x0e2\x15.fairlead.v1.JobStateR\x05state\x12\x1a\n" +
+	"\boutdated\x18\x06 \x01(\bR\boutdated\x1a+\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\fR\x03job\"\xc4\x02\n" +

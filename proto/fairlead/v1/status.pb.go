@@ -522,17 +522,18 @@ func (x *Activity) GetRetried() int64 {
 	return 0
 }
 
-// FailureCount counts the attempts of one operation that failed with the same error. Errors that
-// differ only in numbers and ids count as the same.
+// FailureCount counts the attempts of one operation that failed with the same error pattern.
 type FailureCount struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Operation string                 `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
-	// One of the errors, shortened.
+	// The line of one of the errors that the pattern stands for, shortened.
 	Error    string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	Count    int64                  `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	LastTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	// The jobs' tenant; empty if there were several.
-	Tenant        string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Tenant string `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// The error with placeholders. It equals the FailureGroup.pattern of the same jobs.
+	Pattern       string `protobuf:"bytes,6,opt,name=pattern,proto3" json:"pattern,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -598,6 +599,13 @@ func (x *FailureCount) GetLastTime() *timestamppb.Timestamp {
 func (x *FailureCount) GetTenant() string {
 	if x != nil {
 		return x.Tenant
+	}
+	return ""
+}
+
+func (x *FailureCount) GetPattern() string {
+	if x != nil {
+		return x.Pattern
 	}
 	return ""
 }
@@ -1937,13 +1945,14 @@ const file_fairlead_v1_status_proto_rawDesc = "" +
 	"\tsucceeded\x18\x04 \x01(\x03R\tsucceeded\x12'\n" +
 	"\x0fattempts_failed\x18\x05 \x01(\x03R\x0eattemptsFailed\x12#\n" +
 	"\rattempts_lost\x18\x06 \x01(\x03R\fattemptsLost\x12\x18\n" +
-	"\aretried\x18\a \x01(\x03R\aretried\"\xa9\x01\n" +
+	"\aretried\x18\a \x01(\x03R\aretried\"\xc3\x01\n" +
 	"\fFailureCount\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x03R\x05count\x127\n" +
 	"\tlast_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x16\n" +
-	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"\xb7\x01\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\x12\x18\n" +
+	"\apattern\x18\x06 \x01(\tR\apattern\"\xb7\x01\n" +
 	"\fRefusalCount\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +

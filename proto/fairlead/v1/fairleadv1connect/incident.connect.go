@@ -67,7 +67,7 @@ const (
 // IncidentServiceClient is a client for the fairlead.v1.IncidentService service.
 type IncidentServiceClient interface {
 	// GetOverview returns the health summary and the status of all cells. Its cost does not grow with
-	// the number of tenants.
+	// the number of tenants, unless the request asks for a page of them.
 	GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error)
 	// ListProblems returns everything that the health summary counts, one affected object at a time.
 	ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error)
@@ -187,7 +187,7 @@ func (c *incidentServiceClient) ListPlanMeasures(ctx context.Context, req *v1.Li
 // IncidentServiceHandler is an implementation of the fairlead.v1.IncidentService service.
 type IncidentServiceHandler interface {
 	// GetOverview returns the health summary and the status of all cells. Its cost does not grow with
-	// the number of tenants.
+	// the number of tenants, unless the request asks for a page of them.
 	GetOverview(context.Context, *v1.GetOverviewRequest) (*v1.GetOverviewResponse, error)
 	// ListProblems returns everything that the health summary counts, one affected object at a time.
 	ListProblems(context.Context, *v1.ListProblemsRequest) (*v1.ListProblemsResponse, error)

@@ -5148,9 +5148,14 @@ type MeasureDemandRequest struct {
 	// The last tenant of the previous page.
 	After string `protobuf:"bytes,2,opt,name=after,proto3" json:"after,omitempty"`
 	// Measure the demand for workers instead of the tenants.
-	Workers       bool `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Workers bool `protobuf:"varint,10,opt,name=workers,proto3" json:"workers,omitempty"`
+	// With workers: the cell's part in the fleet. Unset in a cluster of one cell, and until a new
+	// leader of the control plane has heard from the workers.
+	Fleet *FleetShare `protobuf:"bytes,11,opt,name=fleet,proto3" json:"fleet,omitempty"`
+	// With workers: up to 16 tenants that are about to migrate to another cell.
+	LeavingTenants []string `protobuf:"bytes,12,rep,name=leaving_tenants,json=leavingTenants,proto3" json:"leaving_tenants,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *MeasureDemandRequest) Reset() {
@@ -5204,6 +5209,93 @@ func (x *MeasureDemandRequest) GetWorkers() bool {
 	return false
 }
 
+func (x *MeasureDemandRequest) GetFleet() *FleetShare {
+	if x != nil {
+		return x.Fleet
+	}
+	return nil
+}
+
+func (x *MeasureDemandRequest) GetLeavingTenants() []string {
+	if x != nil {
+		return x.LeavingTenants
+	}
+	return nil
+}
+
+// FleetShare is a cell's part in the worker fleet.
+type FleetShare struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The slots of all workers that may serve the cell.
+	Slots int64 `protobuf:"varint,1,opt,name=slots,proto3" json:"slots,omitempty"`
+	// The slots that the short jobs of incoming migrations keep busy.
+	SlotsArriving float64 `protobuf:"fixed64,2,opt,name=slots_arriving,json=slotsArriving,proto3" json:"slots_arriving,omitempty"`
+	// The slots that the cell's tenants are entitled to and could use.
+	SlotsDue float64 `protobuf:"fixed64,3,opt,name=slots_due,json=slotsDue,proto3" json:"slots_due,omitempty"`
+	// The other cell whose backlog has the most of those workers, if any.
+	FloodedCell   string `protobuf:"bytes,4,opt,name=flooded_cell,json=floodedCell,proto3" json:"flooded_cell,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FleetShare) Reset() {
+	*x = FleetShare{}
+	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FleetShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FleetShare) ProtoMessage() {}
+
+func (x *FleetShare) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FleetShare.ProtoReflect.Descriptor instead.
+func (*FleetShare) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *FleetShare) GetSlots() int64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+func (x *FleetShare) GetSlotsArriving() float64 {
+	if x != nil {
+		return x.SlotsArriving
+	}
+	return 0
+}
+
+func (x *FleetShare) GetSlotsDue() float64 {
+	if x != nil {
+		return x.SlotsDue
+	}
+	return 0
+}
+
+func (x *FleetShare) GetFloodedCell() string {
+	if x != nil {
+		return x.FloodedCell
+	}
+	return ""
+}
+
 // MeasureDemandResponse is the response of TenancyService.MeasureDemand.
 type MeasureDemandResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -5220,7 +5312,7 @@ type MeasureDemandResponse struct {
 
 func (x *MeasureDemandResponse) Reset() {
 	*x = MeasureDemandResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5324,7 @@ func (x *MeasureDemandResponse) String() string {
 func (*MeasureDemandResponse) ProtoMessage() {}
 
 func (x *MeasureDemandResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[69]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5337,7 @@ func (x *MeasureDemandResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MeasureDemandResponse.ProtoReflect.Descriptor instead.
 func (*MeasureDemandResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{69}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *MeasureDemandResponse) GetTenants() []*TenantUse {
@@ -5299,14 +5391,21 @@ type WorkerDemand struct {
 	Weight        float64 `protobuf:"fixed64,3,opt,name=weight,proto3" json:"weight,omitempty"`
 	BacklogWeight float64 `protobuf:"fixed64,4,opt,name=backlog_weight,json=backlogWeight,proto3" json:"backlog_weight,omitempty"`
 	// The cost of one slot-second, in micro-units.
-	SlotCost      float64 `protobuf:"fixed64,5,opt,name=slot_cost,json=slotCost,proto3" json:"slot_cost,omitempty"`
+	SlotCost float64 `protobuf:"fixed64,5,opt,name=slot_cost,json=slotCost,proto3" json:"slot_cost,omitempty"`
+	// The slots that workers offer the cell now. A cell that leaves it out reports no claims.
+	Slots *int64 `protobuf:"varint,6,opt,name=slots,proto3,oneof" json:"slots,omitempty"`
+	// The slots that recently active tenants have reserved and do not hold.
+	SlotsReservedIdle float64 `protobuf:"fixed64,7,opt,name=slots_reserved_idle,json=slotsReservedIdle,proto3" json:"slots_reserved_idle,omitempty"`
+	// The batch class's nominal part of the slots, from 0 to 1.
+	BatchShare    float64        `protobuf:"fixed64,8,opt,name=batch_share,json=batchShare,proto3" json:"batch_share,omitempty"`
+	Leaving       []*LeavingLane `protobuf:"bytes,9,rep,name=leaving,proto3" json:"leaving,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WorkerDemand) Reset() {
 	*x = WorkerDemand{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5318,7 +5417,7 @@ func (x *WorkerDemand) String() string {
 func (*WorkerDemand) ProtoMessage() {}
 
 func (x *WorkerDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[70]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5331,7 +5430,7 @@ func (x *WorkerDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerDemand.ProtoReflect.Descriptor instead.
 func (*WorkerDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{70}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *WorkerDemand) GetOperations() []*OperationDemand {
@@ -5369,7 +5468,106 @@ func (x *WorkerDemand) GetSlotCost() float64 {
 	return 0
 }
 
-// OperationDemand is the demand of one operation in one class.
+func (x *WorkerDemand) GetSlots() int64 {
+	if x != nil && x.Slots != nil {
+		return *x.Slots
+	}
+	return 0
+}
+
+func (x *WorkerDemand) GetSlotsReservedIdle() float64 {
+	if x != nil {
+		return x.SlotsReservedIdle
+	}
+	return 0
+}
+
+func (x *WorkerDemand) GetBatchShare() float64 {
+	if x != nil {
+		return x.BatchShare
+	}
+	return 0
+}
+
+func (x *WorkerDemand) GetLeaving() []*LeavingLane {
+	if x != nil {
+		return x.Leaving
+	}
+	return nil
+}
+
+// LeavingLane is the load of short jobs that a migration will take to another cell.
+type LeavingLane struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Batch  bool                   `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The operation of the latest short job.
+	Operation     string  `protobuf:"bytes,3,opt,name=operation,proto3" json:"operation,omitempty"`
+	Slots         float64 `protobuf:"fixed64,4,opt,name=slots,proto3" json:"slots,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeavingLane) Reset() {
+	*x = LeavingLane{}
+	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeavingLane) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeavingLane) ProtoMessage() {}
+
+func (x *LeavingLane) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeavingLane.ProtoReflect.Descriptor instead.
+func (*LeavingLane) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{72}
+}
+
+func (x *LeavingLane) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *LeavingLane) GetBatch() bool {
+	if x != nil {
+		return x.Batch
+	}
+	return false
+}
+
+func (x *LeavingLane) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *LeavingLane) GetSlots() float64 {
+	if x != nil {
+		return x.Slots
+	}
+	return 0
+}
+
+// OperationDemand is the demand of one operation in one class, from a group of tenants with a
+// similar demand per weight.
 type OperationDemand struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Empty if the operation is unknown.
@@ -5379,14 +5577,28 @@ type OperationDemand struct {
 	SlotsNeeded  float64 `protobuf:"fixed64,3,opt,name=slots_needed,json=slotsNeeded,proto3" json:"slots_needed,omitempty"`
 	SlotsBacklog float64 `protobuf:"fixed64,4,opt,name=slots_backlog,json=slotsBacklog,proto3" json:"slots_backlog,omitempty"`
 	// Jobs are waiting for a slot.
-	Ready         bool `protobuf:"varint,5,opt,name=ready,proto3" json:"ready,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ready bool `protobuf:"varint,5,opt,name=ready,proto3" json:"ready,omitempty"`
+	// The group's claim: the slots that it could use within its reservations and beyond them, and its
+	// total weight. The default weight is 1.
+	SlotsReserved float64 `protobuf:"fixed64,6,opt,name=slots_reserved,json=slotsReserved,proto3" json:"slots_reserved,omitempty"`
+	SlotsShared   float64 `protobuf:"fixed64,7,opt,name=slots_shared,json=slotsShared,proto3" json:"slots_shared,omitempty"`
+	Weight        float64 `protobuf:"fixed64,8,opt,name=weight,proto3" json:"weight,omitempty"`
+	// The part of slots_shared that runs short jobs without a backlog of their own.
+	SlotsShort float64 `protobuf:"fixed64,9,opt,name=slots_short,json=slotsShort,proto3" json:"slots_short,omitempty"`
+	// The tenants have only a few jobs each.
+	Small bool `protobuf:"varint,10,opt,name=small,proto3" json:"small,omitempty"`
+	// The operation's part of the recent peak demand of small tenants.
+	SlotsPeak float64 `protobuf:"fixed64,11,opt,name=slots_peak,json=slotsPeak,proto3" json:"slots_peak,omitempty"`
+	// The tenants' organization, if any, and its weight.
+	Organization       string  `protobuf:"bytes,12,opt,name=organization,proto3" json:"organization,omitempty"`
+	OrganizationWeight float64 `protobuf:"fixed64,13,opt,name=organization_weight,json=organizationWeight,proto3" json:"organization_weight,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *OperationDemand) Reset() {
 	*x = OperationDemand{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5398,7 +5610,7 @@ func (x *OperationDemand) String() string {
 func (*OperationDemand) ProtoMessage() {}
 
 func (x *OperationDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[71]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5411,7 +5623,7 @@ func (x *OperationDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationDemand.ProtoReflect.Descriptor instead.
 func (*OperationDemand) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{71}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *OperationDemand) GetOperation() string {
@@ -5449,6 +5661,62 @@ func (x *OperationDemand) GetReady() bool {
 	return false
 }
 
+func (x *OperationDemand) GetSlotsReserved() float64 {
+	if x != nil {
+		return x.SlotsReserved
+	}
+	return 0
+}
+
+func (x *OperationDemand) GetSlotsShared() float64 {
+	if x != nil {
+		return x.SlotsShared
+	}
+	return 0
+}
+
+func (x *OperationDemand) GetWeight() float64 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *OperationDemand) GetSlotsShort() float64 {
+	if x != nil {
+		return x.SlotsShort
+	}
+	return 0
+}
+
+func (x *OperationDemand) GetSmall() bool {
+	if x != nil {
+		return x.Small
+	}
+	return false
+}
+
+func (x *OperationDemand) GetSlotsPeak() float64 {
+	if x != nil {
+		return x.SlotsPeak
+	}
+	return 0
+}
+
+func (x *OperationDemand) GetOrganization() string {
+	if x != nil {
+		return x.Organization
+	}
+	return ""
+}
+
+func (x *OperationDemand) GetOrganizationWeight() float64 {
+	if x != nil {
+		return x.OrganizationWeight
+	}
+	return 0
+}
+
 // PinnedSlots is the total of the pinned workers that offer the same operations and classes.
 type PinnedSlots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5462,7 +5730,7 @@ type PinnedSlots struct {
 
 func (x *PinnedSlots) Reset() {
 	*x = PinnedSlots{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5474,7 +5742,7 @@ func (x *PinnedSlots) String() string {
 func (*PinnedSlots) ProtoMessage() {}
 
 func (x *PinnedSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[72]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5487,7 +5755,7 @@ func (x *PinnedSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PinnedSlots.ProtoReflect.Descriptor instead.
 func (*PinnedSlots) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{72}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *PinnedSlots) GetOperations() []string {
@@ -5536,7 +5804,7 @@ type TenantUse struct {
 
 func (x *TenantUse) Reset() {
 	*x = TenantUse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5548,7 +5816,7 @@ func (x *TenantUse) String() string {
 func (*TenantUse) ProtoMessage() {}
 
 func (x *TenantUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[73]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5561,7 +5829,7 @@ func (x *TenantUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantUse.ProtoReflect.Descriptor instead.
 func (*TenantUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{73}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *TenantUse) GetTenant() string {
@@ -5616,7 +5884,7 @@ type ExplainTenancyRequest struct {
 
 func (x *ExplainTenancyRequest) Reset() {
 	*x = ExplainTenancyRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5628,7 +5896,7 @@ func (x *ExplainTenancyRequest) String() string {
 func (*ExplainTenancyRequest) ProtoMessage() {}
 
 func (x *ExplainTenancyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[74]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5641,7 +5909,7 @@ func (x *ExplainTenancyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenancyRequest.ProtoReflect.Descriptor instead.
 func (*ExplainTenancyRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{74}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExplainTenancyRequest) GetTenant() string {
@@ -5662,7 +5930,7 @@ type ExplainTenancyResponse struct {
 
 func (x *ExplainTenancyResponse) Reset() {
 	*x = ExplainTenancyResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5942,7 @@ func (x *ExplainTenancyResponse) String() string {
 func (*ExplainTenancyResponse) ProtoMessage() {}
 
 func (x *ExplainTenancyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[75]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5955,7 @@ func (x *ExplainTenancyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainTenancyResponse.ProtoReflect.Descriptor instead.
 func (*ExplainTenancyResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{75}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ExplainTenancyResponse) GetExplanation() []byte {
@@ -5712,7 +5980,7 @@ type ListLanesRequest struct {
 
 func (x *ListLanesRequest) Reset() {
 	*x = ListLanesRequest{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5724,7 +5992,7 @@ func (x *ListLanesRequest) String() string {
 func (*ListLanesRequest) ProtoMessage() {}
 
 func (x *ListLanesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[76]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5737,7 +6005,7 @@ func (x *ListLanesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLanesRequest.ProtoReflect.Descriptor instead.
 func (*ListLanesRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{76}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListLanesRequest) GetPageSize() int32 {
@@ -5772,7 +6040,7 @@ type ListLanesResponse struct {
 
 func (x *ListLanesResponse) Reset() {
 	*x = ListLanesResponse{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[77]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5784,7 +6052,7 @@ func (x *ListLanesResponse) String() string {
 func (*ListLanesResponse) ProtoMessage() {}
 
 func (x *ListLanesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[77]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5797,7 +6065,7 @@ func (x *ListLanesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLanesResponse.ProtoReflect.Descriptor instead.
 func (*ListLanesResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{77}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListLanesResponse) GetTenants() []*TenantLanes {
@@ -5825,7 +6093,7 @@ type TenantLanes struct {
 
 func (x *TenantLanes) Reset() {
 	*x = TenantLanes{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[78]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5837,7 +6105,7 @@ func (x *TenantLanes) String() string {
 func (*TenantLanes) ProtoMessage() {}
 
 func (x *TenantLanes) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[78]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5850,7 +6118,7 @@ func (x *TenantLanes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TenantLanes.ProtoReflect.Descriptor instead.
 func (*TenantLanes) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{78}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *TenantLanes) GetPolicy() *TenantPromise {
@@ -5888,7 +6156,7 @@ type LaneSummary struct {
 
 func (x *LaneSummary) Reset() {
 	*x = LaneSummary{}
-	mi := &file_fairlead_v1_agent_proto_msgTypes[79]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5900,7 +6168,7 @@ func (x *LaneSummary) String() string {
 func (*LaneSummary) ProtoMessage() {}
 
 func (x *LaneSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_agent_proto_msgTypes[79]
+	mi := &file_fairlead_v1_agent_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5913,7 +6181,7 @@ func (x *LaneSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneSummary.ProtoReflect.Descriptor instead.
 func (*LaneSummary) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{79}
+	return file_fairlead_v1_agent_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LaneSummary) GetClass() Class {
@@ -6387,12 +6655,20 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"c\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xbb\x01\n" +
 	"\x14MeasureDemandRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\tR\x05after\x12\x18\n" +
 	"\aworkers\x18\n" +
-	" \x01(\bR\aworkers\"\xf7\x01\n" +
+	" \x01(\bR\aworkers\x12-\n" +
+	"\x05fleet\x18\v \x01(\v2\x17.fairlead.v1.FleetShareR\x05fleet\x12'\n" +
+	"\x0fleaving_tenants\x18\f \x03(\tR\x0eleavingTenants\"\x89\x01\n" +
+	"\n" +
+	"FleetShare\x12\x14\n" +
+	"\x05slots\x18\x01 \x01(\x03R\x05slots\x12%\n" +
+	"\x0eslots_arriving\x18\x02 \x01(\x01R\rslotsArriving\x12\x1b\n" +
+	"\tslots_due\x18\x03 \x01(\x01R\bslotsDue\x12!\n" +
+	"\fflooded_cell\x18\x04 \x01(\tR\vfloodedCell\"\xf7\x01\n" +
 	"\x15MeasureDemandResponse\x120\n" +
 	"\atenants\x18\x01 \x03(\v2\x16.fairlead.v1.TenantUseR\atenants\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12.\n" +
@@ -6401,7 +6677,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"slots_used\x18\x05 \x01(\x03R\tslotsUsed\x123\n" +
 	"\aworkers\x18\n" +
-	" \x01(\v2\x19.fairlead.v1.WorkerDemandR\aworkers\"\xda\x01\n" +
+	" \x01(\v2\x19.fairlead.v1.WorkerDemandR\aworkers\"\x84\x03\n" +
 	"\fWorkerDemand\x12<\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\v2\x1c.fairlead.v1.OperationDemandR\n" +
@@ -6409,13 +6685,35 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x06pinned\x18\x02 \x03(\v2\x18.fairlead.v1.PinnedSlotsR\x06pinned\x12\x16\n" +
 	"\x06weight\x18\x03 \x01(\x01R\x06weight\x12%\n" +
 	"\x0ebacklog_weight\x18\x04 \x01(\x01R\rbacklogWeight\x12\x1b\n" +
-	"\tslot_cost\x18\x05 \x01(\x01R\bslotCost\"\xa3\x01\n" +
+	"\tslot_cost\x18\x05 \x01(\x01R\bslotCost\x12\x19\n" +
+	"\x05slots\x18\x06 \x01(\x03H\x00R\x05slots\x88\x01\x01\x12.\n" +
+	"\x13slots_reserved_idle\x18\a \x01(\x01R\x11slotsReservedIdle\x12\x1f\n" +
+	"\vbatch_share\x18\b \x01(\x01R\n" +
+	"batchShare\x122\n" +
+	"\aleaving\x18\t \x03(\v2\x18.fairlead.v1.LeavingLaneR\aleavingB\b\n" +
+	"\x06_slots\"o\n" +
+	"\vLeavingLane\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
+	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x1c\n" +
+	"\toperation\x18\x03 \x01(\tR\toperation\x12\x14\n" +
+	"\x05slots\x18\x04 \x01(\x01R\x05slots\"\xb0\x03\n" +
 	"\x0fOperationDemand\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12!\n" +
 	"\fslots_needed\x18\x03 \x01(\x01R\vslotsNeeded\x12#\n" +
 	"\rslots_backlog\x18\x04 \x01(\x01R\fslotsBacklog\x12\x14\n" +
-	"\x05ready\x18\x05 \x01(\bR\x05ready\"{\n" +
+	"\x05ready\x18\x05 \x01(\bR\x05ready\x12%\n" +
+	"\x0eslots_reserved\x18\x06 \x01(\x01R\rslotsReserved\x12!\n" +
+	"\fslots_shared\x18\a \x01(\x01R\vslotsShared\x12\x16\n" +
+	"\x06weight\x18\b \x01(\x01R\x06weight\x12\x1f\n" +
+	"\vslots_short\x18\t \x01(\x01R\n" +
+	"slotsShort\x12\x14\n" +
+	"\x05small\x18\n" +
+	" \x01(\bR\x05small\x12\x1d\n" +
+	"\n" +
+	"slots_peak\x18\v \x01(\x01R\tslotsPeak\x12\"\n" +
+	"\forganization\x18\f \x01(\tR\forganization\x12/\n" +
+	"\x13organization_weight\x18\r \x01(\x01R\x12organizationWeight\"{\n" +
 	"\vPinnedSlots\x12\x1e\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\tR\n" +
@@ -6528,7 +6826,7 @@ func file_fairlead_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_fairlead_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_fairlead_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 83)
+var file_fairlead_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_fairlead_v1_agent_proto_goTypes = []any{
 	(LaneMode)(0),                        // 0: fairlead.v1.LaneMode
 	(AgentOrder)(0),                      // 1: fairlead.v1.AgentOrder
@@ -6602,196 +6900,200 @@ var file_fairlead_v1_agent_proto_goTypes = []any{
 	(*OrganizationUse)(nil),              // 69: fairlead.v1.OrganizationUse
 	(*TenantPromise)(nil),                // 70: fairlead.v1.TenantPromise
 	(*MeasureDemandRequest)(nil),         // 71: fairlead.v1.MeasureDemandRequest
-	(*MeasureDemandResponse)(nil),        // 72: fairlead.v1.MeasureDemandResponse
-	(*WorkerDemand)(nil),                 // 73: fairlead.v1.WorkerDemand
-	(*OperationDemand)(nil),              // 74: fairlead.v1.OperationDemand
-	(*PinnedSlots)(nil),                  // 75: fairlead.v1.PinnedSlots
-	(*TenantUse)(nil),                    // 76: fairlead.v1.TenantUse
-	(*ExplainTenancyRequest)(nil),        // 77: fairlead.v1.ExplainTenancyRequest
-	(*ExplainTenancyResponse)(nil),       // 78: fairlead.v1.ExplainTenancyResponse
-	(*ListLanesRequest)(nil),             // 79: fairlead.v1.ListLanesRequest
-	(*ListLanesResponse)(nil),            // 80: fairlead.v1.ListLanesResponse
-	(*TenantLanes)(nil),                  // 81: fairlead.v1.TenantLanes
-	(*LaneSummary)(nil),                  // 82: fairlead.v1.LaneSummary
-	nil,                                  // 83: fairlead.v1.RecordAccessRequest.CallsEntry
-	nil,                                  // 84: fairlead.v1.LaneRoute.TermsEntry
-	nil,                                  // 85: fairlead.v1.TenantPromise.TermsEntry
-	(Class)(0),                           // 86: fairlead.v1.Class
-	(*durationpb.Duration)(nil),          // 87: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil),        // 88: google.protobuf.Timestamp
-	(*Peer)(nil),                         // 89: fairlead.v1.Peer
-	(*Agent)(nil),                        // 90: fairlead.v1.Agent
-	(*QuorumRecovery)(nil),               // 91: fairlead.v1.QuorumRecovery
-	(*SubmitRequest)(nil),                // 92: fairlead.v1.SubmitRequest
-	(*SubmitBatchRequest)(nil),           // 93: fairlead.v1.SubmitBatchRequest
-	(*CreateBatchRequest)(nil),           // 94: fairlead.v1.CreateBatchRequest
-	(*CreateScheduleRequest)(nil),        // 95: fairlead.v1.CreateScheduleRequest
-	(*SubmitBatchResponse)(nil),          // 96: fairlead.v1.SubmitBatchResponse
-	(*CreateScheduleResponse)(nil),       // 97: fairlead.v1.CreateScheduleResponse
-	(CellPhase)(0),                       // 98: fairlead.v1.CellPhase
-	(*TenantPause)(nil),                  // 99: fairlead.v1.TenantPause
-	(*ShareBudgetsRequest)(nil),          // 100: fairlead.v1.ShareBudgetsRequest
-	(*ShareBudgetsResponse)(nil),         // 101: fairlead.v1.ShareBudgetsResponse
+	(*FleetShare)(nil),                   // 72: fairlead.v1.FleetShare
+	(*MeasureDemandResponse)(nil),        // 73: fairlead.v1.MeasureDemandResponse
+	(*WorkerDemand)(nil),                 // 74: fairlead.v1.WorkerDemand
+	(*LeavingLane)(nil),                  // 75: fairlead.v1.LeavingLane
+	(*OperationDemand)(nil),              // 76: fairlead.v1.OperationDemand
+	(*PinnedSlots)(nil),                  // 77: fairlead.v1.PinnedSlots
+	(*TenantUse)(nil),                    // 78: fairlead.v1.TenantUse
+	(*ExplainTenancyRequest)(nil),        // 79: fairlead.v1.ExplainTenancyRequest
+	(*ExplainTenancyResponse)(nil),       // 80: fairlead.v1.ExplainTenancyResponse
+	(*ListLanesRequest)(nil),             // 81: fairlead.v1.ListLanesRequest
+	(*ListLanesResponse)(nil),            // 82: fairlead.v1.ListLanesResponse
+	(*TenantLanes)(nil),                  // 83: fairlead.v1.TenantLanes
+	(*LaneSummary)(nil),                  // 84: fairlead.v1.LaneSummary
+	nil,                                  // 85: fairlead.v1.RecordAccessRequest.CallsEntry
+	nil,                                  // 86: fairlead.v1.LaneRoute.TermsEntry
+	nil,                                  // 87: fairlead.v1.TenantPromise.TermsEntry
+	(Class)(0),                           // 88: fairlead.v1.Class
+	(*durationpb.Duration)(nil),          // 89: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil),        // 90: google.protobuf.Timestamp
+	(*Peer)(nil),                         // 91: fairlead.v1.Peer
+	(*Agent)(nil),                        // 92: fairlead.v1.Agent
+	(*QuorumRecovery)(nil),               // 93: fairlead.v1.QuorumRecovery
+	(*SubmitRequest)(nil),                // 94: fairlead.v1.SubmitRequest
+	(*SubmitBatchRequest)(nil),           // 95: fairlead.v1.SubmitBatchRequest
+	(*CreateBatchRequest)(nil),           // 96: fairlead.v1.CreateBatchRequest
+	(*CreateScheduleRequest)(nil),        // 97: fairlead.v1.CreateScheduleRequest
+	(*SubmitBatchResponse)(nil),          // 98: fairlead.v1.SubmitBatchResponse
+	(*CreateScheduleResponse)(nil),       // 99: fairlead.v1.CreateScheduleResponse
+	(CellPhase)(0),                       // 100: fairlead.v1.CellPhase
+	(*TenantPause)(nil),                  // 101: fairlead.v1.TenantPause
+	(*ShareBudgetsRequest)(nil),          // 102: fairlead.v1.ShareBudgetsRequest
+	(*ShareBudgetsResponse)(nil),         // 103: fairlead.v1.ShareBudgetsResponse
 }
 var file_fairlead_v1_agent_proto_depIdxs = []int32{
-	86,  // 0: fairlead.v1.LaneView.class:type_name -> fairlead.v1.Class
+	88,  // 0: fairlead.v1.LaneView.class:type_name -> fairlead.v1.Class
 	0,   // 1: fairlead.v1.LaneView.mode:type_name -> fairlead.v1.LaneMode
 	3,   // 2: fairlead.v1.LaneView.move:type_name -> fairlead.v1.Move
 	4,   // 3: fairlead.v1.LaneView.cursor:type_name -> fairlead.v1.LaneCursor
-	87,  // 4: fairlead.v1.LaneView.oldest_wait:type_name -> google.protobuf.Duration
-	87,  // 5: fairlead.v1.LaneView.predicted_wait:type_name -> google.protobuf.Duration
+	89,  // 4: fairlead.v1.LaneView.oldest_wait:type_name -> google.protobuf.Duration
+	89,  // 5: fairlead.v1.LaneView.predicted_wait:type_name -> google.protobuf.Duration
 	6,   // 6: fairlead.v1.LaneView.health:type_name -> fairlead.v1.LaneHealth
-	87,  // 7: fairlead.v1.LaneHealth.window:type_name -> google.protobuf.Duration
+	89,  // 7: fairlead.v1.LaneHealth.window:type_name -> google.protobuf.Duration
 	7,   // 8: fairlead.v1.LaneHealth.windows:type_name -> fairlead.v1.LaneWindow
-	87,  // 9: fairlead.v1.LaneWindow.wait_p99:type_name -> google.protobuf.Duration
+	89,  // 9: fairlead.v1.LaneWindow.wait_p99:type_name -> google.protobuf.Duration
 	5,   // 10: fairlead.v1.GetLanesResponse.lanes:type_name -> fairlead.v1.LaneView
-	88,  // 11: fairlead.v1.GetLanesResponse.time:type_name -> google.protobuf.Timestamp
-	87,  // 12: fairlead.v1.GetLanesResponse.commit_p50:type_name -> google.protobuf.Duration
-	87,  // 13: fairlead.v1.GetLanesResponse.commit_p99:type_name -> google.protobuf.Duration
-	87,  // 14: fairlead.v1.GetLanesResponse.answer_p99:type_name -> google.protobuf.Duration
+	90,  // 11: fairlead.v1.GetLanesResponse.time:type_name -> google.protobuf.Timestamp
+	89,  // 12: fairlead.v1.GetLanesResponse.commit_p50:type_name -> google.protobuf.Duration
+	89,  // 13: fairlead.v1.GetLanesResponse.commit_p99:type_name -> google.protobuf.Duration
+	89,  // 14: fairlead.v1.GetLanesResponse.answer_p99:type_name -> google.protobuf.Duration
 	3,   // 15: fairlead.v1.StageLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 16: fairlead.v1.StageLaneRequest.class:type_name -> fairlead.v1.Class
+	88,  // 16: fairlead.v1.StageLaneRequest.class:type_name -> fairlead.v1.Class
 	70,  // 17: fairlead.v1.StageLaneRequest.tenant:type_name -> fairlead.v1.TenantPromise
 	65,  // 18: fairlead.v1.StageLaneRequest.organization:type_name -> fairlead.v1.OrganizationPromise
 	3,   // 19: fairlead.v1.TrackLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 20: fairlead.v1.TrackLaneRequest.class:type_name -> fairlead.v1.Class
+	88,  // 20: fairlead.v1.TrackLaneRequest.class:type_name -> fairlead.v1.Class
 	3,   // 21: fairlead.v1.ExportLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 22: fairlead.v1.ExportLaneRequest.class:type_name -> fairlead.v1.Class
+	88,  // 22: fairlead.v1.ExportLaneRequest.class:type_name -> fairlead.v1.Class
 	4,   // 23: fairlead.v1.ExportLaneRequest.cursor:type_name -> fairlead.v1.LaneCursor
-	87,  // 24: fairlead.v1.ExportLaneRequest.slow_after:type_name -> google.protobuf.Duration
+	89,  // 24: fairlead.v1.ExportLaneRequest.slow_after:type_name -> google.protobuf.Duration
 	4,   // 25: fairlead.v1.ExportLaneResponse.next:type_name -> fairlead.v1.LaneCursor
 	3,   // 26: fairlead.v1.ImportLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 27: fairlead.v1.ImportLaneRequest.class:type_name -> fairlead.v1.Class
+	88,  // 27: fairlead.v1.ImportLaneRequest.class:type_name -> fairlead.v1.Class
 	4,   // 28: fairlead.v1.ImportLaneRequest.cursor:type_name -> fairlead.v1.LaneCursor
 	4,   // 29: fairlead.v1.ImportLaneRequest.next:type_name -> fairlead.v1.LaneCursor
 	4,   // 30: fairlead.v1.ImportLaneResponse.cursor:type_name -> fairlead.v1.LaneCursor
 	3,   // 31: fairlead.v1.SetLaneModeRequest.move:type_name -> fairlead.v1.Move
-	86,  // 32: fairlead.v1.SetLaneModeRequest.class:type_name -> fairlead.v1.Class
+	88,  // 32: fairlead.v1.SetLaneModeRequest.class:type_name -> fairlead.v1.Class
 	0,   // 33: fairlead.v1.SetLaneModeRequest.mode:type_name -> fairlead.v1.LaneMode
 	5,   // 34: fairlead.v1.SetLaneModeResponse.lane:type_name -> fairlead.v1.LaneView
 	3,   // 35: fairlead.v1.DigestLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 36: fairlead.v1.DigestLaneRequest.class:type_name -> fairlead.v1.Class
+	88,  // 36: fairlead.v1.DigestLaneRequest.class:type_name -> fairlead.v1.Class
 	22,  // 37: fairlead.v1.DigestLaneResponse.records:type_name -> fairlead.v1.LaneRecord
 	3,   // 38: fairlead.v1.WipeLaneRequest.move:type_name -> fairlead.v1.Move
-	86,  // 39: fairlead.v1.WipeLaneRequest.class:type_name -> fairlead.v1.Class
+	88,  // 39: fairlead.v1.WipeLaneRequest.class:type_name -> fairlead.v1.Class
 	3,   // 40: fairlead.v1.ProveLaneRequest.move:type_name -> fairlead.v1.Move
-	89,  // 41: fairlead.v1.BootstrapRequest.voters:type_name -> fairlead.v1.Peer
-	90,  // 42: fairlead.v1.RegisterRequest.agent:type_name -> fairlead.v1.Agent
-	90,  // 43: fairlead.v1.RegisterResponse.control:type_name -> fairlead.v1.Agent
+	91,  // 41: fairlead.v1.BootstrapRequest.voters:type_name -> fairlead.v1.Peer
+	92,  // 42: fairlead.v1.RegisterRequest.agent:type_name -> fairlead.v1.Agent
+	92,  // 43: fairlead.v1.RegisterResponse.control:type_name -> fairlead.v1.Agent
 	1,   // 44: fairlead.v1.RegisterResponse.order:type_name -> fairlead.v1.AgentOrder
-	91,  // 45: fairlead.v1.RecoverLogResponse.plan:type_name -> fairlead.v1.QuorumRecovery
+	93,  // 45: fairlead.v1.RecoverLogResponse.plan:type_name -> fairlead.v1.QuorumRecovery
 	50,  // 46: fairlead.v1.WatchRoutesResponse.keys:type_name -> fairlead.v1.KeyRoute
 	51,  // 47: fairlead.v1.WatchRoutesResponse.lanes:type_name -> fairlead.v1.LaneRoute
 	52,  // 48: fairlead.v1.WatchRoutesResponse.cells:type_name -> fairlead.v1.CellRoute
-	90,  // 49: fairlead.v1.WatchRoutesResponse.control:type_name -> fairlead.v1.Agent
+	92,  // 49: fairlead.v1.WatchRoutesResponse.control:type_name -> fairlead.v1.Agent
 	41,  // 50: fairlead.v1.FindTenantRequest.work:type_name -> fairlead.v1.FirstWork
 	42,  // 51: fairlead.v1.FindTenantResponse.response:type_name -> fairlead.v1.FirstWorkResponse
-	92,  // 52: fairlead.v1.FirstWork.submit:type_name -> fairlead.v1.SubmitRequest
-	93,  // 53: fairlead.v1.FirstWork.submit_batch:type_name -> fairlead.v1.SubmitBatchRequest
-	94,  // 54: fairlead.v1.FirstWork.create_batch:type_name -> fairlead.v1.CreateBatchRequest
-	95,  // 55: fairlead.v1.FirstWork.create_schedule:type_name -> fairlead.v1.CreateScheduleRequest
-	96,  // 56: fairlead.v1.FirstWorkResponse.submit_batch:type_name -> fairlead.v1.SubmitBatchResponse
-	97,  // 57: fairlead.v1.FirstWorkResponse.create_schedule:type_name -> fairlead.v1.CreateScheduleResponse
+	94,  // 52: fairlead.v1.FirstWork.submit:type_name -> fairlead.v1.SubmitRequest
+	95,  // 53: fairlead.v1.FirstWork.submit_batch:type_name -> fairlead.v1.SubmitBatchRequest
+	96,  // 54: fairlead.v1.FirstWork.create_batch:type_name -> fairlead.v1.CreateBatchRequest
+	97,  // 55: fairlead.v1.FirstWork.create_schedule:type_name -> fairlead.v1.CreateScheduleRequest
+	98,  // 56: fairlead.v1.FirstWorkResponse.submit_batch:type_name -> fairlead.v1.SubmitBatchResponse
+	99,  // 57: fairlead.v1.FirstWorkResponse.create_schedule:type_name -> fairlead.v1.CreateScheduleResponse
 	44,  // 58: fairlead.v1.CountRejectionsRequest.rejections:type_name -> fairlead.v1.TenantRejections
 	70,  // 59: fairlead.v1.CheckFirstWorkRequest.tenant:type_name -> fairlead.v1.TenantPromise
 	41,  // 60: fairlead.v1.CheckFirstWorkRequest.work:type_name -> fairlead.v1.FirstWork
 	42,  // 61: fairlead.v1.CheckFirstWorkResponse.response:type_name -> fairlead.v1.FirstWorkResponse
-	83,  // 62: fairlead.v1.RecordAccessRequest.calls:type_name -> fairlead.v1.RecordAccessRequest.CallsEntry
-	88,  // 63: fairlead.v1.KeyRoute.expire_time:type_name -> google.protobuf.Timestamp
-	84,  // 64: fairlead.v1.LaneRoute.terms:type_name -> fairlead.v1.LaneRoute.TermsEntry
-	98,  // 65: fairlead.v1.CellRoute.phase:type_name -> fairlead.v1.CellPhase
-	90,  // 66: fairlead.v1.CellRoute.replicas:type_name -> fairlead.v1.Agent
-	88,  // 67: fairlead.v1.CellRoute.create_time:type_name -> google.protobuf.Timestamp
-	89,  // 68: fairlead.v1.OpenLogRequest.voters:type_name -> fairlead.v1.Peer
-	89,  // 69: fairlead.v1.GetLogResponse.peers:type_name -> fairlead.v1.Peer
-	87,  // 70: fairlead.v1.GetLogResponse.last_contact:type_name -> google.protobuf.Duration
+	85,  // 62: fairlead.v1.RecordAccessRequest.calls:type_name -> fairlead.v1.RecordAccessRequest.CallsEntry
+	90,  // 63: fairlead.v1.KeyRoute.expire_time:type_name -> google.protobuf.Timestamp
+	86,  // 64: fairlead.v1.LaneRoute.terms:type_name -> fairlead.v1.LaneRoute.TermsEntry
+	100, // 65: fairlead.v1.CellRoute.phase:type_name -> fairlead.v1.CellPhase
+	92,  // 66: fairlead.v1.CellRoute.replicas:type_name -> fairlead.v1.Agent
+	90,  // 67: fairlead.v1.CellRoute.create_time:type_name -> google.protobuf.Timestamp
+	91,  // 68: fairlead.v1.OpenLogRequest.voters:type_name -> fairlead.v1.Peer
+	91,  // 69: fairlead.v1.GetLogResponse.peers:type_name -> fairlead.v1.Peer
+	89,  // 70: fairlead.v1.GetLogResponse.last_contact:type_name -> google.protobuf.Duration
 	2,   // 71: fairlead.v1.ChangePeerRequest.change:type_name -> fairlead.v1.PeerChange
-	89,  // 72: fairlead.v1.ChangePeerRequest.peer:type_name -> fairlead.v1.Peer
+	91,  // 72: fairlead.v1.ChangePeerRequest.peer:type_name -> fairlead.v1.Peer
 	65,  // 73: fairlead.v1.ConfigureRequest.organizations:type_name -> fairlead.v1.OrganizationPromise
 	70,  // 74: fairlead.v1.ConfigureRequest.tenants:type_name -> fairlead.v1.TenantPromise
 	66,  // 75: fairlead.v1.OrganizationPromise.share:type_name -> fairlead.v1.OrganizationShare
 	69,  // 76: fairlead.v1.MeasureOrganizationsResponse.uses:type_name -> fairlead.v1.OrganizationUse
 	66,  // 77: fairlead.v1.OrganizationUse.wanted:type_name -> fairlead.v1.OrganizationShare
-	87,  // 78: fairlead.v1.TenantPromise.starts_per:type_name -> google.protobuf.Duration
-	85,  // 79: fairlead.v1.TenantPromise.terms:type_name -> fairlead.v1.TenantPromise.TermsEntry
-	99,  // 80: fairlead.v1.TenantPromise.pauses:type_name -> fairlead.v1.TenantPause
-	76,  // 81: fairlead.v1.MeasureDemandResponse.tenants:type_name -> fairlead.v1.TenantUse
-	88,  // 82: fairlead.v1.MeasureDemandResponse.time:type_name -> google.protobuf.Timestamp
-	73,  // 83: fairlead.v1.MeasureDemandResponse.workers:type_name -> fairlead.v1.WorkerDemand
-	74,  // 84: fairlead.v1.WorkerDemand.operations:type_name -> fairlead.v1.OperationDemand
-	75,  // 85: fairlead.v1.WorkerDemand.pinned:type_name -> fairlead.v1.PinnedSlots
-	81,  // 86: fairlead.v1.ListLanesResponse.tenants:type_name -> fairlead.v1.TenantLanes
-	70,  // 87: fairlead.v1.TenantLanes.policy:type_name -> fairlead.v1.TenantPromise
-	82,  // 88: fairlead.v1.TenantLanes.lanes:type_name -> fairlead.v1.LaneSummary
-	86,  // 89: fairlead.v1.LaneSummary.class:type_name -> fairlead.v1.Class
-	0,   // 90: fairlead.v1.LaneSummary.mode:type_name -> fairlead.v1.LaneMode
-	3,   // 91: fairlead.v1.LaneSummary.move:type_name -> fairlead.v1.Move
-	3,   // 92: fairlead.v1.LaneSummary.tracking:type_name -> fairlead.v1.Move
-	27,  // 93: fairlead.v1.RegistryService.Join:input_type -> fairlead.v1.JoinRequest
-	29,  // 94: fairlead.v1.RegistryService.Bootstrap:input_type -> fairlead.v1.BootstrapRequest
-	31,  // 95: fairlead.v1.RegistryService.Register:input_type -> fairlead.v1.RegisterRequest
-	33,  // 96: fairlead.v1.RegistryService.RenewCertificate:input_type -> fairlead.v1.RenewCertificateRequest
-	37,  // 97: fairlead.v1.RegistryService.WatchRoutes:input_type -> fairlead.v1.WatchRoutesRequest
-	39,  // 98: fairlead.v1.RegistryService.FindTenant:input_type -> fairlead.v1.FindTenantRequest
-	48,  // 99: fairlead.v1.RegistryService.RecordAccess:input_type -> fairlead.v1.RecordAccessRequest
-	53,  // 100: fairlead.v1.ReplicaService.OpenLog:input_type -> fairlead.v1.OpenLogRequest
-	55,  // 101: fairlead.v1.ReplicaService.GetLog:input_type -> fairlead.v1.GetLogRequest
-	57,  // 102: fairlead.v1.ReplicaService.ChangePeer:input_type -> fairlead.v1.ChangePeerRequest
-	59,  // 103: fairlead.v1.ReplicaService.Lead:input_type -> fairlead.v1.LeadRequest
-	35,  // 104: fairlead.v1.ReplicaService.RecoverLog:input_type -> fairlead.v1.RecoverLogRequest
-	61,  // 105: fairlead.v1.ReplicaService.Save:input_type -> fairlead.v1.SaveRequest
-	63,  // 106: fairlead.v1.TenancyService.Configure:input_type -> fairlead.v1.ConfigureRequest
-	71,  // 107: fairlead.v1.TenancyService.MeasureDemand:input_type -> fairlead.v1.MeasureDemandRequest
-	77,  // 108: fairlead.v1.TenancyService.ExplainTenancy:input_type -> fairlead.v1.ExplainTenancyRequest
-	79,  // 109: fairlead.v1.TenancyService.ListLanes:input_type -> fairlead.v1.ListLanesRequest
-	46,  // 110: fairlead.v1.TenancyService.CheckFirstWork:input_type -> fairlead.v1.CheckFirstWorkRequest
-	100, // 111: fairlead.v1.TenancyService.ShareBudgets:input_type -> fairlead.v1.ShareBudgetsRequest
-	67,  // 112: fairlead.v1.TenancyService.MeasureOrganizations:input_type -> fairlead.v1.MeasureOrganizationsRequest
-	43,  // 113: fairlead.v1.TenancyService.CountRejections:input_type -> fairlead.v1.CountRejectionsRequest
-	8,   // 114: fairlead.v1.LaneService.GetLanes:input_type -> fairlead.v1.GetLanesRequest
-	10,  // 115: fairlead.v1.LaneService.StageLane:input_type -> fairlead.v1.StageLaneRequest
-	12,  // 116: fairlead.v1.LaneService.TrackLane:input_type -> fairlead.v1.TrackLaneRequest
-	14,  // 117: fairlead.v1.LaneService.ExportLane:input_type -> fairlead.v1.ExportLaneRequest
-	16,  // 118: fairlead.v1.LaneService.ImportLane:input_type -> fairlead.v1.ImportLaneRequest
-	18,  // 119: fairlead.v1.LaneService.SetLaneMode:input_type -> fairlead.v1.SetLaneModeRequest
-	20,  // 120: fairlead.v1.LaneService.DigestLane:input_type -> fairlead.v1.DigestLaneRequest
-	23,  // 121: fairlead.v1.LaneService.WipeLane:input_type -> fairlead.v1.WipeLaneRequest
-	25,  // 122: fairlead.v1.LaneService.ProveLane:input_type -> fairlead.v1.ProveLaneRequest
-	28,  // 123: fairlead.v1.RegistryService.Join:output_type -> fairlead.v1.JoinResponse
-	30,  // 124: fairlead.v1.RegistryService.Bootstrap:output_type -> fairlead.v1.BootstrapResponse
-	32,  // 125: fairlead.v1.RegistryService.Register:output_type -> fairlead.v1.RegisterResponse
-	34,  // 126: fairlead.v1.RegistryService.RenewCertificate:output_type -> fairlead.v1.RenewCertificateResponse
-	38,  // 127: fairlead.v1.RegistryService.WatchRoutes:output_type -> fairlead.v1.WatchRoutesResponse
-	40,  // 128: fairlead.v1.RegistryService.FindTenant:output_type -> fairlead.v1.FindTenantResponse
-	49,  // 129: fairlead.v1.RegistryService.RecordAccess:output_type -> fairlead.v1.RecordAccessResponse
-	54,  // 130: fairlead.v1.ReplicaService.OpenLog:output_type -> fairlead.v1.OpenLogResponse
-	56,  // 131: fairlead.v1.ReplicaService.GetLog:output_type -> fairlead.v1.GetLogResponse
-	58,  // 132: fairlead.v1.ReplicaService.ChangePeer:output_type -> fairlead.v1.ChangePeerResponse
-	60,  // 133: fairlead.v1.ReplicaService.Lead:output_type -> fairlead.v1.LeadResponse
-	36,  // 134: fairlead.v1.ReplicaService.RecoverLog:output_type -> fairlead.v1.RecoverLogResponse
-	62,  // 135: fairlead.v1.ReplicaService.Save:output_type -> fairlead.v1.SaveResponse
-	64,  // 136: fairlead.v1.TenancyService.Configure:output_type -> fairlead.v1.ConfigureResponse
-	72,  // 137: fairlead.v1.TenancyService.MeasureDemand:output_type -> fairlead.v1.MeasureDemandResponse
-	78,  // 138: fairlead.v1.TenancyService.ExplainTenancy:output_type -> fairlead.v1.ExplainTenancyResponse
-	80,  // 139: fairlead.v1.TenancyService.ListLanes:output_type -> fairlead.v1.ListLanesResponse
-	47,  // 140: fairlead.v1.TenancyService.CheckFirstWork:output_type -> fairlead.v1.CheckFirstWorkResponse
-	101, // 141: fairlead.v1.TenancyService.ShareBudgets:output_type -> fairlead.v1.ShareBudgetsResponse
-	68,  // 142: fairlead.v1.TenancyService.MeasureOrganizations:output_type -> fairlead.v1.MeasureOrganizationsResponse
-	45,  // 143: fairlead.v1.TenancyService.CountRejections:output_type -> fairlead.v1.CountRejectionsResponse
-	9,   // 144: fairlead.v1.LaneService.GetLanes:output_type -> fairlead.v1.GetLanesResponse
-	11,  // 145: fairlead.v1.LaneService.StageLane:output_type -> fairlead.v1.StageLaneResponse
-	13,  // 146: fairlead.v1.LaneService.TrackLane:output_type -> fairlead.v1.TrackLaneResponse
-	15,  // 147: fairlead.v1.LaneService.ExportLane:output_type -> fairlead.v1.ExportLaneResponse
-	17,  // 148: fairlead.v1.LaneService.ImportLane:output_type -> fairlead.v1.ImportLaneResponse
-	19,  // 149: fairlead.v1.LaneService.SetLaneMode:output_type -> fairlead.v1.SetLaneModeResponse
-	21,  // 150: fairlead.v1.LaneService.DigestLane:output_type -> fairlead.v1.DigestLaneResponse
-	24,  // 151: fairlead.v1.LaneService.WipeLane:output_type -> fairlead.v1.WipeLaneResponse
-	26,  // 152: fairlead.v1.LaneService.ProveLane:output_type -> fairlead.v1.ProveLaneResponse
-	123, // [123:153] is the sub-list for method output_type
-	93,  // [93:123] is the sub-list for method input_type
-	93,  // [93:93] is the sub-list for extension type_name
-	93,  // [93:93] is the sub-list for extension extendee
-	0,   // [0:93] is the sub-list for field type_name
+	89,  // 78: fairlead.v1.TenantPromise.starts_per:type_name -> google.protobuf.Duration
+	87,  // 79: fairlead.v1.TenantPromise.terms:type_name -> fairlead.v1.TenantPromise.TermsEntry
+	101, // 80: fairlead.v1.TenantPromise.pauses:type_name -> fairlead.v1.TenantPause
+	72,  // 81: fairlead.v1.MeasureDemandRequest.fleet:type_name -> fairlead.v1.FleetShare
+	78,  // 82: fairlead.v1.MeasureDemandResponse.tenants:type_name -> fairlead.v1.TenantUse
+	90,  // 83: fairlead.v1.MeasureDemandResponse.time:type_name -> google.protobuf.Timestamp
+	74,  // 84: fairlead.v1.MeasureDemandResponse.workers:type_name -> fairlead.v1.WorkerDemand
+	76,  // 85: fairlead.v1.WorkerDemand.operations:type_name -> fairlead.v1.OperationDemand
+	77,  // 86: fairlead.v1.WorkerDemand.pinned:type_name -> fairlead.v1.PinnedSlots
+	75,  // 87: fairlead.v1.WorkerDemand.leaving:type_name -> fairlead.v1.LeavingLane
+	83,  // 88: fairlead.v1.ListLanesResponse.tenants:type_name -> fairlead.v1.TenantLanes
+	70,  // 89: fairlead.v1.TenantLanes.policy:type_name -> fairlead.v1.TenantPromise
+	84,  // 90: fairlead.v1.TenantLanes.lanes:type_name -> fairlead.v1.LaneSummary
+	88,  // 91: fairlead.v1.LaneSummary.class:type_name -> fairlead.v1.Class
+	0,   // 92: fairlead.v1.LaneSummary.mode:type_name -> fairlead.v1.LaneMode
+	3,   // 93: fairlead.v1.LaneSummary.move:type_name -> fairlead.v1.Move
+	3,   // 94: fairlead.v1.LaneSummary.tracking:type_name -> fairlead.v1.Move
+	27,  // 95: fairlead.v1.RegistryService.Join:input_type -> fairlead.v1.JoinRequest
+	29,  // 96: fairlead.v1.RegistryService.Bootstrap:input_type -> fairlead.v1.BootstrapRequest
+	31,  // 97: fairlead.v1.RegistryService.Register:input_type -> fairlead.v1.RegisterRequest
+	33,  // 98: fairlead.v1.RegistryService.RenewCertificate:input_type -> fairlead.v1.RenewCertificateRequest
+	37,  // 99: fairlead.v1.RegistryService.WatchRoutes:input_type -> fairlead.v1.WatchRoutesRequest
+	39,  // 100: fairlead.v1.RegistryService.FindTenant:input_type -> fairlead.v1.FindTenantRequest
+	48,  // 101: fairlead.v1.RegistryService.RecordAccess:input_type -> fairlead.v1.RecordAccessRequest
+	53,  // 102: fairlead.v1.ReplicaService.OpenLog:input_type -> fairlead.v1.OpenLogRequest
+	55,  // 103: fairlead.v1.ReplicaService.GetLog:input_type -> fairlead.v1.GetLogRequest
+	57,  // 104: fairlead.v1.ReplicaService.ChangePeer:input_type -> fairlead.v1.ChangePeerRequest
+	59,  // 105: fairlead.v1.ReplicaService.Lead:input_type -> fairlead.v1.LeadRequest
+	35,  // 106: fairlead.v1.ReplicaService.RecoverLog:input_type -> fairlead.v1.RecoverLogRequest
+	61,  // 107: fairlead.v1.ReplicaService.Save:input_type -> fairlead.v1.SaveRequest
+	63,  // 108: fairlead.v1.TenancyService.Configure:input_type -> fairlead.v1.ConfigureRequest
+	71,  // 109: fairlead.v1.TenancyService.MeasureDemand:input_type -> fairlead.v1.MeasureDemandRequest
+	79,  // 110: fairlead.v1.TenancyService.ExplainTenancy:input_type -> fairlead.v1.ExplainTenancyRequest
+	81,  // 111: fairlead.v1.TenancyService.ListLanes:input_type -> fairlead.v1.ListLanesRequest
+	46,  // 112: fairlead.v1.TenancyService.CheckFirstWork:input_type -> fairlead.v1.CheckFirstWorkRequest
+	102, // 113: fairlead.v1.TenancyService.ShareBudgets:input_type -> fairlead.v1.ShareBudgetsRequest
+	67,  // 114: fairlead.v1.TenancyService.MeasureOrganizations:input_type -> fairlead.v1.MeasureOrganizationsRequest
+	43,  // 115: fairlead.v1.TenancyService.CountRejections:input_type -> fairlead.v1.CountRejectionsRequest
+	8,   // 116: fairlead.v1.LaneService.GetLanes:input_type -> fairlead.v1.GetLanesRequest
+	10,  // 117: fairlead.v1.LaneService.StageLane:input_type -> fairlead.v1.StageLaneRequest
+	12,  // 118: fairlead.v1.LaneService.TrackLane:input_type -> fairlead.v1.TrackLaneRequest
+	14,  // 119: fairlead.v1.LaneService.ExportLane:input_type -> fairlead.v1.ExportLaneRequest
+	16,  // 120: fairlead.v1.LaneService.ImportLane:input_type -> fairlead.v1.ImportLaneRequest
+	18,  // 121: fairlead.v1.LaneService.SetLaneMode:input_type -> fairlead.v1.SetLaneModeRequest
+	20,  // 122: fairlead.v1.LaneService.DigestLane:input_type -> fairlead.v1.DigestLaneRequest
+	23,  // 123: fairlead.v1.LaneService.WipeLane:input_type -> fairlead.v1.WipeLaneRequest
+	25,  // 124: fairlead.v1.LaneService.ProveLane:input_type -> fairlead.v1.ProveLaneRequest
+	28,  // 125: fairlead.v1.RegistryService.Join:output_type -> fairlead.v1.JoinResponse
+	30,  // 126: fairlead.v1.RegistryService.Bootstrap:output_type -> fairlead.v1.BootstrapResponse
+	32,  // 127: fairlead.v1.RegistryService.Register:output_type -> fairlead.v1.RegisterResponse
+	34,  // 128: fairlead.v1.RegistryService.RenewCertificate:output_type -> fairlead.v1.RenewCertificateResponse
+	38,  // 129: fairlead.v1.RegistryService.WatchRoutes:output_type -> fairlead.v1.WatchRoutesResponse
+	40,  // 130: fairlead.v1.RegistryService.FindTenant:output_type -> fairlead.v1.FindTenantResponse
+	49,  // 131: fairlead.v1.RegistryService.RecordAccess:output_type -> fairlead.v1.RecordAccessResponse
+	54,  // 132: fairlead.v1.ReplicaService.OpenLog:output_type -> fairlead.v1.OpenLogResponse
+	56,  // 133: fairlead.v1.ReplicaService.GetLog:output_type -> fairlead.v1.GetLogResponse
+	58,  // 134: fairlead.v1.ReplicaService.ChangePeer:output_type -> fairlead.v1.ChangePeerResponse
+	60,  // 135: fairlead.v1.ReplicaService.Lead:output_type -> fairlead.v1.LeadResponse
+	36,  // 136: fairlead.v1.ReplicaService.RecoverLog:output_type -> fairlead.v1.RecoverLogResponse
+	62,  // 137: fairlead.v1.ReplicaService.Save:output_type -> fairlead.v1.SaveResponse
+	64,  // 138: fairlead.v1.TenancyService.Configure:output_type -> fairlead.v1.ConfigureResponse
+	73,  // 139: fairlead.v1.TenancyService.MeasureDemand:output_type -> fairlead.v1.MeasureDemandResponse
+	80,  // 140: fairlead.v1.TenancyService.ExplainTenancy:output_type -> fairlead.v1.ExplainTenancyResponse
+	82,  // 141: fairlead.v1.TenancyService.ListLanes:output_type -> fairlead.v1.ListLanesResponse
+	47,  // 142: fairlead.v1.TenancyService.CheckFirstWork:output_type -> fairlead.v1.CheckFirstWorkResponse
+	103, // 143: fairlead.v1.TenancyService.ShareBudgets:output_type -> fairlead.v1.ShareBudgetsResponse
+	68,  // 144: fairlead.v1.TenancyService.MeasureOrganizations:output_type -> fairlead.v1.MeasureOrganizationsResponse
+	45,  // 145: fairlead.v1.TenancyService.CountRejections:output_type -> fairlead.v1.CountRejectionsResponse
+	9,   // 146: fairlead.v1.LaneService.GetLanes:output_type -> fairlead.v1.GetLanesResponse
+	11,  // 147: fairlead.v1.LaneService.StageLane:output_type -> fairlead.v1.StageLaneResponse
+	13,  // 148: fairlead.v1.LaneService.TrackLane:output_type -> fairlead.v1.TrackLaneResponse
+	15,  // 149: fairlead.v1.LaneService.ExportLane:output_type -> fairlead.v1.ExportLaneResponse
+	17,  // 150: fairlead.v1.LaneService.ImportLane:output_type -> fairlead.v1.ImportLaneResponse
+	19,  // 151: fairlead.v1.LaneService.SetLaneMode:output_type -> fairlead.v1.SetLaneModeResponse
+	21,  // 152: fairlead.v1.LaneService.DigestLane:output_type -> fairlead.v1.DigestLaneResponse
+	24,  // 153: fairlead.v1.LaneService.WipeLane:output_type -> fairlead.v1.WipeLaneResponse
+	26,  // 154: fairlead.v1.LaneService.ProveLane:output_type -> fairlead.v1.ProveLaneResponse
+	125, // [125:155] is the sub-list for method output_type
+	95,  // [95:125] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_agent_proto_init() }
@@ -6817,13 +7119,14 @@ func file_fairlead_v1_agent_proto_init() {
 		(*FirstWorkResponse_CreateSchedule)(nil),
 	}
 	file_fairlead_v1_agent_proto_msgTypes[60].OneofWrappers = []any{}
+	file_fairlead_v1_agent_proto_msgTypes[71].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_agent_proto_rawDesc), len(file_fairlead_v1_agent_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   83,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

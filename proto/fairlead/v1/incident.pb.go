@@ -818,7 +818,10 @@ type Incident struct {
 	// How the cause delayed the other tenants. It may be empty.
 	Explanation string `protobuf:"bytes,13,opt,name=explanation,proto3" json:"explanation,omitempty"`
 	// The timeline, earliest first.
-	Events        []*IncidentEvent `protobuf:"bytes,14,rep,name=events,proto3" json:"events,omitempty"`
+	Events []*IncidentEvent `protobuf:"bytes,14,rep,name=events,proto3" json:"events,omitempty"`
+	// Another cell whose backlog held floating workers that were due to this cell, if that is the
+	// cause.
+	NeighbourCell string `protobuf:"bytes,15,opt,name=neighbour_cell,json=neighbourCell,proto3" json:"neighbour_cell,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -949,6 +952,13 @@ func (x *Incident) GetEvents() []*IncidentEvent {
 		return x.Events
 	}
 	return nil
+}
+
+func (x *Incident) GetNeighbourCell() string {
+	if x != nil {
+		return x.NeighbourCell
+	}
+	return ""
 }
 
 // Party is one lane in an overview or an incident.
@@ -2285,7 +2295,7 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\x04lead\x18\x04 \x01(\tR\x04lead\x12\x12\n" +
 	"\x04kept\x18\x05 \x01(\tR\x04kept\x12\x14\n" +
 	"\x05notes\x18\x06 \x03(\tR\x05notes\x12\x12\n" +
-	"\x04next\x18\a \x01(\tR\x04next\"\xa1\x04\n" +
+	"\x04next\x18\a \x01(\tR\x04next\"\xc8\x04\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x129\n" +
@@ -2303,7 +2313,8 @@ const file_fairlead_v1_incident_proto_rawDesc = "" +
 	"\aparties\x18\v \x03(\v2\x12.fairlead.v1.PartyR\aparties\x12\x18\n" +
 	"\asummary\x18\f \x01(\tR\asummary\x12 \n" +
 	"\vexplanation\x18\r \x01(\tR\vexplanation\x122\n" +
-	"\x06events\x18\x0e \x03(\v2\x1a.fairlead.v1.IncidentEventR\x06events\"\xd5\x04\n" +
+	"\x06events\x18\x0e \x03(\v2\x1a.fairlead.v1.IncidentEventR\x06events\x12%\n" +
+	"\x0eneighbour_cell\x18\x0f \x01(\tR\rneighbourCell\"\xd5\x04\n" +
 	"\x05Party\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12(\n" +
 	"\x05class\x18\x02 \x01(\x0e2\x12.fairlead.v1.ClassR\x05class\x12\x12\n" +

@@ -28,6 +28,7 @@ type headroom struct {
 	flooded      bool         // more jobs wait than there are slots, in a cell with several tenants
 	stale        bool         // the admitted lengths must be recomputed
 	falls        cell.Instant // when the held slots next decay; 0 for never
+	fleet        fleetShare
 }
 
 // demandsMax limits the distinct sets of workers for which short-job load is tracked. The least
@@ -40,8 +41,8 @@ const loadMemory = 60
 // keptForMax limits how long slots are kept after the last short job.
 const keptForMax = 24 * time.Hour
 
-// standingBacklog is the number of waiting jobs per slot beyond which a lane's short jobs do not
-// count as load. Such a backlog gets its share from the rotation.
+// standingBacklog is the number of waiting jobs per slot beyond which a lane's jobs of a short
+// operation do not count as load. Such a backlog gets its share from the rotation.
 const standingBacklog = 4
 
 // demand is the short and the quiet work that one set of workers can run.
@@ -109,7 +110,7 @@ func (s *Scheduler) noteShortJob(j *job, op *operation) {
 	}
 	j.counted = true
 	l := j.owner.lanes[j.class.Index()]
-	if l != nil && int64(l.ready) > standingBacklog*s.bulkheads.slots {
+	if l != nil && l.waitingFor(op) > standingBacklog*s.bulkheads.slots {
 		return
 	}
 	ran, _ := s.typical(j.owner, op)
@@ -117,6 +118,14 @@ func (s *Scheduler) noteShortJob(j *job, op *operation) {
 	d.load += float64(min(ran, 2*s.startWithin())) / s.window()
 	d.weight = j.owner.node.Weight()
 	s.headroom.stale = s.headroom.stale || slotsFor(d.load) != before
+}
+
+// waitingFor returns the number of the lane's waiting jobs of an operation.
+func (l *lane) waitingFor(op *operation) (jobs int64) {
+	for q := l.queue(op); q != nil; q = q.sibling {
+		jobs += int64(q.size)
+	}
+	return jobs
 }
 
 // noteDemand records a short or quiet job. It returns nil if no worker can run the job.
@@ -275,7 +284,8 @@ func (s *Scheduler) reviewDemand(d *demand) {
 func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64) {
 	k, h := &s.headroom, &d.held
 	*h = Headroom{Slots: slots}
-	lasts, most := s.holdTime(slots), slots*s.cfg.KeptMaxPercent/100
+	whole := s.inFleet(slots)
+	lasts, most := s.holdTime(whole), whole*s.cfg.KeptMaxPercent/100
 	if most == 0 {
 		return
 	}
@@ -284,7 +294,14 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64) {
 	others, quietFalls := s.forQuiet(d, quietHeld, lasts)
 	k.falls = sooner(k.falls, sooner(shortFalls, quietFalls))
 	if s.alone(d, lasts) {
-		short, others = 0, 0
+		others = 0
+		if k.fleet.slots == 0 { // a tenant must not lose its headroom by moving to a dedicated cell
+			short = 0
+		}
+	}
+	if k.fleet.arriving > 0 {
+		load += s.arrivingLoad()
+		short = slotsFor(load)
 	}
 	if s.cfg.Isolation == IsolationStrict && s.tree.Len() > 1 {
 		others = max(others, 1)
@@ -296,13 +313,16 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64) {
 	}
 	// The limit is on idle slots. Those that short jobs keep busy are added, but only up to their
 	// tenant's weighted share against the backlogs of long jobs.
-	half := max(most, slots/2)
-	share := int64(float64(slots) * float64(d.weight) / float64(max(1, d.weight+k.longWeight)))
+	half := max(most, whole/2)
+	if whole > slots {
+		half = min(half, slots-1)
+	}
+	share := int64(float64(whole) * float64(d.weight) / float64(max(1, d.weight+k.longWeight)))
 	most = min(half, most+int64(load), max(most, share))
 	h.Short = min(short, most)
 	h.Quiet = min(others, most-h.Short)
 	h.Reserved = min(k.reservations.slots(), half-h.Total())
-	if k.flooded && forLong && h.Total() == 0 {
+	if k.flooded && forLong && h.Total() == 0 && half > 0 {
 		h.Quiet = 1
 	}
 }

@@ -31,13 +31,17 @@ func (expiryOrder) Index(r *activeReservation) *int32   { return &r.at }
 func (x *activeReservations) slots() int64 { return int64((x.unheld + slotRate - 1) / slotRate) }
 
 // unheld returns the part of a tenant's reservation that it does not hold. It is 0 if cost is not
-// slot time, because a reservation is then not a number of slots.
+// slot time, because a reservation is then not a number of slots. It is also 0 for a suspended
+// lane, such as the copy that a migration leaves in the source for a day.
 func (s *Scheduler) unheld(n *tree.Tenant[*tenant], class int) cell.Rate {
 	if s.cfg.OverrunMin == 0 {
 		return 0
 	}
 	r := n.Reservation()[class]
 	if t := n.Lane(cell.ClassInteractive).Value; t != nil {
+		if t.suspended(class) {
+			return 0
+		}
 		r -= cell.Rate(t.taken()[class]) * slotRate
 	}
 	return max(0, r)
@@ -81,7 +85,7 @@ func (s *Scheduler) recount(r *activeReservation) {
 
 // expireReservations forgets the tenants that have been inactive for too long.
 func (s *Scheduler) expireReservations() {
-	x, lasts := &s.headroom.reservations, s.holdTime(s.bulkheads.slots)
+	x, lasts := &s.headroom.reservations, s.holdTime(s.inFleet(s.bulkheads.slots))
 	for r := x.expiry.First(); r != nil && lasts > 0; r = x.expiry.First() {
 		if end := r.filed.Add(lasts); end > s.now {
 			s.headroom.falls = sooner(s.headroom.falls, end)

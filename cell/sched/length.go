@@ -31,7 +31,10 @@ func (s *Scheduler) startWithin() time.Duration {
 func (s *Scheduler) headroomEnabled() bool { return s.startWithin() > 0 }
 
 // isShort reports whether a run time is short.
-func (s *Scheduler) isShort(ran time.Duration) bool { return ran <= 2*s.startWithin() }
+func (s *Scheduler) isShort(ran time.Duration) bool { return ran <= s.ShortMax() }
+
+// ShortMax returns the longest run time of a short job, or 0 if no slots are held.
+func (s *Scheduler) ShortMax() time.Duration { return 2 * s.startWithin() }
 
 // isShortInBacklog is like isShort for a backlog's jobs. A quiet tenant's turn may follow one turn
 // of every backlog, so that whole round must be short.
@@ -106,6 +109,8 @@ func (s *Scheduler) classifyLength(q *queue) length {
 		return quick // the length is unused in this case
 	case f.held < quietJobs+f.proven && s.expectShort(q.lane.owner, q.operation, f):
 		return quick
+	case !q.operation.tried && s.headroom.fleet.arriving > 0:
+		return quick // a migrated lane's short jobs would otherwise wait for its whole backlog
 	case !q.lane.quiet:
 		return long
 	case !q.operation.tried:

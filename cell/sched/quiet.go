@@ -83,6 +83,11 @@ func (s *Scheduler) updateCrowding() {
 		return
 	}
 	k.crowding = crowding
+	s.reclassifyOperations()
+}
+
+// reclassifyOperations reclassifies the queues of every operation.
+func (s *Scheduler) reclassifyOperations() {
 	for _, name := range slices.Sorted(maps.Keys(s.offers.operations)) {
 		s.reclassifyAll(s.offers.operations[name])
 	}

@@ -32,6 +32,7 @@ func (s *Scheduler) suspend(id cell.Lane, suspended bool) bool {
 		s.beginCall()
 		s.sendAllBack(t)
 		s.withhold(t, i, suspended)
+		s.heldChanged(t) // its reservation stops or starts to count
 		s.noteTenant(t)
 		s.localizeTenant(id.Tenant)
 		s.reopenGates(t)

@@ -1,0 +1,61 @@
+package sched
+
+import (
+	"math"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// fleetShare holds the arguments of [Scheduler.JoinFleet].
+type fleetShare struct {
+	slots     int64
+	arriving  float64
+	announced cell.Instant // when arriving was last set
+}
+
+// arrivalWindows is the number of averaging windows after which an announced load is forgotten.
+const arrivalWindows = 5
+
+// JoinFleet tells the scheduler that its workers are part of a fleet that has the given slots and
+// serves several cells. The limits on headroom are then fractions of the fleet, because the cell
+// was given its slots in order to hold them. arriving is the load of short jobs, in slots, that a
+// migration is about to bring.
+func (s *Scheduler) JoinFleet(now cell.Instant, slots int64, arriving float64) {
+	if !s.headroomEnabled() {
+		return
+	}
+	s.Advance(now)
+	f := &s.headroom.fleet
+	expected := f.arriving > 0
+	f.slots = slots
+	if arriving > 0 {
+		f.arriving, f.announced = arriving, s.now
+	} else if float64(s.now.Sub(f.announced)) > arrivalWindows*s.window() {
+		f.arriving = 0
+	}
+	s.headroom.stale = true
+	if expected != (f.arriving > 0) {
+		s.reclassifyOperations()
+	}
+}
+
+// arrivingLoad returns the announced load. After the switch it decays as fast as the measured load
+// of the same jobs grows.
+func (s *Scheduler) arrivingLoad() float64 {
+	f := &s.headroom.fleet
+	return f.arriving * math.Exp(-float64(s.now.Sub(f.announced))/s.window())
+}
+
+// inFleet scales a part of the cell's slots to the same part of the fleet.
+func (s *Scheduler) inFleet(slots int64) int64 {
+	return max(slots, slots*s.headroom.fleet.slots/max(1, s.bulkheads.slots))
+}
+
+// ReservedIdle returns the slots that recently active tenants have reserved and do not hold.
+func (s *Scheduler) ReservedIdle() int64 {
+	x := &s.headroom.reservations
+	before := x.slots()
+	s.expireReservations()
+	s.headroom.stale = s.headroom.stale || x.slots() != before
+	return x.slots()
+}

@@ -26,10 +26,10 @@ const (
 	// OrganizationSettings are those that an organization has: weight, reservations and limit.
 	OrganizationSettings Settings = 1<<(SettingLimit+1) - 1
 	// AllSettings has every setting.
-	AllSettings Settings = 1<<(SettingTimeZone+1) - 1 | (termBits&^objectiveBits)<<termSettings
+	AllSettings Settings = 1<<(SettingTimeZone+1) - 1 | (termBits&^partialBits)<<termSettings
 
-	termBits      = 1<<termsEnd - 2
-	objectiveBits = 0b1111 << TermInteractiveObjectivePPM
+	termBits    = 1<<termsEnd - 2
+	partialBits = 0b1111<<TermInteractiveObjectivePPM | 1<<TermSubmitRateSeconds
 )
 
 // Has reports whether s is in the set.
@@ -68,7 +68,7 @@ func (ss Settings) Named(field string, names ...string) (Settings, error) {
 		for s := range ss.Each() {
 			group, _, _ := strings.Cut(s.String(), ".")
 			if name == "all" || name == s.String() || name == group ||
-				name == "quota" && s == SettingQuotas {
+				name == "quota" && s == SettingQuotas || name == "slo" && group == "objective" {
 				found = found.With(s)
 			}
 		}

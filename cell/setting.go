@@ -8,7 +8,7 @@ import (
 )
 
 // Setting is a value of a [TenantPolicy] that a plan provides and a tenant may override. Every term
-// is a setting, except the halves of objectives. The numbers are stored in logs and never change.
+// is a setting, unless it is [Term.Partial]. The numbers are stored in logs and never change.
 type Setting uint8
 
 // The settings that are not terms. Per-class settings are in the order of Class.Index.
@@ -39,6 +39,9 @@ const None = "none"
 func (t Term) Setting() Setting {
 	if t.OfObjective() {
 		return SettingObjectiveInteractive + Setting(t-TermInteractiveObjectivePPM)/2
+	}
+	if t == TermSubmitRateSeconds {
+		t = TermSubmitRate
 	}
 	return termSettings + Setting(t)
 }
@@ -122,6 +125,9 @@ func (s Setting) in(p *TenantPolicy) value {
 		return (*timeZoneValue)(&p.TimeZone)
 	}
 	t, _ := s.Term()
+	if t == TermSubmitRate {
+		return submitRateValue{&p.Terms}
+	}
 	return termValue{&p.Terms, AllTerms()[t-1]}
 }
 
@@ -157,6 +163,10 @@ func (s Setting) copy(to, from *TenantPolicy) bool {
 		return replace(&to.TimeZone, from.TimeZone)
 	}
 	t, _ := s.Term()
+	if t == TermSubmitRate {
+		changed := copyTerm(TermSubmitRateSeconds, to, from)
+		return copyTerm(t, to, from) || changed
+	}
 	return copyTerm(t, to, from)
 }
 

@@ -47,6 +47,7 @@ const (
 	TermSchedulesMax
 	TermOperationsMax
 	TermBillingDay
+	TermSubmitRateSeconds
 	termsEnd // add new terms before this
 )
 
@@ -130,11 +131,11 @@ func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 	return [...]TermInfo{
 		{
 			TermSubmitRate, "submit_rate", submitJobsMax, FormCount, Level4,
-			"rate limit in submitted jobs per second",
+			"rate limit in submitted jobs, such as 10/s or 100/m; a plain number is per second",
 		},
 		{
 			TermSubmitBurst, "submit_burst", submitJobsMax, FormCount, Level4,
-			"burst of submitted jobs; defaults to twice submit_rate",
+			"burst of submitted jobs; defaults to two seconds of submit_rate",
 		},
 		{
 			TermSubmitCostRate, "submit_cost_rate", int64(RateMax), FormCost, Level4,
@@ -187,11 +188,18 @@ func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 			"day of the month on which monthly quotas reset, 1 to 31; a shorter month uses its " +
 				"last day",
 		},
+		{
+			TermSubmitRateSeconds, "submit_rate_seconds", submitRateSecondsMax, FormCount, Level7,
+			"period of submit_rate in seconds; setting submit_rate alone resets it to 1",
+		},
 	}
 }
 
 // Valid reports whether this release knows the term.
 func (t Term) Valid() bool { return t > 0 && t < termsEnd }
+
+// Partial reports whether the term is only a part of a setting, so that it has no flag of its own.
+func (t Term) Partial() bool { return t.OfObjective() || t == TermSubmitRateSeconds }
 
 // ParseTerm returns the term of that name.
 func ParseTerm(field, name string) (Term, error) {
@@ -355,6 +363,9 @@ type TermChanges [termsEnd - 1]*int64
 // Onto returns ts with the changes applied.
 func (c TermChanges) Onto(ts Terms) Terms {
 	v := ts.Values()
+	if c[TermSubmitRate-1] != nil { // a rate without a period is per second
+		v[TermSubmitRateSeconds-1] = 0
+	}
 	for i, n := range c {
 		if n != nil {
 			v[i] = *n

@@ -94,7 +94,11 @@ func TestTermsAsMessages(t *testing.T) {
 		if err != nil || c.Onto(cell.Terms{}) != ts || ts.Changes().Onto(old) != ts {
 			t.Fatalf("%v is read as %v, %v", ts, c, err)
 		}
-		for i, n := range c.Onto(old).Values() {
+		changed := c.Onto(old)
+		if ts.Of(cell.TermSubmitRate) != 0 { // a new rate does not keep the old period
+			old.Set(cell.TermSubmitRateSeconds, 0)
+		}
+		for i, n := range changed.Values() {
 			if want := ts.Or(cell.Term(i+1), old.Values()[i]); n != want {
 				t.Fatalf("%v onto %v has %d at %d, want %d", ts, old, n, i, want)
 			}

@@ -171,7 +171,8 @@ type Standing struct {
 	Action      Action
 	Unit        cell.QuotaUnit
 	Used, Bound int64
-	Rate        int64         // for a rate limit: the refill per second
+	Rate        int64         // for a rate limit: the refill in each period
+	Seconds     int64         // for a rate limit: the period
 	Quota       *cell.Quota   // set for a quota
 	Reset       time.Duration // time until the rate limit or quota is fully available
 	Warn        bool          // a quota has reached its warning threshold

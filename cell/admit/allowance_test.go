@@ -65,6 +65,22 @@ func TestRateIsExact(t *testing.T) {
 	})
 }
 
+func TestRatePerMinuteIsNotRounded(t *testing.T) {
+	var p cell.TenantPolicy
+	p.Terms.SetSubmitRate(cell.SubmitRate{Jobs: 100, Seconds: 60})
+	a, accepted := admit.NewAllowance(&p, nil), 0
+	for d := time.Duration(0); d <= time.Hour+100*time.Millisecond; d += 70 * time.Millisecond {
+		a.Advance(newYear.Add(d))
+		if offer(a, oneJob).Err == nil {
+			accepted++
+		}
+	}
+	const burst = 4
+	if accepted != 6000+burst {
+		t.Errorf("100/m admitted %d jobs in an hour, want %d", accepted, 6000+burst)
+	}
+}
+
 func TestJobAboveTheBurstIsPaidOff(t *testing.T) {
 	var p cell.TenantPolicy
 	p.Terms.Set(cell.TermSubmitCostRate, cell.Unit)

@@ -18,12 +18,13 @@ const burstSecondsDefault = 2
 type rate struct {
 	*engine.Bucket
 
-	limit            cell.Limit
-	unit             cell.QuotaUnit
-	step             int64 // millionths per unit of the term
-	action           Action
-	perSecond, burst int64
-	remedy           string
+	limit         cell.Limit
+	unit          cell.QuotaUnit
+	step          int64 // millionths per unit of the term
+	action        Action
+	refill, burst int64
+	seconds       int64 // the period of refill
+	remedy        string
 }
 
 func ratesOf(terms *cell.Terms, u *engine.Usage) []rate {
@@ -32,8 +33,9 @@ func ratesOf(terms *cell.Terms, u *engine.Usage) []rate {
 		if !r.configure(terms, rateTerm, burstTerm) {
 			return
 		}
-		r.remedy = fmt.Sprintf("its %s are limited to %s per second, with bursts of %s; slow down",
-			words, r.unit.Form().Format(r.perSecond/r.step), r.unit.Form().Format(r.burst/r.step))
+		r.remedy = fmt.Sprintf("its %s are limited to %s %s, with bursts of %s; slow down",
+			words, r.unit.Form().Format(r.refill/r.step), cell.PerSeconds(r.seconds),
+			r.unit.Form().Format(r.burst/r.step))
 		rates = append(rates, r)
 	}
 	add(jobRate(&u.Jobs), "jobs", cell.TermSubmitRate, cell.TermSubmitBurst)
@@ -48,10 +50,15 @@ func jobRate(b *engine.Bucket) rate {
 
 // configure reads the rate and burst from the terms, and reports whether a rate is set.
 func (r *rate) configure(terms *cell.Terms, rateTerm, burstTerm cell.Term) bool {
-	perSecond := terms.Of(rateTerm)
-	r.perSecond, r.burst = perSecond*r.step, terms.Or(burstTerm, burstSecondsDefault*perSecond)*r.step
+	amount := terms.Of(rateTerm)
+	r.seconds = 1
+	if rateTerm == cell.TermSubmitRate {
+		r.seconds = terms.SubmitRate().Seconds
+	}
+	burst := (burstSecondsDefault*amount + r.seconds - 1) / r.seconds
+	r.refill, r.burst = amount*r.step, terms.Or(burstTerm, burst)*r.step
 	r.action = actionOf(terms.Observes(r.limit), terms.Of(cell.TermOverflow))
-	return perSecond != 0
+	return amount != 0
 }
 
 func (r *rate) advance(now cell.Instant) {
@@ -61,7 +68,7 @@ func (r *rate) advance(now cell.Instant) {
 	if now <= r.At {
 		return
 	}
-	back, _ := mulDiv(int64(now.Sub(r.At)), r.perSecond, int64(time.Second))
+	back, _ := mulDiv(int64(now.Sub(r.At)), r.refill, r.seconds*int64(time.Second))
 	if back >= r.Taken {
 		r.Taken, r.At = 0, now
 		return
@@ -83,7 +90,7 @@ func (r *rate) fits(price int64) bool { return r.Taken == 0 || r.Taken+price <= 
 
 // timeFor returns the time needed to refill n tokens.
 func (r *rate) timeFor(n int64) time.Duration {
-	d, rest := mulDiv(n, int64(time.Second), r.perSecond)
+	d, rest := mulDiv(n, r.seconds*int64(time.Second), r.refill)
 	return time.Duration(d + min(rest, 1))
 }
 
@@ -100,7 +107,8 @@ func (r *rate) rejection(price int64) *cell.LimitError {
 func (r *rate) standing() Standing {
 	return Standing{
 		Limit: r.limit, Action: r.action, Unit: r.unit, Used: r.whole(r.Taken),
-		Bound: r.whole(r.burst), Rate: r.whole(r.perSecond), Reset: r.timeFor(r.Taken),
+		Bound: r.whole(r.burst), Rate: r.whole(r.refill), Seconds: r.seconds,
+		Reset: r.timeFor(r.Taken),
 	}
 }
 

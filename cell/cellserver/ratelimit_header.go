@@ -51,7 +51,8 @@ func setRateLimitHeaders(ctx context.Context, standings []admit.Standing, jobs [
 		if st.Action == admit.Observed || !appliesTo(st, jobs) {
 			continue
 		}
-		name, bound := st.Limit.String(), fmt.Sprintf("q=%d;w=1;burst=%d", st.Rate, st.Bound)
+		name := st.Limit.String()
+		bound := fmt.Sprintf("q=%d;w=%d;burst=%d", st.Rate, st.Seconds, st.Bound)
 		if st.Quota != nil {
 			name, bound = st.Quota.String(), fmt.Sprintf("q=%d", st.Bound)
 		}

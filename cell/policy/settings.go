@@ -30,7 +30,7 @@ func (r *reader) settings(of cell.Settings) []key {
 		}
 	}
 	if groups["terms"] != nil {
-		keys = append(keys, r.group("terms", append(groups["terms"], r.objectiveTerms()...)...))
+		keys = append(keys, r.group("terms", append(groups["terms"], r.partialTerms()...)...))
 	}
 	return keys
 }
@@ -48,12 +48,14 @@ func (r *reader) classes(name string, keys []key) key {
 	}}
 }
 
-// objectiveTerms reads objectives as the API has them, in two numbers each.
-func (r *reader) objectiveTerms() (keys []key) {
+// partialTerms reads objectives and rate limits as the API has them, in two numbers each.
+func (r *reader) partialTerms() (keys []key) {
 	for _, info := range cell.AllTerms() {
-		if info.Term.OfObjective() {
+		if info.Term.Partial() {
 			keys = append(keys, key{info.Name, func(n *yaml.Node, at string) {
-				r.entry.given = r.entry.given.With(info.Term.Setting())
+				if info.Term.OfObjective() {
+					r.entry.given = r.entry.given.With(info.Term.Setting())
+				}
 				var value int64
 				r.number(info.Name, &value).Read(n, at)
 				r.entry.policy.Terms.Set(info.Term, value)
@@ -85,6 +87,10 @@ func (r *reader) setting(s cell.Setting, n *yaml.Node, at string) {
 		r.term(cell.AllTerms()[term-1], &p.Terms).Read(n, at)
 	default:
 		if text, ok := r.Scalar(n, at); ok {
+			seconds := p.Terms.Of(cell.TermSubmitRateSeconds)
+			if term == cell.TermSubmitRate && seconds != 0 { // the period came first in the file
+				text = fmt.Sprintf("%s/%ds", text, seconds)
+			}
 			r.faultsOf(n.Line, "", s.Parse(at, text, p))
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -37,9 +36,8 @@ func addShortForms(cmd *cobra.Command) {
 		return
 	}
 	for name, expand := range map[string]func(string) (string, error){
-		"submit-rate": expandWholeRate, "request-rate": expandWholeRate,
-		"critical-rate": expandWholeRate, "submit-cost-rate": expandRate,
-		"quota": expandQuota, "reservation": expandReservation,
+		"request-rate": expandWholeRate, "critical-rate": expandWholeRate,
+		"submit-cost-rate": expandRate, "quota": expandQuota, "reservation": expandReservation,
 	} {
 		if f := cmd.Flags().Lookup(name); f != nil {
 			f.Value = shortFormValue{f.Value, expand}
@@ -53,11 +51,7 @@ func expandRate(s string) (string, error) {
 	if !ok {
 		return s, nil
 	}
-	period, known := map[string]time.Duration{
-		"s": time.Second, "sec": time.Second, "second": time.Second,
-		"m": time.Minute, "min": time.Minute, "minute": time.Minute,
-		"h": time.Hour, "hour": time.Hour,
-	}[per]
+	seconds, known := cell.ParseRatePeriod(per)
 	micro, err := cell.ParseUnits(amount)
 	if !known || err != nil {
 		return "", &cli.ValueError{
@@ -66,7 +60,6 @@ func expandRate(s string) (string, error) {
 		}
 	}
 	// Round up, because 0 would remove the limit.
-	seconds := int64(period / time.Second)
 	return cell.FormatUnits(micro/seconds + min(micro%seconds, 1)), nil
 }
 
@@ -76,7 +69,7 @@ func expandWholeRate(s string) (string, error) {
 	if strings.Contains(s, "/") && strings.Contains(rate, ".") {
 		return "", &cli.ValueError{
 			Problem: "the rate is " + rate + " per second, and must be a whole number per second",
-			Remedy:  "round the rate, or use a quota such as --quota 100/hour",
+			Remedy:  "round it to a multiple of 1/s, 60/m or 3600/h",
 		}
 	}
 	return rate, err

@@ -122,8 +122,8 @@ func (f *Facts) limits() (said []string) {
 	atMost(p.BacklogBytesMax, cell.FormBytes.Format(p.BacklogBytesMax)+" waiting in each class")
 	for _, info := range cell.AllTerms() {
 		n := p.Terms.Of(info.Term)
-		if n != 0 && !info.Term.OfObjective() && info.Term != cell.TermObserve {
-			said = append(said, info.Name+" "+info.Format(n))
+		if n != 0 && !info.Term.Partial() && info.Term != cell.TermObserve {
+			said = append(said, info.Name+" "+info.Term.Setting().Format(p))
 		}
 	}
 	for _, quota := range p.Quotas.Texts() {

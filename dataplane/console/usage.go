@@ -1,6 +1,7 @@
 package console
 
 import (
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -28,7 +29,8 @@ func limitRows(u *pb.GetUsageResponse) (rows []limitRow) {
 			r.Name += " in " + className(l.GetClass())
 		}
 		if l.GetRate() > 0 {
-			r.Note += " It refills by " + format(l.GetRate()) + " per second."
+			r.Note += " It refills by " + format(l.GetRate()) + " " +
+				cell.PerSeconds(l.GetRateSeconds()) + "."
 		} else if l.GetResetTime() != nil {
 			r.Note += " It resets on " + date(l.GetResetTime()) + "."
 		}

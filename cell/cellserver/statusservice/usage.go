@@ -132,6 +132,7 @@ func limitUsageTo(st admit.Standing) *pb.LimitUsage {
 	m := &pb.LimitUsage{
 		Limit: st.Limit.String(), Unit: st.Unit.String(), Action: st.Action.String(),
 		Bound: st.Bound, Used: st.Used, Left: st.Left(), Rate: st.Rate, Warning: st.Warn,
+		RateSeconds: st.Seconds,
 	}
 	if st.Quota != nil {
 		m.Quota = st.Quota.String()

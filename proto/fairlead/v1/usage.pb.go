@@ -341,14 +341,16 @@ type LimitUsage struct {
 	Bound int64 `protobuf:"varint,5,opt,name=bound,proto3" json:"bound,omitempty"`
 	Used  int64 `protobuf:"varint,6,opt,name=used,proto3" json:"used,omitempty"`
 	Left  int64 `protobuf:"varint,7,opt,name=left,proto3" json:"left,omitempty"`
-	// For a rate limit, the amount that is refilled each second.
+	// For a rate limit, the amount that is refilled in rate_seconds.
 	Rate int64 `protobuf:"varint,8,opt,name=rate,proto3" json:"rate,omitempty"`
 	// When a rate limit or quota will be fully available again.
 	ResetTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=reset_time,json=resetTime,proto3" json:"reset_time,omitempty"`
 	// The action for a job over the limit: refuse, sideline or observe.
 	Action string `protobuf:"bytes,10,opt,name=action,proto3" json:"action,omitempty"`
 	// A quota has reached its warning threshold.
-	Warning       bool `protobuf:"varint,11,opt,name=warning,proto3" json:"warning,omitempty"`
+	Warning bool `protobuf:"varint,11,opt,name=warning,proto3" json:"warning,omitempty"`
+	// The period of rate, such as 60 for a limit of 100/m. Unset means 1.
+	RateSeconds   int64 `protobuf:"varint,12,opt,name=rate_seconds,json=rateSeconds,proto3" json:"rate_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +460,13 @@ func (x *LimitUsage) GetWarning() bool {
 		return x.Warning
 	}
 	return false
+}
+
+func (x *LimitUsage) GetRateSeconds() int64 {
+	if x != nil {
+		return x.RateSeconds
+	}
+	return 0
 }
 
 // LimitHits counts the jobs or calls that exceeded one limit.
@@ -575,7 +584,7 @@ const file_fairlead_v1_usage_proto_rawDesc = "" +
 	"\awaiting\x18\x03 \x01(\x03R\awaiting\x12\x18\n" +
 	"\arunning\x18\x04 \x01(\x03R\arunning\x12\x1a\n" +
 	"\bentitled\x18\x05 \x01(\x01R\bentitled\x12\x12\n" +
-	"\x04used\x18\x06 \x01(\x01R\x04used\"\xb5\x02\n" +
+	"\x04used\x18\x06 \x01(\x01R\x04used\"\xd8\x02\n" +
 	"\n" +
 	"LimitUsage\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x14\n" +
@@ -590,7 +599,8 @@ const file_fairlead_v1_usage_proto_rawDesc = "" +
 	"reset_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tresetTime\x12\x16\n" +
 	"\x06action\x18\n" +
 	" \x01(\tR\x06action\x12\x18\n" +
-	"\awarning\x18\v \x01(\bR\awarning\"\xa2\x01\n" +
+	"\awarning\x18\v \x01(\bR\awarning\x12!\n" +
+	"\frate_seconds\x18\f \x01(\x03R\vrateSeconds\"\xa2\x01\n" +
 	"\tLimitHits\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x14\n" +

@@ -116,7 +116,7 @@ func printLimitUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
 		}
 		detail, resets, note := l.GetQuota(), "", ""
 		if l.GetRate() > 0 {
-			detail = amount(l.GetRate()) + " per second"
+			detail = amount(l.GetRate()) + " " + cell.PerSeconds(l.GetRateSeconds())
 		}
 		if d := l.GetResetTime().AsTime().Sub(u.GetTime().AsTime()); d > 0 {
 			resets = output.Duration(d)

@@ -3,6 +3,7 @@ package tenantcmd
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,7 +26,7 @@ type termFlags struct {
 // flagTerms returns the terms that have a flag of their own.
 func flagTerms() []cell.TermInfo {
 	all := cell.AllTerms()
-	return slices.DeleteFunc(all[:], func(t cell.TermInfo) bool { return t.Term.OfObjective() })
+	return slices.DeleteFunc(all[:], func(t cell.TermInfo) bool { return t.Term.Partial() })
 }
 
 // termFlag returns the name of a term's flag.
@@ -35,6 +36,10 @@ func (f *termFlags) add(cmd *cobra.Command) {
 	f.objective.add(cmd)
 	for i, info := range flagTerms() {
 		name := termFlag(info)
+		if info.Term == cell.TermSubmitRate {
+			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help+", and 0 removes the limit")
+			continue
+		}
 		switch info.Form {
 		case cell.FormCost, cell.FormOverflow, cell.FormDeadline, cell.FormLimits, cell.FormSeconds:
 			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help)
@@ -46,8 +51,18 @@ func (f *termFlags) add(cmd *cobra.Command) {
 	}
 }
 
-func (f *termFlags) value(i int, info cell.TermInfo) (int64, error) {
-	return info.Parse("--"+termFlag(info), cmp.Or(f.texts[i], cli.Decimal(f.counts[i]+f.sizes[i].Bytes)))
+// value returns the terms that a flag sets.
+func (f *termFlags) value(i int, info cell.TermInfo) (cell.Terms, error) {
+	text := cmp.Or(f.texts[i], cli.Decimal(f.counts[i]+f.sizes[i].Bytes))
+	var terms cell.Terms
+	if info.Term == cell.TermSubmitRate {
+		rate, err := cell.ParseSubmitRate("--"+termFlag(info), text)
+		terms.SetSubmitRate(rate)
+		return terms, err
+	}
+	n, err := info.Parse("--"+termFlag(info), text)
+	terms.Set(info.Term, n)
+	return terms, err
 }
 
 // check returns all errors that can be found without a server.
@@ -71,7 +86,9 @@ func (f *termFlags) given(cmd *cobra.Command) map[string]int64 {
 		if terms == nil {
 			terms = make(map[string]int64)
 		}
-		terms[info.Name], _ = f.value(i, info)
+		set, _ := f.value(i, info)
+		terms[info.Name] = 0 // ByName omits a term that is being removed
+		maps.Copy(terms, set.ByName())
 	}
 	return terms
 }
@@ -93,13 +110,11 @@ func termPairs(terms map[string]int64, all bool) []output.Pair {
 		if n == 0 && !all {
 			continue
 		}
-		form := info.Format
-		if info.Form == cell.FormBytes {
-			form = output.Bytes
-		}
-		value := "default"
-		if n != 0 {
-			value = form(n)
+		value := termText(terms, info)
+		if n == 0 {
+			value = "default"
+		} else if info.Form == cell.FormBytes {
+			value = output.Bytes(n)
 		}
 		name := strings.ReplaceAll(info.Name, "_", " ")
 		pairs = append(pairs, output.Pair{Key: strings.ToUpper(name[:1]) + name[1:], Value: value})
@@ -111,9 +126,18 @@ func termPairs(terms map[string]int64, all bool) []output.Pair {
 func termsText(terms map[string]int64) string {
 	var parts []string
 	for _, info := range cell.AllTerms() {
-		if n := terms[info.Name]; n != 0 {
-			parts = append(parts, info.Name+"="+info.Format(n))
+		if terms[info.Name] != 0 && info.Term != cell.TermSubmitRateSeconds {
+			parts = append(parts, info.Name+"="+termText(terms, info))
 		}
 	}
 	return strings.Join(parts, ",")
+}
+
+// termText formats one of a tenant's terms. A rate limit includes its period.
+func termText(terms map[string]int64, info cell.TermInfo) string {
+	if info.Term != cell.TermSubmitRate {
+		return info.Format(terms[info.Name])
+	}
+	period := cell.AllTerms()[cell.TermSubmitRateSeconds-1]
+	return cell.SubmitRate{Jobs: terms[info.Name], Seconds: terms[period.Name]}.String()
 }

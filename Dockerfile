@@ -1,8 +1,9 @@
-# The image is the static binary and nothing else: no shell, no package, nothing to patch but it. `make image` builds both.
+# Build this image with `make image`, which first compiles the static binary for Linux. The source
+# directory is named so that the error of a bare `docker build .` says so too.
 FROM scratch
-COPY bin/fairlead /fairlead
+COPY bin/run-make-image-first/fairlead /fairlead
 # Empty folders with an owner, so that volumes mounted on them belong to the user below.
-COPY --chown=10001:10001 bin/root/ /
+COPY --chown=10001:10001 bin/run-make-image-first/root/ /
 USER 10001:10001
 ENV FAIRLEAD_SERVER_DIR=/data
 EXPOSE 7700

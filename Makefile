@@ -11,8 +11,8 @@ LINT := go tool -modfile=.tools/lint/go.mod
 BUF := cd proto && go tool -modfile=../.tools/buf/go.mod buf
 
 # A tagged commit is a release. Any other commit has the development version in the source.
-DEV_VERSION = $(shell sed -n 's/^const developmentVersion = "\(.*\)"/\1/p' cmd/fairlead/cmd_version.go)
-VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --dirty 2>/dev/null)),$(DEV_VERSION))
+NEXT = $(shell sed -n 's/^const nextVersion = "\(.*\)"/\1/p' cmd/fairlead/cmd_version.go)
+VERSION ?= $(or $(patsubst v%,%,$(shell git describe --tags --exact-match --dirty 2>/dev/null)),$(NEXT)-dev)
 # The go command notes the commit itself, except where -buildvcs=false is set.
 COMMIT ?= $(shell git describe --always --abbrev=40 --exclude='*' --dirty 2>/dev/null)
 LDFLAGS = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
@@ -33,14 +33,25 @@ all: lint test build ## Lint, test and build
 build: ## Build the static binary ./fairlead (VERSION=...)
 	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o fairlead ./cmd/fairlead
 
-IMAGE ?= fairlead:dev
+IMAGE ?= $(or $(FAIRLEAD_IMAGE),fairlead:dev)
+# The Dockerfile explains this name.
+IMAGE_FILES := bin/run-make-image-first
+COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 
 .PHONY: image
-image: ## Build the image fairlead:dev from the static binary (IMAGE=...)
-	mkdir -p bin/root/data bin/root/pki
-	touch bin/root/data/.keep bin/root/pki/.keep
-	CGO_ENABLED=0 go build -trimpath -ldflags '$(LDFLAGS)' -o bin/fairlead ./cmd/fairlead
+image: ## Build the image fairlead:dev for the Docker daemon's platform (IMAGE=...)
+	mkdir -p $(IMAGE_FILES)/root/{data,pki}
+	touch $(IMAGE_FILES)/root/{data,pki}/.keep
+	arch=$$(docker version --format '{{.Server.Arch}}') && CGO_ENABLED=0 GOOS=linux GOARCH=$$arch \
+		go build -trimpath -ldflags '$(LDFLAGS)' -o $(IMAGE_FILES)/fairlead ./cmd/fairlead
 	docker build -q -t $(IMAGE) .
+
+.PHONY: version
+version: ## Set the version of the binary and both SDKs (NEXT=1.2.3)
+	@[[ '$(NEXT)' =~ ^[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo 'NEXT must look like 1.2.3' >&2; exit 2; }
+	perl -pi -e 's/^(const nextVersion =|__version__ =|  "version":) ".*"/$$1 "$(NEXT)"/' \
+		cmd/fairlead/cmd_version.go dataplane/python/src/fairlead/__init__.py \
+		dataplane/typescript/package.json
 
 .PHONY: release
 release: ## Build archives, packages and the image into bin/release (VERSION=..., ARGS=-help)
@@ -49,8 +60,8 @@ release: ## Build archives, packages and the image into bin/release (VERSION=...
 
 .PHONY: up
 up: image ## Start the local cluster of docker-compose.yml and wait until it is healthy
-	docker-compose up -d
-	@echo 'For a link that opens the console, run: docker-compose run --rm cli console'
+	FAIRLEAD_IMAGE=$(IMAGE) $(COMPOSE) up -d
+	@echo 'For a link that opens the console, run: $(COMPOSE) run --rm cli console'
 
 .PHONY: test
 test: ## Run the tests (PKG=./...)

@@ -2,7 +2,7 @@
 # one, a spare cell, a gateway and workers. `make up` builds the image and starts the cluster; see
 # docs/operate/compose.md.
 #
-# Agents use mutual TLS with certificates created at the first start. Data survives `docker-compose
+# Agents use mutual TLS with certificates created at the first start. Data survives `docker compose
 # down` unless you add --volumes. FAIRLEAD_IMAGE and FAIRLEAD_PORT set the image and the host port.
 
 x-agent: &agent
@@ -102,24 +102,35 @@ services:
       - --voter=control-3=control-3:7701
     depends_on: *prepared
 
-  # Creates any missing cells, sample tenants and API keys, and waits until they are ready.
-  seed:
+  # These two create any missing cells, sample tenants and API keys, and wait until they are ready.
+  # The first runs while cell-a is the only cell, so its tenants start there without being pinned.
+  seed-first:
     <<: *operator
     command:
       - cluster
       - seed
-      - --wait=4m
+      - --wait-timeout=4m
       - --cell=cell-a=3
-      - --cell=cell-b=1
-      - --cell=cell-d=1/dedicated
-      - --tenant=acme=cell-a
-      - --tenant=globex=cell-b
+      - --tenant=acme
       - --tenant=initech
       - --keys-dir=/pki/keys
     depends_on:
       bootstrap: {condition: service_completed_successfully}
 
-  # The command line with the admin key: docker-compose run --rm cli cluster get
+  seed:
+    <<: *operator
+    command:
+      - cluster
+      - seed
+      - --wait-timeout=4m
+      - --cell=cell-b=1
+      - --cell=cell-d=1/dedicated
+      - --tenant=globex
+      - --keys-dir=/pki/keys
+    depends_on:
+      seed-first: {condition: service_completed_successfully}
+
+  # The command line with the admin key: docker compose run --rm cli cluster get
   cli:
     <<: *operator
     profiles: [cli]
@@ -189,7 +200,7 @@ services:
       FAIRLEAD_AGENT_NAME: gateway-1
       FAIRLEAD_AGENT_ROLE: gateway
       FAIRLEAD_AGENT_TLS_DIR: /pki/gateway-1
-      # Used for sign-in links: docker-compose run --rm cli console
+      # Used for sign-in links: docker compose run --rm cli console
       FAIRLEAD_AGENT_CONSOLE_URL: https://localhost:${FAIRLEAD_PORT:-7700}
     ports: ["127.0.0.1:${FAIRLEAD_PORT:-7700}:7700"]
     volumes: ["pki:/pki:ro", "gateway-1:/data"]

@@ -179,6 +179,8 @@ func (r *release) pack(ctx context.Context, target string, documents tree) (tree
 	return files, r.write(name+".tar.gz", gzipped(files.below(name).tar(r.time)))
 }
 
+var versionNumber = regexp.MustCompile(`\d+\.\d+\.\d+`)
+
 func (r *release) packSDKs(ctx context.Context) error {
 	env := []string{fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix())}
 	for dir, command := range map[string][]string{
@@ -193,7 +195,12 @@ func (r *release) packSDKs(ctx context.Context) error {
 	if err := packages.read("", filepath.Join(r.scratch, "fairlead-*"), plain); err != nil {
 		return err
 	}
+	number, _, _ := strings.Cut(strings.TrimPrefix(r.version, "v"), "-")
 	for _, name := range packages.names() {
+		if versionNumber.FindString(name) != number {
+			return fmt.Errorf("%s does not have the release's version: run make version NEXT=%s",
+				name, number)
+		}
 		if err := r.write(name, packages[name].data); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"maps"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -15,9 +16,14 @@ func installed(program string) bool {
 
 // The release is built twice for this machine, and opened with the tools that users have.
 func TestRelease(t *testing.T) {
+	source, err := os.ReadFile("../../dataplane/typescript/package.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	version := "v" + string(versionNumber.Find(source))
 	build := func() *release {
 		r := &release{
-			root: "../..", out: t.TempDir(), version: "v1.2.3", targets: []string{hostTarget},
+			root: "../..", out: t.TempDir(), version: version, targets: []string{hostTarget},
 			sdks: installed("python3") && installed("npm"),
 		}
 		if err := r.run(t.Context()); err != nil {
@@ -33,7 +39,7 @@ func TestRelease(t *testing.T) {
 	}
 	for _, tc := range []struct{ needs, script, want string }{
 		{"true", "sha256sum --check SHA256SUMS", ".deb: OK"},
-		{"true", "tar xf *_linux_*.tar.gz && */fairlead version", "v1.2.3"},
+		{"true", "tar xf *_linux_*.tar.gz && */fairlead version", version},
 		{"true", "cat *.cdx.json", "pkg:golang/github.com/hashicorp/raft@v"},
 		{"true", "cat */" + licensesFile, "Mozilla Public License"},
 		{"true", ". */completions/fairlead.bash && complete -p fairlead", "__start_fairlead"},
@@ -50,6 +56,17 @@ func TestRelease(t *testing.T) {
 		if err != nil || !strings.Contains(out, tc.want) {
 			t.Errorf("%s: want %q, got %.500s, %v", tc.script, tc.want, out, err)
 		}
+	}
+}
+
+func TestSDKsOfAnotherVersionAreRejected(t *testing.T) {
+	if !installed("python3") || !installed("npm") {
+		t.Skip("packing the SDKs needs python3 and npm")
+	}
+	r := &release{root: "../..", out: t.TempDir(), version: "v0.0.1", sdks: true}
+	err := r.run(t.Context())
+	if err == nil || !strings.Contains(err.Error(), "make version NEXT=0.0.1") {
+		t.Errorf("got %v, want the command that sets the version", err)
 	}
 }
 

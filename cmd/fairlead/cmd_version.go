@@ -20,9 +20,9 @@ import (
 // The commit may end in -dirty. Unset values come from the binary's build information.
 var version, commit string
 
-// developmentVersion is the version of a binary that was not built as a release. Raise it after
-// each release.
-const developmentVersion = "0.8.0-dev"
+// nextVersion is the version of this source tree and of the SDKs in it. Change it with "make
+// version". A binary that was not built as a release appends -dev.
+const nextVersion = "0.8.0"
 
 // protocol is the API version that this binary uses.
 const protocol = "fairlead.v1"
@@ -63,7 +63,7 @@ func buildVersion() build {
 		b.Commit, b.Modified = strings.CutSuffix(commit, "-dirty")
 	}
 	if b.Version == "" {
-		b.Version = developmentVersion
+		b.Version = nextVersion + "-dev"
 	}
 	return b
 }

@@ -25,3 +25,19 @@ func TestCheckoutSaysItsCommit(t *testing.T) {
 		t.Errorf("outside of the checkout the commit is %q", got)
 	}
 }
+
+// pip and npm install an SDK again only if its version has changed.
+func TestSDKsHaveTheSameVersion(t *testing.T) {
+	for file, want := range map[string]string{
+		"python/src/fairlead/__init__.py": `__version__ = "` + nextVersion + `"`,
+		"typescript/package.json":         `"version": "` + nextVersion + `"`,
+	} {
+		text, err := os.ReadFile("../../dataplane/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(text), want) {
+			t.Errorf("%s lacks %s; run: make version", file, want)
+		}
+	}
+}

@@ -42,6 +42,7 @@ func renamedFlags() []flagName {
 		{"per-tenant", "tenants", []string{"sim run"}},
 		{"arrival-rate", "rate", []string{"sim in-flight", "plan in-flight"}},
 		{"checkpoint", "since", []string{"audit verify"}},
+		{"slo", "objective", nil},
 		{"idempotency-key", "key", []string{"job submit"}},
 		{"timezone", "time-zone", []string{"schedule"}},
 		{"time-zone", "timezone", []string{"tenant", "plan"}},
@@ -53,7 +54,6 @@ func flagAliases() []flagName {
 	return []flagName{
 		{"submitted-after", "since", nil},
 		{"submitted-before", "until", nil},
-		{"objective", "slo", nil},
 		{"organization", "org", nil},
 		{"callback", "webhook", nil},
 		{"callback-secret-file", "webhook-secret-file", nil},
@@ -76,10 +76,10 @@ func commandAliases(name string) []string {
 		return []string{"get"}
 	case "delete":
 		return []string{"rm"}
-	case "measures":
-		return []string{"metrics"}
-	case "objective":
-		return []string{"slo", "objectives"}
+	case "metrics":
+		return []string{"measures"}
+	case "slo":
+		return []string{"slos", "objective", "objectives"}
 	case "batch":
 		return []string{"batches"}
 	case "job", "worker", "tenant", "key", "schedule", "plan", "organization", "budget", "cell",

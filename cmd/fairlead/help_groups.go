@@ -12,9 +12,26 @@ func commandGroups() []helpGroup {
 		{"Everyday commands", "dev job worker tenant key status"},
 		{"Run jobs", "schedule batch bulk operation outbox"},
 		{"Manage tenants", "plan organization budget quota usage cost apply"},
-		{"Monitor and troubleshoot", "top problem incident objective console audit health debug"},
+		{"Monitor and troubleshoot", "top problem incident slo console audit health debug"},
 		{"Operate a cluster", "server agent cluster cell placement migrate backup tls config"},
 		{"Explore and simulate", "demo sim"},
+	}
+}
+
+// commonFlags returns the flags that --help describes for a command that has too many to read. It
+// only names the others, and the help command describes all. For other commands it returns "".
+func commonFlags(command string) string {
+	switch command {
+	case "tenant create", "tenant update", "plan create", "plan update":
+		return "plan default weight reservation running-max submit-rate quota slo"
+	case "job submit":
+		return "tenant payload wait class delay max-attempts idempotency-key batch-file"
+	case "schedule create", "schedule update":
+		return "tenant plan cron every at timezone payload overlap"
+	case "worker":
+		return "operation exec http echo slots drain-timeout"
+	default:
+		return ""
 	}
 }
 
@@ -69,7 +86,7 @@ func observabilityFlags() helpGroup {
 func tenantFlagGroups() []helpGroup {
 	return []helpGroup{
 		{"General flags", "display-name plan default inherit organization time-zone"},
-		{"Fair share flags", "weight reservation compute-limit credit running-max starts objective"},
+		{"Fair share flags", "weight reservation compute-limit credit running-max starts slo"},
 		{"Rate limit and quota flags", "submit-rate submit-burst quota billing-day " +
 			"submit-cost-rate submit-cost-burst critical-rate overflow observe deadline-policy budgets"},
 		{"API request limit flags", "request-rate request-burst calls-in-flight-max " +

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 func eachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
@@ -19,7 +20,7 @@ func eachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
 func TestHelpWraps(t *testing.T) {
 	eachCommand(newApp().rootCommand(), func(cmd *cobra.Command) {
 		for _, width := range []int{60, 80, 120} {
-			text := help(cmd, width)
+			text := help(cmd, flagSections(cmd), width) + help(cmd, briefFlagSections(cmd), width)
 			for line := range strings.SplitSeq(text, "\n") {
 				source := strings.TrimSpace(strings.TrimSuffix(line, "\\"))
 				verbatim := strings.TrimLeft(line, " \t") != line &&
@@ -29,6 +30,21 @@ func TestHelpWraps(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+func TestBriefHelpIsShortAndNamesEveryFlag(t *testing.T) {
+	const linesMax = 90
+	eachCommand(newApp().rootCommand(), func(cmd *cobra.Command) {
+		text := help(cmd, briefFlagSections(cmd), helpWidthDefault)
+		if n := strings.Count(text, "\n"); n > linesMax {
+			t.Errorf("%s --help has %d lines; list its common flags", cmd.CommandPath(), n)
+		}
+		cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
+			if !f.Hidden && !slices.Contains(strings.Fields(text), "--"+f.Name) {
+				t.Errorf("%s --help does not name --%s", cmd.CommandPath(), f.Name)
+			}
+		})
 	})
 }
 
@@ -53,7 +69,8 @@ func TestHelpGroups(t *testing.T) {
 	}
 	exists := map[string]bool{}
 	eachCommand(root, func(cmd *cobra.Command) {
-		for _, g := range flagGroups(commandName(cmd)) {
+		common := helpGroup{names: commonFlags(commandName(cmd))}
+		for _, g := range append(flagGroups(commandName(cmd)), common) {
 			for name := range strings.FieldsSeq(g.names) {
 				exists[name] = exists[name] || cmd.Flags().Lookup(name) != nil
 			}

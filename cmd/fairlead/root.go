@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/simcmd"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/statuscmd"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/tenantcmd"
+	"github.com/fairlead/fairlead/proto/rejection"
 )
 
 // app builds and executes the root command.
@@ -52,11 +53,11 @@ rejected, 5 wait timed out, 6 not found, 7 permission denied, 130 interrupted.`,
 	root.SetErr(a.Err)
 	root.SetFlagErrorFunc(cli.FlagError)
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
-		_, err := io.WriteString(cmd.OutOrStdout(), usage(cmd, a.helpWidth()))
+		_, err := io.WriteString(cmd.OutOrStdout(), usage(cmd, briefFlagSections(cmd), a.helpWidth()))
 		return err
 	})
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
-		fmt.Fprint(cmd.OutOrStdout(), help(cmd, a.helpWidth()))
+		fmt.Fprint(cmd.OutOrStdout(), help(cmd, briefFlagSections(cmd), a.helpWidth()))
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		a.parsed = true
@@ -77,7 +78,7 @@ rejected, 5 wait timed out, 6 not found, 7 permission denied, 130 interrupted.`,
 	runcmd.AddCommands(a.App, root, a.AgentHooks, a.executeNested)
 	root.AddCommand(a.versionCommand())
 	addAliases(root)
-	root.SetHelpCommand(helpCommand())
+	root.SetHelpCommand(a.helpCommand())
 	completionCommand(root)
 	return root
 }
@@ -126,7 +127,7 @@ func (a *app) connectionFlags(root *cobra.Command) {
 	cli.Must(root.MarkPersistentFlagFilename("ca-file", "crt", "pem"))
 }
 
-func helpCommand() *cobra.Command {
+func (a *app) helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "help [COMMAND]...", Short: "Show help for a command",
 		Example: "  fairlead help job submit",
@@ -152,7 +153,8 @@ func helpCommand() *cobra.Command {
 				return cli.UnknownCommand(at, rest[0])
 			}
 			at.InitDefaultHelpFlag()
-			return at.Help()
+			_, err = io.WriteString(c.OutOrStdout(), help(at, flagSections(at), a.helpWidth()))
+			return err
 		},
 	}
 }
@@ -184,6 +186,10 @@ func (a *app) execute(ctx context.Context, args []string) failure.Code {
 		if singular := strings.TrimSuffix(flag, "s"); cmd.Flags().Lookup(singular) != nil {
 			p.Remedy = "change --" + singular // a repeated flag fills a list
 		}
+	}
+	if cli.RejectionOf(err).GetReason() == rejection.ReasonTenantMissing &&
+		cmd.Flags().Lookup("all-tenants") != nil {
+		p.Remedy = "add --all-tenants, or " + p.Remedy
 	}
 	a.PrintProblem(p)
 	return p.Code

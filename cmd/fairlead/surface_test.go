@@ -58,10 +58,17 @@ func surface(root *cobra.Command) []string {
 	return slices.Compact(all)
 }
 
+// resolveAliases rewrites a line of the surface with the current names of its commands.
+func resolveAliases(root *cobra.Command, line string) string {
+	cmd, rest, _ := root.Find(strings.Fields(line)[1:]) // unknown words stay in rest
+	return strings.Join(append([]string{cmd.CommandPath()}, rest...), " ")
+}
+
 // TestSurfaceStays fails when something is gone that the last release had. What is new may come and
 // go until the next release, which writes the list anew with -release.
 func TestSurfaceStays(t *testing.T) {
-	now := surface(newApp().rootCommand())
+	root := newApp().rootCommand()
+	now := surface(root)
 	if *release {
 		if err := os.WriteFile(surfaceFile, []byte(strings.Join(now, "\n")+"\n"),
 			0o600); err != nil {
@@ -73,7 +80,8 @@ func TestSurfaceStays(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); !slices.Contains(now, line) {
+		line = strings.TrimSpace(line)
+		if !slices.Contains(now, line) && !slices.Contains(now, resolveAliases(root, line)) {
 			t.Errorf("%q is gone, and users of the last release may have it in their scripts: keep it, deprecated", line)
 		}
 	}

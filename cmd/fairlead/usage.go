@@ -38,14 +38,14 @@ func (a *app) helpWidth() int {
 	return helpWidthDefault
 }
 
-// help returns the full help of a command.
-func help(cmd *cobra.Command, width int) string {
-	return reflow(cmp.Or(cmd.Long, cmd.Short), width) + "\n" + usage(cmd, width)
+// help returns the help of a command, with the given sections of flags.
+func help(cmd *cobra.Command, flags []helpSection, width int) string {
+	return reflow(cmp.Or(cmd.Long, cmd.Short), width) + "\n" + usage(cmd, flags, width)
 }
 
 // usage returns the part of the help that follows the description. Global flags are listed only at
 // the root.
-func usage(cmd *cobra.Command, width int) string {
+func usage(cmd *cobra.Command, flags []helpSection, width int) string {
 	var b strings.Builder
 	b.WriteString("Usage:\n")
 	if !cmd.HasAvailableSubCommands() || cmd.Use != cmd.Name() {
@@ -68,7 +68,7 @@ func usage(cmd *cobra.Command, width int) string {
 	for _, g := range commandSections(cmd) {
 		section(g.title, g.rows)
 	}
-	for _, g := range flagSections(cmd) {
+	for _, g := range flags {
 		section(g.title, g.rows)
 	}
 	var footer string
@@ -84,6 +84,7 @@ func usage(cmd *cobra.Command, width int) string {
 // helpSection is a titled list of commands or flags.
 type helpSection struct {
 	title string
+	names []string // one for each row
 	rows  []output.Pair
 }
 
@@ -95,13 +96,13 @@ func sections(groups []helpGroup, rest string, names []string, rows []output.Pai
 		s := helpSection{title: g.title}
 		for name := range strings.FieldsSeq(g.names) {
 			if i := slices.Index(names, name); i >= 0 {
-				s.rows = append(s.rows, rows[i])
+				s.names, s.rows = append(s.names, name), append(s.rows, rows[i])
 				names, rows = slices.Delete(names, i, i+1), slices.Delete(rows, i, i+1)
 			}
 		}
 		all = append(all, s)
 	}
-	return append(all, helpSection{rest, rows})
+	return append(all, helpSection{rest, names, rows})
 }
 
 func commandSections(cmd *cobra.Command) []helpSection {
@@ -133,7 +134,11 @@ func flagSections(cmd *cobra.Command) []helpSection {
 			names, rows = append(names, f.Name), append(rows, flagRow(f))
 		}
 	})
-	switch groups := flagGroups(commandName(cmd)); {
+	groups := flagGroups(commandName(cmd))
+	if common := commonFlags(commandName(cmd)); common != "" {
+		groups = slices.Insert(groups, 0, helpGroup{"Common flags", common})
+	}
+	switch {
 	case !cmd.HasParent():
 		return sections(nil, "Global flags", names, rows)
 	case groups == nil:
@@ -141,6 +146,23 @@ func flagSections(cmd *cobra.Command) []helpSection {
 	default:
 		return sections(groups, "Other flags", names, rows)
 	}
+}
+
+// briefFlagSections is flagSections with one row for each section after the common flags.
+func briefFlagSections(cmd *cobra.Command) []helpSection {
+	all := flagSections(cmd)
+	if commonFlags(commandName(cmd)) == "" {
+		return all
+	}
+	more := helpSection{title: `More flags (see "fairlead help ` + commandName(cmd) + `")`}
+	for _, s := range all[1:] {
+		if len(s.names) > 0 {
+			more.rows = append(more.rows, output.Pair{
+				Key: "  " + strings.TrimSuffix(s.title, " flags"), Value: "--" + strings.Join(s.names, " --"),
+			})
+		}
+	}
+	return []helpSection{all[0], more}
 }
 
 func flagRow(f *pflag.Flag) output.Pair {
@@ -152,7 +174,8 @@ func flagRow(f *pflag.Flag) output.Pair {
 	if value != "" {
 		name += " " + value
 	}
-	if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
+	zero := slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue)
+	if !zero && !strings.Contains(text, "(default") {
 		text += " (default " + f.DefValue + ")"
 	}
 	for _, alias := range f.Annotations[annotationAliases] {

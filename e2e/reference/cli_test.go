@@ -18,7 +18,7 @@ var (
 // help returns a command's help as users see it. Asking the binary keeps the page independent of
 // how package main is organized.
 func (p *page) help(words ...string) string {
-	cmd := exec.CommandContext(p.Context(), harness.Binary(p), append(words, "--help")...)
+	cmd := exec.CommandContext(p.Context(), harness.Binary(p), append([]string{"help"}, words...)...)
 	cmd.Dir = p.TempDir()
 	cmd.Env = []string{"COLUMNS=100", "GOMAXPROCS=1"} // some defaults follow the number of cores
 	text, err := cmd.Output()

@@ -100,7 +100,8 @@ func fieldComments(p *page) map[string]string {
 func writeTenantSettings(p *page) {
 	p.intro("tenant-settings")
 	help := p.help("plan", "create")
-	renamed := strings.NewReplacer("_", "-", "quotas", "quota", "limit", "compute-limit")
+	renamed := strings.NewReplacer("_", "-", "quotas", "quota", "limit", "compute-limit",
+		"objective", "slo")
 	p.table("Setting", "Flag", "Description")
 	for s := range cell.AllSettings.Each() {
 		key, _, _ := strings.Cut(s.String(), ".")

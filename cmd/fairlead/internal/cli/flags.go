@@ -100,11 +100,11 @@ func (e *EnumList) Set(s string) error {
 	return nil
 }
 
-// stateSynonym returns the API's name for a job state that people know by another name.
+// stateSynonym returns the usual name of a job state that has two.
 func stateSynonym(word string) string {
 	switch word {
-	case "running":
-		return "leased"
+	case "leased":
+		return "running"
 	case "canceled":
 		return "cancelled"
 	default:

@@ -23,8 +23,8 @@ const (
 
 // CallWithRetry retries an idempotent call until the server itself handles it, which excludes a
 // proxy's response, a broken connection and a server without a leader. It gives up after most. It
-// fails immediately if nothing listens on a local address, unless known says that the server has
-// responded before.
+// fails immediately if nothing listens on a local address or the scheme is wrong, unless known says
+// that the server has responded before.
 func CallWithRetry[Req, Resp any](
 	ctx context.Context, a *App, s *Session, most time.Duration, known bool, doing string,
 	method func(context.Context, *Req) (*Resp, error), req *Req,
@@ -43,7 +43,8 @@ func CallWithRetry[Req, Resp any](
 			return nil, s.CallError(doing, cause)
 		}
 		left := most - time.Since(began)
-		if !client.Transient(e) || e.Limit != "" || left <= 0 || !known && localServerDown(s.Target.Addr, err) {
+		wrongAddr := localServerDown(s.Target.Addr, err) || failure.RightScheme(err) != ""
+		if !client.Transient(e) || e.Limit != "" || left <= 0 || !known && wrongAddr {
 			return nil, s.CallError(doing, err)
 		}
 		if !reported && time.Since(began) >= quietFor {

@@ -51,9 +51,9 @@ func CountsText(pairs ...any) string {
 // FitText escapes text and truncates it unless the format is wide.
 func FitText(p *output.Printer, text string) string {
 	if p.Wide() {
-		return output.Safe(text)
+		return output.Message(text)
 	}
-	return output.Cut(output.Safe(text), 100)
+	return output.Cut(output.Message(text), 100)
 }
 
 // WeightText formats a weight with at most three decimals.

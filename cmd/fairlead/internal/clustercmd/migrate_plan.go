@@ -28,7 +28,8 @@ func migratePlanCommand(a *cli.App) *cobra.Command {
 precondition) with its evidence, and each step with its effect on the tenant and how to undo it.
 It also estimates the size and duration of the copy and the pause of each class.
 
-The exit code is 0 if the migration can start now, and 3 if a gate blocks it.`,
+The exit code is 0 if the migration can start now, and 3 if a gate blocks it. A blocked plan starts
+with its blockers, and shows its steps only with -o wide.`,
 		Example: `  fairlead migrate plan --tenant acme --to-cell cell-b
   fairlead migrate plan acme
   fairlead migrate plan acme --to-cell cell-b -o json`,
@@ -83,6 +84,9 @@ const pauseMaxDefault = "2s"
 func printMigrationPlan(
 	p *output.Printer, plan *fairleadv1.PlanMigrationResponse, o *fairleadv1.MigrationOptions,
 ) error {
+	if err := printBlockers(p, plan.GetBlockers()); err != nil {
+		return err
+	}
 	pauseMax := pauseMaxDefault
 	if o.GetPauseMax() != nil {
 		pauseMax = output.ProtoDuration(o.GetPauseMax())
@@ -115,10 +119,24 @@ func printMigrationPlan(
 	if err := cli.Section(p, gateColumns(), gateRows(plan.GetGates())); err != nil {
 		return err
 	}
+	if len(plan.GetBlockers()) > 0 && !p.Wide() {
+		return nil // the steps would scroll the blockers off the screen
+	}
 	if err := printSteps(p, plan); err != nil {
 		return err
 	}
 	return p.Text("\n" + planSummary(plan))
+}
+
+func printBlockers(p *output.Printer, blockers []string) error {
+	if len(blockers) == 0 {
+		return nil
+	}
+	lines := []string{"BLOCKED by:"}
+	for _, b := range blockers {
+		lines = append(lines, "  "+output.Safe(b))
+	}
+	return p.Text(strings.Join(lines, "\n") + "\n")
 }
 
 func printSteps(p *output.Printer, plan *fairleadv1.PlanMigrationResponse) error {
@@ -196,12 +214,8 @@ func planSummary(plan *fairleadv1.PlanMigrationResponse) string {
 		text += fmt.Sprintf(" To undo it, use fairlead migrate abort up to step %d, and fairlead "+
 			"migrate reverse after that.", last)
 	}
-	if n := len(plan.GetBlockers()); n > 0 {
-		lines := make([]string, 0, n)
-		for _, b := range plan.GetBlockers() {
-			lines = append(lines, "  "+output.Safe(b))
-		}
-		text = "BLOCKED by:\n" + strings.Join(lines, "\n")
+	if len(plan.GetBlockers()) > 0 {
+		text = "The migration is blocked."
 	}
 	if warnings > 0 {
 		text += fmt.Sprintf(" Read %s above first.", display.Plural(warnings, "warning"))

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -134,6 +135,9 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 		p.Code, p.Remedy = Denied, unauthenticatedRemedy(call)
 	case connect.CodePermissionDenied:
 		p.Code, p.Remedy = Denied, deniedRemedy(call, r)
+		if r.GetReason() == rejection.ReasonTenantMissing { // the server's advice is about headers
+			p.Why = "the API key does not belong to a tenant"
+		}
 	case connect.CodeResourceExhausted, connect.CodeAlreadyExists, connect.CodeFailedPrecondition,
 		connect.CodeAborted:
 		p.Code, p.Remedy = Refused, refusedRemedy(call, r)
@@ -160,6 +164,11 @@ func explainConnect(p *Problem, call *Call, ce *connect.Error) {
 func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *fairleadv1.Rejection) {
 	foreign, isForeign := errors.AsType[*client.ForeignError](ce)
 	switch {
+	case RightScheme(ce) != "":
+		_, host, _ := strings.Cut(call.Addr, "://")
+		p.Code, p.What = Unreachable, "cannot reach Fairlead at "+call.Addr
+		p.Why = "the server expects " + strings.ToUpper(RightScheme(ce))
+		p.Remedy = "set --addr or FAIRLEAD_ADDR to " + RightScheme(ce) + "://" + host
 	case isForeign:
 		p.Code, p.What, p.Why = Unreachable, "cannot reach Fairlead at "+call.Addr, foreign.Error()
 		if foreign.MayBeApplied() {
@@ -185,6 +194,20 @@ func explainUnavailable(p *Problem, call *Call, ce *connect.Error, r *fairleadv1
 		p.Remedy = "check that the server is running; start a local one with: fairlead dev, or " +
 			"select another with --addr or FAIRLEAD_ADDR"
 	}
+}
+
+// RightScheme returns "http" or "https" if err shows that the address has the other scheme.
+// Otherwise it returns "".
+func RightScheme(err error) string {
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return "http"
+	}
+	// Go's server and nginx both say so in the body of a 400.
+	foreign, ok := errors.AsType[*client.ForeignError](err)
+	if ok && foreign.Status == http.StatusBadRequest && strings.Contains(foreign.Text, "HTTPS") {
+		return "https"
+	}
+	return ""
 }
 
 // untrusted reports whether the server's certificate failed verification.

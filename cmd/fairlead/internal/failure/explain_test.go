@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/dataplane/client"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
 
@@ -114,5 +117,26 @@ func TestEveryCodeHasAnExit(t *testing.T) {
 	}
 	if got := failure.OfRejection(&fairleadv1.Rejection{Code: "no such"}); got != failure.Refused {
 		t.Errorf("a rejection with an unknown code ends as %d", got)
+	}
+}
+
+func TestWrongSchemeSuggestsTheOther(t *testing.T) {
+	for wrong, start := range map[string]func(http.Handler) *httptest.Server{
+		"http://": httptest.NewTLSServer, "https://": httptest.NewServer,
+	} {
+		server := start(http.NotFoundHandler())
+		t.Cleanup(server.Close)
+		addr := wrong + server.Listener.Addr().String()
+		conn, err := client.Dial(client.Config{Addr: addr, Token: "key"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		jobs := fairleadv1connect.NewJobServiceClient(conn.HTTP, conn.URL, conn.Options...)
+		_, err = jobs.ListJobs(t.Context(), &fairleadv1.ListJobsRequest{})
+		conn.Close()
+		p := failure.Explain(&failure.Call{Addr: addr, Err: err})
+		if !strings.HasSuffix(p.Remedy, server.URL) {
+			t.Errorf("%s: the remedy for %v is %q, want %s", addr, err, p.Remedy, server.URL)
+		}
 	}
 }

@@ -63,8 +63,7 @@ func jobListCommand(a *cli.App) *cobra.Command {
 	var chosen filterFlags
 	cmd := &cobra.Command{
 		Use: "list", Short: "List jobs, newest first",
-		Long: `List one tenant's jobs, newest first, without payloads or results. Running jobs
-have the state leased.
+		Long: `List one tenant's jobs, newest first, without payloads or results.
 
 With --all-tenants, an operator searches every cell. If a cell does not answer, the command prints
 the other cells' jobs, names that cell and exits with code 3.`,
@@ -101,6 +100,9 @@ the other cells' jobs, names that cell and exits with code 3.`,
 }
 
 func stateOf(name string) fairleadv1.JobState {
+	if name == stateRunning {
+		return fairleadv1.JobState_JOB_STATE_LEASED
+	}
 	return fairleadv1.JobState(fairleadv1.JobState_value["JOB_STATE_"+strings.ToUpper(name)])
 }
 

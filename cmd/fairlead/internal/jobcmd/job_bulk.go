@@ -64,8 +64,7 @@ func (f *filterFlags) add(cmd *cobra.Command, states []string) {
 	f.labels.Example = "--label batch=7"
 	flags := cmd.Flags()
 	flags.Var(f.states, "state",
-		"only jobs in these states, repeatable or comma-separated: "+strings.Join(states,
-			", ")+"; running means leased")
+		"only jobs in these states, repeatable or comma-separated: "+strings.Join(states, ", "))
 	flags.StringVar(&f.operation, "operation", "", "only jobs of this `operation`")
 	flags.Var(f.class, "class", "only jobs of this class: "+strings.Join(config.ClassNames(), ", "))
 	flags.Var(&f.labels, "label", "only jobs with this label; repeatable")

@@ -14,7 +14,15 @@ import (
 // all of it.
 const payloadShown = 2000
 
-func stateText(s fairleadv1.JobState) string { return output.Enum(s, "JOB_STATE_") }
+// stateRunning is the manual's name for the state that the API calls leased.
+const stateRunning = "running"
+
+func stateText(s fairleadv1.JobState) string {
+	if s == fairleadv1.JobState_JOB_STATE_LEASED {
+		return stateRunning
+	}
+	return output.Enum(s, "JOB_STATE_")
+}
 
 // stateNames lists the job states in lifecycle order.
 func stateNames() []string {
@@ -39,7 +47,7 @@ func jobView(a *cli.App) output.View[*fairleadv1.Job] {
 				output.Safe(j.GetId()), output.Safe(j.GetOperation()), cli.ClassText(j.GetClass()),
 				stateText(j.GetState()), cli.Decimal(int64(j.GetAttempt())),
 				output.Age(now, j.GetCreateTime()), output.Age(now, j.GetFinishTime()),
-				output.Cut(output.Safe(lastError(j)), 60), cli.Decimal(int64(j.GetPriority())),
+				output.Cut(output.Message(lastError(j)), 60), cli.Decimal(int64(j.GetPriority())),
 				cli.Decimal(j.GetCost()),
 				output.Age(now, j.GetNotBefore()), output.Safe(j.GetWorker()),
 				output.Safe(j.GetIdempotencyKey()), cli.LabelsText(j.GetLabels()),
@@ -81,7 +89,7 @@ func printJob(a *cli.App, p *output.Printer, j *fairleadv1.Job) error {
 		{Key: "Created", Value: a.TimeWithAge(j.GetCreateTime())},
 		{Key: "Not before", Value: a.TimeWithAge(j.GetNotBefore())},
 		{Key: "Deadline", Value: a.TimeWithAge(j.GetDeadline())},
-		{Key: "Leased", Value: a.TimeWithAge(j.GetLeaseTime())},
+		{Key: "Started", Value: a.TimeWithAge(j.GetLeaseTime())},
 		{Key: "Waited", Value: jobWaitText(j.GetWait())},
 		{Key: "Finished", Value: a.TimeWithAge(j.GetFinishTime())},
 		{Key: "Worker", Value: output.Safe(j.GetWorker())},

@@ -277,7 +277,7 @@ func (t *attemptReporter) report(j *fairleadv1.Job) bool {
 		next = "the next attempt is due in " + output.Duration(in)
 	}
 	t.app.Notef("%s: %s failed: %s; %s", output.Safe(j.GetId()), which,
-		output.Cut(output.Safe(strings.TrimSpace(j.GetError())), errorShown), next)
+		output.Cut(output.Message(j.GetError()), errorShown), next)
 	return true
 }
 

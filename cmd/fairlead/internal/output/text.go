@@ -23,6 +23,9 @@ func Safe(s string) string {
 	return display.Line(s)
 }
 
+// Message is [Safe] for an error message, whose lines it joins with spaces instead of escapes.
+func Message(s string) string { return Safe(strings.Join(strings.Fields(s), " ")) }
+
 // SafeText returns s for a block of text, as [display.Block] does.
 func SafeText(s string) string { return display.Block(s) }
 

@@ -208,7 +208,7 @@ func printOutbox(ctx context.Context, a *cli.App, l *config.Loaded, table *outbo
 		tenants = append(tenants, output.Safe(b.Tenant))
 		rows = append(rows, []string{
 			output.Safe(b.Tenant), b.State, cli.Decimal(b.Rows),
-			output.Duration(max(0, a.Now().Sub(b.Oldest))), output.Safe(b.Error),
+			output.Duration(max(0, a.Now().Sub(b.Oldest))), output.Message(b.Error),
 		})
 	}
 	p := a.Printer(l)

@@ -59,12 +59,12 @@ per job. -o svg draws the chart in --picture: timeline (who held each slot and w
 (wait times) or shares (each tenant's share). With --out, the file's extension selects the format,
 and a directory receives all three charts.
 
-With --objective, the table shows SLO compliance both across all jobs, which can hide an affected
+With --slo, the table shows SLO compliance both across all jobs, which can hide an affected
 tenant, and by tenant.`,
 		Example: "  fairlead sim run quiet-and-bulk-500ms --policy fifo --policy capped-rr --policy " +
 			"fairlead\n" +
 			"  fairlead sim run quiet-and-bulk-500ms --out pictures/ -o svg\n" +
-			"  fairlead sim run yesterday.csv --policy fairlead --per-tenant --objective 250ms\n" +
+			"  fairlead sim run yesterday.csv --policy fairlead --per-tenant --slo 250ms\n" +
 			"  fairlead sim run export.csv --column arrival=created_at --column run=duration:ms " +
 			"--column tenant=customer\n" +
 			"  fairlead sim run two-million-export --policy fairlead -o json",
@@ -82,7 +82,7 @@ tenant, and by tenant.`,
 	f.StringVar(&r.out, "out", "", "`file` or directory to write to (default: standard output)")
 	f.BoolVar(&r.tenants, "per-tenant", false, "also show each tenant")
 	f.BoolVar(&r.jobs, "jobs", false, "with -o csv, print one line per job")
-	f.Var(r.objective, "objective",
+	f.Var(r.objective, "slo",
 		"SLO: the time from arrival within which 99% of jobs should finish")
 	f.Var(r.picture, "picture", "with -o svg, the chart to draw: "+cli.CommaList(pictures()))
 	f.Var(r.from, "picture-start", "with -o svg, the start of the chart")
@@ -151,7 +151,7 @@ func (r *simRun) check(cmd *cobra.Command, format string) error {
 	for _, f := range []struct {
 		name string
 		d    time.Duration
-	}{{"objective", r.objective.Value}, {"picture-start", r.from.Value}, {"picture-end", r.to.Value}} {
+	}{{"slo", r.objective.Value}, {"picture-start", r.from.Value}, {"picture-end", r.to.Value}} {
 		if f.d < 0 {
 			return failure.Usagef("use a duration such as 250ms", "--%s is %v, below 0", f.name, f.d)
 		}

@@ -29,15 +29,15 @@ func windowFlag(cmd *cobra.Command, usual time.Duration) func() (*durationpb.Dur
 
 func tenantMeasuresCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "measures [TENANT]", Short: "Show a tenant's wait times and SLO metrics",
+		Use: "metrics [TENANT]", Short: "Show a tenant's wait times and SLO metrics",
 		Long: `Show whether a tenant meets its SLOs, how long its jobs waited and ran, why they
 waited, and how much of its share it received. TENANT defaults to the API key's own tenant. The
 metrics restart when the cell elects a new leader, and the output shows their start time.
 
 Requires an API key with the read, operate or admin scope. Only the last two reveal which other
 tenant caused a wait.`,
-		Example: "  fairlead tenant measures acme\n" +
-			"  fairlead tenant measures acme --window 24h -o wide",
+		Example: "  fairlead tenant metrics acme\n" +
+			"  fairlead tenant metrics acme --window 24h -o wide",
 		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
 	}
 	checkedWindow := windowFlag(cmd, 5*time.Minute)
@@ -57,14 +57,14 @@ tenant caused a wait.`,
 
 func cellMeasuresCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "measures [CELL]", Short: "Show a cell's wait times, SLO metrics and slot demand",
+		Use: "metrics [CELL]", Short: "Show a cell's wait times, SLO metrics and slot demand",
 		Long: `Show, for each class, the fraction of jobs that started on time and the fraction of
 tenants that met their SLO. The first can look healthy while a small tenant is affected. The
 output also includes wait times, lent and borrowed slots, and the number of slots needed to meet
 every SLO. CELL is optional if there is only one cell.
 
 Requires an API key with the operate or admin scope.`,
-		Example: "  fairlead cell measures\n  fairlead cell measures cell-a --window 1h -o json",
+		Example: "  fairlead cell metrics\n  fairlead cell metrics cell-a --window 1h -o json",
 		Args:    cli.OptionalArgument("CELL"), ValidArgsFunction: a.CompleteOne(cli.CellNames),
 	}
 	var named string

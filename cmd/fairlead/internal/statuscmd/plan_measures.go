@@ -16,7 +16,7 @@ import (
 func planMeasuresCommand(a *cli.App) *cobra.Command {
 	req := &pb.ListPlanMeasuresRequest{}
 	cmd := &cobra.Command{
-		Use: "measures", Short: "Compare waits, work, rejections and cost by plan",
+		Use: "metrics", Short: "Compare waits, work, rejections and cost by plan",
 		Long: `Show, for the tenants of each plan in all cells, how long their jobs waited, their
 share of the completed jobs and of the cost, and how many of their jobs the cells rejected. A cell's
 figures restart when it elects a new leader. The exit code is 3 if a cell is missing.
@@ -24,7 +24,7 @@ figures restart when it elects a new leader. The exit code is 3 if a cell is mis
 For cost in money, use fairlead cost report --by plan.
 
 Requires an API key with the operate or admin scope.`,
-		Example: "  fairlead plan measures\n  fairlead plan measures --window 24h -o wide",
+		Example: "  fairlead plan metrics\n  fairlead plan metrics --window 24h -o wide",
 		Args:    cli.Arguments(false),
 	}
 	checkedWindow := windowFlag(cmd, time.Hour)
@@ -70,10 +70,8 @@ func printPlanMeasures(a *cli.App, p *output.Printer, m *pb.ListPlanMeasuresResp
 			}
 		},
 	})
-	for _, x := range m.GetPlans() {
-		if err := list.Add(x); err != nil {
-			return err
-		}
+	if err := list.Add(m.GetPlans()...); err != nil {
+		return err
 	}
 	if m.GetStartTime() != nil && p.Human() {
 		a.Notef("Since %s.", cli.UTCText(m.GetStartTime().AsTime()))

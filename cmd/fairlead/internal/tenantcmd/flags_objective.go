@@ -11,25 +11,25 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
-// objectiveFlag is --objective, which sets both terms of a class's SLO.
+// objectiveFlag is --slo, which sets both terms of a class's SLO.
 type objectiveFlag []string
 
 func (f *objectiveFlag) add(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVar((*[]string)(f), "objective", nil,
+	cmd.Flags().StringArrayVar((*[]string)(f), "slo", nil,
 		"SLO for the start of jobs, as `class=percent,time`, such as batch=95%,1m or batch=default; "+
 			"repeat for each class")
 }
 
 // terms returns the values that the flag sets, keyed by term name, or nil if it was not given.
 func (f *objectiveFlag) terms() (map[string]int64, error) {
-	const flag = "--objective"
+	const flag = "--slo"
 	var terms map[string]int64
 	for _, text := range *f {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || strings.Contains(value, "=") {
 			return nil, &cell.FieldError{
 				Field: flag, Problem: fmt.Sprintf("is %.60q, but must name exactly one class", text),
-				Remedy: "use the form --objective batch=95%,1m, and repeat the flag for the other class",
+				Remedy: "use the form --slo batch=95%,1m, and repeat the flag for the other class",
 			}
 		}
 		class, badClass := cell.ParseClass(flag, name)

@@ -25,6 +25,9 @@ func settingFlag(s cell.Setting) (flag, class string) {
 		return "compute-limit", ""
 	}
 	flag, class, _ = strings.Cut(strings.ReplaceAll(s.String(), "_", "-"), ".")
+	if flag == "objective" {
+		flag = "slo"
+	}
 	return flag, class
 }
 

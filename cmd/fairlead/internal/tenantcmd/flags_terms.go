@@ -95,7 +95,7 @@ func (f *termFlags) given(cmd *cobra.Command) map[string]int64 {
 
 // termNames lists the flags of all terms.
 func termNames() string {
-	names := []string{"--objective"}
+	names := []string{"--slo"}
 	for _, info := range flagTerms() {
 		names = append(names, "--"+termFlag(info))
 	}

@@ -19,11 +19,11 @@ import (
 )
 
 func objectiveCommand(a *cli.App) *cobra.Command {
-	return cli.Group("objective", "Check which tenants meet their SLOs",
+	return cli.Group("slo", "Check which tenants meet their SLOs",
 		`A service level objective (SLO) says how soon a tenant's jobs in a class should start,
 such as 95% within 1 minute, evaluated each hour. An SLO is only measured. To meet it, provide
 enough workers and set reservations.`,
-		"  fairlead tenant update acme --objective batch=95%,1m\n  fairlead objective list",
+		"  fairlead tenant update acme --slo batch=95%,1m\n  fairlead slo list",
 		objectiveListCommand(a))
 }
 
@@ -38,11 +38,11 @@ first. NOW is the fraction of jobs that started on time in the last five minutes
 the same for the current hour. Jobs that are still waiting past the target count as late.
 PROBLEM is the tenant's worst other problem, such as failing jobs; see fairlead problem list.
 
-Set an SLO with "fairlead tenant update --objective". If a cell does not respond, the command
+Set an SLO with "fairlead tenant update --slo". If a cell does not respond, the command
 lists the other cells and then fails.
 
 Requires an API key with the operate or admin scope.`,
-		Example: "  fairlead objective list\n  fairlead objective list --broken --class batch -o wide",
+		Example: "  fairlead slo list\n  fairlead slo list --broken --class batch -o wide",
 		Args:    cli.Arguments(false),
 		PreRunE: func(_ *cobra.Command, _ []string) error {
 			if limit < 0 {

@@ -127,7 +127,7 @@ func planListCommand(a *cli.App) *cobra.Command {
 		Use: "list", Short: "List plans",
 		Long: `List plans by id, with their tenants' activity in the last hour: the 95th percentile
 of waits, the share of all completed jobs, rejected jobs, and the share of all cost. For more, use
-fairlead plan measures.`,
+fairlead plan metrics.`,
 		Example: "  fairlead plan list\n  fairlead plan list -o wide",
 		Args:    cli.Arguments(false),
 		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, _ []string, s *cli.Session) error {

@@ -43,7 +43,7 @@ flood the cell. The quote lists its assumptions, and flags override each of them
 4 if the reservation or the SLO cannot be met.
 
 Requires an API key with the operate scope.`,
-		Example: "  fairlead tenant quote --reservation batch=20 --objective batch=95%,1m\n" +
+		Example: "  fairlead tenant quote --reservation batch=20 --slo batch=95%,1m\n" +
 			"  fairlead tenant quote acme --reservation interactive=4 --job-time 200ms\n" +
 			"  fairlead tenant quote --reservation batch=6 --require residency=eu --price slot_hour=0.04",
 		Args: cli.OptionalArgument("TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
@@ -74,7 +74,7 @@ Requires an API key with the operate scope.`,
 func (f *quoteFlags) request(cmd *cobra.Command, args []string) (*pb.QuoteTenantRequest, error) {
 	if len(args)+len(f.reservation.Amounts)+len(f.objective) == 0 {
 		return nil, failure.Usagef(
-			"specify a reservation or an SLO, such as --reservation batch=20 --objective batch=95%,1m",
+			"specify a reservation or an SLO, such as --reservation batch=20 --slo batch=95%,1m",
 			"there is nothing to quote")
 	}
 	price, errPrice := f.price()
@@ -168,7 +168,7 @@ func suggestQuoteSteps(a *cli.App, cmd *cobra.Command, q *pb.QuoteTenantResponse
 		}
 	}
 	for _, objective := range f.objective {
-		add("objective", objective)
+		add("slo", objective)
 	}
 	for _, label := range slices.Sorted(maps.Keys(f.placement.require.Labels)) {
 		add("require", label+"="+f.placement.require.Labels[label])

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -19,30 +18,68 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/e2e/harness"
+	"github.com/fairlead/fairlead/e2e/manual"
 )
 
 // examplePrelude defines the helpers of a page's shell. The server takes any free port, which
-// replaces the documented one. Go programs are built in the checkout's module.
+// replaces the documented one. Go programs are resolved in their own module, but built in the
+// checkout's, whose packages are already compiled.
 const examplePrelude = `set -euo pipefail
 trap 'trap "" TERM; kill -TERM 0; wait' EXIT
 addr=127.0.0.1:7700
-example() { source <(sed "s|127.0.0.1:7700|$addr|g" "$1") >"$1.log" 2>&1; }
-file() { mkdir -p "$(dirname "$2")"; sed "s|127.0.0.1:7700|$addr|g" "$1" >"$2"; }
+localize() { sed "s|127.0.0.1:7700|$addr|g; s|/path/to/clone|$CHECKOUT|g" "$1"; }
+example() { source <(localize "$1") >"$1.log" 2>&1; }
+eventually() {
+  until example "$1" && tr -s '[:space:]' ' ' <"$1.log" | grep -Ef "$1.want" >/dev/null; do sleep 0.5; done
+}
+file() { mkdir -p "$(dirname "$2")"; localize "$1" >"$2"; }
+mkdir node_modules
+ln -s "$CHECKOUT/dataplane/typescript" node_modules/fairlead
+export PYTHONPATH=$CHECKOUT/dataplane/python/src PYTHONDONTWRITEBYTECODE=1
 curl() { command curl --fail-with-body "$@"; }
 ready() {
   until grep -qs addr fairlead-dev/credentials.json && fairlead status >/dev/null 2>&1; do sleep 0.1; done
   addr=$(sed -n 's|.*"addr": "http://\(.*\)".*|\1|p' fairlead-dev/credentials.json)
 }
 go() {
-  local files=("$PWD/$2"/*.go)
-  (cd "$CHECKOUT" && command go "$1" "${files[@]}" "${@:3}")
+  if [[ -e go.mod ]]; then cp "$CHECKOUT/go.sum" .; fi
+  if [[ $1 != run ]]; then command go "$@"; return; fi
+  if [[ -e go.mod ]]; then command go list -deps "$2" >/dev/null; fi
+  command go -C "$CHECKOUT" build -ldflags='-s -w' -o "$PWD/program" "$PWD/$2"/*.go
+  ./program
 }
 `
 
+// goProgram surrounds Go statements with the definitions of docs/develop/go.md.
+const goProgram = `package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/fairlead/fairlead/dataplane/client"
+)
+
+func check(err error) {
+	if err != nil {
+		panic(fmt.Sprint(err))
+	}
+}
+
+func main() {
+	ctx := context.Background()
+	config, err := client.ConfigFromEnv()
+	check(err)
+	c, err := client.New(config)
+	check(err)
+	acme := c.ForTenant("acme")
+%s}
+`
+
 // exampleServer is what a page may assume unless it starts a server itself.
-var exampleServer = []example{
-	{at: "server", lang: "sh", mark: "terminal", text: "fairlead dev\n"},
-	{at: "worker", lang: "sh", mark: "terminal", text: "fairlead worker --operation echo --echo\n"},
+var exampleServer = []manual.Example{
+	{At: "server", Lang: "sh", Mark: "terminal", Text: "fairlead dev\n"},
+	{At: "worker", Lang: "sh", Mark: "terminal", Text: "fairlead worker --operation echo --echo\n"},
 }
 
 // TestDocsRun runs each page's examples in order, in one shell and an empty directory, as a reader
@@ -56,14 +93,15 @@ func TestDocsRun(t *testing.T) {
 		harness.NeedFull(t, "it builds and runs every example")
 	}
 	for file, text := range handWrittenPages(t) {
-		all, _ := examples(file, text)
-		all = slices.DeleteFunc(all, func(e example) bool {
-			return e.mark == "shown" || e.mark == "" && e.lang != "sh" && e.lang != "go"
+		all, _ := manual.Examples(file, text)
+		all = slices.DeleteFunc(all, func(e manual.Example) bool {
+			return e.Mark == "shown" || e.Mark == "compose" ||
+				e.Mark == "" && e.Lang != "sh" && e.Lang != "go"
 		})
 		if len(all) == 0 {
 			continue
 		}
-		if all[0].text != exampleServer[0].text {
+		if !slices.ContainsFunc(all, startsServer) {
 			all = slices.Concat(exampleServer, all)
 		}
 		t.Run(strings.ReplaceAll(file, "/", "_"), func(t *testing.T) {
@@ -73,7 +111,9 @@ func TestDocsRun(t *testing.T) {
 	}
 }
 
-func runExamples(t *testing.T, all []example) {
+func startsServer(e manual.Example) bool { return strings.HasSuffix(e.Text, "fairlead dev\n") }
+
+func runExamples(t *testing.T, all []manual.Example) {
 	root, err := filepath.Abs(checkout)
 	if err != nil {
 		t.Fatal(err)
@@ -82,10 +122,8 @@ func runExamples(t *testing.T, all []example) {
 	saved := func(i int) string { return filepath.Join(blocks, fmt.Sprintf("%02d", i)) }
 	script := []string{examplePrelude}
 	for i, e := range all {
-		if err := os.WriteFile(saved(i), []byte(e.text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		script = append(script, "echo '"+e.at+"'", exampleCommand(t, e, saved(i)))
+		saveExample(t, e, saved(i))
+		script = append(script, "echo '"+e.At+"'", exampleCommand(t, e, saved(i)))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // seconds on an idle machine
 	defer cancel()
@@ -115,54 +153,68 @@ func runExamples(t *testing.T, all []example) {
 	}
 	if err != nil {
 		for i, e := range all {
-			t.Logf("%s printed:\n%s", e.at, printed(i))
+			t.Logf("%s printed:\n%s", e.At, printed(i))
 		}
 		t.Fatalf("%v in the last of these examples:\n%s", err, out)
 	}
 	for i, e := range all {
-		if e.mark == "output" && !outputMatches(e.text, printed(i-1)) {
-			t.Errorf("%s: the previous example printed something else:\n%s", e.at, printed(i-1))
+		if !e.Matches(printed(i)) {
+			t.Errorf("%s: the example printed something else:\n%s", e.At, printed(i))
 		}
 	}
 }
 
+func saveExample(t *testing.T, e manual.Example, file string) {
+	text := e.Text
+	if e.Lang == "go" && e.Mark == "run" {
+		text = fmt.Sprintf(goProgram, text)
+	}
+	err := errors.Join(os.WriteFile(file, []byte(text), 0o600),
+		os.WriteFile(file+".want", []byte(e.OutputPattern()+"\n"), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// programs has the file name and the command for an example in each language.
+var programs = map[string]struct{ file, command string }{
+	"go":     {"example/main.go", "go run example"},
+	"python": {"example.py", "python3 example.py"},
+	"ts":     {"example.mjs", "node example.mjs"},
+}
+
 // exampleCommand returns the shell command for an example whose text is in the file saved.
-func exampleCommand(t *testing.T, e example, saved string) string {
-	for _, program := range []string{"bash", "curl", "go", "jq"} {
-		needed := program == "bash" || e.lang == "sh" && strings.Contains(e.text, program+" ")
+func exampleCommand(t *testing.T, e manual.Example, saved string) string {
+	shell := e.Text
+	if e.Lang != "sh" {
+		shell = programs[e.Lang].command
+	}
+	for _, program := range []string{"bash", "curl", "go", "jq", "node", "openssl", "python3"} {
+		needed := program == "bash" || strings.Contains(shell, program+" ")
 		if _, err := exec.LookPath(program); needed && err != nil {
-			t.Skipf("%s needs %s", e.at, program)
+			t.Skipf("%s needs %s", e.At, program)
 		}
 	}
-	if e.lang == "go" {
-		if text, err := format.Source([]byte(e.text)); err != nil || string(text) != e.text {
-			t.Errorf("%s: the example is not formatted with gofmt: %v", e.at, err)
+	if e.Lang == "go" {
+		if text, err := format.Source([]byte(e.Text)); err != nil || string(text) != e.Text {
+			t.Errorf("%s: the example is not formatted with gofmt: %v", e.At, err)
 		}
-		if e.mark == "" {
-			t.Fatalf("%s: mark the example with a file name, and run it", e.at)
+		if e.Mark == "" {
+			t.Fatalf("%s: mark the example with a file name, and run it", e.At)
 		}
 	}
-	switch e.mark {
+	switch e.Mark {
 	case "":
 		return fmt.Sprintf("example '%s'", saved)
 	case "fails":
 		return fmt.Sprintf("if example '%s'; then echo 'it should have failed'; exit 1; fi", saved)
 	case "terminal":
 		return fmt.Sprintf("example '%s' &\nready", saved)
-	case "output":
-		return ""
+	case "eventually":
+		return fmt.Sprintf("eventually '%s'", saved)
+	case "run":
+		return fmt.Sprintf("file '%s' %s\n%s >'%[1]s.log' 2>&1", saved, programs[e.Lang].file, shell)
 	default:
-		return fmt.Sprintf("file '%s' '%s'", saved, e.mark)
+		return fmt.Sprintf("file '%s' '%s'", saved, e.Mark)
 	}
-}
-
-// outputMatches reports whether got contains want. It ignores the amount of white space, and "..."
-// in want matches any text.
-func outputMatches(want, got string) bool {
-	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	parts := strings.Split(want, "...")
-	for i, part := range parts {
-		parts[i] = regexp.QuoteMeta(squeeze(part))
-	}
-	return regexp.MustCompile(strings.Join(parts, ".*")).MatchString(squeeze(got))
 }

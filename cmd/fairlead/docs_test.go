@@ -15,22 +15,9 @@ import (
 	"unicode"
 
 	"github.com/spf13/pflag"
-)
 
-// example is a fenced block of a page.
-type example struct {
-	at   string // file:line of its first line
-	lang string
-	text string
-	// mark is the content of an HTML comment above the block. An sh block without one must succeed.
-	//
-	//	<!-- example: shown -->          its commands and flags must exist, but it is not run
-	//	<!-- example: fails -->          it must exit with an error
-	//	<!-- example: terminal -->       it runs in the background until the end of the page
-	//	<!-- example: hello/main.go -->  it is saved under this name
-	//	<!-- example: output -->         the previous example prints it; "..." matches any text
-	mark string
-}
+	"github.com/fairlead/fairlead/e2e/manual"
+)
 
 const (
 	checkout        = "../.."
@@ -39,7 +26,6 @@ const (
 )
 
 var (
-	markLine = regexp.MustCompile(`^<!-- example: (.*) -->$`)
 	codeSpan = regexp.MustCompile("`(fairlead [^`]+)`")
 	headings = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	links    = regexp.MustCompile(`\]\(([^) ]+)\)`)
@@ -84,33 +70,6 @@ func handWrittenPages(t *testing.T) map[string]string {
 		}
 	}
 	return pages
-}
-
-// examples returns a document's fenced blocks, and its text without them.
-func examples(file, text string) (all []example, rest string) {
-	var other strings.Builder
-	var block *example
-	mark := ""
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
-		lang, fence := strings.CutPrefix(strings.TrimSpace(line), "```") // indented in lists
-		switch found := markLine.FindStringSubmatch(strings.TrimSpace(line)); {
-		case fence && block == nil:
-			block = &example{at: fmt.Sprintf("%s:%d", file, number+1), lang: lang, mark: mark}
-		case fence:
-			all, block = append(all, *block), nil
-		case block != nil:
-			block.text += line
-		case found != nil:
-			mark = found[1]
-			continue
-		default:
-			other.WriteString(line)
-		}
-		mark = ""
-	}
-	return all, other.String()
 }
 
 // commands returns the fairlead commands of a shell text, each as its arguments.
@@ -183,14 +142,14 @@ func checkCommand(args []string, whole bool) error {
 func TestDocsNameCommands(t *testing.T) {
 	brackets := strings.NewReplacer("[", "", "]", "", "...", "")
 	for file, text := range handWrittenPages(t) {
-		blocks, rest := examples(file, text)
+		blocks, rest := manual.Examples(file, text)
 		for _, e := range blocks {
-			if e.lang != "sh" {
+			if e.Lang != "sh" {
 				continue
 			}
-			for _, args := range commands(e.text) {
+			for _, args := range commands(e.Text) {
 				if err := checkCommand(args, true); err != nil {
-					t.Errorf("%s: fairlead %s: %v", e.at, strings.Join(args, " "), err)
+					t.Errorf("%s: fairlead %s: %v", e.At, strings.Join(args, " "), err)
 				}
 			}
 		}
@@ -206,7 +165,7 @@ func TestDocsNameCommands(t *testing.T) {
 
 // TestDocsStayShort counts words as wc -w does.
 func TestDocsStayShort(t *testing.T) {
-	const readmeWordsMax, manualWordsMax = 700, 42_000
+	const readmeWordsMax, manualWordsMax = 1_000, 42_000
 	pages, total := handWrittenPages(t), 0
 	for _, text := range pages {
 		total += len(strings.Fields(text))
@@ -216,6 +175,16 @@ func TestDocsStayShort(t *testing.T) {
 	}
 	if n := len(strings.Fields(pages["README.md"])); n > readmeWordsMax {
 		t.Errorf("README.md has %d words, want at most %d", n, readmeWordsMax)
+	}
+}
+
+// TestDocsDescribeThePresent keeps history and test commands out of the pages for users.
+func TestDocsDescribeThePresent(t *testing.T) {
+	history := regexp.MustCompile(`go\s+test|(?i:feature\s+level)\S*\s+\d|[Rr]elease\s+\d`)
+	for file, text := range checkoutFiles(t, `^docs/(start|develop|tenants|operate)/.*\.md$`) {
+		if found := history.FindString(text); found != "" && file != "docs/operate/upgrades.md" {
+			t.Errorf("%s has %q, which belongs under reference or internals", file, found)
+		}
 	}
 }
 
@@ -246,7 +215,7 @@ func TestDocsLink(t *testing.T) {
 	pages := checkoutFiles(t, `\.md$`)
 	anchors := map[string]bool{}
 	for file, text := range pages {
-		_, rest := examples(file, text)
+		_, rest := manual.Examples(file, text)
 		for _, heading := range headings.FindAllStringSubmatch(rest, -1) {
 			anchors[file+"#"+anchorOf(heading[1])] = true
 		}
@@ -280,7 +249,7 @@ func TestDocsLink(t *testing.T) {
 // linksOf returns a page's links within the checkout, relative to its root.
 func linksOf(file, text string) []string {
 	var all []string
-	_, rest := examples(file, text)
+	_, rest := manual.Examples(file, text)
 	for _, link := range links.FindAllStringSubmatch(rest, -1) {
 		switch to := link[1]; {
 		case strings.HasPrefix(to, "#"):

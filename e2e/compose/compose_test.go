@@ -110,7 +110,8 @@ func (c *cluster) build() {
 		c.t.Skip("there is no go command to build fairlead with")
 	}
 	dir := c.t.TempDir()
-	for _, file := range []string{"bin/root/data/.keep", "bin/root/pki/.keep"} {
+	const files = "bin/run-make-image-first"
+	for _, file := range []string{files + "/root/data/.keep", files + "/root/pki/.keep"} {
 		if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(file)), 0o755); err != nil {
 			c.t.Fatal(err)
 		}
@@ -119,7 +120,7 @@ func (c *cluster) build() {
 		}
 	}
 	cmd := exec.CommandContext(c.ctx, goCommand, "build", "-ldflags=-s -w",
-		"-o", filepath.Join(dir, "bin", "fairlead"), "./cmd/fairlead")
+		"-o", filepath.Join(dir, files, "fairlead"), "./cmd/fairlead")
 	cmd.Dir, cmd.Env = c.root, append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if c.ctx.Err() != nil {
@@ -375,4 +376,5 @@ func TestCompose(t *testing.T) {
 	if out := c.submit("acme", "1"); !strings.Contains(out, "succeeded") {
 		t.Errorf("a job after down and up is\n%s", out)
 	}
+	c.runExamples()
 }

@@ -79,7 +79,11 @@ func main() {
 // exampleServer is what a page may assume unless it starts a server itself.
 var exampleServer = []manual.Example{
 	{At: "server", Lang: "sh", Mark: "terminal", Text: "fairlead dev\n"},
-	{At: "worker", Lang: "sh", Mark: "terminal", Text: "fairlead worker --operation echo --echo\n"},
+	{
+		At: "worker", Lang: "sh", Mark: "terminal",
+		Text: "fairlead worker --operation echo --echo --slots 8 --drain-timeout 1s\n",
+	},
+	{At: "worker", Lang: "sh", Mark: "eventually", Text: "fairlead worker list\n", Output: "echo"},
 }
 
 // TestDocsRun runs each page's examples in order, in one shell and an empty directory, as a reader

@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/e2e/harness"
 )
 
-// The flood of docs/start/tutorial.md in a cluster, five times as fast.
+// The flood of docs/operate/noisy-neighbors.md in a cluster, five times as fast.
 func TestAnIncidentIsEndedFromTheTerminal(t *testing.T) {
 	harness.NeedCluster(t)
 	c := harness.StartCluster(t, harness.ClusterConfig{

@@ -5797,7 +5797,10 @@ type TenantUse struct {
 	Jobs  int64 `protobuf:"varint,4,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	Bytes int64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The number of rejections caused by the tenant's own limits.
-	Limited       int64 `protobuf:"varint,6,opt,name=limited,proto3" json:"limited,omitempty"`
+	Limited int64 `protobuf:"varint,6,opt,name=limited,proto3" json:"limited,omitempty"`
+	// The time that its jobs have held slots under this leader, in microseconds. Unlike the charges,
+	// it includes no estimates. Unset if cost is not slot time.
+	SlotTime      *int64 `protobuf:"varint,7,opt,name=slot_time,json=slotTime,proto3,oneof" json:"slot_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5870,6 +5873,13 @@ func (x *TenantUse) GetBytes() int64 {
 func (x *TenantUse) GetLimited() int64 {
 	if x != nil {
 		return x.Limited
+	}
+	return 0
+}
+
+func (x *TenantUse) GetSlotTime() int64 {
+	if x != nil && x.SlotTime != nil {
+		return *x.SlotTime
 	}
 	return 0
 }
@@ -6720,14 +6730,17 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"operations\x12 \n" +
 	"\vinteractive\x18\x02 \x01(\bR\vinteractive\x12\x14\n" +
 	"\x05batch\x18\x03 \x01(\bR\x05batch\x12\x14\n" +
-	"\x05slots\x18\x04 \x01(\x03R\x05slots\"\xbd\x01\n" +
+	"\x05slots\x18\x04 \x01(\x03R\x05slots\"\xed\x01\n" +
 	"\tTenantUse\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12/\n" +
 	"\x13charged_interactive\x18\x02 \x01(\x03R\x12chargedInteractive\x12#\n" +
 	"\rcharged_batch\x18\x03 \x01(\x03R\fchargedBatch\x12\x12\n" +
 	"\x04jobs\x18\x04 \x01(\x03R\x04jobs\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x18\n" +
-	"\alimited\x18\x06 \x01(\x03R\alimited\"/\n" +
+	"\alimited\x18\x06 \x01(\x03R\alimited\x12 \n" +
+	"\tslot_time\x18\a \x01(\x03H\x00R\bslotTime\x88\x01\x01B\f\n" +
+	"\n" +
+	"_slot_time\"/\n" +
 	"\x15ExplainTenancyRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\":\n" +
 	"\x16ExplainTenancyResponse\x12 \n" +
@@ -7120,6 +7133,7 @@ func file_fairlead_v1_agent_proto_init() {
 	}
 	file_fairlead_v1_agent_proto_msgTypes[60].OneofWrappers = []any{}
 	file_fairlead_v1_agent_proto_msgTypes[71].OneofWrappers = []any{}
+	file_fairlead_v1_agent_proto_msgTypes[75].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

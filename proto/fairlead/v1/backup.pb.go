@@ -39,10 +39,15 @@ type Backup struct {
 	Files        []*BackupFile `protobuf:"bytes,7,rep,name=files,proto3" json:"files,omitempty"`
 	// The cells whose data is missing or incomplete. A backup without gaps is complete.
 	Gaps []*BackupGap `protobuf:"bytes,8,rep,name=gaps,proto3" json:"gaps,omitempty"`
-	// When the retention policy deletes the backup. Set only by ListBackups.
+	// When the retention policy deletes the backup. Unset if this server will not delete it.
 	ExpireTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=expire_time,json=expireTime,proto3" json:"expire_time,omitempty"`
 	// Why the stored manifest cannot be read. Only id and start_time are set with it.
-	Damage        string `protobuf:"bytes,10,opt,name=damage,proto3" json:"damage,omitempty"`
+	Damage string `protobuf:"bytes,10,opt,name=damage,proto3" json:"damage,omitempty"`
+	// When the installation that took the backup was last restored. Backups with the same
+	// cluster_create_time and restore_time form one history. Unset if it was never restored.
+	RestoreTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=restore_time,json=restoreTime,proto3" json:"restore_time,omitempty"`
+	// True if the schedule took the backup. All others are kept as long as the daily ones.
+	Scheduled     bool `protobuf:"varint,12,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -145,6 +150,20 @@ func (x *Backup) GetDamage() string {
 		return x.Damage
 	}
 	return ""
+}
+
+func (x *Backup) GetRestoreTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RestoreTime
+	}
+	return nil
+}
+
+func (x *Backup) GetScheduled() bool {
+	if x != nil {
+		return x.Scheduled
+	}
+	return false
 }
 
 // BackupFile is one file of a backup.
@@ -753,7 +772,7 @@ var File_fairlead_v1_backup_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x18fairlead/v1/backup.proto\x12\vfairlead.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x03\n" +
+	"\x18fairlead/v1/backup.proto\x12\vfairlead.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x04\n" +
 	"\x06Backup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +
@@ -769,7 +788,9 @@ const file_fairlead_v1_backup_proto_rawDesc = "" +
 	"\vexpire_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"expireTime\x12\x16\n" +
 	"\x06damage\x18\n" +
-	" \x01(\tR\x06damage\"\xe0\x01\n" +
+	" \x01(\tR\x06damage\x12=\n" +
+	"\frestore_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\vrestoreTime\x12\x1c\n" +
+	"\tscheduled\x18\f \x01(\bR\tscheduled\"\xe0\x01\n" +
 	"\n" +
 	"BackupFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -852,26 +873,27 @@ var file_fairlead_v1_backup_proto_depIdxs = []int32{
 	1,  // 3: fairlead.v1.Backup.files:type_name -> fairlead.v1.BackupFile
 	2,  // 4: fairlead.v1.Backup.gaps:type_name -> fairlead.v1.BackupGap
 	11, // 5: fairlead.v1.Backup.expire_time:type_name -> google.protobuf.Timestamp
-	11, // 6: fairlead.v1.BackupFile.cell_create_time:type_name -> google.protobuf.Timestamp
-	0,  // 7: fairlead.v1.CreateBackupResponse.backup:type_name -> fairlead.v1.Backup
-	0,  // 8: fairlead.v1.ListBackupsResponse.backups:type_name -> fairlead.v1.Backup
-	12, // 9: fairlead.v1.GetBackupStatusResponse.interval:type_name -> google.protobuf.Duration
-	11, // 10: fairlead.v1.GetBackupStatusResponse.newest_time:type_name -> google.protobuf.Timestamp
-	12, // 11: fairlead.v1.GetBackupStatusResponse.age:type_name -> google.protobuf.Duration
-	11, // 12: fairlead.v1.GetBackupStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
-	3,  // 13: fairlead.v1.BackupService.CreateBackup:input_type -> fairlead.v1.CreateBackupRequest
-	5,  // 14: fairlead.v1.BackupService.ListBackups:input_type -> fairlead.v1.ListBackupsRequest
-	7,  // 15: fairlead.v1.BackupService.ReadBackup:input_type -> fairlead.v1.ReadBackupRequest
-	9,  // 16: fairlead.v1.BackupService.GetBackupStatus:input_type -> fairlead.v1.GetBackupStatusRequest
-	4,  // 17: fairlead.v1.BackupService.CreateBackup:output_type -> fairlead.v1.CreateBackupResponse
-	6,  // 18: fairlead.v1.BackupService.ListBackups:output_type -> fairlead.v1.ListBackupsResponse
-	8,  // 19: fairlead.v1.BackupService.ReadBackup:output_type -> fairlead.v1.ReadBackupResponse
-	10, // 20: fairlead.v1.BackupService.GetBackupStatus:output_type -> fairlead.v1.GetBackupStatusResponse
-	17, // [17:21] is the sub-list for method output_type
-	13, // [13:17] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 6: fairlead.v1.Backup.restore_time:type_name -> google.protobuf.Timestamp
+	11, // 7: fairlead.v1.BackupFile.cell_create_time:type_name -> google.protobuf.Timestamp
+	0,  // 8: fairlead.v1.CreateBackupResponse.backup:type_name -> fairlead.v1.Backup
+	0,  // 9: fairlead.v1.ListBackupsResponse.backups:type_name -> fairlead.v1.Backup
+	12, // 10: fairlead.v1.GetBackupStatusResponse.interval:type_name -> google.protobuf.Duration
+	11, // 11: fairlead.v1.GetBackupStatusResponse.newest_time:type_name -> google.protobuf.Timestamp
+	12, // 12: fairlead.v1.GetBackupStatusResponse.age:type_name -> google.protobuf.Duration
+	11, // 13: fairlead.v1.GetBackupStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
+	3,  // 14: fairlead.v1.BackupService.CreateBackup:input_type -> fairlead.v1.CreateBackupRequest
+	5,  // 15: fairlead.v1.BackupService.ListBackups:input_type -> fairlead.v1.ListBackupsRequest
+	7,  // 16: fairlead.v1.BackupService.ReadBackup:input_type -> fairlead.v1.ReadBackupRequest
+	9,  // 17: fairlead.v1.BackupService.GetBackupStatus:input_type -> fairlead.v1.GetBackupStatusRequest
+	4,  // 18: fairlead.v1.BackupService.CreateBackup:output_type -> fairlead.v1.CreateBackupResponse
+	6,  // 19: fairlead.v1.BackupService.ListBackups:output_type -> fairlead.v1.ListBackupsResponse
+	8,  // 20: fairlead.v1.BackupService.ReadBackup:output_type -> fairlead.v1.ReadBackupResponse
+	10, // 21: fairlead.v1.BackupService.GetBackupStatus:output_type -> fairlead.v1.GetBackupStatusResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_backup_proto_init() }

@@ -460,10 +460,12 @@ type GetClusterResponse struct {
 	// The number of times that the state was restored from a snapshot.
 	Restores int64 `protobuf:"varint,5,opt,name=restores,proto3" json:"restores,omitempty"`
 	// The control plane's leader.
-	Leader        string   `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	Agents        []*Agent `protobuf:"bytes,7,rep,name=agents,proto3" json:"agents,omitempty"`
-	Tenants       int64    `protobuf:"varint,8,opt,name=tenants,proto3" json:"tenants,omitempty"`
-	Cells         int64    `protobuf:"varint,9,opt,name=cells,proto3" json:"cells,omitempty"`
+	Leader  string   `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
+	Agents  []*Agent `protobuf:"bytes,7,rep,name=agents,proto3" json:"agents,omitempty"`
+	Tenants int64    `protobuf:"varint,8,opt,name=tenants,proto3" json:"tenants,omitempty"`
+	Cells   int64    `protobuf:"varint,9,opt,name=cells,proto3" json:"cells,omitempty"`
+	// The restore_time of the backups that the cluster takes now.
+	RestoreTime   *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=restore_time,json=restoreTime,proto3" json:"restore_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -559,6 +561,13 @@ func (x *GetClusterResponse) GetCells() int64 {
 		return x.Cells
 	}
 	return 0
+}
+
+func (x *GetClusterResponse) GetRestoreTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RestoreTime
+	}
+	return nil
 }
 
 // ListMembersRequest is the request for ClusterService.ListMembers.
@@ -5673,7 +5682,7 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12*\n" +
 	"\x11feature_level_max\x18\a \x01(\x05R\x0ffeatureLevelMax\x127\n" +
 	"\tlast_seen\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\blastSeen\"\x13\n" +
-	"\x11GetClusterRequest\"\xd1\x02\n" +
+	"\x11GetClusterRequest\"\x90\x03\n" +
 	"\x12GetClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12;\n" +
@@ -5685,7 +5694,9 @@ const file_fairlead_v1_cluster_proto_rawDesc = "" +
 	"\x06leader\x18\x06 \x01(\tR\x06leader\x12*\n" +
 	"\x06agents\x18\a \x03(\v2\x12.fairlead.v1.AgentR\x06agents\x12\x18\n" +
 	"\atenants\x18\b \x01(\x03R\atenants\x12\x14\n" +
-	"\x05cells\x18\t \x01(\x03R\x05cells\"\x14\n" +
+	"\x05cells\x18\t \x01(\x03R\x05cells\x12=\n" +
+	"\frestore_time\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\vrestoreTime\"\x14\n" +
 	"\x12ListMembersRequest\"]\n" +
 	"\x13ListMembersResponse\x12\x17\n" +
 	"\aseen_by\x18\x01 \x01(\tR\x06seenBy\x12-\n" +
@@ -6254,146 +6265,147 @@ var file_fairlead_v1_cluster_proto_depIdxs = []int32{
 	91,  // 1: fairlead.v1.Agent.last_seen:type_name -> google.protobuf.Timestamp
 	91,  // 2: fairlead.v1.GetClusterResponse.create_time:type_name -> google.protobuf.Timestamp
 	5,   // 3: fairlead.v1.GetClusterResponse.agents:type_name -> fairlead.v1.Agent
-	10,  // 4: fairlead.v1.ListMembersResponse.members:type_name -> fairlead.v1.Member
-	0,   // 5: fairlead.v1.Member.role:type_name -> fairlead.v1.AgentRole
-	91,  // 6: fairlead.v1.Member.certificate_expire_time:type_name -> google.protobuf.Timestamp
-	13,  // 7: fairlead.v1.ListPeersResponse.peers:type_name -> fairlead.v1.Peer
-	92,  // 8: fairlead.v1.Peer.last_contact:type_name -> google.protobuf.Duration
-	13,  // 9: fairlead.v1.AddPeerResponse.peer:type_name -> fairlead.v1.Peer
-	22,  // 10: fairlead.v1.RecoverCellResponse.plan:type_name -> fairlead.v1.QuorumRecovery
-	92,  // 11: fairlead.v1.QuorumRecovery.last_contact:type_name -> google.protobuf.Duration
-	91,  // 12: fairlead.v1.RestoreSnapshotResponse.saved_time:type_name -> google.protobuf.Timestamp
-	27,  // 13: fairlead.v1.RestoreSnapshotResponse.recovery:type_name -> fairlead.v1.Recovery
-	1,   // 14: fairlead.v1.HeldTenant.reason:type_name -> fairlead.v1.HoldReason
-	91,  // 15: fairlead.v1.HeldTenant.hold_time:type_name -> google.protobuf.Timestamp
-	27,  // 16: fairlead.v1.GetRecoveryResponse.recovery:type_name -> fairlead.v1.Recovery
-	28,  // 17: fairlead.v1.GetRecoveryResponse.tenants:type_name -> fairlead.v1.HeldTenant
-	28,  // 18: fairlead.v1.AdoptTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
-	28,  // 19: fairlead.v1.DeleteHeldTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
-	0,   // 20: fairlead.v1.CreateJoinTokenRequest.role:type_name -> fairlead.v1.AgentRole
-	92,  // 21: fairlead.v1.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
-	91,  // 22: fairlead.v1.CreateJoinTokenResponse.expire_time:type_name -> google.protobuf.Timestamp
-	2,   // 23: fairlead.v1.Cell.kind:type_name -> fairlead.v1.CellKind
-	3,   // 24: fairlead.v1.Cell.phase:type_name -> fairlead.v1.CellPhase
-	87,  // 25: fairlead.v1.Cell.labels:type_name -> fairlead.v1.Cell.LabelsEntry
-	39,  // 26: fairlead.v1.Cell.capacity:type_name -> fairlead.v1.Load
-	39,  // 27: fairlead.v1.Cell.load:type_name -> fairlead.v1.Load
-	91,  // 28: fairlead.v1.Cell.create_time:type_name -> google.protobuf.Timestamp
-	91,  // 29: fairlead.v1.Cell.last_seen:type_name -> google.protobuf.Timestamp
-	91,  // 30: fairlead.v1.Cell.abandon_time:type_name -> google.protobuf.Timestamp
-	41,  // 31: fairlead.v1.Cell.workers:type_name -> fairlead.v1.CellWorkers
-	2,   // 32: fairlead.v1.CreateCellRequest.kind:type_name -> fairlead.v1.CellKind
-	88,  // 33: fairlead.v1.CreateCellRequest.labels:type_name -> fairlead.v1.CreateCellRequest.LabelsEntry
-	39,  // 34: fairlead.v1.CreateCellRequest.capacity:type_name -> fairlead.v1.Load
-	40,  // 35: fairlead.v1.CreateCellResponse.cell:type_name -> fairlead.v1.Cell
-	89,  // 36: fairlead.v1.UpdateCellRequest.labels:type_name -> fairlead.v1.UpdateCellRequest.LabelsEntry
-	39,  // 37: fairlead.v1.UpdateCellRequest.capacity:type_name -> fairlead.v1.Load
-	40,  // 38: fairlead.v1.UpdateCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 39: fairlead.v1.GetCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 40: fairlead.v1.ListCellsResponse.cells:type_name -> fairlead.v1.Cell
-	40,  // 41: fairlead.v1.CordonCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 42: fairlead.v1.DrainCellResponse.cell:type_name -> fairlead.v1.Cell
-	64,  // 43: fairlead.v1.EvacuateCellResponse.plan:type_name -> fairlead.v1.PlacementPlan
-	40,  // 44: fairlead.v1.EvacuateCellResponse.cell:type_name -> fairlead.v1.Cell
-	40,  // 45: fairlead.v1.AbandonCellResponse.cell:type_name -> fairlead.v1.Cell
-	60,  // 46: fairlead.v1.AbandonCellResponse.migrations:type_name -> fairlead.v1.AbandonedMigration
-	91,  // 47: fairlead.v1.AbandonedMigration.copy_time:type_name -> google.protobuf.Timestamp
-	93,  // 48: fairlead.v1.Assignment.class:type_name -> fairlead.v1.Class
-	91,  // 49: fairlead.v1.Assignment.since:type_name -> google.protobuf.Timestamp
-	39,  // 50: fairlead.v1.Assignment.demand:type_name -> fairlead.v1.Load
-	40,  // 51: fairlead.v1.ShowPlacementResponse.cells:type_name -> fairlead.v1.Cell
-	61,  // 52: fairlead.v1.ShowPlacementResponse.assignments:type_name -> fairlead.v1.Assignment
-	65,  // 53: fairlead.v1.PlacementPlan.decisions:type_name -> fairlead.v1.PlacementDecision
-	67,  // 54: fairlead.v1.PlacementPlan.whales:type_name -> fairlead.v1.Whale
-	39,  // 55: fairlead.v1.PlacementDecision.demand:type_name -> fairlead.v1.Load
-	66,  // 56: fairlead.v1.PlacementDecision.candidates:type_name -> fairlead.v1.Candidate
-	90,  // 57: fairlead.v1.Candidate.parts:type_name -> fairlead.v1.Candidate.PartsEntry
-	91,  // 58: fairlead.v1.Whale.since:type_name -> google.protobuf.Timestamp
-	64,  // 59: fairlead.v1.PlanPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
-	64,  // 60: fairlead.v1.ApplyPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
-	74,  // 61: fairlead.v1.CheckPlacementResponse.findings:type_name -> fairlead.v1.PlacementFinding
-	65,  // 62: fairlead.v1.ExplainPlacementResponse.decision:type_name -> fairlead.v1.PlacementDecision
-	91,  // 63: fairlead.v1.ExplainPlacementResponse.time:type_name -> google.protobuf.Timestamp
-	61,  // 64: fairlead.v1.ExplainPlacementResponse.assignment:type_name -> fairlead.v1.Assignment
-	79,  // 65: fairlead.v1.ListAuditResponse.records:type_name -> fairlead.v1.AuditRecord
-	91,  // 66: fairlead.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
-	4,   // 67: fairlead.v1.Autopilot.mode:type_name -> fairlead.v1.AutopilotMode
-	81,  // 68: fairlead.v1.Autopilot.whales:type_name -> fairlead.v1.AutopilotWhale
-	82,  // 69: fairlead.v1.Autopilot.proposals:type_name -> fairlead.v1.AutopilotProposal
-	80,  // 70: fairlead.v1.GetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
-	4,   // 71: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
-	80,  // 72: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
-	6,   // 73: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
-	94,  // 74: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
-	95,  // 75: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
-	8,   // 76: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
-	11,  // 77: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
-	14,  // 78: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
-	16,  // 79: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
-	18,  // 80: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
-	20,  // 81: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
-	23,  // 82: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
-	25,  // 83: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
-	29,  // 84: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
-	31,  // 85: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
-	33,  // 86: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
-	35,  // 87: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
-	37,  // 88: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
-	42,  // 89: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
-	44,  // 90: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
-	46,  // 91: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
-	48,  // 92: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
-	50,  // 93: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
-	52,  // 94: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
-	54,  // 95: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
-	56,  // 96: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
-	58,  // 97: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
-	62,  // 98: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
-	68,  // 99: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
-	70,  // 100: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
-	72,  // 101: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
-	75,  // 102: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
-	83,  // 103: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
-	85,  // 104: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
-	77,  // 105: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
-	7,   // 106: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
-	96,  // 107: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
-	97,  // 108: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
-	9,   // 109: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
-	12,  // 110: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
-	15,  // 111: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
-	17,  // 112: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
-	19,  // 113: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
-	21,  // 114: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
-	24,  // 115: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
-	26,  // 116: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
-	30,  // 117: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
-	32,  // 118: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
-	34,  // 119: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
-	36,  // 120: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
-	38,  // 121: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
-	43,  // 122: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
-	45,  // 123: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
-	47,  // 124: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
-	49,  // 125: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
-	51,  // 126: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
-	53,  // 127: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
-	55,  // 128: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
-	57,  // 129: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
-	59,  // 130: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
-	63,  // 131: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
-	69,  // 132: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
-	71,  // 133: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
-	73,  // 134: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
-	76,  // 135: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
-	84,  // 136: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
-	86,  // 137: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
-	78,  // 138: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
-	106, // [106:139] is the sub-list for method output_type
-	73,  // [73:106] is the sub-list for method input_type
-	73,  // [73:73] is the sub-list for extension type_name
-	73,  // [73:73] is the sub-list for extension extendee
-	0,   // [0:73] is the sub-list for field type_name
+	91,  // 4: fairlead.v1.GetClusterResponse.restore_time:type_name -> google.protobuf.Timestamp
+	10,  // 5: fairlead.v1.ListMembersResponse.members:type_name -> fairlead.v1.Member
+	0,   // 6: fairlead.v1.Member.role:type_name -> fairlead.v1.AgentRole
+	91,  // 7: fairlead.v1.Member.certificate_expire_time:type_name -> google.protobuf.Timestamp
+	13,  // 8: fairlead.v1.ListPeersResponse.peers:type_name -> fairlead.v1.Peer
+	92,  // 9: fairlead.v1.Peer.last_contact:type_name -> google.protobuf.Duration
+	13,  // 10: fairlead.v1.AddPeerResponse.peer:type_name -> fairlead.v1.Peer
+	22,  // 11: fairlead.v1.RecoverCellResponse.plan:type_name -> fairlead.v1.QuorumRecovery
+	92,  // 12: fairlead.v1.QuorumRecovery.last_contact:type_name -> google.protobuf.Duration
+	91,  // 13: fairlead.v1.RestoreSnapshotResponse.saved_time:type_name -> google.protobuf.Timestamp
+	27,  // 14: fairlead.v1.RestoreSnapshotResponse.recovery:type_name -> fairlead.v1.Recovery
+	1,   // 15: fairlead.v1.HeldTenant.reason:type_name -> fairlead.v1.HoldReason
+	91,  // 16: fairlead.v1.HeldTenant.hold_time:type_name -> google.protobuf.Timestamp
+	27,  // 17: fairlead.v1.GetRecoveryResponse.recovery:type_name -> fairlead.v1.Recovery
+	28,  // 18: fairlead.v1.GetRecoveryResponse.tenants:type_name -> fairlead.v1.HeldTenant
+	28,  // 19: fairlead.v1.AdoptTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
+	28,  // 20: fairlead.v1.DeleteHeldTenantResponse.tenant:type_name -> fairlead.v1.HeldTenant
+	0,   // 21: fairlead.v1.CreateJoinTokenRequest.role:type_name -> fairlead.v1.AgentRole
+	92,  // 22: fairlead.v1.CreateJoinTokenRequest.lifetime:type_name -> google.protobuf.Duration
+	91,  // 23: fairlead.v1.CreateJoinTokenResponse.expire_time:type_name -> google.protobuf.Timestamp
+	2,   // 24: fairlead.v1.Cell.kind:type_name -> fairlead.v1.CellKind
+	3,   // 25: fairlead.v1.Cell.phase:type_name -> fairlead.v1.CellPhase
+	87,  // 26: fairlead.v1.Cell.labels:type_name -> fairlead.v1.Cell.LabelsEntry
+	39,  // 27: fairlead.v1.Cell.capacity:type_name -> fairlead.v1.Load
+	39,  // 28: fairlead.v1.Cell.load:type_name -> fairlead.v1.Load
+	91,  // 29: fairlead.v1.Cell.create_time:type_name -> google.protobuf.Timestamp
+	91,  // 30: fairlead.v1.Cell.last_seen:type_name -> google.protobuf.Timestamp
+	91,  // 31: fairlead.v1.Cell.abandon_time:type_name -> google.protobuf.Timestamp
+	41,  // 32: fairlead.v1.Cell.workers:type_name -> fairlead.v1.CellWorkers
+	2,   // 33: fairlead.v1.CreateCellRequest.kind:type_name -> fairlead.v1.CellKind
+	88,  // 34: fairlead.v1.CreateCellRequest.labels:type_name -> fairlead.v1.CreateCellRequest.LabelsEntry
+	39,  // 35: fairlead.v1.CreateCellRequest.capacity:type_name -> fairlead.v1.Load
+	40,  // 36: fairlead.v1.CreateCellResponse.cell:type_name -> fairlead.v1.Cell
+	89,  // 37: fairlead.v1.UpdateCellRequest.labels:type_name -> fairlead.v1.UpdateCellRequest.LabelsEntry
+	39,  // 38: fairlead.v1.UpdateCellRequest.capacity:type_name -> fairlead.v1.Load
+	40,  // 39: fairlead.v1.UpdateCellResponse.cell:type_name -> fairlead.v1.Cell
+	40,  // 40: fairlead.v1.GetCellResponse.cell:type_name -> fairlead.v1.Cell
+	40,  // 41: fairlead.v1.ListCellsResponse.cells:type_name -> fairlead.v1.Cell
+	40,  // 42: fairlead.v1.CordonCellResponse.cell:type_name -> fairlead.v1.Cell
+	40,  // 43: fairlead.v1.DrainCellResponse.cell:type_name -> fairlead.v1.Cell
+	64,  // 44: fairlead.v1.EvacuateCellResponse.plan:type_name -> fairlead.v1.PlacementPlan
+	40,  // 45: fairlead.v1.EvacuateCellResponse.cell:type_name -> fairlead.v1.Cell
+	40,  // 46: fairlead.v1.AbandonCellResponse.cell:type_name -> fairlead.v1.Cell
+	60,  // 47: fairlead.v1.AbandonCellResponse.migrations:type_name -> fairlead.v1.AbandonedMigration
+	91,  // 48: fairlead.v1.AbandonedMigration.copy_time:type_name -> google.protobuf.Timestamp
+	93,  // 49: fairlead.v1.Assignment.class:type_name -> fairlead.v1.Class
+	91,  // 50: fairlead.v1.Assignment.since:type_name -> google.protobuf.Timestamp
+	39,  // 51: fairlead.v1.Assignment.demand:type_name -> fairlead.v1.Load
+	40,  // 52: fairlead.v1.ShowPlacementResponse.cells:type_name -> fairlead.v1.Cell
+	61,  // 53: fairlead.v1.ShowPlacementResponse.assignments:type_name -> fairlead.v1.Assignment
+	65,  // 54: fairlead.v1.PlacementPlan.decisions:type_name -> fairlead.v1.PlacementDecision
+	67,  // 55: fairlead.v1.PlacementPlan.whales:type_name -> fairlead.v1.Whale
+	39,  // 56: fairlead.v1.PlacementDecision.demand:type_name -> fairlead.v1.Load
+	66,  // 57: fairlead.v1.PlacementDecision.candidates:type_name -> fairlead.v1.Candidate
+	90,  // 58: fairlead.v1.Candidate.parts:type_name -> fairlead.v1.Candidate.PartsEntry
+	91,  // 59: fairlead.v1.Whale.since:type_name -> google.protobuf.Timestamp
+	64,  // 60: fairlead.v1.PlanPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
+	64,  // 61: fairlead.v1.ApplyPlacementResponse.plan:type_name -> fairlead.v1.PlacementPlan
+	74,  // 62: fairlead.v1.CheckPlacementResponse.findings:type_name -> fairlead.v1.PlacementFinding
+	65,  // 63: fairlead.v1.ExplainPlacementResponse.decision:type_name -> fairlead.v1.PlacementDecision
+	91,  // 64: fairlead.v1.ExplainPlacementResponse.time:type_name -> google.protobuf.Timestamp
+	61,  // 65: fairlead.v1.ExplainPlacementResponse.assignment:type_name -> fairlead.v1.Assignment
+	79,  // 66: fairlead.v1.ListAuditResponse.records:type_name -> fairlead.v1.AuditRecord
+	91,  // 67: fairlead.v1.AuditRecord.time:type_name -> google.protobuf.Timestamp
+	4,   // 68: fairlead.v1.Autopilot.mode:type_name -> fairlead.v1.AutopilotMode
+	81,  // 69: fairlead.v1.Autopilot.whales:type_name -> fairlead.v1.AutopilotWhale
+	82,  // 70: fairlead.v1.Autopilot.proposals:type_name -> fairlead.v1.AutopilotProposal
+	80,  // 71: fairlead.v1.GetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
+	4,   // 72: fairlead.v1.SetAutopilotRequest.mode:type_name -> fairlead.v1.AutopilotMode
+	80,  // 73: fairlead.v1.SetAutopilotResponse.autopilot:type_name -> fairlead.v1.Autopilot
+	6,   // 74: fairlead.v1.ClusterService.GetCluster:input_type -> fairlead.v1.GetClusterRequest
+	94,  // 75: fairlead.v1.ClusterService.GetClusterHealth:input_type -> fairlead.v1.GetClusterHealthRequest
+	95,  // 76: fairlead.v1.ClusterService.ReportOutbox:input_type -> fairlead.v1.ReportOutboxRequest
+	8,   // 77: fairlead.v1.ClusterService.ListMembers:input_type -> fairlead.v1.ListMembersRequest
+	11,  // 78: fairlead.v1.ClusterService.ListPeers:input_type -> fairlead.v1.ListPeersRequest
+	14,  // 79: fairlead.v1.ClusterService.AddPeer:input_type -> fairlead.v1.AddPeerRequest
+	16,  // 80: fairlead.v1.ClusterService.RemovePeer:input_type -> fairlead.v1.RemovePeerRequest
+	18,  // 81: fairlead.v1.ClusterService.TransferLeadership:input_type -> fairlead.v1.TransferLeadershipRequest
+	20,  // 82: fairlead.v1.ClusterService.RecoverCell:input_type -> fairlead.v1.RecoverCellRequest
+	23,  // 83: fairlead.v1.ClusterService.SaveSnapshot:input_type -> fairlead.v1.SaveSnapshotRequest
+	25,  // 84: fairlead.v1.ClusterService.RestoreSnapshot:input_type -> fairlead.v1.RestoreSnapshotRequest
+	29,  // 85: fairlead.v1.ClusterService.GetRecovery:input_type -> fairlead.v1.GetRecoveryRequest
+	31,  // 86: fairlead.v1.ClusterService.AdoptTenant:input_type -> fairlead.v1.AdoptTenantRequest
+	33,  // 87: fairlead.v1.ClusterService.DeleteHeldTenant:input_type -> fairlead.v1.DeleteHeldTenantRequest
+	35,  // 88: fairlead.v1.ClusterService.SetFeatureLevel:input_type -> fairlead.v1.SetFeatureLevelRequest
+	37,  // 89: fairlead.v1.ClusterService.CreateJoinToken:input_type -> fairlead.v1.CreateJoinTokenRequest
+	42,  // 90: fairlead.v1.CellService.CreateCell:input_type -> fairlead.v1.CreateCellRequest
+	44,  // 91: fairlead.v1.CellService.UpdateCell:input_type -> fairlead.v1.UpdateCellRequest
+	46,  // 92: fairlead.v1.CellService.GetCell:input_type -> fairlead.v1.GetCellRequest
+	48,  // 93: fairlead.v1.CellService.ListCells:input_type -> fairlead.v1.ListCellsRequest
+	50,  // 94: fairlead.v1.CellService.CordonCell:input_type -> fairlead.v1.CordonCellRequest
+	52,  // 95: fairlead.v1.CellService.DrainCell:input_type -> fairlead.v1.DrainCellRequest
+	54,  // 96: fairlead.v1.CellService.EvacuateCell:input_type -> fairlead.v1.EvacuateCellRequest
+	56,  // 97: fairlead.v1.CellService.DeleteCell:input_type -> fairlead.v1.DeleteCellRequest
+	58,  // 98: fairlead.v1.CellService.AbandonCell:input_type -> fairlead.v1.AbandonCellRequest
+	62,  // 99: fairlead.v1.PlacementService.ShowPlacement:input_type -> fairlead.v1.ShowPlacementRequest
+	68,  // 100: fairlead.v1.PlacementService.PlanPlacement:input_type -> fairlead.v1.PlanPlacementRequest
+	70,  // 101: fairlead.v1.PlacementService.ApplyPlacement:input_type -> fairlead.v1.ApplyPlacementRequest
+	72,  // 102: fairlead.v1.PlacementService.CheckPlacement:input_type -> fairlead.v1.CheckPlacementRequest
+	75,  // 103: fairlead.v1.PlacementService.ExplainPlacement:input_type -> fairlead.v1.ExplainPlacementRequest
+	83,  // 104: fairlead.v1.PlacementService.GetAutopilot:input_type -> fairlead.v1.GetAutopilotRequest
+	85,  // 105: fairlead.v1.PlacementService.SetAutopilot:input_type -> fairlead.v1.SetAutopilotRequest
+	77,  // 106: fairlead.v1.AuditService.ListAudit:input_type -> fairlead.v1.ListAuditRequest
+	7,   // 107: fairlead.v1.ClusterService.GetCluster:output_type -> fairlead.v1.GetClusterResponse
+	96,  // 108: fairlead.v1.ClusterService.GetClusterHealth:output_type -> fairlead.v1.GetClusterHealthResponse
+	97,  // 109: fairlead.v1.ClusterService.ReportOutbox:output_type -> fairlead.v1.ReportOutboxResponse
+	9,   // 110: fairlead.v1.ClusterService.ListMembers:output_type -> fairlead.v1.ListMembersResponse
+	12,  // 111: fairlead.v1.ClusterService.ListPeers:output_type -> fairlead.v1.ListPeersResponse
+	15,  // 112: fairlead.v1.ClusterService.AddPeer:output_type -> fairlead.v1.AddPeerResponse
+	17,  // 113: fairlead.v1.ClusterService.RemovePeer:output_type -> fairlead.v1.RemovePeerResponse
+	19,  // 114: fairlead.v1.ClusterService.TransferLeadership:output_type -> fairlead.v1.TransferLeadershipResponse
+	21,  // 115: fairlead.v1.ClusterService.RecoverCell:output_type -> fairlead.v1.RecoverCellResponse
+	24,  // 116: fairlead.v1.ClusterService.SaveSnapshot:output_type -> fairlead.v1.SaveSnapshotResponse
+	26,  // 117: fairlead.v1.ClusterService.RestoreSnapshot:output_type -> fairlead.v1.RestoreSnapshotResponse
+	30,  // 118: fairlead.v1.ClusterService.GetRecovery:output_type -> fairlead.v1.GetRecoveryResponse
+	32,  // 119: fairlead.v1.ClusterService.AdoptTenant:output_type -> fairlead.v1.AdoptTenantResponse
+	34,  // 120: fairlead.v1.ClusterService.DeleteHeldTenant:output_type -> fairlead.v1.DeleteHeldTenantResponse
+	36,  // 121: fairlead.v1.ClusterService.SetFeatureLevel:output_type -> fairlead.v1.SetFeatureLevelResponse
+	38,  // 122: fairlead.v1.ClusterService.CreateJoinToken:output_type -> fairlead.v1.CreateJoinTokenResponse
+	43,  // 123: fairlead.v1.CellService.CreateCell:output_type -> fairlead.v1.CreateCellResponse
+	45,  // 124: fairlead.v1.CellService.UpdateCell:output_type -> fairlead.v1.UpdateCellResponse
+	47,  // 125: fairlead.v1.CellService.GetCell:output_type -> fairlead.v1.GetCellResponse
+	49,  // 126: fairlead.v1.CellService.ListCells:output_type -> fairlead.v1.ListCellsResponse
+	51,  // 127: fairlead.v1.CellService.CordonCell:output_type -> fairlead.v1.CordonCellResponse
+	53,  // 128: fairlead.v1.CellService.DrainCell:output_type -> fairlead.v1.DrainCellResponse
+	55,  // 129: fairlead.v1.CellService.EvacuateCell:output_type -> fairlead.v1.EvacuateCellResponse
+	57,  // 130: fairlead.v1.CellService.DeleteCell:output_type -> fairlead.v1.DeleteCellResponse
+	59,  // 131: fairlead.v1.CellService.AbandonCell:output_type -> fairlead.v1.AbandonCellResponse
+	63,  // 132: fairlead.v1.PlacementService.ShowPlacement:output_type -> fairlead.v1.ShowPlacementResponse
+	69,  // 133: fairlead.v1.PlacementService.PlanPlacement:output_type -> fairlead.v1.PlanPlacementResponse
+	71,  // 134: fairlead.v1.PlacementService.ApplyPlacement:output_type -> fairlead.v1.ApplyPlacementResponse
+	73,  // 135: fairlead.v1.PlacementService.CheckPlacement:output_type -> fairlead.v1.CheckPlacementResponse
+	76,  // 136: fairlead.v1.PlacementService.ExplainPlacement:output_type -> fairlead.v1.ExplainPlacementResponse
+	84,  // 137: fairlead.v1.PlacementService.GetAutopilot:output_type -> fairlead.v1.GetAutopilotResponse
+	86,  // 138: fairlead.v1.PlacementService.SetAutopilot:output_type -> fairlead.v1.SetAutopilotResponse
+	78,  // 139: fairlead.v1.AuditService.ListAudit:output_type -> fairlead.v1.ListAuditResponse
+	107, // [107:140] is the sub-list for method output_type
+	74,  // [74:107] is the sub-list for method input_type
+	74,  // [74:74] is the sub-list for extension type_name
+	74,  // [74:74] is the sub-list for extension extendee
+	0,   // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_cluster_proto_init() }

@@ -2997,7 +2997,9 @@ type FindTenantResponse struct {
 	// The tenant does not exist and the API key may create it. Call again with work.
 	WorkNeeded bool `protobuf:"varint,2,opt,name=work_needed,json=workNeeded,proto3" json:"work_needed,omitempty"`
 	// The tenant was not created, because the work stores nothing. This is the caller's response.
-	Response      *FirstWorkResponse `protobuf:"bytes,3,opt,name=response,proto3" json:"response,omitempty"`
+	Response *FirstWorkResponse `protobuf:"bytes,3,opt,name=response,proto3" json:"response,omitempty"`
+	// The tenant's current epoch.
+	Epoch         uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3051,6 +3053,13 @@ func (x *FindTenantResponse) GetResponse() *FirstWorkResponse {
 		return x.Response
 	}
 	return nil
+}
+
+func (x *FindTenantResponse) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
 }
 
 // FirstWork is a request that may create its tenant by first use.
@@ -4923,9 +4932,11 @@ type TenantPromise struct {
 	// The schedules of its plan, as an encoded StoredPlanSchedules; empty for none.
 	PlanSchedules []byte `protobuf:"bytes,121,opt,name=plan_schedules,json=planSchedules,proto3" json:"plan_schedules,omitempty"`
 	// When it joined a plan that already had schedules, in nanoseconds since 1970.
-	PlanJoined    int64 `protobuf:"varint,122,opt,name=plan_joined,json=planJoined,proto3" json:"plan_joined,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PlanJoined int64 `protobuf:"varint,122,opt,name=plan_joined,json=planJoined,proto3" json:"plan_joined,omitempty"`
+	// The epoch at which an earlier tenant with this id was deleted; 0 for none.
+	PredecessorEpoch uint64 `protobuf:"varint,150,opt,name=predecessor_epoch,json=predecessorEpoch,proto3" json:"predecessor_epoch,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TenantPromise) Reset() {
@@ -5136,6 +5147,13 @@ func (x *TenantPromise) GetPlanSchedules() []byte {
 func (x *TenantPromise) GetPlanJoined() int64 {
 	if x != nil {
 		return x.PlanJoined
+	}
+	return 0
+}
+
+func (x *TenantPromise) GetPredecessorEpoch() uint64 {
+	if x != nil {
+		return x.PredecessorEpoch
 	}
 	return 0
 }
@@ -6490,12 +6508,13 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x06create\x18\x03 \x01(\bR\x06create\x12\x1f\n" +
 	"\voffers_work\x18\x04 \x01(\bR\n" +
 	"offersWork\x12*\n" +
-	"\x04work\x18\x05 \x01(\v2\x16.fairlead.v1.FirstWorkR\x04work\"\x95\x01\n" +
+	"\x04work\x18\x05 \x01(\v2\x16.fairlead.v1.FirstWorkR\x04work\"\xab\x01\n" +
 	"\x12FindTenantResponse\x12\"\n" +
 	"\forganization\x18\x01 \x01(\tR\forganization\x12\x1f\n" +
 	"\vwork_needed\x18\x02 \x01(\bR\n" +
 	"workNeeded\x12:\n" +
-	"\bresponse\x18\x03 \x01(\v2\x1e.fairlead.v1.FirstWorkResponseR\bresponse\"\xa7\x02\n" +
+	"\bresponse\x18\x03 \x01(\v2\x1e.fairlead.v1.FirstWorkResponseR\bresponse\x12\x14\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\xa7\x02\n" +
 	"\tFirstWork\x124\n" +
 	"\x06submit\x18\x01 \x01(\v2\x1a.fairlead.v1.SubmitRequestH\x00R\x06submit\x12D\n" +
 	"\fsubmit_batch\x18\x02 \x01(\v2\x1f.fairlead.v1.SubmitBatchRequestH\x00R\vsubmitBatch\x12D\n" +
@@ -6628,7 +6647,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\aoverrun\x18\x04 \x01(\x03R\aoverrun\x126\n" +
 	"\x06wanted\x18\x05 \x01(\v2\x1e.fairlead.v1.OrganizationShareR\x06wanted\x121\n" +
 	"\x14reserved_interactive\x18\x06 \x01(\x03R\x13reservedInteractive\x12%\n" +
-	"\x0ereserved_batch\x18\a \x01(\x03R\rreservedBatch\"\xd9\a\n" +
+	"\x0ereserved_batch\x18\a \x01(\x03R\rreservedBatch\"\x87\b\n" +
 	"\rTenantPromise\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\"\n" +
 	"\forganization\x18\x02 \x01(\tR\forganization\x12\x16\n" +
@@ -6661,7 +6680,8 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\ttime_zone\x18x \x01(\tR\btimeZone\x12%\n" +
 	"\x0eplan_schedules\x18y \x01(\fR\rplanSchedules\x12\x1f\n" +
 	"\vplan_joined\x18z \x01(\x03R\n" +
-	"planJoined\x1a8\n" +
+	"planJoined\x12,\n" +
+	"\x11predecessor_epoch\x18\x96\x01 \x01(\x04R\x10predecessorEpoch\x1a8\n" +
 	"\n" +
 	"TermsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

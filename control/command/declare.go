@@ -141,30 +141,22 @@ func each[T any](list []T, check func(T) error) error {
 }
 
 func (c Declare) level() (int, string) {
+	r := requirement{cell.Level4, "a plan or a manifest"}
 	for _, o := range c.Organizations {
-		if o.TenantPrefix != "" {
-			return cell.Level6, FieldTenantPrefix
-		}
+		r.add(o.TenantPrefix != "", cell.Level6, FieldTenantPrefix)
 	}
-	if len(c.PlanSchedules) > 0 {
-		return cell.Level6, "a plan's schedule"
-	}
-	var named cell.Settings
+	r.add(len(c.PlanSchedules) > 0, cell.Level6, "a plan's schedule")
 	for i := range c.Plans {
-		named |= level6Values(&c.Plans[i].Policy)
+		r.addValues(&c.Plans[i].Policy)
 	}
 	for i := range c.Tenants {
-		named |= level6Values(&c.Tenants[i].Policy) | c.Tenants[i].Overrides
-	}
-	if setting := level6Setting(named); setting != "" {
-		return cell.Level6, setting
+		r.addValues(&c.Tenants[i].Policy)
+		r.addSettings(c.Tenants[i].Overrides)
 	}
 	for _, b := range c.Budgets {
-		if b.Limit.NeedsLevel6() {
-			return cell.Level6, "the limit " + b.Limit.String()
-		}
+		r.add(b.Limit.NeedsLevel6(), cell.Level6, "the limit "+b.Limit.String())
 	}
-	return cell.Level4, "a plan or a manifest"
+	return r.level, r.field
 }
 
 func (c Declare) audit() (string, []string) {

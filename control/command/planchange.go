@@ -25,37 +25,6 @@ func planField(w *codec.Wire, num int, p *PlanChange) {
 	})
 }
 
-// Level6Settings returns the settings that earlier releases would not store, or would leave out of
-// the audit.
-func Level6Settings() cell.Settings {
-	return 1<<cell.SettingBudgets | 1<<cell.SettingTimeZone | 1<<cell.TermBillingDay.Setting()
-}
-
-// level6Setting returns the name of the first of the settings that needs [cell.Level6], or "".
-func level6Setting(named cell.Settings) string {
-	for s := range (named & Level6Settings()).Each() {
-		return s.String()
-	}
-	return ""
-}
-
-// level6Values returns those of [Level6Settings] that have a value in p.
-func level6Values(p *cell.TenantPolicy) (set cell.Settings) {
-	if p.Budgets != "" {
-		set = set.With(cell.SettingBudgets)
-	}
-	if p.TimeZone != "" {
-		set = set.With(cell.SettingTimeZone)
-	}
-	if p.Terms.Of(cell.TermBillingDay) != 0 {
-		set = set.With(cell.TermBillingDay.Setting())
-	}
-	return set
-}
-
-// named returns the settings that p names.
-func (p PlanChange) named() cell.Settings { return p.Override | p.Inherit }
-
 func (p PlanChange) audit() string {
 	return joinWords(
 		ifSet("plan", p.ID, name[cell.PlanID]),

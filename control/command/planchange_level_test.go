@@ -6,23 +6,26 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// A plan or a quota in the same command must not hide a term that needs a higher level.
-func TestEveryTermKeepsItsLevelBesidePlansAndQuotas(t *testing.T) {
-	for term := cell.Term(1); term.Valid(); term++ {
-		var terms cell.Terms
-		terms.Set(term, 1)
-		want, _ := terms.Level()
-		if want < cell.Level6 {
-			continue // the levels of released commands cannot change
-		}
-		update := UpdateTenant{Tenant: "a", Quotas: new(cell.Quotas)}
-		update.Terms[term-1] = new(int64(1))
-		declare := Declare{Plans: make([]PlanSpec, 1)}
-		declare.Plans[0].Policy.Terms = terms
-		create := CreateTenant{Tenant: "a", Terms: terms, Plan: PlanChange{ID: new(cell.PlanID("p"))}}
-		for _, c := range []Command{create, update, declare} {
-			if got, _ := Level(c); got < want {
-				t.Errorf("%T with term %d needs level %d, want %d", c, term, got, want)
+func TestOtherFieldsDoNotHideATermsLevel(t *testing.T) {
+	plan, quotas := PlanChange{ID: new(cell.PlanID("pro"))}, cell.Quotas("jobs=1,per=day")
+	for _, info := range cell.AllTerms() {
+		var changes cell.TermChanges
+		changes[info.Term-1] = new(int64(1))
+		policy := cell.TenantPolicy{Terms: changes.Onto(cell.Terms{})}
+		for name, c := range map[string]Command{
+			"create with a plan":  CreateTenant{Terms: policy.Terms, Plan: plan},
+			"create with a quota": CreateTenant{Terms: policy.Terms, Quotas: quotas},
+			"create with a zone":  CreateTenant{Terms: policy.Terms, TimeZone: "UTC"},
+			"update with a plan":  UpdateTenant{Terms: changes, Plan: plan},
+			"update with a quota": UpdateTenant{Terms: changes, Quotas: &quotas},
+			"declare a plan":      Declare{Plans: []PlanSpec{{Policy: policy}}},
+			"declare a tenant":    Declare{Tenants: []MemberSpec{{Policy: policy}}},
+			"declare with a prefix": Declare{
+				Plans: []PlanSpec{{Policy: policy}}, Organizations: []MemberSpec{{TenantPrefix: "a-"}},
+			},
+		} {
+			if level, _ := Level(c); level < info.Level {
+				t.Errorf("%s: level %d, but %s needs %d", name, level, info.Name, info.Level)
 			}
 		}
 	}

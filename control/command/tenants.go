@@ -57,6 +57,17 @@ func (c CreateTenant) Policy() cell.TenantPolicy {
 	}
 }
 
+// CreateTenantWith returns the command that creates a tenant with p's settings. It is the inverse
+// of [CreateTenant.Policy].
+func CreateTenantWith(p cell.TenantPolicy) CreateTenant {
+	return CreateTenant{
+		Tenant: p.Tenant, Organization: p.Organization, Weight: p.Weight, Reservation: p.Reservation,
+		Limit: p.Limit, Credit: p.Credit, RunningMax: p.RunningMax, Starts: p.Starts,
+		BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax, Terms: p.Terms,
+		Quotas: p.Quotas, Budgets: p.Budgets, TimeZone: p.TimeZone,
+	}
+}
+
 func (c *CreateTenant) fields(w *codec.Wire) {
 	codec.Text(w, 1, &c.Tenant)
 	codec.Text(w, 2, &c.DisplayName)
@@ -94,22 +105,12 @@ func (c CreateTenant) check() error {
 }
 
 func (c CreateTenant) level() (int, string) {
-	if setting := level6Setting(level6Values(new(c.Policy())) | c.Plan.named()); setting != "" {
-		return cell.Level6, setting
-	}
-	if c.FirstUse != (FirstUse{}) {
-		return cell.Level6, "first use"
-	}
-	if c.Plan != (PlanChange{}) {
-		return cell.Level4, "plan"
-	}
-	if c.Quotas != "" {
-		return cell.Level4, "quotas"
-	}
-	if level, _ := c.Terms.Level(); level <= cell.Level3 && !cell.PlainID(string(c.Tenant)) {
-		return cell.Level3, "id"
-	}
-	return termsLevel(c.Terms)
+	var r requirement
+	r.add(!cell.PlainID(string(c.Tenant)), cell.Level3, "id")
+	r.addPlanChange(c.Plan)
+	r.addValues(new(c.Policy()))
+	r.add(c.FirstUse != FirstUse{}, cell.Level6, "first use")
+	return r.level, r.field
 }
 
 func (c CreateTenant) audit() (string, []string) { return c.auditWith(termNumber) }
@@ -232,23 +233,18 @@ func (c UpdateTenant) check() error {
 }
 
 func (c UpdateTenant) level() (int, string) {
-	if setting := level6Setting(c.Given() | c.Plan.named()); setting != "" {
-		return cell.Level6, setting
-	}
-	if c.Plan != (PlanChange{}) {
-		return cell.Level4, "plan"
-	}
-	if c.Quotas != nil {
-		return cell.Level4, "quotas"
-	}
 	// Taking a term away writes its number into the log as well.
-	var named cell.Terms
+	var named cell.TenantPolicy
 	for i, n := range c.Terms {
 		if n != nil {
-			named.Set(cell.Term(i+1), 1)
+			named.Terms.Set(cell.Term(i+1), 1)
 		}
 	}
-	return termsLevel(named)
+	var r requirement
+	r.addPlanChange(c.Plan)
+	r.addValues(&named)
+	r.addSettings(c.Given())
+	return r.level, r.field
 }
 
 func (c UpdateTenant) audit() (string, []string) { return c.auditWith(termNumber) }
@@ -293,9 +289,4 @@ func set[T any](to, from *T) {
 
 func rulesField(w *codec.Wire, num int, r *placement.Rules) {
 	w.Part(num, func() { codec.Rules(w, 1, r) })
-}
-
-func termsLevel(ts cell.Terms) (int, string) {
-	level, by := ts.Level()
-	return level, "terms." + by.Name
 }

@@ -141,10 +141,8 @@ func (p *parser) budgets(to *cell.BudgetList, text string) {
 // settings returns the settings that the cluster's feature level allows, so that "all" in a request
 // does not need a higher level than it did in earlier releases.
 func (s tenantService) settings() cell.Settings {
-	if s.needLevel(cell.Level6, "budgets") != nil {
-		return cell.AllSettings &^ command.Level6Settings()
-	}
-	return cell.AllSettings
+	// Below the level of plans, the request is rejected for that and not for a setting's name.
+	return cell.SettingsAt(max(s.topology.featureLevel(), cell.Level4))
 }
 
 func budgetNamed(v state.View, id string) (state.Budget, error) {

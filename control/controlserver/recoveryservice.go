@@ -130,7 +130,7 @@ func (s clusterService) resolveHold(
 		if err != nil {
 			return nil, err
 		}
-		c.Tenant, c.Pauses = createCommand(p), p.Pauses.Own()
+		c.Tenant, c.Pauses = adoption(view, p), p.Pauses.Own()
 	}
 	if dryRun {
 		return holdMessage(h), nil
@@ -180,11 +180,13 @@ func (s clusterService) heldPolicy(
 	return newest, nil
 }
 
-func createCommand(p cell.TenantPolicy) command.CreateTenant {
-	return command.CreateTenant{
-		Tenant: p.Tenant, Organization: p.Organization, Weight: p.Weight, Reservation: p.Reservation,
-		Limit: p.Limit, Credit: p.Credit, RunningMax: p.RunningMax, Starts: p.Starts,
-		BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax, Terms: p.Terms,
-		Quotas: p.Quotas, TimeZone: p.TimeZone,
+// adoption returns the command that records a tenant as its cell knows it. The tenant keeps its
+// plan if that still exists, and overrides the settings in which they differ.
+func adoption(v state.View, p cell.TenantPolicy) command.CreateTenant {
+	c := command.CreateTenantWith(p)
+	if plan, ok := v.Plan(p.Plan); ok {
+		differ := p.Differences(plan.Policy)
+		c.Plan = command.PlanChange{ID: &plan.ID, Override: differ, Inherit: p.Custom() &^ differ}
 	}
+	return c
 }

@@ -2,9 +2,11 @@ package controlserver
 
 import (
 	"context"
+	"slices"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -24,12 +26,11 @@ func (s registry) fenceIncarnation(req *fairleadv1.RegisterRequest) *fairleadv1.
 	}
 }
 
-// votersOf returns the voters of an agent's group.
+// votersOf returns the voters of an agent's group. home is the agent's cell, if it has one.
 func (s registry) votersOf(
-	ctx context.Context, a command.Agent,
+	ctx context.Context, a command.Agent, home state.Cell,
 ) (voters []command.Replica, err error) {
 	if a.Role == command.RoleCell || s.cfg.Group == nil {
-		home, _ := s.machine.View().Cell(a.Cell)
 		return home.Voters, nil
 	}
 	peers, err := s.cfg.Group.Peers(ctx)
@@ -39,4 +40,8 @@ func (s registry) votersOf(
 		}
 	}
 	return voters, err
+}
+
+func hasVoter(voters []command.Replica, name command.AgentName) bool {
+	return slices.ContainsFunc(voters, func(v command.Replica) bool { return v.Name == name })
 }

@@ -178,10 +178,10 @@ func (s registry) orderRecovery(
 // orderIncarnation tells an agent without a log which Raft identity to wait under. Only an initial
 // voter that has never had its log goes by its bare name.
 func (s registry) orderIncarnation(
-	r *leadership, a command.Agent, voters []command.Replica, req *fairleadv1.RegisterRequest,
+	r *leadership, a command.Agent, home state.Cell, voters []command.Replica,
+	req *fairleadv1.RegisterRequest,
 ) fairleadv1.AgentOrder {
-	home, _ := s.machine.View().Cell(a.Cell)
-	votes := slices.ContainsFunc(voters, func(v command.Replica) bool { return v.Name == a.Name })
+	votes := hasVoter(voters, a.Name)
 	initial := a.Role == command.RoleCell && !home.Serves() || votes && !a.LogOpen && !home.Reformed
 	switch {
 	case req.Incarnation == nil || !r.healer.heals(a.Cell):

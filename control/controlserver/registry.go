@@ -114,11 +114,13 @@ func (s registry) register(
 		}
 	}
 	if !req.GetLogOpen() && a.RaftAddress != "" && a.Role != command.RoleStandby {
-		voters, err := s.votersOf(ctx, a)
+		home, _ := s.machine.View().Cell(a.Cell) // read once, because the cell may be forming
+		voters, err := s.votersOf(ctx, a, home)
 		if err != nil {
 			return nil, err
 		}
-		resp.RaftBarred, resp.Order = reconcile.RaftBarred(a, voters), s.orderIncarnation(r, a, voters, req)
+		resp.RaftBarred = reconcile.RaftBarred(a, voters)
+		resp.Order = s.orderIncarnation(r, a, home, voters, req)
 	}
 	r.recordSeen(a, req, resp.GetOrder(), s.instant())
 	return resp, nil

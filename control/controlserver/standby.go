@@ -63,6 +63,9 @@ func (s registry) renewCertificate(
 	if err := s.verify(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.checkNotRemoved(ctx, p); err != nil {
+		return nil, err
+	}
 	cert, caKey, err := s.cfg.Reissue(req.GetCertificate(), p, as)
 	if err != nil {
 		return nil, &cell.FieldError{
@@ -71,6 +74,27 @@ func (s registry) renewCertificate(
 		}
 	}
 	return &fairleadv1.RenewCertificateResponse{Certificate: cert, AuthorityKey: caKey}, nil
+}
+
+// checkNotRemoved rejects a replica that has had a log but is no longer a voter. Being registered
+// is not enough, because a removed agent that keeps running registers again.
+func (s registry) checkNotRemoved(ctx context.Context, p Peer) error {
+	if p.Role != command.RoleCell && p.Role != command.RoleControl {
+		return nil
+	}
+	view := s.machine.View()
+	if a, ok := view.Agent(p.Name); ok && a.Role == p.Role && a.Cell == p.Cell {
+		home, _ := view.Cell(a.Cell)
+		voters, err := s.votersOf(ctx, a.Agent, home)
+		if err != nil {
+			return err
+		}
+		if !a.LogOpen || home.Phase == placement.PhaseForming || hasVoter(voters, a.Name) {
+			return nil
+		}
+	}
+	return &peerError{fmt.Sprintf("agent %s was removed from its Raft group, so its certificate "+
+		"is not renewed: stop the agent, or add it again with fairlead cluster join", p.Name)}
 }
 
 // standbysFor returns the command that gives a new cell one standby for each replica.

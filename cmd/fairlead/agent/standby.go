@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/dataplane/gateway"
@@ -61,21 +63,23 @@ func (n *node) renewCertificates(ctx context.Context) {
 
 // renewCertificate installs a new certificate. For an assigned standby, it has the new role.
 func (n *node) renewCertificate(ctx context.Context) error {
-	if n.id.Role == identity.RoleControl && n.store.CA() != nil {
-		cert, err := n.store.Reissue(n.store.Certificate(), n.id, n.id)
-		if err != nil {
-			return err
-		}
-		return n.store.Install(cert, nil)
-	}
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
 	resp, err := n.registrar.client.RenewCertificate(ctx,
 		&fairleadv1.RenewCertificateRequest{Certificate: n.store.Certificate()})
+	if err == nil {
+		return n.store.Install(resp.GetCertificate(), resp.GetAuthorityKey())
+	}
+	removed := connect.CodeOf(err) == connect.CodePermissionDenied
+	if removed || n.id.Role != identity.RoleControl || n.store.CA() == nil {
+		return err
+	}
+	// A control agent needs a valid certificate to elect the leader that would renew it.
+	cert, err := n.store.Reissue(n.store.Certificate(), n.id, n.id)
 	if err != nil {
 		return err
 	}
-	return n.store.Install(resp.GetCertificate(), resp.GetAuthorityKey())
+	return n.store.Install(cert, nil)
 }
 
 // reissue implements controlserver.Config.Reissue.

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -36,6 +37,10 @@ const (
 	// one key can use all of TenantsMax.
 	firstUsePerKeyMin = 100
 
+	// platformKeyPlaces is how many places in the cells a platform key may fill for each that it
+	// leaves free. An organization's key may fill one.
+	platformKeyPlaces = 4
+
 	limitFirstUseTenants = "first_use_tenants_max"
 	limitFirstUseRate    = "first_use_rate"
 )
@@ -47,7 +52,8 @@ type FirstUse struct {
 	TenantsMax int
 	// TenantsPerKeyMax is how many tenants one API key may create in its lifetime, counted from
 	// cell.Level6 on. Beyond it the response is 429. The default is half of TenantsMax for a key of
-	// the platform and a tenth for a key of an organization, but at least 100.
+	// the platform and a tenth for a key of an organization, but at least 100. By default a key
+	// must also leave places in the cells free; see [Server.checkFreePlaces].
 	TenantsPerKeyMax int
 	// Rate is how many tenants each API key may create per second. Beyond it the response is 429
 	// with the time to wait. Default [FirstUseRateDefault].
@@ -283,7 +289,35 @@ func (s *Server) firstUseOf(
 	if s.needLevel(cell.Level6, "") == nil {
 		c.FirstUse = command.FirstUse{Key: k.ID, TenantsMax: cfg.limitOf(k)}
 	}
-	return c, k.CheckFirstUse(cfg.limitOf(k))
+	return c, cmp.Or(k.CheckFirstUse(cfg.limitOf(k)), s.checkFreePlaces(view, k))
+}
+
+// checkFreePlaces limits a key's tenants in proportion to the places that the cells still have, so
+// that one key cannot take the last of them.
+func (s *Server) checkFreePlaces(view state.View, k state.Key) error {
+	if !s.topology.hasAgents() || s.cfg.FirstUse.TenantsPerKeyMax != 0 {
+		return nil
+	}
+	cfg := &s.cfg.Reconcile.Placement
+	cells, placed := 0, 0
+	for c := range view.Cells("") {
+		if c.Kind == placement.KindPooled && c.Phase == placement.PhaseOpen {
+			cells++
+			placed += c.Tenants
+		}
+	}
+	if cells > 1 && cfg.FailureReserve {
+		cells-- // placement keeps places for the tenants of a lost cell
+	}
+	share := cells*cfg.TenantsMax - placed
+	if k.Organization == "" {
+		share *= platformKeyPlaces
+	}
+	// The key's count includes tenants that were deleted since.
+	if held := min(k.TenantsCreated, placed); held == 0 || held < share {
+		return nil
+	}
+	return k.CheckFirstUse(max(share, 0))
 }
 
 // noTenant returns the error for a missing tenant, with suggestions. An organization's key is never

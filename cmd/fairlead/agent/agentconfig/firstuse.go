@@ -12,7 +12,8 @@ type FirstUse struct {
 	TenantsMax int `mapstructure:"tenants-max"`
 	// TenantsPerKeyMax limits the tenants that one API key creates in its lifetime; the response is
 	// then 429. 0 allows a platform key half of tenants-max and an organization's key a tenth, but
-	// at least 100.
+	// at least 100; in a cluster, they may then also fill only four fifths and half of the cells'
+	// free places.
 	TenantsPerKeyMax int `mapstructure:"tenants-per-key-max"`
 	// Rate limits the tenants that each API key creates per second, after a burst of 10,000; the
 	// response is then 429 with a retry time. 0 means 50.

@@ -106,8 +106,30 @@ func brim(t *testing.T, dir string) string {
 	return path
 }
 
-// TestFullDiskEmptiesItself accepts work until the reserve is short, stops, lets somebody else take
-// every byte that is left, and starts: the log takes all that ends the work, and then takes work again.
+// fillDisk adds jobs of 16 KiB until the reserve is short, and returns their number. The first
+// shortage depends on timing: until a snapshot is complete, the disk also holds the previous one
+// and the log, including the jobs of the previous round. So it continues after a snapshot.
+func fillDisk(t *testing.T, g *Group) (accepted int) {
+	t.Helper()
+	work := bytes.Repeat([]byte("work"), 4<<10)
+	const passes = 3
+	for pass := range passes {
+		if pass > 0 {
+			if err := g.SnapshotNow(t.Context()); err != nil && !errors.Is(err, ErrNothingNew) {
+				t.Fatal(err)
+			}
+			g.files.reserve.releasing.Wait()
+			g.files.reserve.fill(g.snapshots.next(g.machine.applied.Load()))
+		}
+		for ; missing(t, g) == 0; accepted++ {
+			propose(t, g, work)
+		}
+	}
+	return accepted
+}
+
+// TestFullDiskEmptiesItself fills the disk with jobs, and lets another process take the rest during
+// a restart. The log must still record that the jobs finished, and then accept new ones.
 func TestFullDiskEmptiesItself(t *testing.T) {
 	t.Parallel()
 	disk := smallDisk(t, 48<<20)
@@ -118,11 +140,7 @@ func TestFullDiskEmptiesItself(t *testing.T) {
 	for round := range 3 {
 		s := &store{}
 		g := openGroup(t, cfg, s)
-		work := bytes.Repeat([]byte("work"), 4<<10)
-		accepted := 0
-		for ; missing(t, g) == 0; accepted++ {
-			propose(t, g, work)
-		}
+		accepted := fillDisk(t, g)
 		if accepted < 500 {
 			t.Errorf("round %d: %d jobs of 16 KiB were taken by a disk of 48 MiB", round, accepted)
 		}

@@ -227,7 +227,7 @@ func (u *user) jobs(key string) {
 	late := u.submit(key, "late",
 		object{"deadline": time.Now().Add(time.Second).UTC().Format(time.RFC3339Nano)})
 	poison := u.submit(key, "poison", nil)
-	for range 3 { // its worker's process ends and begins anew each time: that is the job's own fault
+	for range 4 { // two losses make it a suspect, and two crashes while it runs alone quarantine it
 		u.lease("poison", "5s")
 		u.poll("nothing", "5s", "1s")
 	}
@@ -410,7 +410,6 @@ func recordCluster(t *testing.T) {
 		Tenants: []string{"acme", "globex"},
 		Placed:  map[string]string{"acme": "cell-a", "globex": "cell-a"},
 	})
-	c.CLI(nil, "cluster", "upgrade", "--level", "2", "--yes")
 	c.CLI(nil, "tenant", "update", "acme", "--anywhere")
 	c.CLI(nil, "tenant", "update", "globex", "--anywhere")
 	u := newUser(t, c.Addr(), c.CAFile(), c.ClientConfig, "admin", "worker", "acme", "globex")

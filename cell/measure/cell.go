@@ -29,6 +29,7 @@ type Cell struct {
 	operations [2]map[cell.Operation]int // indexes into the summary
 	conditions conditions
 	situation  Situation
+	timelines  timelines
 	runs       [2]runMean
 	active     [2]int // lanes in the last round
 	plans      []*plan

@@ -23,6 +23,8 @@ func (c *Cell) Forget(id cell.TenantID) {
 	}
 	s := &c.situation
 	s.Nearest, s.OwnDoing = without(s.Nearest, id), without(s.OwnDoing, id)
+	s.Floods = without(s.Floods, id)
+	c.timelines.forget(id)
 	for i := range s.Incidents {
 		s.Incidents[i].removeTenant(id)
 	}

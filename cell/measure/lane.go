@@ -52,6 +52,9 @@ type activity struct {
 	oldest          time.Duration
 	slots, entitled float32
 	noisy, moving   bool
+	status          Status
+
+	longest float32 // seconds, of the waits that ended since the last round
 }
 
 // cohort counts the jobs that became ready shortly before end.
@@ -187,6 +190,7 @@ func (c *Cell) countWait(t *tenant, id cell.Lane, r row, waited time.Duration, w
 	a, s := l.activity, c.slide(l)
 	condition := c.conditionOf(a)
 	s.longest = max(s.longest, float32(waited.Seconds()))
+	a.longest = max(a.longest, float32(max(waited, resolution).Seconds()))
 	if waited <= a.objective.Within {
 		l.onTime++
 		s.onTime++

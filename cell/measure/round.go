@@ -266,6 +266,7 @@ func (r *Round) Apply() bool {
 			r.applyLane(second[r.applied-len(first)], cell.ClassBatch)
 		}
 	}
+	r.recordUse()
 	s := &c.summary
 	s.Sampled, s.Slots, s.Tenants = r.began, r.cell.Slots, int64(len(c.tenants))
 	s.Bytes = r.bytes + int64(c.all.bytes())

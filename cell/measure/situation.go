@@ -31,6 +31,7 @@ type Situation struct {
 	Incidents []Incident // the earliest first
 	Nearest   []Party    // the lanes closest to breaching their SLO
 	OwnDoing  []Party
+	Floods    []Party // the largest backlog first
 
 	victims bool // some affected lane was not already late through its own load
 }
@@ -105,7 +106,9 @@ type roundView struct {
 	harms             [2]impact
 	holders           holders
 	nearest, ownDoing []Party
+	floods            []Party
 	victims           bool
+	use               SlotUse
 }
 
 // impact holds the affected lanes of one class in a round.
@@ -134,6 +137,7 @@ func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
 	}
 	late := l.lateness != nil && r.followLateness(l.lateness, x, &p)
 	seen.holders.add(&p)
+	status := OnTime
 	switch {
 	case !s.Now.Broken || !late:
 		if !s.Noisy && s.Now.OnTime+s.Ready > 0 {
@@ -141,9 +145,11 @@ func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
 			keepTop(&seen.nearest, &p, float64(1+s.Oldest+s.Longest/1000)/float64(within))
 		}
 	case p.Now.Cause.Own() || s.Noisy && s.Now.Cause == cause.Unknown:
+		status = SelfDelayed
 		l.lateness.uncounted = 0
 		keepTop(&seen.ownDoing, &p, float64(s.Now.Late))
 	default:
+		status = Affected
 		h := &seen.harms[s.Lane.Class.Index()]
 		p.ended = l.lateness.uncounted
 		keepTop(&h.affected, &p, float64(s.Now.Late))
@@ -155,6 +161,7 @@ func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
 		l.lateness.uncounted, seen.victims = 0, seen.victims || !p.ownBefore
 		h.tally.Add(s.Now.Diagnosis, s.Now.Late)
 	}
+	r.observeUse(l.activity, x, &p, status)
 }
 
 // followLateness reports whether a job of the lane was late recently.
@@ -208,6 +215,7 @@ func keepTop(top *[]Party, p *Party, rank float64) {
 func (r *Round) conclude() {
 	s := &r.c.situation
 	s.Nearest, s.OwnDoing, s.victims = r.seen.nearest, r.seen.ownDoing, r.seen.victims
+	s.Floods = r.seen.floods
 	for i, class := range cell.Classes() {
 		h := r.seen.harms[i]
 		s.Incidents = slices.DeleteFunc(s.Incidents, func(x Incident) bool {

@@ -17,7 +17,11 @@ func (s *Service) GetSeries(
 	ctx context.Context, req *pb.GetSeriesRequest,
 ) (*pb.GetSeriesResponse, error) {
 	window := cmp.Or(req.GetWindow().AsDuration(), time.Hour)
+	slotsWindow := req.GetSlotsWindow().AsDuration()
 	step, err := health.Step("window", window)
+	if err == nil && slotsWindow != 0 {
+		err = measure.CheckTimelineWindow("slots_window", slotsWindow)
+	}
 	if refusal, bad := rejection.Error(err); bad {
 		return nil, refusal
 	}
@@ -26,10 +30,15 @@ func (s *Service) GetSeries(
 		return nil, err
 	}
 	cells := askCells(ctx, names, func(ctx context.Context, _ string) *pb.GetCellSeriesResponse {
-		resp, _ := s.situations.GetCellSeries(ctx, &pb.GetCellSeriesRequest{Window: req.GetWindow()})
+		resp, _ := s.situations.GetCellSeries(ctx,
+			&pb.GetCellSeriesRequest{Window: req.GetWindow(), SlotsWindow: req.GetSlotsWindow()})
 		return resp // nil is listed as missing
 	})
-	return summary.Series(time.Now(), window, step, names, cells), nil
+	sum := summary.Series(time.Now(), window, step, names, cells)
+	if slotsWindow != 0 {
+		sum.Slots = summary.Slots(cells)
+	}
+	return sum, nil
 }
 
 // ListPlanMeasures returns the sum of the cells' statistics by plan.

@@ -24,6 +24,7 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/problem"
 	"github.com/fairlead/fairlead/proto/rejection"
+	"github.com/fairlead/fairlead/proto/tenantpage"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -104,11 +105,19 @@ func (s *Service) Close() {
 func (s *Service) GetOverview(
 	ctx context.Context, req *pb.GetOverviewRequest,
 ) (*pb.GetOverviewResponse, error) {
-	cells, others, err := s.gather(ctx, req.GetCell(), &pb.GetSituationRequest{})
+	tenants, err := tenantpage.Select(req.GetTenants())
+	if rejected, bad := rejection.Error(err); bad {
+		return nil, rejected
+	}
+	cells, others, err := s.gather(ctx, req.GetCell(),
+		&pb.GetSituationRequest{Tenants: req.GetTenants()})
 	if err != nil {
 		return nil, err
 	}
 	o := summary.Overview(time.Now(), cells, others)
+	if req.GetTenants() != nil {
+		o.Tenants = tenants.Merge(cells)
+	}
 	if len(o.GetIncidents()) > 0 {
 		s.advise(ctx, o)
 	}

@@ -69,6 +69,7 @@ func Layers() []Layer {
 			{Path: tracing, Kind: Wire, May: []string{"cell", pb}},
 			{Path: "proto/costline", Kind: Wire, May: []string{pb}},
 			{Path: "proto/problem", Kind: Wire, May: []string{"cell/text/display", pb}},
+			{Path: "proto/tenantpage", Kind: Wire, May: []string{"cell", "cell/admit", pb}},
 			{Path: "proto/wire", Kind: Wire, May: []string{"cell", pb, rpc}},
 			{Path: "proto/webhook", Kind: Wire},
 			{Path: "proto/ordering", Kind: Wire, May: []string{pb}},
@@ -250,7 +251,7 @@ func serverLayers() []Layer {
 				"cell/cellserver/internal/convert", "cell/clock", "cell/engine",
 				"cell/history/costing", "cell/history/hours", "cell/leader", "cell/measure",
 				"cell/replica", "cell/sched", "cell/shed", "cell/tally", "proto/costline", pb, rpc,
-				"proto/wire", "cell/health", "proto/problem",
+				"proto/wire", "cell/health", "proto/problem", "proto/tenantpage",
 			},
 		},
 		{
@@ -374,6 +375,7 @@ func dataplaneLayers() []Layer {
 			Path: "dataplane/console", Kind: Edge,
 			May: []string{
 				"cell", "cell/cause", "cell/text/display", "dataplane/client", pb, rpc, "proto/problem",
+				"proto/tenantpage",
 			},
 		},
 		{
@@ -389,12 +391,14 @@ func dataplaneLayers() []Layer {
 			May: []string{
 				"cell", "cell/cause", "cell/history/flight", "cell/history/scene", "cell/sim/remedy",
 				"cell/sim/replay", "dataplane/client", "dataplane/incident/summary", "proto/wire", pb, rpc, rejection,
-				"cell/admit", "cell/health", "cell/measure", "proto/problem",
+				"cell/admit", "cell/health", "cell/measure", "proto/problem", "proto/tenantpage",
 			},
 		},
 		{
 			Path: "dataplane/incident/summary", Kind: Edge,
-			May: []string{"cell", "cell/sim/remedy", "cell/sim/replay", pb, "proto/problem"},
+			May: []string{
+				"cell", "cell/measure", "cell/sim/remedy", "cell/sim/replay", pb, "proto/problem",
+			},
 		},
 		{
 			Path: "dataplane/search", Kind: Edge,

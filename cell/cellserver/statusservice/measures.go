@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 )
@@ -72,8 +74,9 @@ func (s *Service) sampleMeasures(ctx context.Context) {
 func (s *Service) measureRound(ctx context.Context) error {
 	var of *measure.Cell
 	var round *measure.Round
-	if err := s.withMeasures(func(_ replica.View, m *measure.Cell) {
+	if err := s.withMeasures(func(v replica.View, m *measure.Cell) {
 		of, round = m, m.BeginRound()
+		round.SetHeld(heldSlots(v.Leader))
 	}); err != nil {
 		return err
 	}
@@ -84,4 +87,15 @@ func (s *Service) measureRound(ctx context.Context) error {
 	round.Decide()
 	s.recordLateness(of, round)
 	return s.stepMeasures(ctx, of, round.Apply)
+}
+
+// heldSlots returns the slots that are held back from backlogs or from the other class.
+func heldSlots(l *leader.Leader) (slots int64) {
+	for _, h := range l.Headroom() {
+		slots += h.Total()
+	}
+	for _, class := range cell.Classes() {
+		slots += l.Use(class).HeldBack
+	}
+	return slots
 }

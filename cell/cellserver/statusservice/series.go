@@ -18,10 +18,19 @@ func (h Situation) GetCellSeries(
 ) (*pb.GetCellSeriesResponse, error) {
 	s, window := h.service, cmp.Or(req.GetWindow().AsDuration(), time.Hour)
 	var points []health.Point
+	var slotsStep time.Duration
+	var slots []measure.SlotUse
+	slotsWindow := req.GetSlotsWindow().AsDuration()
 	step, err := health.Step("window", window)
+	if err == nil && slotsWindow != 0 {
+		err = measure.CheckTimelineWindow("slots_window", slotsWindow)
+	}
 	if err == nil {
-		err = s.Measures().view(ctx, func(replica.View) error {
+		err = s.Measures().view(ctx, func(v replica.View) error {
 			points = s.recent.series.Points(s.replica.Now(), window, step)
+			if m := v.Measures(); m != nil && slotsWindow != 0 {
+				slotsStep, slots = m.Timeline(slotsWindow)
+			}
 			return nil
 		})
 	}
@@ -29,6 +38,9 @@ func (h Situation) GetCellSeries(
 		return nil, s.server.Fail(ctx, err)
 	}
 	resp := &pb.GetCellSeriesResponse{}
+	if slotsStep > 0 {
+		resp.Slots = slotSeriesTo(slotsStep, slots)
+	}
 	for _, p := range points {
 		resp.Points = append(resp.Points, &pb.SeriesPoint{
 			StartTime: wire.Time(p.Start), Seconds: p.Covered.Seconds(), Submitted: p.Submitted,
@@ -36,6 +48,29 @@ func (h Situation) GetCellSeries(
 		})
 	}
 	return resp, nil
+}
+
+func slotSeriesTo(step time.Duration, uses []measure.SlotUse) *pb.SlotSeries {
+	series := &pb.SlotSeries{Step: wire.Duration(step)}
+	for _, u := range uses {
+		p := &pb.SlotPoint{
+			StartTime: wire.Time(u.Start), Slots: u.Slots, Used: u.Used, Held: u.Held,
+			Tenants: map[string]float64{}, FloodWait: wire.Duration(u.FloodWait),
+			Interactive: worstWaitTo(u.Waits[0]), Batch: worstWaitTo(u.Waits[1]),
+		}
+		for _, user := range u.Users {
+			p.Tenants[string(user.Tenant)] = user.Slots
+		}
+		series.Points = append(series.Points, p)
+	}
+	return series
+}
+
+func worstWaitTo(w measure.WorstWait) *pb.WorstWait {
+	if w.Wait == 0 {
+		return nil
+	}
+	return &pb.WorstWait{Wait: wire.Duration(w.Wait), Target: wire.Duration(w.Target)}
 }
 
 // GetCellPlans returns the cell's statistics by plan.

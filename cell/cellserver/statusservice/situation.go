@@ -28,10 +28,12 @@ func (h Situation) GetSituation(
 	s := h.service
 	var seen measure.Situation
 	var sum measure.Summary
+	var workers int64
 	err := s.Measures().view(ctx, func(v replica.View) error {
 		if m := v.Measures(); m != nil {
 			seen, sum = m.Situation(), m.Summary()
 		}
+		workers = liveWorkers(v)
 		return nil
 	})
 	if err != nil {
@@ -42,7 +44,7 @@ func (h Situation) GetSituation(
 		Cell: s.cfg.Cell, State: pb.VerdictState_VERDICT_STATE_KEPT, Slots: sum.Slots,
 		UsedInteractive: interactive.SlotsUsed, UsedBatch: batch.SlotsUsed,
 		Waiting: interactive.Ready + batch.Ready, Tenants: sum.Tenants,
-		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since),
+		Condition: sum.Condition.String(), KnownSince: wire.Time(sum.Since), Workers: workers,
 	}}
 	surveyed := s.survey(ctx)
 	if req.GetList() == nil {
@@ -50,12 +52,38 @@ func (h Situation) GetSituation(
 	} else if resp.Health, err = s.listPart(surveyed, req.GetList()); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
+	if req.GetTenants() != nil {
+		resp.Tenants, err = s.tenantsPart(ctx, req.GetTenants(), surveyed)
+		if err != nil {
+			return nil, s.server.Fail(ctx, err)
+		}
+	}
 	if sum.Since == 0 {
 		resp.Cell.State, resp.Cell.Problem = pb.VerdictState_VERDICT_STATE_UNKNOWN, errMeasuresOff.Error()
 	}
 	if overload := s.overloadStatus(); overload.GetLevel() > 0 {
 		resp.Cell.Overload = overload.GetMessage()
 	}
+	h.addParties(resp, &seen, surveyed)
+	return resp, nil
+}
+
+func liveWorkers(v replica.View) (n int64) {
+	if v.Leader == nil {
+		return 0
+	}
+	for _, session := range v.Leader.Sessions() {
+		if !session.Gone {
+			n++
+		}
+	}
+	return n
+}
+
+// addParties adds the incidents and the lists of lanes to a response.
+func (h Situation) addParties(
+	resp *pb.GetSituationResponse, seen *measure.Situation, surveyed *surveyResult,
+) {
 	var ongoing []*pb.Party // a past incident does not show current problems
 	for _, x := range seen.Incidents {
 		m := h.incidentTo(&x)
@@ -71,10 +99,12 @@ func (h Situation) GetSituation(
 	for _, p := range seen.OwnDoing {
 		resp.OwnDoing = append(resp.OwnDoing, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
 	}
-	for _, p := range slices.Concat(ongoing, resp.GetNearest(), resp.GetOwnDoing()) {
+	for _, p := range seen.Floods {
+		resp.Floods = append(resp.Floods, h.partyTo(&p, pb.PartyRole_PARTY_ROLE_OWN_DOING))
+	}
+	for _, p := range slices.Concat(ongoing, resp.Nearest, resp.OwnDoing, resp.Floods) {
 		p.Problem = surveyed.problemOf(p.GetTenant())
 	}
-	return resp, nil
 }
 
 func (h Situation) incidentTo(x *measure.Incident) *pb.Incident {

@@ -44,6 +44,7 @@ func Overview(
 		o.Cells = append(o.Cells, c.GetCell())
 		o.Nearest = append(o.Nearest, c.GetNearest()...)
 		o.OwnDoing = append(o.OwnDoing, c.GetOwnDoing()...)
+		o.Floods = append(o.Floods, c.GetFloods()...)
 		for _, x := range c.GetIncidents() {
 			if describe(x); x.GetEndTime() == nil {
 				o.Incidents = append(o.Incidents, x)
@@ -64,6 +65,7 @@ func Overview(
 	o.Incidents = highest(o.Incidents, len(o.Incidents), (*pb.Incident).GetLateJobs)
 	o.Past = highest(o.Past, pastMax, func(x *pb.Incident) int64 { return x.EndTime.Seconds })
 	o.OwnDoing = highest(o.OwnDoing, listedMax, (*pb.Party).GetLateJobs)
+	o.Floods = highest(o.Floods, listedMax, (*pb.Party).GetWaiting)
 	o.Nearest = highest(o.Nearest, listedMax, func(p *pb.Party) float64 {
 		return float64(p.GetWaitNow().AsDuration()) / float64(p.GetPromised().AsDuration())
 	})

@@ -1,0 +1,40 @@
+package summary
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+func TestSlotsAddUpCellsWithDifferentSteps(t *testing.T) {
+	cellWith := func(step, from, to int64, wait, target time.Duration) *pb.GetCellSeriesResponse {
+		s := &pb.SlotSeries{Step: &durationpb.Duration{Seconds: step}}
+		for at := from; at < to; at += step {
+			s.Points = append(s.Points, &pb.SlotPoint{
+				StartTime: &timestamppb.Timestamp{Seconds: at}, Slots: 8, Used: 3,
+				Tenants: map[string]float64{"acme": 2},
+				Batch:   &pb.WorstWait{Wait: durationpb.New(wait), Target: durationpb.New(target)},
+			})
+		}
+		return &pb.GetCellSeriesResponse{Slots: s}
+	}
+	// The second cell has a new leader, and has not sampled the last step yet.
+	points := Slots([]*pb.GetCellSeriesResponse{
+		cellWith(5, 1000, 1020, 9*time.Second, time.Minute),
+		cellWith(1, 1007, 1014, 2*time.Second, time.Second),
+	}).Points
+	if len(points) != 3 || !points[0].Partial || points[0].Slots != 8 {
+		t.Fatal(points)
+	}
+	for _, p := range points[1:] {
+		off := math.Abs(p.Slots-16) + math.Abs(p.Used-6) + math.Abs(p.Tenants["acme"]-4)
+		if p.Partial || off > 1e-9 || p.Batch.Wait.Seconds != 2 {
+			t.Error(p)
+		}
+	}
+}

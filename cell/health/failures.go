@@ -15,7 +15,7 @@ const (
 	// TenantNamesMax limits the names that are tracked for one tenant. A new one replaces the one
 	// that failed longest ago.
 	TenantNamesMax = 16
-	// totalsMax limits the names whose successes are counted for the whole cell.
+	// totalsMax limits the names whose attempts are counted for the whole cell.
 	totalsMax = 1024
 
 	// A name has recovered once as many attempts in a row have succeeded as jobs had failed, at
@@ -85,19 +85,19 @@ func (w *window) sum(now cell.Instant) (c Counts) {
 // host of a webhook. The zero value is empty.
 type Failures struct {
 	tenants map[cell.TenantID][]*record
-	totals  map[string]*window // all tenants' successes
+	totals  map[string]*record // of all tenants together
 	swept   cell.Instant       // when totals were last swept
 	dropped cell.Instant       // see dropStale
 }
 
-// record holds a tenant's attempts of one name, from its first failure on.
+// record holds the attempts of one name. A tenant's record begins with its first failure.
 type record struct {
 	window
 
 	name        string
 	first, last cell.Instant // failures
 	job         cell.JobID   // of the last failure
-	jobs        int64        // that failed since the last recovery
+	jobs        int64        // that failed since the last Window without failures
 	streak      int64        // successes since the last failure
 }
 
@@ -117,16 +117,27 @@ type Failure struct {
 // Fail counts a failure.
 func (f *Failures) Fail(now cell.Instant, x Failure) {
 	f.dropStale(now)
-	r := f.record(x.Tenant, x.Name)
+	f.record(x.Tenant, x.Name).fail(now, x)
+	if t := f.total(now, x.Name); t != nil {
+		t.fail(now, x)
+	}
+}
+
+func (r *record) fail(now cell.Instant, x Failure) {
 	if r.first == 0 || r.recovered(now) {
-		r.first, r.jobs = now, 0
+		r.first = now
+	}
+	// A relapse raises the bar, or failures that alternate with successes would always look over.
+	if now.Sub(r.last) > Window && r.streak > 0 {
+		r.jobs = 0
 	}
 	if x.First {
 		r.jobs++
 	}
 	r.last, r.job, r.streak = now, x.Job, 0
 	b := r.at(now)
-	if b.failed++; x.Retried {
+	b.failed++
+	if x.Retried {
 		b.retried++
 	}
 }
@@ -171,6 +182,7 @@ func indexOf(records []*record, name string) int {
 func (f *Failures) Succeed(now cell.Instant, tenant cell.TenantID, name string) {
 	if t := f.total(now, name); t != nil {
 		t.at(now).succeeded++
+		t.streak++
 	}
 	records := f.tenants[tenant]
 	if i := indexOf(records, name); i >= 0 {
@@ -182,7 +194,7 @@ func (f *Failures) Succeed(now cell.Instant, tenant cell.TenantID, name string) 
 }
 
 // total returns a name's total, or nil if there are too many names.
-func (f *Failures) total(now cell.Instant, name string) *window {
+func (f *Failures) total(now cell.Instant, name string) *record {
 	t := f.totals[name]
 	if t != nil {
 		return t
@@ -199,9 +211,9 @@ func (f *Failures) total(now cell.Instant, name string) *window {
 		return nil
 	}
 	if f.totals == nil {
-		f.totals = map[string]*window{}
+		f.totals = map[string]*record{}
 	}
-	t = &window{}
+	t = &record{}
 	f.totals[strings.Clone(name)] = t
 	return t
 }
@@ -224,6 +236,12 @@ func (f *Failures) Succeeded(now cell.Instant, name string) (n int64, known bool
 		return t.sum(now).Succeeded, true
 	}
 	return 0, len(f.totals) < totalsMax
+}
+
+// Persists reports whether a name has yet to recover, judged by all tenants' attempts together.
+func (f *Failures) Persists(now cell.Instant, name string) bool {
+	t := f.totals[name]
+	return t != nil && !t.recovered(now)
 }
 
 // Failing is a tenant's recent attempts of a name that had failures.

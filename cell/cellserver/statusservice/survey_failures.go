@@ -21,11 +21,14 @@ const outageMin = 10
 type failingJobs map[string]*failingOperation
 
 type failingOperation struct {
-	health.Counts // of all tenants with failures, recovered or not
+	// Counts and tenants cover all tenants with failures, recovered or not, so that a problem's
+	// names and numbers describe the same jobs.
+	health.Counts
+	tenants []*pb.Problem
 
-	// unrecovered has every tenant that still fails, and mostly those that stand out even if the
-	// operation works for the others.
-	unrecovered, mostly []*pb.Problem
+	unrecovered bool // some tenant still fails
+	// mostly has the tenants that stand out even if the operation works for the others.
+	mostly []*pb.Problem
 }
 
 // failures collects a tenant's failing operations and reports its failing webhooks.
@@ -41,11 +44,11 @@ func (x *survey) failures(v replica.View, tenant cell.TenantID) {
 			op = &failingOperation{}
 			x.failing[f.Name] = op
 		}
-		if op.Add(f.Counts); f.Recovered {
-			continue
-		}
 		p := x.failure(v, problem.FailingJobs, tenant, &f)
-		if op.unrecovered = append(op.unrecovered, p); f.Mostly() {
+		op.Add(f.Counts)
+		op.tenants = append(op.tenants, p)
+		op.unrecovered = op.unrecovered || !f.Recovered
+		if f.Mostly() && !f.Recovered {
 			op.mostly = append(op.mostly, p)
 		}
 	}
@@ -81,19 +84,13 @@ func (x *survey) failure(
 	return p
 }
 
-// errorLine returns the line of a job's error that says what went wrong: the last one of a Python
-// traceback, and otherwise the first.
+// errorLine returns the line of a job's error that says what went wrong.
 func errorLine(j *engine.Job) string {
 	const widthMax = 200
 	if j.LastOutcome == engine.OutcomeLoss || j.LastOutcome == engine.OutcomeCrash {
 		return lossText(j.LastOutcome)
 	}
-	text := strings.TrimSpace(j.Error)
-	line, _, _ := strings.Cut(text, "\n")
-	if strings.Contains(text, "Traceback (most recent call last)") {
-		line = text[strings.LastIndexByte(text, '\n')+1:]
-	}
-	return display.Cut(tally.Shorten(line), widthMax)
+	return display.Cut(tally.Shorten(cell.FailureLine(j.Error)), widthMax)
 }
 
 // finishFailures reports the operations that fail often in the whole cell, and otherwise the
@@ -103,20 +100,22 @@ func (x *survey) finishFailures() {
 		succeeded, known := x.service.recent.attempts.Succeeded(x.now, name)
 		if x.only == "" {
 			op.Succeeded = max(op.Succeeded, succeeded)
+			// One success clears a small tenant's one failure, but says little about the operation.
+			op.unrecovered = op.unrecovered || x.service.recent.attempts.Persists(x.now, name)
 		}
-		if x.only == "" && !known || !op.Often() {
+		if x.only == "" && !known || !op.Often() || !op.unrecovered {
 			x.report(op.mostly...)
 			continue
 		}
 		// The summary has the operation's figures, and the list has each tenant's own.
 		var merged problem.Set
-		for _, p := range op.unrecovered {
+		for _, p := range op.tenants {
 			if op.Mostly() && op.Failed >= outageMin {
 				p.Severity = problem.Critical
 			}
 			merged.Add(p)
 		}
-		x.objects = append(x.objects, op.unrecovered...)
+		x.objects = append(x.objects, op.tenants...)
 		for _, p := range merged.All() {
 			p.Count, p.Total, p.Retried = op.Failed, op.Total(), op.Retried
 			x.found.Add(p)

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/tally"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -26,12 +27,7 @@ const (
 
 // failurePattern returns the pattern of a job's last error, or "" if the job has not failed.
 func failurePattern(j *engine.Job) string {
-	text := j.Error
-	if strings.HasPrefix(text, "exit status ") {
-		// A Python program's exception is at the end of its traceback, not after the status.
-		text = text[max(0, strings.Index(text, "Traceback (most recent call last)")):]
-	}
-	if pattern := cell.ErrorPattern(text); pattern != "" {
+	if pattern := cell.FailurePattern(j.Error); pattern != "" {
 		return pattern
 	}
 	if j.State == engine.Failed || j.State == engine.Expired || j.State == engine.Quarantined {
@@ -92,6 +88,7 @@ type failureGroup struct {
 	jobs          int64
 	first, last   cell.Instant
 	example       cell.JobID
+	exampleError  string
 	exampleTenant cell.TenantID
 	tenants       []cell.TenantID // in the order of the scan, which visits a tenant's jobs together
 }
@@ -107,7 +104,7 @@ func (g *failureGroup) message(kind failureKind) *fairleadv1.FailureGroup {
 	return &fairleadv1.FailureGroup{
 		Id: failureGroupID(kind.operation, kind.pattern), Operation: string(kind.operation),
 		Pattern: kind.pattern, Jobs: g.jobs, FirstTime: wire.Time(g.first), LastTime: wire.Time(g.last),
-		ExampleJobId: g.example.String(),
+		ExampleJobId: g.example.String(), ExampleError: tally.Shorten(cell.FailureLine(g.exampleError)),
 	}
 }
 
@@ -129,7 +126,7 @@ func (gs failureGroups) add(j *engine.Job) bool {
 	}
 	g.count(j.Lane.ID.Tenant, 1)
 	if g.first = min(g.first, at); at >= g.last {
-		g.last, g.example, g.exampleTenant = at, j.ID, j.Lane.ID.Tenant
+		g.last, g.example, g.exampleTenant, g.exampleError = at, j.ID, j.Lane.ID.Tenant, j.Error
 	}
 	return true
 }

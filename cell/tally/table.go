@@ -8,8 +8,8 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// Table counts texts by name and owner, such as errors by operation and tenant. Texts that differ
-// only in numbers and IDs share a row.
+// Table counts texts by name and owner, such as errors by operation and tenant. Errors with the
+// same [cell.FailurePattern] share a row.
 type Table struct {
 	window time.Duration
 	most   int
@@ -20,8 +20,9 @@ type Table struct {
 
 // Row is the count of one text.
 type Row struct {
-	Name string
-	Text string // an example of the counted texts
+	Name    string
+	Pattern string // of the counted errors; empty for [Table.AddName]
+	Text    string // an example of the counted texts
 	// Owner is the owner of all the counted texts, or empty if there were several.
 	Owner string
 	Count int64 // within the window
@@ -29,8 +30,7 @@ type Row struct {
 }
 
 type key struct {
-	name string
-	text uint64 // its fingerprint
+	name, pattern string
 }
 
 type row struct {
@@ -54,11 +54,11 @@ func NewTable(window time.Duration, most int) *Table {
 	return &Table{window: window, most: most, rows: map[key]*row{}, owners: map[string]*owner{}}
 }
 
-// Add counts a text for the owner of.
+// Add counts an error for the owner of.
 func (t *Table) Add(now cell.Instant, name, text, of string) {
-	r, fresh := t.row(now, key{name, fingerprint(text)}, of)
+	r, fresh := t.row(now, key{name, cell.FailurePattern(text)}, of)
 	if fresh {
-		r.text, r.from = Shorten(text), of
+		r.text, r.from = Shorten(cell.FailureLine(text)), of
 	}
 	r.add(now)
 }
@@ -147,7 +147,10 @@ func (t *Table) Top(now cell.Instant, n int) []Row {
 	var top []Row
 	for _, r := range t.list {
 		if count := r.count.Sum(now); count > 0 {
-			top = append(top, Row{Name: r.key.name, Text: r.text, Owner: r.owner.name, Count: count, Last: r.last})
+			top = append(top, Row{
+				Name: r.key.name, Pattern: r.key.pattern, Text: r.text, Owner: r.owner.name,
+				Count: count, Last: r.last,
+			})
 		}
 	}
 	slices.SortFunc(top, func(a, b Row) int {

@@ -77,17 +77,19 @@ func TestNobodyFloodsOthersAway(t *testing.T) {
 
 // TestSameTrouble says which errors count as one.
 func TestSameTrouble(t *testing.T) {
+	trace := "exit status 1: Traceback (most recent call last):\n" + strings.Repeat("  frame\n", 1000)
 	for name, c := range map[string]struct {
 		a, b string
 		same bool
 	}{
-		"ids":        {"order 4711001 not found", "order 88 not found in 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", false},
-		"numbers":    {"order 4711001 not found", "order 4711002 not found", true},
-		"uuids":      {"no 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", "no 11fe83c0-0001-4c11-8a77-cc9b5e1f0a99", true},
-		"durations":  {"timed out after 1.5s", "timed out after 12.25s", true},
-		"exit codes": {"exit status 1", "exit status 127", false},
-		"HTTP":       {"the service answered 502", "the service answered 503", false},
-		"long":       {"exit status 1: " + strings.Repeat("trace\n", 1000) + "KeyError", "exit status 1: " + strings.Repeat("trace\n", 1000) + "IOError", false},
+		"ids":           {"order 4711001 not found", "order 88 not found in 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", false},
+		"numbers":       {"order 4711001 not found", "order 4711002 not found", true},
+		"uuids":         {"no 0190a3f1-7b2c-7c11-9a77-2c9b5e1f0a44", "no 11fe83c0-0001-4c11-8a77-cc9b5e1f0a99", true},
+		"durations":     {"timed out after 1.5s", "timed out after 12.25s", true},
+		"exit codes":    {"exit status 1", "exit status 127", false},
+		"HTTP":          {"the service answered 502", "the service answered 503", false},
+		"long":          {trace + "KeyError", trace + "IOError", false},
+		"small numbers": {"order 1 not found", "order 2 not found", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			table := tally.NewTable(time.Minute, 10)
@@ -109,5 +111,22 @@ func TestShorten(t *testing.T) {
 	}
 	if got := tally.Shorten(" a\r\n\tb "); got != "a b" {
 		t.Errorf("white space becomes %q", got)
+	}
+}
+
+// BenchmarkAdd measures the cost of one failed attempt, which a replica pays while it applies it.
+func BenchmarkAdd(b *testing.B) {
+	for name, text := range map[string]string{
+		"line": "order 4711001 of ann@example.com not found after 1.5s",
+		"traceback": "Traceback (most recent call last):\n" +
+			strings.Repeat("  File \"/srv/app.py\", line 3, in run\n", 100) + "KeyError: 'email'",
+		"long line": strings.Repeat("id=7 'a' word ", 500),
+	} {
+		b.Run(name, func(b *testing.B) {
+			table := tally.NewTable(time.Minute, 256)
+			for b.Loop() {
+				table.Add(start, "op", text, "acme")
+			}
+		})
 	}
 }

@@ -130,7 +130,7 @@ func MergeFailures(parts []*fairleadv1.FailureGroup) []*fairleadv1.FailureGroup 
 		}
 		if part.GetLastTime().AsTime().After(g.GetLastTime().AsTime()) {
 			g.LastTime, g.ExampleJobId = part.GetLastTime(), part.GetExampleJobId()
-			g.ExampleTenant = part.GetExampleTenant()
+			g.ExampleTenant, g.ExampleError = part.GetExampleTenant(), part.GetExampleError()
 		}
 	}
 	slices.SortFunc(all, func(a, b *fairleadv1.FailureGroup) int {

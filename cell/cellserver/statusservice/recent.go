@@ -240,7 +240,8 @@ func (x *activityLog) failures(now cell.Instant) (failures []*fairleadv1.Failure
 	for _, r := range rows[:shown] {
 		rest -= r.Count
 		failures = append(failures, &fairleadv1.FailureCount{
-			Operation: r.Name, Error: r.Text, Count: r.Count, LastTime: wire.Time(r.Last), Tenant: r.Owner,
+			Operation: r.Name, Error: r.Text, Pattern: r.Pattern, Count: r.Count,
+			LastTime: wire.Time(r.Last), Tenant: r.Owner,
 		})
 	}
 	if len(rows) > shown {

@@ -115,7 +115,8 @@ func searchFailures(
 				output.Safe(g.GetId()), display.Number(g.GetJobs()), display.Number(g.GetTenants()),
 				output.Safe(g.GetOperation()), output.Age(a.Now(), g.GetFirstTime()),
 				output.Age(a.Now(), g.GetLastTime()), output.Safe(g.GetExampleJobId()),
-				output.Safe(g.GetExampleTenant()), output.Safe(g.GetPattern()),
+				output.Safe(g.GetExampleTenant()),
+				output.Safe(cli.FailureText(g.GetPattern(), g.GetExampleError())),
 			}
 		},
 		Name: (*pb.FailureGroup).GetId,

@@ -118,7 +118,8 @@ func failureView(a *cli.App) output.View[*fairleadv1.FailureGroup] {
 			return []string{
 				output.Safe(g.GetId()), display.Number(g.GetJobs()), output.Safe(g.GetOperation()),
 				output.Age(a.Now(), g.GetFirstTime()), output.Age(a.Now(), g.GetLastTime()),
-				output.Safe(g.GetExampleJobId()), output.Safe(g.GetPattern()),
+				output.Safe(g.GetExampleJobId()),
+				output.Safe(cli.FailureText(g.GetPattern(), g.GetExampleError())),
 			}
 		},
 		Name: (*fairleadv1.FailureGroup).GetId,

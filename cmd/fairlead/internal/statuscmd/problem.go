@@ -31,7 +31,7 @@ func problemListCommand(a *cli.App) *cobra.Command {
 		Use: "list", Short: "List each tenant, schedule or other object that has a problem",
 		Long: `List the current problems of all cells and of the control plane, with one row for each
 affected object, ordered by kind, name and tenant. An incident is one row; to list its tenants, use
-fairlead objective list --broken. A cell reports up to 16 failing operations of each tenant, and
+fairlead slo list --broken. A cell reports up to 16 failing operations of each tenant, and
 checks up to 16 operations of each tenant and class for a missing worker.
 
 -o wide adds an example error and the command to run next. -o name prints the affected objects. If a

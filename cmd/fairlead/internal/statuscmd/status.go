@@ -312,7 +312,7 @@ func printFailures(a *cli.App, p *output.Printer, st *fairleadv1.GetStatusRespon
 		rows = append(rows, []string{
 			cli.Decimal(f.GetCount()), nameOrSeveral(f.GetOperation()), nameOrSeveral(f.GetTenant()),
 			output.Age(a.Now(), f.GetLastTime()),
-			cli.FitText(p, f.GetError()),
+			cli.FailureText(cli.FitText(p, f.GetPattern()), cli.FitText(p, f.GetError())),
 		})
 	}
 	return cli.Section(p, output.Columns(

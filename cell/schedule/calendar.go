@@ -191,6 +191,39 @@ func (c Calendar) latest(first, until cell.Instant) cell.Instant {
 	return first
 }
 
+// before returns the last fire time that is before t and not before earliest, or 0.
+func (c Calendar) before(t, earliest cell.Instant) cell.Instant {
+	for back, from := cmp.Or(c.every, time.Minute), t; from > earliest; back *= 2 {
+		from = max(t.Add(-back), earliest)
+		if found := c.Next(from - 1); found != 0 && found < t {
+			return c.latest(found, t-1)
+		}
+	}
+	return 0
+}
+
+// DaysChanged reports whether releases before 0.7.0 fired the expression on more days. They
+// accepted a date that matched either day field even if one began with an asterisk, as in */2.
+func (c Calendar) DaysChanged() bool {
+	words := strings.Fields(strings.ToLower(c.times.Cron))
+	if len(words) != 5 || c.fields == nil || c.cycle.period != 0 ||
+		!strings.HasPrefix(words[2], "*/") && !strings.HasPrefix(words[4], "*/") {
+		return false
+	}
+	const daysCompared = 400
+	either := *c.fields
+	either.DowOrDom = true
+	t := time.Unix(0, 0).UTC()
+	for range daysCompared {
+		next := either.Next(t)
+		if next.IsZero() || !next.Equal(c.fields.Next(t)) {
+			return !next.IsZero()
+		}
+		t = DayEnd(next, time.UTC)
+	}
+	return false
+}
+
 // countMax limits the fire times of a cron expression that are counted one by one.
 const countMax = 10_000
 

@@ -31,6 +31,8 @@ func (s *Schedule) Resume(now cell.Instant) {
 // calendar applies from now on. Of the old fire times that are due, the latest still gets its job
 // and the others count as missed, unless the new calendar has the same ones.
 func (s *Schedule) Retime(now cell.Instant, previous Rule) {
+	s.splitSpans(now, previous.Calendar)
+	defer s.noteRetimed(now)
 	next := s.Rule
 	s.Rule = previous
 	if s.Paused {
@@ -53,6 +55,46 @@ func (s *Schedule) Retime(now cell.Instant, previous Rule) {
 	}
 	if s.Rule = next; !keep {
 		s.Begin(now)
+	}
+}
+
+// noteRetimed notes that all spans so far belong to earlier calendars.
+func (s *Schedule) noteRetimed(now cell.Instant) {
+	s.Retimed = max(s.Retimed, now)
+	if n := len(s.Fired); n > 0 { // the clock may have been ahead
+		s.Retimed = max(s.Retimed, s.Fired[n-1].Last)
+	}
+}
+
+// splitStepsMax limits the past fire times that an edit examines.
+const splitStepsMax = 512
+
+// splitSpans opens a gap wherever the new calendar has a fire time between two of the previous one,
+// so that a backfill finds it. It goes back no further than Retimed, because a span does not show
+// which fire times of still earlier calendars had a job.
+func (s *Schedule) splitSpans(now cell.Instant, previous Calendar) {
+	steps := 0
+	for i := len(s.Fired) - 1; i >= 0; i-- {
+		last, first := s.Fired[i].Last, max(s.Fired[i].First, s.Retimed+1)
+		for ; last <= now && steps < splitStepsMax && len(s.Fired)-i < spansMax; steps++ {
+			before := previous.before(last, first)
+			if before == 0 {
+				break
+			}
+			if t := s.Calendar.Next(before); t != 0 && t < last {
+				s.Fired = slices.Insert(s.Fired, i+1, Span{last, s.Fired[i].Last})
+				s.Fired[i].Last = before
+			}
+			last = before
+		}
+	}
+	s.limitSpans()
+}
+
+// JobEdited notes that the runs so far were made from an earlier version of the schedule's job.
+func (s *Schedule) JobEdited() {
+	for i, r := range s.Runs {
+		s.Runs[i].Outdated = r.Count == 0
 	}
 }
 

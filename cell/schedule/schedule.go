@@ -125,6 +125,9 @@ type State struct {
 	Waiting cell.Instant
 	Refusal string
 
+	// Retimed is when the calendar last changed, or 0 if it never did.
+	Retimed cell.Instant
+
 	Fired    []Span    // in order
 	Runs     []Run     // oldest first
 	Requests []Request // oldest first
@@ -140,6 +143,11 @@ type Run struct {
 	Count int64
 	Job   cell.JobID
 	State engine.JobState // as last seen; 0 if there is no job or its outcome was missed
+	// Outdated is set if the schedule's job has been edited since.
+	Outdated bool
+	// Stalled is set while the job only waits for a retry, or for a worker of an operation that the
+	// schedule no longer uses. It is not stored.
+	Stalled bool
 }
 
 func (r Run) live() bool { return r.State != 0 && !r.State.Ended() }
@@ -202,6 +210,9 @@ func (s *Schedule) Begin(now cell.Instant) { s.BeginAfter(now, 0) }
 // BeginAfter is Begin for a schedule that took effect at since, and must ignore the fire times up
 // to exclude.
 func (s *Schedule) BeginAfter(since, exclude cell.Instant) {
+	if len(s.Fired) > 0 && exclude != 0 { // it begins again, possibly with another calendar
+		s.noteRetimed(exclude)
+	}
 	s.Next, s.Behind, s.Waiting, s.Refusal = s.unfired(max(s.beginning(since), exclude)), 0, 0, ""
 	if s.Paused {
 		s.Pause()
@@ -246,6 +257,9 @@ func (s *Schedule) Step(now cell.Instant) (Firing, bool) {
 	case s.Overlap == OverlapAllow || len(s.Live()) == 0:
 		return f, true
 	case f.Kind == KindBackfill:
+	case s.replaceable():
+		f.Cancel = s.Live()
+		return f, true
 	case s.Overlap == OverlapQueue || f.Time <= s.Behind || s.backfillRuns():
 		s.Behind = max(s.Behind, f.Time)
 	case s.Overlap == OverlapCancel:
@@ -291,7 +305,7 @@ var ErrRunning = errors.New("has not finished: wait for it, cancel it, or force 
 // overlap policy would skip it or make it wait.
 func (s *Schedule) Manual(now cell.Instant, force bool) (Firing, error) {
 	f, live := Firing{Time: now, Kind: KindManual}, s.Live()
-	if s.Overlap == OverlapCancel {
+	if s.Overlap == OverlapCancel || s.Overlap != OverlapAllow && s.replaceable() {
 		f.Cancel = live
 	} else if len(live) > 0 && s.Overlap != OverlapAllow && !force {
 		return Firing{}, fmt.Errorf("the schedule's job %v %w", live[0], ErrRunning)
@@ -370,6 +384,13 @@ func (s *Schedule) Live() (jobs []cell.JobID) {
 		}
 	}
 	return jobs
+}
+
+// replaceable reports whether every unfinished run is stalled and outdated. Such a run would keep
+// the corrected job from running for hours.
+func (s *Schedule) replaceable() bool {
+	return !slices.ContainsFunc(s.Runs,
+		func(r Run) bool { return r.live() && (!r.Outdated || !r.Stalled) })
 }
 
 func (s *Schedule) backfillRuns() bool {

@@ -10,13 +10,25 @@ import (
 // DayStart returns the first instant of date's day in a zone. It differs from midnight where
 // daylight saving time skips or repeats midnight.
 func DayStart(date time.Time, zone *time.Location) time.Time {
-	const step = 15 * time.Minute // every clock change is a multiple of it
 	year, month, day := date.Date()
-	t := time.Date(year, month, day, 12, 0, 0, 0, zone)
-	for t.Add(-step).Day() == t.Day() {
-		t = t.Add(-step)
+	return LocalTime(time.Date(year, month, day, 0, 0, 0, 0, time.UTC), zone)
+}
+
+// LocalTime returns when a zone's clocks first reach a time, which is given as if it were UTC. As
+// for a cron expression, that is the clock change if the time is skipped, and the first occurrence
+// if it is repeated. [time.Date] promises neither.
+func LocalTime(local time.Time, zone *time.Location) time.Time {
+	for t := local.Add(-secondsPerDay * time.Second).In(zone); ; {
+		at := local.Add(-time.Duration(offsetAt(t)) * time.Second).In(zone)
+		_, change := t.ZoneBounds()
+		switch {
+		case at.Before(t):
+			return t
+		case !change.After(t) || at.Before(change):
+			return at
+		}
+		t = change
 	}
-	return t
 }
 
 // DayEnd returns the last second of date's day in a zone.
@@ -48,6 +60,7 @@ func (c Calendar) In(zone *time.Location) Calendar {
 // left out. That run is due at once if the new zone is already past it.
 func (s *Schedule) Rezone(now cell.Instant, previous Rule) {
 	const minutes = 1<<60 - 1
+	defer s.noteRetimed(now)
 	switch f := s.Calendar.fields; {
 	case f == nil:
 	case bits.OnesCount64(f.Hour&everyHour) != 1 || bits.OnesCount64(f.Minute&minutes) != 1:

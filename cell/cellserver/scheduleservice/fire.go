@@ -106,6 +106,7 @@ func rejectionText(err error) string {
 func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 	x := decodeSchedule(o)
 	x.fault = cmp.Or(x.fault, s.decryptSpec(x))
+	x.level7 = x.level7 || s.replica.Level() >= cell.Level7
 	var pauses cell.Pauses
 	var source planSource
 	s.replica.View(func(v replica.View) {
@@ -118,6 +119,9 @@ func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 			}
 			return 0
 		})
+		for i, r := range x.Runs {
+			x.Runs[i].Stalled = r.Outdated && x.stalled(v.State.JobOf(o.lane.Tenant, r.Job))
+		}
 	})
 	if fromPlan(o.id) {
 		x.follow(s.timeOfDay(), source)
@@ -127,6 +131,15 @@ func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 	x.Retention = cmp.Or(x.spec.GetJob().GetRetention().AsDuration(), limits.RetentionDefault)
 	x.Retention = min(x.Retention, cmp.Or(limits.Retention, x.Retention))
 	return x
+}
+
+// stalled returns [schedule.Run.Stalled] for a run's job, which may be nil.
+func (x *storedSchedule) stalled(j *engine.Job) bool {
+	if j == nil || j.State != engine.Delayed && j.State != engine.Ready {
+		return false
+	}
+	return j.LastOutcome == engine.OutcomeFailure || j.LastOutcome == engine.OutcomeCrash ||
+		j.Attempt == 0 && string(j.Spec.Operation) != x.spec.GetJob().GetOperation()
 }
 
 // firingChange starts a firing in x, and returns the change that stores x and submits the job.

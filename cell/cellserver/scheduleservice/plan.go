@@ -125,6 +125,9 @@ func (x *storedSchedule) adopt(
 		x.rezone(now, origin.zone)
 		x.revise(min(now, max(since, joined, x.lastFireTime())), d, rule)
 	}
+	if !proto.Equal(x.spec.GetJob(), d.GetSpec().GetJob()) {
+		x.JobEdited()
+	}
 	x.spec, x.generation, x.created, x.updated = d.GetSpec(), d.GetGeneration(), created, now
 	x.planOrigin, x.fault, x.followed = origin, nil, true
 	sum := sha256.Sum256([]byte(x.id + " " + string(x.lane.Tenant)))

@@ -2,7 +2,6 @@ package scheduleservice
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -24,18 +23,9 @@ const (
 func (s *Service) realignSchedules(ctx context.Context) {
 	tick := time.NewTicker(realignEvery)
 	defer tick.Stop()
-	for {
-		var lanes []cell.Lane
-		s.replica.View(func(v replica.View) {
-			for _, kind := range []engine.ObjectKind{engine.ObjectSchedule, engine.DuePlanSchedule} {
-				v.State.DueLanes(kind, math.MaxInt64, func(l *engine.Lane) bool {
-					lanes = append(lanes, l.ID)
-					return true
-				})
-			}
-		})
-		for _, id := range lanes {
-			s.realignLane(ctx, id)
+	for first := true; ; first = false {
+		for _, id := range s.scheduledLanes(ctx) {
+			s.realignLane(ctx, id, first)
 		}
 		select {
 		case <-tick.C:
@@ -45,7 +35,38 @@ func (s *Service) realignSchedules(ctx context.Context) {
 	}
 }
 
-func (s *Service) realignLane(ctx context.Context, id cell.Lane) {
+// scheduledLanes returns the open lanes that have schedules, including paused ones.
+func (s *Service) scheduledLanes(ctx context.Context) (lanes []cell.Lane) {
+	at := 0
+	_ = s.replica.Scan(ctx, func(v replica.View) (bool, error) { // it fails only when ctx is done
+		for end := min(at+LoadScanStep, v.State.LaneCount()); at < end; at++ {
+			l := v.State.LaneAt(at)
+			if l.Mode == cell.ModeOpen && l.ObjectCount(engine.ObjectSchedule) > 0 {
+				lanes = append(lanes, l.ID)
+			}
+		}
+		return at < v.State.LaneCount(), nil
+	})
+	return lanes
+}
+
+// realign corrects one schedule. With warn, it also logs an expression whose meaning has changed,
+// since a record does not say which release created it.
+func (s *Service) realign(ctx context.Context, x *storedSchedule, warn bool) {
+	if warn && !fromPlan(x.id) && x.Calendar.DaysChanged() {
+		s.cfg.Logger.Warn("schedule fires on fewer days than before release 0.7.0",
+			"tenant", string(x.lane.Tenant), "schedule", x.id, "cron", x.spec.GetCron(),
+			"remedy", "a date must now match both day fields; for either, write */2 as 1-31/2 or 0-6/2")
+	}
+	now := s.timeOfDay()
+	moved, shortened := x.Realign(x.updated), x.LimitOffset(now)
+	if moved || shortened {
+		_ = s.commitSchedule(ctx, x.change(now)) // the next pass tries again
+		s.Wake()
+	}
+}
+
+func (s *Service) realignLane(ctx context.Context, id cell.Lane, warn bool) {
 	for from := ""; ctx.Err() == nil; {
 		var page []scheduleObject
 		s.replica.View(func(v replica.View) {
@@ -57,9 +78,8 @@ func (s *Service) realignLane(ctx context.Context, id cell.Lane) {
 			}
 		})
 		for _, o := range page {
-			if x := decodeSchedule(o); x.fault == nil && x.Realign(x.updated) {
-				_ = s.commitSchedule(ctx, x.change(s.timeOfDay())) // the next pass tries again
-				s.Wake()
+			if x := decodeSchedule(o); x.fault == nil {
+				s.realign(ctx, x, warn)
 			}
 			from = o.id + "\x00"
 		}

@@ -267,6 +267,9 @@ func (s *Service) replaceSpec(
 	if err := cmp.Or(s.setSpec(x, now, is), s.replica.CheckDisk()); err != nil {
 		return nil, err
 	}
+	if !proto.Equal(was.GetJob(), is.GetJob()) {
+		x.JobEdited()
+	}
 	retimed := !schedulespec.SameTimes(was, is)
 	if retimed {
 		if err := x.Upcoming(now); err != nil {

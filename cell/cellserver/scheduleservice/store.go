@@ -52,6 +52,8 @@ type storedSchedule struct {
 	fault error
 	// tenantPaused is true while a pause of the tenant covers the schedule's job.
 	tenantPaused bool
+	// level7 is true if the record may have the fields of cell.Level7.
+	level7 bool
 
 	planOrigin
 	// followed is true if the schedule was changed to match its plan after it was decoded.
@@ -86,6 +88,10 @@ func decodeSchedule(o scheduleObject) *storedSchedule {
 			Again: m.GetBackfillAgain(), Total: m.GetBackfillTotal(), Submitted: m.GetBackfillSubmitted(),
 		},
 	}
+	x.Retimed, x.level7 = cell.Instant(m.GetRetimed()), m.GetRetimed() != 0
+	if !x.level7 && (x.generation > 1 || fromPlan(o.id)) {
+		x.Retimed = x.updated // any edit may have changed the calendar
+	}
 	jobID := func(b []byte) (id cell.JobID) {
 		copy(id[:], b)
 		return id
@@ -97,7 +103,7 @@ func decodeSchedule(o scheduleObject) *storedSchedule {
 	for _, r := range m.GetRuns() {
 		x.Runs = append(x.Runs, schedule.Run{
 			Time: cell.Instant(r.GetTime()), Kind: schedule.Kind(r.GetKind()), Count: r.GetCount(),
-			Job: jobID(r.GetJob()), State: engine.JobState(r.GetState()),
+			Job: jobID(r.GetJob()), State: engine.JobState(r.GetState()), Outdated: r.GetOutdated(),
 		})
 	}
 	for _, r := range m.GetRequests() {
@@ -119,6 +125,9 @@ func (x *storedSchedule) change(now cell.Instant) *leader.Change {
 		Plan: x.plan, PlanUpdated: x.planUpdated, TenantTimeZone: string(x.zone),
 		Retired: int64(x.retired),
 	}
+	if x.level7 {
+		m.Retimed = int64(max(x.Retimed, 1))
+	}
 	for _, s := range x.Fired {
 		m.Fired = append(m.Fired,
 			&fairleadv1.StoredSchedule_Span{First: int64(s.First), Last: int64(s.Last)})
@@ -126,7 +135,7 @@ func (x *storedSchedule) change(now cell.Instant) *leader.Change {
 	for _, r := range x.Runs {
 		m.Runs = append(m.Runs, &fairleadv1.StoredSchedule_Run{
 			Time: int64(r.Time), Kind: fairleadv1.RunKind(r.Kind), Count: r.Count, Job: r.Job[:],
-			State: convert.StateTo(r.State),
+			State: convert.StateTo(r.State), Outdated: r.Outdated && x.level7,
 		})
 	}
 	for _, r := range x.Requests {

@@ -437,6 +437,10 @@ func (s *State) checkBacklog(l *Lane, bytes int64, x Extra) error {
 	}
 	for _, c := range checks {
 		if c.value > c.bound {
+			// A negative x.LaneBytes is an allowance beyond the limit.
+			if err := s.CheckEmptyBacklog(l, 1, bytes+min(0, x.LaneBytes)); err != nil {
+				return err
+			}
 			return &cell.LimitError{
 				Limit: c.limit, Scope: c.scope, Value: c.value, Bound: c.bound, RetryAfter: time.Second,
 				Remedy: "wait until waiting jobs have run, or add workers",
@@ -444,6 +448,36 @@ func (s *State) checkBacklog(l *Lane, bytes int64, x Extra) error {
 		}
 	}
 	return nil
+}
+
+// CheckEmptyBacklog returns a *cell.LimitError for jobs that would not fit even if all of the
+// lane's other jobs finished.
+func (s *State) CheckEmptyBacklog(l *Lane, jobs, bytes int64) error {
+	jobsMax, bytesMax := l.Tenant.bounds(s.limits)
+	switch objects := l.objects.size(); {
+	case jobs > jobsMax:
+		return NeverFits("backlog_jobs_max", jobs, jobsMax)
+	case bytes > bytesMax:
+		return NeverFits("backlog_bytes_max", bytes, bytesMax)
+	case bytes+objects > bytesMax:
+		return &cell.LimitError{
+			Limit: "backlog_bytes_max", Scope: cell.ScopeLane, Value: bytes + objects,
+			Bound: bytesMax, RetryAfter: time.Minute, // job batches expire
+			Remedy: "this request and the tenant's schedules and job batches alone exceed it; " +
+				"delete some of them, or have an operator raise the limit",
+		}
+	default:
+		return nil
+	}
+}
+
+// NeverFits returns the error for a request that exceeds one of a lane's limits by itself. It has
+// no retry time, because waiting cannot help.
+func NeverFits(limit string, value, bound int64) error {
+	return &cell.LimitError{
+		Limit: limit, Scope: cell.ScopeLane, Value: value, Bound: bound,
+		Remedy: "this request alone exceeds it; send less, or have an operator raise the limit",
+	}
 }
 
 // bounds returns the backlog limits of each of the tenant's lanes.
@@ -580,7 +614,9 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 		j.Error = cutText(f.Error, s.limits.ErrorBytesMax)
 	}
 	s.recordOutcome(j, f)
-	waits := f.WakeAt > s.time
+	if f.Progressed {
+		j.Failed, j.Crashes = 0, 0
+	}
 	switch f.Kind {
 	case OutcomeSuccess:
 		s.setResult(j, f.Result)
@@ -596,12 +632,12 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 			s.end(j, eventFailFinally, a)
 			break
 		}
-		s.requeue(j, eventFail, waits, f.WakeAt)
+		s.requeue(j, eventFail, f.WakeAt, a)
 	case OutcomeRelease:
-		s.requeue(j, eventRelease, waits, f.WakeAt)
+		s.requeue(j, eventRelease, f.WakeAt, a)
 	case OutcomeLoss:
 		j.Lost++
-		s.requeue(j, eventLose, waits, f.WakeAt)
+		s.requeue(j, eventLose, f.WakeAt, a)
 	case OutcomeCrash:
 		j.Lost++
 		j.Crashes++
@@ -609,9 +645,9 @@ func (s *State) applyOutcome(f *OutcomeFact, a *Applied) Result {
 			s.end(j, eventQuarantine, a)
 			break
 		}
-		s.requeue(j, eventLose, waits, f.WakeAt)
+		s.requeue(j, eventLose, f.WakeAt, a)
 	case OutcomePreempt:
-		s.requeue(j, eventPreempt, false, 0)
+		s.requeue(j, eventPreempt, 0, a)
 	case OutcomeNone:
 		panic("engine: an outcome of no kind")
 	}
@@ -653,12 +689,16 @@ func (s *State) CheckOutcome(f *OutcomeFact) (*Job, Result) {
 	return j, r
 }
 
-// requeue ends the lease of a job that will run again.
-func (s *State) requeue(j *Job, e jobEvent, waits bool, wakeAt cell.Instant) {
+// requeue ends the lease of a job that will run again, unless it was superseded while it ran.
+func (s *State) requeue(j *Job, e jobEvent, wakeAt cell.Instant, a *Applied) {
+	if j.Superseded() {
+		s.replace(j, j.Spec.Links.ReplacedBy, a)
+		return
+	}
 	s.touch(j)
 	s.disarm(j)
 	j.WakeAt = wakeAt
-	s.moveDisarmed(j, e, waits)
+	s.moveDisarmed(j, e, wakeAt > s.time)
 }
 
 func (s *State) applyCancel(f *CancelFact, a *Applied) Result {

@@ -8,9 +8,9 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// A job keeps its first attempt and its latest nine. An attempt is recorded when it ends, except
-// for a success without a log: the job's own fields describe that one, as they do a running
-// attempt. A job that succeeds at once therefore stores nothing.
+// A job keeps its first attempt and nine later ones: the latest, and then failures before others.
+// An attempt is recorded when it ends, except for a success without a log: the job's own fields
+// describe that one, as they do a running attempt. A job that succeeds at once stores nothing.
 //
 // The history counts towards the job's size. Its details, which are the logs and all but the
 // outline of each error, are the part that can be given up when capacity is short.
@@ -85,9 +85,9 @@ func (k OutcomeKind) attemptOutcome() AttemptOutcome {
 	}[min(k, OutcomePreempt)]
 }
 
-// Attempts returns the job's first attempt and its latest ones, oldest first.
+// Attempts returns the attempts that the job keeps, oldest first.
 func (j *Job) Attempts() []Attempt {
-	all := j.attempts()
+	all := j.attempts(true)
 	for i, a := range slices.Backward(all) {
 		if a.Error == "" {
 			continue
@@ -102,7 +102,7 @@ func (j *Job) Attempts() []Attempt {
 }
 
 // attempts returns the recorded attempts, followed by the job's last one if it is not among them.
-func (j *Job) attempts() []Attempt {
+func (j *Job) attempts(keepFailures bool) []Attempt {
 	all := j.history().attempts()
 	if j.Attempt == 0 || len(all) > 0 && all[len(all)-1].Number == j.Attempt {
 		return all
@@ -116,7 +116,7 @@ func (j *Job) attempts() []Attempt {
 	case a.Outcome == AttemptCancelled:
 		a.Ran = max(0, j.Finished.Sub(j.LeasedAt))
 	}
-	return withAttempt(all, a)
+	return withAttempt(all, a, keepFailures)
 }
 
 // lastAttempt describes the attempt of the job's last lease.
@@ -128,11 +128,30 @@ func (j *Job) lastAttempt(o AttemptOutcome, ran time.Duration) Attempt {
 	return a
 }
 
-func withAttempt(all []Attempt, a Attempt) []Attempt {
-	if len(all) >= AttemptsKept {
-		all = slices.Delete(all, 1, 2)
+// withAttempt appends an attempt to a history, and evicts another if the history is full.
+func withAttempt(all []Attempt, a Attempt, keepFailures bool) []Attempt {
+	if len(all) < AttemptsKept {
+		return append(all, a)
 	}
-	return append(all, a)
+	evicted := 1
+	for i := 2; keepFailures && i < len(all); i++ {
+		if all[i].Outcome.importance() < all[evicted].Outcome.importance() {
+			evicted = i
+		}
+	}
+	return append(slices.Delete(all, evicted, evicted+1), a)
+}
+
+// importance ranks outcomes by how much they say about a fault of the job.
+func (o AttemptOutcome) importance() int {
+	switch o {
+	case AttemptFailed, AttemptTimedOut, AttemptCrashed:
+		return 2
+	case AttemptLost, AttemptThrottled, AttemptCancelled:
+		return 1
+	case AttemptRunning, AttemptSucceeded, AttemptReleased, AttemptPreempted:
+	}
+	return 0
 }
 
 // shorten cuts the middle out of a text that has more than n bytes. The start matters most in a
@@ -194,7 +213,7 @@ func (s *State) recordPost(j *Job, f *PostFact) {
 func (s *State) recordAttempt(j *Job, a Attempt) {
 	if s.limits.AttemptHistory {
 		a.Error = shorten(a.Error, attemptErrorBytes)
-		s.setAttempts(j, withAttempt(j.history().attempts(), a))
+		s.setAttempts(j, withAttempt(j.history().attempts(), a, s.limits.KeepFailures))
 	}
 }
 
@@ -299,7 +318,7 @@ func (s *State) applyLog(f *LogFact) Result {
 	if j == nil || j.Dropped || j.Lane.CheckLane(0) != nil {
 		return ignored
 	}
-	all := j.attempts()
+	all := j.attempts(s.limits.KeepFailures)
 	if j.State == Leased {
 		all = j.history().attempts()
 	}

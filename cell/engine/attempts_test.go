@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -109,10 +110,30 @@ func attemptsText(all []engine.Attempt) (text string) {
 	return text
 }
 
+// keptAttempts returns the first attempt, the last, and the best of those in between.
+func keptAttempts(all []engine.Attempt, keepFailures bool) []engine.Attempt {
+	if len(all) <= engine.AttemptsKept {
+		return all
+	}
+	rank := map[engine.AttemptOutcome]int{}
+	if keepFailures {
+		rank = map[engine.AttemptOutcome]int{
+			engine.AttemptFailed: 2, engine.AttemptTimedOut: 2, engine.AttemptCrashed: 2,
+			engine.AttemptLost: 1, engine.AttemptThrottled: 1, engine.AttemptCancelled: 1,
+		}
+	}
+	kept := slices.Clone(all[1 : len(all)-1])
+	slices.SortStableFunc(kept, func(a, b engine.Attempt) int { return rank[a.Outcome] - rank[b.Outcome] })
+	kept = append(kept[len(kept)-engine.AttemptsKept+2:], all[0], all[len(all)-1])
+	slices.SortFunc(kept, func(a, b engine.Attempt) int { return int(a.Number - b.Number) })
+	return kept
+}
+
 func TestAttemptsModel(t *testing.T) {
 	longest := 0
 	for seed := range uint64(60) {
-		x := historySite(t, func(*engine.Limits) {})
+		keepFailures := seed%3 > 0
+		x := historySite(t, func(l *engine.Limits) { l.KeepFailures = keepFailures })
 		if seed%2 == 0 {
 			x.s.ShelveAll()
 		}
@@ -123,10 +144,7 @@ func TestAttemptsModel(t *testing.T) {
 		for i := range 120 {
 			x.pass(600 * time.Millisecond)
 			r.step(f.Tenant)
-			want := r.all
-			if n := len(want); n > engine.AttemptsKept {
-				want = append(want[:1:1], want[n-engine.AttemptsKept+1:]...)
-			}
+			want := keptAttempts(r.all, keepFailures)
 			s := x.s
 			if i%10 == 0 {
 				var err error
@@ -134,6 +152,9 @@ func TestAttemptsModel(t *testing.T) {
 				if err != nil || s.Hash() != x.s.Hash() {
 					t.Fatalf("seed %d: the snapshot is another state: %v", seed, err)
 				}
+			}
+			if j := s.Job(f.ID); !keepFailures && (j.State == engine.Leased || j.State == engine.Succeeded) {
+				continue // its last attempt is not stored, and is shown by the current rule
 			}
 			if got := attemptsText(s.Job(f.ID).Attempts()); got != attemptsText(want) || s.Check() != nil {
 				t.Fatalf("seed %d, step %d: %v\ngot\n%swant\n%s", seed, i, s.Check(), got, attemptsText(want))

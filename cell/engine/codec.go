@@ -238,7 +238,7 @@ func (f *OutcomeFact) fields(w *wire) {
 	text(w, &f.Error)
 	signed(w, &f.WakeAt)
 	signed(w, &f.Charged)
-	flags := f.Throttled || f.TimedOut || f.Brief
+	flags := f.Throttled || f.TimedOut || f.Brief || f.Progressed
 	if w.more(f.Used != nil || f.Ran != 0 || f.Epoch != 0 || flags) {
 		signed(w, &f.Ran)
 		w.resources(&f.Used)
@@ -249,9 +249,12 @@ func (f *OutcomeFact) fields(w *wire) {
 	if w.more(flags) {
 		w.bool(&f.Throttled)
 	}
-	if w.more(f.TimedOut || f.Brief) {
+	if w.more(f.TimedOut || f.Brief || f.Progressed) {
 		w.bool(&f.TimedOut)
 		w.bool(&f.Brief)
+	}
+	if w.more(f.Progressed) {
+		w.bool(&f.Progressed)
 	}
 }
 

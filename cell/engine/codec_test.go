@@ -71,6 +71,8 @@ func goldenFacts() map[string]engine.Fact {
 	tieredLimits.TieredRetention = true
 	historyLimits := tieredLimits
 	historyLimits.AttemptHistory = true
+	level7Limits := historyLimits
+	level7Limits.KeepFailures, level7Limits.Supersede = true, true
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
@@ -126,6 +128,15 @@ func goldenFacts() map[string]engine.Fact {
 		"retry-level6": &engine.RetryFact{
 			ID: id, Tenant: "acme", Epoch: 14, KeepConditions: true,
 			Overrides: engine.RetryOverrides{Now: true, DropDeadline: true},
+		},
+
+		"limits-level7": &engine.LimitsFact{Limits: level7Limits},
+		"outcome-level7": &engine.OutcomeFact{
+			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{
+				Kind: engine.PayloadJSON, ContentType: "x/y", Data: []byte(`1`),
+			},
+			Error: "429", WakeAt: 6, Charged: 77, Used: &cell.Resources{7, 6, 5, 4, 3, 2, 1}, Ran: 9,
+			Epoch: 12, Throttled: true, TimedOut: true, Brief: true, Progressed: true,
 		},
 
 		"limits-history-level6": &engine.LimitsFact{Limits: historyLimits},
@@ -283,7 +294,7 @@ func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
 func goldenWholeOf(facts map[string]engine.Fact, name string) string {
 	kind, _, _ := strings.Cut(name, "-")
 	for _, suffix := range []string{
-		"-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
+		"-level7", "-plan-level6", "-history-level6", "-level6", "-budgeted", "-linked", "-sidelined",
 		"-packed", "-encrypted", "-metered", "-paused", "-resumed", "-limited", "-brief", "-routed", "-turns", "-whole",
 	} {
 		if _, ok := facts[kind+suffix]; ok {
@@ -352,7 +363,7 @@ func goldenAtFirst(name string) bool {
 		"delete", "priority",
 		"submit-linked", "batch", "post", "limits-turns", "run-now",
 	}
-	return !strings.HasSuffix(name, "-level6") && !strings.HasSuffix(name, "-whole") &&
+	return !strings.Contains(name, "-level") && !strings.HasSuffix(name, "-whole") &&
 		!strings.HasSuffix(name, "-routed") && !slices.Contains(later, name)
 }
 

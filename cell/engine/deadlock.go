@@ -63,13 +63,13 @@ func (s *State) Deadlock(head *Job) *Job {
 		func(j *Job) bool { return j.Behind() && j.Spec.Links.Sequence == name })
 }
 
-// BlockedHead returns the lane's first job after the acceptance number seq that is the head of a
-// sequence and waits for a dependency, or nil.
-func (l *Lane) BlockedHead(seq uint64) *Job {
+// NextHead returns the lane's first job after the acceptance number seq that is the head of a
+// sequence and may stall it, because it waits for a dependency or has started. It may return nil.
+func (l *Lane) NextHead(seq uint64) *Job {
 	if l.links == nil {
 		return nil
 	}
-	return l.links.blockedHeads.after(seq)
+	return l.links.heads.after(seq)
 }
 
 // WouldDeadlock returns a job of a sequence that waits for the given job or its batch, and that the
@@ -114,17 +114,15 @@ func (s *State) WouldDeadlock(l *Lane, id cell.JobID, k *Links) *Job {
 	return nil
 }
 
-// addBlocked adds a blocked job to the indexes that the searches use, or removes it if n is -1.
-func (x *laneLinks) addBlocked(j *Job, n int64) {
-	k := j.Spec.Links
-	if k.Batch != "" {
-		enlist(x.blocked, k.Batch, j, n)
-	}
-	switch {
+// addHead adds an unfinished job to the index of NextHead if it belongs there, or removes it if n
+// is -1.
+func (x *laneLinks) addHead(j *Job, n int64) {
+	switch k := j.Spec.Links; {
 	case k.Sequence == "" || k.Behind:
+	case !j.Blocked() && j.State != Leased && j.Attempt == 0:
 	case n > 0:
-		x.blockedHeads.put(j.Seq, j)
+		x.heads.put(j.Seq, j)
 	default:
-		x.blockedHeads.take(j.Seq)
+		x.heads.take(j.Seq)
 	}
 }

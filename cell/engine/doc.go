@@ -54,7 +54,7 @@
 //     checkpoint.go, attempts.go, history.go.
 //   - Retention and idempotency keys: finished.go, pin.go, keys.go, keyset.go.
 //   - Dependencies, job batches and callbacks: links.go, batch.go, post.go, object.go.
-//   - Sequences and unique keys: ordering.go.
+//   - Sequences and unique keys: ordering.go, unique.go.
 //   - Migration: move.go, modes.go, track.go, export.go, import.go, digest.go, credit.go.
 //   - Encoding: wire.go, codec.go, fields.go, records.go, portable.go, content.go.
 //   - Snapshots: snapshot.go, restore.go, restore_read.go, restore_build.go.

@@ -111,6 +111,9 @@ type OutcomeFact struct {
 	// TimedOut marks a failure that the execution timeout caused. Brief records only the outline of
 	// Error in the job's history, for lack of capacity. Both need cell.Level6.
 	TimedOut, Brief bool
+	// Progressed marks an attempt that changed the job's checkpoint, so that earlier failures and
+	// crashes no longer count. It needs cell.Level7.
+	Progressed bool
 }
 
 // Teaches reports whether the attempt updates its operation's estimates. A throttled attempt says

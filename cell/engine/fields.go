@@ -159,7 +159,8 @@ func (l *Limits) fields(w *wire) {
 	small(w, &l.ErrorBytesMax)
 	small(w, &l.TimersPerEntryMax)
 	signed(w, &l.FinishedCellBytesMax)
-	level6 := l.TieredRetention || l.AttemptHistory
+	level7 := l.KeepFailures || l.Supersede
+	level6 := l.TieredRetention || l.AttemptHistory || level7
 	if w.more(l.EstimatesMax != 0 || l.TimerTurns || level6) {
 		small(w, &l.EstimatesMax)
 	}
@@ -169,8 +170,12 @@ func (l *Limits) fields(w *wire) {
 	if w.more(level6) {
 		w.bool(&l.TieredRetention)
 	}
-	if w.more(l.AttemptHistory) {
+	if w.more(l.AttemptHistory || level7) {
 		w.bool(&l.AttemptHistory)
+	}
+	if w.more(level7) {
+		w.bool(&l.KeepFailures)
+		w.bool(&l.Supersede)
 	}
 }
 

@@ -71,6 +71,9 @@ func (l *Lane) shelvedAfter(seq uint64, last slabPos) slabPos {
 	return slabPos{}
 }
 
+// AtOrBefore returns the last of the lane's jobs that is numbered at most seq, or nil.
+func (l *Lane) AtOrBefore(seq uint64) *Job { return l.previous(min(seq, math.MaxUint64-1) + 1) }
+
 // previous returns the last of the lane's jobs numbered below seq, and nil when there is none.
 func (l *Lane) previous(seq uint64) *Job {
 	j := l.list.before(seq)

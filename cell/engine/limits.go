@@ -49,6 +49,9 @@ type Limits struct {
 	TieredRetention bool
 	// AttemptHistory records each job's attempts. The leader sets it from cell.Level6 on.
 	AttemptHistory bool
+	// KeepFailures evicts other attempts from a history before failures. Supersede lets a
+	// replacement also affect jobs that have started. The leader sets both from cell.Level7 on.
+	KeepFailures, Supersede bool
 }
 
 // estimatesHard is the most that Limits.EstimatesMax may be, and its default.

@@ -187,8 +187,9 @@ func (k *Links) consistent() bool {
 	return !k.Follows && k.When != WhenFailed || n == 1 && k.After[0].Batch != ""
 }
 
-// laneLinks indexes a lane's live jobs that have links. It is derived from the jobs, so snapshots
-// and exports omit it. It is nil for a lane without such jobs.
+// laneLinks indexes a lane's live jobs that have links, and the finished ones that a replacement
+// would supersede. It is derived from the jobs, so snapshots and exports omit it. It is nil for a
+// lane without such jobs.
 type laneLinks struct {
 	jobs       int64
 	waiters    map[awaited]*order[Job] // blocked jobs, by acceptance
@@ -198,8 +199,8 @@ type laneLinks struct {
 	callbacks  int64                   // jobs that have a callback, or post one
 	ordered    orderIndex
 
-	blocked      map[string]*order[Job] // blocked jobs of each batch
-	blockedHeads order[Job]             // heads of sequences that wait for a dependency
+	blocked map[string]*order[Job] // blocked jobs of each batch
+	heads   order[Job]             // see Lane.NextHead
 }
 
 // endpoints holds the due callbacks of one receiver by endpoint, in the order of acceptance.
@@ -220,16 +221,46 @@ func (l *Lane) waiter(a awaited) *Job {
 	return l.links.waiters[a].first()
 }
 
+// Waiters yields the jobs that may become ready when an unfinished job ends: its dependents and
+// those of its batch, up to the acceptance number last, and the rest of a sequence that it heads.
+func (j *Job) Waiters(last uint64, yield func(*Job) bool) {
+	if j.Lane.links == nil {
+		return
+	}
+	k := cmp.Or(j.Spec.Links, &Links{})
+	batch := Dependency{Batch: k.Batch}
+	for _, of := range []awaited{{Dependency{Job: j.ID}, false}, {batch, false}, {batch, true}} {
+		q := j.Lane.links.waiters[of]
+		for w := j.Lane.waiter(of); w != nil && w.Seq <= last; w = q.after(w.Seq) {
+			if !yield(w) {
+				return
+			}
+		}
+	}
+	for w := j.Successor(); !k.Behind && w != nil; w = w.Successor() {
+		if !yield(w) {
+			return
+		}
+	}
+}
+
+// indexed reports whether a job with links belongs in laneLinks.
+func (j *Job) indexed() bool {
+	_, unique := j.uniqueName()
+	return unique || !j.State.Ended()
+}
+
 // indexLinks adds a job with links to its lane's index, or takes it out for n of -1.
 func (s *State) indexLinks(j *Job, n int64) {
-	if j.State.Ended() {
+	if !j.indexed() {
 		return
 	}
 	l := j.Lane
 	if l.links == nil {
 		l.links = newLaneLinks()
 	}
-	if l.links.add(j, n); n > 0 {
+	l.links.add(j, n)
+	if n > 0 && !j.State.Ended() {
 		j.shareShape()
 	}
 	switch {
@@ -257,7 +288,12 @@ func newLaneLinks() *laneLinks {
 func (x *laneLinks) add(j *Job, n int64) {
 	k := j.Spec.Links
 	x.ordered.add(j, n)
-	if x.jobs += n; k.Callback.URL != "" {
+	x.jobs += n
+	if j.State.Ended() {
+		return
+	}
+	x.addHead(j, n)
+	if k.Callback.URL != "" {
 		x.callbacks += n
 	}
 	for _, d := range k.After {
@@ -271,7 +307,9 @@ func (x *laneLinks) add(j *Job, n int64) {
 			x.addPost(j, n)
 		}
 	case j.Blocked():
-		x.addBlocked(j, n)
+		if k.Batch != "" {
+			enlist(x.blocked, k.Batch, j, n)
+		}
 		for _, d := range k.Awaited {
 			enlist(x.waiters, awaited{d, k.When == WhenFailed}, j, n)
 		}
@@ -580,7 +618,7 @@ func (s *State) notifyWaiters(l *Lane, of awaited, piece int, hear func(*Links, 
 func (c *checker) links(l *Lane) {
 	want, got := newLaneLinks(), l.links
 	for _, j := range l.list.all {
-		if j.Spec.Links != nil && !j.State.Ended() {
+		if j.Spec.Links != nil && j.indexed() {
 			want.add(j, 1)
 		}
 	}
@@ -593,7 +631,7 @@ func (c *checker) links(l *Lane) {
 		!maps.Equal(got.running, want.running) || !maps.Equal(got.dependents, want.dependents) ||
 		!maps.EqualFunc(got.waiters, want.waiters, sameJobs) || posting != (len(want.receivers) > 0) ||
 		!maps.EqualFunc(got.blocked, want.blocked, sameJobs) ||
-		!sameJobs(&got.blockedHeads, &want.blockedHeads) ||
+		!sameJobs(&got.heads, &want.heads) ||
 		!maps.EqualFunc(got.receivers, want.receivers, sameEndpoints) {
 		c.fault("the index of the linked jobs of %v differs from its jobs", l.ID)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"maps"
 	"time"
 
@@ -27,11 +26,16 @@ type Ordering struct {
 	// DelayMax limits NotBefore, counted from the arrival of the first job that this one replaces.
 	// 0 is no limit.
 	DelayMax time.Duration
+	// Burst is set if DelayMax is only the default, and then applies instead. It needs cell.Level7.
+	Burst *Burst
 
 	// The state sets the rest.
 
 	// Behind is set until the job becomes the head of its sequence.
 	Behind bool
+	// Spared is set if the job was running or had finished when ReplacedBy arrived, and so was not
+	// cancelled. It does not start again. It needs cell.Level7.
+	Spared bool
 	// Place is the acceptance number that a retry gave the job, or 0 if its place is Job.Seq.
 	Place uint64
 	// ReplacedBy is the job's successor under its unique key.
@@ -77,6 +81,16 @@ func (o *Ordering) orderingFields(w *wire) {
 	if w.bool(&replaced); replaced {
 		w.fixed(o.ReplacedBy[:])
 	}
+	if burst := o.Burst != nil; w.more(o.Spared || burst) {
+		w.bool(&o.Spared)
+		w.bool(&burst)
+		if burst && w.reading {
+			o.Burst = &Burst{}
+		}
+		if burst {
+			o.Burst.fields(w)
+		}
+	}
 	w.valid(o.Place < keyPlaces && (o.Sequence != "" || !o.Behind && o.Place == 0),
 		"a job's place in its sequence is invalid")
 }
@@ -92,43 +106,30 @@ func (j *Job) Ordering() Ordering {
 // Behind reports whether the job waits for an earlier job of its sequence.
 func (j *Job) Behind() bool { return j.Blocked() && j.Spec.Links.Behind }
 
-// Replaced reports whether a later job with the same unique key cancelled the job.
-func (j *Job) Replaced() bool {
-	return j.Spec.Links != nil && j.Spec.Links.ReplacedBy != cell.JobID{}
-}
-
 // place returns the number that orders the job within its sequence.
 func (j *Job) place() uint64 { return cmp.Or(j.Ordering().Place, j.Seq) }
-
-// uniqueName is a unique key within a lane.
-type uniqueName struct {
-	operation cell.Operation
-	key       string
-}
 
 // orderIndex is the part of laneLinks for sequences and unique keys.
 type orderIndex struct {
 	sequences map[string]*order[Job] // unfinished jobs by place
-	// unique has one job for each key in an open lane. A copy may get a successor before it learns
-	// that the predecessor was replaced.
+	// unique has one waiting job for each key in an open lane. A copy may get a successor before it
+	// learns that the predecessor was replaced.
 	unique map[uniqueName]*order[Job]
 	// spare is the emptied queue of a sequence. A job leaves the index at each change of its state,
 	// and would otherwise need a new queue whenever it is alone.
 	spare *order[Job]
 }
 
-// add adds an unfinished job to the index, or removes it if n is -1.
+// add adds a job to the index, or removes it if n is -1.
 func (x *orderIndex) add(j *Job, n int64) {
-	k := j.Spec.Links
-	if k.Sequence != "" {
+	if j.Spec.Links.Sequence != "" && !j.State.Ended() {
 		x.addToSequence(j, n)
 	}
-	// A grant changes the state before it counts the attempt.
-	if k.Unique != "" && j.State != Leased && j.Attempt == 0 {
+	if name, ok := j.uniqueName(); ok {
 		if x.unique == nil {
 			x.unique = map[uniqueName]*order[Job]{}
 		}
-		enlist(x.unique, uniqueName{j.Spec.Operation, k.Unique}, j, n)
+		enlist(x.unique, name, j, n)
 	}
 }
 
@@ -178,15 +179,16 @@ func (j *Job) Ahead() int64 {
 	return int64(q.len()) - q.behind(j.place()) - 1
 }
 
-// Waiting returns the job that holds a unique key, or nil.
-func (l *Lane) Waiting(op cell.Operation, key string) *Job {
-	if l.links != nil {
-		if q := l.links.ordered.unique[uniqueName{op, key}]; q != nil {
-			return q.first()
-		}
+// Successor returns the job after an unfinished job in its sequence, or nil.
+func (j *Job) Successor() *Job {
+	if q := j.Lane.sequence(j.Ordering().Sequence); q != nil {
+		return q.after(j.place())
 	}
 	return nil
 }
+
+// SequenceLength returns the number of unfinished jobs in the sequence of an unfinished job.
+func (j *Job) SequenceLength() int { return j.Lane.sequence(j.Spec.Links.Sequence).len() }
 
 // placeTaken reports whether another job of the lane has the place of a decoded job.
 func (l *Lane) placeTaken(j *Job) bool {
@@ -234,29 +236,11 @@ func (sp *shape) onlySequenced() bool {
 // sequence. The new job must have its own shape and links, and must not be indexed yet.
 func (s *State) acceptOrdering(j *Job, a *Applied) (replaced cell.JobID) {
 	k := j.Spec.Links
-	k.Place, k.ReplacedBy = 0, cell.JobID{}
-	if old := j.Lane.Waiting(j.Spec.Operation, k.Unique); old != nil {
-		// The arrival time also keeps the position in the lane's queue, or frequent replacements
-		// would starve the job behind a backlog.
-		replaced, j.Created = old.ID, min(old.Created, j.Created)
-		s.replace(old, j.ID, a)
-	}
-	if k.DelayMax > 0 {
-		j.Spec.NotBefore = min(j.Spec.NotBefore, after(j.Created, k.DelayMax))
-	}
+	k.Place, k.ReplacedBy, k.Spared = 0, cell.JobID{}, false
+	replaced = s.acceptUnique(j, a)
 	k.Behind = j.Lane.Head(k.Sequence) != nil
 	j.State, j.WakeAt = Delayed, max(j.Created, j.Spec.NotBefore, 1)
 	return replaced
-}
-
-// replace cancels a waiting job in favor of its successor.
-func (s *State) replace(j *Job, by cell.JobID, a *Applied) {
-	s.touch(j)
-	s.ownProgress(j)
-	j.editLinks().ReplacedBy = by
-	j.Error = fmt.Sprintf("not run: replaced by %v", by)
-	s.end(j, eventCancel, a)
-	a.Replaced = append(a.Replaced, j)
 }
 
 // editLinks gives the job a private copy of its links and returns it for modification.
@@ -294,22 +278,6 @@ func (s *State) rejoinSequence(j *Job) {
 	k.Place, k.Behind = s.accepted, j.Lane.Head(k.Sequence) != nil
 }
 
-// checkUniqueRetry returns an error if retrying a finished job would undo a replacement, or leave
-// two jobs waiting under one unique key.
-func (j *Job) checkUniqueRetry() error {
-	var why string
-	o := j.Ordering()
-	switch other := j.Lane.Waiting(j.Spec.Operation, o.Unique); {
-	case j.Replaced():
-		why = fmt.Sprintf("it was replaced by %v", o.ReplacedBy)
-	case other != nil && j.Attempt == 0:
-		why = fmt.Sprintf("%v is waiting under the same unique key", other.ID)
-	default:
-		return nil
-	}
-	return &StateError{JobID: j.ID, State: j.State, Asked: "retry: " + why}
-}
-
 // ordering checks a lane's index of sequences and unique keys against the expected one. In a lane
 // that is not being copied or wiped, it also checks the rules.
 func (c *checker) ordering(l *Lane, got, want *orderIndex) {
@@ -330,7 +298,7 @@ func (c *checker) ordering(l *Lane, got, want *orderIndex) {
 		}
 	}
 	for name, q := range want.unique { // order-free: each is checked alone
-		if q.len() > 1 {
+		if name.stage == stageWaiting && q.len() > 1 {
 			c.fault("%d jobs of %v wait under the unique key %q", q.len(), l.ID, name.key)
 		}
 	}

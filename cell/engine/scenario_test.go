@@ -500,7 +500,10 @@ func TestByteAndCellBounds(t *testing.T) {
 	x.must(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogBytesMax: 2000}})
 	f := x.submission()
 	setPayloadBytes(&f.Spec, 2001-f.Spec.Bytes()+2) // one too many
-	x.limited(f, "backlog_bytes_max", cell.ScopeLane, 2001, 2000)
+	want := engine.NeverFits("backlog_bytes_max", 2001, 2000)
+	if got := x.do(f).Err; got == nil || got.Error() != want.Error() {
+		t.Fatalf("a job larger than the whole backlog: %v, want %v", got, want)
+	}
 	setPayloadBytes(&f.Spec, int64(f.Spec.Content.PayloadBytes()-1))
 	x.must(f)
 	globex := func(i int) *engine.SubmitFact {

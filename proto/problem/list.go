@@ -81,7 +81,8 @@ func Token(p *pb.Problem) string {
 	s, head := Subject(p), ""
 	if p.GetKind() == LateJobs { // the name identifies an incident, and its worst tenant changes
 		s = &pb.ProblemSubject{}
-	} else if p.GetKind() == Deadlocks { // in other kinds, the job is only an example
+	} else if p.GetKind() == Deadlocks || p.GetKind() == StalledSequences {
+		// In other kinds, the job is only an example.
 		head = s.JobId
 	}
 	return hex.EncodeToString([]byte(strings.Join([]string{

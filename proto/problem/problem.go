@@ -34,6 +34,7 @@ const (
 	StalledBatches   = pb.ProblemKind_PROBLEM_KIND_STALLED_BATCHES
 	NoData           = pb.ProblemKind_PROBLEM_KIND_NO_DATA
 	Deadlocks        = pb.ProblemKind_PROBLEM_KIND_DEADLOCKS
+	StalledSequences = pb.ProblemKind_PROBLEM_KIND_STALLED_SEQUENCES
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

@@ -54,6 +54,9 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 	case Deadlocks:
 		return fmt.Sprintf("%s of %s %s deadlocked.", display.Count(p.Count, "sequence", "sequences"),
 			whose, verb(p.Count, "is", "are")), display.Command("job explain", s.JobId, tenant)
+	case StalledSequences:
+		return fmt.Sprintf("%s of %s %s stalled.", display.Count(p.Count, "sequence", "sequences"),
+			whose, verb(p.Count, "is", "are")), display.Command("job explain", s.JobId, tenant)
 	case Rejections:
 		summary = fmt.Sprintf("%s of %s were rejected in the last ten minutes",
 			display.Count(p.Count, "job", "jobs"), whose)

@@ -201,7 +201,7 @@ func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
 				return x.proceed(o.ID) && x.schedule(v, o)
 			})
 		case x.stage%3 == 2:
-			x.deadlocks(v, l, from)
+			x.sequences(v, l, from)
 		default:
 			l.Batches(from, func(b *engine.Batch) bool { return x.proceed(b.ID) && x.batch(l, b) })
 		}

@@ -99,7 +99,7 @@ func problemView(a *cli.App) output.View[*pb.Problem] {
 		),
 		Name: func(p *pb.Problem) string {
 			s := objectOf(p)
-			if p.GetKind() == problem.Deadlocks {
+			if p.GetKind() == problem.Deadlocks || p.GetKind() == problem.StalledSequences {
 				return s.GetJobId()
 			}
 			return cmp.Or(s.GetScheduleId(), s.GetBatchId(), s.GetBudgetId(), s.GetAgent(),

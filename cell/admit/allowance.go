@@ -55,6 +55,9 @@ type Demand struct {
 	Operation cell.Operation
 	Cost      cell.Cost // expected
 	Bytes     int64     // of its payload
+	// Overdraws is set for a job that must be accepted together with one that the rate limits have
+	// admitted. It takes its tokens on credit, since the group may be larger than the burst.
+	Overdraws bool
 }
 
 func (d Demand) in(unit cell.QuotaUnit) int64 {
@@ -70,13 +73,17 @@ func Metered(p *cell.TenantPolicy) bool {
 // Allowance applies one tenant's rate limits and quotas. Checking is separate from spending, so
 // that a job rejected for another reason costs the tenant nothing.
 type Allowance struct {
+	// Ahead is how far the times that the allowance is given are ahead of the wall clock. Rates use
+	// those times, which never go back, and quotas use the wall clock.
+	Ahead time.Duration
+
 	terms  cell.Terms
 	text   cell.Quotas
 	resets cell.QuotaResets
 	rates  []rate
 	quotas []quota
 
-	now   cell.Instant
+	now   cell.Instant // by the wall clock
 	apart bool
 	usage engine.Usage
 }
@@ -108,15 +115,15 @@ func (a *Allowance) Resume(now cell.Instant, used *engine.Usage, apart bool) {
 
 // Advance moves the clock forward, refilling buckets and starting new periods.
 func (a *Allowance) Advance(now cell.Instant) {
-	a.now = now
+	a.now = now.Add(-a.Ahead)
 	for i := range a.rates {
 		a.rates[i].advance(now)
 	}
 	a.usage.Counts = slices.DeleteFunc(a.usage.Counts, func(c engine.QuotaCount) bool {
-		return c.Until <= now
+		return c.Until <= a.now
 	})
 	for i := range a.quotas {
-		a.quotas[i].advance(now, &a.usage)
+		a.quotas[i].advance(a.now, &a.usage)
 	}
 }
 
@@ -124,7 +131,7 @@ func (a *Allowance) Advance(now cell.Instant) {
 func (a *Allowance) Check(hits []Hit, d Demand) []Hit {
 	for i := range a.rates {
 		r := &a.rates[i]
-		if n := r.price(d, a.apart); !r.fits(n) {
+		if n := r.price(d, a.apart); !r.admits(d, n) {
 			hits = append(hits, Hit{r.action, r.rejection(n)})
 		}
 	}
@@ -137,12 +144,30 @@ func (a *Allowance) Check(hits []Hit, d Demand) []Hit {
 	return hits
 }
 
+// CheckGroup returns a *cell.LimitError if jobs that must be accepted together exceed a whole quota.
+func (a *Allowance) CheckGroup(group []Demand) error {
+	for i := range a.quotas {
+		q, total := &a.quotas[i], int64(0)
+		for _, d := range group {
+			if q.Counts(d.Operation) {
+				total += d.in(q.Unit)
+			}
+		}
+		if q.action == Refused && total > q.Max {
+			err := q.rejection(a.now, total, total)
+			err.Remedy = "these jobs alone exceed the quota " + q.String() + "; ask for a larger quota"
+			return err
+		}
+	}
+	return nil
+}
+
 // Spend counts an accepted job. Quotas count every such job. A rate limit counts only jobs within
 // it, so that it flags the same jobs whether it is observed or enforced.
 func (a *Allowance) Spend(d Demand, sidelined bool) {
 	for i := range a.rates {
 		r := &a.rates[i]
-		if n := r.price(d, a.apart); !sidelined && r.fits(n) {
+		if n := r.price(d, a.apart); !sidelined && r.admits(d, n) {
 			r.Taken += n
 		}
 	}

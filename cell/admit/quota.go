@@ -71,8 +71,10 @@ func (q *quota) advance(now cell.Instant, u *engine.Usage) {
 	if c.Until > now && c.Until > q.latestEnd(c) { // earlier releases extended periods without limit
 		c.Until = q.periodEnd(c.Since)
 	}
+	// Such a count began while the clock was far ahead, and would last until that date.
+	premature := c.Since > now.Add(slack(q.Per)) && c.Since >= q.periodEnd(now)
 	switch {
-	case c.Until <= now || c.Reset < q.reset:
+	case c.Until <= now || c.Reset < q.reset || premature:
 		*c = engine.QuotaCount{
 			Meter: q.Meter, Since: now, Until: q.periodEnd(now), Reset: q.reset, BillingDay: q.day,
 		}
@@ -80,7 +82,7 @@ func (q *quota) advance(now cell.Instant, u *engine.Usage) {
 		// The zone has changed. Ending at the old time would grant a second quota for a few hours.
 		c.Until = q.until
 	}
-	// A count never ends early, even after a change of zone or when the clock goes back.
+	// A count does not end early after a change of zone, or when the clock goes back a little.
 	if q.until != c.Until {
 		q.until, q.remedy = c.Until, ""
 	}

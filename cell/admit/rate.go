@@ -88,6 +88,10 @@ func (r *rate) price(d Demand, apart bool) int64 {
 // burst, which could otherwise never be admitted.
 func (r *rate) fits(price int64) bool { return r.Taken == 0 || r.Taken+price <= r.burst }
 
+func (r *rate) admits(d Demand, price int64) bool {
+	return r.fits(price) || d.Overdraws && r.action != Sidelined
+}
+
 // timeFor returns the time needed to refill n tokens.
 func (r *rate) timeFor(n int64) time.Duration {
 	d, rest := mulDiv(n, r.seconds*int64(time.Second), r.refill)

@@ -66,18 +66,20 @@ func (h Usage) of(id cell.TenantID, op cell.Operation) (*pb.GetUsageResponse, er
 		case t == nil:
 			return nil, engine.ErrTenantUnknown
 		}
-		p := &t.Policy
+		p, ahead := &t.Policy, s.replica.Ahead()
 		credit, _ := v.Leader.Credit(now, id)
 		resp := &pb.GetUsageResponse{
-			Tenant: string(id), Time: wire.Time(now), CostUnit: v.Leader.CostUnit(), Moving: t.Apart(),
+			Tenant: string(id), Time: wire.Time(now.Add(-ahead)),
+			CostUnit: v.Leader.CostUnit(), Moving: t.Apart(),
 			Weight: p.Weight.Float(), Limit: p.Limit.Float(), RunningMax: p.RunningMax,
 			CreditMax: float64(p.Credit.Max) / cell.Unit, CreditLeft: float64(credit) / cell.Unit,
 		}
 		allowance := admit.NewAllowance(p, s.cfg.Leader.Zones)
+		allowance.Ahead = ahead
 		allowance.Resume(now, t.Usage, false)
 		for _, st := range allowance.Standings() {
 			m := limitUsageTo(st)
-			m.ResetTime = wire.Time(now.Add(st.Reset))
+			m.ResetTime = wire.Time(now.Add(st.Reset - ahead))
 			resp.Limits = append(resp.Limits, m)
 		}
 		next := allowance.Check(nil, admit.Demand{

@@ -14,12 +14,9 @@ import (
 )
 
 func TestClosingABatchIsAtomic(t *testing.T) {
-	rateLimited := cell.TenantPolicy{}
-	rateLimited.Terms.Set(cell.TermSubmitRate, 1) // a burst of two
 	for name, policy := range map[string]cell.TenantPolicy{
-		"quota":      {Quotas: "jobs=2,per=day"},
-		"rate limit": rateLimited,
-		"backlog":    {BacklogJobsMax: 2},
+		"quota":   {Quotas: "jobs=2,per=day"},
+		"backlog": {BacklogJobsMax: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -48,6 +45,20 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, job := open(t, atLevel7), &pb.JobSpec{Operation: "op"}
+		w.promise(policyWith("acme", map[cell.Term]int64{cell.TermSubmitRate: 1})) // a burst of two
+		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
+		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: job, OnSuccess: job, OnFailure: job})
+		_, err := w.offer(w.acme, job)
+		r := refused(t, "a fourth job", err, connect.CodeResourceExhausted, "SUBMIT_RATE", "")
+		if got := r.GetRetryAfter().AsDuration(); got != 2*time.Second {
+			t.Errorf("it must wait for %v, want 2s", got)
+		}
+	})
 }
 
 func TestAFinishedBatchIsNotReturnedAsNew(t *testing.T) {

@@ -15,9 +15,6 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// delayMaxFactor is the default of a job's delay_max, as a multiple of its delay.
-const delayMaxFactor = 10
-
 // admitOrdering validates a job's sequence and unique key, and stores them in to.
 func (s *Server) admitOrdering(job *pb.JobSpec, to *admit.Job) error {
 	if job.GetSequence() == "" && job.GetUniqueKey() == "" && job.GetUniquePolicy() == 0 &&
@@ -41,6 +38,9 @@ func (s *Server) admitOrdering(job *pb.JobSpec, to *admit.Job) error {
 	}
 	if !o.Replace && o.Sequence == "" && o.Unique == "" {
 		return nil // a delay_max of 0
+	}
+	if o.DelayMax > 0 && job.GetDelayMax().AsDuration() == 0 {
+		o.Burst = &engine.Burst{Delay: job.GetDelay().AsDuration()}
 	}
 	if to.Links == nil {
 		to.Links = &engine.Links{}
@@ -83,7 +83,7 @@ func delayMaxOf(job *pb.JobSpec, replace bool) (time.Duration, error) {
 	case err != nil:
 		return 0, err
 	case limit == 0 && replace:
-		return min(delayMaxFactor*delay, admit.DelayMax), nil
+		return min(engine.BurstDelays*delay, admit.DelayMax), nil
 	case limit == 0:
 		return 0, nil
 	case !replace:
@@ -117,7 +117,9 @@ func orderingTo(m *pb.Job, j *engine.Job) {
 	}
 	o := j.Ordering()
 	m.Sequence, m.UniqueKey, m.DelayMax = o.Sequence, o.Unique, wire.Duration(o.DelayMax)
-	m.ReplacedByJobId = optionalID(o.ReplacedBy)
+	if j.State != engine.Succeeded {
+		m.ReplacedByJobId = optionalID(o.ReplacedBy)
+	}
 	if o.Replace {
 		m.UniquePolicy = pb.UniquePolicy_UNIQUE_POLICY_REPLACE
 	} else if o.Unique != "" {

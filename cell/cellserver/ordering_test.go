@@ -140,8 +140,9 @@ func TestRejectionStopsTheRestOfTheSequence(t *testing.T) {
 		w.promise(policy)
 		invalid, large, known := inSequence("a"), inSequence("b"), inSequence("b")
 		invalid.Operation, known.IdempotencyKey = "not valid", "k"
-		large.Payload = document(`"` + strings.Repeat("x", 30_000) + `"`)
+		large.Payload = document(`"` + strings.Repeat("x", 10_000) + `"`)
 		w.submit(w.acme, known)
+		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch, Payload: large.GetPayload()})
 		otherClass := &pb.JobSpec{Operation: "op", Sequence: "a"}
 		r := w.submitList(inSequence("a"), invalid, large, inSequence("a"), inSequence("b"), known,
 			otherClass, inSequence("c"))

@@ -48,7 +48,8 @@ func New(cfg Config) (*Server, error) {
 		m := &cfg.Leader.Measure
 		m.DetailBytes = min(m.DetailBytes, cfg.Memory().Budget/100*measureDetailPercent)
 	}
-	cfg.Leader.Zones = timezone.FindStored
+	keys := &Keyring{}
+	cfg.Leader.Zones, cfg.Leader.Decrypt = timezone.FindStored, keys.Decrypt
 	r, err := replica.New(cfg.Config)
 	if err != nil {
 		return nil, err
@@ -56,9 +57,9 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg: cfg, replica: r, errors: errorMappings(), waiters: waiters{}, polls: tenantPolls{},
 		orphans: newOrphanedLeases(), posts: make(chan struct{}, 1), bulkLocks: newTenantLocks(),
-		rejections: newRejectionLog(), scans: newScanState(),
+		rejections: newRejectionLog(), scans: newScanState(), keys: keys,
 	}
-	s.keys = &Keyring{cfg: &s.cfg, replica: r}
+	keys.cfg, keys.replica = &s.cfg, r
 	s.hits.reset(cell.InstantOf(r.Stats().Started()))
 	s.limited.of = map[cell.TenantID]int64{}
 	return s, nil

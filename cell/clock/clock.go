@@ -76,6 +76,10 @@ func (c *Clock) Reach(log cell.Instant) {
 // Ahead returns how far the time was ahead of the machine's clock when it was last read.
 func (c *Clock) Ahead() time.Duration { return c.ahead }
 
+// Origin returns the clock's time minus the monotonic time, as of the last reading. It changes
+// only when the clock jumps or runs slower.
+func (c *Clock) Origin() cell.Instant { return c.at.Add(-c.steady) }
+
 // Of returns this clock's time at the moment when the machine's clock reads wall. A time of day
 // given by a user then falls due at that time, even if the log is ahead.
 func (c *Clock) Of(wall cell.Instant) cell.Instant {

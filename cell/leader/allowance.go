@@ -34,7 +34,7 @@ func (l *Leader) allowanceOf(t *engine.Tenant) *allowance {
 		a = &allowance{Allowance: admit.NewAllowance(&t.Policy, l.cfg.Zones)}
 		b.allowance = a
 	}
-	a.seal, a.fact = l.seals, -1
+	a.seal, a.fact, a.Ahead = l.seals, -1, l.clock.Ahead
 	a.Resume(l.draft.entry.Time, t.Usage, t.Apart())
 	return a
 }
@@ -53,22 +53,23 @@ func (c *Config) declaredCost(spec *engine.Spec) cell.Cost {
 	return spec.Cost
 }
 
-func (l *Leader) demandOf(t *engine.Tenant, f *engine.SubmitFact) admit.Demand {
+func (l *Leader) demandOf(s *Submit, t *engine.Tenant, f *engine.SubmitFact) admit.Demand {
 	return admit.Demand{
 		Class: f.Class, Operation: f.Spec.Operation, Cost: l.cfg.ExpectedCost(t, &f.Spec),
-		Bytes: int64(f.Spec.Content.PayloadBytes()),
+		Bytes:     int64(f.Spec.Content.PayloadBytes()),
+		Overdraws: s.firstFollower != nil && s.firstFollower != f,
 	}
 }
 
 // checkAllowance returns an error if the tenant's rate limits or quotas reject a new job. It may
 // move the job to the overflow queue instead.
-func (l *Leader) checkAllowance(b *laneState, f *engine.SubmitFact) error {
+func (l *Leader) checkAllowance(s *Submit, b *laneState, f *engine.SubmitFact) error {
 	t := l.state.Tenant(f.Tenant)
 	a := l.allowanceOf(t)
 	if a == nil {
 		return nil
 	}
-	switch worst := admit.Worst(a.Check(nil, l.demandOf(t, f))); worst.Action {
+	switch worst := admit.Worst(a.Check(nil, l.demandOf(s, t, f))); worst.Action {
 	case admit.Refused:
 		return worst.Err
 	case admit.Sidelined:
@@ -96,7 +97,7 @@ func (l *Leader) spendAllowance(s *Submit, b *laneState, f *engine.SubmitFact) {
 	if a == nil {
 		return
 	}
-	demand := l.demandOf(t, f)
+	demand := l.demandOf(s, t, f)
 	s.Hits = a.Check(s.Hits, demand)
 	a.Spend(demand, f.Spec.Sidelined)
 	if a.fact < 0 {

@@ -26,7 +26,8 @@ var ErrRunNowNeedsLevel = errors.New(
 	"running a job now needs feature level 6: run fairlead cluster upgrade")
 
 // Bulk changes many of a tenant's jobs. A job that is no longer in one of States is skipped, so
-// that cancelling waiting jobs does not stop one that has since started.
+// that cancelling waiting jobs does not stop one that has since started. A retry skips
+// superseded jobs.
 type Bulk struct {
 	Tenant    cell.TenantID
 	Action    Action
@@ -122,7 +123,7 @@ func (l *Leader) sealNext(c *Call, b *Bulk) sealResult {
 	}
 	b.Results = append(b.Results, r)
 	b.next++
-	if errors.As(r.Err, new(*cell.LimitError)) {
+	if TemporaryLimit(r.Err) != nil {
 		b.Jobs = b.Jobs[:b.next]
 	}
 	return sealed
@@ -130,7 +131,7 @@ func (l *Leader) sealNext(c *Call, b *Bulk) sealResult {
 
 func (l *Leader) sealOne(b *Bulk, id cell.JobID, to ref) (engine.Result, sealResult) {
 	j := l.state.JobOf(b.Tenant, id)
-	if j == nil || !slices.Contains(b.States, j.State) {
+	if j == nil || !slices.Contains(b.States, j.State) || b.Action == ActionRetry && j.Superseded() {
 		return engine.Result{JobID: id, Duplicate: true}, sealed
 	}
 	switch b.Action {

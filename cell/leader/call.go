@@ -87,6 +87,9 @@ type Submit struct {
 	Hits      []admit.Hit
 	Standings []admit.Standing
 
+	// firstFollower is the first new job among the follow-up jobs of a batch.
+	firstFollower *engine.SubmitFact
+
 	next  int
 	since uint64 // the first entry in which the next, large job yielded; 0 for none
 }
@@ -178,7 +181,7 @@ type Report struct {
 
 	Results []engine.Result // one for each outcome
 	Cancels []LeaseRef      // leases to stop working on
-	// Recalls lists the extended leases whose jobs an operator has paused, or that wait behind hung
+	// Recalls lists the extended leases whose jobs are paused or superseded, or wait behind hung
 	// handlers. The worker should release those that it has not started.
 	Recalls []LeaseRef
 	Yields  []LeaseRef // extended leases that are asked to yield

@@ -284,6 +284,9 @@ func (l *Leader) complete(s *Submit, f *engine.SubmitFact) {
 	if l.Level() < cell.Level6 {
 		f.Spec.Retry.FailedRetentionSeconds = 0 // older replicas would skip it, and forget the job sooner
 	}
+	if l.Level() < cell.Level7 && f.Spec.Links != nil {
+		f.Spec.Links.Burst = nil // older replicas would skip it, and apply DelayMax
+	}
 }
 
 // checkSubmission completes a submission's fact and checks it. It returns true, with the result, if
@@ -315,7 +318,7 @@ func (l *Leader) checkSubmission(
 		done = r.Err != nil
 	}
 	if !done {
-		r.Err = l.checkAllowance(b, f)
+		r.Err = l.checkAllowance(s, b, f)
 		done = r.Err != nil
 	}
 	if done = l.share(b, more, &r, done); !done {
@@ -340,6 +343,14 @@ func (l *Leader) submitted(result *engine.Result) error {
 	return result.Err
 }
 
+// TemporaryLimit returns the limit in err if waiting can overcome it, and otherwise nil.
+func TemporaryLimit(err error) *cell.LimitError {
+	if limit, ok := errors.AsType[*cell.LimitError](err); ok && limit.RetryAfter > 0 {
+		return limit
+	}
+	return nil
+}
+
 // refusal completes the result of a submission that is not logged.
 func (l *Leader) refusal(s *Submit, b *laneState, r engine.Result) engine.Result {
 	if r.Err == nil || errors.As(r.Err, new(*engine.LaneError)) {
@@ -349,7 +360,7 @@ func (l *Leader) refusal(s *Submit, b *laneState, r engine.Result) engine.Result
 		l.rejected++
 	}
 	// Capacity returns as jobs finish. Rate limits and quotas set their own RetryAfter.
-	if limit, ok := errors.AsType[*cell.LimitError](r.Err); ok && limit.Scope != cell.ScopeTenant {
+	if limit := TemporaryLimit(r.Err); limit != nil && limit.Scope != cell.ScopeTenant {
 		jobs, _ := l.state.Live()
 		told := *limit
 		if lane := l.state.Lane(b.lane); lane != nil && limit.Scope == cell.ScopeLane {

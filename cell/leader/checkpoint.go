@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"bytes"
 	"errors"
 	"time"
 
@@ -65,9 +66,48 @@ func (l *Leader) sealCheckpoint(c *Call, le *lease, state engine.Payload) error 
 		}
 		d.grow(le.laneState, l.organizationOf(j.Lane.ID.Tenant), growth{bytes: more})
 	}
+	if le.checkpoints == nil {
+		le.checkpoints = &checkpoints{resumed: j.Checkpoint()}
+	}
+	le.checkpoints.latest = state
 	f := &engine.CheckpointFact{ID: le.job, Token: le.token, State: state}
 	d.add(f, factBytes+len(state.Data), ref{call: c, item: checkpointItem})
 	return nil
+}
+
+// checkpoints holds the checkpoint that an attempt started with, and the last that it stored.
+type checkpoints struct{ resumed, latest engine.Payload }
+
+// creditProgress marks the outcome of an attempt that advanced its job's checkpoint. It returns the
+// job with the counts of failures and crashes that the outcome will add to.
+func (l *Leader) creditProgress(le *lease, j *engine.Job, f *engine.OutcomeFact) *engine.Job {
+	if j.Failed+j.Crashes == 0 || f.Kind == engine.OutcomeSuccess || l.Level() < cell.Level7 ||
+		!l.progressed(le, j) {
+		return j
+	}
+	f.Progressed = true
+	credited := *j
+	credited.Progress = new(*j.Progress)
+	credited.Failed, credited.Crashes = 0, 0
+	return &credited
+}
+
+// progressed reports whether an attempt ends with a different checkpoint than it started with.
+// Merely storing one is not enough, or a job that always fails at the same step would never end.
+func (l *Leader) progressed(le *lease, j *engine.Job) bool {
+	if le.adopted != 0 && j.Checkpoint().Kind != engine.PayloadNone {
+		return true // this leader cannot tell, and a failover must not cost the job an attempt
+	}
+	if le.checkpoints == nil {
+		return false
+	}
+	content := func(p engine.Payload) []byte {
+		if l.cfg.Decrypt != nil {
+			p, _ = l.cfg.Decrypt(j.Lane.ID.Tenant, p) // without its key, the job is not granted again
+		}
+		return p.Data
+	}
+	return !bytes.Equal(content(le.checkpoints.resumed), content(le.checkpoints.latest))
 }
 
 // overdraftJobsMax limits the running jobs that a lane's overdraft covers, to 16 MiB.
@@ -91,14 +131,14 @@ func (l *Leader) checkCheckpointShare(lane *engine.Lane, b *laneState, more int6
 // since one job may write any number of them.
 func (l *Leader) paceCheckpoint(b *laneState, state engine.Payload) error {
 	now, rate := l.draft.now, l.cfg.CheckpointBytesPerSecond
-	bytes := factBytes + state.Bytes()
+	size := factBytes + state.Bytes()
 	if !b.checkpoints.allows(now) {
 		return &cell.LimitError{
-			Limit: "checkpoint_rate_max", Scope: cell.ScopeLane, Value: rate + bytes, Bound: rate,
+			Limit: "checkpoint_rate_max", Scope: cell.ScopeLane, Value: rate + size, Bound: rate,
 			RetryAfter: time.Second, Remedy: "store smaller or fewer checkpoints",
 		}
 	}
-	b.checkpoints.spend(now, bytes, rate)
+	b.checkpoints.spend(now, size, rate)
 	return nil
 }
 

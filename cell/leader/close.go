@@ -1,9 +1,12 @@
 package leader
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
@@ -17,7 +20,11 @@ func (l *Leader) sealClose(c *Call, x *Link, closed bool) sealResult {
 		}
 	}
 	s.Results = make([]engine.Result, len(s.Items))
-	if x.Result.Err = l.checkFollowers(s, b, x.Batch.ID); x.Result.Err != nil {
+	x.Result.Err = l.checkFollowers(s, b, x.Batch.ID)
+	if TemporaryLimit(x.Result.Err) != nil {
+		x.Result.Err = cmp.Or(l.checkFollowersAlone(s, x.Batch), x.Result.Err)
+	}
+	if x.Result.Err != nil {
 		d.bytes += refusalBytes
 		return l.finishIdle(c)
 	}
@@ -38,7 +45,6 @@ func (l *Leader) sealClose(c *Call, x *Link, closed bool) sealResult {
 // as if the earlier ones had been accepted, and the entry is left as it was.
 func (l *Leader) checkFollowers(s *Submit, b *laneState, batch string) error {
 	defer l.checkpoint(b)()
-	var hits Submit // discarded: accept collects the real ones
 	for i := range s.Items {
 		f, extra := &s.Items[i], l.draft.extra(b)
 		extra.Closes = batch
@@ -48,12 +54,48 @@ func (l *Leader) checkFollowers(s *Submit, b *laneState, batch string) error {
 		}
 		if !done {
 			l.take(b, f)
-			l.spendAllowance(&hits, b, f)
+			s.firstFollower = cmp.Or(s.firstFollower, f)
+			l.spendAllowance(s, b, f)
+			s.Hits = nil // accept collects the real ones
 		} else if s.Results[i] = l.refusal(s, b, r); r.Err != nil {
 			return s.Results[i].Err
 		}
 	}
 	return nil
+}
+
+// checkFollowersAlone returns a *cell.LimitError if a batch's new follow-up jobs together exceed a
+// limit by themselves, so that the caller must not be told to try again.
+func (l *Leader) checkFollowersAlone(s *Submit, closing *engine.BatchFact) error {
+	lane := l.state.Lane(closing.Lane)
+	batch, _ := lane.Batch(closing.ID)
+	var group []admit.Demand
+	var bytes, callbacks int64
+	operations := map[cell.Operation]bool{}
+	for i := range s.Items {
+		f := &s.Items[i]
+		if batch.Next[f.Spec.Links.When] != (engine.Follower{}) {
+			continue
+		}
+		group = append(group, l.demandOf(s, lane.Tenant, f))
+		bytes += f.Spec.Bytes()
+		operations[f.Spec.Operation] = true
+		if f.Spec.Links.Callback.URL != "" {
+			callbacks++
+		}
+	}
+	operationsMax := lane.Tenant.Policy.Terms.Or(cell.TermOperationsMax, l.cfg.OperationsMax)
+	if n := int64(len(operations)); n > operationsMax {
+		return engine.NeverFits("operations_max", n, operationsMax)
+	}
+	if most := l.callbacksMax(lane); callbacks > most {
+		return engine.NeverFits("callbacks_waiting_max", callbacks, most)
+	}
+	err := l.state.CheckEmptyBacklog(lane, int64(len(group)), bytes)
+	if a := l.allowanceOf(lane.Tenant); a != nil {
+		return cmp.Or(a.CheckGroup(group), err)
+	}
+	return err
 }
 
 // checkpoint returns a function that undoes take and spendAllowance for jobs of one lane that have

@@ -37,6 +37,9 @@ type Config struct {
 	Costing cell.Costing
 	// Zones finds the time zones of quotas. Without it all are UTC.
 	Zones admit.Zones
+	// Decrypt returns a tenant's stored payload as it was sent, so that checkpoints can be
+	// compared. It must not block. Without it they are compared as they are stored.
+	Decrypt func(cell.TenantID, engine.Payload) (engine.Payload, error)
 	// Limits are logged if the state's differ, so that every replica enforces the same ones.
 	// Default engine.DefaultLimits.
 	Limits engine.Limits

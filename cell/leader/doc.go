@@ -41,7 +41,7 @@
 //
 //   - Sealing: leader.go, call.go, calls.go, draft.go, pipeline.go; load.go builds a new leader.
 //   - Admission control: capacity.go, allowance.go, sideline.go, overload.go, deadline.go.
-//   - Workers: session.go, poll.go, grant.go, report.go, lease.go, loss.go, resume.go.
+//   - Workers: session.go, poll.go, grant.go, report.go, lease.go, loss.go, resume.go, clock.go.
 //   - Long, hung and crashing handlers: checkpoint.go, timeout.go, stopping.go, trial.go.
 //   - Other calls: bulk.go, retry.go, change.go, links.go, ordering.go, budgets.go, move.go, erase.go.
 //   - Accounts and statistics: lanestate.go, measures.go, waits.go, scene.go.

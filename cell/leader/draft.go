@@ -23,7 +23,7 @@ type draft struct {
 	// A second call about one of these jobs must wait
 	jobs          map[cell.JobID]struct{}
 	keys          map[laneKey]struct{}             // idempotency keys taken
-	unique        map[uniqueKey]struct{}           // unique keys taken
+	unique        map[uniqueKey]bool               // unique keys taken; true if by a replacement
 	tenants       map[cell.TenantID]struct{}       // policies changed
 	organizations map[cell.OrganizationID]struct{} // policies changed
 	parents       map[cell.OrganizationID]struct{} // organizations of charged lanes

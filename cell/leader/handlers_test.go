@@ -286,6 +286,27 @@ func TestHungHandlersTimeOut(t *testing.T) {
 	}
 }
 
+// A new leader knows nothing of a cancelled handler but its worker's extensions.
+func TestCancelledHandlerKeepsItsSlot(t *testing.T) {
+	w := handlersWorld(t, 1, "A", "B")
+	w.sdkWorker("w", 1)
+	stubborn := w.submitMany(1, plan{tenant: "A", run: 10 * time.Minute}, engine.Spec{})[0]
+	w.runFor(time.Second)
+	w.call(&Call{Cancel: &Cancel{Tenant: "A", JobID: stubborn.id}}, nil)
+	w.runFor(time.Second)
+	w.restart()
+	w.runFor(time.Minute)
+	other := w.submitMany(1, plan{tenant: "B", run: time.Second}, engine.Spec{})[0]
+	w.runFor(time.Minute)
+	if j := w.state.Job(other.id); j.Attempt != 0 {
+		t.Errorf("beside the cancelled handler, B's job is %v", j.State)
+	}
+	w.runFor(10 * time.Minute)
+	if other.done != 1 {
+		t.Error("the worker got no job after its handler had returned")
+	}
+}
+
 func TestLostWorkerIsNotATimeout(t *testing.T) {
 	w := handlersWorld(t, 1, "A")
 	k := w.sdkWorker("w", 1)

@@ -51,6 +51,7 @@ type Leader struct {
 	inFlight int
 	more     bool         // there is work to seal even without new calls
 	last     cell.Instant // the latest time passed in
+	clock    ClockOffsets // see SetClock
 	swept    cell.Instant // when sessions were swept
 	emptying []*session   // sessions with withheld leases, oldest first
 	// Time of the last mass lease loss. It covers all sessions that have been silent since.
@@ -151,6 +152,8 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	limits.TimerTurns = l.cfg.Level >= cell.Level4 || l.state.Limits().TimerTurns
 	limits.TieredRetention = l.cfg.Level >= cell.Level6 || l.state.Limits().TieredRetention
 	limits.AttemptHistory = l.cfg.Level >= cell.Level6 || l.state.Limits().AttemptHistory
+	limits.KeepFailures = l.cfg.Level >= cell.Level7 || l.state.Limits().KeepFailures
+	limits.Supersede = l.cfg.Level >= cell.Level7 || l.state.Limits().Supersede
 	if l.state.Index() == 0 || l.state.Limits() != limits {
 		// Log the limits alone, so that other facts are checked against the limits that will apply
 		// to them.

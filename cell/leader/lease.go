@@ -37,7 +37,9 @@ type lease struct {
 	parted      bool        // revoked because its lane moved; the worker keeps running it
 	frozen      bool        // its lane is fenced, so its clock is stopped
 	withheld    bool        // it is undelivered because it waits for its trial
+	lingering   bool        // revoked by a timeout while its handler still runs; see linger
 	clock       handlerClock
+	checkpoints *checkpoints // nil until the attempt stores one
 
 	index int32 // in the heap
 	at    int   // in the session's held
@@ -171,7 +173,7 @@ func (l *Leader) hold(le *lease) {
 	if s.polled && s.running() > s.slots {
 		s.waiting = append(s.waiting, le)
 	} else {
-		le.begin(max(1, le.granted))
+		le.takeSlot(max(1, le.granted))
 	}
 }
 
@@ -195,6 +197,10 @@ func (l *Leader) end(le *lease) {
 		s.waiting = slices.DeleteFunc(s.waiting, func(w *lease) bool { return w == le })
 	} else if !le.private {
 		le.laneState.free(le.began, l.draft.now)
+	}
+	if le.lingering {
+		s.lingering--
+		l.resizeOffered(s)
 	}
 	s.start(l.draft.now)
 	if !l.sched.Drop(le.job) {
@@ -306,16 +312,19 @@ func (l *Leader) sealPreemption(le *lease) {
 	if le.undelivered {
 		ran = 0
 	}
-	l.addOutcome(l.state.Job(le.job), &engine.OutcomeFact{
-		ID: le.job, Token: le.token, Kind: engine.OutcomePreempt, Charged: l.settle(le, ran, nil, false), Ran: ran,
-	}, le.log, ref{})
+	f := &engine.OutcomeFact{ID: le.job, Token: le.token, Kind: engine.OutcomePreempt, Ran: ran}
+	f.Charged = l.settle(le, ran, nil, false)
+	j := l.creditProgress(le, l.state.Job(le.job), f)
+	l.addOutcome(j, f, le.log, ref{})
 	l.revoke(le)
-	l.mustAdd(l.itemOf(l.state.Job(le.job)))
+	if l.runsAgain(j, f.Kind) {
+		l.mustAdd(l.itemOf(j))
+	}
 	if le.undelivered {
 		l.end(le) // no worker has it
 		l.more = true
 	}
-	l.measureEnd(l.state.Job(le.job), le, outcomeOf(engine.OutcomePreempt), ran)
+	l.measureEnd(j, le, outcomeOf(engine.OutcomePreempt), ran)
 	l.preempted++
 }
 
@@ -355,7 +364,7 @@ func (l *Leader) giveUp(le *lease, kind engine.OutcomeKind, ran time.Duration) {
 	f, log := &engine.OutcomeFact{ID: le.job, Token: le.token, Kind: kind, Ran: ran}, le.log
 	f.Charged = l.settle(le, ran, nil, false)
 	l.end(le)
-	j := l.state.Job(le.job)
+	j := l.creditProgress(le, l.state.Job(le.job), f)
 	l.measureEnd(j, le, outcomeOf(kind), ran)
 	again := l.runsAgain(j, kind)
 	if again {

@@ -147,18 +147,22 @@ func (l *Leader) checkNewBatch(f *engine.BatchFact, more growth) error {
 	return cmp.Or(l.checkCallback(lane, &f.Callback), l.checkShare(l.laneState(f.Lane), more))
 }
 
+func (l *Leader) callbacksMax(lane *engine.Lane) int64 {
+	most := cmp.Or(l.cfg.Links.CallbacksWaitingMax, CallbacksWaitingMaxDefault)
+	most = min(most, l.state.Limits().LiveJobsMax/4)
+	if backlog := lane.Tenant.Policy.BacklogJobsMax; backlog > 0 {
+		most = min(most, backlog/2)
+	}
+	return max(most, 1)
+}
+
 // checkCallback rejects a callback while too many are pending. They count in the lane's backlog,
 // and a receiver that is down must not crowd out unrelated jobs.
 func (l *Leader) checkCallback(lane *engine.Lane, c *engine.Callback) error {
 	if c.URL == "" {
 		return nil
 	}
-	most := cmp.Or(l.cfg.Links.CallbacksWaitingMax, CallbacksWaitingMaxDefault)
-	most = min(most, l.state.Limits().LiveJobsMax/4)
-	if backlog := lane.Tenant.Policy.BacklogJobsMax; backlog > 0 {
-		most = min(most, backlog/2)
-	}
-	most, n := max(most, 1), lane.Callbacks()+1
+	most, n := l.callbacksMax(lane), lane.Callbacks()+1
 	if n+l.laneState(lane.ID).jobs > most { // scan the entry only when near the limit
 		for _, f := range l.draft.entry.Facts {
 			f, ok := f.(*engine.SubmitFact)

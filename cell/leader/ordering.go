@@ -89,19 +89,19 @@ func (d *draft) uniqueTaken(b *laneState, op cell.Operation, k *engine.Links) bo
 	return taken
 }
 
-func (d *draft) takeUnique(b *laneState, op cell.Operation, k *engine.Links) {
+func (d *draft) takeUnique(b *laneState, op cell.Operation, k *engine.Links, replaces bool) {
 	if k != nil && k.Unique != "" {
-		d.unique[uniqueKey{b, op, k.Unique}] = struct{}{}
+		d.unique[uniqueKey{b, op, k.Unique}] = replaces
 	}
 }
 
-// predecessor returns the job in the state that a submission replaces, or nil.
-func (l *Leader) predecessor(b *laneState, spec *engine.Spec) *engine.Job {
+// predecessors returns the unfinished jobs in the state that a submission supersedes.
+func (l *Leader) predecessors(b *laneState, spec *engine.Spec) []*engine.Job {
 	k, lane := spec.Links, l.state.Lane(b.lane)
-	if !k.Replace || lane == nil || l.draft.uniqueTaken(b, spec.Operation, k) {
+	if !k.Replace || lane == nil || l.draft.unique[uniqueKey{b, spec.Operation, k.Unique}] {
 		return nil
 	}
-	return lane.Waiting(spec.Operation, k.Unique)
+	return l.state.Predecessors(lane, spec.Operation, k.Unique)
 }
 
 // submitUnique handles a submission with a unique key that cannot take the usual path, and reports
@@ -113,11 +113,12 @@ func (l *Leader) submitUnique(
 	if k == nil || k.Unique == "" {
 		return sealed, false
 	}
-	if old := l.predecessor(b, &f.Spec); old != nil {
+	for _, old := range l.predecessors(b, &f.Spec) {
 		// A job that has just become ready gets one chance to start. Calls are sealed before
 		// grants, so a replacement in every entry would otherwise starve it.
-		_, woken := l.wokenUnique[old.ID]
-		return deferred, woken || d.busy(old.ID)
+		if _, woken := l.wokenUnique[old.ID]; woken || d.busy(old.ID) {
+			return deferred, true
+		}
 	}
 	if k.Replace || !d.uniqueTaken(b, f.Spec.Operation, k) {
 		return sealed, false
@@ -132,17 +133,17 @@ func (l *Leader) submitUnique(
 	return sealed, true
 }
 
-// acceptUnique takes the unique key of a job that the entry accepts, and keeps its predecessor from
-// being granted.
+// acceptUnique takes the unique key of a job that the entry accepts, and keeps its predecessors
+// from being granted.
 func (l *Leader) acceptUnique(b *laneState, spec *engine.Spec) {
 	if spec.Links == nil {
 		return
 	}
-	if old := l.predecessor(b, spec); old != nil {
+	for _, old := range l.predecessors(b, spec) {
 		l.draft.claim(old.ID)
 		l.sched.Remove(old.ID)
 	}
-	l.draft.takeUnique(b, spec.Operation, spec.Links)
+	l.draft.takeUnique(b, spec.Operation, spec.Links, spec.Links.Replace)
 }
 
 // noteWoken remembers a job that has become ready until the next grants, if it can be replaced.
@@ -183,5 +184,5 @@ func explainSequenceKey(x *Explanation) {
 	}
 	x.Reason, x.Bound, x.Position = ReasonSequence, ExplainedBound{Key: name}, 1
 	x.Message = fmt.Sprintf("it is next in the sequence %q, and starts when the worker of the "+
-		"previous job has stopped", name)
+		"previous job has stopped, or at most %v after a timeout", name, lingerMax)
 }

@@ -199,7 +199,7 @@ func (l *Leader) reconcile(s *session, p *Poll) {
 		_, named := has[LeaseRef{JobID: le.job, Token: le.token}]
 		switch {
 		case !answered || le.sequence == 0 || named || le.frozen:
-		case l.stopping(le) != nil:
+		case le.lingering, l.stopping(le) != nil:
 			// Workers omit a revoked lease while its handler still runs, and report when it stops.
 		case le.revoked:
 			l.end(le)

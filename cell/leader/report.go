@@ -93,7 +93,8 @@ func (l *Leader) beginReport(r *Report) {
 			l.noteYield(r, le, h.CanYield)
 			le.progress = cmp.Or(h.Progress, le.progress)
 			le.holdLog(cmp.Or(h.Log, le.log))
-			if l.paused(le) || le.began == 0 && len(s.hung) > 0 {
+			if l.paused(le) || le.began == 0 && s.hungSlots() > 0 ||
+				h.Unstarted && l.state.Job(le.job).Superseded() {
 				r.Recalls = append(r.Recalls, x)
 			}
 		case le != nil && le.parted && le.token == x.Token && le.session == s, l.elsewhere(r.Session.Tenant, x):
@@ -107,7 +108,7 @@ func (l *Leader) beginReport(r *Report) {
 				l.extendStopping(le)
 			}
 			if s != nil {
-				s.stillHung(x, l.draft.now)
+				l.noteHung(s, x)
 			}
 			r.Cancels = append(r.Cancels, x)
 		}
@@ -145,7 +146,8 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 		pre.Err = l.state.Lane(le.laneState.lane).CheckLane(0)
 	}
 	if pre.Err != nil || pre.Duplicate {
-		if le != nil && le.revoked && le.session.id.Tenant == r.Session.Tenant {
+		if le != nil && le.revoked && le.session.id.Tenant == r.Session.Tenant &&
+			!lingers(j, f) {
 			l.spendRunning(le, o.Used)
 			l.end(le) // the worker has stopped
 		}
@@ -156,6 +158,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 	if o.Checkpoint.Kind != engine.PayloadNone && o.Kind != engine.OutcomeSuccess {
 		_ = l.sealCheckpoint(c, le, o.Checkpoint) // without it, the job resumes from the one before
 	}
+	j = l.creditProgress(le, j, f)
 	if o.Kind == engine.OutcomeFailure && o.Delay > 0 {
 		f.Throttled = l.forgivesThrottle(j)
 		l.throttle(le, o.Delay)
@@ -179,7 +182,11 @@ func (l *Leader) finishAttempt(le *lease, j *engine.Job, f *engine.OutcomeFact) 
 		l.sched.Observe(j.Lane.ID.Tenant, j.Spec.Operation, f.Charged)
 		l.sched.Ran(j.ID, f.Ran)
 	}
-	l.end(le)
+	if lingers(j, f) {
+		l.linger(le, lingerMax)
+	} else {
+		l.end(le)
+	}
 	l.measureEnd(j, le, outcomeOf(f.Kind), f.Ran)
 	if l.runsAgain(j, f.Kind) && f.WakeAt <= l.draft.entry.Time {
 		l.mustAdd(l.itemOf(j))
@@ -196,6 +203,9 @@ func (l *Leader) ran(le *lease, o *Outcome) time.Duration {
 }
 
 func (l *Leader) runsAgain(j *engine.Job, kind engine.OutcomeKind) bool {
+	if j.Superseded() {
+		return false
+	}
 	switch kind {
 	case engine.OutcomeFailure:
 		return j.Failed+1 < j.Spec.Retry.AttemptsMax

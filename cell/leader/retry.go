@@ -83,7 +83,7 @@ func (l *Leader) retry(x *Retry, to ref) sealResult {
 		return deferred
 	}
 	if j.Attempt == 0 {
-		d.takeUnique(b, j.Spec.Operation, j.Spec.Links)
+		d.takeUnique(b, j.Spec.Operation, j.Spec.Links, false)
 	}
 	if j.Ordering().Sequence != "" {
 		d.accepted++ // its new place

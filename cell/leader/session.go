@@ -38,6 +38,7 @@ type session struct {
 	// slots and prefetch are less than the worker offers while it has hung handlers.
 	offeredSlots, offeredPrefetch int64
 	hung                          []hungHandler
+	lingering                     int64 // number of lingering leases in held
 }
 
 func (s *session) private() bool { return s.id.Tenant != "" }
@@ -48,7 +49,7 @@ func (s *session) running() int64 { return int64(len(s.held) - len(s.waiting)) }
 // start moves prefetched leases into the worker's free slots.
 func (s *session) start(now cell.Instant) {
 	for len(s.waiting) > 0 && s.running() < s.slots {
-		s.waiting[0].begin(now)
+		s.waiting[0].takeSlot(now)
 		s.waiting[0], s.waiting = nil, s.waiting[1:]
 	}
 }

@@ -3,6 +3,7 @@ package leader
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -22,6 +23,12 @@ type handlerClock struct {
 	failsAt cell.Instant // when the attempt fails; 0 if that is not decided
 }
 
+// takeSlot notes that the lease's worker has a slot for its handler.
+func (le *lease) takeSlot(at cell.Instant) {
+	le.begin(at)
+	le.clock.from = max(le.clock.from, at)
+}
+
 // timeHandler updates the clock of a lease that its worker is extending.
 func (l *Leader) timeHandler(le *lease, unstarted bool) {
 	now, c := l.draft.now, &le.clock
@@ -34,7 +41,7 @@ func (l *Leader) timeHandler(le *lease, unstarted bool) {
 		return
 	}
 	timeout := l.state.Job(le.job).Spec.ExecutionTimeout
-	if due := max(le.began, c.from).Add(timeout); timeout > 0 && due < now {
+	if due := c.from.Add(timeout); timeout > 0 && due < now {
 		// A worker that was unreachable may have an outcome ready, and gets time to report it.
 		c.failsAt = max(due, now.Add(-silenceMin)).Add(l.cfg.TimeoutGrace)
 	}
@@ -48,19 +55,22 @@ func (l *Leader) timeSilentHandler(le *lease, j *engine.Job) {
 	}
 }
 
-// timeOut fails an attempt whose handler has not returned. The job's concurrency keys and its
-// tenant's share are freed at once, but the worker's slot is not.
+// timeOut fails an attempt whose handler has not returned. Unless it lingers, the job's concurrency
+// keys and its tenant's share are freed at once, but the worker's slot is not.
 func (l *Leader) timeOut(le *lease) {
 	d, j, s := &l.draft, l.state.Job(le.job), le.session
 	d.claim(le.job)
 	f := &engine.OutcomeFact{
 		ID: le.job, Token: le.token, Kind: engine.OutcomeFailure, Ran: le.ran(d.now), TimedOut: true,
-		WakeAt: l.wakeAt(j, &Outcome{Kind: engine.OutcomeFailure}),
-		Error: fmt.Sprintf("execution timeout of %v: the handler on worker %q did not stop",
-			j.Spec.ExecutionTimeout, s.worker),
+		Error: fmt.Sprintf("execution timeout of %v: the handler on worker %q %s",
+			j.Spec.ExecutionTimeout, s.worker, stillRunning),
 	}
+	j = l.creditProgress(le, j, f)
+	f.WakeAt = l.wakeAt(j, &Outcome{Kind: engine.OutcomeFailure})
 	if s.pollSeq > 0 && s.polled {
-		s.hung = append(s.hung, hungHandler{LeaseRef{JobID: le.job, Token: le.token}, d.now})
+		s.hung = append(s.hung, hungHandler{
+			LeaseRef: LeaseRef{JobID: le.job, Token: le.token}, seen: d.now, confirmed: true,
+		})
 		l.resizeOffered(s)
 	}
 	log := le.log
@@ -68,43 +78,75 @@ func (l *Leader) timeOut(le *lease) {
 	l.addOutcome(j, f, log, ref{})
 }
 
-// hungHandler is an attempt that timed out, and that its worker last extended at seen. Its slot is
-// not used, or other jobs would wait behind it and time out too. Current SDKs soon report an
-// outcome and offer one slot fewer themselves; older ones keep extending.
+// hungHandler is an attempt that the cell has ended, and that its worker last extended at seen. Its
+// slot is not used, or other jobs would wait behind it and time out too. After a timeout, current
+// SDKs soon report an outcome and offer one slot fewer themselves.
 type hungHandler struct {
 	LeaseRef
 
 	seen cell.Instant
+	// confirmed is false after a single extension, which its own outcome may have overtaken.
+	confirmed bool
+	withdrawn bool // the worker no longer offers its slot
 }
 
-// stillHung notes that the worker has extended a lease that is over.
-func (s *session) stillHung(x LeaseRef, now cell.Instant) {
-	for i := range s.hung {
-		if s.hung[i].LeaseRef == x {
-			s.hung[i].seen = now
+func (s *session) hungSlots() (n int64) {
+	for _, h := range s.hung {
+		if h.confirmed && !h.withdrawn {
+			n++
 		}
+	}
+	return n
+}
+
+// noteHung notes that a worker has extended a lease that is over.
+func (l *Leader) noteHung(s *session, x LeaseRef) {
+	if i := slices.IndexFunc(s.hung, func(h hungHandler) bool { return h.LeaseRef == x }); i >= 0 {
+		s.hung[i].seen, s.hung[i].confirmed = l.draft.now, true
+		return
+	}
+	le, j := l.leases.get(x.JobID), l.state.Job(x.JobID)
+	if le != nil && le.token == x.Token || j == nil || s.pollSeq == 0 ||
+		int64(len(s.hung)) >= s.offeredSlots {
+		return
+	}
+	if j.AwaitsLog(x.Token) {
+		withdrawn := timedOutRunning(j, x.Token) // an earlier leader had its outcome
+		s.hung = append(s.hung, hungHandler{LeaseRef: x, seen: l.draft.now, withdrawn: withdrawn})
 	}
 }
 
 // forgetHung restores the slots of the hung handlers that the report has outcomes for, or that are
 // no longer extended.
 func (l *Leader) forgetHung(s *session, outcomes []Outcome) {
-	if len(s.hung) == 0 {
-		return
-	}
+	now, hadHung := l.draft.now, len(s.hung) > 0
 	s.hung = slices.DeleteFunc(s.hung, func(h hungHandler) bool {
-		return l.draft.now.Sub(h.seen) > 2*silenceMin || slices.ContainsFunc(outcomes,
+		return now.Sub(h.seen) > 2*silenceMin || slices.ContainsFunc(outcomes,
 			func(o Outcome) bool { return o.JobID == h.JobID && o.Token == h.Token })
 	})
-	l.resizeOffered(s)
+	for i := range outcomes {
+		o := &outcomes[i]
+		if o.TimedOut && strings.Contains(o.Error, stillRunning) && int64(len(s.hung)) < s.offeredSlots {
+			x := LeaseRef{JobID: o.JobID, Token: o.Token}
+			s.hung = append(s.hung, hungHandler{LeaseRef: x, seen: now, withdrawn: true})
+		}
+	}
+	if hadHung {
+		l.resizeOffered(s)
+	}
 }
 
-// resizeOffered sets a session's capacity to what its worker offers, less its hung handlers.
+// resizeOffered sets a session's capacity to what its worker offers, less its hung handlers. A
+// lingering lease occupies a slot that has been subtracted already.
 func (l *Leader) resizeOffered(s *session) {
-	slots, prefetch := s.offeredSlots, s.offeredPrefetch
-	if len(s.hung) > 0 {
-		slots, prefetch = max(0, slots-int64(len(s.hung))), 0
+	if !s.polled {
+		return
 	}
+	slots, prefetch := s.offeredSlots, s.offeredPrefetch
+	if hung := s.hungSlots(); hung > 0 {
+		slots, prefetch = max(0, slots-hung), 0
+	}
+	slots += s.lingering
 	if s.slots != slots || s.prefetch != prefetch {
 		l.resize(s, slots, prefetch)
 	}

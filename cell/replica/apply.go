@@ -61,7 +61,7 @@ func (r *Replica) notifyLeader(a *Applied, before int) []*leader.Call {
 	case a.Own && (before > 0 || r.stale != nil):
 		r.stale = errUnconfirmed // the entry was sealed behind one that failed
 	case a.Own && r.lead.InFlight():
-		done, err := r.lead.Applied(r.Now(), a.Applied)
+		done, err := r.lead.Applied(r.syncLeaderClock(), a.Applied)
 		if err != nil {
 			r.cfg.Logger.Error("state machine rejected the leader's entry; rebuilding the "+
 				"scheduler", "error", err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/clock"
+	"github.com/fairlead/fairlead/cell/leader"
 )
 
 // logClock is the cell's time: the machine's clock, but never behind the log's time.
@@ -16,13 +17,28 @@ type logClock struct {
 }
 
 // Now returns the cell's time, which never goes back. While the log is ahead of the machine's
-// clock, the cell's time runs slower until they meet, and leases last a tenth longer.
+// clock, the cell's time runs slower until they meet.
 func (r *Replica) Now() cell.Instant { return r.advanceClock(0) }
 
 // advanceClock advances the cell's time to at least log, and returns it.
 func (r *Replica) advanceClock(log cell.Instant) cell.Instant {
 	r.time.Lock()
 	defer r.time.Unlock()
+	return r.advanceClockLocked(log)
+}
+
+// syncLeaderClock tells the leader how the cell's time has drifted, and returns that time. The
+// caller holds the cell's lock.
+func (r *Replica) syncLeaderClock() cell.Instant {
+	r.time.Lock()
+	now := r.advanceClockLocked(0)
+	offsets := leader.ClockOffsets{Origin: r.time.clock.Origin(), Ahead: r.time.clock.Ahead()}
+	r.time.Unlock()
+	r.lead.SetClock(now, offsets)
+	return now
+}
+
+func (r *Replica) advanceClockLocked(log cell.Instant) cell.Instant {
 	reading := clock.Reading{Wall: cell.InstantOf(r.cfg.Wall()), Steady: time.Since(r.start)}
 	if r.cfg.DoubtsClock != nil && r.time.clock.Leaps(reading) {
 		reading.Doubted = r.cfg.DoubtsClock()

@@ -159,7 +159,8 @@ func (r *Replica) seal(inFlight *pipeline) (*engine.Entry, cell.Instant) {
 	}
 	var entry *engine.Entry
 	var done []*leader.Call
-	if now := r.Now(); !ahead {
+	now := r.syncLeaderClock()
+	if !ahead {
 		r.recordSlotsLocked(now)
 		entry, done = r.lead.Seal(now, rand.Uint64())
 	} else if r.stale == nil {

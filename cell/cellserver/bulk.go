@@ -28,12 +28,12 @@ const (
 	bulkScanMax = 200_000
 )
 
-// walkPosition is the position of a walk over a tenant's jobs, lane by lane and oldest first. The
-// walk covers only jobs accepted before it began, and finished jobs only if they had finished by
-// then, so that a job that fails again is not retried twice.
+// walkPosition is the position of a walk over a tenant's jobs, lane by lane. The jobs after seq and
+// up to last remain, in either direction. The walk covers only jobs accepted before it began, and
+// finished jobs only if they had finished by then, so that a job is not retried twice.
 type walkPosition struct {
 	class cell.Class
-	seq   uint64       // of the last visited job
+	seq   uint64
 	last  uint64       // the lane's last job to visit; 0 before the lane is first visited
 	began cell.Instant // 0 before the walk has begun
 }
@@ -82,14 +82,15 @@ func parseWalkPosition(text string, f *filter) (walkPosition, error) {
 type walk struct {
 	filter
 	walkPosition
-	server  *Server
-	tenant  cell.TenantID
-	known   leader.Epochs
-	batch   string // if set, only the jobs of this job batch are in scope
-	scanMax int    // the limit on scanned, which counts steps
-	scanned int
-	spent   int  // steps during this hold of the lock; take may add to it
-	done    bool // all lanes have been walked
+	server      *Server
+	tenant      cell.TenantID
+	known       leader.Epochs
+	batch       string // if set, only the jobs of this job batch are in scope
+	scanMax     int    // the limit on scanned, which counts steps
+	scanned     int
+	spent       int  // steps during this hold of the lock; take may add to it
+	done        bool // all lanes have been walked
+	newestFirst bool
 	// If total is set, it receives a lane's number of matches whenever that is known without a
 	// walk.
 	total *int64
@@ -123,7 +124,8 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			return false, err
 		}
 		w.begin(v, l)
-		if w.total != nil && w.seq == 0 && w.byStateAlone() {
+		if w.total != nil && w.seq == 0 && w.byStateAlone() &&
+			(!w.exceptWebhooks || l.Callbacks() == 0) {
 			for _, st := range slices.Compact(slices.Sorted(slices.Values(w.states))) {
 				*w.total += l.Count(st)
 			}
@@ -131,8 +133,8 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			return false, nil
 		}
 		for w.spent = 0; w.spent < listPiece; {
-			j := l.After(w.seq)
-			if j == nil || j.Seq > w.last || !w.mayMatchLane(l) {
+			j := w.peek(l)
+			if j == nil || j.Seq <= w.seq || j.Seq > w.last || !w.mayMatchLane(l) {
 				w.nextLane(t)
 				return false, nil
 			}
@@ -141,14 +143,34 @@ func (w *walk) next(ctx context.Context, take func(*engine.Job) bool) error {
 			}
 			steps := w.steps(j)
 			w.scanned, w.spent = w.scanned+steps, w.spent+steps
-			if w.inScope(j) && w.matches(j) && !take(j) {
+			if w.selects(j) && !take(j) {
 				return false, nil
 			}
-			w.seq = j.Seq
+			w.pass(j)
 		}
 		return true, nil
 	})
 }
+
+// peek returns the lane's next job in the walk's direction, or nil.
+func (w *walk) peek(l *engine.Lane) *engine.Job {
+	if w.newestFirst {
+		return l.AtOrBefore(w.last)
+	}
+	return l.After(w.seq)
+}
+
+// pass moves the walk beyond a job. It never lowers last to 0, which would mean the whole lane.
+func (w *walk) pass(j *engine.Job) {
+	if w.newestFirst {
+		w.last = max(j.Seq-1, 1)
+	}
+	if !w.newestFirst || j.Seq == 1 {
+		w.seq = j.Seq
+	}
+}
+
+func (w *walk) selects(j *engine.Job) bool { return w.inScope(j) && w.matches(j) }
 
 // begin fixes the walk's start time and the lane's last job on the first visit.
 func (w *walk) begin(v replica.View, l *engine.Lane) {
@@ -304,6 +326,8 @@ func filterFor(action leader.Action, m *fairleadv1.JobFilter) (filter, error) {
 	if len(f.states) == 0 {
 		f.states = usual
 	}
+	// A pending webhook reports on work that has already finished.
+	f.exceptWebhooks = action == leader.ActionCancel && !NamesWebhooks(m)
 	return f, nil
 }
 
@@ -340,29 +364,21 @@ func (b *bulk) piece(ctx context.Context) error {
 	x := &leader.Bulk{
 		Tenant: b.tenant, Action: b.action, Overrides: b.overrides, States: b.states, Epochs: b.known,
 	}
-	from := b.walkPosition
-	var places []uint64 // the position before each job
-	err := b.next(ctx, func(j *engine.Job) bool {
-		if len(x.Jobs) == bulkPiece {
-			return false
-		}
-		from.last, from.began = b.last, b.began
-		x.Jobs, places = append(x.Jobs, j.ID), append(places, j.Seq-1)
-		return true
-	})
-	if err != nil || len(x.Jobs) == 0 {
+	positions, err := b.collect(ctx, x, bulkPiece)
+	if len(x.Jobs) == 0 {
 		return err
 	}
-	if err := b.server.replica.Do(ctx, &leader.Call{Bulk: x}); err != nil {
-		b.walkPosition, b.done = from, false
+	if err == nil {
+		err = b.server.replica.Do(ctx, &leader.Call{Bulk: x})
+	}
+	if err != nil {
+		b.walkPosition, b.done = positions[0], false
 		return err
 	}
 	for i, r := range x.Results {
-		lane, full := (*engine.LaneError)(nil), (*cell.LimitError)(nil)
-		switch {
-		case errors.As(r.Err, &lane), errors.As(r.Err, &full):
-			from.seq = places[i]
-			b.walkPosition, b.done = from, false
+		switch full := leader.TemporaryLimit(r.Err); {
+		case full != nil, errors.As(r.Err, new(*engine.LaneError)):
+			b.walkPosition, b.done = positions[i], false
 			if full == nil {
 				return r.Err
 			}

@@ -160,12 +160,11 @@ func (h Bulks) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
 // bulkStep is the part of an operation that one entry performs.
 type bulkStep struct {
 	*storedBulk
-	limits BulkLimits
-	now    cell.Instant
-	walk   *walk
-	from   walkPosition // where the walk began
-	seqs   []uint64     // of the jobs that it found
-	wait   error        // the reason why the operation cannot continue now
+	limits    BulkLimits
+	now       cell.Instant
+	walk      *walk
+	positions []walkPosition // before each job that the walk found
+	wait      error          // the reason why the operation cannot continue now
 }
 
 // stepBulk advances an operation by one step, and returns the step's cost against the cell's rate.
@@ -189,10 +188,10 @@ func (h Bulks) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err err
 		Tenant: b.was.Lane.Tenant, Action: action, Priority: spec.GetPriority(), States: f.states,
 		Overrides: overridesOf(spec),
 	}
-	step := &bulkStep{storedBulk: b, limits: s.cfg.Bulk, now: s.replica.Now(), from: b.position()}
+	step := &bulkStep{storedBulk: b, limits: s.cfg.Bulk, now: s.replica.Now()}
 	step.walk = &walk{
-		filter: f, walkPosition: step.from, server: s, tenant: x.Tenant, scanMax: int(size * bulkVisitsPerJob),
-		batch: b.GetBulk().GetBatchId(),
+		filter: f, walkPosition: b.position(), server: s, tenant: x.Tenant,
+		scanMax: int(size * bulkVisitsPerJob), batch: b.GetBulk().GetBatchId(),
 	}
 	if rate := spec.GetRate(); rate > 0 {
 		size = min(size, max(rate/10, 1))
@@ -240,22 +239,20 @@ func (p *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
 			return
 		}
 	}
-	p.wait = p.walk.next(ctx, func(j *engine.Job) bool {
-		if len(x.Jobs) == size {
-			return false
-		}
-		x.Jobs, p.seqs = append(x.Jobs, j.ID), append(p.seqs, j.Seq)
-		return true
-	})
+	p.positions, p.wait = p.walk.collect(ctx, x, size)
 }
 
 // update updates the record to reflect the jobs that the leader has sealed.
 func (p *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 	m, handled := p.GetBulk(), p.count(results)
 	at, done := p.walk.walkPosition, p.walk.done
-	if handled < len(p.seqs) {
-		at, done = p.from, false
-		at.seq = p.seqs[handled] - 1
+	if handled < len(p.positions) {
+		at, done = p.positions[handled], false
+	}
+	if at.class == cell.ClassBatch {
+		p.LastBatch = cmp.Or(at.last, p.GetLastBatch())
+	} else {
+		p.LastInteractive = at.last
 	}
 	p.Class, p.Seq, m.Waiting = wire.Class(at.class), at.seq, nil
 	due := p.now
@@ -280,7 +277,7 @@ func (p *bulkStep) count(results []engine.Result) int {
 	m := p.GetBulk()
 	for i, r := range results {
 		switch {
-		case errors.As(r.Err, new(*engine.LaneError)), errors.As(r.Err, new(*cell.LimitError)):
+		case errors.As(r.Err, new(*engine.LaneError)), leader.TemporaryLimit(r.Err) != nil:
 			p.wait = r.Err
 			return i
 		case r.Err != nil:

@@ -36,10 +36,19 @@ type filter struct {
 	ids    map[cell.JobID]bool // nil for any
 	idPart *cell.IDPart        // nil for any
 	key    string              // the idempotency key; empty for any
+
+	exceptWebhooks bool
 }
 
 // byName reports whether the filter selects jobs by id or by idempotency key.
 func (f *filter) byName() bool { return f.ids != nil || f.idPart != nil || f.key != "" }
+
+// NamesWebhooks reports whether the webhook deliveries that a filter matches are selected on
+// purpose. A bulk cancellation leaves out any others.
+func NamesWebhooks(m *fairleadv1.JobFilter) bool {
+	return m.GetOperation() == string(engine.CallbackOperation) || len(m.GetJobIds()) > 0 ||
+		m.GetIdPart() != "" || m.GetErrorGroup() != "" || m.GetLabels()[engine.LabelAbout] != ""
+}
 
 func (f *filter) matchesName(j *engine.Job) bool {
 	return (f.ids == nil || f.ids[j.ID]) && (f.idPart == nil || f.idPart.Matches(j.ID)) &&
@@ -62,7 +71,7 @@ func (f *filter) matches(j *engine.Job) bool {
 		(f.operation == "" || f.operation == j.Spec.Operation) && (f.older == 0 || age > f.older) &&
 		(f.newer == 0 || age < f.newer) &&
 		f.submitted.has(j.Created) && (f.ended == period{} || f.ended.has(j.Finished)) &&
-		f.matchesLabels(j) && f.matchesError(j)
+		(!f.exceptWebhooks || !j.IsPost()) && f.matchesLabels(j) && f.matchesError(j)
 }
 
 func (f *filter) matchesError(j *engine.Job) bool {

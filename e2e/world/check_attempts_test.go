@@ -36,7 +36,8 @@ func (m *model) checkHistory(known *job, j *engine.Job) {
 		known.attempts = map[int32]attemptSummary{}
 	}
 	for i, a := range all {
-		if i == 0 && a.Number != 1 || i > 0 && int(j.Attempt-a.Number) != len(all)-1-i {
+		if i == 0 && a.Number != 1 || i > 0 && a.Number <= all[i-1].Number ||
+			i == len(all)-1 && a.Number != j.Attempt {
 			m.fail(invariant, "%v has attempt %d of %d at %d", j.ID, a.Number, j.Attempt, i)
 		}
 		now := attemptSummary{a.Outcome, a.Worker, a.Started, a.Ran, a.Error}

@@ -35,6 +35,7 @@ func (m *model) checkOrder(in cell.ID, s *engine.State, f engine.Fact, known *jo
 		now := s.Job(other.id)
 		return other != known && now != nil && !now.State.Ended()
 	}
+	m.checkVersions(in, s, f, known, j)
 	switch f.(type) {
 	case *engine.SubmitFact, *engine.RetryFact:
 		if o.Sequence != "" || o.Unique != "" {
@@ -53,6 +54,19 @@ func (m *model) checkOrder(in cell.ID, s *engine.State, f engine.Fact, known *jo
 				m.fail("a sequence runs in order", "%s granted %v before %v had finished",
 					in, j.ID, earlier.id)
 			}
+		}
+	}
+}
+
+// checkVersions checks that no job starts after a later one has replaced it under its unique key.
+func (m *model) checkVersions(in cell.ID, s *engine.State, f engine.Fact, known *job, j *engine.Job) {
+	key := j.Ordering().Unique
+	if _, granted := f.(*engine.GrantFact); !granted || key == "" || !s.Limits().Supersede {
+		return
+	}
+	for later := j.Lane.After(j.Seq); later != nil; later = j.Lane.After(later.Seq) {
+		if o := later.Ordering(); o.Replace && o.Unique == key && later.Spec.Operation == j.Spec.Operation {
+			m.fail("only the latest version starts", "%s granted %v after %v", in, known.id, later.ID)
 		}
 	}
 }

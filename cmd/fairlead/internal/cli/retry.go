@@ -19,6 +19,8 @@ const (
 	outageDelayMax = 2 * time.Second
 	// quietFor is how long a call is retried silently. An election takes less time.
 	quietFor = time.Second
+	// rateWaitMax is the longest retry time of a rate limit that a command waits for.
+	rateWaitMax = 5 * time.Second
 )
 
 // CallWithRetry retries an idempotent call until the server itself handles it, which excludes a
@@ -43,9 +45,12 @@ func CallWithRetry[Req, Resp any](
 			return nil, s.CallError(doing, cause)
 		}
 		left := most - time.Since(began)
+		if awaitRateLimit(ctx, err, min(most, RetryWindow)-time.Since(began)) {
+			continue
+		}
 		wrongAddr := localServerDown(s.Target.Addr, err) || failure.RightScheme(err) != ""
 		if !client.Transient(e) || e.Limit != "" || left <= 0 || !known && wrongAddr {
-			return nil, s.CallError(doing, err)
+			return nil, s.CallError(doing, InterruptOr(ctx, err))
 		}
 		if !reported && time.Since(began) >= quietFor {
 			reported = true
@@ -59,6 +64,19 @@ func CallWithRetry[Req, Resp any](
 		if cause := client.Pause(ctx, min(backoff.Next(n, min(e.RetryAfter, outageDelayMax)), left)); cause != nil {
 			return nil, s.CallError(doing, cause)
 		}
+	}
+}
+
+// awaitRateLimit waits for a rate limit that will admit the call soon and within left, and reports
+// whether it did. The retry times of other limits, such as a full backlog, are only guesses.
+func awaitRateLimit(ctx context.Context, err error, left time.Duration) bool {
+	r := rejection.From(err)
+	switch r.GetLimit() {
+	case "submit_rate", "submit_cost_rate", "request_rate", "quota_share":
+		wait := max(r.GetRetryAfter().AsDuration(), RetryDelayMin)
+		return wait <= min(rateWaitMax, left) && client.Pause(ctx, wait) == nil
+	default:
+		return false
 	}
 }
 

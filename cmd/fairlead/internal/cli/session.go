@@ -417,7 +417,7 @@ func (a *App) NoteAddress(l *config.Loaded, id Target) {
 }
 
 // Call makes one call within the session's timeout. doing describes the call in errors. For a few
-// seconds, it retries requests that the server reports as not applied.
+// seconds, it retries requests that the server reports as not applied or over a rate limit.
 func Call[Req, Resp any](
 	ctx context.Context, s *Session, doing string, method func(context.Context, *Req) (*Resp, error), req *Req,
 ) (*Resp, error) {
@@ -438,9 +438,12 @@ func CallWithTimeout[Req, Resp any](
 		if err == nil {
 			return resp, nil
 		}
+		if awaitRateLimit(ctx, err, min(timeout, RetryWindow)-time.Since(started)) {
+			continue
+		}
 		r := rejection.From(err)
 		if r.GetReason() != rejection.ReasonNotApplied || time.Since(started) > RetryWindow {
-			return nil, s.CallError(doing, err)
+			return nil, s.CallError(doing, InterruptOr(ctx, err))
 		}
 		if cause := client.Pause(ctx, backoff.Next(n, r.GetRetryAfter().AsDuration())); cause != nil {
 			if errors.Is(cause, failure.ErrInterrupted) {

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
@@ -279,11 +281,33 @@ func countChange(
 		return all.count(ctx, a, w.action, filter)
 	}
 	matching, err = countJobs(ctx, s, filter, w.usual)
+	if err == nil && w.action == fairleadv1.BulkAction_BULK_ACTION_CANCEL {
+		var webhooks int64
+		webhooks, err = countKeptWebhooks(ctx, a, s, filter)
+		matching = max(0, matching-webhooks)
+	}
 	jobs = display.Count(matching, "job", "jobs")
 	if tenant := cmp.Or(s.Target.Tenant, s.Target.KeyTenant); tenant != "" {
 		jobs += " of " + output.Safe(tenant)
 	}
 	return matching, jobs, err
+}
+
+// countKeptWebhooks counts the matching webhook deliveries that a cancellation leaves alone.
+func countKeptWebhooks(
+	ctx context.Context, a *cli.App, s *cli.Session, filter *fairleadv1.JobFilter,
+) (int64, error) {
+	if filter.GetOperation() != "" || cellserver.NamesWebhooks(filter) {
+		return 0, nil
+	}
+	webhooks := proto.CloneOf(filter)
+	webhooks.Operation = string(engine.CallbackOperation)
+	n, err := countJobs(ctx, s, webhooks, []string{"delayed"})
+	if n > 0 {
+		a.Notef("%s will still be delivered. To cancel webhooks, add --operation %s.",
+			display.Plural(n, "webhook"), engine.CallbackOperation)
+	}
+	return n, err
 }
 
 // changeAll counts the matching jobs, asks for confirmation and has the server change them.

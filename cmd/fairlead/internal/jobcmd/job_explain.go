@@ -54,14 +54,7 @@ func printExplanation(a *cli.App, p *output.Printer, e *fairleadv1.ExplainJobRes
 		pairs = append(pairs, output.Pair{Key: "Limit", Value: limit})
 	}
 	if e.GetPosition() > 0 {
-		about := ""
-		if e.GetPositionEstimated() {
-			about = "about "
-		}
-		pairs = append(pairs, output.Pair{
-			Key: "Position", Value: about + cli.Decimal(e.GetPosition()) + " of " +
-				cli.Decimal(e.GetLaneReady()) + " in its queue",
-		})
+		pairs = append(pairs, output.Pair{Key: "Position", Value: positionText(e)})
 	}
 	if !client.Ended(e.GetState()) {
 		workers := cli.Decimal(e.GetWorkers()) + " for the operation"
@@ -131,4 +124,15 @@ func limitText(e *fairleadv1.ExplainJobResponse) string {
 		text += ", currently at " + cli.NumberText(e.GetValue())
 	}
 	return text
+}
+
+func positionText(e *fairleadv1.ExplainJobResponse) string {
+	position := cli.Decimal(e.GetPosition())
+	if e.GetReason() == fairleadv1.WaitReason_WAIT_REASON_SEQUENCE {
+		return position + " in its sequence"
+	}
+	if e.GetPositionEstimated() {
+		position = "about " + position
+	}
+	return position + " of " + cli.Decimal(e.GetLaneReady()) + " in its queue"
 }

@@ -111,9 +111,13 @@ func parseScheduleTime(
 	if date, err := time.Parse(time.DateOnly, text); err == nil {
 		return timestamppb.New(schedule.DayStart(date, zone)), nil
 	}
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04"} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), zone); err == nil {
-			return timestamppb.New(t), nil
+	dateTime := strings.Replace(text, " ", "T", 1)
+	if t, err := time.Parse(time.RFC3339Nano, dateTime); err == nil {
+		return timestamppb.New(t), nil
+	}
+	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04"} {
+		if t, err := time.Parse(layout, dateTime); err == nil {
+			return timestamppb.New(schedule.LocalTime(t, zone)), nil
 		}
 	}
 	remedy := `write it as "2030-01-31 08:00", 2030-01-31 or 2030-01-31T08:00:00Z`

@@ -58,7 +58,8 @@ Deleting an object that is in use is rejected. Tenants and organizations are nev
 command lists those that the files omit.
 
 Each schedule names its tenant or its plan. If the files list schedules, --prune also deletes the
-other schedules of the tenants and plans in the files, including those that an application created.`,
+other schedules of the tenants and plans in the files, including those that an application created.
+It names the schedules that it leaves running.`,
 		Example: `  fairlead apply -f docs/plans.yaml --dry-run
   fairlead apply -f manifests/ --prune
   fairlead tenant get acme -o yaml | fairlead apply -f -`,
@@ -98,6 +99,9 @@ func applyManifest(ctx context.Context, a *cli.App, s *cli.Session, f applyFlags
 		return err
 	}
 	schedules.addTo(resp)
+	if f.prune {
+		resp.Warnings = append(resp.Warnings, unprunedSchedules(ctx, s, m)...)
+	}
 	if s.Out.Human() {
 		if err := s.Out.Text(differenceText(resp, s.Out.Wide())); err != nil {
 			return err

@@ -138,15 +138,9 @@ func compareSchedules(
 	if err != nil {
 		return nil, manifestProblem(err)
 	}
-	declared := map[policy.ScheduleOwner]bool{}
-	for _, o := range m.Objects {
-		owner := policy.ScheduleOwner{Tenant: cell.TenantID(o.ID)}
-		if o.Kind == policy.KindPlan {
-			owner = policy.ScheduleOwner{Plan: cell.PlanID(o.ID)}
-		} else if o.Kind != policy.KindTenant {
-			continue
-		}
-		if declared[owner] = true; prune && wanted[owner] == nil {
+	declared := declaredOwners(m)
+	for owner := range declared {
+		if prune && wanted[owner] == nil {
 			wanted[owner] = map[string]*scheduleChange{}
 		}
 	}

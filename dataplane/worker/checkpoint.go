@@ -28,6 +28,9 @@ const (
 	// unchangedPause prevents a busy loop with a job that yields, or an endpoint that asks to be
 	// called again, without a new checkpoint.
 	unchangedPause = time.Second
+	// A job that makes progress yields when this percentage of its timeout is left, or time for
+	// fewer than this many of its longest steps.
+	marginPercent, marginSteps = 20, 2
 	// reportCheckpointsMax keeps a Report well below the gateway's request size limit.
 	reportCheckpointsMax = 32
 )
@@ -53,8 +56,9 @@ func (t *Task) Checkpoint(ctx context.Context, state any) error {
 }
 
 // ShouldYield reports whether the job should store a checkpoint and return [ErrYield], because
-// another tenant waits for its slot or the worker is draining. A job may ignore the request. The
-// cell asks only jobs that have called ShouldYield and have a checkpoint.
+// another tenant waits for its slot, the worker is draining, or an attempt with a new checkpoint is
+// close to its execution timeout. A job may ignore the request. The cell asks only jobs that have
+// called ShouldYield and have a checkpoint.
 func (t *Task) ShouldYield() bool {
 	c := t.checkpoints
 	if c == nil {
@@ -62,14 +66,29 @@ func (t *Task) ShouldYield() bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.polled = true
+	now := time.Now()
+	if !c.polled.IsZero() {
+		c.stepMax = max(c.stepMax, now.Sub(c.polled))
+	}
+	c.polled = now
 	asked := c.asked
-	select {
-	case <-c.draining: // a job past its deadline would expire instead of resuming
-		asked = t.Deadline.IsZero() || time.Now().Before(t.Deadline)
-	default:
+	if c.outOfTimeLocked(now, t.ExecutionTimeout) {
+		// A job past its deadline would expire instead of resuming.
+		asked = t.Deadline.IsZero() || now.Before(t.Deadline)
 	}
 	return asked && !c.rejected
+}
+
+// outOfTimeLocked reports whether a drain or the timeout will soon stop the attempt. The timeout
+// counts only after progress, so that it still ends a job that makes none.
+func (c *checkpoints) outOfTimeLocked(now time.Time, timeout time.Duration) bool {
+	select {
+	case <-c.draining:
+		return true
+	default:
+	}
+	left, margin := timeout-now.Sub(c.began), max(timeout/100*marginPercent, marginSteps*c.stepMax)
+	return c.latest != c.lease.GetCheckpoint() && 0 < left && left < margin
 }
 
 // Iterate runs a loop over a cursor as a job that checkpoints and yields. It calls step with the
@@ -79,20 +98,28 @@ func (t *Task) ShouldYield() bool {
 // The cursor is stored as JSON about once a second without delaying the loop, and when the attempt
 // ends. After a crash, the steps since the last checkpoint run again. A job yields only between
 // steps, so keep them to about a second.
+//
+// Each new cursor reaches step decoded from its JSON, as after a resume: unexported fields are lost,
+// and a number in an interface is a float64.
 func Iterate[C any](
 	ctx context.Context, task *Task, first C,
 	step func(ctx context.Context, cursor C) (next C, done bool, err error),
 ) error {
-	cursor := first
-	if !task.LastCheckpoint.IsZero() {
-		cursor = *new(C)
-		if err := task.LastCheckpoint.Decode(&cursor); err != nil {
-			return fmt.Errorf("checkpoint does not fit %T: %w", cursor, err)
-		}
+	cursor, state := first, task.LastCheckpoint
+	if state.IsZero() {
+		state = client.JSON(first)
 	}
+	var decoded client.Payload
 	for stepped := false; ; stepped = true {
-		if err := task.checkpoints.record(client.JSON(cursor)); err != nil {
+		if err := task.checkpoints.record(state); err != nil {
 			return Fatal(err)
+		}
+		// Decoding an unchanged cursor would repeat one step forever if only unexported fields move.
+		if !bytes.Equal(state.Body(), decoded.Body()) {
+			cursor, decoded = *new(C), state
+			if err := state.Decode(&cursor); err != nil {
+				return fmt.Errorf("checkpoint does not fit %T: %w", cursor, err)
+			}
 		}
 		if task.ShouldYield() && stepped {
 			return ErrYield
@@ -104,7 +131,7 @@ func Iterate[C any](
 		if done || err != nil {
 			return err
 		}
-		cursor = next
+		cursor, state = next, client.JSON(next)
 	}
 }
 
@@ -121,12 +148,14 @@ type checkpoints struct {
 	session  *session // nil in Execute
 	lease    *fairleadv1.JobLease
 	draining <-chan struct{}
+	began    time.Time // when the handler started
 
 	mu       sync.Mutex
 	latest   *fairleadv1.Payload // replaced, never modified
 	stored   *fairleadv1.Payload // equal to latest as a pointer once the cell has it
 	answered chan struct{}       // closed when Checkpoint may return; nil if no call waits
-	polled   bool                // the handler has called ShouldYield
+	polled   time.Time           // when the handler last called ShouldYield
+	stepMax  time.Duration       // the longest time between two such calls
 	asked    bool                // the cell has asked it to yield
 	rejected bool                // the last checkpoint sent was not stored
 }
@@ -223,7 +252,7 @@ func (c *checkpoints) state() (unsent *fairleadv1.Payload, waits, canYield bool)
 	if c.latest != c.stored {
 		unsent = c.latest
 	}
-	return unsent, c.answered != nil, c.polled && !c.rejected && c.latest != nil
+	return unsent, c.answered != nil, !c.polled.IsZero() && !c.rejected && c.latest != nil
 }
 
 // extended takes the cell's response to an extension that carried the checkpoint sent, which may be

@@ -114,6 +114,7 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 		defer cancel()
 	}
 	began, checkpoints := time.Now(), task.checkpoints
+	checkpoints.began = began
 	within := &attemptContext{Context: ctx, task: task}
 	if task.usage != nil {
 		task.usage.Store(&within.usage)

@@ -105,10 +105,12 @@ type Config struct {
 	// Middleware wraps every handler, the first outermost.
 	Middleware []Middleware
 	// OnFailure is called when a handler has failed, before the failure is reported. Its context
-	// ends after 5 s. It is not called for a job that expires or whose worker dies.
+	// ends after 5 s, and the worker then stops waiting for it. It is not called for a job that
+	// expires or whose worker dies.
 	OnFailure func(ctx context.Context, f Failure)
-	// HealthListen is the address, such as ":7710", at which Run serves /-/health for liveness
-	// probes and /-/ready, which fails while the worker drains or cannot reach the server.
+	// HealthListen is the address, such as ":7710", at which Run serves /-/health, which fails
+	// while the worker cannot start jobs, and /-/ready, which also fails while it drains or cannot
+	// reach the server.
 	HealthListen string
 	// Logger receives operational messages. It defaults to [slog.Default]. A job's final failure is
 	// logged at the error level, with an error that wraps the handler's.

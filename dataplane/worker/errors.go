@@ -27,10 +27,10 @@ var ErrUnable = errors.New("this worker cannot run the job")
 // Fatal wraps err so that the job fails without further retries.
 func Fatal(err error) error { return &outcomeError{err: err, fatal: true} }
 
-// RetryAfter wraps err to report that the job's destination throttled it, as with HTTP 429. The job
-// waits at least d. So do the other jobs of its rate budgets or, if it has none, the tenant's jobs
-// of the same operation, and they then resume gradually. The attempt does not count before the
-// job's deadline or, without one, for 24 hours by default. To delay only this job, use [Snooze].
+// RetryAfter wraps err so that the job is retried after at least d, as for HTTP 429. It normally
+// uses an attempt and affects no other job. If several jobs are refused and few succeed, the cell
+// pauses their rate budgets, or else the tenant's operation, and attempts are free during that
+// pause. To wait without using an attempt, use [Snooze].
 func RetryAfter(err error, d time.Duration) error {
 	return &outcomeError{err: err, hasDelay: true, delay: max(0, d)}
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -23,7 +24,7 @@ func (s *session) serveHealth(ctx context.Context) (stop func(), err error) {
 		}
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /-/health", func(http.ResponseWriter, *http.Request) {})
+	mux.HandleFunc("GET /-/health", s.serveLive)
 	mux.HandleFunc("GET /-/ready", s.serveReady)
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: callTimeout, IdleTimeout: callTimeout}
 	var serving sync.WaitGroup
@@ -34,13 +35,39 @@ func (s *session) serveHealth(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
-func (s *session) serveReady(w http.ResponseWriter, _ *http.Request) {
+// livenessProblem returns why the worker cannot start jobs, or "". An unreachable server is not a
+// reason, because a restart would not help.
+func (s *session) livenessProblem(now time.Time) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := &s.ledger
+	lost := l.lostSlots(now, s.cfg.TimeoutGrace)
+	if lost >= s.cfg.Slots || 2*len(l.stuck) >= s.cfg.Slots {
+		return fmt.Sprintf("%d of %d slots have handlers that do not stop", lost, s.cfg.Slots)
+	}
+	for operation := range s.handlers {
+		if l.running > 0 || !l.out(operation, now) {
+			return ""
+		}
+	}
+	return "the worker cannot run any of its operations"
+}
+
+func (s *session) serveLive(w http.ResponseWriter, _ *http.Request) {
+	if problem := s.livenessProblem(time.Now()); problem != "" {
+		http.Error(w, problem, http.StatusServiceUnavailable)
+	}
+}
+
+func (s *session) serveReady(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-s.shutdown.draining:
 		http.Error(w, "the worker is draining", http.StatusServiceUnavailable)
 	default:
 		if s.unreachable.Load() {
 			http.Error(w, "the server is unreachable", http.StatusServiceUnavailable)
+			return
 		}
+		s.serveLive(w, r)
 	}
 }

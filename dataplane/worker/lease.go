@@ -137,7 +137,7 @@ func (s *session) leaseRequestLocked(operations []string) *fairleadv1.LeaseReque
 		Operations:     operations,
 		Slots:          int32(s.announced.slots),
 		Prefetch:       int32(s.announced.prefetch),
-		MaxJobs:        int32(min(s.ledger.capacity, askMax)),
+		MaxJobs:        int32(s.ledger.leaseSize()),
 		Sequence:       s.leaseSeq,
 		ReportSequence: s.ledger.reports.answered,
 		Held:           s.ledger.refs(),

@@ -53,8 +53,10 @@ type attempt struct {
 
 	checkpoints checkpoints
 	log         taskLog
-	goroutine   string // that runs the handler; see goroutineName
-	stuck       bool   // it was reported as failed, but its handler has not returned
+	goroutine   string    // that runs the handler; see goroutineName
+	stuck       bool      // it was reported as failed, but its handler has not returned
+	revokedAt   time.Time // set by watchCancelled if its handler is running
+	lingers     bool      // its handler has ignored the revocation for cancelGrace
 }
 
 // report is an outcome in its wire form.
@@ -79,13 +81,14 @@ type ledger struct {
 	queue    []*attempt // granted, not started, in the order of the grants; revoked ones are skipped
 	ended    []*attempt // to be reported, in the order in which they ended
 
-	running  int
-	stuck    int // handlers that occupy a slot but no longer count as running
-	reports  flight
-	draining bool
-	leasing  bool // a Lease is under way
-	short    bool // the last Report that asked for jobs brought fewer
-	starved  bool // it brought none; only that proves an empty queue, as grants are capped
+	running   int
+	lingering int        // running handlers that ignore their cancellation
+	stuck     []*attempt // their handlers occupy slots but no longer count as running
+	reports   flight
+	draining  bool
+	leasing   bool // a Lease is under way
+	short     bool // the last Report that asked for jobs brought fewer
+	starved   bool // it brought none; only that proves an empty queue, as grants are capped
 
 	outages map[string]*outage // by operation
 	stale   bool               // the offered operations changed since the last Lease
@@ -98,6 +101,14 @@ func newLedger(capacity int) ledger {
 // room returns how many more leases may be held. A finished attempt counts as held until it is
 // reported.
 func (l *ledger) room() int { return max(0, l.capacity-len(l.held)) }
+
+// leaseSize returns how many jobs a Lease should request.
+func (l *ledger) leaseSize() int {
+	if l.degraded() { // the cell may believe that a cancelled handler's slot is free
+		return min(max(1, l.room()), askMax)
+	}
+	return min(l.capacity, askMax)
+}
 
 // jobsToRequest returns how many jobs a Report of n outcomes should request: the capacity that is
 // free once it and the Reports in flight are answered.
@@ -146,7 +157,7 @@ func (l *ledger) grant(leases []*fairleadv1.JobLease, now time.Time, defaultDura
 		}
 		a.granted, a.expires = now, now.Add(a.duration)
 		l.held[key] = a
-		full := l.stuck > 0 && l.running+len(l.queue) >= l.capacity // the cell has not heard yet
+		full := l.degraded() && l.running+len(l.queue) >= l.capacity // the cell has not heard yet
 		if l.draining || full || l.out(lease.GetOperation(), now) {
 			l.release(a)
 		} else {
@@ -184,13 +195,16 @@ func (l *ledger) next(now time.Time) *attempt {
 func (l *ledger) end(a *attempt, r report) bool {
 	if a.phase != phaseRunning { // already abandoned
 		if a.stuck {
-			l.stuck--
+			l.releaseStuck(a)
 		}
 		return false
 	}
 	l.running--
+	if a.lingers {
+		l.lingering--
+	}
 	a.phase, a.report, a.cancel = phaseEnded, r, nil
-	if a.revoked { // the cell keeps the slot empty until it hears that the handler has stopped
+	if a.revoked && !a.stuck { // the cell keeps the slot empty until the handler has stopped
 		l.release(a)
 		return true
 	}
@@ -286,8 +300,8 @@ func (l *ledger) expire(now time.Time) (running []*attempt, dropped int) {
 }
 
 // extendable returns the leases to extend. They include finished attempts that are not yet
-// reported, and expired ones, since only the cell knows whether it reassigned the job. A revoked
-// lease is extended while its handler runs, so that the job keeps its concurrency keys.
+// reported, and expired ones, since only the cell knows whether it reassigned the job. A revoked or
+// stuck attempt is extended while its handler runs, to keep its concurrency keys and its sequence.
 func (l *ledger) extendable() []*attempt {
 	list := make([]*attempt, 0, len(l.held))
 	for _, a := range l.held {
@@ -295,14 +309,19 @@ func (l *ledger) extendable() []*attempt {
 			list = append(list, a)
 		}
 	}
+	for _, a := range l.stuck {
+		if l.held[a.key] == nil {
+			list = append(list, a)
+		}
+	}
 	return list
 }
 
-// refs names the leases held, for a Lease.
+// refs names the leases held, for a Lease. The cell frees the slots of all others.
 func (l *ledger) refs() []*fairleadv1.LeaseRef {
 	refs := make([]*fairleadv1.LeaseRef, 0, len(l.held))
 	for _, a := range l.held {
-		if !a.revoked {
+		if !a.revoked || a.stopping() {
 			refs = append(refs, &fairleadv1.LeaseRef{JobId: a.key.job, Token: a.key.token})
 		}
 	}

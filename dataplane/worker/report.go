@@ -31,7 +31,7 @@ func (s *session) runReport(ctx context.Context) {
 			}
 		}
 		answer, err := s.report(ctx, caller, req)
-		s.reported(batch, req, answer, err)
+		s.reported(ctx, batch, req, answer, err)
 		if err != nil {
 			return
 		}
@@ -102,7 +102,8 @@ func (s *session) report(
 
 // reported processes the response to a Report.
 func (s *session) reported(
-	batch []*attempt, req *fairleadv1.ReportRequest, answer *fairleadv1.ReportResponse, err error,
+	ctx context.Context, batch []*attempt, req *fairleadv1.ReportRequest,
+	answer *fairleadv1.ReportResponse, err error,
 ) {
 	s.mu.Lock()
 	s.ledger.reports.close(req.GetSequence(), len(batch), int(req.GetMaxJobs()))
@@ -124,6 +125,7 @@ func (s *session) reported(
 	s.mu.Unlock()
 	for _, n := range notes {
 		s.logOutcome(n)
+		s.notifyExhausted(ctx, n)
 	}
 	s.revoke(answer.GetCancels())
 	s.recall(answer.GetRecalls())
@@ -182,6 +184,7 @@ func (s *session) runExtend(ctx context.Context) {
 			s.extend(ctx, caller, false)
 			s.expire()
 			s.watchStuck()
+			s.watchCancelled()
 			t.Reset(s.untilExtension())
 		case <-s.checkpointWake:
 			s.extend(ctx, caller, true)
@@ -192,14 +195,20 @@ func (s *session) runExtend(ctx context.Context) {
 }
 
 // untilExtension returns the time until the next extension: a third of a lease, or less if a lease
-// expires sooner or a job uses checkpoints.
+// expires sooner, a job uses checkpoints or a handler has just been cancelled.
 func (s *session) untilExtension() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d, now := s.extendEvery, time.Now()
 	for _, a := range s.ledger.extendable() {
-		if a.phase != phaseEnded && !a.overdue && !a.revoked {
+		if a.phase == phaseEnded {
+			continue
+		}
+		if !a.overdue && !a.revoked {
 			d = min(d, a.expires.Sub(now))
+		}
+		if a.stopping() && !a.lingers {
+			d = min(d, cancelGrace)
 		}
 		if unsent, _, canYield := a.checkpoints.state(); unsent != nil || canYield {
 			d = min(d, checkpointEvery)

@@ -54,6 +54,7 @@ type session struct {
 	checkpointWake chan struct{} // capacity 1: a handler waits for its checkpoint to be stored
 
 	slots slots
+	hooks sync.WaitGroup // the failure hooks that run outside a slot
 
 	mu          sync.Mutex
 	ledger      ledger
@@ -181,7 +182,7 @@ func (s *session) runAttempt(ctx context.Context, a *attempt) {
 	if s.tracer != nil {
 		var span trace.Span
 		ctx, span = s.startSpan(ctx, task)
-		defer endSpan(span, task, &out)
+		defer s.endSpan(span, task, &out)
 	}
 	if s.cfg.OnFailure != nil {
 		defer s.notifyFailure(ctx, task, &out)
@@ -202,7 +203,7 @@ func (s *session) ended(a *attempt, out Outcome, cause error) {
 	s.stats.BusyTime += out.RunTime
 	s.window.ended(out.RunTime)
 	wanted := s.ledger.end(a, r)
-	if a.stuck {
+	if a.stuck || a.lingers {
 		s.applyWindowLocked()
 	}
 	log := s.updateOutageLocked(a, &out)
@@ -212,10 +213,10 @@ func (s *session) ended(a *attempt, out Outcome, cause error) {
 	if log != nil {
 		log()
 	}
-	switch {
-	case !wanted: // abandoned, so no Report will refill its slot
+	if !wanted { // abandoned, so a Report may not refill its slot
 		notify(s.leaseWake)
-	case report:
+	}
+	if report {
 		notify(s.reportWake)
 	}
 	if draining {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"runtime"
+	"slices"
 	"time"
 )
 
@@ -38,19 +39,31 @@ func (l *ledger) markStuck(now time.Time, grace time.Duration, stacks []byte) (s
 		unsent, _, _ := a.checkpoints.state()
 		r := reportOf(a.lease, Outcome{
 			Verdict: VerdictFailure, RunTime: now.Sub(a.started), TimedOut: true, Log: a.log.take(true),
+			// The cell reads the last words as "the handler is still running".
 			Error: fmt.Sprintf("execution timeout of %v: the handler did not stop", timeout),
 		})
 		r.outcome.Checkpoint = unsent
 		cancel := a.cancel
+		a.stuck = true
 		l.end(a, r)
-		a.cancel, a.stuck = cancel, true
-		l.stuck++
+		a.cancel = cancel
+		l.stuck = append(l.stuck, a)
 		stuck = append(stuck, a)
 	}
 	if len(stuck) > 0 {
 		l.trim(0)
 	}
 	return stuck
+}
+
+// releaseStuck frees the slot of a stuck handler that has returned, and tells the cell. If the
+// attempt's failure is still being reported, the cell learns it from the end of the extensions.
+func (l *ledger) releaseStuck(a *attempt) {
+	l.stuck = slices.DeleteFunc(l.stuck, func(other *attempt) bool { return other == a })
+	if l.held[a.key] == nil && !l.draining {
+		l.held[a.key] = &attempt{lease: a.lease, key: a.key, revoked: true}
+		l.release(l.held[a.key])
+	}
 }
 
 // watchStuck reports the handlers that have become stuck, and ends the run if half of the slots
@@ -67,7 +80,7 @@ func (s *session) watchStuck() {
 	stacks := allStacks() // without the lock, because it takes long
 	s.mu.Lock()
 	stuck := s.ledger.markStuck(now, s.cfg.TimeoutGrace, stacks)
-	total := s.ledger.stuck
+	total := len(s.ledger.stuck)
 	s.applyWindowLocked()
 	s.mu.Unlock()
 	if len(stuck) == 0 {
@@ -88,10 +101,10 @@ func (s *session) watchStuck() {
 // offer is the capacity that the worker announces to the cell.
 type offer struct{ slots, prefetch int }
 
-// offerLocked returns the worker's capacity. Nothing is prefetched behind a stuck handler.
+// offerLocked returns the worker's capacity. Nothing is prefetched while it is degraded.
 func (s *session) offerLocked() offer {
-	if n := s.ledger.stuck; n > 0 {
-		return offer{slots: s.cfg.Slots - n}
+	if s.ledger.degraded() {
+		return offer{slots: s.cfg.Slots - len(s.ledger.stuck)}
 	}
 	return offer{s.cfg.Slots, s.window.size}
 }

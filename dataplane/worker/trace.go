@@ -7,16 +7,21 @@ import (
 
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
+	nooptrace "go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/fairlead/fairlead/proto/tracing"
 )
 
 // startSpan starts the span of an attempt. It replaces the task's traceparent, so that what a
 // program or a service records lies below this span.
-func (s *session) startSpan(ctx context.Context, task *Task) (context.Context, trace.Span) {
+func (s *session) startSpan(
+	ctx context.Context, task *Task,
+) (traced context.Context, span trace.Span) {
+	traced, span = ctx, nooptrace.Span{} // the results after a panic
+	defer s.logPanic("the tracer panicked", task)
 	// A span in Run's context is not the parent of jobs that have none.
 	ctx = tracing.WithParent(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), task.Traceparent)
-	ctx, span := s.tracer.Start(ctx, "process "+task.Operation,
+	traced, span = s.tracer.Start(ctx, "process "+task.Operation,
 		trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(tracing.Messaging("process", "process", task.Operation)...),
 		trace.WithAttributes(
@@ -25,11 +30,12 @@ func (s *session) startSpan(ctx context.Context, task *Task) (context.Context, t
 			tracing.Operation.String(task.Operation), tracing.Job.String(task.ID),
 			tracing.Attempt.Int(task.Attempt), tracing.Worker.String(s.cfg.Name),
 		))
-	task.Traceparent = cmp.Or(tracing.Traceparent(ctx), task.Traceparent)
-	return ctx, span
+	task.Traceparent = cmp.Or(tracing.Traceparent(traced), task.Traceparent)
+	return traced, span
 }
 
-func endSpan(span trace.Span, task *Task, out *Outcome) {
+func (s *session) endSpan(span trace.Span, task *Task, out *Outcome) {
+	defer s.logPanic("the tracer panicked", task)
 	span.SetAttributes(tracing.Outcome.String(out.Verdict.String()))
 	if out.Verdict == VerdictFailure {
 		span.SetStatus(codes.Error, shortened(out.Error))

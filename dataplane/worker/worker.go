@@ -158,6 +158,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	abandoned := s.drain(stopLease)
 	stopCalls()
 	calls.Wait()
+	s.hooks.Wait()
 	return errors.Join(cause, endFloating(), s.close(abandoned))
 }
 
@@ -217,7 +218,7 @@ func (s *session) snapshot() Stats {
 	defer s.mu.Unlock()
 	st, now := s.stats, time.Now()
 	st.Slots, st.Running, st.Queued = s.cfg.Slots, s.ledger.running, len(s.ledger.queue)
-	st.Pending, st.Prefetch, st.Stuck = s.ledger.unreported(), s.window.size, s.ledger.stuck
+	st.Pending, st.Prefetch, st.Stuck = s.ledger.unreported(), s.window.size, len(s.ledger.stuck)
 	for _, a := range s.ledger.held {
 		if a.phase == phaseRunning {
 			st.BusyTime += now.Sub(a.started)
@@ -287,7 +288,7 @@ func (s *session) close(abandoned int) error {
 	var errs []error
 	s.mu.Lock()
 	s.slots.closed = true
-	abandoned += s.ledger.stuck
+	abandoned += len(s.ledger.stuck)
 	s.slots.wake.Broadcast()
 	s.stats.Unreported += int64(s.ledger.unreported())
 	if s.stats.Unreported > 0 {

@@ -10,6 +10,7 @@ import ssl
 import sys
 import threading
 import unittest
+from collections import Counter
 from contextvars import ContextVar
 from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
@@ -28,6 +29,7 @@ from fairlead import (
     Operation,
     Task,
     Worker,
+    testing,
 )
 from fairlead._http import Response
 from fairlead._transport import interpret
@@ -114,11 +116,28 @@ class Handlers(WithServer):
 
 
 class Calls(unittest.TestCase):
-    def test_keys_that_would_change_are_rejected(self) -> None:
-        for key in (1, -1.5e-9, True, None):
-            with self.assertRaisesRegex(InvalidArgument, "str\\(\\)"):
-                idle({"rows": [{key: "a"}]})
-        idle({"1": '"2":', "true": None})
+    def test_keys_become_strings_with_one_warning(self) -> None:
+        worker, count = Worker(), Operation[Any, Any]("count")
+        worker.on(count)(lambda task: [task.payload, Counter([200, 200, 404])])
+        with self.assertLogs("fairlead", "WARNING") as logged:
+            idle({"1": '"2":', "true": None})
+            for key, text in (1, "1"), (-1.5, "-1.5"), (True, "true"), (None, "null"):
+                result = testing.run(worker, count([{key: "a"}])).result
+                self.assertEqual(result, [[{text: "a"}], {"200": 2, "404": 1}])
+        payload_warning, result_warning = logged.output
+        self.assertRegex(payload_warning, "payload of count.*str")
+        self.assertRegex(result_warning, "result of count.*200")
+
+    def test_a_cursor_has_its_resumed_type_from_the_start(self) -> None:
+        worker, seen = Worker(), []
+
+        def step(cursor: Any) -> Any:
+            seen.append(cursor)
+            return None if cursor[0] else (1, "b")
+
+        worker.on(idle)(lambda task: task.iterate((0, "a"), step))
+        testing.run(worker, idle(None))
+        self.assertEqual(seen, [[0, "a"], [1, "b"]])
 
     def test_a_circular_payload_is_rejected(self) -> None:
         circle: list[object] = []

@@ -18,6 +18,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any, TypeVar
 
 from . import _green as green
+from ._clock import use_real_time
 
 T = TypeVar("T")
 
@@ -28,6 +29,7 @@ _tasks: set[asyncio.Task[Any]] = set()  # a loop holds its tasks only weakly
 class _Network:
     def __init__(self) -> None:
         self.loop = asyncio.SelectorEventLoop(_selector())
+        use_real_time(self.loop)
         self._lock, self._users = threading.Lock(), 0
 
     def start(self) -> None:

@@ -7,10 +7,10 @@ import weakref
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from concurrent.futures import Future
 from functools import partial
-from time import monotonic
 from typing import Any, TypeVar
 
 from . import _background as background
+from ._clock import monotonic
 from ._endpoint import Endpoint
 from ._errors import FairleadError, with_outcome
 from ._retry import Budget

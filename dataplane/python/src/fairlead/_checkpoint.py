@@ -11,6 +11,7 @@ from collections.abc import Generator
 from typing import Any
 
 from . import _wire as wire
+from ._clock import monotonic
 from ._errors import bad_field
 from ._wire import Message
 
@@ -19,6 +20,9 @@ log = logging.getLogger("fairlead")
 BYTES_MAX = 16 << 10
 # How long `checkpoint` waits for the server, so that an outage slows a job but does not stop it.
 WAIT_MAX = 10.0
+# A job that makes progress yields when this share of its timeout is left, or time for fewer than
+# this many of its longest steps.
+MARGIN_SHARE, MARGIN_STEPS = 0.2, 2
 
 
 class Checkpoints:
@@ -27,8 +31,7 @@ class Checkpoints:
     def __init__(self, lease: Message) -> None:
         self._job_id = lease["jobId"]
         self._supported = "checkpointBytesMax" in lease
-        self.polled = False
-        """The handler has read `should_yield`."""
+        self._polled_at = self._step_max = 0.0
         self.asked = False
         """The server has asked the job to yield."""
 
@@ -38,9 +41,9 @@ class Checkpoints:
         self._stored = self._latest
         self._answered: concurrent.futures.Future[None] | None = None
 
-    def record(self, state: object) -> None:
-        """Make state the checkpoint to send next."""
-        payload = json.loads(wire.encode_payload("checkpoint", state))
+    def record(self, state: object) -> Message:
+        """Make state the checkpoint to send next, and return its stored form."""
+        payload: Message = json.loads(wire.encode_payload("checkpoint", state))
         size = len(payload["json"].encode() if "json" in payload else wire.decode_payload(payload))
         if size > BYTES_MAX:
             remedy = "store the data elsewhere and checkpoint a reference"
@@ -48,10 +51,24 @@ class Checkpoints:
                 "checkpoint", f"has {size} bytes, but the limit is {BYTES_MAX}: {remedy}"
             )
         if not self._supported:
-            return self.reject("checkpoints need release 0.7.0 and feature level 6")
+            self.reject("checkpoints need release 0.7.0 and feature level 6")
+            return payload
         with self._lock:
             if payload != self._latest:
                 self._latest, self.advanced = payload, True
+        return payload
+
+    def poll(self) -> None:
+        """Note that the handler could yield here. The time between two calls is one step."""
+        now = monotonic()
+        self._step_max = max(self._step_max, now - (self._polled_at or now))
+        self._polled_at = now
+
+    def near_timeout(self, started: float, timeout: float) -> bool:
+        """Without progress this is false, so that the timeout still ends the job."""
+        left = started + timeout - self._polled_at
+        margin = max(MARGIN_SHARE * timeout, MARGIN_STEPS * self._step_max)
+        return self.advanced and 0 < left < margin
 
     @property
     def unsent(self) -> Message | None:
@@ -60,7 +77,7 @@ class Checkpoints:
 
     @property
     def can_yield(self) -> bool:
-        return self.polled and not self.rejected and self._latest is not None
+        return self._polled_at > 0 and not self.rejected and self._latest is not None
 
     @property
     def awaited(self) -> bool:

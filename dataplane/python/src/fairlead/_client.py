@@ -11,7 +11,6 @@ from collections import defaultdict, deque
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
-from time import monotonic
 from typing import Any, Generic, TypeVar
 
 from . import _background as background
@@ -21,6 +20,7 @@ from . import _tracing as tracing
 from . import _wire as wire
 from ._batch import BatchInfo
 from ._channel import Call, Channel, Flow
+from ._clock import monotonic
 from ._endpoint import resolve
 from ._errors import BatchError, FairleadError, check_range, checked_id, timed_out, with_outcome
 from ._job import (

@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Coroutine, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
+from typing import Any
 
-from asgiref.sync import ThreadSensitiveContext, sync_to_async
+from asgiref.sync import ThreadSensitiveContext, async_to_sync, sync_to_async
+from django.core.cache import caches
 from django.db import connections, reset_queries
 from django.utils import timezone, translation
+
+from ._runner import Runner, in_real_time
+from ._task import Task
 
 
 @contextmanager
@@ -43,3 +48,51 @@ def _refresh_connections(*, ping: bool) -> None:
             connection.close()
         else:
             connection.close_if_unusable_or_obsolete()
+
+
+class CachePool:
+    """Lends each running job its own cache backends.
+
+    Django would create them, with new connections, for every context. Some are not thread-safe, so
+    jobs cannot share those of the startup context either.
+    """
+
+    def __init__(self) -> None:
+        self._idle: list[dict[str, object]] = []
+
+    @contextmanager
+    def around_job(self, task: object) -> Iterator[None]:
+        try:
+            backends = self._idle.pop()
+        except IndexError:
+            backends = _create_backends()
+        for alias, backend in backends.items():
+            caches[alias] = backend
+        try:
+            yield
+        finally:
+            self._idle.append(backends)
+
+
+def _create_backends() -> dict[str, object]:
+    backends = {}
+    for alias in getattr(caches, "settings", ()):  # since Django 3.2
+        with suppress(Exception):  # Django raises it again for a job that uses this cache
+            backends[alias] = caches.create_connection(alias)
+    return backends
+
+
+class TestCaseRunner(Runner):
+    """Runs all blocking code in the test's thread, whose connection has the test's transaction."""
+
+    def _add_django_middleware(self) -> None:
+        self._around.insert(0, around_job)
+
+    def wait_for(self, work: Coroutine[Any, Any, Any]) -> Any:
+        return async_to_sync(in_real_time)(work)
+
+    async def run_in_thread(self, task: Task[Any]) -> Any:
+        return await sync_to_async(self.run)(task)
+
+    async def _notify_async(self, task: Task[Any]) -> None:
+        await sync_to_async(self._notify)(task)

@@ -22,6 +22,7 @@ class Status(enum.IntEnum):
     DISCONNECTED = enum.auto()
     DRAINING = enum.auto()
     BLOCKED = enum.auto()
+    STUCK = enum.auto()
 
 
 def parse_address(listen: str) -> tuple[str, int] | None:
@@ -70,7 +71,8 @@ def _response(request: str, status: Status) -> str:
     method, _, target = request.partition(" ")
     path = target.partition(" ")[0].partition("?")[0]
     # An unreachable server does not fail liveness: restarting the workers would not help.
-    passes = {"/-/health": status != Status.BLOCKED, "/-/ready": status == Status.OK}
+    live = status not in (Status.BLOCKED, Status.STUCK)
+    passes = {"/-/health": live, "/-/ready": status == Status.OK}
     if path not in passes:
         code, body = "404 Not Found", "use /-/health or /-/ready\n"
     else:

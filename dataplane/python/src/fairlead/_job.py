@@ -199,9 +199,12 @@ class Operation(Generic[P, R]):
             traceparent: The W3C trace context to hand to the worker.
             content_type: The media type of a payload of bytes.
         """
-        if self._payload is not None:
+        if self._payload is None:
+            encoded = wire.encode_payload("job.payload", payload, content_type, self.name)
+        else:  # converted keys would not match the declared type
             payload = typed.dump(self._payload, payload, "job.payload")
-        fields = self._prefix + wire.encode_payload("job.payload", payload, content_type)
+            encoded = wire.encode_payload("job.payload", payload, content_type)
+        fields = self._prefix + encoded
         spec: Message = {}
         if key is not None and not isinstance(key, str):
             raise bad_field("key", f"is {key!r:.60}: give a string")

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from typing import Any, NamedTuple
 
+from ._outcome import RELEASE
 from ._task import Task
 from ._wire import BATCH_BYTES_MAX, Message
 
@@ -33,6 +35,10 @@ class Ledger:
         """The process has started its last job, and drains when the running ones have ended."""
         self.blocked = False
         """A handler blocks the event loop, so no job could start."""
+        self.degraded = False
+        """A slot has a handler that is stuck or ignores its cancellation."""
+        self.stuck: set[Task[Any]] = set()
+        """Still extended after their failures, so that their sequences wait for the handlers."""
         self.capacity = capacity
         self._sequence = 0
         self._in_flight: set[int] = set()
@@ -49,6 +55,17 @@ class Ledger:
 
     def room(self) -> int:
         return max(0, self.capacity - len(self.held))
+
+    def lease_size(self) -> int:
+        """The cell may believe that a cancelled handler's slot is free."""
+        return max(1, self.room()) if self.degraded else ASK_MAX
+
+    def release_stuck(self, task: Task[Any]) -> None:
+        """Tell the cell that a stuck handler has returned, once it has the attempt's failure."""
+        if task not in self.held:
+            self.stuck.remove(task)
+            self.held[task] = math.inf
+            self.ended.append((task, RELEASE))
 
     def wants_lease(self) -> bool:
         """Under a backlog Reports fetch the jobs, and no Lease is needed."""

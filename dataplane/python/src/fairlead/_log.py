@@ -75,9 +75,23 @@ class TaskLogger(logging.Logger):
     def isEnabledFor(self, level: int) -> bool:
         return level >= self.level  # the inherited cache is cleared only for registered loggers
 
+    def getChild(self, suffix: str) -> TaskLogger:
+        """The inherited method would return a logger that all jobs share."""
+        child = TaskLogger(self._add)
+        child.name, child.level, child.filters = (
+            f"{self.name}.{suffix}",
+            self.level,
+            [*self.filters],
+        )
+        return child
+
     def callHandlers(self, record: logging.LogRecord) -> None:
-        if _forwarded.isEnabledFor(record.levelno):
-            _forwarded.handle(record)
+        # The application's filters may redact the record, so they run at every level.
+        passed: object = _forwarded.filter(record)
+        if isinstance(passed, logging.LogRecord):  # since Python 3.12
+            record = passed
+        if passed and _forwarded.isEnabledFor(record.levelno):
+            _forwarded.callHandlers(record)
         self._add(record)
 
 

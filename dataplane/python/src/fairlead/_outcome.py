@@ -6,6 +6,7 @@ import builtins
 import logging
 import os
 import traceback
+from contextlib import suppress
 from typing import Any
 
 from . import _typed as typed
@@ -29,7 +30,8 @@ def returned(task: Task[Any], value: object, kind: object) -> str:
     if value is None and kind is None:
         return '"success":{}'
     try:
-        result = wire.encode_payload("result", typed.dump(kind, value, "result"))
+        data = typed.dump(kind, value, "result")
+        result = wire.encode_payload("result", data, operation=task.operation)
     except Exception as error:
         return unusable(task, str(error))
     if len(result) > ENCODED_RESULT_BYTES_MAX:
@@ -38,6 +40,13 @@ def returned(task: Task[Any], value: object, kind: object) -> str:
 
 
 def raised(task: Task[Any], error: BaseException) -> str:
+    try:
+        return _raised(task, error)
+    except Exception:  # for example, from the exception's own __str__
+        return _failure(task, f"{type(error).__name__}, which cannot be formatted", error)
+
+
+def _raised(task: Task[Any], error: BaseException) -> str:
     control = _control(error, CAUSES_MAX)
     if isinstance(control, Yield):
         if task._own_checkpoints().advanced or task.should_yield:
@@ -95,6 +104,7 @@ def _summary(error: BaseException) -> str:
 
 
 def stuck(task: Task[Any]) -> str:
+    """The cell reads the last words of the error as "the handler is still running"."""
     text = f"execution time-out of {task.timeout:g}s: the handler did not stop"
     return _failure(task, text, TimeoutError(text), **_timed_out(task))
 
@@ -127,14 +137,20 @@ def unusable(task: Task[Any], why: str) -> str:
 
 def _failure(task: Task[Any], text: str, error: BaseException, **more: object) -> str:
     text, throttled = wire.clip(text, ERROR_BYTES_MAX), "retryAfter" in more
-    final = "fatal" in more or task.last_attempt and not throttled  # which uses no attempt
+    # Only the server knows whether a throttled attempt counts.
+    final = "fatal" in more or task.last_attempt and not throttled
     task._failure = Failure(error, final)
-    # Error trackers report records of the level ERROR, and keep the others as context.
-    log.log(
-        logging.ERROR if final else logging.WARNING,
-        "attempt %d of %s (%s, tenant %s) failed%s: %s",
-        *(task.attempt, task.id, task.operation, task.tenant),
-        *(" permanently" if final else "", text.partition("\n")[0]),
-        exc_info=None if throttled else error,
-    )
+    log_failure(task, text, final, None if throttled else error)
     return '"failure":' + wire.dumps({"error": text, **more})
+
+
+def log_failure(task: Task[Any], text: str, final: bool, error: BaseException | None) -> None:
+    """Error trackers report records of the level ERROR, and keep the others as context."""
+    with suppress(Exception):  # from the application's log filters and handlers
+        log.log(
+            logging.ERROR if final else logging.WARNING,
+            "attempt %d of %s (%s, tenant %s) failed%s: %s",
+            *(task.attempt, task.id, task.operation, task.tenant),
+            *(" permanently" if final else "", text.partition("\n")[0]),
+            exc_info=error,
+        )

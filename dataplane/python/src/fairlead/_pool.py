@@ -21,6 +21,8 @@ TICK = 0.05
 KILL_GRACE = 2.0
 # The delay before replacing a process that failed while it started, plus a growing backoff.
 RESTART_DELAY = 1.0
+# After this many failed starts in a row, a pool without a working process fails liveness.
+FAILED_STARTS_MAX = 3
 
 # The application is imported before this package, so that it can apply gevent's patches first.
 _BOOTSTRAP = """
@@ -46,7 +48,7 @@ class Child:
     @property
     def replaceable(self) -> bool:
         """A process that waits for one long job before it exits should not idle its other slots."""
-        return self.member.status == Status.DRAINING and self.member.load <= 0.5
+        return self.member.status in (Status.DRAINING, Status.STUCK) and self.member.load <= 0.5
 
     def enforce_limit(self, now: float) -> None:
         # The grace counts from now and not from the deadline, in case the machine was suspended.
@@ -90,11 +92,16 @@ class Pool:
         self._stops += 1
 
     def status(self) -> Status:
-        """Blocked processes are replaced, so the pool is always live."""
         if self._stops:
             return Status.DRAINING
-        statuses = {child.member.status for child in list(self._children)}
-        return next((s for s in (Status.OK, Status.DISCONNECTED) if s in statuses), Status.STARTING)
+        members = [child.member for child in list(self._children)]
+        for status in Status.OK, Status.DISCONNECTED:
+            if any(member.status == status for member in members):
+                return status
+        # A process whose slots are all busy may block its event loop.
+        if members and all(m.status == Status.BLOCKED and m.load < 1 for m in members):
+            return Status.BLOCKED
+        return Status.STUCK if self._failed_starts >= FAILED_STARTS_MAX else Status.STARTING
 
     def _tend(self, child: Child, now: float) -> None:
         child.member.stops = self._stops

@@ -4,26 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import logging
 import sys
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import AsyncExitStack, ExitStack, nullcontext, suppress
-from contextvars import Context, copy_context
+from contextvars import copy_context
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from . import _outcome as outcome
 from . import _tracing as tracing
 from . import _typed as typed
 from . import _wire as wire
 from ._background import settle
+from ._clock import use_real_time
 from ._job import Operation
 from ._log import capture_records, capturing
+from ._observers import Observer, Observing, log_error, sentry_scope
 from ._task import Fatal, Task
 
-log = logging.getLogger("fairlead")
+T = TypeVar("T")
 
 Handler = Callable[[Task[Any]], Any]
 Middleware = Callable[[Task[Any]], Any]
@@ -42,11 +43,11 @@ class Registry:
     routes: dict[str, Route] = field(default_factory=dict)
     middleware: list[Middleware] = field(default_factory=list)
     hooks: list[FailureHook] = field(default_factory=list)
-    capture_logging: bool = True
+    capture_logging: bool = False
 
 
 class Runner:
-    """Its `run` methods return the fields of an Outcome, and never raise."""
+    """Its `run` methods return the fields of an Outcome."""
 
     def __init__(self, registry: Registry, loop: asyncio.AbstractEventLoop | None) -> None:
         """Without a loop, each coroutine that a thread awaits gets a loop of its own."""
@@ -56,9 +57,13 @@ class Runner:
             for name, route in self.routes.items()
             if inspect.iscoroutinefunction(route.handler)
         }
-        self.notifying: set[Future[None]] = set()
-        """The failure hooks that run in threads of their own."""
-        self._tracing = tracing.installed()
+        self.notifying: set[object] = set()
+        """Has an entry for each call of the failure hooks that is under way."""
+        self.context = copy_context()
+        """The context at startup. Each job runs in a copy."""
+        self._observers: list[Observer] = [sentry_scope] if "sentry_sdk" in sys.modules else []
+        if tracer := tracing.installed():
+            self._observers.append(tracer.processing)
         self._captures = registry.capture_logging
         if self._captures:
             capture_records()
@@ -67,19 +72,25 @@ class Runner:
             if any(inspect.isasyncgenfunction(inspect.unwrap(m)) for m in self._around):
                 remedy = "make the handler async, or the middleware a plain `def`"
                 raise TypeError(f"async middleware cannot wrap {min(blocking)!r}: {remedy}")
-        if "django.db" in sys.modules and sys.modules["django.conf"].settings.configured:
-            from . import _django
+        if uses_django():
+            self._add_django_middleware()
 
-            self._around.insert(0, _django.around_job)
-            self._around_async.insert(0, _django.around_async_job)
+    def _add_django_middleware(self) -> None:
+        from . import _django
+
+        caches: list[Middleware] = [_django.CachePool().around_job]
+        self._around[:0] = [_django.around_job, *caches]
+        self._around_async[:0] = [_django.around_async_job, *caches]
 
     def run(self, task: Task[Any]) -> str:
         """Run a `def` handler in this thread, in a context that has no other job's variables."""
-        return Context().run(self._run_traced if self._tracing else self._run, task)
+        return self.context.copy().run(self._run_observed if self._observers else self._run, task)
 
-    def _run_traced(self, task: Task[Any]) -> str:
-        assert self._tracing
-        with self._tracing.processing(task):
+    async def run_in_thread(self, task: Task[Any]) -> str:
+        return await asyncio.to_thread(lambda: self.run(task))
+
+    def _run_observed(self, task: Task[Any]) -> str:
+        with Observing(self._observers, task):
             return self._run(task)
 
     def _run(self, task: Task[Any]) -> str:
@@ -100,13 +111,14 @@ class Runner:
             fields = outcome.raised(task, error)
         else:
             fields = outcome.returned(task, value, operation._result)
+        task._outcome = fields
         if task._failure:
             self._notify(task)
         return fields
 
     async def run_async(self, task: Task[Any]) -> str:
-        """Run an `async def` handler. The caller provides a new asyncio task in a fresh context."""
-        with self._tracing.processing(task) if self._tracing else _UNTRACED:
+        """Run an `async def` handler. The caller provides an asyncio task that copies `context`."""
+        with Observing(self._observers, task) if self._observers else _UNOBSERVED:
             operation, handler = self.routes[task.operation]
             task._coroutine, loop = asyncio.current_task(), asyncio.get_running_loop()
             if self._captures:
@@ -125,11 +137,14 @@ class Runner:
                 fields = outcome.raised(task, error)
             else:
                 fields = outcome.returned(task, value, operation._result)
-            task._coroutine = None
+            task._coroutine, task._outcome = None, fields
             if task._failure and self._hooks:
                 with suppress(asyncio.CancelledError):  # a stop that was meant for the handler
-                    await asyncio.wait([asyncio.wrap_future(self.notify_in_thread(task))])
+                    await self._notify_async(task)
             return fields
+
+    async def _notify_async(self, task: Task[Any]) -> None:
+        await asyncio.wait([asyncio.wrap_future(self.notify_in_thread(task))])
 
     async def _wrapped(self, handler: Handler, task: Task[Any]) -> object:
         async with AsyncExitStack() as stack:
@@ -159,27 +174,40 @@ class Runner:
         if not task._failure or task._notified:
             return
         task._notified = True
+        self.notifying.add(task)
         for hook in self._hooks:
             try:
                 self._resolve(hook(task, *task._failure), None)
             except BaseException:
-                log.exception("a failure hook of %s (%s) failed", task.id, task.operation)
+                log_error("a failure hook of %s (%s) failed", task.id, task.operation)
+        self.notifying.discard(task)
 
     def _resolve(self, value: Any, stoppable: Task[Any] | None) -> Any:
         """If a plain function returned a coroutine, wait until the event loop has run it."""
         if not hasattr(type(value), "__await__"):
             return value
-        work = _captured(value, stoppable)
-        if self._loop:
-            value, error = asyncio.run_coroutine_threadsafe(work, self._loop).result()
-        else:
-            value, error = asyncio.run(work)
+        value, error = self.wait_for(_captured(value, stoppable))
         if error:
             raise error
         return value
 
+    def wait_for(self, work: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine for a thread that has no event loop."""
+        if self._loop:
+            return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+        return asyncio.run(in_real_time(work))
 
-_UNTRACED = nullcontext()
+
+_UNOBSERVED = nullcontext()
+
+
+def uses_django() -> bool:
+    return "django.db" in sys.modules and sys.modules["django.conf"].settings.configured
+
+
+async def in_real_time(work: Awaitable[T]) -> T:
+    use_real_time(asyncio.get_running_loop())
+    return await work
 
 
 async def _captured(work: Awaitable[Any], task: Task[Any] | None) -> tuple[Any, Any]:

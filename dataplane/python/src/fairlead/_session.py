@@ -4,27 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
 import threading
 import uuid
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from dataclasses import dataclass
-from time import monotonic
 from typing import Any
 
 from . import _background as background
+from . import _exit
 from . import _outcome as outcome
+from ._clock import monotonic
 from ._contact import Contact
 from ._errors import FairleadError, WorkerStuck
 from ._floating import Floating
 from ._health import Status
-from ._ledger import ASK_MAX, Ledger, Report
+from ._ledger import Ledger, Report
 from ._member import Member
 from ._retry import TRY_TIMEOUT, PollLength, backoff
 from ._runner import Runner
-from ._slots import Slots
-from ._task import Task
+from ._slots import PROBES_MISSED_MAX, Slots
+from ._task import Failure, Task
 from ._transport import Transport, foreign
 from ._window import Window
 from ._wire import BATCH_ITEMS_MAX, Message, dumps
@@ -50,6 +50,10 @@ REPLACE_AFTER = 0.5
 TICK = 0.1
 # Replaces the grace after a second request to stop.
 HURRIED_GRACE = 1.0
+# How long jobs may wait for the slot of a cancelled handler before they go back.
+CANCEL_GRACE = 1.0
+# Liveness fails if the network thread is held up for this long, for example by a log handler.
+TICK_GAP_MAX = 30.0
 
 
 @dataclass(frozen=True)
@@ -96,7 +100,9 @@ class Session:
         self._leased_at = 0.0
         self._polling: asyncio.Task[None] | None = None
         self._lingering: asyncio.TimerHandle | None = None
-        self._woken = False
+        self._woken = self._no_slot_left = False
+        self._ticked_at = monotonic()
+        self._abandoned = 0
         self._on_main_thread = threading.current_thread() is threading.main_thread()
         self._floating: Floating | None = None
         if not transport.cell and not self._offer["group"]:
@@ -121,17 +127,34 @@ class Session:
             for task in self._tasks:
                 task.cancel()
             self._transport.close()
-        stuck = isinstance(self._failure, WorkerStuck)
-        if self._ledger.blocked and (stuck or self._on_main_thread):
-            log.error("exiting, because a handler still blocks the event loop")
-            os._exit(1)
+            await self._ensure_exit()
         if self._failure:
             raise self._failure
 
+    async def _ensure_exit(self) -> None:
+        """Keep handlers that did not stop from holding the process."""
+        if not self._on_main_thread and not isinstance(self._failure, WorkerStuck):
+            return
+        slots = self._slots
+        abandoned = bool(self._abandoned or slots.stuck or self._runner.notifying)
+        if self._ledger.blocked or abandoned and not await self._loop_responds():
+            _exit.force("a handler still blocks the event loop")
+        if abandoned or slots.interrupted:
+            _exit.guard(slots.loop, abandoned)
+
+    async def _loop_responds(self) -> bool:
+        """A short drain ends before the regular probes can tell."""
+        answered = threading.Event()
+        self._slots.loop.call_soon_threadsafe(answered.set)
+        await self._until(answered.is_set, PROBES_MISSED_MAX * TICK, HURRIED_GRACE)
+        return answered.is_set()
+
     def status(self) -> Status:
         """Any thread may call it."""
-        if self._ledger.blocked:
+        if self._ledger.blocked or monotonic() - self._ticked_at > TICK_GAP_MAX:
             return Status.BLOCKED
+        if self._no_slot_left or isinstance(self._failure, WorkerStuck):
+            return Status.STUCK
         if not self._ledger.accepting:
             return Status.DRAINING
         return Status.OK if self._contact.connected else Status.DISCONNECTED
@@ -183,8 +206,8 @@ class Session:
         window.holds(len(ledger.held))
         if window.is_due(now) and window.resize(now, self._slots.sample()):
             self._slots.trim(window.minimum)
-        stuck = self._slots.stuck  # nothing is prefetched behind a stuck handler
-        slots, prefetch = self._settings.offer["slots"] - stuck, 0 if stuck else window.size
+        slots = self._settings.offer["slots"] - self._slots.stuck
+        prefetch = 0 if ledger.degraded else window.size
         ledger.capacity = slots + prefetch
         changed = slots != self._offer["slots"] or prefetch != self._offer["prefetch"]
         # The cell hears of a smaller size once the worker is within it: it would count the excess
@@ -215,7 +238,7 @@ class Session:
         else:
             waits = self._ledger.room() > 0
             began = self._leased_at = monotonic()
-            answer = await self._lease(self._lease_request(ASK_MAX), waits)
+            answer = await self._lease(self._lease_request(self._ledger.lease_size()), waits)
             self._receive(answer)
             if waits and not answer.get("leases") and monotonic() - began < 1:
                 await asyncio.sleep(TICK)  # the server did not wait, probably because it stops
@@ -229,7 +252,7 @@ class Session:
             "maxJobs": min(jobs_max, self._offer["slots"] + self._offer["prefetch"]),
             "sequence": self._lease_sequence,
             "reportSequence": self._ledger.answered_sequence(),
-            "held": [_ref(task) for task in self._ledger.held if task.stopped != "cancelled"],
+            "held": [_ref(task) for task in self._ledger.held],
         }
 
     async def _lease(self, request: Message, waits: bool) -> Message:
@@ -268,10 +291,19 @@ class Session:
         for (task, fields), result in zip(report.outcomes, answer["results"]):
             if "rejection" in result:
                 self._refused(task, fields, result["rejection"])
+            elif task._failure and result.get("state") == "JOB_STATE_FAILED":
+                self._failed_permanently(task, task._failure)
         self._receive(answer)
         if failures and self._ledger.overtaken(report):
             self._poll_anew()  # the server repeats the jobs of its latest answer only
         self._advance()
+
+    def _failed_permanently(self, task: Task[Any], failure: Failure) -> None:
+        """Tell the hooks if the server has counted a last attempt that might have been free."""
+        if not failure.final:
+            task._failure, task._notified = Failure(failure.error, True), False
+            outcome.log_failure(task, "no attempts are left", True, failure.error)
+            self._runner.notify_in_thread(task)
 
     def _refused(self, task: Task[Any], fields: str, rejection: Message) -> None:
         why = rejection.get("message")
@@ -286,7 +318,10 @@ class Session:
 
     def _receive(self, answer: Message) -> None:
         if "cancels" in answer:
-            self._slots.recall(self._ledger.find(answer["cancels"]), "cancelled")
+            cancelled = self._ledger.find(answer["cancels"])
+            for task in cancelled:
+                task._cancelled_at = task._cancelled_at or monotonic()
+            self._slots.recall(cancelled, "cancelled")
         if "recalls" in answer:
             self._slots.recall(self._ledger.find(answer["recalls"]))
         tasks: list[Task[Any]] = [Task(x, self._flush) for x in answer.get("leases", ())]
@@ -319,7 +354,7 @@ class Session:
             if monotonic() - sent >= every:
                 sent = monotonic()
                 # Cancelled tasks too: the cell holds their concurrency keys until they stop.
-                await self._extend(list(held))
+                await self._extend([*held, *self._ledger.stuck.difference(held)])
             elif flush:
                 await self._extend([task for task, c in using if c.awaited])
 
@@ -352,7 +387,10 @@ class Session:
             self._slots.recall(late, "timed_out")
             overdue = [task for task, expires in held.items() if expires < now + TICK]
             self._slots.recall(overdue, "lease_lost" if self._settings.stop_at_lease_end else None)
+            self._ticked_at = now
+            self._slots.abandon_hooks()
             self._watch_handlers()
+            self._watch_slots(now)
             self._advance()
             if self._member:
                 self._slots.publish(self._member)
@@ -368,25 +406,38 @@ class Session:
                 log.warning("a handler blocks the event loop; leasing no jobs until it runs again")
                 if self._polling:
                     self._poll_anew()
+        for task in [task for task in ledger.stuck if not slots.is_stuck(task)]:
+            ledger.release_stuck(task)
         for task, stack in slots.fail_stuck(ledger.blocked):
+            ledger.stuck.add(task)
             job = f"{task.id} ({task.operation}, tenant {task.tenant})"
             log.error("the handler of %s is stuck; its slot is out of service:\n%s", job, stack)
-        if stuck := slots.stuck:
+
+    def _watch_slots(self, now: float) -> None:
+        """Keep jobs from waiting for slots that may never be free, and fail without enough."""
+        ledger, slots, size = self._ledger, self._slots, self._settings.offer["slots"]
+        lost = slots.lost(now - CANCEL_GRACE)
+        ledger.degraded = lost > 0
+        self._no_slot_left = lost >= size and slots.lost(now - self._settings.timeout_grace) >= size
+        if ledger.degraded:
             slots.trim(0)
-            size = self._settings.offer["slots"]
-            # A pool ends the handler by replacing its process.
-            if not self._failure and (ledger.blocked or 2 * stuck >= size or self._member):
-                self._fail(WorkerStuck(f"{stuck} of {size} slots are stuck: restart the worker"))
+        # A pool ends a stuck handler by replacing its process.
+        unusable = ledger.blocked or 2 * slots.stuck >= size or self._member
+        if not self._failure and (slots.stuck and unusable or self._member and self._no_slot_left):
+            self._fail(WorkerStuck(f"{lost} of {size} slots are stuck: restart the worker"))
 
     async def _drain(self) -> None:
         ledger, settings = self._ledger, self._settings
         if running := ledger.active():
             log.warning("stopping: %d running jobs have %g s", running, settings.drain_timeout)
-        await self._until(lambda: not ledger.active(), settings.drain_timeout, 0)
+        await self._until(
+            lambda: not ledger.active() or self._no_slot_left, settings.drain_timeout, 0
+        )
         self._slots.recall(list(ledger.held), "shutdown")
         await self._until(lambda: not ledger.active(), settings.stop_grace, HURRIED_GRACE)
-        if abandoned := self._slots.close():
-            log.warning("%d handlers did not stop; releasing their jobs", abandoned)
+        self._abandoned = self._slots.close()
+        if self._abandoned:
+            log.warning("%d handlers did not stop; releasing their jobs", self._abandoned)
         await self._until(lambda: not ledger.held and not self._polling, TRY_TIMEOUT, HURRIED_GRACE)
         await self._until(lambda: not self._runner.notifying, settings.stop_grace, HURRIED_GRACE)
         if ledger.held:

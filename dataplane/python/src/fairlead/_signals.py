@@ -5,29 +5,43 @@ from __future__ import annotations
 import math
 import os
 import signal
+import socket
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from time import monotonic
 from typing import Any
+
+from . import _green as green
+from ._clock import monotonic
 
 # A wrapper that forwards a signal, which the process group also got, delivers it twice.
 REPEAT_WITHIN = 1.0
 
 _replaced: dict[int, Any] = {}
+_wakeups: list[socket.socket] = []
 _forking = threading.local()
 
 
 @contextmanager
 def calling(stop: Callable[[], None]) -> Iterator[None]:
     """Call stop for each signal. Does nothing outside the main thread."""
-    counted_at = -math.inf
+    counted_at, seen = -math.inf, {"handler": 0, "thread": 0}
 
-    def on_signal(number: int, frame: object) -> None:
+    def count(route: str) -> None:
+        """Each signal arrives by both routes, and the faster one acts."""
         nonlocal counted_at
-        if (now := monotonic()) - counted_at >= REPEAT_WITHIN:
+        first, now = seen[route] == max(seen.values()), monotonic()
+        seen[route] += 1
+        if first and now - counted_at >= REPEAT_WITHIN:
             counted_at = now
             stop()
+
+    def on_signal(number: int, frame: object) -> None:
+        count("handler")
+
+    def on_wakeup(number: int) -> None:
+        if signal.getsignal(number) is on_signal:
+            count("thread")
 
     try:
         for number in (signal.SIGINT, signal.SIGTERM):
@@ -37,13 +51,37 @@ def calling(stop: Callable[[], None]) -> Iterator[None]:
     else:
         restore = True
     try:
+        if restore and not green.patched():
+            _listen_in_thread(on_wakeup)
         yield
     finally:
         if restore:
             _restore()
 
 
+def _listen_in_thread(on_wakeup: Callable[[int], None]) -> None:
+    """Python runs no signal handler while the main thread is in native code, such as a query."""
+    reader, writer = socket.socketpair()
+    writer.setblocking(False)
+
+    def listen() -> None:
+        with reader:
+            while received := reader.recv(1):
+                on_wakeup(received[0])
+
+    threading.Thread(target=listen, name="fairlead-signals", daemon=True).start()
+    previous = signal.set_wakeup_fd(writer.fileno())
+    if previous == -1:
+        _wakeups.append(writer)
+    else:  # an event loop needs it
+        signal.set_wakeup_fd(previous)
+        writer.close()
+
+
 def _restore() -> None:
+    while _wakeups:
+        signal.set_wakeup_fd(-1)
+        _wakeups.pop().close()
     while _replaced:
         signal.signal(*_replaced.popitem())
 

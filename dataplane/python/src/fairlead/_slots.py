@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 import queue
 import sys
@@ -11,18 +12,22 @@ import traceback
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from contextvars import Context
-from time import monotonic
 from typing import Any
 
 from . import _green as green
 from . import _outcome as outcome
 from . import _wire as wire
+from ._clock import monotonic
 from ._member import Member
+from ._observers import log_error
 from ._runner import Runner
 from ._task import StopReason, Task
 from ._window import Sample
 
+log = logging.getLogger("fairlead")
+
+# How long an outcome and its slot wait for the failure hooks and the tracer.
+HOOKS_TIMEOUT = 5.0
 # The event loop is blocked if it misses this many probes in a row. Counting probes instead of time
 # ignores a pause of the whole process.
 PROBES_MISSED_MAX = 50
@@ -41,16 +46,20 @@ class Slots:
     ) -> None:
         self._size, self._runner, self._finished = size, runner, finished
         self._async, self._grace, self._member = runner.asynchronous, timeout_grace, member
-        self._loop, self._loop_thread = asyncio.get_running_loop(), threading.get_ident()
+        self.loop, self._loop_thread = asyncio.get_running_loop(), threading.get_ident()
         # eventlet does not replace SimpleQueue, which would block all greenlets.
         self._for_threads: queue.Queue[Task[Any] | None] | queue.SimpleQueue[Task[Any] | None]
         self._for_threads = queue.Queue() if green.patched() else queue.SimpleQueue()
         self.starts_left = member.jobs_max if member else math.inf
+        self.interrupted = False
+        """A handler was told to stop, and may have left work running."""
 
         self._lock = threading.Lock()
         self._waiting: OrderedDict[Task[Any], None] = OrderedDict()
         self._running: set[Task[Any]] = set()
         self._stuck: set[Task[Any]] = set()
+        self._in_hooks: dict[Task[Any], float] = {}
+        self._surplus_threads: set[Task[Any]] = set()
         self._threads = self._probes_missed = 0
         self._ended = 0
         self._busy = self._busy_since = 0.0
@@ -68,7 +77,8 @@ class Slots:
                 del self._waiting[task]
         for task in unstarted:
             self._finished(task, outcome.RELEASE)
-        if reason:
+        if reason and len(tasks) > len(unstarted):
+            self.interrupted = True
             for task in tasks:
                 task._stop(reason)
 
@@ -82,6 +92,31 @@ class Slots:
     def stuck(self) -> int:
         """How many handlers have not returned, although their attempts were failed."""
         return len(self._stuck)
+
+    def is_stuck(self, task: Task[Any]) -> bool:
+        return task in self._stuck
+
+    def lost(self, cancelled_before: float) -> int:
+        """Count the slots whose handlers are stuck, or still run after an earlier cancellation."""
+        with self._lock:
+            times = [task._cancelled_at for task in self._running if task._cancelled_at]
+            return self.stuck + sum(at <= cancelled_before for at in times)
+
+    def abandon_hooks(self) -> None:
+        """Report the attempts that wait too long for their hooks, and reuse their slots."""
+        now = monotonic()
+        with self._lock:
+            self._in_hooks = {t: self._in_hooks.get(t, now) for t in self._running if t._outcome}
+            late = [task for task, since in self._in_hooks.items() if now - since > HOOKS_TIMEOUT]
+            self._running.difference_update(late)
+            in_threads = [task for task in late if task.operation not in self._async]
+            self._surplus_threads.update(in_threads)
+            self._threads -= len(in_threads)
+        for task in late:
+            self._finished(task, _with_usage(task, task._outcome or outcome.RELEASE))
+            log.warning("a hook of %s (%s) takes over %g s", task.id, task.operation, HOOKS_TIMEOUT)
+        if self._waiting:  # also for the slot of a stuck handler that has returned
+            self._fill()
 
     def fail_stuck(self, blocked: bool) -> list[tuple[Task[Any], str]]:
         """Fail the attempts that outlast their timeouts by the grace, and return their stacks."""
@@ -114,7 +149,7 @@ class Slots:
         self._probes_missed += 1
         if self._probes_missed == 1:
             with suppress(RuntimeError):  # a closed loop counts as blocked
-                self._loop.call_soon_threadsafe(setattr, self, "_probes_missed", 0)
+                self.loop.call_soon_threadsafe(setattr, self, "_probes_missed", 0)
         return self._probes_missed > PROBES_MISSED_MAX
 
     def recall_unstarted(self) -> None:
@@ -165,7 +200,7 @@ class Slots:
         if for_loop and threading.get_ident() == self._loop_thread:
             self._spawn(for_loop)
         elif for_loop:
-            self._loop.call_soon_threadsafe(self._spawn, for_loop)
+            self.loop.call_soon_threadsafe(self._spawn, for_loop)
 
     def _take(self) -> Task[Any]:
         task, _ = self._waiting.popitem(last=False)
@@ -176,15 +211,25 @@ class Slots:
     def _work(self) -> None:
         following = None
         while task := following or self._for_threads.get():
-            fields = self._runner.run(task) if self._begin(task) else outcome.RELEASE
+            try:
+                fields = self._runner.run(task) if self._begin(task) else outcome.RELEASE
+            except BaseException as error:
+                fields = _after_crash(task, error)
             following = self._end(task, fields)
+            if task in self._surplus_threads:  # another thread has taken its slot
+                return self._surplus_threads.remove(task)
 
     def _spawn(self, tasks: list[Task[Any]]) -> None:
         for task in tasks:  # an asyncio task copies the current context, which may be a job's
-            Context().run(lambda: self._loop.create_task(self._await(task)))
+            self._runner.context.copy().run(lambda: self.loop.create_task(self._await(task)))
 
     async def _await(self, task: Task[Any]) -> None:
-        fields = await self._runner.run_async(task) if self._begin(task) else outcome.RELEASE
+        try:
+            fields = await self._runner.run_async(task) if self._begin(task) else outcome.RELEASE
+        except BaseException as error:
+            if self.loop.is_closed():
+                raise
+            fields = _after_crash(task, error)
         if following := self._end(task, fields, on_loop=True):
             self._spawn([following])
 
@@ -199,13 +244,7 @@ class Slots:
 
     def _end(self, task: Task[Any], fields: str, on_loop: bool = False) -> Task[Any] | None:
         """Return the slot's next task if the caller can run it, which spares waking a thread."""
-        following = None
-        if task._started:
-            fields += f',"runTime":"{monotonic() - task._started:.9f}s"'
-        if task._used:
-            fields += f',"resources":{wire.dumps(task._used)}'
-        if task._checkpoints:
-            fields = outcome.with_checkpoint(task, fields)
+        following, fields = None, _with_usage(task, fields)
         with self._lock:
             if task not in self._running:  # abandoned
                 self._stuck.discard(task)
@@ -221,6 +260,20 @@ class Slots:
         if self._waiting and not following:
             self._fill()
         return following
+
+
+def _after_crash(task: Task[Any], error: BaseException) -> str:
+    """Keep the slot when code around the handler raises something like SystemExit."""
+    log_error("the code around the handler of %s (%s) failed", task.id, task.operation)
+    return task._outcome or '"failure":' + wire.dumps({"error": type(error).__name__})
+
+
+def _with_usage(task: Task[Any], fields: str) -> str:
+    if task._started:
+        fields += f',"runTime":"{monotonic() - task._started:.9f}s"'
+    if task._used:
+        fields += f',"resources":{wire.dumps(task._used)}'
+    return outcome.with_checkpoint(task, fields) if task._checkpoints else fields
 
 
 def _stack(task: Task[Any], blocked: bool) -> str:

@@ -11,11 +11,11 @@ import secrets
 from collections import deque
 from collections.abc import Iterable, Iterator
 from concurrent.futures import Future
-from time import monotonic
 from typing import Any, Optional, Union
 
 from . import _tracing as tracing
 from ._background import settle, spawn
+from ._clock import monotonic
 from ._errors import FairleadError, bad_field, from_rejection, timed_out, with_outcome
 from ._job import JobSpec, OrderKey, checked_job
 from ._retry import Budget, backoff, rest, worth_retrying

@@ -38,11 +38,11 @@ class Fatal(Exception):
 
 
 class RetryAfter(Exception):
-    """Raise it when the job's destination throttles it, as with HTTP 429.
+    """Raise it to retry the job after at least this delay, as for HTTP 429.
 
-    The job waits at least this long, and so do the other jobs of its rate budgets or else the
-    tenant's jobs of this operation. No attempt is spent until the job's deadline or, without one,
-    for 24 hours by default. To delay only this job, raise Snooze.
+    It normally uses an attempt and affects no other job. If several jobs are refused and few
+    succeed, the server pauses their rate budgets, or else the tenant's operation, and attempts are
+    free during that pause. To wait without using an attempt, raise Snooze.
     """
 
     def __init__(self, delay: Duration, message: str = "the handler asked for a retry") -> None:
@@ -95,6 +95,9 @@ class Task(Generic[P]):
     """Why the handler should stop, or None."""
 
     _started: float | None = None
+    _cancelled_at: float | None = None
+    _outcome: str | None = None
+    """Set when the handler has returned, before its hooks run."""
     _coroutine: asyncio.Task[None] | None = None
     _thread = 0
     _draining = _notified = _warned_of_usage = _keep_log = False
@@ -181,7 +184,8 @@ class Task(Generic[P]):
     def logger(self) -> logging.Logger:
         """Writes every level to the attempt's log, whose end the server keeps after a failure.
 
-        It works in any thread, and passes its records on to the logger "fairlead.task".
+        It works in any thread, as do its children from `getChild`. Records pass through the
+        filters of the logger "fairlead.task", and go on to that logger's handlers.
         """
         self._logger = self._logger or TaskLogger(self._add_record)
         return self._logger
@@ -245,12 +249,19 @@ class Task(Generic[P]):
     def should_yield(self) -> bool:
         """Whether to store a checkpoint and raise `Yield`.
 
-        It is true while another tenant waits for the slot or the worker is stopping. A job may
-        ignore it. The server asks only jobs that have read it and have a checkpoint.
+        It is true while another tenant waits for the slot or the worker is stopping, and shortly
+        before the timeout of an attempt that has a new checkpoint. A job may ignore it. The server
+        asks only jobs that have read it and have a checkpoint.
         """
         checkpoints = self._own_checkpoints()
-        checkpoints.polled, asked = True, checkpoints.asked
-        if self._draining:  # a job past its deadline would expire instead of resuming
+        checkpoints.poll()
+        asked = checkpoints.asked
+        if (
+            self._draining
+            or self._started
+            and checkpoints.near_timeout(self._started, self.timeout)
+        ):
+            # A job past its deadline would expire instead of resuming.
             asked = not self.deadline or datetime.now(timezone.utc) < self.deadline
         return asked and not checkpoints.rejected
 
@@ -260,32 +271,34 @@ class Task(Generic[P]):
         `step` gets the cursor of the last checkpoint, or else `first`. It returns the next cursor,
         or None when the work is done. The cursor is stored as JSON about once a second, so after a
         crash the latest steps run again. The job yields only between steps: keep them short.
+
+        `step` always gets the cursor as JSON returns it, so a tuple arrives as a list.
         """
         cursor = self._resume(first)
         while (cursor := step(cursor)) is not None:
             if inspect.iscoroutine(cursor):
                 cursor.close()
                 raise TypeError("the step is async: use `await task.iterate_async(first, step)`")
-            self._stepped(cursor)
+            cursor = self._stepped(cursor)
 
     async def iterate_async(self, first: C, step: Callable[[C], Awaitable[C | None]]) -> None:
         """Like `iterate`, for an async step."""
         cursor = self._resume(first)
         while (cursor := await step(cursor)) is not None:
-            self._stepped(cursor)
+            cursor = self._stepped(cursor)
             await asyncio.sleep(0)  # a step that never suspends must not block the loop
 
     def _resume(self, first: object) -> Any:
         cursor = self.last_checkpoint if "checkpoint" in self._lease else first
-        self._own_checkpoints().record(cursor)
-        self._own_checkpoints().polled = True
-        return cursor
+        self._own_checkpoints().poll()
+        return wire.decode_payload(self._own_checkpoints().record(cursor))
 
-    def _stepped(self, cursor: object) -> None:
-        self._own_checkpoints().record(cursor)
+    def _stepped(self, cursor: object) -> Any:
+        stored = self._own_checkpoints().record(cursor)
         self.check()
         if self.should_yield:
             raise Yield()
+        return wire.decode_payload(stored)
 
     def _own_checkpoints(self) -> Checkpoints:
         """Most jobs have none, so they are made on demand."""

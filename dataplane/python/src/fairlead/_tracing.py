@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import TYPE_CHECKING, Any
 
+from ._observers import Observing, log_error
+
 if TYPE_CHECKING:
     from ._task import Task
 
@@ -25,7 +27,10 @@ class Tracing:
 
     def traceparent(self) -> str:
         carrier: dict[str, str] = {}
-        self._propagator.inject(carrier)
+        try:
+            self._propagator.inject(carrier)
+        except Exception:
+            log_error("tracing failed to provide its context")
         return carrier.get("traceparent", "")
 
     def sending(self, operation: str, tenant: str) -> AbstractContextManager[object]:
@@ -78,7 +83,8 @@ def traceparent() -> str:
 
 def sending(operation: str, tenant: str) -> AbstractContextManager[object]:
     """The operation is empty for a submission of several jobs."""
-    return tracing.sending(operation, tenant) if (tracing := installed()) else nullcontext()
+    tracing = installed()
+    return Observing([tracing.sending], operation, tenant) if tracing else nullcontext()
 
 
 def _attributes(action: str, operation: str, tenant: str) -> dict[str, Any]:

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import ssl
-import time
 from contextlib import suppress
 from urllib.parse import quote
 
 from . import _rejection
+from ._clock import monotonic
 from ._endpoint import Endpoint
 from ._errors import FairleadError, Unauthenticated, Unavailable, from_rejection, with_outcome
 from ._http import Connection, Response, connect
@@ -62,7 +62,7 @@ class Transport:
         if self._closed or len(self._idle) >= IDLE_CONNECTIONS_MAX:
             connection.close()
         else:
-            self._idle.append((connection, time.monotonic()))
+            self._idle.append((connection, monotonic()))
         return interpret(response)
 
     def close(self) -> None:
@@ -74,7 +74,7 @@ class Transport:
     async def _connection(self, timeout: float) -> Connection:
         while self._idle:
             connection, since = self._idle.pop()
-            if connection.open and time.monotonic() - since < IDLE_SECONDS_MAX:
+            if connection.open and monotonic() - since < IDLE_SECONDS_MAX:
                 return connection
             connection.close()
         port = self._url.port or (443 if self._tls else 80)

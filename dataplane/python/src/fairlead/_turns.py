@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from time import monotonic
 from weakref import WeakValueDictionary
 
+from ._clock import monotonic
 from ._errors import FairleadError, with_outcome
 
 # As many as the transport keeps connections.

@@ -27,6 +27,11 @@ def _iso(text: str) -> str:
     return re.sub(r"\.(\d+)", lambda m: f".{m[1][:6]:0<6}", text).replace("Z", "+00:00")
 
 
+def _unfrozen(kind: Any) -> Any:
+    """freezegun replaces date and datetime with subclasses, in values and in annotations."""
+    return kind.__base__ if getattr(kind, "__module__", "") == "freezegun.api" else kind
+
+
 # For each scalar type: the types of its JSON form, and the conversions to and from that form.
 _SCALARS: dict[Any, tuple[tuple[type, ...], Callable[[Any], Any], Callable[[Any], Any]]] = {
     datetime: ((str,), datetime.isoformat, lambda text: datetime.fromisoformat(_iso(text))),
@@ -37,6 +42,7 @@ _SCALARS: dict[Any, tuple[tuple[type, ...], Callable[[Any], Any], Callable[[Any]
     UUID: ((str,), str, UUID),
     bytes: ((str,), lambda b: base64.b64encode(b).decode(), base64.b64decode),
 }
+_SCALARS = {_unfrozen(kind): conversions for kind, conversions in _SCALARS.items()}
 _PRIMITIVES = {str: str, int: int, float: (int, float), bool: bool, type(None): type(None)}
 _SEQUENCES = {list: list, tuple: tuple, set: set, frozenset: frozenset, abc.Sequence: list}
 _UNIONS = (Union, getattr(types, "UnionType", Union))
@@ -66,7 +72,7 @@ def _dump(kind: Any, value: Any, path: str) -> Any:
         return _container(_dump, kind, value, path)
     if _is_typed_dict(kind):
         return _fields(_dump, kind, value, path)
-    if type(value) is not kind:  # a subclass would lose its own fields
+    if _unfrozen(type(value)) is not kind:  # a subclass would lose its own fields
         raise _mismatch(kind, value, path)
     if kind in _SCALARS:
         return _SCALARS[kind][1](value)
@@ -211,7 +217,7 @@ def _plain(kind: Any) -> Any:
         elif hasattr(kind, "__supertype__"):
             kind = kind.__supertype__
         else:
-            return type(None) if kind is None else kind
+            return type(None) if kind is None else _unfrozen(kind)
 
 
 def _is_class(kind: Any) -> bool:

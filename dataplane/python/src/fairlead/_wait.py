@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import Future
-from time import monotonic
 
 from ._background import settle, spawn
+from ._clock import monotonic
 from ._errors import FairleadError, from_rejection, with_outcome
 from ._retry import TRY_TIMEOUT, PollLength, backoff, worth_retrying
 from ._transport import Transport

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import dataclasses
 import json
+import logging
 import math
 import re
 from collections.abc import Callable
@@ -13,6 +14,8 @@ from json.encoder import encode_basestring_ascii  # type: ignore[attr-defined]
 from typing import Any, Union
 
 from ._errors import bad_field
+
+log = logging.getLogger("fairlead")
 
 Duration = Union[float, timedelta]
 """Seconds, or a timedelta."""
@@ -61,26 +64,39 @@ def _document_encoder() -> Callable[[object], str]:
 _document = _document_encoder()
 # Matches every key that the encoder may have converted to a string, so most values need no walk.
 _CONVERTED_KEY = re.compile(r'"(?:-?\d[\d.e+-]*|true|false|null)":')
+_warned: set[tuple[str, str]] = set()
 
 
 def _check_keys(value: object) -> None:
     if isinstance(value, dict):
         for key in value:
             if not isinstance(key, str):
-                raise TypeError(f"the key {key!r} would arrive as a string; convert it with str()")
+                raise TypeError(f"the key {key!r} arrives as a string; convert it with str()")
         value = list(value.values())
     if isinstance(value, (list, tuple)):
         for item in value:
             _check_keys(item)
 
 
-def encode_payload(field: str, value: object, content_type: str = "") -> str:
+def _warn_of_keys(field: str, operation: str, value: object) -> None:
+    try:
+        _check_keys(value)
+    except TypeError as change:
+        _warned.add((field, operation))
+        log.warning("JSON changes the %s of %s: %s", field, operation, change)
+
+
+def encode_payload(field: str, value: object, content_type: str = "", operation: str = "") -> str:
+    """Keys that are not strings are rejected, or else converted with one warning per operation."""
     if isinstance(value, (bytes, bytearray, memoryview)):
         return dumps({"data": base64.b64encode(value).decode(), "contentType": content_type})
     try:
         text = _document(value)
         if _CONVERTED_KEY.search(text):
-            _check_keys(value)
+            if not operation:
+                _check_keys(value)
+            elif (field, operation) not in _warned:
+                _warn_of_keys(field, operation, value)
     except (TypeError, ValueError, RecursionError) as error:
         raise bad_field(field, f"has no JSON form ({error}): give JSON values or bytes") from None
     if not text.isascii():  # half a surrogate pair can travel only as an escape

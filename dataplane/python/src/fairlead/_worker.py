@@ -11,7 +11,6 @@ import sys
 import traceback
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import asynccontextmanager, contextmanager
-from time import monotonic
 from typing import Any, NoReturn, Protocol, TypeVar, overload
 
 from . import _background as background
@@ -19,6 +18,7 @@ from . import _green as green
 from . import _health as health
 from . import _signals as signals
 from . import _wire as wire
+from ._clock import monotonic, use_real_time
 from ._endpoint import resolve
 from ._errors import FairleadError, WorkerStuck, bad_field, check_range
 from ._job import JobClass, Operation
@@ -80,7 +80,7 @@ class Worker:
         timeout_grace: Duration = 10,
         stop_at_lease_end: bool | None = None,
         health_listen: str | None = None,
-        capture_logging: bool = True,
+        capture_logging: bool = False,
         ca_file: str | os.PathLike[str] | None = None,
         ssl_context: ssl.SSLContext | None = None,
         allow_plain: bool | None = None,
@@ -115,8 +115,10 @@ class Worker:
                 not overlap. By default they go on while the server is out of reach.
             health_listen: An address such as ":8081" for the probes /-/health and /-/ready;
                 FAIRLEAD_WORKER_HEALTH_LISTEN by default.
-            capture_logging: Copy the `logging` records of a handler to its attempt's log, which the
-                job's tenant can read. Without it, only `task.logger` writes there.
+            capture_logging: Also copy the records of all other loggers to the attempt's log, which
+                the job's tenant can read. Warning: this can show one tenant's data to another. A
+                shared background task or a finalizer logs into the job in whose context it runs,
+                and the redaction of your log handlers and formatters is skipped.
         """
         if slots is None:
             slots = setting(None, "WORKER_SLOTS", number, 0) or max(
@@ -204,7 +206,9 @@ class Worker:
         """Call `hook(task, error, final)` after each failed attempt, including timeouts.
 
         `final` means that the job will not be retried. The hook may be a `def` or an `async def`,
-        and its own exceptions are logged. It cannot run for an attempt whose process died.
+        and its own exceptions are logged. The worker waits for it for 5 seconds. It cannot run for
+        an attempt whose process died. After a RetryAfter in the last attempt, it runs a second time
+        with `final` if the server counts that attempt.
         """
         self._idle_registry().hooks.append(hook)
         return hook
@@ -219,7 +223,7 @@ class Worker:
 
         Raises FairleadError if the server refuses this worker for good, and WorkerStuck if half of
         the slots are stuck. If a handler blocks the event loop so that this method cannot return,
-        the worker exits the process with status 1.
+        or leaves work running that holds up Python's exit, the process ends with status 1.
         """
         if in_event_loop():
             raise RuntimeError("an event loop is running: use `await worker.serve()`")
@@ -230,6 +234,7 @@ class Worker:
     def _run(self) -> None:
         # asyncio.run would wait for ever for a handler that ignores its cancellation.
         loop = asyncio.new_event_loop()
+        use_real_time(loop)
         try:
             with signals.calling(self.stop), green.private_loop():
                 _run_to_completion(loop.create_task(self.serve()))

@@ -19,7 +19,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from contextvars import Context
+from contextvars import copy_context
 from dataclasses import dataclass, field
 from typing import Any, Generic, Literal, TypeVar
 from urllib.parse import urlsplit
@@ -28,10 +28,11 @@ from . import _typed as typed
 from . import _wire as wire
 from ._checkpoint import BYTES_MAX
 from ._client import AsyncClient, Client
+from ._clock import monotonic
 from ._endpoint import Endpoint
 from ._errors import bad_field, check_range
 from ._job import JobSpec, Progress, to_message
-from ._runner import Runner
+from ._runner import Runner, uses_django
 from ._task import Task
 from ._transport import Transport
 from ._worker import Worker
@@ -74,9 +75,9 @@ def run(
     The payload and the result are encoded as for a server, and the job's timeout applies. All
     attempts before `attempt` count as failed, and `checkpoint` is the last one that they stored.
     """
-    runner = Runner(worker._registry, None)
+    runner = _runner(worker, None)
     if job._operation.name in runner.asynchronous:
-        return asyncio.run(
+        return runner.wait_for(
             run_async(worker, job, tenant=tenant, attempt=attempt, checkpoint=checkpoint)
         )
     with _task(runner, job, tenant, attempt, checkpoint) as task:
@@ -92,12 +93,19 @@ async def run_async(
     checkpoint: object = None,
 ) -> Outcome[R]:
     """Like `run`, with async handlers on the running event loop."""
-    runner = Runner(worker._registry, asyncio.get_running_loop())
+    runner = _runner(worker, asyncio.get_running_loop())
     with _task(runner, job, tenant, attempt, checkpoint) as task:
         if task.operation not in runner.asynchronous:
-            return _outcome(job, task, await asyncio.to_thread(lambda: runner.run(task)))
-        fields = await Context().run(lambda: asyncio.create_task(runner.run_async(task)))
-        return _outcome(job, task, fields)
+            return _outcome(job, task, await runner.run_in_thread(task))
+        return _outcome(job, task, await asyncio.create_task(runner.run_async(task)))
+
+
+def _runner(worker: Worker, loop: asyncio.AbstractEventLoop | None) -> Runner:
+    if not uses_django():
+        return Runner(worker._registry, loop)
+    from ._django import TestCaseRunner
+
+    return TestCaseRunner(worker._registry, loop)
 
 
 @contextmanager
@@ -122,6 +130,7 @@ def _task(
         checkpoints.extended(checkpoints.unsent, {"jobId": task.id}, asked=False)
 
     task: Task[Any] = Task(lease, store_checkpoint)
+    task._started = monotonic()
     timer = threading.Timer(task.timeout, task._stop, ["timed_out"])
     timer.start()
     try:
@@ -171,7 +180,8 @@ class Server:
         local = copy.copy(worker)
         local._connect = lambda: Transport(Endpoint(urlsplit(self.addr), self.keys["worker"]))
         with ThreadPoolExecutor(1) as thread:
-            running = thread.submit(local.run)
+            context = copy_context()
+            running = thread.submit(lambda: context.run(local.run))
             try:
                 yield
             finally:

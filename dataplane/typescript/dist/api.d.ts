@@ -122,6 +122,7 @@ export interface WorkerAnswer {
     leases?: Lease[];
     results?: {
         rejection?: Rejection;
+        state?: string;
     }[];
     cancels?: LeaseRef[];
     recalls?: LeaseRef[];

@@ -1,6 +1,6 @@
 import { type Lease, type Outcome } from "./api";
 import { Checkpoints } from "./checkpoints";
-import type { Change } from "./intact";
+import { type Change } from "./intact";
 import { type JobClass, type JobSpec } from "./job";
 import { type Logger } from "./log";
 import { type ToSession } from "./messages";

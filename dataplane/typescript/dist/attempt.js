@@ -25,15 +25,16 @@ var __importStar = (this && this.__importStar) || function (mod) {
 };
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Attempt = void 0;
-const promises_1 = require("node:timers/promises");
 const api_1 = require("./api");
 const causes_1 = require("./causes");
 const checkpoints_1 = require("./checkpoints");
 const errors_1 = require("./errors");
+const intact_1 = require("./intact");
 const job_1 = require("./job");
 const log_1 = require("./log");
 const messages_1 = require("./messages");
 const task_1 = require("./task");
+const timers_1 = require("./timers");
 const wire = __importStar(require("./wire"));
 /** How many milliseconds of usage share one message to the thread that extends leases. */
 const USAGE_DELAY = 200;
@@ -41,7 +42,6 @@ const RESOURCES = "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_b
 const PROGRESS_LENGTH_MAX = 256;
 /** More than any server takes. A larger result could spoil the Report that others share. */
 const RESULT_BYTES_MAX = 1 << 20;
-const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
 class Attempt {
     id;
     tenant;
@@ -54,7 +54,7 @@ class Attempt {
     labels;
     deadline;
     timeout;
-    started = performance.now();
+    started = timers_1.performance.now();
     traceparent;
     payload;
     /** Why the attempt failed, once it has. */
@@ -146,7 +146,7 @@ class Attempt {
         if (this.#usageDue)
             return;
         this.#usageDue = true;
-        setTimeout(() => {
+        (0, timers_1.setTimeout)(() => {
             this.#usageDue = false;
             this.#send({ type: "used", key: (0, api_1.leaseKey)(this.#lease), resources: used });
         }, USAGE_DELAY).unref();
@@ -160,21 +160,22 @@ class Attempt {
         const asked = checkpoints.poll();
         // A job past its deadline would expire instead of resuming.
         const inTime = !this.deadline || Date.now() < this.deadline.getTime();
-        return (this.draining ? inTime : asked) && !checkpoints.rejected;
+        const outOfTime = this.draining || checkpoints.nearTimeout(this.started, this.timeout);
+        return (outOfTime ? inTime : asked) && !checkpoints.rejected;
     };
     iterate = async (first, step) => {
         const checkpoints = this.#ownCheckpoints();
-        let cursor = (this.lastCheckpoint ?? first);
-        checkpoints.record(cursor ?? null);
+        const record = (state) => wire.decodePayload(checkpoints.record(state));
+        let cursor = record(this.lastCheckpoint ?? first ?? null) ?? first;
         checkpoints.poll();
-        for (let turnBegan = performance.now();;) {
+        for (let turnBegan = timers_1.performance.now();;) {
             const next = await step(cursor);
             if (next === undefined || next === null)
                 return;
-            checkpoints.record((cursor = next));
+            cursor = record(next);
             // Steps that never wait for I/O would keep requests from reaching this thread.
-            if (performance.now() - turnBegan > messages_1.TURN_MAX)
-                turnBegan = await (0, promises_1.setImmediate)().then(now);
+            if (timers_1.performance.now() - turnBegan > messages_1.TURN_MAX)
+                turnBegan = await (0, timers_1.nextTurn)().then(now);
             this.#controller?.signal.throwIfAborted();
             if (this.shouldYield())
                 throw new task_1.Yield();
@@ -209,7 +210,7 @@ class Attempt {
         if (this.#logged && !this.#reportsLog(verdict)) {
             this.#send({ type: "logged", key: (0, api_1.leaseKey)(this.#lease) });
         }
-        const runTime = wire.encodeDuration("runTime", performance.now() - this.started);
+        const runTime = wire.encodeDuration("runTime", timers_1.performance.now() - this.started);
         const outcome = { jobId: this.id, token: this.#lease.token, runTime, resources: this.#used };
         return { ...outcome, ...verdict, checkpoint: this.checkpoints?.finish(!!verdict.success) };
     }
@@ -242,9 +243,12 @@ class Attempt {
     #returned(value) {
         // The work is done, and handlers often return a library's object that nobody reads. So only the
         // loss of a whole collection or a pending promise fails the job.
-        const tolerate = (change) => !LOST_KINDS.test((this.resultChange = change).what);
+        const judge = (change, json) => {
+            this.resultChange = change;
+            return (0, intact_1.isLoss)(change) ? (0, intact_1.findLoss)(value, json) : undefined;
+        };
         try {
-            const result = wire.encodePayload("result", value, undefined, tolerate);
+            const result = wire.encodePayload("result", value, undefined, judge);
             const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
             if (size <= RESULT_BYTES_MAX)
                 return { success: { result } };
@@ -257,7 +261,7 @@ class Attempt {
     }
 }
 exports.Attempt = Attempt;
-const now = () => performance.now();
+const now = () => timers_1.performance.now();
 function failure(text, more) {
     return { failure: { error: wire.clip(text, causes_1.ERROR_LENGTH_MAX), ...more } };
 }

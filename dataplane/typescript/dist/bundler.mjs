@@ -29,6 +29,19 @@ __export(src_exports, {
   verifyWebhook: () => verifyWebhook
 });
 
+// src/brand.ts
+function brand(kind, name, resembles) {
+  const mark = Symbol.for(`fairlead.${name}`);
+  Object.defineProperty(kind.prototype, mark, { value: true });
+  Object.defineProperty(kind, Symbol.hasInstance, {
+    value(value) {
+      if (this !== kind)
+        return Function.prototype[Symbol.hasInstance].call(this, value);
+      return value?.[mark] === true || !!resembles && value?.name === name && resembles(value);
+    }
+  });
+}
+
 // src/errors.ts
 var FairleadError = class extends Error {
   constructor(code, message, details = {}) {
@@ -105,6 +118,91 @@ function failedCall(error) {
 var WorkerStuck = class extends Error {
   name = "WorkerStuck";
 };
+brand(FairleadError, "FairleadError");
+brand(WorkerStuck, "WorkerStuck");
+
+// src/intact.ts
+var change = (what, remedy) => ({ path: "", what, remedy });
+var { hasOwnProperty } = Object.prototype;
+var LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
+var PLAIN = "convert it to an array, a plain object or a string";
+function findChange(value) {
+  switch (typeof value) {
+    case "number":
+      return Number.isFinite(value) ? void 0 : change(`${value}`, "send null or a string");
+    case "function":
+    case "symbol":
+      return change(typeof value, "leave it out");
+    case "object":
+      if (value === null)
+        return void 0;
+      if (ArrayBuffer.isView(value)) {
+        const kind = Buffer.isBuffer(value) ? "Buffer" : tagOf(value);
+        return change(kind, "encode it in base64, or send a Uint8Array as the whole value");
+      }
+      if (typeof value.toJSON !== "function")
+        return inMembers(value);
+      return inOwnForm(value, value.toJSON(""));
+    default:
+      return void 0;
+  }
+}
+function inOwnForm(value, form) {
+  if (form === null && tagOf(value) === "Date")
+    return change("invalid Date", "give a valid one");
+  return form === value ? inMembers(value) : findChange(form);
+}
+function inMembers(value) {
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) {
+      const item = value[i];
+      if (typeof item === "string")
+        continue;
+      const found = item === void 0 ? change("undefined", "use null") : findChange(item);
+      if (found)
+        return { ...found, path: `[${i}]${found.path}` };
+    }
+    return void 0;
+  }
+  if (value.constructor !== Object) {
+    const kind = tagOf(value);
+    const empty = kind !== "Object" && Object.keys(value).length === 0;
+    if (empty || /^(Error|Map|Set|Promise)$/.test(kind)) {
+      return change(kind, kind === "Promise" ? "await it" : PLAIN);
+    }
+  }
+  for (const key in value) {
+    if (!hasOwnProperty.call(value, key))
+      continue;
+    const member = value[key];
+    const found = typeof member === "string" ? void 0 : findChange(member);
+    if (found)
+      return { ...found, path: `.${key}${found.path}` };
+  }
+  return void 0;
+}
+var isLoss = ({ what }) => LOST_KINDS.test(what);
+function findLoss(value, json) {
+  if (!json.includes("{}"))
+    return void 0;
+  const first = findChange(value);
+  if (first && isLoss(first))
+    return first;
+  let loss;
+  JSON.stringify(value, (key, member) => {
+    if (typeof member !== "object")
+      return null;
+    if (LOST_KINDS.test(tagOf(member)))
+      loss ??= { ...change(tagOf(member), PLAIN), path: key };
+    return member;
+  });
+  return loss;
+}
+var tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
+function explain({ path, what, remedy }) {
+  const place = path && ` in "${path.replace(/^\./, "")}"`;
+  return `would not arrive intact, because JSON changes the ${what}${place}: ${remedy}`;
+}
 
 // src/schema.ts
 var ISSUES_SHOWN_MAX = 5;
@@ -175,71 +273,7 @@ function keyOf(secret = "") {
     return key;
   throw badField("secret", `has ${key.length} bytes: give 16 to 256`);
 }
-
-// src/intact.ts
-var change = (what, remedy) => ({ path: "", what, remedy });
-var { hasOwnProperty } = Object.prototype;
-var PLAIN = "convert it to an array, a plain object or a string";
-function findChange(value) {
-  switch (typeof value) {
-    case "number":
-      return Number.isFinite(value) ? void 0 : change(`${value}`, "send null or a string");
-    case "function":
-    case "symbol":
-      return change(typeof value, "leave it out");
-    case "object":
-      if (value === null)
-        return void 0;
-      if (ArrayBuffer.isView(value)) {
-        const kind = Buffer.isBuffer(value) ? "Buffer" : tagOf(value);
-        return change(kind, "encode it in base64, or send a Uint8Array as the whole value");
-      }
-      if (typeof value.toJSON !== "function")
-        return inMembers(value);
-      return inOwnForm(value, value.toJSON(""));
-    default:
-      return void 0;
-  }
-}
-function inOwnForm(value, form) {
-  if (form === null && tagOf(value) === "Date")
-    return change("invalid Date", "give a valid one");
-  return form === value ? inMembers(value) : findChange(form);
-}
-function inMembers(value) {
-  if (Array.isArray(value)) {
-    for (let i = 0; i < value.length; i++) {
-      const item = value[i];
-      if (typeof item === "string")
-        continue;
-      const found = item === void 0 ? change("undefined", "use null") : findChange(item);
-      if (found)
-        return { ...found, path: `[${i}]${found.path}` };
-    }
-    return void 0;
-  }
-  if (value.constructor !== Object) {
-    const kind = tagOf(value);
-    const empty = kind !== "Object" && Object.keys(value).length === 0;
-    if (empty || /^(Error|Map|Set|Promise)$/.test(kind)) {
-      return change(kind, kind === "Promise" ? "await it" : PLAIN);
-    }
-  }
-  for (const key in value) {
-    if (!hasOwnProperty.call(value, key))
-      continue;
-    const member = value[key];
-    const found = typeof member === "string" ? void 0 : findChange(member);
-    if (found)
-      return { ...found, path: `.${key}${found.path}` };
-  }
-  return void 0;
-}
-var tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
-function explain({ path, what, remedy }) {
-  const place = path && ` in "${path.replace(/^\./, "")}"`;
-  return `would not arrive intact, because JSON changes the ${what}${place}: ${remedy}`;
-}
+brand(InvalidWebhook, "InvalidWebhook");
 
 // src/json.ts
 import { randomUUID } from "node:crypto";
@@ -274,7 +308,7 @@ function parse(text2) {
 
 // src/wire.ts
 var MILLISECONDS_MAX = 1e12;
-function encodePayload(field, value, type, tolerate) {
+function encodePayload(field, value, type, judge = (change2, _json) => change2) {
   if (value === void 0)
     return void 0;
   if (value instanceof Uint8Array || Buffer.isBuffer(value)) {
@@ -291,8 +325,9 @@ function encodePayload(field, value, type, tolerate) {
     throw badField(field, `has no JSON form (${problem}): give JSON values or a Uint8Array`);
   }
   const change2 = findChange(value);
-  if (change2 && !tolerate?.(change2))
-    throw badField(field, explain(change2));
+  const rejected = change2 && judge(change2, json);
+  if (rejected)
+    throw badField(field, explain(rejected));
   return { json };
 }
 function decodePayload(payload) {
@@ -394,7 +429,8 @@ function operation(name, definition = {}) {
     if (typeof options === "number")
       options = void 0;
     const type = options?.contentType ?? defaults.contentType;
-    const payload = encodePayload("job.payload", value, type);
+    const judge = (change2, json) => findLoss(value, json) ?? warnOnce(name, change2);
+    const payload = encodePayload("job.payload", value, type, judge);
     const more = options ? members(usual ? withDefaults(options, defaults) : options) : usual;
     const fields = payload ? `${prefix},"payload":${JSON.stringify(payload)}` : prefix;
     return {
@@ -408,6 +444,14 @@ function operation(name, definition = {}) {
   };
   const made = Object.defineProperties(make, { name: { value: name }, schema: { value: schema } });
   return made;
+}
+var warned = /* @__PURE__ */ new Set();
+function warnOnce(name, change2) {
+  if (warned.has(name))
+    return void 0;
+  warned.add(name);
+  process.emitWarning(`the payload of ${name} ${explain(change2)}`, "FairleadWarning");
+  return void 0;
 }
 var parsed = (members2) => JSON.parse(`{${members2}}`);
 function orderOf(operation2, job) {
@@ -633,9 +677,6 @@ var BATCH_ITEMS_MAX = 500;
 var BATCH_BYTES_MAX = 1 << 20;
 var leaseKey = (ref) => ref.jobId + ref.token;
 
-// src/channel.ts
-import { setTimeout as sleep3 } from "node:timers/promises";
-
 // src/retry.ts
 var TRY_TIMEOUT = 1e4;
 var DELAY_MAX = 2e3;
@@ -693,7 +734,26 @@ var PollLength = class {
 
 // src/submit.ts
 import { randomUUID as randomUUID2 } from "node:crypto";
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+
+// src/timers.ts
+import * as hooks from "node:perf_hooks";
+import * as timers from "node:timers";
+import * as promises from "node:timers/promises";
+var { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers;
+var { setImmediate: nextTurn, setTimeout: sleep } = promises;
+var { performance } = hooks;
+var { nextTick } = process;
+var { queueMicrotask } = globalThis;
+function startTimeout(expire, delay) {
+  const real = setTimeout(expire, delay);
+  const { setTimeout: setMock, clearTimeout: clearMock } = globalThis;
+  const mock = setMock === setTimeout ? void 0 : setMock(expire, delay);
+  return () => {
+    clearTimeout(real);
+    if (mock !== void 0)
+      clearMock(mock);
+  };
+}
 
 // src/transport.ts
 import * as http2 from "node:http";
@@ -1151,7 +1211,7 @@ var Submitter = class {
       return;
     const queue = [submission];
     this.#queues.set(tenant, queue);
-    process.nextTick(() => this.#drain(tenant, queue));
+    nextTick(() => this.#drain(tenant, queue));
   }
   async #drain(tenant, queue) {
     let failures = 0;
@@ -1285,7 +1345,6 @@ var Turns = class {
 };
 
 // src/wait.ts
-import { setTimeout as sleep2 } from "node:timers/promises";
 var IDS_MAX = 1e3;
 var SILENCE_MAX = 3e5;
 var POLL_PAUSE = 20;
@@ -1309,7 +1368,7 @@ var Waiter = class {
       const { batch, done } = await this.#poll(tenant, signal, ask);
       if (done)
         return batch;
-      await sleep2(POLL_PAUSE, void 0, { signal });
+      await sleep(POLL_PAUSE, void 0, { signal });
     }
   }
   #add(tenant, wait) {
@@ -1342,7 +1401,7 @@ var Waiter = class {
           rest2.push(wait);
       }
       if (rest2.length > 0)
-        await sleep2(POLL_PAUSE);
+        await sleep(POLL_PAUSE);
       for (const wait of rest2)
         this.#add(tenant, wait);
     } catch (error) {
@@ -1375,7 +1434,7 @@ var Waiter = class {
           throw withOutcome(error, false);
         if (this.#length.wasCut(performance.now() - began, error))
           continue;
-        await sleep2(backoff(++failures, error.retryAfter), void 0, { signal });
+        await sleep(backoff(++failures, error.retryAfter), void 0, { signal });
       }
     }
   }
@@ -1426,20 +1485,20 @@ var Channel = class {
     signal?.throwIfAborted();
     inRange("timeout", timeout, 0, Infinity);
     const over = new AbortController();
-    let timer;
+    let cancelTimeout;
     let aborted = () => {
     };
     try {
       return await new Promise((resolve3, reject) => {
         const late = () => reject(new DOMException(`gave up after ${timeout} ms`, "TimeoutError"));
         if (timeout <= TIMEOUT_MAX)
-          timer = setTimeout(late, timeout);
+          cancelTimeout = startTimeout(late, timeout);
         aborted = () => reject(signal?.reason);
         signal?.addEventListener("abort", aborted);
         work(over.signal).then(resolve3, reject);
       });
     } finally {
-      clearTimeout(timer);
+      cancelTimeout?.();
       signal?.removeEventListener("abort", aborted);
       over.abort("over");
     }
@@ -1457,7 +1516,7 @@ var Channel = class {
           const delay = this.#budget.delay(performance.now(), until, failures, error);
           if (delay === void 0)
             throw withOutcome(error, unknown);
-          await sleep3(delay, void 0, { signal });
+          await sleep(delay, void 0, { signal });
         }
       }
     };
@@ -1815,7 +1874,11 @@ var Tracing = class {
     if (!started)
       return run2();
     const { span, context } = started;
-    const outcome = await this.api.context.with(context, run2);
+    let running;
+    const runOnce = () => running ??= run2();
+    safely(() => this.api.context.with(context, runOnce).catch(() => {
+    }));
+    const outcome = await runOnce();
     safely(() => {
       const { success, failure: failure2 } = outcome;
       const verdict = success ? "success" : failure2 ? "failure" : "release";
@@ -2083,6 +2146,8 @@ function summarize(results) {
   const first = `job ${results.indexOf(errors[0])}: ${errors[0]?.message}`;
   return `${errors.length} of ${results.length} jobs not accepted; ${first}`;
 }
+brand(JobFailed, "JobFailed");
+brand(BatchError, "BatchError");
 
 // src/outbox.ts
 import { randomUUID as randomUUID4 } from "node:crypto";
@@ -2151,6 +2216,11 @@ var Snooze = class extends Error {
 };
 var DELAY_MAX2 = 365 * 24 * 36e5;
 var bounded = (delay) => Math.min(Math.max(1, milliseconds("delay", delay)), DELAY_MAX2);
+brand(Stopped, "Stopped");
+brand(Yield, "Yield");
+brand(Fatal, "Fatal");
+brand(RetryAfter, "RetryAfter", ({ delay }) => Number.isFinite(delay));
+brand(Snooze, "Snooze", ({ delay }) => Number.isFinite(delay));
 
 // src/testing.ts
 var testing_exports = {};
@@ -2160,9 +2230,6 @@ __export(testing_exports, {
 });
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-
-// src/attempt.ts
-import { setImmediate as nextTurn2 } from "node:timers/promises";
 
 // src/causes.ts
 import { inspect } from "node:util";
@@ -2224,6 +2291,7 @@ var TURN_MAX = 5;
 // src/checkpoints.ts
 var BYTES_MAX = 16 << 10;
 var WAIT_MAX = 1e4;
+var [MARGIN_SHARE, MARGIN_STEPS] = [0.2, 2];
 var Checkpoints = class {
   constructor(lease, send, warn) {
     this.lease = lease;
@@ -2241,13 +2309,14 @@ var Checkpoints = class {
   #passedAt = -Infinity;
   #passing;
   #waiters = [];
-  #polled = false;
+  #polledAt = 0;
+  #stepMax = 0;
   #asked = false;
   /** Whether the attempt has recorded a new checkpoint. */
   get advanced() {
     return this.#version > 0;
   }
-  /** Makes state the checkpoint to send with the next extension. */
+  /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
   record(state) {
     const payload = encodePayload("checkpoint", state);
     if (!payload)
@@ -2258,16 +2327,18 @@ var Checkpoints = class {
       throw badField("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
     }
     if (!this.lease.checkpointBytesMax) {
-      return this.#reject("checkpoints need release 0.7.0 and feature level 6");
+      this.#reject("checkpoints need release 0.7.0 and feature level 6");
+      return payload;
     }
     if (payload.json === this.#latest?.json && payload.data === this.#latest?.data)
-      return;
+      return payload;
     this.#latest = payload;
     this.#version++;
     if (performance.now() - this.#passedAt >= TICK)
       this.#pass();
     else
       this.#passing ??= setTimeout(() => this.#pass(), TICK);
+    return payload;
   }
   /** Like record, but sends it now and waits for the response. */
   async store(state) {
@@ -2284,11 +2355,19 @@ var Checkpoints = class {
   }
   /** Returns whether the server asks the job to yield, and tells it that the job listens. */
   poll() {
-    if (!this.#polled && this.lease.checkpointBytesMax) {
+    if (!this.#polledAt && this.lease.checkpointBytesMax) {
       this.send({ type: "canYield", key: this.#key });
     }
-    this.#polled = true;
+    const now2 = performance.now();
+    this.#stepMax = Math.max(this.#stepMax, now2 - (this.#polledAt || now2));
+    this.#polledAt = now2;
     return this.#asked;
+  }
+  /** Without progress this is false, so that the timeout still ends the job. */
+  nearTimeout(started, timeout) {
+    const left = started + timeout - this.#polledAt;
+    const margin = Math.max(MARGIN_SHARE * timeout, MARGIN_STEPS * this.#stepMax);
+    return this.advanced && left > 0 && left < margin;
   }
   handle(message) {
     if (message.type === "yield")
@@ -2385,7 +2464,6 @@ var USAGE_DELAY = 200;
 var RESOURCES = "cpu_ms tokens memory_byte_ms read_bytes write_bytes network_bytes calls".split(" ");
 var PROGRESS_LENGTH_MAX = 256;
 var RESULT_BYTES_MAX = 1 << 20;
-var LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
 var Attempt = class {
   id;
   tenant;
@@ -2502,20 +2580,21 @@ var Attempt = class {
     const checkpoints = this.#ownCheckpoints();
     const asked = checkpoints.poll();
     const inTime = !this.deadline || Date.now() < this.deadline.getTime();
-    return (this.draining ? inTime : asked) && !checkpoints.rejected;
+    const outOfTime = this.draining || checkpoints.nearTimeout(this.started, this.timeout);
+    return (outOfTime ? inTime : asked) && !checkpoints.rejected;
   };
   iterate = async (first, step) => {
     const checkpoints = this.#ownCheckpoints();
-    let cursor = this.lastCheckpoint ?? first;
-    checkpoints.record(cursor ?? null);
+    const record = (state) => decodePayload(checkpoints.record(state));
+    let cursor = record(this.lastCheckpoint ?? first ?? null) ?? first;
     checkpoints.poll();
     for (let turnBegan = performance.now(); ; ) {
       const next = await step(cursor);
       if (next === void 0 || next === null)
         return;
-      checkpoints.record(cursor = next);
+      cursor = record(next);
       if (performance.now() - turnBegan > TURN_MAX)
-        turnBegan = await nextTurn2().then(now);
+        turnBegan = await nextTurn().then(now);
       this.#controller?.signal.throwIfAborted();
       if (this.shouldYield())
         throw new Yield();
@@ -2577,9 +2656,12 @@ var Attempt = class {
     return this.#stopped ? { release: {} } : failure(describe(error));
   }
   #returned(value) {
-    const tolerate = (change2) => !LOST_KINDS.test((this.resultChange = change2).what);
+    const judge = (change2, json) => {
+      this.resultChange = change2;
+      return isLoss(change2) ? findLoss(value, json) : void 0;
+    };
     try {
-      const result = encodePayload("result", value, void 0, tolerate);
+      const result = encodePayload("result", value, void 0, judge);
       const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
       if (size <= RESULT_BYTES_MAX)
         return { success: { result } };
@@ -2622,6 +2704,10 @@ var Runner = class {
     task.abandoned = true;
     return this.#failed(task, new Error(error), { error });
   }
+  /** Tells the hooks that the server has counted a throttled last attempt. */
+  exhausted(task) {
+    return this.#failed(task, task.error, { error: "no attempts are left", fatal: true });
+  }
   async #run(task) {
     const { operation: operation2 } = task;
     const outcome = await task.run(this.#handlers.get(operation2));
@@ -2647,12 +2733,11 @@ var Runner = class {
     const problem = (what) => this.log.warn(`a failure hook for ${job} ${what}`);
     const calls = this.#hooks.map(async (hook) => hook({ task, error, final }));
     const ends = calls.map((call) => call.catch((thrown) => problem(`threw ${describe(thrown)}`)));
-    let timer;
-    const late = new Promise((resolve3) => {
-      timer = setTimeout(() => resolve3(problem(`takes over ${HOOKS_TIMEOUT} ms`)), HOOKS_TIMEOUT);
+    await new Promise((resolve3) => {
+      const late = () => resolve3(problem(`takes over ${HOOKS_TIMEOUT} ms`));
+      const cancel = startTimeout(late, HOOKS_TIMEOUT);
+      void Promise.allSettled(ends).then(cancel).then(resolve3);
     });
-    await Promise.race([Promise.allSettled(ends), late]);
-    clearTimeout(timer);
   }
 };
 function around(inner, middleware) {
@@ -2693,6 +2778,8 @@ var Slots = class {
   }
   #waiting = /* @__PURE__ */ new Map();
   #running = /* @__PURE__ */ new Map();
+  /** Throttled last attempts, until the server says whether they count. */
+  #throttled = /* @__PURE__ */ new Map();
   /** The asynchronous context in which the worker was started. No handler runs in it. */
   #origin = new AsyncResource("FairleadWorker");
   #ended = [];
@@ -2734,6 +2821,12 @@ var Slots = class {
     if (task)
       void this.#inFreshContext(() => this.runner.abandon(task, error));
   }
+  settleThrottled(key, failed) {
+    const task = this.#throttled.get(key);
+    this.#throttled.delete(key);
+    if (task && failed)
+      void this.#inFreshContext(() => this.runner.exhausted(task));
+  }
   stopLate(now2) {
     for (const attempt of this.#running.values()) {
       if (now2 - attempt.started > attempt.timeout)
@@ -2771,7 +2864,7 @@ var Slots = class {
       this.#kind = void 0;
       this.#fill();
     };
-    queueMicrotask(() => process.nextTick(resume));
+    queueMicrotask(() => nextTick(resume));
   }
   #turnLength() {
     if (this.#turnBegan === void 0) {
@@ -2789,12 +2882,15 @@ var Slots = class {
     this.#running.set(key, task);
     const outcome = await this.runner.run(task);
     this.#running.delete(key);
+    if (outcome.failure?.retryAfter && task.lastAttempt && !task.abandoned) {
+      this.#throttled.set(key, task);
+    }
     this.#end(outcome);
     this.#fill();
   }
   #end(outcome) {
     if (this.#ended.push(outcome) === 1)
-      process.nextTick(() => this.#flush());
+      nextTick(() => this.#flush());
   }
   #flush() {
     if (this.#ended.length > 0)
@@ -3007,7 +3103,7 @@ var Worker = class {
 var defaultSlots = () => Math.max(SLOTS_DEFAULT_MIN, cpus().length);
 function startSession(workerData) {
   const options = { workerData, execArgv: [] };
-  return true ? new Thread('"use strict";var xe=Object.create;var q=Object.defineProperty;var Se=Object.getOwnPropertyDescriptor;var Re=Object.getOwnPropertyNames;var Ee=Object.getPrototypeOf,Ae=Object.prototype.hasOwnProperty;var ve=(o,e,t,n)=>{if(e&&typeof e=="object"||typeof e=="function")for(let r of Re(e))!Ae.call(o,r)&&r!==t&&q(o,r,{get:()=>e[r],enumerable:!(n=Se(e,r))||n.enumerable});return o};var S=(o,e,t)=>(t=o!=null?xe(Ee(o)):{},ve(e||!o||!o.__esModule?q(t,"default",{value:o,enumerable:!0}):t,o));var we=require("node:crypto"),j=require("node:timers/promises"),v=require("node:worker_threads");var u=o=>o.jobId+o.token;var T=class{constructor(e){this.warn=e}problem="not connected yet";#e=!1;#t;#r;answered(){this.#r!==void 0&&this.warn("the server is reachable again"),this.#e=!0,this.problem=this.#t=this.#r=void 0}isFinal(e,{code:t,message:n}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#t??=e,!this.#e||e-this.#t>=6e4)return!0}else this.#t=void 0;return e-(this.#r??-1/0)>=6e4&&(this.#r=e,this.warn(`a call to the server failed; the worker keeps trying: ${n}`)),!1}};var m=class extends Error{constructor(t,n,r={}){let{cause:s,...i}=r;super(n,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,i)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function K(o){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new m(o.code,e(o.message),{reason:o.reason??"",field:e(o.field),limit:o.limit??"",scope:o.scope??"",value:Number(o.value??0),bound:Number(o.bound??0),retryAfter:1e3*parseFloat(o.retryAfter??"0s"),existingJobId:o.existingJobId??"",outcomeUnknown:o.reason==="OUTCOME_UNKNOWN"})}function w(o,e){let t={reason:"BAD_FIELD",field:o};return new m("invalid_argument",`${o} ${e}`,t)}function p(o){if(o instanceof m)return o;throw o}var Oe=32,Me=96<<10;function V(o){let[e,t,n]=[0,0,0];for(let r of o){if(t===Oe||n>Me||e===500)break;r.checkpoint&&t++,n+=r.log?.bytesDue??0,e++}return o.splice(0,e)}function G(o){let{ref:e,lease:t,started:n,progress:r,checkpoint:s,canYield:i}=o,a=t?.checkpointBytesMax?o.used:void 0,c=t?.checkpointBytesMax&&n===void 0?!0:void 0,d={progress:r,resources:a,unstarted:c,canYield:i,checkpoint:s?.state};return{...e,...d,...o.log?.forExtension()}}function Z(o,e,{checkpoints:t=[],yields:n=[]},r){let s=new Map(t.map(a=>[u(a),a])),i=new Set(n.map(u));o.forEach((a,c)=>{let[d,l]=[u(a.ref),e[c]];if(i.has(d)!==!!a.asked&&r({type:"yield",key:d,asked:a.asked=i.has(d)}),!l)return;let f=s.get(d),h=f?f.rejection?.message:"its lease is no longer valid";!h&&a.checkpoint===l&&(a.checkpoint=void 0);let g=f?.rejection?.retryAfter!==void 0;r({type:"stored",key:d,version:l.version,error:h,again:g})})}var E=require("node:timers/promises");var L=S(require("node:http")),oe=S(require("node:https")),ie=require("node:url");function ee(o){let e=o.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=Q(Buffer.from(e.value,"base64")),n=s=>t.get(s)?.toString(),r=Q(t.get(9)??Buffer.alloc(0));if(!n(1))throw new Error("the rejection has no code");return{code:n(1),reason:n(2),message:n(3)??"",field:n(4),limit:n(5),scope:n(6),value:n(7),bound:n(8),retryAfter:`${(Number(r.get(1)??0)+Number(r.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:n(10)}}function Q(o){let e=0,t=i=>{if(i<0||e+i>o.length)throw new Error("the message is truncated");return o.subarray(e,e+=i)},n=()=>{for(let i=0n,a=0n;a<70n;a+=7n){let[c]=t(1);if(i|=BigInt(c&127)<<a,c<128)return BigInt.asIntN(64,i)}throw new Error("a varint is too long")},r={0:n,1:()=>t(8),2:()=>t(Number(n())),5:()=>t(4)},s=new Map;for(;e<o.length;){let i=Number(n());s.set(i>>3,r[i&7]())}return s}var Le=S(require("node:http")),_e=S(require("node:https")),J=require("node:net"),ne=require("node:url");function te(o,e=0){return e+Math.random()*Math.min(2e3,50*2**(o-1))}var st=10/1e3;var O=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let n=!t.reason&&e>2e3&&e<this.ms;return n&&(this.ms=Math.max(2e3,e*3/4)),n}};function D(o){let{protocol:e,hostname:t,port:n,auth:r}=(0,ne.urlToHttpOptions)(new URL(o)),s={};r&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(r).toString("base64")}`);let i=(0,J.isIP)(t)?"":t;return{protocol:e,hostname:t,port:n,servername:i,headers:s}}var R=class extends Error{};function re(o,e,t){let n=o,r=n.createConnection.bind(o),s=`${t.hostname}:${t.port||443}`,i={...D(e),method:"CONNECT",path:s,agent:!1};i.headers.Host=s,n.createConnection=(a,c)=>{let d=(i.protocol==="https:"?_e:Le).request(i),l=setTimeout(()=>d.destroy(new Error("timed out")),1e4),f=h=>{clearTimeout(l),c(new R(`the proxy ${new URL(e).host} failed: ${h}`))};d.on("error",h=>f(h.message||`${h.code}`)),d.on("connect",({statusCode:h=0},g)=>{if(h<200||h>299)return g.destroy(),f(`HTTP ${h}`);clearTimeout(l);try{c(null,r({...a,socket:g.setNoDelay()},c))}catch(F){g.destroy(),c(F)}}),d.end()}}var se={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},U="not a Fairlead response",M=class{#e;#t;#r;#s;#n;constructor(e,t){let n=new URL(e.url),{tls:r,proxy:s}=e,{protocol:i,hostname:a,port:c}=(0,ie.urlToHttpOptions)(n);this.#e=e.url;let d=s&&!r?D(s):void 0,l=d??{protocol:i,hostname:a,port:c},f=l.protocol==="https:";this.#t=f?new oe.Agent({...se,...r}):new L.Agent(se),s&&r&&re(this.#t,s,n),this.#r={...l,method:"POST",agent:this.#t},this.#s=`${d?e.url:n.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#n={...d&&{...d.headers,Host:n.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#n["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,n){let{tenant:r,cell:s,signal:i,timeout:a=1e4}=n;i?.throwIfAborted();let c=this.#s+e,d=L.request({...this.#r,path:c,headers:this.#n,signal:i});r&&d.setHeader("Fairlead-Tenant",encodeURIComponent(r)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=setTimeout(()=>d.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),h;try{h=await $e(d,t)}catch(g){throw i?.throwIfAborted(),this.#a(d,g)}finally{clearTimeout(f)}return i?.throwIfAborted(),Ie(h)}close(){this.#t.maxFreeSockets=0;for(let e of Object.values(this.#t.freeSockets).flat())e?.destroy()}#a(e,t){let n=t.message||t.code;if(e.socket?.authorizationError)return new m("unauthenticated",`the certificate of ${this.#e} is not trusted (${n}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let r=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof R,s=`${r?"cannot connect to":"no answer from"} ${this.#e}: ${n}`;return new m("unavailable",s,{outcomeUnknown:!r,cause:t})}};function $e(o,e){return new Promise((t,n)=>{o.on("error",n).on("response",r=>{let s=[];r.on("data",i=>s.push(i)),r.on("error",n).on("end",()=>t({head:r,chunks:s}))}),o.end(e)})}function Ie({head:o,chunks:e}){let t=o.statusCode??0,n=Buffer.concat(e).toString(),r;try{let s=JSON.parse(n);if(t===200&&s&&typeof s=="object")return s;r=K(ee(s.details))}catch{let s=Math.max(0,1e3*Number(o.headers["retry-after"])||0);r=H(`HTTP ${t} ${JSON.stringify(n.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw r}function H(o,e){let t=`${U} (${o}): check the address and any proxy`;return new m("unavailable",t,{outcomeUnknown:!0,...e})}var ae=1e4,_=1e3,Ne=250,Be=16,ce=({jobId:o,token:e})=>({jobId:o,token:e}),de=(o="0s")=>1e3*parseFloat(o),P=class{constructor(e,t){this.transport=e;this.host=t}#e;#t=[];#r=0;#s=ae;#n=!1;async post(e,t,n){let r=this.#e??await this.#a(n.signal);return e==="Lease"?this.#x(r,t,n):this.#t.length===0?this.#d(r,e,t,n):this.#g(r,t,n)}byCell(e){return[void 0,...this.#t].map(n=>e.filter(({ref:r})=>this.#o(r)===n))}async leave(){if(this.#n=!0,!this.#e?.cell&&!this.#e?.unassigned)return;let e=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",e,{timeout:_}).catch(p)}async flush(){return await this.#u(),this.#t.reduce((e,t)=>e+t.unsent.size,0)}async#a(e){try{return await this.#m(e)}catch(t){e?.throwIfAborted();let{code:n,message:r,outcomeUnknown:s}=p(t);if(!(r.includes(U)&&!s)&&n!=="permission_denied"&&n!=="unimplemented")throw t;return this.#h({})}}async#l(){for(await(0,E.setTimeout)(this.#s);!this.#n;await(0,E.setTimeout)(this.#s))await this.#m().catch(p)}async#c(){for(;;)await(0,E.setTimeout)(Ne),await this.#u()}async#m(e){let{request:t}=this.host,n=Math.min(t.slots,this.host.held().length),{cell:r,group:s}=this.#e??{},i=JSON.stringify({...t,slotsBusy:n,cell:r,group:s}),a=await this.transport.post("FleetService/Assign",i,{signal:e});return this.#s=Math.max(100,de(a.interval)||ae),this.#h(a)}#h(e){let t=this.#e;if(t&&t.cell===e.cell&&t.group===e.group&&t.unassigned===e.unassigned)return t;e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#r++;let n=this.host.request.session+(t?`-${this.#r}`:""),r={...e,session:n,calls:0,leases:new Map,unsent:new Map};if(this.#e=r,t){for(let s of this.host.held())this.#o(s)||t.leases.set(u(s),s);this.#t.push(t),this.host.announce()}else this.#l(),this.#c();return r}#o(e){return this.#t.find(t=>t.leases.has(u(e)))}async#d(e,t,n,r){let s={};if(e.unassigned)return s;let{session:i,cell:a}=e,c=JSON.stringify({...n,session:i});e.calls++;try{s=await this.transport.post(`WorkerService/${t}`,c,{...r,cell:a})}finally{e.calls--}if(e!==this.#e)for(let d of s.leases??[])e.leases.set(u(d),ce(d));return s}async#x(e,t,n){let r=t.held.filter(d=>!this.#o(d)),s=t.slots-(t.held.length-r.length);if(e.unassigned||s<1)return(0,E.setTimeout)(de(t.wait),{},{signal:n.signal});let i=e.cell?!0:void 0,a=s<t.slots?{prefetch:0}:{},c={...t,...a,slots:s,held:r,floating:i,group:e.group};return e.last=c,this.#d(e,"Lease",c,n)}async#g(e,t,n){let{outcomes:r=[],extensions:[s]=[]}=t,i=s&&this.#o(s);if(i)return this.#d(i,"Report",t,{timeout:_});let a=r.map(h=>this.#o(h)??e),c=h=>r.filter((g,F)=>a[F]===h),d=new Map;for(let h of new Set(a))h!==e&&d.set(h,await this.#i(h,c(h)));let l={...t,outcomes:c(e)},f=await this.#d(e,"Report",l,n);return d.set(e,f),{...f,results:a.map(h=>d.get(h)?.results?.shift()??{})}}async#i(e,t){let n={};try{n=await this.#d(e,"Report",{outcomes:t},{timeout:_})}catch(r){if(p(r).code!=="not_found"){for(let s of t)e.unsent.set(u(s),s);return n}}for(let r of t)e.unsent.delete(u(r));return n}async#u(){for(let e of[...this.#t]){let{leases:t,unsent:n}=e,r=new Set(this.host.held().map(u)),s=[...t.keys()].filter(i=>!r.has(i));for(let i of s)t.delete(i);s.length>0&&this.host.announce(),e.last&&e.calls===0&&await this.#S(e,e.last),n.size>0&&await this.#i(e,[...n.values()].slice(0,Be)),t.size+n.size+e.calls===0&&!e.last&&(this.#t=this.#t.filter(i=>i!==e))}}async#S(e,t){e.last=void 0;let n=[...e.leases.values(),...e.unsent.values()].map(ce),r={...t,sequence:t.sequence+1,held:n,wait:"0s",leaving:!0};await this.#d(e,"Lease",r,{timeout:_}).catch(p)}};var le=require("node:events"),he=require("node:http");async function ue(o,e){let t=(0,he.createServer)(({url:s=""},i)=>{let a=e.get(s.split("?")[0]),c=a?a():`not found: use ${[...e.keys()].join(" or ")}`;i.writeHead(c?a?503:404:200,{"Content-Type":"text/plain"}),i.end(`${c??"ok"}\n`)});try{await(0,le.once)(t.listen(o),"listening")}catch(s){throw w("healthListen",`cannot be used: ${s.message}`)}let{address:n,port:r}=t.address();return`http://${n.includes(":")?`[${n}]`:n}:${r}`}var je=2,fe=64,W=1e3,$=class{constructor(e){this.capacity=e}held=new Map;active=0;draining=!1;blocked=!1;#e=[];#t=new Set;#r=0;#s=!1;grant({jobId:e,token:t},n,r){let s={jobId:e,token:t};this.held.set(u(s),{ref:s,expires:n,lease:r}),this.active++}end(e){let t=this.held.get(u(e));!t||t.ended||(t.ended=!0,this.active--,this.#e.push(t.log?{...e,...t.log.fields}:e))}get accepting(){return!this.draining&&!this.blocked}get room(){return Math.max(0,this.capacity-this.held.size)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.room>0&&(this.#s||this.active===this.held.size)}get canReport(){return this.#e.length>0&&this.#t.size<je}get reportIsFull(){return this.#e.length>=fe||this.active===0}openReport(){let[e,t]=[0,0];for(let s of this.#e){if(t+=Fe(s),e===fe||e>0&&t>1048576)break;e++}this.#t.add(++this.#r);let n=Math.max(0,this.capacity-this.held.size+e),r=this.accepting?Math.min(W,n):0;return{sequence:this.#r,outcomes:this.#e.splice(0,e),maxJobs:r}}closeReport(e,t){this.#t.delete(e.sequence),this.#s=t===0;for(let n of e.outcomes)this.held.delete(u(n))}overtaken(e){return e.sequence<this.#r}get answeredSequence(){return Math.min(this.#r+1,...this.#t)-1}};function Fe({success:o,failure:e,checkpoint:t,log:n=""}){let r=o?.result??t;return 2*(n.length+(e?.error.length??0))+(r?.json??r?.data??"").length}var Je=10;var I=class{constructor(e){this.bytesMax=e}#e="";#t=!1;#r=0;add(e){this.#e+=e,this.#r=0,this.#e.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#e,logTruncated:this.#t}}get bytesDue(){return this.#r>0?0:Math.min(3*this.#e.length,this.bytesMax)}forExtension(){if(!(--this.#r>=0))return this.#r=Je-1,this.fields}resend(){this.#r=0}#s(){let e=Buffer.from(this.#e),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#t||=t>0,this.#e=e.toString("utf8",t)}};var N=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#e=new Int32Array(e)}#e;#t=[];#r=0;#s=0;beat(){Atomics.add(this.#e,0,1)}start([e,t]){return Atomics.compareExchange(this.#e,e,t,-t)===t}get beats(){return Atomics.load(this.#e,0)}issue(){let e=this.#t.pop()??++this.#r;return this.#s=this.#s%2147483647+1,Atomics.store(this.#e,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#e,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#e,e,t,0)===t}discard([e]){Atomics.store(this.#e,e,0),this.#t.push(e)}};var me=require("node:fs"),ge=require("node:timers/promises");var pe=50,De=1e3,B=class{constructor(e,t,n,r){this.settings=e;this.ledger=t;this.tickets=n;this.send=r;this.#e=e.offer.slots}failure;#e;#t=new Set;#r=0;#s=0;#n=Promise.resolve();get stuck(){return this.#t.size}returned(e){this.#t.size>0&&this.#t.delete(u(e))}check(e){let{ledger:t,tickets:n}=this,{beats:r}=n;[this.#s,this.#r]=[r===this.#r?this.#s+1:0,r],t.blocked=this.#s>=pe,this.#s===pe&&X("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:i}=s;!i||s.ended||(n.hasStarted(i.ticket)?this.#l(s,i,e):this.#a()&&n.takeBack(i.ticket)&&t.end({...s.ref,release:{}}))}this.stuck>0&&(t.blocked||2*this.stuck>=this.#e)&&(this.failure??=`${this.stuck} of ${this.#e} slots are stuck: restart the worker`)}async finish(){await this.#n,!(!this.failure||!this.ledger.blocked)&&(X(`${this.failure}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL"))}#a(){return this.ledger.blocked||this.stuck>0&&this.ledger.active+this.stuck>this.#e}#l(e,t,n){let r=parseFloat(t.executionTimeout??"Infinity");if(n-(e.started??=n)<1e3*r+this.settings.timeoutGrace||this.#s>2&&!this.ledger.blocked)return;let s=`execution time-out of ${r}s: the handler did not stop`,i={error:s,timedOut:t.logBytesMax?!0:void 0};this.ledger.end({...e.ref,failure:i,checkpoint:e.checkpoint?.state}),this.#t.add(u(t)),this.send({type:"stuck",key:u(t),error:s});let c=`the handler of ${`${t.jobId} (${t.operation}, tenant ${t.tenant})`} is stuck; its slot is out of service`;if(!this.ledger.blocked){let l="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${c}. ${l}`})}let d=l=>X(`${c}:\n${l}`);this.#n=this.#n.then(Ue).then(d)}};function X(o){try{(0,me.writeSync)(2,`fairlead: ${o}\n`)}catch{}}async function Ue(){let o="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:r})=>t.set(r.scriptId,r.url));let n=new Promise(r=>e.once("Debugger.paused",({params:s})=>{let i=s.callFrames.slice(0,30).map(({functionName:a,location:c})=>{let d=`${t.get(c.scriptId)}:${c.lineNumber+1}`;return`    at ${a||"<anonymous>"} (${d})`});r(i.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([n,(0,ge.setTimeout)(De,o)]).finally(()=>{e.disconnect()})}catch{return o}}var C=class{constructor(e,t,n){this.slots=e;this.minimum=t;this.horizon=n;this.size=t}size;#e={since:0,ended:0,busy:0,heldMax:0};#t=0;#r=0;#s=0;#n=!1;observe(e,t,n){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let r=this.#e;return this.#t>0&&(r.busy+=e-this.#r),r.ended+=Math.max(0,this.#t-n),r.heldMax=Math.max(r.heldMax,t),this.#t=n,this.#r=e,e-r.since>=5*this.horizon&&this.#a(e)}#a(e){let{ended:t,busy:n,heldMax:r}=this.#e;this.#e={since:e,ended:0,busy:0,heldMax:0};let s=this.#t-this.slots>Math.max(this.minimum,t),i=s&&this.#n;this.#n=s,i&&(this.#s=e+100*5*this.horizon);let a=t*this.horizon/Math.max(n,1e-6),c=Math.min(a,2*(r-this.slots),256),d=c>=1&&e>=this.#s?2**Math.floor(Math.log2(c)):0;return this.size=Math.max(this.minimum,d),i}};var{hasOwnProperty:Ot}=Object.prototype;var ye=require("node:crypto"),He=(0,ye.randomUUID)(),Lt=new RegExp(`"${He}(-?\\\\d+)"`,"g");var We=1e12;function Xe(o,e){if(!Number.isFinite(e))throw w(o,`is ${e}: give milliseconds`);return e}function be(o,e){if(e!==void 0){if(Xe(o,e)<=We)return`${(e/1e3).toFixed(9)}s`;throw w(o,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var ze=1,Ye=3e3,qe=1e3,Ke=1e4,Ve=500,z=1e3,y=o=>v.parentPort?.postMessage(JSON.stringify(o)),k=o=>y({type:"log",level:"warn",message:o});function x(o,e){o.length>0&&y({type:"recall",keys:o,reason:e})}var Y=class{constructor(e){this.settings=e;if(this.#s=new M(e.endpoint,e.cell),this.#n=new $(e.offer.slots+e.offer.prefetch),this.#a=new C(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#l=new N(e.tickets),this.#c=new B(e,this.#n,this.#l,y),e.cell||e.offer.group)return;let{worker:t,operations:n,classes:r,slots:s}=e.offer;this.#o=new P(this.#s,{request:{session:this.#e,worker:t,operations:n,classes:r,slots:s,labels:e.labels},held:()=>[...this.#n.held.values()].map(i=>i.ref),announce:()=>void(this.#n.draining||this.#p()),warn:k})}#e=(0,we.randomUUID)();#t=new T(k);#r=new O;#s;#n;#a;#l;#c;#m=performance.now();#h=!1;#o;#d=0;#x=0;#g=0;#i;#u;async start(){let{health:e}=this.settings;try{let t=e&&await ue(e,this.#S());t&&y({type:"log",level:"info",message:`health endpoint: ${t}/-/health`})}catch(t){return this.#b(p(t))}setInterval(()=>this.#_(),100),this.#f()}#S(){let e=()=>this.#c.failure,t=()=>e()??(this.#n.draining?"stopping":this.#t.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":for(let t of e.outcomes)this.#c.returned(t),this.#n.end(t);return this.#f();case"progress":{let t=this.#n.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#n.held.get(e.key);t&&(t.used=e.resources);return}case"logged":{let t=this.#n.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new I(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#n.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R()):void 0}case"stop":this.#d++,this.#b()}}#f(e=!1){let t=this.#n;for(t.accepting&&this.#v();t.canReport&&(e||t.reportIsFull);)this.#O(t.openReport());t.canReport?this.#u??=setTimeout(()=>this.#f(!0),ze):(clearTimeout(this.#u),this.#u=void 0);let n=performance.now()-this.#g>Ke;t.accepting&&!this.#i&&(t.wantsLease||n)&&this.#p()}#v(){let[e,t,n]=[this.#n,this.#a,performance.now()],{offer:r}=this.settings;if(t.observe(n,e.held.size,e.active)){let d=[...e.held].filter(([,l])=>!l.ended);x(d.slice(t.slots+t.minimum).map(([l])=>l))}let{stuck:s}=this.#c,[i,a]=[t.slots-s,s>0?0:t.size];e.capacity=i+a,!(!(i!==r.slots||a!==r.prefetch)||e.held.size>e.capacity)&&(this.#i&&n-this.#g<Ve||(Object.assign(r,{slots:i,prefetch:a}),this.#p()))}async#p(){this.#i?.abort();let{signal:e}=this.#i=new AbortController,t={...this.settings.offer,maxJobs:Math.min(W,this.#n.capacity),sequence:++this.#x,reportSequence:this.#n.answeredSequence,held:this.#n.live.map(n=>n.ref)};try{if(this.#n.accepting)await this.#T(t,e);else{let n={...t,maxJobs:1,wait:"0.001s"};this.#y(await this.#k("Lease",n,{signal:e,timeout:z}))}}catch(n){e.aborted||p(n)}e.aborted||(this.#i=void 0,this.#f())}async#T(e,t){let n=this.#n.room>0;for(let r=0;;){let s=this.#g=performance.now(),i=this.settings.health&&this.#t.problem,a=n&&!i?this.#r.ms:0,c={...e,wait:be("wait",a)};try{let d=await this.#k("Lease",c,{signal:t,timeout:a+1e4}),l=performance.now()-s;this.#r.answered(l),this.#y(d),a>0&&!d.leases&&l<1e3&&await(0,j.setTimeout)(100);return}catch(d){let l=p(d);if(this.#r.wasCut(performance.now()-s,l))continue;await this.#A(++r,l)}}}async#O(e){let t,n=0;for(;;)try{if(t=await this.#k("Report",e,{}),t.results?.length===e.outcomes.length)break;throw H("results are missing")}catch(r){await this.#A(++n,p(r))}for(let r of e.outcomes){let s=this.#n.held.get(u(r))?.lease?.ticket;s&&this.#l.discard(s)}this.#n.closeReport(e,t.leases?.length??0),t.results.forEach(({rejection:r},s)=>{r&&this.#M(e.outcomes[s],r)}),this.#y(t),n>0&&this.#n.overtaken(e)&&this.#p(),this.#f()}#M({jobId:e,token:t,release:n,runTime:r},{reason:s,message:i}){if(n||k(`the outcome of ${e} does not count: ${i}`),s!=="BAD_FIELD"||!r)return;let a={error:`the server rejected the result: ${i}`,fatal:!0};y({type:"log",level:"error",message:`${e} failed permanently: ${a.error}`}),this.#n.grant({jobId:e,token:t},1/0),this.#n.end({jobId:e,token:t,failure:a})}#y({cancels:e=[],recalls:t=[],leases:n=[]}){let r=this.#n;for(let a of e.map(u)){let c=r.held.get(a);!c||c.cancelled||(c.cancelled=!0,x([a],"cancelled"))}x(t.map(u));let s=performance.now()+this.settings.leaseDuration,i=n.map(a=>Object.assign(a,{ticket:this.#l.issue()}));for(let a of i)r.grant(a,s,a),r.accepting||r.end({jobId:a.jobId,token:a.token,release:{}});n.length>0&&r.accepting&&y({type:"add",leases:i})}async#R(){if(!this.#h){this.#h=!0;for(let e=this.#E();e.length>0;e=this.#E())await this.#L(e);this.#h=!1}}#E(){let e=[...this.#n.held.values()],t=Math.min(Ye,this.settings.leaseDuration/3),n=e.some(r=>r.checkpoint??r.canYield)?qe:t;return performance.now()-this.#m<n?e.filter(r=>r.checkpoint?.awaited):(this.#m=performance.now(),e)}async#L(e){let{leaseDuration:t}=this.settings,n=Math.min(1e4,t/3),r=(this.#o?.byCell(e)??[e]).filter(s=>s.length>0);for(;r.length>0;){let s=V(r[0]);r[0].length===0&&r.shift();let[i,a]=[performance.now(),s.map(c=>c.checkpoint)];for(let c of a)c&&(c.awaited=!1);try{let c=s.map(G),d=await this.#k("Report",{extensions:c},{timeout:n});this.#y(d);for(let l of s)l.expires=i+t;Z(s,a,d,y)}catch(c){p(c);for(let d of s)d.log?.resend()}}}#_(){let e=performance.now()+100,n=this.#n.live.filter(s=>!s.ended&&s.expires<e).map(s=>u(s.ref));x(n,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let r=this.#n.blocked;this.#c.check(performance.now()),this.#n.blocked&&!r&&this.#i&&this.#p(),this.#c.failure&&this.#b(),this.#R(),this.#f()}async#b(e){let t=this.#n,{held:n}=t,{drainTimeout:r,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0,x([...n.keys()]),this.#i&&this.#p();let i=this.#o?.leave(),a=()=>t.active===0;await this.#w(a,100,0),a()||k(`stopping: ${t.active} running jobs have ${r/1e3} s`),await this.#w(a,r,0),x([...n.keys()],"shutdown"),await this.#w(a,s,z),a()||k(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:l,checkpoint:f}of n.values())t.end({...l,release:{},checkpoint:f?.state});await this.#w(()=>n.size===0&&!this.#i,1e4,z),await i;let c=n.size+(await this.#o?.flush()??0);c>0&&k(`${c} outcomes were not reported; those jobs run again`);let d=this.#c.failure;await this.#c.finish(),y({type:"end",refusal:e&&{...e,message:e.message},stuck:d})}async#w(e,t,n){let r=performance.now()+t;for(;!e()&&performance.now()<r;)this.#d>1&&(r=Math.min(r,performance.now()+n)),await(0,j.setTimeout)(100/10)}async#k(e,t,n){let r=()=>JSON.stringify({session:this.#e,...t}),s=await(this.#o?.post(e,t,n)??this.#s.post(`WorkerService/${e}`,r(),n));return this.#t.answered(),s}async#A(e,t){this.#t.isFinal(performance.now(),t)&&this.#b(t),await(0,j.setTimeout)(te(e,t.retryAfter))}},ke=new Y(v.workerData);v.parentPort?.on("message",o=>ke.handle(JSON.parse(o)));ke.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
+  return true ? new Thread('"use strict";var Te=Object.create;var G=Object.defineProperty;var ve=Object.getOwnPropertyDescriptor;var Ae=Object.getOwnPropertyNames;var Oe=Object.getPrototypeOf,Me=Object.prototype.hasOwnProperty;var Le=(o,e,t,r)=>{if(e&&typeof e=="object"||typeof e=="function")for(let n of Ae(e))!Me.call(o,n)&&n!==t&&G(o,n,{get:()=>e[n],enumerable:!(r=ve(e,n))||r.enumerable});return o};var b=(o,e,t)=>(t=o!=null?Te(Oe(o)):{},Le(e||!o||!o.__esModule?G(t,"default",{value:o,enumerable:!0}):t,o));var Re=require("node:crypto"),J=require("node:timers/promises"),A=require("node:worker_threads");var l=o=>o.jobId+o.token;var O=class{constructor(e){this.warn=e}problem="not connected yet";#e=!1;#t;#n;answered(){this.#n!==void 0&&this.warn("the server is reachable again"),this.#e=!0,this.problem=this.#t=this.#n=void 0}isFinal(e,{code:t,message:r}){if(this.problem=`the last call to the server failed: ${t}`,t==="invalid_argument"||t==="unimplemented")return!0;if(t==="unauthenticated"||t==="permission_denied"){if(this.#t??=e,!this.#e||e-this.#t>=6e4)return!0}else this.#t=void 0;return e-(this.#n??-1/0)>=6e4&&(this.#n=e,this.warn(`a call to the server failed; the worker keeps trying: ${r}`)),!1}};function U(o,e,t){let r=Symbol.for(`fairlead.${e}`);Object.defineProperty(o.prototype,r,{value:!0}),Object.defineProperty(o,Symbol.hasInstance,{value(n){return this!==o?Function.prototype[Symbol.hasInstance].call(this,n):n?.[r]===!0||!!t&&n?.name===e&&t(n)}})}var m=class extends Error{constructor(t,r,n={}){let{cause:s,...i}=n;super(r,s===void 0?void 0:{cause:s});this.code=t;Object.assign(this,i)}name="FairleadError";reason="";field="";limit="";scope="";value=0;bound=0;retryAfter=0;existingJobId="";outcomeUnknown=!1;get transient(){return this.code==="resource_exhausted"||this.code==="aborted"?this.retryAfter>0&&this.reason!=="QUOTA":this.code==="unavailable"||this.code==="deadline_exceeded"}};function Z(o){let e=(t="")=>t.replace(/^jobs\\[\\d+\\]/,"job");return new m(o.code,e(o.message),{reason:o.reason??"",field:e(o.field),limit:o.limit??"",scope:o.scope??"",value:Number(o.value??0),bound:Number(o.bound??0),retryAfter:1e3*parseFloat(o.retryAfter??"0s"),existingJobId:o.existingJobId??"",outcomeUnknown:o.reason==="OUTCOME_UNKNOWN"})}function k(o,e){let t={reason:"BAD_FIELD",field:o};return new m("invalid_argument",`${o} ${e}`,t)}function p(o){if(o instanceof m)return o;throw o}var H=class extends Error{name="WorkerStuck"};U(m,"FairleadError");U(H,"WorkerStuck");var Pe=32,Ie=96<<10;function Q(o){let[e,t,r]=[0,0,0];for(let n of o){if(t===Pe||r>Ie||e===500)break;n.checkpoint&&t++,r+=n.log?.bytesDue??0,e++}return o.splice(0,e)}function ee(o){let{ref:e,lease:t,started:r,progress:n,checkpoint:s,canYield:i}=o,a=t?.checkpointBytesMax?o.used:void 0,c=t?.checkpointBytesMax&&r===void 0?!0:void 0,d={progress:n,resources:a,unstarted:c,canYield:i,checkpoint:s?.state};return{...e,...d,...o.log?.forExtension()}}function te(o,e,{checkpoints:t=[],yields:r=[]},n){let s=new Map(t.map(a=>[l(a),a])),i=new Set(r.map(l));o.forEach((a,c)=>{let[d,u]=[l(a.ref),e[c]];if(i.has(d)!==!!a.asked&&n({type:"yield",key:d,asked:a.asked=i.has(d)}),!u)return;let f=s.get(d),h=f?f.rejection?.message:"its lease is no longer valid";!h&&a.checkpoint===u&&(a.checkpoint=void 0);let y=f?.rejection?.retryAfter!==void 0;n({type:"stored",key:d,version:u.version,error:h,again:y})})}var T=require("node:timers/promises");var P=b(require("node:http")),ce=b(require("node:https")),de=require("node:url");function ne(o){let e=o.find(({type:s})=>/(^|\\/)fairlead\\.v1\\.Rejection$/.test(s)),t=re(Buffer.from(e.value,"base64")),r=s=>t.get(s)?.toString(),n=re(t.get(9)??Buffer.alloc(0));if(!r(1))throw new Error("the rejection has no code");return{code:r(1),reason:r(2),message:r(3)??"",field:r(4),limit:r(5),scope:r(6),value:r(7),bound:r(8),retryAfter:`${(Number(n.get(1)??0)+Number(n.get(2)??0)/1e9).toFixed(9)}s`,existingJobId:r(10)}}function re(o){let e=0,t=i=>{if(i<0||e+i>o.length)throw new Error("the message is truncated");return o.subarray(e,e+=i)},r=()=>{for(let i=0n,a=0n;a<70n;a+=7n){let[c]=t(1);if(i|=BigInt(c&127)<<a,c<128)return BigInt.asIntN(64,i)}throw new Error("a varint is too long")},n={0:r,1:()=>t(8),2:()=>t(Number(r())),5:()=>t(4)},s=new Map;for(;e<o.length;){let i=Number(r());s.set(i>>3,n[i&7]())}return s}var Be=b(require("node:http")),je=b(require("node:https")),W=require("node:net"),oe=require("node:url");function se(o,e=0){return e+Math.random()*Math.min(2e3,50*2**(o-1))}var pt=10/1e3;var M=class{ms=25e3;answered(e){e>=this.ms&&(this.ms=Math.min(25e3,this.ms*17/16))}wasCut(e,t){let r=!t.reason&&e>2e3&&e<this.ms;return r&&(this.ms=Math.max(2e3,e*3/4)),r}};var $e=b(require("node:perf_hooks")),Ne=b(require("node:timers")),Ce=b(require("node:timers/promises")),{clearInterval:gt,clearTimeout:R,setImmediate:yt,setInterval:bt,setTimeout:L}=Ne,{setImmediate:wt,setTimeout:kt}=Ce,{performance:xt}=$e,{nextTick:St}=process,{queueMicrotask:Rt}=globalThis;function X(o){let{protocol:e,hostname:t,port:r,auth:n}=(0,oe.urlToHttpOptions)(new URL(o)),s={};n&&(s["Proxy-Authorization"]=`Basic ${Buffer.from(n).toString("base64")}`);let i=(0,W.isIP)(t)?"":t;return{protocol:e,hostname:t,port:r,servername:i,headers:s}}var E=class extends Error{};function ie(o,e,t){let r=o,n=r.createConnection.bind(o),s=`${t.hostname}:${t.port||443}`,i={...X(e),method:"CONNECT",path:s,agent:!1};i.headers.Host=s,r.createConnection=(a,c)=>{let d=(i.protocol==="https:"?je:Be).request(i),u=L(()=>d.destroy(new Error("timed out")),1e4),f=h=>{R(u),c(new E(`the proxy ${new URL(e).host} failed: ${h}`))};d.on("error",h=>f(h.message||`${h.code}`)),d.on("connect",({statusCode:h=0},y)=>{if(h<200||h>299)return y.destroy(),f(`HTTP ${h}`);R(u);try{c(null,n({...a,socket:y.setNoDelay()},c))}catch(D){y.destroy(),c(D)}}),d.end()}}var ae={keepAlive:!0,maxFreeSockets:16,timeout:3e4,noDelay:!0},z="not a Fairlead response",_=class{#e;#t;#n;#s;#r;constructor(e,t){let r=new URL(e.url),{tls:n,proxy:s}=e,{protocol:i,hostname:a,port:c}=(0,de.urlToHttpOptions)(r);this.#e=e.url;let d=s&&!n?X(s):void 0,u=d??{protocol:i,hostname:a,port:c},f=u.protocol==="https:";this.#t=f?new ce.Agent({...ae,...n}):new P.Agent(ae),s&&n&&ie(this.#t,s,r),this.#n={...u,method:"POST",agent:this.#t},this.#s=`${d?e.url:r.pathname.replace(/\\/$/,"")}/fairlead.v1.`,this.#r={...d&&{...d.headers,Host:r.host},Authorization:`Bearer ${e.token}`,"User-Agent":"fairlead-node","Content-Type":"application/json","Connect-Protocol-Version":"1","Accept-Encoding":"identity"},t&&(this.#r["Fairlead-Cell"]=encodeURIComponent(t))}async post(e,t,r){let{tenant:n,cell:s,signal:i,timeout:a=1e4}=r;i?.throwIfAborted();let c=this.#s+e,d=P.request({...this.#n,path:c,headers:this.#r,signal:i});n&&d.setHeader("Fairlead-Tenant",encodeURIComponent(n)),s&&d.setHeader("Fairlead-Cell",encodeURIComponent(s));let f=L(()=>d.destroy(new Error(`timed out after ${Math.round(a)} ms`)),a),h;try{h=await Je(d,t)}catch(y){throw i?.throwIfAborted(),this.#i(d,y)}finally{R(f)}return i?.throwIfAborted(),De(h)}close(){this.#t.maxFreeSockets=0;for(let e of Object.values(this.#t.freeSockets).flat())e?.destroy()}#i(e,t){let r=t.message||t.code;if(e.socket?.authorizationError)return new m("unauthenticated",`the certificate of ${this.#e} is not trusted (${r}): check the address, and give the cluster\'s ca.crt as caFile or FAIRLEAD_CA_FILE`,{cause:t});let n=t.code==="ECONNREFUSED"||t.syscall==="getaddrinfo"||t instanceof E,s=`${n?"cannot connect to":"no answer from"} ${this.#e}: ${r}`;return new m("unavailable",s,{outcomeUnknown:!n,cause:t})}};function Je(o,e){return new Promise((t,r)=>{o.on("error",r).on("response",n=>{let s=[];n.on("data",i=>s.push(i)),n.on("error",r).on("end",()=>t({head:n,chunks:s}))}),o.end(e)})}function De({head:o,chunks:e}){let t=o.statusCode??0,r=Buffer.concat(e).toString(),n;try{let s=JSON.parse(r);if(t===200&&s&&typeof s=="object")return s;n=Z(ne(s.details))}catch{let s=Math.max(0,1e3*Number(o.headers["retry-after"])||0);n=q(`HTTP ${t} ${JSON.stringify(r.slice(0,160).trim())}`,{outcomeUnknown:t<300||t>=500,retryAfter:Math.min(s,2e3)})}throw n}function q(o,e){let t=`${z} (${o}): check the address and any proxy`;return new m("unavailable",t,{outcomeUnknown:!0,...e})}var le=1e4,I=1e3,Ue=250,He=16,ue=({jobId:o,token:e})=>({jobId:o,token:e}),he=(o="0s")=>1e3*parseFloat(o),$=class{constructor(e,t){this.transport=e;this.host=t}#e;#t=[];#n=0;#s=le;#r=!1;async post(e,t,r){let n=this.#e??await this.#i(r.signal);return e==="Lease"?this.#x(n,t,r):this.#t.length===0?this.#d(n,e,t,r):this.#g(n,t,r)}byCell(e){return[void 0,...this.#t].map(r=>e.filter(({ref:n})=>this.#a(n)===r))}async leave(){if(this.#r=!0,!this.#e?.cell&&!this.#e?.unassigned)return;let e=JSON.stringify({...this.host.request,leaving:!0});await this.transport.post("FleetService/Assign",e,{timeout:I}).catch(p)}async flush(){return await this.#f(),this.#t.reduce((e,t)=>e+t.unsent.size,0)}async#i(e){try{return await this.#h(e)}catch(t){e?.throwIfAborted();let{code:r,message:n,outcomeUnknown:s}=p(t);if(!(n.includes(z)&&!s)&&r!=="permission_denied"&&r!=="unimplemented")throw t;return this.#u({})}}async#l(){for(await(0,T.setTimeout)(this.#s);!this.#r;await(0,T.setTimeout)(this.#s))await this.#h().catch(p)}async#o(){for(;;)await(0,T.setTimeout)(Ue),await this.#f()}async#h(e){let{request:t}=this.host,r=Math.min(t.slots,this.host.held().length),{cell:n,group:s}=this.#e??{},i=JSON.stringify({...t,slotsBusy:r,cell:n,group:s}),a=await this.transport.post("FleetService/Assign",i,{signal:e});return this.#s=Math.max(100,he(a.interval)||le),this.#u(a)}#u(e){let t=this.#e;if(t&&t.cell===e.cell&&t.group===e.group&&t.unassigned===e.unassigned)return t;e.unassigned&&this.host.warn(`no cell is assigned to this worker; waiting: ${e.reason}`),this.#n++;let r=this.host.request.session+(t?`-${this.#n}`:""),n={...e,session:r,calls:0,leases:new Map,unsent:new Map};if(this.#e=n,t){for(let s of this.host.held())this.#a(s)||t.leases.set(l(s),s);this.#t.push(t),this.host.announce()}else this.#l(),this.#o();return n}#a(e){return this.#t.find(t=>t.leases.has(l(e)))}async#d(e,t,r,n){let s={};if(e.unassigned)return s;let{session:i,cell:a}=e,c=JSON.stringify({...r,session:i});e.calls++;try{s=await this.transport.post(`WorkerService/${t}`,c,{...n,cell:a})}finally{e.calls--}if(e!==this.#e)for(let d of s.leases??[])e.leases.set(l(d),ue(d));return s}async#x(e,t,r){let n=t.held.filter(d=>!this.#a(d)),s=t.slots-(t.held.length-n.length);if(e.unassigned||s<1)return(0,T.setTimeout)(he(t.wait),{},{signal:r.signal});let i=e.cell?!0:void 0,a=s<t.slots?{prefetch:0}:{},c={...t,...a,slots:s,held:n,floating:i,group:e.group};return e.last=c,this.#d(e,"Lease",c,r)}async#g(e,t,r){let{outcomes:n=[],extensions:[s]=[]}=t,i=s&&this.#a(s);if(i)return this.#d(i,"Report",t,{timeout:I});let a=n.map(h=>this.#a(h)??e),c=h=>n.filter((y,D)=>a[D]===h),d=new Map;for(let h of new Set(a))h!==e&&d.set(h,await this.#c(h,c(h)));let u={...t,outcomes:c(e)},f=await this.#d(e,"Report",u,r);return d.set(e,f),{...f,results:a.map(h=>d.get(h)?.results?.shift()??{})}}async#c(e,t){let r={};try{r=await this.#d(e,"Report",{outcomes:t},{timeout:I})}catch(n){if(p(n).code!=="not_found"){for(let s of t)e.unsent.set(l(s),s);return r}}for(let n of t)e.unsent.delete(l(n));return r}async#f(){for(let e of[...this.#t]){let{leases:t,unsent:r}=e,n=new Set(this.host.held().map(l)),s=[...t.keys()].filter(i=>!n.has(i));for(let i of s)t.delete(i);s.length>0&&this.host.announce(),e.last&&e.calls===0&&await this.#S(e,e.last),r.size>0&&await this.#c(e,[...r.values()].slice(0,He)),t.size+r.size+e.calls===0&&!e.last&&(this.#t=this.#t.filter(i=>i!==e))}}async#S(e,t){e.last=void 0;let r=[...e.leases.values(),...e.unsent.values()].map(ue),n={...t,sequence:t.sequence+1,held:r,wait:"0s",leaving:!0};await this.#d(e,"Lease",n,{timeout:I}).catch(p)}};var fe=require("node:events"),pe=require("node:http");async function me(o,e){let t=(0,pe.createServer)(({url:s=""},i)=>{let a=e.get(s.split("?")[0]),c=a?a():`not found: use ${[...e.keys()].join(" or ")}`;i.writeHead(c?a?503:404:200,{"Content-Type":"text/plain"}),i.end(`${c??"ok"}\n`)});try{await(0,fe.once)(t.listen(o),"listening")}catch(s){throw k("healthListen",`cannot be used: ${s.message}`)}let{address:r,port:n}=t.address();return`http://${r.includes(":")?`[${r}]`:r}:${n}`}var Xe=2,ge=64,ye=1e3,N=class{constructor(e){this.capacity=e}held=new Map;active=0;draining=!1;blocked=!1;degraded=!1;#e=[];#t=new Set;#n=0;#s=!1;grant({jobId:e,token:t},r,n){let s={jobId:e,token:t};this.held.set(l(s),{ref:s,expires:r,lease:n}),this.active++}end(e){let t=this.held.get(l(e));!t||t.ended||(t.ended=!0,this.active--,this.#e.push(t.log?{...e,...t.log.fields}:e))}get accepting(){return!this.draining&&!this.blocked}get room(){return Math.max(0,this.capacity-this.held.size)}get leaseSize(){return Math.min(ye,this.degraded?Math.max(1,this.room):this.capacity)}get live(){return[...this.held.values()].filter(e=>!e.cancelled)}get wantsLease(){return this.room>0&&(this.#s||this.active===this.held.size)}get canReport(){return this.#e.length>0&&this.#t.size<Xe}get reportIsFull(){return this.#e.length>=ge||this.active===0}openReport(){let[e,t]=[0,0];for(let s of this.#e){if(t+=ze(s),e===ge||e>0&&t>1048576)break;e++}this.#t.add(++this.#n);let r=Math.max(0,this.capacity-this.held.size+e),n=this.accepting?Math.min(ye,r):0;return{sequence:this.#n,outcomes:this.#e.splice(0,e),maxJobs:n}}closeReport(e,t){this.#t.delete(e.sequence),this.#s=t===0;for(let r of e.outcomes)this.held.delete(l(r))}overtaken(e){return e.sequence<this.#n}get answeredSequence(){return Math.min(this.#n+1,...this.#t)-1}};function ze({success:o,failure:e,checkpoint:t,log:r=""}){let n=o?.result??t;return 2*(r.length+(e?.error.length??0))+(n?.json??n?.data??"").length}var qe=10;var C=class{constructor(e){this.bytesMax=e}#e="";#t=!1;#n=0;add(e){this.#e+=e,this.#n=0,this.#e.length>2*this.bytesMax&&this.#s()}get fields(){return this.#s(),{log:this.#e,logTruncated:this.#t}}get bytesDue(){return this.#n>0?0:Math.min(3*this.#e.length,this.bytesMax)}forExtension(){if(!(--this.#n>=0))return this.#n=qe-1,this.fields}resend(){this.#n=0}#s(){let e=Buffer.from(this.#e),t=Math.max(0,e.length-this.bytesMax);for(;(e[t]&192)===128;)t++;this.#t||=t>0,this.#e=e.toString("utf8",t)}};var B=class{constructor(e=new SharedArrayBuffer(4*16384)){this.buffer=e;this.#e=new Int32Array(e)}#e;#t=[];#n=0;#s=0;beat(){Atomics.add(this.#e,0,1)}start([e,t]){return Atomics.compareExchange(this.#e,e,t,-t)===t}get beats(){return Atomics.load(this.#e,0)}issue(){let e=this.#t.pop()??++this.#n;return this.#s=this.#s%2147483647+1,Atomics.store(this.#e,e,this.#s),[e,this.#s]}hasStarted([e,t]){return Atomics.load(this.#e,e)===-t}takeBack([e,t]){return Atomics.compareExchange(this.#e,e,t,0)===t}discard([e]){Atomics.store(this.#e,e,0),this.#t.push(e)}};var we=require("node:fs"),ke=require("node:timers/promises");var be=50,Ye=1e3,Ke=1e3,j=class{constructor(e,t,r,n){this.settings=e;this.ledger=t;this.tickets=r;this.send=n;this.#e=e.offer.slots}failure;problem;#e;#t=new Map;#n=new Set;#s=0;#r=0;#i=Promise.resolve();get stuck(){return this.#t.size}get stillRunning(){return[...this.#t].filter(([t])=>!this.ledger.held.has(t)).map(([,t])=>({ref:t,expires:1/0}))}returned(e){let t=this.#t.size>0&&this.#t.get(l(e));t&&(this.#t.delete(l(t)),this.#n.add(t))}check(e){let{ledger:t,tickets:r}=this,{beats:n}=r;[this.#r,this.#s]=[n===this.#s?this.#r+1:0,n],t.blocked=this.#r>=be,this.#r===be&&Y("the event loop is blocked; leasing no jobs until it runs again");for(let s of t.held.values()){let{lease:i}=s;!i||s.ended||(r.hasStarted(i.ticket)?this.#u(s,i,e):this.#h()&&r.takeBack(i.ticket)&&t.end({...s.ref,release:{}}))}this.#l(),this.#o(e),this.stuck>0&&(t.blocked||2*this.stuck>=this.#e)&&(this.failure??=`${this.stuck} of ${this.#e} slots are stuck: restart the worker`)}async finish(){await this.#i,!(!this.failure||!this.ledger.blocked)&&(Y(`${this.failure}; killing the process, because its event loop is blocked`),process.kill(process.pid,"SIGKILL"))}#l(){for(let e of this.#n)this.ledger.held.has(l(e))||(this.#n.delete(e),this.ledger.grant(e,1/0),this.ledger.end({...e,release:{}}))}#o(e){let{ledger:t}=this,r=[...t.held.values()].filter(s=>s.started&&!s.ended),n=s=>this.stuck+r.filter(({cancelled:i=1/0})=>e-i>=s).length;if(t.degraded=n(Ke)>0,n(this.settings.timeoutGrace)>=this.#e)this.problem="every slot has a handler that does not stop";else{let s=t.blocked&&r.length<this.#e;this.problem=s?"the event loop is blocked":void 0}}#h(){let{active:e,blocked:t,degraded:r}=this.ledger;return t||r&&e+this.stuck>this.#e}#u(e,t,r){let n=parseFloat(t.executionTimeout??"Infinity");if(r-(e.started??=r)<1e3*n+this.settings.timeoutGrace||this.#r>2&&!this.ledger.blocked)return;let s=`execution time-out of ${n}s: the handler did not stop`,i={error:s,timedOut:t.logBytesMax?!0:void 0};this.ledger.end({...e.ref,failure:i,checkpoint:e.checkpoint?.state}),this.#t.set(l(t),e.ref),this.send({type:"stuck",key:l(t),error:s});let c=`the handler of ${`${t.jobId} (${t.operation}, tenant ${t.tenant})`} is stuck; its slot is out of service`;if(!this.ledger.blocked){let u="It awaits a promise, for which Node keeps no stack";return this.send({type:"log",level:"warn",message:`${c}. ${u}`})}let d=u=>Y(`${c}:\n${u}`);this.#i=this.#i.then(Ve).then(d)}};function Y(o){try{(0,we.writeSync)(2,`fairlead: ${o}\n`)}catch{}}async function Ve(){let o="    its stack is not available, as when it waits in native code";try{let e=new(await import("node:inspector")).Session;e.connectToMainThread();let t=new Map;e.on("Debugger.scriptParsed",({params:n})=>t.set(n.scriptId,n.url));let r=new Promise(n=>e.once("Debugger.paused",({params:s})=>{let i=s.callFrames.slice(0,30).map(({functionName:a,location:c})=>{let d=`${t.get(c.scriptId)}:${c.lineNumber+1}`;return`    at ${a||"<anonymous>"} (${d})`});n(i.join(`\n`))}));return e.post("Debugger.enable"),e.post("Debugger.pause"),await Promise.race([r,(0,ke.setTimeout)(Ye,o)]).finally(()=>{e.disconnect()})}catch{return o}}var F=class{constructor(e,t,r){this.slots=e;this.minimum=t;this.horizon=r;this.size=t}size;#e={since:0,ended:0,busy:0,heldMax:0};#t=0;#n=0;#s=0;#r=!1;observe(e,t,r){if(this.horizon===0||this.minimum===0||this.minimum>=256)return!1;let n=this.#e;return this.#t>0&&(n.busy+=e-this.#n),n.ended+=Math.max(0,this.#t-r),n.heldMax=Math.max(n.heldMax,t),this.#t=r,this.#n=e,e-n.since>=5*this.horizon&&this.#i(e)}#i(e){let{ended:t,busy:r,heldMax:n}=this.#e;this.#e={since:e,ended:0,busy:0,heldMax:0};let s=this.#t-this.slots>Math.max(this.minimum,t),i=s&&this.#r;this.#r=s,i&&(this.#s=e+100*5*this.horizon);let a=t*this.horizon/Math.max(r,1e-6),c=Math.min(a,2*(n-this.slots),256),d=c>=1&&e>=this.#s?2**Math.floor(Math.log2(c)):0;return this.size=Math.max(this.minimum,d),i}};var{hasOwnProperty:Kt}=Object.prototype;var xe=require("node:crypto"),Ge=(0,xe.randomUUID)(),Gt=new RegExp(`"${Ge}(-?\\\\d+)"`,"g");var Ze=1e12;function Qe(o,e){if(!Number.isFinite(e))throw k(o,`is ${e}: give milliseconds`);return e}function Se(o,e){if(e!==void 0){if(Qe(o,e)<=Ze)return`${(e/1e3).toFixed(9)}s`;throw k(o,`is ${e}, which looks like a timestamp: give milliseconds from now`)}}var et=1,tt=3e3,rt=1e3,nt=1e4,st=500,K=1e3,g=o=>A.parentPort?.postMessage(JSON.stringify(o)),x=o=>g({type:"log",level:"warn",message:o});function S(o,e){o.length>0&&g({type:"recall",keys:o,reason:e})}var V=class{constructor(e){this.settings=e;if(this.#s=new _(e.endpoint,e.cell),this.#r=new N(e.offer.slots+e.offer.prefetch),this.#i=new F(e.offer.slots,e.offer.prefetch,e.prefetchTime),this.#l=new B(e.tickets),this.#o=new j(e,this.#r,this.#l,g),e.cell||e.offer.group)return;let{worker:t,operations:r,classes:n,slots:s}=e.offer;this.#a=new $(this.#s,{request:{session:this.#e,worker:t,operations:r,classes:n,slots:s,labels:e.labels},held:()=>[...this.#r.held.values()].map(i=>i.ref),announce:()=>void(this.#r.draining||this.#m()),warn:x})}#e=(0,Re.randomUUID)();#t=new O(x);#n=new M;#s;#r;#i;#l;#o;#h=performance.now();#u=!1;#a;#d=0;#x=0;#g=0;#c;#f;async start(){let{health:e}=this.settings;try{let t=e&&await me(e,this.#S());t&&g({type:"log",level:"info",message:`health endpoint: ${t}/-/health`})}catch(t){return this.#b(p(t))}setInterval(()=>this.#_(),100),this.#p()}#S(){let e=()=>this.#o.failure??this.#o.problem,t=()=>e()??(this.#r.draining?"stopping":this.#t.problem);return new Map(Object.entries({"/-/health":e,"/-/ready":t}))}handle(e){switch(e.type){case"ended":for(let t of e.outcomes)this.#o.returned(t),this.#r.end(t);return this.#p();case"progress":{let t=this.#r.held.get(e.key);t&&(t.progress=e.progress);return}case"used":{let t=this.#r.held.get(e.key);t&&(t.used=e.resources);return}case"logged":{let t=this.#r.held.get(e.key);if(!t?.lease?.logBytesMax)return;e.line===void 0?t.log=void 0:(t.log??=new C(t.lease.logBytesMax)).add(e.line);return}case"checkpoint":case"canYield":{let t=this.#r.held.get(e.key);return t?(e.type==="canYield"?t.canYield=!0:t.checkpoint=e,void this.#R()):void 0}case"stop":this.#d++,this.#b()}}#p(e=!1){let t=this.#r;for(t.accepting&&this.#v();t.canReport&&(e||t.reportIsFull);)this.#O(t.openReport());t.canReport?this.#f??=setTimeout(()=>this.#p(!0),et):(clearTimeout(this.#f),this.#f=void 0);let r=performance.now()-this.#g>nt;t.accepting&&!this.#c&&(t.wantsLease||r)&&this.#m()}#v(){let[e,t,r]=[this.#r,this.#i,performance.now()],{offer:n}=this.settings;if(t.observe(r,e.held.size,e.active)){let c=[...e.held].filter(([,d])=>!d.ended);S(c.slice(t.slots+t.minimum).map(([d])=>d))}let s=t.slots-this.#o.stuck,i=e.degraded?0:t.size;e.capacity=s+i,!(!(s!==n.slots||i!==n.prefetch)||e.held.size>e.capacity)&&(this.#c&&r-this.#g<st||(Object.assign(n,{slots:s,prefetch:i}),this.#m()))}async#m(){this.#c?.abort();let{signal:e}=this.#c=new AbortController,t={...this.settings.offer,maxJobs:this.#r.leaseSize,sequence:++this.#x,reportSequence:this.#r.answeredSequence,held:[...this.#r.held.values()].map(r=>r.ref)};try{if(this.#r.accepting)await this.#A(t,e);else{let r={...t,maxJobs:1,wait:"0.001s"};this.#y(await this.#k("Lease",r,{signal:e,timeout:K}))}}catch(r){e.aborted||p(r)}e.aborted||(this.#c=void 0,this.#p())}async#A(e,t){let r=this.#r.room>0;for(let n=0;;){let s=this.#g=performance.now(),i=this.settings.health&&this.#t.problem,a=r&&!i?this.#n.ms:0,c={...e,wait:Se("wait",a)};try{let d=await this.#k("Lease",c,{signal:t,timeout:a+1e4}),u=performance.now()-s;this.#n.answered(u),this.#y(d),a>0&&!d.leases&&u<1e3&&await(0,J.setTimeout)(100);return}catch(d){let u=p(d);if(this.#n.wasCut(performance.now()-s,u))continue;await this.#T(++n,u)}}}async#O(e){let t,r=0;for(;;)try{if(t=await this.#k("Report",e,{}),t.results?.length===e.outcomes.length)break;throw q("results are missing")}catch(n){await this.#T(++r,p(n))}for(let n of e.outcomes){let s=this.#r.held.get(l(n))?.lease?.ticket;s&&this.#l.discard(s)}this.#r.closeReport(e,t.leases?.length??0),t.results.forEach(({rejection:n,state:s},i)=>{let a=e.outcomes[i];n&&this.#M(a,n),a.failure?.retryAfter&&g({type:"throttled",key:l(a),failed:s==="JOB_STATE_FAILED"})}),this.#y(t),r>0&&this.#r.overtaken(e)&&this.#m(),this.#p()}#M({jobId:e,token:t,release:r,runTime:n},{reason:s,message:i}){if(r||x(`the outcome of ${e} does not count: ${i}`),s!=="BAD_FIELD"||!n)return;let a={error:`the server rejected the result: ${i}`,fatal:!0};g({type:"log",level:"error",message:`${e} failed permanently: ${a.error}`}),this.#r.grant({jobId:e,token:t},1/0),this.#r.end({jobId:e,token:t,failure:a})}#y({cancels:e=[],recalls:t=[],leases:r=[]}){let n=this.#r;for(let a of e.map(l)){let c=n.held.get(a);!c||c.cancelled||(c.cancelled=performance.now(),S([a],"cancelled"))}S(t.map(l));let s=performance.now()+this.settings.leaseDuration,i=r.map(a=>Object.assign(a,{ticket:this.#l.issue()}));for(let a of i)n.grant(a,s,a),n.accepting||n.end({jobId:a.jobId,token:a.token,release:{}});r.length>0&&n.accepting&&g({type:"add",leases:i})}async#R(){if(!this.#u){this.#u=!0;for(let e=this.#E();e.length>0;e=this.#E())await this.#L(e);this.#u=!1}}#E(){let e=[...this.#r.held.values()],t=Math.min(tt,this.settings.leaseDuration/3),r=e.some(n=>n.checkpoint??n.canYield)?rt:t;return performance.now()-this.#h<r?e.filter(n=>n.checkpoint?.awaited):(this.#h=performance.now(),[...e,...this.#o.stillRunning])}async#L(e){let{leaseDuration:t}=this.settings,r=Math.min(1e4,t/3),n=(this.#a?.byCell(e)??[e]).filter(s=>s.length>0);for(;n.length>0;){let s=Q(n[0]);n[0].length===0&&n.shift();let[i,a]=[performance.now(),s.map(c=>c.checkpoint)];for(let c of a)c&&(c.awaited=!1);try{let c=s.map(ee),d=await this.#k("Report",{extensions:c},{timeout:r});this.#y(d);for(let u of s)u.expires=i+t;te(s,a,d,g)}catch(c){p(c);for(let d of s)d.log?.resend()}}}#_(){let e=performance.now()+100,r=this.#r.live.filter(s=>!s.ended&&s.expires<e).map(s=>l(s.ref));S(r,this.settings.stopAtLeaseEnd?"lease_lost":void 0);let n=this.#r.blocked;this.#o.check(performance.now()),this.#r.blocked&&!n&&this.#c&&this.#m(),this.#o.failure&&this.#b(),this.#R(),this.#p()}async#b(e){let t=this.#r,{held:r}=t,{drainTimeout:n,stopGrace:s}=this.settings;if(t.draining)return;t.draining=!0,S([...r.keys()]),this.#c&&this.#m();let i=this.#a?.leave(),a=()=>t.active===0;await this.#w(a,100,0),a()||x(`stopping: ${t.active} running jobs have ${n/1e3} s`),await this.#w(a,n,0),S([...r.keys()],"shutdown"),await this.#w(a,s,K),a()||x(`${t.active} handlers did not stop; releasing their jobs`);for(let{ref:u,checkpoint:f}of r.values())t.end({...u,release:{},checkpoint:f?.state});await this.#w(()=>r.size===0&&!this.#c,1e4,K),await i;let c=r.size+(await this.#a?.flush()??0);c>0&&x(`${c} outcomes were not reported; those jobs run again`);let d=this.#o.failure;await this.#o.finish(),g({type:"end",refusal:e&&{...e,message:e.message},stuck:d})}async#w(e,t,r){let n=performance.now()+t;for(;!e()&&performance.now()<n;)this.#d>1&&(n=Math.min(n,performance.now()+r)),await(0,J.setTimeout)(100/10)}async#k(e,t,r){let n=()=>JSON.stringify({session:this.#e,...t}),s=await(this.#a?.post(e,t,r)??this.#s.post(`WorkerService/${e}`,n(),r));return this.#t.answered(),s}async#T(e,t){this.#t.isFinal(performance.now(),t)&&this.#b(t),await(0,J.setTimeout)(se(e,t.retryAfter))}},Ee=new V(A.workerData);A.parentPort?.on("message",o=>Ee.handle(JSON.parse(o)));Ee.start();', { ...options, eval: true }) : new Thread(join(__dirname, "session.js"), options);
 }
 function onStopSignal(stop) {
   let [last, listening] = [-Infinity, true];
@@ -3058,6 +3154,8 @@ function relay(thread, slots, log) {
           return slots.attempt(message.key)?.checkpoints?.handle(message);
         case "stuck":
           return slots.abandon(message.key, message.error);
+        case "throttled":
+          return slots.settleThrottled(message.key, message.failed);
         case "log":
           return log[message.level](message.message);
         case "end": {
@@ -3090,7 +3188,7 @@ var ignore = () => {
 async function run(target, job, options = {}) {
   checkOptions("a test run", options, OPTIONS6);
   const lease = await leaseOf(job, options);
-  const { registry } = target instanceof Worker ? target : new Worker().on(job.operation, target);
+  const { registry } = typeof target === "function" ? new Worker().on(job.operation, target) : target;
   if (!registry.handlers.has(lease.operation)) {
     throw badField("operation", `${lease.operation} has no handler: add one with on()`);
   }
@@ -3112,13 +3210,13 @@ async function run(target, job, options = {}) {
   };
   const task = new Attempt(lease, receive, ignore);
   const cancel = () => task.stop("cancelled");
-  const timer = setTimeout(() => task.stop("timed_out"), task.timeout);
+  const cancelTimeout = startTimeout(() => task.stop("timed_out"), task.timeout);
   if (options.signal?.aborted)
     cancel();
   options.signal?.addEventListener("abort", cancel);
   const runner = new Runner(registry, { info: ignore, warn: ignore, error: ignore });
   const { success, failure: failure2, release, ...rest2 } = await runner.run(task);
-  clearTimeout(timer);
+  cancelTimeout();
   options.signal?.removeEventListener("abort", cancel);
   const failed = failure2 && isFinal(task, failure2) ? "failed" : "retry";
   const delay = failure2?.retryAfter ?? release?.delay;

@@ -2,10 +2,10 @@
 // What all tenants of a client share.
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Channel = void 0;
-const promises_1 = require("node:timers/promises");
 const errors_1 = require("./errors");
 const retry_1 = require("./retry");
 const submit_1 = require("./submit");
+const timers_1 = require("./timers");
 const transport_1 = require("./transport");
 const turns_1 = require("./turns");
 const wait_1 = require("./wait");
@@ -38,26 +38,26 @@ class Channel {
         signal?.throwIfAborted();
         (0, errors_1.inRange)("timeout", timeout, 0, Infinity);
         const over = new AbortController();
-        let timer;
+        let cancelTimeout;
         let aborted = () => { };
         try {
             return await new Promise((resolve, reject) => {
                 const late = () => reject(new DOMException(`gave up after ${timeout} ms`, "TimeoutError"));
                 if (timeout <= TIMEOUT_MAX)
-                    timer = setTimeout(late, timeout);
+                    cancelTimeout = (0, timers_1.startTimeout)(late, timeout);
                 aborted = () => reject(signal?.reason);
                 signal?.addEventListener("abort", aborted);
                 work(over.signal).then(resolve, reject);
             });
         }
         finally {
-            clearTimeout(timer);
+            cancelTimeout?.();
             signal?.removeEventListener("abort", aborted);
             over.abort("over"); // the default reason has a stack, which costs more than the call
         }
     }
     call(tenant, to, request, options) {
-        const until = performance.now() + this.retryFor;
+        const until = timers_1.performance.now() + this.retryFor;
         const tries = async (signal) => {
             this.#budget.earn();
             for (let failures = 1, unknown = false;; failures++) {
@@ -67,10 +67,10 @@ class Channel {
                 catch (thrown) {
                     const error = (0, errors_1.failedCall)(thrown);
                     unknown ||= error.outcomeUnknown;
-                    const delay = this.#budget.delay(performance.now(), until, failures, error);
+                    const delay = this.#budget.delay(timers_1.performance.now(), until, failures, error);
                     if (delay === undefined)
                         throw (0, errors_1.withOutcome)(error, unknown);
-                    await (0, promises_1.setTimeout)(delay, undefined, { signal });
+                    await (0, timers_1.sleep)(delay, undefined, { signal });
                 }
             }
         };

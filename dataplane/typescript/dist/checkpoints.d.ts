@@ -10,12 +10,14 @@ export declare class Checkpoints {
     constructor(lease: Lease, send: (message: ToSession) => void, warn: (message: string) => void);
     /** Whether the attempt has recorded a new checkpoint. */
     get advanced(): boolean;
-    /** Makes state the checkpoint to send with the next extension. */
-    record(state: unknown): void;
+    /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
+    record(state: unknown): Payload;
     /** Like record, but sends it now and waits for the response. */
     store(state: unknown): Promise<void>;
     /** Returns whether the server asks the job to yield, and tells it that the job listens. */
     poll(): boolean;
+    /** Without progress this is false, so that the timeout still ends the job. */
+    nearTimeout(started: number, timeout: number): boolean;
     handle(message: Extract<ToSlots, {
         type: "yield" | "stored";
     }>): void;

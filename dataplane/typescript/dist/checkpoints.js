@@ -5,10 +5,16 @@ exports.Checkpoints = void 0;
 const api_1 = require("./api");
 const errors_1 = require("./errors");
 const messages_1 = require("./messages");
+const timers_1 = require("./timers");
 const wire_1 = require("./wire");
 const BYTES_MAX = 16 << 10;
 /** How long `store` waits for the server, so that an outage slows a job but does not stop it. */
 const WAIT_MAX = 10000;
+/**
+ * A job that makes progress yields when this share of its timeout is left, or time for fewer than
+ * this many of its longest steps.
+ */
+const [MARGIN_SHARE, MARGIN_STEPS] = [0.2, 2];
 class Checkpoints {
     lease;
     send;
@@ -22,7 +28,8 @@ class Checkpoints {
     #passedAt = -Infinity;
     #passing;
     #waiters = [];
-    #polled = false;
+    #polledAt = 0;
+    #stepMax = 0;
     #asked = false;
     constructor(lease, send, warn) {
         this.lease = lease;
@@ -35,7 +42,7 @@ class Checkpoints {
     get advanced() {
         return this.#version > 0;
     }
-    /** Makes state the checkpoint to send with the next extension. */
+    /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
     record(state) {
         const payload = (0, wire_1.encodePayload)("checkpoint", state);
         if (!payload)
@@ -46,17 +53,19 @@ class Checkpoints {
             throw (0, errors_1.badField)("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
         }
         if (!this.lease.checkpointBytesMax) {
-            return this.#reject("checkpoints need release 0.7.0 and feature level 6");
+            this.#reject("checkpoints need release 0.7.0 and feature level 6");
+            return payload;
         }
         if (payload.json === this.#latest?.json && payload.data === this.#latest?.data)
-            return;
+            return payload;
         this.#latest = payload;
         this.#version++;
         // A message for every step of a fast loop would cost more than the steps.
-        if (performance.now() - this.#passedAt >= messages_1.TICK)
+        if (timers_1.performance.now() - this.#passedAt >= messages_1.TICK)
             this.#pass();
         else
-            this.#passing ??= setTimeout(() => this.#pass(), messages_1.TICK);
+            this.#passing ??= (0, timers_1.setTimeout)(() => this.#pass(), messages_1.TICK);
+        return payload;
     }
     /** Like record, but sends it now and waits for the response. */
     async store(state) {
@@ -67,17 +76,25 @@ class Checkpoints {
         await new Promise((resolve) => {
             this.#waiters.push({ version: this.#version, resolve });
             this.#pass();
-            timer = setTimeout(() => resolve(this.#reject(`no response in ${WAIT_MAX} ms`)), WAIT_MAX);
+            timer = (0, timers_1.setTimeout)(() => resolve(this.#reject(`no response in ${WAIT_MAX} ms`)), WAIT_MAX);
         });
-        clearTimeout(timer);
+        (0, timers_1.clearTimeout)(timer);
     }
     /** Returns whether the server asks the job to yield, and tells it that the job listens. */
     poll() {
-        if (!this.#polled && this.lease.checkpointBytesMax) {
+        if (!this.#polledAt && this.lease.checkpointBytesMax) {
             this.send({ type: "canYield", key: this.#key });
         }
-        this.#polled = true;
+        const now = timers_1.performance.now(); // the time between two calls is one step
+        this.#stepMax = Math.max(this.#stepMax, now - (this.#polledAt || now));
+        this.#polledAt = now;
         return this.#asked;
+    }
+    /** Without progress this is false, so that the timeout still ends the job. */
+    nearTimeout(started, timeout) {
+        const left = started + timeout - this.#polledAt;
+        const margin = Math.max(MARGIN_SHARE * timeout, MARGIN_STEPS * this.#stepMax);
+        return this.advanced && left > 0 && left < margin;
     }
     handle(message) {
         if (message.type === "yield")
@@ -92,13 +109,13 @@ class Checkpoints {
     }
     /** Returns the checkpoint for the attempt's outcome, if it needs one. */
     finish(succeeded) {
-        clearTimeout(this.#passing);
+        (0, timers_1.clearTimeout)(this.#passing);
         this.#release(Infinity);
         return succeeded || this.#stored === this.#version ? undefined : this.#latest;
     }
     #pass() {
-        clearTimeout(this.#passing);
-        [this.#passing, this.#passedAt] = [undefined, performance.now()];
+        (0, timers_1.clearTimeout)(this.#passing);
+        [this.#passing, this.#passedAt] = [undefined, timers_1.performance.now()];
         const [state, version, awaited] = [this.#latest, this.#version, this.#waiters.length > 0];
         this.send({ type: "checkpoint", key: this.#key, state, version, awaited });
     }

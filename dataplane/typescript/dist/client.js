@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.BatchError = exports.JobFailed = exports.Job = exports.Client = void 0;
 const api_1 = require("./api");
 const batch_1 = require("./batch");
+const brand_1 = require("./brand");
 const channel_1 = require("./channel");
 const endpoint_1 = require("./endpoint");
 const errors_1 = require("./errors");
@@ -248,3 +249,5 @@ function summarize(results) {
     const first = `job ${results.indexOf(errors[0])}: ${errors[0]?.message}`;
     return `${errors.length} of ${results.length} jobs not accepted; ${first}`;
 }
+(0, brand_1.brand)(JobFailed, "JobFailed");
+(0, brand_1.brand)(BatchError, "BatchError");

@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.WorkerStuck = exports.failedCall = exports.withOutcome = exports.checkOptions = exports.inRange = exports.badField = exports.fromRejection = exports.FairleadError = void 0;
+const brand_1 = require("./brand");
 /** A call was refused, or it got no answer. */
 class FairleadError extends Error {
     code;
@@ -91,3 +92,5 @@ class WorkerStuck extends Error {
     name = "WorkerStuck";
 }
 exports.WorkerStuck = WorkerStuck;
+(0, brand_1.brand)(FairleadError, "FairleadError");
+(0, brand_1.brand)(WorkerStuck, "WorkerStuck");

@@ -1,5 +1,5 @@
 "use strict";
-// The worker's probes. The session's thread serves them, so a handler that blocks fails no probe.
+// The worker's probes. The session's thread serves them, so they answer while a handler blocks.
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.serveHealth = exports.parseListen = void 0;
 const node_events_1 = require("node:events");

@@ -6,4 +6,8 @@ export interface Change {
 }
 /** The value must have no cycle. A Date or another object with toJSON chooses its own form. */
 export declare function findChange(value: any): Change | undefined;
+/** Whether JSON writes {} for the value, whatever it holds. */
+export declare const isLoss: ({ what }: Change) => boolean;
+/** Finds such a loss even behind other changes. `json` is the value's encoding. */
+export declare function findLoss(value: unknown, json: string): Change | undefined;
 export declare function explain({ path, what, remedy }: Change): string;

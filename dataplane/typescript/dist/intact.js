@@ -1,9 +1,10 @@
 "use strict";
 // Finds the values that JSON.stringify changes without an error.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.explain = exports.findChange = void 0;
+exports.explain = exports.findLoss = exports.isLoss = exports.findChange = void 0;
 const change = (what, remedy) => ({ path: "", what, remedy });
 const { hasOwnProperty } = Object.prototype;
+const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
 const PLAIN = "convert it to an array, a plain object or a string";
 /** The value must have no cycle. A Date or another object with toJSON chooses its own form. */
 function findChange(value) {
@@ -63,6 +64,27 @@ function inMembers(value) {
     }
     return undefined;
 }
+/** Whether JSON writes {} for the value, whatever it holds. */
+const isLoss = ({ what }) => LOST_KINDS.test(what);
+exports.isLoss = isLoss;
+/** Finds such a loss even behind other changes. `json` is the value's encoding. */
+function findLoss(value, json) {
+    if (!json.includes("{}"))
+        return undefined;
+    const first = findChange(value);
+    if (first && (0, exports.isLoss)(first))
+        return first; // this one has its whole path
+    let loss;
+    JSON.stringify(value, (key, member) => {
+        if (typeof member !== "object")
+            return null;
+        if (LOST_KINDS.test(tagOf(member)))
+            loss ??= { ...change(tagOf(member), PLAIN), path: key };
+        return member;
+    });
+    return loss;
+}
+exports.findLoss = findLoss;
 const tagOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 function explain({ path, what, remedy }) {
     const place = path && ` in "${path.replace(/^\./, "")}"`;

@@ -26,6 +26,7 @@ var __importStar = (this && this.__importStar) || function (mod) {
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.decodeJob = exports.toMessage = exports.checkedSpec = exports.withFields = exports.operation = void 0;
 const errors_1 = require("./errors");
+const intact_1 = require("./intact");
 const schema_1 = require("./schema");
 const webhook_1 = require("./webhook");
 const wire = __importStar(require("./wire"));
@@ -95,7 +96,8 @@ function operation(name, definition = {}) {
         if (typeof options === "number")
             options = undefined;
         const type = options?.contentType ?? defaults.contentType;
-        const payload = wire.encodePayload("job.payload", value, type);
+        const judge = (change, json) => (0, intact_1.findLoss)(value, json) ?? warnOnce(name, change);
+        const payload = wire.encodePayload("job.payload", value, type, judge);
         const more = options ? members(usual ? withDefaults(options, defaults) : options) : usual;
         const fields = payload ? `${prefix},"payload":${JSON.stringify(payload)}` : prefix;
         return {
@@ -111,6 +113,15 @@ function operation(name, definition = {}) {
     return made;
 }
 exports.operation = operation;
+/** The operations whose changed payloads have caused a warning. */
+const warned = new Set();
+function warnOnce(name, change) {
+    if (warned.has(name))
+        return undefined;
+    warned.add(name);
+    process.emitWarning(`the payload of ${name} ${(0, intact_1.explain)(change)}`, "FairleadWarning");
+    return undefined;
+}
 const parsed = (members) => JSON.parse(`{${members}}`);
 function orderOf(operation, job) {
     const jobClass = job.class ?? "CLASS_INTERACTIVE";

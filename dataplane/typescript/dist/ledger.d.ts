@@ -2,7 +2,6 @@ import { type LeaseRef, type Outcome, type Payload } from "./api";
 import type { Progress } from "./job";
 import type { Tail } from "./log";
 import type { Granted } from "./messages";
-export declare const ASK_MAX = 1000;
 export interface Held {
     ref: LeaseRef;
     expires: number;
@@ -23,7 +22,8 @@ export interface Held {
     log?: Tail;
     canYield?: boolean;
     asked?: boolean;
-    cancelled?: boolean;
+    /** When the server took it back. */
+    cancelled?: number;
     ended?: boolean;
 }
 export interface Report {
@@ -41,12 +41,16 @@ export declare class Ledger {
     draining: boolean;
     /** A handler blocks the event loop, so no job could start. */
     blocked: boolean;
+    /** A slot has a handler that is stuck or ignores its cancellation. */
+    degraded: boolean;
     constructor(capacity: number);
     grant({ jobId, token }: LeaseRef, expires: number, lease?: Granted): void;
     /** Ignores the outcome of a handler that was abandoned. */
     end(outcome: Outcome): void;
     get accepting(): boolean;
     get room(): number;
+    /** The cell may believe that a cancelled handler's slot is free. */
+    get leaseSize(): number;
     /** The leases that the server has not taken back. */
     get live(): Held[];
     /** Under a backlog Reports fetch the jobs, and no Lease is needed. */

@@ -1,13 +1,13 @@
 "use strict";
 // The account of a worker's leases. It decides which call to make next, and does no I/O.
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.Ledger = exports.ASK_MAX = void 0;
+exports.Ledger = void 0;
 const api_1 = require("./api");
 /** While the server writes one Report to disk, the handlers fill the next. */
 const REPORTS_MAX = 2;
 /** A cell grants this many jobs at a time. Smaller Reports cost more than their overlap saves. */
 const REPORT_SIZE = 64;
-exports.ASK_MAX = 1000;
+const ASK_MAX = 1000;
 class Ledger {
     capacity;
     /** A lease is held until the server has taken its outcome. */
@@ -17,6 +17,8 @@ class Ledger {
     draining = false;
     /** A handler blocks the event loop, so no job could start. */
     blocked = false;
+    /** A slot has a handler that is stuck or ignores its cancellation. */
+    degraded = false;
     #ended = [];
     #inFlight = new Set();
     #sequence = 0;
@@ -44,6 +46,10 @@ class Ledger {
     get room() {
         return Math.max(0, this.capacity - this.held.size);
     }
+    /** The cell may believe that a cancelled handler's slot is free. */
+    get leaseSize() {
+        return Math.min(ASK_MAX, this.degraded ? Math.max(1, this.room) : this.capacity);
+    }
     /** The leases that the server has not taken back. */
     get live() {
         return [...this.held.values()].filter((held) => !held.cancelled);
@@ -68,7 +74,7 @@ class Ledger {
         }
         this.#inFlight.add(++this.#sequence);
         const free = Math.max(0, this.capacity - this.held.size + count);
-        const maxJobs = this.accepting ? Math.min(exports.ASK_MAX, free) : 0;
+        const maxJobs = this.accepting ? Math.min(ASK_MAX, free) : 0;
         return { sequence: this.#sequence, outcomes: this.#ended.splice(0, count), maxJobs };
     }
     closeReport(report, granted) {

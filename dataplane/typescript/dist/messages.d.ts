@@ -62,6 +62,12 @@ export declare type ToSlots = {
     type: "stuck";
     key: string;
     error: string;
+}
+/** The server has answered a throttled attempt, and may have failed its job. */
+ | {
+    type: "throttled";
+    key: string;
+    failed: boolean;
 } | {
     type: "log";
     level: "info" | "warn" | "error";

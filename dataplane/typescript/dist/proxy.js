@@ -31,6 +31,7 @@ const node_net_1 = require("node:net");
 const node_url_1 = require("node:url");
 const errors_1 = require("./errors");
 const retry_1 = require("./retry");
+const timers_1 = require("./timers");
 const isLoopback = (url) => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(url.hostname);
 exports.isLoopback = isLoopback;
 /** Returns the URL of the proxy for a server, if it has one. */
@@ -110,9 +111,9 @@ function tunnel(agent, proxy, server) {
     target.headers.Host = path;
     connector.createConnection = (options, done) => {
         const request = (target.protocol === "https:" ? https : http).request(target);
-        const timer = setTimeout(() => request.destroy(new Error("timed out")), retry_1.TRY_TIMEOUT);
+        const timer = (0, timers_1.setTimeout)(() => request.destroy(new Error("timed out")), retry_1.TRY_TIMEOUT);
         const fail = (why) => {
-            clearTimeout(timer);
+            (0, timers_1.clearTimeout)(timer);
             done(new TunnelError(`the proxy ${new URL(proxy).host} failed: ${why}`));
         };
         request.on("error", (error) => fail(error.message || `${error.code}`));
@@ -121,7 +122,7 @@ function tunnel(agent, proxy, server) {
                 socket.destroy();
                 return fail(`HTTP ${statusCode}`);
             }
-            clearTimeout(timer);
+            (0, timers_1.clearTimeout)(timer);
             try {
                 done(null, startTls({ ...options, socket: socket.setNoDelay() }, done));
             }

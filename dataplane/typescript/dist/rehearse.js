@@ -8,6 +8,7 @@ const errors_1 = require("./errors");
 const job_1 = require("./job");
 const log_1 = require("./log");
 const runner_1 = require("./runner");
+const timers_1 = require("./timers");
 const wire_1 = require("./wire");
 const worker_1 = require("./worker");
 const OPTIONS = {
@@ -28,7 +29,7 @@ const ignore = () => { };
 async function run(target, job, options = {}) {
     (0, errors_1.checkOptions)("a test run", options, OPTIONS);
     const lease = await leaseOf(job, options);
-    const { registry } = target instanceof worker_1.Worker ? target : new worker_1.Worker().on(job.operation, target);
+    const { registry } = typeof target === "function" ? new worker_1.Worker().on(job.operation, target) : target;
     if (!registry.handlers.has(lease.operation)) {
         throw (0, errors_1.badField)("operation", `${lease.operation} has no handler: add one with on()`);
     }
@@ -50,13 +51,13 @@ async function run(target, job, options = {}) {
     };
     const task = new attempt_1.Attempt(lease, receive, ignore);
     const cancel = () => task.stop("cancelled");
-    const timer = setTimeout(() => task.stop("timed_out"), task.timeout);
+    const cancelTimeout = (0, timers_1.startTimeout)(() => task.stop("timed_out"), task.timeout);
     if (options.signal?.aborted)
         cancel();
     options.signal?.addEventListener("abort", cancel);
     const runner = new runner_1.Runner(registry, { info: ignore, warn: ignore, error: ignore });
     const { success, failure, release, ...rest } = await runner.run(task);
-    clearTimeout(timer);
+    cancelTimeout();
     options.signal?.removeEventListener("abort", cancel);
     const failed = failure && (0, runner_1.isFinal)(task, failure) ? "failed" : "retry";
     const delay = failure?.retryAfter ?? release?.delay;

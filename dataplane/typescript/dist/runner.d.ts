@@ -14,7 +14,7 @@ export interface Registry {
     hooks: FailureHook[];
 }
 declare type Failed = NonNullable<Outcome["failure"]>;
-/** A throttled attempt is not spent until a time limit that only the server knows. */
+/** Only the server knows whether a throttled attempt counts. */
 export declare function isFinal(task: Attempt, { fatal, retryAfter }: Failed): boolean;
 export declare class Runner {
     #private;
@@ -24,5 +24,7 @@ export declare class Runner {
     /** Never rejects. */
     run(task: Attempt): Promise<Outcome>;
     abandon(task: Attempt, error: string): Promise<void>;
+    /** Tells the hooks that the server has counted a throttled last attempt. */
+    exhausted(task: Attempt): Promise<void>;
 }
 export {};

@@ -6,9 +6,10 @@ const causes_1 = require("./causes");
 const intact_1 = require("./intact");
 const schema_1 = require("./schema");
 const task_1 = require("./task");
+const timers_1 = require("./timers");
 /** How long an outcome waits for the failure hooks. */
 const HOOKS_TIMEOUT = 5000;
-/** A throttled attempt is not spent until a time limit that only the server knows. */
+/** Only the server knows whether a throttled attempt counts. */
 function isFinal(task, { fatal, retryAfter }) {
     return fatal === true || (task.lastAttempt && !retryAfter);
 }
@@ -37,6 +38,10 @@ class Runner {
         task.abandoned = true;
         return this.#failed(task, new Error(error), { error });
     }
+    /** Tells the hooks that the server has counted a throttled last attempt. */
+    exhausted(task) {
+        return this.#failed(task, task.error, { error: "no attempts are left", fatal: true });
+    }
     async #run(task) {
         const { operation } = task;
         const outcome = await task.run(this.#handlers.get(operation));
@@ -63,12 +68,11 @@ class Runner {
         const problem = (what) => this.log.warn(`a failure hook for ${job} ${what}`);
         const calls = this.#hooks.map(async (hook) => hook({ task, error, final }));
         const ends = calls.map((call) => call.catch((thrown) => problem(`threw ${(0, causes_1.describe)(thrown)}`)));
-        let timer;
-        const late = new Promise((resolve) => {
-            timer = setTimeout(() => resolve(problem(`takes over ${HOOKS_TIMEOUT} ms`)), HOOKS_TIMEOUT);
+        await new Promise((resolve) => {
+            const late = () => resolve(problem(`takes over ${HOOKS_TIMEOUT} ms`));
+            const cancel = (0, timers_1.startTimeout)(late, HOOKS_TIMEOUT);
+            void Promise.allSettled(ends).then(cancel).then(resolve);
         });
-        await Promise.race([Promise.allSettled(ends), late]);
-        clearTimeout(timer);
     }
 }
 exports.Runner = Runner;

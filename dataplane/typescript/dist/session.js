@@ -90,7 +90,7 @@ class Session {
         this.#advance();
     }
     #probes() {
-        const alive = () => this.#watchdog.failure;
+        const alive = () => this.#watchdog.failure ?? this.#watchdog.problem;
         const ready = () => alive() ?? (this.#ledger.draining ? "stopping" : this.#contact.problem);
         return new Map(Object.entries({ "/-/health": alive, "/-/ready": ready }));
     }
@@ -166,8 +166,8 @@ class Session {
             const active = [...ledger.held].filter(([, held]) => !held.ended);
             recall(active.slice(window.slots + window.minimum).map(([key]) => key));
         }
-        const { stuck } = this.#watchdog; // nothing is prefetched behind a stuck handler
-        const [slots, prefetch] = [window.slots - stuck, stuck > 0 ? 0 : window.size];
+        const slots = window.slots - this.#watchdog.stuck;
+        const prefetch = ledger.degraded ? 0 : window.size;
         ledger.capacity = slots + prefetch;
         const changed = slots !== offer.slots || prefetch !== offer.prefetch;
         // The cell hears of a smaller size once the worker is within it: it would count the excess
@@ -185,10 +185,10 @@ class Session {
         const { signal } = (this.#polling = new AbortController());
         const request = {
             ...this.settings.offer,
-            maxJobs: Math.min(ledger_1.ASK_MAX, this.#ledger.capacity),
+            maxJobs: this.#ledger.leaseSize,
             sequence: ++this.#leaseSequence,
             reportSequence: this.#ledger.answeredSequence,
-            held: this.#ledger.live.map((held) => held.ref),
+            held: [...this.#ledger.held.values()].map((held) => held.ref),
         };
         try {
             if (!this.#ledger.accepting) {
@@ -255,9 +255,13 @@ class Session {
                 this.#tickets.discard(ticket);
         }
         this.#ledger.closeReport(report, answer.leases?.length ?? 0);
-        answer.results.forEach(({ rejection }, i) => {
+        answer.results.forEach(({ rejection, state }, i) => {
+            const outcome = report.outcomes[i];
             if (rejection)
-                this.#refused(report.outcomes[i], rejection);
+                this.#refused(outcome, rejection);
+            if (outcome.failure?.retryAfter) {
+                send({ type: "throttled", key: (0, api_1.leaseKey)(outcome), failed: state === "JOB_STATE_FAILED" });
+            }
         });
         this.#receive(answer);
         // The server repeats the jobs of its latest answer only.
@@ -283,7 +287,7 @@ class Session {
             const held = ledger.held.get(key);
             if (!held || held.cancelled)
                 continue;
-            held.cancelled = true;
+            held.cancelled = performance.now();
             recall([key], "cancelled");
         }
         recall(recalls.map(api_1.leaseKey));
@@ -317,7 +321,7 @@ class Session {
             return all.filter((held) => held.checkpoint?.awaited);
         }
         this.#extendedAt = performance.now();
-        return all;
+        return [...all, ...this.#watchdog.stillRunning];
     }
     async #extend(all) {
         const { leaseDuration } = this.settings;

@@ -17,5 +17,6 @@ export declare class Slots {
     attempt(key: string): Attempt | undefined;
     /** Reports the failure of an attempt whose handler is stuck. */
     abandon(key: string, error: string): void;
+    settleThrottled(key: string, failed: boolean): void;
     stopLate(now: number): void;
 }

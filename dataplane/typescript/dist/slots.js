@@ -6,6 +6,7 @@ const node_async_hooks_1 = require("node:async_hooks");
 const api_1 = require("./api");
 const attempt_1 = require("./attempt");
 const messages_1 = require("./messages");
+const timers_1 = require("./timers");
 class Slots {
     size;
     runner;
@@ -13,6 +14,8 @@ class Slots {
     send;
     #waiting = new Map();
     #running = new Map();
+    /** Throttled last attempts, until the server says whether they count. */
+    #throttled = new Map();
     /** The asynchronous context in which the worker was started. No handler runs in it. */
     #origin = new node_async_hooks_1.AsyncResource("FairleadWorker");
     #ended = [];
@@ -60,6 +63,12 @@ class Slots {
         if (task)
             void this.#inFreshContext(() => this.runner.abandon(task, error));
     }
+    settleThrottled(key, failed) {
+        const task = this.#throttled.get(key);
+        this.#throttled.delete(key);
+        if (task && failed)
+            void this.#inFreshContext(() => this.runner.exhausted(task));
+    }
     stopLate(now) {
         for (const attempt of this.#running.values()) {
             if (now - attempt.started > attempt.timeout)
@@ -97,30 +106,33 @@ class Slots {
             this.#kind = undefined;
             this.#fill();
         };
-        queueMicrotask(() => process.nextTick(resume)); // runs once no microtask is left
+        (0, timers_1.queueMicrotask)(() => (0, timers_1.nextTick)(resume)); // runs once no microtask is left
     }
     #turnLength() {
         if (this.#turnBegan === undefined) {
-            this.#turnBegan = performance.now();
-            setImmediate(() => {
+            this.#turnBegan = timers_1.performance.now();
+            (0, timers_1.setImmediate)(() => {
                 this.#turnBegan = undefined;
                 if (this.#waiting.size > 0)
-                    setImmediate(() => this.#fill()); // after a look at I/O
+                    (0, timers_1.setImmediate)(() => this.#fill()); // after a look at I/O
             });
         }
-        return performance.now() - this.#turnBegan;
+        return timers_1.performance.now() - this.#turnBegan;
     }
     async #run(key, lease) {
         const task = new attempt_1.Attempt(lease, this.send, this.runner.log.warn);
         this.#running.set(key, task);
         const outcome = await this.runner.run(task);
         this.#running.delete(key);
+        if (outcome.failure?.retryAfter && task.lastAttempt && !task.abandoned) {
+            this.#throttled.set(key, task);
+        }
         this.#end(outcome);
         this.#fill();
     }
     #end(outcome) {
         if (this.#ended.push(outcome) === 1)
-            process.nextTick(() => this.#flush());
+            (0, timers_1.nextTick)(() => this.#flush());
     }
     #flush() {
         if (this.#ended.length > 0)

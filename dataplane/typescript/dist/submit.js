@@ -5,11 +5,11 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Submitter = void 0;
 const node_crypto_1 = require("node:crypto");
-const promises_1 = require("node:timers/promises");
 const api_1 = require("./api");
 const errors_1 = require("./errors");
 const job_1 = require("./job");
 const retry_1 = require("./retry");
+const timers_1 = require("./timers");
 const transport_1 = require("./transport");
 function afterRejection() {
     const message = "an earlier job of the same sequence or unique key was not accepted";
@@ -163,7 +163,7 @@ class Submitter {
             if (gaveUp) {
                 // Or each further part would wait as long again.
                 const unsent = (0, errors_1.withOutcome)(gaveUp, false);
-                part.record(performance.now(), () => unsent);
+                part.record(timers_1.performance.now(), () => unsent);
             }
             else if (eager) {
                 void this.#takeTurn(tenant, part);
@@ -174,7 +174,7 @@ class Submitter {
             if (parts.push(part) > LOOKAHEAD && !eager) {
                 const oldest = parts[parts.length - 1 - LOOKAHEAD];
                 await oldest.done;
-                await (0, promises_1.setImmediate)(); // lets the next request leave first
+                await (0, timers_1.nextTurn)(); // lets the next request leave first
                 gaveUp ??= oldest.gaveUp;
             }
         }
@@ -190,7 +190,7 @@ class Submitter {
         const earlier = new Set(lines.map((line) => this.#last.get(line)));
         for (const line of lines)
             this.#last.set(line, part);
-        part.until = performance.now() + this.retryFor;
+        part.until = timers_1.performance.now() + this.retryFor;
         let gaveUp;
         for (const other of earlier) {
             await other?.done;
@@ -198,10 +198,10 @@ class Submitter {
         }
         earlier.clear();
         part.dropUnsendable(await part.invalid);
-        if (gaveUp && performance.now() >= part.until) {
+        if (gaveUp && timers_1.performance.now() >= part.until) {
             // Otherwise each call in the line would wait for the server as long again.
             const unsent = (0, errors_1.withOutcome)(gaveUp, false);
-            part.record(performance.now(), () => unsent);
+            part.record(timers_1.performance.now(), () => unsent);
         }
         else {
             this.#start(tenant, part);
@@ -212,7 +212,7 @@ class Submitter {
                 this.#last.delete(line);
     }
     #start(tenant, part) {
-        part.until = performance.now() + this.retryFor;
+        part.until = timers_1.performance.now() + this.retryFor;
         this.budget.earn();
         this.#enqueue(tenant, part);
     }
@@ -221,7 +221,7 @@ class Submitter {
             return;
         const queue = [submission];
         this.#queues.set(tenant, queue);
-        process.nextTick(() => this.#drain(tenant, queue));
+        (0, timers_1.nextTick)(() => this.#drain(tenant, queue));
     }
     async #drain(tenant, queue) {
         let failures = 0;
@@ -231,13 +231,13 @@ class Submitter {
                 const results = await this.#send(tenant, jobs);
                 this.#distribute(tenant, batch, results);
                 if (batch.some((submission) => submission.pending.length > 0)) {
-                    await (0, promises_1.setTimeout)((0, retry_1.rest)(results.filter((r) => r instanceof errors_1.FairleadError)));
+                    await (0, timers_1.sleep)((0, retry_1.rest)(results.filter((r) => r instanceof errors_1.FairleadError)));
                 }
                 failures = 0;
             }
             catch (error) {
                 const failure = error instanceof errors_1.FairleadError ? error : (0, transport_1.foreign)(String(error));
-                await (0, promises_1.setTimeout)(this.#requeue(queue, batch, ++failures, failure));
+                await (0, timers_1.sleep)(this.#requeue(queue, batch, ++failures, failure));
             }
         }
         this.#queues.delete(tenant);
@@ -277,7 +277,7 @@ class Submitter {
         return [...first, ...later.map((job) => (behind(job) ? afterRejection() : second[next++]))];
     }
     #distribute(tenant, batch, results) {
-        const now = performance.now();
+        const now = timers_1.performance.now();
         let next = 0;
         for (const submission of batch) {
             const wait = submission.record(now, () => results[next++]);
@@ -285,12 +285,12 @@ class Submitter {
                 continue;
             // They wait outside the queue, so that other jobs pass.
             const delay = Math.min((0, retry_1.backoff)(++submission.failures, wait), submission.until - now);
-            setTimeout(() => this.#enqueue(tenant, submission), delay);
+            (0, timers_1.setTimeout)(() => this.#enqueue(tenant, submission), delay);
         }
     }
     /** Handles the failure of a whole request, and returns how long to pause. */
     #requeue(queue, batch, failures, error) {
-        const now = performance.now();
+        const now = timers_1.performance.now();
         const delay = this.budget.delay(now, Math.max(...batch.map((s) => s.until)), failures, error);
         for (const submission of batch) {
             if (delay === undefined)

@@ -8,7 +8,10 @@ export interface Failure {
     task: Task;
     /** What the handler threw. */
     error: unknown;
-    /** The job will not be retried. It is never set for a `RetryAfter`. */
+    /**
+     * The job will not be retried. After a `RetryAfter` in the last attempt, the hook runs a second
+     * time with this set if the server counts that attempt.
+     */
     final: boolean;
 }
 export declare type FailureHook = (failure: Failure) => unknown;
@@ -69,9 +72,9 @@ export interface Task<P = unknown> {
      */
     checkpoint(state: unknown): Promise<void>;
     /**
-     * Whether to store a checkpoint and throw `Yield`, because another tenant waits for the slot or
-     * the worker is stopping. A job may ignore it. The server asks only jobs that have called it and
-     * have a checkpoint.
+     * Whether to store a checkpoint and throw `Yield`, because another tenant waits for the slot,
+     * the worker is stopping, or an attempt with a new checkpoint is close to its timeout. A job may
+     * ignore it. The server asks only jobs that have called it and have a checkpoint.
      */
     shouldYield(): boolean;
     /**
@@ -79,6 +82,8 @@ export interface Task<P = unknown> {
      * last checkpoint, or else `first`. It returns the next cursor, or null or undefined when the
      * work is done. The cursor is stored about once a second, so after a crash the latest steps run
      * again. The job yields only between steps: keep them short.
+     *
+     * `step` always gets the cursor as JSON returns it, so a Date arrives as a string.
      */
     iterate<C>(first: C, step: Step<C>): Promise<void>;
 }
@@ -98,10 +103,10 @@ export declare class Fatal extends Error {
     name: string;
 }
 /**
- * Throw it when the job's destination throttles it, as with HTTP 429. The job waits at least this
- * many milliseconds, and so do the other jobs of its rate budgets or else the tenant's jobs of this
- * operation. No attempt is spent until the job's deadline or, without one, for 24 hours by default.
- * To delay only this job, throw `Snooze`.
+ * Throw it to retry the job after at least this many milliseconds, as for HTTP 429. It normally
+ * uses an attempt and affects no other job. If several jobs are refused and few succeed, the server
+ * pauses their rate budgets, or else the tenant's operation, and attempts are free during that
+ * pause. To wait without using an attempt, throw `Snooze`.
  */
 export declare class RetryAfter extends Error {
     name: string;

@@ -2,6 +2,7 @@
 // What a handler gets, and what it may throw.
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Snooze = exports.RetryAfter = exports.Fatal = exports.Yield = exports.Stopped = void 0;
+const brand_1 = require("./brand");
 const wire_1 = require("./wire");
 /** Why a task's signal aborted. */
 class Stopped extends Error {
@@ -24,10 +25,10 @@ class Fatal extends Error {
 }
 exports.Fatal = Fatal;
 /**
- * Throw it when the job's destination throttles it, as with HTTP 429. The job waits at least this
- * many milliseconds, and so do the other jobs of its rate budgets or else the tenant's jobs of this
- * operation. No attempt is spent until the job's deadline or, without one, for 24 hours by default.
- * To delay only this job, throw `Snooze`.
+ * Throw it to retry the job after at least this many milliseconds, as for HTTP 429. It normally
+ * uses an attempt and affects no other job. If several jobs are refused and few succeed, the server
+ * pauses their rate budgets, or else the tenant's operation, and attempts are free during that
+ * pause. To wait without using an attempt, throw `Snooze`.
  */
 class RetryAfter extends Error {
     name = "RetryAfter";
@@ -51,3 +52,8 @@ exports.Snooze = Snooze;
 const DELAY_MAX = 365 * 24 * 3600000;
 // The server reads a delay of 0 as "use the back-off".
 const bounded = (delay) => Math.min(Math.max(1, (0, wire_1.milliseconds)("delay", delay)), DELAY_MAX);
+(0, brand_1.brand)(Stopped, "Stopped");
+(0, brand_1.brand)(Yield, "Yield");
+(0, brand_1.brand)(Fatal, "Fatal");
+(0, brand_1.brand)(RetryAfter, "RetryAfter", ({ delay }) => Number.isFinite(delay));
+(0, brand_1.brand)(Snooze, "Snooze", ({ delay }) => Number.isFinite(delay));

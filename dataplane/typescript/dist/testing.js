@@ -5,6 +5,7 @@ exports.server = exports.run = void 0;
 const node_child_process_1 = require("node:child_process");
 const node_readline_1 = require("node:readline");
 const client_1 = require("./client");
+const timers_1 = require("./timers");
 var rehearse_1 = require("./rehearse");
 Object.defineProperty(exports, "run", { enumerable: true, get: function () { return rehearse_1.run; } });
 const START_TIMEOUT = 60000;
@@ -21,11 +22,11 @@ async function server({ args = [], binary } = {}) {
     child.stderr.on("data", (text) => (log = (log + text).slice(-LOG_LENGTH_MAX)));
     child.on("error", ({ message }) => (log = `${message}: check the PATH, or set FAIRLEAD_BINARY`));
     const closed = new Promise((resolve) => child.on("close", resolve));
-    const watchdog = setTimeout(() => child.kill("SIGKILL"), START_TIMEOUT);
+    const watchdog = (0, timers_1.setTimeout)(() => child.kill("SIGKILL"), START_TIMEOUT);
     const line = await new Promise((resolve, reject) => {
         (0, node_readline_1.createInterface)(child.stdout).once("line", resolve);
         void closed.then(() => reject(new Error(`fairlead dev did not start:\n${log}`)));
-    }).finally(() => clearTimeout(watchdog));
+    }).finally(() => (0, timers_1.clearTimeout)(watchdog));
     const { addr, keys: list } = JSON.parse(line);
     const keys = Object.fromEntries(list.map((key) => [key.name, key.secret]));
     return {

@@ -88,7 +88,11 @@ class Tracing {
         if (!started)
             return run();
         const { span, context } = started;
-        const outcome = await this.api.context.with(context, run);
+        // The context manager may throw before or after it has started the attempt.
+        let running;
+        const runOnce = () => (running ??= run());
+        safely(() => this.api.context.with(context, runOnce).catch(() => { }));
+        const outcome = await runOnce();
         safely(() => {
             const { success, failure } = outcome;
             const verdict = success ? "success" : failure ? "failure" : "release";

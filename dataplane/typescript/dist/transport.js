@@ -32,6 +32,7 @@ const details_1 = require("./details");
 const errors_1 = require("./errors");
 const proxy_1 = require("./proxy");
 const retry_1 = require("./retry");
+const timers_1 = require("./timers");
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
 const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30000, noDelay: true };
 exports.FOREIGN = "not a Fairlead response";
@@ -77,7 +78,7 @@ class Transport {
         if (cell)
             request.setHeader("Fairlead-Cell", encodeURIComponent(cell));
         const late = () => request.destroy(new Error(`timed out after ${Math.round(timeout)} ms`));
-        const timer = setTimeout(late, timeout);
+        const timer = (0, timers_1.setTimeout)(late, timeout);
         let response;
         try {
             response = await exchange(request, body);
@@ -87,7 +88,7 @@ class Transport {
             throw this.#unanswered(request, error);
         }
         finally {
-            clearTimeout(timer);
+            (0, timers_1.clearTimeout)(timer);
         }
         signal?.throwIfAborted();
         return interpret(response);

@@ -4,6 +4,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Turns = void 0;
 const errors_1 = require("./errors");
+const timers_1 = require("./timers");
 /** As many as the transport keeps connections. */
 const CALLS_PER_TENANT_MAX = 16;
 class Turns {
@@ -19,7 +20,7 @@ class Turns {
             line.running++;
         try {
             // Or each of those that waited would spend another try's time on a silent server.
-            if (full && line.gaveUp && performance.now() > until)
+            if (full && line.gaveUp && timers_1.performance.now() > until)
                 throw (0, errors_1.withOutcome)(line.gaveUp, false);
             line.gaveUp = undefined;
             return await call();

@@ -2,9 +2,9 @@
 // Shares long polls among callers, so that thousands of waits need few connections.
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Waiter = void 0;
-const promises_1 = require("node:timers/promises");
 const errors_1 = require("./errors");
 const retry_1 = require("./retry");
+const timers_1 = require("./timers");
 const wire_1 = require("./wire");
 const IDS_MAX = 1000;
 /** A wait outlasts restarts and elections, and fails when the server stays away this long. */
@@ -34,7 +34,7 @@ class Waiter {
             const { batch, done } = await this.#poll(tenant, signal, ask);
             if (done)
                 return batch;
-            await (0, promises_1.setTimeout)(POLL_PAUSE, undefined, { signal });
+            await (0, timers_1.sleep)(POLL_PAUSE, undefined, { signal });
         }
     }
     #add(tenant, wait) {
@@ -42,7 +42,7 @@ class Waiter {
             return;
         const waits = [wait];
         this.#gathering.set(tenant, waits);
-        setTimeout(() => {
+        (0, timers_1.setTimeout)(() => {
             this.#gathering.delete(tenant);
             while (waits.length > 0)
                 void this.#serve(tenant, waits.splice(0, IDS_MAX));
@@ -51,7 +51,7 @@ class Waiter {
     async #serve(tenant, waits) {
         const poll = new AbortController();
         const check = () => waits.every((wait) => wait.signal?.aborted) && poll.abort();
-        const checking = setInterval(check, ABANDON_CHECK);
+        const checking = (0, timers_1.setInterval)(check, ABANDON_CHECK);
         this.#count(tenant, +1);
         try {
             const ids = [...new Set(waits.map((wait) => wait.id))];
@@ -67,7 +67,7 @@ class Waiter {
                     rest.push(wait);
             }
             if (rest.length > 0)
-                await (0, promises_1.setTimeout)(POLL_PAUSE);
+                await (0, timers_1.sleep)(POLL_PAUSE);
             for (const wait of rest)
                 this.#add(tenant, wait);
         }
@@ -76,7 +76,7 @@ class Waiter {
                 wait.reject(error);
         }
         finally {
-            clearInterval(checking);
+            (0, timers_1.clearInterval)(checking);
             this.#count(tenant, -1);
         }
     }
@@ -88,22 +88,22 @@ class Waiter {
             this.#polls.delete(tenant);
     }
     async #poll(tenant, signal, ask) {
-        const until = performance.now() + SILENCE_MAX;
+        const until = timers_1.performance.now() + SILENCE_MAX;
         for (let failures = 0;;) {
-            const began = performance.now();
+            const began = timers_1.performance.now();
             try {
                 const options = { tenant, signal, timeout: this.#length.ms + retry_1.TRY_TIMEOUT };
                 const answer = await ask((0, wire_1.encodeDuration)("timeout", this.#length.ms), options);
-                this.#length.answered(performance.now() - began);
+                this.#length.answered(timers_1.performance.now() - began);
                 return answer;
             }
             catch (thrown) {
                 const error = (0, errors_1.failedCall)(thrown);
-                if (!(0, retry_1.worthRetrying)(error, until - performance.now()))
+                if (!(0, retry_1.worthRetrying)(error, until - timers_1.performance.now()))
                     throw (0, errors_1.withOutcome)(error, false);
-                if (this.#length.wasCut(performance.now() - began, error))
+                if (this.#length.wasCut(timers_1.performance.now() - began, error))
                     continue;
-                await (0, promises_1.setTimeout)((0, retry_1.backoff)(++failures, error.retryAfter), undefined, { signal });
+                await (0, timers_1.sleep)((0, retry_1.backoff)(++failures, error.retryAfter), undefined, { signal });
             }
         }
     }

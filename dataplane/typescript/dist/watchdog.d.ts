@@ -1,5 +1,5 @@
 import { type LeaseRef } from "./api";
-import type { Ledger } from "./ledger";
+import type { Held, Ledger } from "./ledger";
 import type { Settings, ToSlots } from "./messages";
 import type { Tickets } from "./tickets";
 export declare class Watchdog {
@@ -10,10 +10,14 @@ export declare class Watchdog {
     private readonly send;
     /** Why the worker must be restarted, if it must. */
     failure?: string;
+    /** Why the worker cannot start jobs now, although it may recover. */
+    problem?: string;
     constructor(settings: Settings, ledger: Ledger, tickets: Tickets, send: (message: ToSlots) => void);
     /** How many handlers have not returned, although their attempts were failed. */
     get stuck(): number;
-    returned(ref: LeaseRef): void;
+    /** Stuck handlers are still extended after their failures, so that their sequences wait. */
+    get stillRunning(): Held[];
+    returned(outcome: LeaseRef): void;
     /** Call it at regular intervals. */
     check(now: number): void;
     /** Ends the process if the worker has failed and the application's thread cannot learn of it. */

@@ -12,6 +12,8 @@ const api_1 = require("./api");
 const CHECKS_MISSED_MAX = 50;
 /** How long to wait for the stack of a blocked thread. One in a system call never gives it. */
 const STACK_TIMEOUT = 1000;
+/** How long jobs may wait for the slot of a cancelled handler before they go back. */
+const CANCEL_GRACE = 1000;
 class Watchdog {
     settings;
     ledger;
@@ -19,8 +21,12 @@ class Watchdog {
     send;
     /** Why the worker must be restarted, if it must. */
     failure;
+    /** Why the worker cannot start jobs now, although it may recover. */
+    problem;
     #slots;
-    #stuck = new Set();
+    #stuck = new Map();
+    /** Stuck handlers that have returned, until the server is told. */
+    #returned = new Set();
     #beats = 0;
     #missed = 0;
     #logging = Promise.resolve();
@@ -35,9 +41,17 @@ class Watchdog {
     get stuck() {
         return this.#stuck.size;
     }
-    returned(ref) {
-        if (this.#stuck.size > 0)
-            this.#stuck.delete((0, api_1.leaseKey)(ref));
+    /** Stuck handlers are still extended after their failures, so that their sequences wait. */
+    get stillRunning() {
+        const reported = [...this.#stuck].filter(([key]) => !this.ledger.held.has(key));
+        return reported.map(([, ref]) => ({ ref, expires: Infinity }));
+    }
+    returned(outcome) {
+        const ref = this.#stuck.size > 0 && this.#stuck.get((0, api_1.leaseKey)(outcome));
+        if (!ref)
+            return;
+        this.#stuck.delete((0, api_1.leaseKey)(ref));
+        this.#returned.add(ref);
     }
     /** Call it at regular intervals. */
     check(now) {
@@ -59,6 +73,8 @@ class Watchdog {
                 ledger.end({ ...held.ref, release: {} });
             }
         }
+        this.#releaseReturned();
+        this.#assess(now);
         if (this.stuck > 0 && (ledger.blocked || 2 * this.stuck >= this.#slots)) {
             this.failure ??= `${this.stuck} of ${this.#slots} slots are stuck: restart the worker`;
         }
@@ -71,9 +87,33 @@ class Watchdog {
         print(`${this.failure}; killing the process, because its event loop is blocked`);
         process.kill(process.pid, "SIGKILL");
     }
+    #releaseReturned() {
+        for (const ref of this.#returned) {
+            if (this.ledger.held.has((0, api_1.leaseKey)(ref)))
+                continue; // its failure must arrive first
+            this.#returned.delete(ref);
+            this.ledger.grant(ref, Infinity);
+            this.ledger.end({ ...ref, release: {} });
+        }
+    }
+    #assess(now) {
+        const { ledger } = this;
+        const running = [...ledger.held.values()].filter((held) => held.started && !held.ended);
+        const lost = (grace) => this.stuck + running.filter(({ cancelled = Infinity }) => now - cancelled >= grace).length;
+        ledger.degraded = lost(CANCEL_GRACE) > 0;
+        if (lost(this.settings.timeoutGrace) >= this.#slots) {
+            this.problem = "every slot has a handler that does not stop";
+        }
+        else {
+            // A worker whose slots are all busy may block its event loop.
+            const wasted = ledger.blocked && running.length < this.#slots;
+            this.problem = wasted ? "the event loop is blocked" : undefined;
+        }
+    }
     /** Whether a job that has not started would wait behind a handler that may never return. */
     #isFull() {
-        return this.ledger.blocked || (this.stuck > 0 && this.ledger.active + this.stuck > this.#slots);
+        const { active, blocked, degraded } = this.ledger;
+        return blocked || (degraded && active + this.stuck > this.#slots);
     }
     #time(held, lease, now) {
         const timeout = parseFloat(lease.executionTimeout ?? "Infinity");
@@ -81,10 +121,11 @@ class Watchdog {
             return;
         if (this.#missed > 2 && !this.ledger.blocked)
             return; // first learn whether the loop is blocked
+        // The cell reads the last words as "the handler is still running".
         const error = `execution time-out of ${timeout}s: the handler did not stop`;
         const failure = { error, timedOut: lease.logBytesMax ? true : undefined }; // as in attempt.ts
         this.ledger.end({ ...held.ref, failure, checkpoint: held.checkpoint?.state });
-        this.#stuck.add((0, api_1.leaseKey)(lease));
+        this.#stuck.set((0, api_1.leaseKey)(lease), held.ref);
         this.send({ type: "stuck", key: (0, api_1.leaseKey)(lease), error });
         const job = `${lease.jobId} (${lease.operation}, tenant ${lease.tenant})`;
         const message = `the handler of ${job} is stuck; its slot is out of service`;

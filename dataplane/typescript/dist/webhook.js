@@ -3,6 +3,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.verifyWebhook = exports.checkedWebhook = exports.InvalidWebhook = void 0;
 const node_crypto_1 = require("node:crypto");
+const brand_1 = require("./brand");
 const errors_1 = require("./errors");
 const OPTIONS = {
     url: true,
@@ -62,3 +63,4 @@ function keyOf(secret = "") {
         return key;
     throw (0, errors_1.badField)("secret", `has ${key.length} bytes: give 16 to 256`);
 }
+(0, brand_1.brand)(InvalidWebhook, "InvalidWebhook");

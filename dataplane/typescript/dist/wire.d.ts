@@ -1,7 +1,7 @@
 import type { Payload } from "./api";
 import { type Change } from "./intact";
-/** Rejects a value that JSON would change, unless `tolerate` accepts the change. */
-export declare function encodePayload(field: string, value: unknown, type?: string, tolerate?: (change: Change) => boolean): Payload | undefined;
+/** Rejects a value that JSON would change. `judge` may return another change to reject, or none. */
+export declare function encodePayload(field: string, value: unknown, type?: string, judge?: (change: Change, _json: string) => Change | undefined): Payload | undefined;
 export declare function decodePayload(payload?: Payload): unknown;
 export declare function milliseconds(field: string, value: number): number;
 export declare function encodeDuration(field: string, value?: number): string | undefined;

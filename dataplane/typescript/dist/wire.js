@@ -7,8 +7,8 @@ const intact_1 = require("./intact");
 const json_1 = require("./json");
 /** A duration above this, some 30 years, is a timestamp that was given by mistake. */
 const MILLISECONDS_MAX = 1e12;
-/** Rejects a value that JSON would change, unless `tolerate` accepts the change. */
-function encodePayload(field, value, type, tolerate) {
+/** Rejects a value that JSON would change. `judge` may return another change to reject, or none. */
+function encodePayload(field, value, type, judge = (change, _json) => change) {
     if (value === undefined)
         return undefined;
     if (value instanceof Uint8Array || Buffer.isBuffer(value)) {
@@ -26,8 +26,9 @@ function encodePayload(field, value, type, tolerate) {
         throw (0, errors_1.badField)(field, `has no JSON form (${problem}): give JSON values or a Uint8Array`);
     }
     const change = (0, intact_1.findChange)(value);
-    if (change && !tolerate?.(change))
-        throw (0, errors_1.badField)(field, (0, intact_1.explain)(change));
+    const rejected = change && judge(change, json);
+    if (rejected)
+        throw (0, errors_1.badField)(field, (0, intact_1.explain)(rejected));
     return { json };
 }
 exports.encodePayload = encodePayload;

@@ -35,6 +35,7 @@ const runner_1 = require("./runner");
 const env = __importStar(require("./settings"));
 const slots_1 = require("./slots");
 const tickets_1 = require("./tickets");
+const timers_1 = require("./timers");
 const tracing_1 = require("./tracing");
 const wire_1 = require("./wire");
 const SLOTS_MAX = 1000;
@@ -177,9 +178,9 @@ class Worker {
         const offered = hidden > 0 ? `${names} and ${hidden} more` : names;
         log.info(`worker started: operations ${offered}, ${offer.slots} slots, server ${endpoint.url}`);
         const slots = new slots_1.Slots(offer.slots, runner, tickets, send);
-        const clock = setInterval(() => {
+        const clock = (0, timers_1.setInterval)(() => {
             tickets.beat();
-            slots.stopLate(performance.now());
+            slots.stopLate(timers_1.performance.now());
         }, messages_1.TICK);
         this.#stop = () => {
             send({ type: "stop" });
@@ -189,7 +190,7 @@ class Worker {
             await relay(thread, slots, log);
         }
         finally {
-            clearInterval(clock);
+            (0, timers_1.clearInterval)(clock);
             slots.drain("shutdown");
             await thread.terminate();
         }
@@ -207,11 +208,11 @@ function startSession(workerData) {
 /** Calls stop at each SIGINT or SIGTERM that is not an echo. The result stops listening. */
 function onStopSignal(stop) {
     let [last, listening] = [-Infinity, true];
-    const echoLeft = () => last + SIGNAL_ECHO - performance.now();
+    const echoLeft = () => last + SIGNAL_ECHO - timers_1.performance.now();
     const receive = () => {
         if (!listening || echoLeft() > 0)
             return;
-        last = performance.now();
+        last = timers_1.performance.now();
         stop();
     };
     const remove = () => process.off("SIGINT", receive).off("SIGTERM", receive);
@@ -220,7 +221,7 @@ function onStopSignal(stop) {
         listening = false;
         // Without a listener, a late echo would kill the application during its own cleanup.
         if (echoLeft() > 0)
-            setTimeout(remove, echoLeft()).unref();
+            (0, timers_1.setTimeout)(remove, echoLeft()).unref();
         else
             remove();
     };
@@ -257,6 +258,8 @@ function relay(thread, slots, log) {
                     return slots.attempt(message.key)?.checkpoints?.handle(message);
                 case "stuck":
                     return slots.abandon(message.key, message.error);
+                case "throttled":
+                    return slots.settleThrottled(message.key, message.failed);
                 case "log":
                     return log[message.level](message.message);
                 case "end": {

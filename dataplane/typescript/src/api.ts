@@ -118,7 +118,7 @@ export interface Outcome extends LeaseRef {
 
 export interface WorkerAnswer {
   leases?: Lease[];
-  results?: { rejection?: Rejection }[];
+  results?: { rejection?: Rejection; state?: string }[];
   cancels?: LeaseRef[];
   recalls?: LeaseRef[];
   yields?: LeaseRef[];

@@ -1,16 +1,16 @@
 // Runs one handler, and turns what it returns or throws into an outcome.
 
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Lease, leaseKey, type Outcome } from "./api";
 import { describe, ERROR_LENGTH_MAX, findControl } from "./causes";
 import { Checkpoints } from "./checkpoints";
 import { badField, inRange } from "./errors";
-import type { Change } from "./intact";
+import { type Change, findLoss, isLoss } from "./intact";
 import { type JobClass, type JobSpec, withFields } from "./job";
 import { createLogger, type Logger } from "./log";
 import { type ToSession, TURN_MAX } from "./messages";
 import { RetryAfter, Snooze, Stopped, Yield } from "./task";
 import type { Handler, Step, StopReason, Task } from "./task";
+import { nextTurn, performance, setTimeout } from "./timers";
 import * as wire from "./wire";
 
 /** How many milliseconds of usage share one message to the thread that extends leases. */
@@ -20,7 +20,6 @@ const RESOURCES =
 const PROGRESS_LENGTH_MAX = 256;
 /** More than any server takes. A larger result could spoil the Report that others share. */
 const RESULT_BYTES_MAX = 1 << 20;
-const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
 
 type Verdict = Pick<Outcome, "success" | "failure" | "release">;
 
@@ -151,18 +150,19 @@ export class Attempt implements Task {
     const asked = checkpoints.poll();
     // A job past its deadline would expire instead of resuming.
     const inTime = !this.deadline || Date.now() < this.deadline.getTime();
-    return (this.draining ? inTime : asked) && !checkpoints.rejected;
+    const outOfTime = this.draining || checkpoints.nearTimeout(this.started, this.timeout);
+    return (outOfTime ? inTime : asked) && !checkpoints.rejected;
   };
 
   readonly iterate = async <C>(first: C, step: Step<C>): Promise<void> => {
     const checkpoints = this.#ownCheckpoints();
-    let cursor = (this.lastCheckpoint ?? first) as C;
-    checkpoints.record(cursor ?? null);
+    const record = (state: unknown) => wire.decodePayload(checkpoints.record(state)) as C;
+    let cursor = record(this.lastCheckpoint ?? first ?? null) ?? first;
     checkpoints.poll();
     for (let turnBegan = performance.now(); ; ) {
       const next = await step(cursor);
       if (next === undefined || next === null) return;
-      checkpoints.record((cursor = next));
+      cursor = record(next);
       // Steps that never wait for I/O would keep requests from reaching this thread.
       if (performance.now() - turnBegan > TURN_MAX) turnBegan = await nextTurn().then(now);
       this.#controller?.signal.throwIfAborted();
@@ -234,9 +234,12 @@ export class Attempt implements Task {
   #returned(value: unknown): Verdict {
     // The work is done, and handlers often return a library's object that nobody reads. So only the
     // loss of a whole collection or a pending promise fails the job.
-    const tolerate = (change: Change) => !LOST_KINDS.test((this.resultChange = change).what);
+    const judge = (change: Change, json: string) => {
+      this.resultChange = change;
+      return isLoss(change) ? findLoss(value, json) : undefined;
+    };
     try {
-      const result = wire.encodePayload("result", value, undefined, tolerate);
+      const result = wire.encodePayload("result", value, undefined, judge);
       const size = Buffer.byteLength(value instanceof Uint8Array ? value : result?.json ?? "");
       if (size <= RESULT_BYTES_MAX) return { success: { result } };
       throw badField("result", "is above 1 MiB: return a reference to it instead");

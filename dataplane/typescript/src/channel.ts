@@ -1,12 +1,12 @@
 // What all tenants of a client share.
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Answers, Procedure } from "./api";
 import type { CallOptions } from "./client";
 import type { Endpoint } from "./endpoint";
 import { checkOptions, failedCall, inRange, withOutcome } from "./errors";
 import { Budget } from "./retry";
 import { Submitter } from "./submit";
+import { performance, sleep, startTimeout } from "./timers";
 import type { Tracing } from "./tracing";
 import { Transport } from "./transport";
 import { Turns } from "./turns";
@@ -38,18 +38,18 @@ export class Channel {
     signal?.throwIfAborted();
     inRange("timeout", timeout, 0, Infinity);
     const over = new AbortController();
-    let timer: NodeJS.Timeout | undefined;
+    let cancelTimeout: (() => void) | undefined;
     let aborted = () => {};
     try {
       return await new Promise<T>((resolve, reject) => {
         const late = () => reject(new DOMException(`gave up after ${timeout} ms`, "TimeoutError"));
-        if (timeout <= TIMEOUT_MAX) timer = setTimeout(late, timeout);
+        if (timeout <= TIMEOUT_MAX) cancelTimeout = startTimeout(late, timeout);
         aborted = () => reject(signal?.reason);
         signal?.addEventListener("abort", aborted);
         work(over.signal).then(resolve, reject);
       });
     } finally {
-      clearTimeout(timer);
+      cancelTimeout?.();
       signal?.removeEventListener("abort", aborted);
       over.abort("over"); // the default reason has a stack, which costs more than the call
     }

@@ -3,11 +3,17 @@
 import { type Lease, leaseKey, type Payload } from "./api";
 import { badField } from "./errors";
 import { TICK, type ToSession, type ToSlots } from "./messages";
+import { clearTimeout, performance, setTimeout } from "./timers";
 import { encodePayload } from "./wire";
 
 const BYTES_MAX = 16 << 10;
 /** How long `store` waits for the server, so that an outage slows a job but does not stop it. */
 const WAIT_MAX = 10_000;
+/**
+ * A job that makes progress yields when this share of its timeout is left, or time for fewer than
+ * this many of its longest steps.
+ */
+const [MARGIN_SHARE, MARGIN_STEPS] = [0.2, 2];
 
 export class Checkpoints {
   /** The last checkpoint sent was not stored. */
@@ -19,7 +25,8 @@ export class Checkpoints {
   #passedAt = -Infinity;
   #passing?: NodeJS.Timeout;
   #waiters: { version: number; resolve(): void }[] = [];
-  #polled = false;
+  #polledAt = 0;
+  #stepMax = 0;
   #asked = false;
 
   constructor(
@@ -36,8 +43,8 @@ export class Checkpoints {
     return this.#version > 0;
   }
 
-  /** Makes state the checkpoint to send with the next extension. */
-  record(state: unknown): void {
+  /** Makes state the checkpoint to send with the next extension, and returns its stored form. */
+  record(state: unknown): Payload {
     const payload = encodePayload("checkpoint", state);
     if (!payload) throw badField("checkpoint", "is undefined: give a JSON value or a Uint8Array");
     const size = Buffer.byteLength(payload.json ?? payload.data!, payload.json ? "utf8" : "base64");
@@ -46,14 +53,16 @@ export class Checkpoints {
       throw badField("checkpoint", `has ${size} bytes, but the limit is ${BYTES_MAX}: ${remedy}`);
     }
     if (!this.lease.checkpointBytesMax) {
-      return this.#reject("checkpoints need release 0.7.0 and feature level 6");
+      this.#reject("checkpoints need release 0.7.0 and feature level 6");
+      return payload;
     }
-    if (payload.json === this.#latest?.json && payload.data === this.#latest?.data) return;
+    if (payload.json === this.#latest?.json && payload.data === this.#latest?.data) return payload;
     this.#latest = payload;
     this.#version++;
     // A message for every step of a fast loop would cost more than the steps.
     if (performance.now() - this.#passedAt >= TICK) this.#pass();
     else this.#passing ??= setTimeout(() => this.#pass(), TICK);
+    return payload;
   }
 
   /** Like record, but sends it now and waits for the response. */
@@ -71,11 +80,20 @@ export class Checkpoints {
 
   /** Returns whether the server asks the job to yield, and tells it that the job listens. */
   poll(): boolean {
-    if (!this.#polled && this.lease.checkpointBytesMax) {
+    if (!this.#polledAt && this.lease.checkpointBytesMax) {
       this.send({ type: "canYield", key: this.#key });
     }
-    this.#polled = true;
+    const now = performance.now(); // the time between two calls is one step
+    this.#stepMax = Math.max(this.#stepMax, now - (this.#polledAt || now));
+    this.#polledAt = now;
     return this.#asked;
+  }
+
+  /** Without progress this is false, so that the timeout still ends the job. */
+  nearTimeout(started: number, timeout: number): boolean {
+    const left = started + timeout - this.#polledAt;
+    const margin = Math.max(MARGIN_SHARE * timeout, MARGIN_STEPS * this.#stepMax);
+    return this.advanced && left > 0 && left < margin;
   }
 
   handle(message: Extract<ToSlots, { type: "yield" | "stored" }>): void {

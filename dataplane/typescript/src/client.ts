@@ -1,5 +1,6 @@
 import { BATCH_ITEMS_MAX, type Procedure, type SubmitResult } from "./api";
 import { Batch, type BatchOptions, encodeBatch } from "./batch";
+import { brand } from "./brand";
 import { Channel } from "./channel";
 import { CONNECTION_OPTIONS, type ConnectionOptions, resolve } from "./endpoint";
 import { checkOptions, failedCall, FairleadError, inRange, type Names } from "./errors";
@@ -297,3 +298,6 @@ function summarize(results: unknown[]): string {
   const first = `job ${results.indexOf(errors[0])}: ${errors[0]?.message}`;
   return `${errors.length} of ${results.length} jobs not accepted; ${first}`;
 }
+
+brand(JobFailed, "JobFailed");
+brand(BatchError, "BatchError");

@@ -1,4 +1,5 @@
 import type { Rejection } from "./api";
+import { brand } from "./brand";
 
 export type ErrorCode =
   | "invalid_argument"
@@ -102,3 +103,6 @@ export function failedCall(error: unknown): FairleadError {
 export class WorkerStuck extends Error {
   override readonly name = "WorkerStuck";
 }
+
+brand(FairleadError, "FairleadError");
+brand(WorkerStuck, "WorkerStuck");

@@ -1,4 +1,4 @@
-// The worker's probes. The session's thread serves them, so a handler that blocks fails no probe.
+// The worker's probes. The session's thread serves them, so they answer while a handler blocks.
 
 import { once } from "node:events";
 import { createServer } from "node:http";

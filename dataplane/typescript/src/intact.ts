@@ -9,6 +9,7 @@ export interface Change {
 
 const change = (what: string, remedy: string): Change => ({ path: "", what, remedy });
 const { hasOwnProperty } = Object.prototype;
+const LOST_KINDS = /^(Map|Set|Promise|ArrayBuffer|Blob)$/;
 const PLAIN = "convert it to an array, a plain object or a string";
 
 /** The value must have no cycle. A Date or another object with toJSON chooses its own form. */
@@ -62,6 +63,23 @@ function inMembers(value: any): Change | undefined {
     if (found) return { ...found, path: `.${key}${found.path}` };
   }
   return undefined;
+}
+
+/** Whether JSON writes {} for the value, whatever it holds. */
+export const isLoss = ({ what }: Change) => LOST_KINDS.test(what);
+
+/** Finds such a loss even behind other changes. `json` is the value's encoding. */
+export function findLoss(value: unknown, json: string): Change | undefined {
+  if (!json.includes("{}")) return undefined;
+  const first = findChange(value);
+  if (first && isLoss(first)) return first; // this one has its whole path
+  let loss: Change | undefined;
+  JSON.stringify(value, (key, member) => {
+    if (typeof member !== "object") return null;
+    if (LOST_KINDS.test(tagOf(member))) loss ??= { ...change(tagOf(member), PLAIN), path: key };
+    return member;
+  });
+  return loss;
 }
 
 const tagOf = (value: object) => Object.prototype.toString.call(value).slice("[object ".length, -1);

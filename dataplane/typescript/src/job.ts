@@ -2,6 +2,7 @@
 
 import type * as api from "./api";
 import { badField, checkOptions, type FairleadError, type Names } from "./errors";
+import { type Change, explain, findLoss } from "./intact";
 import { type StandardSchema, validate } from "./schema";
 import { checkedWebhook, type Webhook } from "./webhook";
 import * as wire from "./wire";
@@ -183,7 +184,8 @@ export function operation<P = any, R = any, Valid = P>(
     // In payloads.map(operation), the second argument is an index.
     if (typeof options === "number") options = undefined;
     const type = options?.contentType ?? defaults.contentType;
-    const payload = wire.encodePayload("job.payload", value, type);
+    const judge = (change: Change, json: string) => findLoss(value, json) ?? warnOnce(name, change);
+    const payload = wire.encodePayload("job.payload", value, type, judge);
     const more = options ? members(usual ? withDefaults(options, defaults) : options) : usual;
     const fields = payload ? `${prefix},"payload":${JSON.stringify(payload)}` : prefix;
     return {
@@ -197,6 +199,16 @@ export function operation<P = any, R = any, Valid = P>(
   };
   const made = Object.defineProperties(make, { name: { value: name }, schema: { value: schema } });
   return made;
+}
+
+/** The operations whose changed payloads have caused a warning. */
+const warned = new Set<string>();
+
+function warnOnce(name: string, change: Change): undefined {
+  if (warned.has(name)) return undefined;
+  warned.add(name);
+  process.emitWarning(`the payload of ${name} ${explain(change)}`, "FairleadWarning");
+  return undefined;
 }
 
 const parsed = (members: string) => JSON.parse(`{${members}}`);

@@ -9,7 +9,7 @@ import type { Granted } from "./messages";
 const REPORTS_MAX = 2;
 /** A cell grants this many jobs at a time. Smaller Reports cost more than their overlap saves. */
 const REPORT_SIZE = 64;
-export const ASK_MAX = 1000;
+const ASK_MAX = 1000;
 
 export interface Held {
   ref: LeaseRef;
@@ -27,7 +27,8 @@ export interface Held {
   log?: Tail;
   canYield?: boolean;
   asked?: boolean;
-  cancelled?: boolean;
+  /** When the server took it back. */
+  cancelled?: number;
   ended?: boolean;
 }
 
@@ -45,6 +46,8 @@ export class Ledger {
   draining = false;
   /** A handler blocks the event loop, so no job could start. */
   blocked = false;
+  /** A slot has a handler that is stuck or ignores its cancellation. */
+  degraded = false;
   readonly #ended: Outcome[] = [];
   readonly #inFlight = new Set<number>();
   #sequence = 0;
@@ -73,6 +76,11 @@ export class Ledger {
 
   get room(): number {
     return Math.max(0, this.capacity - this.held.size);
+  }
+
+  /** The cell may believe that a cancelled handler's slot is free. */
+  get leaseSize(): number {
+    return Math.min(ASK_MAX, this.degraded ? Math.max(1, this.room) : this.capacity);
   }
 
   /** The leases that the server has not taken back. */

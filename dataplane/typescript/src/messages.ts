@@ -48,6 +48,8 @@ export type ToSlots =
   | { type: "recall"; keys: string[]; reason?: StopReason }
   /** The session has failed the attempt of a stuck handler. */
   | { type: "stuck"; key: string; error: string }
+  /** The server has answered a throttled attempt, and may have failed its job. */
+  | { type: "throttled"; key: string; failed: boolean }
   | { type: "log"; level: "info" | "warn" | "error"; message: string }
   | { type: "end"; refusal?: { code: ErrorCode; message: string }; stuck?: string };
 

@@ -6,6 +6,7 @@ import { BlockList, isIP, type Socket } from "node:net";
 import { urlToHttpOptions } from "node:url";
 import { badField } from "./errors";
 import { TRY_TIMEOUT } from "./retry";
+import { clearTimeout, setTimeout } from "./timers";
 
 export const isLoopback = (url: URL) => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(url.hostname);
 

@@ -8,6 +8,7 @@ import { Tail } from "./log";
 import type { ToSession } from "./messages";
 import { isFinal, Runner } from "./runner";
 import type { Handler } from "./task";
+import { startTimeout } from "./timers";
 import { decodePayload, encodePayload } from "./wire";
 import { Worker } from "./worker";
 
@@ -65,7 +66,8 @@ export async function run<R>(
 ): Promise<RunResult<R>> {
   checkOptions("a test run", options, OPTIONS);
   const lease = await leaseOf(job, options);
-  const { registry } = target instanceof Worker ? target : new Worker().on(job.operation, target);
+  const { registry } =
+    typeof target === "function" ? new Worker().on(job.operation, target) : target;
   if (!registry.handlers.has(lease.operation)) {
     throw badField("operation", `${lease.operation} has no handler: add one with on()`);
   }
@@ -84,12 +86,12 @@ export async function run<R>(
   };
   const task: Attempt = new Attempt(lease, receive, ignore);
   const cancel = () => task.stop("cancelled");
-  const timer = setTimeout(() => task.stop("timed_out"), task.timeout);
+  const cancelTimeout = startTimeout(() => task.stop("timed_out"), task.timeout);
   if (options.signal?.aborted) cancel();
   options.signal?.addEventListener("abort", cancel);
   const runner = new Runner(registry, { info: ignore, warn: ignore, error: ignore });
   const { success, failure, release, ...rest } = await runner.run(task);
-  clearTimeout(timer);
+  cancelTimeout();
   options.signal?.removeEventListener("abort", cancel);
 
   const failed = failure && isFinal(task, failure) ? "failed" : "retry";

@@ -6,6 +6,7 @@ import { describe } from "./causes";
 import { explain } from "./intact";
 import { type StandardSchema, validate } from "./schema";
 import { Fatal, type FailureHook, type Handler, type Middleware } from "./task";
+import { startTimeout } from "./timers";
 import type { Tracing } from "./tracing";
 
 /** How long an outcome waits for the failure hooks. */
@@ -23,7 +24,7 @@ export interface Registry {
 type Run = (task: Attempt) => unknown;
 type Failed = NonNullable<Outcome["failure"]>;
 
-/** A throttled attempt is not spent until a time limit that only the server knows. */
+/** Only the server knows whether a throttled attempt counts. */
 export function isFinal(task: Attempt, { fatal, retryAfter }: Failed): boolean {
   return fatal === true || (task.lastAttempt && !retryAfter);
 }
@@ -52,6 +53,11 @@ export class Runner {
     return this.#failed(task, new Error(error), { error });
   }
 
+  /** Tells the hooks that the server has counted a throttled last attempt. */
+  exhausted(task: Attempt): Promise<void> {
+    return this.#failed(task, task.error, { error: "no attempts are left", fatal: true });
+  }
+
   async #run(task: Attempt): Promise<Outcome> {
     const { operation } = task;
     const outcome = await task.run(this.#handlers.get(operation) as Handler<unknown, unknown>);
@@ -75,12 +81,11 @@ export class Runner {
     const problem = (what: string) => this.log.warn(`a failure hook for ${job} ${what}`);
     const calls = this.#hooks.map(async (hook) => hook({ task, error, final }));
     const ends = calls.map((call) => call.catch((thrown) => problem(`threw ${describe(thrown)}`)));
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = setTimeout(() => resolve(problem(`takes over ${HOOKS_TIMEOUT} ms`)), HOOKS_TIMEOUT);
+    await new Promise<void>((resolve) => {
+      const late = () => resolve(problem(`takes over ${HOOKS_TIMEOUT} ms`));
+      const cancel = startTimeout(late, HOOKS_TIMEOUT);
+      void Promise.allSettled(ends).then(cancel).then(resolve);
     });
-    await Promise.race([Promise.allSettled(ends), late]);
-    clearTimeout(timer);
   }
 }
 

@@ -7,10 +7,13 @@ import { type Granted, type ToSession, TURN_MAX } from "./messages";
 import type { Runner } from "./runner";
 import type { StopReason } from "./task";
 import type { Tickets } from "./tickets";
+import { nextTick, performance, queueMicrotask, setImmediate } from "./timers";
 
 export class Slots {
   readonly #waiting = new Map<string, Granted>();
   readonly #running = new Map<string, Attempt>();
+  /** Throttled last attempts, until the server says whether they count. */
+  readonly #throttled = new Map<string, Attempt>();
   /** The asynchronous context in which the worker was started. No handler runs in it. */
   readonly #origin = new AsyncResource("FairleadWorker");
   #ended: Outcome[] = [];
@@ -59,6 +62,12 @@ export class Slots {
     if (task) void this.#inFreshContext(() => this.runner.abandon(task, error));
   }
 
+  settleThrottled(key: string, failed: boolean): void {
+    const task = this.#throttled.get(key);
+    this.#throttled.delete(key);
+    if (task && failed) void this.#inFreshContext(() => this.runner.exhausted(task));
+  }
+
   stopLate(now: number): void {
     for (const attempt of this.#running.values()) {
       if (now - attempt.started > attempt.timeout) attempt.stop("timed_out");
@@ -94,7 +103,7 @@ export class Slots {
       this.#kind = undefined;
       this.#fill();
     };
-    queueMicrotask(() => process.nextTick(resume)); // runs once no microtask is left
+    queueMicrotask(() => nextTick(resume)); // runs once no microtask is left
   }
 
   #turnLength(): number {
@@ -113,12 +122,15 @@ export class Slots {
     this.#running.set(key, task);
     const outcome = await this.runner.run(task);
     this.#running.delete(key);
+    if (outcome.failure?.retryAfter && task.lastAttempt && !task.abandoned) {
+      this.#throttled.set(key, task);
+    }
     this.#end(outcome);
     this.#fill();
   }
 
   #end(outcome: Outcome): void {
-    if (this.#ended.push(outcome) === 1) process.nextTick(() => this.#flush());
+    if (this.#ended.push(outcome) === 1) nextTick(() => this.#flush());
   }
 
   #flush(): void {

@@ -3,11 +3,11 @@
 // earlier submissions with the same order keys have ended, after all their retries.
 
 import { randomUUID } from "node:crypto";
-import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { BATCH_BYTES_MAX, BATCH_ITEMS_MAX, type SubmitResult } from "./api";
 import { badField, failedCall, FairleadError, fromRejection, withOutcome } from "./errors";
 import { checkedSpec, type JobSpec } from "./job";
 import { backoff, type Budget, rest, worthRetrying } from "./retry";
+import { nextTick, nextTurn, performance, setTimeout, sleep } from "./timers";
 import { foreign, type Transport } from "./transport";
 
 export type Result = SubmitResult | FairleadError;
@@ -229,7 +229,7 @@ export class Submitter {
     if (this.#queues.get(tenant)?.push(submission)) return;
     const queue = [submission];
     this.#queues.set(tenant, queue);
-    process.nextTick(() => this.#drain(tenant, queue));
+    nextTick(() => this.#drain(tenant, queue));
   }
 
   async #drain(tenant: string, queue: Submission[]): Promise<void> {

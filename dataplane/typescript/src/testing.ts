@@ -4,6 +4,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { Client } from "./client";
 import type { DevCredentials } from "./endpoint";
+import { clearTimeout, setTimeout } from "./timers";
 import type { Worker } from "./worker";
 
 export { run } from "./rehearse";

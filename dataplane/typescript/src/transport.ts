@@ -10,6 +10,7 @@ import type { Endpoint } from "./endpoint";
 import { FairleadError, fromRejection } from "./errors";
 import { proxyRequest, tunnel, TunnelError } from "./proxy";
 import { DELAY_MAX, TRY_TIMEOUT } from "./retry";
+import { clearTimeout, setTimeout } from "./timers";
 
 // Firewalls and load balancers drop idle connections without notice, few sooner than 30 s.
 const POOL = { keepAlive: true, maxFreeSockets: 16, timeout: 30_000, noDelay: true };

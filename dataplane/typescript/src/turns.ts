@@ -2,6 +2,7 @@
 // process's files, its event loop, and the requests that the shared key may have in flight.
 
 import { FairleadError, withOutcome } from "./errors";
+import { performance } from "./timers";
 
 /** As many as the transport keeps connections. */
 const CALLS_PER_TENANT_MAX = 16;

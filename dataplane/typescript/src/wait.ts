@@ -1,9 +1,9 @@
 // Shares long polls among callers, so that thousands of waits need few connections.
 
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Batch, Job } from "./api";
 import { failedCall, FairleadError, fromRejection, withOutcome } from "./errors";
 import { backoff, PollLength, TRY_TIMEOUT, worthRetrying } from "./retry";
+import { clearInterval, performance, setInterval, setTimeout, sleep } from "./timers";
 import type { Transport, TryOptions } from "./transport";
 import { encodeDuration } from "./wire";
 

@@ -1,6 +1,7 @@
 // Describes webhooks, and verifies them for a receiver as Standard Webhooks specifies.
 
 import { createHmac, timingSafeEqual } from "node:crypto";
+import { brand } from "./brand";
 import { badField, checkOptions, type Names } from "./errors";
 
 /** A signed POST that reports the end of a job or a job batch. */
@@ -80,3 +81,5 @@ function keyOf(secret = ""): Buffer {
   if (key.length >= 16 && key.length <= 256) return key;
   throw badField("secret", `has ${key.length} bytes: give 16 to 256`);
 }
+
+brand(InvalidWebhook, "InvalidWebhook");

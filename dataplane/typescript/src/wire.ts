@@ -8,12 +8,12 @@ import { parse, stringify } from "./json";
 /** A duration above this, some 30 years, is a timestamp that was given by mistake. */
 const MILLISECONDS_MAX = 1e12;
 
-/** Rejects a value that JSON would change, unless `tolerate` accepts the change. */
+/** Rejects a value that JSON would change. `judge` may return another change to reject, or none. */
 export function encodePayload(
   field: string,
   value: unknown,
   type?: string,
-  tolerate?: (change: Change) => boolean,
+  judge = (change: Change, _json: string): Change | undefined => change,
 ): Payload | undefined {
   if (value === undefined) return undefined;
   if (value instanceof Uint8Array || Buffer.isBuffer(value)) {
@@ -30,7 +30,8 @@ export function encodePayload(
     throw badField(field, `has no JSON form (${problem}): give JSON values or a Uint8Array`);
   }
   const change = findChange(value);
-  if (change && !tolerate?.(change)) throw badField(field, explain(change));
+  const rejected = change && judge(change, json);
+  if (rejected) throw badField(field, explain(rejected));
   return { json };
 }
 

@@ -11,6 +11,7 @@ import * as env from "./settings";
 import { Slots } from "./slots";
 import type { FailureHook, Handler, Middleware } from "./task";
 import { Tickets } from "./tickets";
+import { clearInterval, performance, setInterval, setTimeout } from "./timers";
 import { findTracing } from "./tracing";
 import { encodeDuration, encodeEnum } from "./wire";
 
@@ -318,6 +319,8 @@ function relay(thread: Thread, slots: Slots, log: Log): Promise<void> {
           return slots.attempt(message.key)?.checkpoints?.handle(message);
         case "stuck":
           return slots.abandon(message.key, message.error);
+        case "throttled":
+          return slots.settleThrottled(message.key, message.failed);
         case "log":
           return log[message.level](message.message);
         case "end": {

@@ -97,8 +97,8 @@ test("a signal that is repeated within a second counts once", async (t) => {
   assert.deepEqual(counts, [1, 1, 1, 2]);
 });
 
-test("a payload arrives intact or is rejected with a remedy", () => {
-  const send = operation("send");
+test("a payload is converted with one warning, unless a collection would be lost", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {}).mock;
   for (const [value, message] of [
     [Buffer.from("pdf"), /Buffer in "files\[0\].body".*base64/],
     [new Float32Array(1), /Float32Array/],
@@ -109,11 +109,19 @@ test("a payload arrives intact or is rejected with a remedy", () => {
     [Object.assign(new Error("x"), { code: 1 }), /Error/],
     [new URLSearchParams("a=b"), /URLSearchParams/],
     [() => {}, /function/],
-    [{ toJSON: () => new Map([[1, 2]]) }, /Map/],
   ]) {
-    assert.throws(() => send({ files: [{ body: value }] }), { field: "job.payload", message });
+    const convert = operation(`convert${warn.callCount()}`);
+    const payload = { files: [{ body: value }] };
+    convert(payload);
+    const { result } = await testing.run((task) => task.payload, convert(payload));
+    assert.deepEqual(result, JSON.parse(JSON.stringify(payload)));
+    assert.match(warn.calls.at(-1).arguments[0], message);
   }
+  const send = operation("send");
+  const lossy = [NaN, { toJSON: () => new Map([[1, 2]]) }];
+  assert.throws(() => send(lossy), { field: "job.payload", message: /Map/ });
   send({ absent: undefined, at: new Date(), url: new URL(server.addr), row: new (class {})() });
+  assert.equal(warn.callCount(), 9);
 });
 
 test("a result that changes is logged, because its job's work is done", async () => {

@@ -84,6 +84,13 @@ test("a test run checkpoints, yields, resumes and is cancelled", async () => {
   await assert.rejects(testing.run(new Worker(), plain()), /plain has no handler/);
 });
 
+test("a cursor has its resumed type from the start", async () => {
+  const seen = [];
+  const step = (cursor) => (seen.push(typeof cursor) < 2 ? new Date(1) : null);
+  await testing.run(({ iterate }) => iterate(new Date(0), step), plain());
+  assert.deepEqual(seen, ["string", "string"]);
+});
+
 test("a yield without progress waits", async () => {
   const yields = (task) => task.checkpoint(2).then(reject(new Yield()));
   const delayOf = async (options) => (await testing.run(yields, plain(), options)).delay;

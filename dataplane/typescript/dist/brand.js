@@ -1,0 +1,21 @@
+"use strict";
+// An application may load several copies of this package, through its dependencies or a bundle.
+Object.defineProperty(exports, "__esModule", { value: true });
+exports.brand = void 0;
+/**
+ * Makes `instanceof` accept the instances of every copy of a class. `resembles` recognizes those of
+ * releases that have no brand.
+ */
+function brand(kind, name, resembles) {
+    const mark = Symbol.for(`fairlead.${name}`);
+    Object.defineProperty(kind.prototype, mark, { value: true });
+    Object.defineProperty(kind, Symbol.hasInstance, {
+        value(value) {
+            // An application's subclasses inherit this method.
+            if (this !== kind)
+                return Function.prototype[Symbol.hasInstance].call(this, value);
+            return value?.[mark] === true || (!!resembles && value?.name === name && resembles(value));
+        },
+    });
+}
+exports.brand = brand;

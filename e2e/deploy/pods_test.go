@@ -54,6 +54,7 @@ func TestPodsFormACluster(t *testing.T) {
 	operate(k, submit) // keys reach a gateway in order: now it has the workers', too
 	for name, d := range all[*apps.Deployment](k.objects) {
 		k.start(name, d.Spec.Template, d.Spec.Template.Spec.Containers[0])
+		k.await(name, d.Spec.Template.Spec.Containers[0].LivenessProbe)
 	}
 	if out := operate(k, submit+" --wait"); !strings.Contains(out, "4242") {
 		t.Errorf("the job's result is %q", out)

@@ -71,6 +71,8 @@ On SIGTERM, SIGINT or SIGHUP, the worker stops leasing, returns jobs that have n
 gives running jobs --drain-timeout to finish. A second SIGTERM or SIGINT, at least a second later,
 kills their programs and returns those jobs too.
 
+With FAIRLEAD_WORKER_HEALTH_LISTEN=:7710, the worker serves the probes /-/health and /-/ready.
+
 Requires an API key with the work scope. A platform key leases the jobs of all tenants, and a
 tenant's key leases only its own.`,
 		Example: `  fairlead worker --operation count --exec 'wc -c'
@@ -229,6 +231,7 @@ func workerConfig(a *cli.App, l *config.Loaded, id cli.Target) worker.Config {
 		Labels: c.Labels, Logger: cli.NewLogger(a.Err, c.LogLevel, c.LogFormat),
 	}
 	cfg.Client.PlainCalls = c.PlainCalls
+	cfg.HealthListen = os.Getenv("FAIRLEAD_WORKER_HEALTH_LISTEN") // as in every SDK
 	if l.Source("worker.prefetch") != "" && l.Source("worker.prefetch-time") == "" {
 		cfg.PrefetchTime = 0
 	}

@@ -255,14 +255,13 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 			return next(ctx, t)
 		}
 	}
+	if req.BrokenTracer {
+		settings.Client.TracerProvider = brokenProvider{}
+	}
 	w, err := worker.New(worker.Config{
 		HealthListen: settings.HealthListen, Middleware: []worker.Middleware{announce},
-		OnFailure: func(_ context.Context, f worker.Failure) {
-			if f.Task.Operation == "doomed" {
-				emit(event{ID: f.Task.ID, State: map[bool]string{true: "final", false: "retry"}[f.Final]})
-			}
-		},
-		Client: settings.Client, Cell: req.Cell, Slots: req.Slots, LeaseDuration: seconds(req.Lease),
+		OnFailure: failureHook,
+		Client:    settings.Client, Cell: req.Cell, Slots: req.Slots, LeaseDuration: seconds(req.Lease),
 		DrainTimeout: seconds(req.Drain), StopGrace: patience,
 		StopAtLeaseEnd: req.StopAtLeaseEnd, TimeoutGrace: seconds(req.TimeoutGrace),
 	}, r)
@@ -270,6 +269,17 @@ func goWorker(ctx context.Context, cfg client.Config, req request) (err error) {
 		return err
 	}
 	return w.Run(ctx)
+}
+
+func failureHook(_ context.Context, f worker.Failure) {
+	switch f.Task.Operation {
+	case "doomed", "fail_once":
+		emit(event{ID: f.Task.ID, State: map[bool]string{true: "final", false: "retry"}[f.Final]})
+	case "hook_throws":
+		panic("a broken hook")
+	case "hook_hangs":
+		select {}
+	}
 }
 
 // handlers returns the operations that every driver's worker offers.
@@ -294,6 +304,12 @@ func handlers(req request) *worker.Registry {
 		return strings.Repeat("x", j.Args), nil
 	})
 	worker.Handle(r, "fail_once", failOnce)
+	for _, operation := range tracerFaults {
+		worker.Handle(r, operation, func(context.Context, *worker.Job[any]) error { return nil })
+	}
+	for _, operation := range hookFaults {
+		worker.Handle(r, operation, chatty)
+	}
 	worker.Handle(r, "chatty", chatty)
 	worker.HandleResult(r, "context", func(_ context.Context, j *worker.Job[any]) (any, error) {
 		fired, err := time.Parse(time.RFC3339, j.Labels["fairlead.fire-time"])

@@ -25,9 +25,8 @@ func logsAreKept(r *rig, _ *featureWorker) {
 	for i, state := range []string{"failed", "failed", "succeeded", "succeeded", "succeeded"} {
 		r.reaches(ids[i], state)
 		a, flood, kept := r.lastAttempt(ids[i]), i == 1, i < 4
-		python := r.language == "python" || r.language == "asyncio"
 		if a.State != state || a.Truncated != flood || strings.Contains(a.Text, "größe 7") != kept ||
-			strings.Contains(a.Text, "from a library") != (kept && python) ||
+			strings.Contains(a.Text, "from a library") ||
 			strings.Contains(a.Message, "out of paper") != (state == "failed") {
 			r.Errorf("job %d: %+v", i, a)
 		}

@@ -2,10 +2,12 @@ package sdk
 
 import (
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/e2e/harness"
+	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func checkpointSurvivesACrash(r *rig) {
@@ -45,6 +47,15 @@ func iterationYields(r *rig) {
 	r.reaches(ids[0], "succeeded")
 }
 
+func iterationOutlastsItsTimeout(r *rig) {
+	counting, open := r.gated("count")
+	counting.Timeout, counting.Attempts = 10, 1
+	id := r.submitDirectly(counting)
+	r.work(request{}).await(id, "resumed")
+	open()
+	r.reaches(id, "succeeded")
+}
+
 // stuckWorkerExits uses a handler that ignores its timeout: hang waits, and block blocks its loop.
 func stuckWorkerExits(operation string) func(*rig) {
 	return func(r *rig) {
@@ -75,6 +86,33 @@ func runStuckWorker(r *rig, operation string) string {
 		r.Errorf("the error is %q", j.GetError())
 	}
 	return w.Output()
+}
+
+// stuckHandlerIsReported checks the calls from which a cell knows how long a stuck handler runs.
+func stuckHandlerIsReported(r *rig) {
+	var extensions, releases atomic.Int32
+	addr := r.proxy(func(c call) *answer {
+		report := &fairleadv1.ReportRequest{}
+		if c.procedure == "Report" && c.decode(c.body, report) == nil {
+			extensions.Add(int32(len(report.GetExtensions())))
+			if o := report.GetOutcomes(); len(o) > 0 && o[0].GetRelease() != nil {
+				releases.Add(1)
+			}
+		}
+		return c.forward()
+	})
+	stuck, open := r.gated("hang")
+	stuck.Timeout, stuck.Attempts, stuck.Sequence = 1, 1, "orders"
+	id := r.submitDirectly(stuck)
+	w := r.work(request{Addr: addr, TimeoutGrace: 0.1})
+	r.reaches(id, "failed")
+	extensions.Store(0)
+	releases.Store(0)
+	harness.Eventually(r, patience, "two more extensions", func() bool { return extensions.Load() > 1 })
+	equal(r, "releases while the handler runs", releases.Load(), 0)
+	open()
+	harness.Eventually(r, patience, "a release", func() bool { return releases.Load() == 1 })
+	equal(r, "the exit code", w.Terminate(patience), 0)
 }
 
 func blockedWorkerHoldsNoOtherJobs(r *rig) {

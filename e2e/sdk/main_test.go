@@ -68,6 +68,7 @@ type request struct {
 	Drain          float64 `json:"drain"`
 	TimeoutGrace   float64 `json:"timeoutGrace"`
 	StopAtLeaseEnd bool    `json:"stopAtLeaseEnd"`
+	BrokenTracer   bool    `json:"brokenTracer"` // see [tracerFaults]
 }
 
 // job is a job to submit. [handlers] describes the operations.

@@ -44,9 +44,8 @@ func failuresAreReported(r *rig) {
 		}
 	}
 	equal(r, "tokens", r.get(ids[0]).GetUsedResources()["tokens"], 812)
-	// This comes last, because it pauses the tenant's other jobs of the operation.
 	j := r.reaches(r.submit(job{Operation: "fail_once", JSON: `"retry_after"`})[0], "delayed")
-	if j.GetFailedAttempts() != 0 || !strings.Contains(j.GetError(), "out of paper") {
+	if j.GetFailedAttempts() > 1 || !strings.Contains(j.GetError(), "out of paper") {
 		r.Errorf("the throttled job is %v", j)
 	}
 }

@@ -139,9 +139,26 @@ function announce(task, next) {
   return next();
 }
 
-function hook({ task, final }) {
-  if (task.operation === "doomed") emit({ id: task.id, state: final ? "final" : "retry" });
+function hook({ task: { id, operation }, final }) {
+  if (["doomed", "fail_once"].includes(operation)) emit({ id, state: final ? "final" : "retry" });
+  if (operation === "hook_throws") throw new Error("a broken hook");
+  if (operation === "hook_hangs") return new Promise(() => {});
 }
+
+const brokenTracer = {
+  trace: {
+    getTracer: () => ({ startSpan: (name) => ({ name, spanContext() {} }) }),
+    setSpan: (_, span) => span,
+  },
+  context: {
+    with({ name }, work) {
+      if (name === "process span_start") throw new Error("a broken tracer");
+      const result = work();
+      if (name === "process span_end") throw new Error("a broken tracer");
+      return result;
+    },
+  },
+};
 
 function whose({ tenant, labels, use }) {
   use({ tokens: 812 });
@@ -188,6 +205,11 @@ async function hold(task) {
   while (!existsSync(task.payload)) await sleep(20, undefined, { signal });
 }
 
+async function hang(task) {
+  started(task);
+  while (!existsSync(task.payload)) await sleep(20);
+}
+
 function block(task) {
   started(task);
   const never = new Int32Array(new SharedArrayBuffer(4));
@@ -214,6 +236,7 @@ function work() {
   const { cell, slots, lease, drain, stopAtLeaseEnd } = request;
   const times = { leaseDuration: ms(lease), drainTimeout: ms(drain), stopGrace: 90_000 };
   times.timeoutGrace = ms(request.timeoutGrace);
+  if (request.brokenTracer) server.openTelemetry = brokenTracer;
   const worker = new fairlead.Worker({ ...server, ...times, cell, slots, stopAtLeaseEnd });
   for (let i = 0; i < request.offers; i++) worker.on(`op${i}`, () => {});
   return worker
@@ -232,7 +255,11 @@ function work() {
     .on("parent", parent)
     .on("hold", hold)
     .on("block", block)
-    .on("hang", () => new Promise(() => {}))
+    .on("hang", hang)
+    .on("span_start", () => {})
+    .on("span_end", () => {})
+    .on("hook_throws", chatty)
+    .on("hook_hangs", chatty)
     .on("crash_once", crashOnce)
     .on("count", count)
     .run();

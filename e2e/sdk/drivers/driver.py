@@ -165,8 +165,26 @@ def announce(task: Task[Any]) -> Iterator[None]:
 
 
 def failed(task: Task[Any], _: BaseException, final: bool) -> None:
-    if task.operation == "doomed":
+    if task.operation in ("doomed", "fail_once"):
         emit(id=task.id, state="final" if final else "retry")
+    elif task.operation == "hook_throws":
+        raise SystemExit("a broken hook")
+    elif task.operation == "hook_hangs":
+        time.sleep(3600)
+
+
+def install_broken_tracer() -> None:
+    from unittest import mock
+
+    @contextmanager
+    def span(name: str, **_: object) -> Iterator[object]:
+        assert name != "process span_start"
+        yield mock.Mock()
+        assert name != "process span_end"
+
+    api = sys.modules["opentelemetry.trace"] = mock.MagicMock()
+    sys.modules["opentelemetry.trace.propagation.tracecontext"] = api
+    api.get_tracer().start_as_current_span = span
 
 
 def whose(task: Task[None]) -> object:
@@ -240,9 +258,10 @@ def block(task: Task[str]) -> None:
 
 
 async def hang_async(task: Task[str]) -> None:
-    while True:
-        with suppress(asyncio.CancelledError):
-            await asyncio.sleep(60)
+    with holding(task) as gate:
+        while not gate.exists():
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(0.02)
 
 
 def crash_once(task: Task[None]) -> object:
@@ -281,6 +300,8 @@ async def count_async(task: Task[str]) -> None:
 
 
 def work() -> None:
+    if REQUEST["brokenTracer"]:
+        install_broken_tracer()
     worker = fairlead.Worker(
         **SERVER,
         cell=REQUEST.get("cell"),
@@ -304,7 +325,10 @@ def work() -> None:
     on("whose", whose)
     on("fill", lambda task: "x" * task.payload)
     on("fail_once", fail_once)
-    on("chatty", chatty)
+    for operation in "span_start", "span_end":
+        on(operation, lambda _: None)
+    for operation in "chatty", "hook_throws", "hook_hangs":
+        on(operation, chatty)
     on("context", context)
     on("parent", parent)
     on("block", block)

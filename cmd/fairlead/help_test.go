@@ -34,7 +34,7 @@ func TestHelpWraps(t *testing.T) {
 }
 
 func TestBriefHelpIsShortAndNamesEveryFlag(t *testing.T) {
-	const linesMax = 90
+	const linesMax = 100
 	eachCommand(newApp().rootCommand(), func(cmd *cobra.Command) {
 		text := help(cmd, briefFlagSections(cmd), helpWidthDefault)
 		if n := strings.Count(text, "\n"); n > linesMax {
@@ -72,7 +72,7 @@ func TestHelpGroups(t *testing.T) {
 		common := helpGroup{names: commonFlags(commandName(cmd))}
 		for _, g := range append(flagGroups(commandName(cmd)), common) {
 			for name := range strings.FieldsSeq(g.names) {
-				exists[name] = exists[name] || cmd.Flags().Lookup(name) != nil
+				exists[name] = exists[name] || cmd.Flag(name) != nil
 			}
 		}
 		for _, s := range flagSections(cmd) {

@@ -510,7 +510,7 @@ func printBulk(p *output.Printer, w bulkWork, sum bulkPart, m proto.Message) err
 }
 
 // liveStates and retriedStates are the default states of cancel and retry.
-func liveStates() []string    { return []string{"delayed", "ready", "leased"} }
+func liveStates() []string    { return []string{"delayed", "ready", stateRunning} }
 func retriedStates() []string { return []string{"failed", "expired", "quarantined"} }
 
 // waitingStates and deletableStates are the default states of prioritize and delete.

@@ -14,7 +14,7 @@ import (
 func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 	w := handlersWorld(t, 1, "flood")
 	w.tenant(cell.TenantPolicy{
-		Tenant: "reserved", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{cell.Unit},
+		Tenant: "reserved", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{2 * cell.Unit},
 	})
 	w.worker("w", 4, 0).start()
 	other := w.worker("x", 4, 0)
@@ -22,13 +22,13 @@ func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 	other.start()
 	w.runFor(time.Second)
 	flood := w.submitMany(4, plan{tenant: "flood", run: time.Hour}, engine.Spec{})
-	if w.runFor(time.Minute); w.runningOf("flood") != 3 {
-		t.Fatalf("the flood runs %d jobs, want 3", w.runningOf("flood"))
+	if w.runFor(time.Minute); w.runningOf("flood") != 2 {
+		t.Fatalf("the flood runs %d jobs, want 2", w.runningOf("flood"))
 	}
 	p := w.submitMany(1, plan{tenant: "reserved", run: time.Hour}, engine.Spec{Operation: "other"})[0]
-	if w.runFor(5 * time.Second); p.started == 0 || flood[3].started != p.started {
+	if w.runFor(5 * time.Second); p.started == 0 || flood[2].started != p.started {
 		t.Errorf("the reserved job starts at %v, and the held job at %v",
-			w.since(p.started), w.since(flood[3].started))
+			w.since(p.started), w.since(flood[2].started))
 	}
 }
 

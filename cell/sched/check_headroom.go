@@ -8,13 +8,16 @@ import "github.com/fairlead/fairlead/cell"
 func (s *Scheduler) checkHeadroom(f *violations) {
 	held, longs := map[*workerPool]int64{}, s.longsByPool()
 	shorts, flows := map[*workerPool][2][tiers]int64{}, map[*flow][2]int32{}
-	growing := 0
+	growing, flooding := 0, map[*workerPool]int64{}
 	for _, le := range s.leases.all {
 		if le.flow == nil {
 			continue
 		}
 		if le.grows != 0 {
 			growing++
+		}
+		if le.floods() {
+			flooding[le.pool]++
 		}
 		n := flows[le.flow]
 		if n[0]++; le.overdue {
@@ -57,6 +60,8 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 					longs[c], c.held, c.longs)
 			} else if c.shorts != shorts[c] {
 				f.add("workers of set %d hold %v short leases, and %v are counted", i, shorts[c], c.shorts)
+			} else if c.flooding != flooding[c] {
+				f.add("floods hold %d leases of set %d, and %d are counted", flooding[c], i, c.flooding)
 			}
 		}
 	}

@@ -25,6 +25,7 @@ type headroom struct {
 	backlogs     int64        // backlogged lanes
 	longWeight   cell.Weight  // the total weight of those with long jobs
 	crowding     int64        // backlogs per slot; 0 up to one for every two slots
+	several      bool         // the cell has several tenants
 	flooded      bool         // more jobs wait than there are slots, in a cell with several tenants
 	stale        bool         // the admitted lengths must be recomputed
 	falls        cell.Instant // when the held slots next decay; 0 for never
@@ -232,9 +233,10 @@ func (s *Scheduler) holdTime(slots int64) time.Duration {
 func (s *Scheduler) review() {
 	k := &s.headroom
 	s.updateCrowding()
-	flooded := int64(s.waiting-k.paused) > s.bulkheads.slots && s.tree.Len() > 1
-	if flooded != k.flooded {
-		k.flooded, k.stale = flooded, true
+	several := s.tree.Len() > 1
+	flooded := several && int64(s.waiting-k.paused) > s.bulkheads.slots
+	if several != k.several || flooded != k.flooded {
+		k.several, k.flooded, k.stale = several, flooded, true
 	}
 	if !k.stale && (k.falls == 0 || s.now < k.falls) || len(k.demands) == 0 {
 		return
@@ -255,8 +257,11 @@ func (s *Scheduler) review() {
 // reviewDemand applies a demand's headroom to its worker pools.
 func (s *Scheduler) reviewDemand(d *demand) {
 	var slots, busy, quietHeld int64
+	flooded := s.headroom.flooded
 	s.eachWorkerPool(d.who, func(_ drr.SetID, c *workerPool) {
 		slots += c.slots
+		// A flood that arrives one job at a time has no waiting jobs until it holds every slot.
+		flooded = flooded || c.flooding > 0 && s.headroom.several
 		quietHeld += c.longs[quick] - c.longs[quiet]
 		if s.cfg.Isolation == IsolationStrict {
 			busy += c.longs[quick]
@@ -264,7 +269,7 @@ func (s *Scheduler) reviewDemand(d *demand) {
 			busy += max(0, c.longs[quick]-c.yieldable)
 		}
 	})
-	s.sizeHeadroom(d, slots, quietHeld)
+	s.sizeHeadroom(d, slots, quietHeld, flooded)
 	kept, admits := [tiers]int64{d.held.Short, d.held.Total()}, long
 	for tier, n := range kept {
 		if n > 0 && slots-busy <= n {
@@ -281,7 +286,7 @@ func (s *Scheduler) reviewDemand(d *demand) {
 }
 
 // sizeHeadroom decides how many of their slots a demand's workers hold back.
-func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64) {
+func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooded bool) {
 	k, h := &s.headroom, &d.held
 	*h = Headroom{Slots: slots}
 	whole := s.inFleet(slots)
@@ -322,7 +327,7 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64) {
 	h.Short = min(short, most)
 	h.Quiet = min(others, most-h.Short)
 	h.Reserved = min(k.reservations.slots(), half-h.Total())
-	if k.flooded && forLong && h.Total() == 0 && half > 0 {
+	if flooded && forLong && h.Total() == 0 && half > 0 {
 		h.Quiet = 1
 	}
 }

@@ -137,8 +137,14 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 		return
 	}
 	before := s.classifyRuns(op.runs)
-	if op.runs.observe(ran); s.classifyRuns(op.runs) != before {
+	wasShort := op.runs.sum > 0 && s.isShort(op.runs.typical())
+	op.runs.observe(ran)
+	if s.classifyRuns(op.runs) != before {
 		s.reclassifyAll(op)
+	}
+	if wasShort && !s.isShort(op.runs.typical()) && t.jobs > quietJobs {
+		// Other tenants' jobs of the operation have just lost the slots that are held for short jobs.
+		s.noteDemand(j, op, quiet)
 	}
 	s.reclassify(t, op.name)
 	if j.counted && le.length != quiet {
@@ -265,7 +271,9 @@ func (s *Scheduler) promoteLeases() {
 			return
 		}
 		s.leases.growing.Remove(le)
+		s.countLength(le, -1)
 		le.grows, le.overdue = 0, true
+		s.countLength(le, 1)
 		l := long
 		if le.fromQuiet && le.job.owner.jobs <= quietJobs {
 			l = quiet

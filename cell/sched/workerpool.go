@@ -31,6 +31,8 @@ type workerPool struct {
 	// that died with a full window would stop the operation on all others until its leases expired.
 	longs   [tiers]int64
 	longsBy map[Worker][tiers]int64
+	// flooding counts the leases of backlogs that are not expected to be short.
+	flooding int64
 	// yieldable counts the leases that give their slots back on request. No slot is kept from them.
 	yieldable int64
 	refuses   uint8 // how many of the longest lengths are currently withheld
@@ -103,6 +105,9 @@ func (s *Scheduler) assignLease(le *lease, c *workerPool) {
 	}
 }
 
+// floods reports whether a lease belongs to a backlog of long or unknown jobs.
+func (le *lease) floods() bool { return le.length == long && le.grows == 0 }
+
 // countLength adds a lease to its pool's counts of short and long leases, or removes it if by is
 // -1.
 func (s *Scheduler) countLength(le *lease, by int64) {
@@ -116,6 +121,9 @@ func (s *Scheduler) countLength(le *lease, by int64) {
 		return
 	}
 	c, w := le.pool, le.worker
+	if le.floods() {
+		c.flooding += by
+	}
 	n := c.longsBy[w]
 	for tier := range le.length {
 		c.longs[tier] += w.occupied(n[tier]+by) - w.occupied(n[tier])

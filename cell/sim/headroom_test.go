@@ -75,6 +75,20 @@ func turnsLong(short int, mode sched.Isolation) func(*floodScene) {
 	}
 }
 
+// oneByOne has a tenant submit single jobs of 30 s to an idle cell. Quiet tenants arrive later.
+func oneByOne(g *floodScene) {
+	g.s.Workers = group(16)
+	for i := range 10 {
+		g.file.Tenants = append(g.file.Tenants, g.file.TenantPolicy(cell.TenantID(fmt.Sprint("quiet", i))))
+	}
+	for i := range 100 {
+		g.job("flood", "loud", cell.ClassBatch, 0.01*float64(i), 30)
+	}
+	for at := 2.0; at < 100; at += g.ExpFloat64() {
+		g.job("quiet", fmt.Sprint("quiet", g.IntN(10)), cell.ClassInteractive, at, 0.1)
+	}
+}
+
 // preemptible makes a scene's flood preemptible. Its quiet jobs move to the flood's class, so that
 // no class has lent slots to reclaim.
 func preemptible(build func(*floodScene)) func(*floodScene) {
@@ -150,6 +164,7 @@ func TestQuietTenantsStartSoon(t *testing.T) {
 		"used to be short":        {turnsLong(0, sched.IsolationBalanced), 5, 241},
 		"turns long, strict":      {turnsLong(1600, sched.IsolationStrict), 5, 260},
 		"turns long, preemptible": {preemptible(turnsLong(1600, sched.IsolationBalanced)), 5, 270},
+		"one by one":              {oneByOne, 5, 0},
 		"new reservation":         {reservedSlots(3), 1, 0},
 		"reservation, later on":   {reservedSlots(700), 1, 0},
 	} {

@@ -213,27 +213,6 @@ func TestCellsTakeTurnsAtWhatCannotBeDivided(t *testing.T) {
 	}
 }
 
-func TestThrottlingCutsThePaceAndQuietRestoresIt(t *testing.T) {
-	c := newCluster(t, "100/s", 1)
-	c.sites[0].waiting = 1e6
-	c.seconds(2)
-	m := &c.sites[0].meter
-	for range 4 {
-		began := c.now + 1
-		m.Advance(c.now + 2)
-		m.Throttle(began, 0, 1)
-		m.Throttle(began, 0, 1) // it began before that cut
-		c.now += 2
-	}
-	if m.PacePercent() != 52 {
-		t.Errorf("four cuts leave %d%%", m.PacePercent())
-	}
-	c.expect(3, 160)
-	if c.seconds(20); m.PacePercent() != 100 {
-		t.Errorf("%d%% after a quiet time", m.PacePercent())
-	}
-}
-
 func TestWindowStaysSmall(t *testing.T) {
 	var w Window
 	for i := range cell.Instant(100_000) {

@@ -19,8 +19,9 @@ type Use struct {
 	// Weight and Reserved are sums over those tenants. An organization's weight counts once.
 	Weight   cell.Weight
 	Reserved int64
-	// Holders is for display only. Divide ignores it.
+	// Holders and Stops are for display only. Divide ignores them.
 	Holders []Holder
+	Stops   []Stop
 }
 
 // Holder is one tenant's part of a budget in a cell. Without a tenant it is the total of the rest.

@@ -52,6 +52,7 @@ type delivery struct {
 	began        cell.Instant
 	took         time.Duration
 	pause        time.Duration // that the endpoint asked for by throttling the post
+	accepted     bool
 }
 
 const (
@@ -184,11 +185,11 @@ func (c *callbackDispatcher) take(of fairqueue.Owner, l *engine.Lane) (d *delive
 			return true
 		}
 		if t := c.throttles[endpoint]; t != nil {
-			if due := t.Due(); due > now {
+			if due := t.Due(j.ID, j.Attempt > 0); due > now {
 				c.resumes = min(cmp.Or(c.resumes, due), due)
 				return true
 			}
-			t.Start(now)
+			t.Start(now, j.ID, j.Attempt > 0)
 		}
 		d = &delivery{
 			job: j.ID, attempt: j.Attempt, to: receiver{l.ID.Tenant, tell.Receiver()},
@@ -204,16 +205,20 @@ func (c *callbackDispatcher) take(of fairqueue.Owner, l *engine.Lane) (d *delive
 	return d
 }
 
-// throttle pauses the endpoint of a post that was throttled, and forgets a few expired throttles.
+// throttle tells the endpoint's throttle about a post's outcome, and forgets a few idle throttles.
 func (c *callbackDispatcher) throttle(d *delivery) {
 	now, checked := c.server.replica.Now(), 0
 	for endpoint, t := range c.throttles { // in random order
-		if !t.Active(now) {
+		if t.Idle(now) {
 			delete(c.throttles, endpoint)
 		}
 		if checked++; checked == 4 {
 			break
 		}
+	}
+	a := budget.Attempt{Job: d.job, Began: d.began, Retries: d.attempt}
+	if t := c.throttles[d.endpoint]; t != nil && d.accepted {
+		t.Succeed(now, a)
 	}
 	if d.pause == 0 {
 		return
@@ -221,7 +226,7 @@ func (c *callbackDispatcher) throttle(d *delivery) {
 	if c.throttles[d.endpoint] == nil {
 		c.throttles[d.endpoint] = &budget.Throttle{}
 	}
-	c.throttles[d.endpoint].Pause(now, d.began, d.pause, 0)
+	c.throttles[d.endpoint].Reject(now, a, d.pause, true)
 }
 
 // demanding reports whether a tenant has a post in flight, or its last post was slow.
@@ -279,7 +284,8 @@ func (c *callbackDispatcher) count(d *delivery, n int) {
 func (s *Server) deliver(ctx context.Context, poster *callback.Poster, d *delivery) {
 	began := time.Now()
 	o := poster.Post(ctx, d.Post)
-	if d.took = time.Since(began); o.Throttled {
+	d.took, d.accepted = time.Since(began), o.Error == ""
+	if o.Throttled {
 		d.pause = o.RetryAfter
 	}
 	if ctx.Err() != nil {

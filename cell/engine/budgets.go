@@ -91,10 +91,15 @@ func (s *State) applyBudgets(f *BudgetsFact) Result {
 }
 
 // BudgetStopFact records until when a budget starts no job, so that a new leader honors a
-// provider's Retry-After and a debt that outlasts the window. It needs cell.Level6.
+// debt that outlasts the window. It needs cell.Level6.
 type BudgetStopFact struct {
 	Budget cell.BudgetID
 	Until  cell.Instant
+	// Forgiven also empties the window of the budget or, with a Tenant, of that tenant's account
+	// for Key. These fields need cell.Level7.
+	Forgiven bool
+	Tenant   cell.TenantID
+	Key      string
 }
 
 func (*BudgetStopFact) kind() factKind { return kindBudgetStop }
@@ -102,14 +107,31 @@ func (*BudgetStopFact) kind() factKind { return kindBudgetStop }
 func (f *BudgetStopFact) fields(w *wire) {
 	text(w, &f.Budget)
 	signed(w, &f.Until)
+	if w.more(f.Forgiven) {
+		w.bool(&f.Forgiven)
+		text(w, &f.Tenant)
+		text(w, &f.Key)
+		w.valid(f.Forgiven, "a budget's stop names an account but forgives nothing")
+	}
 }
 
 func (s *State) applyBudgetStop(f *BudgetStopFact) Result {
 	i, ok := s.budgets.table.Index(string(f.Budget))
-	if ok {
-		s.budgets.stops[i] = f.Until
+	if !ok {
+		return Result{Duplicate: true}
 	}
-	return Result{Duplicate: !ok}
+	s.budgets.stops[i] = f.Until
+	switch t := s.Tenant(f.Tenant); {
+	case !f.Forgiven:
+	case f.Tenant == "":
+		s.budgets.windows[i] = budget.Window{}
+	case t != nil && t.spending != nil:
+		if w := t.spending.Get(budget.Account{Budget: f.Budget, Key: f.Key}); w != nil {
+			s.touchTenant(t)
+			*w = budget.Window{}
+		}
+	}
+	return Result{}
 }
 
 // budgetsRecord is the snapshot record of the budgets.

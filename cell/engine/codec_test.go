@@ -73,6 +73,7 @@ func goldenFacts() map[string]engine.Fact {
 	historyLimits.AttemptHistory = true
 	level7Limits := historyLimits
 	level7Limits.KeepFailures, level7Limits.Supersede = true, true
+	level7Limits.KeepBudgetKeys = true
 	retained := withGoldenLinks(budgeted)
 	retained.Retry.FailedRetentionSeconds = 39
 	lease := engine.Lease{
@@ -130,6 +131,9 @@ func goldenFacts() map[string]engine.Fact {
 			Overrides: engine.RetryOverrides{Now: true, DropDeadline: true},
 		},
 
+		"stop-level7": &engine.BudgetStopFact{
+			Budget: "llm", Until: 38, Forgiven: true, Tenant: "acme", Key: "k",
+		},
 		"limits-level7": &engine.LimitsFact{Limits: level7Limits},
 		"outcome-level7": &engine.OutcomeFact{
 			ID: id, Token: token, Kind: engine.OutcomeFailure, Result: engine.Payload{

@@ -164,7 +164,7 @@ func scale(a, b, c int64) int64 {
 func (s *State) exportTenant(l *Lane) inherited {
 	t := l.Tenant
 	in := inherited{account: refilledAccount(t, s.time), starts: t.starts.list(), usage: t.Usage}
-	in.spending = t.copySpending(exportedKeysMax)
+	in.spending = s.exportSpending(l)
 	if l.Mode == cell.ModeFenced {
 		in.account = l.atFence
 	}

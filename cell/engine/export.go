@@ -114,6 +114,9 @@ func (s *State) Export(
 	}
 	for ; left > 0 && len(w.b) < bytesMax; left-- {
 		t := k.changes.after(from.Change)
+		if t == nil && count > 0 && l.accountNeedsChunk() {
+			break // the fence is a change without a record, so another chunk follows
+		}
 		if t == nil {
 			from.Change = l.Change
 			break

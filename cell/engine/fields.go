@@ -159,7 +159,7 @@ func (l *Limits) fields(w *wire) {
 	small(w, &l.ErrorBytesMax)
 	small(w, &l.TimersPerEntryMax)
 	signed(w, &l.FinishedCellBytesMax)
-	level7 := l.KeepFailures || l.Supersede
+	level7 := l.KeepFailures || l.Supersede || l.KeepBudgetKeys
 	level6 := l.TieredRetention || l.AttemptHistory || level7
 	if w.more(l.EstimatesMax != 0 || l.TimerTurns || level6) {
 		small(w, &l.EstimatesMax)
@@ -176,6 +176,7 @@ func (l *Limits) fields(w *wire) {
 	if w.more(level7) {
 		w.bool(&l.KeepFailures)
 		w.bool(&l.Supersede)
+		w.bool(&l.KeepBudgetKeys)
 	}
 }
 

@@ -52,6 +52,9 @@ type Limits struct {
 	// KeepFailures evicts other attempts from a history before failures. Supersede lets a
 	// replacement also affect jobs that have started. The leader sets both from cell.Level7 on.
 	KeepFailures, Supersede bool
+	// KeepBudgetKeys never evicts a budget key whose usage still counts. The leader sets it from
+	// cell.Level7 on.
+	KeepBudgetKeys bool
 }
 
 // estimatesHard is the most that Limits.EstimatesMax may be, and its default.

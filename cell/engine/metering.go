@@ -147,7 +147,7 @@ func (s *State) spend(j *Job, n budget.Need, units int64) {
 	}
 	t := j.Lane.Tenant
 	s.touchTenant(t)
-	own := t.openAccount(budget.AccountOf(b, n.Key), s.accountIdle)
+	own := t.openAccount(budget.AccountOf(b, n.Key), s.droppable(t))
 	if units > 0 {
 		own.AddCoarse(s.time, per, units, accountSteps)
 	} else {
@@ -160,6 +160,17 @@ func (s *State) accountIdle(a budget.Account, w *budget.Window) bool {
 	b, ok := s.Budget(string(a.Budget))
 	starts := w.Starts()
 	return !ok || len(starts) == 0 || starts[len(starts)-1].At.Add(b.Limit.Per) <= s.time
+}
+
+// level6KeysMax is the number of a tenant's accounts from which release 0.7 evicts active keys.
+const level6KeysMax = 10_000
+
+// droppable returns the test for an account that a new one may replace.
+func (s *State) droppable(t *Tenant) func(budget.Account, *budget.Window) bool {
+	return func(a budget.Account, w *budget.Window) bool {
+		evicted := !s.limits.KeepBudgetKeys && a.Key != "" && t.spending.Len() >= level6KeysMax
+		return evicted || s.accountIdle(a, w)
+	}
 }
 
 func (t *Tenant) openAccount(
@@ -185,18 +196,10 @@ type spent struct {
 	starts  []budget.Start
 }
 
-// exportedKeysMax limits the budget keys whose usage moves with a lane, to keep the record small.
-const exportedKeysMax = 2000
-
-// copySpending returns the tenant's accounts, with at most keysMax of those that have a key.
-func (t *Tenant) copySpending(keysMax int) (all []spent) {
+// copySpending returns the tenant's accounts.
+func (t *Tenant) copySpending() (all []spent) {
 	for a, w := range t.Spending {
-		if a.Key != "" {
-			keysMax--
-		}
-		if a.Key == "" || keysMax >= 0 {
-			all = append(all, spent{a, slices.Clone(w.Starts())})
-		}
+		all = append(all, spent{a, slices.Clone(w.Starts())})
 	}
 	return all
 }
@@ -205,7 +208,7 @@ func (t *Tenant) copySpending(keysMax int) (all []spent) {
 // added, because a lane that returns brings back the usage that it took along.
 func (s *State) mergeSpending(t *Tenant, all []spent) {
 	for _, x := range all {
-		own, other := t.openAccount(x.account, s.accountIdle), budget.NewWindow(x.starts)
+		own, other := t.openAccount(x.account, s.droppable(t)), budget.NewWindow(x.starts)
 		if b, ok := s.Budget(string(x.account.Budget)); ok {
 			own.Expire(s.time, b.Limit.Per)
 			other.Expire(s.time, b.Limit.Per)

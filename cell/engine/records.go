@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"math"
-
 	"github.com/fairlead/fairlead/cell"
 )
 
@@ -170,7 +168,7 @@ func (t *tenantRecord) fields(w *wire) {
 
 func (t *Tenant) record() tenantRecord {
 	r := tenantRecord{t.Policy.Tenant, inherited{account: t.Account, starts: t.starts.list()}}
-	r.usage, r.spending = t.Usage, t.copySpending(math.MaxInt)
+	r.usage, r.spending = t.Usage, t.copySpending()
 	if n := len(t.estimates.byOperation); n > 0 {
 		r.estimates = make([]operationEstimate, 0, n)
 	}

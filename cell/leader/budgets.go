@@ -17,13 +17,44 @@ import (
 type Budgets struct {
 	engine.BudgetsFact
 	Uses []budget.Use // one for each share
+
+	// If ResumeBudget or ResumeOperation is set, the call also ends its pauses and debts. Resumed
+	// reports whether there were any.
+	ResumeBudget    cell.BudgetID
+	ResumeOperation cell.Operation
+	Resumed         bool
 }
+
+// stopsReportedMax limits the stops in a budget's usage report.
+const stopsReportedMax = 10
+
+// endStops ends the pauses and debts that a call names, and logs the debts that it forgave.
+func (l *Leader) endStops(x *Budgets) {
+	if x.ResumeBudget == "" && x.ResumeOperation == "" {
+		return
+	}
+	for _, stop := range l.sched.EndStops(x.ResumeBudget, x.ResumeOperation) {
+		x.Resumed = true
+		if stop.Reason != budget.StopDebt || l.Level() < cell.Level6 {
+			continue
+		}
+		f := &engine.BudgetStopFact{Budget: stop.Budget}
+		if l.Level() >= cell.Level7 {
+			f.Forgiven, f.Tenant, f.Key = true, stop.Tenant, stop.Key
+		}
+		l.draft.add(f, factBytes+len(f.Key), ref{})
+	}
+}
+
+// Stops returns the budgets and operations that are stopped. See [sched.Scheduler.Stops].
+func (l *Leader) Stops() []budget.Stop { return l.sched.Stops() }
 
 func (l *Leader) sealBudgets(c *Call, x *Budgets) sealResult {
 	d := &l.draft
 	if d.budgets {
 		return deferred
 	}
+	l.endStops(x)
 	known, _ := l.state.Budgets()
 	if l.moves.departed.countDivision() {
 		l.setShares(l.moves.departed.shares)
@@ -98,8 +129,16 @@ func (l *Leader) applyDeparted() {
 func (l *Leader) answerBudgets(c *Call) {
 	x := c.Budgets
 	x.Version, x.Shares = l.state.Budgets()
+	stops := map[cell.BudgetID][]budget.Stop{}
+	for _, stop := range l.sched.Stops() {
+		if len(stops[stop.Budget]) < stopsReportedMax {
+			stops[stop.Budget] = append(stops[stop.Budget], stop)
+		}
+	}
 	for _, share := range x.Shares {
-		x.Uses = append(x.Uses, l.sched.BudgetUse(l.draft.entry.Time, share.ID))
+		use := l.sched.BudgetUse(l.draft.entry.Time, share.ID)
+		use.Stops = stops[share.ID]
+		x.Uses = append(x.Uses, use)
 	}
 	l.finish(c)
 }
@@ -193,8 +232,13 @@ func budgetMessage(w *sched.Why, now cell.Instant) string {
 	} else if w.Key != "" {
 		text += fmt.Sprintf(" for the key %q", w.Key)
 	}
-	if b.PausedUntil > now {
-		return text + ": the provider has asked to wait" + until(b.PausedUntil, now)
+	if b.Stop == budget.StopPaused {
+		return text + ": the provider has asked to wait, so jobs pause until a probe succeeds and " +
+			"then speed up" + until(w.Next, now)
+	}
+	if b.Stop == budget.StopKeysFull {
+		return text + ": the tenant has too many budget keys in use, so new keys wait until " +
+			"others have been idle for their period" + until(w.Next, now)
 	}
 	if shared && b.Units > b.Limit.Units {
 		return text + ": it cannot start until the limit is raised, and it blocks the jobs " +

@@ -107,17 +107,3 @@ func TestDoorRefusesWhatABudgetCannotGive(t *testing.T) {
 		}
 	}
 }
-
-func TestRetryAfterSlowsABudgetDown(t *testing.T) {
-	w := budgetWorld(t, "100/s", 1)
-	k := w.worker("one", 1, 0).start()
-	p := w.backlog(1, "a", time.Hour)[0]
-	w.runFor(time.Second)
-	w.call(&Call{Report: &Report{Session: k.id, Outcomes: []Outcome{{
-		JobID: p.id, Token: w.state.Job(p.id).Lease.Token, Kind: engine.OutcomeFailure, Delay: time.Minute,
-	}}}}, func() {})
-	w.runFor(time.Millisecond)
-	if use := w.share(1, "100/s").Uses[0]; use.PacePercent != 85 {
-		t.Errorf("%+v", use)
-	}
-}

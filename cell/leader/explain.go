@@ -423,7 +423,7 @@ func (l *Leader) explainBound(x *Explanation, w *sched.Why, now cell.Instant) bo
 	case sched.ReasonThrottled:
 		x.Reason, x.NextTime = ReasonThrottled, w.Next
 		x.Message = fmt.Sprintf("the destination of the tenant's %s jobs has throttled them, "+
-			"so they pause and then resume gradually", x.Job.Spec.Operation) + until(w.Next, now)
+			"so they pause until a probe succeeds and then speed up", x.Job.Spec.Operation) + until(w.Next, now)
 	case sched.ReasonRunningCap:
 		x.Reason, b.Name = ReasonRunningCap, "running_max"
 		x.Message = fmt.Sprintf("workers hold %s of the tenant, and the limit is %d "+

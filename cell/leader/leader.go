@@ -81,6 +81,7 @@ func (l *Leader) itemOf(j *engine.Job) sched.Item {
 	it := l.item(j.ID, j.Lane.ID, &spec, j.Seq, j.Created)
 	it.Keys = boundsNow(j.Lane.Tenant, it.Keys)
 	it.Bytes += j.Checkpoint().Bytes()
+	it.Retried = retriesOf(j) > 0 && l.sched.MayThrottle(j.Lane.ID.Tenant)
 	it.Delayed = int32(min(max(0, j.WakeAt.Sub(j.Created)/time.Second), math.MaxInt32))
 	return it
 }
@@ -154,6 +155,7 @@ func (l *Leader) Seal(now cell.Instant, seed uint64) (*engine.Entry, []*Call) {
 	limits.AttemptHistory = l.cfg.Level >= cell.Level6 || l.state.Limits().AttemptHistory
 	limits.KeepFailures = l.cfg.Level >= cell.Level7 || l.state.Limits().KeepFailures
 	limits.Supersede = l.cfg.Level >= cell.Level7 || l.state.Limits().Supersede
+	limits.KeepBudgetKeys = l.cfg.Level >= cell.Level7 || l.state.Limits().KeepBudgetKeys
 	if l.state.Index() == 0 || l.state.Limits() != limits {
 		// Log the limits alone, so that other facts are checked against the limits that will apply
 		// to them.

@@ -59,11 +59,20 @@ func (l *Leader) logBudgetStops(le *lease) {
 	}
 }
 
-// throttle slows the destination of a lease that was told to wait for delay.
-func (l *Leader) throttle(le *lease, delay time.Duration) {
-	if l.sched.Throttle(le.job, delay); l.Level() >= cell.Level6 {
-		l.logBudgetStops(le)
+// retriesOf counts a job's attempts that failed or were throttled.
+func retriesOf(j *engine.Job) int32 { return j.Failed + j.Metering().Throttles }
+
+// noteDestination tells the scheduler how the job's destination answered, and reports whether the
+// attempt is free because that destination is throttled.
+func (l *Leader) noteDestination(j *engine.Job, o *Outcome) bool {
+	if o.Kind == engine.OutcomeSuccess {
+		l.sched.Succeeded(j.ID, retriesOf(j))
 	}
+	if o.Kind != engine.OutcomeFailure || o.Delay <= 0 {
+		return false
+	}
+	throttled := l.sched.Rejected(j.ID, retriesOf(j), o.Delay)
+	return throttled && l.forgivesThrottle(j)
 }
 
 // forgivesThrottle reports whether a throttled attempt of the job spends none of its attempts. A
@@ -78,7 +87,7 @@ func (l *Leader) forgivesThrottle(j *engine.Job) bool {
 // earlier attempt that failed or was throttled.
 func backOffCeiling(j *engine.Job) time.Duration {
 	r := &j.Spec.Retry
-	if n := min(j.Failed+j.Metering().Throttles, 62); r.DelayMin <= r.DelayMax>>n {
+	if n := min(retriesOf(j), 62); r.DelayMin <= r.DelayMax>>n {
 		return r.DelayMin << n
 	}
 	return r.DelayMax

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
 
@@ -10,10 +9,10 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 )
 
-// meteredWorld is budgetWorld at level 6. Without a limit it has no budget.
+// meteredWorld is budgetWorld at level 7. Without a limit it has no budget.
 func meteredWorld(t *testing.T, limit string) *world {
 	cfg := testConfig()
-	cfg.Level, cfg.ThrottleMax = cell.Level6, time.Hour
+	cfg.Level, cfg.ThrottleMax = cell.Level7, time.Hour
 	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	for _, id := range []cell.TenantID{"a", "b"} {
@@ -70,26 +69,21 @@ func TestUsageSettlesThroughLeaders(t *testing.T) {
 	expect(500) // the second job took the learned mean
 }
 
-func TestDebtAndRetryAfterOutlastALeader(t *testing.T) {
-	for name, p := range map[string]plan{
-		"debt":        {uses: usedTokens(6500)},
-		"Retry-After": {throttle: func() time.Duration { return time.Minute }},
-	} {
-		w := meteredWorld(t, "1000 tokens/10s")
-		w.worker("one", 1, 0).start()
-		p.tenant, p.class, p.run = "a", cell.ClassBatch, time.Millisecond
-		w.submit(job{plan: p})
-		w.runFor(20 * time.Second)
-		w.backlog(1, "b", time.Millisecond)
-		w.runFor(time.Second)
-		w.failOver()
-		if w.runFor(35 * time.Second); len(w.starts) != 1 {
-			t.Errorf("%s: %d starts", name, len(w.starts))
-		}
-		if w.runFor(5 * time.Minute); !slices.ContainsFunc(w.starts, func(s start) bool { return s.plan.tenant == "b" }) {
-			t.Errorf("%s: the budget never resumed", name)
-		}
+func TestDebtOutlastsALeader(t *testing.T) {
+	w := meteredWorld(t, "1000 tokens/10s")
+	w.worker("one", 1, 0).start()
+	overspent := providerCalls(1, "a", nil)[0]
+	overspent.uses = usedTokens(6500)
+	w.submit(overspent)
+	w.runFor(20 * time.Second)
+	w.backlog(1, "b", time.Millisecond)
+	w.runFor(time.Second)
+	w.failOver()
+	w.runFor(35 * time.Second)
+	if len(w.starts) != 1 {
+		t.Errorf("%d starts", len(w.starts))
 	}
+	w.wantSucceeded(2, time.Minute)
 }
 
 func TestAllowancePerTenantOutlastsALeader(t *testing.T) {
@@ -104,40 +98,6 @@ func TestAllowancePerTenantOutlastsALeader(t *testing.T) {
 	}
 	if x, _ := w.lead.Explain(w.now, "a", plans[14].id); x.Reason != ReasonBudget {
 		t.Errorf("%+v", x)
-	}
-}
-
-// The provider allows five calls a second, and each job has a single attempt.
-func TestThrottlingSpendsNoAttempts(t *testing.T) {
-	w := meteredWorld(t, "")
-	w.worker("one", 16, 4).start()
-	calls, rejected := map[cell.Instant]int{}, 0
-	j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: 20 * time.Millisecond}}
-	j.spec.Retry = engine.Retry{AttemptsMax: 1, DelayMin: time.Second, DelayMax: time.Hour}
-	j.throttle = func() time.Duration {
-		if calls[w.now/1e9]++; calls[w.now/1e9] <= 5 {
-			return 0
-		}
-		rejected++
-		return time.Second
-	}
-	w.submit(slices.Repeat([]job{j}, 250)...)
-	w.runFor(90 * time.Second)
-	t.Logf("%d of %d calls were rejected", rejected, len(w.starts))
-	if w.state.Count(engine.Succeeded) != 250 || 5*rejected >= len(w.starts) {
-		t.Errorf("%d jobs succeeded", w.state.Count(engine.Succeeded))
-	}
-
-	j.throttle = func() time.Duration { return time.Second }
-	j.spec.Retry.DelayMax = 10 * time.Minute
-	p := w.submit(j)[0]
-	w.runFor(55 * time.Minute)
-	w.failOver()
-	if got := w.state.Job(p.id); got.State.Ended() || got.Attempt > 40 {
-		t.Errorf("within throttle-max, the job is %v after %d attempts", got.State, got.Attempt)
-	}
-	if w.runFor(20 * time.Minute); w.state.Job(p.id).State != engine.Failed {
-		t.Error("the job outlived throttle-max")
 	}
 }
 

@@ -159,10 +159,7 @@ func (l *Leader) sealOutcome(c *Call, r *Report, o *Outcome) {
 		_ = l.sealCheckpoint(c, le, o.Checkpoint) // without it, the job resumes from the one before
 	}
 	j = l.creditProgress(le, j, f)
-	if o.Kind == engine.OutcomeFailure && o.Delay > 0 {
-		f.Throttled = l.forgivesThrottle(j)
-		l.throttle(le, o.Delay)
-	}
+	f.Throttled = l.noteDestination(j, o)
 	f.Ran, f.Used = l.ran(le, o), o.Used
 	if f.Throttled || l.runsAgain(j, o.Kind) {
 		f.WakeAt = l.wakeAt(j, o)

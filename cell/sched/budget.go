@@ -18,9 +18,10 @@ type budgets struct {
 	table budget.Table
 	// retired holds changed or deleted budgets. Each call returns some of their queues to the slot
 	// order.
-	retired []*localBudget
-	scoped  bool // some budget applies per tenant or per key
-	fixed   bool // see FixBudgetUnits
+	retired    []*localBudget
+	scoped     bool // some budget applies per tenant or per key
+	fixed      bool // see FixBudgetUnits
+	throttling bool // the throttle of some shared budget is not idle
 
 	ready [2]uint64    // by class, the offer sets in which a waitlisted job could start
 	wake  cell.Instant // when ready may next change on its own; 0 for never
@@ -41,6 +42,7 @@ type localBudget struct {
 	resource cell.Resource
 	// meter only adds up the tenants' usage, for display, unless the budget is shared.
 	meter    budget.Meter
+	throttle throttle // for all tenants; idle unless the budget is shared
 	waitlist waitlist
 	// gatherer is the multi-budget job for which this budget keeps units free, or nil.
 	gatherer *claim
@@ -71,6 +73,9 @@ type localBudget struct {
 const tightFor = time.Second
 
 func (b *localBudget) shared() bool { return b.Limit.Scope == cell.BudgetShared }
+
+// due returns when the pace and the throttle allow the next job to start.
+func (b *localBudget) due() cell.Instant { return max(b.meter.Due(), b.throttle.RampDue()) }
 
 func (b *localBudget) tight(now cell.Instant) bool {
 	return b.exhaustedAt != 0 && now.Sub(b.exhaustedAt) < tightFor
@@ -150,7 +155,7 @@ func (s *Scheduler) SetBudgets(shares []budget.Share) {
 	regate := false
 	if !slices.Equal(all, x.all) {
 		scoped := slices.ContainsFunc(all, func(b *localBudget) bool { return !b.shared() })
-		regate = scoped || x.scoped
+		regate = true
 		x.all, x.table, x.scoped = all, budget.NewTable(shares), scoped
 	}
 	if slices.ContainsFunc(fresh, func(b *localBudget) bool { return b.Limit.Per == 0 }) {
@@ -159,7 +164,9 @@ func (s *Scheduler) SetBudgets(shares []budget.Share) {
 		}
 	}
 	x.ready, x.wake = [2]uint64{}, 0
-	if s.beginCall(); regate {
+	s.beginCall()
+	if regate {
+		s.expireSweeps()
 		s.reopenAllGates()
 	}
 }
@@ -187,7 +194,7 @@ func (s *Scheduler) BudgetUse(now cell.Instant, id cell.BudgetID) budget.Use {
 		return budget.Use{}
 	}
 	use := b.peak
-	use.Holders, use.PacePercent = s.BudgetHolders(id, ""), b.meter.PacePercent()
+	use.Holders, use.PacePercent = s.BudgetHolders(id, ""), s.slowestPace(b)
 	use.Used, use.Kept = b.meter.Used()+b.meter.Kept(), b.meter.Kept()
 	if b.keeps() { // kept reservations count even when their tenants are idle
 		use.Reserved = 0
@@ -347,13 +354,13 @@ func (s *Scheduler) explainBudget(w *Why, j *job) bool {
 	w.Reason, w.Value, w.Bound = ReasonBudget, b.meter.Used(), b.meter.Share()
 	w.Budget = BudgetWait{
 		ID: b.ID, Limit: b.Limit, Units: takes.of(b), Tenants: b.waitlist.tenants,
-		PacePercent: b.meter.PacePercent(), TooWide: needs.list[at].wide, Kept: b.meter.Kept(),
-		PausedUntil: b.meter.PausedUntil(),
+		TooWide: needs.list[at].wide, Kept: b.meter.Kept(),
+		PacePercent: b.throttle.pacePercent(s.now, b),
 	}
 	if u := b.users[j.owner.node.ID()]; u != nil {
 		w.Budget.Kept -= u.kept
 	}
-	if next := max(b.meter.Room(units), b.meter.Due()); next > s.now && next != budget.Never {
+	if next := max(b.meter.Room(units), b.due()); next > s.now && next != budget.Never {
 		w.Next = next
 	}
 	if b.Limit.Per == 0 {
@@ -371,8 +378,8 @@ type BudgetWait struct {
 	PacePercent int
 	Kept        int64 // unused units that are reserved for other tenants
 	TooWide     bool  // the job takes more than its tenant can ever have
-	// PausedUntil is the end of the provider's last Retry-After, which may be in the past.
-	PausedUntil cell.Instant
+	// Stop is set if a throttle or a full table of keys blocks the job.
+	Stop budget.StopReason
 }
 
 // ExplainBudget sets a budget as the reason in w if the job waits for one. It is for jobs that run

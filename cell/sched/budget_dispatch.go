@@ -78,7 +78,7 @@ func (s *Scheduler) capacityAt(b *localBudget, c *claim, units int64) cell.Insta
 	if c != nil && c.overtaken {
 		return at
 	}
-	return max(at, b.meter.Due())
+	return max(at, b.due())
 }
 
 // obstacle returns the first budget that requires a job to go through its waitlist, or nil.
@@ -94,6 +94,13 @@ func (s *Scheduler) obstacle(needs *needs, c *claim) *need {
 // divert moves the queue of a job that has its slot turn to a budget's waitlist, if the job must
 // wait there. It reports whether the job must wait, and whether this call had a move left for it.
 func (s *Scheduler) divert(j *job, turn claim) (must, moved bool) {
+	if s.sharedPause(j) {
+		moved = s.move()
+		if moved {
+			s.updateTop(j.group.queue) // closes its gate
+		}
+		return true, moved
+	}
 	needs := s.budgets.needs(j, s.now)
 	n := s.obstacle(&needs, nil)
 	if n == nil || !s.move() {
@@ -262,7 +269,7 @@ func (s *Scheduler) freeAt(b *localBudget) cell.Instant {
 	if b.first != nil && b.first.overtaken {
 		return at
 	}
-	return max(at, b.meter.Due())
+	return max(at, b.due())
 }
 
 // firstIn returns the head of a budget's waitlist, and sends back earlier claims that can no longer
@@ -299,7 +306,7 @@ func (s *Scheduler) unitsOf(c *claim, b *localBudget) int64 {
 func (s *Scheduler) eligible(c *claim) bool {
 	j, l := c.job(), c.queue.lane
 	needs := s.budgets.needs(j, s.now)
-	if needs.of(c.budget) == 0 || widest(&needs) != nil || l.owner.blocked() {
+	if needs.of(c.budget) == 0 || widest(&needs) != nil || l.owner.blocked() || s.sharedPause(j) {
 		return false
 	}
 	if c.asked != 0 {
@@ -449,8 +456,9 @@ func (s *Scheduler) grantFromWaitlist(t waitlistTurn, ask Ask, admits length) Gr
 // changes.
 func (s *Scheduler) reviewBudgets() {
 	x := &s.budgets
-	x.ready, x.wake = [2]uint64{}, 0
+	x.ready, x.wake, x.throttling = [2]uint64{}, 0, false
 	for _, b := range x.all {
+		x.throttling = x.throttling || !b.throttle.Idle(s.now)
 		b.meter.Advance(s.now)
 		s.reviewReservations(b)
 		if b.exhausted {
@@ -553,7 +561,7 @@ func (s *Scheduler) budgetWake() cell.Instant {
 // through a waitlist.
 func (s *Scheduler) mayStart(q *queue) bool {
 	needs := s.budgets.needs(q.top.head(), s.now)
-	return s.obstacle(&needs, nil) == nil
+	return s.obstacle(&needs, nil) == nil && !s.sharedPause(q.top.head())
 }
 
 // bestSidelined returns an overflow lane's first offered job that needs only uncontested units.
@@ -561,6 +569,10 @@ func (s *Scheduler) mayStart(q *queue) bool {
 func (s *Scheduler) bestSidelined(l *lane, operations func(*operation) bool) (best *job) {
 	for _, q := range l.queues[:min(len(l.queues), headsSeen)] {
 		if q.top == nil || !operations(q.operation) {
+			continue
+		}
+		if g := s.throttleGate(q.top.head()); g.until != 0 {
+			s.retryOverflow(g.until)
 			continue
 		}
 		needs := s.budgets.needs(q.top.head(), s.now)

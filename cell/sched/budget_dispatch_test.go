@@ -504,22 +504,21 @@ func TestOutageDoesNotTakeAllSlots(t *testing.T) {
 	p.expect(map[string]int{"other": 1})
 }
 
-func TestOnlyTheOperatorsWorkersThrottle(t *testing.T) {
+func TestOwnWorkersCannotPauseASharedBudget(t *testing.T) {
 	p := newPlant(t, nil)
 	p.hire(1, "sms")
 	p.fund("sms", "100/s", ops("sms", "own"))
-	own, shared := p.submit(1, work("a", "own"), time.Hour), p.submit(1, work("a", "sms"), time.Hour)
-	if _, ok := p.NextPrivate(p.now, "a", []cell.Operation{"own"}, [2]bool{true, true}); !ok {
-		t.Fatal("the tenant's own worker gets nothing")
-	}
-	p.pass(10 * ms)
-	for _, c := range []struct {
-		id   cell.JobID
-		pace int
-	}{{own, 100}, {shared, 85}} {
-		if p.Throttle(c.id, 0); p.BudgetUse(p.now, "sms").PacePercent != c.pace {
-			t.Errorf("%+v, want a pace of %d", p.BudgetUse(p.now, "sms"), c.pace)
+	for i := range 10 {
+		tenant := []cell.TenantID{"a", "b"}[i%2]
+		id := p.submit(1, work(tenant, "own"), time.Hour)
+		if _, ok := p.NextPrivate(p.now, tenant, []cell.Operation{"own"}, [2]bool{true, true}); !ok {
+			t.Fatal("the tenant's own worker gets nothing")
 		}
+		p.Rejected(id, 0, time.Minute)
+		p.pass(10 * ms)
+	}
+	if stops := p.Stops(); len(stops) != 2 || stops[0].Tenant != "a" || stops[1].Tenant != "b" {
+		t.Errorf("the stops are %+v, want one for each tenant", stops)
 	}
 }
 

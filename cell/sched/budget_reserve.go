@@ -37,6 +37,9 @@ func (s *Scheduler) newLocalBudget(spec cell.Budget, old *localBudget) *localBud
 	b.resource, b.settled = spec.Limit.Resource()
 	if old != nil && old.shared() == b.shared() {
 		b.meter = old.meter
+		if b.Limit.Per > 0 {
+			b.throttle = old.throttle
+		}
 		b.meter.Hold(-s.heldOf(old))
 		b.meter.Keep(-b.meter.Kept())
 	}

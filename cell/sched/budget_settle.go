@@ -130,10 +130,16 @@ func (s *Scheduler) correct(le *lease, t *budgetHold, b *localBudget, units int6
 	if !b.shared() {
 		if m := s.openAccount(j, b); m != nil {
 			m.Correct(le.granted, units)
+			if m.DebtUntil() != 0 {
+				s.noteStop(j.owner, accountOf(j, b), j.operation.name)
+			}
 			s.openKeys(&le.keys)
 			s.updateGates(j.owner)
 		}
 		return
+	}
+	if b.meter.DebtUntil() != 0 {
+		b.throttle.operation = j.operation.name // so that resuming the operation ends the debt
 	}
 	cost := b.cost(max(units, -units), 0)
 	if units < 0 {

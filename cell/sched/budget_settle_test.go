@@ -173,67 +173,6 @@ func TestBudgetPerTenantAndKey(t *testing.T) {
 	}
 }
 
-// throttledBy makes a provider that allows a's jobs a number of calls in each second, and returns
-// its count of rejections.
-func (p *plant) throttledBy(perSecond int, retryAfter time.Duration) *int {
-	rejected, calls := new(int), map[cell.Instant]int{}
-	p.ended = func(r run) bool {
-		if r.Lane.Tenant != "a" {
-			return false
-		}
-		if calls[r.at/1e9]++; calls[r.at/1e9] <= perSecond {
-			return false
-		}
-		*rejected++
-		p.Throttle(r.ID, retryAfter)
-		return true
-	}
-	return rejected
-}
-
-func TestThrottledDestination(t *testing.T) {
-	for _, limit := range []string{"", "100/s", "100/s per tenant"} {
-		for _, perSecond := range []int{1, 5, 50} {
-			p := newPlant(t, nil)
-			p.hire(16, "call")
-			if limit != "" {
-				p.fund("api", limit, ops("call"))
-			}
-			rejected, jobs, seconds := p.throttledBy(perSecond, time.Second), 50*max(5, perSecond), 0
-			for p.submit(jobs, work("a", "call"), 20*ms); p.Len() > 0; seconds++ {
-				p.pass(time.Second)
-			}
-			t.Logf("budget %q, %d/s: %d of %d calls rejected in %d s", limit, perSecond, *rejected, len(p.started), seconds)
-			if 5**rejected > len(p.started) || seconds > 2*jobs/perSecond {
-				t.Error("that is too many or too slow")
-			}
-		}
-	}
-}
-
-func TestRetryAfterPausesOnlyItsDestination(t *testing.T) {
-	for limit, others := range map[string]int{"": 100, "50/s per tenant": 100, "50/s": 0} {
-		p := newPlant(t, nil)
-		p.checks = true
-		p.hire(4, "call", "other")
-		if limit != "" {
-			p.fund("api", limit, ops("call"))
-		}
-		p.throttledBy(0, 10*time.Minute)
-		p.submit(100, work("a", "call"), 20*ms)
-		p.pass(time.Second)
-		p.submit(100, work("b", "call"), 20*ms)
-		p.submit(100, work("c", "other"), 20*ms)
-		p.pass(9 * time.Minute)
-		if p.expect(map[string]int{"b": others, "c": 100}); p.count("a") > 4 {
-			t.Errorf("budget %q: %d calls", limit, p.count("a"))
-		}
-		if p.pass(2 * time.Minute); p.count("a") <= 4 {
-			t.Errorf("budget %q: the calls did not resume", limit)
-		}
-	}
-}
-
 // With cost in tokens, a tenant whose long jobs use almost none must not keep every slot.
 func TestSlotTimeCountsWhenCostIsTokens(t *testing.T) {
 	p := newPlant(t, func(c *Config) { c.CostByUnit, c.OverrunMin = true, 0 })

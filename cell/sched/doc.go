@@ -19,10 +19,11 @@
 //   - Blocking: key.go and pending.go (concurrency keys), caps.go, pause.go and suspend.go.
 //   - Workers and leases: offer.go, workerpool.go, shuffleshard.go and lease.go.
 //   - Classes: bulkhead.go, nominal.go, lending.go, preempt.go and overflow.go.
-//   - Headroom: headroom*.go, length.go and quiet.go.
+//   - Headroom: headroom*.go, length.go, presence.go and quiet.go.
 //   - Yielding at checkpoints: yield.go and yield_plan.go.
-//   - Budgets: budget*.go. The rules are in budget_dispatch.go. Budgets that are not shared, and
-//     throttled operations, are in gate.go. Cells that charge for a resource use turncost.go.
+//   - Budgets: budget*.go. The rules are in budget_dispatch.go. Budgets that are not shared are in
+//     gate*.go. Cells that charge for a resource use turncost.go.
+//   - Providers that reject jobs: throttle.go. Listing and ending automatic pauses: stop.go.
 //   - Measurement: wait*.go and slottime.go. The method is in wait_accumulator.go.
 //   - Queries: explain.go, status.go, use.go, position.go, front.go, queues.go, obstructed.go,
 //     forecast.go and outlook.go.

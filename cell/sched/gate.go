@@ -5,14 +5,13 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 )
 
 // A gate is a rate that only one tenant's jobs use: a budget that applies per tenant or per key, or
-// the throttle of one of its operations. No turns are needed, so a gate has no waitlist. It closes
+// a throttle (see throttle.go). No turns are needed, so a gate has no waitlist. It closes
 // until a known time, and blocks a whole queue until then.
 //
 // A budget key must not block the jobs with other keys. A job with budget keys therefore carries an
@@ -22,7 +21,8 @@ import (
 // gates holds a tenant's gates.
 type gates struct {
 	accounts  budget.Ledger[budget.Meter]
-	throttles budget.Ledger[budget.Throttle] // keyed by operation
+	throttles budget.Ledger[throttle]
+	sweepAt   cell.Instant // see gate_keys.go
 }
 
 func (t *tenant) gates() *gates {
@@ -42,12 +42,12 @@ func (t *tenant) ensureGates() *gates {
 	return t.caps.gates
 }
 
-// throttle returns the throttle of an operation, or nil. g may be nil.
-func (g *gates) throttle(op cell.Operation) *budget.Throttle {
+// throttle returns the throttle of a destination, or nil. g may be nil.
+func (g *gates) throttle(a budget.Account) *throttle {
 	if g == nil {
 		return nil
 	}
-	return g.throttles.Get(budget.Account{Key: string(op)})
+	return g.throttles.Get(a)
 }
 
 // alarm is the time at which a closed queue or key is checked again.
@@ -98,6 +98,9 @@ func (j *job) queueKeys() []cell.ConcurrencyKey {
 		return x.Keys
 	}
 	name := gateKeyPrefix + string(j.operation.name) + " " + string(x.Budgets)
+	if j.retried {
+		name += " retried"
+	}
 	return append(slices.Clip(x.Keys), cell.ConcurrencyKey{Key: name, Max: math.MaxInt32})
 }
 
@@ -127,10 +130,7 @@ func (s *Scheduler) openAccount(j *job, b *localBudget) *budget.Meter {
 	if s.fifoTenant != nil {
 		return nil
 	}
-	idle := func(_ budget.Account, m *budget.Meter) bool {
-		m.Advance(s.now)
-		return m.Idle()
-	}
+	idle := func(a budget.Account, m *budget.Meter) bool { return s.accountIdle(j.owner, a, m) }
 	m := j.owner.ensureGates().accounts.Open(accountOf(j, b), idle)
 	s.syncMeter(j.owner, b, m)
 	return m
@@ -139,34 +139,42 @@ func (s *Scheduler) openAccount(j *job, b *localBudget) *budget.Meter {
 // closedGate describes the gate that blocks a job. The zero value means none.
 type closedGate struct {
 	until cell.Instant
-	need                // without a budget for a throttled operation
-	meter *budget.Meter // of the budget's account
-	keyed bool          // it blocks only the jobs with this job's budget key
+	need  // without a budget for a throttled operation
+	// Either the meter of the budget's account is set, or a throttle, or neither for a full table.
+	meter    *budget.Meter
+	throttle *throttle
+	keyed    bool // it blocks only the jobs with this job's budget key
 }
 
 // gateOf returns the gate that blocks a job, preferring one that blocks its whole queue.
-func (s *Scheduler) gateOf(j *job) (closed closedGate) {
-	g := j.owner.gates()
-	if t := g.throttle(j.operation.name); t != nil && t.Due() > s.now {
-		return closedGate{until: t.Due()}
-	}
-	if g == nil || !s.budgets.scoped {
+func (s *Scheduler) gateOf(j *job) closedGate {
+	closed := s.throttleGate(j)
+	if j.owner.gates() == nil || !s.budgets.scoped {
 		return closed
 	}
 	takes := s.budgets.takes(j)
 	for _, n := range takes.all() {
-		a := accountOf(j, n.budget)
-		m := g.accounts.Get(a)
-		if m == nil || n.budget.shared() {
-			continue
-		}
-		s.syncMeter(j.owner, n.budget, m)
-		until := max(m.Room(min(n.units, m.Share())), m.Due())
-		if until > s.now && (closed.until == 0 || closed.keyed && a.Key == "") {
-			closed = closedGate{until, n, m, a.Key != ""}
+		g := s.accountGate(j, n)
+		if g.until > s.now && (closed.until == 0 || closed.keyed && !g.keyed) {
+			closed = g
 		}
 	}
 	return closed
+}
+
+// accountGate returns the gate of a job's account in one budget. Its time may be in the past.
+func (s *Scheduler) accountGate(j *job, n need) closedGate {
+	a := accountOf(j, n.budget)
+	m := j.owner.gates().accounts.Get(a)
+	switch {
+	case m == nil && a.Key != "":
+		return s.keyGate(j.owner, n)
+	case m == nil || n.budget.shared():
+		return closedGate{}
+	}
+	s.syncMeter(j.owner, n.budget, m)
+	until := max(m.Room(min(n.units, m.Share())), m.Due())
+	return closedGate{until: until, need: n, meter: m, keyed: a.Key != ""}
 }
 
 // closeGate checks the gates of a queue's first runnable group. If one blocks it, closeGate closes
@@ -183,7 +191,8 @@ func (s *Scheduler) closeGate(st *keyGroup) bool {
 		s.keyFilled(k)
 	default:
 		q.closed = &alarm{at: g.until, reason: cell.WaitBudget, queue: q}
-		if s.alarms.Push(q.closed); g.budget == nil {
+		s.alarms.Push(q.closed)
+		if g.budget == nil {
 			q.closed.reason = cell.WaitStartRate
 		}
 	}
@@ -253,10 +262,7 @@ func (s *Scheduler) reopenAllGates() {
 
 // passGates counts a starting job in its gates, and reports whether it has any.
 func (s *Scheduler) passGates(j *job) (gated bool) {
-	if t := j.owner.gates().throttle(j.operation.name); t != nil && t.Active(s.now) {
-		t.Start(s.now)
-		gated = true
-	}
+	gated = s.passThrottles(j)
 	if !s.budgets.scoped || s.fifoTenant != nil {
 		return gated
 	}
@@ -268,43 +274,6 @@ func (s *Scheduler) passGates(j *job) (gated bool) {
 		}
 	}
 	return gated
-}
-
-// Throttle reports that a leased job's destination asked it to wait for delay. That pauses and then
-// slows the job's rate budgets of the narrowest scope or, if it has none, its tenant's jobs of the
-// operation. A tenant's own worker cannot slow a shared budget, because that would affect all
-// tenants. Call Throttle before Drop.
-func (s *Scheduler) Throttle(id cell.JobID, delay time.Duration) {
-	le := s.leaseOf(id)
-	if le == nil {
-		return
-	}
-	s.beginCall()
-	j, takes := le.job, s.budgets.takes(le.job)
-	rates := slices.DeleteFunc(takes.all(), func(n need) bool {
-		return n.budget.Limit.Per == 0 || n.budget.shared() && le.private
-	})
-	scope := cell.BudgetShared
-	for _, n := range rates {
-		scope = max(scope, n.budget.Limit.Scope)
-	}
-	for _, n := range rates {
-		switch b := n.budget; {
-		case b.Limit.Scope != scope:
-		case b.shared():
-			b.meter.Throttle(le.granted, delay, n.units)
-		case s.fifoTenant == nil:
-			s.openAccount(j, b).Throttle(le.granted, delay, n.units)
-		}
-	}
-	if len(rates) == 0 && s.fifoTenant == nil {
-		idle := func(_ budget.Account, t *budget.Throttle) bool { return !t.Active(s.now) }
-		name := budget.Account{Key: string(j.operation.name)}
-		j.owner.ensureGates().throttles.Open(name, idle).Pause(s.now, le.granted, delay, 0)
-	}
-	if j.owner.gates() != nil {
-		s.updateGates(j.owner)
-	}
 }
 
 // RestoreSpending replaces a tenant's usage of the budgets that are not shared, and forgets its
@@ -320,6 +289,9 @@ func (s *Scheduler) RestoreSpending(
 			m := s.tenant(id).ensureGates().accounts.Open(a, nil)
 			s.syncMeter(s.tenant(id), b, m)
 			m.Restore(w.Starts(), 0)
+			if m.DebtUntil() != 0 {
+				s.noteStop(s.tenant(id), a, "")
+			}
 		}
 	}
 	if t := s.tenantOf(id); t != nil {
@@ -337,13 +309,19 @@ func (s *Scheduler) explainGate(w *Why, j *job) bool {
 	if g.until == 0 {
 		return false
 	}
-	if w.Reason, w.Next = ReasonThrottled, g.until; g.budget != nil {
-		w.Reason, w.Value, w.Bound = ReasonBudget, g.meter.Used(), g.meter.Share()
-		w.Key = accountOf(j, g.budget).Key
-		w.Budget = BudgetWait{
-			ID: g.budget.ID, Limit: g.budget.Limit, Units: g.units,
-			PacePercent: g.meter.PacePercent(), PausedUntil: g.meter.PausedUntil(),
-		}
+	w.Reason, w.Next = ReasonThrottled, g.until
+	if g.budget == nil {
+		return true
+	}
+	w.Reason, w.Key = ReasonBudget, accountOf(j, g.budget).Key
+	w.Budget = BudgetWait{ID: g.budget.ID, Limit: g.budget.Limit, Units: g.units, PacePercent: 100}
+	switch {
+	case g.throttle != nil:
+		w.Budget.Stop = budget.StopPaused
+	case g.meter == nil:
+		w.Budget.Stop = budget.StopKeysFull
+	default:
+		w.Value, w.Bound = g.meter.Used(), g.meter.Share()
 	}
 	return true
 }

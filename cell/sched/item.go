@@ -20,6 +20,7 @@ type Item struct {
 	Created   cell.Instant // when it was accepted; a retry keeps its place
 	// Seconds after Created before it became runnable; not counted as waiting
 	Delayed  int32
+	Retried  bool         // it has failed before, and [Scheduler.MayThrottle] holds
 	Deadline cell.Instant // 0 for none
 	// Cost is the cost declared by the submitter, or 0. It applies only until the cost of the
 	// tenant's jobs of the operation has been observed.
@@ -45,6 +46,7 @@ type job struct {
 	fifo      bool // it is ordered by acceptance alone
 	parked    bool // it waits again, but its last lease has not been dropped yet
 	counted   bool // it was counted toward the short-job load
+	retried   bool // see Item.Retried
 
 	// checkpoint is the accumulator's reading when the job was added, or nil if waits are not
 	// measured. earlier is the job's wait before that reading, and is negative if the checkpoint is
@@ -75,6 +77,7 @@ func (s *Scheduler) describe(j *job, it *Item, op *operation) {
 	j.bytes = int32(min(max(0, it.Bytes), math.MaxInt32))
 	j.class, j.Sidelined = it.Lane.Class, it.Sidelined
 	j.fifo, j.operation = s.fifoTenant != nil, op
+	j.retried = it.Retried
 	s.dropExtras(j)
 	rest := it.Scheduling
 	rest.Priority, rest.Sidelined = 0, false
@@ -99,7 +102,7 @@ func (j *job) item() Item {
 	return Item{
 		ID: j.ID, Lane: j.lane(), Operation: j.operation.name, Seq: j.Seq, Created: j.Created,
 		Delayed: j.Delayed, Deadline: x.deadline, Cost: x.cost, Bytes: int64(j.bytes),
-		Scheduling: x.Scheduling, Resources: x.resources,
+		Scheduling: x.Scheduling, Resources: x.resources, Retried: j.retried,
 	}
 }
 

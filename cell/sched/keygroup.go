@@ -63,6 +63,7 @@ type queue struct {
 	named   cell.Units
 	sibling *queue
 	follows bool
+	retried bool // see job.retried
 }
 
 // keyGroupOf returns the queue's group for the keys, and takes over the references in ks.
@@ -169,7 +170,8 @@ func (s *Scheduler) updateTop(q *queue) {
 			return
 		}
 		k := top.keys.full()
-		if k == nil && (q.closed != nil || q.lane.owner.gates() != nil) && s.closeGate(top) {
+		gated := q.closed != nil || q.lane.owner.gates() != nil || s.budgets.throttling
+		if k == nil && gated && s.closeGate(top) {
 			if q.closed != nil || q.unsettled {
 				s.setTop(q, nil)
 				return

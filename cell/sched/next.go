@@ -166,6 +166,7 @@ func (s *Scheduler) nextOf(c cell.Class, ask Ask, admits length) (Grant, bool) {
 
 // grant charges a picked job and leases it to the worker.
 func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.SetID) Grant {
+	j = s.probeFor(j)
 	cost := s.expected(j)
 	// Charge while the lane is still in the rotation, so that it does not leave with a deficit that
 	// it has already spent.
@@ -261,6 +262,7 @@ func (s *Scheduler) NextPrivate(
 				s.removeWaiting(j)
 				continue
 			}
+			j = s.probeFor(j)
 			g := Grant{Item: j.item(), Wait: &s.stats.granted}
 			le := s.start(j)
 			le.private, g.Units = true, le.taken()

@@ -5,6 +5,8 @@ import (
 	"github.com/fairlead/fairlead/cell/sched/tree"
 )
 
+// This file applies an operator's pauses. For the automatic ones, see throttle.go and stop.go.
+//
 // Paused jobs stay in their queues, but those queues offer nothing: they put no lane in a rotation
 // and do not count as demand of their class. Existing leases are unaffected.
 
@@ -87,34 +89,4 @@ func (s *Scheduler) countPaused(q *queue, jobs int) {
 	q.lane.paused += int32(jobs)
 	s.headroom.paused += jobs
 	s.updatePresence(t, was)
-}
-
-// present reports whether the tenant has a leased job, or a waiting job that is not paused.
-func (t *tenant) present() bool {
-	n := t.jobs
-	for _, l := range t.lanes {
-		if l != nil {
-			n -= l.paused
-		}
-	}
-	return n > 0
-}
-
-// updatePresence updates the count of present tenants after a change to t.
-func (s *Scheduler) updatePresence(t *tenant, was bool) {
-	switch is := t.present(); {
-	case is == was:
-		return
-	case is:
-		s.headroom.present++
-	default:
-		s.headroom.present--
-	}
-	s.headroom.stale = true
-}
-
-// rivals reports whether the queue competes with jobs of op, because a worker in the sets mine
-// offers both.
-func (q *queue) rivals(op *operation, mine uint64) bool {
-	return q.operation == op || op != nil && !q.paused && q.operation.sets&op.sets&mine != 0
 }

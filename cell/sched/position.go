@@ -173,3 +173,9 @@ func rounded(n int64) int64 {
 	}
 	return (n + unit/2) / unit * unit
 }
+
+// rivals reports whether the queue competes with jobs of op, because a worker in the sets mine
+// offers both.
+func (q *queue) rivals(op *operation, mine uint64) bool {
+	return q.operation == op || op != nil && !q.paused && q.operation.sets&op.sets&mine != 0
+}

@@ -34,6 +34,8 @@ type Scheduler struct {
 	waits       map[keyWaitID]*keyWait
 	paced       cell.Heap[*caps, startOrder]  // tenants that have used up their start rate
 	alarms      cell.Heap[*alarm, alarmOrder] // closed gates
+	stops       map[stopID]cell.Operation     // see stop.go
+	stopsPruned int                           // their number after the last pruning
 	resourceUse resourceUse
 	pending     pending
 	work        workBudget

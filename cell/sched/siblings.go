@@ -47,12 +47,14 @@ func (s *Scheduler) queueFor(l *lane, j *job) *queue {
 	op := j.operation
 	var last *queue
 	for q, n := l.queue(op), 1; q != nil; q, n = q.sibling, n+1 {
-		if last = q; sameBudgets(q.named, j.extra().Budgets) || n == siblingsMax {
+		last = q
+		if q.retried == j.retried && sameBudgets(q.named, j.extra().Budgets) || n == siblingsMax {
 			return q
 		}
 	}
 	q := s.newQueue(l, op, last)
-	if q.named = j.extra().Budgets; s.budgets.on() && !l.overflow {
+	q.named, q.retried = j.extra().Budgets, j.retried
+	if s.budgets.on() && !l.overflow {
 		if needs := s.budgets.takes(j); needs.n > 0 {
 			s.registerClaim(q, needs.list[0].budget)
 		}

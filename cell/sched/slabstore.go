@@ -201,7 +201,7 @@ func (s *Scheduler) moveToHeap(b *jobSlab, at int) *job {
 		ID: r.id, Seq: r.seq, Created: r.created, Priority: r.priority, Delayed: r.delayed,
 		bytes: r.bytes, counted: r.counted, earlier: r.earlier, earlierPart: r.earlierPart,
 		checkpoint: b.checkpoints[r.checkpoint], group: st, operation: st.queue.operation,
-		owner: st.queue.lane.owner, class: st.queue.lane.class,
+		owner: st.queue.lane.owner, class: st.queue.lane.class, retried: st.queue.retried,
 	}
 	s.slabIndex.byID.Remove(s.jobs.tag(r.id), b.first+slab.Ref(at)) //nolint:gosec // a place
 	s.jobs.add(j)

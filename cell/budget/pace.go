@@ -1,0 +1,64 @@
+package budget
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// One advanceParts-th of a budget's limit may start ahead of the pace. Slots are often freed
+// together, and without this all but one would go to other jobs.
+const advanceParts = 10
+
+// pace spreads a rate's starts over its period. It is a virtual clock: each unit moves it forward
+// by per/share, and the next job waits until real time has almost caught up.
+type pace struct {
+	clock  cell.Instant
+	credit float64 // returned units that later starts may take without moving the clock
+	share  int64   // the last share above 0
+	per    time.Duration
+}
+
+// set changes the rate. The lead of a settled budget is a debt in units, so it follows the share in
+// both directions.
+func (p *pace) set(now cell.Instant, share int64, per time.Duration, settled bool) {
+	lead := p.clock.Sub(now)
+	if lead > 0 && share > 0 && (settled || share > p.share) {
+		scaled := float64(lead) * float64(p.share) / float64(share)
+		p.clock = now.Add(time.Duration(min(scaled, float64(debtPeriodsMax*per))))
+	}
+	if !settled || per != p.per {
+		p.clock = min(p.clock, now.Add(per))
+	}
+	p.share, p.per = cmp.Or(share, p.share), per
+}
+
+// span returns how far some units move the clock. The cap only prevents an overflow.
+func (p *pace) span(units float64) time.Duration {
+	periods := units / float64(max(1, p.share))
+	return time.Duration(float64(p.per) * min(periods, 2*debtPeriodsMax))
+}
+
+func (p *pace) spend(now cell.Instant, units int64) {
+	covered := min(p.credit, float64(units))
+	p.credit -= covered
+	p.clock = max(p.clock, now).Add(p.span(float64(units) - covered))
+	p.clock = min(p.clock, now.Add(debtPeriodsMax*p.per))
+}
+
+// refund moves the clock back as far as now, and keeps the remaining units as credit.
+func (p *pace) refund(now cell.Instant, units, creditMax int64) {
+	span, lead := p.span(float64(units)), max(0, p.clock.Sub(now))
+	p.clock = p.clock.Add(-min(span, lead))
+	if span > lead {
+		p.credit = min(p.credit+float64(units)*float64(span-lead)/float64(span), float64(creditMax))
+	}
+}
+
+// skipTo moves the clock forward, and keeps a part of the skipped time as credit.
+func (p *pace) skipTo(at cell.Instant) {
+	lost := float64(p.share) * float64(at.Sub(p.clock)) / float64(p.per)
+	p.clock = at
+	p.credit = max(p.credit, min(p.credit+lost, float64(p.share)/advanceParts))
+}

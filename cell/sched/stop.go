@@ -1,0 +1,139 @@
+package sched
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
+)
+
+// A stop is a pause that no operator asked for. The scheduler indexes the tenants' accounts that may
+// have one, so that an operator can list and end them without a visit to every tenant.
+
+// stopID names an entry of that index. Without a tenant, it names a shared budget.
+type stopID struct {
+	tenant  cell.TenantID
+	account budget.Account
+}
+
+// noteStop indexes an account. op is the operation that caused its stop, or empty.
+func (s *Scheduler) noteStop(t *tenant, a budget.Account, op cell.Operation) {
+	if s.stops == nil {
+		s.stops = map[stopID]cell.Operation{}
+	}
+	s.stops[stopID{t.node.ID(), a}] = op
+	if len(s.stops) > 2*s.stopsPruned {
+		s.pruneStops()
+	}
+}
+
+func (s *Scheduler) pruneStops() {
+	for x := range s.stops { // order-free: entries are independent
+		t, _ := s.stateOf(x)
+		if s.stopOf(x).Reason == 0 && (t == nil || !t.Throttled(s.now)) {
+			delete(s.stops, x)
+		}
+	}
+	s.stopsPruned = len(s.stops)
+}
+
+// stateOf returns an account's throttle and meter, either of which may be nil.
+func (s *Scheduler) stateOf(x stopID) (*throttle, *budget.Meter) {
+	b, t := s.budgets.find(x.account.Budget), s.tenantOf(x.tenant)
+	switch {
+	case b == nil && x.account.Budget != "":
+		return nil, nil
+	case x.tenant == "":
+		return &b.throttle, &b.meter
+	case t == nil || t.gates() == nil:
+		return nil, nil
+	}
+	return t.gates().throttle(x.account), t.gates().accounts.Get(x.account)
+}
+
+// stopOf describes an account's stop. The reason is 0 if it has none.
+func (s *Scheduler) stopOf(x stopID) budget.Stop {
+	stop := budget.Stop{Tenant: x.tenant, Operation: s.stops[x]}
+	if x.account.Budget != "" {
+		stop.Account = x.account
+	}
+	owner := s.tenantOf(x.tenant)
+	switch t, m := s.stateOf(x); {
+	case owner != nil && owner.suspended(0) && owner.suspended(1): // it is in another cell
+	case m != nil && m.DebtUntil() > s.now:
+		stop.Reason, stop.Until = budget.StopDebt, m.DebtUntil()
+	case t != nil && t.Paused(s.now):
+		stop.Reason, stop.Until = budget.StopPaused, max(s.now, t.ProbeDue(cell.JobID{}, false))
+	case x.account.Key == "" && owner != nil && s.lacksKeys(owner, x.account.Budget):
+		stop.Reason, stop.Until = budget.StopKeysFull, owner.gates().sweepAt
+	}
+	return stop
+}
+
+// stopIDs returns the shared budgets and the indexed accounts, sorted.
+func (s *Scheduler) stopIDs() (ids []stopID) {
+	for _, b := range s.budgets.all {
+		if b.shared() {
+			ids = append(ids, stopID{account: budget.Account{Budget: b.ID}})
+		}
+	}
+	for x := range s.stops { // order-free: sorted below
+		ids = append(ids, x)
+	}
+	slices.SortFunc(ids, func(a, b stopID) int {
+		return cmp.Or(cmp.Compare(a.tenant, b.tenant),
+			cmp.Compare(a.account.Budget, b.account.Budget), cmp.Compare(a.account.Key, b.account.Key))
+	})
+	return ids
+}
+
+// Stops returns the current stops, ordered by tenant and budget. It changes nothing.
+func (s *Scheduler) Stops() (stops []budget.Stop) {
+	for _, x := range s.stopIDs() {
+		if stop := s.stopOf(x); stop.Reason != 0 {
+			stops = append(stops, stop)
+		}
+	}
+	return stops
+}
+
+// slowestPace returns the lowest percentage of a budget's rate that one of its throttles allows.
+func (s *Scheduler) slowestPace(b *localBudget) int {
+	percent := b.throttle.pacePercent(s.now, b)
+	for x := range s.stops { // order-free: a minimum
+		if x.account.Budget != b.ID {
+			continue
+		}
+		if t, _ := s.stateOf(x); t != nil {
+			percent = min(percent, t.pacePercent(s.now, b))
+		}
+	}
+	return percent
+}
+
+// EndStops ends the pauses, ramps and debts of a budget, or of an operation and its budgets. Either
+// may be empty. It returns what it ended.
+func (s *Scheduler) EndStops(id cell.BudgetID, op cell.Operation) (ended []budget.Stop) {
+	for _, x := range s.stopIDs() {
+		t, m := s.stateOf(x)
+		b, stop := s.budgets.find(x.account.Budget), s.stopOf(x)
+		ofBudget := b != nil && (b.ID == id || b.Operations.Of(string(op)) > 0)
+		ofOperation := op != "" && (stop.Operation == op || t != nil && t.operation == op)
+		throttled := t != nil && t.Throttled(s.now)
+		if !ofBudget && !ofOperation || !throttled && stop.Reason != budget.StopDebt {
+			continue
+		}
+		if throttled {
+			*t = throttle{}
+		}
+		if stop.Reason == budget.StopDebt {
+			m.Advance(s.now)
+			m.Forgive()
+		}
+		ended = append(ended, stop)
+	}
+	s.beginCall()
+	s.reopenAllGates()
+	return ended
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -22,6 +23,8 @@ const (
 	// shareTimeout is how long a division waits for a cell, so that a hung cell barely delays the
 	// others. A cell that times out keeps its shares.
 	shareTimeout = 700 * time.Millisecond
+	// endStopsTimeout is how long an operator's call waits for a cell to end its pauses and debts.
+	endStopsTimeout = 2 * time.Second
 )
 
 // budgetUses holds the usage that cells have reported, by budget and cell.
@@ -127,11 +130,35 @@ func (x *budgetDivider) sendShares(
 					Tenants: u.GetTenantsWaiting(), NextUnits: u.GetNextUnits(),
 					Weight: cell.Weight(u.GetWeight()), Reserved: u.GetReserved(),
 					Kept: u.GetKept(), Holders: holdersOf(u.GetHolders()),
+					Stops: wire.ParseBudgetStops(u.GetStops()),
 				}
 			}
 		}
 	}
 	return uses
+}
+
+// endStops asks every cell to end the pauses and debts that req names. It reports whether there
+// were any, and returns the cells that did not respond. req has no version, so it changes no shares.
+func (x *budgetDivider) endStops(
+	ctx context.Context, req *pb.ShareBudgetsRequest,
+) (resumed bool, silent []string) {
+	ctx, cancel := context.WithTimeout(ctx, endStopsTimeout)
+	defer cancel()
+	cells := servingCells(x.server.machine.View())
+	answers := make([]*pb.ShareBudgetsResponse, len(cells))
+	var calls sync.WaitGroup
+	for i, id := range cells {
+		calls.Go(func() { answers[i], _ = x.leadership.link(id).client.tenancy().ShareBudgets(ctx, req) })
+	}
+	calls.Wait()
+	for i, a := range answers {
+		resumed = resumed || a.GetResumed()
+		if a == nil {
+			silent = append(silent, string(cells[i]))
+		}
+	}
+	return resumed, silent
 }
 
 // servingCells returns the cells that have a log, sorted by id.

@@ -80,11 +80,16 @@ func (s budgetService) changeBudget(
 		object := policy.Object{Kind: policy.KindBudget, ID: id, Fields: manifest.BudgetFields(b)}
 		return manifest.Request{Objects: []policy.Object{object}}, err
 	}
+	_, existed := s.machine.View().Budget(cell.BudgetID(id))
 	o, err := s.applyObjects(ctx, applyRequest{request: request, dryRun: dryRun})
 	if err != nil {
 		return nil, err
 	}
 	b, _ := o.After.Budget(cell.BudgetID(id))
+	if lead, err := s.leading(); err == nil && existed && !dryRun {
+		lead.budgets.endStops(ctx, &pb.ShareBudgetsRequest{ResumeBudget: id})
+		lead.budgets.divide(ctx) // so that the response shows the result, and any silent cell
+	}
 	if now, ok := s.machine.View().Budget(b.ID); ok && !dryRun {
 		b = now // includes the shares
 	}
@@ -171,7 +176,7 @@ func (s budgetService) budgetMessage(b state.Budget) *pb.Budget {
 		m.Cells = append(m.Cells, &pb.BudgetCell{
 			Cell: string(p.Cell), Share: p.Share, Silent: !heard, Used: use.Used - use.Kept,
 			JobsWaiting: use.Jobs, TenantsWaiting: use.Tenants, PacePercent: int32(use.PacePercent),
-			Holders: holdersMessage(use.Holders),
+			Holders: holdersMessage(use.Holders), Stops: wire.BudgetStops(use.Stops),
 		})
 	}
 	return m

@@ -49,7 +49,17 @@ func (s tenantService) ResumeOperation(
 	if err != nil {
 		return nil, s.fail(ctx, err)
 	}
-	return &pb.ResumeOperationResponse{Changed: changed, PendingCells: pending}, nil
+	lead, err := s.leading()
+	if err != nil {
+		return nil, s.fail(ctx, err)
+	}
+	resumed, silent := lead.budgets.endStops(ctx,
+		&pb.ShareBudgetsRequest{ResumeOperation: r.GetOperation()})
+	pending = append(pending, silent...)
+	slices.Sort(pending)
+	return &pb.ResumeOperationResponse{
+		Changed: changed || resumed, PendingCells: slices.Compact(pending),
+	}, nil
 }
 
 // ListOperationPauses implements TenantService.

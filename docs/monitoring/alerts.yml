@@ -98,6 +98,14 @@ groups:
           summary: 'Sequences in {{ $labels.cell }} are deadlocked'
           runbook: docs/operate/troubleshooting.md#sequence-deadlocked
 
+      - alert: FairleadJobsThrottled
+        expr: max by (cell) (fairlead_health_problem{kind="throttled"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A budget or an operation in {{ $labels.cell }} is paused automatically'
+          runbook: docs/operate/troubleshooting.md#jobs-throttled
+
       - alert: FairleadBudgetExhausted
         expr: |
           max by (cell, budget) (label_replace(

@@ -142,6 +142,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="throttled",severity="warning",name="sms"}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadJobsThrottled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadJobsThrottled
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: A budget or an operation in a is paused automatically
+              runbook: docs/operate/troubleshooting.md#jobs-throttled
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="exhausted_budget",severity="warning",name="sms"}
         values: _x30 3x60
     alert_rule_test:

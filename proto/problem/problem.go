@@ -35,6 +35,7 @@ const (
 	NoData           = pb.ProblemKind_PROBLEM_KIND_NO_DATA
 	Deadlocks        = pb.ProblemKind_PROBLEM_KIND_DEADLOCKS
 	StalledSequences = pb.ProblemKind_PROBLEM_KIND_STALLED_SEQUENCES
+	Throttled        = pb.ProblemKind_PROBLEM_KIND_THROTTLED
 
 	Warning  = pb.Severity_SEVERITY_WARNING
 	Critical = pb.Severity_SEVERITY_CRITICAL

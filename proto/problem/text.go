@@ -64,6 +64,16 @@ func jobText(p *pb.Problem, s *pb.ProblemSubject) (summary, command string) {
 			summary += fmt.Sprintf(", %d%% of the rejections in %s", 100*p.Count/p.Total, s.Cell)
 		}
 		return summary + ".", display.Command("usage", s.Tenant)
+	case Throttled:
+		if s.BudgetId == "" {
+			return fmt.Sprintf("%s is throttled for %s.", p.Name, whose),
+				display.Command("operation resume", p.Name)
+		}
+		if s.Tenant == "" {
+			whose = "all tenants"
+		}
+		return fmt.Sprintf("Budget %s has stopped jobs of %s.", p.Name, whose),
+			display.Command("budget get", p.Name)
 	case ExhaustedBudget:
 		return fmt.Sprintf("Budget %s is exhausted; %s waiting for it, and SLOs are missed.", p.Name,
 			display.Count(p.Count, "job is", "jobs are")), display.Command("budget get", p.Name)

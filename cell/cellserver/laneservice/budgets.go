@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/leader"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // ShareBudgets gives the cell its shares of the budgets, and returns its use of them.
@@ -24,12 +25,15 @@ func (h Tenancy) ShareBudgets(
 	if err := s.replica.Do(ctx, &leader.Call{Budgets: call}); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
-	resp := &pb.ShareBudgetsResponse{Restores: call.Version.Restores, Version: call.Version.Changes}
+	resp := &pb.ShareBudgetsResponse{
+		Restores: call.Version.Restores, Version: call.Version.Changes, Resumed: call.Resumed,
+	}
 	for i, u := range call.Uses {
 		resp.Uses = append(resp.Uses, &pb.BudgetUse{
 			Id: string(call.Shares[i].ID), Used: u.Used, PacePercent: int32(u.PacePercent),
 			JobsWaiting: u.Jobs, TenantsWaiting: u.Tenants, NextUnits: u.NextUnits,
 			Weight: int64(u.Weight), Reserved: u.Reserved, Kept: u.Kept,
+			Stops:   wire.BudgetStops(u.Stops),
 			Holders: convert.BudgetHoldersTo(u.Holders, func(cell.TenantID) bool { return true }),
 		})
 	}
@@ -37,7 +41,10 @@ func (h Tenancy) ShareBudgets(
 }
 
 func budgetsOf(req *pb.ShareBudgetsRequest) (*leader.Budgets, error) {
-	call := &leader.Budgets{}
+	call := &leader.Budgets{
+		ResumeBudget:    cell.BudgetID(req.GetResumeBudget()),
+		ResumeOperation: cell.Operation(req.GetResumeOperation()),
+	}
 	call.Version = budget.Version{Restores: req.GetRestores(), Changes: req.GetVersion()}
 	var last cell.BudgetID
 	for i, m := range req.GetShares() {

@@ -304,6 +304,7 @@ func (x *survey) rejections(v replica.View, tenant cell.TenantID) {
 // finish adds the problems that need the totals of all tenants.
 func (x *survey) finish(v replica.View) {
 	x.finishFailures()
+	x.stops(v)
 	if x.only != "" {
 		return
 	}

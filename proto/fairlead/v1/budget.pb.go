@@ -22,6 +22,62 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// BudgetStopReason is the cause of a BudgetStop.
+type BudgetStopReason int32
+
+const (
+	BudgetStopReason_BUDGET_STOP_REASON_UNSPECIFIED BudgetStopReason = 0
+	// The provider rejects most jobs, so only probes start.
+	BudgetStopReason_BUDGET_STOP_REASON_PAUSED BudgetStopReason = 1
+	// Reported usage exceeded the limit by a period or more.
+	BudgetStopReason_BUDGET_STOP_REASON_DEBT BudgetStopReason = 2
+	// The tenant has too many budget keys in use, so jobs with new keys wait.
+	BudgetStopReason_BUDGET_STOP_REASON_KEYS_FULL BudgetStopReason = 3
+)
+
+// Enum value maps for BudgetStopReason.
+var (
+	BudgetStopReason_name = map[int32]string{
+		0: "BUDGET_STOP_REASON_UNSPECIFIED",
+		1: "BUDGET_STOP_REASON_PAUSED",
+		2: "BUDGET_STOP_REASON_DEBT",
+		3: "BUDGET_STOP_REASON_KEYS_FULL",
+	}
+	BudgetStopReason_value = map[string]int32{
+		"BUDGET_STOP_REASON_UNSPECIFIED": 0,
+		"BUDGET_STOP_REASON_PAUSED":      1,
+		"BUDGET_STOP_REASON_DEBT":        2,
+		"BUDGET_STOP_REASON_KEYS_FULL":   3,
+	}
+)
+
+func (x BudgetStopReason) Enum() *BudgetStopReason {
+	p := new(BudgetStopReason)
+	*p = x
+	return p
+}
+
+func (x BudgetStopReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (BudgetStopReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_fairlead_v1_budget_proto_enumTypes[0].Descriptor()
+}
+
+func (BudgetStopReason) Type() protoreflect.EnumType {
+	return &file_fairlead_v1_budget_proto_enumTypes[0]
+}
+
+func (x BudgetStopReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use BudgetStopReason.Descriptor instead.
+func (BudgetStopReason) EnumDescriptor() ([]byte, []int) {
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{0}
+}
+
 // Budget is a named resource that all tenants share.
 type Budget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -148,7 +204,9 @@ type BudgetCell struct {
 	// unknown.
 	Silent bool `protobuf:"varint,7,opt,name=silent,proto3" json:"silent,omitempty"`
 	// The tenants that hold units in this cell, largest first: up to 10, and the total of the rest.
-	Holders       []*BudgetHolder `protobuf:"bytes,8,rep,name=holders,proto3" json:"holders,omitempty"`
+	Holders []*BudgetHolder `protobuf:"bytes,8,rep,name=holders,proto3" json:"holders,omitempty"`
+	// Why jobs of the budget are stopped in this cell: up to 10 entries.
+	Stops         []*BudgetStop `protobuf:"bytes,9,rep,name=stops,proto3" json:"stops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -239,6 +297,84 @@ func (x *BudgetCell) GetHolders() []*BudgetHolder {
 	return nil
 }
 
+func (x *BudgetCell) GetStops() []*BudgetStop {
+	if x != nil {
+		return x.Stops
+	}
+	return nil
+}
+
+// BudgetStop is an automatic pause of a budget's jobs.
+type BudgetStop struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Reason BudgetStopReason       `protobuf:"varint,1,opt,name=reason,proto3,enum=fairlead.v1.BudgetStopReason" json:"reason,omitempty"`
+	// The affected tenant and budget key. Empty means all.
+	Tenant string `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Key    string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// The time of the next probe, the end of the debt, or the next check for idle keys.
+	NextTime      *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=next_time,json=nextTime,proto3" json:"next_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BudgetStop) Reset() {
+	*x = BudgetStop{}
+	mi := &file_fairlead_v1_budget_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BudgetStop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BudgetStop) ProtoMessage() {}
+
+func (x *BudgetStop) ProtoReflect() protoreflect.Message {
+	mi := &file_fairlead_v1_budget_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BudgetStop.ProtoReflect.Descriptor instead.
+func (*BudgetStop) Descriptor() ([]byte, []int) {
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BudgetStop) GetReason() BudgetStopReason {
+	if x != nil {
+		return x.Reason
+	}
+	return BudgetStopReason_BUDGET_STOP_REASON_UNSPECIFIED
+}
+
+func (x *BudgetStop) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *BudgetStop) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *BudgetStop) GetNextTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.NextTime
+	}
+	return nil
+}
+
 // CreateBudgetRequest is the request for BudgetService.CreateBudget. The fields are as in Budget.
 type CreateBudgetRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -252,7 +388,7 @@ type CreateBudgetRequest struct {
 
 func (x *CreateBudgetRequest) Reset() {
 	*x = CreateBudgetRequest{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[2]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -264,7 +400,7 @@ func (x *CreateBudgetRequest) String() string {
 func (*CreateBudgetRequest) ProtoMessage() {}
 
 func (x *CreateBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[2]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -277,7 +413,7 @@ func (x *CreateBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBudgetRequest.ProtoReflect.Descriptor instead.
 func (*CreateBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{2}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CreateBudgetRequest) GetId() string {
@@ -318,7 +454,7 @@ type CreateBudgetResponse struct {
 
 func (x *CreateBudgetResponse) Reset() {
 	*x = CreateBudgetResponse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[3]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -330,7 +466,7 @@ func (x *CreateBudgetResponse) String() string {
 func (*CreateBudgetResponse) ProtoMessage() {}
 
 func (x *CreateBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[3]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -343,7 +479,7 @@ func (x *CreateBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBudgetResponse.ProtoReflect.Descriptor instead.
 func (*CreateBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{3}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateBudgetResponse) GetBudget() *Budget {
@@ -363,7 +499,7 @@ type GetBudgetRequest struct {
 
 func (x *GetBudgetRequest) Reset() {
 	*x = GetBudgetRequest{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[4]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +511,7 @@ func (x *GetBudgetRequest) String() string {
 func (*GetBudgetRequest) ProtoMessage() {}
 
 func (x *GetBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[4]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +524,7 @@ func (x *GetBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBudgetRequest.ProtoReflect.Descriptor instead.
 func (*GetBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{4}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetBudgetRequest) GetId() string {
@@ -408,7 +544,7 @@ type GetBudgetResponse struct {
 
 func (x *GetBudgetResponse) Reset() {
 	*x = GetBudgetResponse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[5]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -420,7 +556,7 @@ func (x *GetBudgetResponse) String() string {
 func (*GetBudgetResponse) ProtoMessage() {}
 
 func (x *GetBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[5]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -433,7 +569,7 @@ func (x *GetBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBudgetResponse.ProtoReflect.Descriptor instead.
 func (*GetBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{5}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetBudgetResponse) GetBudget() *Budget {
@@ -455,7 +591,7 @@ type ListBudgetsRequest struct {
 
 func (x *ListBudgetsRequest) Reset() {
 	*x = ListBudgetsRequest{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[6]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -467,7 +603,7 @@ func (x *ListBudgetsRequest) String() string {
 func (*ListBudgetsRequest) ProtoMessage() {}
 
 func (x *ListBudgetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[6]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -480,7 +616,7 @@ func (x *ListBudgetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBudgetsRequest.ProtoReflect.Descriptor instead.
 func (*ListBudgetsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{6}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListBudgetsRequest) GetPageSize() int32 {
@@ -508,7 +644,7 @@ type ListBudgetsResponse struct {
 
 func (x *ListBudgetsResponse) Reset() {
 	*x = ListBudgetsResponse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[7]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +656,7 @@ func (x *ListBudgetsResponse) String() string {
 func (*ListBudgetsResponse) ProtoMessage() {}
 
 func (x *ListBudgetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[7]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +669,7 @@ func (x *ListBudgetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBudgetsResponse.ProtoReflect.Descriptor instead.
 func (*ListBudgetsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{7}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListBudgetsResponse) GetBudgets() []*Budget {
@@ -566,7 +702,7 @@ type UpdateBudgetRequest struct {
 
 func (x *UpdateBudgetRequest) Reset() {
 	*x = UpdateBudgetRequest{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[8]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +714,7 @@ func (x *UpdateBudgetRequest) String() string {
 func (*UpdateBudgetRequest) ProtoMessage() {}
 
 func (x *UpdateBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[8]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +727,7 @@ func (x *UpdateBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBudgetRequest.ProtoReflect.Descriptor instead.
 func (*UpdateBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{8}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UpdateBudgetRequest) GetId() string {
@@ -639,7 +775,7 @@ type UpdateBudgetResponse struct {
 
 func (x *UpdateBudgetResponse) Reset() {
 	*x = UpdateBudgetResponse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[9]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +787,7 @@ func (x *UpdateBudgetResponse) String() string {
 func (*UpdateBudgetResponse) ProtoMessage() {}
 
 func (x *UpdateBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[9]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +800,7 @@ func (x *UpdateBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBudgetResponse.ProtoReflect.Descriptor instead.
 func (*UpdateBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{9}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UpdateBudgetResponse) GetBudget() *Budget {
@@ -684,7 +820,7 @@ type DeleteBudgetRequest struct {
 
 func (x *DeleteBudgetRequest) Reset() {
 	*x = DeleteBudgetRequest{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[10]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +832,7 @@ func (x *DeleteBudgetRequest) String() string {
 func (*DeleteBudgetRequest) ProtoMessage() {}
 
 func (x *DeleteBudgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[10]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +845,7 @@ func (x *DeleteBudgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBudgetRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBudgetRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{10}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteBudgetRequest) GetId() string {
@@ -728,7 +864,7 @@ type DeleteBudgetResponse struct {
 
 func (x *DeleteBudgetResponse) Reset() {
 	*x = DeleteBudgetResponse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[11]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +876,7 @@ func (x *DeleteBudgetResponse) String() string {
 func (*DeleteBudgetResponse) ProtoMessage() {}
 
 func (x *DeleteBudgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[11]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +889,7 @@ func (x *DeleteBudgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBudgetResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBudgetResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{11}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{12}
 }
 
 // ShareBudgetsRequest is the request for TenancyService.ShareBudgets.
@@ -764,14 +900,17 @@ type ShareBudgetsRequest struct {
 	Restores uint64 `protobuf:"varint,1,opt,name=restores,proto3" json:"restores,omitempty"`
 	Version  uint64 `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
 	// Every budget, ordered by id.
-	Shares        []*BudgetShare `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Shares []*BudgetShare `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`
+	// Ends the pauses and debts of this budget, or of this operation and its budgets.
+	ResumeBudget    string `protobuf:"bytes,4,opt,name=resume_budget,json=resumeBudget,proto3" json:"resume_budget,omitempty"`
+	ResumeOperation string `protobuf:"bytes,5,opt,name=resume_operation,json=resumeOperation,proto3" json:"resume_operation,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ShareBudgetsRequest) Reset() {
 	*x = ShareBudgetsRequest{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[12]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +922,7 @@ func (x *ShareBudgetsRequest) String() string {
 func (*ShareBudgetsRequest) ProtoMessage() {}
 
 func (x *ShareBudgetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[12]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +935,7 @@ func (x *ShareBudgetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareBudgetsRequest.ProtoReflect.Descriptor instead.
 func (*ShareBudgetsRequest) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{12}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShareBudgetsRequest) GetRestores() uint64 {
@@ -820,6 +959,20 @@ func (x *ShareBudgetsRequest) GetShares() []*BudgetShare {
 	return nil
 }
 
+func (x *ShareBudgetsRequest) GetResumeBudget() string {
+	if x != nil {
+		return x.ResumeBudget
+	}
+	return ""
+}
+
+func (x *ShareBudgetsRequest) GetResumeOperation() string {
+	if x != nil {
+		return x.ResumeOperation
+	}
+	return ""
+}
+
 // BudgetShare is a budget and the units of it that one cell may use.
 type BudgetShare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -834,7 +987,7 @@ type BudgetShare struct {
 
 func (x *BudgetShare) Reset() {
 	*x = BudgetShare{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[13]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +999,7 @@ func (x *BudgetShare) String() string {
 func (*BudgetShare) ProtoMessage() {}
 
 func (x *BudgetShare) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[13]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +1012,7 @@ func (x *BudgetShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetShare.ProtoReflect.Descriptor instead.
 func (*BudgetShare) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{13}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BudgetShare) GetId() string {
@@ -901,16 +1054,18 @@ func (x *BudgetShare) GetShare() int64 {
 type ShareBudgetsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The version of the shares that the cell is using.
-	Restores      uint64       `protobuf:"varint,1,opt,name=restores,proto3" json:"restores,omitempty"`
-	Version       uint64       `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
-	Uses          []*BudgetUse `protobuf:"bytes,3,rep,name=uses,proto3" json:"uses,omitempty"`
+	Restores uint64       `protobuf:"varint,1,opt,name=restores,proto3" json:"restores,omitempty"`
+	Version  uint64       `protobuf:"varint,2,opt,name=version,proto3" json:"version,omitempty"`
+	Uses     []*BudgetUse `protobuf:"bytes,3,rep,name=uses,proto3" json:"uses,omitempty"`
+	// The request ended a pause or a debt.
+	Resumed       bool `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShareBudgetsResponse) Reset() {
 	*x = ShareBudgetsResponse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[14]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1077,7 @@ func (x *ShareBudgetsResponse) String() string {
 func (*ShareBudgetsResponse) ProtoMessage() {}
 
 func (x *ShareBudgetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[14]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1090,7 @@ func (x *ShareBudgetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareBudgetsResponse.ProtoReflect.Descriptor instead.
 func (*ShareBudgetsResponse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{14}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ShareBudgetsResponse) GetRestores() uint64 {
@@ -959,6 +1114,13 @@ func (x *ShareBudgetsResponse) GetUses() []*BudgetUse {
 	return nil
 }
 
+func (x *ShareBudgetsResponse) GetResumed() bool {
+	if x != nil {
+		return x.Resumed
+	}
+	return false
+}
+
 // BudgetUse is a cell's usage of and demand for a budget.
 type BudgetUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -977,13 +1139,14 @@ type BudgetUse struct {
 	Kept int64 `protobuf:"varint,9,opt,name=kept,proto3" json:"kept,omitempty"`
 	// See BudgetCell.
 	Holders       []*BudgetHolder `protobuf:"bytes,10,rep,name=holders,proto3" json:"holders,omitempty"`
+	Stops         []*BudgetStop   `protobuf:"bytes,11,rep,name=stops,proto3" json:"stops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BudgetUse) Reset() {
 	*x = BudgetUse{}
-	mi := &file_fairlead_v1_budget_proto_msgTypes[15]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1158,7 @@ func (x *BudgetUse) String() string {
 func (*BudgetUse) ProtoMessage() {}
 
 func (x *BudgetUse) ProtoReflect() protoreflect.Message {
-	mi := &file_fairlead_v1_budget_proto_msgTypes[15]
+	mi := &file_fairlead_v1_budget_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1171,7 @@ func (x *BudgetUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BudgetUse.ProtoReflect.Descriptor instead.
 func (*BudgetUse) Descriptor() ([]byte, []int) {
-	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{15}
+	return file_fairlead_v1_budget_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BudgetUse) GetId() string {
@@ -1081,6 +1244,13 @@ func (x *BudgetUse) GetHolders() []*BudgetHolder {
 	return nil
 }
 
+func (x *BudgetUse) GetStops() []*BudgetStop {
+	if x != nil {
+		return x.Stops
+	}
+	return nil
+}
+
 var File_fairlead_v1_budget_proto protoreflect.FileDescriptor
 
 const file_fairlead_v1_budget_proto_rawDesc = "" +
@@ -1104,7 +1274,7 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a?\n" +
 	"\x11ReservationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\x86\x02\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\xb5\x02\n" +
 	"\n" +
 	"BudgetCell\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\tR\x04cell\x12\x14\n" +
@@ -1114,7 +1284,14 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\x0ftenants_waiting\x18\x05 \x01(\x03R\x0etenantsWaiting\x12!\n" +
 	"\fpace_percent\x18\x06 \x01(\x05R\vpacePercent\x12\x16\n" +
 	"\x06silent\x18\a \x01(\bR\x06silent\x123\n" +
-	"\aholders\x18\b \x03(\v2\x19.fairlead.v1.BudgetHolderR\aholders\"\xe5\x02\n" +
+	"\aholders\x18\b \x03(\v2\x19.fairlead.v1.BudgetHolderR\aholders\x12-\n" +
+	"\x05stops\x18\t \x03(\v2\x17.fairlead.v1.BudgetStopR\x05stops\"\xa6\x01\n" +
+	"\n" +
+	"BudgetStop\x125\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x1d.fairlead.v1.BudgetStopReasonR\x06reason\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x127\n" +
+	"\tnext_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\bnextTime\"\xe5\x02\n" +
 	"\x13CreateBudgetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12P\n" +
@@ -1160,11 +1337,13 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\x06budget\x18\x01 \x01(\v2\x13.fairlead.v1.BudgetR\x06budget\"%\n" +
 	"\x13DeleteBudgetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x16\n" +
-	"\x14DeleteBudgetResponse\"}\n" +
+	"\x14DeleteBudgetResponse\"\xcd\x01\n" +
 	"\x13ShareBudgetsRequest\x12\x1a\n" +
 	"\brestores\x18\x01 \x01(\x04R\brestores\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x120\n" +
-	"\x06shares\x18\x03 \x03(\v2\x18.fairlead.v1.BudgetShareR\x06shares\"\xe3\x02\n" +
+	"\x06shares\x18\x03 \x03(\v2\x18.fairlead.v1.BudgetShareR\x06shares\x12#\n" +
+	"\rresume_budget\x18\x04 \x01(\tR\fresumeBudget\x12)\n" +
+	"\x10resume_operation\x18\x05 \x01(\tR\x0fresumeOperation\"\xe3\x02\n" +
 	"\vBudgetShare\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\tR\x05limit\x12H\n" +
@@ -1178,11 +1357,12 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\x1a?\n" +
 	"\x11ReservationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"x\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"\x92\x01\n" +
 	"\x14ShareBudgetsResponse\x12\x1a\n" +
 	"\brestores\x18\x01 \x01(\x04R\brestores\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12*\n" +
-	"\x04uses\x18\x03 \x03(\v2\x16.fairlead.v1.BudgetUseR\x04uses\"\xba\x02\n" +
+	"\x04uses\x18\x03 \x03(\v2\x16.fairlead.v1.BudgetUseR\x04uses\x12\x18\n" +
+	"\aresumed\x18\x04 \x01(\bR\aresumed\"\xe9\x02\n" +
 	"\tBudgetUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x03R\x04used\x12!\n" +
@@ -1195,7 +1375,13 @@ const file_fairlead_v1_budget_proto_rawDesc = "" +
 	"\breserved\x18\b \x01(\x03R\breserved\x12\x12\n" +
 	"\x04kept\x18\t \x01(\x03R\x04kept\x123\n" +
 	"\aholders\x18\n" +
-	" \x03(\v2\x19.fairlead.v1.BudgetHolderR\aholders2\xbc\x03\n" +
+	" \x03(\v2\x19.fairlead.v1.BudgetHolderR\aholders\x12-\n" +
+	"\x05stops\x18\v \x03(\v2\x17.fairlead.v1.BudgetStopR\x05stops*\x94\x01\n" +
+	"\x10BudgetStopReason\x12\"\n" +
+	"\x1eBUDGET_STOP_REASON_UNSPECIFIED\x10\x00\x12\x1d\n" +
+	"\x19BUDGET_STOP_REASON_PAUSED\x10\x01\x12\x1b\n" +
+	"\x17BUDGET_STOP_REASON_DEBT\x10\x02\x12 \n" +
+	"\x1cBUDGET_STOP_REASON_KEYS_FULL\x10\x032\xbc\x03\n" +
 	"\rBudgetService\x12U\n" +
 	"\fCreateBudget\x12 .fairlead.v1.CreateBudgetRequest\x1a!.fairlead.v1.CreateBudgetResponse\"\x00\x12O\n" +
 	"\tGetBudget\x12\x1d.fairlead.v1.GetBudgetRequest\x1a\x1e.fairlead.v1.GetBudgetResponse\"\x03\x90\x02\x01\x12U\n" +
@@ -1215,70 +1401,77 @@ func file_fairlead_v1_budget_proto_rawDescGZIP() []byte {
 	return file_fairlead_v1_budget_proto_rawDescData
 }
 
-var file_fairlead_v1_budget_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_fairlead_v1_budget_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_fairlead_v1_budget_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_fairlead_v1_budget_proto_goTypes = []any{
-	(*Budget)(nil),                // 0: fairlead.v1.Budget
-	(*BudgetCell)(nil),            // 1: fairlead.v1.BudgetCell
-	(*CreateBudgetRequest)(nil),   // 2: fairlead.v1.CreateBudgetRequest
-	(*CreateBudgetResponse)(nil),  // 3: fairlead.v1.CreateBudgetResponse
-	(*GetBudgetRequest)(nil),      // 4: fairlead.v1.GetBudgetRequest
-	(*GetBudgetResponse)(nil),     // 5: fairlead.v1.GetBudgetResponse
-	(*ListBudgetsRequest)(nil),    // 6: fairlead.v1.ListBudgetsRequest
-	(*ListBudgetsResponse)(nil),   // 7: fairlead.v1.ListBudgetsResponse
-	(*UpdateBudgetRequest)(nil),   // 8: fairlead.v1.UpdateBudgetRequest
-	(*UpdateBudgetResponse)(nil),  // 9: fairlead.v1.UpdateBudgetResponse
-	(*DeleteBudgetRequest)(nil),   // 10: fairlead.v1.DeleteBudgetRequest
-	(*DeleteBudgetResponse)(nil),  // 11: fairlead.v1.DeleteBudgetResponse
-	(*ShareBudgetsRequest)(nil),   // 12: fairlead.v1.ShareBudgetsRequest
-	(*BudgetShare)(nil),           // 13: fairlead.v1.BudgetShare
-	(*ShareBudgetsResponse)(nil),  // 14: fairlead.v1.ShareBudgetsResponse
-	(*BudgetUse)(nil),             // 15: fairlead.v1.BudgetUse
-	nil,                           // 16: fairlead.v1.Budget.OperationsEntry
-	nil,                           // 17: fairlead.v1.Budget.ReservationsEntry
-	nil,                           // 18: fairlead.v1.CreateBudgetRequest.OperationsEntry
-	nil,                           // 19: fairlead.v1.CreateBudgetRequest.ReservationsEntry
-	nil,                           // 20: fairlead.v1.UpdateBudgetRequest.OperationsEntry
-	nil,                           // 21: fairlead.v1.UpdateBudgetRequest.ReservationsEntry
-	nil,                           // 22: fairlead.v1.BudgetShare.OperationsEntry
-	nil,                           // 23: fairlead.v1.BudgetShare.ReservationsEntry
-	(*timestamppb.Timestamp)(nil), // 24: google.protobuf.Timestamp
-	(*BudgetHolder)(nil),          // 25: fairlead.v1.BudgetHolder
+	(BudgetStopReason)(0),         // 0: fairlead.v1.BudgetStopReason
+	(*Budget)(nil),                // 1: fairlead.v1.Budget
+	(*BudgetCell)(nil),            // 2: fairlead.v1.BudgetCell
+	(*BudgetStop)(nil),            // 3: fairlead.v1.BudgetStop
+	(*CreateBudgetRequest)(nil),   // 4: fairlead.v1.CreateBudgetRequest
+	(*CreateBudgetResponse)(nil),  // 5: fairlead.v1.CreateBudgetResponse
+	(*GetBudgetRequest)(nil),      // 6: fairlead.v1.GetBudgetRequest
+	(*GetBudgetResponse)(nil),     // 7: fairlead.v1.GetBudgetResponse
+	(*ListBudgetsRequest)(nil),    // 8: fairlead.v1.ListBudgetsRequest
+	(*ListBudgetsResponse)(nil),   // 9: fairlead.v1.ListBudgetsResponse
+	(*UpdateBudgetRequest)(nil),   // 10: fairlead.v1.UpdateBudgetRequest
+	(*UpdateBudgetResponse)(nil),  // 11: fairlead.v1.UpdateBudgetResponse
+	(*DeleteBudgetRequest)(nil),   // 12: fairlead.v1.DeleteBudgetRequest
+	(*DeleteBudgetResponse)(nil),  // 13: fairlead.v1.DeleteBudgetResponse
+	(*ShareBudgetsRequest)(nil),   // 14: fairlead.v1.ShareBudgetsRequest
+	(*BudgetShare)(nil),           // 15: fairlead.v1.BudgetShare
+	(*ShareBudgetsResponse)(nil),  // 16: fairlead.v1.ShareBudgetsResponse
+	(*BudgetUse)(nil),             // 17: fairlead.v1.BudgetUse
+	nil,                           // 18: fairlead.v1.Budget.OperationsEntry
+	nil,                           // 19: fairlead.v1.Budget.ReservationsEntry
+	nil,                           // 20: fairlead.v1.CreateBudgetRequest.OperationsEntry
+	nil,                           // 21: fairlead.v1.CreateBudgetRequest.ReservationsEntry
+	nil,                           // 22: fairlead.v1.UpdateBudgetRequest.OperationsEntry
+	nil,                           // 23: fairlead.v1.UpdateBudgetRequest.ReservationsEntry
+	nil,                           // 24: fairlead.v1.BudgetShare.OperationsEntry
+	nil,                           // 25: fairlead.v1.BudgetShare.ReservationsEntry
+	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*BudgetHolder)(nil),          // 27: fairlead.v1.BudgetHolder
 }
 var file_fairlead_v1_budget_proto_depIdxs = []int32{
-	16, // 0: fairlead.v1.Budget.operations:type_name -> fairlead.v1.Budget.OperationsEntry
-	17, // 1: fairlead.v1.Budget.reservations:type_name -> fairlead.v1.Budget.ReservationsEntry
-	1,  // 2: fairlead.v1.Budget.cells:type_name -> fairlead.v1.BudgetCell
-	24, // 3: fairlead.v1.Budget.create_time:type_name -> google.protobuf.Timestamp
-	24, // 4: fairlead.v1.Budget.update_time:type_name -> google.protobuf.Timestamp
-	25, // 5: fairlead.v1.BudgetCell.holders:type_name -> fairlead.v1.BudgetHolder
-	18, // 6: fairlead.v1.CreateBudgetRequest.operations:type_name -> fairlead.v1.CreateBudgetRequest.OperationsEntry
-	19, // 7: fairlead.v1.CreateBudgetRequest.reservations:type_name -> fairlead.v1.CreateBudgetRequest.ReservationsEntry
-	0,  // 8: fairlead.v1.CreateBudgetResponse.budget:type_name -> fairlead.v1.Budget
-	0,  // 9: fairlead.v1.GetBudgetResponse.budget:type_name -> fairlead.v1.Budget
-	0,  // 10: fairlead.v1.ListBudgetsResponse.budgets:type_name -> fairlead.v1.Budget
-	20, // 11: fairlead.v1.UpdateBudgetRequest.operations:type_name -> fairlead.v1.UpdateBudgetRequest.OperationsEntry
-	21, // 12: fairlead.v1.UpdateBudgetRequest.reservations:type_name -> fairlead.v1.UpdateBudgetRequest.ReservationsEntry
-	0,  // 13: fairlead.v1.UpdateBudgetResponse.budget:type_name -> fairlead.v1.Budget
-	13, // 14: fairlead.v1.ShareBudgetsRequest.shares:type_name -> fairlead.v1.BudgetShare
-	22, // 15: fairlead.v1.BudgetShare.operations:type_name -> fairlead.v1.BudgetShare.OperationsEntry
-	23, // 16: fairlead.v1.BudgetShare.reservations:type_name -> fairlead.v1.BudgetShare.ReservationsEntry
-	15, // 17: fairlead.v1.ShareBudgetsResponse.uses:type_name -> fairlead.v1.BudgetUse
-	25, // 18: fairlead.v1.BudgetUse.holders:type_name -> fairlead.v1.BudgetHolder
-	2,  // 19: fairlead.v1.BudgetService.CreateBudget:input_type -> fairlead.v1.CreateBudgetRequest
-	4,  // 20: fairlead.v1.BudgetService.GetBudget:input_type -> fairlead.v1.GetBudgetRequest
-	6,  // 21: fairlead.v1.BudgetService.ListBudgets:input_type -> fairlead.v1.ListBudgetsRequest
-	8,  // 22: fairlead.v1.BudgetService.UpdateBudget:input_type -> fairlead.v1.UpdateBudgetRequest
-	10, // 23: fairlead.v1.BudgetService.DeleteBudget:input_type -> fairlead.v1.DeleteBudgetRequest
-	3,  // 24: fairlead.v1.BudgetService.CreateBudget:output_type -> fairlead.v1.CreateBudgetResponse
-	5,  // 25: fairlead.v1.BudgetService.GetBudget:output_type -> fairlead.v1.GetBudgetResponse
-	7,  // 26: fairlead.v1.BudgetService.ListBudgets:output_type -> fairlead.v1.ListBudgetsResponse
-	9,  // 27: fairlead.v1.BudgetService.UpdateBudget:output_type -> fairlead.v1.UpdateBudgetResponse
-	11, // 28: fairlead.v1.BudgetService.DeleteBudget:output_type -> fairlead.v1.DeleteBudgetResponse
-	24, // [24:29] is the sub-list for method output_type
-	19, // [19:24] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	18, // 0: fairlead.v1.Budget.operations:type_name -> fairlead.v1.Budget.OperationsEntry
+	19, // 1: fairlead.v1.Budget.reservations:type_name -> fairlead.v1.Budget.ReservationsEntry
+	2,  // 2: fairlead.v1.Budget.cells:type_name -> fairlead.v1.BudgetCell
+	26, // 3: fairlead.v1.Budget.create_time:type_name -> google.protobuf.Timestamp
+	26, // 4: fairlead.v1.Budget.update_time:type_name -> google.protobuf.Timestamp
+	27, // 5: fairlead.v1.BudgetCell.holders:type_name -> fairlead.v1.BudgetHolder
+	3,  // 6: fairlead.v1.BudgetCell.stops:type_name -> fairlead.v1.BudgetStop
+	0,  // 7: fairlead.v1.BudgetStop.reason:type_name -> fairlead.v1.BudgetStopReason
+	26, // 8: fairlead.v1.BudgetStop.next_time:type_name -> google.protobuf.Timestamp
+	20, // 9: fairlead.v1.CreateBudgetRequest.operations:type_name -> fairlead.v1.CreateBudgetRequest.OperationsEntry
+	21, // 10: fairlead.v1.CreateBudgetRequest.reservations:type_name -> fairlead.v1.CreateBudgetRequest.ReservationsEntry
+	1,  // 11: fairlead.v1.CreateBudgetResponse.budget:type_name -> fairlead.v1.Budget
+	1,  // 12: fairlead.v1.GetBudgetResponse.budget:type_name -> fairlead.v1.Budget
+	1,  // 13: fairlead.v1.ListBudgetsResponse.budgets:type_name -> fairlead.v1.Budget
+	22, // 14: fairlead.v1.UpdateBudgetRequest.operations:type_name -> fairlead.v1.UpdateBudgetRequest.OperationsEntry
+	23, // 15: fairlead.v1.UpdateBudgetRequest.reservations:type_name -> fairlead.v1.UpdateBudgetRequest.ReservationsEntry
+	1,  // 16: fairlead.v1.UpdateBudgetResponse.budget:type_name -> fairlead.v1.Budget
+	15, // 17: fairlead.v1.ShareBudgetsRequest.shares:type_name -> fairlead.v1.BudgetShare
+	24, // 18: fairlead.v1.BudgetShare.operations:type_name -> fairlead.v1.BudgetShare.OperationsEntry
+	25, // 19: fairlead.v1.BudgetShare.reservations:type_name -> fairlead.v1.BudgetShare.ReservationsEntry
+	17, // 20: fairlead.v1.ShareBudgetsResponse.uses:type_name -> fairlead.v1.BudgetUse
+	27, // 21: fairlead.v1.BudgetUse.holders:type_name -> fairlead.v1.BudgetHolder
+	3,  // 22: fairlead.v1.BudgetUse.stops:type_name -> fairlead.v1.BudgetStop
+	4,  // 23: fairlead.v1.BudgetService.CreateBudget:input_type -> fairlead.v1.CreateBudgetRequest
+	6,  // 24: fairlead.v1.BudgetService.GetBudget:input_type -> fairlead.v1.GetBudgetRequest
+	8,  // 25: fairlead.v1.BudgetService.ListBudgets:input_type -> fairlead.v1.ListBudgetsRequest
+	10, // 26: fairlead.v1.BudgetService.UpdateBudget:input_type -> fairlead.v1.UpdateBudgetRequest
+	12, // 27: fairlead.v1.BudgetService.DeleteBudget:input_type -> fairlead.v1.DeleteBudgetRequest
+	5,  // 28: fairlead.v1.BudgetService.CreateBudget:output_type -> fairlead.v1.CreateBudgetResponse
+	7,  // 29: fairlead.v1.BudgetService.GetBudget:output_type -> fairlead.v1.GetBudgetResponse
+	9,  // 30: fairlead.v1.BudgetService.ListBudgets:output_type -> fairlead.v1.ListBudgetsResponse
+	11, // 31: fairlead.v1.BudgetService.UpdateBudget:output_type -> fairlead.v1.UpdateBudgetResponse
+	13, // 32: fairlead.v1.BudgetService.DeleteBudget:output_type -> fairlead.v1.DeleteBudgetResponse
+	28, // [28:33] is the sub-list for method output_type
+	23, // [23:28] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_fairlead_v1_budget_proto_init() }
@@ -1287,19 +1480,20 @@ func file_fairlead_v1_budget_proto_init() {
 		return
 	}
 	file_fairlead_v1_job_proto_init()
-	file_fairlead_v1_budget_proto_msgTypes[8].OneofWrappers = []any{}
+	file_fairlead_v1_budget_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fairlead_v1_budget_proto_rawDesc), len(file_fairlead_v1_budget_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   24,
+			NumEnums:      1,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_fairlead_v1_budget_proto_goTypes,
 		DependencyIndexes: file_fairlead_v1_budget_proto_depIdxs,
+		EnumInfos:         file_fairlead_v1_budget_proto_enumTypes,
 		MessageInfos:      file_fairlead_v1_budget_proto_msgTypes,
 	}.Build()
 	File_fairlead_v1_budget_proto = out.File

@@ -121,6 +121,9 @@ const (
 	// Sequences whose head has been retried or snoozed for over an hour while other jobs wait.
 	// Subjects: as for deadlocks.
 	ProblemKind_PROBLEM_KIND_STALLED_SEQUENCES ProblemKind = 18
+	// The automatic pauses of one budget or operation; see BudgetStopReason. Subjects: cell, budget_id
+	// or operation, and tenant unless all tenants are affected.
+	ProblemKind_PROBLEM_KIND_THROTTLED ProblemKind = 19
 )
 
 // Enum value maps for ProblemKind.
@@ -145,6 +148,7 @@ var (
 		16: "PROBLEM_KIND_NO_DATA",
 		17: "PROBLEM_KIND_DEADLOCKS",
 		18: "PROBLEM_KIND_STALLED_SEQUENCES",
+		19: "PROBLEM_KIND_THROTTLED",
 	}
 	ProblemKind_value = map[string]int32{
 		"PROBLEM_KIND_UNSPECIFIED":       0,
@@ -166,6 +170,7 @@ var (
 		"PROBLEM_KIND_NO_DATA":           16,
 		"PROBLEM_KIND_DEADLOCKS":         17,
 		"PROBLEM_KIND_STALLED_SEQUENCES": 18,
+		"PROBLEM_KIND_THROTTLED":         19,
 	}
 )
 
@@ -2129,7 +2134,7 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SEVERITY_WARNING\x10\x01\x12\x15\n" +
-	"\x11SEVERITY_CRITICAL\x10\x02*\xd9\x04\n" +
+	"\x11SEVERITY_CRITICAL\x10\x02*\xf5\x04\n" +
 	"\vProblemKind\x12\x1c\n" +
 	"\x18PROBLEM_KIND_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16PROBLEM_KIND_CELL_DOWN\x10\x01\x12\x1d\n" +
@@ -2150,7 +2155,8 @@ const file_fairlead_v1_health_proto_rawDesc = "" +
 	"\x1cPROBLEM_KIND_STALLED_BATCHES\x10\x0f\x12\x18\n" +
 	"\x14PROBLEM_KIND_NO_DATA\x10\x10\x12\x1a\n" +
 	"\x16PROBLEM_KIND_DEADLOCKS\x10\x11\x12\"\n" +
-	"\x1ePROBLEM_KIND_STALLED_SEQUENCES\x10\x12B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
+	"\x1ePROBLEM_KIND_STALLED_SEQUENCES\x10\x12\x12\x1a\n" +
+	"\x16PROBLEM_KIND_THROTTLED\x10\x13B;Z9github.com/fairlead/fairlead/proto/fairlead/v1;fairleadv1b\x06proto3"
 
 var (
 	file_fairlead_v1_health_proto_rawDescOnce sync.Once

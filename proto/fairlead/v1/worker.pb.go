@@ -815,10 +815,9 @@ type Failure struct {
 	Error string `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
 	// The error is permanent, so the job fails without further retries.
 	Fatal bool `protobuf:"varint,2,opt,name=fatal,proto3" json:"fatal,omitempty"`
-	// Set if the job's destination throttled it. The job waits at least this long, and so do the
-	// other jobs of its rate budgets or, if it has none, the tenant's jobs of the same operation. The
-	// attempt is not spent while the job has a deadline, or within 24 hours (by default) of its first
-	// throttled attempt.
+	// Set if the job's destination asked it to wait. The job waits at least this long. If several jobs
+	// are rejected and few succeed, the destination is paused. Attempts are then not spent while the
+	// job has a deadline, or within 24 hours (by default) of its first throttled attempt.
 	RetryAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
 	// The attempt exceeded the job's execution timeout. This only labels it in Job.attempts.
 	TimedOut      bool `protobuf:"varint,100,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`

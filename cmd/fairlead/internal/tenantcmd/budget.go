@@ -1,6 +1,7 @@
 package tenantcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -100,7 +102,9 @@ func budgetUpdateCommand(a *cli.App) *cobra.Command {
 		Long: `Change the specified settings of a budget. The change also applies to waiting jobs.
 Set an operation or a reservation to 0 units to remove it.
 
-Past usage still counts: after you lower the limit, no job starts until usage is below it.`,
+Past usage still counts: after you lower the limit, no job starts until usage is below it.
+
+Every update, even to the same limit, ends the budget's automatic pauses and forgives its debts.`,
 		Example: `  fairlead budget update sms --shared-limit 200/s --reservation acme=20
   fairlead budget update sms --operation sms.send=0 --operation sms.long=3 --dry-run`,
 		Args: cli.Arguments(false, "BUDGET"),
@@ -252,10 +256,33 @@ func describeBudget(a *cli.App, out *output.Printer, b *pb.Budget) error {
 			holders = append(holders, append(cli.BudgetHolderRow(h), output.Safe(c.GetCell())))
 		}
 	}
+	pairs = append(pairs, budgetStops(a, b)...)
 	return errors.Join(
 		out.Describe(pairs), cli.Section(out, columns, rows), cli.Section(out,
 			cli.BudgetHolderColumns("CELL"), holders),
 	)
+}
+
+// budgetStops returns a line for each automatic pause of a budget, and the command that ends them.
+func budgetStops(a *cli.App, b *pb.Budget) (pairs []output.Pair) {
+	resumable := false
+	for _, c := range b.GetCells() {
+		for _, s := range c.GetStops() {
+			reason, who := budget.StopReason(s.GetReason()), cmp.Or(s.GetTenant(), "all tenants")
+			if s.GetKey() != "" {
+				who += fmt.Sprintf(" (key %q)", s.GetKey())
+			}
+			resumable = resumable || reason != budget.StopKeysFull
+			text := fmt.Sprintf("%s in %s: %v; next try %s",
+				who, c.GetCell(), reason, a.TimeWithAge(s.GetNextTime()))
+			pairs = append(pairs, output.Pair{Key: "Stopped", Value: output.Safe(text)})
+		}
+	}
+	if resumable {
+		command := display.Command("budget update", b.GetId(), display.Flag("shared-limit", b.GetLimit()))
+		pairs = append(pairs, output.Pair{Key: "Resume with", Value: command})
+	}
+	return pairs
 }
 
 // misspelledResource returns the resource whose name a rate misses only by case or number, as in

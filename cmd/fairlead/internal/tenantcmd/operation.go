@@ -105,7 +105,10 @@ func operationResumeCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "resume OPERATION", Short: "Resume an operation for all tenants",
 		Long: `End the pause of "fairlead operation pause". Waiting jobs start in order, at each
-tenant's usual share. Pauses of single tenants stay in effect.`,
+tenant's usual share. Pauses of single tenants stay in effect.
+
+The command also ends the automatic pauses and the debts of the operation and its budgets. A job
+that was told to wait still waits for its own delay.`,
 		Example: "  fairlead operation resume invoice.export",
 		Args:    cli.Arguments(false, "OPERATION"), PreRunE: checkOperation,
 		RunE: a.WithSession(cli.RoleAdmin, func(cmd *cobra.Command, args []string, s *cli.Session) error {

@@ -113,7 +113,8 @@ type TenantServiceClient interface {
 	// later. Tenants' own pauses are independent of it. It is safe to repeat, and needs feature level
 	// 6.
 	PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error)
-	// ResumeOperation lifts the pause of PauseOperation. It is safe to repeat.
+	// ResumeOperation lifts the pause of PauseOperation. It also ends the pauses and debts that
+	// throttling or reported usage caused for the operation and its budgets. It is safe to repeat.
 	ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error)
 	// ListOperationPauses returns the operations that are paused for all tenants.
 	ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error)
@@ -343,7 +344,8 @@ type TenantServiceHandler interface {
 	// later. Tenants' own pauses are independent of it. It is safe to repeat, and needs feature level
 	// 6.
 	PauseOperation(context.Context, *v1.PauseOperationRequest) (*v1.PauseOperationResponse, error)
-	// ResumeOperation lifts the pause of PauseOperation. It is safe to repeat.
+	// ResumeOperation lifts the pause of PauseOperation. It also ends the pauses and debts that
+	// throttling or reported usage caused for the operation and its budgets. It is safe to repeat.
 	ResumeOperation(context.Context, *v1.ResumeOperationRequest) (*v1.ResumeOperationResponse, error)
 	// ListOperationPauses returns the operations that are paused for all tenants.
 	ListOperationPauses(context.Context, *v1.ListOperationPausesRequest) (*v1.ListOperationPausesResponse, error)

@@ -57,8 +57,8 @@ type BudgetServiceClient interface {
 	GetBudget(context.Context, *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error)
 	// ListBudgets returns budgets in the order of their ids.
 	ListBudgets(context.Context, *v1.ListBudgetsRequest) (*v1.ListBudgetsResponse, error)
-	// UpdateBudget changes the fields that are set, also for jobs that are already waiting. It is
-	// safe to repeat.
+	// UpdateBudget changes the fields that are set, also for jobs that are already waiting. It
+	// also ends the budget's pauses and debts in every reachable cell. It is safe to repeat.
 	UpdateBudget(context.Context, *v1.UpdateBudgetRequest) (*v1.UpdateBudgetResponse, error)
 	// DeleteBudget removes a budget. Jobs that wait for it run without it.
 	DeleteBudget(context.Context, *v1.DeleteBudgetRequest) (*v1.DeleteBudgetResponse, error)
@@ -172,8 +172,8 @@ type BudgetServiceHandler interface {
 	GetBudget(context.Context, *v1.GetBudgetRequest) (*v1.GetBudgetResponse, error)
 	// ListBudgets returns budgets in the order of their ids.
 	ListBudgets(context.Context, *v1.ListBudgetsRequest) (*v1.ListBudgetsResponse, error)
-	// UpdateBudget changes the fields that are set, also for jobs that are already waiting. It is
-	// safe to repeat.
+	// UpdateBudget changes the fields that are set, also for jobs that are already waiting. It
+	// also ends the budget's pauses and debts in every reachable cell. It is safe to repeat.
 	UpdateBudget(context.Context, *v1.UpdateBudgetRequest) (*v1.UpdateBudgetResponse, error)
 	// DeleteBudget removes a budget. Jobs that wait for it run without it.
 	DeleteBudget(context.Context, *v1.DeleteBudgetRequest) (*v1.DeleteBudgetResponse, error)

@@ -95,3 +95,31 @@ func TestLongJobsAreBlamed(t *testing.T) {
 		t.Errorf("outvoted, the verdict is %v", got)
 	}
 }
+
+func TestSlotsInOtherCellsAreNotTheTenantsFault(t *testing.T) {
+	for name, c := range map[string]struct {
+		backlog cell.Cost
+		flooded bool
+		want    cause.Cause
+	}{
+		"a flood elsewhere":      {5, true, cause.Neighbour},
+		"workers are on the way": {5, false, cause.TooFewWorkers},
+		"beyond its share":       {500, true, cause.OwnVolume},
+	} {
+		d, err := cause.Divide(cause.Class{
+			Span: time.Second, Away: 20 * cell.Unit, Flooded: c.flooded,
+			Lanes: []cause.Lane{{
+				Claim: allocate.Claim{Name: "acme", Weight: cell.WeightDefault},
+				Used:  4 * cell.Unit, Backlog: c.backlog * cell.Unit,
+			}},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var e cause.Evidence
+		e.Add(&cell.Wait{Parts: cell.WaitParts{cell.WaitOwnJobs: time.Minute}}, time.Second)
+		if got := d.Diagnosis(0, &e).Cause; got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -31,7 +31,11 @@ type Class struct {
 	Lost float64
 	// Lent is the other class's usage of this class's slots. It is divided too. Otherwise a tenant
 	// that waits behind the other class would have no share, and be blamed for exceeding it.
-	Lent          cell.Rate
+	Lent cell.Rate
+	// Away is the capacity that is due to the cell but serves other cells. It is divided too, for
+	// the same reason. Flooded is set if one of those cells has a backlog.
+	Away          cell.Rate
+	Flooded       bool
 	Lanes         []Lane // all that ran or waited
 	Organizations []allocate.Organization
 }
@@ -62,14 +66,17 @@ type Division struct {
 	loads    []float64    // demand per weight of the lanes with demand, sorted
 	short    float64      // all unmet demand
 	shortest [2]cell.Rate // the two largest unmet demands
+	// away is set if other cells have more of the lanes' capacity than any local flood or the other
+	// class.
+	away, flooded bool
 }
 
 // Divide prepares the diagnosis of a class in O(n log n) time. It returns the errors of
 // allocate.Allocate.
 func Divide(c Class) (*Division, error) {
-	d := &Division{lost: c.Lost, Claims: make([]allocate.Claim, len(c.Lanes))}
+	d := &Division{lost: c.Lost, flooded: c.Flooded, Claims: make([]allocate.Claim, len(c.Lanes))}
 	d.paces, d.loads = make([]pace, 0, len(c.Lanes)), make([]float64, 0, len(c.Lanes))
-	used := min(c.Lent, cell.RateMax)
+	used := min(c.Lent+c.Away, cell.RateMax)
 	for i := range c.Lanes {
 		l := &c.Lanes[i]
 		d.Claims[i] = l.Claim
@@ -85,7 +92,9 @@ func Divide(c Class) (*Division, error) {
 		return nil, fmt.Errorf("dividing the class's usage: %w", err)
 	}
 	d.Shares = plan.Claims
+	d.away = c.Away > c.Lent
 	for i, s := range d.Shares {
+		d.away = d.away && (d.modest(i) || c.Lanes[i].Used < c.Away)
 		if d.Claims[i].Demand > 0 {
 			d.loads = append(d.loads, d.loadOf(i))
 		}
@@ -107,11 +116,14 @@ func (d *Division) Diagnosis(lane int, e *Evidence) Diagnosis {
 	if c, ok := e.directCause(); ok {
 		return Diagnosis{Cause: c}
 	}
-	modest := (1-shortMax)*d.paces[lane].asked() <= float64(d.Shares[lane].Final)
 	switch {
 	case d.lost > lostMax:
 		return Diagnosis{Cause: Fault}
-	case modest && e.seconds[Neighbour] > e.seconds[OwnVolume]:
+	case d.Displaced(lane) && d.flooded:
+		return Diagnosis{Cause: Neighbour}
+	case d.Displaced(lane):
+		return Diagnosis{Cause: TooFewWorkers}
+	case d.modest(lane) && e.seconds[Neighbour] > e.seconds[OwnVolume]:
 		return Diagnosis{Cause: Neighbour, Neighbour: e.suspects.names[0]}
 	case d.standsOut(lane):
 		return Diagnosis{Cause: OwnVolume}
@@ -120,12 +132,23 @@ func (d *Division) Diagnosis(lane int, e *Evidence) Diagnosis {
 	}
 }
 
+// modest reports whether a lane asks for no more than its share.
+func (d *Division) modest(lane int) bool {
+	return (1-shortMax)*d.paces[lane].asked() <= float64(d.Shares[lane].Final)
+}
+
+// Displaced reports whether a lane is within its share, but its slots serve other cells.
+func (d *Division) Displaced(lane int) bool { return d.away && d.modest(lane) }
+
 // CatchingUp reports whether an already late lane's earlier cause still applies, because the lane
 // is clearing its backlog faster than it arrived. If it were diagnosed again, every victim would be
 // blamed as the flood that it then resembles.
 func (d *Division) CatchingUp(lane int, e *Evidence, was Cause) bool {
 	if _, plain := e.directCause(); plain || was == Unknown || d.lost > lostMax && !was.Own() {
 		return false
+	}
+	if was.Own() && d.Displaced(lane) {
+		return false // the control plane reports the missing slots a few seconds late
 	}
 	p := d.paces[lane]
 	if c := d.Diagnosis(lane, e).Cause; was == Neighbour && c != Neighbour {

@@ -43,6 +43,36 @@ func (l *Leader) PinnedSlots(now cell.Instant) []PinnedSlots {
 	})
 }
 
+// JoinFleet passes the control plane's figures to the statistics and to
+// [sched.Scheduler.JoinFleet].
+func (l *Leader) JoinFleet(now cell.Instant, share measure.FleetShare, arriving float64) {
+	l.sched.JoinFleet(now, share.Slots, arriving)
+	if m := l.Measures(now); m != nil {
+		m.JoinFleet(share)
+	}
+}
+
+// FleetReport is the part of a cell's demand for workers that needs no statistics.
+type FleetReport struct {
+	Slots        int64   // of the live platform workers that have not moved to another cell
+	ReservedIdle int64   // see [sched.Scheduler.ReservedIdle]
+	BatchShare   float64 // the batch class's nominal part of the slots
+}
+
+// FleetReport returns the current figures.
+func (l *Leader) FleetReport(now cell.Instant) FleetReport {
+	interactive, batch := l.cfg.Sched.Bulkheads[0].NominalParts, l.cfg.Sched.Bulkheads[1].NominalParts
+	r := FleetReport{
+		ReservedIdle: l.sched.ReservedIdle(), BatchShare: float64(batch) / float64(interactive+batch),
+	}
+	for _, s := range l.sessions { // order-free: a sum
+		if s.offered && !s.private() && !s.leaving && !s.gone(now) {
+			r.Slots += s.slots
+		}
+	}
+	return r
+}
+
 // Waiting returns the number of jobs in the scheduler's queues.
 func (l *Leader) Waiting() int { return l.sched.Len() }
 

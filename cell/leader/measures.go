@@ -240,7 +240,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 	l.sched.Advance(now)
 	x := measure.CellSample{
 		Slots: l.liveSlots(now), SlotTime: l.sched.SlotTime(), ByUnit: l.cfg.Costing.ByUnit,
-		Silent: l.silentSlots(now),
+		Silent: l.silentSlots(now), ShortMax: l.sched.ShortMax(),
 		Offers: l.sampleOffers(now),
 		Policy: func(id cell.TenantID) cell.TenantPolicy { return l.state.Tenant(id).Policy },
 	}

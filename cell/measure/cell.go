@@ -34,6 +34,11 @@ type Cell struct {
 	active     [2]int // lanes in the last round
 	plans      []*plan
 	rejected   *rejections
+
+	fleet      FleetShare
+	fleetHeard cell.Instant
+	shortMax   time.Duration // as of the last round
+	peaks      [2]peaks      // only Round.Decide uses them
 }
 
 // runMean is a moving average of the attempts that ended in a class.
@@ -235,7 +240,9 @@ func (c *Cell) Ended(j Job, x Attempt) {
 	}
 	if !j.Private {
 		mean := &c.runs[j.Lane.Class.Index()]
-		follow(&c.activity(t, j.Lane).run, x.Ran.Seconds())
+		a := c.activity(t, j.Lane)
+		c.countShort(a, j.Operation, x.Ran)
+		follow(&a.run, x.Ran.Seconds())
 		follow(&mean.seconds, x.Ran.Seconds())
 		follow(&mean.cost, float64(x.Cost))
 	}

@@ -41,8 +41,11 @@ type activity struct {
 	slice  int64               // the number of the newest
 	busy   cell.Instant        // when it last had a job
 
-	run  float64 // seconds that its attempts take, a moving average
-	used float64 // slots, a moving average
+	run        float64 // seconds that its attempts take, a moving average
+	used       float64 // slots, a moving average
+	short      ShortLoad
+	large      cell.Instant // when it last had more than smallJobs jobs
+	smallAsked float64      // its demand in the last round, if it was small
 	// operations and offers are from the last round that found live jobs.
 	operations []OperationJobs
 	offers     uint64

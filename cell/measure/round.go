@@ -47,7 +47,8 @@ type CellSample struct {
 	Slots    int64
 	Nominal  [2]int64 // by cell.Class.Index
 	SlotTime cell.SlotTime
-	ByUnit   bool // cost is not slot time
+	ByUnit   bool          // cost is not slot time
+	ShortMax time.Duration // the longest run time of a short job
 	// Silent counts the slots of workers that seem to have died but whose leases have not expired.
 	Silent int64
 	// Offers divides the slots by the operations that they run. It is empty if all run the same.
@@ -72,6 +73,7 @@ type Round struct {
 	began   cell.Instant
 	elapsed float64 // seconds since the round before began
 	cell    CellSample
+	fleet   FleetShare
 	lost    float64
 	classes [2]classRound
 	signs   signs
@@ -91,6 +93,7 @@ type classRound struct {
 	slotCost      float64 // cost of one slot-second
 	gauges        Gauges
 	demand        Demand
+	outgrown      float64 // the previous demand of the lanes that have just ceased to be small
 }
 
 // laneData is an active lane's data in a round. Amounts are in slots.
@@ -105,21 +108,27 @@ type laneData struct {
 	// The oldest job waits for the tenant's own limits or workers (limited), or has no worker
 	// (unserved).
 	limited, unserved bool
+	strange, small    bool
 	evidence          *cause.Evidence
 	late              int64
 	overdue, ppm      int64
 	wasLate           bool // in the round before
 	run               time.Duration
 	unoffered         cell.Operation
-	strange           bool
 	operations        []OperationJobs
 	offers            uint64
 	running, ready    int64
+	// asked is the number of slots that the lane could use now. Unlike need it includes no average,
+	// whose sum over many small lanes is too high.
+	asked                float64
+	short                ShortLoad
+	organizationReserved cell.Rate // in this cell
 
 	// Decide sets the remaining fields.
 	pool      *pool
 	diagnosis cause.Diagnosis
 	flood     bool
+	displaced bool // another cell's backlog holds its slots
 	// catchingUp is set if verdict is the original cause of the backlog, which may have ended.
 	catchingUp bool
 	owed       float64 // its fair share less what it used
@@ -128,7 +137,8 @@ type laneData struct {
 
 // BeginRound begins a round at the time last given to Advance.
 func (c *Cell) BeginRound() *Round {
-	r := &Round{c: c, began: c.now, cell: c.source.Cell(c.now)}
+	r := &Round{c: c, began: c.now, cell: c.source.Cell(c.now), fleet: c.fleetShare()}
+	c.shortMax = r.cell.ShortMax
 	r.elapsed = max(time.Millisecond, c.now.Sub(c.summary.Sampled)).Seconds()
 	r.lost = c.conditions.lostPart(r.cell.SlotTime, r.elapsed)
 	r.lost = max(r.lost, float64(r.cell.Silent)/float64(max(1, r.cell.Slots)))
@@ -221,7 +231,14 @@ func (r *Round) collectLane(t *tenant, id cell.Lane) int {
 	}
 	x := class.add()
 	*x = laneData{tenant: t, oldest: a.oldest, wasLate: wasLate, slots: s.SlotTime.Seconds() / r.elapsed}
-	a.used += (x.slots - a.used) * (1 - math.Exp(-r.elapsed/useSpan.Seconds()))
+	decay := math.Exp(-r.elapsed / useSpan.Seconds())
+	a.used += (x.slots - a.used) * (1 - decay)
+	x.short = a.short
+	a.short.Slots *= decay
+	if o := s.Organization; o != nil {
+		_, reserved := o.Enforced()
+		x.organizationReserved = reserved[id.Class.Index()]
+	}
 	x.used, x.claim = a.used, class.claim(id, &s)
 	// A job with no known run time counts as one second.
 	run := cmp.Or(max(a.run, s.RunningFor.Seconds()), c.runs[id.Class.Index()].seconds, 1)
@@ -231,6 +248,7 @@ func (r *Round) collectLane(t *tenant, id cell.Lane) int {
 		a.operations, a.offers = append(a.operations[:0], s.Operations...), s.Offers
 	}
 	x.operations, x.offers, x.running, x.ready = a.operations, a.offers, s.Running, s.Ready
+	class.classifySize(c.now, a, x)
 	x.unoffered, x.strange = s.Unoffered, s.Strange && r.cell.Slots > 0
 	if a.overdue > 0 {
 		l.troubled().witness(&s.Oldest, a.objective.Within)

@@ -39,21 +39,23 @@ func (x *laneData) estimate(
 	// A wait's breakdown includes its past, so a lane that is now running must not count as
 	// unserved.
 	x.unserved = p[cell.WaitNoWorker] > half && x.slots == 0
-	x.need = max(x.used, x.slots)
+	x.need, x.asked = max(x.used, x.slots), x.slots
 	switch {
 	case x.limited: // more slots would start none of its jobs
 		return
 	case x.unserved && cellSlots > 0: // nor would more of the existing workers
 		x.need++
+		x.asked++
 		return
 	}
 	x.backlog = float64(s.Ready) * run
 	x.need += min(float64(s.Ready), x.backlog/within.Seconds())
-	if most := s.Policy.RunningMax; most > 0 {
-		x.need = min(x.need, float64(most))
+	x.asked += min(float64(s.Ready), x.backlog) // enough to start them all within a second
+	if most := float64(s.Policy.RunningMax); most > 0 {
+		x.need, x.asked = min(x.need, most), min(x.asked, most)
 	}
-	if limit := s.Policy.Limit; limit > 0 {
-		x.need = min(x.need, float64(limit)/slotCost)
+	if most := float64(s.Policy.Limit) / slotCost; most > 0 {
+		x.need, x.asked = min(x.need, most), min(x.asked, most)
 	}
 }
 
@@ -69,7 +71,7 @@ func (r *Round) Decide() {
 		g.SlotsLent = max(0, min(nominal[i]-g.SlotsUsed, other.SlotsUsed-nominal[1-i]))
 		other.SlotsBorrowed = g.SlotsLent
 		for _, p := range pools {
-			class.divide(p.lanes[i], max(r.lost, float64(p.silent)/float64(max(1, p.slots))), p.lentSlots(i))
+			r.divide(p, i)
 		}
 		for _, x := range class.lanes {
 			if x.catchingUp {
@@ -78,7 +80,10 @@ func (r *Round) Decide() {
 				r.signs.note(x.diagnosis.Cause, r.cell.Slots)
 			}
 		}
-		g.SlotsWanted, floods[i] = class.wanted()
+		sum := newDemandSum(class)
+		g.SlotsWanted, floods[i] = class.wanted(sum)
+		sum.addPeaks(&r.c.peaks[i], r.elapsed, max(r.cell.Slots, r.fleet.Slots))
+		class.demand = sum.Demand
 		spare -= g.SlotsWanted
 	}
 	// A flood justifies the existing slots, so that its workers are not scaled down.
@@ -89,13 +94,17 @@ func (r *Round) Decide() {
 	}
 }
 
-// divide gives each lane of a pool its fair share of their usage, and a cause if it is late.
-func (x *classRound) divide(lanes []*laneData, lost, lent float64) {
+// divide gives each of a pool's lanes in a class its fair share, and a cause if it is late.
+func (r *Round) divide(p *pool, classIndex int) {
+	x, lanes := &r.classes[classIndex], p.lanes[classIndex]
 	if !slices.ContainsFunc(lanes, func(l *laneData) bool { return l.backlog > 0 || l.late > 0 }) {
 		return // all demand was met
 	}
+	lost := max(r.lost, float64(p.silent)/float64(max(1, p.slots)))
 	class := cause.Class{Span: useSpan, Lost: lost, Lanes: make([]cause.Lane, len(lanes))}
-	class.Lent = cell.Rate(min(lent*x.slotCost, float64(cell.RateMax)))
+	class.Lent = cell.Rate(min(p.lentSlots(classIndex)*x.slotCost, float64(cell.RateMax)))
+	class.Away = cell.Rate(min(r.awaySlots(p)*x.slotCost, float64(cell.RateMax)))
+	class.Flooded = r.fleet.Flooded != ""
 	for i, l := range lanes {
 		class.Lanes[i] = cause.Lane{
 			Claim: l.claim, Used: cell.Rate(min(l.used*x.slotCost, float64(cell.RateMax))),
@@ -112,6 +121,7 @@ func (x *classRound) divide(lanes []*laneData, lost, lent float64) {
 	for i, l := range lanes {
 		l.flood, l.demand = d.Noisy(i), float64(d.Claims[i].Demand)/x.slotCost
 		l.owed = float64(d.Shares[i].Final-class.Lanes[i].Used) / x.slotCost
+		l.displaced = class.Flooded && d.Displaced(i)
 		switch {
 		case l.evidence == nil:
 		case l.wasLate && d.CatchingUp(i, l.evidence, l.diagnosis.Cause):
@@ -127,8 +137,8 @@ func (x *classRound) divide(lanes []*laneData, lost, lent float64) {
 
 // wanted returns the slots needed to meet the class's SLOs, and how many more its floods could use.
 // A flood counts as its reservation plus the largest need of any other lane, at least one slot.
-// It also sets x.demand.
-func (x *classRound) wanted() (slots, floods int64) {
+// It also adds the lanes to sum.
+func (x *classRound) wanted(sum *demandSum) (slots, floods int64) {
 	ordinary := 1.0
 	for _, l := range x.lanes {
 		if !l.flood {
@@ -136,13 +146,11 @@ func (x *classRound) wanted() (slots, floods int64) {
 		}
 	}
 	var counted, all float64
-	sum := demandSum{Demand: Demand{SlotCost: x.slotCost}, index: map[cell.Operation]int{}}
 	for _, l := range x.lanes {
 		needed := min(l.need, float64(l.claim.Reservation)/x.slotCost+ordinary)
 		all, counted = all+l.need, counted+needed
 		sum.add(l, needed)
 	}
-	x.demand = sum.Demand
 	const noise = 0.01 // of moving averages, which never quite reach zero
 	work := x.gauges.Ready + x.gauges.Sidelined + x.gauges.SlotsUsed
 	slots = max(int64(math.Ceil(counted-noise)), min(1, work))

@@ -64,6 +64,9 @@ type Incident struct {
 	Affected, Holders []Party
 	// Policies holds the initial parties' policies, before any mitigation.
 	Policies []cell.TenantPolicy
+	// Flooded is another cell whose backlog held slots that were due to the affected lanes. Its
+	// tenants are not named here, because their deletion would not reach this cell.
+	Flooded cell.ID
 
 	ended  int64         // late waits
 	named  cell.TenantID // the latest result of NoisyNeighbor
@@ -118,6 +121,7 @@ type impact struct {
 	slots                 int64 // that can run the jobs of the most affected lane
 	first, last           cell.Instant
 	tally                 cause.Tally
+	flooded               cell.ID
 }
 
 // Situation returns the cell's situation.
@@ -160,6 +164,9 @@ func (r *Round) observeLane(l *lane, x *laneData, s *Standing) {
 		h.ended, h.overdue = h.ended+l.lateness.uncounted, h.overdue+s.Overdue
 		l.lateness.uncounted, seen.victims = 0, seen.victims || !p.ownBefore
 		h.tally.Add(s.Now.Diagnosis, s.Now.Late)
+		if x.displaced {
+			h.flooded = r.fleet.Flooded
+		}
 	}
 	r.observeUse(l.activity, x, &p, status)
 }
@@ -264,6 +271,7 @@ func (r *Round) begin(class cell.Class, h *impact) Incident {
 
 func (x *Incident) follow(h *impact) {
 	x.Over, x.To, x.Diagnosis = false, h.last, h.tally.Diagnosis()
+	x.Flooded = cmp.Or(h.flooded, x.Flooded)
 	listed := x.addTotals(h.affected)
 	x.Lanes, x.Slots, x.Affected, x.Holders = h.lanes, h.slots, x.withTotals(h.affected), h.holders
 	x.named = cmp.Or(x.NoisyNeighbor(), x.named)

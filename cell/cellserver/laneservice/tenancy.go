@@ -101,7 +101,7 @@ func (h Tenancy) measure(
 ) (*fairleadv1.MeasureDemandResponse, error) {
 	s := h.service
 	if req.GetWorkers() {
-		return replica.Query2(s.replica, s.measureWorkers)
+		return s.measureWorkers(req)
 	}
 	size, err := intInRange("page_size", req.GetPageSize(), tenantPageDefault, TenantPageMax)
 	if err != nil {

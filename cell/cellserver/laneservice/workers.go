@@ -7,12 +7,53 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// measureWorkers returns the cell's demand for workers. It takes no longer with more tenants.
-func (s *Service) measureWorkers(v replica.View) (*pb.MeasureDemandResponse, error) {
-	if !v.Current() {
+// leavingTenantsMax limits the tenants whose short jobs one response describes.
+const leavingTenantsMax = 16
+
+// measureWorkers takes in the cell's part in the fleet, and returns its demand for workers. It takes
+// no longer with more tenants.
+func (s *Service) measureWorkers(req *pb.MeasureDemandRequest) (*pb.MeasureDemandResponse, error) {
+	var m *pb.WorkerDemand
+	s.replica.Update(func(v replica.View) {
+		if !v.Current() {
+			return
+		}
+		now := s.replica.Now()
+		if f := req.GetFleet(); f != nil {
+			v.Leader.JoinFleet(now, measure.FleetShare{
+				Slots: f.GetSlots(), Due: f.GetSlotsDue(), Flooded: cell.ID(f.GetFloodedCell()),
+			}, f.GetSlotsArriving())
+		}
+		m = workerDemand(v, now)
+		if statistics := v.Measures(); statistics != nil {
+			m.Leaving = leavingLanes(statistics, req.GetLeavingTenants())
+		}
+	})
+	if m == nil {
 		return nil, replica.ErrNotLeading
 	}
-	m := &pb.WorkerDemand{}
+	return &pb.MeasureDemandResponse{Workers: m}, nil
+}
+
+func leavingLanes(statistics *measure.Cell, tenants []string) (lanes []*pb.LeavingLane) {
+	for _, id := range tenants[:min(len(tenants), leavingTenantsMax)] {
+		for _, class := range cell.Classes() {
+			load := statistics.ShortLoad(cell.Lane{Tenant: cell.TenantID(id), Class: class})
+			lanes = append(lanes, &pb.LeavingLane{
+				Tenant: id, Batch: class == cell.ClassBatch, Operation: string(load.Operation),
+				Slots: load.Slots,
+			})
+		}
+	}
+	return lanes
+}
+
+func workerDemand(v replica.View, now cell.Instant) *pb.WorkerDemand {
+	report := v.Leader.FleetReport(now)
+	m := &pb.WorkerDemand{SlotsReservedIdle: float64(report.ReservedIdle), BatchShare: report.BatchShare}
+	if v.Measures() != nil {
+		m.Slots = &report.Slots
+	}
 	for i, d := range demandOf(v) {
 		m.Weight += float64(d.Weight) / float64(cell.WeightDefault)
 		m.BacklogWeight += float64(d.BacklogWeight) / float64(cell.WeightDefault)
@@ -21,17 +62,21 @@ func (s *Service) measureWorkers(v replica.View) (*pb.MeasureDemandResponse, err
 			m.Operations = append(m.Operations, &pb.OperationDemand{
 				Operation: string(op.Operation), Batch: i == cell.ClassBatch.Index(),
 				SlotsNeeded: op.Needed, SlotsBacklog: op.Backlog, Ready: op.Ready,
+				SlotsReserved: op.Reserved, SlotsShared: op.Shared, SlotsShort: op.Short,
+				SlotsInstant: op.Instant, Weight: op.Weight, Small: op.Small, SlotsPeak: op.Peak,
+				Organization:       op.Organization,
+				OrganizationWeight: float64(op.OrganizationWeight) / float64(cell.WeightDefault),
 			})
 		}
 	}
-	for _, p := range v.Leader.PinnedSlots(s.replica.Now()) {
+	for _, p := range v.Leader.PinnedSlots(now) {
 		pinned := &pb.PinnedSlots{Interactive: p.Classes[0], Batch: p.Classes[1], Slots: p.Slots}
 		for _, op := range p.Operations {
 			pinned.Operations = append(pinned.Operations, string(op))
 		}
 		m.Pinned = append(m.Pinned, pinned)
 	}
-	return &pb.MeasureDemandResponse{Workers: m}, nil
+	return m
 }
 
 // demandOf returns the demand of each class. Without statistics, the slots in use count as needed

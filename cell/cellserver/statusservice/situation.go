@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
@@ -113,6 +114,9 @@ func (h Situation) incidentTo(x *measure.Incident) *pb.Incident {
 		Cell: h.service.cfg.Cell, Class: wire.Class(x.Class), StartTime: wire.Time(x.From),
 		OnsetTime: wire.Time(x.Onset), Cause: x.Cause.String(), Neighbour: string(x.Neighbour),
 		Slots: x.Slots, TenantsHarmed: x.Lanes, LateJobs: x.Late,
+	}
+	if x.Cause == cause.Neighbour && x.Neighbour == "" {
+		m.NeighbourCell = string(x.Flooded)
 	}
 	if x.Over {
 		m.EndTime = wire.Time(x.To)

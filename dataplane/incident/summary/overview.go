@@ -116,6 +116,12 @@ func breachedStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOvervi
 			"No job of "+affectedText(x)+" is overdue now. If that continues, the incident ends "+
 				"within 30 s.")
 	}
+	for _, p := range o.OwnDoing {
+		if x.NeighbourCell != "" && p.Cell == x.NeighbourCell && p.Cause == "own_volume" {
+			v.Notes = append(v.Notes, fmt.Sprintf("%s has the largest backlog in %s.", p.Tenant, p.Cell))
+			break
+		}
+	}
 	if rest := sum.Tenants - affected - int64(min(1, len(x.Neighbour))); rest > 0 && all {
 		v.Kept = "SLOs are met for " + display.Count(rest, "other tenant", "other tenants") +
 			"."

@@ -119,6 +119,9 @@ func recovering(x *pb.Incident) bool {
 func because(x *pb.Incident, tense func(present, past string) string) string {
 	slots := display.Count(x.Slots, "slot", "slots")
 	switch {
+	case x.NeighbourCell != "":
+		return fmt.Sprintf("A backlog in %s %s due to %s", x.NeighbourCell,
+			tense("holds slots that are", "held slots that were"), x.Cell)
 	case x.Neighbour != "" && Held(x) > 0 && !recovering(x):
 		return fmt.Sprintf("%s %s %d of %s in %s",
 			x.Neighbour, tense("holds", "held"), Held(x), slots, x.Cell)
@@ -151,6 +154,10 @@ func unoffered(x *pb.Incident) string {
 
 // advice returns the generic mitigation for an incident's cause, for use without a simulation.
 func advice(x *pb.Incident) string {
+	if x.NeighbourCell != "" {
+		return "Workers that move to " + x.Cell + " bring their slots as the jobs of " +
+			x.NeighbourCell + " finish. Only adding workers helps sooner."
+	}
 	why := x.Cause
 	if x.Neighbour != "" {
 		why = "neighbour"

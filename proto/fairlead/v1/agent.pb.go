@@ -5610,8 +5610,10 @@ type OperationDemand struct {
 	// The tenants' organization, if any, and its weight.
 	Organization       string  `protobuf:"bytes,12,opt,name=organization,proto3" json:"organization,omitempty"`
 	OrganizationWeight float64 `protobuf:"fixed64,13,opt,name=organization_weight,json=organizationWeight,proto3" json:"organization_weight,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The part of slots_shared that needs no headroom, because its jobs end within moments.
+	SlotsInstant  float64 `protobuf:"fixed64,14,opt,name=slots_instant,json=slotsInstant,proto3" json:"slots_instant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OperationDemand) Reset() {
@@ -5731,6 +5733,13 @@ func (x *OperationDemand) GetOrganization() string {
 func (x *OperationDemand) GetOrganizationWeight() float64 {
 	if x != nil {
 		return x.OrganizationWeight
+	}
+	return 0
+}
+
+func (x *OperationDemand) GetSlotsInstant() float64 {
+	if x != nil {
+		return x.SlotsInstant
 	}
 	return 0
 }
@@ -6726,7 +6735,7 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12\x1c\n" +
 	"\toperation\x18\x03 \x01(\tR\toperation\x12\x14\n" +
-	"\x05slots\x18\x04 \x01(\x01R\x05slots\"\xb0\x03\n" +
+	"\x05slots\x18\x04 \x01(\x01R\x05slots\"\xd5\x03\n" +
 	"\x0fOperationDemand\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\bR\x05batch\x12!\n" +
@@ -6743,7 +6752,8 @@ const file_fairlead_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"slots_peak\x18\v \x01(\x01R\tslotsPeak\x12\"\n" +
 	"\forganization\x18\f \x01(\tR\forganization\x12/\n" +
-	"\x13organization_weight\x18\r \x01(\x01R\x12organizationWeight\"{\n" +
+	"\x13organization_weight\x18\r \x01(\x01R\x12organizationWeight\x12#\n" +
+	"\rslots_instant\x18\x0e \x01(\x01R\fslotsInstant\"{\n" +
 	"\vPinnedSlots\x12\x1e\n" +
 	"\n" +
 	"operations\x18\x01 \x03(\tR\n" +

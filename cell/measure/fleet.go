@@ -1,0 +1,72 @@
+package measure
+
+import (
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// FleetShare is a cell's part in a fleet of workers that serves several cells.
+type FleetShare struct {
+	Slots   int64   // of all workers that may serve the cell
+	Due     float64 // the slots that the cell's tenants are entitled to and could use
+	Flooded cell.ID // the other cell whose backlog has the most of those workers, if any
+}
+
+// fleetShareAgeMax is how long the slots that are due count without word from the control plane.
+const fleetShareAgeMax = time.Minute
+
+// JoinFleet records the control plane's latest figures.
+func (c *Cell) JoinFleet(f FleetShare) { c.fleet, c.fleetHeard = f, c.now }
+
+// fleetShare returns the figures that still apply.
+func (c *Cell) fleetShare() FleetShare {
+	if c.now.Sub(c.fleetHeard) > fleetShareAgeMax {
+		return FleetShare{Slots: c.fleet.Slots}
+	}
+	return c.fleet
+}
+
+// awaySlots returns a pool's part of the slots that are due to the cell but serve other cells.
+func (r *Round) awaySlots(p *pool) float64 {
+	away := r.fleet.Due - float64(r.cell.Slots)
+	if away < 1 {
+		return 0
+	}
+	return away * float64(max(1, p.slots)) / float64(max(1, r.cell.Slots))
+}
+
+// ShortLoad is the average usage of a lane's short jobs, for which the scheduler holds slots.
+type ShortLoad struct {
+	Operation cell.Operation // of the latest one
+	Slots     float64
+}
+
+// standingBacklog is the number of waiting jobs per slot beyond which a short operation is a flood
+// instead of load, as in the scheduler.
+const standingBacklog = 4
+
+// countShort adds a finished attempt to its lane's short load, if it belongs there.
+func (c *Cell) countShort(a *activity, op cell.Operation, ran time.Duration) {
+	if ran > c.shortMax {
+		return
+	}
+	if most := standingBacklog * c.summary.Slots; a.ready > most {
+		for _, o := range a.operations {
+			if o.Operation == "" || o.Operation == op && o.Jobs > most {
+				return
+			}
+		}
+	}
+	a.short.Operation = op
+	a.short.Slots += ran.Seconds() / useSpan.Seconds()
+}
+
+// ShortLoad returns a lane's load of short jobs.
+func (c *Cell) ShortLoad(id cell.Lane) ShortLoad {
+	t := c.byID[id.Tenant]
+	if t == nil || t.lanes[id.Class.Index()].activity == nil {
+		return ShortLoad{}
+	}
+	return t.lanes[id.Class.Index()].activity.short
+}

@@ -3,7 +3,8 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"slices"
+	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
+	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 	"github.com/fairlead/fairlead/placement/fleet"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -32,6 +34,7 @@ type fleetManager struct {
 	// Only run uses these.
 	forecasts map[cell.ID]placement.Forecast
 	slotCosts map[cell.ID]float64
+	handovers reconcile.Handovers
 
 	mu    sync.Mutex
 	fleet *fleet.Fleet
@@ -79,11 +82,15 @@ func (x *fleetManager) measure(ctx context.Context) {
 	ids := servingCells(x.server.machine.View())
 	responses := make([]*pb.MeasureDemandResponse, len(ids))
 	var calls sync.WaitGroup
+	leaving := reconcile.Leaving(x.server.machine.View())
 	for i, id := range ids {
+		req := &pb.MeasureDemandRequest{
+			Workers: true, Fleet: x.shareOf(id, len(ids)), LeavingTenants: leaving[id],
+		}
 		calls.Go(func() {
 			// The fleet decides what to do about a cell that does not respond.
 			responses[i], _ = x.server.cfg.Dialer.Tenancy(id, x.leadership.agentsOf(id)).
-				MeasureDemand(ctx, &pb.MeasureDemandRequest{Workers: true})
+				MeasureDemand(ctx, req)
 		})
 	}
 	calls.Wait()
@@ -108,56 +115,72 @@ func (x *fleetManager) measure(ctx context.Context) {
 	}
 }
 
+// shareOf returns a cell's part in the fleet. It returns nil until every worker has had time to
+// call this leader, so that the cell keeps the previous leader's figures.
+func (x *fleetManager) shareOf(id cell.ID, cells int) *pb.FleetShare {
+	if cells == 1 {
+		return &pb.FleetShare{}
+	}
+	s, measured := x.staffing()[id]
+	cfg := x.server.cfg.Fleet
+	if !measured || x.server.instant().Sub(x.leadership.began) < cfg.Interval+cfg.Tick() {
+		return nil
+	}
+	return &pb.FleetShare{
+		Slots: int64(s.Eligible), SlotsArriving: s.Arriving, SlotsDue: s.Due,
+		FloodedCell: string(s.Flooded),
+	}
+}
+
 // slotCostDefault is the cost of one slot-second where the unit of cost is slot time.
 const slotCostDefault = 1e6
 
 // cells describes the serving cells to the fleet.
 func (x *fleetManager) cells(v state.View, demands map[cell.ID]*pb.WorkerDemand) (cells []fleet.Cell) {
-	arriving := reconcile.Arriving(v, x.server.cfg.Reconcile.Placement, x.server.instant())
+	handovers := x.handovers.Next(v)
 	for c := range v.Cells("") {
 		if !c.Serves() {
 			continue
 		}
-		cost, forecast := cmp.Or(x.slotCosts[c.ID], slotCostDefault), x.forecasts[c.ID]
-		demand, incoming := arriving[c.ID]
+		cost, forecast, h := cmp.Or(x.slotCosts[c.ID], slotCostDefault), x.forecasts[c.ID], handovers[c.ID]
 		described := fleet.Cell{
 			ID: c.ID, Labels: placement.WorkerLabels(c.Labels), Groups: c.Groups, Hand: c.Hand,
-			Active: c.Tenants > 0 || incoming, Usage: usageOf(demands[c.ID]),
+			Active: c.Tenants > 0 || h.Incoming, Migrating: h.Soon, Gained: h.Gained, Lost: h.Lost,
 			Open: c.Kind == placement.KindPooled && c.Phase == placement.PhaseOpen,
 		}
 		if described.Active { // a forecast outlasts the last tenant
-			described.Reserved, described.Arriving = float64(forecast.Reserved)/cost, float64(demand)/cost
-			described.Expected = float64(forecast.Demand) / cost
+			described.Reserved, described.Expected = float64(forecast.Reserved)/cost, float64(forecast.Demand)/cost
+		}
+		described.Usage = usageOf(demands[c.ID], described.Reserved)
+		for _, a := range h.Arrivals {
+			sourceCost := cmp.Or(x.slotCosts[a.From], slotCostDefault)
+			described.Arriving = append(described.Arriving, arrivingWork(a, demands[a.From], sourceCost))
 		}
 		cells = append(cells, described)
 	}
 	return cells
 }
 
-func usageOf(m *pb.WorkerDemand) *fleet.Usage {
-	if m == nil {
+const (
+	gateHeadroom = "headroom"
+	// headroomWaitMax is below the time after which a failing gate holds a migration.
+	headroomWaitMax = 4 * time.Minute
+)
+
+// gates delays a migration's first switch, for a limited time, until the target has free slots for
+// the tenant's short jobs and reservation.
+func (x *fleetManager) gates(m *migrate.Record) []migrate.Gate {
+	awaited := math.Ceil(x.staffing()[m.Target].Awaited)
+	if awaited == 0 || m.State != migrate.Ready {
 		return nil
 	}
-	u := &fleet.Usage{Weight: m.GetWeight(), BacklogWeight: m.GetBacklogWeight()}
-	for _, op := range m.GetOperations() {
-		w := fleet.Work{
-			Operation: cell.Operation(op.GetOperation()), Class: cell.ClassInteractive,
-			Needed: op.GetSlotsNeeded(), Backlog: op.GetSlotsBacklog(), Ready: op.GetReady(),
-		}
-		if op.GetBatch() {
-			w.Class = cell.ClassBatch
-		}
-		u.Work = append(u.Work, w)
+	g := migrate.Gate{Name: gateHeadroom, Verdict: migrate.Fail, Evidence: fmt.Sprintf(
+		"%s lacks %.0f of the slots for the tenant's short jobs and reservation: "+
+			"its new workers are finishing other jobs", m.Target, awaited)}
+	if x.server.instant().Sub(m.Entered) >= headroomWaitMax {
+		g.Verdict = migrate.Warn
 	}
-	for _, p := range m.GetPinned() {
-		offer := fleet.Offer{Classes: [2]bool{p.GetInteractive(), p.GetBatch()}}
-		for _, op := range p.GetOperations() {
-			offer.Operations = append(offer.Operations, cell.Operation(op))
-		}
-		slices.Sort(offer.Operations)
-		u.Pinned = append(u.Pinned, fleet.Pinned{Offer: offer, Slots: int(p.GetSlots())})
-	}
-	return u
+	return []migrate.Gate{g}
 }
 
 // staffing returns the cells' workers, or nil if they have not been measured.

@@ -145,6 +145,7 @@ func (m *Moves) Gates(ctx context.Context, of migrate.Record) []migrate.Gate {
 func (m *Moves) moveGates(ctx context.Context, record *migrate.Record) []migrate.Gate {
 	view := m.server.machine.View()
 	gates := []migrate.Gate{openGate(view, record.Target), m.agentsUpGate(view, record.Source, record.Target)}
+	gates = append(gates, m.leadership.fleet.gates(record)...)
 	if err := m.leadership.placer.lock(ctx); err != nil {
 		return append(gates, migrate.Gate{
 			Name:     gateCapacity,

@@ -7,8 +7,8 @@ type Config struct {
 	// Interval is the time between a worker's calls. Every other duration is a multiple of it.
 	// Default 10 s.
 	Interval time.Duration
-	// MovesPercent limits the busy workers of a pool that move in six intervals. One may always
-	// move. Default 10.
+	// MovesPercent limits the busy workers of a pool that move in six intervals. Three may always
+	// move, and so may those that bring protected slots or follow a migration. Default 10.
 	MovesPercent int
 	// ReplacePercent limits the workers that a cell receives in six intervals after it has lost
 	// some, relative to the number it had. It may always receive one. Default 25.
@@ -40,3 +40,7 @@ func (c Config) lostAfter() time.Duration { return c.Interval * 5 / 2 }
 
 // window is the period of the limits on moves and replacements.
 func (c Config) window() time.Duration { return 6 * c.Interval }
+
+// distrust is how long after heavy losses a cell takes other cells' busy workers only within
+// ReplacePercent. A job that kills workers may be waiting behind the backlog that it caused.
+func (c Config) distrust() time.Duration { return 10 * c.window() }

@@ -2,178 +2,164 @@ package fleet
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
 
-// Usage is a cell's own measurement of its demand.
-type Usage struct {
-	Work   []Work
-	Pinned []Pinned
-	// Weight is the total weight of the tenants that have jobs, and BacklogWeight that of the
-	// tenants with a Work.Backlog. The default tenant weight counts as 1.
-	Weight, BacklogWeight float64
+// As in the scheduler, these parts of a pool limit the slots that are held for unused reservations
+// and for past load.
+const reservedIdleMax, rememberedMax = 0.5, 0.25
+
+// A cell takes workers when it has less than takeMargin standard deviations above its steady load,
+// and gives them only above keepMargin.
+const takeMargin, keepMargin = 1, 2
+
+// instantMax leaves even the briefest jobs some headroom, because their load may grow.
+const instantMax = 0.8
+
+// withHeadroom returns the slots on which a load rarely waits. This is square-root staffing.
+func (d *demand) withHeadroom(load, margin float64) float64 {
+	return load + margin*math.Sqrt(load*(1-min(instantMax, d.instant)))
 }
 
-// Work is the demand for one operation in one class.
-type Work struct {
-	Operation cell.Operation // empty if unknown
-	Class     cell.Class
-	// Needed is the number of slots that would meet the SLOs. Backlog is the number of further
-	// slots that tenants beyond their fair share could use.
-	Needed, Backlog float64
-	Ready           bool // jobs are waiting for a slot
-}
-
-// Pinned is the total of a cell's pinned workers that have the same offer.
-type Pinned struct {
-	Offer
-	Slots int
-}
-
-func (o Offer) runs(w *Work) bool {
-	_, offered := slices.BinarySearch(o.Operations, w.Operation)
-	return o.Classes[w.Class.Index()] && (offered || w.Operation == "")
-}
-
-func (c *cellState) usage() *Usage {
-	if c.Usage == nil {
-		return &Usage{}
-	}
-	return c.Usage
-}
-
-func (c *cellState) pinnedSlots() (slots int) {
-	for _, p := range c.usage().Pinned {
-		slots += p.Slots
-	}
-	return slots
-}
-
-// unmet returns the cell's work without the part that its pinned workers can do.
-func (c *cellState) unmet() []Work {
-	work := slices.Clone(c.usage().Work)
-	for _, p := range c.usage().Pinned {
-		left := float64(p.Slots)
-		for _, amount := range []func(*Work) *float64{
-			func(w *Work) *float64 { return &w.Needed }, func(w *Work) *float64 { return &w.Backlog },
-		} {
-			total := 0.0
-			for i := range work {
-				if p.runs(&work[i]) {
-					total += *amount(&work[i])
-				}
-			}
-			for i := range work {
-				if total > 0 && p.runs(&work[i]) {
-					*amount(&work[i]) *= max(0, 1-left/total)
-				}
-			}
-			left = max(0, left-total)
-		}
-	}
-	return work
-}
-
-// covers reports whether the cell's pinned workers run everything in an offer.
-func (c *cellState) covers(o Offer) bool {
-	for _, op := range o.Operations {
-		for _, class := range cell.Classes() {
-			w := &Work{Operation: op, Class: class}
-			runs := func(p Pinned) bool { return p.runs(w) }
-			if o.runs(w) && !slices.ContainsFunc(c.usage().Pinned, runs) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// slotsFor returns the slots of the pools that may serve a cell, and run w unless it is nil.
-func (f *Fleet) slotsFor(c *cellState, w *Work) (slots float64) {
-	for _, p := range f.pools {
-		if (w == nil || p.runs(w)) && p.share(c.ID) != nil {
-			slots += p.slots
-		}
-	}
-	return slots
-}
-
-// wanted returns the floating slots that a cell needs, without and with its backlog. More workers
-// would not run a misspelled operation, so only offered ones count, unless there is no worker yet.
-func (f *Fleet) wanted(c *cellState) (needed, all float64) {
-	if !c.Active || len(f.workers) > 0 && f.slotsFor(c, nil) == 0 {
-		return 0, 0
-	}
-	for _, w := range c.unmet() {
-		if len(f.workers) == 0 || f.slotsFor(c, &w) > 0 {
-			needed, all = needed+w.Needed, all+w.Needed+w.Backlog
-		}
-	}
-	floor := 0.0
-	for _, p := range f.pools {
-		if s := p.share(c.ID); s != nil {
-			floor += float64(s.floor) * p.unit()
-		}
-	}
-	needed = max(needed, floor, max(c.Reserved, c.Arriving)-float64(c.pinnedSlots()))
-	return math.Ceil(needed), math.Ceil(max(needed, all))
-}
-
-// demand is a cell's smoothed demand on one pool, in slots.
+// demand is a cell's demand on one pool, in slots.
 type demand struct {
-	needed, backlog       level
-	weight, backlogWeight level
-	// guaranteed covers reservations and arriving tenants, and expected is placement's forecast.
-	guaranteed, expected float64
-	ready, covered       bool
+	reading
+	// steady is the load of the tenants that need less than their share of the pool. backlog is the
+	// number of slots that the others could use, and fair is their share.
+	steady, backlog, fair level
+	recent                float64 // the steady load of all but the small tenants, over a minute
+	instant               float64 // the fraction of the steady load that needs no headroom, likewise
 }
 
-// observe updates the demand of each of a pool's cells. Work that several pools can run is divided
-// in proportion to their slots.
+// reading is the part of a demand that is not smoothed.
+type reading struct {
+	reserved, reservedIdle float64
+	shared                 float64 // all demand beyond reservations
+	peak                   float64 // of the small tenants
+	arriving               float64
+	expected               float64 // placement's forecast
+	pinned                 float64 // see pinnedFor
+	pending                float64 // slots of its workers that still run other cells' jobs
+	ready, covered         bool
+}
+
+// sample is a cell's part of one division. Its steady load is the sum of small and large.
+type sample struct{ small, large, instant, backlog, fair float64 }
+
+// observe updates the demand of each of a pool's cells.
 func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
 	if p.workers == 0 {
 		return
 	}
-	intervals := float64(elapsed) / float64(f.cfg.Interval)
+	idle, peaks := epsilon, epsilon
 	for _, s := range p.shares {
-		c, d := s.cell, &s.demand
-		var needed, backlog float64
-		d.ready, d.covered = false, c.covers(p.Offer)
-		for _, w := range c.unmet() {
-			if p.runs(&w) {
-				part := p.slots / f.slotsFor(c, &w)
-				needed, backlog = needed+w.Needed*part, backlog+w.Backlog*part
-				d.ready = d.ready || w.Ready
-			}
-		}
-		if c.Usage == nil { // the cell may be cut off only from the control plane
-			needed = s.busy()
-		}
-		// Without the cap, the average of a huge backlog would take minutes to fall.
-		most := p.slots
-		if now.Sub(f.began) < f.cfg.patience() || p.workers == 1 {
-			most = max(most, startingSlots)
-		}
-		d.needed.observe(min(needed, most), intervals)
-		d.backlog.observe(min(backlog, most), intervals)
-		d.weight.observe(c.usage().Weight, intervals)
-		d.backlogWeight.observe(c.usage().BacklogWeight, intervals)
-		part, pinned := p.slots/f.slotsFor(c, nil), float64(c.pinnedSlots())
-		d.guaranteed = max(0, max(c.Reserved, c.Arriving)-pinned) * part
-		d.expected = max(0, c.Expected-pinned) * part
+		s.demand.reading = f.read(p, s)
+		idle, peaks = idle+s.demand.reservedIdle, peaks+s.demand.peak
 	}
+	for _, s := range p.shares {
+		slots := p.slots + s.demand.pinned
+		s.demand.reservedIdle *= min(1, reservedIdleMax*slots/idle)
+		s.demand.peak *= min(1, rememberedMax*slots/peaks)
+	}
+	intervals := float64(elapsed) / float64(f.cfg.Interval)
+	for i, x := range f.sample(p) {
+		c, d := p.shares[i].cell, &p.shares[i].demand
+		// Without the limit, the average of a huge backlog would take minutes to fall.
+		x.backlog = min(x.backlog, p.slots+d.pinned)
+		recent := min(x.large, rememberedMax*p.slots)
+		instant := x.instant / (x.small + x.large + epsilon)
+		if p.grown() || within(now, max(c.gained, c.lost), f.cfg.Interval) { // the averages are obsolete
+			d.steady, d.backlog, d.fair = levelAt(x.small+x.large), levelAt(x.backlog), levelAt(x.fair)
+			d.recent, d.instant = recent, instant
+			continue
+		}
+		d.steady.observe(x.small+x.large, intervals)
+		d.backlog.observe(x.backlog, intervals)
+		d.fair.observe(x.fair, intervals)
+		step := 1 - math.Exp(-float64(elapsed)/float64(f.cfg.window()))
+		d.recent += (recent - d.recent) * step
+		d.instant += (instant - d.instant) * step
+	}
+	p.observed = p.slots
 }
 
-// startingSlots stands in for the size of a pool whose workers have not all called yet.
-const startingSlots = 1000
+// grown reports whether the pool is much larger than when it was last divided, as it is while its
+// workers start or first call a new leader.
+func (p *pool) grown() bool {
+	const growthMax = 1.2
+	return p.slots > growthMax*p.observed
+}
 
-// roundUp rounds slots up to whole workers. It ignores the remainder of a fading average.
-func roundUp(slots, unit float64) float64 {
-	const noise = 0.1
-	return max(0, math.Ceil((slots-noise)/unit)) * unit
+// read returns a pool's part of a cell's latest report.
+func (f *Fleet) read(p *pool, s *share) reading {
+	c, u, pinned := s.cell, s.cell.usage(), float64(s.cell.pinnedSlots())
+	r := reading{
+		covered: covers(u.Pinned, p.Offer), pinned: f.pinnedFor(p, c),
+		reservedIdle: u.ReservedIdle * f.partOfAny(p, c),
+		expected:     max(0, c.Expected-pinned) * p.slots / f.slotsFor(c, nil),
+		pending:      max(0, s.slots+pinned-u.Slots),
+	}
+	if c.Usage == nil { // the cell may be cut off only from the control plane
+		r.reserved, r.pending = s.busy(), 0
+		r.reservedIdle = max(0, c.Reserved*f.partOfAny(p, c)-r.reserved)
+	}
+	for _, w := range u.Work {
+		part := f.partOf(p, c, &w)
+		r.reserved += w.Reserved * part
+		r.shared += w.Shared * part
+		r.peak += w.Peak * part
+		r.ready = r.ready || w.Ready && part > 0
+	}
+	for _, w := range c.Arriving {
+		r.arriving += (w.Short + w.Reserved) * f.partOf(p, c, &w)
+	}
+	r.arriving = min(r.arriving, reservedIdleMax*p.slots)
+	return r
+}
+
+// sample divides a pool among the tenants of all its cells, as one cell would. Demand that fits its
+// share together with its headroom is steady.
+func (f *Fleet) sample(p *pool) []sample {
+	type entry struct {
+		*claim
+		work *Work
+		part float64
+		cost float64 // slots per slot of load, with headroom
+		sum  *sample
+	}
+	var tree claimTree
+	var entries []entry
+	samples, slots := make([]sample, len(p.shares)), p.slots
+	for i, s := range p.shares {
+		d, u := &s.demand, s.cell.usage()
+		reserved, load := d.reserved+d.reservedIdle, min(d.shared, p.slots)+epsilon
+		cost := d.withHeadroom(load, keepMargin) / load
+		slots += min(d.pinned, reserved+d.shared*cost) - reserved
+		for k := range u.Work {
+			w := &u.Work[k]
+			if part := f.partOf(p, s.cell, w); part > 0 {
+				c := tree.add(w, w.Shared*part*cost, u.BatchShare)
+				entries = append(entries, entry{c, w, part, cost, &samples[i]})
+			}
+		}
+	}
+	tree.divide(max(1, slots))
+	for _, e := range entries {
+		steady := e.given
+		if e.work.Small {
+			e.sum.small += steady / e.cost
+		} else {
+			// The steady part fades out by twice the share, so that a brief queue moves no worker.
+			steady = min(e.given, max(2*e.given-e.slots, e.work.Short*e.part*e.cost))
+			e.sum.large += steady / e.cost
+		}
+		e.sum.instant += steady / e.cost * e.work.Instant / (e.work.Shared + epsilon)
+		e.sum.backlog += e.slots - steady
+		e.sum.fair += e.given - steady
+	}
+	return samples
 }
 
 func (s *share) busy() (slots float64) {
@@ -188,9 +174,10 @@ func (s *share) busy() (slots float64) {
 type level struct {
 	fast, value float64
 	age         float64 // of the last such change
-	dropped     bool    // that change was downward
 	apart       float64 // for how long the two averages have differed by more than chance
 }
+
+func levelAt(value float64) level { return level{fast: value, value: value} }
 
 func (l *level) observe(sample, elapsed float64) {
 	const fastest, slowest = 0.5, 60 // time constants
@@ -200,18 +187,13 @@ func (l *level) observe(sample, elapsed float64) {
 	if l.apart += elapsed; gap < 1 {
 		l.apart = 0
 	}
-	if gap > 2 || l.apart > apartMax || l.fast < l.value/3 || l.value < 0.1 {
-		l.dropped = l.fast < l.value
+	// The smaller the gap, the longer it must last. A brief burst is over before workers could arrive.
+	changed := gap > 3 || gap > 2 && l.apart > 2 || l.apart > apartMax
+	if changed || l.fast < l.value/3 || l.value < 0.1 {
 		l.value, l.age, l.apart = l.fast, 0, 0
 	}
 	l.age += elapsed
 	l.value += (l.fast - l.value) * (1 - math.Exp(-elapsed/min(slowest, l.age*l.age/32+epsilon)))
-}
-
-// fell reports whether the level is still settling after a large drop.
-func (l *level) fell() bool {
-	const settling = 12
-	return l.dropped && l.age < settling
 }
 
 // variation returns how far a number of running jobs strays from its mean by chance: two standard

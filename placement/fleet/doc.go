@@ -6,14 +6,18 @@
 // names its current cell, so a new leader knows all assignments after one interval. A worker is
 // moved only in the response to its own call, so there are no pending moves.
 //
-// Workers with the same operations, classes and labels form a pool. demand.go divides each cell's
-// demand among the pools, target.go divides a pool's slots among the cells, and move.go decides
+// Workers with the same operations, classes and labels form a pool. usage.go divides each cell's
+// demand among the pools, and demand.go separates steady load from backlogs by dividing a pool among
+// the tenants of all cells. target.go turns the result into slots for each cell, and move.go decides
 // whether a worker moves.
 //
 // Invariants:
 //
 //   - A worker serves only a cell whose labels it has.
-//   - A worker moves only to a cell that has no worker, or has been short for two intervals.
+//   - No backlog takes a cell's protected slots: its reservations, steady load and headroom. They
+//     must stay in the cell, because a worker that returns frees a slot only when a job ends.
+//   - A worker moves only to a cell that has no worker, lacks protected slots, has just received a
+//     migrated lane, or has been short for two intervals.
 //   - Few busy workers move at a time, and a cell that loses workers gets replacements slowly.
 //   - The same calls give the same assignments.
 package fleet

@@ -3,7 +3,6 @@ package fleet
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -33,7 +32,7 @@ type Assignment struct {
 	Group  cell.WorkerGroup
 	Reason string // why the cell has changed, or why there is none
 	// Soon asks for the next call after a tick instead of an interval, because the worker has no
-	// cell or shares its time among several.
+	// cell, shares its time among several, or may have to follow a migration.
 	Soon bool
 }
 
@@ -44,10 +43,14 @@ type Cell struct {
 	Active       bool     // it has tenants or an incoming migration
 	Open         bool     // it is pooled and takes new tenants
 	Groups, Hand int      // worker groups, and groups per shuffle shard
-	// These are in slots. Arriving is the demand of the tenants that are migrating here, and
-	// Expected that of all its tenants at this time of day.
-	Reserved, Arriving, Expected float64
-	Usage                        *Usage // nil if the cell did not respond
+	// These are in slots. Reserved is the total of its tenants' reservations, and Expected their
+	// demand at this time of day.
+	Reserved, Expected float64
+	Usage              *Usage // nil if the cell did not respond
+
+	Migrating    bool   // a lane may soon switch from or to this cell
+	Gained, Lost bool   // one has switched since the last update
+	Arriving     []Work // the Short and Reserved slots of the lanes that will switch to it
 }
 
 // Fleet holds the floating workers. It is not safe for concurrent use.
@@ -63,8 +66,9 @@ type Fleet struct {
 // cellState is a cell with its latest usage.
 type cellState struct {
 	Cell
-	heard    cell.Instant // when Usage was measured
-	capacity float64      // see Staffing.Capacity
+	heard        cell.Instant // when Usage was measured
+	capacity     float64      // see Staffing.Capacity
+	gained, lost cell.Instant // when Gained and Lost were last set; 0 for never
 }
 
 // pool holds interchangeable workers.
@@ -75,6 +79,7 @@ type pool struct {
 	shares    []*share // one for each cell that the pool may serve, sorted by cell
 	workers   int
 	slots     float64
+	observed  float64 // slots at the last observe
 	busyMoves events
 }
 
@@ -88,13 +93,14 @@ type share struct {
 	// allocate sets these.
 	floor   int     // workers that the cell gets before any other cell gets more
 	target  float64 // slots
-	margin  float64 // the surplus that the cell keeps for random peaks
-	urged   bool    // it keeps none, because another cell was far below its target
-	spare   bool    // the cell has clearly more than its target
 	limited bool    // the cell could use more than its target now
 
 	shortSince, emptySince cell.Instant // 0 while it is not
+	heavyLoss              cell.Instant // see noteLoss; 0 for never
 	losses, arrivals       events
+	// overdue is set while one of its workers is late with a call. It may have died, and a cell whose
+	// jobs kill workers must not draw the fleet in before they count as lost.
+	overdue bool
 }
 
 type worker struct {
@@ -103,6 +109,7 @@ type worker struct {
 	slots, busy   int
 	group         cell.WorkerGroup
 	seen, arrived cell.Instant
+	fullSince     cell.Instant // since when every call found all its slots busy, or 0
 }
 
 // New returns an empty fleet for a leader whose term begins now.
@@ -115,7 +122,7 @@ func (f *Fleet) Update(now cell.Instant, cells []Cell) {
 	for id, w := range f.workers { // order-free: each worker is removed on its own
 		if now.Sub(w.seen) > f.cfg.lostAfter() {
 			if w.share != nil {
-				w.share.losses.add(now, 2*f.cfg.window())
+				f.noteLoss(now, w.share)
 			}
 			f.Leave(id)
 		}
@@ -127,12 +134,8 @@ func (f *Fleet) Update(now cell.Instant, cells []Cell) {
 		if at, ok := slices.BinarySearchFunc(known, c.ID, compareCell); ok {
 			state = known[at]
 		}
-		if c.Usage != nil {
-			state.heard = now
-		} else if now.Sub(state.heard) <= f.cfg.patience() { // outlasts an election
-			c.Usage = state.Usage
-		}
-		state.Cell, f.cells[i] = c, state
+		state.update(now, c, f.cfg)
+		f.cells[i] = state
 	}
 	// An empty pool is kept until its losses no longer matter.
 	f.pools = slices.DeleteFunc(f.pools, func(p *pool) bool {
@@ -142,13 +145,34 @@ func (f *Fleet) Update(now cell.Instant, cells []Cell) {
 	})
 	for _, p := range f.pools {
 		f.match(p)
+		for _, s := range p.shares {
+			s.overdue = slices.ContainsFunc(s.workers, func(w *worker) bool {
+				return now.Sub(w.seen) > f.cfg.Interval+f.cfg.Tick()
+			})
+		}
 	}
 	for _, p := range f.pools {
 		f.observe(now, p, now.Sub(f.updated))
-		p.allocate(now, f.cfg)
+		p.allocate(now)
 	}
 	f.measureCapacity()
 	f.updated = now
+}
+
+func (s *cellState) update(now cell.Instant, c Cell, cfg Config) {
+	if c.Usage != nil {
+		s.heard = now
+	} else if now.Sub(s.heard) <= cfg.patience() { // outlasts an election
+		c.Usage = s.Usage
+	}
+	if c.Gained {
+		s.gained = now
+		c.Arriving = s.Arriving // the cell may not have measured the lane yet
+	}
+	if c.Lost {
+		s.lost = now
+	}
+	s.Cell = c
 }
 
 func compareCell(c *cellState, id cell.ID) int { return cmp.Compare(c.ID, id) }
@@ -199,6 +223,7 @@ func (f *Fleet) Assign(now cell.Instant, req Worker) (Assignment, error) {
 	}
 	p, current := w.pool, w.pool.share(req.Cell)
 	w.seen, w.busy, w.group = now, req.Busy, req.Group
+	since(&w.fullSince, now, w.busy == w.slots)
 	if w.share != current {
 		w.enter(now, current)
 	}
@@ -208,7 +233,7 @@ func (f *Fleet) Assign(now cell.Instant, req Worker) (Assignment, error) {
 	case len(p.shares) == 0:
 		return Assignment{Reason: f.unassignable(), Soon: true}, nil
 	case current == nil:
-		p.allocate(now, f.cfg)
+		p.allocate(now)
 		to, reason = f.firstCell(now, p), "the worker has no cell that it may serve"
 		if req.Cell == "" {
 			reason = "the worker is new"
@@ -217,14 +242,16 @@ func (f *Fleet) Assign(now cell.Instant, req Worker) (Assignment, error) {
 		to, reason = f.move(now, w)
 	}
 	if to != nil {
-		if f.losing(now, to) {
+		if f.losing(now, to) || !f.trusted(now, to) {
 			to.arrivals.add(now, f.cfg.window())
 		}
 		w.enter(now, to)
 		w.group = 0
 	}
 	f.assignGroup(now, w)
-	return Assignment{Cell: w.share.cell.ID, Group: w.group, Reason: reason, Soon: p.scarce()}, nil
+	c := w.share.cell
+	soon := p.scarce() || c.Migrating || within(now, c.lost, f.cfg.patience())
+	return Assignment{Cell: c.ID, Group: w.group, Reason: reason, Soon: soon}, nil
 }
 
 // register returns the record of a worker, and creates it if the worker is new or has changed.
@@ -253,9 +280,10 @@ func (f *Fleet) register(now cell.Instant, req Worker) (*worker, error) {
 	f.workers[req.Session] = w
 	p.workers++
 	p.slots += float64(w.slots)
-	if p.workers == 1 {
-		f.observe(now, p, f.cfg.window())
-		p.allocate(now, f.cfg)
+	if p.workers == 1 || p.grown() {
+		p.observed = 0
+		f.observe(now, p, 0)
+		p.allocate(now)
 	}
 	return w, nil
 }
@@ -300,71 +328,4 @@ func (f *Fleet) unassignable() string {
 	c := f.cells[0]
 	return fmt.Sprintf("every cell has a label that the worker lacks: %s requires %s",
 		c.ID, strings.Join(c.Labels, ", "))
-}
-
-// Staffing describes the workers of one cell.
-type Staffing struct {
-	Floating, Pinned int // slots
-	// Capacity is the number of slots that the cell can count on: its pinned workers and an equal
-	// part of each pool that may serve it. It ignores small changes, and is 0 if the cell cannot
-	// get workers.
-	Capacity float64
-}
-
-// Status summarizes the fleet.
-type Status struct {
-	Cells               map[cell.ID]Staffing
-	Workers, Unassigned int
-	Slots               int
-	// Wanted is the number of floating slots that would meet every SLO and reservation. A backlog
-	// beyond that keeps the existing slots but asks for no more. WantedWithBacklog includes it.
-	Wanted, WantedWithBacklog float64
-}
-
-// Status returns a summary that shares no memory with the fleet.
-func (f *Fleet) Status() Status {
-	st := Status{Cells: make(map[cell.ID]Staffing, len(f.cells)), Workers: len(f.workers)}
-	for w := range maps.Values(f.workers) { // order-free: sums
-		if st.Slots += w.slots; w.share == nil {
-			st.Unassigned++
-		}
-	}
-	for _, c := range f.cells {
-		staffing := Staffing{Pinned: c.pinnedSlots(), Capacity: c.capacity}
-		for _, p := range f.pools {
-			if s := p.share(c.ID); s != nil {
-				staffing.Floating += int(s.slots)
-			}
-		}
-		needed, all := f.wanted(c)
-		st.Cells[c.ID] = staffing
-		st.Wanted += needed
-		st.WantedWithBacklog += all
-	}
-	st.Wanted = max(st.Wanted, min(st.WantedWithBacklog, float64(st.Slots)))
-	return st
-}
-
-// measureCapacity updates the cells' capacities. They change only in large steps, because placement
-// rebuilds its snapshot after each, and should not follow every action of an autoscaler.
-func (f *Fleet) measureCapacity() {
-	const step = 0.2
-	floating := make(map[*cellState]float64, len(f.cells))
-	for _, p := range f.pools {
-		users := 0
-		for _, s := range p.shares {
-			if s.cell.Active || s.cell.Open {
-				users++
-			}
-		}
-		for _, s := range p.shares {
-			floating[s.cell] += p.slots / float64(max(1, users))
-		}
-	}
-	for _, c := range f.cells {
-		now := floating[c] + float64(c.pinnedSlots())
-		if now > c.capacity*(1+step) || now < c.capacity*(1-step) {
-			c.capacity = now
-		}
-	}
 }

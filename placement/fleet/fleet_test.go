@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"testing"
 	"time"
 
@@ -27,12 +28,16 @@ func newRig(t *testing.T, cells ...fleet.Cell) *rig {
 }
 
 func active(id cell.ID, needed, backlog float64) fleet.Cell {
-	return fleet.Cell{ID: id, Active: true, Usage: &fleet.Usage{
-		Weight: 1, BacklogWeight: 1, Work: []fleet.Work{{
-			Operation: "email", Class: cell.ClassBatch, Needed: needed, Backlog: backlog,
-			Ready: backlog > 0,
-		}},
-	}}
+	return fleet.Cell{ID: id, Active: true, Usage: usage(needed, backlog)}
+}
+
+// usage describes ten tenants with a steady load, and one with a backlog.
+func usage(needed, backlog float64) *fleet.Usage {
+	steady := fleet.Work{Operation: "email", Class: cell.ClassBatch, Ready: backlog > 0}
+	flood := steady
+	steady.Needed, steady.Shared, steady.Weight = needed, needed, 10
+	flood.Backlog, flood.Shared, flood.Weight = backlog, backlog, 1
+	return &fleet.Usage{Work: []fleet.Work{steady, flood}, Slots: math.Inf(1), BatchShare: 0.4}
 }
 
 func (r *rig) add(n int, w fleet.Worker) {
@@ -92,11 +97,11 @@ func TestNewLeaderWaitsAndThenStaffsEveryActiveCell(t *testing.T) {
 
 func TestMigrationTargetGetsWorkersBeforeItHasDemand(t *testing.T) {
 	target := active("b", 0, 0)
-	target.Arriving = 12
+	target.Arriving = []fleet.Work{{Class: cell.ClassBatch, Short: 9}}
 	r := newRig(t, active("a", 4, 500), target)
 	r.add(10, fleet.Worker{})
 	r.run(time.Minute)
-	r.want(counts{"a": 7, "b": 3})
+	r.want(counts{"a": 6, "b": 4})
 }
 
 func TestLabels(t *testing.T) {
@@ -128,7 +133,7 @@ func TestPinnedWorkersReplaceFloatingOnes(t *testing.T) {
 
 func TestPoolsFollowTheirOwnOperations(t *testing.T) {
 	video := active("b", 0, 500)
-	video.Usage.Work[0].Operation = "video"
+	video.Usage.Work[1].Operation = "video"
 	r := newRig(t, active("a", 0, 500), video)
 	r.add(6, fleet.Worker{})
 	r.add(3, fleet.Worker{Offer: fleet.Offer{Operations: []cell.Operation{"video"}, Classes: offer.Classes}})
@@ -190,12 +195,18 @@ func TestWantedSlots(t *testing.T) {
 	misspelled := active("c", 100, 0)
 	misspelled.Usage.Work[0].Operation = "e-mail"
 	r := newRig(t, active("a", 9, 0), active("b", 1, 99), misspelled)
-	for _, c := range []struct{ workers, wanted int }{{3, 9 + 4 + 4}, {7, 40}} {
-		r.add(c.workers, fleet.Worker{})
-		r.run(2 * time.Second)
-		if st := r.fleet.Status(); st.Wanted != float64(c.wanted) || st.WantedWithBacklog != 9+100+4 {
-			t.Errorf("wanted %v and with the backlog %v, want %d and 113", st.Wanted, st.WantedWithBacklog, c.wanted)
-		}
+	r.add(12, fleet.Worker{})
+	r.run(time.Minute)
+	if st := r.fleet.Status(); st.Wanted != 48 || st.WantedWithBacklog != 16+102+4 {
+		t.Errorf("wanted %v and with the backlog %v, want 48 and 122", st.Wanted, st.WantedWithBacklog)
+	}
+
+	// Without a backlog, an autoscaler must still leave the headroom and the unused reservation.
+	r.cells[1] = active("b", 0, 0)
+	r.cells[1].Usage.ReservedIdle = 7
+	r.run(10 * time.Minute)
+	if st := r.fleet.Status(); st.Wanted != 16+8+4 {
+		t.Errorf("wanted %v, want 28", st.Wanted)
 	}
 }
 
@@ -217,4 +228,55 @@ func TestWorkerLimit(t *testing.T) {
 	if err := assign("b"); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestProtectedSlotsAreTakenAtOnce(t *testing.T) {
+	r := newRig(t, active("a", 0, 500), active("b", 0, 0))
+	r.add(20, fleet.Worker{Busy: workerSlots})
+	r.run(3 * time.Minute)
+	r.want(counts{"a": 19, "b": 1})
+	r.cells[1].Usage.ReservedIdle = 60
+	r.run(2 * time.Second)
+	r.want(counts{"a": 10, "b": 10}) // unused reservations hold at most half
+}
+
+func TestWorkersFollowASwitchAtOnce(t *testing.T) {
+	r := newRig(t, active("a", 1, 500), active("b", 0, 0))
+	r.add(20, fleet.Worker{Busy: workerSlots})
+	r.run(3 * time.Minute)
+	r.cells = []fleet.Cell{active("a", 1, 0), active("b", 0, 500)}
+	r.cells[0].Lost, r.cells[1].Gained = true, true
+	r.run(2 * time.Second)
+	r.want(counts{"a": 1, "b": 19})
+}
+
+func TestWorkerWithTheFreeSlotsStays(t *testing.T) {
+	r := newRig(t, active("a", 2, 500), active("b", 0, 500))
+	r.add(1, fleet.Worker{Cell: "a", Busy: 1})
+	r.add(10, fleet.Worker{Cell: "a", Busy: workerSlots})
+	r.add(1, fleet.Worker{Cell: "b", Busy: workerSlots})
+	r.run(3 * time.Minute)
+	if r.workers[0].Cell != "a" || r.counts()["b"] < 5 {
+		t.Errorf("the worker with the headroom is in %s, and the cells have %v", r.workers[0].Cell, r.counts())
+	}
+}
+
+func TestBriefJobsNeedLessHeadroom(t *testing.T) {
+	for instant, want := range map[float64]int{0: 6, 16: 5} {
+		r := newRig(t, active("a", 0, 500), active("b", 16, 0))
+		r.cells[1].Usage.Work[0].Instant = instant
+		r.add(12, fleet.Worker{Cell: "b"})
+		r.run(3 * time.Minute)
+		r.want(counts{"a": 12 - want, "b": want})
+	}
+}
+
+func TestOrganizationInTwoCellsHasOneShare(t *testing.T) {
+	r := newRig(t, active("a", 0, 500), active("b", 0, 500), active("c", 0, 500))
+	for _, c := range r.cells[:2] {
+		c.Usage.Work[1].Organization, c.Usage.Work[1].OrganizationWeight = "group", 1
+	}
+	r.add(12, fleet.Worker{})
+	r.run(time.Minute)
+	r.want(counts{"a": 3, "b": 3, "c": 6})
 }

@@ -27,11 +27,24 @@ func (f *Fleet) losing(now cell.Instant, s *share) bool {
 	return s.losses.within(now, 2*f.cfg.window()) > 0
 }
 
+// noteLoss records a lost worker. Losses are heavy if there are several and they exceed a quarter of
+// the cell's workers, which occasional crashes do not.
+func (f *Fleet) noteLoss(now cell.Instant, s *share) {
+	s.losses.add(now, 2*f.cfg.window())
+	if len(s.losses) > max(1, len(s.workers)/4) {
+		s.heavyLoss = now
+	}
+}
+
+func (f *Fleet) trusted(now cell.Instant, s *share) bool {
+	return !within(now, s.heavyLoss, f.cfg.distrust())
+}
+
 // admits reports whether the cell may receive another worker. Without this limit, a job that kills
 // workers would draw the whole fleet into its cell. The limit is a part of the workers that the
 // cell had. For a worker that is needed elsewhere, it is a part of those that survived.
 func (f *Fleet) admits(now cell.Instant, s *share, neededElsewhere bool) bool {
-	if !f.losing(now, s) {
+	if !f.losing(now, s) && (!neededElsewhere || f.trusted(now, s)) {
 		return true
 	}
 	arrivals := s.arrivals.within(now, f.cfg.window())
@@ -96,75 +109,110 @@ func (f *Fleet) move(now cell.Instant, w *worker) (*share, string) {
 		return nil, ""
 	}
 	missing := 0.0
+	follows := func(s *share) bool { return within(now, s.cell.gained, f.cfg.window()) }
 	to := p.best(func(s *share) bool {
-		ok := s.short(now, f.cfg) && improves(w, s) && f.admits(now, s, from.limited)
+		ok := s != from && !s.overdue && f.admits(now, s, from.limited) &&
+			(rescues(w, s) || (follows(s) || s.short(now, f.cfg)) && improves(w, s))
 		if ok {
 			missing -= s.surplus()
 		}
 		return ok
 	}, func(a, b *share) int {
-		return cmp.Or(trueFirst(!a.limited, !b.limited), cmp.Compare(a.slots/a.target, b.slots/b.target))
+		return cmp.Or(
+			trueFirst(rescues(w, a), rescues(w, b)), trueFirst(follows(a), follows(b)),
+			cmp.Compare(a.slots/a.target, b.slots/b.target),
+		)
 	})
-	if to == nil || !w.amongIdlest(min(missing, max(1, from.surplus()))) {
+	if to == nil || !f.leavesHeadroom(now, w) {
 		return nil, ""
 	}
-	// A cell spreads even a light load over all its workers. One that the cell does not need counts
-	// as idle, although it may be running a job.
-	if w.busy > 0 && from.limited && !f.takeBusyMove(now, p) {
-		return nil, ""
+	trusted := f.trusted(now, to)
+	switch {
+	case trusted && rescues(w, to):
+		return to, "the cell lacks slots for its reservations or its headroom"
+	case trusted && follows(to):
+		return to, "a tenant has moved to the cell"
+	case !from.limited:
+		// A cell spreads even a light load over all its workers. One that the cell does not need counts
+		// as idle, although it may be running a job.
+		if !w.amongIdlest(min(missing, max(1, from.surplus()))) {
+			return nil, ""
+		}
+	case w.busy > 0:
+		if p.busyMoves.within(now, f.cfg.window()) >= f.busyMovesMax(p) {
+			return nil, ""
+		}
+		p.busyMoves.add(now, f.cfg.window())
 	}
 	return to, "the cell is short of workers"
 }
 
-// improves reports whether moving a worker brings both cells clearly closer to their targets.
+// rescues reports whether a cell lacks protected slots that the worker's cell can spare. A cell
+// gives up its own headroom only for one that cannot carry its load at all.
+func rescues(w *worker, to *share) bool {
+	from, rest := w.share, w.share.slots-float64(w.slots)
+	return to.slots < to.protected(takeMargin) && rest >= from.protected(keepMargin) ||
+		to.slots < to.protected(0) && rest >= from.protected(0) && from.surplus() > 0
+}
+
+// improves reports whether moving a worker brings both cells clearly closer to their targets, and
+// leaves its cell the protected slots.
 func improves(w *worker, to *share) bool {
-	from, slots, missing := w.share, float64(w.slots), -to.surplus()
-	switch {
-	case from == to || missing < min(slots, w.pool.unit())/2:
-		return false
-	case !from.limited:
-		// Without its margin, the donor might be the next to starve.
-		desperate := to.slots < max(to.demand.guaranteed, to.need()/2)
-		return from.surplus() >= slots-epsilon && (from.spare || desperate ||
-			to.starved() && from.surplus() >= slots+from.margin/2)
-	case !to.limited: // a backlog yields to a cell whose whole need can be met
-		return to.slots < to.goal(w.pool.unit()) &&
-			(from.surplus() > 0 || from.slots-slots >= from.goal(w.pool.unit()))
-	default:
-		return from.surplus() > 0 && missing+from.surplus() >= slots*1.5
+	from, slots := w.share, float64(w.slots)
+	return max(0, from.slots-from.demand.pending-slots) >= from.protected(keepMargin) &&
+		from.surplus() > 0 && -to.surplus() >= min(slots, w.pool.unit())/2 &&
+		from.surplus()-to.surplus() >= slots*1.5
+}
+
+// leavesHeadroom reports whether a cell keeps enough free slots without the worker. Beside long
+// jobs, a few workers may have all of them, so the others must leave instead.
+func (f *Fleet) leavesHeadroom(now cell.Instant, w *worker) bool {
+	full := func(x *worker) bool { return x.fullSince != 0 && now.Sub(x.fullSince) >= f.cfg.patience() }
+	if full(w) {
+		return true
 	}
+	s, free, open, busiest, anyFull := w.share, 0, 0, true, false
+	for _, x := range s.workers {
+		switch {
+		case x == w:
+		case full(x):
+			anyFull = anyFull || x.slots <= w.slots // a larger one may be too large to move
+		default:
+			free, open = free+x.slots-x.busy, open+x.slots
+			busiest = busiest && x.busy*w.slots <= w.busy*x.slots
+		}
+	}
+	enough := float64(free) >= s.protected(takeMargin)-s.demand.load()
+	if anyFull && (s.limited || within(now, s.cell.lost, f.cfg.window())) {
+		// The full workers run a backlog, so the others must carry all the protected load.
+		return enough && float64(open) >= s.protected(keepMargin)
+	}
+	// A cell with a backlog refills its slots, so waiting for more free ones would be in vain.
+	return enough || busiest && s.limited
 }
 
 // amongIdlest reports whether the worker is one of the least busy in its cell that together have
-// the given number of slots.
+// the given number of slots. Larger workers do not count, because they may be too large to move.
 func (w *worker) amongIdlest(slots float64) bool {
 	idler := 0
 	for _, x := range w.share.workers {
-		if x.busy*w.slots < w.busy*x.slots {
+		if x.slots <= w.slots && x.busy*w.slots < w.busy*x.slots {
 			idler += x.slots
 		}
 	}
 	return float64(idler) < slots
 }
 
-// takeBusyMove reports whether a busy worker may move now, and counts the move. None may while
-// another cell has a worker to spare.
-func (f *Fleet) takeBusyMove(now cell.Instant, p *pool) bool {
+// busyMovesMax returns the number of a pool's busy workers that may move in one window.
+func (f *Fleet) busyMovesMax(p *pool) int {
+	const least = 3 // lets a small fleet reach its fair shares in a minute or two
 	busy := 0
 	for _, s := range p.shares {
-		if s.spare && !s.limited && len(s.workers) > s.floor &&
-			s.surplus() >= s.slots/float64(len(s.workers)) {
-			return false
-		}
 		for _, w := range s.workers {
 			busy += min(1, w.busy)
 		}
 	}
-	if p.busyMoves.within(now, f.cfg.window()) >= max(1, busy*f.cfg.MovesPercent/100) {
-		return false
-	}
-	p.busyMoves.add(now, f.cfg.window())
-	return true
+	return max(least, busy*f.cfg.MovesPercent/100)
 }
 
 // mayStaff reports whether a worker should be the one that goes to a cell below its floor.
@@ -174,6 +222,11 @@ func (f *Fleet) mayStaff(now cell.Instant, w *worker, to *share) bool {
 		return cmp.Compare(b.surplus(), a.surplus())
 	})
 	if donor != nil {
+		// A migration can wait for a worker that is not part of the source's headroom.
+		patient := to.cell.Migrating && !to.demand.ready && within(now, to.emptySince, f.cfg.patience())
+		if patient && !f.leavesHeadroom(now, w) {
+			return false
+		}
 		overdue := to.emptySince != 0 && now.Sub(to.emptySince) >= f.cfg.Interval/2
 		return donor == from && (overdue || w.amongIdlest(1))
 	}

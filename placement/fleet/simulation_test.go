@@ -2,7 +2,6 @@ package fleet_test
 
 import (
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -20,10 +19,10 @@ const (
 var offer = fleet.Offer{Operations: []cell.Operation{"email"}, Classes: [2]bool{true, true}}
 
 // simulation runs jobs in cells whose workers a real Fleet assigns. Each cell has a group of quiet
-// tenants, whose jobs go first, and one large tenant.
+// tenants, whose jobs go first, and one large tenant. It serves only to count moves in fleets that
+// are too large for e2e/world, which tests isolation with real cells.
 type simulation struct {
 	step, runTime time.Duration
-	fixed         bool          // the workers are pinned
 	restartDelay  time.Duration // of a killed worker
 
 	rand     *rand.Rand
@@ -46,7 +45,6 @@ type lane struct {
 	demand  float64 // in slots
 	ready   []cell.Instant
 	running int
-	used    float64
 	waits   [64]int // by steps
 }
 
@@ -76,13 +74,6 @@ func newSimulation(seed uint64, cells, workers int, step, runTime time.Duration)
 		s.restart(s.workers[len(s.workers)-1], time.Duration(s.rand.Int64N(int64(10*time.Second))))
 	}
 	return s
-}
-
-func (s *simulation) pin() {
-	s.fixed = true
-	for i, w := range s.workers {
-		w.cell = s.cells[i%len(s.cells)]
-	}
 }
 
 func (s *simulation) restart(w *simWorker, after time.Duration) {
@@ -158,7 +149,7 @@ func (s *simulation) lease(w *simWorker) {
 }
 
 func (s *simulation) assign(w *simWorker) {
-	if s.fixed || s.now < w.calls {
+	if s.now < w.calls {
 		return
 	}
 	req := fleet.Worker{Offer: offer, Session: w.session, Slots: workerSlots, Busy: len(w.jobs)}
@@ -178,26 +169,12 @@ func (s *simulation) assign(w *simWorker) {
 	w.cell = s.cells[slices.IndexFunc(s.cells, func(c *simCell) bool { return c.id == a.Cell })]
 }
 
-// measure estimates need as package measure does. A tenant whose jobs are late is a flood.
+// measure reports each lane's running and ready jobs as its demand.
 func (s *simulation) measure() {
-	need := func(l *lane) float64 {
-		l.used += (float64(l.running) - l.used) * (1 - math.Exp(-0.2))
-		ready := float64(len(l.ready))
-		return max(l.used, float64(l.running)) + min(ready, ready*float64(s.runTime)/float64(slo))
-	}
+	asked := func(l *lane) float64 { return float64(l.running + len(l.ready)) }
 	var cells []fleet.Cell
 	for _, c := range s.cells {
-		w := fleet.Work{
-			Operation: "email", Class: cell.ClassBatch, Needed: need(&c.quiet),
-			Ready: len(c.quiet.ready)+len(c.large.ready) > 0,
-		}
-		u := &fleet.Usage{Weight: 11}
-		if large := need(&c.large); len(c.large.ready) > 0 && s.now.Sub(c.large.ready[0]) > slo {
-			w.Backlog, u.BacklogWeight = large, 1
-		} else {
-			w.Needed += large
-		}
-		u.Work = []fleet.Work{w}
+		u := usage(asked(&c.quiet), asked(&c.large))
 		cells = append(cells, fleet.Cell{ID: c.id, Active: true, Open: true, Usage: u})
 	}
 	s.fleet.Update(s.now, cells)

@@ -1,9 +1,9 @@
 package fleet
 
 import (
-	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/fairlead/fairlead/cell"
 )
@@ -23,13 +23,13 @@ func (p *pool) scarce() bool {
 // allocate divides the pool's slots among its cells. Each tier is filled before the next:
 //
 //  1. The floor of each active cell.
-//  2. The measured need, reservations and arriving tenants, rounded up to whole workers.
-//  3. Backlogs.
+//  2. The protected slots: reservations, then the steady load, its headroom, and arriving load.
+//  3. Backlogs, first up to their fair shares.
 //  4. Placement's forecast. It comes after the backlogs, because it takes an hour to notice that
 //     demand has gone, and would keep workers idle until then.
 //  5. Half of the rest, as a reserve for bursts. The other half stays where it is, so that small
 //     changes of demand move no worker.
-func (p *pool) allocate(now cell.Instant, cfg Config) {
+func (p *pool) allocate(now cell.Instant) {
 	unit, left := p.unit(), p.slots
 	for _, s := range p.shares {
 		s.target, s.floor = 0, 0
@@ -39,11 +39,19 @@ func (p *pool) allocate(now cell.Instant, cfg Config) {
 		}
 	}
 	left -= p.fill(left, func(s *share) (float64, float64) { return float64(s.floor) * unit, 1 })
-	left -= p.fill(left, func(s *share) (float64, float64) { return s.need(), s.demand.weight.value })
-	left -= p.fill(left, func(s *share) (float64, float64) { return s.goal(unit), s.demand.weight.value })
-	left -= p.fill(left, func(s *share) (float64, float64) {
-		return roundUp(s.usable(), unit), s.demand.backlogWeight.value
-	})
+	for _, tier := range []func(*demand) float64{
+		func(d *demand) float64 { return d.reserved + d.reservedIdle },
+		func(d *demand) float64 { return d.protected(0, 0) },
+		func(d *demand) float64 { return d.protected(keepMargin, 0) },
+		func(d *demand) float64 { return d.protected(keepMargin, d.arriving) },
+		func(d *demand) float64 { return d.protected(keepMargin, d.arriving) + d.fair.value },
+	} {
+		left -= p.fill(left, func(s *share) (float64, float64) { // a shortage is shared in proportion
+			limit := tier(&s.demand) - s.demand.pinned
+			return limit, limit - s.target
+		})
+	}
+	left -= p.fill(left, func(s *share) (float64, float64) { return s.usable(), s.demand.fair.value })
 	left -= p.fill(left, func(s *share) (float64, float64) {
 		if s.cell.Open && !s.demand.covered { // ready for its first tenant
 			return max(unit, s.demand.expected), 1
@@ -56,35 +64,18 @@ func (p *pool) allocate(now cell.Instant, cfg Config) {
 		if given > 0 {
 			s.target += left / 2 * s.target / given
 		}
-	}
-	p.classify(now, cfg)
-}
-
-// classify finds the cells that take and give workers. A cell starts to do so only far from its
-// target, but then goes all the way. While one lacks a large part of the pool, any surplus counts,
-// and while one has idle workers to give, any backlog does.
-func (p *pool) classify(now cell.Instant, cfg Config) {
-	const largePart, marginPart = 0.1, 0.01 // of the pool
-	unit, idle := p.unit(), false
-	urgent := slices.ContainsFunc(p.shares, func(s *share) bool {
-		return -s.surplus() >= max(largePart*p.slots, 2*variation(s.target))
-	})
-	for _, s := range p.shares {
-		band := max(unit, variation(s.target))
-		if s.margin = min(band/2+unit, marginPart*p.slots); urgent || s.spare && s.urged {
-			s.margin = 0
-		}
-		s.margin, s.urged = math.Floor(s.margin/unit)*unit, s.margin == 0
-		s.spare = s.surplus() >= s.margin+unit-epsilon &&
-			(s.spare || urgent || s.surplus() >= band || s.demand.needed.fell())
-		idle = idle || s.spare && !s.limited
-	}
-	for _, s := range p.shares {
-		lacking := s.limited && idle || -s.surplus() >= max(unit, variation(s.target)) &&
-			(s.slots < s.usable() || s.slots <= s.target/2)
-		since(&s.shortSince, now, -s.surplus() >= unit/2 && (lacking || s.starved() || s.short(now, cfg)))
+		since(&s.shortSince, now, -s.surplus() >= max(unit/2, s.tolerance()))
 		since(&s.emptySince, now, len(s.workers) < s.floor)
 	}
+}
+
+// tolerance returns the shortage that counts as random variation. A cell starts to take workers
+// only beyond it, but with a backlog it then goes all the way to its target.
+func (s *share) tolerance() float64 {
+	if s.shortSince != 0 && s.limited {
+		return 0
+	}
+	return math.Sqrt(s.demand.steady.value) + math.Sqrt(s.demand.fair.value)/2
 }
 
 // short reports whether the cell has been below its target for long enough to take workers.
@@ -92,23 +83,35 @@ func (s *share) short(now cell.Instant, cfg Config) bool {
 	return s.shortSince != 0 && now.Sub(s.shortSince) >= cfg.patience()
 }
 
-// need returns the slots that the cell's SLOs and guarantees call for.
-func (s *share) need() float64 { return max(s.demand.needed.value, s.demand.guaranteed) }
+// load returns the protected slots that are in use.
+func (d *demand) load() float64 { return d.reserved + d.steady.value }
 
-// goal returns the need in whole workers.
-func (s *share) goal(unit float64) float64 { return roundUp(s.need(), unit) }
-
-// usable returns the slots that the cell could fill now.
-func (s *share) usable() float64 {
-	return max(s.need(), s.demand.needed.value+s.demand.backlog.value)
+// protected returns the slots for a cell's reservations and steady load. With a margin it adds the
+// headroom for random variation or for the return of recent load, whichever is larger.
+func (d *demand) protected(margin, arriving float64) float64 {
+	if margin == 0 {
+		return d.load() + d.reservedIdle
+	}
+	steady := d.withHeadroom(max(d.steady.value, d.recent)+arriving, margin)
+	return d.reserved + d.reservedIdle + max(steady, d.peak+d.recent+arriving)
 }
 
-// starved reports whether the cell has no slots, lacks guaranteed ones, or makes jobs wait for a
-// noticeable part of their SLO.
-func (s *share) starved() bool {
-	const queueing = 1.25 // need exceeds the slots by about the part of the SLO that jobs wait
-	return s.slots == 0 || s.slots < s.demand.guaranteed || s.demand.needed.fast > s.slots*queueing
+// need returns the protected slots that the cell's pinned workers do not provide. It is negative if
+// they have more.
+func (s *share) need(margin float64) float64 {
+	return s.demand.protected(margin, s.demand.arriving) - s.demand.pinned
 }
+
+// protected is like need, but only as far as the pool can afford it.
+func (s *share) protected(margin float64) float64 {
+	return max(0, min(s.target, s.need(margin))-noise)
+}
+
+// usable returns the slots that the cell has a use for now.
+func (s *share) usable() float64 { return max(0, s.need(keepMargin)+s.demand.backlog.value) }
+
+// noise is the number of slots that is ignored as the remainder of a fading average.
+const noise = 0.25
 
 // epsilon absorbs rounding errors in sums of slots.
 const epsilon = 1e-6
@@ -122,28 +125,23 @@ func since(start *cell.Instant, now cell.Instant, holds bool) {
 	}
 }
 
+// within reports whether an event, whose time is 0 for never, happened in the last period.
+func within(now, event cell.Instant, period time.Duration) bool {
+	return event != 0 && now.Sub(event) < period
+}
+
 // fill raises each target toward its limit, dividing slots by weighted max-min fairness. It returns
 // the number that it gave out.
 func (p *pool) fill(slots float64, claimOf func(*share) (limit, weight float64)) (given float64) {
 	const weightMin = 0.1 // a cell whose tenants have no weight still gets idle workers
-	type claim struct {
-		*share
-		more, weight float64
+	claims := make([]*claim, len(p.shares))
+	for i, s := range p.shares {
+		limit, weight := claimOf(s)
+		claims[i] = &claim{slots: max(0, limit-s.target), weight: max(weightMin, weight)}
 	}
-	claims, weights := make([]claim, 0, len(p.shares)), 0.0
-	for _, s := range p.shares {
-		if limit, weight := claimOf(s); limit > s.target {
-			claims = append(claims, claim{s, limit - s.target, max(weightMin, weight)})
-			weights += max(weightMin, weight)
-		}
-	}
-	slices.SortStableFunc(claims, func(a, b claim) int {
-		return cmp.Compare(a.more/a.weight, b.more/b.weight)
-	})
-	for _, c := range claims {
-		part := max(0, min(c.more, (slots-given)*c.weight/weights))
-		c.target += part
-		given, weights = given+part, weights-c.weight
+	given = divide(slots, slices.Clone(claims))
+	for i, s := range p.shares {
+		s.target += claims[i].given
 	}
 	return given
 }

@@ -7,44 +7,6 @@ import (
 	"github.com/fairlead/fairlead/cell"
 )
 
-// jump moves 70 % of the demand from one of three cells to another, together with its backlog. It
-// returns the time until the fleet is 90 % busy, how busy it is in the two minutes after the first,
-// and the quiet tenants' p95 wait.
-func jump(seed uint64, workers int, fixed bool) (after time.Duration, busy float64, p95 time.Duration) {
-	s := newSimulation(seed, 3, workers, 250*time.Millisecond, time.Second)
-	if fixed {
-		s.pin()
-	}
-	slots := float64(workers * workerSlots)
-	for _, c := range s.cells {
-		c.quiet.demand = 0.1 * slots
-	}
-	s.cells[0].large.demand = 0.7 * slots
-	s.run(5 * time.Minute)
-	s.quietP95()
-	s.cells[0].large.demand, s.cells[0].large.ready, s.cells[1].large.demand = 0, nil, 0.7*slots
-	for t := 5 * time.Second; t <= time.Minute; t += 5 * time.Second {
-		if s.run(5*time.Second) >= 0.9 && after == 0 {
-			after = t
-		}
-	}
-	return after, s.run(2 * time.Minute), s.quietP95()
-}
-
-func TestDemandJump(t *testing.T) {
-	t.Parallel()
-	for seed := range uint64(6) {
-		workers := []int{60, 150}[seed%2]
-		after, busy, p95 := jump(seed, workers, false)
-		_, fixedBusy, fixedP95 := jump(seed, workers, true)
-		t.Logf("%d workers: 90 %% busy after %v, then %.0f %%, quiet p95 %v; fixed: %.0f %%, %v",
-			workers, after, 100*busy, p95, 100*fixedBusy, fixedP95)
-		if after == 0 || busy < 0.9 || p95 > slo || fixedBusy > 0.6 {
-			t.Errorf("seed %d misses the target", seed)
-		}
-	}
-}
-
 func TestSteadyDemandMovesFewWorkers(t *testing.T) {
 	for name, c := range map[string]struct {
 		load   float64
@@ -93,8 +55,8 @@ func TestDeadlyTenantCostsOtherCellsLittle(t *testing.T) {
 			worst = min(worst, others(time.Minute))
 		}
 		t.Logf("restart after %v: the other cells keep %d %% in their worst minute", delay, 100*worst/before)
-		if worst < before*3/4 {
-			t.Error("they lose more than a quarter")
+		if worst < before*85/100 {
+			t.Error("they lose more than 15 %")
 		}
 
 		s.cells[0].deadly = false

@@ -13,6 +13,7 @@ type Fleet struct {
 	// short of workers for two intervals before one moves.
 	Interval time.Duration `mapstructure:"interval"`
 	// MovesPercent limits the busy workers that change cells in six intervals. Further moves wait.
+	// Three may always move, and so may those that bring protected slots or follow a migration.
 	MovesPercent int `mapstructure:"moves-percent"`
 	// ReplacePercent limits the workers that a cell receives in six intervals after some of its
 	// workers have crashed. Further workers go to other cells.

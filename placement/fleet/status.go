@@ -1,0 +1,139 @@
+package fleet
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+// Staffing describes the workers of one cell.
+type Staffing struct {
+	Floating, Pinned int // slots
+	// Capacity is the number of slots that the cell can count on: its pinned workers and an equal
+	// part of each pool that may serve it. It ignores small changes, and is 0 if the cell cannot
+	// get workers.
+	Capacity float64
+	Eligible int     // slots of all workers that may serve the cell
+	Due      float64 // slots that its tenants are entitled to and could use
+	Flooded  cell.ID // the other cell whose backlog has the largest share of those workers, if any
+	// Arriving is the total of Cell.Arriving. Awaited is the number of slots that the cell still
+	// lacks for it and can expect to get.
+	Arriving, Awaited float64
+}
+
+// Status summarizes the fleet.
+type Status struct {
+	Cells               map[cell.ID]Staffing
+	Workers, Unassigned int
+	Slots               int
+	// Wanted is the number of floating slots that would meet every SLO and reservation, and leave
+	// each cell its protected slots. A backlog beyond that keeps the existing slots but asks for no
+	// more. WantedWithBacklog includes it.
+	Wanted, WantedWithBacklog float64
+}
+
+// Status returns a summary that shares no memory with the fleet.
+func (f *Fleet) Status() Status {
+	st := Status{Cells: make(map[cell.ID]Staffing, len(f.cells)), Workers: len(f.workers)}
+	for w := range maps.Values(f.workers) { // order-free: sums
+		if st.Slots += w.slots; w.share == nil {
+			st.Unassigned++
+		}
+	}
+	for _, c := range f.cells {
+		needed, all := f.wanted(c)
+		st.Cells[c.ID] = f.staffing(c)
+		st.Wanted += needed
+		st.WantedWithBacklog += all
+	}
+	st.Wanted = max(st.Wanted, min(st.WantedWithBacklog, float64(st.Slots)))
+	return st
+}
+
+func (f *Fleet) staffing(c *cellState) Staffing {
+	pinned := c.pinnedSlots()
+	st := Staffing{Pinned: pinned, Capacity: c.capacity, Eligible: pinned, Due: float64(pinned)}
+	attainable, flood := float64(pinned), 1.0
+	for _, p := range f.pools {
+		s := p.share(c.ID)
+		if s == nil || p.workers == 0 {
+			continue
+		}
+		st.Floating += int(s.slots)
+		st.Eligible += int(p.slots)
+		st.Due += min(s.target, s.usable())
+		attainable += p.attainable(s)
+		for _, other := range p.shares {
+			if other != s && other.demand.fair.value > flood {
+				st.Flooded, flood = other.cell.ID, other.demand.fair.value
+			}
+		}
+	}
+	for _, w := range c.Arriving {
+		st.Arriving += w.Short + w.Reserved
+	}
+	if st.Arriving > noise {
+		st.Awaited = max(0, attainable-c.usage().Slots)
+	}
+	return st
+}
+
+// attainable returns the protected slots that a cell can expect to get in whole workers.
+func (p *pool) attainable(s *share) float64 {
+	if slices.ContainsFunc(p.shares, func(donor *share) bool {
+		return donor != s && len(donor.workers) > donor.floor &&
+			donor.slots-p.unit() >= donor.protected(keepMargin)
+	}) {
+		return s.protected(takeMargin)
+	}
+	return min(s.slots, s.protected(takeMargin))
+}
+
+// wanted returns the floating slots that a cell needs, without and with its backlog. More workers
+// would not run a misspelled operation, so only offered ones count, unless there is no worker yet.
+func (f *Fleet) wanted(c *cellState) (needed, all float64) {
+	if !c.Active || len(f.workers) > 0 && f.slotsFor(c, nil) == 0 {
+		return 0, 0
+	}
+	for _, w := range c.unmet() {
+		if len(f.workers) == 0 || f.slotsFor(c, &w) > 0 {
+			needed, all = needed+w.Needed, all+w.Needed+w.Backlog
+		}
+	}
+	floor, idle := 0.0, 0.0
+	for _, p := range f.pools {
+		if s := p.share(c.ID); s != nil {
+			workers := math.Ceil((s.need(keepMargin) - noise) / p.unit())
+			floor += max(float64(s.floor), workers) * p.unit()
+			idle += max(0, s.need(keepMargin)-s.demand.load())
+		}
+	}
+	needed = max(needed, floor, c.Reserved-float64(c.pinnedSlots()))
+	return math.Ceil(needed), math.Ceil(max(needed, all+idle))
+}
+
+// measureCapacity updates the cells' capacities. They change only in large steps, because placement
+// rebuilds its snapshot after each, and should not follow every action of an autoscaler.
+func (f *Fleet) measureCapacity() {
+	const step = 0.2
+	floating := make(map[*cellState]float64, len(f.cells))
+	for _, p := range f.pools {
+		users := 0
+		for _, s := range p.shares {
+			if s.cell.Active || s.cell.Open {
+				users++
+			}
+		}
+		for _, s := range p.shares {
+			floating[s.cell] += p.slots / float64(max(1, users))
+		}
+	}
+	for _, c := range f.cells {
+		now := floating[c] + float64(c.pinnedSlots())
+		if now > c.capacity*(1+step) || now < c.capacity*(1-step) {
+			c.capacity = now
+		}
+	}
+}

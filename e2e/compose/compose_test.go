@@ -47,6 +47,8 @@ type cluster struct {
 	image   string
 	port    string
 	pki     string // a copy of the cluster's keys and certificates
+
+	demandHour string // empty for the default
 }
 
 // newCluster skips the test unless there is all that it needs, and builds the image.
@@ -139,7 +141,7 @@ func (c *cluster) output(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir = c.root
 	cmd.Env = []string{
-		"FAIRLEAD_IMAGE=" + c.image, "FAIRLEAD_PORT=" + c.port,
+		"FAIRLEAD_IMAGE=" + c.image, "FAIRLEAD_PORT=" + c.port, "FAIRLEAD_DEMAND_HOUR=" + c.demandHour,
 		"COMPOSE_HTTP_TIMEOUT=300", "COMPOSE_PROFILES=", // flags name the file and the project
 	}
 	out, err := launch.Output(cmd)

@@ -19,6 +19,13 @@ import (
 // has no spare, so that an evacuation always has a pooled target.
 func (w *world) newCell(name string) *pb.CreateCellRequest {
 	req := &pb.CreateCellRequest{Name: name, Replicas: 1, Capacity: &pb.Load{Compute: 100}}
+	if w.defaults {
+		req.Capacity = nil
+		if name == cellNames[2] {
+			req.Kind = pb.CellKind_CELL_KIND_DEDICATED
+		}
+		return req
+	}
 	if w.whales {
 		req.Capacity.Compute = 15
 	}

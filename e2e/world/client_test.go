@@ -110,7 +110,7 @@ func (c client) call(requests ...proto.Message) (proto.Message, error) {
 		x.response = kind.New().Interface()
 		x.err = proto.Unmarshal(wire, x.response)
 	}
-	if c.alive.Err() == nil {
+	if c.alive.Err() == nil && !c.defaults {
 		c.history.addCall(c, x)
 		c.checkResponse(x, wire)
 	}

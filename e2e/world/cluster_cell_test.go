@@ -31,7 +31,11 @@ func bootCell(p *process) (http.Handler, error) {
 	}
 	log := &cellLog{memoryLog: &memoryLog{
 		process: p, machine: cellMachine{s},
-		committed: func(index uint64, data []byte) { w.model.applyCellEntry(p.peer.Name, index, data) },
+		committed: func(index uint64, data []byte) {
+			if !w.defaults {
+				w.model.applyCellEntry(p.peer.Name, index, data)
+			}
+		},
 	}}
 	if err := log.replay(); err != nil {
 		return nil, err

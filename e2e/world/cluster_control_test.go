@@ -32,7 +32,11 @@ func bootControl(p *process) (http.Handler, error) {
 	w, machine := p.world, controlserver.NewMachine()
 	log := &controlLog{control: machine, lost: make(chan struct{}), memoryLog: &memoryLog{
 		process: p, machine: machine,
-		committed: func(_ uint64, data []byte) { w.model.applyControlEntry(machine.View(), data) },
+		committed: func(_ uint64, data []byte) {
+			if !w.defaults {
+				w.model.applyControlEntry(machine.View(), data)
+			}
+		},
 	}}
 	if err := log.replay(); err != nil {
 		return nil, err
@@ -90,6 +94,13 @@ func controlConfig(p *process) controlserver.Config {
 		FenceDelay: time.Second, WindowTime: 2 * time.Second, StallTime: 4 * time.Second,
 		BaselineMax: time.Second, WipeDelay: 2 * time.Second,
 	}
+	if w.defaults {
+		loop, migrations = reconcile.DefaultConfig(), migrate.DefaultConfig()
+		if w.whales {
+			loop = loop.WithHour(placement.HourLength(5 * time.Second))
+			loop.Whales.Options = migrate.DefaultOptions() // the full canary
+		}
+	}
 	cfg := controlserver.Config{
 		Log: logger, Name: controlName, ClusterID: clusterID, Caller: gateway.CallerFrom,
 		Reconcile: &loop, Migrate: migrations, Seen: mover.CellSeen,
@@ -111,7 +122,9 @@ func controlConfig(p *process) controlserver.Config {
 		},
 	}
 	cfg.Fleet = fleet.DefaultConfig()
-	cfg.Fleet.Interval = fleetInterval
+	if !w.defaults {
+		cfg.Fleet.Interval = fleetInterval
+	}
 	if ring := w.masterKeys.forControl(); ring != nil {
 		cfg.MasterKeys = ring
 	}

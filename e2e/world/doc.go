@@ -36,6 +36,14 @@
 // failure may need several runs to recur. Changing the generators changes the steps of every seed:
 // keep a bug as a regression test in the package that had it.
 //
+// # Isolation
+//
+// The TestIsolation tests use default settings and no faults. They run each scene in two cells, and
+// for reference in one. This command runs every scene with every fleet, and -world.verbose adds each
+// cell's slots over time:
+//
+//	go test ./e2e/world -v -run TestIsolation -isolation.seeds 1-3
+//
 // # Adding an RPC
 //
 // TestEveryProcedureHasAGenerator fails until each public row of the gateway's procedure table has

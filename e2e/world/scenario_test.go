@@ -77,6 +77,9 @@ type scenario struct {
 	whales bool
 	// empty creates no tenants at first.
 	empty bool
+	// defaults keeps the settings of a real cluster and makes the last cell a spare. It turns off the
+	// model, which knows only a few tenants.
+	defaults bool
 }
 
 // plannedStep is one use of a generator. It has its own random stream and its own start time, so it

@@ -1,0 +1,265 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/dataplane/worker"
+	"github.com/fairlead/fairlead/e2e/harness"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// BenchmarkIsolation measures isolation across cells with default settings and 12 floating workers
+// of 4 slots. Each scene has its own cluster, and all run at once for about three minutes.
+func BenchmarkIsolation(b *testing.B) {
+	harness.NeedCluster(b)
+	scenes := []func(*fleetScene) map[string]float64{
+		(*fleetScene).pulse, (*fleetScene).reserved, (*fleetScene).share,
+		(*fleetScene).mixedWhale, (*fleetScene).shortWhale,
+	}
+	var clusters []*fleetScene
+	for range scenes {
+		clusters = append(clusters, newFleetScene(b))
+	}
+	results := make([]map[string]float64, len(scenes))
+	var all sync.WaitGroup
+	for i, s := range clusters {
+		all.Go(func() { results[i] = s.run(scenes[i]) })
+	}
+	all.Wait()
+	for _, metrics := range results {
+		for unit, value := range metrics {
+			b.ReportMetric(value, unit)
+		}
+	}
+}
+
+// fleetScene is a cluster of two pooled cells and a spare, with a record of every job. Times are in
+// seconds since its workers started.
+type fleetScene struct {
+	b       *testing.B
+	ctx     context.Context //nolint:containedctx // it is the scene's lifetime
+	cluster *harness.Cluster
+	whale   *moves
+	small   []string // the tenants of cell-b
+	clients map[string]*client.Client
+	began   time.Time
+	tasks   sync.WaitGroup
+
+	mu   sync.Mutex
+	jobs []*sceneJob
+}
+
+type sceneJob struct {
+	group              string
+	run, sent, started float64 // started is infinite while the job waits
+}
+
+func newFleetScene(b *testing.B) *fleetScene {
+	b.Helper()
+	s := &fleetScene{b: b, clients: map[string]*client.Client{}}
+	placed := map[string]string{"whale": "cell-a", "neighbor": "cell-a"}
+	for i := range 12 {
+		s.small = append(s.small, fmt.Sprint("small-", i))
+		placed[s.small[i]] = "cell-b"
+	}
+	tenants := append([]string{"whale", "neighbor"}, s.small...)
+	s.cluster = harness.StartCluster(b, harness.ClusterConfig{
+		Control: 1, Cells: map[string]int{"cell-a": 1, "cell-b": 1, dedicated: 1},
+		Dedicated: []string{dedicated}, Tenants: tenants, Placed: placed,
+	})
+	for _, id := range tenants {
+		s.clients[id] = s.cluster.Client(id)
+	}
+	s.whale = newMoves(b, s.cluster, "whale")
+	return s
+}
+
+func (s *fleetScene) run(scene func(*fleetScene) map[string]float64) map[string]float64 {
+	ctx, stop := context.WithCancel(s.b.Context())
+	defer s.tasks.Wait()
+	defer stop()
+	s.ctx, s.began = ctx, time.Now()
+	registry := worker.NewRegistry()
+	s.check(registry.Add("notify", s.handle))
+	s.check(registry.Add("export", s.handle))
+	for range 12 {
+		w, err := worker.New(worker.Config{
+			Client: s.cluster.ClientConfig("worker"), Slots: 4, DrainTimeout: -1,
+			Logger: slog.New(slog.DiscardHandler),
+		}, registry)
+		if err != nil {
+			s.b.Error(err)
+			return nil
+		}
+		s.tasks.Go(func() { s.check(w.Run(ctx)) })
+	}
+	return scene(s)
+}
+
+func (s *fleetScene) check(err error) {
+	if err != nil && s.ctx.Err() == nil {
+		s.b.Error(err)
+	}
+}
+
+func (s *fleetScene) cli(args ...string) {
+	_, err := s.cluster.TryCLI(nil, args...)
+	s.check(err)
+}
+
+func (s *fleetScene) now() float64 { return time.Since(s.began).Seconds() }
+
+// sleepUntil returns false if the scene has ended.
+func (s *fleetScene) sleepUntil(t float64) bool {
+	_ = client.Pause(s.ctx, time.Duration(max(0, t-s.now())*float64(time.Second))) // checked below
+	return s.ctx.Err() == nil
+}
+
+func (s *fleetScene) handle(_ context.Context, task *worker.Task) (client.Payload, error) {
+	n, err := strconv.Atoi(task.Labels["n"])
+	s.mu.Lock()
+	j := s.jobs[n]
+	j.started = min(j.started, s.now())
+	s.mu.Unlock()
+	s.sleepUntil(s.now() + j.run)
+	return client.Payload{}, err
+}
+
+// submit adds jobs that run for mean seconds, give or take a half. Those of the group "short" are
+// interactive.
+func (s *fleetScene) submit(group, tenant string, n int, mean float64) {
+	job := client.Job{Operation: "export", Class: cell.ClassBatch}
+	if group == "short" {
+		job = client.Job{Operation: "notify"}
+	}
+	var jobs []client.Job
+	s.mu.Lock()
+	for range n {
+		job.Labels = map[string]string{"n": strconv.Itoa(len(s.jobs))}
+		jobs = append(jobs, job)
+		s.jobs = append(s.jobs, &sceneJob{group, mean * (0.5 + rand.Float64()), s.now(), math.Inf(1)})
+	}
+	s.mu.Unlock()
+	for chunk := range slices.Chunk(jobs, 200) {
+		_, err := s.clients[tenant].SubmitBatch(s.ctx, chunk)
+		s.check(err)
+	}
+}
+
+// shortJobs submits Poisson arrivals that keep some slots busy, in the background.
+func (s *fleetScene) shortJobs(tenants []string, slots, until float64) {
+	const mean = 0.8
+	s.tasks.Go(func() {
+		for t := s.now(); t < until && s.sleepUntil(t); t += rand.ExpFloat64() * mean / slots {
+			s.submit("short", tenants[rand.IntN(len(tenants))], 1, mean)
+		}
+	})
+}
+
+// measure returns a group's p95 wait and average slots since the given time. A job that has not
+// started counts with its wait so far.
+func (s *fleetScene) measure(group string, since float64) (p95, slots float64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, waits := s.now(), []float64{0}
+	for _, j := range s.jobs {
+		if j.group != group {
+			continue
+		}
+		slots += max(0, min(now, j.started+j.run)-max(since, j.started)) / (now - since)
+		if j.sent >= since {
+			waits = append(waits, min(j.started, now)-j.sent)
+		}
+	}
+	slices.Sort(waits)
+	return waits[len(waits)*95/100], slots
+}
+
+// pulse has small tenants that are busy for 20 s of every minute, beside a flood in the other cell.
+func (s *fleetScene) pulse() map[string]float64 {
+	s.shortJobs(s.small, 8, 20)
+	s.sleepUntil(20)
+	s.submit("flood", "whale", 400, 60)
+	for _, t := range []float64{80, 140} {
+		s.sleepUntil(t)
+		s.shortJobs(s.small, 8, t+20)
+	}
+	s.sleepUntil(170)
+	wait, _ := s.measure("short", 60)
+	_, flood := s.measure("flood", 60)
+	return map[string]float64{"pulse-p95-s": wait, "pulse-flood-slots": flood}
+}
+
+func (s *fleetScene) reserved() map[string]float64 {
+	s.cli("tenant", "update", s.small[0], "--reservation", "batch=8")
+	for _, id := range s.small[1:9] {
+		s.submit("other", id, 1, 300)
+	}
+	s.sleepUntil(15)
+	s.submit("flood", "whale", 200, 300)
+	s.sleepUntil(100)
+	s.submit("reserved", s.small[0], 8, 300)
+	s.sleepUntil(110)
+	longest, _ := s.measure("reserved", 90)
+	return map[string]float64{"reserved-max-s": longest}
+}
+
+// share adds a backlog in the second cell to two in the first.
+func (s *fleetScene) share() map[string]float64 {
+	s.submit("flood", "whale", 400, 20)
+	s.submit("flood", "neighbor", 400, 20)
+	s.sleepUntil(50)
+	s.submit("third", s.small[0], 400, 20)
+	s.sleepUntil(170)
+	_, third := s.measure("third", 130)
+	return map[string]float64{"third-slots": third}
+}
+
+// moveWhale migrates the whale to the spare, and returns the time of the cutover.
+func (s *fleetScene) moveWhale() float64 {
+	s.cli("tenant", "update", "whale", "--cell", dedicated)
+	s.cli("migrate", "start", "--tenant", "whale", "--to-cell", dedicated)
+	const timeout = 300
+	for s.whale.now().GetState() != pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+		if s.now() > timeout || !s.sleepUntil(s.now()+0.5) {
+			s.b.Errorf("the migration did not cut over: %v", s.whale.now())
+			break
+		}
+	}
+	return s.now()
+}
+
+// mixedWhale moves a tenant that has short jobs beside a backlog of long ones.
+func (s *fleetScene) mixedWhale() map[string]float64 {
+	s.shortJobs([]string{"whale"}, 4, math.Inf(1))
+	s.sleepUntil(25)
+	s.submit("flood", "whale", 1000, 15)
+	s.sleepUntil(40)
+	cutover := s.moveWhale()
+	s.sleepUntil(cutover + 30)
+	wait, _ := s.measure("short", cutover)
+	return map[string]float64{"whale-p95-s": wait}
+}
+
+// shortWhale moves a tenant that has a large backlog of short jobs.
+func (s *fleetScene) shortWhale() map[string]float64 {
+	s.shortJobs([]string{"neighbor"}, 1, math.Inf(1))
+	s.submit("flood", "whale", 16_000, 1)
+	s.sleepUntil(60)
+	_, before := s.measure("flood", 50)
+	cutover := s.moveWhale()
+	s.sleepUntil(cutover + 10)
+	_, after := s.measure("flood", cutover)
+	return map[string]float64{"whale-slots-before": before, "whale-slots-after": after}
+}

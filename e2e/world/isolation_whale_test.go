@@ -1,0 +1,85 @@
+package world
+
+import (
+	"testing"
+
+	"github.com/fairlead/fairlead/e2e/testenv"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// whaleSceneMax limits a scene with a migration, in seconds.
+const whaleSceneMax = 500
+
+// startWhale returns a tenant that is free to move, and starts its neighbors' short jobs.
+func (r *isolationRig) startWhale() []string {
+	r.steady("quiet", r.tenants("quiet", r.a, 20), shortJobs, 0.06, whaleSceneMax)
+	whale := r.tenants("whale", r.a, 1)
+	r.insist(&pb.UpdateTenantRequest{Id: whale[0], Placement: &pb.PlacementRules{}})
+	return whale
+}
+
+// awaitCutover waits until a tenant's migration has cut over, and returns the time.
+func (r *isolationRig) awaitCutover(tenant string) float64 {
+	var resp *pb.GetMigrationResponse
+	for r.now() < whaleSceneMax && r.sleepUntil(r.now()+1) {
+		// The call fails until the autopilot has started the migration.
+		resp, _ = call[*pb.GetMigrationResponse](r.client, &pb.GetMigrationRequest{Tenant: tenant})
+		if resp.GetMigration().GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER {
+			return r.now()
+		}
+	}
+	r.Fatalf("the migration did not cut over: %v\n%v", resp, r.insist(&pb.PlanPlacementRequest{}))
+	return 0
+}
+
+// checkMove compares the slots of a whale's backlog before and after its move, and checks the waits
+// of its own and its neighbors' short jobs since the move began.
+func (r *isolationRig) checkMove(began, before, after, costMax float64) {
+	own, others := r.p95("whale", began), r.p95("quiet", began)
+	r.Logf("backlog %.1f slots before, %.1f throughout and %.1f after; p95 %.1f s, neighbors %.1f s; %.0f s",
+		before, r.held("flood", began), after, own, others, r.now()-began)
+	if own > 1 || others > 1 {
+		r.Error("short jobs wait longer than 1 s")
+	}
+	if after < before-costMax {
+		r.Error("the workers did not follow the backlog")
+	}
+}
+
+func TestIsolationOfAMovingWhale(t *testing.T) {
+	t.Parallel()
+	if !testenv.Full() && *isolationSeeds == "" {
+		t.Skipf("set %s to run it", testenv.FullVariable)
+	}
+	long := longJobs(30, 90)
+	for name, backlog := range map[string]jobKind{"two-classes": long, "one-class": long.interactive()} {
+		eachIsolationRun(t, name, "12x4 100x1", func(t *testing.T, s scenario, fleet []workerSpec) {
+			runIsolation(t, s, 1, fleet, func(r *isolationRig) {
+				whale := r.startWhale()
+				r.steady("whale", whale, shortJobs, 0.1, whaleSceneMax)
+				r.sleepUntil(60)
+				r.flood("flood", whale, backlog, whaleSceneMax)
+				r.sleepUntil(90)
+				before := r.held("flood", 70)
+				r.insist(&pb.StartMigrationRequest{Tenant: whale[0], Target: cellNames[2]})
+				cutover := r.awaitCutover(whale[0])
+				r.sleepUntil(cutover + 40)
+				// The neighbors now have headroom of their own, in whole workers.
+				r.checkMove(90, before, r.held("flood", cutover+10), 4+r.slots/10)
+			})
+		})
+	}
+}
+
+// The autopilot finds a whale with a backlog of short jobs and moves it under the default canary.
+func TestIsolationUnderTheAutopilot(t *testing.T) {
+	t.Parallel()
+	runIsolation(t, scenario{seed: 1, whales: true}, 1, workersOf(4, 4), func(r *isolationRig) {
+		whale := r.startWhale()
+		r.flood("flood", whale, longJobs(1, 2), 200)
+		cutover := r.awaitCutover(whale[0])
+		r.sleepUntil(cutover + 10)
+		// The whale must have three of the four workers, less a slot of headroom.
+		r.checkMove(0, 12, r.held("flood", cutover), 1.5)
+	})
+}

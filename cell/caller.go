@@ -72,7 +72,13 @@ type Caller struct {
 	Organization OrganizationID `json:",omitempty"`
 	// Named is set if the request named Tenant and the API key is not that tenant's own.
 	Named bool `json:",omitempty"`
+	// Epoch is an epoch that Tenant had when the request was authenticated. It tells the tenant from
+	// a later one with the same id. It is 0 if the gateway runs an earlier release.
+	Epoch Epoch `json:",omitempty"`
 }
+
+// Predates reports whether the caller acts for the tenant that was deleted at that epoch.
+func (c Caller) Predates(deleted Epoch) bool { return c.Epoch != 0 && c.Epoch < deleted }
 
 // Operates reports whether the caller acts for a tenant as an operator. Such requests are audited.
 func (c Caller) Operates() bool {

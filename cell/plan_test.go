@@ -14,6 +14,7 @@ func TestPlansCarryTheWholePolicy(t *testing.T) {
 			Tenant: plan.Tenant, Organization: plan.Organization, Groups: plan.Groups, Plan: plan.Plan,
 			Pauses: plan.Pauses, DataKey: plan.DataKey, Epoch: plan.Epoch, QuotaResets: plan.QuotaResets,
 			PlanSchedules: plan.PlanSchedules, PlanJoined: plan.PlanJoined,
+			PredecessorEpoch: plan.PredecessorEpoch,
 		}
 		if got := own.Inherit(&plan, 0); got != plan {
 			t.Fatalf("inherits %+v", got)

@@ -51,6 +51,9 @@ type TenantPolicy struct {
 	// Epoch increases with every change of the record, or of the assignment that makes this cell
 	// the lanes' home. It is at least 1.
 	Epoch Epoch
+	// PredecessorEpoch is the epoch at which an earlier tenant with this id was deleted, or 0. The
+	// control plane adds it when it sends the policy. It needs Level7.
+	PredecessorEpoch Epoch
 }
 
 // OrganizationPolicy holds the entitlements and limits that an organization's tenants share, as

@@ -173,6 +173,32 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 	})
 }
 
+// The successor is in a cell that never had the deleted tenant, and then under a new leader.
+func TestDeletedTenantsKeysDoNotReachItsSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := openEmpty(t, nil)
+		successor := cell.TenantPolicy{
+			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2, PredecessorEpoch: erasedAt,
+		}
+		if err := first.Configure(t.Context(), nil, []cell.TenantPolicy{successor}); err != nil {
+			t.Fatal(err)
+		}
+		current, old, oldWorker := application("acme"), application("acme"), tenantWorker("acme")
+		current.Epoch, old.Epoch, oldWorker.Epoch = erasedAt+1, 2, 2
+		id := first.submit(as(t.Context(), current), markedJob(batch, 1))
+		for _, w := range []*world{first, first.restored(bytes.NewReader(first.saved()))} {
+			ctx := as(t.Context(), old)
+			_, err := w.Jobs().Submit(ctx, &fairleadv1.SubmitRequest{Job: markedJob(batch, 2)})
+			refused(t, "a submission", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+			_, err = w.Jobs().GetJob(ctx, &fairleadv1.GetJobRequest{JobId: id})
+			refused(t, "a read", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+			_, err = w.Workers().Lease(as(t.Context(), oldWorker),
+				&fairleadv1.LeaseRequest{Operations: []string{secretMarker}})
+			refused(t, "a lease", err, connect.CodeNotFound, rejection.ReasonNotFound, "")
+		}
+	})
+}
+
 func TestCloseTenantThatWasNeverHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openEmpty(t, nil)

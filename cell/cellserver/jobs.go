@@ -38,7 +38,7 @@ func (s *Server) CallerTenant(ctx context.Context) (cell.TenantID, error) {
 	if !ok || c.Tenant == "" {
 		return "", errNoCaller
 	}
-	return c.Tenant, nil
+	return c.Tenant, s.predecessors.check(c)
 }
 
 // Submit accepts one job.

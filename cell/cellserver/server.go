@@ -36,6 +36,8 @@ type Server struct {
 	limited    limitedCounts
 	hits       hits
 	rejections rejectionLog
+
+	predecessors predecessors
 }
 
 // New returns a server on a new, empty replica, or an error if cfg is invalid. Package cellnode
@@ -86,6 +88,7 @@ func (s *Server) Hooks() []replica.Hooks {
 		{Run: s.Bulks().runBulks},
 		s.scans.hooks(),
 		{Run: s.postCallbacks},
+		{Review: s.predecessors.review, Authorize: s.authorize},
 	}
 	if t := newJobTracer(s.cfg.Tracer); t != nil {
 		hooks = append(hooks, replica.Hooks{BeforeApply: t.before, Applied: t.after, AfterUnlock: t.record})

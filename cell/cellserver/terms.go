@@ -86,6 +86,7 @@ func (s *Server) checkResult(id cell.JobID, result *engine.Payload) error {
 
 // LearnLevel raises the feature level to the level that policies need. The control plane sends a
 // policy only when every agent understands it, and the policy may arrive before the new level does.
+// It must be called before they are stored, because it also fences the tenants' predecessors.
 func (s *Server) LearnLevel(policies ...cell.TenantPolicy) {
 	for _, p := range policies {
 		terms, _ := p.Terms.Level()
@@ -98,6 +99,10 @@ func (s *Server) LearnLevel(policies ...cell.TenantPolicy) {
 		if p.QuotaResets != "" || p.Budgets != "" || p.Plan != "" || p.TimeZone != "" ||
 			p.PlanSchedules != "" {
 			s.replica.RaiseLevel(cell.Level6)
+		}
+		if p.PredecessorEpoch != 0 {
+			s.replica.RaiseLevel(cell.Level7)
+			s.predecessors.add(&p)
 		}
 	}
 }

@@ -58,40 +58,49 @@ func (w *wire) policyMore(p *cell.TenantPolicy) {
 	signed(w, &p.RunningMax)
 	signed(w, &p.Starts.Jobs)
 	signed(w, &p.Starts.Per)
-	scheduled := p.TimeZone != "" || p.PlanSchedules != "" || p.PlanJoined != 0
+	w.policyOptional(p)
+}
+
+// policyOptional encodes the fields that releases have appended, up to the last one that is set.
+func (w *wire) policyOptional(p *cell.TenantPolicy) {
+	reused := p.PredecessorEpoch != 0
+	scheduled := p.TimeZone != "" || p.PlanSchedules != "" || p.PlanJoined != 0 || reused
 	planned := p.Plan != "" || scheduled
 	later := p.QuotaResets != "" || p.Budgets != "" || planned
 	paused := p.Pauses != "" || p.Quotas != "" || p.DataKey != "" || later
 	terms := p.Terms != cell.Terms{} || paused
 	if w.more(p.Groups != 0 || terms) {
 		unsigned(w, &p.Groups)
-		if w.more(terms) {
-			w.terms(&p.Terms)
-			if w.more(paused) {
-				text(w, &p.Pauses)
-				w.valid(p.Pauses.Valid(), "invalid pauses")
-				if w.more(p.Quotas != "" || p.DataKey != "" || later) {
-					text(w, &p.Quotas)
-					if w.more(p.DataKey != "" || later) {
-						text(w, &p.DataKey)
-						if w.more(later) { // the fields of cell.Level6
-							text(w, &p.QuotaResets)
-							if w.more(p.Budgets != "" || planned) {
-								text(w, &p.Budgets)
-								if w.more(planned) {
-									text(w, &p.Plan)
-									if w.more(scheduled) {
-										text(w, &p.TimeZone)
-										text(w, &p.PlanSchedules)
-										signed(w, &p.PlanJoined)
-									}
-								}
-							}
-						}
-					}
-				}
-			}
-		}
+	}
+	if w.more(terms) {
+		w.terms(&p.Terms)
+	}
+	if w.more(paused) {
+		text(w, &p.Pauses)
+		w.valid(p.Pauses.Valid(), "invalid pauses")
+	}
+	if w.more(p.Quotas != "" || p.DataKey != "" || later) {
+		text(w, &p.Quotas)
+	}
+	if w.more(p.DataKey != "" || later) {
+		text(w, &p.DataKey)
+	}
+	if w.more(later) { // the fields of cell.Level6
+		text(w, &p.QuotaResets)
+	}
+	if w.more(p.Budgets != "" || planned) {
+		text(w, &p.Budgets)
+	}
+	if w.more(planned) {
+		text(w, &p.Plan)
+	}
+	if w.more(scheduled) {
+		text(w, &p.TimeZone)
+		text(w, &p.PlanSchedules)
+		signed(w, &p.PlanJoined)
+	}
+	if w.more(reused) { // cell.Level7
+		unsigned(w, &p.PredecessorEpoch)
 	}
 }
 

@@ -15,6 +15,9 @@ type waiter struct{ done chan struct{} }
 // Do passes a call to the leader and waits for it to finish. If ctx is done first, Do returns ctx's
 // error. The call then continues with an unknown outcome, and its results must not be read.
 func (r *Replica) Do(ctx context.Context, c *leader.Call) error {
+	if err := r.authorize(ctx); err != nil {
+		return err
+	}
 	w := &waiter{done: make(chan struct{})}
 	c.Owner = w
 	r.inbox.Lock()

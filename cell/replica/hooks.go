@@ -13,6 +13,9 @@ import (
 type Hooks struct {
 	// BeforeLead runs without the lock before a leadership begins. An error aborts Lead.
 	BeforeLead func(context.Context) error
+	// Authorize may reject the request of a context. It runs without the lock, just before a call
+	// is queued and just after a read.
+	Authorize func(context.Context) error
 	// Review runs under the lock for every tenant when a leadership begins.
 	Review func(*engine.Tenant)
 	// LeaderBuilt runs under the lock before a new or rebuilt leader is installed.
@@ -119,4 +122,15 @@ func (r *Replica) afterUnlock() {
 			f()
 		}
 	}
+}
+
+func (r *Replica) authorize(ctx context.Context) error {
+	for i := range r.hooks {
+		if f := r.hooks[i].Authorize; f != nil {
+			if err := f(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/fairlead/fairlead/cell/engine"
@@ -89,7 +90,7 @@ func (r *Replica) Read(ctx context.Context, look func() error) error {
 	if r.Confirm(ctx, term) != nil {
 		return ErrNotLeading
 	}
-	return err
+	return cmp.Or(r.authorize(ctx), err)
 }
 
 // ReadView is Read for a function that runs entirely under the lock.

@@ -115,5 +115,6 @@ func Policy(w *Wire, num int, p *cell.TenantPolicy) {
 		Text(w, 121, &p.PlanSchedules)
 		Number(w, 122, &p.PlanJoined)
 		Text(w, 140, &p.Plan)
+		Number(w, 150, &p.PredecessorEpoch)
 	})
 }

@@ -84,6 +84,9 @@ func (c *contractService) contract(
 		return nil, err
 	}
 	v := c.machine.View()
+	if caller.Predates(v.PredecessorEpoch(caller.Tenant)) {
+		return nil, &state.NotFoundError{Kind: state.KindTenant, ID: string(caller.Tenant)}
+	}
 	f := &contract.Facts{Now: c.instant(), Tenant: t, Price: price, Operator: caller.Operates()}
 	if err := c.describeHome(ctx, v, f); err != nil {
 		return nil, err

@@ -151,11 +151,11 @@ func (o *pendingTenants) takeToken(now time.Time, key command.KeyID, rate int) e
 	return nil
 }
 
-// Tenant returns the organization of a tenant, for a gateway in the same process. It returns false
-// for one that does not exist, or whose cell may not know it yet. It does not block.
-func (s *Server) Tenant(id cell.TenantID) (parent cell.OrganizationID, known bool) {
+// Tenant returns a tenant's organization and epoch, for a gateway in the same process. It returns
+// false for one that does not exist, or whose cell may not know it yet. It does not block.
+func (s *Server) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool) {
 	t, ok := s.machine.View().Tenant(id)
-	return t.Policy.Organization, ok && !s.pending.has(id)
+	return t.Policy.Organization, t.Policy.Epoch, ok && !s.pending.has(id)
 }
 
 // FindTenant returns the organization of a tenant once jobs can be submitted for it. It creates a
@@ -167,8 +167,8 @@ func (s *Server) FindTenant(
 	return serve(ctx, s, req, s.lookUp)
 }
 
-func foundResponse(organization cell.OrganizationID) *fairleadv1.FindTenantResponse {
-	return &fairleadv1.FindTenantResponse{Organization: string(organization)}
+func foundResponse(parent cell.OrganizationID, epoch cell.Epoch) *fairleadv1.FindTenantResponse {
+	return &fairleadv1.FindTenantResponse{Organization: string(parent), Epoch: uint64(epoch)}
 }
 
 func (s *Server) lookUp(
@@ -200,8 +200,8 @@ func (s *Server) lookUp(
 		if lookup.err != nil && lookup.key == req.GetKey() && lookup.create == req.GetCreate() {
 			return nil, lookup.err
 		}
-		if parent, ok := s.Tenant(id); ok {
-			return foundResponse(parent), nil
+		if parent, epoch, ok := s.Tenant(id); ok {
+			return foundResponse(parent, epoch), nil
 		}
 	}
 }
@@ -219,7 +219,7 @@ func (s *Server) findTenant(
 	}
 	view := s.machine.View()
 	if t, ok := view.Tenant(id); ok {
-		return foundResponse(t.Policy.Organization), s.topology.awaitTenant(ctx, r, id)
+		return foundResponse(t.Policy.Organization, t.Policy.Epoch), s.topology.awaitTenant(ctx, r, id)
 	}
 	k, _ := view.Key(command.KeyID(req.GetKey()))
 	// An organization's key learns nothing about other organizations' tenants.
@@ -260,7 +260,7 @@ func (s *Server) findTenant(
 	if _, exists := errors.AsType[*state.ExistsError](err); exists { // an operator created it first
 		t, err = s.tenant("id", string(id))
 	}
-	return foundResponse(t.Policy.Organization), err
+	return foundResponse(t.Policy.Organization, t.Policy.Epoch), err
 }
 
 // firstUseOf returns the command with which the key creates the tenant, or why it may not.

@@ -149,11 +149,16 @@ func (c Config) withDefaults() Config {
 // unknown, revoked or expired. It reads an immutable view, so it never blocks and a revocation
 // takes effect as soon as it is applied.
 func (s *Server) Lookup(hash [sha256.Size]byte) (cell.Caller, bool) {
-	k, ok := s.machine.latest.Load().keyByHash(hash)
+	latest := s.machine.latest.Load()
+	k, ok := latest.keyByHash(hash)
 	if !ok || !k.LiveAt(s.instant()) {
 		return cell.Caller{}, false
 	}
-	return k.Caller(), true
+	c := k.Caller()
+	if c.Tenant != "" {
+		c.Epoch = latest.view.TenantEpoch(c.Tenant)
+	}
+	return c, true
 }
 
 // actorLocal is the audit log's actor for requests without an API key, which come from the process

@@ -142,9 +142,11 @@ func (v View) TenantsIn(id cell.ID) []cell.TenantID {
 // tenants, if the cell must know the tenant.
 func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
 	t, _ := v.Tenant(tenant)
-	// A single process registers no agents and never raises the recorded level.
-	if v.head.cluster.FeatureLevel >= cell.Level6 || v.agents.len() == 0 {
+	if v.cellsSupport(cell.Level6) {
 		t.Policy.Plan = t.Plan
+	}
+	if v.cellsSupport(cell.Level7) {
+		t.Policy.PredecessorEpoch = v.PredecessorEpoch(tenant)
 	}
 	t.Policy.PlanSchedules = v.schedulesOf(t.Plan)
 	t.Policy.Pauses = v.PausesOf(t)
@@ -160,6 +162,12 @@ func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, boo
 	}
 	t.Policy.Groups = m.Groups[m.side(id)]
 	return t.Policy, true
+}
+
+// cellsSupport reports whether policies may have the fields of a feature level. A single process
+// registers no agents and never raises the recorded level.
+func (v View) cellsSupport(level int) bool {
+	return v.head.cluster.FeatureLevel >= level || v.agents.len() == 0
 }
 
 // Unplaced returns the unassigned tenants whose id is above after, ordered by id.

@@ -83,6 +83,23 @@ func (v View) Deleted(id cell.TenantID) bool {
 	return v.deletions.has(string(id)) && !v.tenants.has(string(id))
 }
 
+// TenantEpoch returns the tenant's epoch, or 0 if there is no such tenant.
+func (v View) TenantEpoch(id cell.TenantID) cell.Epoch {
+	if row := v.tenants.ref(string(id)); row != nil {
+		return row.epoch
+	}
+	return 0
+}
+
+// PredecessorEpoch returns the epoch at which an earlier tenant with the same id was deleted, or 0
+// if no such receipt is stored.
+func (v View) PredecessorEpoch(id cell.TenantID) cell.Epoch {
+	if d := v.deletions.ref(string(id)); d != nil && d.Epoch < v.TenantEpoch(id) {
+		return d.Epoch
+	}
+	return 0
+}
+
 // firstEpoch returns the epoch of a new tenant. Cells remember the epoch at which an id was
 // deleted, even after its receipt is dropped here, and accept only later epochs.
 func (s *State) firstEpoch() cell.Epoch { return s.head.deletedEpoch + 1 }

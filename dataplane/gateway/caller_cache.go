@@ -73,6 +73,6 @@ func remember[K comparable, V any](mu *sync.Mutex, cache *map[K]V, key K, value 
 
 func sameCaller(a, b cell.Caller) bool {
 	return a.Key == b.Key && a.Tenant == b.Tenant && a.Organization == b.Organization &&
-		a.Named == b.Named && slices.Equal(a.Permissions, b.Permissions) &&
+		a.Named == b.Named && a.Epoch == b.Epoch && slices.Equal(a.Permissions, b.Permissions) &&
 		slices.Equal(a.Operations, b.Operations)
 }

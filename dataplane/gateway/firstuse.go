@@ -51,7 +51,7 @@ func (g *Gateway) serveFirstUse(
 		switch {
 		case u.exists:
 			again := plainRequest(r)
-			again.proc, again.caller, again.origin = initial.proc, c, initial.origin
+			again.proc, again.caller, again.origin = initial.proc, u.caller, initial.origin
 			g.serveAuthorized(ctx, w, again, next)
 		case u.err != nil:
 			g.reject(w, r, u.err)
@@ -95,6 +95,7 @@ func (u *firstUse) offer(ctx context.Context, work *pb.FirstWork) *pb.FirstWorkR
 		u.err = rejectAbsentTenant(c, c.Tenant, nil) // an operator created it meanwhile
 	default:
 		u.exists = true
+		u.caller.Epoch = cell.Epoch(found.GetEpoch())
 	}
 	return found.GetResponse()
 }

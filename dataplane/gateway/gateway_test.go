@@ -182,9 +182,9 @@ func identities() (map[string]identity, fakeDirectory) {
 // fakeTenants are the organizations of tenants.
 type fakeTenants map[cell.TenantID]cell.OrganizationID
 
-func (f fakeTenants) Tenant(id cell.TenantID) (cell.OrganizationID, bool) {
+func (f fakeTenants) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool) {
 	o, ok := f[id]
-	return o, ok
+	return o, 0, ok
 }
 
 func (f fakeTenants) FindTenant(

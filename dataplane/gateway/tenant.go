@@ -24,9 +24,9 @@ const (
 
 // Tenants resolves the tenants that requests name.
 type Tenants interface {
-	// Tenant returns a tenant's organization, or false if this gateway does not know the tenant. It
-	// is called for each request that names a tenant, and must not block.
-	Tenant(id cell.TenantID) (parent cell.OrganizationID, known bool)
+	// Tenant returns a tenant's organization and epoch, or false if this gateway does not know the
+	// tenant. It is called for each request that names a tenant, and must not block.
+	Tenant(id cell.TenantID) (parent cell.OrganizationID, epoch cell.Epoch, known bool)
 	// FindTenant asks the control plane, which may create the tenant. Its error is typed, and has
 	// the code not_found for a missing tenant.
 	FindTenant(context.Context, *fairleadv1.FindTenantRequest) (*fairleadv1.FindTenantResponse, error)
@@ -39,6 +39,9 @@ func (g *Gateway) actFor(ctx context.Context, r *request, c cell.Caller) (cell.C
 	proc := r.proc
 	if proc.Scope == 0 {
 		return c, nil // grpcurl sends the headers of its actual call with its reflection requests
+	}
+	if c.Tenant != "" && c.Epoch == 0 && g.cfg.Tenants != nil { // a person's session has only the id
+		_, c.Epoch, _ = g.cfg.Tenants.Tenant(c.Tenant)
 	}
 	if len(r.tenants) == 0 {
 		if proc.ForTenant && c.Tenant == "" {
@@ -60,7 +63,7 @@ func (g *Gateway) actFor(ctx context.Context, r *request, c cell.Caller) (cell.C
 	case g.cfg.Tenants == nil:
 		return c, rejectNoTenant(r.path, proc, c)
 	}
-	parent, known := g.cfg.Tenants.Tenant(id)
+	parent, epoch, known := g.cfg.Tenants.Tenant(id)
 	// The gateway may not know yet that the tenant has joined the organization.
 	if !known || c.Organization != "" && parent != c.Organization {
 		found, err := g.findTenant(ctx, proc, c, id)
@@ -71,12 +74,12 @@ func (g *Gateway) actFor(ctx context.Context, r *request, c cell.Caller) (cell.C
 			c.Tenant, c.Named = id, true
 			return c, errFirstUse
 		}
-		parent = cell.OrganizationID(found.GetOrganization())
+		parent, epoch = cell.OrganizationID(found.GetOrganization()), cell.Epoch(found.GetEpoch())
 	}
 	if c.Organization != "" && parent != c.Organization {
 		return c, rejectAbsentTenant(c, id, nil)
 	}
-	c.Tenant, c.Named = id, true
+	c.Tenant, c.Named, c.Epoch = id, true, epoch
 	return c, nil
 }
 

@@ -199,6 +199,12 @@ func (t *Table) Lookup(h Hash, now cell.Instant) (cell.Caller, bool) {
 	if !ok || k.Expires != 0 && now >= k.Expires {
 		return cell.Caller{}, false
 	}
+	if k.Caller.Tenant != "" {
+		k.Caller.Epoch = 1 // without a route, nothing shows that it is a successor
+		if l, ok := t.lanes.get(k.Caller.Tenant); ok {
+			k.Caller.Epoch = l.Epoch
+		}
+	}
 	return k.Caller, true
 }
 

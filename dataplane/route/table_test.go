@@ -75,6 +75,15 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestCallerHasItsTenantsEpoch(t *testing.T) {
+	tab := whole().Apply(route.Update{Index: 11, TenantsRemoved: []cell.TenantID{"t2"}})
+	for key, want := range map[int]cell.Epoch{1: 3, 2: 1, 3: 0} {
+		if c, _ := tab.Lookup(hashOf(key), 0); c.Epoch != want {
+			t.Errorf("key %d has epoch %d, want %d", key, c.Epoch, want)
+		}
+	}
+}
+
 // A key has expired from its time on.
 func TestExpiry(t *testing.T) {
 	tab := whole()

@@ -50,6 +50,7 @@ func testFirstUse(t *testing.T, config client.Config) {
 	t.Cleanup(admin.Close)
 	t.Run("only accepted work", func(t *testing.T) { platform{t, config, admin}.testAcceptedWork() })
 	t.Run("organizations", func(t *testing.T) { platform{t, config, admin}.testPrefixes() })
+	t.Run("reused id", func(t *testing.T) { platform{t, config, admin}.testReusedID() })
 	t.Run("limit per key", func(t *testing.T) { platform{t, config, admin}.testKeyLimit() })
 }
 

@@ -93,9 +93,9 @@ type tenantDirectory struct {
 	control rpc.RegistryServiceClient
 }
 
-func (d tenantDirectory) Tenant(id cell.TenantID) (cell.OrganizationID, bool) {
+func (d tenantDirectory) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool) {
 	lane, ok := d.watcher.Table().Lane(id)
-	return lane.Organization, ok
+	return lane.Organization, lane.Epoch, ok
 }
 
 func (d tenantDirectory) FindTenant(

@@ -21,7 +21,7 @@ func PolicyMessage(p cell.TenantPolicy) *fairleadv1.TenantPromise {
 		BacklogJobsMax: p.BacklogJobsMax, BacklogBytesMax: p.BacklogBytesMax, Epoch: uint64(p.Epoch),
 		Groups: p.Groups, Terms: p.Terms.ByName(), Quotas: p.Quotas.Texts(), DataKey: string(p.DataKey),
 		QuotaResets: string(p.QuotaResets), Budgets: string(p.Budgets),
-		Plan:     string(p.Plan),
+		Plan: string(p.Plan), PredecessorEpoch: uint64(p.PredecessorEpoch),
 		TimeZone: string(p.TimeZone), PlanJoined: int64(p.PlanJoined),
 	}
 	if p.PlanSchedules != "" {
@@ -75,7 +75,7 @@ func ParsePolicy(field string, m *fairleadv1.TenantPromise) (cell.TenantPolicy, 
 		Groups: m.GetGroups(), Epoch: cell.Epoch(m.GetEpoch()), Terms: terms.Onto(cell.Terms{}),
 		Pauses: pauses, Quotas: quotas, DataKey: cell.DataKey(m.GetDataKey()),
 		QuotaResets: cell.QuotaResets(m.GetQuotaResets()), Budgets: cell.BudgetList(m.GetBudgets()),
-		Plan:     cell.PlanID(m.GetPlan()),
+		Plan: cell.PlanID(m.GetPlan()), PredecessorEpoch: cell.Epoch(m.GetPredecessorEpoch()),
 		TimeZone: cell.TimeZone(m.GetTimeZone()), PlanJoined: cell.Instant(m.GetPlanJoined()),
 		PlanSchedules: cell.PlanSchedules(m.GetPlanSchedules()),
 	}, cmp.Or(badTerm, badPause, badQuota)

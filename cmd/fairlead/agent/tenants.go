@@ -26,10 +26,10 @@ func newRemoteTenants(w *forward.Watcher, transport http.RoundTripper) remoteTen
 
 // Tenant implements gateway.Tenants. Below the feature level that lets requests name tenants, every
 // tenant is unknown, so that the control plane is asked and explains the problem.
-func (t remoteTenants) Tenant(id cell.TenantID) (parent cell.OrganizationID, known bool) {
+func (t remoteTenants) Tenant(id cell.TenantID) (cell.OrganizationID, cell.Epoch, bool) {
 	table := t.watcher.Table()
 	lane, ok := table.Lane(id)
-	return lane.Organization, ok && table.FeatureLevel() >= cell.Level3
+	return lane.Organization, lane.Epoch, ok && table.FeatureLevel() >= cell.Level3
 }
 
 // FindTenant implements gateway.Tenants.

@@ -60,7 +60,6 @@ func (g *Group) Bar() bool {
 // guardRequests holds requests back from Raft if the replica needs admission. It must be called
 // before Raft starts.
 func (g *Group) guardRequests() error {
-	n := g.network
 	// Only a request that was let through can have stored a term.
 	term, err := readNumber(g.files.votes, keyCurrentTerm)
 	if err != nil {
@@ -69,36 +68,9 @@ func (g *Group) guardRequests() error {
 	if !g.cfg.AwaitAdmission || !g.files.fresh || len(g.cfg.Voters) > 0 || term > 0 ||
 		g.Incarnation() != "" {
 		g.Admit()
-		return nil
 	}
-	all, allowed := n.requests, make(chan raft.RPC)
-	n.requests = allowed
-	g.watching.Go(func() { n.filter(all, allowed) })
 	return nil
 }
-
-// filter forwards the requests that admission allows, until the network closes.
-func (n *network) filter(all <-chan raft.RPC, allowed chan<- raft.RPC) {
-	for {
-		select {
-		case rpc := <-all:
-			if !n.admission.allows(rpc.Command) {
-				rpc.Respond(nil, errNotAdmitted)
-				continue
-			}
-			select {
-			case allowed <- rpc:
-			case <-n.closed:
-				return
-			}
-		case <-n.closed:
-			return
-		}
-	}
-}
-
-// Consumer implements raft.Transport.
-func (n *network) Consumer() <-chan raft.RPC { return n.requests }
 
 // peerSeparator occurs in no address.
 const peerSeparator = "@"

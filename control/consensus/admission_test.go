@@ -20,8 +20,8 @@ func answers(from *replica, id, address string) (answered int) {
 			&raft.RequestVoteResponse{}),
 		n.RequestPreVote(peer, at, &raft.RequestPreVoteRequest{RPCHeader: header, LastLogIndex: 9},
 			&raft.RequestPreVoteResponse{}),
-		n.AppendEntries(peer, at, &raft.AppendEntriesRequest{RPCHeader: header},
-			&raft.AppendEntriesResponse{}),
+		n.NetworkTransport.AppendEntries(peer, peerAddress(peer, at),
+			&raft.AppendEntriesRequest{RPCHeader: header}, &raft.AppendEntriesResponse{}),
 	} {
 		if err == nil {
 			answered++

@@ -72,18 +72,20 @@ func (c *clocks) doubts() bool {
 	return c.jury.Doubts(c.read())
 }
 
-// answer writes the current time to a connection that requested it.
-func (c *clocks) answer(conn net.Conn) error {
+// answerPeer serves a connection that began with a time request. Reports may follow.
+func (g *Group) answerPeer(conn net.Conn) {
 	//nolint:gosec // read back the same
-	_, err := conn.Write(binary.BigEndian.AppendUint64(nil, uint64(c.wall().UnixNano())))
-	return err
+	_, err := conn.Write(binary.BigEndian.AppendUint64(nil, uint64(g.clocks.wall().UnixNano())))
+	if err == nil {
+		g.answerReports(conn)
+	}
 }
 
 // answeringConn is an accepted connection that intercepts time requests. To Raft, such a connection
 // appears closed.
 type answeringConn struct {
 	net.Conn
-	clocks *clocks
+	answer func(net.Conn)
 	begun  bool
 }
 
@@ -97,9 +99,7 @@ func (c *answeringConn) Read(b []byte) (int, error) {
 	if b[0] != clockRequest {
 		return n, err
 	}
-	if err := c.clocks.answer(c.Conn); err != nil {
-		return 0, err
-	}
+	c.answer(c.Conn)
 	return 0, io.EOF
 }
 
@@ -254,9 +254,7 @@ func (g *Group) transferUnready(ctx context.Context) error {
 	if !ok {
 		return fmt.Errorf("%w: no other voter responds", ErrNotApplied)
 	}
-	return g.await(ctx, func() raft.Future {
-		return g.raft.LeadershipTransferToServer(next.ID, next.Address)
-	}, func() {})
+	return g.transferTo(ctx, next)
 }
 
 // checkClockBeforeServing runs after this replica is elected and before it serves. It returns once

@@ -49,10 +49,11 @@ func TestWrongClockDoesNotLead(t *testing.T) {
 	}
 	off["a"].Store(0)
 	c.await("the clock is correct again", func() bool { return !odd.Clocks().Wrong && !odd.DoubtsClock() })
-	c.await("a leads", func() bool { return c.leader().id == "a" || c.leader().group.Transfer(testContext(t), "a") == nil })
-	if leader := c.leader("b", "c"); leader.id != "a" {
-		t.Errorf("%s leads", leader.id)
-	}
+	c.await("a serves", func() bool {
+		leader := c.leader()
+		_ = leader.group.Transfer(testContext(t), "a") // on a busy machine another replica may win
+		return leader.id == "a"
+	})
 }
 
 // TestClockSetWhileLeading sets the clock of a leader ahead: it is doubted at once, before the next

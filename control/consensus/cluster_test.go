@@ -411,39 +411,6 @@ func TestVerifyIgnoresEarlierAnswers(t *testing.T) {
 	}
 }
 
-// TestCloseWaitsForHeartbeats closes a follower while it handles a heartbeat, which may write the term: the store must still
-// be there. Raft panics when it is not, and waits for no heartbeat.
-func TestCloseWaitsForHeartbeats(t *testing.T) {
-	c := newCluster(t, nil, "a", "b", "c")
-	c.propose(10)
-	follower := c.followers()[0]
-	network, guard := follower.group.network, follower.group.files.guard
-	entered, release, written := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	var once sync.Once
-	network.SetHeartbeatHandler(func(raft.RPC) {
-		once.Do(func() {
-			close(entered)
-			<-release
-			written <- guard.SetUint64([]byte(keyCurrentTerm), follower.group.raft.CurrentTerm())
-		})
-	})
-	<-entered
-	closed := make(chan struct{})
-	go func() {
-		defer close(closed)
-		c.stop(follower)
-	}()
-	for !guard.closed.Load() && network.beats.TryRLock() { // until Close has gone on, or waits
-		network.beats.RUnlock()
-		runtime.Gosched()
-	}
-	close(release)
-	if err := <-written; err != nil {
-		t.Errorf("a heartbeat that came before Close: %v", err)
-	}
-	<-closed
-}
-
 // TestPartitionedLeaderStepsDown cuts the leader off with proposals on it. It notices, and what it alone has stored gives way to what the others
 // agreed on, before and after a restart.
 func TestPartitionedLeaderStepsDown(t *testing.T) {
@@ -674,9 +641,9 @@ func TestMembershipIsChangedByTheLeader(t *testing.T) {
 	c.converge(acked)
 }
 
-// TestDivergedTailIsNoticed makes the case of hashicorp/raft#697: a replica whose log went further than the others agreed on,
-// and they have compacted where it parted. It is told apart from one that catches up, and a restart mends it.
-func TestDivergedTailIsNoticed(t *testing.T) {
+// TestOverruledTailIsReplaced starts a replica with a long uncommitted log, whose first conflict
+// the others have compacted (hashicorp/raft#697).
+func TestOverruledTailIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, func(cfg *Config) { cfg.TrailingLogs = 1 }, "a", "b", "c")
 	c.size = 40 << 10
@@ -701,13 +668,10 @@ func TestDivergedTailIsNoticed(t *testing.T) {
 		}
 	}
 	again := c.restart(old.id)
-	c.await("the alarm", func() bool { return again.group.Stats().InstallsWithoutProgress >= installsAlarm })
-	c.stop(again)
-	again = c.restart(old.id)
 	c.converge(acked)
 	c.converge(acked) // the first number may have come inside a snapshot; this one is an entry
 	if n := again.group.Stats().InstallsWithoutProgress; n != 0 {
-		t.Errorf("%d installs without progress after the restart", n)
+		t.Errorf("%d installs without progress", n)
 	}
 }
 

@@ -64,6 +64,18 @@ type Config struct {
 	// Transport.
 	Advertise string
 
+	// Locate returns the address that a replica advertises now, or "" if that is unknown. It lets a
+	// group elect a leader after its members have moved. Optional.
+	Locate func(id string) (address string)
+
+	// Reach rates how well clients have reached this replica in the last seconds. A leader hands
+	// over to a voter whose rating stays higher than its own. Optional.
+	Reach func() int
+
+	// HashLog reports whether all replicas run a release that knows checkpoint entries. Only then
+	// does a leader propose them, which starts the check for divergence. Default never.
+	HashLog func() bool
+
 	// Voters lists the initial members, including this replica, and must be the same on each. It is
 	// used only for an empty directory. If it is empty and Transport is set, the replica waits for
 	// a leader to add it.
@@ -175,6 +187,15 @@ func (c Config) withDefaults() Config {
 	orDefault(&c.ProposalsMax, d.ProposalsMax)
 	orDefault(&c.WriteDeadline, d.WriteDeadline)
 	orDefault(&c.ElectionTimeout, d.ElectionTimeout)
+	if c.Locate == nil {
+		c.Locate = func(string) string { return "" }
+	}
+	if c.Reach == nil {
+		c.Reach = func() int { return 0 }
+	}
+	if c.HashLog == nil {
+		c.HashLog = func() bool { return false }
+	}
 	if c.Wall == nil {
 		c.Wall = time.Now
 	}

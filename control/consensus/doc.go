@@ -56,9 +56,11 @@
 //     [Config.AwaitAdmission] keeps an empty replica from answering under a voter's ID.
 //   - [Recover] rebuilds a group that has lost its majority from one replica.
 //   - A follower that lags behind the compacted log receives a snapshot and then empties its log. A
-//     crash in between is repaired at the next start. A follower with a longer log that diverged
-//     within the compacted range receives snapshots in a loop (hashicorp/raft#697). This is logged
-//     and shown in [Stats], and a restart fixes it.
+//     crash in between is repaired at the next start.
+//   - Replicas hash the entries that they apply, and compare the hashes at checkpoint entries. One
+//     that a majority contradicts stops with [ErrDiverged]: see hash.go and divergence.go.
+//   - A leader that its clients do not reach hands over: see serving.go.
+//   - inbound.go, transfer.go and singleVotes work around bugs of hashicorp/raft 1.8.0.
 //   - [Group.Save] and [Group.Restore] move a state to another group or back in time. A restore
 //     replaces the state of all replicas through the serving leader, whose readiness ends before it
 //     and resumes afterwards.

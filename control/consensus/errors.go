@@ -30,6 +30,10 @@ var (
 	// or deleted. Restore the directory from a copy, or start the replica in an empty one.
 	ErrCorrupt = errors.New("data is corrupt")
 
+	// ErrDiverged is passed to Config.OnFatal when the log's hash shows that this replica is wrong.
+	// Open then returns it, together with ErrCorrupt.
+	ErrDiverged = errors.New("this replica has applied other entries than the majority of its group")
+
 	// ErrLocked is returned when another process has the directory open.
 	ErrLocked = errors.New("directory is in use by another process")
 
@@ -88,7 +92,7 @@ func proposalError(err error) error {
 	case errors.Is(err, raft.ErrNotLeader):
 		return fmt.Errorf("%w: %w", ErrNotApplied, ErrNotLeader)
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return fmt.Errorf("%w: %w: leadership is being transferred", ErrNotApplied, ErrNotLeader)
+		return fmt.Errorf("%w: %w", ErrNotApplied, errTransferring)
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: the log did not accept the entry in time", ErrNotApplied)
 	case errors.Is(err, raft.ErrAbortedByRestore):

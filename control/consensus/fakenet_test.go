@@ -25,11 +25,14 @@ func newFakeNet() *fakeNet {
 }
 
 // listen returns the transport at an address, which may have been used before.
-func (n *fakeNet) listen(address string) *fakeTransport {
+func (n *fakeNet) listen(address string) *fakeTransport { return n.listenAs(address, address) }
+
+// listenAs is listen for a replica whose name is not its address.
+func (n *fakeNet) listenAs(name, address string) *fakeTransport {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.slow[address] = new(sync.RWMutex)
-	t := &fakeTransport{net: n, name: address, address: address, incoming: make(chan net.Conn), closed: make(chan struct{})}
+	t := &fakeTransport{net: n, name: name, address: address, incoming: make(chan net.Conn), closed: make(chan struct{})}
 	n.at[address] = t
 	return t
 }

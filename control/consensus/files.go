@@ -22,6 +22,7 @@ const lockName = "lock"
 //	log/        entries (raft-wal)
 //	snapshots/  Raft's file snapshots
 //	reserve     disk space preallocated for the log
+//	diverged    exists only if the replica was stopped for its log hash
 type files struct {
 	lock        *os.File
 	votes       *raftboltdb.BoltStore
@@ -52,6 +53,9 @@ func (f *files) open(cfg Config, onFatal func(error)) (err error) {
 			err = errors.Join(err, f.close())
 		}
 	}()
+	if err := checkNotDiverged(cfg.Dir); err != nil {
+		return err
+	}
 	f.reserve = openReserve(cfg.Dir, cfg.SegmentBytes, cfg.Logger)
 	f.reserve.entry = int64(cfg.EntryBytesMax)
 	// Remove the leftovers of a restore that was interrupted by a crash.

@@ -29,7 +29,11 @@ type Group struct {
 	network   *network // nil with one voter in one process
 	verifier  verifier
 	clocks    *clocks
-	changes   chan struct{} // capacity one: held during a membership change or a restore
+	changes   chan struct{} // capacity one: held during a membership change, transfer or restore
+	service   service
+
+	transferTerm uint64 // the term in which the last transfer ended; guarded by changes
+	mismatches   atomic.Uint64
 
 	failure   atomic.Pointer[error]
 	failed    chan struct{} // closed when the store has failed
@@ -45,7 +49,8 @@ type Group struct {
 type Stats struct {
 	ID     string
 	Leader bool
-	Voters int // in the membership as this replica knows it
+	Serves bool // see [Group.Serves]
+	Voters int  // in the membership as this replica knows it
 	// Since a follower last heard from its leader; 0 on a leader or if never
 	LastContact   time.Duration
 	Term          uint64
@@ -65,10 +70,12 @@ type Stats struct {
 
 	// InstallsWithoutProgress counts the snapshots installed by a leader since this replica last
 	// stored an entry. One or two are normal when catching up with an idle group. From
-	// installsAlarm (3) on, each is logged as an error, because the replica is stuck in a loop
-	// (hashicorp/raft#697). Restart it, and if that does not help, replace it with an empty replica
-	// under a new ID.
+	// installsAlarm (3) on, each is logged as an error, because the replica is stuck in a loop.
+	// Restart it, and if that does not help, replace it with an empty replica under a new ID.
 	InstallsWithoutProgress uint64
+
+	// HashMismatches counts the reports of peers whose log hash contradicted this replica's.
+	HashMismatches uint64
 }
 
 // installsAlarm is the number of consecutive snapshot installs that indicates a stuck replica.
@@ -121,14 +128,14 @@ func (g *Group) start(sm StateMachine) error {
 		return errors.Join(err, closeTransport(g.cfg))
 	}
 	g.snapshots.init(g.cfg, g.files.snapshots, g.files.replayBytes)
-	g.snapshots.sizes = g.files.guard.sizes
+	g.snapshots.sizes, g.snapshots.barrier = g.files.guard.sizes, g.barrier
 	g.files.reserve.fill(g.snapshots.next(0))
 	g.machine = &machine{
 		sm: sm, proposals: g.proposals, onApply: g.applied, onInstall: g.installed,
 	}
 	won := func() {}
 	if g.cfg.Transport != nil {
-		g.network = newNetwork(g.cfg, g.clocks, g.Incarnation())
+		g.network = newNetwork(g.cfg, g.answerPeer, g.Incarnation())
 		g.network.refused = g.snapshots.refuse
 		won = g.network.forget
 		if err := g.guardRequests(); err != nil {
@@ -148,7 +155,7 @@ func (g *Group) start(sm StateMachine) error {
 	g.raft = node
 	g.machine.running.Store(true)
 	g.watching.Go(func() { g.leading.watch(notify, g.ended) })
-	g.running.Go(func() { g.leading.confirm(node, g.replayed, g.logger, g.stop) })
+	g.running.Go(func() { g.leading.confirm(node, g.barrier, g.replayed, g.logger, g.stop) })
 	g.running.Go(func() { g.snapshots.run(node, g.machine, g.files.guard, g.logger, g.stop) })
 	g.running.Go(g.collectFailures)
 	g.running.Go(g.upkeep)
@@ -156,6 +163,9 @@ func (g *Group) start(sm StateMachine) error {
 		g.network.node.Store(node)
 		g.running.Go(func() { g.verifier.run(g) })
 		g.running.Go(g.watchClocks)
+		g.running.Go(g.proposeCheckpoints)
+		g.watching.Go(g.network.serve)
+		g.watching.Go(g.watchPeers)
 	}
 	return nil
 }
@@ -259,8 +269,9 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 	}
 	if n != nil {
 		f.guard.recent, f.guard.voters, n.log = &recentEntries{}, n.voters, f.guard
+		f.guard.snapshot = f.snapshots.lastEntry
 	}
-	node, err = raft.NewRaft(conf, m, f.guard, f.guard, f.snapshots, transport)
+	node, err = raft.NewRaft(conf, m, f.guard, singleVotes{f.guard}, f.snapshots, transport)
 	if m.restoreErr != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", m.restoreErr)
 	}
@@ -326,6 +337,17 @@ func (g *Group) Propose(data []byte) *Proposal {
 	return p
 }
 
+// barrier commits an empty entry and waits until it is applied. It counts as a proposal, so that
+// holding proposals stops the log.
+func (g *Group) barrier() error {
+	p := &Proposal{done: make(chan struct{})}
+	if err := g.proposals.add(p); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotApplied, err)
+	}
+	defer g.proposals.finish(p.id, nil, 0, nil)
+	return proposalError(g.raft.Barrier(barrierMax).Error())
+}
+
 // collectFailures completes the proposals that Raft rejected. The state machine's goroutine
 // completes applied ones.
 func (g *Group) collectFailures() {
@@ -387,6 +409,7 @@ func (g *Group) Stats() Stats {
 	s := Stats{
 		ID:           g.cfg.ID,
 		Leader:       g.raft.State() == raft.Leader,
+		Serves:       g.Serves(),
 		Term:         g.raft.CurrentTerm(),
 		LastIndex:    g.raft.LastIndex(),
 		CommitIndex:  g.raft.CommitIndex(),
@@ -403,6 +426,7 @@ func (g *Group) Stats() Stats {
 		lastTerm = texts["last_snapshot_term"]
 	}
 	s.LastTerm, _ = strconv.ParseUint(lastTerm, 10, 64)
+	s.HashMismatches = g.mismatches.Load()
 	s.InstallsWithoutProgress = g.files.guard.installs.Load()
 	if heard := g.raft.LastContact(); !s.Leader && !heard.IsZero() {
 		s.LastContact = time.Since(heard)
@@ -422,10 +446,13 @@ type DiskSpace struct {
 // do not report it.
 func (g *Group) Disk() (DiskSpace, error) { return g.files.reserve.space() }
 
-// fatal runs once, when the store fails. The replica disconnects first, because no other takes over
-// while its heartbeats arrive.
+// fatal stops a replica whose store has failed or has diverged. The replica disconnects first,
+// because no other takes over while its heartbeats arrive.
 func (g *Group) fatal(err error) {
-	g.failure.Store(&err)
+	first := g.failure.CompareAndSwap(nil, &err)
+	if !first {
+		return
+	}
 	close(g.failed)
 	if g.network != nil {
 		_ = g.network.Close()
@@ -476,6 +503,5 @@ func (g *Group) shutdown() error {
 		return stopped.Error()
 	}
 	_ = g.network.Close()
-	g.network.silence()
 	return stopped.Error()
 }

@@ -32,13 +32,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "20"); err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m,
-		// Raft starts it per term, tells it to stop at the end of the term and does not wait for it.
-		goleak.IgnoreAnyFunction("github.com/hashicorp/raft.emitLogStoreMetrics"),
-		// If the term ends during a handover, Raft answers the caller but leaves these two goroutines
-		// waiting for a replication loop that has stopped.
-		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leadershipTransfer"),
-		goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*Raft).leaderLoop.func2"))
+	goleak.VerifyTestMain(m)
 }
 
 // fakeMachine keeps a count and a running checksum of what was applied, so that two machines that applied the same entries

@@ -34,9 +34,10 @@ type guard struct {
 	deadline time.Duration
 	onFatal  func(error)
 
-	sizes  *entrySizes    // nil in tests of the guard alone
-	recent *recentEntries // likewise, and for a single voter, which reads no recent entries
-	voters func() int     // nil where recent is
+	sizes    *entrySizes     // nil in tests of the guard alone
+	recent   *recentEntries  // likewise, and for a single voter, which reads no recent entries
+	voters   func() int      // nil where recent is
+	snapshot func() position // the end of the newest snapshot; nil where recent is
 
 	background atomic.Pointer[backgroundWrite] // the latest one
 
@@ -223,7 +224,7 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 	}
 	err := g.log.GetLog(index, entry)
 	if errors.Is(err, raft.ErrLogNotFound) {
-		return g.missing(index)
+		return g.missing(index, entry)
 	}
 	if err == nil {
 		err = unsealEntry(index, entry)
@@ -235,7 +236,7 @@ func (g *guard) GetLog(index uint64, entry *raft.Log) error {
 }
 
 // missing distinguishes an index outside the log, which Raft may request, from a hole in the log.
-func (g *guard) missing(index uint64) error {
+func (g *guard) missing(index uint64, entry *raft.Log) error {
 	first, err := g.log.FirstIndex()
 	if err != nil {
 		return g.fail("read first index", err)
@@ -247,6 +248,12 @@ func (g *guard) missing(index uint64) error {
 	if first <= index && index <= last {
 		return g.fail("read entry", fmt.Errorf("%w: entry %d is missing from a log that has %d to %d",
 			ErrCorrupt, index, first, last))
+	}
+	// Raft empties the log after installing a snapshot, but remembers where it ended, and rejects
+	// entries up to there unless it finds a conflict (hashicorp/raft#697). Term 0 is one.
+	if last == 0 && index > 1 && g.snapshot != nil && index == g.snapshot().index+1 {
+		*entry = raft.Log{Index: index, Type: raft.LogNoop}
+		return nil
 	}
 	return raft.ErrLogNotFound
 }

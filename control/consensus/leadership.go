@@ -119,7 +119,10 @@ func (l *leadership) watch(notify <-chan bool, stop <-chan struct{}) {
 }
 
 // confirm sends the barrier of each term that this replica leads. It calls replayed after each.
-func (l *leadership) confirm(node *raft.Raft, replayed func(), logger *slog.Logger, stop <-chan struct{}) {
+func (l *leadership) confirm(
+	node *raft.Raft, barrier func() error, replayed func(), logger *slog.Logger,
+	stop <-chan struct{},
+) {
 	for {
 		select {
 		case <-l.wake:
@@ -128,7 +131,7 @@ func (l *leadership) confirm(node *raft.Raft, replayed func(), logger *slog.Logg
 		}
 		for generation, leading := l.current(); leading; generation, leading = l.current() {
 			term := node.CurrentTerm()
-			if err := node.Barrier(0).Error(); err != nil {
+			if err := barrier(); err != nil {
 				// Leadership is being lost or the store has failed. Both are reported elsewhere.
 				logger.Debug("barrier", "term", term, "error", err)
 				select {

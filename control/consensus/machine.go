@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -47,13 +48,28 @@ type machine struct {
 	markedAt   atomic.Int64  // value of applied at the last snapshot
 	running    atomic.Bool
 	restoreErr error // the error of the initial Restore, which Raft hides
+
+	mu   sync.Mutex
+	hash logHash
+}
+
+func (m *machine) currentHash() logHash {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.hash
 }
 
 var _ raft.FSM = (*machine)(nil)
 
 // Apply implements raft.FSM.
 func (m *machine) Apply(entry *raft.Log) any {
-	result := m.sm.Apply(entry.Index, entry.Data)
+	m.mu.Lock()
+	isCheckpoint := m.hash.add(entry)
+	m.mu.Unlock()
+	var result any
+	if !isCheckpoint {
+		result = m.sm.Apply(entry.Index, entry.Data)
+	}
 	if id, ok := decodeProposalID(entry.Extensions); ok {
 		m.proposals.finish(id, result, entry.Index, nil)
 	}
@@ -69,13 +85,14 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	marked := m.applied.Load()
 	m.markedAt.Store(marked)
-	return fsmSnapshot{generation, func() int64 { return m.applied.Load() - marked }}, nil
+	logged := func() int64 { return m.applied.Load() - marked }
+	return fsmSnapshot{m.currentHash(), generation, logged}, nil
 }
 
 // Restore implements raft.FSM.
 func (m *machine) Restore(source io.ReadCloser) error {
 	m.restores.Add(1)
-	err := errors.Join(m.sm.Restore(source), source.Close())
+	err := errors.Join(m.restore(source), source.Close())
 	if m.running.Load() {
 		m.onInstall(err)
 	} else {
@@ -84,8 +101,20 @@ func (m *machine) Restore(source io.ReadCloser) error {
 	return err
 }
 
+func (m *machine) restore(source io.Reader) error {
+	hash, state, err := readHash(source)
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	m.hash = hash
+	m.mu.Unlock()
+	return m.sm.Restore(state)
+}
+
 // fsmSnapshot adapts a Snapshot to raft's.
 type fsmSnapshot struct {
+	hash       logHash
 	generation Snapshot
 	logged     func() int64 // bytes of the entries applied since it was marked
 }
@@ -95,6 +124,9 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	own, ok := sink.(*snapshotSink)
 	if !ok {
 		panic("consensus: a snapshot's sink is not of this package's store")
+	}
+	if _, err := own.Write(s.hash.encode()); err != nil {
+		return err
 	}
 	_, err := own.writePaced(s.generation, s.logged)
 	return err

@@ -239,91 +239,6 @@ func (g *Group) checkQuorum(c raft.Configuration, without string, votersMin int)
 	return nil
 }
 
-// Transfer hands leadership to voter id, or to the most up-to-date voter if id is empty, and
-// returns when this replica no longer leads. It returns ErrNotLeader on a follower, ErrSuccessor if
-// the target is not a voter, is unresponsive or lacks entries, and another error if no voter took
-// over within ElectionTimeout. Proposals are rejected during the transfer, since they could not
-// complete.
-func (g *Group) Transfer(ctx context.Context, id string) error {
-	configuration, err := g.membership()
-	if err != nil {
-		return err
-	}
-	if id == "" {
-		if id = g.successor(configuration); id == "" {
-			return fmt.Errorf("%w: %w: no other voter responds", ErrNotApplied, ErrSuccessor)
-		}
-	}
-	if id == g.cfg.ID {
-		return nil
-	}
-	next, ok := memberNamed(configuration, id)
-	if !ok || next.Suffrage != raft.Voter {
-		return fmt.Errorf("%w: %w: %q is not a voter of this group",
-			ErrNotApplied, ErrSuccessor, id)
-	}
-	if err := g.checkSuccessor(next.ID); err != nil {
-		return fmt.Errorf("%w: %w: %w", ErrNotApplied, ErrSuccessor, err)
-	}
-	return g.await(ctx, func() raft.Future {
-		err := g.raft.LeadershipTransferToServer(next.ID, next.Address).Error()
-		// Raft accepts no proposals until its messages to a lost replica have failed
-		if err != nil {
-			g.network.giveUp(next.ID)
-		}
-		return completedFuture{err}
-	}, func() {})
-}
-
-// checkSuccessor returns an error if the voter cannot take over.
-func (g *Group) checkSuccessor(voter raft.ServerID) error {
-	id := nameOf(voter)
-	seen, ok := g.contact(voter)
-	switch silent := time.Since(seen.at); {
-	case !ok:
-		return fmt.Errorf("%q has not responded to this leader: start it, or name another voter", id)
-	case silent > g.cfg.ElectionTimeout:
-		return fmt.Errorf("%q has not responded for %v: start it, or name another voter",
-			id, silent.Round(time.Second/10))
-	case seen.lastIndex+caughtUpEntries < seen.committed:
-		return fmt.Errorf("%q is %d entries behind: wait until it has caught up, or name another "+
-			"voter", id, seen.committed-seen.lastIndex)
-	default:
-		return nil
-	}
-}
-
-// completedFuture is a future that is already complete.
-type completedFuture struct{ err error }
-
-// Error implements raft.Future.
-func (s completedFuture) Error() error { return s.err }
-
-// successor returns the responsive voter with the longest log, or "" if there is none. Raft's own
-// choice ignores whether the voter is reachable.
-func (g *Group) successor(c raft.Configuration) (id string) {
-	var longest uint64
-	for _, s := range c.Servers {
-		seen, ok := g.contact(s.ID)
-		if s.Suffrage == raft.Voter && ok && time.Since(seen.at) <= g.cfg.ElectionTimeout &&
-			(id == "" || seen.lastIndex > longest) {
-			id, longest = nameOf(s.ID), seen.lastIndex
-		}
-	}
-	return id
-}
-
-// handOver transfers leadership before this replica stops, which saves the group an election
-// timeout. Having no successor is not an error.
-func (g *Group) handOver(ctx context.Context) {
-	if g.raft.State() != raft.Leader || countVoters(g.raft.GetConfiguration().Configuration()) < 2 {
-		return
-	}
-	if err := g.Transfer(ctx, ""); err != nil {
-		g.logger.Debug("transfer leadership", "error", err)
-	}
-}
-
 // membership returns the current members. It fails unless this replica is the ready leader.
 func (g *Group) membership() (raft.Configuration, error) {
 	if _, _, ok := g.leading.ready(g.raft); !ok {
@@ -350,3 +265,9 @@ func (g *Group) await(ctx context.Context, do func() raft.Future, release func()
 		return fmt.Errorf("%w: %w", ErrUnknown, context.Cause(ctx))
 	}
 }
+
+// completedFuture is a future that is already complete.
+type completedFuture struct{ err error }
+
+// Error implements raft.Future.
+func (s completedFuture) Error() error { return s.err }

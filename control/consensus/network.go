@@ -32,25 +32,24 @@ var errDisconnected = errors.New("the replica has left the network")
 // records followers' responses, which Raft does not expose.
 type network struct {
 	*raft.NetworkTransport
-	streams   *streams
-	advertise raft.ServerAddress
-	requests  <-chan raft.RPC // the requests passed to Raft
-	admission admission
+	streams    *streams
+	advertise  raft.ServerAddress
+	requests   chan raft.RPC // to Raft
+	heartbeats chan raft.RPC // to serve
+	admission  admission
 
 	electionTimeout time.Duration
 	refused         func() // called when a follower rejects the entire log
 	log             *guard
 	node            atomic.Pointer[raft.Raft] // nil until it runs
 
-	rounds atomic.Uint64 // counts leadership checks
-
-	beats   sync.RWMutex // held for reading while raft handles a heartbeat
-	stopped bool
+	rounds   atomic.Uint64 // counts leadership checks
+	caughtUp atomic.Bool   // this replica has matched a leader's log since it started
+	disputed atomic.Bool   // this replica's log hash is in doubt
 
 	mu       sync.Mutex
 	contacts map[raft.ServerID]contact
-	given    map[raft.ServerID]time.Time // when giveUp was last called for each follower
-	heard    chan struct{}               // closed and replaced with every contact
+	heard    chan struct{} // closed and replaced with every contact
 	closed   chan struct{}
 	once     sync.Once
 }
@@ -63,6 +62,8 @@ type contact struct {
 	term      uint64 // the leader term that it accepted
 	// The latest leadership check that began before a request it answered in this term
 	round uint64
+	// The last entry that Raft is known to count as replicated to it in this term
+	matched uint64
 }
 
 var (
@@ -71,26 +72,28 @@ var (
 	_ raft.WithClose   = (*network)(nil)
 )
 
-func newNetwork(cfg Config, c *clocks, incarnation string) *network {
+func newNetwork(cfg Config, answer func(net.Conn), incarnation string) *network {
 	s := &streams{
-		Transport: cfg.Transport, open: make(map[net.Conn]struct{}), clocks: c, incarnation: incarnation,
+		Transport: cfg.Transport, open: make(map[net.Conn]struct{}), answer: answer,
+		locate: cfg.Locate, incarnation: incarnation,
 	}
 	n := &network{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Logger: newRaftLogger(cfg.Logger, "network"), Stream: s, MaxPool: connectionsKept,
 			Timeout: ioTimeouts * cfg.ElectionTimeout,
 		}),
-		streams:   s,
-		advertise: raft.ServerAddress(cfg.Advertise),
+		streams:    s,
+		requests:   make(chan raft.RPC),
+		heartbeats: make(chan raft.RPC),
+		advertise:  raft.ServerAddress(cfg.Advertise),
 
 		electionTimeout: cfg.ElectionTimeout,
 
 		contacts: make(map[raft.ServerID]contact),
-		given:    make(map[raft.ServerID]time.Time),
 		heard:    make(chan struct{}),
 		closed:   make(chan struct{}),
 	}
-	n.requests = n.NetworkTransport.Consumer()
+	n.NetworkTransport.SetHeartbeatHandler(n.receiveHeartbeat)
 	return n
 }
 
@@ -104,51 +107,29 @@ func (n *network) Close() error {
 	return n.NetworkTransport.Close()
 }
 
-// SetHeartbeatHandler implements raft.Transport. Raft handles heartbeats on connection goroutines
-// that it does not wait for at shutdown, and a heartbeat with a later term writes to the store.
-func (n *network) SetHeartbeatHandler(handle func(raft.RPC)) {
-	if handle == nil {
-		n.NetworkTransport.SetHeartbeatHandler(nil)
-		return
-	}
-	n.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		n.beats.RLock()
-		defer n.beats.RUnlock()
-		switch {
-		case n.stopped:
-		case n.admission.allows(rpc.Command):
-			handle(rpc)
-		default:
-			rpc.Respond(nil, errNotAdmitted)
-		}
-	})
-}
-
-// silence waits for heartbeats in progress and blocks new ones. A heartbeat handler must not call
-// it.
-func (n *network) silence() {
-	n.beats.Lock()
-	defer n.beats.Unlock()
-	n.stopped = true
-}
-
 // AppendEntries implements raft.Transport. Heartbeats pass through here several times per election
 // timeout, so their responses keep the contacts current.
 func (n *network) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse,
 ) error {
+	if n.termEnded(args.Term) {
+		return raft.ErrLeadershipLost
+	}
 	round := n.rounds.Load()
 	var committed uint64
 	if node := n.node.Load(); node != nil {
 		committed = node.CommitIndex()
 	}
 	err := n.NetworkTransport.AppendEntries(id, peerAddress(id, target), args, resp)
-	switch heartbeat := len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0; {
+	switch {
 	case err == nil:
 		c := contact{at: time.Now(), lastIndex: resp.LastLog, committed: committed}
 		if resp.Term == args.Term {
 			c.term, c.round = args.Term, round
+		}
+		if resp.Success {
+			c.matched = args.PrevLogEntry
 		}
 		n.note(id, c)
 		if !resp.Success && resp.Term == args.Term && args.PrevLogEntry == 0 && len(args.Entries) > 0 {
@@ -157,10 +138,17 @@ func (n *network) AppendEntries(
 		if len(args.Entries) > 0 { // Raft commits them when this returns; see overlap.go
 			return n.log.awaitDurable(args.Entries[len(args.Entries)-1].Index, n.closed)
 		}
-	case !heartbeat:
+	case !isHeartbeat(args):
 		n.awaitContact(id)
 	}
 	return err
+}
+
+// termEnded reports whether a request must be dropped. Raft's senders outlive their term, and would
+// pass on the next leader's entries in the old term. A follower that stored them could not restart.
+func (n *network) termEnded(term uint64) bool {
+	node := n.node.Load()
+	return node != nil && node.CurrentTerm() != term
 }
 
 // voters returns the number of voters in the latest membership, or 0 before Raft runs.
@@ -176,6 +164,13 @@ func (n *network) voters() int {
 func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
+	if n.termEnded(args.Term) {
+		return raft.ErrLeadershipLost
+	}
+	// A copy of a diverged state could outvote a correct replica.
+	if n.disputed.Load() {
+		return errDisputed
+	}
 	// A replica keeps the snapshot with the highest index. If no other replica has that snapshot,
 	// only a later one can replace it.
 	if c, ok := n.contact(id); ok && args.LastLogIndex <= c.lastIndex && c.lastIndex < c.committed {
@@ -191,8 +186,11 @@ func (n *network) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, a
 func (n *network) note(id raft.ServerID, c contact) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if last := n.contacts[id]; last.term > c.term || (last.term == c.term && last.round > c.round) {
-		c.term, c.round = last.term, last.round // heartbeats and appends can overtake each other
+	switch last := n.contacts[id]; { // heartbeats and appends can overtake each other
+	case last.term > c.term:
+		c.term, c.round, c.matched = last.term, last.round, last.matched
+	case last.term == c.term:
+		c.round, c.matched = max(c.round, last.round), max(c.matched, last.matched)
 	}
 	n.contacts[id] = c
 	close(n.heard)
@@ -205,32 +203,30 @@ func (n *network) note(id raft.ServerID, c contact) {
 // only once the follower is back, or after contactWait.
 func (n *network) awaitContact(id raft.ServerID) {
 	since := time.Now()
-	timer := time.NewTimer(contactWait)
+	n.awaitResponse(id, contactWait, func(c contact) bool { return c.at.After(since) })
+}
+
+// awaitResponse reports whether a follower's contact met a condition within the limit.
+func (n *network) awaitResponse(
+	id raft.ServerID, limit time.Duration, met func(contact) bool,
+) bool {
+	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	for {
 		n.mu.Lock()
-		c, given, heard := n.contacts[id], n.given[id], n.heard
+		c, heard := n.contacts[id], n.heard
 		n.mu.Unlock()
-		if c.at.After(since) || given.After(since) {
-			return
+		if met(c) {
+			return true
 		}
 		select {
 		case <-heard:
 		case <-timer.C:
-			return
+			return false
 		case <-n.closed:
-			return
+			return false
 		}
 	}
-}
-
-// giveUp reports a follower's failed messages to Raft immediately.
-func (n *network) giveUp(id raft.ServerID) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.given[id] = time.Now()
-	close(n.heard)
-	n.heard = make(chan struct{})
 }
 
 // TimeoutNow implements raft.Transport. The leader accepts no proposals until it gets a response,
@@ -304,7 +300,8 @@ func (n *network) forgetPeer(id raft.ServerID) {
 // streams adapts a Transport to raft.StreamLayer and tracks its open connections.
 type streams struct {
 	Transport
-	clocks      *clocks
+	answer      func(net.Conn) // serves a connection that is not Raft's
+	locate      func(id string) string
 	incarnation string // of this replica
 
 	mu   sync.Mutex
@@ -318,7 +315,7 @@ var _ raft.StreamLayer = (*streams)(nil)
 func (s *streams) Dial(peer raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, address := splitPeerAddress(peer)
 	name, incarnation := splitID(raft.ServerID(id))
-	conn, err := s.Transport.Dial(name, address, timeout)
+	conn, err := s.dialCurrent(name, address, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -326,6 +323,24 @@ func (s *streams) Dial(peer raft.ServerAddress, timeout time.Duration) (net.Conn
 		return nil, errors.Join(err, conn.Close())
 	}
 	return s.track(conn)
+}
+
+// dialCurrent tries the address that a peer advertises now, and then the one in the membership,
+// which only a leader can update. A wrong address is harmless, because the transport checks names.
+func (s *streams) dialCurrent(name, recorded string, timeout time.Duration) (net.Conn, error) {
+	advertised := s.locate(name)
+	if advertised == "" || advertised == recorded {
+		return s.Transport.Dial(name, recorded, timeout)
+	}
+	conn, advertisedErr := s.Transport.Dial(name, advertised, timeout/2)
+	if advertisedErr == nil {
+		return conn, nil
+	}
+	conn, err := s.Transport.Dial(name, recorded, timeout/2)
+	if err != nil {
+		return nil, errors.Join(advertisedErr, err)
+	}
+	return conn, nil
 }
 
 // Accept implements net.Listener.
@@ -340,7 +355,7 @@ func (s *streams) Accept() (net.Conn, error) {
 	if s.incarnation != "" {
 		conn = &addressedConn{Conn: conn, preamble: preambleOf(s.incarnation)}
 	}
-	return &answeringConn{Conn: conn, clocks: s.clocks}, nil
+	return &answeringConn{Conn: conn, answer: s.answer}, nil
 }
 
 func (s *streams) track(conn net.Conn) (net.Conn, error) {
@@ -357,15 +372,21 @@ func (s *streams) track(conn net.Conn) (net.Conn, error) {
 // leave them to time out and a failed replica must go silent at once.
 func (s *streams) Close() error {
 	s.mu.Lock()
-	open := s.open
-	s.cut, s.open = true, nil
+	s.cut = true
 	s.mu.Unlock()
-	err := s.Transport.Close()
-	// order-free: all are closed
+	defer s.disconnect()
+	return s.Transport.Close()
+}
+
+// disconnect closes the open connections.
+func (s *streams) disconnect() {
+	s.mu.Lock()
+	open := s.open
+	s.open = make(map[net.Conn]struct{})
+	s.mu.Unlock()
 	for conn := range open {
 		_ = conn.Close()
 	}
-	return err
 }
 
 // trackedConn is a connection that is forgotten when it is closed.

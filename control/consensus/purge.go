@@ -26,8 +26,8 @@ func (g *Group) Purge(index uint64) (purged bool, err error) {
 		return false, err
 	}
 	if g.raft.State() == raft.Leader {
-		if err := g.raft.Barrier(barrierMax).Error(); err != nil {
-			return false, proposalError(err)
+		if err := g.barrier(); err != nil {
+			return false, err
 		}
 	}
 	if g.raft.AppliedIndex() < index {

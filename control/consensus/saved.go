@@ -61,14 +61,18 @@ func (g *Group) Save(ctx context.Context, w io.Writer) error {
 	if len(listed) == 0 {
 		return ErrNothingNew
 	}
-	meta, state, err := g.files.snapshots.Open(listed[0].ID)
+	meta, snapshot, err := g.files.snapshots.Open(listed[0].ID)
 	if err != nil {
 		return err
 	}
-	err = WriteSaved(w, SavedInfo{
-		Index: meta.Index, Term: meta.Term, Size: meta.Size, Saved: time.Now().UTC(),
-	}, contextReader{ctx, state})
-	return errors.Join(err, state.Close())
+	omitted, state, err := readHash(snapshot) // the hash belongs to this group's log
+	if err == nil {
+		err = WriteSaved(w, SavedInfo{
+			Index: meta.Index, Term: meta.Term, Size: meta.Size - int64(len(omitted.encode())),
+			Saved: time.Now().UTC(),
+		}, contextReader{ctx, state})
+	}
+	return errors.Join(err, snapshot.Close())
 }
 
 // WriteSaved writes a state in the format of [Group.Save].

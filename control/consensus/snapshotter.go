@@ -40,6 +40,7 @@ type snapshotter struct {
 	trailingBytes int64
 	store         *snapshotStore
 	sizes         *entrySizes
+	barrier       func() error
 	wake          chan struct{}   // capacity one: a snapshot is due
 	requests      chan chan error // SnapshotNow
 	refused       chan struct{}   // capacity one: a follower rejects the entire log
@@ -208,7 +209,7 @@ func (s *snapshotter) take(node *raft.Raft, m *machine) error {
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && node.State() == raft.Leader {
 		// Raft takes no snapshot while a membership change is the last entry for the state machine.
 		// Any later entry unblocks it.
-		if err = node.Barrier(barrierMax).Error(); err == nil {
+		if err = s.barrier(); err == nil {
 			err = node.Snapshot().Error()
 		}
 	}

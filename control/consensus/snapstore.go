@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -27,6 +28,16 @@ const (
 // errClosing ends a snapshot that is being written while the group closes.
 var errClosing = errors.New("group is closing")
 
+// errSuperseded ends a snapshot that is older than the stored one.
+var errSuperseded = errors.New("a newer snapshot exists")
+
+// position identifies an entry.
+type position struct{ term, index uint64 }
+
+func (p position) before(other position) bool {
+	return p.term < other.term || p.term == other.term && p.index < other.index
+}
+
 // snapshotHeader repeats, inside the checksummed file, what raft keeps beside it without a
 // checksum. A flipped digit of the index there would make raft skip or repeat entries.
 type snapshotHeader struct {
@@ -41,12 +52,14 @@ type snapshotHeader struct {
 // newest is damaged: the entries between the two are gone, so the older one would be silently
 // wrong.
 type snapshotStore struct {
-	inner    *raft.FileSnapshotStore
-	dir      string
-	reserve  *reserve
-	closing  atomic.Bool
-	lastSize atomic.Int64
-	readers  atomic.Int64 // of any snapshot
+	inner     *raft.FileSnapshotStore
+	dir       string
+	reserve   *reserve
+	closing   atomic.Bool
+	lastSize  atomic.Int64
+	end       atomic.Pointer[position] // of the newest snapshot
+	finishing sync.Mutex               // held while a snapshot becomes the newest
+	readers   atomic.Int64             // of any snapshot
 	// verified holds the snapshot checked at startup until Raft opens it, which avoids reading it
 	// all again.
 	verified atomic.Pointer[openedSnapshot]
@@ -108,9 +121,13 @@ func (s *snapshotStore) newest() (*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	s.lastSize.Store(meta.Size)
+	s.end.Store(&position{meta.Term, meta.Index})
 	s.verified.Store(&openedSnapshot{meta, state})
 	return meta, nil
 }
+
+// lastEntry returns the end of the newest snapshot, or zero without one.
+func (s *snapshotStore) lastEntry() position { return *cmp.Or(s.end.Load(), &position{}) }
 
 // close closes the snapshot that newest opened, unless Raft has taken it.
 func (s *snapshotStore) close() error {
@@ -157,7 +174,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 		room.done()
 		return nil, err
 	}
-	sink := &snapshotSink{SnapshotSink: inner, store: s, room: room}
+	sink := &snapshotSink{SnapshotSink: inner, store: s, room: room, end: position{term, index}}
 	header, err := encodeHeader(snapshotHeader{index, term, configuration, configurationIndex})
 	if err == nil {
 		_, err = sink.Write(header)
@@ -287,6 +304,7 @@ type snapshotSink struct {
 	store *snapshotStore
 	room  *claim
 	size  int64
+	end   position
 }
 
 // Write implements raft.SnapshotSink.
@@ -305,11 +323,18 @@ func (s *snapshotSink) Write(data []byte) (int, error) {
 
 // Close implements raft.SnapshotSink.
 func (s *snapshotSink) Close() error {
+	s.store.finishing.Lock()
+	defer s.store.finishing.Unlock()
+	// The store would delete an overtaken snapshot at once, but Raft would take it for the newest.
+	if s.end.before(s.store.lastEntry()) {
+		return errors.Join(errSuperseded, s.Cancel())
+	}
 	defer s.room.done()
 	defer s.store.holdNewest()()
 	err := s.SnapshotSink.Close()
 	if err == nil {
 		s.store.lastSize.Store(s.size)
+		s.store.end.Store(new(s.end))
 	}
 	return err
 }

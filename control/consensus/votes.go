@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
@@ -92,3 +93,17 @@ func createVotes(dir string) error {
 }
 
 func isNotFound(err error) bool { return errors.Is(err, raftboltdb.ErrKeyNotFound) }
+
+// singleVotes makes Raft reject every request for a term in which it has voted. Raft would grant a
+// request from the stored candidate without checking its log. But a crash can pair the term with an
+// earlier vote's candidate (hashicorp/raft#661), and the candidate is stored as an address, which
+// may pass to another replica. Candidates ask only once per term, so no vote is lost.
+type singleVotes struct{ raft.StableStore }
+
+// Get implements raft.StableStore.
+func (v singleVotes) Get(key []byte) ([]byte, error) {
+	if string(key) == keyLastVoteCand {
+		return []byte(peerSeparator), nil // equals no address
+	}
+	return v.StableStore.Get(key)
+}

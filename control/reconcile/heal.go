@@ -39,7 +39,7 @@ const (
 	CureWait                    // nothing can be done now
 	CureAssign                  // assign a standby to the group
 	CureAdd                     // add an agent as a non-voter
-	CurePromote                 // make a non-voter a voter
+	CurePromote                 // make a member a voter, at the given address
 	CureRemove                  // remove a member
 	CureForget                  // drop the record of a dead agent that is not a member
 )
@@ -79,6 +79,9 @@ func Heal(v state.View, o Observed, g Group, now cell.Instant, cfg Config) Cure 
 			m.Name, cfg.ReplaceAfter)}
 	}
 	for _, a := range h.agents {
+		if m, ok := h.moved(a); ok {
+			return Cure{CurePromote, m, fmt.Sprintf("%s has moved to %s", m.Name, m.Address)}
+		}
 		if !h.member(a.Name) &&
 			now.Sub(max(o.LastSeen(a.Name), a.Updated)) > max(cfg.ReplaceAfter, cfg.SeenMax) {
 			return Cure{CureForget, Member{Name: a.Name}, fmt.Sprintf("%s is gone", a.Name)}
@@ -133,6 +136,15 @@ func (h healing) displaced(m Member) bool {
 		}
 		return a.RaftAddress == m.Address && !h.fresh(m.Name)
 	})
+}
+
+// moved returns a voter of the control plane with its new address, once no other member is
+// recorded there. For a cell, repair does the same.
+func (h healing) moved(a state.Agent) (Member, bool) {
+	m, votes := h.find(func(m Member) bool { return m.Name == a.Name && m.Voter })
+	_, recorded := h.find(func(m Member) bool { return m.Address == a.RaftAddress })
+	m.Address = a.RaftAddress
+	return m, h.group.Cell == "" && votes && !recorded && a.RaftAddress != "" && h.fresh(a.Name)
 }
 
 // grow returns the next step towards one more voter.

@@ -128,7 +128,11 @@ func (w cellContext) repair() []Action {
 	}
 	for _, a := range w.agents {
 		at := w.votes(a.Name)
-		if at < 0 || !w.fresh(a.Name) || a.RaftAddress == "" || a.RaftAddress == w.cell.Voters[at].RaftAddress {
+		// Raft rejects an address that another voter is still recorded at.
+		recorded := slices.ContainsFunc(w.cell.Voters, func(r command.Replica) bool {
+			return r.RaftAddress == a.RaftAddress
+		})
+		if at < 0 || !w.fresh(a.Name) || a.RaftAddress == "" || recorded {
 			continue
 		}
 		voters := slices.Clone(w.cell.Voters)

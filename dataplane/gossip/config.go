@@ -36,6 +36,8 @@ type Config struct {
 	Role, Cell string
 	// APIAddress is the host and port of the agent's API.
 	APIAddress string
+	// RaftAddress is the host and port of the agent's Raft listener, if it has one.
+	RaftAddress string
 	// ListenAddress is the host and port to listen on, over UDP and TCP. Required without
 	// Transport.
 	ListenAddress string

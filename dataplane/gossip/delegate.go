@@ -106,7 +106,7 @@ func (d delegate) alive(n *memberlist.Node) {
 		APIAddress: m.api, State: StateAlive, LoadPercent: m.load,
 		Expires: m.expires,
 	}
-	e.keys = m.keys
+	e.keys, e.raft = m.keys, expand(m.raft, m.api)
 	g.members[n.Name] = e
 }
 

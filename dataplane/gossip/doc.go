@@ -1,8 +1,8 @@
 // Package gossip discovers a cluster's agents and detects failed ones. It is the only package that
 // uses memberlist. Start reading at [Open].
 //
-// It tracks liveness, a load hint for each agent, and the gossip encryption keys. Gossip carries
-// only hints: it never decides ownership, epochs, leadership or the membership of a log.
+// It tracks liveness, each agent's load and addresses, and the gossip encryption keys. Gossip
+// carries only hints: it never decides ownership, epochs, leadership or the membership of a log.
 //
 // The package guarantees the following:
 //

@@ -77,7 +77,8 @@ type entry struct {
 	Member
 	since   time.Time // of State
 	keys    []fingerprint
-	leaving bool // it announced its departure
+	raft    string // its Raft address
+	leaving bool   // it announced its departure
 }
 
 // Open starts gossip and returns once it is listening. It joins the seeds in the background and
@@ -97,7 +98,7 @@ func Open(cfg Config) (*Gossip, error) {
 		done: make(chan struct{}), members: map[string]entry{},
 		self: meta{
 			cluster: clusterOf(cfg.Cluster), role: roleOf(cfg.Role), cell: cfg.Cell, api: cfg.APIAddress,
-			keys: fingerprintsOf(ring.GetKeys()),
+			keys: fingerprintsOf(ring.GetKeys()), raft: abbreviate(cfg.RaftAddress, cfg.APIAddress),
 		},
 		wanted: slices.Clone(cfg.Keys), unused: map[fingerprint]time.Time{}, rotated: make(chan struct{}, 1),
 	}
@@ -275,6 +276,16 @@ func (g *Gossip) Members() []Member {
 	}
 	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
+}
+
+// RaftAddress returns the Raft address that a live agent advertises, or "" if none is known.
+func (g *Gossip) RaftAddress(name string) string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if e := g.members[name]; e.State == StateAlive {
+		return e.raft
+	}
+	return ""
 }
 
 // Address returns the host and port by which others reach this agent's gossip.

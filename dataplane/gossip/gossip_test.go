@@ -398,6 +398,22 @@ func TestMeta(t *testing.T) {
 	}
 }
 
+func TestMetaCarriesRaftAddress(t *testing.T) {
+	long := strings.Repeat("x", 120)
+	for api, raft := range map[string]string{
+		"a:1": "", "b:1": "other:2", "[::1]:1": "[::1]:2", long + ":7700": long + ":7701",
+	} {
+		b, err := meta{api: api, raft: abbreviate(raft, api), keys: make([]fingerprint, 2)}.encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, err := decodeMeta(b)
+		if got := expand(m.raft, m.api); err != nil || got != raft {
+			t.Errorf("got %q, %v, want %q", got, err, raft)
+		}
+	}
+}
+
 func TestValidate(t *testing.T) {
 	good := config(newNetwork(), 1)
 	if err := good.Validate(); err != nil {

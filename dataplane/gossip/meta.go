@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -12,8 +13,8 @@ import (
 
 // meta is an agent's metadata, encoded in at most [MetaBytesMax] bytes: a version, the cluster ID's
 // digest, the role, the load and two length-prefixed strings. If they fit, the certificate's expiry
-// hour and a count-prefixed list of key fingerprints follow. Bytes that later versions append are
-// ignored.
+// hour, a count-prefixed list of key fingerprints and the tagged Raft address follow. Bytes that
+// later versions append are ignored.
 type meta struct {
 	cluster [clusterBytes]byte
 	role    byte
@@ -22,6 +23,7 @@ type meta struct {
 	api     string
 	expires time.Time     // of its certificate, to the hour; zero if unknown
 	keys    []fingerprint // empty if unknown
+	raft    string        // see abbreviate; empty if unknown
 }
 
 const (
@@ -29,6 +31,7 @@ const (
 	clusterBytes = 16 // of a SHA-256: no two clusters share it by chance
 	metaFixed    = 1 + clusterBytes + 2
 	metaMore     = 4 + 1 // fields added in later releases, excluding the fingerprints
+	raftTag      = 'R'   // precedes the Raft address and its length
 
 	secondsPerHour = 3600
 )
@@ -74,7 +77,7 @@ func (m meta) encode() ([]byte, error) {
 	for _, s := range []string{m.cell, m.api} {
 		b = append(append(b, byte(len(s))), s...)
 	}
-	if m.expires.IsZero() && len(m.keys) == 0 || MetaBytesMax-len(b) < metaMore {
+	if m.expires.IsZero() && len(m.keys) == 0 && m.raft == "" || MetaBytesMax-len(b) < metaMore {
 		return b, nil
 	}
 	hour := uint32(0)
@@ -85,6 +88,9 @@ func (m meta) encode() ([]byte, error) {
 	b = append(binary.BigEndian.AppendUint32(b, hour), byte(n))
 	for _, k := range m.keys[:n] {
 		b = append(b, k[:]...)
+	}
+	if m.raft != "" && len(b)+2+len(m.raft) <= MetaBytesMax {
+		b = append(append(b, raftTag, byte(len(m.raft))), m.raft...)
 	}
 	return b, nil
 }
@@ -118,5 +124,28 @@ func decodeMeta(b []byte) (meta, error) {
 	for i := range n {
 		m.keys = append(m.keys, fingerprint(b[i*len(fingerprint{}):]))
 	}
+	b = b[n*len(fingerprint{}):]
+	if len(b) >= 2 && b[0] == raftTag && len(b) >= 2+int(b[1]) {
+		m.raft = string(b[2:][:b[1]])
+	}
 	return m, nil
 }
+
+// abbreviate omits an address's host if it is that of the API, because two long host names would
+// not fit in the metadata.
+func abbreviate(address, api string) string {
+	if host := hostOf(address); host == hostOf(api) {
+		return address[len(host):]
+	}
+	return address
+}
+
+// expand reverses abbreviate.
+func expand(address, api string) string {
+	if strings.HasPrefix(address, ":") {
+		return hostOf(api) + address
+	}
+	return address
+}
+
+func hostOf(address string) string { return address[:max(0, strings.LastIndex(address, ":"))] }

@@ -176,7 +176,7 @@ groups:
       - alert: FairleadCellDown
         expr: |
           group by (cell) (fairlead_control_cell_tenants > 0 or fairlead_raft_voters{log="cell"} > 0)
-            unless on (cell) fairlead_raft_leader == 1
+            unless on (cell) (fairlead_raft_leader == 1 unless fairlead_raft_serving == 0)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -184,7 +184,7 @@ groups:
           runbook: docs/operate/troubleshooting.md#cell-down
 
       - alert: FairleadControlDown
-        expr: absent(fairlead_raft_leader{log="control"} == 1)
+        expr: absent(fairlead_raft_leader{log="control"} == 1 unless fairlead_raft_serving == 0)
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -209,6 +209,27 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is cut off from the control plane and will reject every API key'
           runbook: docs/operate/troubleshooting.md#control-plane-down
+
+      - alert: FairleadGatewayCutOff
+        expr: fairlead_gateway_cut_off == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} reaches no leader'
+          runbook: docs/operate/troubleshooting.md#gateway-cut-off
+
+      # The diverged replica exits, so its peers report it. They may do so before their first scrape.
+      - alert: FairleadReplicaDiverged
+        expr: |
+          group by (log, cell) (
+            fairlead_raft_hash_mismatches_total > 0
+              unless fairlead_raft_hash_mismatches_total == fairlead_raft_hash_mismatches_total offset 1h
+          )
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Replicas of {{ or $labels.cell "control" }} have applied different entries'
+          runbook: docs/operate/troubleshooting.md#replica-diverged
 
       - alert: FairleadReplicaMissing
         expr: fairlead_raft_voters_reachable < fairlead_raft_voters

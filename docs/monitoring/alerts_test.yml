@@ -310,6 +310,52 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_raft_voters{cell="a",log="cell"}
+        values: 3x90
+      - series: fairlead_raft_leader{cell="a",log="cell"}
+        values: 1x90
+      - series: fairlead_raft_serving{cell="a",log="cell"}
+        values: 1x29 0x60
+    alert_rule_test:
+      - {alertname: FairleadCellDown, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadCellDown
+        eval_time: 59m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: critical}
+            exp_annotations:
+              summary: a has no leader
+              runbook: docs/operate/troubleshooting.md#cell-down
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_gateway_cut_off{instance="x"}
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadGatewayCutOff, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadGatewayCutOff
+        eval_time: 59m
+        exp_alerts:
+          - exp_labels: {instance: x, severity: critical}
+            exp_annotations:
+              summary: x reaches no leader
+              runbook: docs/operate/troubleshooting.md#gateway-cut-off
+
+  - interval: 1m
+    input_series:
+      - series: fairlead_raft_hash_mismatches_total{cell="a",log="cell"}
+        values: 0x29 1x60
+    alert_rule_test:
+      - {alertname: FairleadReplicaDiverged, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadReplicaDiverged
+        eval_time: 59m
+        exp_alerts:
+          - exp_labels: {cell: a, log: cell, severity: critical}
+            exp_annotations:
+              summary: Replicas of a have applied different entries
+              runbook: docs/operate/troubleshooting.md#replica-diverged
+
+  - interval: 1m
+    input_series:
       - series: fairlead_raft_leader{log="control"}
         values: 1x29 0x60
       - series: fairlead_raft_leader{cell="a",log="cell"}

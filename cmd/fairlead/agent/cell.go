@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/callback"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
@@ -77,6 +78,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	if r.server, err = cellnode.New(sc); err == nil {
 		p.admission.attach(r.server)
 		o.log.EntryBytesMax, o.log.SegmentBytes = cellserver.EntryBytesMax, cellSegmentBytes
+		o.log.HashLog = func() bool { return r.server.Level() >= cell.Level7 }
 		r.log, err = openLog(o.log, cellMachine{r.server})
 	}
 	if err != nil {

@@ -164,13 +164,13 @@ func (h *cellHost) describe(req *fairleadv1.RegisterRequest) {
 	req.LogOpen, req.CellIncarnation = h.log.formed(context.Background()), h.fence.incarnation.Load()
 	req.Incarnation = new(h.log.current().Incarnation())
 	term := h.term.Load()
-	req.Leader, req.Term = term != 0, max(term, h.log.Stats().Term)
+	req.Leader, req.Term = term != 0 && h.log.current().Serves(), max(term, h.log.Stats().Term)
 }
 
-// ready reports whether this replica knows the cell's leader and is not fenced.
+// ready reports whether this replica serves the cell or follows a leader that does.
 func (h *cellHost) ready() bool {
-	leader, _ := h.log.Leader()
-	return leader != "" && !h.fence.isFenced()
+	_, leader := h.leadership()
+	return leader != "" && h.log.current().Healthy() && !h.fence.isFenced()
 }
 
 func (h *cellHost) load() int {

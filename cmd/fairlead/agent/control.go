@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/crypt"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/controlserver"
@@ -42,6 +43,10 @@ func newControl(
 	log.SegmentBytes = controlSegmentBytes
 	log.SnapshotBytes, log.SnapshotRatio = controlSnapshotBytes, controlSnapshotRatio
 	r := &controlRole{machine: controlserver.OpenMachine(log.Dir, log.Logger), logger: log.Logger}
+	log.HashLog = func() bool {
+		cluster, _ := r.machine.View().Cluster()
+		return cluster.FeatureLevel >= cell.Level7
+	}
 	if r.log, err = openLog(log, r.machine); err != nil {
 		return nil, errors.Join(fmt.Errorf("the control plane's log: %w", err), r.machine.Close())
 	}

@@ -135,11 +135,11 @@ func (h *controlHost) describe(req *fairleadv1.RegisterRequest) {
 
 func (h *controlHost) load() int { return 0 }
 
-// ready reports whether this replica knows the control plane's leader. There is none before the
-// cluster is bootstrapped.
+// ready reports whether this replica serves the control plane or follows a leader that does. There
+// is no leader before the cluster is bootstrapped.
 func (h *controlHost) ready() bool {
-	leader, _ := h.log.Leader()
-	return leader != ""
+	_, leader := h.leadership()
+	return leader != "" && h.log.current().Healthy()
 }
 
 // peerKey is the context key for the agent whose certificate a request used.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"net/http"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -29,11 +30,14 @@ type router struct {
 	watching     background
 	sharing      background // exchanges console sign-outs with the control plane
 	reporting    background // tells the cells about rejected submissions
+
+	cutOff     atomic.Bool                   // see watchUpstreams
+	cellProbes map[cell.ID]http.RoundTripper // owned by watchUpstreams
 }
 
 func (n *node) newRouter() (r *router, err error) {
 	a := n.cfg.Agent
-	r = &router{keysStaleMax: a.KeysStaleMax}
+	r = &router{keysStaleMax: a.KeysStaleMax, cellProbes: map[cell.ID]http.RoundTripper{}}
 	r.watcher, err = forward.NewWatcher(forward.WatchConfig{
 		Source: forward.RegistrySource(n.registryOf), Control: n.controls.addresses(),
 		Cluster: n.id.ClusterID, Path: filepath.Join(a.Dir, routesFile), KeysStaleMax: a.KeysStaleMax,
@@ -124,10 +128,11 @@ type gatewayHost struct{ node *node }
 // handler gives other agents no more than users: they need an API key too.
 func (h gatewayHost) handler() http.Handler { return h.node.withGateway(h.node.gateway.api) }
 
-// ready reports whether the gateway has ever had routes.
+// ready reports whether the gateway has routes and reaches a leader.
 func (h gatewayHost) ready() bool {
-	w := h.node.gateway.router.watcher
-	return !w.Heard().IsZero() || w.Table().Index() > 0
+	r := h.node.gateway.router
+	hasRoutes := !r.watcher.Heard().IsZero() || r.watcher.Table().Index() > 0
+	return hasRoutes && !r.cutOff.Load()
 }
 
 func (gatewayHost) describe(*fairleadv1.RegisterRequest) {}

@@ -15,7 +15,7 @@ const (
 	leaveTimeout = 2 * time.Second
 )
 
-// startGossip joins the gossip pool. Gossip is only informational, and no decision depends on it.
+// startGossip joins the gossip pool. Gossip carries only hints.
 func (n *node) startGossip() error {
 	a := n.cfg.Agent
 	keys := n.store.GossipKeys()
@@ -23,10 +23,14 @@ func (n *node) startGossip() error {
 		return fmt.Errorf("%s has no gossip.keys: use the folder that fairlead cluster prepare "+
 			"created, or join with a token", a.TLSPath())
 	}
+	var raftAddress string
+	if a.HasLog() {
+		raftAddress = a.RaftAddress()
+	}
 	var err error
 	n.gossip, err = gossip.Open(gossip.Config{
 		Cluster: n.id.ClusterID, Name: a.Name, Role: a.Role, Cell: a.Cell, APIAddress: a.APIAddress(),
-		ListenAddress:    a.GossipListen,
+		ListenAddress: a.GossipListen, RaftAddress: raftAddress,
 		AdvertiseAddress: a.GossipAddress(), Keys: keys, Seeds: n.seeds, Logger: n.logger,
 	})
 	if err != nil {

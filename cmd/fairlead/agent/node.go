@@ -81,6 +81,7 @@ type node struct {
 
 	host        roleHost
 	gossip      *gossip.Gossip
+	reach       reach
 	registrar   *registrar
 	registering background
 	hinting     background
@@ -132,9 +133,12 @@ func (n *node) run(ctx context.Context) (change func() error, err error) {
 	n.registering.start(ctx, n.registrar.run)
 	n.hinting.start(ctx, n.publishHints)
 	n.renewing.start(ctx, n.renewCertificates)
-	var fencing background
-	if h, ok := n.host.(*controlHost); ok {
-		fencing.start(ctx, h.watchRecoveries)
+	var watching background
+	switch h := n.host.(type) {
+	case *controlHost:
+		watching.start(ctx, h.watchRecoveries)
+	case gatewayHost:
+		watching.start(ctx, n.watchUpstreams)
 	}
 	n.logger.Info("agent is up",
 		"role", a.Role, "cell", a.Cell, "address", a.APIAddress(), "version", cfg.Version)
@@ -142,7 +146,7 @@ func (n *node) run(ctx context.Context) (change func() error, err error) {
 	change, err = n.wait(ctx)
 	n.logger.Info("agent is stopping")
 	p.stopping.Store(true)
-	fencing.end()
+	watching.end()
 	n.renewing.end()
 	n.hinting.end()
 	n.registering.end()
@@ -167,7 +171,7 @@ func (n *node) startRoles(ctx context.Context) (_ http.Handler, _ *tls.Config, e
 		peers = append(peers, identity.Expect{Role: identity.RoleCell},
 			identity.Expect{Role: identity.RoleStandby})
 	}
-	return n.withReady(n.withDump(n.host.handler())), n.store.GatewayTLS(peers...), nil
+	return n.withReady(n.withDump(n.withReach(n.host.handler()))), n.store.GatewayTLS(peers...), nil
 }
 
 // identify loads the agent's certificate, or obtains one with the join token. A standby that has
@@ -244,6 +248,7 @@ func (n *node) logConfig(ctx context.Context, dir string) logConfig {
 		Config: consensus.Config{
 			Dir: filepath.Join(a.Dir, dir), ID: a.Name, Advertise: a.RaftAddress(), Logger: n.logger,
 			Wall: wallClock, AwaitAdmission: true,
+			Locate: n.gossip.RaftAddress, Reach: n.reach.rating,
 		},
 		listen: func() (consensus.Transport, error) {
 			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", a.RaftListen)

@@ -241,7 +241,7 @@ func (p *process) metricSources() metrics.Sources {
 	if g := p.gateway; g != nil && g.router != nil {
 		s.Routes = &metrics.Routes{
 			Heard: g.router.watcher.Heard, KeysStaleMax: g.router.keysStaleMax,
-			Forwarded: g.router.forwarder.Attempts,
+			Forwarded: g.router.forwarder.Attempts, CutOff: g.router.cutOff.Load,
 		}
 	}
 	return s

@@ -121,6 +121,7 @@ func (f fakeAgent) sources() Sources {
 	return Sources{
 		Role: "gateway", Messages: &Messages{}, CertificateExpires: time.Now, Routes: &Routes{
 			Heard: time.Now, Forwarded: func() (int64, int64) { return 1, 1 },
+			CutOff: func() bool { return false },
 		},
 		Memory: func() replica.Memory { return replica.Memory{} }, PacerPause: func() float64 { return 0 },
 		Refusals: func() map[string]int64 {

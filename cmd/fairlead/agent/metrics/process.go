@@ -36,6 +36,7 @@ type Routes struct {
 	Heard        func() time.Time // the last contact, or zero
 	KeysStaleMax time.Duration
 	Forwarded    func() (streamed, plain int64) // calls that were sent along the routes
+	CutOff       func() bool                    // whether no leader responds
 }
 
 func (r *Routes) write(w writer, started time.Time) {
@@ -48,6 +49,8 @@ func (r *Routes) write(w writer, started time.Time) {
 			"never has.")
 	w.gauge("fairlead_routes_age_limit_seconds", r.KeysStaleMax.Seconds(),
 		"The age at which the gateway rejects every API key (keys-stale-max).")
+	w.flag("fairlead_gateway_cut_off", r.CutOff(),
+		"1 while a gateway agent reaches no leader of a cell or of the control plane.")
 	streamed, plain := r.Forwarded()
 	for transport, n := range map[string]int64{"stream": streamed, "http": plain} {
 		w.with("transport", transport).counter("fairlead_forwarded_calls_total", float64(n),

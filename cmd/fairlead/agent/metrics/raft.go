@@ -22,6 +22,10 @@ type Log interface {
 func writeLog(w writer, log Log) (leads bool) {
 	s := log.Stats()
 	w.flag("fairlead_raft_leader", s.Leader, "1 on the Raft leader.")
+	w.flag("fairlead_raft_serving", s.Serves,
+		"1 on a Raft leader that has applied its log and is not cut off from the gateways.")
+	w.counter("fairlead_raft_hash_mismatches_total", float64(s.HashMismatches),
+		"Comparisons in which a peer had applied other entries than this replica.")
 	w.gauge("fairlead_raft_term", float64(s.Term),
 		"The Raft term, which increases with every election.")
 	w.gauge("fairlead_raft_voters", float64(s.Voters), "Voting replicas.")

@@ -231,7 +231,8 @@ func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 	const waitMax = 5 * time.Minute
 	eachSeed(t, 16, func(t *testing.T, r *rand.Rand) {
-		w := open(t, atLevel7)
+		p, migrates := openPair(t, atLevel7), r.IntN(2) == 0
+		w := p.owner(interactive)
 		w.submit(w.acme, &pb.JobSpec{
 			Operation: "op", Sequence: "x", ExecutionTimeout: durationpb.New(time.Second),
 			Retry: &pb.RetryPolicy{AttemptsMax: oneOf[int32](r, 1, 2)},
@@ -247,7 +248,15 @@ func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 					TimedOut: true, Error: "execution timeout of 1s: the handler did not stop",
 				}))
 			}
-			if step > 6 && r.IntN(20) == 0 {
+			switch {
+			case migrates && step == 7:
+				p.stage(interactive)
+				p.track(interactive)
+				p.copy(interactive, 0)
+			case migrates && step == 30:
+				p.switchOver(interactive)
+				w = p.owner(interactive)
+			case step > 6 && r.IntN(20) == 0:
 				w.failover()
 			}
 			started, waited := len(w.poll("idle")) > 0, time.Since(began)

@@ -340,6 +340,8 @@ func (l *Leader) expireLeases() {
 		case d.busy(le.job):
 			le.expires = d.now + 1 // a call in this entry affects the job; check again later
 			l.leases.fix(le)
+		case le.lingering && le.laneState.mode == cell.ModeStaged && le.clock.failsAt > d.now:
+			l.extend(le) // its worker still reports to the lane's source cell
 		case le.revoked:
 			l.end(le)
 		case l.awaitsWorker(le):

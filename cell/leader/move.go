@@ -318,6 +318,9 @@ func (l *Leader) inherit(lane *engine.Lane, now cell.Instant) {
 	for _, le := range l.leasesOf(l.laneState(lane.ID)) {
 		// A lease not adopted below ended in the other cell, so its worker must stop
 		le.parted = false
+		if le.lingering {
+			l.extend(le)
+		}
 	}
 	for _, j := range jobs {
 		delete(l.moves.away, j.ID)

@@ -28,7 +28,7 @@ type BulkAction int32
 
 const (
 	BulkAction_BULK_ACTION_UNSPECIFIED BulkAction = 0
-	// Cancel jobs that are delayed, ready or leased.
+	// Cancel unfinished jobs, newest first. Webhooks are cancelled only if the filter names them.
 	BulkAction_BULK_ACTION_CANCEL BulkAction = 1
 	// Retry jobs that failed, expired or were quarantined, and cancelled jobs if the filter names
 	// that state.

@@ -735,8 +735,8 @@ type JobSpec struct {
 	// What happens when a job is already waiting under unique_key.
 	UniquePolicy UniquePolicy `protobuf:"varint,112,opt,name=unique_policy,json=uniquePolicy,proto3,enum=fairlead.v1.UniquePolicy" json:"unique_policy,omitempty"`
 	// With UNIQUE_POLICY_REPLACE, the job becomes ready at most this long after the submission of the
-	// first job that it replaces, directly or through others. The default is ten times delay, and no
-	// limit with not_before.
+	// first job that it replaces, directly or through others. By default, submissions that follow
+	// each other within delay postpone it by at most ten delays, and not_before has no limit.
 	DelayMax      *durationpb.Duration `protobuf:"bytes,113,opt,name=delay_max,json=delayMax,proto3" json:"delay_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1236,7 +1236,7 @@ type Job struct {
 	// The last checkpoint that an attempt stored. It is discarded when the job succeeds, and is
 	// present only where the payload is.
 	Checkpoint *Payload `protobuf:"bytes,41,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// The first attempt and the latest nine, oldest first, including one that is running. They are
+	// Up to ten attempts, oldest first: the first, the last, and failures before others. They are
 	// kept when the job is retried. Lists omit them unless they include payloads. Of the attempts
 	// that ended below feature level 6, only a job's last is known.
 	Attempts    []*Attempt `protobuf:"bytes,100,rep,name=attempts,proto3" json:"attempts,omitempty"`
@@ -1250,8 +1250,8 @@ type Job struct {
 	// Unspecified if the job has no unique key.
 	UniquePolicy UniquePolicy         `protobuf:"varint,112,opt,name=unique_policy,json=uniquePolicy,proto3,enum=fairlead.v1.UniquePolicy" json:"unique_policy,omitempty"`
 	DelayMax     *durationpb.Duration `protobuf:"bytes,113,opt,name=delay_max,json=delayMax,proto3" json:"delay_max,omitempty"`
-	// The job that replaced this one, which is then cancelled and kept for at most 3 minutes. The
-	// successor inherits create_time.
+	// The job that replaced this one, which never starts again. If it is cancelled for that, it is
+	// kept for at most 3 minutes. The successor of a job that never started inherits create_time.
 	ReplacedByJobId string `protobuf:"bytes,114,opt,name=replaced_by_job_id,json=replacedByJobId,proto3" json:"replaced_by_job_id,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

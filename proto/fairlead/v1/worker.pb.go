@@ -819,7 +819,7 @@ type Failure struct {
 	// are rejected and few succeed, the destination is paused. Attempts are then not spent while the
 	// job has a deadline, or within 24 hours (by default) of its first throttled attempt.
 	RetryAfter *durationpb.Duration `protobuf:"bytes,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
-	// The attempt exceeded the job's execution timeout. This only labels it in Job.attempts.
+	// The attempt timed out. With "did not stop" in error, its sequence waits while it is extended.
 	TimedOut      bool `protobuf:"varint,100,opt,name=timed_out,json=timedOut,proto3" json:"timed_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

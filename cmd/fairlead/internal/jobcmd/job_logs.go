@@ -25,7 +25,7 @@ func jobLogsCommand(a *cli.App) *cobra.Command {
 task logger of an SDK, or the response of an HTTP endpoint. By default the command shows the latest
 attempt that has a log. The log of a running attempt is a few seconds behind.
 
-A job keeps its first attempt and its latest nine. A successful attempt keeps its log only if the
+A job keeps ten attempts, and prefers failed ones. A successful attempt keeps its log only if the
 job was submitted with --keep-log or its handler asked for that.
 
 A failed attempt's error follows its log. Colors are removed and other control characters are

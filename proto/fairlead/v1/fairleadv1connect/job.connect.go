@@ -88,7 +88,7 @@ type JobServiceClient interface {
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
 	// CancelJobs cancels matching jobs, about 2,000 per call, until next_page_token is empty. Jobs
 	// submitted after the first call are not affected. A call whose response was lost is safe to
-	// repeat.
+	// repeat. It takes the newest jobs first, and webhooks only if the filter names them.
 	CancelJobs(context.Context, *v1.CancelJobsRequest) (*v1.CancelJobsResponse, error)
 	// RetryJobs retries matching jobs, page by page like CancelJobs. Jobs that finish after the first
 	// call are not affected, so no job is retried twice.
@@ -359,7 +359,7 @@ type JobServiceHandler interface {
 	CountJobs(context.Context, *v1.CountJobsRequest) (*v1.CountJobsResponse, error)
 	// CancelJobs cancels matching jobs, about 2,000 per call, until next_page_token is empty. Jobs
 	// submitted after the first call are not affected. A call whose response was lost is safe to
-	// repeat.
+	// repeat. It takes the newest jobs first, and webhooks only if the filter names them.
 	CancelJobs(context.Context, *v1.CancelJobsRequest) (*v1.CancelJobsResponse, error)
 	// RetryJobs retries matching jobs, page by page like CancelJobs. Jobs that finish after the first
 	// call are not affected, so no job is retried twice.

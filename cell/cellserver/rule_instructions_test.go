@@ -1,7 +1,7 @@
 package cellserver_test
 
 import (
-	"fmt"
+	"iter"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -18,16 +18,16 @@ import (
 
 // The generated tests in this file check that no job runs against the user's last instruction.
 
-// eachSeed runs a generated test in virtual time, and stops at the first seed that fails.
-func eachSeed(t *testing.T, seeds uint64, test func(*testing.T, *rand.Rand)) {
-	t.Helper()
-	if testenv.Full() {
-		seeds *= 8
-	}
-	for seed := uint64(0); seed < seeds && !t.Failed(); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { test(t, rand.New(rand.NewPCG(seed, 0))) })
-		})
+// eachSeed yields a generator for each seed of a test, and names the seed that fails.
+func eachSeed(t *testing.T, sample uint64) iter.Seq[*rand.Rand] {
+	return func(yield func(*rand.Rand) bool) {
+		var seed uint64
+		defer func() { t.Log("stopped at seed", seed) }()
+		for ; seed < testenv.Size(sample, 8*sample); seed++ {
+			if !yield(rand.New(rand.NewPCG(seed, 0))) {
+				return
+			}
+		}
 	}
 }
 
@@ -80,41 +80,43 @@ func (w *world) submitBlockedGraph(r *rand.Rand, jobs int) {
 }
 
 func TestRuleBulkCancelStartsNoJob(t *testing.T) {
-	eachSeed(t, 12, func(t *testing.T, r *rand.Rand) {
-		w := open(t, func(c *cellserver.Config) {
-			atLevel7(c)
-			c.Bulk.Rate = oneOf[int64](r, 100, 300, 1000)
-		})
-		how := oneOf(r, "stored", "stored", "batch", "paged")
-		jobs := 30
-		if how == "paged" {
-			jobs = 499 + r.IntN(4) // about one log entry
-		}
-		w.submitBlockedGraph(r, jobs)
-		started := make(chan []*pb.JobLease)
-		go func() {
-			started <- w.lease(w.worker, &pb.LeaseRequest{
-				Session: "s", Operations: []string{"op"}, Slots: 10,
-				Wait: durationpb.New(10 * time.Second),
+	for r := range eachSeed(t, 12) {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, func(c *cellserver.Config) {
+				atLevel7(c)
+				c.Bulk.Rate = oneOf[int64](r, 100, 300, 1000)
 			})
-		}()
-		synctest.Wait()
-		switch how {
-		case "stored":
-			w.beginBulk(&pb.BulkSpec{Action: bulkCancel})
-		case "batch":
-			w.cancelBatch("b")
-		default:
-			w.cancelAll(w.acme, nil, func() {})
-		}
-		if leases := <-started; len(leases) > 0 {
-			t.Fatalf("a %s cancellation started %s", how, leases[0].GetJobId())
-		}
-		if n := w.count(w.acme, inStates(engine.Delayed, engine.Ready)); n > 0 {
-			t.Errorf("a %s cancellation left %d jobs", how, n)
-		}
-		w.sound()
-	})
+			how := oneOf(r, "stored", "stored", "batch", "paged")
+			jobs := 30
+			if how == "paged" {
+				jobs = 499 + r.IntN(4) // about one log entry
+			}
+			w.submitBlockedGraph(r, jobs)
+			started := make(chan []*pb.JobLease)
+			go func() {
+				started <- w.lease(w.worker, &pb.LeaseRequest{
+					Session: "s", Operations: []string{"op"}, Slots: 10,
+					Wait: durationpb.New(10 * time.Second),
+				})
+			}()
+			synctest.Wait()
+			switch how {
+			case "stored":
+				w.beginBulk(&pb.BulkSpec{Action: bulkCancel})
+			case "batch":
+				w.cancelBatch("b")
+			default:
+				w.cancelAll(w.acme, nil, func() {})
+			}
+			if leases := <-started; len(leases) > 0 {
+				t.Fatalf("a %s cancellation started %s", how, leases[0].GetJobId())
+			}
+			if n := w.count(w.acme, inStates(engine.Delayed, engine.Ready)); n > 0 {
+				t.Errorf("a %s cancellation left %d jobs", how, n)
+			}
+			w.sound()
+		})
+	}
 }
 
 func TestRuleBulkCancelStartsNoFollowUpOfLateChildren(t *testing.T) {
@@ -153,122 +155,128 @@ func TestRuleBulkCancelKeepsWebhooksUnlessNamed(t *testing.T) {
 
 // Whatever state the earlier versions are in, only the latest version of a job may start.
 func TestRuleOnlyTheLatestVersionStarts(t *testing.T) {
-	eachSeed(t, 20, func(t *testing.T, r *rand.Rand) {
-		p := openPair(t, atLevel7)
-		w := p.owner(interactive)
-		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
-		versions := []string{w.submit(w.acme, job)}
-		var running []*pb.JobLease
-		for step := range 60 {
-			switch n := r.IntN(12); {
-			case step == 30:
-				p.stage(interactive)
-				p.track(interactive)
-				p.copy(interactive, 0)
-				p.switchOver(interactive)
-				w = p.owner(interactive)
-			case n < 3:
-				versions = append(versions, w.submit(w.acme, job))
-			case n < 7 && len(running) > 0:
-				l := running[0]
-				running = running[1:]
-				w.finish("s", oneOf(r, succeeded(l, "1"), failed(l, &pb.Failure{}),
-					failed(l, &pb.Failure{Fatal: true}), released(l, &pb.Release{}),
-					released(l, &pb.Release{Delay: durationpb.New(time.Second)})))
-			case n == 7:
-				_, _ = w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: oneOf(r, versions...)})
-			case n == 8:
-				resp, err := w.Jobs().RetryJobs(w.acme, &pb.RetryJobsRequest{})
-				if err != nil || resp.GetRefused() > 0 {
-					t.Fatalf("retrying all failed jobs: %v, %v", resp, err)
+	for r := range eachSeed(t, 20) {
+		synctest.Test(t, func(t *testing.T) {
+			p := openPair(t, atLevel7)
+			w := p.owner(interactive)
+			job := &pb.JobSpec{Operation: "op", UniqueKey: "doc", UniquePolicy: replace}
+			versions := []string{w.submit(w.acme, job)}
+			var running []*pb.JobLease
+			for step := range 60 {
+				switch n := r.IntN(12); {
+				case step == 30:
+					p.stage(interactive)
+					p.track(interactive)
+					p.copy(interactive, 0)
+					p.switchOver(interactive)
+					w = p.owner(interactive)
+				case n < 3:
+					versions = append(versions, w.submit(w.acme, job))
+				case n < 7 && len(running) > 0:
+					l := running[0]
+					running = running[1:]
+					w.finish("s", oneOf(r, succeeded(l, "1"), failed(l, &pb.Failure{}),
+						failed(l, &pb.Failure{Fatal: true}), released(l, &pb.Release{}),
+						released(l, &pb.Release{Delay: durationpb.New(time.Second)})))
+				case n == 7:
+					_, _ = w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: oneOf(r, versions...)})
+				case n == 8:
+					resp, err := w.Jobs().RetryJobs(w.acme, &pb.RetryJobsRequest{})
+					if err != nil || resp.GetRefused() > 0 {
+						t.Fatalf("retrying all failed jobs: %v, %v", resp, err)
+					}
+				case n == 9 && step > 30:
+					w = w.restarted()
+				default:
+					time.Sleep(oneOf(r, time.Second, time.Second, 40*time.Second))
 				}
-			case n == 9 && step > 30:
-				w = w.restarted()
-			default:
-				time.Sleep(oneOf(r, time.Second, time.Second, 40*time.Second))
-			}
-			for _, l := range w.poll("s") {
-				running = append(running, l)
-				if latest := versions[len(versions)-1]; l.GetJobId() != latest {
-					t.Fatalf("%s started after %s was submitted", l.GetJobId(), latest)
+				for _, l := range w.poll("s") {
+					running = append(running, l)
+					if latest := versions[len(versions)-1]; l.GetJobId() != latest {
+						t.Fatalf("%s started after %s was submitted", l.GetJobId(), latest)
+					}
 				}
+				synctest.Wait()
+				w.sound()
 			}
-			synctest.Wait()
-			w.sound()
-		}
-	})
+		})
+	}
 }
 
 func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
-	eachSeed(t, 20, func(t *testing.T, r *rand.Rand) {
-		w := open(t, atLevel7)
-		var last, burst, due time.Time
-		for range 25 {
-			now, delay := time.Now(), oneOf[time.Duration](r, 1, 2, 2, 2, 2, 2, 2, 2, 30)*time.Second
-			id := w.submit(w.acme, &pb.JobSpec{
-				Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(delay),
-			})
-			if now.Sub(last) >= delay {
-				burst = now
+	for r := range eachSeed(t, 20) {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, atLevel7)
+			var last, burst, due time.Time
+			for range 25 {
+				now, delay := time.Now(), oneOf[time.Duration](r, 1, 2, 2, 2, 2, 2, 2, 2, 30)*time.Second
+				id := w.submit(w.acme, &pb.JobSpec{
+					Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(delay),
+				})
+				if now.Sub(last) >= delay {
+					burst = now
+				}
+				got, full := w.job(w.acme, id).GetNotBefore().AsTime(), now.Add(delay)
+				if got.Before(full) && (got.Before(due) || got.Sub(burst) < 10*delay) {
+					t.Fatalf("a delay of %v was cut to %v, %v into a burst",
+						delay, got.Sub(now), now.Sub(burst))
+				}
+				if got.After(due) && got.After(now) && got.Sub(burst) > 10*delay {
+					t.Fatalf("a burst postponed a delay of %v to %v", delay, got.Sub(burst))
+				}
+				last, due = now, got
+				if r.IntN(20) == 0 {
+					w = w.restarted()
+				}
+				time.Sleep(oneOf[time.Duration](r, 900, 900, 1900, 1900, 1900, 20_000) * time.Millisecond)
 			}
-			got, full := w.job(w.acme, id).GetNotBefore().AsTime(), now.Add(delay)
-			if got.Before(full) && (got.Before(due) || got.Sub(burst) < 10*delay) {
-				t.Fatalf("a delay of %v was cut to %v, %v into a burst",
-					delay, got.Sub(now), now.Sub(burst))
-			}
-			if got.After(due) && got.After(now) && got.Sub(burst) > 10*delay {
-				t.Fatalf("a burst postponed a delay of %v to %v", delay, got.Sub(burst))
-			}
-			last, due = now, got
-			if r.IntN(20) == 0 {
-				w = w.restarted()
-			}
-			time.Sleep(oneOf[time.Duration](r, 900, 900, 1900, 1900, 1900, 20_000) * time.Millisecond)
-		}
-	})
+		})
+	}
 }
 
 func TestRuleSequenceWaitsForATimedOutHandler(t *testing.T) {
 	const waitMax = 5 * time.Minute
-	eachSeed(t, 16, func(t *testing.T, r *rand.Rand) {
-		p, migrates := openPair(t, atLevel7), r.IntN(2) == 0
-		w := p.owner(interactive)
-		w.submit(w.acme, &pb.JobSpec{
-			Operation: "op", Sequence: "x", ExecutionTimeout: durationpb.New(time.Second),
-			Retry: &pb.RetryPolicy{AttemptsMax: oneOf[int32](r, 1, 2)},
+	for r := range eachSeed(t, 16) {
+		synctest.Test(t, func(t *testing.T) {
+			p, migrates := openPair(t, atLevel7), r.IntN(2) == 0
+			w := p.owner(interactive)
+			w.submit(w.acme, &pb.JobSpec{
+				Operation: "op", Sequence: "x", ExecutionTimeout: durationpb.New(time.Second),
+				Retry: &pb.RetryPolicy{AttemptsMax: oneOf[int32](r, 1, 2)},
+			})
+			w.submit(w.acme, &pb.JobSpec{Operation: "op", Sequence: "x"})
+			head, began := w.leaseOne(w.worker, "stuck", "op"), time.Now()
+			runs, reportAt := oneOf(r, time.Minute, 3*time.Minute, time.Hour), oneOf(r, -1, 2, 6)
+			for step := 0; time.Since(began) < runs; step++ {
+				time.Sleep(3 * time.Second)
+				w.extend("stuck", head)
+				if step == reportAt {
+					w.finish("stuck", failed(head, &pb.Failure{
+						TimedOut: true, Error: "execution timeout of 1s: the handler did not stop",
+					}))
+				}
+				switch {
+				case migrates && step == 7:
+					p.stage(interactive)
+					p.track(interactive)
+					p.copy(interactive, 0)
+				case migrates && step == 30:
+					p.switchOver(interactive)
+					w = p.owner(interactive)
+				case step > 6 && r.IntN(20) == 0:
+					w.failover()
+				}
+				started, waited := len(w.poll("idle")) > 0, time.Since(began)
+				if started && waited < waitMax || waited > waitMax+time.Minute {
+					t.Fatalf("%v after the head began, another attempt started: %v", waited, started)
+				}
+				if started {
+					return
+				}
+			}
+			w.finish("stuck", released(head, &pb.Release{}))
+			w.wantGranted("idle", 1)
+			w.sound()
 		})
-		w.submit(w.acme, &pb.JobSpec{Operation: "op", Sequence: "x"})
-		head, began := w.leaseOne(w.worker, "stuck", "op"), time.Now()
-		runs, reportAt := oneOf(r, time.Minute, 3*time.Minute, time.Hour), oneOf(r, -1, 2, 6)
-		for step := 0; time.Since(began) < runs; step++ {
-			time.Sleep(3 * time.Second)
-			w.extend("stuck", head)
-			if step == reportAt {
-				w.finish("stuck", failed(head, &pb.Failure{
-					TimedOut: true, Error: "execution timeout of 1s: the handler did not stop",
-				}))
-			}
-			switch {
-			case migrates && step == 7:
-				p.stage(interactive)
-				p.track(interactive)
-				p.copy(interactive, 0)
-			case migrates && step == 30:
-				p.switchOver(interactive)
-				w = p.owner(interactive)
-			case step > 6 && r.IntN(20) == 0:
-				w.failover()
-			}
-			started, waited := len(w.poll("idle")) > 0, time.Since(began)
-			if started && waited < waitMax || waited > waitMax+time.Minute {
-				t.Fatalf("%v after the head began, another attempt started: %v", waited, started)
-			}
-			if started {
-				return
-			}
-		}
-		w.finish("stuck", released(head, &pb.Release{}))
-		w.wantGranted("idle", 1)
-		w.sound()
-	})
+	}
 }

@@ -2,10 +2,10 @@ package cellserver_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -39,98 +39,104 @@ func (w *world) leaseNow(id string) *pb.JobLease {
 
 func TestRuleOnlyFailuresWithoutProgressAddUp(t *testing.T) {
 	const attemptsMax = 3
-	eachSeed(t, 16, func(t *testing.T, r *rand.Rand) {
-		ring := ringOf(t, 1)
-		w := open(t, func(c *cellserver.Config) {
-			atLevel7(c)
-			c.MasterKeys = ring
-		})
-		if r.IntN(2) == 0 {
-			w.mustGiveKey(ring, "")
-		}
-		id := w.submit(w.acme, &pb.JobSpec{
-			Operation: "op", Retry: &pb.RetryPolicy{AttemptsMax: attemptsMax},
-		})
-		for cursor, failures := 0, 0; failures < attemptsMax; {
-			l := w.leaseNow(id)
-			advances := r.IntN(2) == 0
-			if advances {
-				cursor++
-				failures = 0
-			}
-			w.checkpoint(l, jsonState("starting")) // not progress, since every attempt stores it
-			state := jsonState(fmt.Sprint(cursor))
-			if advances && r.IntN(3) == 0 { // the worker crashes
-				w.checkpoint(l, state)
-				time.Sleep(l.GetLeaseDuration().AsDuration() + time.Second)
-				continue
-			}
-			outcome := released(l, &pb.Release{})
-			if r.IntN(5) > 0 {
-				outcome = failed(l, &pb.Failure{})
-				failures++
-			}
+	for r := range eachSeed(t, 16) {
+		synctest.Test(t, func(t *testing.T) {
+			ring := ringOf(t, 1)
+			w := open(t, func(c *cellserver.Config) {
+				atLevel7(c)
+				c.MasterKeys = ring
+			})
 			if r.IntN(2) == 0 {
-				outcome.Checkpoint = state
-			} else {
-				w.checkpoint(l, state)
+				w.mustGiveKey(ring, "")
 			}
-			w.finish("s", outcome)
-			w.sound()
-		}
-		w.wantState(w.acme, id, engine.Failed)
-	})
+			id := w.submit(w.acme, &pb.JobSpec{
+				Operation: "op", Retry: &pb.RetryPolicy{AttemptsMax: attemptsMax},
+			})
+			for cursor, failures := 0, 0; failures < attemptsMax; {
+				l := w.leaseNow(id)
+				advances := r.IntN(2) == 0
+				if advances {
+					cursor++
+					failures = 0
+				}
+				w.checkpoint(l, jsonState("starting")) // not progress, since every attempt stores it
+				state := jsonState(fmt.Sprint(cursor))
+				if advances && r.IntN(3) == 0 { // the worker crashes
+					w.checkpoint(l, state)
+					time.Sleep(l.GetLeaseDuration().AsDuration() + time.Second)
+					continue
+				}
+				outcome := released(l, &pb.Release{})
+				if r.IntN(5) > 0 {
+					outcome = failed(l, &pb.Failure{})
+					failures++
+				}
+				if r.IntN(2) == 0 {
+					outcome.Checkpoint = state
+				} else {
+					w.checkpoint(l, state)
+				}
+				w.finish("s", outcome)
+				w.sound()
+			}
+			w.wantState(w.acme, id, engine.Failed)
+		})
+	}
 }
 
 func TestRuleLeasesIgnoreTheWallClock(t *testing.T) {
-	eachSeed(t, 12, func(t *testing.T, r *rand.Rand) {
-		w, offset := openWithWallClock(t)
-		id := w.submit(w.acme, &pb.JobSpec{
-			Operation: "op", ExecutionTimeout: durationpb.New(time.Minute),
-		})
-		l := w.lease(w.worker, &pb.LeaseRequest{
-			Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: r.Int64N(2),
-		})[0]
-		alive, lasts := r.IntN(2) == 0, l.GetLeaseDuration().AsDuration()
-		if alive {
-			lasts = time.Minute + w.Config().Leader.TimeoutGrace
-		}
-		began := time.Now()
-		for w.job(w.acme, id).GetState() == pb.JobState_JOB_STATE_LEASED {
-			if r.IntN(8) == 0 {
-				offset.Add(int64(oneOf(r, -time.Hour, 2*time.Hour, 3*time.Second, -time.Minute)))
-			}
+	for r := range eachSeed(t, 12) {
+		synctest.Test(t, func(t *testing.T) {
+			w, offset := openWithWallClock(t)
+			id := w.submit(w.acme, &pb.JobSpec{
+				Operation: "op", ExecutionTimeout: durationpb.New(time.Minute),
+			})
+			l := w.lease(w.worker, &pb.LeaseRequest{
+				Session: "s", Operations: []string{"op"}, Slots: 1, Sequence: r.Int64N(2),
+			})[0]
+			alive, lasts := r.IntN(2) == 0, l.GetLeaseDuration().AsDuration()
 			if alive {
-				w.extend("s", l)
+				lasts = time.Minute + w.Config().Leader.TimeoutGrace
 			}
-			time.Sleep(time.Second)
-		}
-		if got := time.Since(began); (got - lasts).Abs() > time.Second {
-			t.Errorf("the attempt ended after %v, want %v", got, lasts)
-		}
-	})
+			began := time.Now()
+			for w.job(w.acme, id).GetState() == pb.JobState_JOB_STATE_LEASED {
+				if r.IntN(8) == 0 {
+					offset.Add(int64(oneOf(r, -time.Hour, 2*time.Hour, 3*time.Second, -time.Minute)))
+				}
+				if alive {
+					w.extend("s", l)
+				}
+				time.Sleep(time.Second)
+			}
+			if got := time.Since(began); (got - lasts).Abs() > time.Second {
+				t.Errorf("the attempt ended after %v, want %v", got, lasts)
+			}
+		})
+	}
 }
 
 func TestRuleHistoryKeepsFailuresFirst(t *testing.T) {
-	eachSeed(t, 8, func(t *testing.T, r *rand.Rand) {
-		w := open(t, atLevel7)
-		id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
-		var logs []string
-		for n := range 40 {
-			l := w.leaseNow(id)
-			kept := w.attempts(id)
-			// The first attempt and the running one take two of the places.
-			for _, log := range logs[max(0, len(logs)-engine.AttemptsKept+2):] {
-				if !slices.ContainsFunc(kept, func(a *pb.Attempt) bool { return a.GetLog() == log }) {
-					t.Fatalf("attempt %d has displaced %s", n+1, log)
+	for r := range eachSeed(t, 8) {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, atLevel7)
+			id := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
+			var logs []string
+			for n := range 40 {
+				l := w.leaseNow(id)
+				kept := w.attempts(id)
+				// The first attempt and the running one take two of the places.
+				for _, log := range logs[max(0, len(logs)-engine.AttemptsKept+2):] {
+					if !slices.ContainsFunc(kept, func(a *pb.Attempt) bool { return a.GetLog() == log }) {
+						t.Fatalf("attempt %d has displaced %s", n+1, log)
+					}
 				}
+				if r.IntN(4) > 0 {
+					w.finish("s", released(l, &pb.Release{Delay: durationpb.New(time.Minute)}))
+					continue
+				}
+				logs = append(logs, fmt.Sprint("failure ", n+1))
+				w.endWithLog(failed(l, &pb.Failure{Error: "no"}), logs[len(logs)-1])
 			}
-			if r.IntN(4) > 0 {
-				w.finish("s", released(l, &pb.Release{Delay: durationpb.New(time.Minute)}))
-				continue
-			}
-			logs = append(logs, fmt.Sprint("failure ", n+1))
-			w.endWithLog(failed(l, &pb.Failure{Error: "no"}), logs[len(logs)-1])
-		}
-	})
+		})
+	}
 }

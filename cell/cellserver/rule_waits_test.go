@@ -2,7 +2,6 @@ package cellserver_test
 
 import (
 	"log/slog"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -40,122 +39,128 @@ func smallLimits(n int64) map[string]cell.TenantPolicy {
 func TestRuleAdviceOfLimitsWorks(t *testing.T) {
 	for name := range smallLimits(1) {
 		t.Run(name, func(t *testing.T) {
-			eachSeed(t, 12, func(t *testing.T, r *rand.Rand) {
-				w, offset := openWithWallClock(t)
-				job := func() *pb.JobSpec {
-					return &pb.JobSpec{
-						Operation: oneOf(r, "a", "b", "c"), Cost: 1,
-						Payload: document(`"` + strings.Repeat("x", oneOf(r, 1, 3000, 5000)) + `"`),
+			for r := range eachSeed(t, 12) {
+				synctest.Test(t, func(t *testing.T) {
+					w, offset := openWithWallClock(t)
+					job := func() *pb.JobSpec {
+						return &pb.JobSpec{
+							Operation: oneOf(r, "a", "b", "c"), Cost: 1,
+							Payload: document(`"` + strings.Repeat("x", oneOf(r, 1, 3000, 5000)) + `"`),
+						}
 					}
-				}
-				w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
-				cancelled := w.submit(w.acme, job())
-				w.mustCancelJob(cancelled)
-				w.promise(smallLimits(1 + r.Int64N(2))[name])
-				for range r.IntN(3) {
-					_, _ = w.offer(w.acme, job())
-				}
-				single := job()
-				closing := &pb.CloseBatchRequest{BatchId: "b", Then: job(), OnSuccess: job(), OnFailure: job()}
-				closeBatch := func() error { return second(w.Batches().CloseBatch(w.acme, closing)) }
-				call := oneOf(r, closeBatch, closeBatch,
-					func() error { return second(w.offer(w.acme, single)) },
-					func() error {
-						return second(w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: cancelled}))
-					})
-				err := call()
-				switch wait := rejection.From(err).GetRetryAfter(); {
-				case err == nil:
-					return
-				case strings.Contains(err.Error(), "alone exceed"):
-					w.promise(policyWith("acme", nil))
-				case wait != nil:
-					w.cancelAll(w.acme, nil, func() {})
-					offset.Add(int64(wait.AsDuration()))
-				}
-				if again := call(); again != nil {
-					t.Errorf("after following the advice in %q: %v", err, again)
-				}
-			})
+					w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
+					cancelled := w.submit(w.acme, job())
+					w.mustCancelJob(cancelled)
+					w.promise(smallLimits(1 + r.Int64N(2))[name])
+					for range r.IntN(3) {
+						_, _ = w.offer(w.acme, job())
+					}
+					single := job()
+					closing := &pb.CloseBatchRequest{BatchId: "b", Then: job(), OnSuccess: job(), OnFailure: job()}
+					closeBatch := func() error { return second(w.Batches().CloseBatch(w.acme, closing)) }
+					call := oneOf(r, closeBatch, closeBatch,
+						func() error { return second(w.offer(w.acme, single)) },
+						func() error {
+							return second(w.Jobs().RetryJob(w.acme, &pb.RetryJobRequest{JobId: cancelled}))
+						})
+					err := call()
+					switch wait := rejection.From(err).GetRetryAfter(); {
+					case err == nil:
+						return
+					case strings.Contains(err.Error(), "alone exceed"):
+						w.promise(policyWith("acme", nil))
+					case wait != nil:
+						w.cancelAll(w.acme, nil, func() {})
+						offset.Add(int64(wait.AsDuration()))
+					}
+					if again := call(); again != nil {
+						t.Errorf("after following the advice in %q: %v", err, again)
+					}
+				})
+			}
 		})
 	}
 }
 
 func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 	const day = 24 * time.Hour
-	eachSeed(t, 8, func(t *testing.T, r *rand.Rand) {
-		w, offset := openWithWallClock(t)
-		w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
-		useUp := func() (accepted int) {
-			for range 4 {
-				if second(w.offer(w.acme, &pb.JobSpec{Operation: "op"})) == nil {
-					accepted++
+	for r := range eachSeed(t, 8) {
+		synctest.Test(t, func(t *testing.T) {
+			w, offset := openWithWallClock(t)
+			w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
+			useUp := func() (accepted int) {
+				for range 4 {
+					if second(w.offer(w.acme, &pb.JobSpec{Operation: "op"})) == nil {
+						accepted++
+					}
+				}
+				return accepted
+			}
+			offset.Store(int64(oneOf(r, time.Hour, 40*day, 400*day)))
+			useUp()
+			offset.Store(0)
+			useUp()
+			for n := range 3 {
+				offset.Add(int64(day))
+				if r.IntN(2) == 0 {
+					w = w.restarted()
+				}
+				if got := useUp(); got != 2 {
+					t.Fatalf("%d jobs were accepted on day %d, want 2", got, n+1)
+				}
+				quota := w.usageOfAcme().GetLimits()[0]
+				left := quota.GetResetTime().AsTime().Sub(w.Config().Wall())
+				if quota.GetUsed() != 2 || left > day {
+					t.Fatalf("the usage on day %d is %v", n+1, quota)
 				}
 			}
-			return accepted
-		}
-		offset.Store(int64(oneOf(r, time.Hour, 40*day, 400*day)))
-		useUp()
-		offset.Store(0)
-		useUp()
-		for n := range 3 {
-			offset.Add(int64(day))
-			if r.IntN(2) == 0 {
-				w = w.restarted()
-			}
-			if got := useUp(); got != 2 {
-				t.Fatalf("%d jobs were accepted on day %d, want 2", got, n+1)
-			}
-			quota := w.usageOfAcme().GetLimits()[0]
-			left := quota.GetResetTime().AsTime().Sub(w.Config().Wall())
-			if quota.GetUsed() != 2 || left > day {
-				t.Fatalf("the usage on day %d is %v", n+1, quota)
-			}
-		}
-	})
+		})
+	}
 }
 
 func TestRuleEditedScheduleReplacesARetryingRun(t *testing.T) {
-	eachSeed(t, 16, func(t *testing.T, r *rand.Rand) {
-		w := open(t, atLevel7)
-		spec := cronSpec("@every 10s", oneOf(r, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE))
-		backoff := durationpb.New(24 * time.Hour)
-		spec.Job.Retry = &pb.RetryPolicy{DelayMin: backoff, DelayMax: backoff}
-		w.newSchedule(w.acme, "s", spec)
-		time.Sleep(11 * time.Second)
-		old := w.leaseOne(w.worker, "s", "op")
-		fixed := r.IntN(4) > 0
-		if fixed {
-			spec.Job.Payload = document("2")
-		} else {
-			spec.CatchUp = pb.CatchUp_CATCH_UP_ALL
-		}
-		steps := []func(){
-			func() { w.finish("s", failed(old, &pb.Failure{})) },
-			func() {
-				_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: spec})
-				if err != nil {
-					t.Fatal(err)
-				}
-			},
-		}
-		for _, i := range r.Perm(len(steps)) {
-			if n := w.scheduleStatus(w.acme, "s").GetSubmitted(); n != 1 {
-				t.Fatalf("%d runs before the first had both failed and been edited", n)
+	for r := range eachSeed(t, 16) {
+		synctest.Test(t, func(t *testing.T) {
+			w := open(t, atLevel7)
+			spec := cronSpec("@every 10s", oneOf(r, pb.Overlap_OVERLAP_SKIP, pb.Overlap_OVERLAP_QUEUE))
+			backoff := durationpb.New(24 * time.Hour)
+			spec.Job.Retry = &pb.RetryPolicy{DelayMin: backoff, DelayMax: backoff}
+			w.newSchedule(w.acme, "s", spec)
+			time.Sleep(11 * time.Second)
+			old := w.leaseOne(w.worker, "s", "op")
+			fixed := r.IntN(4) > 0
+			if fixed {
+				spec.Job.Payload = document("2")
+			} else {
+				spec.CatchUp = pb.CatchUp_CATCH_UP_ALL
 			}
-			steps[i]()
-			w.failover()
-			time.Sleep(10 * time.Second)
-		}
-		if !fixed {
-			w.wantState(w.acme, old.GetJobId(), engine.Delayed)
-			return
-		}
-		w.wantState(w.acme, old.GetJobId(), engine.Cancelled)
-		if got := w.wantGranted("s", 1)[0].GetPayload().GetJson(); got != "2" {
-			t.Errorf("the next run has the payload %q", got)
-		}
-	})
+			steps := []func(){
+				func() { w.finish("s", failed(old, &pb.Failure{})) },
+				func() {
+					_, err := w.Schedules().UpdateSchedule(w.acme, &pb.UpdateScheduleRequest{Id: "s", Spec: spec})
+					if err != nil {
+						t.Fatal(err)
+					}
+				},
+			}
+			for _, i := range r.Perm(len(steps)) {
+				if n := w.scheduleStatus(w.acme, "s").GetSubmitted(); n != 1 {
+					t.Fatalf("%d runs before the first had both failed and been edited", n)
+				}
+				steps[i]()
+				w.failover()
+				time.Sleep(10 * time.Second)
+			}
+			if !fixed {
+				w.wantState(w.acme, old.GetJobId(), engine.Delayed)
+				return
+			}
+			w.wantState(w.acme, old.GetJobId(), engine.Cancelled)
+			if got := w.wantGranted("s", 1)[0].GetPayload().GetJson(); got != "2" {
+				t.Errorf("the next run has the payload %q", got)
+			}
+		})
+	}
 }
 
 func TestRuleStalledSequenceIsAProblem(t *testing.T) {

@@ -126,7 +126,8 @@ func (l *Leader) forgetHung(s *session, outcomes []Outcome) {
 	})
 	for i := range outcomes {
 		o := &outcomes[i]
-		if o.TimedOut && strings.Contains(o.Error, stillRunning) && int64(len(s.hung)) < s.offeredSlots {
+		if o.TimedOut && strings.Contains(o.Error, stillRunning) &&
+			int64(len(s.hung)) < s.offeredSlots {
 			x := LeaseRef{JobID: o.JobID, Token: o.Token}
 			s.hung = append(s.hung, hungHandler{LeaseRef: x, seen: now, withdrawn: true})
 		}

@@ -6,7 +6,7 @@ import (
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// Attempts returns a job's first attempt and its latest nine, oldest first, with their logs.
+// Attempts returns the attempts that a job keeps, oldest first, with their logs.
 // [Client.Get] returns them without logs.
 func (c *Client) Attempts(ctx context.Context, id string) ([]*pb.Attempt, error) {
 	if err := checkJobID(id); err != nil {

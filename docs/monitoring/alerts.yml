@@ -98,6 +98,14 @@ groups:
           summary: 'Sequences in {{ $labels.cell }} are deadlocked'
           runbook: docs/operate/troubleshooting.md#sequence-deadlocked
 
+      - alert: FairleadSequencesStalled
+        expr: max by (cell) (fairlead_health_problem{kind="stalled_sequences"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Sequences in {{ $labels.cell }} are stalled'
+          runbook: docs/operate/troubleshooting.md#sequence-stalled
+
       - alert: FairleadJobsThrottled
         expr: max by (cell) (fairlead_health_problem{kind="throttled"})
         for: 15m

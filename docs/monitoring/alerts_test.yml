@@ -142,6 +142,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: fairlead_health_problem{cell="a",kind="stalled_sequences",severity="warning",name=""}
+        values: _x30 3x60
+    alert_rule_test:
+      - {alertname: FairleadSequencesStalled, eval_time: 29m, exp_alerts: []}
+      - alertname: FairleadSequencesStalled
+        eval_time: 89m
+        exp_alerts:
+          - exp_labels: {cell: a, severity: warning}
+            exp_annotations:
+              summary: Sequences in a are stalled
+              runbook: docs/operate/troubleshooting.md#sequence-stalled
+
+  - interval: 1m
+    input_series:
       - series: fairlead_health_problem{cell="a",kind="throttled",severity="warning",name="sms"}
         values: _x30 3x60
     alert_rule_test:

@@ -22,6 +22,7 @@ func TestConformance(t *testing.T) {
 		"limits":         {run: ratesAreWaitedOutAndQuotasAreNot},
 		"wrong key":      {run: wrongKeyIsFinal},
 		"failures":       {run: failuresAreReported},
+		"last throttle":  {run: throttledLastAttemptIsFinal},
 		"extension":      {run: blockedHandlerKeepsItsLease},
 		"cancellation":   {run: cancellationReachesTheHandler},
 		"drain":          {run: drainFinishesAndHandsBack},

@@ -45,9 +45,17 @@ func failuresAreReported(r *rig) {
 	}
 	equal(r, "tokens", r.get(ids[0]).GetUsedResources()["tokens"], 812)
 	j := r.reaches(r.submit(job{Operation: "fail_once", JSON: `"retry_after"`})[0], "delayed")
-	if j.GetFailedAttempts() > 1 || !strings.Contains(j.GetError(), "out of paper") {
+	if j.GetFailedAttempts() != 1 || !strings.Contains(j.GetError(), "out of paper") {
 		r.Errorf("the throttled job is %v", j)
 	}
+}
+
+// throttledLastAttemptIsFinal covers the one failure that only the server knows to be final.
+func throttledLastAttemptIsFinal(r *rig) {
+	id := r.submitDirectly(job{Operation: "fail_once", JSON: `"retry_after"`, Attempts: 1})
+	w := r.work(request{})
+	r.reaches(id, "failed")
+	w.await(id, "final")
 }
 
 func blockedHandlerKeepsItsLease(r *rig) {

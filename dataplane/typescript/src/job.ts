@@ -388,7 +388,7 @@ export interface JobInfo<R = unknown> {
   worker: string;
   createTime: Date | undefined;
   finishTime: Date | undefined;
-  /** The first attempt and the latest nine, oldest first. A list has none. */
+  /** Up to ten attempts, preferring failures, oldest first. A list has none. */
   attempts: AttemptInfo[];
   sequence: string;
   uniqueKey: string;

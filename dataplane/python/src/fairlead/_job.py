@@ -374,7 +374,7 @@ class JobInfo(Generic[R]):
     create_time: datetime | None
     finish_time: datetime | None
     attempts: Sequence[AttemptInfo] = ()
-    """The first attempt and the latest nine, oldest first. A listing has none."""
+    """Up to ten attempts, preferring failures, oldest first. A listing has none."""
     sequence: str = ""
     unique_key: str = ""
     replaced_by_id: str = ""

@@ -111,8 +111,8 @@ class Runner:
             fields = outcome.raised(task, error)
         else:
             fields = outcome.returned(task, value, operation._result)
-        task._outcome = fields
-        if task._failure:
+        if task._failure or self._observers:
+            task._outcome = fields
             self._notify(task)
         return fields
 

@@ -27,8 +27,7 @@ type Config struct {
 	CommitMax time.Duration // 1 s
 	// WindowTime is how long a gate must fail during observation before the migration is reversed.
 	WindowTime time.Duration // 10 s
-	// StallTime is how long the target may grant nothing although jobs are ready and slots are
-	// free.
+	// StallTime is how long the target may grant nothing although jobs could start.
 	StallTime time.Duration // 30 s
 	// BaselineMax is how long a ready migration waits for the source's baseline statistics.
 	BaselineMax time.Duration // 15 s

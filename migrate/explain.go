@@ -38,7 +38,7 @@ func (r *Record) nextStep() string {
 		if r.Options.Manual {
 			return "wait for an operator to switch a class"
 		}
-		return fmt.Sprintf("switch %s once the gates have passed for a while", r.Order[0])
+		return fmt.Sprintf("measure a baseline at %s, then switch %s", r.Source, r.Order[0])
 	case Ramping:
 		return r.nextSwitch()
 	case CutOver:
@@ -68,7 +68,7 @@ func (r *Record) nextSwitch() string {
 		case Committed:
 			return fmt.Sprintf("open %s at %s", c, r.Target)
 		case Observing:
-			return fmt.Sprintf("monitor %s at %s", c, r.Target)
+			return fmt.Sprintf("monitor %s at %s %s", c, r.Target, r.Options.canaryText())
 		case Moved, ReverseFencing, ReverseCommitted, Returned:
 		}
 	}
@@ -142,8 +142,7 @@ func (r *Record) describe(e *Event) string {
 	case EventActivate:
 		return fmt.Sprintf("open %s at %s: callers continue; %s follows it", c, r.Target, r.Source)
 	case EventObserved:
-		return fmt.Sprintf("monitor %s at %s: %d grants and %s",
-			c, r.Target, r.Options.CanaryJobs, r.Options.CanaryTime)
+		return fmt.Sprintf("monitor %s at %s %s", c, r.Target, r.Options.canaryText())
 	case EventComplete:
 		return fmt.Sprintf("allow rollback for %s, then complete", r.Options.RollbackWindow)
 	case EventEnd:
@@ -170,7 +169,7 @@ func (r *Record) describePass() string {
 	case Shadowing:
 		return "compare both cells"
 	case Ready:
-		return "wait until every gate has passed for a while"
+		return fmt.Sprintf("measure a baseline at %s while every gate passes", r.Source)
 	case Ramping:
 		return "both classes have moved: rollback is still possible"
 	default:

@@ -239,12 +239,14 @@ func (d *planner) ready() {
 
 // measuring reports whether to keep waiting, up to BaselineMax, for the source's baseline
 // statistics. A small tenant is copied before they exist. They matter only if the class will be
-// observed long enough for a comparison.
+// observed long enough for a comparison, and if it has any activity to compare.
 func (d *planner) measuring() bool {
 	return d.now.Sub(d.r.Entered) < d.cfg.BaselineMax &&
 		slices.ContainsFunc(d.r.Order[:], func(c cell.Class) bool {
 			h := &d.seen(d.r.Source, c).Health
-			return h.Window > 0 && h.Known < HealthWindows && d.r.Options.CanaryTime >= HealthWindows*h.Window
+			idle := h.Known > 0 && h.Windows[0] == HealthWindow{}
+			return h.Window > 0 && h.Known < HealthWindows && !idle &&
+				d.r.Options.CanaryTime >= HealthWindows*h.Window
 		})
 }
 
@@ -343,9 +345,7 @@ func (d *planner) released(c cell.Class) bool {
 // observing monitors a class at the target. It marks the class as moved once the canary succeeds,
 // and reverses the migration if a health gate fails for long enough.
 func (d *planner) observing(c cell.Class) {
-	l := d.lane(c)
 	gates := d.gates()
-	dst := d.seen(d.r.Target, c)
 	if d.breached(gates) {
 		return
 	}
@@ -354,24 +354,14 @@ func (d *planner) observing(c cell.Class) {
 		d.waitAtGates(gates)
 		return
 	}
-	since := d.now.Sub(l.ActivatedAt)
-	tried := dst.Granted >= d.r.Options.CanaryJobs || dst.Granted == 0 && dst.Records == 0 // or unused
-	enough := since >= d.r.Options.CanaryTime && tried || since >= idleCanary*d.r.Options.CanaryTime
-	if !enough {
+	if until, pending := d.canaryPending(c); pending {
 		d.showGates(gates)
-		until := l.ActivatedAt.Add(d.r.Options.CanaryTime)
-		if since >= d.r.Options.CanaryTime {
-			until = l.ActivatedAt.Add(idleCanary * d.r.Options.CanaryTime)
-		}
 		d.waitFor(until, fmt.Sprintf("%s to be granted %d times and monitored for %s",
 			c, d.r.Options.CanaryJobs, d.r.Options.CanaryTime))
 		return
 	}
 	d.pass(gates, Event{Kind: EventObserved, Class: c})
 }
-
-// idleCanary multiplies the observation time of a class that has too few jobs for its canary.
-const idleCanary = 10
 
 // keepBreach records the gates unless a recorded failure persists. GatesAt then remains the start
 // of that failure, whatever other gates do.
@@ -398,6 +388,7 @@ func (d *planner) breached(gates []Gate) bool {
 		switch {
 		case g.Verdict != Fail || !isHealthGate(g.Name) && g.Name != GateReverseLag:
 		case !lasting:
+		case g.Name == GateGrants && d.behindOwnJobs(): // waitAtGates holds it in the end
 		case g.Name == GateReverseLag:
 			d.hold(HeldLag, g.Evidence)
 			return true

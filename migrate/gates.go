@@ -344,21 +344,6 @@ func (d *inputs) computedGate() Gate {
 	return gate(GateDigest, true, "both cells have their digests ready")
 }
 
-func (d *inputs) grantsGate(c cell.Class) Gate {
-	s := d.seen(d.r.Target, c)
-	startable := s.Ready - s.Blocked
-	if d.workersGate().Verdict != Fail { // then the source's platform workers did not run them either
-		startable -= s.Unserved
-	}
-	idle := s.Granted == 0 && startable > 0 && d.o.Target.SlotsUsed < d.o.Target.Slots &&
-		d.now.Sub(d.lane(c).ActivatedAt) >= d.cfg.StallTime
-	g := gate(GateGrants, !idle, "%s was granted %d times at %s, %d are ready", c, s.Granted, d.r.Target, s.Ready)
-	if startable < s.Ready {
-		g.Evidence += fmt.Sprintf(", of which %d could start", max(0, startable))
-	}
-	return g
-}
-
 // A class is worse off at the target if its predicted wait grew by these factors and by more than
 // waitSlack. Doubling only warns, because the wait is a prediction and each cell has only part of
 // the tenant's guarantees while the classes are split.

@@ -216,7 +216,9 @@ func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 
 // A class that is observed for long enough to be compared is not fenced before the source knows what it does, unless that takes too long.
 func TestBaselineIsWaitedFor(t *testing.T) {
-	known := func(n int) Health { return Health{Window: 5 * time.Second, Known: n} }
+	known := func(n int) Health {
+		return Health{Window: 5 * time.Second, Known: n, Windows: usual().Windows}
+	}
 	for name, c := range map[string]struct {
 		of     [2]Health
 		canary time.Duration
@@ -277,7 +279,7 @@ func TestBreachOutlastsOthers(t *testing.T) {
 // While a class is observed and nothing is the matter, people see what is measured all the same.
 func TestHealthIsShown(t *testing.T) {
 	w := observed(t, cell.ClassBatch, func(_, _ *Health) {})
-	w.o.Target.Lanes[cell.ClassBatch.Index()].Granted = 1 // not enough to be moved
+	w.o.Target.Lanes[cell.ClassBatch.Index()].Granted = 50 // not enough to be moved
 	if kind, _ := proposed(w.next()); kind != EventGates {
 		t.Errorf("%s", kind)
 	}

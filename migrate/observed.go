@@ -48,8 +48,8 @@ type LaneSeen struct {
 	// removes.
 	Records int64
 	Charged cell.Cost
-	// Jobs counts unfinished jobs, and Ready those that could be granted now.
-	Jobs, Ready int64
+	// Jobs counts unfinished jobs, Ready those that could be granted now, and Running the leased.
+	Jobs, Ready, Running int64
 	// Blocked counts the ready jobs that a pause, budget, concurrency key, cap or limit holds back,
 	// and Unserved the others whose operation no platform worker offers.
 	Blocked, Unserved int64

@@ -154,7 +154,7 @@ func laneSeen(v *fairleadv1.LaneView) migrate.LaneSeen {
 	if l.Bytes > 0 { // cells report schedules, batches and bulk operations only as bytes
 		l.Records = max(l.Records, 1)
 	}
-	l.Blocked, l.Unserved = v.GetJobsBlocked(), v.GetJobsUnserved()
+	l.Running, l.Blocked, l.Unserved = v.GetJobsLeased(), v.GetJobsBlocked(), v.GetJobsUnserved()
 	copy(l.Front[:], v.GetFront())
 	l.Health = healthSeen(v.GetHealth())
 	// A partial copy corresponds to no change

@@ -7,12 +7,14 @@ package moveview
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
+	"github.com/fairlead/fairlead/migrate"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -115,21 +117,37 @@ func Blocked(m *fairleadv1.Migration) (text, names string) {
 	return strings.Join(all, "; "), strings.Join(of, " ")
 }
 
-// Waiting returns [Line], followed by the failing gates that keep a migration from advancing. A
-// held migration already has its reason.
+// Waiting returns [Line], followed by what the migration is waiting for.
 func Waiting(m *fairleadv1.Migration) string {
-	if text := failing(m); text != "" {
+	if text := waitReason(m); text != "" {
 		return Line(m) + "; " + text
 	}
 	return Line(m)
 }
 
-func failing(m *fairleadv1.Migration) string {
-	text, _ := Blocked(m)
-	if text == "" || Ended(m) || m.GetHeld() != "" {
+// waitReason returns the failing gates, or else the step that is taking time. It is empty for a
+// held migration, which already has its reason.
+func waitReason(m *fairleadv1.Migration) string {
+	if Ended(m) || m.GetHeld() != "" {
 		return ""
 	}
-	return "failing check " + text
+	if text, _ := Blocked(m); text != "" {
+		return "failing check " + text
+	}
+	timed := m.GetState() == fairleadv1.MigrationState_MIGRATION_STATE_READY ||
+		slices.ContainsFunc(m.GetLanes(), func(l *fairleadv1.MigrationLane) bool {
+			return l.GetPhase() == fairleadv1.LanePhase_LANE_PHASE_OBSERVING
+		})
+	if !timed || m.GetNextStep() == "" {
+		return ""
+	}
+	reason := []string{"step: " + m.GetNextStep()}
+	for _, g := range m.GetGates() {
+		if g.GetName() == migrate.GateGrants {
+			reason = append(reason, g.GetEvidence())
+		}
+	}
+	return output.Safe(strings.Join(reason, "; "))
 }
 
 // Change returns a key that changes whenever a migration should be reported immediately. Without a
@@ -203,8 +221,6 @@ func running(s *Step, m *fairleadv1.Migration) {
 			s.Share = share(1 - float64(g.GetLagRecords())/float64(total))
 		}
 		s.Note = Lag(m)
-	case fairleadv1.MigrationState_MIGRATION_STATE_READY:
-		s.Note = output.Safe(m.GetNextStep())
 	}
 }
 
@@ -306,7 +322,7 @@ func Lines(now time.Time, m *fairleadv1.Migration) []string {
 	}
 	if m.GetHeld() != "" {
 		lines = append(lines, "  held: "+output.Safe(m.GetHeld()))
-	} else if text := failing(m); text != "" {
+	} else if text := waitReason(m); text != "" {
 		lines = append(lines, "  "+text)
 	}
 	return lines

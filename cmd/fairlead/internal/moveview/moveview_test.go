@@ -168,3 +168,16 @@ func TestBlocked(t *testing.T) {
 		}
 	}
 }
+
+func TestAWaitIsExplained(t *testing.T) {
+	m := &fairleadv1.Migration{
+		State: fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, NextStep: "monitor batch for 30s",
+		Lanes: []*fairleadv1.MigrationLane{{Phase: fairleadv1.LanePhase_LANE_PHASE_OBSERVING}},
+		Gates: []*fairleadv1.Gate{{Name: "grants", Evidence: "batch was granted 7 times"}},
+	}
+	for _, text := range []string{moveview.Waiting(m), strings.Join(moveview.Lines(now, m), "\n")} {
+		if !strings.Contains(text, "monitor batch for 30s; batch was granted 7 times") {
+			t.Errorf("the wait is not explained: %s", text)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package migrate
+
+import (
+	"testing"
+	"time"
+
+	"github.com/fairlead/fairlead/cell"
+)
+
+func TestCanaryOutcome(t *testing.T) {
+	const never = time.Hour
+	evacuation := DefaultOptions()
+	evacuation.CanaryJobs, evacuation.CanaryTime = 10, 2*time.Second
+	for name, c := range map[string]struct {
+		evacuation     bool
+		every          time.Duration // between starts
+		granted        int64         // at the switch
+		ready, running int64
+		slots          int64 // all in use
+		reversed, held bool
+		seconds        int
+	}{
+		"only finished jobs":       {every: never, seconds: 30},
+		"a trickle":                {every: 10 * time.Second, seconds: 30},
+		"a job per second":         {every: time.Second, seconds: 100},
+		"a slow backlog":           {every: 20 * time.Second, ready: 5, running: 1, slots: 1, seconds: 30},
+		"no slots":                 {every: never, ready: 5, running: 1, reversed: true, seconds: 40},
+		"others hold every slot":   {every: never, ready: 5, slots: 8, reversed: true, seconds: 40},
+		"starts have ceased":       {every: never, granted: 3, ready: 5, slots: 8, reversed: true, seconds: 40},
+		"a short canary":           {evacuation: true, every: never, ready: 5, reversed: true, seconds: 40},
+		"behind its own long jobs": {every: 90 * time.Second, ready: 5, running: 8, slots: 8, seconds: 90},
+		"behind very long jobs":    {every: 15 * time.Minute, ready: 5, running: 8, slots: 8, held: true, seconds: 902},
+	} {
+		options := DefaultOptions()
+		if c.evacuation {
+			options = evacuation
+		}
+		w := reach(t, options, inPhase(cell.ClassBatch, Observing))
+		i := cell.ClassBatch.Index()
+		l, began := &w.o.Target.Lanes[i], w.r.Lanes[i].ActivatedAt
+		l.Records, l.Ready, l.Running = 2+c.ready+c.running, c.ready, c.running
+		l.Health = Health{Window: 5 * time.Second, Known: HealthWindows}
+		w.o.Target.Slots, w.o.Target.SlotsUsed = c.slots, c.slots
+		var took time.Duration
+		held := false
+		for w.r.State == Ramping && w.r.Lanes[i].Phase == Observing && took < never {
+			took += time.Second // a round applies at most one event
+			w.now, l.Granted = began.Add(took), c.granted+int64(took/c.every)
+			w.o.Source.At, w.o.Target.At = w.now, w.now
+			w.o.NoteStall(w.r, w.now, w.cfg)
+			w.round(&Plan{})
+			held = held || w.r.Held != ""
+		}
+		if (w.r.State == Reversing) != c.reversed || held != c.held || int(took.Seconds()) != c.seconds {
+			t.Errorf("%s: %s after %v with held=%v, want %+v", name, w.r.State, took, held, c)
+		}
+	}
+}
+
+func TestIdleTenantNeedsNoBaseline(t *testing.T) {
+	w := reach(t, DefaultOptions(), inState(Ready))
+	w.now = w.r.Entered.Add(6 * time.Second)
+	for i := range w.o.Source.Lanes {
+		w.o.Source.Lanes[i].Health.Known = 1
+	}
+	if kind, _ := proposed(w.next()); kind != EventPass {
+		t.Errorf("the migration waits for %s", waits(w.next()))
+	}
+}

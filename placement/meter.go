@@ -14,6 +14,8 @@ type Reading struct {
 	Jobs    int64 // jobs that have not ended
 	Bytes   int64 // bytes that they hold
 	Limited int64 // rejections by its own limits; only rises
+	// Elapsed is true if Charged is elapsed slot time, which has another origin than the charges.
+	Elapsed bool
 }
 
 // How readings become samples.
@@ -40,8 +42,8 @@ type window struct {
 // to use and counts real hours. Charges are spread evenly between readings. For jobs and bytes, a
 // minute takes the largest reading in it or just before it.
 //
-// A falling total means that the cell was restored or replaced. The interval before that reading is
-// discarded, and the reading becomes the new baseline.
+// A falling total means that the cell was restored or has a new leader. The interval before that
+// reading is discarded, and the reading becomes the new baseline.
 type Meter struct {
 	// Hour is the length of an hour. It must not change after the first reading.
 	Hour HourLength
@@ -67,7 +69,8 @@ func (m *Meter) Observe(now cell.Instant, r Reading) (completed []HourSample) {
 	if now <= m.at {
 		return nil
 	}
-	restarted := r.Charged < m.last.Charged || r.Limited < m.last.Limited
+	restarted := r.Charged < m.last.Charged || r.Limited < m.last.Limited ||
+		r.Elapsed != m.last.Elapsed
 	known := !restarted && now.Sub(m.at) <= m.Hour.Length()/MeterGaps
 	idle := known && r.Charged == m.last.Charged && r.Jobs|r.Bytes|m.last.Jobs|m.last.Bytes == 0
 	before, hour := m.hour, m.Hour.Of(now)

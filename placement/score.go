@@ -3,6 +3,8 @@ package placement
 import (
 	"cmp"
 	"math"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // choice is a feasible cell and its score.
@@ -55,11 +57,14 @@ func (c *cellState) atLeast(t *tenantState) float64 {
 // prefer the emptiest. The balance term dominates once a cell would exceed the eligible cells'
 // average plus the tolerance; it does not apply to dedicated cells. The hours term is 1 if the
 // tenant's peak falls in the cell's quiet hours, and 0 if both peak together.
+//
+// A tenant without known demand is not known to be small. It prefers the cell with the fewest
+// tenants for its capacity.
 func (s *Snapshot) score(t *tenantState, i int, after float64, of *pool) float64 {
 	c := &s.cells[i]
 	size := c.dominant(t.top)
 	by := &s.cfg.Weights
-	score := by.Fit*of.fit(c.share, size) + by.Hours*hours(c.share, after, size)
+	score := by.Fit*of.fit(c, size) + by.Hours*of.hours(c.share, after, size)
 	if i == of.stay {
 		score += by.Stability
 	}
@@ -74,7 +79,7 @@ func (s *Snapshot) score(t *tenantState, i int, after float64, of *pool) float64
 func (s *Snapshot) weigh(t *tenantState, i int, after float64, of *pool) Weights {
 	c := &s.cells[i]
 	size := c.dominant(t.top)
-	w := Weights{Fit: of.fit(c.share, size), Hours: hours(c.share, after, size)}
+	w := Weights{Fit: of.fit(c, size), Hours: of.hours(c.share, after, size)}
 	if i == of.stay {
 		w.Stability = 1
 	}
@@ -86,19 +91,39 @@ func (s *Snapshot) weigh(t *tenantState, i int, after float64, of *pool) Weights
 	return w
 }
 
-func (p *pool) fit(share, size float64) float64 {
-	large, full := clamp((size-p.small)*p.steep), clamp(share)
+func (p *pool) fit(c *cellState, size float64) float64 {
+	if p.unmeasured {
+		return clamp(1 - p.density(c)/(2*cmp.Or(p.meanDensity, 1)))
+	}
+	large, full := clamp((size-p.small)*p.steep), clamp(c.share)
 	return full + large*(1-2*full) // (1-large) full + large (1-full)
 }
 
+// density returns a cell's tenants per unit of compute. It ignores the measured capacity, because
+// floating workers follow the tenants.
+func (p *pool) density(c *cellState) float64 {
+	return float64(len(c.tenants)) / float64(cmp.Or(c.Capacity.Compute, p.assumed))
+}
+
+// unmeasuredShareMax is the share up to which a cell's load does not repel tenants without known
+// demand. They add almost no load, so any imbalance would otherwise send all of them to one cell.
+const unmeasuredShareMax = 0.5
+
 func (p *pool) balance(after, size float64) float64 {
-	if over := after - (p.total+size)*p.line; over > 0 {
+	limit := (p.total + size) * p.line
+	if p.unmeasured {
+		limit = max(limit, unmeasuredShareMax)
+	}
+	if over := after - limit; over > 0 {
 		return -over
 	}
 	return 0
 }
 
-func hours(share, after, size float64) float64 {
+func (p *pool) hours(share, after, size float64) float64 {
+	if p.unmeasured {
+		return 0
+	}
 	if over := after - share; over > 0 { // then size is above 0 too
 		return clamp(1 - over/size)
 	}
@@ -122,17 +147,26 @@ type pool struct {
 	small float64 // the largest size that counts as small
 	steep float64 // the slope of the blend from small to large
 	stay  int     // the tenant's current cell, or none
+
+	unmeasured  bool      // the tenant has no known demand
+	meanDensity float64   // of those cells, if unmeasured
+	assumed     cell.Rate // the capacity of an untested cell
 }
 
 func (s *Snapshot) poolOf(t *tenantState, stay int) *pool {
 	p := &pool{stay: stay, small: s.cfg.Small, steep: 1 / (s.cfg.Large - s.cfg.Small)}
+	p.unmeasured, p.assumed = t.top == s.cfg.DemandMin, s.cfg.Assumed.Compute
 	cells := 0
 	for _, i := range s.classes[t.class].open {
 		if int(i) != s.closed {
 			p.total += s.shares[i]
 			cells++
+			if p.unmeasured {
+				p.meanDensity += p.density(&s.cells[i])
+			}
 		}
 	}
+	p.meanDensity /= float64(max(1, cells))
 	p.line = (1 + s.cfg.Tolerance) / float64(max(1, cells))
 	return p
 }

@@ -25,6 +25,7 @@ func (l *Leader) Measures(now cell.Instant) *measure.Cell {
 type slotUse struct {
 	running  int32         // jobs that have a slot of the cell's
 	granting int32         // grants in flight, whose jobs the state still has as ready
+	adopted  time.Duration // slot time that leases had before this leader took them over
 	began    cell.Instant  // the sum of the running jobs' starts; it may wrap around
 	sampled  time.Duration // slot time as of the last sample
 }
@@ -48,6 +49,7 @@ func (b *laneState) free(began, now cell.Instant) {
 func (le *lease) measureAdopted(now cell.Instant) {
 	if le.began != 0 && !le.private {
 		le.laneState.use.sampled += now.Sub(le.began)
+		le.laneState.use.adopted += now.Sub(le.began)
 	}
 }
 

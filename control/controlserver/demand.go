@@ -56,10 +56,7 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 		if seen[id] = m; use.GetJobs() > 0 {
 			busy = append(busy, id)
 		}
-		for _, h := range m.Observe(at, placement.Reading{
-			Charged: use.GetChargedInteractive() + use.GetChargedBatch(), Jobs: use.GetJobs(),
-			Bytes: use.GetBytes(), Limited: use.GetLimited(),
-		}) {
+		for _, h := range m.Observe(at, readingOf(use)) {
 			completed[h.Hour] = append(completed[h.Hour], command.TenantSample{Tenant: id, Sample: h.Sample})
 		}
 	})
@@ -75,6 +72,19 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 	for _, hour := range slices.Sorted(maps.Keys(completed)) {
 		x.recordHour(ctx, l, hour, completed[hour])
 	}
+}
+
+// readingOf prefers slot time to charges. A job is charged its whole estimate when it starts, which
+// makes one long job look like a burst of many slots.
+func readingOf(use *fairleadv1.TenantUse) placement.Reading {
+	r := placement.Reading{
+		Charged: use.GetChargedInteractive() + use.GetChargedBatch(), Jobs: use.GetJobs(),
+		Bytes: use.GetBytes(), Limited: use.GetLimited(),
+	}
+	if use.SlotTime != nil {
+		r.Charged, r.Elapsed = use.GetSlotTime(), true
+	}
+	return r
 }
 
 // recordHour commits samples, which are sorted by tenant because the cell reports them in that

@@ -121,8 +121,12 @@ func (h Tenancy) measure(
 		}
 		piece := tenants[:min(len(tenants), tenantScanStep)]
 		tenants = tenants[len(piece):]
+		now := s.replica.Now()
 		for _, t := range piece {
 			m := s.useOf(t.tenant)
+			if held, ok := v.Leader.SlotTime(now, t.id); ok {
+				m.SlotTime = new(held.Microseconds())
+			}
 			m.Limited = s.server.TimesLimited(t.id)
 			resp.Tenants = append(resp.Tenants, m)
 		}

@@ -1,7 +1,6 @@
 package target
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -22,10 +21,8 @@ const (
 	envKeyID  = "AWS_ACCESS_KEY_ID"
 	envSecret = "AWS_SECRET_ACCESS_KEY" //nolint:gosec // the variable's name
 
-	// partBytes is the memory that an upload takes. With S3's 10,000 parts it allows 156 GiB.
-	partBytes = 16 << 20
-	// smallBytes is the size below which a file is uploaded in one request.
-	smallBytes = 1 << 20
+	// amazonGlobalHost stands for Amazon's endpoint in the bucket's region.
+	amazonGlobalHost = "s3.amazonaws.com"
 	// attemptsMax limits the attempts of one request.
 	attemptsMax = 3
 )
@@ -52,16 +49,19 @@ func newBucket(
 		return nil, err
 	}
 	transport.Proxy = nil
+	region = cmp.Or(region, s3utils.GetRegionFromURL(*server), getenv("AWS_REGION"))
+	if region == "" && server.Hostname() != amazonGlobalHost { // which is asked for the region
+		region = "us-east-1"
+	}
 	client, err := minio.New(server.Host, &minio.Options{
 		Creds:  credentials.NewStaticV4(getenv(envKeyID), getenv(envSecret), getenv("AWS_SESSION_TOKEN")),
-		Region: cmp.Or(region, s3utils.GetRegionFromURL(*server), getenv("AWS_REGION"), "us-east-1"),
-		Secure: secure, BucketLookup: minio.BucketLookupPath, MaxRetries: attemptsMax,
+		Region: region, Secure: secure, BucketLookup: minio.BucketLookupPath, MaxRetries: attemptsMax,
 		Transport: oneEndpoint{server, transport},
 	})
 	if err != nil {
 		return nil, err
 	}
-	client.SetS3EnableDualstack(false)
+	client.SetS3EnableDualstack(strings.Contains(server.Host, ".dualstack."))
 	b := &bucket{client: client, name: name, prefix: prefix}
 	if getenv(envKeyID) == "" || getenv(envSecret) == "" {
 		b.unusable = fmt.Errorf("bucket %s needs credentials: set %s and %s", name, envKeyID, envSecret)
@@ -69,8 +69,7 @@ func newBucket(
 	return b, nil
 }
 
-// oneEndpoint rejects requests to any other server. The library replaces some of Amazon's host
-// names by others.
+// oneEndpoint rejects requests to any other server.
 type oneEndpoint struct {
 	server *url.URL
 	next   http.RoundTripper
@@ -78,7 +77,7 @@ type oneEndpoint struct {
 
 // RoundTrip implements [http.RoundTripper].
 func (t oneEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
-	if origin(r.URL) == origin(t.server) {
+	if origin(r.URL) == origin(t.server) || t.isRegionalName(r.URL) {
 		return t.next.RoundTrip(r)
 	}
 	if r.Body != nil {
@@ -88,29 +87,19 @@ func (t oneEndpoint) RoundTrip(r *http.Request) (*http.Response, error) {
 		"endpoint or the region", r.URL.Host, t.server.Host)
 }
 
+// isRegionalName reports whether u has the name by which the library replaces Amazon's global
+// endpoint, or an older spelling of a regional one.
+func (t oneEndpoint) isRegionalName(u *url.URL) bool {
+	region := s3utils.GetRegionFromURL(*t.server)
+	if t.server.Hostname() == amazonGlobalHost {
+		region = s3utils.GetRegionFromURL(*u)
+	}
+	return region != "" && u.Scheme == t.server.Scheme && u.Host == "s3."+region+".amazonaws.com"
+}
+
 func origin(u *url.URL) string {
 	port := cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	return u.Scheme + "://" + net.JoinHostPort(strings.ToLower(u.Hostname()), port)
-}
-
-// Put implements backup.Store.
-func (b *bucket) Put(ctx context.Context, name string, r io.Reader) error {
-	if b.unusable != nil {
-		return b.unusable
-	}
-	head, err := io.ReadAll(io.LimitReader(r, smallBytes))
-	if err != nil {
-		return err
-	}
-	size, body := int64(len(head)), io.Reader(bytes.NewReader(head))
-	if size == smallBytes {
-		size, body = -1, io.MultiReader(body, r)
-	}
-	// MD5 is the checksum that every implementation of S3 verifies.
-	_, err = b.client.PutObject(ctx, b.name, b.prefix+name, body, size, minio.PutObjectOptions{
-		PartSize: partBytes, SendContentMd5: true, DisableContentSha256: true,
-	})
-	return b.describe(err)
 }
 
 // Open implements backup.Store.

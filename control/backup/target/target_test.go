@@ -48,6 +48,8 @@ func TestRequestsGoOnlyToTheEndpoint(t *testing.T) {
 		{Scheme: "http", Host: "s3.invalid:443"}:     0,
 		{Scheme: "https", Host: "s3.invalid:9000"}:   0,
 		{Scheme: "https", Host: "bucket.s3.invalid"}: 0,
+
+		{Scheme: "https", Host: "s3.us-east-1.amazonaws.com"}: 0,
 	} {
 		requests = 0
 		if _, err := guard.RoundTrip(&http.Request{URL: &to}); requests != want { //nolint:bodyclose // none

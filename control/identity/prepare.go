@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -274,10 +275,14 @@ func (p *preparation) agent(r Request) error {
 	if err := p.put(at(KeyFile), issued.Key, WriteSecret); err != nil {
 		return err
 	}
-	if err := p.put(at(CertFile), issued.Certificate, WritePublic); err != nil {
+	return p.putCertificate(at(CertFile), issued.Certificate)
+}
+
+func (p *preparation) putCertificate(path string, text []byte) error {
+	if err := p.put(path, text, WritePublic); err != nil {
 		return err
 	}
-	certs, err := parseCertificates(issued.Certificate)
+	certs, err := parseCertificates(text)
 	if err == nil {
 		p.made[len(p.made)-1].Expires = certs[0].NotAfter
 	}
@@ -293,7 +298,7 @@ func readFileOr(path string, content []byte) ([]byte, error) {
 	return got, err
 }
 
-// kept reports whether an existing certificate is kept. It checks that the certificate is this
+// kept reports whether the agent keeps its existing key. It checks that the certificate is this
 // agent's before other files are written next to it.
 func (p *preparation) kept(dir string, id Identity) (bool, error) {
 	path := filepath.Join(dir, CertFile)
@@ -318,6 +323,21 @@ func (p *preparation) kept(dir string, id Identity) (bool, error) {
 	if p.cfg.Renew {
 		return false, nil
 	}
-	p.made = append(p.made, Made{Path: filepath.Join(dir, KeyFile)}, Made{Path: path, Expires: certs[0].NotAfter})
-	return true, nil
+	p.made = append(p.made, Made{Path: filepath.Join(dir, KeyFile)})
+	return true, p.renewIfDue(path, certs[0], id)
+}
+
+// renewIfDue reissues an old certificate with the same key. Agents renew their own copies, but one
+// that has lost its disk starts again from this one.
+func (p *preparation) renewIfDue(path string, leaf *x509.Certificate, id Identity) error {
+	due := p.now.After(leaf.NotAfter.Add(-lifetimeOf(leaf) / 3))
+	if !due || leaf.CheckSignatureFrom(p.ca.cert) != nil {
+		p.made = append(p.made, Made{Path: path, Expires: leaf.NotAfter})
+		return nil
+	}
+	text, err := p.ca.reissue(leaf, id, p.now)
+	if err != nil {
+		return err
+	}
+	return p.putCertificate(path, text)
 }

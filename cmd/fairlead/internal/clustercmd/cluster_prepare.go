@@ -135,7 +135,8 @@ admin API key and one subdirectory per agent. Pass an agent's subdirectory to "f
 --tls-dir.
 
 The command needs no server and is safe to repeat: it adds what is missing, such as a new agent,
-and keeps existing files. With --renew, the agents get new keys and certificates.
+renews certificates in the last third of their lifetime or beyond, and keeps other files. With
+--renew, the agents get new keys and certificates.
 
 A certificate is valid for the agent's name and the hosts after the @. Certificates of control
 agents and gateways are also valid for localhost.

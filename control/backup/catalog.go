@@ -8,6 +8,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -16,6 +17,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +35,8 @@ const (
 	manifestBytesMax = 16 << 20
 	// manifestReadsMax limits the manifests that are read at a time.
 	manifestReadsMax = 8
+	// damageUnreadable begins the damage of a backup whose manifest the store does not return.
+	damageUnreadable = manifestFile + " cannot be read: "
 )
 
 // ErrDamaged is wrapped by errors about a file that is missing or does not match its checksum.
@@ -45,7 +49,8 @@ type Store interface {
 	Put(ctx context.Context, name string, r io.Reader) error
 	// Open returns an error that wraps [fs.ErrNotExist] if there is no such file.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
-	// List returns the names of all files that begin with prefix.
+	// List returns the names of all files that begin with prefix. A directory that cannot be read
+	// is listed itself, with a trailing slash.
 	List(ctx context.Context, prefix string) ([]string, error)
 	// Delete removes a file if it exists.
 	Delete(ctx context.Context, name string) error
@@ -150,50 +155,53 @@ func (c Catalog) list(ctx context.Context) (all []*pb.Backup, unfinished []strin
 	if err != nil {
 		return nil, nil, err
 	}
-	var ids []string
+	mayBeFinished := map[string]bool{}
 	for _, name := range names {
-		id, file, _ := strings.Cut(name, "/")
-		if _, ok := timeOf(id); ok && file == manifestFile {
-			ids = append(ids, id)
-		} else if ok {
-			unfinished = append(unfinished, id)
+		id, file, nested := strings.Cut(name, "/")
+		if _, ok := timeOf(id); ok && nested {
+			mayBeFinished[id] = mayBeFinished[id] || file == manifestFile || file == ""
 		}
 	}
-	slices.Sort(ids)
-	slices.Sort(unfinished)
-	unfinished = slices.DeleteFunc(slices.Compact(unfinished), func(id string) bool {
-		_, finished := slices.BinarySearch(ids, id)
-		return finished
-	})
-	all = make([]*pb.Backup, len(ids))
-	reads, ctx := errgroup.WithContext(ctx)
+	ids := slices.Sorted(maps.Keys(mayBeFinished))
+	manifests := make([]*pb.Backup, len(ids))
+	var reads errgroup.Group
 	reads.SetLimit(manifestReadsMax)
 	for i, id := range ids {
-		reads.Go(func() (err error) {
-			all[len(all)-1-i], err = c.read(ctx, id)
-			return err
+		if !mayBeFinished[id] {
+			continue
+		}
+		reads.Go(func() error {
+			manifests[i] = c.read(ctx, id)
+			return context.Cause(ctx)
 		})
 	}
 	if err := reads.Wait(); err != nil {
 		return nil, nil, err
 	}
-	return slices.DeleteFunc(all, func(b *pb.Backup) bool { return b == nil }), unfinished, nil
+	for i, b := range slices.Backward(manifests) {
+		if b == nil {
+			unfinished = append(unfinished, ids[i])
+		} else {
+			all = append(all, b)
+		}
+	}
+	return all, unfinished, nil
 }
 
-// read returns a backup's manifest, or nil if the backup has just been deleted.
-func (c Catalog) read(ctx context.Context, id string) (b *pb.Backup, err error) {
+// read returns a backup's manifest, or nil if it has none.
+func (c Catalog) read(ctx context.Context, id string) *pb.Backup {
 	r, err := c.Open(ctx, id, manifestFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return b, nil
+		return nil
 	}
 	if err != nil {
-		return nil, err
+		return damaged(id, damageUnreadable+err.Error())
 	}
 	text, err := io.ReadAll(io.LimitReader(r, manifestBytesMax))
 	if err = errors.Join(err, r.Close()); err != nil {
-		return nil, err
+		return damaged(id, damageUnreadable+err.Error())
 	}
-	return decodeManifest(id, text), nil
+	return decodeManifest(id, text)
 }
 
 func decodeManifest(id string, text []byte) *pb.Backup {
@@ -214,8 +222,14 @@ func decodeManifest(id string, text []byte) *pb.Backup {
 	default:
 		return b
 	}
+	return damaged(id, manifestFile+" "+damage)
+}
+
+func damaged(id, damage string) *pb.Backup {
 	started, _ := timeOf(id)
-	return &pb.Backup{Id: id, StartTime: timestamppb.New(started), Damage: manifestFile + " " + damage}
+	return &pb.Backup{
+		Id: id, StartTime: timestamppb.New(started), Damage: strings.ToValidUTF8(damage, "?"),
+	}
 }
 
 // Copy copies a backup's file from r to w. It returns [ErrDamaged] if the file differs from its
@@ -238,30 +252,37 @@ func Copy(w io.Writer, r io.Reader, f *pb.BackupFile) error {
 // unfinishedAgeMax is the age at which a backup without a manifest is taken to be abandoned.
 const unfinishedAgeMax = 6 * time.Hour
 
-// Prune deletes a cluster's expired backups, and returns its others, newest first, with their
-// expiry times. It returns them even if a deletion fails.
+// Prune deletes the backups that have expired for own's server, and returns the cluster's others,
+// newest first, with their expiry times. If a deletion fails, it continues with the rest and also
+// returns the first error.
 func (c Catalog) Prune(
-	ctx context.Context, cluster string, keep Retention, now time.Time,
+	ctx context.Context, own History, keep Retention, now time.Time,
 ) (kept []*pb.Backup, listed bool, err error) {
-	all, expired, err := c.list(ctx)
+	all, unfinished, err := c.list(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	expired = slices.DeleteFunc(expired, func(id string) bool {
-		started, _ := timeOf(id)
-		return !BelongsTo(id, cluster) || now.Sub(started) < unfinishedAgeMax
-	})
-	for _, b := range keep.SetExpiry(all, cluster, now) {
-		if b.GetExpireTime().AsTime().Before(now) {
-			expired = append(expired, b.GetId())
-		} else {
-			kept = append(kept, b)
-		}
-	}
-	for _, id := range expired {
+	remove := func(id string) error {
 		if err := c.Remove(ctx, id); err != nil {
-			return keep.SetExpiry(all, cluster, now), true, fmt.Errorf("deleting %s: %w", id, err)
+			return fmt.Errorf("deleting %s: %w", id, err)
+		}
+		return nil
+	}
+	for _, id := range unfinished {
+		started, _ := timeOf(id)
+		if BelongsTo(id, own.Cluster) && now.Sub(started) >= unfinishedAgeMax {
+			err = cmp.Or(err, remove(id))
 		}
 	}
-	return kept, true, nil
+	for _, b := range keep.SetExpiry(all, own, now) {
+		if b.GetExpireTime() != nil && b.GetExpireTime().AsTime().Before(now) {
+			failure := remove(b.GetId())
+			if failure == nil {
+				continue
+			}
+			err = cmp.Or(err, failure)
+		}
+		kept = append(kept, b)
+	}
+	return kept, true, err
 }

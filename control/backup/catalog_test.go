@@ -26,6 +26,7 @@ const cluster, week = "prod", 7 * 24 * time.Hour
 
 var (
 	midnight = time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+	original = backup.History{Cluster: cluster}
 	keep     = backup.Retention{All: 6 * time.Hour, Daily: week}
 )
 
@@ -57,7 +58,7 @@ func eachTarget(t *testing.T, test func(*testing.T, backup.Catalog)) {
 // manifest describes a backup with the cell a, and with the cell b or a gap for it.
 func manifest(of string, at time.Time, gap bool) *pb.Backup {
 	b := &pb.Backup{
-		Id: backup.NewID(of, at), ClusterId: of, StartTime: timestamppb.New(at),
+		Id: backup.NewID(of, at), ClusterId: of, StartTime: timestamppb.New(at), Scheduled: true,
 		Files: []*pb.BackupFile{{Name: backup.ControlFile}, {Name: backup.CellFile("a"), Cell: "a"}},
 	}
 	if gap {
@@ -147,7 +148,7 @@ func TestPruneDeletesOnlyItsOwnExpiredBackups(t *testing.T) {
 			put(t, c, unfinished, backup.ControlFile, []byte("tenants"))
 		}
 		must(t, c.Store.Put(t.Context(), "notes/manifest.json", strings.NewReader("mine")))
-		kept, _, err := c.Prune(t.Context(), cluster, keep, now)
+		kept, _, err := c.Prune(t.Context(), original, keep, now)
 		names, listErr := c.Store.List(t.Context(), "")
 		must(t, errors.Join(err, listErr))
 		for i, name := range names {
@@ -169,7 +170,7 @@ func TestRetentionKeepsACopyOfEveryCell(t *testing.T) {
 	promised := map[string]time.Time{}
 	for now := midnight; now.Before(midnight.Add(2 * week)); now = now.Add(time.Hour) {
 		down := now.Sub(midnight) > 60*time.Hour
-		all = keep.SetExpiry(slices.Insert(all, 0, manifest(cluster, now, down)), cluster, now)
+		all = keep.SetExpiry(slices.Insert(all, 0, manifest(cluster, now, down)), original, now)
 		all = slices.DeleteFunc(all, func(b *pb.Backup) bool {
 			expires := b.GetExpireTime().AsTime()
 			if was, ok := promised[b.GetId()]; ok && !down && !was.Equal(expires) {

@@ -44,6 +44,7 @@ type backupSink func(ctx context.Context, id, name string, write func(io.Writer)
 // backupRun takes one backup.
 type backupRun struct {
 	server   *Server
+	busy     chan struct{} // the scheduler's
 	sink     backupSink
 	progress func(name string, offset int64, data []byte) error
 	manifest *fairleadv1.Backup
@@ -53,27 +54,34 @@ type backupRun struct {
 	resume time.Time
 }
 
-func (s *Server) newBackupRun(sink backupSink) *backupRun {
-	cluster, _ := s.machine.View().Cluster()
-	now := s.cfg.Now()
+// newRun returns a manual backup into the configured target.
+func (x *backupScheduler) newRun() *backupRun {
 	return &backupRun{
-		server: s, sink: sink, progress: func(string, int64, []byte) error { return nil },
-		manifest: &fairleadv1.Backup{
-			Id: backup.NewID(cluster.ID, now), ClusterId: cluster.ID, StartTime: timestamppb.New(now),
-			ClusterCreateTime: wire.Time(cluster.Created), SingleServer: !s.topology.hasAgents(),
-		},
+		server: x.server, busy: x.busy, sink: x.catalog().Put, manifest: &fairleadv1.Backup{},
+		progress: func(string, int64, []byte) error { return nil },
 	}
 }
 
-// take writes the files and fills in the manifest. The control plane is saved last, so that it
-// knows every tenant, setting and data key that the cells' snapshots have.
+// take waits for any running backup, writes the files and fills in the manifest. The control plane
+// is saved last, so that it knows every tenant, setting and data key that the cells' snapshots have.
 func (x *backupRun) take(ctx context.Context) error {
-	s := x.server
-	if s.machine.View().Recovery().Active {
-		return state.ErrRecovering
+	select {
+	case x.busy <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	// A caller that stops reading its download blocks this function, but not the next backup.
+	context.AfterFunc(ctx, func() { <-x.busy })
+	s, m := x.server, x.manifest
+	if s.machine.View().Recovery().Active {
+		return state.ErrRecovering
+	}
+	h, now := s.backupHistory(), s.cfg.Now()
+	m.Id, m.StartTime = backup.NewID(h.Cluster, now), timestamppb.New(now)
+	m.ClusterId, m.SingleServer = h.Cluster, !s.topology.hasAgents()
+	m.ClusterCreateTime, m.RestoreTime = wire.Time(h.Created), wire.Time(h.Restored)
 	x.watchdog = time.AfterFunc(backupStallMax, func() { cancel(errBackupStalled) })
 	defer x.watchdog.Stop()
 	err := x.saveCells(ctx)

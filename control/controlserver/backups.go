@@ -27,6 +27,9 @@ const (
 	backupFailureDelay = time.Minute
 	// targetTimeout limits listing a target or deleting from it.
 	targetTimeout = 2 * time.Minute
+	// backupRestDivisor gives the part of the interval that passes between the end of a backup and
+	// the next scheduled one, so that slow backups do not load the cells without a break.
+	backupRestDivisor = 4
 	// staleIntervals is the age, in intervals, above which the newest backup is stale.
 	staleIntervals = 3
 )
@@ -58,6 +61,7 @@ type backupScheduler struct {
 	mu        sync.Mutex
 	since     time.Time            // when this leader could first have taken a backup
 	known     []*fairleadv1.Backup // the cluster's backups in the target, newest first
+	own       []*fairleadv1.Backup // those of its own history and its predecessors
 	listed    bool                 // known is valid
 	lastError error
 	failedAt  time.Time
@@ -65,6 +69,12 @@ type backupScheduler struct {
 
 func newBackupScheduler(s *Server) *backupScheduler {
 	return &backupScheduler{server: s, busy: make(chan struct{}, 1), since: s.cfg.Now()}
+}
+
+// backupHistory returns the history to which new backups belong.
+func (s *Server) backupHistory() backup.History {
+	c, _ := s.machine.View().Cluster()
+	return backup.History{Cluster: c.ID, Created: c.Created, Restored: c.Restored}
 }
 
 func (x *backupScheduler) catalog() backup.Catalog {
@@ -86,12 +96,19 @@ func (x *backupScheduler) run(ctx context.Context) {
 			x.mu.Unlock()
 			continue
 		}
+		if len(x.busy) > 0 {
+			continue // a manual backup is running, and may make this one unnecessary
+		}
 		err := x.prune(ctx)
-		if x.untilDue() <= 0 {
-			err = x.create(ctx, x.server.newBackupRun(x.catalog().Put))
+		wait := x.untilDue()
+		if wait <= 0 {
+			began, run := time.Now(), x.newRun()
+			run.manifest.Scheduled = true
+			err = x.create(ctx, run)
+			wait = max(cfg.Backup.Interval-time.Since(began), cfg.Backup.Interval/backupRestDivisor)
 		}
 		if err == nil {
-			delay = x.untilDue()
+			delay = wait
 		}
 	}
 }
@@ -107,7 +124,7 @@ func (x *backupScheduler) untilDue() time.Duration {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	cfg := &x.server.cfg
-	for _, b := range x.known {
+	for _, b := range x.own {
 		// A backup from the future was taken with a wrong clock, and must not stop the schedule.
 		if age := cfg.Now().Sub(b.GetStartTime().AsTime()); age >= 0 && b.GetDamage() == "" {
 			return cfg.Backup.Interval - age
@@ -118,12 +135,6 @@ func (x *backupScheduler) untilDue() time.Duration {
 
 // create takes a backup into the target, and deletes the expired ones.
 func (x *backupScheduler) create(ctx context.Context, run *backupRun) error {
-	select {
-	case x.busy <- struct{}{}:
-		defer func() { <-x.busy }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 	b := run.manifest
 	err := run.take(ctx)
 	finish, cancel := context.WithTimeout(ctx, targetTimeout)
@@ -136,8 +147,13 @@ func (x *backupScheduler) create(ctx context.Context, run *backupRun) error {
 		x.report(ctx, err)
 		return err
 	}
+	if !b.GetScheduled() {
+		keep := x.server.cfg.Backup.Retention.Daily
+		b.ExpireTime = timestamppb.New(b.GetStartTime().AsTime().Add(keep))
+	}
+	added := []*fairleadv1.Backup{proto.CloneOf(b)}
 	x.mu.Lock()
-	x.known, x.lastError = slices.Insert(slices.Clone(x.known), 0, proto.CloneOf(b)), nil
+	x.known, x.own, x.lastError = slices.Concat(added, x.known), slices.Concat(added, x.own), nil
 	x.mu.Unlock()
 	if backup.Complete(b) {
 		x.server.cfg.Log.InfoContext(ctx, "backup finished", "backup", b.GetId())
@@ -151,16 +167,17 @@ func (x *backupScheduler) create(ctx context.Context, run *backupRun) error {
 // prune deletes expired backups, and remembers the others.
 func (x *backupScheduler) prune(ctx context.Context) error {
 	s := x.server
-	cluster, ok := s.machine.View().Cluster()
-	if !ok {
+	history := s.backupHistory()
+	if history.Cluster == "" {
 		return nil
 	}
 	call, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()
-	kept, listed, err := x.catalog().Prune(call, cluster.ID, s.cfg.Backup.Retention, s.cfg.Now())
+	kept, listed, err := x.catalog().Prune(call, history, s.cfg.Backup.Retention, s.cfg.Now())
 	if listed {
+		own, _ := history.Lineage(kept)
 		x.mu.Lock()
-		x.known, x.listed = kept, true
+		x.known, x.own, x.listed = kept, own, true
 		x.mu.Unlock()
 	}
 	if err != nil {
@@ -193,8 +210,8 @@ func (s *Server) BackupStatus() *fairleadv1.GetBackupStatusResponse {
 		Target: s.cfg.Backup.Target, Interval: durationpb.New(interval),
 	}
 	since := x.since
-	if i := slices.IndexFunc(x.known, backup.Complete); i >= 0 {
-		m.NewestId, m.NewestTime = x.known[i].GetId(), x.known[i].GetStartTime()
+	if i := slices.IndexFunc(x.own, backup.Complete); i >= 0 {
+		m.NewestId, m.NewestTime = x.own[i].GetId(), x.own[i].GetStartTime()
 		since = m.GetNewestTime().AsTime()
 	}
 	age := max(0, s.cfg.Now().Sub(since))

@@ -68,16 +68,16 @@ func (h backupService) CreateBackup(
 	ctx context.Context, req *fairleadv1.CreateBackupRequest,
 	stream *connect.ServerStream[fairleadv1.CreateBackupResponse],
 ) error {
-	x, err := h.scheduler()
-	if err != nil && (!req.GetDownload() || !errors.Is(err, errNoBackupTarget)) {
+	r, err := h.server.leading()
+	if err != nil {
 		return h.fail(ctx, err)
 	}
-	run := h.server.newBackupRun(func(_ context.Context, _, _ string, write func(io.Writer) error) error {
-		return write(io.Discard) // progress sends the data
-	})
-	id, sent := run.manifest.GetId(), time.Time{}
+	if !req.GetDownload() && h.server.cfg.Backup.Store == nil {
+		return h.fail(ctx, errNoBackupTarget)
+	}
+	run, sent := r.backups.newRun(), time.Time{}
 	run.progress = func(name string, offset int64, data []byte) error {
-		m := &fairleadv1.CreateBackupResponse{Id: id, File: name, Offset: offset}
+		m := &fairleadv1.CreateBackupResponse{Id: run.manifest.GetId(), File: name, Offset: offset}
 		if req.GetDownload() {
 			m.Data = data
 		} else if time.Since(sent) < backupProgressEvery {
@@ -87,15 +87,17 @@ func (h backupService) CreateBackup(
 		return stream.Send(m)
 	}
 	if req.GetDownload() {
+		run.sink = func(_ context.Context, _, _ string, write func(io.Writer) error) error {
+			return write(io.Discard) // progress sends the data
+		}
 		err = run.take(ctx)
 	} else {
-		run.sink = x.catalog().Put
-		err = x.create(ctx, run)
+		err = r.backups.create(ctx, run)
 	}
 	if err != nil {
 		return h.fail(ctx, err)
 	}
-	return stream.Send(&fairleadv1.CreateBackupResponse{Id: id, Backup: run.manifest})
+	return stream.Send(&fairleadv1.CreateBackupResponse{Id: run.manifest.GetId(), Backup: run.manifest})
 }
 
 // ListBackups implements BackupService.
@@ -113,8 +115,7 @@ func (h backupService) ListBackups(
 		return nil, h.fail(ctx, err)
 	}
 	s := h.server
-	cluster, _ := s.machine.View().Cluster()
-	s.cfg.Backup.Retention.SetExpiry(all, cluster.ID, s.cfg.Now())
+	s.cfg.Backup.Retention.SetExpiry(all, s.backupHistory(), s.cfg.Now())
 	return &fairleadv1.ListBackupsResponse{Backups: all}, nil
 }
 

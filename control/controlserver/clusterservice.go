@@ -44,8 +44,8 @@ func (s clusterService) GetCluster(
 	cluster, _ := view.Cluster()
 	m := &fairleadv1.GetClusterResponse{
 		ClusterId: cluster.ID, CreateTime: wire.Time(cluster.Created), FeatureLevel: featureLevel(view),
-		Restores: cluster.Restores,
-		Leader:   string(s.cfg.Name),
+		Restores: cluster.Restores, RestoreTime: wire.Time(cluster.Restored),
+		Leader: string(s.cfg.Name),
 	}
 	level, _ := s.commonLevel(r)
 	m.FeatureLevelMax = int32(level)

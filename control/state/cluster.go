@@ -20,6 +20,9 @@ type Cluster struct {
 	FeatureLevel int
 	// Restores counts how often the state was restored from a backup.
 	Restores int64
+	// Restored is the time of the last restore at feature level 7, or 0. It tells the backups of a
+	// restored copy from those of the original.
+	Restored cell.Instant
 	// PolicyDigest identifies the control plane policy file that was last applied, if any.
 	PolicyDigest string
 	Recovery     Recovery
@@ -34,6 +37,7 @@ func (c *Cluster) fields(w *codec.Wire) {
 	codec.Text(w, 5, &c.PolicyDigest)
 	c.Recovery.fields(w)
 	codec.Enum(w, 60, &c.Autopilot, 0, command.AutopilotOn)
+	codec.Number(w, 61, &c.Restored)
 }
 
 // Cluster returns the cluster's record, if it has been created.
@@ -94,7 +98,16 @@ func (s *State) restored() Result {
 		}
 	}
 	s.head.cluster.Restores++
+	if s.head.cluster.FeatureLevel >= cell.Level7 {
+		s.MarkRestored(s.head.clock)
+	}
 	return Result{Cluster: s.head.cluster}
+}
+
+// MarkRestored starts a new history of backups. Outside Apply, it is only for the saved state of a
+// single server, which always runs at the newest feature level.
+func (s *State) MarkRestored(now cell.Instant) {
+	s.head.cluster.Restored = max(now, s.head.cluster.Restored+1)
 }
 
 func (s *State) raiseEpochs(by cell.Epoch) {

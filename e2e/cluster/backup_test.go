@@ -185,6 +185,8 @@ func TestRunbookLostControlPlane(t *testing.T) {
 
 func TestRunbookLostEverything(t *testing.T) {
 	c, admin := startBackedUp(t, 3)
+	expireCertificates(t, c, c.Agents(""))
+	c.Prepare()
 	loseDisks(t, c, c.Agents(""))
 	c.Bootstrap()
 	runAdmin(t, admin, "backup restore --all --yes", "Restored the control plane", "restored\n", succeeded)
@@ -192,6 +194,9 @@ func TestRunbookLostEverything(t *testing.T) {
 		wantServed(t, c.Client(tenant), rescuedJobs)
 	}
 	runAdmin(t, admin, "backup restore --all --yes", "restored before\n", succeeded)
+	if b := createBackup(t, admin); b.GetRestoreTime() == nil {
+		t.Errorf("the restore started no new history: %v", b)
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), moveTimeout)
 	defer cancel()
 	worker := c.ClientConfig("worker")

@@ -142,6 +142,8 @@ func (w *ward) loseQuorum(cellName string, agents []*harness.Agent, flags ...str
 		_, err := w.TryCLI(nil, args...)
 		return err != nil && strings.Contains(err.Error(), "The latest accepted writes may be missing")
 	})
+	expireCertificates(t, w.Cluster, agents)
+	w.Prepare()
 	w.CLI(nil, append(args, "--yes")...)
 	agents[1].Launch()
 	agents[2].Launch()

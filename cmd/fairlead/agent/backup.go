@@ -119,6 +119,8 @@ func Restore(dir string, b Backup) error {
 	}
 	// The cell was saved first, so it may have a tenant that the control plane takes for erased.
 	b.Control.RepeatErasures(cellName, cell.InstantOf(b.Started))
+	// The new history begins after the backup even if this machine's clock is behind.
+	b.Control.MarkRestored(max(cell.InstantOf(time.Now()), cell.InstantOf(b.Started)+1))
 	if err := seed(controlLogDir, localControlID, b.ControlInfo, b.Control.View().WriteTo); err != nil {
 		return err
 	}

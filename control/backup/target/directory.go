@@ -99,7 +99,8 @@ func (d directory) List(ctx context.Context, prefix string) ([]string, error) {
 			switch {
 			case errors.Is(err, fs.ErrNotExist): // it may just have been deleted
 				return nil
-			case name == "lost+found": // the root of a volume has it, and only root can read it
+			case err != nil && name != root: // such as lost+found, or a backup taken by another user
+				names = append(names, name+"/")
 				return fs.SkipDir
 			case err != nil:
 				return &fs.PathError{Op: "list", Path: d.path(name), Err: errors.Unwrap(err)}

@@ -17,7 +17,7 @@ type Backup struct {
 	Interval time.Duration `mapstructure:"interval"`
 	// KeepAll is how long every backup is kept, up to retention.
 	KeepAll time.Duration `mapstructure:"keep-all"`
-	// Retention is how long the first complete backup of each day is kept.
+	// Retention is how long manual backups and the first complete one of each day are kept.
 	Retention time.Duration `mapstructure:"retention"`
 	// Rate limits the bytes per second that a backup reads from the cells.
 	Rate setting.Size `mapstructure:"rate"`

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -42,7 +41,7 @@ func targetFlag(cmd *cobra.Command, location *string) {
 
 func backupView(a *cli.App) output.View[*fairleadv1.Backup] {
 	return output.View[*fairleadv1.Backup]{
-		Columns: output.Columns("ID", "AGE", "CLUSTER", "CELLS", "SIZE", "EXPIRES", "STATUS"),
+		Columns: output.Columns("ID", "AGE", "CLUSTER", "CELLS", "SIZE", "EXPIRES", "STATUS", "[HISTORY]"),
 		Row: func(b *fairleadv1.Backup) []string {
 			var cells, size int64
 			for _, f := range b.GetFiles() {
@@ -59,7 +58,7 @@ func backupView(a *cli.App) output.View[*fairleadv1.Backup] {
 			return []string{
 				output.Safe(b.GetId()), output.Age(a.Now(), b.GetStartTime()),
 				output.Safe(cmp.Or(b.GetClusterId(), output.None)), cli.Decimal(cells),
-				output.Bytes(size), cli.StampText(b.GetExpireTime()), output.Safe(status),
+				output.Bytes(size), cli.StampText(b.GetExpireTime()), output.Safe(status), historyText(b),
 			}
 		},
 		Name: (*fairleadv1.Backup).GetId,
@@ -78,11 +77,17 @@ func printBackup(a *cli.App, p *output.Printer, b *fairleadv1.Backup) error {
 		}
 		rows = append(rows, []string{output.Safe(f.GetName()), output.Bytes(f.GetBytes()), index})
 	}
-	return cmp.Or(p.Describe([]output.Pair{
+	pairs := []output.Pair{
 		{Key: "Backup", Value: output.Safe(b.GetId())},
 		{Key: "Cluster", Value: output.Safe(b.GetClusterId())},
+		{Key: "History", Value: historyText(b)},
 		{Key: "Taken", Value: a.TimeWithAge(b.GetStartTime())},
-	}), p.Text(""), p.Section(output.Columns("FILE", "SIZE", "LOG INDEX"), rows))
+	}
+	if b.GetExpireTime() != nil {
+		pairs = append(pairs, output.Pair{Key: "Expires", Value: cli.StampText(b.GetExpireTime())})
+	}
+	return cmp.Or(p.Describe(pairs), p.Text(""),
+		p.Section(output.Columns("FILE", "SIZE", "LOG INDEX"), rows))
 }
 
 // partialProblem returns an error if a backup lacks some of a cell's data.
@@ -146,13 +151,17 @@ With --target no server is needed.`,
 				return err
 			}
 			defer source.close()
-			if s := source.session; s != nil && len(args) == 0 { // only its own are readable
-				source.all = slices.DeleteFunc(source.all, func(b *fairleadv1.Backup) bool {
-					return b.GetExpireTime() == nil
-				})
-			}
 			if err := source.narrow(strings.Join(args, "")); err != nil {
 				return err
+			}
+			if source.session != nil {
+				running, err := runningHistory(cmd.Context(), source.session)
+				if err != nil {
+					return err
+				}
+				if err := source.keepHistory(running); err != nil {
+					return err
+				}
 			}
 			b, err := source.newest()
 			if err != nil {

@@ -7,8 +7,6 @@ import (
 	"io"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
@@ -29,15 +27,18 @@ type clusterRestore struct {
 }
 
 func (x *clusterRestore) run(ctx context.Context) error {
-	s := x.session
-	cluster, err := cli.Call(ctx, s, "get the cluster", s.Cluster.GetCluster, &fairleadv1.GetClusterRequest{})
+	running, err := runningHistory(ctx, x.session)
 	if err != nil {
 		return err
 	}
-	if err := x.chooseBackups(cluster); err != nil {
+	if err := x.chooseBackups(running); err != nil {
 		return err
 	}
-	rebuilt := !proto.Equal(x.newest.GetClusterCreateTime(), cluster.GetCreateTime())
+	x.newest, err = x.source.newest()
+	if err != nil {
+		return err
+	}
+	rebuilt := !running.SameOrigin(backup.HistoryOf(x.newest))
 	if x.control || x.all && rebuilt {
 		if err := x.restoreControl(ctx); err != nil || x.control || x.dryRun {
 			return err
@@ -54,34 +55,31 @@ func (x *clusterRestore) run(ctx context.Context) error {
 	}
 }
 
-// chooseBackups drops the backups of other clusters from the source.
-func (x *clusterRestore) chooseBackups(cluster *fairleadv1.GetClusterResponse) (err error) {
-	prefer := func(match func(*fairleadv1.Backup) bool) bool {
-		found := slices.ContainsFunc(x.source.all, match)
-		if found {
-			x.source.all = slices.DeleteFunc(x.source.all, func(b *fairleadv1.Backup) bool {
-				return !match(b)
-			})
-		}
-		return found
-	}
-	own := func(b *fairleadv1.Backup) bool { return backup.BelongsTo(b.GetId(), cluster.GetClusterId()) }
-	if b := x.source.all[0]; !x.foreign && !prefer(own) {
+// chooseBackups drops the backups of other clusters and histories from the source.
+func (x *clusterRestore) chooseBackups(running backup.History) error {
+	b := x.source.all[0]
+	x.source.all = slices.DeleteFunc(x.source.all, func(b *fairleadv1.Backup) bool {
+		return !x.foreign && !backup.BelongsTo(b.GetId(), running.Cluster)
+	})
+	if len(x.source.all) == 0 {
 		return &failure.Problem{
 			Code: failure.Refused,
 			What: "backup " + b.GetId() + " is of another cluster; nothing was changed",
 			Why: output.Safe(fmt.Sprintf("it is of %s, and this is %s",
-				cmp.Or(b.GetClusterId(), "an unknown cluster"), cluster.GetClusterId())),
+				cmp.Or(b.GetClusterId(), "an unknown cluster"), running.Cluster)),
 			Remedy: "check the target and --addr; to replace this cluster with it, use --all --allow-foreign",
 		}
 	}
-	if !x.all && !x.control {
-		prefer(func(b *fairleadv1.Backup) bool {
-			return b.GetDamage() != "" || proto.Equal(b.GetClusterCreateTime(), cluster.GetCreateTime())
-		})
+	var own, others bool
+	for _, b := range backup.Candidates(x.source.all) {
+		same := running.SameOrigin(backup.HistoryOf(b))
+		own, others = own || same, others || !same
 	}
-	x.newest, err = x.source.newest()
-	return cmp.Or(x.source.checkOneOrigin(), err)
+	// A rebuilt control plane may have backups of its own, which are not the ones to restore it from.
+	if !own || others && (x.all || x.control) {
+		return x.source.keepLatestHistory()
+	}
+	return x.source.keepHistory(running)
 }
 
 // restoreControl replaces the control plane's state. With --all it first verifies the cells' files.

@@ -24,6 +24,8 @@ func backupCreateCommand(a *cli.App) *cobra.Command {
 		Long: `Back up the control plane and every cell. The server writes the backup to its own target.
 With --target, this command receives the backup and stores it instead.
 
+The backup starts once any running one has finished. A server keeps it as long as the daily backups.
+
 If a cell does not respond, the others are still saved, and the exit code is 1.`,
 		Example: "  fairlead backup create\n  fairlead backup create --target ./backups",
 		Args:    cli.Arguments(false),
@@ -45,6 +47,9 @@ If a cell does not respond, the others are still saved, and the exit code is 1.`
 			b, err := r.receive(ctx, into)
 			if r.shown.End(); err != nil {
 				return err
+			}
+			if into.Store != nil {
+				a.Notef("The backup does not expire unless the server uses the same target.")
 			}
 			return cmp.Or(printBackup(a, s.Out, b), partialProblem(b))
 		}),

@@ -45,6 +45,9 @@ Every file is downloaded and verified before anything changes. Downloads go to T
 Changes made after the backup are lost, and jobs that were waiting or running then run again. A
 tenant that has jobs is rejected, with exit code 4, unless you add --overwrite.
 
+Restoring a server or a control plane starts a new history of backups. If histories overlap, as after
+a rehearsal, you must name the backup.
+
 If a restore is interrupted, repeat the command to resume it.`,
 		Example: `  fairlead backup restore --target /mnt/backups --dir /var/lib/fairlead/server
   fairlead backup restore --all
@@ -128,10 +131,10 @@ func (f *backupRestoreFlags) check(cmd *cobra.Command) error {
 // restoreServer writes the state directory of a single server.
 func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFlags) error {
 	a := source.app
-	b, err := source.newest()
-	if err = cmp.Or(source.checkOneOrigin(), err); err != nil {
+	if err := source.keepLatestHistory(); err != nil {
 		return err
 	}
+	b := source.all[0]
 	if !b.GetSingleServer() {
 		return &failure.Problem{
 			Code: failure.Refused, What: "backup " + b.GetId() + " is of a cluster, not of a single server",
@@ -171,6 +174,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 	a.Notef("Restored %s into %s. Changes made after the backup are lost.",
 		display.Count(int64(content.Control.View().TenantsLen()), "tenant", "tenants"), f.dir)
 	a.Notef("A backup holds no flags. Start the server with its usual ones, such as --hosts.")
+	a.Notef("For a rehearsal, leave out --backup-target.")
 	defer a.Hintf("%s", display.Command("server", display.Flag("dir", f.dir),
 		display.Flag("backup-target", f.location)))
 	return printBackup(a, source.out, b)

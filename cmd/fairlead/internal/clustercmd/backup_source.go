@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -43,6 +42,7 @@ type backupSource struct {
 	catalog backup.Catalog
 	session *cli.Session         // nil if the target is read directly
 	all     []*fairleadv1.Backup // newest first
+	named   bool                 // all has only the backup that the operator named
 	tempDir string               // for downloads; empty for the system's
 	loaded  map[string]*loadedFile
 }
@@ -106,7 +106,7 @@ func (x *backupSource) narrow(id string) error {
 		}
 	}
 	if id != "" {
-		id = filepath.Base(id)
+		id, x.named = filepath.Base(id), true
 	}
 	other := func(b *fairleadv1.Backup) bool { return id != "" && b.GetId() != id }
 	if x.all = slices.DeleteFunc(x.all, other); len(x.all) > 0 {
@@ -125,28 +125,6 @@ func (x *backupSource) newest() (*fairleadv1.Backup, error) {
 		return nil, damagedProblem(b, errors.New(b.GetDamage()))
 	}
 	return b, nil
-}
-
-// checkOneOrigin returns an error if the backups are of several installations, because the newest
-// may then be of one that was started empty after the loss.
-func (x *backupSource) checkOneOrigin() error {
-	var newest []string
-	seen := map[time.Time]bool{}
-	for _, b := range x.all {
-		if created := b.GetClusterCreateTime().AsTime(); b.GetDamage() == "" && !seen[created] {
-			seen[created] = true
-			newest = append(newest, fmt.Sprintf("%s (cluster %s, created %s)", b.GetId(),
-				b.GetClusterId(), cli.StampText(b.GetClusterCreateTime())))
-		}
-	}
-	if len(newest) < 2 {
-		return nil
-	}
-	return &failure.Problem{
-		Code: failure.Usage, What: "the target has backups of several installations",
-		Why:    "the newest of each: " + output.Safe(strings.Join(newest, ", ")),
-		Remedy: "name the backup to restore, as in: fairlead backup restore BACKUP",
-	}
 }
 
 func damagedProblem(b *fairleadv1.Backup, err error) error {

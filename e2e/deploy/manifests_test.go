@@ -104,6 +104,32 @@ func TestObjectsFitTogether(t *testing.T) {
 	}
 }
 
+func TestReplicasStartTogetherAndStopOneAtATime(t *testing.T) {
+	objects := manifests(t, t.TempDir(), agents)
+	for _, name := range []string{"control", "cell-a"} {
+		set := all[*apps.StatefulSet](objects)[name].Spec
+		if set.PodManagementPolicy != apps.ParallelPodManagement {
+			t.Errorf("a pod of %s that is down keeps the others from being recreated", name)
+		}
+		budget := all[*policy.PodDisruptionBudget](objects)[name].Spec.MaxUnavailable
+		probe := set.Template.Spec.Containers[0].ReadinessProbe.HTTPGet.Path
+		if set.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType ||
+			budget.IntValue() != 1 || probe != "/-/ready?voter" {
+			t.Errorf("an update of %s is not limited to one missing voter", name)
+		}
+	}
+}
+
+func TestOnlyTheControlPlaneGetsTheBucketsCredentials(t *testing.T) {
+	for name, set := range all[*apps.StatefulSet](manifests(t, t.TempDir(), agents)) {
+		from := set.Spec.Template.Spec.Containers[0].EnvFrom
+		got := len(from) == 1 && from[0].SecretRef.Name == "backup" && *from[0].SecretRef.Optional
+		if got != (name == "control") {
+			t.Errorf("%s takes variables from %v", name, from)
+		}
+	}
+}
+
 // endpoint is a pod as network policies see it.
 type endpoint struct {
 	namespace string

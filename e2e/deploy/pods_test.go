@@ -33,9 +33,6 @@ func TestPodsFormACluster(t *testing.T) {
 		k.start(name, pod, c)
 		k.await(name, c.StartupProbe)
 		k.await(name, c.LivenessProbe)
-		if !strings.HasPrefix(name, "gateway") { // the next replica is created only after this
-			k.await(name, c.ReadinessProbe)
-		}
 	}
 	bootstrap(k)
 	for name, pod := range k.agents() {

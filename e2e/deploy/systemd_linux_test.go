@@ -32,6 +32,9 @@ func TestUnitsAreValid(t *testing.T) {
 		if strings.Contains(text, "RestartPreventExitStatus") {
 			t.Errorf("the %s would stay down after a panic, which exits like a usage error", name)
 		}
+		if !strings.Contains(text, "EnvironmentFile=") {
+			t.Errorf("the %s has no file for credentials", name)
+		}
 		args = append(args, unit)
 	}
 	// A misspelt setting is only a warning.

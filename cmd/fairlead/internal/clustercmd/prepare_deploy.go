@@ -111,8 +111,12 @@ func prepareKubernetes(
 	} else {
 		_, err = io.WriteString(a.Out, manifests)
 	}
-	a.Hintf("kubectl apply -f %s, then give the workers a key: see docs/operate/kubernetes.md",
-		display.ShellWord(manifestsPath))
+	next := "give the workers a key"
+	if len(before) > 0 {
+		next = "restart the replicas if their image changed"
+	}
+	a.Hintf("kubectl apply -f %s, then %s: see docs/operate/kubernetes.md",
+		display.ShellWord(manifestsPath), next)
 	return err
 }
 

@@ -118,6 +118,7 @@ type laneData struct {
 	operations        []OperationJobs
 	offers            uint64
 	running, ready    int64
+	sidelined         int64
 	// asked is the number of slots that the lane could use now. Unlike need it includes no average,
 	// whose sum over many small lanes is too high.
 	asked                float64
@@ -248,6 +249,7 @@ func (r *Round) collectLane(t *tenant, id cell.Lane) int {
 		a.operations, a.offers = append(a.operations[:0], s.Operations...), s.Offers
 	}
 	x.operations, x.offers, x.running, x.ready = a.operations, a.offers, s.Running, s.Ready
+	x.sidelined = s.Sidelined
 	class.classifySize(c.now, a, x)
 	x.unoffered, x.strange = s.Unoffered, s.Strange && r.cell.Slots > 0
 	if a.overdue > 0 {

@@ -39,6 +39,7 @@ func (a *activity) nextStatus(x *laneData, bySLO Status) Status {
 	case bySLO == Affected:
 		return Affected
 	case x.ready >= floodJobsMin && (a.noisy || ownFault && x.slots > 0),
+		x.sidelined >= floodJobsMin && x.used > floodSlotsMin,
 		a.status == Flooding && x.oldest >= floodDrained && x.used > floodSlotsMin:
 		return Flooding
 	case ownFault:

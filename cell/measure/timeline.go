@@ -163,7 +163,9 @@ func (r *Round) observeUse(a *activity, x *laneData, p *Party, bySLO Status) {
 	use, before := &r.seen.use, a.status
 	a.status = a.nextStatus(x, bySLO)
 	if a.status == Flooding {
-		keepTop(&r.seen.floods, p, float64(p.Ready))
+		flood := *p
+		flood.Ready += x.sidelined
+		keepTop(&r.seen.floods, &flood, float64(flood.Ready))
 	}
 	if x.slots > 0 {
 		use.Used += x.slots

@@ -46,6 +46,16 @@ func TestAFloodIsNamedAndItsWaitsAreKeptApart(t *testing.T) {
 	}
 }
 
+func TestAFloodInTheOverflowQueueIsNamed(t *testing.T) {
+	f := newLeader(nil)
+	f.c.Watch(batch("hooli"))
+	f.lanes["hooli"] = LaneSample{Sidelined: 1500, Running: 9}
+	f.pass(time.Second)
+	if floods := f.c.Situation().Floods; len(floods) != 1 || floods[0].Ready != 1500 {
+		t.Errorf("%+v", floods)
+	}
+}
+
 func TestAPausedBacklogIsNeitherAFloodNorAVictim(t *testing.T) {
 	f := newLeader(nil)
 	f.c.Watch(batch("acme"))

@@ -66,6 +66,9 @@ func (x *tenantScan) rank(v replica.View) (more bool, err error) {
 			work += x.addQuota(row, t)
 		}
 		x.selection.Add(row, activity)
+		if cellserver.Elsewhere(t.Lane(cell.ClassInteractive)) {
+			x.selection.Part().TotalSize-- // the other cell of a migration counts the tenant
+		}
 	}
 	return x.ranked < v.State.TenantCount(), nil
 }

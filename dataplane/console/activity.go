@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -11,38 +12,80 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// An activityChart is one of the overview's charts.
+const (
+	// recentPeriod is the overview's default period, and the one over which failures are judged.
+	recentPeriod = 10 * time.Minute
+	day          = 24 * time.Hour
+	// stepSecondsMin is how old the step in progress must be for its rates to be charted.
+	stepSecondsMin = 5
+)
+
+// An activityChart is one of the overview's small charts.
 type activityChart struct {
 	*chart
-	ID, Title, Latest string
+	ID, Title, Unit string
 }
 
-// window returns the period that a page's figures cover, with links to the other one.
-func (v *visit) window() (time.Duration, []link) {
-	day := v.get("window") == "24h"
-	choices := []link{
-		choice("Last hour", v.with("window", "1h"), !day),
-		choice("Last day", v.with("window", "24h"), day),
+// window returns the period that a page's figures cover, with links to the others. The first period
+// is the default.
+func (v *visit) window(periods ...time.Duration) (chosen time.Duration, choices []link) {
+	values := map[time.Duration]string{recentPeriod: "10m", time.Hour: "1h", day: "24h"}
+	asked := slices.IndexFunc(periods, func(d time.Duration) bool {
+		return values[d] == v.get("window")
+	})
+	chosen = periods[max(0, asked)]
+	for _, d := range periods {
+		choices = append(choices, choice("Last "+windowName(d), v.with("window", values[d]), d == chosen))
 	}
-	if day {
-		return 24 * time.Hour, choices
+	return chosen, choices
+}
+
+func windowName(window time.Duration) string {
+	return map[time.Duration]string{recentPeriod: "10 min", time.Hour: "hour", day: "day"}[window]
+}
+
+// series returns the activity of the recentPeriod, for the headline numbers, and of the window.
+func series(
+	ctx context.Context, v *visit, window time.Duration,
+) (recent, charted *pb.GetSeriesResponse, err error) {
+	get := func(window time.Duration) (*pb.GetSeriesResponse, error) {
+		return api(v, rpc.NewIncidentServiceClient).GetSeries(ctx, &pb.GetSeriesRequest{
+			Window: durationpb.New(max(window, time.Hour)), SlotsWindow: durationpb.New(window),
+		})
 	}
-	return time.Hour, choices
+	recent, err = get(recentPeriod)
+	if err != nil {
+		return nil, nil, err
+	}
+	step := recent.GetStep().AsDuration()
+	recent.Points = lastPoints(recent.Points, step, recentPeriod+step) // one step is in progress
+	if window == recentPeriod {
+		return recent, recent, nil
+	}
+	charted, err = get(window)
+	return recent, charted, err
 }
 
-func series(ctx context.Context, v *visit, window time.Duration) (*pb.GetSeriesResponse, error) {
-	return api(v, rpc.NewIncidentServiceClient).GetSeries(ctx,
-		&pb.GetSeriesRequest{Window: durationpb.New(window)})
+// lastPoints returns the points at the end of a series that cover a period.
+func lastPoints[P any](points []P, step, period time.Duration) []P {
+	return points[max(0, len(points)-int(period/max(time.Second, step))):]
 }
 
-func activityCharts(s *pb.GetSeriesResponse) []activityChart {
-	if len(s.GetPoints()) == 0 {
+func activityCharts(series *pb.GetSeriesResponse) []activityChart {
+	points := series.GetPoints()
+	first := slices.IndexFunc(points, func(p *pb.SeriesPoint) bool { return p.GetSeconds() > 0 })
+	if first < 0 {
 		return nil
 	}
+	if last := len(points) - 1; last > first && points[last].GetSeconds() < stepSecondsMin {
+		points = points[:last]
+	}
+	s := &pb.GetSeriesResponse{Step: series.GetStep(), Points: points[first:]}
 	return []activityChart{
 		seriesChart(s, "throughput", "Throughput", "Successful jobs per minute", fillOwn, amount,
 			func(p *pb.SeriesPoint) float64 { return 60 * p.GetThroughput() }),
-		seriesChart(s, "backlog", "Backlog", "Unfinished jobs", fillRest, amount,
+		seriesChart(s, "backlog", "Unfinished jobs", "Waiting, delayed and running jobs",
+			fillRest, amount,
 			func(p *pb.SeriesPoint) float64 { return float64(p.GetBacklog()) }),
 		seriesChart(s, "failure-rate", "Failure rate", "Failed attempts", fillOver,
 			func(x float64) string { return amount(x) + " %" },
@@ -66,7 +109,7 @@ func seriesChart(
 		roundUp(most), format)
 	c.Label = fmt.Sprintf("%s since %s: at most %s", unit, from.Format(layout), format(most))
 	c.Head = []string{"UTC", title}
-	out := activityChart{chart: c, ID: id, Title: title, Latest: "No data yet."}
+	out := activityChart{chart: c, ID: id, Title: title, Unit: unit}
 	gapStart := from
 	for i, p := range points {
 		start := p.GetStartTime().AsTime()
@@ -80,18 +123,10 @@ func seriesChart(
 		gapStart = start.Add(step)
 		c.column(fill, start, start.Add(step), 0, value(p))
 		text := format(value(p))
-		out.Latest = unit + ": " + text + " now."
 		if p.GetPartial() {
 			text += " (incomplete)"
 		}
 		c.Rows = append(c.Rows, []string{start.Format(layout), text})
 	}
 	return out
-}
-
-func windowName(window time.Duration) string {
-	if window > time.Hour {
-		return "day"
-	}
-	return "hour"
 }

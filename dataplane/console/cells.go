@@ -22,6 +22,7 @@ type cellRow struct {
 	*pb.CellOverview
 	Tone tone
 	Used int64
+	Bar  bar
 	// About and Actions need the control plane's record.
 	About   string
 	Actions []link
@@ -85,8 +86,6 @@ func cellsSummary(o *pb.GetOverviewResponse) summary {
 	for _, c := range cellRows(o, nil) {
 		if c.GetProblem() == "" {
 			used, slots, known = used+c.Used, slots+c.GetSlots(), known+1
-		} else {
-			v.Gaps = append(v.Gaps, "Unknown: "+c.GetCell()+". "+sentence(c.GetProblem()))
 		}
 	}
 	v.Headline = fmt.Sprintf("%s jobs in %s of %s.", display.Count(known, "cell runs", "cells run"),
@@ -98,6 +97,14 @@ func cellRows(o *pb.GetOverviewResponse, records []*pb.Cell) (rows []cellRow) {
 	for _, c := range o.GetCells() {
 		used := c.GetUsedBatch() + c.GetUsedInteractive()
 		row := cellRow{CellOverview: c, Tone: toneOf(c.GetState()), Used: used}
+		others := float64(used)
+		for _, p := range o.GetFloods() {
+			if p.GetCell() == c.GetCell() {
+				others -= p.GetSlotsHeld()
+			}
+		}
+		row.Bar = bar{whole: float64(c.GetSlots())}.
+			fill(fillOwn, 0, others).fill("flood0", others, float64(used))
 		if row.Tone == toneGood && len(c.GetProblems()) > 0 {
 			row.Tone = toneWarn
 		}

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
 )
 
@@ -105,19 +106,18 @@ func withoutStacks(text string) string {
 // errorLineWidth is how much of an error fits a headline or a table's row.
 const errorLineWidth = 200
 
-// errorLine returns the line that summarizes an error: the first, or else the exception that ends
-// a Python traceback.
+// errorLine returns the line by which an error is grouped, after a program's exit status.
 func errorLine(text string) string {
 	text = strings.TrimSpace(plainLog(text))
-	lines := strings.Split(withoutStacks(text), "\n")
-	line := lines[0]
-	// A program's error is its exit status, followed by its standard error.
-	status := exitStatus.FindString(text)
-	at := strings.Index(text, "Traceback (most recent call last)")
-	if at == 0 || at > 0 && status != "" {
-		line = status + strings.TrimPrefix(lines[len(lines)-1], status)
+	line, visible := cell.FailureLine(text), withoutStacks(text)
+	if !strings.Contains(visible, line) { // it is part of a stack trace that was cut short
+		line, _, _ = strings.Cut(visible, "\n")
 	}
-	return display.Cut(strings.TrimSpace(line), errorLineWidth)
+	status := exitStatus.FindString(text)
+	if !strings.HasPrefix(line, strings.TrimSpace(status)) {
+		line = status + line
+	}
+	return display.Cut(line, errorLineWidth)
 }
 
 var exitStatus = regexp.MustCompile(`^exit status \d+: `)

@@ -26,8 +26,8 @@ type failureTable struct {
 
 type failureRow struct {
 	*pb.FailureGroup
-	Line, URL string
-	Links     []link
+	Line, Example, URL string
+	Links              []link
 }
 
 func failuresPage(ctx context.Context, v *visit, tenant string) (*page, error) {
@@ -83,6 +83,9 @@ func failureTableOf(
 	for _, g := range found.GetGroups() {
 		f.Operation, f.Group = g.GetOperation(), g.GetId()
 		r := failureRow{FailureGroup: g, Line: errorLine(g.GetPattern()), URL: href("jobs", f.pairs()...)}
+		if example := errorLine(g.GetExampleError()); example != r.Line {
+			r.Example = example
+		}
 		r.Links = []link{{"Latest job", jobURL(g.GetExampleTenant(), g.GetExampleJobId())}}
 		if v.changesJobs() && len(retry.among(states)) > 0 {
 			r.Links = append(r.Links, link{"Retry all…", retry.allURL(f)})

@@ -16,6 +16,8 @@ const (
 	fillOver  = "over" // beyond an SLO target, or failed
 	fillBand  = "band"
 	fillGap   = "track" // no data, or no progress
+	fillHeld  = "held"  // free slots that backlogs may not use
+	fillIdle  = "idle"
 )
 
 // A box is a rectangle in per cent of its figure. The content security policy forbids styles in
@@ -59,17 +61,20 @@ func shareBar(fill string, held, share, slots float64) bar {
 	return bar{whole: slots, Tick: scaled(share, slots)}.fill(fillBand, 0, share).fill(fill, 0, held)
 }
 
-// A chart is a column chart over time, with a table of the same data.
+// A chart is a chart over time, with a table of the same data.
 type chart struct {
-	Label  string
-	Boxes  []box
-	Levels []label // of the y-axis
-	Times  []label
-	Line   *label // the SLO target
-	Moment *label // a vertical line
-	Key    []part
-	Head   []string
-	Rows   [][]string
+	Label         string
+	Boxes         []box
+	Areas, Curves []shape
+	Tags          []label // name areas at the right edge
+	Levels        []label // of the y-axis
+	Times         []label
+	Targets       []label // horizontal lines
+	Moment        *label  // a vertical line
+	Key           []part
+	Note          string
+	Head          []string
+	Rows          [][]string
 
 	from, to time.Time
 	top      float64
@@ -80,8 +85,8 @@ type label struct {
 	Text string
 }
 
-// axisWidth is the per cent of a chart's width that the labels of its levels take.
-const axisWidth = 12
+// A shape is an SVG path in per cent of its chart.
+type shape struct{ Fill, Name, Path string }
 
 func newChart(from, to time.Time, layout string, top float64, format func(float64) string) *chart {
 	c := &chart{from: from, to: to, top: top}
@@ -90,6 +95,9 @@ func newChart(from, to time.Time, layout string, top float64, format func(float6
 	}
 	for i := range 3 {
 		t := from.Add(to.Sub(from) / 3 * time.Duration(i))
+		if layout == "15:04" && i > 0 { // a label marks the start of its minute
+			t = t.Truncate(time.Minute)
+		}
 		if text := t.Format(layout); i == 0 || text != c.Times[len(c.Times)-1].Text {
 			c.Times = append(c.Times, label{c.x(t), text})
 		}
@@ -98,11 +106,22 @@ func newChart(from, to time.Time, layout string, top float64, format func(float6
 }
 
 func (c *chart) x(t time.Time) float64 {
-	along := scaled(t.Sub(c.from).Seconds(), c.to.Sub(c.from).Seconds())
-	return scaled(axisWidth+along*(100-axisWidth)/100, 100)
+	return scaled(t.Sub(c.from).Seconds(), c.to.Sub(c.from).Seconds())
 }
 
 func (c *chart) y(value float64) float64 { return scaled(c.top-value, c.top) }
+
+// addTarget draws an SLO target. Targets that nearly coincide share a line and a label.
+func (c *chart) addTarget(value float64, text string) {
+	const labelHeight = 8
+	for i, other := range c.Targets {
+		if math.Abs(other.At-c.y(value)) < labelHeight {
+			c.Targets[i].Text += ", " + text
+			return
+		}
+	}
+	c.Targets = append(c.Targets, label{c.y(value), text})
+}
 
 // column fills the values from low to high between two times, and leaves a gap to the next.
 func (c *chart) column(fill string, from, to time.Time, low, high float64) {

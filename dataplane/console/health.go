@@ -16,11 +16,13 @@ import (
 // The server decides what is a problem. This file only adds links to its health summary.
 
 type healthView struct {
-	Problems []problemRow
-	Omitted  int64
-	AllURL   string // the complete list, if the caller may see it
-	Paged    bool   // Problems is a page of the complete list
-	Next     string
+	// Headlined is the problem that the page's headline states, so only its details are shown.
+	Headlined *problemRow
+	Problems  []problemRow
+	Omitted   int64
+	AllURL    string // the complete list, if the caller may see it
+	Paged     bool   // Problems is a page of the complete list
+	Next      string
 }
 
 type problemRow struct {
@@ -92,6 +94,19 @@ func (p *page) setHealth(v *visit, tenant string, h *pb.Health) {
 		}
 		p.health.Problems = append(p.health.Problems, r)
 	}
+	stated := func(r problemRow) bool { return r.Summary == p.Headline }
+	if i := slices.IndexFunc(p.health.Problems, stated); i >= 0 {
+		p.health.headline(i)
+	}
+}
+
+// headline moves a problem out of the list, because the page's headline states it.
+func (h *healthView) headline(i int) {
+	r := h.Problems[i]
+	if r.URL != "" {
+		r.Subjects = slices.Insert(r.Subjects, 0, link{"Details", r.URL})
+	}
+	h.Headlined, h.Problems = &r, slices.Delete(h.Problems, i, i+1)
 }
 
 // listURL is the console's counterpart of [problem.ListCommand].

@@ -66,6 +66,7 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		Command: command("job get", "", j.GetId(), "tenant", v.get("tenant")), Data: view,
 		Live: j.GetFinishTime() == nil && !withLogs, // every update would be audited
 	}
+	p.Tenant = tenant
 	if withLogs {
 		p.Command = command("job logs", "", j.GetId(), "tenant", v.get("tenant"))
 		err := v.RecordView(ctx, cell.TenantID(tenant), "Logs", j.GetId())

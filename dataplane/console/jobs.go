@@ -31,6 +31,7 @@ type jobsView struct {
 // A jobSection is a list of jobs.
 type jobSection struct {
 	ID, Title string
+	count     string // for the headline
 	Note      string
 	Groups    []*jobGroup
 	Buttons   []link
@@ -54,6 +55,7 @@ type jobRow struct {
 	ErrorLine   string
 	Wait        *wait // of a job that waits for its first attempt
 	When        string
+	Waited, Ran string // before and in the last attempt; empty if unknown
 }
 
 func jobsPage(ctx context.Context, v *visit, tenant string) (*page, error) {
@@ -111,7 +113,7 @@ func (view *jobsView) list(
 	if n == 0 && next == "" {
 		return nil
 	}
-	s := &jobSection{ID: "list", Title: "Newest first", Filter: f}
+	s := &jobSection{ID: "list", Title: "Jobs, newest first", Filter: f}
 	view.Sections = []*jobSection{s}
 	more := next != "" || v.get("page") != ""
 	if more && tenant != "" { // counting all tenants' jobs would double the cost of the page
@@ -168,7 +170,7 @@ func (view *jobsView) summarize(
 			return err
 		}
 		if s != nil {
-			view.Sections, counts = append(view.Sections, s), append(counts, s.Title)
+			view.Sections, counts = append(view.Sections, s), append(counts, s.count)
 		}
 	}
 	if len(counts) == 0 { // the tenant may have jobs in the other states
@@ -200,7 +202,9 @@ func previewJobs(
 	}
 	f := jobFilter{Tenant: v.get("tenant"), State: state.Name()}
 	s := &jobSection{
-		ID: f.State, Title: atLeast(more) + display.Count(count.GetJobs(), state.one, state.many),
+		ID: f.State, count: atLeast(more) + display.Count(count.GetJobs(), state.one, state.many),
+		Title: fmt.Sprintf("%s jobs (%s%s)", strings.TrimSuffix(sentence(state.Label), "."),
+			atLeast(more), display.Number(count.GetJobs())),
 		Buttons: []link{{"Show all", href("jobs", f.pairs()...)}},
 	}
 	rows := jobRows(v, list.GetJobs(), slos)
@@ -264,13 +268,10 @@ func (p classSLOs) within(j *pb.Job) time.Duration {
 }
 
 func jobRows(v *visit, list []*pb.TenantJob, slos classSLOs) []jobRow {
-	waited := func(j *pb.Job) time.Duration {
-		return min(v.now.Sub(j.GetCreateTime().AsTime()), v.now.Sub(j.GetNotBefore().AsTime()))
-	}
 	var scale time.Duration
 	for _, found := range list {
 		if j := found.GetJob(); j.GetState() == pb.JobState_JOB_STATE_READY {
-			scale = widen(scale, waited(j), slos.within(j))
+			scale = widen(scale, sinceDue(v.now, j), slos.within(j))
 		}
 	}
 	var rows []jobRow
@@ -286,19 +287,49 @@ func jobRows(v *visit, list []*pb.TenantJob, slos classSLOs) []jobRow {
 		case j.GetFinishTime() != nil:
 			r.When = date(j.GetFinishTime())
 		case j.GetState() == pb.JobState_JOB_STATE_LEASED:
-			r.When = display.Duration(v.now.Sub(j.GetLeaseTime().AsTime())) + " on " + j.GetWorker()
+			r.When = "on " + j.GetWorker()
 		case j.GetAttempt() > 0:
 			r.When = fmt.Sprintf("before attempt %d", j.GetAttempt()+1)
 		case j.GetState() == pb.JobState_JOB_STATE_READY:
-			r.Wait = newWait(waited(j), slos.within(j), scale)
+			r.Wait = newWait(sinceDue(v.now, j), slos.within(j), scale)
 		case j.GetNotBefore().AsTime().After(v.now):
 			r.When = "until " + date(j.GetNotBefore())
 		default:
 			r.When = "behind other jobs"
 		}
+		r.Waited, r.Ran = lastAttemptTimes(v.now, j)
 		rows = append(rows, r)
 	}
 	return rows
+}
+
+// lastAttemptTimes returns the wait and the duration of an attempt that is running or has finished
+// its job.
+func lastAttemptTimes(now time.Time, j *pb.Job) (waited, ran string) {
+	state, started := j.GetState(), j.GetLeaseTime().AsTime()
+	switch {
+	case j.GetLeaseTime() == nil:
+		return "", ""
+	case state == pb.JobState_JOB_STATE_LEASED:
+		ran = display.Duration(now.Sub(started))
+	case state == pb.JobState_JOB_STATE_SUCCEEDED, state == pb.JobState_JOB_STATE_FAILED:
+		ran = display.Duration(j.GetFinishTime().AsTime().Sub(started))
+	default:
+		return "", ""
+	}
+	if j.GetWait() != nil {
+		return duration(j.GetWait().GetTotal()), ran
+	}
+	// Short waits are not stored. The job's times give them, unless something else held it back.
+	if j.GetAttempt() == 1 && j.GetAfter() == nil && j.GetSequence() == "" {
+		waited = display.Duration(sinceDue(started, j))
+	}
+	return waited, ran
+}
+
+// sinceDue returns the time from a job's submission, or from the end of its delay, until t.
+func sinceDue(t time.Time, j *pb.Job) time.Duration {
+	return min(t.Sub(j.GetCreateTime().AsTime()), t.Sub(j.GetNotBefore().AsTime()))
 }
 
 func jobURL(tenant, id string) string { return href("job", "tenant", tenant, "id", id) }

@@ -19,6 +19,28 @@ type migrationStep struct {
 	Bar           *bar
 }
 
+// A migrationProgress is a migration on the overview.
+type migrationProgress struct {
+	link
+	Step string
+	Bar  bar
+}
+
+func progressOf(m *pb.Migration) migrationProgress {
+	p := migrationProgress{
+		link: link{m.GetTenant() + " " + migrationStatus(m), href("cells", "move", m.GetId())},
+	}
+	steps := migrationSteps(m)
+	if i := slices.IndexFunc(steps, func(s migrationStep) bool { return s.Current }); i >= 0 {
+		p.Step = fmt.Sprintf("Step %d of %d: %s", i+1, len(steps), steps[i].Text)
+		p.Bar = useBar(int64(i), int64(len(steps)))
+	}
+	if m.GetHeld() != "" {
+		p.Step += " (held)"
+	}
+	return p
+}
+
 // migrationStatus describes a migration's status, as the rest of a sentence about the tenant.
 func migrationStatus(m *pb.Migration) string {
 	way := "from " + m.GetSource() + " to " + m.GetTarget()

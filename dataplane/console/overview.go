@@ -11,22 +11,25 @@ import (
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
 
-// overviewGroups is the number of error groups on the overview.
-const overviewGroups = 5
+// The numbers of error groups, tenants and migrations on the overview.
+const overviewGroups, overviewTenants, overviewMigrations = 5, 6, 3
 
 type overviewView struct {
-	Incident    *pb.Incident // the worst ongoing one, if any
-	Parties     []partyRow
-	Windows     []link
-	Charts      []activityChart
-	Window      string
-	Failures    *failureTable // nil if unknown
-	FailuresURL string
-	Paused      []*pb.TenantPause
-	Others      []incidentRow
-	Nearest     []partyRow
-	SelfDelayed []partyRow
-	Cells       []cellRow
+	Stats          []stat
+	Windows        []link
+	Slots, Waits   *chart // nil without data
+	Cells          []cellRow
+	Migrations     []migrationProgress
+	MoreMigrations bool
+	Incident       *pb.Incident // the worst ongoing one, if any
+	Parties        []partyRow
+	Paused         []*pb.TenantPause
+	Tenants        tenantTable
+	Charts         []activityChart
+	Window         string        // of Failures
+	Failures       *failureTable // nil if unknown
+	FailuresURL    string
+	Past           []incidentRow
 }
 
 type recentFailures struct {
@@ -39,17 +42,19 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 	if !v.Operator() {
 		return ofTenant(tenantPage)(ctx, v)
 	}
-	window, choices := v.window()
-	view := &overviewView{Windows: choices, Window: windowName(window)}
-	failed := jobFilter{Time: "finished", From: fmt.Sprint(window.Hours(), "h")}
-	var activity *pb.GetSeriesResponse
-	var errActivity error
+	window, choices := v.window(recentPeriod, time.Hour, day)
+	view := &overviewView{Windows: choices, Window: windowName(max(window, time.Hour))}
+	failed := jobFilter{Time: "finished", From: fmt.Sprint(max(1, window.Hours()), "h")}
+	var recent, charted *pb.GetSeriesResponse
+	var errSeries error
 	var wg sync.WaitGroup
-	wg.Go(func() { activity, errActivity = series(ctx, v, window) })
+	wg.Go(func() { recent, charted, errSeries = series(ctx, v, window) })
 	wg.Go(func() { v.failures.refresh(ctx, v, failed) })
 	// The health summary reports a control plane that is down.
 	wg.Go(func() { view.Paused, _ = operationPauses(ctx, v) })
-	o, err := overview(ctx, v)
+	wg.Go(func() { view.addMigrations(ctx, v) })
+	o, err := api(v, rpc.NewIncidentServiceClient).GetOverview(ctx,
+		&pb.GetOverviewRequest{Tenants: &pb.TenantQuery{PageSize: overviewTenants}})
 	wg.Wait()
 	if err != nil {
 		return nil, err
@@ -58,33 +63,57 @@ func homePage(ctx context.Context, v *visit) (*page, error) {
 		template: "overview", summary: overviewSummary(o), Title: o.GetVerdict().GetMark(),
 		Command: "fairlead top", Live: true, Data: view,
 	}
+	p.nameFloods(o, recent.GetSlots())
 	p.setHealth(v, "", o.GetHealth())
 	view.addIncidents(p, o)
-	view.Charts, view.FailuresURL = activityCharts(activity), href("failures", failed.pairs()...)
-	p.missing("throughput, backlog and failure rate", errActivity)
-	if p.missing("failed jobs", v.failures.err); v.failures.err == nil {
+	view.Stats, view.Tenants = stats(o, recent), tenantTableOf(o.GetTenants(), "")
+	view.Slots, view.Waits = fairnessCharts(charted.GetSlots(), floodingTenants(o))
+	view.Charts, view.FailuresURL = activityCharts(charted), href("failures", failed.pairs()...)
+	if len(o.GetCells()) > 1 {
+		view.Cells = cellRows(o, nil)
+	}
+	p.missing("slot use, throughput and failure rate", errSeries)
+	p.missing("failed jobs", v.failures.err)
+	if v.failures.err == nil {
 		view.Failures = new(failureTableOf(v, "", failed, v.failures.found))
 	}
-	missing := slices.Clone(activity.GetMissingCells())
+	missing := slices.Concat(charted.GetMissingCells(), o.GetTenants().GetMissingCells())
 	for _, g := range v.failures.found.GetGaps() {
 		missing = append(missing, gapName(g))
 	}
 	for _, name := range missing {
-		p.unanswered(name, "")
+		if !slices.Contains(unknownCells(o), name) { // those are listed as problems
+			p.unanswered(name, "")
+		}
 	}
 	return p, nil
 }
 
 func (view *overviewView) addIncidents(p *page, o *pb.GetOverviewResponse) {
-	view.SelfDelayed, view.Cells = partyRows(o.GetOwnDoing(), 0), cellRows(o, nil)
 	if len(o.GetIncidents()) > 0 {
 		worst := o.GetIncidents()[0]
 		view.Incident, view.Parties = worst, partyRows(worst.GetParties(), worst.GetSlots())
 		p.offer("Compare mitigations", incidentURL(worst))
-	} else {
-		view.Nearest = partyRows(o.GetNearest(), 0)
 	}
-	view.Others = incidentRows(o)[min(1, len(o.GetIncidents())):]
+	view.Past = incidentRows(o)[len(o.GetIncidents()):]
+}
+
+// addMigrations adds the migrations that have not cut over yet.
+func (view *overviewView) addMigrations(ctx context.Context, v *visit) {
+	const listedMax = 500 // migrations stay in the list for their whole rollback window
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	list, _ := api(v, rpc.NewMigrationServiceClient).ListMigrations(ctx,
+		&pb.ListMigrationsRequest{Live: true, PageSize: listedMax})
+	for _, m := range list.GetMigrations() {
+		switch {
+		case m.GetState() == pb.MigrationState_MIGRATION_STATE_CUT_OVER:
+		case len(view.Migrations) < overviewMigrations:
+			view.Migrations = append(view.Migrations, progressOf(m))
+		default:
+			view.MoreMigrations = true
+		}
+	}
 }
 
 // refresh searches all tenants' failures, unless it did so recently.

@@ -44,6 +44,7 @@ const (
 type summary struct {
 	Tone       tone
 	Mark       string
+	Tenant     string // the owner of the page's object
 	Headline   string
 	Error      string // a handler's error, on one line
 	Lead       string

@@ -57,7 +57,7 @@ func planMeasures(
 }
 
 func plansPage(ctx context.Context, v *visit) (*page, error) {
-	window, choices := v.window()
+	window, choices := v.window(time.Hour, day)
 	view := &plansView{Windows: choices}
 	p := &page{template: "plans", Title: "Plans", Live: true, Data: view}
 	view.Figures = planMeasures(ctx, v, p, window)
@@ -94,7 +94,7 @@ type planView struct {
 }
 
 func planPage(ctx context.Context, v *visit) (*page, error) {
-	window, choices := v.window()
+	window, choices := v.window(time.Hour, day)
 	id, view := v.get("id"), &planView{Windows: choices}
 	p := &page{template: "plan", Title: "Plan " + id, Live: true, Data: view}
 	p.Headline = "The plan " + id + "."

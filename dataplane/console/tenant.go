@@ -50,7 +50,7 @@ func tenantPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 	view := &tenantView{Tenant: tenant, Window: display.Duration(length)}
 	p := &page{
 		template: "tenant", Title: tenant, Live: true, Data: view,
-		Command: command("tenant measures", "", v.get("tenant")),
+		Command: command("tenant metrics", "", v.get("tenant")),
 	}
 	usage, errUsage := api(v, rpc.NewUsageServiceClient).GetUsage(ctx, &pb.GetUsageRequest{})
 	m, err := api(v, rpc.NewMeasureServiceClient).GetTenantMeasures(ctx,
@@ -228,14 +228,14 @@ func waitChart(l *pb.LaneMeasures, covered *pb.MeasureCoverage) *chart {
 			unit = larger
 		}
 	}
-	from := covered.GetStartTime().AsTime().Add(-covered.GetUnknown().AsDuration())
+	from := covered.GetStartTime().AsTime()
 	now := covered.GetEndTime().AsTime()
 	end, layout := now.Add(now.Sub(from)/20), timeLayout(from, now)
 	c := newChart(from, end, layout, unit*roundUp(top/unit),
 		func(s float64) string { return display.Duration(seconds(s)) })
 	c.Label = fmt.Sprintf("Longest waits of %s jobs: up to %s, against a target of %s",
 		className(l.GetClass()), display.Duration(longest), duration(o.GetWithin()))
-	c.Line = &label{c.y(sloTarget), "target: " + duration(o.GetWithin())}
+	c.addTarget(sloTarget, "target "+duration(o.GetWithin()))
 	c.Head = []string{"UTC", "Longest wait", "Late jobs"}
 	add := func(name string, from, to time.Time, waited time.Duration, lateJobs int64) {
 		c.column(fillRest, from, to, 0, waited.Seconds())

@@ -103,6 +103,9 @@ func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
 	if len(problems) == 0 {
 		return
 	}
+	if p.health.Headlined == nil {
+		p.health.headline(0)
+	}
 	worst, breached := problems[0], p.Tone == toneBad
 	p.Tone = severityTone(worst)
 	if worst.GetKind() != pb.ProblemKind_PROBLEM_KIND_LATE_JOBS || !breached {

@@ -1,53 +1,53 @@
 package console
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	"github.com/fairlead/fairlead/proto/tenantpage"
 )
 
 type tenantsView struct {
-	Cell     string // when one cell's tenants are ranked
-	Plan     string // when only one plan's tenants are listed
-	Orders   []link
-	Ranked   []partyRow
-	Tenants  []*pb.Tenant
-	Policies bool // Tenants have more than an id and a cell
-	Next     string
+	Cells []link // empty if there is only one
+	Table tenantTable
+	Next  string
 }
 
-// tenantsPage shows one page of tenants, however many there are.
+// tenantsPage shows one page of tenants, however many there are. The cells sort and list them,
+// except by name: only the control plane knows the tenants that no responding cell serves.
 func tenantsPage(ctx context.Context, v *visit) (*page, error) {
-	o, err := overview(ctx, v)
+	cell, plan, order := v.get("cell"), v.get("plan"), v.get("order")
+	view := &tenantsView{}
+	p := &page{
+		template: "tenants", Title: "Tenants", Live: true, Data: view,
+		Command: command("tenant list", "plan", plan),
+	}
+	query := &pb.TenantQuery{Order: order, Plan: plan, PageSize: pageRows, PageToken: v.get("page")}
+	o, err := api(v, rpc.NewIncidentServiceClient).GetOverview(ctx,
+		&pb.GetOverviewRequest{Cell: cell, Tenants: query})
 	if err != nil {
 		return nil, err
 	}
-	view := &tenantsView{Cell: v.get("cell"), Policies: v.has("admin")}
-	p := &page{
-		template: "tenants", summary: tenantsSummary(o), Title: "Tenants", Live: true, Data: view,
+	p.summary = tenantsSummary(o, cell, plan)
+	view.Table = tenantTableOf(o.GetTenants(), order, "cell", cell, "plan", plan)
+	view.Next = v.with("page", o.GetTenants().GetNextPageToken())
+	byName := order == tenantpage.ByTenant || len(view.Table.Rows) == 0
+	if byName && cell == "" && query.PageToken == "" && (plan == "" || v.has("admin")) {
+		p.missing("the list of all tenants", view.listRegistered(ctx, v))
 	}
-	view.Orders = []link{choice("All by name", href("tenants"), view.Cell == "")}
-	for _, c := range o.GetCells() {
-		name := c.GetCell()
-		view.Orders = append(view.Orders,
-			choice("Most delayed in "+name, href("tenants", "cell", name), name == view.Cell))
+	if cell != "" || len(o.GetCells()) > 1 {
+		in := func(name string) string {
+			return href("tenants", "cell", name, "plan", plan, "order", order)
+		}
+		view.Cells = []link{choice("All cells", in(""), cell == "")}
+		for _, c := range o.GetCells() {
+			view.Cells = append(view.Cells, choice(c.GetCell(), in(c.GetCell()), c.GetCell() == cell))
+		}
 	}
-	if view.Cell != "" {
-		p.Command = command("objective list", "cell", view.Cell)
-		return p, view.rank(ctx, v)
-	}
-	if view.Policies {
-		view.Plan = v.get("plan")
-	}
-	if v.get("page") == "" && view.Plan == "" {
-		view.Ranked = partyRows(notable(o), 0)
-	}
-	p.Command = command("tenant list", "plan", view.Plan)
-	p.missing("the list of all tenants", view.list(ctx, v))
 	return p, nil
 }
 
@@ -59,86 +59,74 @@ func choice(text, to string, chosen bool) link {
 	return link{text, to}
 }
 
-func tenantsSummary(o *pb.GetOverviewResponse) summary {
-	v := overviewSummary(o)
-	var active, affected int64
-	for _, c := range o.GetCells() {
-		active, affected = active+c.GetTenants(), affected+c.GetHarmed()
+func tenantsSummary(o *pb.GetOverviewResponse, cell, plan string) summary {
+	overall := overviewSummary(o)
+	overall.nameFloods(o, nil)
+	v := summary{Tone: overall.Tone, Mark: overall.Mark, Lead: overall.Headline}
+	missing := o.GetTenants().GetMissingCells()
+	v.Headline = cmp.Or(cell, "The cluster") + " serves " + atLeast(len(missing) > 0) +
+		display.Count(o.GetTenants().GetTotalSize(), "tenant", "tenants")
+	if plan != "" {
+		v.Headline += " of the plan " + plan
 	}
-	had := display.Count(active, "tenant", "tenants") + " had jobs in the last day"
-	if v.Tone != toneGood {
-		v.Lead = v.Headline
-	}
-	switch {
-	case affected > 0:
-		v.Headline = fmt.Sprintf("%s; %s breached.",
-			had, display.Count(affected, "SLO is", "SLOs are"))
-		v.offer("Compare mitigations", href("incident"))
-	case v.Tone == toneGood:
-		v.Headline = had + "; no SLO is breached."
-	default:
-		v.Headline = had + "."
+	v.Headline += "."
+	if len(o.GetIncidents()) > 0 {
+		v.offer("Compare mitigations", href("incident", "cell", cell))
+	} else if v.Tone != toneGood {
 		v.offer("Show all problems", Prefix)
+	}
+	for _, name := range missing {
+		v.unanswered(name, "")
 	}
 	return v
 }
 
-// notable returns each lane that the overview names once, the worst first.
-func notable(o *pb.GetOverviewResponse) []*pb.Party {
-	var all, once []*pb.Party
-	for _, incident := range o.GetIncidents() {
-		all = append(all, incident.GetParties()...)
-	}
-	for _, p := range slices.Concat(all, o.GetOwnDoing(), o.GetNearest()) {
-		if !slices.ContainsFunc(once, func(q *pb.Party) bool {
-			return q.GetTenant() == p.GetTenant() && q.GetClass() == p.GetClass()
-		}) {
-			once = append(once, p)
-		}
-	}
-	return once
-}
-
-// list falls back on placement for an operator who may not list policies.
-func (t *tenantsView) list(ctx context.Context, v *visit) error {
-	ctx, cancel := context.WithTimeout(ctx, partTimeout)
-	defer cancel()
-	if t.Policies {
-		list, err := api(v, rpc.NewTenantServiceClient).ListTenants(ctx,
-			&pb.ListTenantsRequest{Plan: t.Plan, PageSize: pageRows, PageToken: v.get("page")})
-		t.Tenants, t.Next = list.GetTenants(), v.with("page", list.GetNextPageToken())
+// listRegistered replaces the rows by a page of the control plane's tenants, with their loads.
+func (t *tenantsView) listRegistered(ctx context.Context, v *visit) error {
+	tenants, next, err := registeredTenants(ctx, v)
+	if err != nil || len(tenants) == 0 {
 		return err
 	}
-	list, err := api(v, rpc.NewPlacementServiceClient).ShowPlacement(ctx,
-		&pb.ShowPlacementRequest{PageSize: pageRows, PageToken: v.get("page")})
-	for _, a := range homes(list) {
-		t.Tenants = append(t.Tenants, &pb.Tenant{Id: a.GetTenant(), Cell: a.GetCell()})
+	query := &pb.TenantQuery{PageSize: 2 * pageRows} // a migrating tenant has two rows
+	for _, tenant := range tenants {
+		query.Ids = append(query.Ids, tenant.GetId())
 	}
-	t.Next = v.with("page", list.GetNextPageToken())
+	o, err := api(v, rpc.NewIncidentServiceClient).GetOverview(ctx,
+		&pb.GetOverviewRequest{Tenants: query})
+	t.Table.Rows, t.Next = nil, v.with("after", next)
+	for _, tenant := range tenants {
+		loads := slices.DeleteFunc(slices.Clone(o.GetTenants().GetRows()),
+			func(l *pb.TenantLoad) bool { return l.GetTenant() != tenant.GetId() })
+		unknown := len(loads) == 0
+		if unknown {
+			loads = []*pb.TenantLoad{
+				{Tenant: tenant.GetId(), Plan: tenant.GetPlan(), Cell: tenant.GetCell()},
+			}
+		}
+		for _, load := range loads {
+			row := tenantRowOf(load)
+			row.Name, row.Unknown, row.Split = tenant.GetDisplayName(), unknown, len(loads) > 1
+			t.Table.Rows = append(t.Table.Rows, row)
+		}
+	}
 	return err
 }
 
-func (t *tenantsView) rank(ctx context.Context, v *visit) error {
-	list, err := api(v, rpc.NewMeasureServiceClient).ListObjectives(forCell(ctx, t.Cell),
-		&pb.ListObjectivesRequest{PageSize: pageRows, PageToken: v.get("page")})
-	var parties []*pb.Party
-	for _, o := range list.GetObjectives() {
-		now := o.GetNow()
-		p := &pb.Party{
-			Tenant: o.GetTenant(), Class: o.GetClass(), Cell: o.GetCell(), Waiting: o.GetReady(),
-			WaitLongest: o.GetLongestWait(), Promised: o.GetWithin(), Cause: now.GetCause(),
-			WaitNow: o.GetOldestWait(), LateJobs: now.GetLate(), Jobs: now.GetLate() + now.GetOnTime(),
-			Problem: o.GetProblem(),
-		}
-		if isAffected(now) {
-			p.Role = pb.PartyRole_PARTY_ROLE_HARMED
-		} else if now.GetBroken() {
-			p.Role = pb.PartyRole_PARTY_ROLE_OWN_DOING
-		}
-		parties = append(parties, p)
+// registeredTenants falls back on placement for an operator who may not list policies.
+func registeredTenants(ctx context.Context, v *visit) (all []*pb.Tenant, next string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, partTimeout)
+	defer cancel()
+	if v.has("admin") {
+		list, err := api(v, rpc.NewTenantServiceClient).ListTenants(ctx,
+			&pb.ListTenantsRequest{Plan: v.get("plan"), PageSize: pageRows, PageToken: v.get("after")})
+		return list.GetTenants(), list.GetNextPageToken(), err
 	}
-	t.Ranked, t.Next = partyRows(parties, 0), v.with("page", list.GetNextPageToken())
-	return err
+	list, err := api(v, rpc.NewPlacementServiceClient).ShowPlacement(ctx,
+		&pb.ShowPlacementRequest{PageSize: pageRows, PageToken: v.get("after")})
+	for _, a := range homes(list) {
+		all = append(all, &pb.Tenant{Id: a.GetTenant(), Cell: a.GetCell()})
+	}
+	return all, list.GetNextPageToken(), err
 }
 
 func isAffected(a *pb.Attainment) bool { return a.GetBroken() && !selfCaused(a.GetCause()) }

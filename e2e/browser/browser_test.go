@@ -24,7 +24,8 @@ import (
 
 var (
 	shots   = flag.String("shots", "", "keep a screenshot of every page in this `directory`")
-	picture = flag.String("picture", "", "write the overview of an incident to this `file`")
+	picture = flag.String("picture", "", "write the overview of a flood to this `file`")
+	crowd   = flag.Int("crowd", 3, "the number of tenants in TestContainedFlood, at least 2")
 )
 
 // waitTimeout limits every wait. It is no claim about speed.

@@ -80,17 +80,6 @@ func TestConsole(t *testing.T) {
 	n.useALivePage()
 }
 
-func TestPicture(t *testing.T) {
-	if *picture == "" {
-		t.Skip("make pictures runs it")
-	}
-	n := startScenario(t)
-	n.findAffectedTenants()
-	harness.Pause(t, 5*time.Second)
-	n.emulate(1300, "light")
-	n.save(*picture)
-}
-
 func (n scenario) findAffectedTenants() {
 	n.await("#parties", "hooli cause")
 	n.await("#parties", "acme affected")
@@ -244,6 +233,10 @@ func (n scenario) migrateTenant() {
 	n.confirm("Done")
 	n.await("#summary", "Resume the migration…")
 	n.inspect("move")
+	n.open("")
+	n.await("#migrations", "(held)")
+	n.inspect("migrating-overview")
+	n.press("#migrations a", "is moving")
 	n.press("a", "Cordon…")
 	n.confirm("no new tenants")
 	n.press("a", "Uncordon…")

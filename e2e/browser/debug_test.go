@@ -145,8 +145,8 @@ func (n badDeploy) populate() {
 // job's short ID.
 func (n badDeploy) findTheLog() string {
 	n.open("")
-	n.await("#health", "invoice.export")
-	n.await("#failures", "invoice.export")
+	n.await("h1", "invoice.export")
+	n.await("#failures", "Example: IndexError: invoice")
 	n.await("#failure-rate", "Failed attempts")
 	n.inspect("failing-overview")
 	n.press("#health a", "job …")
@@ -198,7 +198,7 @@ func (n badDeploy) search(job string) {
 
 func (n badDeploy) lookAsAcme() {
 	n.switchTo("acme")
-	n.await("#health", "invoice.export")
+	n.await("h1", "invoice.export")
 	n.inspectAsAcme("failing")
 	n.press("#health a", "job …")
 	n.press("#attempts a", "logs")

@@ -31,7 +31,7 @@ func BenchmarkFirstRender(b *testing.B) {
 	server.Start()
 	background(b, server.ClientConfig("worker"),
 		"worker", "--operation", "echo", "--echo", "--slots", "32")
-	job := populate(t, server)
+	job := populate(t, server, *tenants)
 	t.signIn(server.ClientConfig("admin"))
 	pages := map[string]string{
 		"signin": "signin", "overview": "", "tenants": "tenants", "tenant": "tenant?tenant=t0",
@@ -39,6 +39,7 @@ func BenchmarkFirstRender(b *testing.B) {
 		"cells": "cells", "placement": "placement", "workers": "workers", "incident": "incident",
 		"audit": "audit", "all-jobs": "jobs", "failures": "failures", "schedules": "schedules",
 		"batches": "batches", "bulks": "bulks", "plans": "plans", "search": "find?q=t1",
+		"tenants-by-wait": "tenants?order=wait", "tenants-by-name": "tenants?order=tenant",
 	}
 	times := map[string][]float64{}
 	for b.Loop() {
@@ -54,12 +55,12 @@ func BenchmarkFirstRender(b *testing.B) {
 	}
 }
 
-// populate returns the job of the tenant t0.
-func populate(t *tab, server *harness.Server) string {
+// populate creates n tenants with one job each, and returns the job of the tenant t0.
+func populate(t *tab, server *harness.Server, n int) string {
 	admin, app := server.Conn("admin"), server.Conn("application")
 	creator := rpc.NewTenantServiceClient(admin.HTTP, admin.URL, admin.Options...)
 	submitter := rpc.NewJobServiceClient(app.HTTP, app.URL, app.Options...)
-	jobs := make([]string, *tenants)
+	jobs := make([]string, n)
 	var group errgroup.Group
 	group.SetLimit(32)
 	for i := range jobs {

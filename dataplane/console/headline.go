@@ -1,0 +1,203 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fairlead/fairlead/cell/text/display"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+)
+
+// This file words the top of the overview: who is flooding, and whether anyone is affected.
+
+// nameWidth is how much of a tenant's ID fits a headline number or a chart's label.
+const nameWidth = 24
+
+// nameFloods leads with the contained floods, unless something is more urgent or unknown.
+func (v *summary) nameFloods(o *pb.GetOverviewResponse, recent *pb.SlotSeries) {
+	names := floodingTenants(o)
+	if len(names) == 0 || v.Tone == toneBad || len(o.GetIncidents()) > 0 || len(unknownCells(o)) > 0 {
+		return
+	}
+	var cells []string
+	for _, p := range o.GetFloods() {
+		cells = appendOnce(cells, p.GetCell())
+	}
+	verb, owner := "is", "its"
+	if len(names) > 1 {
+		verb, owner = "are", "their"
+	}
+	where := ""
+	if len(o.GetCells()) > 1 {
+		where = " " + someOf(cells)
+	}
+	v.Headline = fmt.Sprintf("%s %s flooding%s; no other tenant is affected.",
+		someOf(names), verb, where)
+	v.Lead = fmt.Sprintf("%s in %s own backlog.",
+		display.Count(floodBacklog(o), "job waits", "jobs wait"), owner)
+	if w := longestRecentWait(recent); w != nil {
+		v.Lead += fmt.Sprintf(" Other tenants waited up to %s in the last minute; the target is %s.",
+			duration(w.GetWait()), duration(w.GetTarget()))
+	}
+}
+
+// longestRecentWait returns the other tenants' longest wait in the last minute, or nil.
+func longestRecentWait(s *pb.SlotSeries) (longest *pb.WorstWait) {
+	for _, p := range lastPoints(s.GetPoints(), s.GetStep().AsDuration(), time.Minute) {
+		longest = longer(longest, longer(p.GetInteractive(), p.GetBatch()))
+	}
+	return longest
+}
+
+func longer(a, b *pb.WorstWait) *pb.WorstWait {
+	if b.GetWait().AsDuration() > a.GetWait().AsDuration() {
+		return b
+	}
+	return a
+}
+
+// floodingTenants returns the flooding tenants, largest backlog first.
+func floodingTenants(o *pb.GetOverviewResponse) (names []string) {
+	for _, p := range o.GetFloods() {
+		names = appendOnce(names, p.GetTenant())
+	}
+	return names
+}
+
+func floodBacklog(o *pb.GetOverviewResponse) (jobs int64) {
+	for _, p := range o.GetFloods() {
+		jobs += p.GetWaiting()
+	}
+	return jobs
+}
+
+func unknownCells(o *pb.GetOverviewResponse) (names []string) {
+	for _, c := range o.GetCells() {
+		if c.GetProblem() != "" {
+			names = append(names, c.GetCell())
+		}
+	}
+	return names
+}
+
+func appendOnce(names []string, name string) []string {
+	if slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
+}
+
+// someOf joins the first two names. It does not count the rest, because the API cuts its lists.
+func someOf(names []string) string {
+	if len(names) > 2 {
+		return names[0] + ", " + names[1] + " and others"
+	}
+	return strings.Join(names, " and ")
+}
+
+// A stat is one headline number.
+type stat struct {
+	Name, Note string
+	Value      link
+	Tone       tone
+}
+
+func stats(o *pb.GetOverviewResponse, recent *pb.GetSeriesResponse) []stat {
+	var used, slots, workers, waiting int64
+	for _, c := range cellRows(o, nil) {
+		used, slots = used+c.Used, slots+c.GetSlots()
+		workers, waiting = workers+c.GetWorkers(), waiting+c.GetWaiting()
+	}
+	waiting = max(waiting, floodBacklog(o)) // the cells' figure omits the overflow queue
+	all := []stat{
+		floodStat(o), breachStat(o),
+		{
+			Name: "Slots in use", Note: "on " + display.Count(workers, "worker", "workers"),
+			Value: link{display.Number(used) + " of " + display.Number(slots), href("workers")},
+		},
+		{
+			Name: "Backlog", Note: "jobs waiting for a slot",
+			Value: link{display.Number(waiting), href("tenants", "order", "backlog")},
+		},
+	}
+	if unknown := unknownCells(o); len(unknown) > 0 {
+		for i := range all {
+			all[i].Note = "unknown in " + someOf(unknown)
+			if len(unknown) == len(o.GetCells()) {
+				all[i].Value.Text = "–"
+			}
+		}
+	}
+	return append(all, throughputStat(recent), failureStat(recent))
+}
+
+func floodStat(o *pb.GetOverviewResponse) stat {
+	s, names := stat{Name: "Flooding tenant", Value: link{Text: "None"}}, floodingTenants(o)
+	if len(names) == 0 {
+		return s
+	}
+	var slots float64
+	for _, p := range o.GetFloods() {
+		slots += p.GetSlotsHeld()
+	}
+	s.Value = link{display.Cut(names[0], nameWidth), href("tenant", "tenant", names[0])}
+	s.Tone, s.Note = toneWarn, "uses "+display.Count(int64(slots+0.5), "slot", "slots")
+	if len(names) > 1 {
+		s.Name, s.Note = "Flooding tenants", "also "+someOf(names[1:])
+	}
+	return s
+}
+
+func breachStat(o *pb.GetOverviewResponse) stat {
+	var breached int64
+	var names []string
+	for _, x := range o.GetIncidents() {
+		breached += x.GetTenantsHarmed()
+		for _, p := range x.GetParties() {
+			if p.GetRole() == pb.PartyRole_PARTY_ROLE_HARMED {
+				names = appendOnce(names, p.GetTenant())
+			}
+		}
+	}
+	s := stat{Name: "SLOs breached", Value: link{display.Number(breached), href("tenants")}}
+	if breached > 0 {
+		s.Tone, s.Note = toneBad, someOf(names)
+	} else if len(unknownCells(o)) == 0 {
+		s.Tone = toneGood
+		s.Note = "among " + display.Count(o.GetTenants().GetTotalSize(), "tenant", "tenants")
+	}
+	return s
+}
+
+// throughputStat includes the previous minute, because the current one may have just begun.
+func throughputStat(recent *pb.GetSeriesResponse) stat {
+	var succeeded, seconds float64
+	for _, p := range lastPoints(recent.GetPoints(), recent.GetStep().AsDuration(), 2*time.Minute) {
+		succeeded, seconds = succeeded+float64(p.GetSucceeded()), seconds+p.GetSeconds()
+	}
+	s := stat{Name: "Throughput", Value: link{Text: "–"}, Note: "jobs per minute"}
+	if seconds > 0 {
+		s.Value = link{amount(60 * succeeded / max(1, seconds)), href("tenants", "order", "throughput")}
+	}
+	return s
+}
+
+// failureStat covers the same period as the problems of failing jobs.
+func failureStat(recent *pb.GetSeriesResponse) stat {
+	var failed, all int64
+	for _, p := range recent.GetPoints() {
+		failed, all = failed+p.GetFailed(), all+p.GetFailed()+p.GetSucceeded()
+	}
+	s := stat{Name: "Failed attempts", Value: link{Text: "–"}}
+	if all == 0 {
+		return s
+	}
+	s.Value = link{percent(failed, all), href("failures", "state", stateFailing)}
+	if failed > 0 && 1000*failed < all {
+		s.Value.Text = "< 0.1 %"
+	}
+	s.Note = display.Number(failed) + " in the last 10 min"
+	return s
+}

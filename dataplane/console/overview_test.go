@@ -1,0 +1,118 @@
+package console
+
+import (
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
+	"github.com/fairlead/fairlead/proto/problem"
+)
+
+var htmlTag = regexp.MustCompile(`<[^>]*>`)
+
+// textOf returns the text of an admin's page.
+func textOf(t *testing.T, api *fakeAPI, target string) string {
+	t.Helper()
+	status, body := serve(New(Config{}), request(t, api.caller("", "admin"), http.MethodGet, target))
+	if status != http.StatusOK {
+		t.Fatalf("%s: status %d: %s", target, status, body)
+	}
+	return strings.Join(strings.Fields(htmlTag.ReplaceAllString(body, "")), " ")
+}
+
+func TestAFloodIsCalledContainedOnlyIfThatIsKnown(t *testing.T) {
+	withProblem := func(s pb.Severity) *pb.GetOverviewResponse {
+		return &pb.GetOverviewResponse{Health: &pb.Health{Problems: []*pb.Problem{{Severity: s}}}}
+	}
+	for name, c := range map[string]struct {
+		overview  *pb.GetOverviewResponse
+		contained bool
+	}{
+		"healthy":  {&pb.GetOverviewResponse{}, true},
+		"warning":  {withProblem(problem.Warning), true},
+		"critical": {withProblem(problem.Critical), false},
+		"incident": {&pb.GetOverviewResponse{Incidents: []*pb.Incident{{}}}, false},
+		"unknown cell": {
+			&pb.GetOverviewResponse{Cells: []*pb.CellOverview{{}, {Problem: "down"}}}, false,
+		},
+	} {
+		api := &fakeAPI{}
+		c.overview.Floods = []*pb.Party{{Tenant: "hooli", Waiting: 1500}}
+		api.answer("GetOverview", c.overview)
+		text := textOf(t, api, "")
+		if strings.Contains(text, "hooli is flooding; no other tenant is affected.") != c.contained ||
+			!strings.Contains(text, "Flooding tenant hooli") {
+			t.Errorf("%s: %s", name, text)
+		}
+	}
+}
+
+func TestAProblemIsStatedOncePerPage(t *testing.T) {
+	api := &fakeAPI{}
+	health := &pb.Health{Problems: []*pb.Problem{
+		{Kind: problem.FailingJobs, Summary: "mail is failing.", Detail: "KeyError"},
+		{Kind: problem.LateJobs, Summary: "acme is late."},
+	}}
+	api.answer("GetTenantHealth", &pb.GetTenantHealthResponse{Health: health})
+	api.answer("GetOverview", &pb.GetOverviewResponse{
+		Health: health, Verdict: &pb.Verdict{Headline: "mail is failing.", Lead: "KeyError"},
+		Incidents: []*pb.Incident{{}, {Summary: "acme is late."}},
+	})
+	for _, target := range []string{"", "tenant?tenant=acme"} {
+		text := textOf(t, api, target)
+		for _, want := range []string{"mail is failing.", "KeyError", "acme is late."} {
+			if n := strings.Count(text, want); n != 1 {
+				t.Errorf("the page %q has %q %d times", target, want, n)
+			}
+		}
+	}
+}
+
+func TestFiguresIgnoreTheMinuteThatHasJustBegun(t *testing.T) {
+	series := &pb.GetSeriesResponse{Step: durationpb.New(time.Minute)}
+	for minute := range int64(60) {
+		series.Points = append(series.Points,
+			&pb.SeriesPoint{StartTime: &timestamppb.Timestamp{Seconds: 60 * minute}})
+	}
+	full := series.Points[58]
+	full.Seconds, full.Failed, full.Succeeded, series.Points[59].Seconds = 60, 30, 30, 0.2
+	api := &fakeAPI{}
+	api.answer("GetSeries", series)
+	text := textOf(t, api, "?window=1h")
+	if !strings.Contains(text, "Failed attempts 50 %") || !strings.Contains(text, "Throughput 30 ") {
+		t.Error(text)
+	}
+	if strings.Contains(text, "no data") {
+		t.Errorf("the charts begin before the data: %s", text)
+	}
+}
+
+func TestSlotLayersAddUpToAllSlots(t *testing.T) {
+	slots, _ := fairnessCharts(&pb.SlotSeries{Points: []*pb.SlotPoint{{}, {
+		Slots: 100, Used: 90, Held: 6,
+		Tenants: map[string]float64{"hooli": 60, "acme": 10, "b": 1, "c": 1, "d": 1, "e": 1},
+	}}}, []string{"hooli"})
+	want := "other tenants 20, acme 10, hooli 60, held back 6, idle 4"
+	if !strings.HasSuffix(slots.Label, want) || len(slots.Rows) != 1 {
+		t.Errorf("%s, in %d steps", slots.Label, len(slots.Rows))
+	}
+}
+
+func TestTheListByNameHasTenantsThatNoCellReports(t *testing.T) {
+	api := &fakeAPI{}
+	api.answer("ListTenants",
+		&pb.ListTenantsResponse{Tenants: []*pb.Tenant{{Id: "acme"}, {Id: "new"}}})
+	api.answer("GetOverview", &pb.GetOverviewResponse{
+		Tenants: &pb.TenantPage{Rows: []*pb.TenantLoad{{Tenant: "acme", Backlog: 4711}}},
+	})
+	text := textOf(t, api, "tenants?order=tenant")
+	if !strings.Contains(text, "4,711") || !strings.Contains(text, "new unknown – none yet") {
+		t.Error(text)
+	}
+}

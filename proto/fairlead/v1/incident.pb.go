@@ -475,7 +475,7 @@ type TenantPage struct {
 	Rows []*TenantLoad `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Empty on the last page.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// The rows on all pages.
+	// The tenants on all pages. A migrating tenant counts in the cell of its interactive class.
 	TotalSize int64 `protobuf:"varint,3,opt,name=total_size,json=totalSize,proto3" json:"total_size,omitempty"`
 	// The cells that did not respond or run an earlier release. Their tenants are missing.
 	MissingCells  []string `protobuf:"bytes,4,rep,name=missing_cells,json=missingCells,proto3" json:"missing_cells,omitempty"`

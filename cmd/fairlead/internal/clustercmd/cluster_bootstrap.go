@@ -342,6 +342,8 @@ func transient(err error) bool {
 		return !mismatch
 	case connect.CodeDeadlineExceeded:
 		return true
+	case connect.CodeCanceled: // also Connect's code for a connection that a proxy has reset
+		return !errors.Is(err, context.Canceled) && !errors.Is(err, failure.ErrInterrupted)
 	default:
 		return rejection.From(err).GetReason() == rejection.ReasonNotApplied
 	}

@@ -54,7 +54,7 @@ func (l *Leader) JoinFleet(now cell.Instant, share measure.FleetShare, arriving 
 
 // FleetReport is the part of a cell's demand for workers that needs no statistics.
 type FleetReport struct {
-	Slots        int64   // of the live platform workers that have not moved to another cell
+	Slots        int64   // that the cell's live platform workers have for its own jobs
 	ReservedIdle int64   // see [sched.Scheduler.ReservedIdle]
 	BatchShare   float64 // the batch class's nominal part of the slots
 }
@@ -67,10 +67,21 @@ func (l *Leader) FleetReport(now cell.Instant) FleetReport {
 	}
 	for _, s := range l.sessions { // order-free: a sum
 		if s.offered && !s.private() && !s.leaving && !s.gone(now) {
-			r.Slots += s.slots
+			r.Slots += s.slotsHere()
 		}
 	}
 	return r
+}
+
+// slotsHere returns the session's slots, less those that run jobs of lanes that have left the cell.
+func (s *session) slotsHere() int64 {
+	slots := s.slots
+	for _, le := range s.held {
+		if le.parted {
+			slots--
+		}
+	}
+	return max(0, slots)
 }
 
 // Waiting returns the number of jobs in the scheduler's queues.

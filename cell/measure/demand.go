@@ -49,7 +49,7 @@ type OperationDemand struct {
 	Needed, Backlog float64
 	Ready           bool // jobs are waiting for a slot
 	// Reserved and Shared are the slots that the lanes could use now, within their reservations and
-	// beyond them. Short is the part of Shared that runs short jobs.
+	// beyond them. Short is the average part of Shared that runs short jobs.
 	Reserved, Shared, Short float64
 	// Instant is the part of Shared that needs no headroom. The briefer jobs are, the longer a queue
 	// they clear within a second.
@@ -133,8 +133,9 @@ func (d *demandSum) add(l *laneData, needed float64) {
 			d.addSmall(l, sum.Operation, asked*sharedPart)
 		}
 	}
-	if l.short.Slots >= idleSlots {
-		d.of(group, l.short.Operation).Short += min(l.short.Slots, shared)
+	short := l.short.Slots - float64(l.claim.Reservation)/d.SlotCost
+	if short >= idleSlots && l.claim.Weight > 0 { // a lane that has left has no weight
+		d.of(group, l.short.Operation).Short += short
 	}
 }
 

@@ -46,7 +46,7 @@ type reading struct {
 }
 
 // sample is a cell's part of one division. Its steady load is the sum of small and large.
-type sample struct{ small, large, instant, backlog, fair float64 }
+type sample struct{ small, large, short, instant, backlog, fair float64 }
 
 // observe updates the demand of each of a pool's cells.
 func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
@@ -72,7 +72,8 @@ func (f *Fleet) observe(now cell.Instant, p *pool, elapsed time.Duration) {
 		instant := x.instant / (x.small + x.large + epsilon)
 		if p.grown() || within(now, max(c.gained, c.lost), f.cfg.Interval) { // the averages are obsolete
 			d.steady, d.backlog, d.fair = levelAt(x.small+x.large), levelAt(x.backlog), levelAt(x.fair)
-			d.recent, d.instant = recent, instant
+			// One sample may be far too low, so the cell's own average stands in for the fleet's.
+			d.recent, d.instant = max(recent, min(x.short, rememberedMax*p.slots)), instant
 			continue
 		}
 		d.steady.observe(x.small+x.large, intervals)
@@ -99,7 +100,7 @@ func (f *Fleet) read(p *pool, s *share) reading {
 		covered: covers(u.Pinned, p.Offer), pinned: f.pinnedFor(p, c),
 		reservedIdle: u.ReservedIdle * f.partOfAny(p, c),
 		expected:     max(0, c.Expected-pinned) * p.slots / f.slotsFor(c, nil),
-		pending:      max(0, s.slots+pinned-u.Slots),
+		pending:      f.pendingSlots(s),
 	}
 	if c.Usage == nil { // the cell may be cut off only from the control plane
 		r.reserved, r.pending = s.busy(), 0
@@ -117,6 +118,17 @@ func (f *Fleet) read(p *pool, s *share) reading {
 	}
 	r.arriving = min(r.arriving, reservedIdleMax*p.slots)
 	return r
+}
+
+// pendingSlots returns a share's part of the slots that its cell was assigned but cannot use yet.
+func (f *Fleet) pendingSlots(s *share) float64 {
+	c, assigned := s.cell, 0.0
+	for _, p := range f.pools {
+		if other := p.share(c.ID); other != nil {
+			assigned += other.slots
+		}
+	}
+	return max(0, assigned+float64(c.pinnedSlots())-c.usage().Slots) * s.slots / max(1, assigned)
 }
 
 // sample divides a pool among the tenants of all its cells, as one cell would. Demand that fits its
@@ -154,6 +166,7 @@ func (f *Fleet) sample(p *pool) []sample {
 			// The steady part fades out by twice the share, so that a brief queue moves no worker.
 			steady = min(e.given, max(2*e.given-e.slots, e.work.Short*e.part*e.cost))
 			e.sum.large += steady / e.cost
+			e.sum.short += e.work.Short * e.part
 		}
 		e.sum.instant += steady / e.cost * e.work.Instant / (e.work.Shared + epsilon)
 		e.sum.backlog += e.slots - steady

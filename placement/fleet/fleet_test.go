@@ -280,3 +280,16 @@ func TestOrganizationInTwoCellsHasOneShare(t *testing.T) {
 	r.run(time.Minute)
 	r.want(counts{"a": 3, "b": 3, "c": 6})
 }
+
+// The jobs of a lane that has left still occupy most of the source's workers.
+func TestSourceKeepsItsUsableSlots(t *testing.T) {
+	r := newRig(t, active("a", 4, 500), active("b", 0, 0))
+	r.add(6, fleet.Worker{Cell: "a", Busy: 3})
+	r.add(5, fleet.Worker{Cell: "a", Busy: workerSlots})
+	r.add(1, fleet.Worker{Cell: "b"})
+	r.run(time.Minute)
+	r.cells = []fleet.Cell{active("a", 4, 0), active("b", 0, 500)}
+	r.cells[0].Lost, r.cells[1].Gained, r.cells[0].Usage.Slots = true, true, 10
+	r.run(2 * time.Second)
+	r.want(counts{"a": 6, "b": 6})
+}

@@ -159,7 +159,7 @@ func rescues(w *worker, to *share) bool {
 // leaves its cell the protected slots.
 func improves(w *worker, to *share) bool {
 	from, slots := w.share, float64(w.slots)
-	return max(0, from.slots-from.demand.pending-slots) >= from.protected(keepMargin) &&
+	return from.slots-slots >= from.protected(keepMargin) &&
 		from.surplus() > 0 && -to.surplus() >= min(slots, w.pool.unit())/2 &&
 		from.surplus()-to.surplus() >= slots*1.5
 }
@@ -172,6 +172,10 @@ func (f *Fleet) leavesHeadroom(now cell.Instant, w *worker) bool {
 		return true
 	}
 	s, free, open, busiest, anyFull := w.share, 0, 0, true, false
+	rest := max(0, s.slots-s.demand.pending-float64(w.slots))
+	if s.demand.pending > 0 && rest < s.protected(keepMargin) {
+		return false
+	}
 	for _, x := range s.workers {
 		switch {
 		case x == w:
@@ -183,7 +187,7 @@ func (f *Fleet) leavesHeadroom(now cell.Instant, w *worker) bool {
 		}
 	}
 	enough := float64(free) >= s.protected(takeMargin)-s.demand.load()
-	if anyFull && (s.limited || within(now, s.cell.lost, f.cfg.window())) {
+	if anyFull && s.limited {
 		// The full workers run a backlog, so the others must carry all the protected load.
 		return enough && float64(open) >= s.protected(keepMargin)
 	}

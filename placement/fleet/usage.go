@@ -26,7 +26,7 @@ type Work struct {
 	Needed, Backlog float64
 	Ready           bool // jobs are waiting for a slot
 	// Reserved and Shared are the slots that the tenants could use now, within their reservations and
-	// beyond them. Short is the part of Shared that runs short jobs without a backlog of their own.
+	// beyond them. Short is the average part of Shared that runs short jobs without a backlog.
 	Reserved, Shared, Short float64
 	Instant                 float64 // the part of Shared that needs no headroom, because its jobs end within moments
 	// Small is set for tenants with only a few jobs each. Peak is their recent peak demand.

@@ -131,3 +131,19 @@ func (r *Report) withTokenRows(rows [][]string) [][]string {
 		[]string{"  in the busiest 5 s", percent(fifo.PeakPercent), percent(fair.PeakPercent)},
 	)
 }
+
+// tokenSummary describes the rows of withTokenRows, or returns "" if there are none.
+func (r *Report) tokenSummary() string {
+	fifo, fair := r.tokenUse(policyFIFO), r.tokenUse(policyFairlead)
+	if fifo == nil {
+		return ""
+	}
+	text := fmt.Sprintf(" With a budget, the runs used %.0f%% of the provider's limit of %d tokens "+
+		"per second on average, against %.0f%% with FIFO.",
+		fair.MeanPercent, fair.LimitPerSecond, fifo.MeanPercent)
+	if fair.PeakPercent <= 100 {
+		return text + " They stayed within the limit in the busiest 5 s."
+	}
+	return text + fmt.Sprintf(" They exceeded the limit by %.0f%% in the busiest 5 s: a run's tokens "+
+		"are only estimated when it starts.", fair.PeakPercent-100)
+}

@@ -1,6 +1,7 @@
 package demo
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -19,5 +20,12 @@ func TestTokenUse(t *testing.T) {
 	want := tokenUse{Bulk: 1500, Quiet: 100, LimitPerSecond: 100, MeanPercent: 80, PeakPercent: 150}
 	if got := *r.tokenUse(policyFIFO); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+	r.outcomes[policyFairlead] = r.outcomes[policyFIFO]
+	for limit, want := range map[int64]string{100: "exceeded the limit by 50%", 150: "stayed within"} {
+		r.workload.tokenLimit = limit
+		if got := r.summary(); !strings.Contains(got, want) {
+			t.Errorf("the summary lacks %q: %s", want, got)
+		}
 	}
 }

@@ -18,6 +18,7 @@ type outcome struct {
 	accepted   bool
 	submitted  time.Time // when its application submitted it
 	start, end time.Time // of its handler; zero if unknown
+	abandoned  time.Time // when the run timed out, if the job was unfinished
 	ended      bool
 	succeeded  bool
 	failure    string
@@ -58,6 +59,11 @@ func (d *demo) drive(ctx context.Context, policy string, s *server) ([]outcome, 
 	wg.Wait()
 	if err := context.Cause(ctx); err != nil && !errors.Is(err, errTimeUp) {
 		return nil, err
+	}
+	for i := range outcomes {
+		if o := &outcomes[i]; o.accepted && !o.ended {
+			o.abandoned = time.Now()
+		}
 	}
 	return outcomes, nil
 }

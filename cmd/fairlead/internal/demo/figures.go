@@ -51,17 +51,18 @@ func (r *Report) Jobs() Jobs {
 	return n
 }
 
-// Waits holds quantiles of the time from submission to start. They are zero if no job started.
+// Waits holds quantiles of the time from submission to start.
 type Waits struct {
 	P50, P95, Max time.Duration
 }
 
-// waitsOf returns the quantiles of the jobs that started, among those that pick chooses.
+// waitsOf returns the quantiles of the jobs that pick chooses. A job that never started counts as
+// waiting until the end of the run.
 func (r *Report) waitsOf(policy string, pick func(job) bool) Waits {
 	var waits []time.Duration
 	for n, o := range r.outcomes[policy] {
-		if pick(r.workload.jobs[n]) && !o.start.IsZero() {
-			waits = append(waits, o.start.Sub(o.submitted))
+		if start := cmp.Or(o.start, o.abandoned); pick(r.workload.jobs[n]) && !start.IsZero() {
+			waits = append(waits, start.Sub(o.submitted))
 		}
 	}
 	slices.Sort(waits)
@@ -83,15 +84,15 @@ func rest(j job) bool { return j.tenant != bulkTenant }
 func all(job) bool    { return true }
 
 // finished returns how long it took from the first submission to the end of the last of the jobs
-// that pick chooses.
+// that pick chooses, or to the end of the run if one is unfinished.
 func (r *Report) finished(policy string, pick func(job) bool) time.Duration {
 	var first, last time.Time
 	for n, o := range r.outcomes[policy] {
 		if o.accepted && (first.IsZero() || o.submitted.Before(first)) {
 			first = o.submitted
 		}
-		if pick(r.workload.jobs[n]) && o.end.After(last) {
-			last = o.end
+		if end := cmp.Or(o.end, o.abandoned); pick(r.workload.jobs[n]) && end.After(last) {
+			last = end
 		}
 	}
 	if last.IsZero() {

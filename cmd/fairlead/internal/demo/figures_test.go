@@ -120,3 +120,17 @@ func TestComplaints(t *testing.T) {
 		t.Errorf("jobs %+v", n)
 	}
 }
+
+func TestWaitsIncludeJobsThatNeverStarted(t *testing.T) {
+	began := time.Unix(1000, 0)
+	r := &Report{
+		workload: &workload{jobs: []job{{tenant: 1}, {tenant: 1}}},
+		outcomes: map[string][]outcome{policyFIFO: {
+			{accepted: true, ended: true, submitted: began, start: began, end: began.Add(time.Second)},
+			{accepted: true, submitted: began, abandoned: began.Add(time.Minute)},
+		}},
+	}
+	if f := r.figures(policyFIFO); f.quiet.Max != time.Minute || f.throughput != 1.0/60 {
+		t.Errorf("the figures are %+v", f)
+	}
+}

@@ -168,14 +168,10 @@ func (r *Report) summary() string {
 		s += "; the bulk tenant finished at the same time."
 	case later < 0:
 		s += fmt.Sprintf("; the bulk tenant finished %s earlier.", seconds(-later))
-	case r.workload.tokenLimit > 0:
-		s += fmt.Sprintf("; the bulk tenant finished %s later, because a budget held all runs "+
-			"to the provider's limit of %d tokens per second.",
-			seconds(later), r.workload.tokenLimit)
 	default:
-		s += fmt.Sprintf("; the bulk tenant finished %s later, because the quiet tenants' jobs "+
-			"ran in between.", seconds(later))
+		s += fmt.Sprintf("; the bulk tenant finished %s later.", seconds(later))
 	}
+	s += r.tokenSummary()
 	n := r.Jobs()
 	if lost := n.Accepted - n.Completed; lost > 0 {
 		s += fmt.Sprintf(" Of %d accepted jobs, %d were lost.", n.Accepted, lost)

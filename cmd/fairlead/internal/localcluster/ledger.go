@@ -20,8 +20,9 @@ const whaleTenant = 0
 
 // The milestones of a run.
 const (
-	markFlood = iota // the whale starts its flood
-	markMoved        // the whale is served by its own cell
+	markFlood    = iota // the whale starts its flood
+	markDetected        // its migration starts
+	markMoved           // the whale is served by its own cell
 	markEnd
 	marks
 )
@@ -33,6 +34,7 @@ type entry struct {
 	id              string // set if it was accepted
 	err             error
 	start           time.Time // the start of its first run
+	finish          time.Time // the end of its first finished run
 	ended           []string  // the job id of each finished run
 }
 
@@ -115,6 +117,7 @@ func (l *ledger) run(n int, id string) {
 	switch {
 	case id != "":
 		e.ended = append(e.ended, id)
+		e.finish = cmp.Or(e.finish, time.Now())
 	case e.start.IsZero():
 		e.start = time.Now()
 	}
@@ -133,29 +136,43 @@ func (l *ledger) missing() int {
 	return n
 }
 
-// wait returns the 95th percentile of the time from submission to start, for the neighbors' jobs
-// submitted between from and to. A job that has not started counts as waiting until now.
-func (l *ledger) wait(from, to, now time.Time) time.Duration {
-	return l.waitOf(func(tenant int) bool { return tenant != whaleTenant }, from, to, now)
-}
+func isWhale(tenant int) bool    { return tenant == whaleTenant }
+func isNeighbor(tenant int) bool { return tenant != whaleTenant }
 
+// waitOf returns the 95th percentile of the time from submission to start, for every job of some
+// tenants that waited at any time between from and to. A job that has not started counts as waiting
+// until now.
 func (l *ledger) waitOf(whose func(tenant int) bool, from, to, now time.Time) time.Duration {
 	const quantile = 0.95
 	l.mu.Lock()
 	var waits []time.Duration
 	for i := range l.entries {
 		e := &l.entries[i]
-		if !whose(e.tenant) || e.err != nil || e.begun.Before(from) || !e.begun.Before(to) {
+		if !whose(e.tenant) || e.err != nil || !e.begun.Before(to) {
 			continue
 		}
-		start := e.start
-		if start.IsZero() {
-			start = now
+		if start := cmp.Or(e.start, now); !start.Before(from) {
+			waits = append(waits, start.Sub(e.begun))
 		}
-		waits = append(waits, start.Sub(e.begun))
 	}
 	l.mu.Unlock()
 	return nearestRank(waits, quantile)
+}
+
+// rateOf returns the jobs per second that some tenants finished between from and to.
+func (l *ledger) rateOf(whose func(tenant int) bool, from, to time.Time) float64 {
+	if !to.After(from) {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	finished := 0
+	for i := range l.entries {
+		if e := &l.entries[i]; whose(e.tenant) && !e.finish.Before(from) && e.finish.Before(to) {
+			finished++
+		}
+	}
+	return float64(finished) / to.Sub(from).Seconds()
 }
 
 // nearestRank sorts values and returns their q-quantile by the nearest-rank method, or 0 if there

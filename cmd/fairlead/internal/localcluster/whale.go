@@ -55,10 +55,10 @@ const (
 
 // The demo's timing. Each maximum is several times the usual time.
 const (
-	quietTime  = 3 * time.Second // before the flood
-	afterTime  = 3 * time.Second // the flood continues after the migration
-	detectMax  = 2 * time.Minute // until the control plane starts the migration
-	detectPoll = time.Second     // between polls of placement
+	quietTime  = 3 * time.Second  // before the flood
+	afterTime  = 10 * time.Second // the flood continues after the migration
+	detectMax  = 2 * time.Minute  // until the control plane starts the migration
+	detectPoll = time.Second      // between polls of placement
 	moveMax    = 2 * time.Minute
 	movePoll   = 100 * time.Millisecond
 	returnMax  = 4 * time.Minute // from the end of the flood until the spare is free
@@ -241,6 +241,7 @@ func (w *whaleDemo) move(ctx context.Context, r *WhaleReport) error {
 		return err
 	}
 	began := time.Now()
+	w.ledger.mark(markDetected)
 	err := w.follow(ctx, r)
 	r.took = time.Since(began)
 	return err

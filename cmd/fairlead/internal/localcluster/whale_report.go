@@ -29,6 +29,7 @@ type WhaleReport struct {
 	migration *fairleadv1.Migration
 	longest   time.Duration // the whale's slowest submission
 	waits     struct{ before, during, after time.Duration }
+	periods   periods
 	figures   WhaleFigures
 	first     error
 	keep      bool
@@ -81,9 +82,10 @@ func (r *WhaleReport) count(l *ledger, listed []*fairleadv1.Job) {
 	}
 	now := time.Now()
 	began := l.marks[markFlood].Add(-quietTime)
-	r.waits.before = l.wait(began, l.marks[markFlood], now)
-	r.waits.during = l.wait(l.marks[markFlood], l.marks[markMoved], now)
-	r.waits.after = l.wait(l.marks[markMoved], l.marks[markEnd], now)
+	r.waits.before = l.waitOf(isNeighbor, began, l.marks[markFlood], now)
+	r.waits.during = l.waitOf(isNeighbor, l.marks[markFlood], l.marks[markMoved], now)
+	r.waits.after = l.waitOf(isNeighbor, l.marks[markMoved], l.marks[markEnd], now)
+	r.periods = l.periods(now)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.figures, r.first = WhaleFigures{}, l.first
@@ -178,6 +180,7 @@ type (
 		After      float64       `json:"detected_after_ms"`
 		Migration  jsonMigration `json:"migration"`
 		Waits      jsonWaits     `json:"neighbours_wait_ms"`
+		Periods    periods       `json:"periods"`
 		Returned   bool          `json:"returned"`
 		FreedAfter float64       `json:"spare_free_after_ms"`
 	}
@@ -215,6 +218,7 @@ func (r *WhaleReport) JSON() ([]byte, error) {
 			LongestCall: milliseconds(r.longest),
 		},
 	}
+	j.Periods = r.periods
 	j.Returned, j.FreedAfter = r.Returned(), milliseconds(r.freedAfter)
 	j.Jobs.Accepted, j.Jobs.Completed = f.Accepted, f.Completed
 	for _, l := range m.GetLanes() {
@@ -252,10 +256,7 @@ func (r *WhaleReport) Text(width int) string {
 			"after the flood ended.", poolCell, whaleCell, seconds(r.freedAfter)))
 	}
 	b.WriteString(live.Wrap(strings.Join(sentences, " "), width) + "\n\n")
-	fmt.Fprintf(&b, "The neighbors' wait (95th percentile, from submission to the start of the "+
-		"handler)\n  before the flood              %s\n  during flood and migration    %s\n  after "+
-		"the migration           %s\n",
-		seconds(r.waits.before), seconds(r.waits.during), seconds(r.waits.after))
+	b.WriteString(r.periods.table() + "\n" + live.Wrap(r.comparison(), width) + "\n")
 	if !r.keep {
 		b.WriteString("\nRun fairlead demo --whale --keep to leave the cluster running and " +
 			"experiment with it.\n")

@@ -99,6 +99,7 @@ func moved(t *testing.T, f *fakeOperator) (r *WhaleReport, said string, err erro
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &whaleDemo{demo: &demo{board: newBoard(whaleBlueprint())}, placement: f, migrations: f}
+		w.ledger = newLedger(whaleBlueprint().tenants)
 		r = &WhaleReport{}
 		err = w.move(t.Context(), r)
 		var all strings.Builder
@@ -193,7 +194,7 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// TestLedger: waits are those of the neighbours, by when their submissions began; one that has not begun yet waits still.
+// TestLedger: waits are those of the neighbours, and include jobs that have not started.
 func TestLedger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLedger(whaleBlueprint().tenants)
@@ -215,10 +216,10 @@ func TestLedger(t *testing.T) {
 		second := l.begin(2, 1)
 		l.answered(second, "d", nil)
 		time.Sleep(time.Second)
-		if got := l.wait(began, l.marks[markFlood], time.Now()); got != 30*time.Millisecond {
+		if got := l.waitOf(isNeighbor, began, l.marks[markFlood], time.Now()); got != 30*time.Millisecond {
 			t.Errorf("before the flood they waited %v", got)
 		}
-		if got := l.wait(l.marks[markFlood], time.Now(), time.Now()); got != time.Second {
+		if got := l.waitOf(isNeighbor, l.marks[markFlood], time.Now(), time.Now()); got != time.Second {
 			t.Errorf("in the flood they wait %v", got)
 		}
 		if _, err := l.handler()(t.Context(), task(flood, "b")); err != nil {
@@ -244,6 +245,26 @@ func TestLedger(t *testing.T) {
 	})
 }
 
+func TestFiguresIncludeAnOldBacklog(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(1000+second, 0) }
+	l := newLedger(whaleBlueprint().tenants)
+	l.marks = [marks]time.Time{at(0), at(10), at(15), at(20)}
+	l.entries = []entry{
+		{begun: at(0), start: at(1), finish: at(2)},
+		{begun: at(0)},
+		{begun: at(19)},
+		{tenant: 1, begun: at(16), start: at(17), finish: at(18)},
+	}
+	want := period{Whale: service{0, 20_000}, Neighbors: service{0.2, 1000}}
+	if got := l.periods(at(20)); got.After != want || got.Before.Whale.JobsPerSecond != 0.1 {
+		t.Errorf("the periods are %+v", got)
+	}
+	whale := &application{ledger: l, index: whaleTenant, timed: true}
+	if got := whale.tally(at(20)).note; got != "p95 wait "+seconds(20*time.Second) {
+		t.Errorf("the live view shows %q", got)
+	}
+}
+
 func TestWhaleReport(t *testing.T) {
 	f := &fakeOperator{looks: 1, last: fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER}
 	r, _, err := moved(t, f)
@@ -251,6 +272,7 @@ func TestWhaleReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.waits.before, r.waits.during, r.waits.after = 20*time.Millisecond, 90*time.Millisecond, 21*time.Millisecond
+	r.periods.Before.Whale.JobsPerSecond, r.periods.After.Whale.JobsPerSecond = 50, 20
 	r.figures = WhaleFigures{Accepted: 9, Completed: 9}
 	text, err := r.JSON()
 	if err != nil {
@@ -291,7 +313,7 @@ func TestWhaleReport(t *testing.T) {
 	}
 	for _, width := range []int{0, 30, 100} {
 		text := r.Text(width)
-		for _, want := range []string{"Lost           0", "Client errors  0", "during flood and migration    90ms", "--keep"} {
+		for _, want := range []string{"Lost           0", "Client errors  0", "50.0      0.0     20.0", "40%", "--keep"} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the text lacks %q:\n%s", want, text)
 			}

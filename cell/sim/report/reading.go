@@ -1,7 +1,9 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 )
@@ -125,7 +127,7 @@ func (r *Report) plainReading() []string {
 		less, longer := 0, 0
 		for i := range s.Tenants {
 			if before := find(first.Tenants, s.Tenants[i].Name); before != nil {
-				switch d := s.Tenants[i].Wait.P95 - before.Wait.P95; {
+				switch d := cmp.Compare(comparedWait(&s.Tenants[i]), comparedWait(before)); {
 				case d < 0:
 					less++
 				case d > 0:
@@ -147,6 +149,15 @@ func (r *Report) plainReading() []string {
 		))
 	}
 	return out
+}
+
+// comparedWait returns a group's p95 wait for a comparison. A group that never started a job has no
+// measured wait, and must not count as the best.
+func comparedWait(g *Group) time.Duration {
+	if g.Completed+g.Running == 0 && g.Waiting+g.Expired > 0 {
+		return math.MaxInt64
+	}
+	return g.Wait.P95
 }
 
 // unfinishedReading warns of waits that are not in the figures.

@@ -74,7 +74,8 @@ func printPlanMeasures(a *cli.App, p *output.Printer, m *pb.ListPlanMeasuresResp
 		return err
 	}
 	if m.GetStartTime() != nil && p.Human() {
-		a.Notef("Since %s.", cli.UTCText(m.GetStartTime().AsTime()))
+		a.Notef("Since %s. WAIT and LATE omit jobs that are still waiting; fairlead status has those.",
+			cli.UTCText(m.GetStartTime().AsTime()))
 	}
 	return list.Close()
 }

@@ -12,6 +12,8 @@ const (
 	// A destination is throttling if those include rejectedJobsMin different rejected jobs, and
 	// rejectionsPerSuccess of them for each success.
 	rejectedJobsMin, rejectionsPerSuccess = 5, 3
+	// So is one that has rejected rejectedRun jobs in a row, whatever came before.
+	rejectedRun = 8
 )
 
 // Attempt is one call of a job to its destination.
@@ -19,6 +21,8 @@ type Attempt struct {
 	Job     cell.JobID
 	Began   cell.Instant
 	Retries int32 // the job's earlier attempts that failed or were rejected
+	// NeverPolls is set if a healthy destination is known to accept the first attempt.
+	NeverPolls bool
 }
 
 // evidence decides whether rejections are about the destination or about single jobs. Each job
@@ -48,7 +52,7 @@ func (e *evidence) reject(a Attempt) bool {
 
 func (e *evidence) succeed(a Attempt) {
 	e.succeeded = true
-	e.firstTry = e.firstTry || a.Retries == 0
+	e.firstTry = e.firstTry || a.Retries == 0 || a.NeverPolls
 	e.retriesMax = max(e.retriesMax, a.Retries)
 	e.add(cell.JobID{})
 }
@@ -62,12 +66,16 @@ func (e *evidence) add(outcome cell.JobID) {
 
 // conclusive reports whether several jobs were rejected and few succeeded.
 func (e *evidence) conclusive() bool {
-	rejected := 0
+	rejected, run := 0, 0
 	for _, id := range e.outcomes {
-		if id != (cell.JobID{}) {
-			rejected++
+		if id == (cell.JobID{}) {
+			run = 0
+			continue
 		}
+		rejected++
+		run++
 	}
 	successes := len(e.outcomes) - rejected
-	return rejected >= rejectedJobsMin && rejected >= rejectionsPerSuccess*successes
+	return run >= rejectedRun ||
+		rejected >= rejectedJobsMin && rejected >= rejectionsPerSuccess*successes
 }

@@ -216,7 +216,7 @@ func (c *callbackDispatcher) throttle(d *delivery) {
 			break
 		}
 	}
-	a := budget.Attempt{Job: d.job, Began: d.began, Retries: d.attempt}
+	a := budget.Attempt{Job: d.job, Began: d.began, Retries: d.attempt, NeverPolls: true}
 	if t := c.throttles[d.endpoint]; t != nil && d.accepted {
 		t.Succeed(now, a)
 	}

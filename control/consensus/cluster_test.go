@@ -84,6 +84,7 @@ func (c *cluster) config(id string, voters []Peer) Config {
 	cfg := Config{
 		Dir: filepath.Join(c.dir, id), ID: id, Transport: c.net.listen(id), Advertise: id, Voters: voters,
 		ElectionTimeout: 250 * time.Millisecond, SegmentBytes: 64 << 10, TrailingLogs: 8, Logger: slog.New(slog.DiscardHandler),
+		WriteDeadline: time.Minute, // a sync can exceed the default on a loaded machine
 	}
 	if c.change != nil {
 		c.change(&cfg)

@@ -99,8 +99,8 @@ func (c *checkpoints) outOfTimeLocked(now time.Time, timeout time.Duration) bool
 // ends. After a crash, the steps since the last checkpoint run again. A job yields only between
 // steps, so keep them to about a second.
 //
-// Each new cursor reaches step decoded from its JSON, as after a resume: unexported fields are lost,
-// and a number in an interface is a float64.
+// Each new cursor reaches step decoded from its JSON, as after a resume: unexported fields are
+// lost, and a number in an interface is a float64.
 func Iterate[C any](
 	ctx context.Context, task *Task, first C,
 	step func(ctx context.Context, cursor C) (next C, done bool, err error),

@@ -108,7 +108,7 @@ func stuckHandlerIsReported(r *rig) {
 	r.reaches(id, "failed")
 	extensions.Store(0)
 	releases.Store(0)
-	harness.Eventually(r, patience, "two more extensions", func() bool { return extensions.Load() > 1 })
+	harness.Eventually(r, patience, "more extensions", func() bool { return extensions.Load() > 1 })
 	equal(r, "releases while the handler runs", releases.Load(), 0)
 	open()
 	harness.Eventually(r, patience, "a release", func() bool { return releases.Load() == 1 })

@@ -35,8 +35,8 @@ type faultyWorker struct {
 	occupied []func()
 }
 
-// workerWorksOrIsReplaced applies faults in a random order, and checks one rule after each: a worker
-// either runs another tenant's jobs, or fails its liveness probe and leaves them to other workers.
+// workerWorksOrIsReplaced applies faults in a random order, and checks one rule after each: a
+// worker either runs another tenant's jobs, or fails its liveness probe and leaves them to others.
 func workerWorksOrIsReplaced(r *rig) {
 	random := rand.New(rand.NewPCG(*faultSeed, uint64(len(r.language))))
 	w := startFaultyWorker(r, 1+random.IntN(3))

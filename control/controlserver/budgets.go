@@ -14,7 +14,6 @@ import (
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
@@ -130,7 +129,7 @@ func (x *budgetDivider) sendShares(
 					Tenants: u.GetTenantsWaiting(), NextUnits: u.GetNextUnits(),
 					Weight: cell.Weight(u.GetWeight()), Reserved: u.GetReserved(),
 					Kept: u.GetKept(), Holders: holdersOf(u.GetHolders()),
-					Stops: wire.ParseBudgetStops(u.GetStops()),
+					Stops: stopsOf(u.GetStops()),
 				}
 			}
 		}

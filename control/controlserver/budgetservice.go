@@ -176,7 +176,7 @@ func (s budgetService) budgetMessage(b state.Budget) *pb.Budget {
 		m.Cells = append(m.Cells, &pb.BudgetCell{
 			Cell: string(p.Cell), Share: p.Share, Silent: !heard, Used: use.Used - use.Kept,
 			JobsWaiting: use.Jobs, TenantsWaiting: use.Tenants, PacePercent: int32(use.PacePercent),
-			Holders: holdersMessage(use.Holders), Stops: wire.BudgetStops(use.Stops),
+			Holders: holdersMessage(use.Holders), Stops: stopsMessage(use.Stops),
 		})
 	}
 	return m
@@ -196,6 +196,29 @@ func holdersOf(messages []*pb.BudgetHolder) (all []budget.Holder) {
 		all = append(all, budget.Holder{
 			Tenant: cell.TenantID(m.GetTenant()), Units: m.GetUnits(), Jobs: m.GetJobs(),
 			Kept: m.GetUnitsKept(), Oldest: m.GetOldestJobId(),
+		})
+	}
+	return all
+}
+
+// stopsMessage converts the stops of one budget to messages.
+func stopsMessage(stops []budget.Stop) (all []*pb.BudgetStop) {
+	for _, s := range stops {
+		all = append(all, &pb.BudgetStop{
+			Reason: pb.BudgetStopReason(s.Reason), Tenant: string(s.Tenant), Key: s.Key,
+			NextTime: wire.Time(s.Until),
+		})
+	}
+	return all
+}
+
+// stopsOf is the reverse of stopsMessage.
+func stopsOf(messages []*pb.BudgetStop) (all []budget.Stop) {
+	for _, m := range messages {
+		until, _ := wire.ParseTime("next_time", m.GetNextTime()) // an invalid time is shown as unknown
+		all = append(all, budget.Stop{
+			Reason: budget.StopReason(m.GetReason()), Tenant: cell.TenantID(m.GetTenant()),
+			Account: budget.Account{Key: m.GetKey()}, Until: until,
 		})
 	}
 	return all

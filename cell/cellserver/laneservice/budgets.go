@@ -33,7 +33,7 @@ func (h Tenancy) ShareBudgets(
 			Id: string(call.Shares[i].ID), Used: u.Used, PacePercent: int32(u.PacePercent),
 			JobsWaiting: u.Jobs, TenantsWaiting: u.Tenants, NextUnits: u.NextUnits,
 			Weight: int64(u.Weight), Reserved: u.Reserved, Kept: u.Kept,
-			Stops:   wire.BudgetStops(u.Stops),
+			Stops:   stopsMessage(u.Stops),
 			Holders: convert.BudgetHoldersTo(u.Holders, func(cell.TenantID) bool { return true }),
 		})
 	}
@@ -62,4 +62,15 @@ func budgetsOf(req *pb.ShareBudgetsRequest) (*leader.Budgets, error) {
 		last, call.Shares = b.ID, append(call.Shares, budget.Share{Budget: b, Units: m.GetShare()})
 	}
 	return call, nil
+}
+
+// stopsMessage converts the stops of one budget to messages.
+func stopsMessage(stops []budget.Stop) (all []*pb.BudgetStop) {
+	for _, s := range stops {
+		all = append(all, &pb.BudgetStop{
+			Reason: pb.BudgetStopReason(s.Reason), Tenant: string(s.Tenant), Key: s.Key,
+			NextTime: wire.Time(s.Until),
+		})
+	}
+	return all
 }

@@ -37,8 +37,9 @@ func (c *cluster) runExamples() {
 			}
 			printed, err := c.output(c.ctx, "bash", "-ec", prelude+e.Text)
 			c.needTime()
+			c.t.Logf("%s printed:\n%s", e.At, printed)
 			if err != nil || !e.Matches(printed) {
-				c.t.Fatalf("%s: %v; the example printed:\n%s", e.At, err, printed)
+				c.t.Fatalf("%s failed or printed something else: %v", e.At, err)
 			}
 		}
 	}

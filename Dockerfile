@@ -3,7 +3,7 @@
 FROM scratch
 COPY bin/run-make-image-first/fairlead /fairlead
 # Empty folders with an owner, so that volumes mounted on them belong to the user below.
-COPY --chown=10001:10001 bin/run-make-image-first/root/ /
+COPY --chown=10001:10001 bin/run-make-image-first/volumes/ /
 USER 10001:10001
 ENV FAIRLEAD_SERVER_DIR=/data
 EXPOSE 7700

@@ -40,8 +40,8 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 
 .PHONY: image
 image: ## Build the image fairlead:dev for the Docker daemon's platform (IMAGE=...)
-	mkdir -p $(IMAGE_FILES)/root/{data,pki}
-	touch $(IMAGE_FILES)/root/{data,pki}/.keep
+	mkdir -p $(IMAGE_FILES)/volumes/{data,pki}
+	touch $(IMAGE_FILES)/volumes/{data,pki}/.keep
 	arch=$$(docker version --format '{{.Server.Arch}}') && CGO_ENABLED=0 GOOS=linux GOARCH=$$arch \
 		go build -trimpath -ldflags '$(LDFLAGS)' -o $(IMAGE_FILES)/fairlead ./cmd/fairlead
 	docker build -q -t $(IMAGE) .

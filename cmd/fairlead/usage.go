@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
@@ -154,7 +155,7 @@ func briefFlagSections(cmd *cobra.Command) []helpSection {
 	if commonFlags(commandName(cmd)) == "" {
 		return all
 	}
-	more := helpSection{title: `More flags (see "fairlead help ` + commandName(cmd) + `")`}
+	more := helpSection{title: `More flags (see "` + display.Command("help "+commandName(cmd)) + `")`}
 	for _, s := range all[1:] {
 		if len(s.names) > 0 {
 			more.rows = append(more.rows, output.Pair{

@@ -113,7 +113,7 @@ func (c *cluster) build() {
 	}
 	dir := c.t.TempDir()
 	const files = "bin/run-make-image-first"
-	for _, file := range []string{files + "/root/data/.keep", files + "/root/pki/.keep"} {
+	for _, file := range []string{files + "/volumes/data/.keep", files + "/volumes/pki/.keep"} {
 		if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(file)), 0o755); err != nil {
 			c.t.Fatal(err)
 		}

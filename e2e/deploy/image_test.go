@@ -24,7 +24,7 @@ func TestImageRunsAServer(t *testing.T) {
 	dir := t.TempDir()
 	k := &fakeKubelet{t: t, name: strings.ToLower(filepath.Base(filepath.Dir(dir))), containers: map[string]string{}}
 	t.Cleanup(k.clean)
-	must(t, os.MkdirAll(dir+"/bin/run-make-image-first/root/data", 0o755))
+	must(t, os.MkdirAll(dir+"/bin/run-make-image-first/volumes/data", 0o755))
 	run(t, "cp", harness.Binary(t), dir+"/bin/run-make-image-first/fairlead")
 	run(t, "cp", "Dockerfile", dir)
 	run(t, "docker", "build", "--quiet", "--tag", k.name, dir)

@@ -107,7 +107,8 @@ func compareLayouts(t *testing.T, fleet []workerSpec, one, two sceneResult) {
 	if math.Abs(two.share-one.share) > worker {
 		t.Error("the share differs by more than one worker")
 	}
-	if two.flood < one.flood-worker-slots/10 {
+	// During a deploy, draining workers let a flood hold more slots than the fleet has.
+	if two.flood < min(slots, one.flood)-worker-slots/10 {
 		t.Error("isolation costs the flood more than one worker and a tenth of the fleet")
 	}
 }

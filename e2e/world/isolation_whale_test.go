@@ -8,7 +8,7 @@ import (
 )
 
 // whaleSceneMax limits a scene with a migration, in seconds.
-const whaleSceneMax = 500
+const whaleSceneMax = 600
 
 // startWhale returns a tenant that is free to move, and starts its neighbors' short jobs.
 func (r *isolationRig) startWhale() []string {
@@ -57,15 +57,15 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 			runIsolation(t, s, 1, fleet, func(r *isolationRig) {
 				whale := r.startWhale()
 				r.steady("whale", whale, shortJobs, 0.1, whaleSceneMax)
-				r.sleepUntil(60)
+				r.sleepUntil(120) // until the pool's headroom has settled
 				r.flood("flood", whale, backlog, whaleSceneMax)
-				r.sleepUntil(90)
-				before := r.held("flood", 70)
+				r.sleepUntil(150)
+				before := r.held("flood", 130)
 				r.insist(&pb.StartMigrationRequest{Tenant: whale[0], Target: cellNames[2]})
 				cutover := r.awaitCutover(whale[0])
 				r.sleepUntil(cutover + 40)
 				// The neighbors now have headroom of their own, in whole workers.
-				r.checkMove(90, before, r.held("flood", cutover+10), 4+r.slots/10)
+				r.checkMove(150, before, r.held("flood", cutover+10), 4+r.slots/10)
 			})
 		})
 	}
@@ -75,11 +75,12 @@ func TestIsolationOfAMovingWhale(t *testing.T) {
 func TestIsolationUnderTheAutopilot(t *testing.T) {
 	t.Parallel()
 	runIsolation(t, scenario{seed: 1, whales: true}, 1, workersOf(4, 4), func(r *isolationRig) {
+		const canaries = 60 // seconds, for both classes
 		whale := r.startWhale()
 		r.flood("flood", whale, longJobs(1, 2), 200)
 		cutover := r.awaitCutover(whale[0])
 		r.sleepUntil(cutover + 10)
 		// The whale must have three of the four workers, less a slot of headroom.
-		r.checkMove(0, 12, r.held("flood", cutover), 1.5)
+		r.checkMove(cutover-canaries, 12, r.held("flood", cutover), 1.5)
 	})
 }

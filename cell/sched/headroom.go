@@ -324,6 +324,11 @@ func (s *Scheduler) sizeHeadroom(d *demand, slots, quietHeld int64, flooded bool
 	}
 	share := int64(float64(whole) * float64(d.weight) / float64(max(1, d.weight+k.longWeight)))
 	most = min(half, most+int64(load), max(most, share))
+	if whole > slots && k.fleet.arriving == 0 && int64(s.waiting-k.paused) <= slots {
+		// Without a flood, the fleet gives the cell no slots beyond its steady load and headroom. The
+		// longer jobs of that load need some of them.
+		most = min(most, slots*2/3)
+	}
 	h.Short = min(short, most)
 	h.Quiet = min(others, most-h.Short)
 	h.Reserved = min(k.reservations.slots(), half-h.Total())

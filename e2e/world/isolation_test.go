@@ -66,7 +66,7 @@ func eachIsolationRun(t *testing.T, scene, fleets string, test func(*testing.T, 
 		names = names[:1]
 	}
 	for _, name := range names {
-		for _, seed := range parseRanges(t, cmp.Or(*isolationSeeds, "1")) {
+		for _, seed := range parseRanges(t, cmp.Or(*isolationSeeds, "2")) {
 			t.Run(fmt.Sprint(scene, "/", name, "/", seed), func(t *testing.T) {
 				t.Parallel()
 				test(t, scenario{seed: uint64(seed)}, isolationFleets[name])

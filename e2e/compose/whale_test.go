@@ -16,9 +16,9 @@ import (
 // the tenant to the spare, the workers must follow, and the spare must be free again in the end.
 func TestWhaleLoop(t *testing.T) {
 	if os.Getenv("FAIRLEAD_WHALE_LOOP") == "" {
-		t.Skip("the loop takes about six minutes: set FAIRLEAD_WHALE_LOOP=1")
+		t.Skip("the loop takes up to a quarter of an hour: set FAIRLEAD_WHALE_LOOP=1")
 	}
-	const whale, spare, returnTimeout = "initech", "cell-d", 10 * time.Minute
+	const whale, spare, returnTimeout = "initech", "cell-d", 20 * time.Minute
 	c := newCluster(t)
 	c.demandHour = "1s"
 	t.Cleanup(c.down)

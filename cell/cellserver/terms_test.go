@@ -31,7 +31,7 @@ func TestTermsReachTheState(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.View(func(v replica.View) {
-			if got := v.State.Tenant("acme").Policy.Terms; got != want || v.Leader.Level() != cell.Level6 {
+			if got := v.State.Tenant("acme").Policy.Terms; got != want || v.Leader.Level() != cell.Level7 {
 				t.Errorf("the state has %v, want %v; the level is %d", got, want, v.Leader.Level())
 			}
 		})

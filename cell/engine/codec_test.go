@@ -112,7 +112,14 @@ func goldenFacts() map[string]engine.Fact {
 	headroom.Headroom, reset.QuotaResets, reset.Budgets = true, "resets", "sms"
 	planned := reset
 	planned.Plan, planned.TimeZone, planned.PlanSchedules, planned.PlanJoined = "pro", "UTC", "s", 39
+	successor := planned
+	successor.PredecessorEpoch = 17
 	maps.Copy(facts, map[string]engine.Fact{
+		"policy-level7": &engine.PolicyFact{Policy: successor},
+		"stage-level7": &engine.StageFact{
+			Lane: stage.Lane, Policy: successor, Move: stage.Move, Epoch: 31,
+		},
+
 		"policy-plan-level6": &engine.PolicyFact{Policy: planned},
 		"stage-plan-level6": &engine.StageFact{
 			Lane: stage.Lane, Policy: planned, Move: stage.Move, Epoch: 31,

@@ -172,6 +172,8 @@ func TestCallerCacheIsNeverStale(t *testing.T) {
 			field.SetString("changed")
 		case reflect.Bool:
 			field.SetBool(true)
+		case reflect.Uint64:
+			field.SetUint(7)
 		default:
 			if field.Len() > 0 {
 				field.SetLen(0)

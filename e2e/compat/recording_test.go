@@ -151,9 +151,13 @@ func add(w *tar.Writer, file, name string) error {
 	return err
 }
 
-// live reports whether a field says what an agent that runs sees, and not what is stored.
-func live(name string) bool {
-	return slices.Contains([]string{"leader", "lastSeen", "gates", "generation", "progress"}, name)
+// live reports whether a field of a message is observed by a running agent instead of stored.
+func live(message map[string]any, name string) bool {
+	if name == "duration" {
+		return message["outcome"] == "ATTEMPT_OUTCOME_RUNNING"
+	}
+	return slices.Contains(
+		[]string{"leader", "lastSeen", "gates", "generation", "progress", "workers"}, name)
 }
 
 // differences returns where got lacks what want has. Fields that want does not have are new, and
@@ -167,7 +171,7 @@ func differences(at string, want, got any) []string {
 		}
 		var all []string
 		for name, value := range want { // order-free: the caller sorts
-			if !live(name) {
+			if !live(want, name) {
 				all = append(all, differences(at+"."+name, value, fields[name])...)
 			}
 		}

@@ -109,10 +109,10 @@ type laneData struct {
 	// (unserved).
 	limited, unserved bool
 	strange, small    bool
+	wasLate           bool // in the round before
 	evidence          *cause.Evidence
 	late              int64
 	overdue, ppm      int64
-	wasLate           bool // in the round before
 	run               time.Duration
 	unoffered         cell.Operation
 	operations        []OperationJobs

@@ -312,7 +312,8 @@ func printFailures(a *cli.App, p *output.Printer, st *fairleadv1.GetStatusRespon
 		rows = append(rows, []string{
 			cli.Decimal(f.GetCount()), nameOrSeveral(f.GetOperation()), nameOrSeveral(f.GetTenant()),
 			output.Age(a.Now(), f.GetLastTime()),
-			cli.FailureText(cli.FitText(p, f.GetPattern()), cli.FitText(p, f.GetError())),
+			cli.FailureText(cli.FitText(p, cmp.Or(f.GetPattern(), f.GetError())),
+				cli.FitText(p, f.GetError())),
 		})
 	}
 	return cli.Section(p, output.Columns(

@@ -16,7 +16,7 @@ func DayStart(date time.Time, zone *time.Location) time.Time {
 
 // LocalTime returns when a zone's clocks first reach a time, which is given as if it were UTC. As
 // for a cron expression, that is the clock change if the time is skipped, and the first occurrence
-// if it is repeated. [time.Date] promises neither.
+// if it is repeated. [time.Date] guarantees neither.
 func LocalTime(local time.Time, zone *time.Location) time.Time {
 	for t := local.Add(-secondsPerDay * time.Second).In(zone); ; {
 		at := local.Add(-time.Duration(offsetAt(t)) * time.Second).In(zone)

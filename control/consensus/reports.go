@@ -17,7 +17,7 @@ const (
 	reportTimeout = 2 * time.Second
 )
 
-// report holds the facts about a replica that Raft's messages have no room for. Replicas of
+// report holds the facts about a replica that Raft's messages cannot carry. Replicas of
 // different releases exchange it as JSON, so its field names must not change.
 type report struct {
 	Hash    logHash

@@ -13,7 +13,7 @@ import (
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// deadlockWork is what the search from one sequence's head counts towards surveyPiece.
+// deadlockWork is the cost of a search from one sequence's head, charged to surveyPiece.
 const deadlockWork = 4
 
 // sequenceStallMin is how long jobs may wait behind a head that keeps being retried or snoozed.

@@ -14,7 +14,7 @@ Observer = Callable[..., AbstractContextManager[Any]]
 
 
 def log_error(message: str, *args: object) -> None:
-    """Log the current exception, unless logging is what fails."""
+    """Log the current exception, unless logging itself fails."""
     with suppress(BaseException):
         log.exception(message, *args)
 

@@ -31,8 +31,8 @@ func newJobInterval(sent int) time.Duration {
 
 // retryInterval starts like the default backoff, so that the followed job is ready in time.
 func retryInterval(sent int) time.Duration {
-	seconds := [...]time.Duration{1, 2, 4, 20, 40, 60}
-	return seconds[min(sent, len(seconds)-1)] * time.Second
+	seconds := [...]int{1, 2, 4, 20, 40, 60}
+	return time.Duration(seconds[min(sent, len(seconds)-1)]) * time.Second
 }
 
 // due returns when a job may start as a probe.

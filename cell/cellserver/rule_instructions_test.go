@@ -209,7 +209,7 @@ func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 			w := open(t, atLevel7)
 			var last, burst, due time.Time
 			for range 25 {
-				now, delay := time.Now(), oneOf[time.Duration](r, 1, 2, 2, 2, 2, 2, 2, 2, 30)*time.Second
+				now, delay := time.Now(), time.Duration(oneOf(r, 1, 2, 2, 2, 2, 2, 2, 2, 30))*time.Second
 				id := w.submit(w.acme, &pb.JobSpec{
 					Operation: "op", UniqueKey: "doc", UniquePolicy: replace, Delay: durationpb.New(delay),
 				})
@@ -228,7 +228,7 @@ func TestRuleDefaultDelayMaxCutsOnlyBursts(t *testing.T) {
 				if r.IntN(20) == 0 {
 					w = w.restarted()
 				}
-				time.Sleep(oneOf[time.Duration](r, 900, 900, 1900, 1900, 1900, 20_000) * time.Millisecond)
+				time.Sleep(time.Duration(oneOf(r, 900, 900, 1900, 1900, 1900, 20_000)) * time.Millisecond)
 			}
 		})
 	}

@@ -331,7 +331,8 @@ func (p *preparation) kept(dir string, id Identity) (bool, error) {
 // that has lost its disk starts again from this one.
 func (p *preparation) renewIfDue(path string, leaf *x509.Certificate, id Identity) error {
 	due := p.now.After(leaf.NotAfter.Add(-lifetimeOf(leaf) / 3))
-	if !due || leaf.CheckSignatureFrom(p.ca.cert) != nil {
+	ours := leaf.CheckSignatureFrom(p.ca.cert) == nil
+	if !due || !ours {
 		p.made = append(p.made, Made{Path: path, Expires: leaf.NotAfter})
 		return nil
 	}

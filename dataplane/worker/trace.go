@@ -20,7 +20,8 @@ func (s *session) startSpan(
 	traced, span = ctx, nooptrace.Span{} // the results after a panic
 	defer s.logPanic("the tracer panicked", task)
 	// A span in Run's context is not the parent of jobs that have none.
-	ctx = tracing.WithParent(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), task.Traceparent)
+	ctx = trace.ContextWithSpanContext(traced, trace.SpanContext{})
+	ctx = tracing.WithParent(ctx, task.Traceparent)
 	traced, span = s.tracer.Start(ctx, "process "+task.Operation,
 		trace.WithSpanKind(trace.SpanKindConsumer),
 		trace.WithAttributes(tracing.Messaging("process", "process", task.Operation)...),

@@ -159,20 +159,20 @@ func (f *Fleet) Update(now cell.Instant, cells []Cell) {
 	f.updated = now
 }
 
-func (s *cellState) update(now cell.Instant, c Cell, cfg Config) {
-	if c.Usage != nil {
-		s.heard = now
-	} else if now.Sub(s.heard) <= cfg.patience() { // outlasts an election
-		c.Usage = s.Usage
+func (c *cellState) update(now cell.Instant, latest Cell, cfg Config) {
+	if latest.Usage != nil {
+		c.heard = now
+	} else if now.Sub(c.heard) <= cfg.patience() { // outlasts an election
+		latest.Usage = c.Usage
 	}
-	if c.Gained {
-		s.gained = now
-		c.Arriving = s.Arriving // the cell may not have measured the lane yet
+	if latest.Gained {
+		c.gained = now
+		latest.Arriving = c.Arriving // the cell may not have measured the lane yet
 	}
-	if c.Lost {
-		s.lost = now
+	if latest.Lost {
+		c.lost = now
 	}
-	s.Cell = c
+	c.Cell = latest
 }
 
 func compareCell(c *cellState, id cell.ID) int { return cmp.Compare(c.ID, id) }

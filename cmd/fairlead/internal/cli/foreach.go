@@ -11,6 +11,13 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
+// EndsCommand reports whether an error about one argument would also occur for the others.
+func EndsCommand(err error) bool {
+	code := failure.Explain(err).Code
+	return code == failure.Unreachable || code == failure.Denied || code == failure.Interrupted ||
+		errors.Is(err, context.Canceled)
+}
+
 // ForEach calls do for each id and prints the results as a single object or a list. It reports a
 // failure and continues, unless the server is unreachable, permission is denied or the user
 // interrupts. It returns the last error.
@@ -36,9 +43,7 @@ func ForEach[T proto.Message](
 			a.PrintProblem(failure.Explain(last))
 		}
 		last = err
-		if code := failure.Explain(err).Code; code == failure.Unreachable || code == failure.Denied ||
-			code == failure.Interrupted ||
-			errors.Is(err, context.Canceled) {
+		if EndsCommand(err) {
 			break
 		}
 	}

@@ -137,17 +137,14 @@ stops the operation. With --detach, it continues in the background. An operator 
 				},
 				Name: func(r *fairleadv1.CancelJobResponse) string { return r.GetJob().GetId() },
 			}
+			results := cancelJobs(cmd.Context(), s, args)
 			return cli.ForEach(a, s.Out, view, args, func(arg string) (*fairleadv1.CancelJobResponse, error) {
-				id, err := s.ResolveJobID(cmd.Context(), arg)
-				if err != nil {
-					return nil, err
+				c := results[arg]
+				if c.err == nil && !c.response.GetCancelled() {
+					a.Notef("Job %s had already finished: %s.", c.id,
+						stateText(c.response.GetJob().GetState()))
 				}
-				resp, err := cli.Call(cmd.Context(), s, "cancel the job "+id, s.Jobs.CancelJob,
-					&fairleadv1.CancelJobRequest{JobId: id})
-				if err == nil && !resp.GetCancelled() {
-					a.Notef("Job %s had already finished: %s.", id, stateText(resp.GetJob().GetState()))
-				}
-				return resp, err
+				return c.response, c.err
 			})
 		},
 	}

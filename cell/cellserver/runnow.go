@@ -42,7 +42,11 @@ func (h Jobs) runNow(ctx context.Context, id string) (*pb.RunJobNowResponse, err
 		return nil, err
 	}
 	if state := engine.JobState(job.GetState()); result.Duplicate && state.Ended() {
-		return nil, &engine.StateError{JobID: n.id, State: state, Asked: "run now: retry it instead"}
+		asked := "run now: retry it instead"
+		if successor := job.GetReplacedByJobId(); successor != "" {
+			asked = "run now: it was replaced by " + successor
+		}
+		return nil, &engine.StateError{JobID: n.id, State: state, Asked: asked}
 	}
 	return &pb.RunJobNowResponse{Job: job, Changed: !result.Duplicate}, nil
 }

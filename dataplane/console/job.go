@@ -88,6 +88,9 @@ func jobPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		if a.Name == "run-now" && why.GetNextTime() == nil { // it waits for other jobs, not for a time
 			continue
 		}
+		if a.Name == "retry" && j.GetReplacedByJobId() != "" {
+			continue
+		}
 		if a.appliesTo(j.GetState()) && a.Name != "delete" && v.changesJobs() {
 			p.offer(a.Verb+"…", href("do/"+a.Name+"-job", "tenant", v.get("tenant"), "id", j.GetId()))
 		}

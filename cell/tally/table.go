@@ -34,13 +34,14 @@ type key struct {
 }
 
 type row struct {
-	key   key
-	text  string
-	from  string // the owner that text came from, even if the row is shared by now
-	owner *owner
-	count Count
-	all   int64 // since the row began
-	last  cell.Instant
+	key    key
+	text   string
+	from   string // the owner that text came from, even if the row is shared by now
+	sharer string // the latest other owner with the same error, if any
+	owner  *owner
+	count  Count
+	all    int64 // since the row began
+	last   cell.Instant
 }
 
 // owner counts an owner's rows. Shared rows belong to the owner with the empty name.
@@ -59,6 +60,8 @@ func (t *Table) Add(now cell.Instant, name, text, of string) {
 	r, fresh := t.row(now, key{name, cell.FailurePattern(text)}, of)
 	if fresh {
 		r.text, r.from = Shorten(cell.FailureLine(text)), of
+	} else if of != r.from {
+		r.sharer = of
 	}
 	r.add(now)
 }
@@ -130,10 +133,18 @@ func (t *Table) evict(now cell.Instant) {
 	t.list = t.list[:end]
 }
 
-// Forget drops the rows whose text came from an owner that is gone.
+// Forget drops the rows whose text came from an owner that is gone. An error that other owners had
+// too keeps its row, and loses only its example.
 func (t *Table) Forget(gone func(owner string) bool) {
 	t.list = slices.DeleteFunc(t.list, func(r *row) bool {
+		if r.sharer != "" && gone(r.sharer) {
+			r.sharer = ""
+		}
 		if !gone(r.from) {
+			return false
+		}
+		if r.sharer != "" {
+			r.text, r.from, r.sharer = r.key.pattern, r.sharer, ""
 			return false
 		}
 		t.disown(r)

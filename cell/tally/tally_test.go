@@ -130,3 +130,13 @@ func BenchmarkAdd(b *testing.B) {
 		})
 	}
 }
+
+func TestForgetKeepsOtherOwnersErrors(t *testing.T) {
+	table := tally.NewTable(time.Minute, 4)
+	table.Add(1, "mail", "no order 17", "acme")
+	table.Add(1, "mail", "no order 18", "globex")
+	table.Forget(func(owner string) bool { return owner == "acme" })
+	if rows := table.Top(1, 4); len(rows) != 1 || strings.Contains(rows[0].Text, "17") {
+		t.Errorf("want one row without acme's text, got %+v", rows)
+	}
+}

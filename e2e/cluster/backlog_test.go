@@ -131,7 +131,9 @@ func moveBacklog(tb testing.TB) backlogMove {
 	m := newMoves(tb, c, "whale")
 	m.within += time.Duration(out.jobs) * time.Millisecond / 2 // a copy that is slowed down takes its time
 	begin := time.Now()
-	m.start(dedicated)
+	options := quick()
+	options.CanaryJobs = new(int64) // the jobs must keep waiting, which would fail a canary
+	m.startWith(dedicated, options)
 	m.until(fairleadv1.MigrationState_MIGRATION_STATE_SHADOWING, fairleadv1.MigrationState_MIGRATION_STATE_READY,
 		fairleadv1.MigrationState_MIGRATION_STATE_RAMPING, fairleadv1.MigrationState_MIGRATION_STATE_CUT_OVER)
 	out.copied = time.Since(begin)

@@ -67,8 +67,14 @@ func quick() *fairleadv1.MigrationOptions {
 
 func (m *moves) start(target string) {
 	m.tb.Helper()
+	m.startWith(target, quick())
+}
+
+func (m *moves) startWith(target string, options *fairleadv1.MigrationOptions) {
+	m.tb.Helper()
 	m.retry("start a migration to "+target, func(ctx context.Context) error {
-		_, err := m.client.StartMigration(ctx, &fairleadv1.StartMigrationRequest{Tenant: m.tenant, Target: target, Options: quick()})
+		_, err := m.client.StartMigration(ctx,
+			&fairleadv1.StartMigrationRequest{Tenant: m.tenant, Target: target, Options: options})
 		return err
 	})
 }

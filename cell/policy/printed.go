@@ -71,7 +71,8 @@ func isStatus(kind, name string) bool {
 		return kind == KindBudget
 	case "tenants", "organizations":
 		return kind == KindPlan || kind == KindCell
-	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation":
+	case "phase", "voters", "silent_voters", "leader", "load", "last_seen", "generation",
+		"workers", "spare", "claimed_by", "abandon_time":
 		return kind == KindCell
 	}
 	return false

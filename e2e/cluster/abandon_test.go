@@ -122,6 +122,7 @@ func TestVoterThatLostItsLogDoesNotVote(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{
 		Control: 1, Cells: map[string]int{pool: 3}, Tenants: []string{"acme"},
+		BootstrapFlags: []string{"--upgrade=false"}, // from level 6 on, it rejoins by itself
 	})
 	wiped := c.Replicas(pool)[0]
 	harness.Eventually(t, moveTimeout, "the agent has reported its log", func() bool {

@@ -23,7 +23,6 @@ func TestSidelineAndCallsInFlight(t *testing.T) {
 		Tenants: []string{"acme"}, Dedicated: []string{"cell-b"},
 	})
 	cli := func(line string) { c.CLI(nil, strings.Fields(line)...) }
-	cli("cluster upgrade --level 4 --yes")
 	cli("tenant update acme --submit-cost-rate 0.001 --overflow sideline --calls-in-flight-max 5")
 	acme, job := c.Client("acme"), client.Job{Operation: "op", Cost: 1e9, Delay: time.Hour}
 	var excess client.Submitted

@@ -48,6 +48,23 @@ func Candidates(all []*pb.Backup) []*pb.Backup {
 	return found
 }
 
+// Doubtful returns a damaged backup that may show that h's predecessor kept running after the
+// restore, which would make h a rehearsal. It returns nil if there is none.
+func (h History) Doubtful(all []*pb.Backup) *pb.Backup {
+	hasPredecessor := slices.ContainsFunc(all, func(b *pb.Backup) bool {
+		return h.SameOrigin(HistoryOf(b)) && startOf(b) < h.Restored
+	})
+	if !hasPredecessor {
+		return nil
+	}
+	for _, b := range all {
+		if b.GetDamage() != "" && BelongsTo(b.GetId(), h.Cluster) && startOf(b) >= h.Restored {
+			return b
+		}
+	}
+	return nil
+}
+
 // supersedes reports whether newer continues from older. It also compares log positions, which
 // reveal a copied disk, a restore of an earlier backup, and a restore that recorded no time.
 func supersedes(newer, older *pb.Backup) bool {

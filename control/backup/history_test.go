@@ -65,6 +65,17 @@ func TestChoosingAHistory(t *testing.T) {
 	}
 }
 
+func TestDamageDoesNotHideARehearsal(t *testing.T) {
+	for damaged, doubtful := range map[int]bool{1: true, 2: false, 3: false} {
+		all := timeline{0: {1, 2, 4}, 3: {5}}.backups()
+		b := all[damaged]
+		all[damaged] = &pb.Backup{Id: b.GetId(), StartTime: b.GetStartTime(), Damage: "truncated"}
+		if got := restoredAt(3).Doubtful(all); (got != nil) != doubtful {
+			t.Errorf("with %s damaged, the doubtful backup is %v", b.GetId(), got)
+		}
+	}
+}
+
 func TestACopiedDiskIsDetectedByItsLogPosition(t *testing.T) {
 	all := timeline{0: {1, 2, 3}}.backups()
 	for i, index := range []uint64{10, 30, 20} {

@@ -33,7 +33,16 @@ func (x *backupSource) keepLatestHistory() error {
 	if err != nil {
 		return err
 	}
-	return x.keepHistory(backup.HistoryOf(newest))
+	h := backup.HistoryOf(newest)
+	if b := h.Doubtful(x.all); b != nil {
+		return &failure.Problem{
+			Code: failure.Usage, What: "the newest backup may be of a rehearsal",
+			Why: output.Safe(fmt.Sprintf("%s follows a restore, and the damaged backup %s may "+
+				"belong to another history", newest.GetId(), b.GetId())),
+			Remedy: "name the backup to use, as in: fairlead backup restore BACKUP",
+		}
+	}
+	return x.keepHistory(h)
 }
 
 // keepHistory narrows the source to a history and its predecessors, unless a backup was named.

@@ -387,6 +387,11 @@ type whaleReport struct {
 	Returned   bool
 	SpareFree  float64                                   `json:"spare_free_after_ms"`
 	Neighbours *struct{ Before, During, After *float64 } `json:"neighbours_wait_ms"`
+
+	Periods map[string]map[string]struct {
+		Rate float64 `json:"jobs_per_second"`
+		Wait float64 `json:"wait_p95_ms"`
+	}
 }
 
 // TestDemoOfAWhale: control finds it and moves it while it floods its cell, then returns it, and nobody is told of an error or loses anything by it.
@@ -416,6 +421,11 @@ func TestDemoOfAWhale(t *testing.T) {
 	}
 	if m.Reason != "whale" || m.Actor != "control" || r.After <= 0 || !strings.Contains(r.Detected, " consecutive hours (the whale threshold is 6) (hours of ") {
 		t.Errorf("it was not control that found it by what was measured:\n%s", &d.out)
+	}
+	for _, period := range []string{"before", "during", "after"} {
+		if p := r.Periods[period]; p["whale"].Rate <= 0 || p["neighbours"].Rate <= 0 {
+			t.Errorf("no jobs are counted %s the migration:\n%s", period, &d.out)
+		}
 	}
 	if *m.Pause.P50 <= 0 || *m.Pause.P99 < *m.Pause.P50 {
 		t.Errorf("the pauses are:\n%s", &d.out)

@@ -17,10 +17,14 @@ import (
 func (s *session) startSpan(
 	ctx context.Context, task *Task,
 ) (traced context.Context, span trace.Span) {
-	traced, span = ctx, nooptrace.Span{} // the results after a panic
+	defer func() {
+		if span == nil { // the tracer panicked
+			traced, span = ctx, nooptrace.Span{}
+		}
+	}()
 	defer s.logPanic("the tracer panicked", task)
 	// A span in Run's context is not the parent of jobs that have none.
-	ctx = trace.ContextWithSpanContext(traced, trace.SpanContext{})
+	ctx = trace.ContextWithSpanContext(ctx, trace.SpanContext{})
 	ctx = tracing.WithParent(ctx, task.Traceparent)
 	traced, span = s.tracer.Start(ctx, "process "+task.Operation,
 		trace.WithSpanKind(trace.SpanKindConsumer),

@@ -123,19 +123,22 @@ func TestHungHandlerDeliversItsLog(t *testing.T) {
 				return client.Payload{}, nil
 			})
 			time.Sleep(2 * time.Minute)
+			c.guard.Lock()
+			outcome := c.last // a release follows once the handler returns
+			c.guard.Unlock()
 			close(free)
 			mustStop(t, r)
-			log, timedOut := c.last.GetLog(), c.last.GetFailure().GetTimedOut()
+			log, timedOut := outcome.GetLog(), outcome.GetFailure().GetTimedOut()
 			if bytesMax == 0 { // an older gateway would reject the fields
 				if log != "" || timedOut || len(c.extended) > 0 {
-					t.Errorf("an older cell is sent %v and %q", c.last, c.extended)
+					t.Errorf("an older cell is sent %v and %q", outcome, c.extended)
 				}
 				return
 			}
 			// It is sent once because it changed, and once more in case the leader has.
 			if fmt.Sprint(c.extended) != "[locking locking]" || !timedOut ||
 				!strings.HasPrefix(log, "locking\nThe handler is stuck at") || !strings.Contains(log, "tasklog_test.go") {
-				t.Errorf("the extensions had %q, and the outcome is %v", c.extended, c.last)
+				t.Errorf("the extensions had %q, and the outcome is %v", c.extended, outcome)
 			}
 		})
 	}

@@ -127,6 +127,7 @@ func TestHungHandlerDeliversItsLog(t *testing.T) {
 			outcome := c.last // a release follows once the handler returns
 			c.guard.Unlock()
 			close(free)
+			synctest.Wait()
 			mustStop(t, r)
 			log, timedOut := outcome.GetLog(), outcome.GetFailure().GetTimedOut()
 			if bytesMax == 0 { // an older gateway would reject the fields

@@ -142,3 +142,10 @@ func (c Costing) UnitName() string {
 
 // UnitSlotSeconds is the name of the usual unit of cost. A rate in it is a number of slots.
 const UnitSlotSeconds = "slot_seconds"
+
+// Rate is cost per second, in micro-units of the cell's cost unit. One busy slot is charged
+// 1,000,000 per second.
+type Rate int64
+
+// RateMax is the maximum rate: a million slots.
+const RateMax Rate = 1e12

@@ -368,3 +368,26 @@ func (u Units) check(field string, namesMax int, most int64, id func(_, _ string
 	}
 	return nil
 }
+
+// BudgetLendPeriodMax is the longest period of a rate whose unused reservations are lent to other
+// tenants. Lent units come back within the period, so the owner's wait is bounded by it.
+const BudgetLendPeriodMax = time.Minute
+
+// KeepsReservations reports whether reserved units stay free while their tenant does not use them.
+// Units that jobs hold, and those of a long period, cannot be taken back in time.
+func (l BudgetLimit) KeepsReservations() bool { return l.Per == 0 || l.Per > BudgetLendPeriodMax }
+
+// UnitsFor returns the most that a tenant can use of the budget: the limit minus the reservations
+// kept for other tenants.
+func (b Budget) UnitsFor(tenant TenantID) int64 {
+	units := b.Limit.Units
+	if !b.Limit.KeepsReservations() {
+		return units
+	}
+	for other, reserved := range b.Reservations.All() {
+		if other != string(tenant) {
+			units -= reserved
+		}
+	}
+	return units
+}

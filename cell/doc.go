@@ -5,5 +5,6 @@
 // returned by its parsers are already validated, so a [TenantID] from [ParseTenantID] needs no
 // further check. The zero value of an identifier is never valid.
 //
-// Start with [Lane] and [TenantPolicy]. [Setting] and [Term] list the values that a policy can set.
+// Start with [Lane]. Tenants' policies are in package tenancy. The Go SDK exposes [Class],
+// [ConcurrencyKey], [Resources], [FieldError] and [LimitError], so those must stay compatible.
 package cell

@@ -2,7 +2,6 @@ package cell
 
 import (
 	"math"
-	"slices"
 	"testing"
 )
 
@@ -23,14 +22,13 @@ func ofField[T any](parse func(field, text string) (T, error)) func(string) (T, 
 }
 
 func FuzzValues(f *testing.F) {
-	for _, seed := range []string{"1.5", "-2d3h", "64MiB", "10k", "95%,1m", "batch", "read", "a%20é"} {
+	for _, seed := range []string{"1.5", "-2d3h", "64MiB", "10k", "batch", "read", "a%20é"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		checkReadBack(t, text, ParseUnits, FormatUnits)
 		checkReadBack(t, text, ParseDuration, FormatDuration)
 		checkReadBack(t, text, ParseBytes, FormatBytes)
-		checkReadBack(t, text, ofField(ParseObjective), Objective.String)
 		checkReadBack(t, text, ofField(ParseClass), Class.String)
 		checkReadBack(t, text, ofField(ParsePermission), Permission.String)
 		checkReadBack(t, text, ofField(UnescapeID), EscapeID)
@@ -57,15 +55,6 @@ func FuzzAmounts(f *testing.F) {
 		r, err := ParseResources("field", map[string]float64{name: x})
 		if err == nil && r.Check("field") != nil {
 			t.Errorf("%v of %q is %v", x, name, r)
-		}
-	})
-}
-
-func FuzzPauses(f *testing.F) {
-	f.Add("0 0 1 \n1 1 2 mail\n")
-	f.Fuzz(func(t *testing.T, text string) {
-		if ps := Pauses(text); ps.Valid() && format(slices.Collect(ps.All())) != ps {
-			t.Errorf("%q is valid, and is written differently", text)
 		}
 	})
 }

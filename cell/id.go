@@ -3,6 +3,7 @@ package cell
 import (
 	"encoding/hex"
 	"fmt"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -272,4 +273,27 @@ type ID string
 // ParseCellID returns s as a cell's name. It returns a *[FieldError] when s is not an identifier.
 func ParseCellID(field, s string) (ID, error) {
 	return ID(s), CheckID(field, s)
+}
+
+// PlanSchedulePrefix starts the ID that a plan's schedule has among a tenant's schedules. [CheckID]
+// rejects the slash, so no tenant's own schedule has such an ID.
+const PlanSchedulePrefix = "plan/"
+
+// CheckScheduleID returns a *[FieldError] unless s can identify one of a tenant's schedules, either
+// its own or its plan's.
+func CheckScheduleID(field, s string) error {
+	return CheckID(field, strings.TrimPrefix(s, PlanSchedulePrefix))
+}
+
+// CheckNewTenantID returns a *[FieldError] for an ID that a new tenant must not get, because its
+// author almost certainly meant all tenants. Existing tenants may have such an ID.
+func CheckNewTenantID(field string, id TenantID) error {
+	if id != "*" {
+		return nil
+	}
+	return &FieldError{
+		Field: field, Problem: `is "*", which is not a wildcard`,
+		Remedy: "name one tenant; to run a job for every tenant, put a schedule on their plan " +
+			"with fairlead schedule create --plan",
+	}
 }

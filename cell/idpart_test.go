@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func TestIDPart(t *testing.T) {
@@ -30,8 +31,8 @@ func TestIDPart(t *testing.T) {
 }
 
 func TestPausesOfAllTenantsAreIndependent(t *testing.T) {
-	own, _ := cell.NewPauses("", []cell.Pause{{Operation: "mail", Refuse: true}, {Class: cell.ClassBatch}})
-	all, _ := cell.NewPauses("", []cell.Pause{{Operation: "mail", AllTenants: true}})
+	own, _ := tenancy.NewPauses("", []tenancy.Pause{{Operation: "mail", Refuse: true}, {Class: cell.ClassBatch}})
+	all, _ := tenancy.NewPauses("", []tenancy.Pause{{Operation: "mail", AllTenants: true}})
 	both := own.Join(all)
 	if !both.Valid() || both.Len() != 3 || both.Level() != cell.Level6 {
 		t.Errorf("joined: %q", both)

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -283,25 +284,25 @@ func TestSplit(t *testing.T) {
 	})
 }
 
-func policy(t *rapid.T) cell.TenantPolicy {
+func policy(t *rapid.T) tenancy.TenantPolicy {
 	rate := func(name string) cell.Rate {
 		return cell.Rate(rapid.SampledFrom([]int64{0, 1, 2, 3, 1e6, 7e6 + 1}).Draw(t, name))
 	}
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: "t", Weight: 1000, Reservation: [2]cell.Rate{rate("r0"), rate("r1")}, Limit: rate("limit"), RunningMax: int64(rate("running")) % 1000,
 		Epoch: 1,
 	}
 	if rapid.Bool().Draw(t, "credit") {
-		p.Credit = cell.Credit{Max: cell.Cost(rate("max")), Refill: rate("refill"), Extra: rate("extra")}
+		p.Credit = tenancy.Credit{Max: cell.Cost(rate("max")), Refill: rate("refill"), Extra: rate("extra")}
 	}
 	if rapid.Bool().Draw(t, "starts") {
-		p.Starts = cell.StartRate{Jobs: rapid.Int64Range(1, 5).Draw(t, "jobs"), Per: time.Minute}
+		p.Starts = tenancy.StartRate{Jobs: rapid.Int64Range(1, 5).Draw(t, "jobs"), Per: time.Minute}
 	}
 	return p
 }
 
 // sums demands that two parts are policies, and no more than the whole; a bound of 1 cannot be divided.
-func sums(t *rapid.T, p, a, b cell.TenantPolicy) {
+func sums(t *rapid.T, p, a, b tenancy.TenantPolicy) {
 	if err := errors.Join(a.Check(), b.Check()); err != nil {
 		t.Fatalf("%+v becomes %+v and %+v: %v", p, a, b, err)
 	}

@@ -1,6 +1,6 @@
 package migrate
 
-import "github.com/fairlead/fairlead/cell"
+import "github.com/fairlead/fairlead/cell/tenancy"
 
 // Whole is a share of everything, in thousandths.
 const Whole = 1000
@@ -9,7 +9,7 @@ const Whole = 1000
 // rate, the credit, and the limits on running and starting jobs; the source gets the rest. Both
 // parts are valid policies. Because 0 means unlimited, each part of a limit is at least 1, so the
 // parts exceed the original only if that is 1. Per-lane limits and the weight are not divided.
-func Split(p cell.TenantPolicy, thousandths int) (source, target cell.TenantPolicy) {
+func Split(p tenancy.TenantPolicy, thousandths int) (source, target tenancy.TenantPolicy) {
 	source, target = p, p
 	for i := range p.Reservation {
 		source.Reservation[i], target.Reservation[i] = divide(p.Reservation[i], thousandths)
@@ -26,9 +26,9 @@ func Split(p cell.TenantPolicy, thousandths int) (source, target cell.TenantPoli
 }
 
 // fit makes a divided policy valid again, since its fields are rounded independently.
-func fit(p *cell.TenantPolicy) {
+func fit(p *tenancy.TenantPolicy) {
 	if p.Credit.Max == 0 || p.Credit.Extra == 0 {
-		p.Credit = cell.Credit{}
+		p.Credit = tenancy.Credit{}
 	}
 	if p.Limit == 0 {
 		return
@@ -84,7 +84,7 @@ func Shares(r *Record) (target int, apart bool) {
 // Policies returns each cell's part of the tenant's policy and whether to send it. The target gets
 // it from staging onward. A cell that is being emptied does not, because a policy would reopen its
 // lanes.
-func (r *Record) Policies(p cell.TenantPolicy) (source, target cell.TenantPolicy, toSource, toTarget bool) {
+func (r *Record) Policies(p tenancy.TenantPolicy) (source, target tenancy.TenantPolicy, toSource, toTarget bool) {
 	source, target = p, p
 	if share, apart := Shares(r); apart {
 		source, target = Split(p, share)
@@ -106,7 +106,7 @@ func (r *Record) Policies(p cell.TenantPolicy) (source, target cell.TenantPolicy
 
 // reserve gives each class's reservation to its owner, the only cell that can use it. Each cell's
 // limit is its reservation plus half of the rest.
-func (r *Record) reserve(p cell.TenantPolicy, source, target *cell.TenantPolicy) {
+func (r *Record) reserve(p tenancy.TenantPolicy, source, target *tenancy.TenantPolicy) {
 	source.Reservation, target.Reservation = p.Reservation, p.Reservation
 	for i := range r.Lanes {
 		if r.Lanes[i].Owner == r.Target {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Action is a limit's response to a job that exceeds it. Higher values take precedence.
@@ -26,7 +27,7 @@ func actionOf(observed bool, overflow int64) Action {
 	switch {
 	case observed:
 		return Observed
-	case overflow == cell.OverflowSideline:
+	case overflow == tenancy.OverflowSideline:
 		return Sidelined
 	}
 	return Refused
@@ -60,14 +61,14 @@ type Demand struct {
 	Overdraws bool
 }
 
-func (d Demand) in(unit cell.QuotaUnit) int64 {
-	return [...]int64{cell.QuotaJobs: 1, cell.QuotaCost: int64(d.Cost), cell.QuotaBytes: d.Bytes}[unit]
+func (d Demand) in(unit tenancy.QuotaUnit) int64 {
+	return [...]int64{tenancy.QuotaJobs: 1, tenancy.QuotaCost: int64(d.Cost), tenancy.QuotaBytes: d.Bytes}[unit]
 }
 
 // Metered reports whether the policy has a submission rate limit or a quota.
-func Metered(p *cell.TenantPolicy) bool {
-	return p.Quotas != "" || p.Terms.Of(cell.TermSubmitRate) != 0 ||
-		p.Terms.Of(cell.TermSubmitCostRate) != 0
+func Metered(p *tenancy.TenantPolicy) bool {
+	return p.Quotas != "" || p.Terms.Of(tenancy.TermSubmitRate) != 0 ||
+		p.Terms.Of(tenancy.TermSubmitCostRate) != 0
 }
 
 // Allowance applies one tenant's rate limits and quotas. Checking is separate from spending, so
@@ -77,9 +78,9 @@ type Allowance struct {
 	// those times, which never go back, and quotas use the wall clock.
 	Ahead time.Duration
 
-	terms  cell.Terms
-	text   cell.Quotas
-	resets cell.QuotaResets
+	terms  tenancy.Terms
+	text   tenancy.Quotas
+	resets tenancy.QuotaResets
 	rates  []rate
 	quotas []quota
 
@@ -89,7 +90,7 @@ type Allowance struct {
 }
 
 // NewAllowance returns the allowance of a policy. Zones that are not found count as UTC.
-func NewAllowance(p *cell.TenantPolicy, zones Zones) *Allowance {
+func NewAllowance(p *tenancy.TenantPolicy, zones Zones) *Allowance {
 	a := &Allowance{terms: p.Terms, text: p.Quotas, resets: p.QuotaResets}
 	a.rates = ratesOf(&p.Terms, &a.usage)
 	for _, q := range p.Quotas.List() {
@@ -99,7 +100,7 @@ func NewAllowance(p *cell.TenantPolicy, zones Zones) *Allowance {
 }
 
 // Follows reports whether the allowance still matches p.
-func (a *Allowance) Follows(p *cell.TenantPolicy) bool {
+func (a *Allowance) Follows(p *tenancy.TenantPolicy) bool {
 	return a.text == p.Quotas && a.resets == p.QuotaResets && a.terms == p.Terms
 }
 
@@ -174,7 +175,7 @@ func (a *Allowance) Spend(d Demand, sidelined bool) {
 	for i := range a.usage.Counts {
 		c := &a.usage.Counts[i]
 		if used := &c.Used[d.Class.Index()]; c.Counts(d.Operation) {
-			*used = min(*used+d.in(c.Unit), cell.QuotaAmountMax)
+			*used = min(*used+d.in(c.Unit), tenancy.QuotaAmountMax)
 		}
 		if !a.apart {
 			c.Agreed = c.Used
@@ -192,15 +193,15 @@ func (a *Allowance) Usage() engine.Usage { return a.usage }
 
 // Standing is the usage of one limit. Cost is in micro-units.
 type Standing struct {
-	Limit       cell.Limit
+	Limit       tenancy.Limit
 	Action      Action
-	Unit        cell.QuotaUnit
+	Unit        tenancy.QuotaUnit
 	Used, Bound int64
-	Rate        int64         // for a rate limit: the refill in each period
-	Seconds     int64         // for a rate limit: the period
-	Quota       *cell.Quota   // set for a quota
-	Reset       time.Duration // time until the rate limit or quota is fully available
-	Warn        bool          // a quota has reached its warning threshold
+	Rate        int64          // for a rate limit: the refill in each period
+	Seconds     int64          // for a rate limit: the period
+	Quota       *tenancy.Quota // set for a quota
+	Reset       time.Duration  // time until the rate limit or quota is fully available
+	Warn        bool           // a quota has reached its warning threshold
 }
 
 // Left returns the remaining amount.

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 var newYear = cell.InstantOf(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC))
@@ -30,11 +31,11 @@ func offer(a *admit.Allowance, d admit.Demand) admit.Hit {
 func TestRateIsExact(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate, burst := rapid.Int64Range(1, 1000).Draw(t, "rate"), rapid.Int64Range(1, 9).Draw(t, "burst")
-		var p cell.TenantPolicy
-		p.Terms.Set(cell.TermSubmitRate, rate)
-		p.Terms.Set(cell.TermSubmitBurst, burst)
+		var p tenancy.TenantPolicy
+		p.Terms.Set(tenancy.TermSubmitRate, rate)
+		p.Terms.Set(tenancy.TermSubmitBurst, burst)
 		a, probe := admit.NewAllowance(&p, nil), admit.NewAllowance(&p, nil)
-		p.Terms.Set(cell.TermObserve, 1<<cell.LimitSubmitRate)
+		p.Terms.Set(tenancy.TermObserve, 1<<tenancy.LimitSubmitRate)
 		observer := admit.NewAllowance(&p, nil)
 		var accepted []cell.Instant
 		now := newYear
@@ -66,8 +67,8 @@ func TestRateIsExact(t *testing.T) {
 }
 
 func TestRatePerMinuteIsNotRounded(t *testing.T) {
-	var p cell.TenantPolicy
-	p.Terms.SetSubmitRate(cell.SubmitRate{Jobs: 100, Seconds: 60})
+	var p tenancy.TenantPolicy
+	p.Terms.SetSubmitRate(tenancy.SubmitRate{Jobs: 100, Seconds: 60})
 	a, accepted := admit.NewAllowance(&p, nil), 0
 	for d := time.Duration(0); d <= time.Hour+100*time.Millisecond; d += 70 * time.Millisecond {
 		a.Advance(newYear.Add(d))
@@ -82,8 +83,8 @@ func TestRatePerMinuteIsNotRounded(t *testing.T) {
 }
 
 func TestJobAboveTheBurstIsPaidOff(t *testing.T) {
-	var p cell.TenantPolicy
-	p.Terms.Set(cell.TermSubmitCostRate, cell.Unit)
+	var p tenancy.TenantPolicy
+	p.Terms.Set(tenancy.TermSubmitCostRate, cell.Unit)
 	a, large := admit.NewAllowance(&p, nil), admit.Demand{Class: cell.ClassBatch, Cost: 60 * cell.Unit}
 	a.Advance(newYear)
 	first := offer(a, large)
@@ -94,7 +95,7 @@ func TestJobAboveTheBurstIsPaidOff(t *testing.T) {
 }
 
 func TestQuotasOfOneMeterEscalate(t *testing.T) {
-	a := admit.NewAllowance(&cell.TenantPolicy{Quotas: "jobs=1,per=day,mode=observe jobs=3,per=day " +
+	a := admit.NewAllowance(&tenancy.TenantPolicy{Quotas: "jobs=1,per=day,mode=observe jobs=3,per=day " +
 		"jobs=2,per=day,overflow=sideline jobs=0,per=hour,operation=other"}, nil)
 	for day := range 2 {
 		a.Advance(newYear.Add(time.Duration(day) * 24 * time.Hour))
@@ -111,7 +112,7 @@ func TestQuotasOfOneMeterEscalate(t *testing.T) {
 func TestQuotaIsExactAcrossMoves(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bound, accepted := rapid.IntRange(0, 30).Draw(t, "bound"), 0
-		p := cell.TenantPolicy{Quotas: cell.Quotas(fmt.Sprintf("jobs=%d,per=day", bound))}
+		p := tenancy.TenantPolicy{Quotas: tenancy.Quotas(fmt.Sprintf("jobs=%d,per=day", bound))}
 		var cells [2]*engine.Usage
 		var home [2]int
 		submit := func(class, jobs int) {

@@ -6,11 +6,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func billedOn(day int64) *cell.TenantPolicy {
-	p := &cell.TenantPolicy{Quotas: "jobs=3,per=month,zone=9h"}
-	p.Terms.Set(cell.TermBillingDay, day)
+func billedOn(day int64) *tenancy.TenantPolicy {
+	p := &tenancy.TenantPolicy{Quotas: "jobs=3,per=month,zone=9h"}
+	p.Terms.Set(tenancy.TermBillingDay, day)
 	return p
 }
 
@@ -32,7 +33,7 @@ func TestMonthsEndOnTheBillingDay(t *testing.T) {
 				jobs = 1
 			}
 			used = submitAt(billedOn(int64(day)), at, used)
-			last := PeriodEnd(cell.InstantOf(at.AddDate(0, 0, 1))-1, cell.PeriodMonth, day, zone)
+			last := PeriodEnd(cell.InstantOf(at.AddDate(0, 0, 1))-1, tenancy.PeriodMonth, day, zone)
 			if c := used.Counts[0]; c.Until != cell.InstantOf(end) || last != c.Until || c.Used[1] != jobs {
 				t.Fatalf("day %d at %v: %+v, want %d jobs until %v", day, at, c, jobs, end)
 			}

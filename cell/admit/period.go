@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Zones finds a time zone by name, or returns nil. The caller reads the zone database.
@@ -13,16 +14,16 @@ type Zones func(name string) *time.Location
 // change, a day has 23 or 25 hours, and the hour that comes twice is two periods. A month
 // begins on billingDay, or on its last day if it is shorter; 0 is the first.
 func PeriodEnd(
-	now cell.Instant, per cell.Period, billingDay int, zone *time.Location,
+	now cell.Instant, per tenancy.Period, billingDay int, zone *time.Location,
 ) cell.Instant {
 	t := time.Unix(0, int64(now)).In(zone)
 	year, month, day := t.Date()
 	switch per {
-	case cell.PeriodHour:
+	case tenancy.PeriodHour:
 		return cell.InstantOf(t.Add(offset(t)).Truncate(time.Hour).Add(time.Hour - offset(t)))
-	case cell.PeriodDay:
+	case tenancy.PeriodDay:
 		day++
-	case cell.PeriodMonth:
+	case tenancy.PeriodMonth:
 		if day >= min(billingDay, daysIn(year, month)) {
 			month++
 		}
@@ -53,13 +54,13 @@ func offset(t time.Time) time.Duration {
 const dayLength = 24 * time.Hour
 
 // nominalLength returns the length of the period that ends at end, ignoring changes of the clock.
-func nominalLength(per cell.Period, billingDay int, end cell.Instant) time.Duration {
+func nominalLength(per tenancy.Period, billingDay int, end cell.Instant) time.Duration {
 	switch per {
-	case cell.PeriodHour:
+	case tenancy.PeriodHour:
 		return time.Hour
-	case cell.PeriodDay:
+	case tenancy.PeriodDay:
 		return dayLength
-	case cell.PeriodMonth:
+	case tenancy.PeriodMonth:
 	}
 	if billingDay > 1 {
 		return 31 * dayLength // an upper limit
@@ -69,8 +70,8 @@ func nominalLength(per cell.Period, billingDay int, end cell.Instant) time.Durat
 }
 
 // slack returns how much a change of zone may add to a period.
-func slack(per cell.Period) time.Duration {
-	if per == cell.PeriodHour {
+func slack(per tenancy.Period) time.Duration {
+	if per == tenancy.PeriodHour {
 		return time.Hour
 	}
 	return dayLength

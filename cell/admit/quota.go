@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // LimitQuotaShare names a class's half of a quota while its tenant migrates. Unlike the quota
@@ -15,9 +16,9 @@ const LimitQuotaShare = "quota_share"
 
 const quotaShareRetry = 2 * time.Second
 
-// quota is a cell.Quota in its current period.
+// quota is a tenancy.Quota in its current period.
 type quota struct {
-	cell.Quota
+	tenancy.Quota
 
 	zone   *time.Location
 	day    uint8 // as in engine.QuotaCount
@@ -28,18 +29,18 @@ type quota struct {
 	remedy string       // built once per period, because rejections come in floods
 }
 
-func newQuota(q cell.Quota, p *cell.TenantPolicy, zones Zones) quota {
+func newQuota(q tenancy.Quota, p *tenancy.TenantPolicy, zones Zones) quota {
 	terms, zone := &p.Terms, time.UTC
 	if zones != nil {
 		zone = cmp.Or(zones(q.Zone), zone)
 	}
-	observed := q.Observe || terms.Observes(cell.LimitQuota)
-	overflow := cmp.Or(q.Overflow, terms.Of(cell.TermOverflow))
+	observed := q.Observe || terms.Observes(tenancy.LimitQuota)
+	overflow := cmp.Or(q.Overflow, terms.Of(tenancy.TermOverflow))
 	if q.Max == 0 { // zero forbids the work, but the overflow queue would still run it
 		overflow = q.Overflow
 	}
 	var day uint8
-	if n := terms.Of(cell.TermBillingDay); n > 1 && q.Per == cell.PeriodMonth {
+	if n := terms.Of(tenancy.TermBillingDay); n > 1 && q.Per == tenancy.PeriodMonth {
 		day = uint8(min(n, engine.BillingDayMax))
 	}
 	return quota{
@@ -122,7 +123,7 @@ func (q *quota) rejection(now cell.Instant, n, value int64) *cell.LimitError {
 			q.Quota, q.until.Time().In(q.zone).Format(time.RFC3339))
 	}
 	err := &cell.LimitError{
-		Limit: cell.LimitQuota.String(), Scope: cell.ScopeTenant, Value: value, Bound: q.Max,
+		Limit: tenancy.LimitQuota.String(), Scope: cell.ScopeTenant, Value: value, Bound: q.Max,
 		RetryAfter: q.until.Sub(now), Remedy: q.remedy,
 	}
 	if n > q.Max {
@@ -138,7 +139,7 @@ func (q *quota) standing(now cell.Instant, c *engine.QuotaCount) Standing {
 	used := c.Used[0] + c.Used[1]
 	warnAt, rest := mulDiv(q.Max, q.WarnPercent, percent)
 	return Standing{
-		Limit: cell.LimitQuota, Action: q.action, Unit: q.Unit, Used: used, Bound: q.Max,
+		Limit: tenancy.LimitQuota, Action: q.action, Unit: q.Unit, Used: used, Bound: q.Max,
 		Quota: &q.Quota, Reset: q.until.Sub(now), Warn: used >= max(1, warnAt+min(rest, 1)),
 	}
 }

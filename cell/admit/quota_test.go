@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // hoursEast resolves zones that are named by their offset from UTC, such as 9h.
@@ -15,7 +16,7 @@ func hoursEast(name string) *time.Location {
 }
 
 // submitAt counts one job under a policy and returns the usage after it.
-func submitAt(p *cell.TenantPolicy, now time.Time, used *engine.Usage) *engine.Usage {
+func submitAt(p *tenancy.TenantPolicy, now time.Time, used *engine.Usage) *engine.Usage {
 	a := NewAllowance(p, hoursEast)
 	a.Resume(cell.InstantOf(now), used, false)
 	a.Spend(Demand{Class: cell.ClassBatch, Operation: "export"}, false)
@@ -27,8 +28,8 @@ func TestZoneChangesLengthenAPeriodByADayAtMost(t *testing.T) {
 	may := time.Date(2026, time.May, 1, 0, 0, 0, 0, time.UTC)
 	for per, length := range map[string]time.Duration{"hour": time.Hour, "day": day, "month": 31 * day} {
 		for _, zones := range [][]string{{"9h"}, {"-11h"}, {"14h", "-12h"}, {"5h30m", "0h", "-11h"}} {
-			policy := func(zone string) *cell.TenantPolicy {
-				return &cell.TenantPolicy{Quotas: cell.Quotas("jobs=1,per=" + per + ",zone=" + zone)}
+			policy := func(zone string) *tenancy.TenantPolicy {
+				return &tenancy.TenantPolicy{Quotas: tenancy.Quotas("jobs=1,per=" + per + ",zone=" + zone)}
 			}
 			used := submitAt(policy("0h"), may, nil)
 			// Change the zone just before each end of the period, for as long as that extends it.
@@ -51,10 +52,10 @@ func TestOverlongStoredPeriodEnds(t *testing.T) {
 		return time.Date(2026, month, day, 0, 0, 0, 0, time.UTC)
 	}
 	stored := &engine.Usage{Counts: []engine.QuotaCount{{
-		Meter: cell.Meter{Unit: cell.QuotaJobs, Per: cell.PeriodMonth}, Used: [2]int64{0, 100},
+		Meter: tenancy.Meter{Unit: tenancy.QuotaJobs, Per: tenancy.PeriodMonth}, Used: [2]int64{0, 100},
 		Since: cell.InstantOf(at(time.May, 2)), Until: cell.InstantOf(at(time.July, 1)),
 	}}}
-	used := submitAt(&cell.TenantPolicy{Quotas: "jobs=100,per=month"}, at(time.June, 2), stored)
+	used := submitAt(&tenancy.TenantPolicy{Quotas: "jobs=100,per=month"}, at(time.June, 2), stored)
 	if got := used.Counts[0].Used; got != [2]int64{0, 1} {
 		t.Errorf("May's usage counts in June: %v", got)
 	}
@@ -62,7 +63,7 @@ func TestOverlongStoredPeriodEnds(t *testing.T) {
 
 func TestQuotaReset(t *testing.T) {
 	now := time.Date(2026, time.May, 20, 0, 0, 0, 0, time.UTC)
-	p := &cell.TenantPolicy{Quotas: "jobs=9,per=day jobs=9,per=month"}
+	p := &tenancy.TenantPolicy{Quotas: "jobs=9,per=day jobs=9,per=month"}
 	want := func(u *engine.Usage, day, month int64) {
 		t.Helper()
 		if u.Counts[0].Used[1] != day || u.Counts[1].Used[1] != month {
@@ -72,7 +73,7 @@ func TestQuotaReset(t *testing.T) {
 	before := submitAt(p, now, submitAt(p, now, submitAt(p, now, nil)))
 	// The control plane's clock is behind the cell's.
 	p.QuotaResets = p.QuotaResets.With(
-		cell.InstantOf(now.Add(-time.Hour)), p.Quotas, cell.QuotaFilter{Per: cell.PeriodDay})
+		cell.InstantOf(now.Add(-time.Hour)), p.Quotas, tenancy.QuotaFilter{Per: tenancy.PeriodDay})
 	after := submitAt(p, now, submitAt(p, now, before))
 	want(after, 2, 5)
 	// A migration merges the usage with a copy from before the reset.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // burstSecondsDefault is the default burst, in seconds of the rate.
@@ -18,8 +19,8 @@ const burstSecondsDefault = 2
 type rate struct {
 	*engine.Bucket
 
-	limit         cell.Limit
-	unit          cell.QuotaUnit
+	limit         tenancy.Limit
+	unit          tenancy.QuotaUnit
 	step          int64 // millionths per unit of the term
 	action        Action
 	refill, burst int64
@@ -27,37 +28,37 @@ type rate struct {
 	remedy        string
 }
 
-func ratesOf(terms *cell.Terms, u *engine.Usage) []rate {
+func ratesOf(terms *tenancy.Terms, u *engine.Usage) []rate {
 	var rates []rate
-	add := func(r rate, words string, rateTerm, burstTerm cell.Term) {
+	add := func(r rate, words string, rateTerm, burstTerm tenancy.Term) {
 		if !r.configure(terms, rateTerm, burstTerm) {
 			return
 		}
 		r.remedy = fmt.Sprintf("its %s are limited to %s %s, with bursts of %s; slow down",
-			words, r.unit.Form().Format(r.refill/r.step), cell.PerSeconds(r.seconds),
+			words, r.unit.Form().Format(r.refill/r.step), tenancy.PerSeconds(r.seconds),
 			r.unit.Form().Format(r.burst/r.step))
 		rates = append(rates, r)
 	}
-	add(jobRate(&u.Jobs), "jobs", cell.TermSubmitRate, cell.TermSubmitBurst)
-	add(rate{Bucket: &u.Cost, limit: cell.LimitSubmitCostRate, unit: cell.QuotaCost, step: 1},
-		"cost units", cell.TermSubmitCostRate, cell.TermSubmitCostBurst)
+	add(jobRate(&u.Jobs), "jobs", tenancy.TermSubmitRate, tenancy.TermSubmitBurst)
+	add(rate{Bucket: &u.Cost, limit: tenancy.LimitSubmitCostRate, unit: tenancy.QuotaCost, step: 1},
+		"cost units", tenancy.TermSubmitCostRate, tenancy.TermSubmitCostBurst)
 	return rates
 }
 
 func jobRate(b *engine.Bucket) rate {
-	return rate{Bucket: b, limit: cell.LimitSubmitRate, unit: cell.QuotaJobs, step: cell.Unit}
+	return rate{Bucket: b, limit: tenancy.LimitSubmitRate, unit: tenancy.QuotaJobs, step: cell.Unit}
 }
 
 // configure reads the rate and burst from the terms, and reports whether a rate is set.
-func (r *rate) configure(terms *cell.Terms, rateTerm, burstTerm cell.Term) bool {
+func (r *rate) configure(terms *tenancy.Terms, rateTerm, burstTerm tenancy.Term) bool {
 	amount := terms.Of(rateTerm)
 	r.seconds = 1
-	if rateTerm == cell.TermSubmitRate {
+	if rateTerm == tenancy.TermSubmitRate {
 		r.seconds = terms.SubmitRate().Seconds
 	}
 	burst := (burstSecondsDefault*amount + r.seconds - 1) / r.seconds
 	r.refill, r.burst = amount*r.step, terms.Or(burstTerm, burst)*r.step
-	r.action = actionOf(terms.Observes(r.limit), terms.Of(cell.TermOverflow))
+	r.action = actionOf(terms.Observes(r.limit), terms.Of(tenancy.TermOverflow))
 	return amount != 0
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -145,10 +146,10 @@ func TestLogsBeyondALimitAreDropped(t *testing.T) {
 				cfg.Leader.Level,
 					cfg.Leader.LogBytesPerSecond = cell.Level6, c.rate
 			})
-			policy := cell.TenantPolicy{
+			policy := tenancy.TenantPolicy{
 				Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogBytesMax: c.backlog,
 			}
-			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{policy}); err != nil {
+			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 				t.Fatal(err)
 			}
 			const jobs = 150

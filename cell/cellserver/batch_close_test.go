@@ -10,11 +10,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 func TestClosingABatchIsAtomic(t *testing.T) {
-	for name, policy := range map[string]cell.TenantPolicy{
+	for name, policy := range map[string]tenancy.TenantPolicy{
 		"quota":   {Quotas: "jobs=2,per=day"},
 		"backlog": {BacklogJobsMax: 2},
 	} {
@@ -50,7 +51,7 @@ func TestClosingABatchIsAtomic(t *testing.T) {
 func TestFollowUpJobsBeyondTheBurstArePaidOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, job := open(t, atLevel7), &pb.JobSpec{Operation: "op"}
-		w.promise(policyWith("acme", map[cell.Term]int64{cell.TermSubmitRate: 1})) // a burst of two
+		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1})) // a burst of two
 		w.createBatch(&pb.CreateBatchRequest{BatchId: "b"})
 		w.closeBatch(&pb.CloseBatchRequest{BatchId: "b", Then: job, OnSuccess: job, OnFailure: job})
 		_, err := w.offer(w.acme, job)

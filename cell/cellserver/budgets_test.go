@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -35,8 +36,8 @@ func TestJobsNameOnlyTheirTenantsBudgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, atLevel6)
 		w.shareReserved()
-		policy := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, Budgets: "db"}
-		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{policy}); err != nil {
+		policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, Budgets: "db"}
+		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 			t.Fatal(err)
 		}
 		w = w.restored(bytes.NewReader(w.saved()))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -143,7 +144,7 @@ func TestRetryJobs(t *testing.T) {
 		if _, err := w.Jobs().CancelJob(w.acme, &fairleadv1.CancelJobRequest{JobId: cancelled}); err != nil {
 			t.Fatal(err)
 		}
-		w.promise(cell.TenantPolicy{Tenant: "acme", BacklogJobsMax: 4})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", BacklogJobsMax: 4})
 		retried, refused, token := int64(0), 0, ""
 		for range 20 {
 			resp, err := w.Jobs().RetryJobs(w.acme, &fairleadv1.RetryJobsRequest{PageToken: token})

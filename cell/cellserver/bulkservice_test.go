@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -198,7 +199,7 @@ func TestBulkAtAFullBacklog(t *testing.T) {
 		w := open(t, storesBulks)
 		w.fillBoth(20)
 		bound := func(jobs, bytes int64, epoch cell.Epoch) {
-			err := w.Configure(t.Context(), nil, []cell.TenantPolicy{{
+			err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{
 				Tenant: "acme", Weight: cell.WeightDefault, Epoch: epoch, BacklogJobsMax: jobs, BacklogBytesMax: bytes,
 			}})
 			if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -44,7 +45,7 @@ func (ring *Keyring) encrypts() bool { return ring.cfg.MasterKeys != nil || ring
 
 // dataKey unwraps a key when it is first used: most tenants of a large cell are idle.
 type dataKey struct {
-	wrapped cell.DataKey
+	wrapped tenancy.DataKey
 	unwrap  func() (*crypt.Key, error) // nil for a tenant without a usable key
 	missing error                      // set if this replica lacks the master key
 }
@@ -187,7 +188,7 @@ func movedAway(t *engine.Tenant) bool {
 // CheckPolicy returns a *[cell.FieldError] for a policy whose data key this cell cannot unwrap, or
 // that would replace the key of the tenant's jobs here. The latter happens when the control plane
 // is restored from a backup that predates the key.
-func (ring *Keyring) CheckPolicy(p *cell.TenantPolicy) error {
+func (ring *Keyring) CheckPolicy(p *tenancy.TenantPolicy) error {
 	refuse := func(problem, remedy string) error {
 		return &cell.FieldError{Field: "data_key", Problem: problem, Remedy: remedy}
 	}
@@ -227,9 +228,9 @@ func (k *dataKey) mayBe(key *crypt.Key) bool {
 
 // usablePolicies returns the policies that pass CheckPolicy, and the first error of the others.
 func (ring *Keyring) usablePolicies(
-	all []cell.TenantPolicy,
-) (usable []cell.TenantPolicy, refused error) {
-	usable = make([]cell.TenantPolicy, 0, len(all))
+	all []tenancy.TenantPolicy,
+) (usable []tenancy.TenantPolicy, refused error) {
+	usable = make([]tenancy.TenantPolicy, 0, len(all))
 	for i := range all {
 		// A key that the state already has is no reason to reject the rest of a policy.
 		if old := ring.get(all[i].Tenant); old != nil && old.wrapped == all[i].DataKey {

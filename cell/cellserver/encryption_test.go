@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/crypt"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -33,17 +34,17 @@ func ringOf(t *testing.T, masters ...byte) *crypt.Ring {
 }
 
 // giveKey tells the cell of acme's key under the ring's first master key; of a new key for none.
-func (w *world) giveKey(ring *crypt.Ring, was cell.DataKey) (cell.DataKey, error) {
+func (w *world) giveKey(ring *crypt.Ring, was tenancy.DataKey) (tenancy.DataKey, error) {
 	w.t.Helper()
 	k, err := ring.Wrap("acme", was)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	policy := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1, DataKey: k}
-	return k, w.Configure(w.t.Context(), nil, []cell.TenantPolicy{policy})
+	policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1, DataKey: k}
+	return k, w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{policy})
 }
 
-func (w *world) mustGiveKey(ring *crypt.Ring, was cell.DataKey) cell.DataKey {
+func (w *world) mustGiveKey(ring *crypt.Ring, was tenancy.DataKey) tenancy.DataKey {
 	w.t.Helper()
 	k, err := w.giveKey(ring, was)
 	if err != nil {
@@ -179,7 +180,7 @@ func TestDataKeyIsGuarded(t *testing.T) {
 		k := w.mustGiveKey(ringOf(t, 1), "")
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Payload: document("1")})
 		_, another := w.giveKey(ringOf(t, 1), "")
-		none := w.Configure(t.Context(), nil, []cell.TenantPolicy{{Tenant: "acme", Epoch: 9}})
+		none := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Epoch: 9}})
 		if another == nil || none == nil {
 			t.Errorf("the key was replaced: by another %v, by none %v", another, none)
 		}

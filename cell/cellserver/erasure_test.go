@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -128,7 +129,7 @@ func (w *world) wantErased(move *fairleadv1.Move) {
 		Move: move, Class: batch, Epoch: 3, Tenant: &fairleadv1.TenantPromise{Tenant: "acme", Epoch: 3},
 	})
 	refused(w.t, "staging", err, connect.CodeFailedPrecondition, "MOVE_STALE", "")
-	if w.Configure(ctx, nil, []cell.TenantPolicy{{Tenant: "acme", Epoch: 3}}) == nil {
+	if w.Configure(ctx, nil, []tenancy.TenantPolicy{{Tenant: "acme", Epoch: 3}}) == nil {
 		w.t.Error("a late policy opened the tenant")
 	}
 	for _, data := range append(w.log.proposed()[before:], w.saved()) {
@@ -153,8 +154,8 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 		}
 		first := run()
 		w.erase()
-		successor := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
-		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{successor}); err != nil {
+		successor := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
+		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{successor}); err != nil {
 			t.Fatal(err)
 		}
 		second := run()
@@ -177,10 +178,10 @@ func TestSuccessorOfAnErasedTenant(t *testing.T) {
 func TestDeletedTenantsKeysDoNotReachItsSuccessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first := openEmpty(t, nil)
-		successor := cell.TenantPolicy{
+		successor := tenancy.TenantPolicy{
 			Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2, PredecessorEpoch: erasedAt,
 		}
-		if err := first.Configure(t.Context(), nil, []cell.TenantPolicy{successor}); err != nil {
+		if err := first.Configure(t.Context(), nil, []tenancy.TenantPolicy{successor}); err != nil {
 			t.Fatal(err)
 		}
 		current, old, oldWorker := application("acme"), application("acme"), tenantWorker("acme")

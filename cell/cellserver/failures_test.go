@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -16,7 +17,7 @@ import (
 func (w *world) smallTenants(n int) (callers []context.Context) {
 	for i := range n {
 		id := cell.TenantID(fmt.Sprint("small-", i))
-		w.promise(cell.TenantPolicy{Tenant: id})
+		w.promise(tenancy.TenantPolicy{Tenant: id})
 		callers = append(callers, as(w.t.Context(), application(id)))
 	}
 	return callers

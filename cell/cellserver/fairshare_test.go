@@ -14,21 +14,22 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/scheduleservice"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // openOrganization opens n tenants of the organization crowd, and returns their callers.
 func (w *world) openOrganization(n int) (callers []context.Context) {
 	w.t.Helper()
-	crowd := cell.OrganizationPolicy{Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1}
-	var tenants []cell.TenantPolicy
+	crowd := tenancy.OrganizationPolicy{Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1}
+	var tenants []tenancy.TenantPolicy
 	for i := range n {
 		id := cell.TenantID(fmt.Sprint("crowd-", i))
 		tenants = append(tenants,
-			cell.TenantPolicy{Tenant: id, Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1})
+			tenancy.TenantPolicy{Tenant: id, Organization: "crowd", Weight: cell.WeightDefault, Epoch: 1})
 		callers = append(callers, as(w.t.Context(), application(id)))
 	}
-	if err := w.Configure(w.t.Context(), []cell.OrganizationPolicy{crowd}, tenants); err != nil {
+	if err := w.Configure(w.t.Context(), []tenancy.OrganizationPolicy{crowd}, tenants); err != nil {
 		w.t.Fatal(err)
 	}
 	return callers
@@ -84,15 +85,15 @@ func TestAnOrganizationsSchedulesDelayNobodyElse(t *testing.T) {
 }
 
 func TestAPausedTenantsSchedulesWriteNothing(t *testing.T) {
-	for name, pause := range map[string]cell.Pause{
+	for name, pause := range map[string]tenancy.Pause{
 		"everything": {}, "rejecting": {Refuse: true}, "a class": {Class: cell.ClassBatch},
 		"an operation": {Operation: "op"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := open(t, withSchedules)
-				configure := func(p cell.TenantPolicy) {
-					if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{p}); err != nil {
+				configure := func(p tenancy.TenantPolicy) {
+					if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 						t.Fatal(err)
 					}
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -57,8 +58,8 @@ func TestDeletionClearsStatistics(t *testing.T) {
 			t.Errorf("the status shows %s, and the agent was told of %v", shown(), told)
 		}
 
-		successor := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
-		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{successor}); err != nil {
+		successor := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: erasedAt + 2}
+		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{successor}); err != nil {
 			t.Fatal(err)
 		}
 		usage, err := w.Usage().GetUsage(w.acme, &pb.GetUsageRequest{})

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestHands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		w.promise(cell.TenantPolicy{Tenant: "acme", Groups: 1<<63 | 1<<3})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", Groups: 1<<63 | 1<<3})
 		id := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})
 		ask := func(group int32) []*fairleadv1.JobLease {
 			return w.lease(w.worker, &fairleadv1.LeaseRequest{

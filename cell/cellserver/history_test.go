@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/recorder"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -23,7 +24,7 @@ func openRecorded(t *testing.T, level int) *world {
 		c.Leader.Level, c.ReplicateSlots = level, true
 		c.Recorder = recorder.Open(recorder.Config{
 			Dir: t.TempDir(), Events: bound, Sums: bound, Logger: c.Logger,
-			Objectives: cell.DefaultObjectives(), Free: func() (int64, error) { return 1 << 40, nil },
+			Objectives: tenancy.DefaultObjectives(), Free: func() (int64, error) { return 1 << 40, nil },
 		})
 		t.Cleanup(c.Recorder.Close)
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tally"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -114,18 +115,18 @@ func (s *Server) countHits(tenant cell.TenantID, results []engine.Result, passed
 
 // countResult counts a result that exceeds the enforced size limit, or the tenant's observed one.
 func (s *Server) countResult(tenant cell.TenantID, size, enforced int) {
-	switch own := s.Terms(tenant).Of(cell.TermResultBytesMax); {
+	switch own := s.Terms(tenant).Of(tenancy.TermResultBytesMax); {
 	case size > enforced:
-		s.Hit(tenant, cell.LimitResultBytes.String(), admit.Refused, 1)
+		s.Hit(tenant, tenancy.LimitResultBytes.String(), admit.Refused, 1)
 	case own != 0 && int64(size) > own:
-		s.Hit(tenant, cell.LimitResultBytes.String(), admit.Observed, 1)
+		s.Hit(tenant, tenancy.LimitResultBytes.String(), admit.Observed, 1)
 	}
 }
 
 // countOversize counts a job that was rejected for the size of its payload.
 func (s *Server) countOversize(tenant cell.TenantID, err error, large bool) {
 	if e, ok := errors.AsType[*cell.FieldError](err); ok && large && e.Field == "payload" {
-		s.hits.add(s.replica.Now(), tenant, HitKind{cell.LimitPayloadBytes.String(), admit.Refused}, 1, new(*e))
+		s.hits.add(s.replica.Now(), tenant, HitKind{tenancy.LimitPayloadBytes.String(), admit.Refused}, 1, new(*e))
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/laneservice"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -61,7 +62,7 @@ func (c *crowd) flush() {
 }
 
 func (c *crowd) tenant(id cell.TenantID) {
-	c.add(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
+	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
 }
 
 // job has one accepted.
@@ -320,9 +321,9 @@ func BenchmarkHolds(b *testing.B) {
 	epoch := cell.Epoch(1)
 	configure := func(tenants ...string) error {
 		epoch++
-		policies := make([]cell.TenantPolicy, len(tenants))
+		policies := make([]tenancy.TenantPolicy, len(tenants))
 		for i, t := range tenants {
-			policies[i] = cell.TenantPolicy{Tenant: cell.TenantID(t), Weight: cell.WeightDefault, RunningMax: 1e5 + int64(epoch), Epoch: epoch} //nolint:gosec // small
+			policies[i] = tenancy.TenantPolicy{Tenant: cell.TenantID(t), Weight: cell.WeightDefault, RunningMax: 1e5 + int64(epoch), Epoch: epoch} //nolint:gosec // small
 		}
 		return c.s.Configure(b.Context(), nil, policies)
 	}
@@ -345,13 +346,13 @@ func BenchmarkHolds(b *testing.B) {
 
 // pause pauses a tenant, and resumes it.
 func (c *crowd) pause(tenant cell.TenantID) error {
-	all, err := cell.NewPauses("pauses", []cell.Pause{{Since: c.now}})
-	for _, pauses := range []cell.Pauses{all, ""} {
+	all, err := tenancy.NewPauses("pauses", []tenancy.Pause{{Since: c.now}})
+	for _, pauses := range []tenancy.Pauses{all, ""} {
 		c.ids++
-		p := cell.TenantPolicy{
+		p := tenancy.TenantPolicy{
 			Tenant: tenant, Weight: cell.WeightDefault, Pauses: pauses, Epoch: cell.Epoch(c.ids),
 		}
-		err = errors.Join(err, c.s.Configure(c.t.Context(), nil, []cell.TenantPolicy{p}))
+		err = errors.Join(err, c.s.Configure(c.t.Context(), nil, []tenancy.TenantPolicy{p}))
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -148,7 +149,7 @@ func TestPartOfABatchIsUnknown(t *testing.T) {
 func TestDemandOverAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{{Tenant: "acme", Weight: cell.WeightDefault, BacklogJobsMax: 1, Epoch: 2}}); err != nil {
+		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Weight: cell.WeightDefault, BacklogJobsMax: 1, Epoch: 2}}); err != nil {
 			t.Fatal(err)
 		}
 		w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op"})

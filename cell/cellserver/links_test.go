@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/webhook"
 )
@@ -374,8 +375,8 @@ func TestCallbackIsRetried(t *testing.T) {
 func TestCallbacksLeaveHalfOfTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, newFakeReceivers(t).configure)
-		policy := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogJobsMax: 10}
-		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{policy}); err != nil {
+		policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 2, BacklogJobsMax: 10}
+		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 			t.Fatal(err)
 		}
 		req := &pb.SubmitBatchRequest{}

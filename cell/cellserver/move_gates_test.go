@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/crypt"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -54,16 +55,16 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 	limited := &pb.ShareBudgetsRequest{
 		Version: 1, Shares: []*pb.BudgetShare{{Id: "db", Limit: "1", Share: 1, Operations: map[string]int32{"op": 1}}},
 	}
-	paused, _ := cell.NewPauses("", []cell.Pause{{Since: 1}})
+	paused, _ := tenancy.NewPauses("", []tenancy.Pause{{Since: 1}})
 	for name, c := range map[string]struct {
-		policy            cell.TenantPolicy
+		policy            tenancy.TenantPolicy
 		job               *pb.JobSpec
 		budgets           *pb.ShareBudgetsRequest
 		blocked, unserved int64
 	}{
 		"no free slot": {},
-		"a pause":      {policy: cell.TenantPolicy{Pauses: paused}, blocked: 20},
-		"a cap":        {policy: cell.TenantPolicy{RunningMax: 1}, blocked: 19},
+		"a pause":      {policy: tenancy.TenantPolicy{Pauses: paused}, blocked: 20},
+		"a cap":        {policy: tenancy.TenantPolicy{RunningMax: 1}, blocked: 19},
 		"a budget":     {budgets: limited, blocked: 19},
 		"no worker":    {job: &pb.JobSpec{Operation: "other"}, unserved: 20},
 		"a key": {
@@ -74,7 +75,7 @@ func TestLaneCountsJobsThatNoSlotWouldStart(t *testing.T) {
 			p := openPair(t, atLevel6)
 			w := p.cells[0]
 			c.policy.Tenant, c.policy.Weight, c.policy.Epoch = "acme", cell.WeightDefault, 2
-			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{c.policy}); err != nil {
+			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{c.policy}); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := w.Tenancy().ShareBudgets(t.Context(), cmp.Or(c.budgets, &pb.ShareBudgetsRequest{})); err != nil {

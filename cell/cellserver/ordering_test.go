@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/ordering"
 )
@@ -181,7 +182,7 @@ func TestMovingLaneRedirectsWholeSequences(t *testing.T) {
 func TestUniqueJobIsKeptUntilItStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, keepingConditions)
-		w.promise(policyWith("acme", map[cell.Term]int64{cell.TermSubmitRate: 1, cell.TermSubmitBurst: 2}))
+		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}))
 		job := &pb.JobSpec{Operation: "op", UniqueKey: "doc"}
 		r := append(w.submitList(job, job, job, job), w.submitList(job, job)...)
 		for i, x := range r {

@@ -8,12 +8,13 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // countShed counts the jobs that were shed, or would miss their deadline, in their tenant's usage.
 func (s *Server) countShed(tenant cell.TenantID, call *leader.Submit) {
-	deadline := cell.LimitDeadline.String()
+	deadline := tenancy.LimitDeadline.String()
 	for i := range call.Results {
 		err := call.Results[i].Err
 		if e, ok := errors.AsType[*shed.Error](err); ok {

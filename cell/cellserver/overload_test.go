@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -41,8 +42,8 @@ func (w *world) runJobs(jobs int) (ids []string) {
 	return ids
 }
 
-func policyWith(tenant cell.TenantID, terms map[cell.Term]int64) cell.TenantPolicy {
-	p := cell.TenantPolicy{Tenant: tenant}
+func policyWith(tenant cell.TenantID, terms map[tenancy.Term]int64) tenancy.TenantPolicy {
+	p := tenancy.TenantPolicy{Tenant: tenant}
 	for term, n := range terms {
 		p.Terms.Set(term, n)
 	}
@@ -122,7 +123,7 @@ func TestLastRoomIsForCriticalJobs(t *testing.T) {
 		w := open(t, func(c *cellserver.Config) { c.Leader.Limits.LiveJobsMax = 100 })
 		for i := range 9 {
 			tenant := cell.TenantID(fmt.Sprint("t", i))
-			w.promise(cell.TenantPolicy{Tenant: tenant})
+			w.promise(tenancy.TenantPolicy{Tenant: tenant})
 			w.pile(as(t.Context(), application(tenant)), 11)
 		}
 		_, err := w.offer(w.acme, &pb.JobSpec{Operation: "op"})
@@ -152,7 +153,7 @@ func TestDeadlineAtTheDoor(t *testing.T) {
 		keyed.IdempotencyKey = "k"
 		want(w.acme, true, "behind 100 s of work", keyed)
 
-		terms := map[cell.Term]int64{cell.TermDeadlinePolicy: cell.DeadlineRefuse}
+		terms := map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineRefuse}
 		w.promise(policyWith("acme", terms))
 		_, err := w.offer(w.acme, within(80))
 		refused(t, "by policy", err, connect.CodeFailedPrecondition, "DEADLINE_UNREACHABLE", "deadline")
@@ -163,10 +164,10 @@ func TestDeadlineAtTheDoor(t *testing.T) {
 		urgent.Priority = 60
 		want(w.acme, false, "with a head start", urgent)
 
-		terms[cell.TermObserve] = 1 << cell.LimitDeadline
+		terms[tenancy.TermObserve] = 1 << tenancy.LimitDeadline
 		w.promise(policyWith("acme", terms))
 		want(w.acme, true, "observed", within(80))
-		w.promise(policyWith("acme", map[cell.Term]int64{cell.TermDeadlinePolicy: cell.DeadlineAccept}))
+		w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermDeadlinePolicy: tenancy.DeadlineAccept}))
 		want(w.acme, false, "unchecked", within(80))
 	})
 }

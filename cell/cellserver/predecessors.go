@@ -7,12 +7,13 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // errCallerDeleted rejects a request whose tenant was deleted, and whose id is in use again.
 var errCallerDeleted = fmt.Errorf("the request's tenant was deleted: %w", engine.ErrTenantUnknown)
 
-// predecessors holds [cell.TenantPolicy.PredecessorEpoch] for the few tenants whose id was reused,
+// predecessors holds [tenancy.TenantPolicy.PredecessorEpoch] for the few tenants whose id was reused,
 // so that requests are checked without the cell's lock. Epochs only rise, so no entry is ever wrong.
 type predecessors struct {
 	mu     sync.RWMutex
@@ -20,7 +21,7 @@ type predecessors struct {
 }
 
 // add must be called before the policy opens the tenant's lanes.
-func (p *predecessors) add(policy *cell.TenantPolicy) {
+func (p *predecessors) add(policy *tenancy.TenantPolicy) {
 	if policy.PredecessorEpoch == 0 {
 		return
 	}

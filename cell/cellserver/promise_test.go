@@ -17,15 +17,16 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 // promise tells the cell of one tenant's policy.
-func (w *world) promise(p cell.TenantPolicy) {
+func (w *world) promise(p tenancy.TenantPolicy) {
 	w.t.Helper()
 	p.Weight, p.Epoch = cell.WeightDefault, 2
-	if err := w.Configure(w.t.Context(), nil, []cell.TenantPolicy{p}); err != nil {
+	if err := w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -98,13 +99,13 @@ func TestKeysAndResourcesRefused(t *testing.T) {
 // Each bound that a job waits for is named, with what it stands at.
 func TestExplainBounds(t *testing.T) {
 	for name, c := range map[string]struct {
-		policy cell.TenantPolicy
+		policy tenancy.TenantPolicy
 		job    *fairleadv1.JobSpec
 		want   *fairleadv1.ExplainJobResponse
 		next   time.Duration
 	}{
 		"running cap": {
-			policy: cell.TenantPolicy{RunningMax: 1},
+			policy: tenancy.TenantPolicy{RunningMax: 1},
 			want:   &fairleadv1.ExplainJobResponse{Reason: fairleadv1.WaitReason_WAIT_REASON_RUNNING_CAP, Limit: "running_max", Value: 1, Bound: 1},
 		},
 		"concurrency key": {
@@ -114,14 +115,14 @@ func TestExplainBounds(t *testing.T) {
 			},
 		},
 		"start rate": {
-			policy: cell.TenantPolicy{Starts: cell.StartRate{Jobs: 1, Per: time.Minute}},
+			policy: tenancy.TenantPolicy{Starts: tenancy.StartRate{Jobs: 1, Per: time.Minute}},
 			want: &fairleadv1.ExplainJobResponse{
 				Reason: fairleadv1.WaitReason_WAIT_REASON_START_RATE, Limit: "starts", Value: 1, Bound: 1, Period: durationpb.New(time.Minute),
 			},
 			next: time.Minute,
 		},
 		"limit": {
-			policy: cell.TenantPolicy{Limit: 2_500_000},
+			policy: tenancy.TenantPolicy{Limit: 2_500_000},
 			job:    &fairleadv1.JobSpec{Cost: 25_000_000},
 			want:   &fairleadv1.ExplainJobResponse{Reason: fairleadv1.WaitReason_WAIT_REASON_LIMIT, Limit: "limit", Value: 2.5, Bound: 2.5},
 			next:   9 * time.Second, // ten seconds' worth, less the second that may be made up for
@@ -161,14 +162,14 @@ func TestConfigure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
 		ctx := t.Context()
-		holding := cell.OrganizationPolicy{Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 3_000_000}, Epoch: 1}
-		acme := cell.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 2_000_000}, Epoch: 2}
-		if err := w.Configure(ctx, []cell.OrganizationPolicy{holding}, []cell.TenantPolicy{acme}); err != nil {
+		holding := tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 3_000_000}, Epoch: 1}
+		acme := tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 2_000_000}, Epoch: 2}
+		if err := w.Configure(ctx, []tenancy.OrganizationPolicy{holding}, []tenancy.TenantPolicy{acme}); err != nil {
 			t.Fatal(err)
 		}
-		much := cell.TenantPolicy{Tenant: "globex", Weight: 1000, Reservation: [2]cell.Rate{0, 2_000_000}, Epoch: 2}
-		fits := cell.TenantPolicy{Tenant: "new", Weight: 1000, Epoch: 1}
-		err := w.Configure(ctx, nil, []cell.TenantPolicy{much, fits})
+		much := tenancy.TenantPolicy{Tenant: "globex", Weight: 1000, Reservation: [2]cell.Rate{0, 2_000_000}, Epoch: 2}
+		fits := tenancy.TenantPolicy{Tenant: "new", Weight: 1000, Epoch: 1}
+		err := w.Configure(ctx, nil, []tenancy.TenantPolicy{much, fits})
 		fault, ok := errors.AsType[*cell.FieldError](err)
 		if !ok || fault.Field != "reservation_batch" || !strings.Contains(fault.Error(), "5") || !strings.Contains(fault.Error(), "4") {
 			t.Errorf("got %v", err)
@@ -186,10 +187,10 @@ func TestExplainTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, func(c *cellserver.Config) { c.Leader.Sched.Bulkheads[1].Capacity = 4_000_000 })
 		ctx := t.Context()
-		err := w.Configure(ctx, []cell.OrganizationPolicy{{Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 1_000_000}, Epoch: 1}},
-			[]cell.TenantPolicy{{
+		err := w.Configure(ctx, []tenancy.OrganizationPolicy{{Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 1_000_000}, Epoch: 1}},
+			[]tenancy.TenantPolicy{{
 				Tenant: "acme", Organization: "holding", Weight: 1000, Reservation: [2]cell.Rate{0, 1_000_000}, Limit: 3_000_000, RunningMax: 2,
-				Credit: cell.Credit{Max: 7_000_000, Extra: 1_000_000}, Starts: cell.StartRate{Jobs: 2, Per: time.Hour}, Epoch: 2,
+				Credit: tenancy.Credit{Max: 7_000_000, Extra: 1_000_000}, Starts: tenancy.StartRate{Jobs: 2, Per: time.Hour}, Epoch: 2,
 			}})
 		if err != nil {
 			t.Fatal(err)
@@ -285,9 +286,9 @@ func TestCaptureTrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
 		begin := time.Now()
-		var tenants []cell.TenantPolicy
+		var tenants []tenancy.TenantPolicy
 		for i := range 600 { // more than are looked at in one go
-			tenants = append(tenants, cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("t%03d", i)), Weight: 1000, Epoch: 1})
+			tenants = append(tenants, tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("t%03d", i)), Weight: 1000, Epoch: 1})
 		}
 		if err := w.Configure(t.Context(), nil, tenants); err != nil {
 			t.Fatal(err)
@@ -394,7 +395,7 @@ func TestCaptureTraceRefused(t *testing.T) {
 func TestReadersBesideWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		w.promise(cell.TenantPolicy{Tenant: "acme", RunningMax: 2, Limit: 3_000_000})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", RunningMax: 2, Limit: 3_000_000})
 		first := w.submit(w.acme, &fairleadv1.JobSpec{Operation: "op", Delay: durationpb.New(time.Hour)})
 		calls := []func() error{
 			func() error {

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tally"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -183,7 +184,7 @@ func isCapacityRejection(r *fairleadv1.Rejection) bool {
 // setRefusalForCall sets [wire.HeaderRefusal] for a submission that is rejected as a whole.
 func setRefusalForCall(ctx context.Context, jobs int, r *fairleadv1.Rejection) {
 	switch {
-	case r.GetLimit() == cell.LimitSubmitRate.String():
+	case r.GetLimit() == tenancy.LimitSubmitRate.String():
 		setRefusal(ctx, jobs, r.GetRetryAfter().AsDuration())
 	case isCapacityRejection(r):
 		setRefusal(ctx, jobs, 0)

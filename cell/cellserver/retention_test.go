@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -67,8 +68,8 @@ func TestFailuresAreKeptForTwoWeeksByDefault(t *testing.T) {
 		w.runOne("op", false)
 		explicit := w.submit(w.acme, &pb.JobSpec{Operation: "op", Retention: durationpb.New(day24h)})
 		w.runOne("op", false)
-		p := cell.TenantPolicy{Tenant: "acme"}
-		p.Terms.Set(cell.TermRetention, 3600)
+		p := tenancy.TenantPolicy{Tenant: "acme"}
+		p.Terms.Set(tenancy.TermRetention, 3600)
 		w.promise(p)
 		limited := w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		w.runOne("op", false)
@@ -112,7 +113,7 @@ func TestFollowUpJobFindsAllResults(t *testing.T) {
 func TestKeptResultsCountAgainstTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, smallRetention)
-		w.promise(cell.TenantPolicy{Tenant: "acme", BacklogBytesMax: 30 << 10})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", BacklogBytesMax: 30 << 10})
 		inputs := w.finishLarge(10, &pb.JobSpec{Operation: "op", Retention: durationpb.New(time.Minute)})
 		merge := w.submit(w.acme, &pb.JobSpec{Operation: "merge", After: &pb.After{JobIds: inputs}})
 		time.Sleep(2 * time.Minute)

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -19,14 +20,14 @@ import (
 // The generated tests in this file check that every wait ends, and that an error's advice works.
 
 // smallLimits returns a policy for each limit on submissions, set to about n jobs.
-func smallLimits(n int64) map[string]cell.TenantPolicy {
-	term := func(t cell.Term, value int64) cell.TenantPolicy {
-		return policyWith("acme", map[cell.Term]int64{t: value})
+func smallLimits(n int64) map[string]tenancy.TenantPolicy {
+	term := func(t tenancy.Term, value int64) tenancy.TenantPolicy {
+		return policyWith("acme", map[tenancy.Term]int64{t: value})
 	}
-	return map[string]cell.TenantPolicy{
-		"rate":          term(cell.TermSubmitRate, n),
-		"cost rate":     term(cell.TermSubmitCostRate, n*cell.Unit),
-		"operations":    term(cell.TermOperationsMax, n),
+	return map[string]tenancy.TenantPolicy{
+		"rate":          term(tenancy.TermSubmitRate, n),
+		"cost rate":     term(tenancy.TermSubmitCostRate, n*cell.Unit),
+		"operations":    term(tenancy.TermOperationsMax, n),
 		"backlog jobs":  {Tenant: "acme", BacklogJobsMax: n},
 		"backlog bytes": {Tenant: "acme", BacklogBytesMax: 4000 * n},
 		"job quota":     {Tenant: "acme", Quotas: "jobs=2,per=hour"},
@@ -87,7 +88,7 @@ func TestRuleQuotaRenewsAfterAWrongClock(t *testing.T) {
 	for r := range eachSeed(t, 8) {
 		synctest.Test(t, func(t *testing.T) {
 			w, offset := openWithWallClock(t)
-			w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
+			w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=2,per=day"})
 			useUp := func() (accepted int) {
 				for range 4 {
 					if second(w.offer(w.acme, &pb.JobSpec{Operation: "op"})) == nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -170,8 +171,8 @@ func TestCrossTenantBulkTakesTurnsAndStops(t *testing.T) {
 		w.fillBoth(1000)
 		var last context.Context
 		for i := range small {
-			p := cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", i)), Weight: cell.WeightDefault, Epoch: 1}
-			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{p}); err != nil {
+			p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", i)), Weight: cell.WeightDefault, Epoch: 1}
+			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 				t.Fatal(err)
 			}
 			last = as(t.Context(), application(p.Tenant)) //nolint:fatcontext // it is not nested

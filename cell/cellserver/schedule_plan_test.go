@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -62,13 +63,13 @@ func edited(d *schedulespec.Definition, change func(*schedulespec.Definition)) *
 	return d
 }
 
-func onPlan(t *testing.T, tenant cell.TenantID, all ...*schedulespec.Definition) cell.TenantPolicy {
+func onPlan(t *testing.T, tenant cell.TenantID, all ...*schedulespec.Definition) tenancy.TenantPolicy {
 	t.Helper()
 	stored, err := schedulespec.EncodePlan(&pb.StoredPlanSchedules{Plan: "pro", Schedules: all})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cell.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Epoch: 2, PlanSchedules: stored}
+	return tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Epoch: 2, PlanSchedules: stored}
 }
 
 // wantFired checks the fire times of all of acme's jobs, given as the day and the time in UTC.
@@ -134,7 +135,7 @@ func TestPlanScheduleUsesTheTenantsZone(t *testing.T) {
 		d := definition("0 9 * * *")
 		d.Spec.TimeZone = "Europe/Berlin"
 		p := onPlan(t, "acme", d)
-		for i, zone := range []cell.TimeZone{"", "America/New_York", "Asia/Tokyo"} {
+		for i, zone := range []tenancy.TimeZone{"", "America/New_York", "Asia/Tokyo"} {
 			p.TimeZone = zone
 			w.promise(p)
 			leapTo(1, 10+40*i)
@@ -152,7 +153,7 @@ func TestPlanScheduleIsNotTheTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, withLevel6)
 		p := onPlan(t, "acme", definition("@hourly"))
-		p.Terms.Set(cell.TermSchedulesMax, 1)
+		p.Terms.Set(tenancy.TermSchedulesMax, 1)
 		w.promise(p)
 		const id = "plan/s"
 		_, update := w.Schedules().UpdateSchedule(w.acme,
@@ -185,7 +186,7 @@ func TestPlanScheduleWaitsForAPausedOrFullTenant(t *testing.T) {
 		p.BacklogBytesMax = 0
 		w.promise(p)
 		time.Sleep(time.Minute)
-		p.Pauses, _ = cell.NewPauses("", []cell.Pause{{Since: cell.Instant(nowNanos())}})
+		p.Pauses, _ = tenancy.NewPauses("", []tenancy.Pause{{Since: cell.Instant(nowNanos())}})
 		w.promise(p)
 		leapTo(1, 4)
 		w.wantFired("1 01:00")
@@ -200,7 +201,7 @@ func TestPlanScheduleIsNotDueWhileItsOperationIsPaused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, withLevel6)
 		p := onPlan(t, "acme", definition("*/2 * * * *"))
-		p.Pauses, _ = cell.NewPauses("", []cell.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
+		p.Pauses, _ = tenancy.NewPauses("", []tenancy.Pause{{Operation: "op", Since: cell.Instant(nowNanos())}})
 		w.promise(p)
 		time.Sleep(5 * time.Minute)
 		if due := stateOf(w.Node).NextDue(engine.DuePlanSchedule); due.Time().Before(time.Now()) {
@@ -222,7 +223,7 @@ func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 		policy := onPlan(t, "acme", d)
 		policy.Epoch = 1
 		configure := func(w *world) {
-			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{policy}); err != nil {
+			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{policy}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -259,12 +260,12 @@ func fireTimeOf(content *engine.Content) time.Time {
 // full size.
 func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 	const tenants = 400
-	zones := []cell.TimeZone{"", "Asia/Kathmandu", "Europe/Berlin", "America/New_York"}
+	zones := []tenancy.TimeZone{"", "Asia/Kathmandu", "Europe/Berlin", "America/New_York"}
 	synctest.Test(t, func(t *testing.T) {
 		w, leapTo := openLeaping(t)
 		d := definition("0 9 * * *")
 		d.Spec.Spread = nil
-		policies := slices.Repeat([]cell.TenantPolicy{onPlan(t, "", d)}, tenants)
+		policies := slices.Repeat([]tenancy.TenantPolicy{onPlan(t, "", d)}, tenants)
 		for i := range policies {
 			policies[i].Tenant, policies[i].TimeZone = cell.TenantID(fmt.Sprint("t", i)), zones[i%len(zones)]
 		}

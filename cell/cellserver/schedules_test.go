@@ -21,6 +21,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/scheduleservice"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -179,7 +180,7 @@ func TestScheduleRefusals(t *testing.T) {
 
 func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 	w := open(t, withSchedules)
-	w.promise(policyWith("acme", map[cell.Term]int64{cell.TermSchedulesMax: 5}))
+	w.promise(policyWith("acme", map[tenancy.Term]int64{tenancy.TermSchedulesMax: 5}))
 	var calls sync.WaitGroup
 	for i := range 64 {
 		spec := cronSpec("@yearly", 0)
@@ -243,7 +244,7 @@ func TestRunAndBackfillAreSafeToRepeat(t *testing.T) {
 func TestRefusedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, withSchedules)
-		w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op"})
 		for i := range 2 * 4 * scheduleservice.FiringLanesMax {
 			w.newSchedule(w.acme, fmt.Sprint("s", i), cronSpec("* * * * *", pb.Overlap_OVERLAP_ALLOW))
@@ -258,7 +259,7 @@ func TestRefusedSchedulesHoldUpNoOtherTenant(t *testing.T) {
 		if status := w.scheduleStatus(w.acme, "s0"); !strings.Contains(status.GetRefusal(), "quota") {
 			t.Errorf("the refused one: %v", status)
 		}
-		w.promise(cell.TenantPolicy{Tenant: "acme"})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme"})
 		time.Sleep(30 * time.Second)
 		if status := w.scheduleStatus(w.acme, "s0"); status.GetSubmitted() != 1 || status.GetRefusal() != "" {
 			t.Errorf("without the quota: %v", status)

@@ -21,6 +21,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -52,7 +53,7 @@ func mutations() map[string]func(w *world, l *fairleadv1.JobLease, id string) er
 			return err
 		},
 		"configure": func(w *world, _ *fairleadv1.JobLease, _ string) error {
-			return w.asCall(w.Configure(w.t.Context(), nil, []cell.TenantPolicy{{Tenant: "new", Weight: 1, Epoch: 1}}))
+			return w.asCall(w.Configure(w.t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "new", Weight: 1, Epoch: 1}}))
 		},
 	}
 }
@@ -634,7 +635,7 @@ func TestDiskNearlyFull(t *testing.T) {
 func TestBacklogLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{{Tenant: "acme", Weight: 1000, BacklogJobsMax: 2, Epoch: 1}}); err != nil {
+		if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{{Tenant: "acme", Weight: 1000, BacklogJobsMax: 2, Epoch: 1}}); err != nil {
 			t.Fatal(err)
 		}
 		resp, err := w.Jobs().SubmitBatch(w.acme, &fairleadv1.SubmitBatchRequest{Jobs: []*fairleadv1.JobSpec{{Operation: "op"}, {Operation: "op"}, {Operation: "op"}}})

@@ -10,13 +10,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // overflowing is the policy of a tenant whose jobs beyond one a second are sidelined.
-func overflowing(tenant cell.TenantID) cell.TenantPolicy {
-	return policyWith(tenant, map[cell.Term]int64{
-		cell.TermSubmitRate: 1, cell.TermSubmitBurst: 1, cell.TermOverflow: cell.OverflowSideline,
+func overflowing(tenant cell.TenantID) tenancy.TenantPolicy {
+	return policyWith(tenant, map[tenancy.Term]int64{
+		tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 1, tenancy.TermOverflow: tenancy.OverflowSideline,
 	})
 }
 
@@ -60,9 +61,9 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 }
 
 func TestSidelineIsBounded(t *testing.T) {
-	for name, bound := range map[string]func(*cell.TenantPolicy){
-		"own bound":       func(p *cell.TenantPolicy) { p.Terms.Set(cell.TermSidelineJobsMax, 9) },
-		"half of backlog": func(p *cell.TenantPolicy) { p.BacklogJobsMax = 20 },
+	for name, bound := range map[string]func(*tenancy.TenantPolicy){
+		"own bound":       func(p *tenancy.TenantPolicy) { p.Terms.Set(tenancy.TermSidelineJobsMax, 9) },
+		"half of backlog": func(p *tenancy.TenantPolicy) { p.BacklogJobsMax = 20 },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, p := open(t, nil), overflowing("acme")

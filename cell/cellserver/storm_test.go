@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -14,7 +14,7 @@ import (
 func TestRefusesKeyOnlyWhereTheLeaderWould(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		terms := map[cell.Term]int64{cell.TermSubmitRate: 1, cell.TermSubmitBurst: 2}
+		terms := map[tenancy.Term]int64{tenancy.TermSubmitRate: 1, tenancy.TermSubmitBurst: 2}
 		w.promise(policyWith("acme", terms))
 		want := func(refused bool, key, when string) {
 			t.Helper()
@@ -40,7 +40,7 @@ func TestRefusesKeyOnlyWhereTheLeaderWould(t *testing.T) {
 		want(false, "new", "when the next job is due")
 		w.pile(w.acme, 1)
 		want(true, "new", "beyond the rate again")
-		terms[cell.TermOverflow] = cell.OverflowSideline
+		terms[tenancy.TermOverflow] = tenancy.OverflowSideline
 		w.promise(policyWith("acme", terms))
 		want(false, "new", "where it would be sidelined")
 		if w.RefusesKey("globex", "new") || w.RefusesKey("nobody", "new") {

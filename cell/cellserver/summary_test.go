@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
 )
@@ -144,7 +145,7 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 		want    string
 	}{
 		"quota": {allow, func(w *world) {
-			w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
+			w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=1,per=month"})
 		}, "quota"},
 		"deleted budget": {allow, func(w *world) {
 			if _, err := w.Tenancy().ShareBudgets(w.t.Context(), &pb.ShareBudgetsRequest{Version: 2}); err != nil {
@@ -167,7 +168,7 @@ func TestStalledSchedulesAreReported(t *testing.T) {
 			<-time.After(12 * time.Minute)
 			w.failover()
 			p := w.wantProblem(problem.StalledSchedules, c.want)
-			w.promise(paused(t, cell.Pause{Operation: "other"}))
+			w.promise(paused(t, tenancy.Pause{Operation: "other"}))
 			if name != "quota" { // the new policy has no quota
 				w.wantProblem(problem.StalledSchedules, "|schedule sync ")
 			}
@@ -208,7 +209,7 @@ func TestAnOperatorsPauseIsNotAStall(t *testing.T) {
 		w.newSchedule(w.acme, "sync", &pb.ScheduleSpec{
 			Cron: "@every 1m", Job: &pb.JobSpec{Operation: "op"},
 		})
-		w.promise(paused(t, cell.Pause{Operation: "op"}))
+		w.promise(paused(t, tenancy.Pause{Operation: "op"}))
 		<-time.After(12 * time.Minute)
 		w.wantProblem(problem.StalledSchedules, "")
 	})
@@ -248,7 +249,7 @@ func TestRejectionsAndPlansAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, atLevel6)
 		w.finishJobs(w.acme, 2, "")
-		w.promise(cell.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month"})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", Plan: "free", Quotas: "jobs=1,per=month"})
 		w.finishJobs(w.acme, 1, "")
 		for range 100 {
 			w.wantProblem(problem.Rejections, "")
@@ -314,9 +315,9 @@ func TestProblemsMoveWithTheirLane(t *testing.T) {
 // BenchmarkHealthSurvey examines 10,000 tenants that each have a schedule and a waiting job.
 func BenchmarkHealthSurvey(b *testing.B) {
 	d := newDoor(b)
-	var policies []cell.TenantPolicy
+	var policies []tenancy.TenantPolicy
 	for i := range 10_000 {
-		policies = append(policies, cell.TenantPolicy{
+		policies = append(policies, tenancy.TenantPolicy{
 			Tenant: cell.TenantID(fmt.Sprint("t", i)), Weight: cell.WeightDefault, Epoch: 1,
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -18,8 +19,8 @@ import (
 func TestTermsReachTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		var want cell.Terms
-		for _, info := range cell.AllTerms() {
+		var want tenancy.Terms
+		for _, info := range tenancy.AllTerms() {
 			want.Set(info.Term, info.Max)
 		}
 		promise := &fairleadv1.TenantPromise{Tenant: "acme", Weight: 1000, Epoch: 2, Terms: want.ByName()}
@@ -50,10 +51,10 @@ func TestPayloadTerms(t *testing.T) {
 		set := func(payload, result int64) {
 			t.Helper()
 			epoch++
-			p := cell.TenantPolicy{Tenant: "acme", Weight: 1000, Epoch: epoch}
-			p.Terms.Set(cell.TermPayloadBytesMax, payload)
-			p.Terms.Set(cell.TermResultBytesMax, result)
-			if err := w.Configure(t.Context(), nil, []cell.TenantPolicy{p}); err != nil {
+			p := tenancy.TenantPolicy{Tenant: "acme", Weight: 1000, Epoch: epoch}
+			p.Terms.Set(tenancy.TermPayloadBytesMax, payload)
+			p.Terms.Set(tenancy.TermResultBytesMax, result)
+			if err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{p}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -71,7 +72,7 @@ func (w *world) wantHits(limit, action string, count int64) {
 }
 
 func TestHeadersLeaveOutOtherOperations(t *testing.T) {
-	exports := admit.Standing{Quota: &cell.Quota{Meter: cell.Meter{Operation: "export"}}}
+	exports := admit.Standing{Quota: &tenancy.Quota{Meter: tenancy.Meter{Operation: "export"}}}
 	jobs := []*pb.JobSpec{{Operation: "mail"}, {Operation: "export"}}
 	if cellserver.Concerns(exports, jobs[:1]) || !cellserver.Concerns(exports, jobs) || !cellserver.Concerns(admit.Standing{}, jobs) {
 		t.Error("want every rate, and a quota only with a job that it counts")
@@ -79,25 +80,25 @@ func TestHeadersLeaveOutOtherOperations(t *testing.T) {
 }
 
 func TestFloodsGetExactlyTheBound(t *testing.T) {
-	term := func(term cell.Term, n int64) (p cell.TenantPolicy) {
+	term := func(term tenancy.Term, n int64) (p tenancy.TenantPolicy) {
 		p.Terms.Set(term, n)
 		return p
 	}
 	const all, jobBytes = floods * floodJobs, 512 + 10 + int64(len("op"+"a-00-0"))
 	for _, c := range []struct {
-		limit  cell.Limit
-		policy cell.TenantPolicy
+		limit  tenancy.Limit
+		policy tenancy.TenantPolicy
 		bound  int64
 	}{
-		{cell.LimitSubmitRate, term(cell.TermSubmitRate, 10), 20},
-		{cell.LimitSubmitCostRate, term(cell.TermSubmitCostRate, 7*cell.Unit), 14},
-		{cell.LimitQuota, cell.TenantPolicy{Quotas: "jobs=100,per=day,operation=op"}, 100},
-		{cell.LimitQuota, cell.TenantPolicy{Quotas: "cost=41.5,per=month"}, 41},
-		{cell.LimitQuota, cell.TenantPolicy{Quotas: "bytes=770,per=hour"}, 77},
-		{cell.LimitBacklogJobs, cell.TenantPolicy{BacklogJobsMax: 33}, 33},
-		{cell.LimitBacklogBytes, cell.TenantPolicy{BacklogBytesMax: 9 * jobBytes}, 9},
-		{cell.LimitKeys, term(cell.TermKeysMax, 65), 65},
-		{cell.LimitPayloadBytes, term(cell.TermPayloadBytesMax, 9), 0},
+		{tenancy.LimitSubmitRate, term(tenancy.TermSubmitRate, 10), 20},
+		{tenancy.LimitSubmitCostRate, term(tenancy.TermSubmitCostRate, 7*cell.Unit), 14},
+		{tenancy.LimitQuota, tenancy.TenantPolicy{Quotas: "jobs=100,per=day,operation=op"}, 100},
+		{tenancy.LimitQuota, tenancy.TenantPolicy{Quotas: "cost=41.5,per=month"}, 41},
+		{tenancy.LimitQuota, tenancy.TenantPolicy{Quotas: "bytes=770,per=hour"}, 77},
+		{tenancy.LimitBacklogJobs, tenancy.TenantPolicy{BacklogJobsMax: 33}, 33},
+		{tenancy.LimitBacklogBytes, tenancy.TenantPolicy{BacklogBytesMax: 9 * jobBytes}, 9},
+		{tenancy.LimitKeys, term(tenancy.TermKeysMax, 65), 65},
+		{tenancy.LimitPayloadBytes, term(tenancy.TermPayloadBytesMax, 9), 0},
 	} {
 		c.policy.Tenant = "acme"
 		t.Run(c.limit.String(), func(t *testing.T) {
@@ -115,7 +116,7 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 			})
 			synctest.Test(t, func(t *testing.T) {
 				w := open(t, nil)
-				c.policy.Terms.Set(cell.TermObserve, 1<<c.limit)
+				c.policy.Terms.Set(tenancy.TermObserve, 1<<c.limit)
 				w.promise(c.policy)
 				w.wantFlood("a", batch, all)
 				w.wantHits(c.limit.String(), "observe", all-c.bound)
@@ -132,8 +133,8 @@ func TestFloodsGetExactlyTheBound(t *testing.T) {
 func TestUsageCountsOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		p := cell.TenantPolicy{Tenant: "acme"}
-		p.Terms.Set(cell.TermOperationsMax, 1)
+		p := tenancy.TenantPolicy{Tenant: "acme"}
+		p.Terms.Set(tenancy.TermOperationsMax, 1)
 		w.promise(p)
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Class: batch})
 		for op, limit := range map[cell.Operation]string{"": "", "op": "", "other": "operations_max"} {
@@ -149,8 +150,8 @@ func TestUsageCountsOperations(t *testing.T) {
 func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		p := cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=25,per=hour,zone=Asia/Kolkata"}
-		p.Terms.Set(cell.TermSubmitRate, 10)
+		p := tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=25,per=hour,zone=Asia/Kolkata"}
+		p.Terms.Set(tenancy.TermSubmitRate, 10)
 		w.promise(p)
 		w.wantFlood("burst", batch, 20)
 		<-time.After(time.Minute)
@@ -169,7 +170,7 @@ func TestJobsThatAreRefusedSpendNoQuota(t *testing.T) {
 func TestQuotaCountsRealCost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "cost=10,per=day"})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "cost=10,per=day"})
 		w.submit(w.acme, &pb.JobSpec{Operation: "op", Cost: 1})
 		lease := w.leaseOne(w.worker, "s", "op")
 		<-time.After(3 * time.Second)
@@ -182,7 +183,7 @@ func TestQuotaCountsRealCost(t *testing.T) {
 func TestQuotaSidelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		w.promise(cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
+		w.promise(tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=50,per=day,overflow=sideline"})
 		w.wantFlood("a", batch, floods*floodJobs)
 		w.wantHits("quota", "sideline", floods*floodJobs-50)
 		if job := w.job(w.acme, w.submit(w.acme, &pb.JobSpec{Operation: "op"})); !job.GetSidelined() {
@@ -209,7 +210,7 @@ func (w *world) restarted() *world {
 func TestUsageSurvivesSnapshotsAndMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := openPair(t, nil)
-		policy := cell.TenantPolicy{Tenant: "acme", Quotas: "jobs=292,per=month"}
+		policy := tenancy.TenantPolicy{Tenant: "acme", Quotas: "jobs=292,per=month"}
 		p.cells[0].promise(policy)
 		p.cells[0].wantFlood("before", batch, 192)
 		p.cells[0] = p.cells[0].restarted()

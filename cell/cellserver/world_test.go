@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -195,7 +196,7 @@ type world struct {
 func open(t *testing.T, change func(*cellserver.Config)) *world {
 	t.Helper()
 	w := openEmpty(t, change)
-	err := w.Configure(t.Context(), nil, []cell.TenantPolicy{
+	err := w.Configure(t.Context(), nil, []tenancy.TenantPolicy{
 		{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}, {Tenant: "globex", Weight: cell.WeightDefault, Epoch: 1},
 	})
 	if err != nil {

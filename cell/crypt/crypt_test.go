@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func master(b byte) string {
@@ -60,7 +61,7 @@ func TestOpenRefusesEveryChange(t *testing.T) {
 	}
 	for _, sealed := range all {
 		if got, err := k.Open(sealed, "j"); !bytes.Equal(got, data) ||
-			len(sealed) != len(data)+cell.SealedOverheadBytes {
+			len(sealed) != len(data)+tenancy.SealedOverheadBytes {
 			t.Fatalf("%d bytes open as %q, %v", len(sealed), got, err)
 		}
 	}
@@ -106,7 +107,7 @@ func FuzzDecoders(f *testing.F) {
 		if ring, err := ParseRing(b); err == nil && ring.ID() == "" {
 			t.Error("a ring without a key")
 		}
-		if _, err := r.Unwrap("globex", cell.DataKey(b)); err == nil {
+		if _, err := r.Unwrap("globex", tenancy.DataKey(b)); err == nil {
 			t.Error("unwrapped for a tenant that has no key")
 		}
 		if _, err := k.Open(b, "other"); err == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // hourBytes is the size of the hour that precedes the nonce, ciphertext and tag.
@@ -39,17 +40,17 @@ func (k *Key) of(hour uint32) cipher.AEAD {
 	return h.aead
 }
 
-// Seal encrypts data, which grows by [cell.SealedOverheadBytes]. Open needs the same label.
+// Seal encrypts data, which grows by [tenancy.SealedOverheadBytes]. Open needs the same label.
 func (k *Key) Seal(now cell.Instant, data []byte, label string) []byte {
 	hour := uint32(time.Duration(now) / time.Hour) //nolint:gosec // any number would do
-	sealed := make([]byte, hourBytes, len(data)+cell.SealedOverheadBytes)
+	sealed := make([]byte, hourBytes, len(data)+tenancy.SealedOverheadBytes)
 	binary.BigEndian.PutUint32(sealed, hour)
 	return k.of(hour).Seal(sealed, nil, data, []byte(label))
 }
 
 // Open decrypts the output of Seal, or returns [ErrDamaged].
 func (k *Key) Open(sealed []byte, label string) ([]byte, error) {
-	if len(sealed) < cell.SealedOverheadBytes {
+	if len(sealed) < tenancy.SealedOverheadBytes {
 		return nil, ErrDamaged
 	}
 	data, err := k.of(binary.BigEndian.Uint32(sealed)).Open(nil, nil, sealed[hourBytes:],

@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // ErrDamaged is returned for bytes that were not sealed with this key, or were changed since.
@@ -75,7 +76,7 @@ func (e *MissingError) Error() string {
 }
 
 // Check returns a *[MissingError] unless the ring has the master key of a data key.
-func (r *Ring) Check(tenant cell.TenantID, k cell.DataKey) error {
+func (r *Ring) Check(tenant cell.TenantID, k tenancy.DataKey) error {
 	if r == nil || r.byID[k.Master()] == nil {
 		return &MissingError{tenant, k.Master()}
 	}
@@ -84,7 +85,7 @@ func (r *Ring) Check(tenant cell.TenantID, k cell.DataKey) error {
 
 // Wrap returns k wrapped by the first master key, or a new data key if k is empty. It returns the
 // errors of [Ring.Unwrap].
-func (r *Ring) Wrap(tenant cell.TenantID, k cell.DataKey) (cell.DataKey, error) {
+func (r *Ring) Wrap(tenant cell.TenantID, k tenancy.DataKey) (tenancy.DataKey, error) {
 	if k.Master() == r.first {
 		return k, nil
 	}
@@ -99,11 +100,11 @@ func (r *Ring) Wrap(tenant cell.TenantID, k cell.DataKey) (cell.DataKey, error) 
 		secret = old.secret
 	}
 	sealed := r.byID[r.first].Seal(nil, nil, secret, []byte(tenant))
-	return cell.DataKey(r.first + "." + base64.RawURLEncoding.EncodeToString(sealed)), nil
+	return tenancy.DataKey(r.first + "." + base64.RawURLEncoding.EncodeToString(sealed)), nil
 }
 
 // Unwrap returns a tenant's key. It returns a *[MissingError], or an error that wraps [ErrDamaged].
-func (r *Ring) Unwrap(tenant cell.TenantID, k cell.DataKey) (*Key, error) {
+func (r *Ring) Unwrap(tenant cell.TenantID, k tenancy.DataKey) (*Key, error) {
 	if err := r.Check(tenant, k); err != nil {
 		return nil, err
 	}

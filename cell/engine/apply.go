@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Applied describes the effects of one entry.
@@ -213,7 +214,7 @@ func (t *Tenant) away() bool {
 }
 
 // setPolicy replaces the tenant's policy. p must not be older than the current one.
-func (s *State) setPolicy(t *Tenant, p *cell.TenantPolicy) {
+func (s *State) setPolicy(t *Tenant, p *tenancy.TenantPolicy) {
 	for _, l := range t.lanes {
 		s.touchLane(l)
 	}
@@ -230,13 +231,13 @@ func (s *State) setPolicy(t *Tenant, p *cell.TenantPolicy) {
 
 // internPlanSchedules lets the tenants of a plan share one copy of its schedules. Forgetting the
 // known values only costs further copies.
-func (s *State) internPlanSchedules(v cell.PlanSchedules) cell.PlanSchedules {
+func (s *State) internPlanSchedules(v tenancy.PlanSchedules) tenancy.PlanSchedules {
 	const knownMax = 1024
 	if known, ok := s.planSchedules[v]; ok || v == "" {
 		return known
 	}
 	if s.planSchedules == nil || len(s.planSchedules) == knownMax {
-		s.planSchedules = map[cell.PlanSchedules]cell.PlanSchedules{}
+		s.planSchedules = map[tenancy.PlanSchedules]tenancy.PlanSchedules{}
 	}
 	s.planSchedules[v] = v
 	return v
@@ -483,10 +484,10 @@ func NeverFits(limit string, value, bound int64) error {
 // bounds returns the backlog limits of each of the tenant's lanes.
 func (t *Tenant) bounds(limits Limits) (jobs, bytes int64) {
 	jobs, bytes = limits.LiveJobsMax, limits.LiveBytesMax
-	if t.Policy.BacklogJobsMax > 0 && !t.Policy.Terms.Observes(cell.LimitBacklogJobs) {
+	if t.Policy.BacklogJobsMax > 0 && !t.Policy.Terms.Observes(tenancy.LimitBacklogJobs) {
 		jobs = min(jobs, t.Policy.BacklogJobsMax)
 	}
-	if t.Policy.BacklogBytesMax > 0 && !t.Policy.Terms.Observes(cell.LimitBacklogBytes) {
+	if t.Policy.BacklogBytesMax > 0 && !t.Policy.Terms.Observes(tenancy.LimitBacklogBytes) {
 		bytes = min(bytes, t.Policy.BacklogBytesMax)
 	}
 	return jobs, bytes

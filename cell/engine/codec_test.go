@@ -24,6 +24,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -84,10 +85,10 @@ func goldenFacts() map[string]engine.Fact {
 	wholeLease.Tier = 3
 	waitedLease := wholeLease
 	waitedLease.Waited = engine.PackWait(&cell.WaitParts{cell.WaitKey: time.Second})
-	promised := cell.TenantPolicy{
+	promised := tenancy.TenantPolicy{
 		Tenant: "acme", Organization: "holding", Weight: 2500, Reservation: [2]cell.Rate{1_000_000, 2_500_000}, Limit: 9_000_000,
-		Credit: cell.Credit{Max: 18_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 12,
-		Starts: cell.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
+		Credit: tenancy.Credit{Max: 18_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 12,
+		Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
 	}
 	dealt := promised
 	dealt.Groups = 1<<63 | 1<<3 | 1
@@ -225,12 +226,12 @@ func goldenFacts() map[string]engine.Fact {
 		"retry-routed":    &engine.RetryFact{ID: id, Tenant: "acme", Epoch: 14},
 		"policy-whole":    &engine.PolicyFact{Policy: dealt},
 		"policy-promised": &engine.PolicyFact{Policy: promised}, // of before there were hands
-		"organization": &engine.OrganizationFact{Policy: cell.OrganizationPolicy{
+		"organization": &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
 			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2_000_000, 5_000_000}, Limit: 20_000_000, Epoch: 4,
 		}},
-		"organization-whole": &engine.OrganizationFact{Policy: cell.OrganizationPolicy{
+		"organization-whole": &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
 			Organization: "holding", Weight: 3000, Reservation: [2]cell.Rate{2, 5}, Limit: 20, Epoch: 4,
-			Divided: true, Share: cell.OrganizationShare{Limit: 9, Reservation: [2]cell.Rate{1, 3}},
+			Divided: true, Share: tenancy.OrganizationShare{Limit: 9, Reservation: [2]cell.Rate{1, 3}},
 		}},
 		"limits-whole": &engine.LimitsFact{Limits: wholeLimits},
 		"limits-turns": &engine.LimitsFact{Limits: turnLimits},
@@ -243,7 +244,7 @@ func goldenFacts() map[string]engine.Fact {
 		"grant-whole":   &engine.GrantFact{ID: id, Lease: wholeLease},
 		"grant-resumed": &engine.GrantFact{ID: id, Lease: wholeLease, Resume: true},
 		"grant-packed":  &engine.GrantFact{ID: id, Lease: waitedLease, Resume: true},
-		"policy": &engine.PolicyFact{Policy: cell.TenantPolicy{
+		"policy": &engine.PolicyFact{Policy: tenancy.TenantPolicy{
 			Tenant: "acme", Weight: 2500, BacklogJobsMax: 1000, BacklogBytesMax: 1 << 30, Epoch: 9,
 		}},
 		"limits":       &engine.LimitsFact{Limits: limits},
@@ -266,10 +267,10 @@ func goldenFacts() map[string]engine.Fact {
 }
 
 // goldenTerms are those of the release that began with terms. One that comes later needs no golden bytes of its own: its form is theirs.
-func goldenTerms() (terms cell.Terms) {
-	for _, t := range []cell.Term{
-		cell.TermKeysMax, cell.TermEndedJobsMax, cell.TermEndedBytesMax, cell.TermPayloadBytesMax, cell.TermResultBytesMax, cell.TermRequestRate,
-		cell.TermRequestBurst, cell.TermDecodingBytesMax,
+func goldenTerms() (terms tenancy.Terms) {
+	for _, t := range []tenancy.Term{
+		tenancy.TermKeysMax, tenancy.TermEndedJobsMax, tenancy.TermEndedBytesMax, tenancy.TermPayloadBytesMax, tenancy.TermResultBytesMax, tenancy.TermRequestRate,
+		tenancy.TermRequestBurst, tenancy.TermDecodingBytesMax,
 	} {
 		terms.Set(t, 1000+int64(t))
 	}
@@ -277,7 +278,7 @@ func goldenTerms() (terms cell.Terms) {
 }
 
 // goldenLaneFacts are those of goldenFacts that are about a lane as a whole.
-func goldenLaneFacts(policy cell.TenantPolicy) map[string]engine.Fact {
+func goldenLaneFacts(policy tenancy.TenantPolicy) map[string]engine.Fact {
 	lane := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}
 	move := cell.Move{Migration: "acme-to-big", Attempt: 2}
 	return map[string]engine.Fact{
@@ -345,7 +346,7 @@ func goldenEntries() map[string]*engine.Entry {
 		"entry-usage": {Time: 1, Usages: []engine.UsageFact{{Tenant: "acme", Usage: engine.Usage{
 			Jobs: engine.Bucket{Taken: 1, Burst: 2, At: 3}, Cost: engine.Bucket{Taken: 4, Burst: 5, At: 6},
 			Counts: []engine.QuotaCount{{
-				Meter: cell.Meter{Unit: cell.QuotaBytes, Per: cell.PeriodDay, Operation: "export"},
+				Meter: tenancy.Meter{Unit: tenancy.QuotaBytes, Per: tenancy.PeriodDay, Operation: "export"},
 				Until: 7, Used: [2]int64{10, 11}, Agreed: [2]int64{8, 9},
 				Since: 6, Settled: [2]int64{4, 5},
 			}},
@@ -476,7 +477,7 @@ func zeroField(v reflect.Value, path string) string {
 	if v.IsZero() {
 		return path
 	}
-	if v.Type() == reflect.TypeFor[cell.Terms]() {
+	if v.Type() == reflect.TypeFor[tenancy.Terms]() {
 		return "" // one that came later is written as the others
 	}
 	if v.Type() == reflect.TypeFor[*engine.Links]() {
@@ -655,7 +656,7 @@ func drawFact(t *rapid.T) engine.Fact {
 	}
 	switch rapid.IntRange(1, 15).Draw(t, "fact") {
 	case 10:
-		return &engine.StageFact{Lane: lane, Policy: cell.TenantPolicy{Tenant: tenant, RunningMax: num.Draw(t, "running"), Groups: 1}, Move: move, Epoch: epoch}
+		return &engine.StageFact{Lane: lane, Policy: tenancy.TenantPolicy{Tenant: tenant, RunningMax: num.Draw(t, "running"), Groups: 1}, Move: move, Epoch: epoch}
 	case 11:
 		return &engine.TrackFact{Lane: lane, Move: move, Off: rapid.Bool().Draw(t, "off")}
 	case 12:
@@ -669,20 +670,20 @@ func drawFact(t *rapid.T) engine.Fact {
 	case 15:
 		return &engine.ProveFact{Tenant: tenant, Move: move, Token: token.Nonce}
 	case 1:
-		f := &engine.PolicyFact{Policy: cell.TenantPolicy{
+		f := &engine.PolicyFact{Policy: tenancy.TenantPolicy{
 			Tenant: tenant, Weight: cell.Weight(num.Draw(t, "weight")), BacklogJobsMax: num.Draw(t, "jobs"), BacklogBytesMax: num.Draw(t, "bytes"),
 			Epoch: token.Epoch,
 		}}
 		if p := &f.Policy; rapid.Bool().Draw(t, "promises") {
 			p.Organization, p.Limit, p.RunningMax = cell.OrganizationID(text.Draw(t, "organization")), rate("limit"), num.Draw(t, "running")
 			p.Reservation = [2]cell.Rate{rate("reservation"), rate("reservation")}
-			p.Credit = cell.Credit{Max: cost, Refill: rate("refill"), Extra: rate("extra")}
-			p.Starts = cell.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(at)}
+			p.Credit = tenancy.Credit{Max: cost, Refill: rate("refill"), Extra: rate("extra")}
+			p.Starts = tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(at)}
 			p.Groups = rapid.Uint64().Draw(t, "groups")
-			for _, info := range cell.AllTerms() {
+			for _, info := range tenancy.AllTerms() {
 				p.Terms.Set(info.Term, max(0, num.Draw(t, "term")))
 			}
-			p.Pauses = rapid.SampledFrom([]cell.Pauses{"", "", "0 1 -7 \n", "1 0 5 x\n2 1 6 y\n"}).Draw(t, "pauses")
+			p.Pauses = rapid.SampledFrom([]tenancy.Pauses{"", "", "0 1 -7 \n", "1 0 5 x\n2 1 6 y\n"}).Draw(t, "pauses")
 		}
 		return f
 	case 2:
@@ -723,7 +724,7 @@ func drawFact(t *rapid.T) engine.Fact {
 	case 7:
 		return &engine.ChargeFact{ID: id, Token: token, Charged: cost}
 	case 8:
-		return &engine.OrganizationFact{Policy: cell.OrganizationPolicy{
+		return &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
 			Organization: cell.OrganizationID(tenant), Weight: cell.Weight(cost), Reservation: [2]cell.Rate{rate("reservation"), rate("reservation")},
 			Limit: rate("limit"), Epoch: token.Epoch,
 		}}
@@ -1000,7 +1001,7 @@ func FuzzDecodeEntry(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Apply(1, &engine.Entry{Facts: []engine.Fact{&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme"}}}})
+		s.Apply(1, &engine.Entry{Facts: []engine.Fact{&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme"}}}})
 		s.Apply(2, e)
 		s.Apply(3, again)
 		if err := s.Check(); err != nil {

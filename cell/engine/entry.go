@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Entry is one entry of a cell's log: ordered facts that share a time. Submissions and outcomes
@@ -67,10 +68,10 @@ const (
 )
 
 // PolicyFact opens a tenant's lanes or changes its policy. Its organization, if any, must exist.
-type PolicyFact struct{ Policy cell.TenantPolicy }
+type PolicyFact struct{ Policy tenancy.TenantPolicy }
 
 // OrganizationFact creates an organization or changes its policy.
-type OrganizationFact struct{ Policy cell.OrganizationPolicy }
+type OrganizationFact struct{ Policy tenancy.OrganizationPolicy }
 
 // SubmitFact accepts a job.
 type SubmitFact struct {

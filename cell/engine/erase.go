@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const kindErase factKind = 27
@@ -57,7 +58,7 @@ func (s *State) applyErase(f *EraseFact, a *Applied) Result {
 	}
 	s.flushChanges()
 	s.touchTenant(t)
-	s.setPolicy(t, &cell.TenantPolicy{Tenant: f.Tenant, Epoch: f.Epoch})
+	s.setPolicy(t, &tenancy.TenantPolicy{Tenant: f.Tenant, Epoch: f.Epoch})
 	t.Account, t.Usage, t.estimates, t.spending = cell.TenantAccount{}, nil, estimates{}, nil
 	for _, l := range t.lanes {
 		s.setMode(l, cell.ModeTombstone, f.Epoch, Erasure())

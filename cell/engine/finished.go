@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // jobList is a linked list of jobs in the order in which they finished.
@@ -104,8 +104,8 @@ const trimStepsMax = 4096
 // lanes lose nothing to large ones.
 func (s *State) trimFinished(l *Lane) {
 	terms := &l.Tenant.Policy.Terms
-	jobsMax := terms.Or(cell.TermEndedJobsMax, s.limits.FinishedJobsMax)
-	bytesMax := terms.Or(cell.TermEndedBytesMax, s.limits.FinishedBytesMax)
+	jobsMax := terms.Or(tenancy.TermEndedJobsMax, s.limits.FinishedJobsMax)
+	bytesMax := terms.Or(tenancy.TermEndedBytesMax, s.limits.FinishedBytesMax)
 	for range trimStepsMax {
 		switch {
 		case l.finishedJobs-l.tiers[tierPinned].jobs > jobsMax:

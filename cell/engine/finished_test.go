@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // ends has jobs of tenants end, each with a payload of a kilobyte.
@@ -53,7 +54,7 @@ func TestModestKeepsItsEnds(t *testing.T) {
 	x := &ends{t: t, state: s}
 	floods := []cell.TenantID{"f1", "f2", "f3", "f4", "f5"}
 	for _, id := range append(floods, "modest") {
-		x.apply(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
+		x.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
 	}
 	x.end("modest", 20)
 	for range 20 {
@@ -83,14 +84,14 @@ func TestModestKeepsItsEnds(t *testing.T) {
 // TestEndedTerms gives a tenant bounds of its own in place of the cell's for each lane, below and above them.
 func TestEndedTerms(t *testing.T) {
 	for name, c := range map[string]struct {
-		term       cell.Term
+		term       tenancy.Term
 		value      int64
 		kept, full int64 // jobs, and those of them that are whole
 	}{
 		"none":       {0, 0, 10, 10},
-		"fewer jobs": {cell.TermEndedJobsMax, 4, 4, 4},
-		"more jobs":  {cell.TermEndedJobsMax, 15, 15, 15},
-		"less bytes": {cell.TermEndedBytesMax, 8000, 10, 2},
+		"fewer jobs": {tenancy.TermEndedJobsMax, 4, 4, 4},
+		"more jobs":  {tenancy.TermEndedJobsMax, 15, 15, 15},
+		"less bytes": {tenancy.TermEndedBytesMax, 8000, 10, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			limits := engine.DefaultLimits()
@@ -100,7 +101,7 @@ func TestEndedTerms(t *testing.T) {
 				t.Fatal(err)
 			}
 			x := &ends{t: t, state: s}
-			p := cell.TenantPolicy{Tenant: "a", Weight: 1000, Epoch: 1}
+			p := tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Epoch: 1}
 			if c.term != 0 {
 				p.Terms.Set(c.term, c.value)
 			}

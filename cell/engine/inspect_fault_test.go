@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestInspectionFinds breaks a state in each way that a running cell's check of itself is to find, between two of its steps and before them.
@@ -40,7 +41,7 @@ func TestInspectionFinds(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			facts := []Fact{&PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}}}
+			facts := []Fact{&PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}}}
 			for i := range byte(10) {
 				facts = append(facts, &SubmitFact{
 					ID: cell.JobID{i + 1}, Tenant: "acme", Class: cell.ClassInteractive,

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // inspector inspects a state beside whatever happens to it, over and over.
@@ -32,7 +33,7 @@ func BenchmarkInspect(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	facts := []engine.Fact{&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}}}
+	facts := []engine.Fact{&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault}}}
 	const jobs = 100_000
 	for i := range jobs {
 		f := &engine.SubmitFact{Tenant: "acme", Class: cell.ClassBatch, Spec: engine.Spec{Operation: "op", Key: fmt.Sprint(i), Retention: time.Hour}}

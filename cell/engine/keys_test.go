@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestKeysAtFullRate has a cell take 20,000 submissions a second, each with a key that is only for repeating
@@ -30,7 +31,7 @@ func keysAtFullRate(t testing.TB, window time.Duration, windows int) {
 	}
 	now, index := cell.Instant(1_800_000_000e9), uint64(1)
 	s.Apply(index, &engine.Entry{Time: now, Facts: []engine.Fact{
-		&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "a", Weight: 1000, Epoch: 1}},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Epoch: 1}},
 	}})
 	before := heapBytes()
 	n := uint64(0)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // modelCommandsDefault is how many commands the model test runs unless FAIRLEAD_MODEL_COMMANDS says otherwise.
@@ -138,7 +139,7 @@ func newModelRun(t *rapid.T, seen map[string]int) *modelRun {
 	}
 	r.a.ShelveAll() // and b does not: replicas may differ in that
 	for i := range 2 {
-		r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: cell.TenantPolicy{
+		r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: tenancy.TenantPolicy{
 			Tenant: modelTenant(uint64(i)), Weight: 1000, BacklogJobsMax: 6, BacklogBytesMax: 11_000, Epoch: 3,
 		}})
 	}
@@ -212,7 +213,7 @@ func modelOrganization(i uint64) cell.OrganizationID {
 // rare makes the facts that change bounds and policies.
 func (r *modelRun) rare(d *dice) {
 	if d.one(6) {
-		r.entry.Facts = append(r.entry.Facts, &engine.OrganizationFact{Policy: cell.OrganizationPolicy{
+		r.entry.Facts = append(r.entry.Facts, &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{
 			Organization: modelOrganization(1), Weight: cell.Weight(d.n(3000)), Epoch: cell.Epoch(d.n(5)),
 		}})
 		return
@@ -226,10 +227,10 @@ func (r *modelRun) rare(d *dice) {
 		r.entry.Facts = append(r.entry.Facts, &engine.LimitsFact{Limits: limits})
 		return
 	}
-	r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: cell.TenantPolicy{
+	r.entry.Facts = append(r.entry.Facts, &engine.PolicyFact{Policy: tenancy.TenantPolicy{
 		Tenant: modelTenant([]uint64{0, 1, 3}[d.n(3)]), Weight: cell.Weight(d.n(3000)), BacklogJobsMax: 5 + int64(d.n(4)),
 		BacklogBytesMax: int64(d.n(2)) * 13_000, Epoch: cell.Epoch(2 + d.n(4)), Organization: modelOrganization(max(d.n(8), 5) - 5),
-		Starts: cell.StartRate{Jobs: int64(d.n(6)) - 1, Per: time.Second}, RunningMax: int64(d.n(3)),
+		Starts: tenancy.StartRate{Jobs: int64(d.n(6)) - 1, Per: time.Second}, RunningMax: int64(d.n(3)),
 	}})
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // model is the state machine written down as plainly as possible: slices in the order of acceptance, every sum and every order
@@ -18,7 +19,7 @@ type model struct {
 	limits          engine.Limits
 	time            cell.Instant
 	accepted, ended uint64
-	policies        map[cell.TenantID]cell.TenantPolicy
+	policies        map[cell.TenantID]tenancy.TenantPolicy
 	charged         map[cell.Lane]cell.Cost
 	accounts        map[cell.Lane]cell.LaneAccount
 	tenantAccounts  map[cell.TenantID]cell.TenantAccount
@@ -79,7 +80,7 @@ type modelKey struct {
 
 func newModel(limits engine.Limits, seen map[string]int) *model {
 	return &model{
-		limits: limits, seen: seen, policies: map[cell.TenantID]cell.TenantPolicy{}, charged: map[cell.Lane]cell.Cost{},
+		limits: limits, seen: seen, policies: map[cell.TenantID]tenancy.TenantPolicy{}, charged: map[cell.Lane]cell.Cost{},
 		accounts: map[cell.Lane]cell.LaneAccount{}, tenantAccounts: map[cell.TenantID]cell.TenantAccount{},
 		organizations: map[cell.OrganizationID]*engine.Organization{}, starts: map[cell.TenantID][]cell.Instant{},
 		estimates: map[cell.TenantID][]modelEstimate{}, concurrency: map[modelConcurrency]int64{},

@@ -1,6 +1,9 @@
 package engine
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
 
 // Cursor is the progress of copying a lane to another cell. The zero value is the start.
 type Cursor struct {
@@ -23,7 +26,7 @@ const SeededAll = 1<<64 - 1
 // epoch, or at that epoch if the lane is open or the move is not a later one.
 type StageFact struct {
 	Lane   cell.Lane
-	Policy cell.TenantPolicy // ignored if older than the cell's
+	Policy tenancy.TenantPolicy // ignored if older than the cell's
 	Move   cell.Move
 	Epoch  cell.Epoch
 }

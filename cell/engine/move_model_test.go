@@ -15,6 +15,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestMoves lets the lanes of a tenant go back and forth between two cells by random steps of a driver that loses, repeats and gives up, while jobs
@@ -147,9 +148,9 @@ func newMoveRun(t *rapid.T, seen map[string]int) *moveRun {
 	return r
 }
 
-func (*moveRun) policy(tenant cell.TenantID, epoch cell.Epoch) cell.TenantPolicy {
-	return cell.TenantPolicy{
-		Tenant: tenant, Weight: 1000, Epoch: epoch, Credit: cell.Credit{Max: creditMax}, Starts: cell.StartRate{Jobs: 4, Per: time.Minute},
+func (*moveRun) policy(tenant cell.TenantID, epoch cell.Epoch) tenancy.TenantPolicy {
+	return tenancy.TenantPolicy{
+		Tenant: tenant, Weight: 1000, Epoch: epoch, Credit: tenancy.Credit{Max: creditMax}, Starts: tenancy.StartRate{Jobs: 4, Per: time.Minute},
 	}
 }
 

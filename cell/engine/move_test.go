@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -80,9 +81,9 @@ var (
 	siteMove = cell.Move{Migration: "m", Attempt: 1}
 )
 
-func sitePolicy() cell.TenantPolicy {
-	return cell.TenantPolicy{
-		Tenant: "acme", Weight: 1000, Epoch: 1, Credit: cell.Credit{Max: 1000}, Starts: cell.StartRate{Jobs: 5, Per: time.Minute},
+func sitePolicy() tenancy.TenantPolicy {
+	return tenancy.TenantPolicy{
+		Tenant: "acme", Weight: 1000, Epoch: 1, Credit: tenancy.Credit{Max: 1000}, Starts: tenancy.StartRate{Jobs: 5, Per: time.Minute},
 	}
 }
 
@@ -523,7 +524,7 @@ func TestImportRefused(t *testing.T) {
 		}
 	}
 	b.refused(with(func(f *engine.ImportFact) { f.Records = append(slices.Clone(records), 99, 0, 0, 0, 0) }), engine.ErrFormat)
-	b.must(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
+	b.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
 	taken := &engine.SubmitFact{ID: id, Tenant: "globex", Class: cell.ClassBatch}
 	b.must(taken)
 	b.refused(&good, engine.ErrJobIDTaken)
@@ -535,7 +536,7 @@ func TestImportRefused(t *testing.T) {
 		change(&l)
 		c := newSite(t, l)
 		c.must(siteStage(2))
-		c.must(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
+		c.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
 		c.must(&engine.SubmitFact{ID: cell.JobID{9}, Tenant: "globex", Class: cell.ClassBatch})
 		var limit *cell.LimitError
 		if r := c.do(&good); !errors.As(r.Err, &limit) || limit.Limit != name || limit.Scope != cell.ScopeCell || c.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
@@ -623,7 +624,7 @@ func TestModeCost(t *testing.T) {
 func filledLane(t testing.TB, limits engine.Limits, jobs int) *engine.State {
 	s := newState(t, limits)
 	p := sitePolicy()
-	p.Starts = cell.StartRate{}
+	p.Starts = tenancy.StartRate{}
 	facts := []engine.Fact{&engine.PolicyFact{Policy: p}}
 	for i := range jobs {
 		f := &engine.SubmitFact{ID: cell.JobID{0: 1, 12: byte(i >> 24), 13: byte(i >> 16), 14: byte(i >> 8), 15: byte(i)}, Tenant: "acme", Class: cell.ClassBatch}

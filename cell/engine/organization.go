@@ -5,11 +5,12 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Organization is an organization's state in this cell. Only Apply changes its fields.
 type Organization struct {
-	Policy cell.OrganizationPolicy
+	Policy tenancy.OrganizationPolicy
 	// Account is the organization's scheduler state as of the last charge to one of its tenants.
 	Account cell.OrganizationAccount
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // restored returns the state that a snapshot of the fixture's restores to.
@@ -120,8 +121,8 @@ func TestConcurrencyKeysLeaveNothing(t *testing.T) {
 func TestStarts(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
 	rate := func(jobs int64) {
-		x.must(&engine.PolicyFact{Policy: cell.TenantPolicy{
-			Tenant: "acme", Weight: 1000, Starts: cell.StartRate{Jobs: jobs, Per: time.Minute}, Epoch: 7,
+		x.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{
+			Tenant: "acme", Weight: 1000, Starts: tenancy.StartRate{Jobs: jobs, Per: time.Minute}, Epoch: 7,
 		}})
 	}
 	want := func(seconds ...cell.Instant) {
@@ -239,9 +240,9 @@ func TestResourcesAddUp(t *testing.T) {
 // TestOrganization refuses a tenant of an organization that is not known, and an older record of one.
 func TestOrganization(t *testing.T) {
 	x := newFixture(t, fixtureLimits())
-	tenant := &engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Epoch: 7}}
+	tenant := &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 1000, Epoch: 7}}
 	x.refused(tenant, engine.ErrOrganizationUnknown)
-	o := cell.OrganizationPolicy{Organization: "holding", Weight: 2000, Reservation: [2]cell.Rate{1, 2}, Limit: 9, Epoch: 3}
+	o := tenancy.OrganizationPolicy{Organization: "holding", Weight: 2000, Reservation: [2]cell.Rate{1, 2}, Limit: 9, Epoch: 3}
 	x.must(&engine.OrganizationFact{Policy: o})
 	x.must(tenant)
 	stale := o

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // want fails unless the job is in the state.
@@ -325,7 +326,7 @@ func TestRetentionFreesMemory(t *testing.T) {
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
 	}
-	apply(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Epoch: 7}})
+	apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7}})
 	round := func(i int) {
 		x.number(i)
 		x.now += second / 10
@@ -468,7 +469,7 @@ func TestBacklogBounds(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 10_000, 1<<30, 10_000
 	x := newFixture(t, limits)
-	x.must(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogJobsMax: 500}})
+	x.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogJobsMax: 500}})
 	for i := range 500 {
 		x.number(i)
 		x.must(x.submission())
@@ -497,7 +498,7 @@ func TestByteAndCellBounds(t *testing.T) {
 	limits := fixtureLimits()
 	limits.LiveJobsMax, limits.LiveBytesMax, limits.KeyRecordsMax = 3, 4000, 2
 	x := newFixture(t, limits)
-	x.must(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogBytesMax: 2000}})
+	x.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Epoch: 7, BacklogBytesMax: 2000}})
 	f := x.submission()
 	setPayloadBytes(&f.Spec, 2001-f.Spec.Bytes()+2) // one too many
 	want := engine.NeverFits("backlog_bytes_max", 2001, 2000)
@@ -630,7 +631,7 @@ func TestExtremes(t *testing.T) {
 			o.Charged, o.WakeAt = cell.Cost(v), cell.Instant(w)
 			x.do(o)
 			x.do(&engine.CancelFact{ID: x.id, Tenant: "acme", Charged: cell.Cost(w)})
-			x.do(&engine.PolicyFact{Policy: cell.TenantPolicy{
+			x.do(&engine.PolicyFact{Policy: tenancy.TenantPolicy{
 				Tenant: "acme", Weight: cell.Weight(v), BacklogJobsMax: w, BacklogBytesMax: v, Epoch: math.MaxUint64,
 			}})
 			x.number(2)

@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/fairlead/fairlead/cell"
+import "github.com/fairlead/fairlead/cell/tenancy"
 
 // An encrypted payload is PayloadData whose content type is sealedMark, followed by the original
 // kind and content type. The gateway rejects control characters in content types, so callers cannot
@@ -54,7 +54,7 @@ func (c Content) Payload() Payload {
 // sentBytes returns a payload's size before encryption, which quotas use.
 func sentBytes(data, media []byte) int {
 	if sealed(media) {
-		return max(0, len(data)-cell.SealedOverheadBytes)
+		return max(0, len(data)-tenancy.SealedOverheadBytes)
 	}
 	return len(data)
 }

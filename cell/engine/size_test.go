@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The bounds are size classes of Go's allocator: a word beyond one would cost every job 16 or 32
@@ -24,7 +25,7 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 	before := heapBytes()
 	for i := range tenants {
 		id := cell.TenantID(fmt.Sprint("tenant-", i))
-		c.apply(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
+		c.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
 	}
 	each := (heapBytes() - before) / tenants
 	if t.Logf("an idle tenant takes %d bytes", each); each > 1100 || c.s.TenantCount() < tenants {

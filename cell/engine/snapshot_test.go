@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // crowd is a state with many jobs, for what has to hold at size.
@@ -35,7 +36,7 @@ func newCrowd(t testing.TB, n uint64) *crowd {
 	}
 	c := &crowd{t: t, s: s, now: start, size: n}
 	for i := range uint64(4) {
-		c.apply(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: crowdTenant(i), Weight: 1000, Epoch: 1}})
+		c.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: crowdTenant(i), Weight: 1000, Epoch: 1}})
 	}
 	for from := uint64(0); from < n; from += 1000 {
 		var facts []engine.Fact
@@ -109,9 +110,9 @@ func (c *crowd) churn(round uint64) int {
 		&engine.ChargeFact{ID: crowdID(at(4)), Token: engine.Token{Epoch: 1, Attempt: 1, Nonce: at(4)}, Charged: 50},
 		c.outcome(at(4), 1, engine.OutcomeFailure),
 		&engine.CancelFact{ID: crowdID(at(5)), Tenant: crowdTenant(at(5))},
-		&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: crowdTenant(round), Weight: cell.Weight(round), Epoch: 1}},
-		&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: cell.TenantID("new-" + crowdID(round).String()), Epoch: 1}},
-		&engine.OrganizationFact{Policy: cell.OrganizationPolicy{Organization: cell.OrganizationID("new-" + crowdID(round%99).String())}},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: crowdTenant(round), Weight: cell.Weight(round), Epoch: 1}},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: cell.TenantID("new-" + crowdID(round).String()), Epoch: 1}},
+		&engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{Organization: cell.OrganizationID("new-" + crowdID(round%99).String())}},
 	)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // importBytesMax is cellserver.ImportBytesMax.
@@ -15,7 +16,7 @@ const importBytesMax = 3 << 20
 func TestEveryBudgetKeyMigrates(t *testing.T) {
 	const now = cell.Instant(1_800_000_000 * time.Second)
 	lane, move := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, cell.Move{Migration: "m", Attempt: 1}
-	policy := cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}
+	policy := tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}
 	apply := func(s *State, f Fact) {
 		t.Helper()
 		r := s.Apply(s.Index()+1, &Entry{Time: now, Facts: []Fact{f}}).Results[0]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/slab"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // State is the result of applying a cell's log. The package documentation lists its invariants.
@@ -60,7 +61,7 @@ type State struct {
 
 	posting map[*Lane]struct{} // lanes with callbacks that are due
 
-	planSchedules map[cell.PlanSchedules]cell.PlanSchedules // see internPlanSchedules
+	planSchedules map[tenancy.PlanSchedules]tenancy.PlanSchedules // see internPlanSchedules
 
 	tracked    []*Lane          // unordered
 	trackings  uint64           // trackers created since the process started

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -48,7 +49,7 @@ func newFixture(t testing.TB, limits engine.Limits, tenants ...cell.TenantID) *f
 	}
 	x := &fixture{t: t, s: s, model: newModel(limits, map[string]int{}), now: start, id: cell.JobID{15: 1}, key: "k"}
 	for _, tenant := range append([]cell.TenantID{"acme", "globex"}, tenants...) {
-		x.do(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: tenant, Weight: 1000, Epoch: 7}})
+		x.do(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: tenant, Weight: 1000, Epoch: 7}})
 	}
 	return x
 }
@@ -271,13 +272,13 @@ func tableCommands() commandSet {
 		c.fact("retry"+by, func(x *fixture) engine.Fact { return &engine.RetryFact{ID: x.id, Tenant: tenant} })
 	}
 	c.fact("policy", func(*fixture) engine.Fact {
-		return &engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Weight: 5, Epoch: 8}}
+		return &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Weight: 5, Epoch: 8}}
 	})
 	c.fact("policy of an organization there is not", func(*fixture) engine.Fact {
-		return &engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 5, Epoch: 8}}
+		return &engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "acme", Organization: "holding", Weight: 5, Epoch: 8}}
 	})
 	c.fact("organization", func(*fixture) engine.Fact {
-		return &engine.OrganizationFact{Policy: cell.OrganizationPolicy{Organization: "holding", Weight: 5, Epoch: 1}}
+		return &engine.OrganizationFact{Policy: tenancy.OrganizationPolicy{Organization: "holding", Weight: 5, Epoch: 1}}
 	})
 	c.fact("limits", func(*fixture) engine.Fact {
 		l := fixtureLimits()

@@ -6,11 +6,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Tenant is a tenant's state in this cell. Only Apply changes its fields.
 type Tenant struct {
-	Policy cell.TenantPolicy
+	Policy tenancy.TenantPolicy
 	// Account is the tenant's limit and credit state as of its last charge.
 	Account cell.TenantAccount
 	// Usage is its consumption of rate limits and quotas, or nil if it never had any.
@@ -112,7 +113,7 @@ func (s *State) Tenants() []*Tenant {
 }
 
 // startsKept returns the number of start times to keep for the tenant.
-func startsKept(t *Tenant) int { return int(min(max(0, t.Policy.Starts.Jobs), cell.StartsMax)) }
+func startsKept(t *Tenant) int { return int(min(max(0, t.Policy.Starts.Jobs), tenancy.StartsMax)) }
 
 // starts holds a tenant's recent start times. It becomes a ring buffer once full.
 type starts struct {

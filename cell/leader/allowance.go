@@ -6,6 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // allowance is a tenant's rate limit and quota state in the entry being sealed. Each entry starts
@@ -82,7 +83,7 @@ func (l *Leader) checkAllowance(s *Submit, b *laneState, f *engine.SubmitFact) e
 // spendAllowance counts an accepted job and records the limits that it exceeded.
 func (l *Leader) spendAllowance(s *Submit, b *laneState, f *engine.SubmitFact) {
 	d, t := &l.draft, l.state.Tenant(f.Tenant)
-	if t.Policy.Terms.Of(cell.TermObserve) != 0 {
+	if t.Policy.Terms.Of(tenancy.TermObserve) != 0 {
 		held := holds(t.Lane(f.Class))
 		held.add(b.growth)
 		if f.Spec.Key == "" {

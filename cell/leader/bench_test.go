@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // benchCell is a cell that commits at once.
@@ -33,7 +34,7 @@ func newBenchCell(b *testing.B, tenants int) *benchCell {
 	}
 	p := &Policy{}
 	for i := range tenants {
-		p.Policies = append(p.Policies, cell.TenantPolicy{Tenant: tenantName(i), Weight: 1000, Epoch: 1})
+		p.Policies = append(p.Policies, tenancy.TenantPolicy{Tenant: tenantName(i), Weight: 1000, Epoch: 1})
 	}
 	c.lead.Enqueue(&Call{Policy: p})
 	c.drive()

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 )
 
@@ -165,7 +166,7 @@ func (l *Leader) BudgetHolders(id cell.BudgetID, also cell.TenantID) []budget.Ho
 // CheckBudgets returns a *cell.FieldError for a new job that names a budget which its tenant may
 // not use or which does not exist, or more units than its tenant can have: that job would never
 // start.
-func CheckBudgets(state *engine.State, p *cell.TenantPolicy, budgets cell.Units) error {
+func CheckBudgets(state *engine.State, p *tenancy.TenantPolicy, budgets cell.Units) error {
 	for name, units := range budgets.All() {
 		id, key := cell.SplitBudgetKey(name)
 		if !p.Budgets.Allows(id) {

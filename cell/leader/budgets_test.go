@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // budgetWorld has two tenants, and all of a budget on the operation that workers offer.
@@ -19,7 +20,7 @@ func budgetWorld(t *testing.T, limit string, seed uint64) *world {
 	w := newWorld(t, cfg, engine.DefaultLimits(), seed)
 	w.unchecked = true // its checks at rest know no budgets
 	for _, id := range []cell.TenantID{"a", "b"} {
-		w.tenant(cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
+		w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
 	}
 	w.share(1, limit)
 	return w

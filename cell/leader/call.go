@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // ErrPollReplaced is returned to a poll when its session polls again, which means that the worker
@@ -115,8 +116,8 @@ type Retry struct {
 // applied first. A policy that does not fit alongside the cell's other guarantees is rejected in
 // its result, with the numbers.
 type Policy struct {
-	Organizations []cell.OrganizationPolicy
-	Policies      []cell.TenantPolicy
+	Organizations []tenancy.OrganizationPolicy
+	Policies      []tenancy.TenantPolicy
 	Results       []engine.Result // one for each organization, then one for each tenant
 
 	next int

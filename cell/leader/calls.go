@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // sealResult is a call's progress in the entry being sealed.
@@ -504,7 +505,7 @@ func (l *Leader) sealPolicy(c *Call, p *Policy, part int) sealResult {
 // prepareOrganizationPolicy applies an organization's policy to the scheduler ahead of the commit.
 // It returns the fact to seal, or else a result. It returns false if the policy must wait for the
 // next entry.
-func (l *Leader) prepareOrganizationPolicy(p *cell.OrganizationPolicy) (engine.Fact, engine.Result, bool) {
+func (l *Leader) prepareOrganizationPolicy(p *tenancy.OrganizationPolicy) (engine.Fact, engine.Result, bool) {
 	d := &l.draft
 	if _, taken := d.organizations[p.Organization]; taken {
 		return nil, engine.Result{}, false
@@ -525,7 +526,7 @@ func (l *Leader) prepareOrganizationPolicy(p *cell.OrganizationPolicy) (engine.F
 }
 
 // prepareTenantPolicy is prepareOrganizationPolicy for a tenant.
-func (l *Leader) prepareTenantPolicy(p *cell.TenantPolicy) (engine.Fact, engine.Result, bool) {
+func (l *Leader) prepareTenantPolicy(p *tenancy.TenantPolicy) (engine.Fact, engine.Result, bool) {
 	d := &l.draft
 	if _, taken := d.tenants[p.Tenant]; taken {
 		return nil, engine.Result{}, false

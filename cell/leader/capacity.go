@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // This file divides the cell's backlog capacity. A lane may hold a multiple of the free capacity,
@@ -167,8 +168,8 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 		}
 	}
 	held := l.held(lane, b, organization)
-	most := policy.Terms.Of(cell.TermKeysMax)
-	enforced := most != 0 && !policy.Terms.Observes(cell.LimitKeys)
+	most := policy.Terms.Of(tenancy.TermKeysMax)
+	enforced := most != 0 && !policy.Terms.Observes(tenancy.LimitKeys)
 	if enforced && more.keys != 0 && held.lane.keys+more.keys > most {
 		return &cell.LimitError{
 			Limit: "keys_max", Scope: cell.ScopeLane, Value: held.lane.keys + more.keys, Bound: most,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // roomCell is a leader with its state, without workers: what is taken stays.
@@ -65,9 +66,9 @@ func (c *roomCell) entry() []*Call {
 
 func (c *roomCell) tenant(id cell.TenantID, organization cell.OrganizationID, weight cell.Weight) {
 	c.tb.Helper()
-	p := &Policy{Policies: []cell.TenantPolicy{{Tenant: id, Organization: organization, Weight: weight, Epoch: 1}}}
+	p := &Policy{Policies: []tenancy.TenantPolicy{{Tenant: id, Organization: organization, Weight: weight, Epoch: 1}}}
 	if organization != "" {
-		p.Organizations = []cell.OrganizationPolicy{{Organization: organization, Weight: cell.WeightDefault, Epoch: 1}}
+		p.Organizations = []tenancy.OrganizationPolicy{{Organization: organization, Weight: cell.WeightDefault, Epoch: 1}}
 	}
 	c.do(&Call{Policy: p})
 	for _, r := range p.Results {
@@ -242,9 +243,9 @@ func TestLoneFlood(t *testing.T) {
 func TestKeysOfATenant(t *testing.T) {
 	c := newRoomCell(t, roomLimits())
 	c.tenant("a", "", cell.WeightDefault)
-	p := cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 2}
-	p.Terms.Set(cell.TermKeysMax, 10)
-	c.do(&Call{Policy: &Policy{Policies: []cell.TenantPolicy{p}}})
+	p := tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 2}
+	p.Terms.Set(tenancy.TermKeysMax, 10)
+	c.do(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{p}}})
 	lane := cell.Lane{Tenant: "a", Class: cell.ClassBatch}
 	if n, err := c.submit(lane, 9, nil, true); n != 9 || err != nil {
 		t.Fatalf("%d of 9 are taken: %v", n, err)

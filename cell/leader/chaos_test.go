@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -82,7 +83,7 @@ func chaos(t *testing.T, seed uint64, gentle bool) *world {
 	if seed%2 == 1 {
 		c.deal = rand.New(rand.NewPCG(seed, 3))
 	}
-	w.organization(cell.OrganizationPolicy{Organization: "holding", Weight: 1000})
+	w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 	for _, name := range []cell.TenantID{"a", "b", "c", "d"} {
 		w.tenant(c.policy(name))
 	}
@@ -163,10 +164,10 @@ func (c *chaosRun) step() {
 }
 
 // policy makes something that a tenant may be promised. What does not fit beside the other tenants' is refused, which is right too.
-func (c *chaosRun) policy(tenant cell.TenantID) cell.TenantPolicy {
+func (c *chaosRun) policy(tenant cell.TenantID) tenancy.TenantPolicy {
 	rng := c.rng
 	c.epoch++
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: tenant, Weight: cell.Weight(1000 * rng.IntN(4)), BacklogJobsMax: 40 * rng.Int64N(3), Epoch: c.epoch,
 	}
 	if c.deal != nil {
@@ -183,13 +184,13 @@ func (c *chaosRun) policy(tenant cell.TenantID) cell.TenantPolicy {
 		p.Limit = p.Reservation[0] + p.Reservation[1] + cell.Unit/5 + rate(3)
 	}
 	if rng.IntN(4) == 0 {
-		p.Credit = cell.Credit{Max: cell.Cost(1 + rate(20)), Refill: rate(2), Extra: 1 + rate(3)}
+		p.Credit = tenancy.Credit{Max: cell.Cost(1 + rate(20)), Refill: rate(2), Extra: 1 + rate(3)}
 	}
 	if rng.IntN(4) == 0 {
 		p.RunningMax = 1 + rng.Int64N(5)
 	}
 	if rng.IntN(5) == 0 {
-		p.Starts = cell.StartRate{Jobs: 1 + rng.Int64N(4), Per: time.Duration(1+rng.IntN(5)) * time.Second}
+		p.Starts = tenancy.StartRate{Jobs: 1 + rng.Int64N(4), Per: time.Duration(1+rng.IntN(5)) * time.Second}
 	}
 	return p
 }
@@ -202,7 +203,7 @@ func (c *chaosRun) promise() {
 		return
 	}
 	c.epoch++
-	p := cell.OrganizationPolicy{Organization: "holding", Weight: cell.Weight(rng.IntN(3000)), Epoch: c.epoch}
+	p := tenancy.OrganizationPolicy{Organization: "holding", Weight: cell.Weight(rng.IntN(3000)), Epoch: c.epoch}
 	if rng.IntN(2) == 0 {
 		p.Reservation = [2]cell.Rate{cell.Rate(rng.Int64N(4 * cell.Unit)), cell.Rate(rng.Int64N(4 * cell.Unit))}
 	}
@@ -313,7 +314,7 @@ func (c *chaosRun) settle() {
 	w.loseEntry = 0
 	for _, name := range []cell.TenantID{"a", "b", "c", "d"} { // what starves by its limit, or has no weight, would take long
 		c.epoch++
-		w.tenant(cell.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: c.epoch})
+		w.tenant(tenancy.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: c.epoch})
 	}
 	for _, k := range w.workers {
 		k.drain()

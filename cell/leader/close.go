@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // sealClose closes a batch and accepts its follow-up jobs in one entry, or rejects the whole call.
@@ -84,7 +85,7 @@ func (l *Leader) checkFollowersAlone(s *Submit, closing *engine.BatchFact) error
 			callbacks++
 		}
 	}
-	operationsMax := lane.Tenant.Policy.Terms.Or(cell.TermOperationsMax, l.cfg.OperationsMax)
+	operationsMax := lane.Tenant.Policy.Terms.Or(tenancy.TermOperationsMax, l.cfg.OperationsMax)
 	if n := int64(len(operations)); n > operationsMax {
 		return engine.NeverFits("operations_max", n, operationsMax)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // DeadlineError is returned when a job would probably expire before its turn comes.
@@ -30,8 +31,8 @@ func (l *Leader) checkDeadline(s *Submit, b *laneState, f *engine.SubmitFact) er
 		return nil
 	}
 	terms := &l.state.Tenant(f.Tenant).Policy.Terms
-	policy := terms.Of(cell.TermDeadlinePolicy)
-	if policy == cell.DeadlineAccept {
+	policy := terms.Of(tenancy.TermDeadlinePolicy)
+	if policy == tenancy.DeadlineAccept {
 		return nil
 	}
 	now := l.draft.entry.Time
@@ -41,8 +42,8 @@ func (l *Leader) checkDeadline(s *Submit, b *laneState, f *engine.SubmitFact) er
 		return nil
 	}
 	late := &DeadlineError{Outlook: outlook, Left: left}
-	if policy == cell.DeadlineRefuse {
-		if !terms.Observes(cell.LimitDeadline) {
+	if policy == tenancy.DeadlineRefuse {
+		if !terms.Observes(tenancy.LimitDeadline) {
 			return late
 		}
 		s.DeadlinesObserved++

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/tally"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Reason explains why a job is not running.
@@ -516,7 +517,7 @@ func until(at, now cell.Instant) string {
 }
 
 // holders returns the class's oldest leases on the cell's workers that run the tenant's jobs.
-func (l *Leader) holders(p *cell.TenantPolicy, c cell.Class) []cell.JobID {
+func (l *Leader) holders(p *tenancy.TenantPolicy, c cell.Class) []cell.JobID {
 	var leases []*lease
 	for _, le := range l.leases.heap {
 		if le.laneState.lane.Class == c && !le.private && l.serves(le.session, p) {

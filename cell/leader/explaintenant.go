@@ -6,6 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TenantExplanation describes a tenant's guarantees, its usage, and why its next jobs are waiting.
@@ -59,7 +60,7 @@ func (l *Leader) ExplainTenant(now cell.Instant, id cell.TenantID) (TenantExplan
 func (l *Leader) CostUnit() string { return l.cfg.Costing.UnitName() }
 
 // OrganizationUse returns an organization's usage and demand in this cell.
-func (l *Leader) OrganizationUse(o *engine.Organization, now cell.Instant) cell.OrganizationUse {
+func (l *Leader) OrganizationUse(o *engine.Organization, now cell.Instant) tenancy.OrganizationUse {
 	jobs, _ := o.Live()
 	return l.sched.OrganizationUse(o.Policy.Organization, now, jobs)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // result is what came of one bulk tenant beside nineteen quiet ones, in milliseconds.
@@ -29,7 +30,7 @@ func bulkBesideQuiet(t *testing.T, policy sched.Policy, run time.Duration) resul
 		names = append(names, cell.TenantID("q"+string(rune('a'+c))))
 	}
 	for _, n := range names {
-		w.tenant(cell.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
+		w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 	}
 	w.run(w.now)
 	var jobs []job
@@ -113,7 +114,7 @@ func TestQuietWaitsOneRound(t *testing.T) {
 	for _, loud := range []int{1, 5} {
 		w := newWorld(t, testConfig(), engine.DefaultLimits(), 7)
 		for _, n := range []cell.TenantID{"a", "b", "c", "d", "e", "quiet"} {
-			w.tenant(cell.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
+			w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 		}
 		w.run(w.now)
 		flood := func(tenant cell.TenantID, n int) {
@@ -147,7 +148,7 @@ func TestOverrunIsCharged(t *testing.T) {
 	}{"under": {10_000, 100 * time.Second}, "over": {500_000_000, 3 * time.Second}, "unknown": {0, 20 * time.Second}} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, testConfig(), engine.DefaultLimits(), 3)
-			w.tenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+			w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 			w.run(w.now)
 			p := w.submit(job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}, spec: engine.Spec{Cost: c.cost}})[0]
 			w.worker("w", 1, 0).start()
@@ -178,7 +179,7 @@ func TestUnderDeclaring(t *testing.T) {
 			w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
 			used := map[cell.TenantID]time.Duration{}
 			for _, n := range []cell.TenantID{"liar", "honest"} {
-				w.tenant(cell.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
+				w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 				cost := cell.Cost(500_000)
 				if n == "liar" {
 					cost /= 10
@@ -212,7 +213,7 @@ func TestUnderDeclaring(t *testing.T) {
 func TestDebtShrinks(t *testing.T) {
 	w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
 	for _, n := range []cell.TenantID{"a", "b"} {
-		w.tenant(cell.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
+		w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 	}
 	w.worker("w", 1, 0).start()
 	w.run(w.now)
@@ -290,7 +291,7 @@ func TestRetryBudget(t *testing.T) {
 	for name, contended := range map[string]bool{"contended": true, "alone": false} {
 		w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
 		for _, n := range []cell.TenantID{"bad", "good"} {
-			w.tenant(cell.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
+			w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 		}
 		w.run(w.now)
 		if contended {
@@ -329,7 +330,7 @@ func TestFullBacklogSaysWhen(t *testing.T) {
 		"slow, bytes": {600 * 700, time.Second, 4 * time.Second, 15 * time.Second},
 	} {
 		w := newWorld(t, testConfig(), engine.DefaultLimits(), 5)
-		w.tenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600, BacklogBytesMax: c.bytes})
+		w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, BacklogJobsMax: 600, BacklogBytesMax: c.bytes})
 		w.run(w.now)
 		w.worker("w", 4, 0).start()
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: c.run}}
@@ -354,7 +355,7 @@ func TestJobsThatTakeNoTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
 			for _, n := range []cell.TenantID{"noisy", "quiet"} {
-				w.tenant(cell.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
+				w.tenant(tenancy.TenantPolicy{Tenant: n, Weight: cell.WeightDefault})
 			}
 			w.run(w.now)
 			jobs := make([]job, 5000)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // waitingState returns a state in which so many jobs wait, spread over so many tenants.
@@ -21,7 +22,7 @@ func waitingState(tb testing.TB, tenants, jobs int) *engine.State {
 	var items benchCell
 	for n := range tenants + jobs {
 		if n < tenants {
-			p := cell.TenantPolicy{Tenant: tenantName(n), Weight: 1000, Epoch: 1}
+			p := tenancy.TenantPolicy{Tenant: tenantName(n), Weight: 1000, Epoch: 1}
 			facts = append(facts, &engine.PolicyFact{Policy: p})
 		} else {
 			f := items.item(n/100%tenants, false)
@@ -45,7 +46,7 @@ func TestStepsAreSmall(t *testing.T) {
 	facts := make([]engine.Fact, each)
 	for n := range facts {
 		id := cell.OrganizationID(fmt.Sprint("o", n))
-		p := cell.OrganizationPolicy{Organization: id, Weight: 1000, Epoch: 1}
+		p := tenancy.OrganizationPolicy{Organization: id, Weight: 1000, Epoch: 1}
 		facts[n] = &engine.OrganizationFact{Policy: p}
 	}
 	state.Apply(state.Index()+1, &engine.Entry{Time: state.Time(), Facts: facts})

@@ -7,13 +7,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // A grant that fills a reservation releases the slot that other workers held for it. That slot must
 // not wait for another commit.
 func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 	w := handlersWorld(t, 1, "flood")
-	w.tenant(cell.TenantPolicy{
+	w.tenant(tenancy.TenantPolicy{
 		Tenant: "reserved", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{2 * cell.Unit},
 	})
 	w.worker("w", 4, 0).start()

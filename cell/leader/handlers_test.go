@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // crash kills the worker, and starts another in its place if it has a supervisor.
@@ -80,7 +81,7 @@ func handlersWorld(t *testing.T, seed uint64, tenants ...cell.TenantID) *world {
 	w.commit = func() time.Duration { return 2 * time.Millisecond }
 	w.idleAllowed = true
 	for _, id := range tenants {
-		w.tenant(cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
+		w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
 	}
 	w.runFor(time.Second)
 	return w
@@ -127,7 +128,7 @@ func TestNewcomersStartBesideIteratingJobs(t *testing.T) {
 			w.sdkWorker("w2", c.slots/2)
 			add := func(name string, i int) cell.TenantID {
 				id := cell.TenantID(fmt.Sprint(name, i))
-				w.tenant(cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
+				w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
 				w.runFor(10 * time.Millisecond)
 				return id
 			}
@@ -167,26 +168,26 @@ func TestNewcomersStartBesideIteratingJobs(t *testing.T) {
 }
 
 func TestYieldsEndAtTheFairShare(t *testing.T) {
-	plain := func(id cell.TenantID) cell.TenantPolicy {
-		return cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault}
+	plain := func(id cell.TenantID) tenancy.TenantPolicy {
+		return tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault}
 	}
 	heavy, reserved, member, colleague := plain("B"), plain("A"), plain("B"), plain("C")
 	heavy.Weight *= 3
 	reserved.Reservation[cell.ClassInteractive.Index()] = 8e6
 	member.Organization, colleague.Organization = "O", "O"
 	for name, c := range map[string]struct {
-		tenants []cell.TenantPolicy
+		tenants []tenancy.TenantPolicy
 
 		keeps int // of A's 12 slots
 	}{
-		"equal weights": {tenants: []cell.TenantPolicy{plain("A"), plain("B")}, keeps: 6},
-		"weights":       {tenants: []cell.TenantPolicy{plain("A"), heavy}, keeps: 3},
-		"reservation":   {tenants: []cell.TenantPolicy{reserved, plain("B")}, keeps: 10},
-		"organization":  {tenants: []cell.TenantPolicy{plain("A"), member, colleague}, keeps: 6},
+		"equal weights": {tenants: []tenancy.TenantPolicy{plain("A"), plain("B")}, keeps: 6},
+		"weights":       {tenants: []tenancy.TenantPolicy{plain("A"), heavy}, keeps: 3},
+		"reservation":   {tenants: []tenancy.TenantPolicy{reserved, plain("B")}, keeps: 10},
+		"organization":  {tenants: []tenancy.TenantPolicy{plain("A"), member, colleague}, keeps: 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := handlersWorld(t, 1)
-			w.organization(cell.OrganizationPolicy{Organization: "O", Weight: cell.WeightDefault})
+			w.organization(tenancy.OrganizationPolicy{Organization: "O", Weight: cell.WeightDefault})
 			for _, p := range c.tenants {
 				w.runFor(time.Second)
 				w.tenant(p)
@@ -222,7 +223,7 @@ func TestJobsWithDeadlinesAreNotAskedToYield(t *testing.T) {
 
 func TestCheckpointsHaveLimits(t *testing.T) {
 	w := handlersWorld(t, 1)
-	w.tenant(cell.TenantPolicy{Tenant: "A", Weight: cell.WeightDefault, BacklogBytesMax: 1200})
+	w.tenant(tenancy.TenantPolicy{Tenant: "A", Weight: cell.WeightDefault, BacklogBytesMax: 1200})
 	k := w.sdkWorker("w", 1)
 	w.runFor(time.Second)
 	w.submitMany(2, plan{tenant: "A", run: time.Hour}, engine.Spec{})

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -27,7 +28,7 @@ type incident struct {
 
 // stream is a tenant's jobs, which arrive at random.
 type stream struct {
-	policy cell.TenantPolicy
+	policy tenancy.TenantPolicy
 	spec   engine.Spec
 	slots  float64 // that they would keep busy
 }
@@ -109,12 +110,12 @@ func newIncident(t *testing.T, seed uint64) *incident {
 		w.worker(fmt.Sprint("w", n), slots, prefetch).start()
 		x.slots += float64(slots)
 	}
-	w.tenant(cell.TenantPolicy{Tenant: culprit, Weight: cell.WeightDefault})
+	w.tenant(tenancy.TenantPolicy{Tenant: culprit, Weight: cell.WeightDefault})
 	sum := 0.0
 	for n := range 3 + w.rng.IntN(10) {
 		weight := cell.WeightDefault * cell.Weight(1+w.rng.IntN(2))
 		s := &stream{slots: float64(weight) * x.between(0.7, 1.3)}
-		s.policy = cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: weight}
+		s.policy = tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: weight}
 		x.streams, sum = append(x.streams, s), sum+s.slots
 	}
 	x.streams[0].policy.Tenant = victim
@@ -193,12 +194,12 @@ func (x *incident) limit() {
 	case 1:
 		p.Limit = cell.Rate(half * cell.Unit)
 	case 2:
-		p.Starts = cell.StartRate{Jobs: int64(10 * half), Per: 10 * x.usual}
+		p.Starts = tenancy.StartRate{Jobs: int64(10 * half), Per: 10 * x.usual}
 	case 3:
 		s.spec.Keys = []cell.ConcurrencyKey{{Key: "k", Max: max(1, int64(half))}}
 	default:
 		p.Organization = "o"
-		x.organization(cell.OrganizationPolicy{
+		x.organization(tenancy.OrganizationPolicy{
 			Organization: "o", Weight: p.Weight, Limit: cell.Rate(half * cell.Unit),
 		})
 	}
@@ -208,7 +209,7 @@ func (x *incident) limit() {
 
 // longJobs are of the usual operation, so they pass for short ones until they hold the slots.
 func (x *incident) longJobs() {
-	s := &stream{policy: cell.TenantPolicy{Tenant: culprit}}
+	s := &stream{policy: tenancy.TenantPolicy{Tenant: culprit}}
 	x.sendJobs(s, x.slots*x.between(1, 3), x.seconds(20, 90))
 	x.pass(x.lasts)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestFullOfKeys: whoever has as many keys as it may is told when the next one expires, whether the
@@ -22,9 +23,9 @@ func TestFullOfKeys(t *testing.T) {
 			c := newRoomCell(t, limits)
 			c.tenant("a", "", cell.WeightDefault)
 			if own {
-				p := cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 2}
-				p.Terms.Set(cell.TermKeysMax, 10)
-				c.do(&Call{Policy: &Policy{Policies: []cell.TenantPolicy{p}}})
+				p := tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 2}
+				p.Terms.Set(tenancy.TermKeysMax, 10)
+				c.do(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{p}}})
 			}
 			lane := cell.Lane{Tenant: "a", Class: cell.ClassBatch}
 			first := c.ids + 1

@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Most events are counted when they are sealed. If their entry is lost, this leader and its
@@ -184,7 +185,7 @@ func (l *Leader) measureApplied(d *flight, a *engine.Applied) {
 // sampler implements measure.Source for a leader.
 type sampler struct{ l *Leader }
 
-func (s sampler) Objective(id cell.Lane) cell.Objective {
+func (s sampler) Objective(id cell.Lane) tenancy.Objective {
 	defaults := s.l.cfg.Measure.Objectives
 	if t := s.l.state.Tenant(id.Tenant); t != nil {
 		return t.Policy.Terms.Objective(id.Class, defaults)
@@ -192,7 +193,7 @@ func (s sampler) Objective(id cell.Lane) cell.Objective {
 	return defaults[id.Class.Index()]
 }
 
-func (s sampler) Plan(id cell.TenantID) cell.PlanID {
+func (s sampler) Plan(id cell.TenantID) tenancy.PlanID {
 	if t := s.l.state.Tenant(id); t != nil {
 		return t.Policy.Plan
 	}
@@ -203,7 +204,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	l := s.l
 	lane := l.state.Lane(id)
 	if lane == nil {
-		return measure.LaneSample{Policy: &cell.TenantPolicy{}}
+		return measure.LaneSample{Policy: &tenancy.TenantPolicy{}}
 	}
 	b := l.laneState(id)
 	running := time.Duration(cell.Instant(b.use.running)*now - b.use.began)
@@ -216,7 +217,7 @@ func (s sampler) Lane(now cell.Instant, id cell.Lane) measure.LaneSample {
 	}
 	b.use.sampled += x.SlotTime
 	if !ownsLeases(lane.Mode) {
-		x.Policy = &cell.TenantPolicy{Terms: x.Policy.Terms} // it has no claim on this cell
+		x.Policy = &tenancy.TenantPolicy{Terms: x.Policy.Terms} // it has no claim on this cell
 		return x
 	}
 	if o := l.state.Organization(x.Policy.Organization); o != nil {
@@ -244,7 +245,7 @@ func (s sampler) Cell(now cell.Instant) measure.CellSample {
 		Slots: l.liveSlots(now), SlotTime: l.sched.SlotTime(), ByUnit: l.cfg.Costing.ByUnit,
 		Silent: l.silentSlots(now), ShortMax: l.sched.ShortMax(),
 		Offers: l.sampleOffers(now),
-		Policy: func(id cell.TenantID) cell.TenantPolicy { return l.state.Tenant(id).Policy },
+		Policy: func(id cell.TenantID) tenancy.TenantPolicy { return l.state.Tenant(id).Policy },
 	}
 	for i, c := range cell.Classes() {
 		x.Nominal[i] = l.sched.Use(c).Nominal

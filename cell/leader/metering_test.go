@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // meteredWorld is budgetWorld at level 7. Without a limit it has no budget.
@@ -16,7 +17,7 @@ func meteredWorld(t *testing.T, limit string) *world {
 	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
 	for _, id := range []cell.TenantID{"a", "b"} {
-		w.tenant(cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
+		w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault})
 	}
 	if limit != "" {
 		w.share(1, limit)
@@ -108,7 +109,7 @@ func TestRetryNeedsItsBudgets(t *testing.T) {
 	p := w.submit(j)[0]
 	w.runFor(time.Millisecond)
 	w.call(&Call{Cancel: &Cancel{Tenant: "a", JobID: p.id}}, func() {})
-	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Budgets: cell.None, Epoch: 9})
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Budgets: tenancy.None, Epoch: 9})
 	w.runFor(time.Millisecond)
 	x := &Retry{Tenant: "a", JobID: p.id}
 	w.call(&Call{Retry: x}, func() {})

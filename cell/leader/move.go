@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Move logs one step of a lane's migration: a StageFact, ModeFact, TrackFact, ImportFact, WipeFact
@@ -83,7 +84,7 @@ func (l *Leader) sealModeChange() bool {
 
 // prepareStagedPolicy applies a staged tenant's policy to the scheduler ahead of the commit, unless
 // the state has a later one.
-func (l *Leader) prepareStagedPolicy(p *cell.TenantPolicy) error {
+func (l *Leader) prepareStagedPolicy(p *tenancy.TenantPolicy) error {
 	if t := l.state.Tenant(p.Tenant); t != nil && p.Epoch < t.Policy.Epoch {
 		return nil
 	}
@@ -124,7 +125,7 @@ func (l *Leader) settleMove(c *Call, result *engine.Result) error {
 // restage resets the scheduler's policy for a tenant to the state's, because staging may have been
 // rejected. A tenant that the state does not have reserves nothing.
 func (l *Leader) restage(id cell.TenantID) error {
-	p := cell.TenantPolicy{Tenant: id}
+	p := tenancy.TenantPolicy{Tenant: id}
 	if t := l.state.Tenant(id); t != nil {
 		p, _ = reserved(t)
 	}
@@ -272,7 +273,7 @@ func (l *Leader) unreserve(t *engine.Tenant) {
 
 // reserved returns the policy to give the scheduler. If the tenant has left the cell, left is true
 // and the policy has no reservation.
-func reserved(t *engine.Tenant) (p cell.TenantPolicy, left bool) {
+func reserved(t *engine.Tenant) (p tenancy.TenantPolicy, left bool) {
 	p = t.Policy
 	for _, c := range cell.Classes() {
 		if t.Lane(c).Mode != cell.ModeTombstone {

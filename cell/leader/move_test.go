@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // shunt is a world whose lane of tenant a can be moved by hand.
@@ -22,8 +23,8 @@ type shunt struct {
 func newShunt(t *testing.T) *shunt {
 	t.Helper()
 	w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
-	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: 1000})
-	w.tenant(cell.TenantPolicy{Tenant: "b", Weight: 1000})
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
+	w.tenant(tenancy.TenantPolicy{Tenant: "b", Weight: 1000})
 	w.run(w.now)
 	return &shunt{
 		world: w, t: t, lane: cell.Lane{Tenant: "a", Class: cell.ClassBatch}, move: cell.Move{Migration: "m", Attempt: 1}, epoch: 1,

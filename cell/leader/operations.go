@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The scheduler keeps a queue for each operation of a lane. Pausing a tenant, resuming it or moving
@@ -17,7 +18,7 @@ func (l *Leader) checkOperation(b *laneState, op cell.Operation) error {
 	if lane == nil || lane.HasOperation(op) || b.operations[op] {
 		return nil
 	}
-	bound := lane.Tenant.Policy.Terms.Or(cell.TermOperationsMax, l.cfg.OperationsMax)
+	bound := lane.Tenant.Policy.Terms.Or(tenancy.TermOperationsMax, l.cfg.OperationsMax)
 	if n := int64(lane.Operations() + len(b.operations) + 1); n > bound {
 		return &cell.LimitError{
 			Limit: "operations_max", Scope: cell.ScopeLane, Value: n, Bound: bound,

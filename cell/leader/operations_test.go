@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // A lane takes a job exactly when a list of its live jobs would have no more operations with it than
@@ -18,12 +19,12 @@ func TestOperationsOfALane(t *testing.T) {
 		o := operationsTrial{rt: rt, cell: newRoomCell(t, roomLimits()), bound: 3}
 		o.live, o.cell.lead.cfg.OperationsMax = map[cell.JobID]cell.Operation{}, int64(o.bound)
 		o.cell.lead.RaiseLevel(cell.Level6) // for retries of delayed jobs
-		p := cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 1}
+		p := tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Epoch: 1}
 		if own := rapid.IntRange(0, 5).Draw(rt, "own bound"); own > 0 {
 			o.bound = own
-			p.Terms.Set(cell.TermOperationsMax, int64(own))
+			p.Terms.Set(tenancy.TermOperationsMax, int64(own))
 		}
-		o.cell.do(&Call{Policy: &Policy{Policies: []cell.TenantPolicy{p}}})
+		o.cell.do(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{p}}})
 		for range 30 {
 			if len(o.jobs) == 0 || rapid.Bool().Draw(rt, "submit") {
 				o.submit()

@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // screen runs the last admission checks, for deadline and load shedding, on a job that is within
@@ -23,7 +24,7 @@ func (l *Leader) screen(s *Submit, b *laneState, f *engine.SubmitFact) error {
 	held, p := l.held(lane, b, nil), &lane.Tenant.Policy
 	j := shed.Job{
 		Tenant: f.Tenant, Weight: p.Weight, Class: f.Class, Rank: s.Ranks[f.ID],
-		Bytes: f.Spec.Bytes(), CriticalRate: p.Terms.Of(cell.TermCriticalRate),
+		Bytes: f.Spec.Bytes(), CriticalRate: p.Terms.Of(tenancy.TermCriticalRate),
 		HeldJobs: held.tenant.jobs, Full: full,
 		HeldPart: float64(held.memory(l.cfg.JobOverheadBytes).tenant) / float64(max(1, bytes)),
 	}

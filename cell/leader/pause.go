@@ -6,15 +6,16 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 )
 
-// refusePaused returns a *cell.PausedError for a new job if an operator has paused submissions. A
+// refusePaused returns a *tenancy.PausedError for a new job if an operator has paused submissions. A
 // duplicate of an existing job is still reported as a duplicate.
 func (l *Leader) refusePaused(f *engine.SubmitFact) error {
 	ps := l.state.Tenant(f.Tenant).Policy.Pauses
 	if p, refused := ps.Refusing(f.Class, f.Spec.Operation); refused {
-		return &cell.PausedError{Tenant: f.Tenant, Pause: p}
+		return &tenancy.PausedError{Tenant: f.Tenant, Pause: p}
 	}
 	return nil
 }
@@ -43,7 +44,7 @@ func (l *Leader) paused(le *lease) bool {
 }
 
 // ResumeCommand returns the command that lifts a pause.
-func ResumeCommand(tenant cell.TenantID, p cell.Pause) string {
+func ResumeCommand(tenant cell.TenantID, p tenancy.Pause) string {
 	if p.AllTenants {
 		return display.Command("operation resume", p.Operation)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestPipeline is TestNothingLost in worlds so busy that entries are full, with keys that repeat,
@@ -41,7 +42,7 @@ func busyWorld(t *testing.T, seed uint64) *world {
 	tenants := []cell.TenantID{"a", "b", "c", "d"}
 	for _, name := range tenants {
 		c.epoch++
-		w.tenant(cell.TenantPolicy{
+		w.tenant(tenancy.TenantPolicy{
 			Tenant: name, Weight: 1000, Epoch: c.epoch,
 			BacklogJobsMax: 8 * rng.Int64N(3), RunningMax: 3 * rng.Int64N(3),
 		})
@@ -89,8 +90,8 @@ func busyWorld(t *testing.T, seed uint64) *world {
 func TestAFloodNeverHasBothEntries(t *testing.T) {
 	for _, others := range []bool{false, true} {
 		w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
-		w.tenant(cell.TenantPolicy{Tenant: "flood", Weight: 1000})
-		w.tenant(cell.TenantPolicy{Tenant: "quiet", Weight: 1000})
+		w.tenant(tenancy.TenantPolicy{Tenant: "flood", Weight: 1000})
+		w.tenant(tenancy.TenantPolicy{Tenant: "quiet", Weight: 1000})
 		w.runFor(time.Second)
 		w.commit = func() time.Duration { return time.Millisecond }
 		if others {
@@ -114,7 +115,7 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 	cfg := testConfig()
 	cfg.GrantsPerEntryMax = 1
 	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
-	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: 1000})
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	id := SessionID{Name: "w"}
 	w.call(&Call{Poll: &Poll{
 		Session: id, Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true}, Slots: 4,

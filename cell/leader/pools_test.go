@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Workers of another operation, idle or saturated, change nothing about an incident.
@@ -26,7 +27,7 @@ func TestIncidentIgnoresWorkersOfOtherOperations(t *testing.T) {
 			mail.offer = []cell.Operation{"mail"}
 			mail.start()
 			streamOf := func(tenant cell.TenantID) *stream {
-				s := &stream{policy: cell.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault}, slots: 3}
+				s := &stream{policy: tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault}, slots: 3}
 				w.tenant(s.policy)
 				return s
 			}

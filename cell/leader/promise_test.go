@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestCapacityLowered starts a cell whose class can do less than it could when tenants were promised more: they keep that, and nobody is promised
@@ -16,7 +17,7 @@ func TestCapacityLowered(t *testing.T) {
 	cfg.Sched.Bulkheads[0].Capacity = 5 * cell.Unit
 	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
 	reserve := func(tenant cell.TenantID, slots cell.Rate, epoch cell.Epoch) error {
-		p := w.tenant(cell.TenantPolicy{Tenant: tenant, Weight: 1000, Reservation: [2]cell.Rate{slots * cell.Unit}, Epoch: epoch})
+		p := w.tenant(tenancy.TenantPolicy{Tenant: tenant, Weight: 1000, Reservation: [2]cell.Rate{slots * cell.Unit}, Epoch: epoch})
 		w.run(w.now)
 		return p.Results[0].Err
 	}
@@ -46,7 +47,7 @@ func TestDeclaredResources(t *testing.T) {
 	cfg := testConfig()
 	cfg.Costing = cell.Costing{Whole: 4 * cell.Unit, Capacity: cell.Resources{cell.ResourceTokens: 1000 * cell.Unit}}
 	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
-	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: 1000})
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
 	w.run(w.now)
 	w.worker("w", 4, 0).start()
 	// A quarter of what the cell has of tokens in a second is a quarter of what a second of it costs.
@@ -74,9 +75,9 @@ func TestDeclaredResources(t *testing.T) {
 // debt.
 func TestPlainTenantsLogNoPromises(t *testing.T) {
 	w := newWorld(t, testConfig(), engine.DefaultLimits(), 1)
-	w.organization(cell.OrganizationPolicy{Organization: "holding", Weight: 1000})
-	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: 1000})
-	w.tenant(cell.TenantPolicy{Tenant: "b", Weight: 1000, Organization: "holding"})
+	w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: 1000})
+	w.tenant(tenancy.TenantPolicy{Tenant: "b", Weight: 1000, Organization: "holding"})
 	w.run(w.now)
 	logged := 0
 	w.watch = func(e *engine.Entry) {

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // checkReads calls every read path of the leader on every job, lane and tenant. The server calls
@@ -80,7 +81,7 @@ func TestExplainBehindJobsThatWaitForABudget(t *testing.T) {
 	cfg.Level = cell.Level4
 	w := newWorld(t, cfg, engine.DefaultLimits(), 1)
 	w.unchecked = true
-	w.tenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+	w.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	w.shareNamed("1")
 	w.worker("one", 2, 0).start()
 	plain := job{plan: plan{tenant: "a", class: cell.ClassBatch, run: time.Hour}}
@@ -108,7 +109,7 @@ func TestReadsWithAllFeatures(t *testing.T) {
 			w := newWorld(t, cfg, limits, seed)
 			w.idleAllowed = true
 			c := &chaosRun{world: w, rng: rand.New(rand.NewPCG(seed, 4)), ops: []cell.Operation{"op", "op", "pdf"}}
-			w.organization(cell.OrganizationPolicy{Organization: "holding", Weight: 1000})
+			w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 			for _, name := range twinTenants() {
 				w.tenant(c.policy(name))
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -247,12 +248,12 @@ func (s *script) promise(a args) string {
 	s.epoch++
 	var p *Policy
 	if a.word(0) == "organization" {
-		p = s.w.organization(cell.OrganizationPolicy{
+		p = s.w.organization(tenancy.OrganizationPolicy{
 			Organization: cell.OrganizationID(a.word(1)), Weight: cell.Weight(1000 * a.float(a.text("weight", "1"))), Reservation: a.rates("reserve"),
 			Limit: a.rate(a.text("limit", "0")), Epoch: s.epoch,
 		})
 	} else {
-		t := cell.TenantPolicy{
+		t := tenancy.TenantPolicy{
 			Tenant: cell.TenantID(a.word(1)), Organization: cell.OrganizationID(a.text("org", "")),
 			Weight: cell.Weight(1000 * a.float(a.text("weight", "1"))), Reservation: a.rates("reserve"), Limit: a.rate(a.text("limit", "0")),
 			RunningMax: a.int("running", 0), BacklogJobsMax: a.int("jobs", 0), Epoch: s.epoch,
@@ -261,10 +262,10 @@ func (s *script) promise(a args) string {
 			t.Groups |= cell.WorkerGroup(a.float(group)).Bit()
 		}
 		if c := strings.Split(a.text("credit", "0:0:0"), ":"); len(c) == 3 {
-			t.Credit = cell.Credit{Max: cell.Cost(a.rate(c[0])), Refill: a.rate(c[1]), Extra: a.rate(c[2])}
+			t.Credit = tenancy.Credit{Max: cell.Cost(a.rate(c[0])), Refill: a.rate(c[1]), Extra: a.rate(c[2])}
 		}
 		if n, per, ok := strings.Cut(a.text("starts", ""), "/"); ok {
-			t.Starts = cell.StartRate{Jobs: int64(a.float(n)), Per: a.duration(per)}
+			t.Starts = tenancy.StartRate{Jobs: int64(a.float(n)), Per: a.duration(per)}
 		}
 		p = s.w.tenant(t)
 	}

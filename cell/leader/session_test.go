@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // cellOfOne is a cell with one tenant, for tests that speak to the leader call by call.
@@ -25,7 +26,7 @@ func newCellOfOne(t *testing.T, change func(*Config)) *cellOfOne {
 		change(&cfg)
 	}
 	c := &cellOfOne{world: newWorld(t, cfg, engine.DefaultLimits(), 1), t: t}
-	c.tenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+	c.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	c.run(c.now)
 	return c
 }
@@ -288,14 +289,14 @@ func TestSessionsBounded(t *testing.T) {
 // TestPolicies are taken by their epoch, and reach the scheduler only when the state takes them.
 func TestPolicies(t *testing.T) {
 	c := newCellOfOne(t, nil)
-	set := func(policies ...cell.TenantPolicy) []engine.Result {
+	set := func(policies ...tenancy.TenantPolicy) []engine.Result {
 		x := &Call{Policy: &Policy{Policies: policies}}
 		c.call(x, nil)
 		c.run(c.now)
 		return x.Policy.Results
 	}
-	policy := func(epoch cell.Epoch, w cell.Weight) cell.TenantPolicy {
-		return cell.TenantPolicy{Tenant: "a", Weight: w, Epoch: epoch}
+	policy := func(epoch cell.Epoch, w cell.Weight) tenancy.TenantPolicy {
+		return tenancy.TenantPolicy{Tenant: "a", Weight: w, Epoch: epoch}
 	}
 	r := set(policy(5, 2000), policy(3, 9000), policy(5, 2000), policy(6, 3000))
 	if r[0].Err != nil || !errors.Is(r[1].Err, engine.ErrPolicyStale) || !r[2].Duplicate || r[3].Err != nil {
@@ -308,7 +309,7 @@ func TestPolicies(t *testing.T) {
 		t.Error("a negative weight was taken")
 	}
 	// A new tenant's first job may come with its policy.
-	c.lead.Enqueue(&Call{Policy: &Policy{Policies: []cell.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}}})
+	c.lead.Enqueue(&Call{Policy: &Policy{Policies: []tenancy.TenantPolicy{{Tenant: "new", Weight: 1000, Epoch: 1}}}})
 	p := c.submit(job{plan: plan{tenant: "new", class: cell.ClassBatch}})[0]
 	c.run(c.now)
 	if p.result.Err != nil {
@@ -323,7 +324,7 @@ func TestRetryBesideAnEnd(t *testing.T) {
 	limits := engine.DefaultLimits()
 	limits.FinishedJobsMax = 1
 	c.world = newWorld(t, c.cfg, limits, 1)
-	c.tenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+	c.tenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	c.run(c.now)
 	c.jobs(2)
 	held := c.poll(1, 0, 2).Poll.Leases

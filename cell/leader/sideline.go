@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // sideline puts a job that exceeds a rate limit or quota in the overflow queue. It returns the
@@ -18,7 +19,7 @@ func (l *Leader) sideline(b *laneState, f *engine.SubmitFact, why error) error {
 	}
 	held, _ := lane.Sidelined()
 	held += int64(b.sidelined)
-	bound := terms.Or(cell.TermSidelineJobsMax, l.cfg.SidelineJobsMax)
+	bound := terms.Or(tenancy.TermSidelineJobsMax, l.cfg.SidelineJobsMax)
 	full := "the overflow queue is full"
 	if held < bound && (!l.halfEmpty(lane, b, &f.Spec) || l.crowds(lane, b, &f.Spec)) {
 		bound, full = held, "the rest of the backlog is reserved for jobs within the limits"
@@ -41,11 +42,11 @@ func (l *Leader) halfEmpty(lane *engine.Lane, b *laneState, spec *engine.Spec) b
 	all.add(b.growth)
 	all.add(job)
 	p := &lane.Tenant.Policy
-	overHalf := func(limit cell.Limit, n, bound int64) bool {
+	overHalf := func(limit tenancy.Limit, n, bound int64) bool {
 		return bound > 0 && 2*n > bound && !p.Terms.Observes(limit)
 	}
-	if overHalf(cell.LimitBacklogJobs, all.jobs, p.BacklogJobsMax) ||
-		overHalf(cell.LimitBacklogBytes, all.bytes, p.BacklogBytesMax) {
+	if overHalf(tenancy.LimitBacklogJobs, all.jobs, p.BacklogJobsMax) ||
+		overHalf(tenancy.LimitBacklogBytes, all.bytes, p.BacklogBytesMax) {
 		return false
 	}
 	all.add(job)

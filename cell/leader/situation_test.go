@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func (x *incident) situation() measure.Situation { return x.lead.Measures(x.now).Situation() }
@@ -24,7 +25,7 @@ func (x *incident) wantGoingOn(want cause.Diagnosis) {
 
 func TestAKilledWorkerIsAFaultBeforeItsLeasesEnd(t *testing.T) {
 	x := newIncident(t, 1)
-	x.sendJobs(&stream{policy: cell.TenantPolicy{Tenant: culprit}}, 1000, x.usual)
+	x.sendJobs(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}}, 1000, x.usual)
 	x.pass(5 * time.Second)
 	for _, k := range x.workers {
 		k.kill()
@@ -88,7 +89,7 @@ func TestAFloodIsNoVictim(t *testing.T) {
 		"of an outage": (*incident).outage, "of a restart": (*incident).restart,
 	} {
 		x := newIncident(t, 1)
-		x.sendJobs(&stream{policy: cell.TenantPolicy{Tenant: culprit}}, flood, x.usual)
+		x.sendJobs(&stream{policy: tenancy.TenantPolicy{Tenant: culprit}}, flood, x.usual)
 		x.pass(30 * time.Second)
 		began := x.now
 		upset(x)

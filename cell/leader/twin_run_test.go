@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestLanesMove moves lanes between two cells that work, in which answers and entries get lost, workers die and leaders are made anew, and holds
@@ -123,7 +124,7 @@ func (x *twin) promise() {
 	x.setPolicy(x.policy(name))
 }
 
-func (x *twin) setPolicy(p cell.TenantPolicy) {
+func (x *twin) setPolicy(p tenancy.TenantPolicy) {
 	var hosts [2]bool
 	for _, c := range cell.Classes() {
 		lane := cell.Lane{Tenant: p.Tenant, Class: c}
@@ -143,7 +144,7 @@ func (x *twin) setPolicy(p cell.TenantPolicy) {
 func (x *twin) settle() {
 	x.tb.Helper()
 	for _, name := range twinTenants() {
-		x.setPolicy(cell.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: x.next()})
+		x.setPolicy(tenancy.TenantPolicy{Tenant: name, Weight: 1000, RunningMax: 15, Epoch: x.next()})
 	}
 	for _, s := range x.sides {
 		s.loseEntry = 0

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -48,7 +49,7 @@ type move struct {
 	from, to int
 	cursor   engine.Cursor
 	rounds   int
-	policy   cell.TenantPolicy
+	policy   tenancy.TenantPolicy
 	staged   cell.Epoch
 }
 
@@ -81,7 +82,7 @@ func newTwin(t *testing.T, seed uint64, gentle bool) *twin {
 			x.sides[i].lossy = 0.1 * float64(x.rng.IntN(3))
 			x.sides[i].loseEntries(0.01 * float64(x.rng.IntN(2)))
 		}
-		w.organization(cell.OrganizationPolicy{Organization: "holding", Weight: 1000})
+		w.organization(tenancy.OrganizationPolicy{Organization: "holding", Weight: 1000})
 	}
 	x.sides[1].plans, x.sides[1].names = x.sides[0].plans, x.sides[0].names
 	for i, name := range twinTenants() {
@@ -107,7 +108,7 @@ func (x *twin) next() cell.Epoch {
 	return x.epoch
 }
 
-func (x *twin) policy(name cell.TenantID) cell.TenantPolicy {
+func (x *twin) policy(name cell.TenantID) tenancy.TenantPolicy {
 	p := x.sides[0].policy(name)
 	p.Epoch = x.next()
 	return p

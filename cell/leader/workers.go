@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // workerSummary summarizes the live workers that could run a given job.
@@ -139,7 +140,7 @@ func (l *Leader) SlotHolders(j *engine.Job) []SlotHolder {
 
 // serves reports whether a session's worker runs the tenant's jobs: it is the tenant's own, or a
 // platform worker in the tenant's shuffle shard.
-func (l *Leader) serves(s *session, p *cell.TenantPolicy) bool {
+func (l *Leader) serves(s *session, p *tenancy.TenantPolicy) bool {
 	if s.private() {
 		return s.id.Tenant == p.Tenant
 	}

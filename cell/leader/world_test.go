@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 var errLost = errors.New("the entry was lost")
@@ -60,7 +61,7 @@ type world struct {
 	side    int
 	// When each tenant's jobs were granted since its rate of starts last changed, and that rate.
 	grants map[cell.TenantID][]cell.Instant
-	rated  map[cell.TenantID]cell.StartRate
+	rated  map[cell.TenantID]tenancy.StartRate
 }
 
 // plan is what the world has in mind with a job.
@@ -154,7 +155,7 @@ func newWorld(tb testing.TB, cfg Config, limits engine.Limits, seed uint64) *wor
 		tb: tb, cfg: cfg, rng: rand.New(rand.NewPCG(seed, 1)), state: state, now: epoch,
 		commit: func() time.Duration { return 0 },
 		plans:  map[cell.JobID]*plan{}, names: map[string]*plan{}, named: map[cell.TenantID]int{},
-		reasons: map[Reason]int{}, grants: map[cell.TenantID][]cell.Instant{}, rated: map[cell.TenantID]cell.StartRate{},
+		reasons: map[Reason]int{}, grants: map[cell.TenantID][]cell.Instant{}, rated: map[cell.TenantID]tenancy.StartRate{},
 	}
 	w.elect()
 	return w
@@ -533,14 +534,14 @@ func eventsWithout(q eventQueue, rank int) eventQueue {
 
 func (w *world) since(at cell.Instant) time.Duration { return at.Sub(epoch) }
 
-func (w *world) tenant(p cell.TenantPolicy) *Policy {
+func (w *world) tenant(p tenancy.TenantPolicy) *Policy {
 	p.Epoch = max(p.Epoch, 1)
-	return w.promise(&Policy{Policies: []cell.TenantPolicy{p}})
+	return w.promise(&Policy{Policies: []tenancy.TenantPolicy{p}})
 }
 
-func (w *world) organization(p cell.OrganizationPolicy) *Policy {
+func (w *world) organization(p tenancy.OrganizationPolicy) *Policy {
 	p.Epoch = max(p.Epoch, 1)
-	return w.promise(&Policy{Organizations: []cell.OrganizationPolicy{p}})
+	return w.promise(&Policy{Organizations: []tenancy.OrganizationPolicy{p}})
 }
 
 // promise hands in policies, and again until there is an answer, which is there with the call's results.

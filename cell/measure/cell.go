@@ -8,6 +8,7 @@ import (
 	"github.com/DataDog/sketches-go/ddsketch/mapping"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Cell holds the statistics of one leader.
@@ -120,7 +121,7 @@ type Job struct {
 func (c *Cell) Watch(id cell.Lane) { c.activity(c.tenant(id.Tenant), id) }
 
 // SetObjectives updates a tenant's SLOs and its plan.
-func (c *Cell) SetObjectives(p *cell.TenantPolicy) {
+func (c *Cell) SetObjectives(p *tenancy.TenantPolicy) {
 	t := c.byID[p.Tenant]
 	if t != nil {
 		t.plan = c.plan(p.Plan)

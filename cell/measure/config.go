@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Bounds of Config.Period.
@@ -22,7 +23,7 @@ type Config struct {
 	// epoch, so hours are UTC hours. Default 1 h.
 	Period time.Duration
 	// Objectives holds the default SLOs, by cell.Class.Index.
-	Objectives [2]cell.Objective
+	Objectives [2]tenancy.Objective
 	// DetailBytes is the memory that busy tenants share for finer histories, beyond the 1 KiB that
 	// each active tenant has. Default 32 MiB: full detail for 2,000 tenants that never pause.
 	DetailBytes int64
@@ -30,7 +31,7 @@ type Config struct {
 
 // DefaultConfig returns the defaults.
 func DefaultConfig() Config {
-	return Config{Period: time.Hour, Objectives: cell.DefaultObjectives(), DetailBytes: 32 << 20}
+	return Config{Period: time.Hour, Objectives: tenancy.DefaultObjectives(), DetailBytes: 32 << 20}
 }
 
 // Validate returns all errors in c, joined, or nil.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // demandAfter gives a tenant a lane, and returns the class's total demand after the next round.
@@ -47,7 +48,7 @@ func TestGradualFloodLeavesNoPeak(t *testing.T) {
 
 func TestOrganizationReservationCoversItsTenants(t *testing.T) {
 	f := newLeader(nil)
-	s := LaneSample{Running: 5, Organization: &cell.OrganizationPolicy{
+	s := LaneSample{Running: 5, Organization: &tenancy.OrganizationPolicy{
 		Organization: "group", Weight: cell.WeightDefault, Reservation: [2]cell.Rate{0, 6 * cell.Unit},
 	}}
 	f.demandAfter("acme", s, time.Second)

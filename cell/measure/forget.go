@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Forget drops a deleted tenant's statistics and removes its name from those of other tenants. The
@@ -55,7 +56,7 @@ func (x *Incident) removeTenant(id cell.TenantID) {
 	x.worst.affected, x.worst.holders = without(x.worst.affected, id), without(x.worst.holders, id)
 	x.totals = slices.DeleteFunc(x.totals, func(t laneTotal) bool { return t.lane.Tenant == id })
 	x.Policies = slices.DeleteFunc(slices.Clone(x.Policies),
-		func(p cell.TenantPolicy) bool { return p.Tenant == id })
+		func(p tenancy.TenantPolicy) bool { return p.Tenant == id })
 }
 
 // without returns a new list, because readers share the old one.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -31,7 +32,7 @@ type lane struct {
 
 // activity is the state that a lane keeps while it has jobs, and for recentLength afterwards.
 type activity struct {
-	objective cell.Objective
+	objective tenancy.Objective
 	// young counts the waiting jobs that are not yet overdue. All other ready jobs are overdue.
 	// This needs no per-job record, and any miscount ends when its cohort ages out.
 	young []cohort

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // fakeLeader has the lanes that a test gives it, all of the class batch.
@@ -20,8 +21,8 @@ type fakeLeader struct {
 	c     *Cell
 	lanes map[cell.TenantID]LaneSample
 	slots int64
-	usual cell.TenantPolicy
-	plans map[cell.TenantID]cell.PlanID
+	usual tenancy.TenantPolicy
+	plans map[cell.TenantID]tenancy.PlanID
 }
 
 const start = cell.Instant(500_000 * time.Hour)
@@ -37,9 +38,9 @@ func newLeader(change func(*Config)) *fakeLeader {
 	return f
 }
 
-func (f *fakeLeader) Objective(cell.Lane) cell.Objective { return f.c.cfg.Objectives[1] }
-func (f *fakeLeader) Plan(id cell.TenantID) cell.PlanID  { return f.plans[id] }
-func (f *fakeLeader) Cell(cell.Instant) CellSample       { return CellSample{Slots: f.slots} }
+func (f *fakeLeader) Objective(cell.Lane) tenancy.Objective { return f.c.cfg.Objectives[1] }
+func (f *fakeLeader) Plan(id cell.TenantID) tenancy.PlanID  { return f.plans[id] }
+func (f *fakeLeader) Cell(cell.Instant) CellSample          { return CellSample{Slots: f.slots} }
 
 func (f *fakeLeader) Lane(now cell.Instant, id cell.Lane) LaneSample {
 	s := f.lanes[id.Tenant]
@@ -134,7 +135,7 @@ func checkWindow(t *rapid.T, w *Window, waits []time.Duration) {
 func TestMaskedTenant(t *testing.T) {
 	const ms = time.Millisecond
 	f := newLeader(func(c *Config) {
-		c.Objectives[1] = cell.Objective{PPM: 990_000, Within: 250 * ms}
+		c.Objectives[1] = tenancy.Objective{PPM: 990_000, Within: 250 * ms}
 	})
 	for _, x := range []struct {
 		tenant cell.TenantID
@@ -242,7 +243,7 @@ func TestSlotsWanted(t *testing.T) {
 	steady, short := LaneSample{Running: 1}, queue(5, 600, cell.WaitOwnJobs)
 	flood := queue(8, 1e6, cell.WaitOwnJobs)
 	reserved := flood
-	reserved.Policy = &cell.TenantPolicy{
+	reserved.Policy = &tenancy.TenantPolicy{
 		Weight: cell.WeightDefault, Reservation: [2]cell.Rate{0, 20e6},
 	}
 	// Every job takes a second, and the objective is a minute.
@@ -278,7 +279,7 @@ func TestSlotsWanted(t *testing.T) {
 
 func TestShareAgainstEntitlement(t *testing.T) {
 	f := newLeader(nil)
-	policy := &cell.TenantPolicy{Weight: cell.WeightDefault, Reservation: [2]cell.Rate{0, 4e6}}
+	policy := &tenancy.TenantPolicy{Weight: cell.WeightDefault, Reservation: [2]cell.Rate{0, 4e6}}
 	f.lanes["acme"] = LaneSample{Running: 1, Ready: 1e5, Policy: policy}
 	f.lanes["hog"] = LaneSample{Running: 9, Ready: 1e5}
 	f.c.Watch(batch("acme"))

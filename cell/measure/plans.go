@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/tally"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -34,10 +35,10 @@ type plan struct {
 }
 
 // plan returns the statistics that a plan's tenants count toward.
-func (c *Cell) plan(id cell.PlanID) *plan {
+func (c *Cell) plan(id tenancy.PlanID) *plan {
 	name := string(id)
 	if id == "" {
-		name = string(cell.NoPlan)
+		name = string(tenancy.NoPlan)
 	}
 	named := func(p *plan) bool { return p.Name == name }
 	if len(c.plans) >= PlansMax && !slices.ContainsFunc(c.plans, named) {

@@ -8,20 +8,21 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/allocate"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Source is the leader as the statistics query it.
 type Source interface {
-	Objective(cell.Lane) cell.Objective
-	Plan(cell.TenantID) cell.PlanID
+	Objective(cell.Lane) tenancy.Objective
+	Plan(cell.TenantID) tenancy.PlanID
 	Lane(now cell.Instant, id cell.Lane) LaneSample
 	Cell(now cell.Instant) CellSample
 }
 
 // LaneSample is a lane at one moment. A lane that another cell serves has no jobs.
 type LaneSample struct {
-	Policy                 *cell.TenantPolicy
-	Organization           *cell.OrganizationPolicy // nil for none
+	Policy                 *tenancy.TenantPolicy
+	Organization           *tenancy.OrganizationPolicy // nil for none
 	Ready, Delayed, Leased int64
 	// Sidelined counts the waiting jobs in the overflow queue, which Ready excludes.
 	Sidelined  int64
@@ -54,7 +55,7 @@ type CellSample struct {
 	// Offers divides the slots by the operations that they run. It is empty if all run the same.
 	Offers []Offer
 	// Policy returns the policy of a tenant that has statistics. It may be nil.
-	Policy func(cell.TenantID) cell.TenantPolicy
+	Policy func(cell.TenantID) tenancy.TenantPolicy
 }
 
 const (

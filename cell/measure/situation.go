@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -63,7 +64,7 @@ type Incident struct {
 	// The late jobs and the longest waits of Affected cover the whole incident.
 	Affected, Holders []Party
 	// Policies holds the initial parties' policies, before any mitigation.
-	Policies []cell.TenantPolicy
+	Policies []tenancy.TenantPolicy
 	// Flooded is another cell whose backlog held slots that were due to the affected lanes. Its
 	// tenants are not named here, because their deletion would not reach this cell.
 	Flooded cell.ID

@@ -7,13 +7,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Standing is a lane's SLO status.
 type Standing struct {
 	Lane      cell.Lane
-	Objective cell.Objective
-	Plan      cell.PlanID // set only by a Search and in a Snapshot
+	Objective tenancy.Objective
+	Plan      tenancy.PlanID // set only by a Search and in a Snapshot
 	// Now is the last five minutes, or one period's length if that is less. Period is the present
 	// period so far.
 	Now, Period                Attainment

@@ -7,6 +7,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
@@ -44,7 +45,7 @@ func (r *reader) budgetKeys() []key {
 }
 
 // budgetList reads a list of budget ids. An empty list allows none.
-func (r *reader) budgetList(n *yaml.Node, at string, to *cell.BudgetList) {
+func (r *reader) budgetList(n *yaml.Node, at string, to *tenancy.BudgetList) {
 	var ids []string
 	r.Each(n, at, func(n *yaml.Node, at string) {
 		if id, ok := r.Scalar(n, at); ok {
@@ -52,7 +53,7 @@ func (r *reader) budgetList(n *yaml.Node, at string, to *cell.BudgetList) {
 		}
 	})
 	var err error
-	*to, err = cell.ParseBudgetList(at, cmp.Or(strings.Join(ids, ","), cell.None))
+	*to, err = tenancy.ParseBudgetList(at, cmp.Or(strings.Join(ids, ","), tenancy.None))
 	r.faultsOf(n.Line, "", err)
 }
 

@@ -10,6 +10,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
@@ -17,8 +18,8 @@ import (
 type entry struct {
 	Object
 	at     string
-	policy cell.TenantPolicy
-	given  cell.Settings
+	policy tenancy.TenantPolicy
+	given  tenancy.Settings
 	// The sources of the values, as printed by fairlead get.
 	overrides, inherited map[string]string
 }
@@ -71,7 +72,7 @@ func (r *reader) defaultPlan(n *yaml.Node, at string) {
 	if n := document.Resolved(n); len(n.Content) == 0 && (n.Tag == "!!map" || n.Tag == "!!null") {
 		return
 	}
-	keys := slices.DeleteFunc(r.settings(cell.AllSettings), func(k key) bool {
+	keys := slices.DeleteFunc(r.settings(tenancy.AllSettings), func(k key) bool {
 		return strings.HasPrefix(k.Name, "reservation")
 	})
 	keys = append(keys, r.parent(), r.shuffleShard("groups", &r.entry.policy.Groups))
@@ -81,7 +82,7 @@ func (r *reader) defaultPlan(n *yaml.Node, at string) {
 
 func (r *reader) read(o Object, n *yaml.Node, at string, keys []key) {
 	o.File, o.Line = r.File, n.Line
-	r.entry = entry{Object: o, at: at, policy: cell.BasePolicy()}
+	r.entry = entry{Object: o, at: at, policy: tenancy.BasePolicy()}
 	if !r.Mapping(n, at, keys...) {
 		return
 	}
@@ -100,7 +101,7 @@ func (r *reader) read(o Object, n *yaml.Node, at string, keys []key) {
 }
 
 func (r *reader) planKeys() []key {
-	settings := r.settings(cell.AllSettings)
+	settings := r.settings(tenancy.AllSettings)
 	return append([]key{
 		r.Text("id", &r.entry.ID), r.field("", FieldDisplayName), r.parent(),
 		{FieldDefault, func(n *yaml.Node, at string) {
@@ -115,7 +116,7 @@ func (r *reader) planKeys() []key {
 }
 
 // memberKeys returns the keys of an object that can have a plan.
-func (r *reader) memberKeys(of cell.Settings) []key {
+func (r *reader) memberKeys(of tenancy.Settings) []key {
 	settings := r.settings(of)
 	return append([]key{
 		r.Text("id", &r.entry.ID), r.field("", FieldDisplayName), r.field("", FieldPlan),
@@ -125,7 +126,7 @@ func (r *reader) memberKeys(of cell.Settings) []key {
 }
 
 func (r *reader) organizationKeys() []key {
-	return append(r.memberKeys(cell.OrganizationSettings), r.field("", "tenant_prefix"))
+	return append(r.memberKeys(tenancy.OrganizationSettings), r.field("", "tenant_prefix"))
 }
 
 func (r *reader) tenantKeys() []key {
@@ -134,7 +135,7 @@ func (r *reader) tenantKeys() []key {
 		r.labels(in, "require"), r.field(in, "apart"), r.field(in, "compute_min"),
 		r.field(in, "cell"),
 	}
-	return append(r.memberKeys(cell.AllSettings),
+	return append(r.memberKeys(tenancy.AllSettings),
 		r.parent(), r.shuffleShard("groups", &r.entry.policy.Groups), r.replaced(in, rules...))
 }
 

@@ -5,11 +5,11 @@ import (
 
 	yaml "go.yaml.in/yaml/v3"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
-func (r *reader) term(info cell.TermInfo, to *cell.Terms) key {
+func (r *reader) term(info tenancy.TermInfo, to *tenancy.Terms) key {
 	return key{info.Name, func(n *yaml.Node, at string) {
 		var words []string
 		word := func(n *yaml.Node, at string) {
@@ -17,7 +17,7 @@ func (r *reader) term(info cell.TermInfo, to *cell.Terms) key {
 				words = append(words, s)
 			}
 		}
-		if info.Form == cell.FormLimits && document.Resolved(n).Kind == yaml.SequenceNode {
+		if info.Form == tenancy.FormLimits && document.Resolved(n).Kind == yaml.SequenceNode {
 			r.Each(n, at, word)
 		} else if word(n, at); words == nil {
 			return
@@ -29,7 +29,7 @@ func (r *reader) term(info cell.TermInfo, to *cell.Terms) key {
 }
 
 // quotas reads a list of quotas.
-func (r *reader) quotas(to *cell.Quotas) key {
+func (r *reader) quotas(to *tenancy.Quotas) key {
 	return key{"quotas", func(n *yaml.Node, at string) {
 		var texts []string
 		r.Each(n, at, func(n *yaml.Node, at string) {
@@ -37,14 +37,14 @@ func (r *reader) quotas(to *cell.Quotas) key {
 			if !ok {
 				return
 			}
-			if _, err := cell.ParseQuota(at, text); err != nil {
+			if _, err := tenancy.ParseQuota(at, text); err != nil {
 				r.faultsOf(n.Line, "", err)
 				return
 			}
 			texts = append(texts, text)
 		})
 		var err error
-		*to, err = cell.ParseQuotas(at, texts)
+		*to, err = tenancy.ParseQuotas(at, texts)
 		r.faultsOf(n.Line, "", err)
 	}}
 }
@@ -56,7 +56,7 @@ func (r *reader) quotaText(n *yaml.Node, at string) (string, bool) {
 	}
 	var pairs []string
 	var keys []key
-	for _, name := range cell.QuotaKeys() {
+	for _, name := range tenancy.QuotaKeys() {
 		keys = append(keys, key{name, func(n *yaml.Node, at string) {
 			value, _ := r.Scalar(n, at)
 			pairs = append(pairs, name+"="+value)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const printedTenant = "kind: tenant\nid: a\nepoch: '2'\n"
@@ -71,7 +72,7 @@ func TestExamplePlans(t *testing.T) {
 	}
 	for id, want := range map[cell.TenantID][2]int64{"f": {10, 20}, "s": {100, 300}, "e": {1e3, 7}} {
 		terms := f.TenantPolicy(id).Terms
-		if terms.Of(cell.TermSubmitRate) != want[0] || terms.Of(cell.TermSubmitBurst) != want[1] {
+		if terms.Of(tenancy.TermSubmitRate) != want[0] || terms.Of(tenancy.TermSubmitBurst) != want[1] {
 			t.Errorf("%s has %v", id, terms.ByName())
 		}
 	}

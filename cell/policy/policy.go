@@ -16,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
@@ -29,11 +30,11 @@ type File struct {
 	// Costing converts time and resources to cost. Default: slot time.
 	Costing cell.Costing
 	// Organizations and Tenants are in the order of the text, each with epoch 1.
-	Organizations []cell.OrganizationPolicy
-	Tenants       []cell.TenantPolicy
+	Organizations []tenancy.OrganizationPolicy
+	Tenants       []tenancy.TenantPolicy
 	// Default is the policy of tenants that the file does not list. Its ID is empty. Default:
 	// weight 1 and nothing else.
-	Default cell.TenantPolicy
+	Default tenancy.TenantPolicy
 	// Budgets are in the order of the text.
 	Budgets []cell.Budget
 	// Objects holds the entries as written, including plans and cells, for the control plane.
@@ -41,7 +42,7 @@ type File struct {
 }
 
 // TenantPolicy returns a tenant's own policy, or the default policy with its ID.
-func (f File) TenantPolicy(id cell.TenantID) cell.TenantPolicy {
+func (f File) TenantPolicy(id cell.TenantID) tenancy.TenantPolicy {
 	for _, t := range f.Tenants {
 		if t.Tenant == id {
 			return t
@@ -54,7 +55,7 @@ func (f File) TenantPolicy(id cell.TenantID) cell.TenantPolicy {
 
 // Default returns the policy of an empty text.
 func Default() File {
-	return File{Sched: sched.DefaultConfig(), Default: cell.TenantPolicy{Weight: cell.WeightDefault, Epoch: 1}}
+	return File{Sched: sched.DefaultConfig(), Default: tenancy.TenantPolicy{Weight: cell.WeightDefault, Epoch: 1}}
 }
 
 // Fault is one error in a policy.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -35,17 +36,17 @@ func TestExample(t *testing.T) {
 		ByUnit: true, Unit: cell.ResourceCPU, Whole: 12_000_000_000,
 		Capacity: cell.Resources{cell.ResourceCPU: 12_000_000_000, cell.ResourceMemory: 68_000_000_000_000},
 	}
-	want.Organizations = []cell.OrganizationPolicy{
+	want.Organizations = []tenancy.OrganizationPolicy{
 		{Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{0, 7_200_000_000}, Limit: 10_000_000_000, Epoch: 1},
 	}
-	want.Tenants = []cell.TenantPolicy{
+	want.Tenants = []tenancy.TenantPolicy{
 		{
 			Tenant: "alder", Organization: "acme", Weight: 3000, Reservation: [2]cell.Rate{0, 3_600_000_000}, Limit: 8_000_000_000,
-			Credit: cell.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 40,
-			Starts: cell.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 100_000, BacklogBytesMax: 1 << 30, Epoch: 1,
-			Terms: cell.TermValues{
-				cell.TermPayloadBytesMax - 1: 1 << 18, cell.TermResultBytesMax - 1: 1 << 18,
-				cell.TermBatchObjectivePPM - 1: 990_000, cell.TermBatchObjectiveMillis - 1: 30_000,
+			Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, RunningMax: 40,
+			Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, BacklogJobsMax: 100_000, BacklogBytesMax: 1 << 30, Epoch: 1,
+			Terms: tenancy.TermValues{
+				tenancy.TermPayloadBytesMax - 1: 1 << 18, tenancy.TermResultBytesMax - 1: 1 << 18,
+				tenancy.TermBatchObjectivePPM - 1: 990_000, tenancy.TermBatchObjectiveMillis - 1: 30_000,
 			}.Terms(),
 		},
 		{Tenant: "birch", Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{500_000_000, 3_000_000_000}, Epoch: 1},

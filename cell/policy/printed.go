@@ -9,7 +9,7 @@ import (
 
 	yaml "go.yaml.in/yaml/v3"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
@@ -108,12 +108,12 @@ func snakeCase(name string) string {
 
 // termText converts a term's quoted number in the API's JSON to its human-readable form.
 func termText(name string, v *yaml.Node) *yaml.Node {
-	term, badName := cell.ParseTerm("", name)
+	term, badName := tenancy.ParseTerm("", name)
 	n, badNumber := strconv.ParseInt(v.Value, 10, 64)
 	if badName != nil || badNumber != nil || v.Tag != "!!str" {
 		return v
 	}
-	return scalar(cell.AllTerms()[term-1].Format(n), v)
+	return scalar(tenancy.AllTerms()[term-1].Format(n), v)
 }
 
 // keepValue is for [rewritten] when only the keys change.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // resolve computes each entry's effective policy. A policy must define the plans and organizations
@@ -23,7 +24,7 @@ func (r *reader) resolve(f *File) {
 			p.Tenant = cell.TenantID(e.ID)
 			f.Tenants = append(f.Tenants, p)
 		case e.Kind == KindOrganization:
-			o := cell.OrganizationPolicy{Organization: cell.OrganizationID(e.ID), Epoch: 1}
+			o := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(e.ID), Epoch: 1}
 			f.Organizations = append(f.Organizations, o.Inherit(&p, 0))
 		case e.Kind == KindBudget && !r.hasEntryFaults():
 			b, err := e.Budget()

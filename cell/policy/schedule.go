@@ -7,6 +7,7 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
@@ -16,7 +17,7 @@ const KindSchedule = "schedule"
 // ScheduleOwner is the tenant or the plan that a schedule belongs to. Exactly one is set.
 type ScheduleOwner struct {
 	Tenant cell.TenantID
-	Plan   cell.PlanID
+	Plan   tenancy.PlanID
 }
 
 func (o ScheduleOwner) String() string {
@@ -77,7 +78,7 @@ func (r *reader) schedule(n *yaml.Node, at string) {
 	case plan != "" && tenant != "":
 		r.Fault(n.Line, document.Under(at, "plan"), "cannot be combined with tenant", "give one of them")
 	case plan != "":
-		s.Plan, err = cell.PlanID(plan), cell.CheckID(document.Under(at, "plan"), plan)
+		s.Plan, err = tenancy.PlanID(plan), cell.CheckID(document.Under(at, "plan"), plan)
 	case tenant == "":
 		r.Fault(n.Line, document.Under(at, "tenant"), "is missing",
 			"give a tenant, or a plan to run the job for each of its tenants")

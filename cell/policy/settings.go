@@ -7,12 +7,13 @@ import (
 	yaml "go.yaml.in/yaml/v3"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 )
 
 // settings returns the keys that read settings into r.entry. Each may appear under its own name, or
 // in its group: reservation, objective or terms.
-func (r *reader) settings(of cell.Settings) []key {
+func (r *reader) settings(of tenancy.Settings) []key {
 	var keys []key
 	groups := make(map[string][]key)
 	for s := range of.Each() {
@@ -38,7 +39,7 @@ func (r *reader) settings(of cell.Settings) []key {
 // classes reads a value for each class, or none for both.
 func (r *reader) classes(name string, keys []key) key {
 	return key{name, func(n *yaml.Node, at string) {
-		if text := document.Resolved(n).Value; text != cell.None && text != "0" {
+		if text := document.Resolved(n).Value; text != tenancy.None && text != "0" {
 			r.Mapping(n, at, keys...)
 			return
 		}
@@ -50,7 +51,7 @@ func (r *reader) classes(name string, keys []key) key {
 
 // partialTerms reads objectives and rate limits as the API has them, in two numbers each.
 func (r *reader) partialTerms() (keys []key) {
-	for _, info := range cell.AllTerms() {
+	for _, info := range tenancy.AllTerms() {
 		if info.Term.Partial() {
 			keys = append(keys, key{info.Name, func(n *yaml.Node, at string) {
 				if info.Term.OfObjective() {
@@ -66,7 +67,7 @@ func (r *reader) partialTerms() (keys []key) {
 }
 
 // setting reads a value in flag syntax, or a compound value as a mapping or list.
-func (r *reader) setting(s cell.Setting, n *yaml.Node, at string) {
+func (r *reader) setting(s tenancy.Setting, n *yaml.Node, at string) {
 	if r.entry.given.Has(s) {
 		r.Fault(n.Line, at, "appears twice", "remove one of them")
 	}
@@ -74,21 +75,21 @@ func (r *reader) setting(s cell.Setting, n *yaml.Node, at string) {
 	p := &r.entry.policy
 	parts := document.Resolved(n).Kind != yaml.ScalarNode || document.Resolved(n).Tag == "!!null"
 	switch term, isTerm := s.Term(); {
-	case parts && s == cell.SettingCredit:
+	case parts && s == tenancy.SettingCredit:
 		r.Mapping(n, at, r.amount("max", (*int64)(&p.Credit.Max)),
 			r.rate("refill", &p.Credit.Refill), r.rate("extra", &p.Credit.Extra))
-	case parts && s == cell.SettingStarts:
+	case parts && s == tenancy.SettingStarts:
 		r.Mapping(n, at, r.number("jobs", &p.Starts.Jobs), r.duration("per", &p.Starts.Per))
-	case parts && s == cell.SettingQuotas:
+	case parts && s == tenancy.SettingQuotas:
 		r.quotas(&p.Quotas).Read(n, at)
-	case parts && s == cell.SettingBudgets:
+	case parts && s == tenancy.SettingBudgets:
 		r.budgetList(n, at, &p.Budgets)
 	case parts && isTerm:
-		r.term(cell.AllTerms()[term-1], &p.Terms).Read(n, at)
+		r.term(tenancy.AllTerms()[term-1], &p.Terms).Read(n, at)
 	default:
 		if text, ok := r.Scalar(n, at); ok {
-			seconds := p.Terms.Of(cell.TermSubmitRateSeconds)
-			if term == cell.TermSubmitRate && seconds != 0 { // the period came first in the file
+			seconds := p.Terms.Of(tenancy.TermSubmitRateSeconds)
+			if term == tenancy.TermSubmitRate && seconds != 0 { // the period came first in the file
 				text = fmt.Sprintf("%s/%ds", text, seconds)
 			}
 			r.faultsOf(n.Line, "", s.Parse(at, text, p))
@@ -101,7 +102,7 @@ func (r *reader) apart(name string, to *map[string]string, settings []key) key {
 	return key{name, func(n *yaml.Node, at string) {
 		e, faults := &r.entry, len(r.Faults)
 		policy, given := e.policy, e.given
-		e.policy, e.given = cell.BasePolicy(), 0
+		e.policy, e.given = tenancy.BasePolicy(), 0
 		if r.Mapping(n, at, settings...); len(r.Faults) == faults {
 			*to = e.given.Format(e.policy)
 		}
@@ -115,9 +116,9 @@ func (r *reader) sources(e *entry) {
 	if e.overrides == nil && e.inherited == nil {
 		return
 	}
-	overrides, listed, err := cell.AllSettings.Parse(e.overrides)
+	overrides, listed, err := tenancy.AllSettings.Parse(e.overrides)
 	r.faultsOf(e.Line, e.prefix()+"overrides.", err)
-	var edited cell.Settings
+	var edited tenancy.Settings
 	for s := range e.given.Each() {
 		switch name, value := s.String(), s.Format(&e.policy); {
 		case value == e.inherited[name]:

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The keys that a flood leaves behind are not walked at once, though its jobs are gone.
@@ -80,7 +81,7 @@ func (c *crowd) flush() {
 }
 
 func (c *crowd) tenant(id cell.TenantID) {
-	c.add(&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
+	c.add(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}})
 }
 
 // job has one accepted.

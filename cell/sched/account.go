@@ -1,6 +1,9 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
 
 // LaneAccount returns a lane's account in a form that can be persisted, or the zero account if the
 // tenant is unknown.
@@ -60,7 +63,7 @@ func (s *Scheduler) OrganizationAccount(id cell.OrganizationID) (cell.Organizati
 // OrganizationUse returns an organization's usage and demand. See [tree.Tree.OrganizationUse].
 func (s *Scheduler) OrganizationUse(
 	id cell.OrganizationID, now cell.Instant, jobs int64,
-) cell.OrganizationUse {
+) tenancy.OrganizationUse {
 	return s.tree.OrganizationUse(id, now, jobs)
 }
 

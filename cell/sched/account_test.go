@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestDebtOutlivesARestart carries a debt into a new scheduler: it holds there, shrinks with the rounds even while its owner wants nothing,
@@ -49,8 +50,8 @@ func TestDebtOutlivesARestart(t *testing.T) {
 
 // TestAccountsOutliveARestart has a tenant and an organization at their limits, in a new scheduler still.
 func TestAccountsOutliveARestart(t *testing.T) {
-	organization := cell.OrganizationPolicy{Organization: "o", Weight: 1000, Limit: 2 * cell.Unit}
-	tenant := cell.TenantPolicy{Tenant: "a", Organization: "o", Weight: 1000, Limit: cell.Unit}
+	organization := tenancy.OrganizationPolicy{Organization: "o", Weight: 1000, Limit: 2 * cell.Unit}
+	tenant := tenancy.TenantPolicy{Tenant: "a", Organization: "o", Weight: 1000, Limit: cell.Unit}
 	set := func(d *desk) {
 		if err := errors.Join(d.SetOrganization(organization), d.SetTenant(tenant)); err != nil {
 			t.Fatal(err)
@@ -227,7 +228,7 @@ func TestRefusals(t *testing.T) {
 // TestCapacityAfterwards fills a scheduler with more than it can do, and bounds it then.
 func TestCapacityAfterwards(t *testing.T) {
 	d := newDesk(t, nil)
-	p := cell.TenantPolicy{Tenant: "a", Weight: 1000, Reservation: [2]cell.Rate{0, 10 * cell.Unit}}
+	p := tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Reservation: [2]cell.Rate{0, 10 * cell.Unit}}
 	d.policy(p)
 	d.BoundCapacity([2]cell.Rate{0, 5 * cell.Unit})
 	p.Weight = 2000
@@ -305,7 +306,7 @@ func TestCheckFinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDesk(t, nil)
-			d.policy(cell.TenantPolicy{Tenant: "b", Weight: 1000, RunningMax: 1, Starts: cell.StartRate{Jobs: 1, Per: time.Hour}})
+			d.policy(tenancy.TenantPolicy{Tenant: "b", Weight: 1000, RunningMax: 1, Starts: tenancy.StartRate{Jobs: 1, Per: time.Hour}})
 			key := []cell.ConcurrencyKey{{Key: "k", Max: 1}}
 			d.add(Item{Lane: laneOf("a"), Scheduling: cell.Scheduling{Keys: key}})
 			d.add(Item{Lane: laneOf("b")})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // mill is a cell in a steady state: each turn grants a job, settles it, drops it and adds it again.
@@ -34,13 +35,13 @@ func newMill(t testing.TB, tenants, organizations int, keys []cell.ConcurrencyKe
 	s.Staff(offer, [2]bool{true, true}, 1000, 1000)
 	m := &mill{Scheduler: s, t: t, ask: Ask{Now: 1000 * second, Offer: offer, Classes: [2]bool{true, true}}}
 	for n := range organizations {
-		p := cell.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: cell.Weight(1000 + n)}
+		p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: cell.Weight(1000 + n)}
 		if err := s.SetOrganization(p); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for n := range tenants {
-		p := cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: cell.WeightDefault}
+		p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: cell.WeightDefault}
 		switch n % 4 {
 		case 0:
 			p.Reservation[1] = 1000
@@ -153,13 +154,13 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 			before := heapBytes()
 			m := newMill(t, 0, 0, nil)
 			for n := range 100 {
-				p := cell.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: 1000}
+				p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprint("o", n)), Weight: 1000}
 				if err := m.SetOrganization(p); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for n := range tenants {
-				p := cell.TenantPolicy{
+				p := tenancy.TenantPolicy{
 					Tenant: cell.TenantID(fmt.Sprint("tenant", n)), Weight: 1000, Organization: cell.OrganizationID(fmt.Sprint("o", n%100)),
 				}
 				if err := m.SetTenant(p); err != nil {
@@ -212,7 +213,7 @@ func BenchmarkBlocked(b *testing.B) {
 	for _, blocked := range []int{10, 100_000} {
 		b.Run(fmt.Sprintf("blocked=%d", blocked), func(b *testing.B) {
 			m := newMill(b, 0, 0, nil)
-			if err := m.SetTenant(cell.TenantPolicy{Tenant: "p", Weight: cell.WeightDefault}); err != nil {
+			if err := m.SetTenant(tenancy.TenantPolicy{Tenant: "p", Weight: cell.WeightDefault}); err != nil {
 				b.Fatal(err)
 			}
 			for n := range blocked {

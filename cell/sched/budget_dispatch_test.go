@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -247,9 +248,9 @@ func TestBudgetShares(t *testing.T) {
 			p.submit(1000, work("b", "sms", "sms=25"), 20*ms)
 		}, map[string]int{"a": 500, "b": 20}},
 		"an organization has one share": {func(p *plant) {
-			_ = p.SetOrganization(cell.OrganizationPolicy{Organization: "o", Weight: 1000})
+			_ = p.SetOrganization(tenancy.OrganizationPolicy{Organization: "o", Weight: 1000})
 			for _, id := range []cell.TenantID{"a", "b"} {
-				p.policy(cell.TenantPolicy{Tenant: id, Organization: "o", Weight: 1000})
+				p.policy(tenancy.TenantPolicy{Tenant: id, Organization: "o", Weight: 1000})
 				p.submit(1000, work(id, "sms"), 20*ms)
 			}
 			p.submit(1000, work("c", "sms"), 20*ms)
@@ -286,7 +287,7 @@ func TestBudgetShares(t *testing.T) {
 			p.submit(500, work("a", "x"), 20*ms)
 		}, map[string]int{"a": 1500}},
 		"a tenant at its running cap holds nothing up": {func(p *plant) {
-			p.policy(cell.TenantPolicy{Tenant: "a", Weight: 1000, RunningMax: 1})
+			p.policy(tenancy.TenantPolicy{Tenant: "a", Weight: 1000, RunningMax: 1})
 			p.submit(100, work("a", "sms"), time.Second)
 			p.submit(100, urgent(work("a", "sms")), time.Second)
 			p.submit(2000, work("b", "sms"), 20*ms)
@@ -582,7 +583,7 @@ func (p *plant) disturb(r *rand.Rand) {
 	case 2, 3:
 		p.Resume(laneOf(tenant))
 	case 4:
-		p.policy(cell.TenantPolicy{
+		p.policy(tenancy.TenantPolicy{
 			Tenant: tenant, Weight: cell.Weight(1000 * r.IntN(3)), RunningMax: r.Int64N(3),
 			Limit: cell.Rate(r.IntN(2) * 900_000), Reservation: [2]cell.Rate{0, cell.Rate(r.IntN(2) * 1e5)},
 		})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func (p *plant) startsOf(tenant cell.TenantID) (n int) {
@@ -21,7 +22,7 @@ func reservedPlant(t *testing.T, limit string) *plant {
 	p := newPlant(t, nil)
 	p.checks = true
 	for _, id := range []cell.TenantID{"a", "b"} {
-		if err := p.SetTenant(cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}); err != nil {
+		if err := p.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}

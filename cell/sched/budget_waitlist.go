@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // waitlist holds the tenants whose slot turn came while a budget was exhausted. It has its own
@@ -301,7 +302,7 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 	if n != nil && len(n.Lane(cell.ClassInteractive).Value.claims) > 0 {
 		return n.Lane(cell.ClassInteractive).Value
 	}
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: t.node.ID(), Organization: t.node.Organization(), Weight: t.node.Weight(), Epoch: 1,
 	}
 	reserved := b.Reservations.Of(string(p.Tenant))
@@ -329,8 +330,8 @@ func (s *Scheduler) memberOf(b *localBudget, t *tenant) *member {
 
 // setParent copies an organization's weight to the waitlist. Its reservations are not copied,
 // because they are in slots and not in units.
-func (l *waitlist) setParent(o cell.OrganizationPolicy) {
-	p := cell.OrganizationPolicy{Organization: o.Organization, Weight: o.Weight, Epoch: 1}
+func (l *waitlist) setParent(o tenancy.OrganizationPolicy) {
+	p := tenancy.OrganizationPolicy{Organization: o.Organization, Weight: o.Weight, Epoch: 1}
 	if old, ok := l.tree.Organization(p.Organization); !ok || old != p {
 		mustWaitlist(l.tree.SetOrganization(p))
 	}

@@ -1,12 +1,15 @@
 package sched
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
 
 // caps holds a tenant's running cap and start rate, its usage of both, and its lanes' suspension.
 type caps struct {
 	owner      *tenant
 	runningMax int64 // 0: none
-	rate       cell.StartRate
+	rate       tenancy.StartRate
 	starts     starts
 	capped     bool  // runningMax is reached; counts as one Hold in the tree
 	paced      bool  // the start rate is used up; counts as another Hold
@@ -113,7 +116,7 @@ func (x *starts) resize(n int64) {
 	x.at, x.from = at[max(0, len(at)-int(n)):], 0
 }
 
-func (x *starts) add(now cell.Instant, r cell.StartRate) {
+func (x *starts) add(now cell.Instant, r tenancy.StartRate) {
 	switch {
 	case r.Jobs == 0:
 	case int64(len(x.at)) < r.Jobs:
@@ -125,7 +128,7 @@ func (x *starts) add(now cell.Instant, r cell.StartRate) {
 }
 
 // next returns when the next job may start, or 0 if it may start at any time.
-func (x *starts) next(r cell.StartRate) cell.Instant {
+func (x *starts) next(r tenancy.StartRate) cell.Instant {
 	if r.Jobs == 0 || int64(len(x.at)) < r.Jobs {
 		return 0
 	}
@@ -133,7 +136,7 @@ func (x *starts) next(r cell.StartRate) cell.Instant {
 }
 
 // until returns when the last start stops counting, or 0 if there is none.
-func (x *starts) until(r cell.StartRate) cell.Instant {
+func (x *starts) until(r tenancy.StartRate) cell.Instant {
 	if len(x.at) == 0 {
 		return 0
 	}
@@ -141,7 +144,7 @@ func (x *starts) until(r cell.StartRate) cell.Instant {
 }
 
 // within returns how many jobs have started within a period that ends now.
-func (x *starts) within(now cell.Instant, r cell.StartRate) int64 {
+func (x *starts) within(now cell.Instant, r tenancy.StartRate) int64 {
 	n := int64(0)
 	for _, at := range x.at {
 		if at.Add(r.Per) > now {

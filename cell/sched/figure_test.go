@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // burst is a job of the bursts' workload: in integer milliseconds.
@@ -35,7 +36,7 @@ func bursts(bulk int) []*burst {
 func serve(t *testing.T, s *Scheduler, jobs []*burst) {
 	t.Helper()
 	for tenant := range 20 {
-		if err := s.SetTenant(cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", tenant)), Weight: cell.WeightDefault}); err != nil {
+		if err := s.SetTenant(tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", tenant)), Weight: cell.WeightDefault}); err != nil {
 			t.Fatal(err)
 		}
 	}

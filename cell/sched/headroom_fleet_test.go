@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // newFleetCell returns a scheduler with 12 slots in which the tenant "big" has 40 jobs waiting.
@@ -21,8 +22,8 @@ func newFleetCell(t *testing.T) *desk {
 
 func (d *desk) grantAll() int { return len(strings.Fields(d.rest(d.offer, 100))) }
 
-func reserving(tenant cell.TenantID, slots cell.Rate) cell.TenantPolicy {
-	return cell.TenantPolicy{
+func reserving(tenant cell.TenantID, slots cell.Rate) tenancy.TenantPolicy {
+	return tenancy.TenantPolicy{
 		Tenant: tenant, Weight: cell.WeightDefault, Reservation: [2]cell.Rate{0, slots * slotRate},
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestGrantsReturnEveryField sets each field of an Item by itself: a job keeps them apart.
@@ -28,7 +29,7 @@ func TestGrantsReturnEveryField(t *testing.T) {
 		}
 		s, err := New(DefaultConfig(), 1)
 		if err == nil {
-			err = s.SetTenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+			err = s.SetTenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 		}
 		if err == nil {
 			_, err = s.Add(it)

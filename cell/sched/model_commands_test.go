@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func (p *pair) add(t *rapid.T) {
@@ -422,13 +423,13 @@ func (p *pair) anyOffer(t *rapid.T) (OfferID, bool) {
 }
 
 func (p *pair) policy(t *rapid.T) {
-	tenant := cell.TenantPolicy{
+	tenant := tenancy.TenantPolicy{
 		Tenant: p.anyTenant(t), Weight: rapid.SampledFrom([]cell.Weight{0, 1, 1000, 5000, cell.WeightMax}).Draw(t, "weight"),
 		RunningMax: rapid.SampledFrom([]int64{0, 0, 1, 2, 4}).Draw(t, "running"), Groups: p.hand(t),
 	}
 	for range rapid.SampledFrom([]int{0, 0, 0, 1, 2}).Draw(t, "pauses") {
 		var err error
-		tenant.Pauses, err = tenant.Pauses.With("pauses", cell.Pause{
+		tenant.Pauses, err = tenant.Pauses.With("pauses", tenancy.Pause{
 			Class:     rapid.SampledFrom([]cell.Class{0, cell.ClassInteractive, cell.ClassBatch}).Draw(t, "paused class"),
 			Operation: rapid.SampledFrom([]cell.Operation{"", "x", "y"}).Draw(t, "paused operation"),
 		})
@@ -437,12 +438,12 @@ func (p *pair) policy(t *rapid.T) {
 		}
 	}
 	if jobs := rapid.SampledFrom([]int64{0, 0, 1, 2, 3}).Draw(t, "starts"); jobs > 0 {
-		tenant.Starts = cell.StartRate{Jobs: jobs, Per: 3 * time.Second}
+		tenant.Starts = tenancy.StartRate{Jobs: jobs, Per: 3 * time.Second}
 	}
 	p.set(t, tenant)
 }
 
-func (p *pair) set(t *rapid.T, tenant cell.TenantPolicy) {
+func (p *pair) set(t *rapid.T, tenant tenancy.TenantPolicy) {
 	if err := p.s.SetTenant(tenant); err != nil {
 		t.Fatal(err)
 	}

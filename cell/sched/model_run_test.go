@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // pair is a scheduler and its model, which are told the same.
@@ -97,7 +98,7 @@ func runModel(t *rapid.T, policy Policy, draws pair) {
 	p := &draws
 	p.model = &model{
 		cfg: cfg, offers: map[OfferID][]cell.Operation{}, groups: map[OfferID]cell.WorkerGroup{}, workers: map[OfferID]int{}, starts: map[cell.TenantID][]cell.Instant{},
-		bounds: map[string]bound{}, tenants: map[cell.TenantID]cell.TenantPolicy{}, ready: map[readiness]cell.Instant{},
+		bounds: map[string]bound{}, tenants: map[cell.TenantID]tenancy.TenantPolicy{}, ready: map[readiness]cell.Instant{},
 		stopped: map[cell.JobID]bool{}, suspended: map[cell.Lane]bool{}, now: 1000 * second, began: 1000 * second,
 	}
 	s, err := New(cfg, p.now)
@@ -110,7 +111,7 @@ func runModel(t *rapid.T, policy Policy, draws pair) {
 	}
 	s.slabIndex.heapJobs = 1 // so that these short queues have shelves
 	for _, tenant := range tenantNames() {
-		p.set(t, cell.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Groups: p.hand(t)})
+		p.set(t, tenancy.TenantPolicy{Tenant: tenant, Weight: cell.WeightDefault, Groups: p.hand(t)})
 	}
 	p.commands(t)
 }

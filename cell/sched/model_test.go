@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // model is a scheduler that looks at everything, always, with linear scans. It does not know whose turn it is among tenants: that is the
@@ -26,7 +27,7 @@ type model struct {
 	workers map[OfferID]int
 	starts  map[cell.TenantID][]cell.Instant
 	bounds  map[string]bound // of keys, by tenant and name
-	tenants map[cell.TenantID]cell.TenantPolicy
+	tenants map[cell.TenantID]tenancy.TenantPolicy
 	ready   map[readiness]cell.Instant // when a class last had something to run for an offer
 	short   [2]cell.Instant
 	// Lanes that are suspended.
@@ -43,7 +44,7 @@ type readiness struct {
 	offer OfferID
 }
 
-func (m *model) policyOf(id cell.TenantID) cell.TenantPolicy { return m.tenants[id] }
+func (m *model) policyOf(id cell.TenantID) tenancy.TenantPolicy { return m.tenants[id] }
 
 func keyName(tenant cell.TenantID, key string) string { return string(tenant) + "/" + key }
 

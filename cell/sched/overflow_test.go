@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // siding is a scheduler with one worker that has a slot for whatever may run.
@@ -18,7 +19,7 @@ type siding struct {
 	seq uint64
 }
 
-func newSiding(t rapid.TB, tenants ...cell.TenantPolicy) *siding {
+func newSiding(t rapid.TB, tenants ...tenancy.TenantPolicy) *siding {
 	s, err := New(DefaultConfig(), 1)
 	x := &siding{Scheduler: s, t: t, ask: Ask{Now: 1, Classes: [2]bool{true, true}}}
 	x.must(err)
@@ -52,8 +53,8 @@ func (x *siding) add(tenant cell.TenantID, op cell.Operation, how cell.Schedulin
 // A sidelined job is granted exactly when it may run and no other job may.
 func TestSidelineAgainstAModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		free := cell.TenantPolicy{Tenant: "free", Weight: cell.WeightDefault}
-		x := newSiding(t, free, cell.TenantPolicy{Tenant: "capped", RunningMax: 2})
+		free := tenancy.TenantPolicy{Tenant: "free", Weight: cell.WeightDefault}
+		x := newSiding(t, free, tenancy.TenantPolicy{Tenant: "capped", RunningMax: 2})
 		waiting, suspended := map[cell.JobID]Item{}, false
 		var held []cell.JobID
 		may := func(it Item) bool {
@@ -79,7 +80,7 @@ func TestSidelineAgainstAModel(t *testing.T) {
 			},
 			"stop or go on": func(t *rapid.T) {
 				n := rapid.IntRange(0, 3).Draw(t, "which")
-				free.Pauses, _ = cell.NewPauses("pauses", make([]cell.Pause, n&1))
+				free.Pauses, _ = tenancy.NewPauses("pauses", make([]tenancy.Pause, n&1))
 				x.must(x.SetTenant(free))
 				suspended = n > 1
 				x.suspend(cell.Lane{Tenant: "capped", Class: cell.ClassInteractive}, suspended)
@@ -104,8 +105,8 @@ func TestSidelineAgainstAModel(t *testing.T) {
 }
 
 func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
-	x := newSiding(t, cell.TenantPolicy{Tenant: "a", Weight: 1000},
-		cell.TenantPolicy{Tenant: "b", Weight: 3000})
+	x := newSiding(t, tenancy.TenantPolicy{Tenant: "a", Weight: 1000},
+		tenancy.TenantPolicy{Tenant: "b", Weight: 3000})
 	var last Item
 	for i := range 80 {
 		last = x.add([]cell.TenantID{"a", "b"}[i/40], "op", cell.Scheduling{Sidelined: true})
@@ -127,10 +128,10 @@ func TestSidelinedJobsShareByWeightAndOweNothing(t *testing.T) {
 
 // Wake alone leads to a job behind many that cannot run, at the pace of its tenant's limit.
 func TestSidelinedJobsAreWoken(t *testing.T) {
-	x := newSiding(t, cell.TenantPolicy{Tenant: "limited", Limit: slotRate})
+	x := newSiding(t, tenancy.TenantPolicy{Tenant: "limited", Limit: slotRate})
 	for i := range 3 * overflowSeen {
 		id := cell.TenantID(fmt.Sprint(i))
-		x.must(x.SetTenant(cell.TenantPolicy{Tenant: id}))
+		x.must(x.SetTenant(tenancy.TenantPolicy{Tenant: id}))
 		x.add(id, "other", cell.Scheduling{Sidelined: true})
 	}
 	for range 100 {
@@ -150,7 +151,7 @@ func TestSidelinedJobsAreWoken(t *testing.T) {
 
 func TestSidelinedJobsLeaveASlot(t *testing.T) {
 	for slots, want := range map[int64]int{1: 1, 3: 3, 4: 3, 16: 15} {
-		x := newSiding(t, cell.TenantPolicy{Tenant: "flood"})
+		x := newSiding(t, tenancy.TenantPolicy{Tenant: "flood"})
 		x.Staff(x.ask.Offer, x.ask.Classes, slots, slots)
 		started := 0
 		for range slots {

@@ -3,6 +3,7 @@ package sched
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // This file applies an operator's pauses. For the automatic ones, see throttle.go and stop.go.
@@ -28,7 +29,7 @@ func (t *tenant) aside(class int, op cell.Operation) bool {
 
 // applyPauses updates the tenant's queues if its pauses have changed. It visits all of the tenant's
 // queues and, under FIFO, every job of the class.
-func (s *Scheduler) applyPauses(t *tenant, was cell.Pauses) {
+func (s *Scheduler) applyPauses(t *tenant, was tenancy.Pauses) {
 	if t.node.Pauses() == was {
 		return
 	}
@@ -57,7 +58,7 @@ func (s *Scheduler) applyPauses(t *tenant, was cell.Pauses) {
 // dropSavings removes the entitlement that a resumed tenant accrued while paused: the reservation
 // of a lane that had nothing to run, and the credit of a fully paused tenant. The tenant should
 // resume at its normal share, and not burst at the expense of others.
-func (s *Scheduler) dropSavings(n *tree.Tenant[*tenant], was cell.Pauses) {
+func (s *Scheduler) dropSavings(n *tree.Tenant[*tenant], was tenancy.Pauses) {
 	if n.Pauses().Len() >= was.Len() || s.fifoTenant != nil {
 		return
 	}

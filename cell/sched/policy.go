@@ -6,13 +6,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // SetOrganization adds an organization or changes its policy, which also applies to waiting jobs.
 // It returns one or more *cell.FieldError if the policy is invalid, does not cover its tenants'
 // reservations, or exceeds a class's capacity. It returns a *cell.LimitError if there are too many
 // organizations. An error changes nothing.
-func (s *Scheduler) SetOrganization(p cell.OrganizationPolicy) error {
+func (s *Scheduler) SetOrganization(p tenancy.OrganizationPolicy) error {
 	s.beginCall()
 	old, _ := s.tree.Organization(p.Organization)
 	before := s.reserved.total
@@ -45,9 +46,9 @@ func (s *Scheduler) SetOrganization(p cell.OrganizationPolicy) error {
 // It returns one or more *cell.FieldError if the policy is invalid, its organization is unknown, or
 // its reservations do not fit in the organization or in a class's capacity. It returns a
 // *cell.LimitError if Config.LanesMax would be exceeded. An error changes nothing.
-func (s *Scheduler) SetTenant(p cell.TenantPolicy) error {
+func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 	s.beginCall()
-	var old cell.TenantPolicy
+	var old tenancy.TenantPolicy
 	if n := s.tree.Tenant(p.Tenant); n != nil {
 		if old = n.Policy(); old != p {
 			s.sendAllBack(s.tenantOf(p.Tenant))
@@ -108,7 +109,7 @@ func (x *reserved) own(id cell.OrganizationID, r [2]cell.Rate) {
 }
 
 // tenant adds a tenant's reservations, or subtracts them if times is -1.
-func (x *reserved) tenant(p cell.TenantPolicy, times cell.Rate) {
+func (x *reserved) tenant(p tenancy.TenantPolicy, times cell.Rate) {
 	switch {
 	case p.Reservation == [2]cell.Rate{}:
 	case p.Organization == "":

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestPositions compares where jobs of long lanes are said to stand with a count of all that come before them.
@@ -32,7 +33,7 @@ func TestPositions(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.SetTenant(cell.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}); err != nil {
+			if err := s.SetTenant(tenancy.TenantPolicy{Tenant: "acme", Weight: cell.WeightDefault, Epoch: 1}); err != nil {
 				t.Fatal(err)
 			}
 			var operations []cell.Operation

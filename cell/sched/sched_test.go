@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const second cell.Instant = 1e9
@@ -87,7 +88,7 @@ func (d *desk) add(it Item) cell.JobID {
 		it.Created = 1000 * second
 	}
 	if d.tree.Tenant(it.Lane.Tenant) == nil {
-		d.policy(cell.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault})
+		d.policy(tenancy.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault})
 	}
 	if added, err := d.Add(it); !added || err != nil {
 		d.t.Fatal(added, err)
@@ -97,7 +98,7 @@ func (d *desk) add(it Item) cell.JobID {
 }
 
 // policy makes p the policy of its tenant.
-func (d *desk) policy(p cell.TenantPolicy) {
+func (d *desk) policy(p tenancy.TenantPolicy) {
 	d.t.Helper()
 	if err := d.SetTenant(p); err != nil {
 		d.t.Fatal(err)
@@ -107,7 +108,7 @@ func (d *desk) policy(p cell.TenantPolicy) {
 // weight gives a tenant a weight and nothing else.
 func (d *desk) weight(tenant cell.TenantID, w cell.Weight) {
 	d.t.Helper()
-	d.policy(cell.TenantPolicy{Tenant: tenant, Weight: w})
+	d.policy(tenancy.TenantPolicy{Tenant: tenant, Weight: w})
 }
 
 func (d *desk) ask(offer OfferID) Ask {
@@ -310,7 +311,7 @@ func TestOffersOfGroups(t *testing.T) {
 	if _, err := d.Open([]cell.Operation{"op"}, 0); !errors.As(err, &limit) || limit.Limit != "offer_sets_max" || !strings.Contains(limit.Remedy, "groups") {
 		t.Fatalf("a worker without a group beside 64: %v", err)
 	}
-	if err := d.SetTenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Groups: 1<<63 | 1}); err != nil {
+	if err := d.SetTenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault, Groups: 1<<63 | 1}); err != nil {
 		t.Fatal(err)
 	}
 	d.add(Item{Lane: laneOf("a"), Operation: "op"})
@@ -361,7 +362,7 @@ func TestWeightsReachWaiting(t *testing.T) {
 		t.Errorf("at 0 to 3 %d and %d", a, b)
 	}
 	var bad *cell.FieldError
-	if err := d.SetTenant(cell.TenantPolicy{Tenant: "a", Weight: -1}); !errors.As(err, &bad) {
+	if err := d.SetTenant(tenancy.TenantPolicy{Tenant: "a", Weight: -1}); !errors.As(err, &bad) {
 		t.Errorf("a negative weight: %v", err)
 	}
 }
@@ -372,7 +373,7 @@ func TestLanesBounded(t *testing.T) {
 		d.weight(tenant, 1000)
 	}
 	var limit *cell.LimitError
-	if err := d.SetTenant(cell.TenantPolicy{Tenant: "c", Weight: 1000}); !errors.As(err, &limit) || limit.Limit != "lanes_max" || limit.Scope != cell.ScopeCell {
+	if err := d.SetTenant(tenancy.TenantPolicy{Tenant: "c", Weight: 1000}); !errors.As(err, &limit) || limit.Limit != "lanes_max" || limit.Scope != cell.ScopeCell {
 		t.Errorf("a tenant too many: %v", err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Scheduler orders the ready jobs of one cell. See the package documentation.
@@ -99,7 +100,7 @@ func (s *Scheduler) initFIFO() error {
 		return err
 	}
 	node, err := turns.SetTenant(
-		cell.TenantPolicy{Tenant: "everybody", Weight: cell.WeightDefault, Epoch: 1}, func(cell.Class) *tenant {
+		tenancy.TenantPolicy{Tenant: "everybody", Weight: cell.WeightDefault, Epoch: 1}, func(cell.Class) *tenant {
 			return nil
 		},
 	)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func (s *script) cell(w words) string {
@@ -80,7 +81,7 @@ func handOf(text string) uint64 {
 }
 
 func (s *script) tenantPolicy(w words) string {
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(w.at(0)), Organization: cell.OrganizationID(w.text("of", "")), Weight: cell.Weight(1000 * number(w.text("weight", "1"))),
 		Reservation: pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")), RunningMax: number(w.text("running", "0")),
 		Groups: handOf(w.text("hand", "0")),
@@ -91,19 +92,19 @@ func (s *script) tenantPolicy(w words) string {
 		}
 	}
 	if jobs, per, ok := strings.Cut(w.text("starts", ""), "/"); ok {
-		p.Starts = cell.StartRate{Jobs: number(jobs), Per: duration(per)}
+		p.Starts = tenancy.StartRate{Jobs: number(jobs), Per: duration(per)}
 	}
 	if v := strings.Split(w.text("credit", ""), "/"); len(v) == 3 {
-		p.Credit = cell.Credit{Max: cell.Cost(rate(v[0])), Refill: rate(v[1]), Extra: rate(v[2])}
+		p.Credit = tenancy.Credit{Max: cell.Cost(rate(v[0])), Refill: rate(v[1]), Extra: rate(v[2])}
 	}
 	return problem(s.SetTenant(p))
 }
 
 // pausedToo adds a pause that is written as all, batch, all:op or batch:op.
-func pausedToo(t *testing.T, ps cell.Pauses, part string, now cell.Instant) cell.Pauses {
+func pausedToo(t *testing.T, ps tenancy.Pauses, part string, now cell.Instant) tenancy.Pauses {
 	t.Helper()
 	class, op, _ := strings.Cut(part, ":")
-	p := cell.Pause{Operation: cell.Operation(op), Since: now}
+	p := tenancy.Pause{Operation: cell.Operation(op), Since: now}
 	if class != "all" {
 		var err error
 		if p.Class, err = cell.ParseClass("pause", class); err != nil {
@@ -118,7 +119,7 @@ func pausedToo(t *testing.T, ps cell.Pauses, part string, now cell.Instant) cell
 }
 
 func (s *script) organization(w words) string {
-	return problem(s.SetOrganization(cell.OrganizationPolicy{
+	return problem(s.SetOrganization(tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(w.at(0)), Weight: cell.Weight(1000 * number(w.text("weight", "1"))),
 		Reservation: pairOf(w, "reserve", "0:0", rate), Limit: rate(w.text("limit", "0")),
 	}))
@@ -159,7 +160,7 @@ func (s *script) item(w words, name string) Item {
 		}
 	}
 	if s.tree.Tenant(it.Lane.Tenant) == nil {
-		if err := s.SetTenant(cell.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault}); err != nil {
+		if err := s.SetTenant(tenancy.TenantPolicy{Tenant: it.Lane.Tenant, Weight: cell.WeightDefault}); err != nil {
 			s.t.Fatal(err)
 		}
 	}

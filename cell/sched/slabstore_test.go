@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func backlogScheduler(t *testing.T) *Scheduler {
 	t.Helper()
 	s, err := New(DefaultConfig(), 1)
 	if err == nil {
-		err = s.SetTenant(cell.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
+		err = s.SetTenant(tenancy.TenantPolicy{Tenant: "a", Weight: cell.WeightDefault})
 	}
 	if err != nil {
 		t.Fatal(err)

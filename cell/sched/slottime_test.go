@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestLentSlots lets batch borrow the three slots of interactive, which takes two of them back.
@@ -49,7 +50,7 @@ func TestWaitsBeyondTheBounds(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := tenantNumbered(n)
-		d.policy(cell.TenantPolicy{Tenant: name, Weight: cell.WeightDefault, Groups: 1 << n})
+		d.policy(tenancy.TenantPolicy{Tenant: name, Weight: cell.WeightDefault, Groups: 1 << n})
 		d.add(Item{Lane: laneOf(name)})
 	}
 	d.Advance(d.now + second)

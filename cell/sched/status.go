@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TenantStanding is a tenant's current usage of the limits and entitlements in its policy.
@@ -17,7 +18,7 @@ type TenantStanding struct {
 	// Starts is how many of its jobs have started within Rate.Per; NextStart is when the next may,
 	// 0 for now.
 	Starts    int64
-	Rate      cell.StartRate
+	Rate      tenancy.StartRate
 	NextStart cell.Instant
 	// Keys lists up to KeysShown concurrency keys with the most waiting jobs.
 	Keys []KeyStanding

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // tenant is the state of a tenant that has jobs, leases, recent starts, estimates or a suspended
@@ -66,9 +67,9 @@ func (s *Scheduler) forgetTenant(t *tenant) {
 }
 
 // applyCaps copies the caps from a policy.
-func (t *tenant) applyCaps(p cell.TenantPolicy) {
+func (t *tenant) applyCaps(p tenancy.TenantPolicy) {
 	switch {
-	case p.RunningMax == 0 && p.Starts == cell.StartRate{} && (t.caps == nil || !t.caps.inForce()):
+	case p.RunningMax == 0 && p.Starts == tenancy.StartRate{} && (t.caps == nil || !t.caps.inForce()):
 		t.caps = nil
 		return
 	case t.caps == nil:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // This file updates the wait accumulators when jobs are blocked or unblocked.
@@ -133,7 +134,7 @@ func (s *Scheduler) noteLimit(n *tree.Tenant[*tenant]) {
 }
 
 // notePolicy updates a tenant's accumulators after a policy change.
-func (s *Scheduler) notePolicy(t *tenant, old *cell.TenantPolicy) {
+func (s *Scheduler) notePolicy(t *tenant, old *tenancy.TenantPolicy) {
 	s.noteTenant(t)
 	if old.Groups == t.node.Groups() && old.Organization == t.node.Organization() {
 		return

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -107,23 +108,23 @@ func (d *diary) begin() {
 }
 
 func (d *diary) setOrganization() {
-	d.must(d.SetOrganization(cell.OrganizationPolicy{
+	d.must(d.SetOrganization(tenancy.OrganizationPolicy{
 		Organization: "o", Weight: cell.WeightDefault, Limit: oneOf[cell.Rate](d.rng, 0, 2e5, 5e5),
 	}))
 }
 
 func (d *diary) setTenant(name cell.TenantID) {
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: name, Weight: cell.WeightDefault, Groups: oneOf[uint64](d.rng, 0, 0, 0, 0, 1, 3),
 		Organization: oneOf[cell.OrganizationID](d.rng, "", "o"),
 		RunningMax:   oneOf[int64](d.rng, 0, 0, 1, 2), Limit: oneOf[cell.Rate](d.rng, 0, 0, 2e5),
 	}
 	switch d.rng.IntN(6) {
 	case 0:
-		p.Starts = cell.StartRate{Jobs: 1, Per: 2 * time.Second}
+		p.Starts = tenancy.StartRate{Jobs: 1, Per: 2 * time.Second}
 	case 1:
 		var err error
-		p.Pauses, err = p.Pauses.With("pauses", cell.Pause{Operation: "x"})
+		p.Pauses, err = p.Pauses.With("pauses", tenancy.Pause{Operation: "x"})
 		d.must(err)
 	case 2, 3:
 		p.Reservation = [2]cell.Rate{5000, 5000}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // throng is a desk at which thousands of tenants wait for the operation "many", a job each.
@@ -25,7 +26,7 @@ func newThrong(t *testing.T) *throng {
 	t.Helper()
 	x := &throng{desk: newDesk(t, nil)}
 	for n := range throngSize {
-		p := cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault}
+		p := tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprint("t", n)), Weight: cell.WeightDefault}
 		if n == throngSize-1 {
 			p.Reservation[1] = 1e6
 		}
@@ -198,7 +199,7 @@ func TestOpeningMissesNobody(t *testing.T) {
 					t.Fatal(err)
 				}
 			case 1:
-				x.policy(cell.TenantPolicy{Tenant: lane().Tenant, Weight: 1000, Groups: rng.Uint64N(2)})
+				x.policy(tenancy.TenantPolicy{Tenant: lane().Tenant, Weight: 1000, Groups: rng.Uint64N(2)})
 			case 2:
 				x.openShort(1+OffersMax-2, quiet)
 			case 3:

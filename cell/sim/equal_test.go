@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/sim"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // grants is when each job is granted, by its id, and in which order.
@@ -135,7 +136,7 @@ func newCell(t *rapid.T, s *sim.Scenario) *theCell {
 	scenarioPolicies := &leader.Policy{Organizations: slices.Clone(s.Policy.Organizations), Policies: slices.Clone(s.Policy.Tenants)}
 	for i := range s.Jobs {
 		id := cell.TenantID(s.Jobs[i].Tenant)
-		if !slices.ContainsFunc(scenarioPolicies.Policies, func(p cell.TenantPolicy) bool { return p.Tenant == id }) {
+		if !slices.ContainsFunc(scenarioPolicies.Policies, func(p tenancy.TenantPolicy) bool { return p.Tenant == id }) {
 			scenarioPolicies.Policies = append(scenarioPolicies.Policies, s.Policy.TenantPolicy(id))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // epoch is the instant of time 0, since the scheduler treats instant 0 as unset.
@@ -149,7 +150,7 @@ func (f *fairlead) Notes() []string { return f.notes }
 
 // scenarioPolicies returns the policies of all tenants that have jobs or appear in the policy file.
 // An organization that only jobs name gets the default weight.
-func scenarioPolicies(s *Scenario, p *policy.File) ([]cell.TenantPolicy, []cell.OrganizationPolicy) {
+func scenarioPolicies(s *Scenario, p *policy.File) ([]tenancy.TenantPolicy, []tenancy.OrganizationPolicy) {
 	tenants, organizations := slices.Clone(p.Tenants), slices.Clone(p.Organizations)
 	known, parents := map[cell.TenantID]bool{}, map[cell.OrganizationID]bool{}
 	for _, t := range tenants {
@@ -171,7 +172,7 @@ func scenarioPolicies(s *Scenario, p *policy.File) ([]cell.TenantPolicy, []cell.
 			t.Organization = parent
 			if !parents[parent] {
 				parents[parent] = true
-				organizations = append(organizations, cell.OrganizationPolicy{
+				organizations = append(organizations, tenancy.OrganizationPolicy{
 					Organization: parent, Weight: cell.WeightDefault, Epoch: 1,
 				})
 			}

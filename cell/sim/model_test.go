@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/trace"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // drawScenario makes a small scenario of everything that there is. Each operation is offered by somebody.
@@ -75,7 +76,7 @@ func drawPolicy(t *rapid.T) *policy.File {
 		b.LendAfter = rapid.SampledFrom([]time.Duration{0, 5 * ms, 30 * ms}).Draw(t, "lend after")
 		b.PreemptAfter = rapid.SampledFrom([]time.Duration{0, 0, 3 * ms}).Draw(t, "preempt after")
 	}
-	p.Organizations = []cell.OrganizationPolicy{{Organization: "o", Weight: cell.WeightDefault, Epoch: 1}}
+	p.Organizations = []tenancy.OrganizationPolicy{{Organization: "o", Weight: cell.WeightDefault, Epoch: 1}}
 	for i := range 3 {
 		x := p.Default
 		x.Tenant = cell.TenantID(fmt.Sprintf("t%d", i))
@@ -87,9 +88,9 @@ func drawPolicy(t *rapid.T) *policy.File {
 		x.Limit = rapid.SampledFrom([]cell.Rate{0, 0, 500_000}).Draw(t, "limit")
 		if x.Limit == 0 {
 			x.Reservation[1] = rapid.SampledFrom([]cell.Rate{0, 400_000}).Draw(t, "reservation")
-			x.Credit = rapid.SampledFrom([]cell.Credit{{}, {Max: 50_000, Refill: 100_000, Extra: 500_000}}).Draw(t, "credit")
+			x.Credit = rapid.SampledFrom([]tenancy.Credit{{}, {Max: 50_000, Refill: 100_000, Extra: 500_000}}).Draw(t, "credit")
 		}
-		x.Starts = rapid.SampledFrom([]cell.StartRate{{}, {}, {Jobs: 2, Per: 10 * ms}}).Draw(t, "starts")
+		x.Starts = rapid.SampledFrom([]tenancy.StartRate{{}, {}, {Jobs: 2, Per: 10 * ms}}).Draw(t, "starts")
 		p.Tenants = append(p.Tenants, x)
 	}
 	return &p

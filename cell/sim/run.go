@@ -86,7 +86,7 @@ type Rules struct {
 	RunningMax int64
 	// RunningMaxOf overrides RunningMax for individual tenants.
 	RunningMaxOf map[string]int64
-	// HandOf holds each tenant's shuffle shard, as in cell.TenantPolicy.Groups. It is nil if the
+	// HandOf holds each tenant's shuffle shard, as in tenancy.TenantPolicy.Groups. It is nil if the
 	// policy ignores shards.
 	HandOf map[string]uint64
 	// ClassMax limits the slots of each class, by cell.Class.Index; 0 is no bound.

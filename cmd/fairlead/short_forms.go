@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/textfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/jobcmd"
@@ -51,7 +52,7 @@ func expandRate(s string) (string, error) {
 	if !ok {
 		return s, nil
 	}
-	seconds, known := cell.ParseRatePeriod(per)
+	seconds, known := tenancy.ParseRatePeriod(per)
 	micro, err := cell.ParseUnits(amount)
 	if !known || err != nil {
 		return "", &cli.ValueError{

@@ -2,6 +2,7 @@ package codec
 
 import (
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 )
@@ -12,20 +13,20 @@ import (
 func Class(w *Wire, num int, c *cell.Class) { Enum(w, num, c, 0, cell.ClassBatch) }
 
 // Credit describes a credit in three fields from num on.
-func Credit(w *Wire, num int, c *cell.Credit) {
+func Credit(w *Wire, num int, c *tenancy.Credit) {
 	Number(w, num, &c.Max)
 	Number(w, num+1, &c.Refill)
 	Number(w, num+2, &c.Extra)
 }
 
 // Starts describes a rate of starts in two fields from num on.
-func Starts(w *Wire, num int, s *cell.StartRate) {
+func Starts(w *Wire, num int, s *tenancy.StartRate) {
 	Number(w, num, &s.Jobs)
 	Number(w, num+1, &s.Per)
 }
 
 // Terms describes a tenant's terms, each by its number.
-func Terms(w *Wire, num int, ts *cell.Terms) {
+func Terms(w *Wire, num int, ts *tenancy.Terms) {
 	was := ts.Values()
 	values := was
 	if Sparse(w, num, values[:], 1, Number); values != was {
@@ -91,7 +92,7 @@ func ProgressAmounts(w *Wire, p *migrate.Progress) {
 }
 
 // Policy describes a tenant's policy as a part.
-func Policy(w *Wire, num int, p *cell.TenantPolicy) {
+func Policy(w *Wire, num int, p *tenancy.TenantPolicy) {
 	w.Part(num, func() {
 		Text(w, 1, &p.Tenant)
 		Text(w, 2, &p.Organization)

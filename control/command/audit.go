@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -59,12 +60,12 @@ func (c Audited) audit() (string, []string) {
 // termsAuditor is a command that sets terms. auditWith is like audit but takes a formatter for
 // their values.
 type termsAuditor interface {
-	auditWith(form func(cell.TermInfo, int64) string) (subject string, detail []string)
+	auditWith(form func(tenancy.TermInfo, int64) string) (subject string, detail []string)
 }
 
-func termWord(info cell.TermInfo, n int64) string { return info.Format(n) }
+func termWord(info tenancy.TermInfo, n int64) string { return info.Format(n) }
 
-func termNumber(_ cell.TermInfo, n int64) string { return digits(n) }
+func termNumber(_ tenancy.TermInfo, n int64) string { return digits(n) }
 
 // HasWords reports whether [Audited.Worded] changes the audit record of c.
 func HasWords(c Command) bool {

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/orgshare"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
@@ -58,10 +59,10 @@ func corpus() map[string]Command {
 			Time: 4,
 		},
 		"create-tenant-terms": CreateTenant{
-			Tenant: "acme", Weight: 1000, Terms: cell.TermValues{cell.TermKeysMax - 1: 7, cell.TermDecodingBytesMax - 1: 1 << 40}.Terms(), Time: 4,
+			Tenant: "acme", Weight: 1000, Terms: tenancy.TermValues{tenancy.TermKeysMax - 1: 7, tenancy.TermDecodingBytesMax - 1: 1 << 40}.Terms(), Time: 4,
 		},
 		"update-tenant-terms": UpdateTenant{
-			Tenant: "acme", Terms: cell.TermChanges{cell.TermKeysMax - 1: new(int64(0)), cell.TermRequestRate - 1: new(int64(300))}, Time: 4,
+			Tenant: "acme", Terms: tenancy.TermChanges{tenancy.TermKeysMax - 1: new(int64(0)), tenancy.TermRequestRate - 1: new(int64(300))}, Time: 4,
 		},
 		"create-tenant-first-use":    CreateTenant{Tenant: "a", FirstUse: FirstUse{Key: "key_1", TenantsMax: 2}, Time: 1},
 		"create-organization-prefix": CreateOrganization{Organization: "a", TenantPrefix: "a-", Time: 1},
@@ -70,11 +71,11 @@ func corpus() map[string]Command {
 		"release-spare":              ReleaseSpare{Cell: "spare", Tenant: "acme", Why: "it has left", Time: 5},
 		"divide-organizations": DivideOrganizations{Time: 5, Divisions: []OrganizationDivision{
 			{Organization: "group", Expect: 3, Division: orgshare.First(
-				cell.OrganizationPolicy{Limit: 8, Reservation: [2]cell.Rate{2, 4}}, []cell.ID{"a", "b"})},
+				tenancy.OrganizationPolicy{Limit: 8, Reservation: [2]cell.Rate{2, 4}}, []cell.ID{"a", "b"})},
 		}},
 		"reset-quota": ResetQuota{
 			Tenant: "acme", Time: 4,
-			Filter: cell.QuotaFilter{Unit: cell.QuotaJobs, Per: cell.PeriodDay, Operation: new(cell.Operation("export"))},
+			Filter: tenancy.QuotaFilter{Unit: tenancy.QuotaJobs, Per: tenancy.PeriodDay, Operation: new(cell.Operation("export"))},
 		},
 		"pause-tenant":        PauseTenant{Tenant: "acme", Class: cell.ClassBatch, Operation: "invoice.export", Refuse: true, Time: 4},
 		"pause-operation":     PauseOperation{Operation: "invoice.export", Time: 4},
@@ -85,16 +86,16 @@ func corpus() map[string]Command {
 		"update-tenant-one":   UpdateTenant{Tenant: "acme", Weight: new(cell.Weight(7)), Time: 4},
 		"create-tenant-promises": CreateTenant{
 			Tenant: "acme", Weight: 1000, Organization: "group", Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: cell.RateMax,
-			Credit: cell.Credit{Max: 180_000_000_000, Refill: 2, Extra: 3}, RunningMax: 4, Starts: cell.StartRate{Jobs: 5, Per: 2 * time.Minute}, Time: 6,
+			Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 2, Extra: 3}, RunningMax: 4, Starts: tenancy.StartRate{Jobs: 5, Per: 2 * time.Minute}, Time: 6,
 		},
 		"update-tenant-promises": UpdateTenant{
 			Tenant: "acme", Organization: new(cell.OrganizationID("group")), Reservation: [2]*cell.Rate{new(cell.Rate(1)), new(cell.Rate(2))},
-			Limit: new(cell.Rate(3)), Credit: &cell.Credit{Max: 4, Refill: 5, Extra: 6}, RunningMax: new(int64(7)),
-			Starts: &cell.StartRate{Jobs: 8, Per: time.Second}, Time: 9,
+			Limit: new(cell.Rate(3)), Credit: &tenancy.Credit{Max: 4, Refill: 5, Extra: 6}, RunningMax: new(int64(7)),
+			Starts: &tenancy.StartRate{Jobs: 8, Per: time.Second}, Time: 9,
 		},
 		"update-tenant-promises-to-zero": UpdateTenant{
 			Tenant: "acme", Organization: new(cell.OrganizationID("")), Reservation: [2]*cell.Rate{new(cell.Rate(0)), new(cell.Rate(0))},
-			Limit: new(cell.Rate(0)), Credit: &cell.Credit{}, RunningMax: new(int64(0)), Starts: &cell.StartRate{}, Time: 9,
+			Limit: new(cell.Rate(0)), Credit: &tenancy.Credit{}, RunningMax: new(int64(0)), Starts: &tenancy.StartRate{}, Time: 9,
 		},
 		"update-tenant-one-promise": UpdateTenant{Tenant: "acme", Reservation: [2]*cell.Rate{nil, new(cell.Rate(2))}, Time: 9},
 		"create-organization": CreateOrganization{
@@ -198,8 +199,8 @@ func anyCommand(t *rapid.T) Command {
 		return CreateTenant{
 			Tenant: tenant, DisplayName: str.Draw(t, "name"), Weight: cell.Weight(num.Draw(t, "weight")), BacklogJobsMax: num.Draw(t, "jobs"),
 			BacklogBytesMax: num.Draw(t, "bytes"), Time: at, Organization: organization, Reservation: [2]cell.Rate{rate("interactive"), rate("batch")},
-			Limit: rate("limit"), Credit: cell.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")},
-			RunningMax: num.Draw(t, "running"), Starts: cell.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))},
+			Limit: rate("limit"), Credit: tenancy.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")},
+			RunningMax: num.Draw(t, "running"), Starts: tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))},
 			Capacity: capacity,
 		}
 	case 1:
@@ -208,8 +209,8 @@ func anyCommand(t *rapid.T) Command {
 			BacklogJobsMax: maybe(t, num), BacklogBytesMax: maybe(t, num), Organization: maybe(t, rapid.Just(organization)),
 			Reservation: [2]*cell.Rate{maybe(t, rapid.Just(rate("interactive"))), maybe(t, rapid.Just(rate("batch")))},
 			Limit:       maybe(t, rapid.Just(rate("limit"))), RunningMax: maybe(t, num),
-			Credit:   maybe(t, rapid.Just(cell.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")})),
-			Capacity: capacity, Starts: maybe(t, rapid.Just(cell.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))})),
+			Credit:   maybe(t, rapid.Just(tenancy.Credit{Max: cell.Cost(num.Draw(t, "max")), Refill: rate("refill"), Extra: rate("extra")})),
+			Capacity: capacity, Starts: maybe(t, rapid.Just(tenancy.StartRate{Jobs: num.Draw(t, "starts"), Per: time.Duration(num.Draw(t, "per"))})),
 		}
 	case 4:
 		return CreateOrganization{
@@ -375,8 +376,8 @@ func TestCheck(t *testing.T) {
 		"update, out of it":       {UpdateTenant{Tenant: "a", Time: 1, Organization: new(cell.OrganizationID(""))}, ""},
 		"update, limit":           {UpdateTenant{Tenant: "a", Time: 1, Limit: new(cell.Rate(-1))}, "limit"},
 		"update, a low limit":     {UpdateTenant{Tenant: "a", Time: 1, Limit: new(cell.Rate(1))}, ""}, // the state knows the reservations
-		"update, credit":          {UpdateTenant{Tenant: "a", Time: 1, Credit: &cell.Credit{Max: 1}}, "credit.extra"},
-		"update, no credit":       {UpdateTenant{Tenant: "a", Time: 1, Credit: &cell.Credit{}}, ""},
+		"update, credit":          {UpdateTenant{Tenant: "a", Time: 1, Credit: &tenancy.Credit{Max: 1}}, "credit.extra"},
+		"update, no credit":       {UpdateTenant{Tenant: "a", Time: 1, Credit: &tenancy.Credit{}}, ""},
 		"update of capacity":      {UpdateTenant{Tenant: "a", Time: 1, Capacity: [2]cell.Rate{1, 1}}, "request"},
 		"update, promises to 0":   {corpus()["update-tenant-promises-to-zero"], ""},
 		"organization":            {corpus()["create-organization"], ""},

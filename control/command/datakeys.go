@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 )
 
@@ -24,7 +25,7 @@ type SetDataKeys struct {
 type DataKeyChange struct {
 	Tenant   cell.TenantID
 	Created  cell.Instant
-	Old, New cell.DataKey
+	Old, New tenancy.DataKey
 }
 
 // Type implements [Command].

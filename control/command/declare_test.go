@@ -6,13 +6,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func declareCorpus() map[string]Command {
-	p := cell.TenantPolicy{Organization: "o", Weight: 2000, Quotas: "jobs=1,per=day"}
-	p.Terms.Set(cell.TermRetention, 3600)
-	own := p.Custom().With(cell.SettingLimit)
-	change := PlanChange{ID: new(cell.PlanID("p")), Inherit: own}
+	p := tenancy.TenantPolicy{Organization: "o", Weight: 2000, Quotas: "jobs=1,per=day"}
+	p.Terms.Set(tenancy.TermRetention, 3600)
+	own := p.Custom().With(tenancy.SettingLimit)
+	change := PlanChange{ID: new(tenancy.PlanID("p")), Inherit: own}
 	return map[string]Command{
 		"update-tenant-plan": UpdateTenant{Tenant: "a", Plan: change, Time: 1},
 		"apply-budgets": Declare{
@@ -32,7 +33,7 @@ func declareCorpus() map[string]Command {
 			Organizations: []MemberSpec{{ID: "o", Plan: "p"}},
 			Tenants:       []MemberSpec{{ID: "a", Plan: "p", Overrides: own, Policy: p}},
 			Homes:         []Assign{{Tenant: "a", Cell: "c", Time: 1}},
-			DeletePlans:   []cell.PlanID{"q"}, DeleteCells: []cell.ID{"d"}, Time: 1,
+			DeletePlans:   []tenancy.PlanID{"q"}, DeleteCells: []cell.ID{"d"}, Time: 1,
 		},
 	}
 }

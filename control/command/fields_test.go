@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 )
 
@@ -28,8 +29,8 @@ func encodeEnvelope(e envelope) []byte { return codec.Append(nil, e.fields) }
 func fillRandomly(r *rand.Rand, v reflect.Value) {
 	switch k := v.Kind(); {
 	case r.IntN(8) == 0:
-	case v.Type() == reflect.TypeFor[cell.Terms]():
-		var values cell.TermValues
+	case v.Type() == reflect.TypeFor[tenancy.Terms]():
+		var values tenancy.TermValues
 		fillRandomly(r, reflect.ValueOf(&values).Elem())
 		v.Set(reflect.ValueOf(values.Terms()))
 	case v.CanInt():

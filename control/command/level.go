@@ -1,6 +1,9 @@
 package command
 
-import "github.com/fairlead/fairlead/cell"
+import (
+	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
+)
 
 // requirement is the highest feature level that any part of a command needs.
 type requirement struct {
@@ -15,7 +18,7 @@ func (r *requirement) add(used bool, level int, field string) {
 }
 
 // addSettings adds settings that the command names, with or without a value.
-func (r *requirement) addSettings(named cell.Settings) {
+func (r *requirement) addSettings(named tenancy.Settings) {
 	for s := range named.Each() {
 		field := s.String()
 		if _, isTerm := s.Term(); isTerm {
@@ -26,7 +29,7 @@ func (r *requirement) addSettings(named cell.Settings) {
 }
 
 // addValues adds the settings that have a value in p.
-func (r *requirement) addValues(p *cell.TenantPolicy) {
+func (r *requirement) addValues(p *tenancy.TenantPolicy) {
 	level, term := p.Terms.Level() // a setting's terms may differ in level
 	r.add(true, level, "terms."+term.Name)
 	r.addSettings(p.Custom())

@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The last release refuses a log entry that names an objective's term, even to take it away.
 func TestObjectivesNeedLevel4(t *testing.T) {
 	create := CreateTenant{Tenant: "an id that needs level 3"}
-	create.Terms.Set(cell.TermBatchObjectivePPM, 1)
-	remove := UpdateTenant{Terms: cell.TermChanges{cell.TermBatchObjectivePPM - 1: new(int64)}}
+	create.Terms.Set(tenancy.TermBatchObjectivePPM, 1)
+	remove := UpdateTenant{Terms: tenancy.TermChanges{tenancy.TermBatchObjectivePPM - 1: new(int64)}}
 	for name, level := range map[string]func() (int, string){
 		"set": create.level, "remove": remove.level,
 	} {

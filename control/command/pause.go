@@ -2,6 +2,7 @@ package command
 
 import (
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 )
 
@@ -21,8 +22,8 @@ func (PauseTenant) Type() Type { return TypePauseTenant }
 func (c PauseTenant) At() cell.Instant { return c.Time }
 
 // Onto returns ps with c's pause added. It returns a *[cell.FieldError] if there would be too many.
-func (c PauseTenant) Onto(ps cell.Pauses, since cell.Instant) (cell.Pauses, error) {
-	return ps.With("pauses", cell.Pause{Class: c.Class, Operation: c.Operation, Refuse: c.Refuse, Since: since})
+func (c PauseTenant) Onto(ps tenancy.Pauses, since cell.Instant) (tenancy.Pauses, error) {
+	return ps.With("pauses", tenancy.Pause{Class: c.Class, Operation: c.Operation, Refuse: c.Refuse, Since: since})
 }
 
 func (c *PauseTenant) fields(w *codec.Wire) {
@@ -61,7 +62,7 @@ func (ResumeTenant) Type() Type { return TypeResumeTenant }
 func (c ResumeTenant) At() cell.Instant { return c.Time }
 
 // Onto returns the pauses that remain after c.
-func (c ResumeTenant) Onto(ps cell.Pauses) cell.Pauses {
+func (c ResumeTenant) Onto(ps tenancy.Pauses) tenancy.Pauses {
 	if !c.All {
 		return ps.Without(c.Class, c.Operation, c.AcceptOnly)
 	}
@@ -82,7 +83,7 @@ func (c *ResumeTenant) fields(w *codec.Wire) {
 }
 
 func (c ResumeTenant) check() error {
-	_, err := cell.Pauses("").With("pauses", cell.Pause{Class: c.Class, Operation: c.Operation})
+	_, err := tenancy.Pauses("").With("pauses", tenancy.Pause{Class: c.Class, Operation: c.Operation})
 	return first(cell.CheckTenantID("id", string(c.Tenant)), err, checkTime(c.Time))
 }
 

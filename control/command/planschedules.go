@@ -4,13 +4,14 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 )
 
 // PlanSchedulesChange replaces the schedules of a plan, unless they differ from Was.
 type PlanSchedulesChange struct {
-	Plan           cell.PlanID
-	Was, Schedules cell.PlanSchedules
+	Plan           tenancy.PlanID
+	Was, Schedules tenancy.PlanSchedules
 	// Verb, ID and Detail describe the change for the audit log, such as "pause" and "nightly".
 	Verb, ID, Detail string
 }
@@ -25,11 +26,11 @@ func (c *PlanSchedulesChange) fields(w *codec.Wire) {
 }
 
 func (c PlanSchedulesChange) check() error {
-	if n := len(c.Schedules); n > cell.PlanSchedulesBytesMax {
+	if n := len(c.Schedules); n > tenancy.PlanSchedulesBytesMax {
 		return &cell.FieldError{
 			Field: "spec", Remedy: "use a smaller payload, or delete one of the plan's schedules",
 			Problem: fmt.Sprintf("brings the plan's schedules to %d bytes, but the limit is %d",
-				n, cell.PlanSchedulesBytesMax),
+				n, tenancy.PlanSchedulesBytesMax),
 		}
 	}
 	return first(cell.CheckID("plan", string(c.Plan)), cell.CheckID("verb", c.Verb),

@@ -2,13 +2,14 @@ package command
 
 import (
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 )
 
 // ResetQuota sets the usage of a tenant's matching quotas to zero. It needs Level6.
 type ResetQuota struct {
 	Tenant cell.TenantID
-	Filter cell.QuotaFilter
+	Filter tenancy.QuotaFilter
 	Time   cell.Instant
 }
 

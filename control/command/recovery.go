@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 )
 
@@ -52,7 +53,7 @@ type Correction struct {
 	Homes   [2]cell.ID
 	Groups  [2]uint64
 	Epoch   cell.Epoch
-	DataKey cell.DataKey // empty keeps the recorded key
+	DataKey tenancy.DataKey // empty keeps the recorded key
 	// If the homes differ, Move is the migration that split the tenant and Moved is the class that
 	// it can take back.
 	Move  cell.Move
@@ -174,7 +175,7 @@ func (c Correction) summary() string {
 type ResolveHold struct {
 	// Tenant names the held tenant. If an unknown tenant is adopted, it is the tenant's new record.
 	Tenant CreateTenant
-	Pauses cell.Pauses // of an unknown tenant that is adopted
+	Pauses tenancy.Pauses // of an unknown tenant that is adopted
 	// Reason is the hold that the operator saw. The command is rejected if the hold has changed.
 	Reason HoldReason
 	Delete bool // erase the held data instead of adopting it

@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cell/history/hours"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -29,9 +30,9 @@ import (
 type Facts struct {
 	Now          cell.Instant
 	Tenant       state.Tenant
-	Organization cell.OrganizationPolicy // zero for none
-	Cell         state.Cell              // zero while it has none
-	Setup        *pb.CellSetup           // nil when the cell does not answer
+	Organization tenancy.OrganizationPolicy // zero for none
+	Cell         state.Cell                 // zero while it has none
+	Setup        *pb.CellSetup              // nil when the cell does not answer
 	MovesTo      cell.ID
 	Neighbours   Neighbours
 	Hours        []hours.Hour // at least the present one

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cell/history/hours"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/contract"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
@@ -19,7 +20,7 @@ import (
 // month has 6 batch slots reserved, and 10 jobs on time in each hour.
 func month() *contract.Facts {
 	f := &contract.Facts{Price: 40_000, Cell: state.Cell{ID: "cell-a"}}
-	f.Tenant.Policy = cell.TenantPolicy{Tenant: "acme", Reservation: [2]cell.Rate{0, 6e6}}
+	f.Tenant.Policy = tenancy.TenantPolicy{Tenant: "acme", Reservation: [2]cell.Rate{0, 6e6}}
 	f.Setup = &pb.CellSetup{Classes: []*pb.ClassSetup{{Slots: 9}, {Slots: 6}}}
 	for n := range 720 {
 		f.Now = cell.Instant(time.Duration(480_000+n) * time.Hour)
@@ -55,7 +56,7 @@ func TestAMonth(t *testing.T) {
 
 func TestOnlyOperatorsSeeOthersNames(t *testing.T) {
 	f := month()
-	f.Neighbours.Add(0, &cell.TenantPolicy{Tenant: "globex"})
+	f.Neighbours.Add(0, &tenancy.TenantPolicy{Tenant: "globex"})
 	f.Tenant.Rules.Apart = "globex-rivals"
 	for c := range cause.Count {
 		miss(&f.Hours[c], hours.Waits{Late: 1},
@@ -83,10 +84,10 @@ func TestItAdmits(t *testing.T) {
 			f.Hours[0].Outcomes[0] = hours.Unknown
 		},
 		"currently has fewer batch slots than are reserved": func(f *contract.Facts) {
-			f.Neighbours.Add(0, &cell.TenantPolicy{Reservation: [2]cell.Rate{0, 1}})
+			f.Neighbours.Add(0, &tenancy.TenantPolicy{Reservation: [2]cell.Rate{0, 1}})
 		},
 		"reject nothing: quota": func(f *contract.Facts) {
-			f.Tenant.Policy.Terms.Set(cell.TermObserve, 1<<cell.LimitQuota)
+			f.Tenant.Policy.Terms.Set(tenancy.TermObserve, 1<<tenancy.LimitQuota)
 		},
 		"residency=eu, which takes effect once you are migrated": func(f *contract.Facts) {
 			f.Tenant.Rules.Require = []placement.Label{{Key: "residency", Value: "eu"}}

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/contract"
 )
 
 func TestContractStatesEncryption(t *testing.T) {
-	for _, key := range []cell.DataKey{"", "master.wrapped"} {
+	for _, key := range []tenancy.DataKey{"", "master.wrapped"} {
 		f := month()
 		f.Tenant.Policy.DataKey = key
 		text := contract.Write(f).String()

@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/hours"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -35,10 +36,10 @@ func (f *Facts) guarantees() (all []*pb.ContractPromise) {
 }
 
 func (f *Facts) objective(class cell.Class) *pb.ContractPromise {
-	var defaults [2]cell.Objective
+	var defaults [2]tenancy.Objective
 	i := class.Index()
 	if c := f.class(i); c != nil {
-		defaults[i] = cell.Objective{PPM: c.ObjectivePpm, Within: c.ObjectiveWithin.AsDuration()}
+		defaults[i] = tenancy.Objective{PPM: c.ObjectivePpm, Within: c.ObjectiveWithin.AsDuration()}
 	}
 	o := f.Tenant.Policy.Terms.Objective(class, defaults)
 	promise := &pb.ContractPromise{
@@ -146,8 +147,8 @@ func (f *Facts) notEnforced() (said []string) {
 		}
 	}
 	var observed []string
-	for l, name := range cell.LimitNames() {
-		if p.Terms.Observes(cell.Limit(l)) {
+	for l, name := range tenancy.LimitNames() {
+		if p.Terms.Observes(tenancy.Limit(l)) {
 			observed = append(observed, name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -23,7 +24,7 @@ type Neighbours struct {
 }
 
 // Add counts a neighbor of the tenant whose shuffle shard is hand.
-func (n *Neighbours) Add(hand uint64, other *cell.TenantPolicy) {
+func (n *Neighbours) Add(hand uint64, other *tenancy.TenantPolicy) {
 	if n.count++; n.count <= namesMax {
 		n.names = append(n.names, string(other.Tenant))
 	}
@@ -119,10 +120,10 @@ func (f *Facts) limits() (said []string) {
 	atMost(p.RunningMax, count(p.RunningMax)+" running")
 	atMost(p.Starts.Jobs, count(p.Starts.Jobs)+" started in "+display.Duration(p.Starts.Per))
 	atMost(p.BacklogJobsMax, count(p.BacklogJobsMax)+" waiting in each class")
-	atMost(p.BacklogBytesMax, cell.FormBytes.Format(p.BacklogBytesMax)+" waiting in each class")
-	for _, info := range cell.AllTerms() {
+	atMost(p.BacklogBytesMax, tenancy.FormBytes.Format(p.BacklogBytesMax)+" waiting in each class")
+	for _, info := range tenancy.AllTerms() {
 		n := p.Terms.Of(info.Term)
-		if n != 0 && !info.Term.Partial() && info.Term != cell.TermObserve {
+		if n != 0 && !info.Term.Partial() && info.Term != tenancy.TermObserve {
 			said = append(said, info.Name+" "+info.Term.Setting().Format(p))
 		}
 	}

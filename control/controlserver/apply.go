@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/manifest"
@@ -101,14 +102,14 @@ func (s *Server) decide(
 // checkZones validates the time zones of tenants and quotas. It is not in package manifest because
 // the time zone database is read from files.
 func checkZones(r manifest.Request) error {
-	quotas, zone := cell.SettingQuotas.String(), cell.SettingTimeZone.String()
+	quotas, zone := tenancy.SettingQuotas.String(), tenancy.SettingTimeZone.String()
 	for _, o := range r.Objects {
 		if o.Fields[quotas] == "" && o.Fields[zone] == "" {
 			continue
 		}
-		var p cell.TenantPolicy
-		_ = cell.SettingQuotas.Parse(quotas, o.Fields[quotas], &p) // Decide reports these errors
-		_ = cell.SettingTimeZone.Parse(zone, o.Fields[zone], &p)
+		var p tenancy.TenantPolicy
+		_ = tenancy.SettingQuotas.Parse(quotas, o.Fields[quotas], &p) // Decide reports these errors
+		_ = tenancy.SettingTimeZone.Parse(zone, o.Fields[zone], &p)
 		err := cmp.Or(timezone.Check(quotas, p.Quotas), timezone.CheckName(zone, string(p.TimeZone)))
 		if err != nil {
 			fault := &document.Fault{File: o.File, Line: o.Line}

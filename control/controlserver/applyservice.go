@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/manifest"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -114,9 +115,9 @@ func outcomeMessage(o manifest.Outcome) *fairleadv1.ApplyManifestResponse {
 }
 
 func policyGroups(v state.View) (groups []*fairleadv1.PolicyGroup) {
-	of := make(map[cell.TenantPolicy]*fairleadv1.PolicyGroup)
+	of := make(map[tenancy.TenantPolicy]*fairleadv1.PolicyGroup)
 	for t := range v.Tenants("") {
-		p := cell.BasePolicy().Inherit(&t.Policy, 0)
+		p := tenancy.BasePolicy().Inherit(&t.Policy, 0)
 		g := of[p]
 		if g == nil {
 			g = &fairleadv1.PolicyGroup{Settings: p.Custom().Format(p)}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -61,7 +62,7 @@ func (c cellClient) tenancy() fairleadv1connect.TenancyServiceClient {
 // returns once they are durable, and is idempotent. If a policy does not fit with the others that
 // the cell has, the cell stores those that do and configure returns a *[cell.FieldError].
 func (c cellClient) configure(
-	ctx context.Context, organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy,
+	ctx context.Context, organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
 ) error {
 	r := &fairleadv1.ConfigureRequest{}
 	for _, o := range organizations {
@@ -120,7 +121,7 @@ func (c cellClient) measure(ctx context.Context, each func(cell.Instant, *fairle
 	}
 }
 
-func organizationPolicyMessage(p cell.OrganizationPolicy) *fairleadv1.OrganizationPromise {
+func organizationPolicyMessage(p tenancy.OrganizationPolicy) *fairleadv1.OrganizationPromise {
 	m := &fairleadv1.OrganizationPromise{
 		Organization: string(p.Organization), Weight: int64(p.Weight),
 		ReservationInteractive: int64(p.Reservation[0]),

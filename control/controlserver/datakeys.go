@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -12,7 +13,7 @@ import (
 type MasterKeys interface {
 	// Wrap returns a new data key if k is empty, and otherwise k wrapped with the current master
 	// key.
-	Wrap(tenant cell.TenantID, k cell.DataKey) (cell.DataKey, error)
+	Wrap(tenant cell.TenantID, k tenancy.DataKey) (tenancy.DataKey, error)
 }
 
 // dataKeyIssuer gives tenants their data keys, and rewraps them when the master key changes.

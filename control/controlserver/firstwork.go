@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -32,7 +33,7 @@ func (s *Server) checkFirstWork(
 }
 
 func (c cellClient) checkFirstWork(
-	ctx context.Context, p cell.TenantPolicy, work *pb.FirstWork,
+	ctx context.Context, p tenancy.TenantPolicy, work *pb.FirstWork,
 ) (*pb.CheckFirstWorkResponse, error) {
 	return c.tenancy().CheckFirstWork(ctx,
 		&pb.CheckFirstWorkRequest{Tenant: wire.PolicyMessage(p), Work: work})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
@@ -207,7 +208,7 @@ func (l *cellLink) send(ctx context.Context, ids []policyRef) error {
 	if _, rejected := errors.AsType[*cell.FieldError](err); !rejected {
 		return err
 	}
-	all := l.withParents(organizations, tenants, func(cell.OrganizationPolicy) bool { return true })
+	all := l.withParents(organizations, tenants, func(tenancy.OrganizationPolicy) bool { return true })
 	open := slices.Clone(all)
 	for i := range open {
 		open[i].Reservation, open[i].Limit = [2]cell.Rate{}, 0
@@ -226,9 +227,9 @@ func (l *cellLink) send(ctx context.Context, ids []policyRef) error {
 // tenants. It omits those that were deleted or are not in this cell.
 func (l *cellLink) policies(
 	ids []policyRef,
-) (organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy) {
+) (organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) {
 	view := l.machine.View()
-	tenants = make([]cell.TenantPolicy, 0, len(ids)) // policies are large, so growing is costly
+	tenants = make([]tenancy.TenantPolicy, 0, len(ids)) // policies are large, so growing is costly
 	for _, id := range l.sendable(view, ids) {
 		if o, ok := view.Organization(id.organization); ok {
 			organizations = append(organizations, o.PolicyIn(l.cell))
@@ -237,14 +238,14 @@ func (l *cellLink) policies(
 			tenants = append(tenants, p)
 		}
 	}
-	return l.withParents(organizations, tenants, func(o cell.OrganizationPolicy) bool {
+	return l.withParents(organizations, tenants, func(o tenancy.OrganizationPolicy) bool {
 		return l.sentEpochs[o.Organization] < o.Epoch
 	}), tenants
 }
 
 // policyFor returns the tenant's policy for a cell, if the cell gets one. While the tenant's
 // classes are in different cells, each cell gets its own part.
-func policyFor(v state.View, tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
+func policyFor(v state.View, tenant cell.TenantID, id cell.ID) (tenancy.TenantPolicy, bool) {
 	p, ok := v.PolicyIn(tenant, id)
 	m, moving := v.MigrationOf(tenant)
 	if !ok || !moving || m.Done() || !m.Names(id) {
@@ -263,9 +264,9 @@ func policyFor(v state.View, tenant cell.TenantID, id cell.ID) (cell.TenantPolic
 // withParents returns organizations plus the tenants' organizations that satisfy wanted, without
 // duplicates.
 func (l *cellLink) withParents(
-	organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy,
-	wanted func(cell.OrganizationPolicy) bool,
-) []cell.OrganizationPolicy {
+	organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
+	wanted func(tenancy.OrganizationPolicy) bool,
+) []tenancy.OrganizationPolicy {
 	view := l.machine.View()
 	all := slices.Clone(organizations)
 	seen := make(map[cell.OrganizationID]bool)
@@ -287,10 +288,10 @@ func (l *cellLink) withParents(
 // sendChunks sends the policies in calls of limited size. It continues after a rejected policy and
 // returns the first such rejection. Any other error ends it at once.
 func (l *cellLink) sendChunks(
-	ctx context.Context, organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy,
+	ctx context.Context, organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy,
 ) error {
 	var rejected error
-	configure := func(organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy) (fits bool, err error) {
+	configure := func(organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) (fits bool, err error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
 		err = l.client.configure(ctx, organizations, tenants)
@@ -322,7 +323,7 @@ func (l *cellLink) sendChunks(
 }
 
 // tenantsPerCall returns how many of the first policies fit in one call with their plans' schedules.
-func tenantsPerCall(tenants []cell.TenantPolicy) (n int) {
+func tenantsPerCall(tenants []tenancy.TenantPolicy) (n int) {
 	for bytes := 0; n < min(len(tenants), policiesPerCall) && bytes < scheduleBytesPerCall; n++ {
 		bytes += len(tenants[n].PlanSchedules)
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
@@ -186,7 +187,7 @@ func (p *published) record(index uint64, c command.Command, r state.Result) {
 	case command.CreateTenant:
 		relevant = false
 	case command.UpdateTenant:
-		if c.Terms != (cell.TermChanges{}) || c.Organization != nil ||
+		if c.Terms != (tenancy.TermChanges{}) || c.Organization != nil ||
 			c.Plan != (command.PlanChange{}) { // gateways use these
 			touch(touchTenant, string(c.Tenant))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -40,7 +41,7 @@ func (s organizationService) CreateOrganization(
 	in.rate("reservation_batch", &c.Reservation[1], r.GetReservationBatch())
 	in.rate("limit", &c.Limit, r.GetLimit())
 	in.tenantPrefix(&c.TenantPrefix, r.GetTenantPrefix())
-	c.Plan = in.newMember(cell.OrganizationSettings, r.GetPlan(), r.GetOverrides(), r.Weight, 0)
+	c.Plan = in.newMember(tenancy.OrganizationSettings, r.GetPlan(), r.GetOverrides(), r.Weight, 0)
 	if in.err != nil {
 		return nil, s.fail(ctx, in.err)
 	}
@@ -68,7 +69,7 @@ func (s organizationService) UpdateOrganization(
 		c.TenantPrefix = new("")
 		in.tenantPrefix(c.TenantPrefix, r.GetTenantPrefix())
 	}
-	c.Plan = in.member(cell.OrganizationSettings, r.Plan, r.GetInherit(), c.Given())
+	c.Plan = in.member(tenancy.OrganizationSettings, r.Plan, r.GetInherit(), c.Given())
 	if in.err != nil {
 		return nil, s.fail(ctx, in.err)
 	}

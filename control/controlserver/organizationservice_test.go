@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -36,7 +37,7 @@ func TestOrganizationLife(t *testing.T) {
 	if !proto.Equal(a.GetOrganization(), want) {
 		t.Errorf("created %v", a)
 	}
-	policy := cell.OrganizationPolicy{Organization: "group", Weight: 1000, Reservation: [2]cell.Rate{0, 3_600_500_000}, Limit: 9_000_000_000, Epoch: 1}
+	policy := tenancy.OrganizationPolicy{Organization: "group", Weight: 1000, Reservation: [2]cell.Rate{0, 3_600_500_000}, Limit: 9_000_000_000, Epoch: 1}
 	if got := r.told.organizations["group"]; got != policy {
 		t.Errorf("the cell knows %+v", got)
 	}
@@ -102,10 +103,10 @@ func TestPromises(t *testing.T) {
 	if !proto.Equal(a.GetTenant(), want) {
 		t.Errorf("created %v", a.GetTenant())
 	}
-	policy := cell.TenantPolicy{
+	policy := tenancy.TenantPolicy{
 		Tenant: "alder", Organization: "group", Weight: 3000, Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: 5_400_250_000,
-		Credit:     cell.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000},
-		RunningMax: 8, Starts: cell.StartRate{Jobs: 2, Per: 2 * time.Minute}, Epoch: 2,
+		Credit:     tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000},
+		RunningMax: 8, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute}, Epoch: 2,
 	}
 	if got, _ := r.told.policy("alder"); got != policy {
 		t.Errorf("the cell knows %+v", got)
@@ -200,27 +201,27 @@ func TestExplainTenant(t *testing.T) {
 
 // However changes gather while a cell is out of reach, there is a way to what they end in on which nothing is refused.
 func TestGatheredChangesReachTheCell(t *testing.T) {
-	org := func(id string, batch, limit cell.Rate) cell.OrganizationPolicy {
-		return cell.OrganizationPolicy{Organization: cell.OrganizationID(id), Weight: 1000, Reservation: [2]cell.Rate{0, batch}, Limit: limit}
+	org := func(id string, batch, limit cell.Rate) tenancy.OrganizationPolicy {
+		return tenancy.OrganizationPolicy{Organization: cell.OrganizationID(id), Weight: 1000, Reservation: [2]cell.Rate{0, batch}, Limit: limit}
 	}
-	tenant := func(id, parent string, batch cell.Rate) cell.TenantPolicy {
-		return cell.TenantPolicy{Tenant: cell.TenantID(id), Organization: cell.OrganizationID(parent), Weight: 1000, Reservation: [2]cell.Rate{0, batch}}
+	tenant := func(id, parent string, batch cell.Rate) tenancy.TenantPolicy {
+		return tenancy.TenantPolicy{Tenant: cell.TenantID(id), Organization: cell.OrganizationID(parent), Weight: 1000, Reservation: [2]cell.Rate{0, batch}}
 	}
 	for name, c := range map[string]struct {
-		organizations []cell.OrganizationPolicy
-		tenants       []cell.TenantPolicy
+		organizations []tenancy.OrganizationPolicy
+		tenants       []tenancy.TenantPolicy
 	}{
-		"raised":        {[]cell.OrganizationPolicy{org("o", 200, 0)}, nil},
-		"raised inside": {[]cell.OrganizationPolicy{org("o", 200, 0), org("p", 40, 0)}, []cell.TenantPolicy{tenant("a", "o", 140)}},
-		"lowered":       {[]cell.OrganizationPolicy{org("o", 50, 60)}, []cell.TenantPolicy{tenant("a", "o", 20), tenant("b", "o", 30)}},
-		"traded":        {nil, []cell.TenantPolicy{tenant("a", "o", 60), tenant("b", "o", 40)}},
-		"places traded": {nil, []cell.TenantPolicy{tenant("a", "p", 40), tenant("c", "o", 40)}},
-		"two lowered":   {[]cell.OrganizationPolicy{org("o", 60, 0), org("p", 0, 0)}, []cell.TenantPolicy{tenant("a", "p", 40)}},
+		"raised":        {[]tenancy.OrganizationPolicy{org("o", 200, 0)}, nil},
+		"raised inside": {[]tenancy.OrganizationPolicy{org("o", 200, 0), org("p", 40, 0)}, []tenancy.TenantPolicy{tenant("a", "o", 140)}},
+		"lowered":       {[]tenancy.OrganizationPolicy{org("o", 50, 60)}, []tenancy.TenantPolicy{tenant("a", "o", 20), tenant("b", "o", 30)}},
+		"traded":        {nil, []tenancy.TenantPolicy{tenant("a", "o", 60), tenant("b", "o", 40)}},
+		"places traded": {nil, []tenancy.TenantPolicy{tenant("a", "p", 40), tenant("c", "o", 40)}},
+		"two lowered":   {[]tenancy.OrganizationPolicy{org("o", 60, 0), org("p", 0, 0)}, []tenancy.TenantPolicy{tenant("a", "p", 40)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, told := plain(t)
-				if err := s.ApplyPolicy(t.Context(), objectsOf([]cell.OrganizationPolicy{org("o", 100, 101), org("p", 40, 0)}, []cell.TenantPolicy{
+				if err := s.ApplyPolicy(t.Context(), objectsOf([]tenancy.OrganizationPolicy{org("o", 100, 101), org("p", 40, 0)}, []tenancy.TenantPolicy{
 					tenant("a", "o", 40), tenant("b", "o", 60), tenant("c", "p", 40),
 				})); err != nil {
 					t.Fatal(err)
@@ -233,7 +234,7 @@ func TestGatheredChangesReachTheCell(t *testing.T) {
 					}
 					s.leadership.Load().link("cell-1").add(policyRef{organization: r.Organization.ID(), tenant: r.Tenant.ID()})
 				}
-				commitAll := func(organizations ...cell.OrganizationPolicy) {
+				commitAll := func(organizations ...tenancy.OrganizationPolicy) {
 					for _, o := range organizations {
 						commit(command.UpdateOrganization{Organization: o.Organization, Reservation: [2]*cell.Rate{nil, &o.Reservation[1]}, Limit: &o.Limit, Time: 1})
 					}
@@ -285,11 +286,11 @@ func TestCellRefuses(t *testing.T) {
 // refused.
 func TestPromise(t *testing.T) {
 	r := start(t)
-	groups := []cell.OrganizationPolicy{
+	groups := []tenancy.OrganizationPolicy{
 		{Organization: "acme", Weight: 2000, Reservation: [2]cell.Rate{0, 100}, Limit: 500},
 		{Organization: "free", Weight: 1000},
 	}
-	tenants := []cell.TenantPolicy{
+	tenants := []tenancy.TenantPolicy{
 		{Tenant: "alder", Organization: "acme", Weight: 3000, Reservation: [2]cell.Rate{0, 60}},
 		{Tenant: "birch", Organization: "acme", Weight: 1000, Reservation: [2]cell.Rate{0, 40}, RunningMax: 4},
 		{Tenant: "cedar", Weight: 1000, Reservation: [2]cell.Rate{0, 10}},
@@ -341,14 +342,14 @@ func TestPromise(t *testing.T) {
 	}
 }
 
-func objectsOf(parents []cell.OrganizationPolicy, tenants []cell.TenantPolicy) []policy.Object {
+func objectsOf(parents []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) []policy.Object {
 	var all []policy.Object
 	for _, o := range parents {
-		f, id := cell.OrganizationSettings.Format(o.Values()), string(o.Organization)
+		f, id := tenancy.OrganizationSettings.Format(o.Values()), string(o.Organization)
 		all = append(all, policy.Object{Kind: policy.KindOrganization, ID: id, Fields: f})
 	}
 	for _, p := range tenants {
-		f := cell.AllSettings.Format(p)
+		f := tenancy.AllSettings.Format(p)
 		f[policy.FieldOrganization] = string(p.Organization)
 		all = append(all, policy.Object{Kind: policy.KindTenant, ID: string(p.Tenant), Fields: f})
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/orgshare"
 	"github.com/fairlead/fairlead/control/state"
@@ -139,11 +140,11 @@ func memberCells(v state.View, id cell.OrganizationID) []cell.ID {
 // queues the policy for those that are behind.
 func (x *organizationDivider) confirmedUses(
 	ctx context.Context, view state.View, due []state.Organization,
-) map[cell.OrganizationID]map[cell.ID]cell.OrganizationUse {
+) map[cell.OrganizationID]map[cell.ID]tenancy.OrganizationUse {
 	asked := map[cell.ID][]string{}
-	uses := make(map[cell.OrganizationID]map[cell.ID]cell.OrganizationUse, len(due))
+	uses := make(map[cell.OrganizationID]map[cell.ID]tenancy.OrganizationUse, len(due))
 	for _, o := range due {
-		uses[o.ID()] = map[cell.ID]cell.OrganizationUse{}
+		uses[o.ID()] = map[cell.ID]tenancy.OrganizationUse{}
 		for _, home := range o.Division.Cells() {
 			asked[home] = append(asked[home], string(o.ID()))
 		}
@@ -155,7 +156,7 @@ func (x *organizationDivider) confirmedUses(
 				x.send(home, o.ID())
 				continue
 			}
-			uses[o.ID()][home] = cell.OrganizationUse{
+			uses[o.ID()][home] = tenancy.OrganizationUse{
 				Overrun: cell.Rate(m.GetOverrun()), Wanted: wire.ParseOrganizationShare(m.GetWanted()),
 				Reserved: [2]cell.Rate{
 					cell.Rate(m.GetReservedInteractive()), cell.Rate(m.GetReservedBatch()),

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -40,8 +41,8 @@ func (p *parser) organization(field string, to *cell.OrganizationID, s string) {
 	p.keep(err)
 }
 
-func (p *parser) timeZone(to *cell.TimeZone, s string) {
-	zone, err := cell.ParseTimeZone("time_zone", s)
+func (p *parser) timeZone(to *tenancy.TimeZone, s string) {
+	zone, err := tenancy.ParseTimeZone("time_zone", s)
 	*to = zone
 	p.keep(cmp.Or(err, timezone.CheckName("time_zone", string(zone))))
 }
@@ -64,8 +65,8 @@ func (p *parser) rateOf(field string) func(*cell.Rate, float64) {
 }
 
 // credit parses from. Nil means no credit.
-func (p *parser) credit(to *cell.Credit, from *fairleadv1.Credit) {
-	limit, err := cell.ParseCost("credit.max", from.GetMax(), cell.CreditMax)
+func (p *parser) credit(to *tenancy.Credit, from *fairleadv1.Credit) {
+	limit, err := cell.ParseCost("credit.max", from.GetMax(), tenancy.CreditMax)
 	to.Max = limit
 	p.keep(err)
 	p.rate("credit.refill", &to.Refill, from.GetRefill())
@@ -73,9 +74,9 @@ func (p *parser) credit(to *cell.Credit, from *fairleadv1.Credit) {
 }
 
 // starts parses from. Nil means no limit.
-func (p *parser) starts(to *cell.StartRate, from *fairleadv1.StartRate) {
+func (p *parser) starts(to *tenancy.StartRate, from *fairleadv1.StartRate) {
 	per, err := duration("starts.per", from.GetPer())
-	*to = cell.StartRate{Jobs: from.GetJobs(), Per: per}
+	*to = tenancy.StartRate{Jobs: from.GetJobs(), Per: per}
 	p.keep(err)
 }
 
@@ -87,14 +88,14 @@ func (p *parser) rules(to *placement.Rules, from *fairleadv1.PlacementRules) {
 	p.rate("placement.compute_min", &to.ComputeMin, from.GetComputeMin())
 }
 
-func (p *parser) terms(given map[string]int64) cell.TermChanges {
-	changes, err := cell.ParseTerms("terms", given)
+func (p *parser) terms(given map[string]int64) tenancy.TermChanges {
+	changes, err := tenancy.ParseTerms("terms", given)
 	p.keep(err)
 	return changes
 }
 
-func (p *parser) quotas(texts []string) cell.Quotas {
-	quotas, err := cell.ParseQuotas("quotas", texts)
+func (p *parser) quotas(texts []string) tenancy.Quotas {
+	quotas, err := tenancy.ParseQuotas("quotas", texts)
 	p.keep(err)
 	p.keep(timezone.Check("quotas", quotas))
 	return quotas

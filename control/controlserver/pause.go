@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -74,7 +75,7 @@ func pausedClass(c fairleadv1.Class) cell.Class {
 	return cell.Class(c) // the numbers are the same
 }
 
-func pausesMessage(ps cell.Pauses) []*fairleadv1.TenantPause {
+func pausesMessage(ps tenancy.Pauses) []*fairleadv1.TenantPause {
 	var all []*fairleadv1.TenantPause
 	for p := range ps.All() {
 		all = append(all, wire.PauseMessage(p))

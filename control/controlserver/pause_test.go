@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -39,7 +40,7 @@ func TestPauseTenant(t *testing.T) {
 	pause(&fairleadv1.PauseTenantRequest{Class: batch}, false)
 	pause(&fairleadv1.PauseTenantRequest{Operation: "export"}, true)
 	p, _ := r.told.policy("acme")
-	want := []cell.Pause{{Operation: "export", Since: cell.InstantOf(r.clock.now())}, {Class: cell.ClassBatch, Refuse: true, Since: cell.InstantOf(since)}}
+	want := []tenancy.Pause{{Operation: "export", Since: cell.InstantOf(r.clock.now())}, {Class: cell.ClassBatch, Refuse: true, Since: cell.InstantOf(since)}}
 	if got := slices.Collect(p.Pauses.All()); !slices.Equal(got, want) {
 		t.Errorf("the cell knows %+v, want %+v", got, want)
 	}

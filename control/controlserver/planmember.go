@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 )
@@ -12,22 +13,22 @@ import (
 // newMember parses the plan fields of a request that creates a tenant or an organization. An
 // explicit setting overrides the plan even if it has the base value, such as a weight of 1.
 func (p *parser) newMember(
-	of cell.Settings, plan string, overrides []string, weight *float64, given cell.Settings,
+	of tenancy.Settings, plan string, overrides []string, weight *float64, given tenancy.Settings,
 ) command.PlanChange {
 	named, err := of.Named("overrides", overrides...)
 	if p.keep(err); plan == "" {
 		return command.PlanChange{}
 	}
 	if weight != nil {
-		given = given.With(cell.SettingWeight)
+		given = given.With(tenancy.SettingWeight)
 	}
-	return command.PlanChange{ID: new(cell.PlanID(plan)), Override: named | given}
+	return command.PlanChange{ID: new(tenancy.PlanID(plan)), Override: named | given}
 }
 
 // member parses the plan fields of an update request. given holds the settings that the request
 // sets.
 func (p *parser) member(
-	of cell.Settings, plan *string, inherit []string, given cell.Settings,
+	of tenancy.Settings, plan *string, inherit []string, given tenancy.Settings,
 ) command.PlanChange {
 	named, err := of.Named("inherit", inherit...)
 	p.keep(err)
@@ -37,13 +38,13 @@ func (p *parser) member(
 			Problem: "has " + strings.Join(both.Names(), ", ") + ", which the request also sets",
 		})
 	}
-	return command.PlanChange{ID: (*cell.PlanID)(plan), Inherit: named}
+	return command.PlanChange{ID: (*tenancy.PlanID)(plan), Inherit: named}
 }
 
 // valueSources splits a plan member's values into overridden and inherited ones, as in the API's
 // Tenant.
-func valueSources(m state.Membership, p cell.TenantPolicy) (overrides, inherited map[string]string) {
-	weight := cell.Settings(0).With(cell.SettingWeight)
+func valueSources(m state.Membership, p tenancy.TenantPolicy) (overrides, inherited map[string]string) {
+	weight := tenancy.Settings(0).With(tenancy.SettingWeight)
 	switch {
 	case m.Plan != "":
 		own := m.Overrides(p)
@@ -54,7 +55,7 @@ func valueSources(m state.Membership, p cell.TenantPolicy) (overrides, inherited
 	return nil, nil
 }
 
-func withPlan(tenants iter.Seq[state.Tenant], id cell.PlanID) iter.Seq[state.Tenant] {
+func withPlan(tenants iter.Seq[state.Tenant], id tenancy.PlanID) iter.Seq[state.Tenant] {
 	return func(yield func(state.Tenant) bool) {
 		tenants(func(t state.Tenant) bool { return t.Plan != id || yield(t) })
 	}

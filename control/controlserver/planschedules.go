@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -101,10 +102,10 @@ func (e *planScheduleEdit) decide(
 		c.Detail = fmt.Sprintf("%s %s", d.GetSpec().GetJob().GetOperation(),
 			cmp.Or(d.GetSpec().GetCron(), d.GetSpec().GetAt().AsTime().Format(time.RFC3339)))
 	}
-	if n := len(all.GetSchedules()); n > cell.PlanSchedulesMax {
+	if n := len(all.GetSchedules()); n > tenancy.PlanSchedulesMax {
 		return c, &cell.FieldError{
 			Field: "plan", Remedy: "delete one of them first",
-			Problem: fmt.Sprintf("would have %d schedules, but the limit is %d", n, cell.PlanSchedulesMax),
+			Problem: fmt.Sprintf("would have %d schedules, but the limit is %d", n, tenancy.PlanSchedulesMax),
 		}
 	}
 	c.Schedules, err = schedulespec.EncodePlan(all)
@@ -122,11 +123,11 @@ func (e *planScheduleEdit) exists() error {
 }
 
 func (e *planScheduleEdit) create(ctx context.Context, spec *pb.ScheduleSpec, paused bool) error {
-	if len(e.id) > cell.PlanScheduleIDBytesMax {
+	if len(e.id) > tenancy.PlanScheduleIDBytesMax {
 		return &cell.FieldError{
 			Field: "id", Remedy: "use a shorter id",
 			Problem: fmt.Sprintf("has %d bytes, but the limit is %d", len(e.id),
-				cell.PlanScheduleIDBytesMax),
+				tenancy.PlanScheduleIDBytesMax),
 		}
 	}
 	e.def = &schedulespec.Definition{Id: e.id, Paused: paused, Created: int64(e.now)}

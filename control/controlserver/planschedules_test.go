@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -40,7 +41,7 @@ func newPlanSchedule(id string, payloadBytes int) *pb.CreatePlanScheduleRequest 
 }
 
 func (f *fakeCell) planSchedules(id cell.TenantID) []*schedulespec.Definition {
-	all, _ := schedulespec.DecodePlan(cell.PlanSchedules(f.tenant(id).GetPlanSchedules()))
+	all, _ := schedulespec.DecodePlan(tenancy.PlanSchedules(f.tenant(id).GetPlanSchedules()))
 	return all.GetSchedules()
 }
 
@@ -104,12 +105,12 @@ func TestPlanScheduleFollowsMembership(t *testing.T) {
 func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		c.planAtLevel(cell.Level6)
-		_, err := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", cell.PlanSchedulesBytesMax))
+		_, err := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule("s", tenancy.PlanSchedulesBytesMax))
 		if rejection.From(err).GetField() != "spec" {
 			t.Errorf("a large payload: %v", err)
 		}
 		var calls sync.WaitGroup
-		for i := range 2 * cell.PlanSchedulesMax {
+		for i := range 2 * tenancy.PlanSchedulesMax {
 			calls.Go(func() {
 				_, err := c.Plans().CreatePlanSchedule(c.ctx, newPlanSchedule(fmt.Sprint("s", i), 0))
 				if err != nil && rejection.From(err).GetField() != "plan" {
@@ -127,7 +128,7 @@ func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 				break
 			}
 		}
-		if listed != cell.PlanSchedulesMax {
+		if listed != tenancy.PlanSchedulesMax {
 			t.Errorf("%d schedules are listed", listed)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -123,7 +124,7 @@ func (s planService) GetPlanSchedule(
 
 // planScheduleRow is a definition with its plan.
 type planScheduleRow struct {
-	plan cell.PlanID
+	plan tenancy.PlanID
 	def  *schedulespec.Definition
 }
 
@@ -133,7 +134,7 @@ func (s planService) ListPlanSchedules(
 ) (*pb.ListPlanSchedulesResponse, error) {
 	size, after, err := pageOf(listPlanSchedules, r)
 	err = cmp.Or(err, s.verify(ctx))
-	view, only := s.machine.View(), cell.PlanID(r.GetPlan())
+	view, only := s.machine.View(), tenancy.PlanID(r.GetPlan())
 	if err == nil && only != "" {
 		_, err = planNamed(view, "plan", r.GetPlan())
 	}
@@ -179,7 +180,7 @@ func (e *planScheduleEdit) message() *pb.Schedule {
 
 // message converts the definition for the API, with at most times upcoming fire times.
 func (row planScheduleRow) message(
-	members map[cell.PlanID]state.Members, now cell.Instant, times int,
+	members map[tenancy.PlanID]state.Members, now cell.Instant, times int,
 ) *pb.Schedule {
 	d := row.def
 	status := &pb.ScheduleStatus{

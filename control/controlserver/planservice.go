@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/manifest"
 	"github.com/fairlead/fairlead/control/state"
@@ -53,7 +54,7 @@ func (s planService) changePlan(
 	ctx context.Context, create bool, r *fairleadv1.UpdatePlanRequest,
 ) (*fairleadv1.UpdatePlanResponse, error) {
 	id := r.GetId()
-	values, _, err := cell.AllSettings.Parse(r.GetSettings())
+	values, _, err := tenancy.AllSettings.Parse(r.GetSettings())
 	if err := cmp.Or(cell.CheckID("id", id), err, values.Check()); err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (s planService) changePlan(
 	if err != nil {
 		return nil, err
 	}
-	p, _ := o.After.Plan(cell.PlanID(id))
+	p, _ := o.After.Plan(tenancy.PlanID(id))
 	return &fairleadv1.UpdatePlanResponse{
 		Plan: planRowMessage(p, o.After.Members()), TenantsAffected: int64(o.Affected),
 		Warnings: o.Warnings,
@@ -92,7 +93,7 @@ func (s planService) changePlan(
 func (s planService) DeletePlan(
 	ctx context.Context, r *fairleadv1.DeletePlanRequest,
 ) (*fairleadv1.DeletePlanResponse, error) {
-	c := command.Declare{DeletePlans: []cell.PlanID{cell.PlanID(r.GetId())}, Time: s.instant()}
+	c := command.Declare{DeletePlans: []tenancy.PlanID{tenancy.PlanID(r.GetId())}, Time: s.instant()}
 	if _, err := s.propose(ctx, c); err != nil {
 		return nil, s.fail(ctx, err)
 	}
@@ -121,25 +122,25 @@ func (s planService) ListPlans(
 	}
 	view := s.machine.View()
 	members := view.Members()
-	plans, next := page(listPlans, size, view.Plans(cell.PlanID(after)),
+	plans, next := page(listPlans, size, view.Plans(tenancy.PlanID(after)),
 		func(p state.Plan) string { return string(p.ID) },
 		func(p state.Plan) *fairleadv1.Plan { return planRowMessage(p, members) })
 	return &fairleadv1.ListPlansResponse{Plans: plans, NextPageToken: next}, nil
 }
 
 func planNamed(v state.View, field, id string) (state.Plan, error) {
-	p, ok := v.Plan(cell.PlanID(id))
+	p, ok := v.Plan(tenancy.PlanID(id))
 	if err := cell.CheckID(field, id); ok || err != nil {
 		return p, err
 	}
 	return p, &state.NotFoundError{Kind: state.KindPlan, ID: id}
 }
 
-func planRowMessage(p state.Plan, members map[cell.PlanID]state.Members) *fairleadv1.Plan {
+func planRowMessage(p state.Plan, members map[tenancy.PlanID]state.Members) *fairleadv1.Plan {
 	return &fairleadv1.Plan{
 		Kind: policy.KindPlan, Id: string(p.ID), DisplayName: p.DisplayName, Default: p.Default,
 		Organization: string(p.Policy.Organization),
-		Settings:     p.Policy.Custom().With(cell.SettingWeight).Format(p.Policy),
+		Settings:     p.Policy.Custom().With(tenancy.SettingWeight).Format(p.Policy),
 		Tenants:      int64(members[p.ID].Tenants), Organizations: int64(members[p.ID].Organizations),
 		CreateTime: wire.Time(p.Created), UpdateTime: wire.Time(p.Updated),
 		Schedules: scheduleIDs(p),

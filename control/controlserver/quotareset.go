@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -29,7 +30,7 @@ func (s tenantService) resetQuota(
 	if err != nil {
 		return nil, err
 	}
-	filter, err := cell.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation)
+	filter, err := tenancy.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation)
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +52,7 @@ func (s tenantService) resetQuota(
 	return resp, err
 }
 
-func noQuotaError(quotas cell.Quotas) error {
+func noQuotaError(quotas tenancy.Quotas) error {
 	if quotas == "" {
 		return &cell.FieldError{
 			Field: "id", Problem: "names a tenant without quotas", Remedy: "check the tenant's id",

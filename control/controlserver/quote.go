@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/costing"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/contract"
 	"github.com/fairlead/fairlead/control/quote"
 	"github.com/fairlead/fairlead/control/reconcile"
@@ -65,7 +66,7 @@ func quotedTenant(v state.View, req *pb.QuoteTenantRequest) (t state.Tenant, exi
 	}
 	p := &t.Policy
 	if !exists {
-		*p = cell.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}
+		*p = tenancy.TenantPolicy{Tenant: id, Weight: cell.WeightDefault, Epoch: 1}
 	}
 	for i, r := range []*float64{req.ReservationInteractive, req.ReservationBatch} {
 		if r != nil {

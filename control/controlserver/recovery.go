@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
@@ -361,7 +362,7 @@ func copyOf(id cell.ID, m *fairleadv1.TenantLanes) reconcile.Copy {
 	}
 	p := m.GetPolicy()
 	c := reconcile.Copy{
-		Cell: id, PolicyEpoch: cell.Epoch(p.GetEpoch()), DataKey: cell.DataKey(p.GetDataKey()),
+		Cell: id, PolicyEpoch: cell.Epoch(p.GetEpoch()), DataKey: tenancy.DataKey(p.GetDataKey()),
 		Organization: cell.OrganizationID(p.GetOrganization()),
 	}
 	for _, l := range m.GetLanes() {

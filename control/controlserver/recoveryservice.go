@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -146,7 +147,7 @@ func (s clusterService) resolveHold(
 // heldPolicy returns the newest policy that the cells have of an unknown tenant.
 func (s clusterService) heldPolicy(
 	ctx context.Context, r *leadership, v state.View, h state.Hold,
-) (newest cell.TenantPolicy, err error) {
+) (newest tenancy.TenantPolicy, err error) {
 	for _, id := range h.Cells {
 		if c, ok := v.Cell(id); !ok || !c.Serves() {
 			continue
@@ -182,7 +183,7 @@ func (s clusterService) heldPolicy(
 
 // adoption returns the command that records a tenant as its cell knows it. The tenant keeps its
 // plan if that still exists, and overrides the settings in which they differ.
-func adoption(v state.View, p cell.TenantPolicy) command.CreateTenant {
+func adoption(v state.View, p tenancy.TenantPolicy) command.CreateTenant {
 	c := command.CreateTenantWith(p)
 	if plan, ok := v.Plan(p.Plan); ok {
 		differ := p.Differences(plan.Policy)

@@ -5,14 +5,14 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/state"
 )
 
 func TestAdoptionKeepsEverySetting(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		held := rapid.Make[cell.TenantPolicy]().Draw(t, "policy")
-		for _, info := range cell.AllTerms() {
+		held := rapid.Make[tenancy.TenantPolicy]().Draw(t, "policy")
+		for _, info := range tenancy.AllTerms() {
 			held.Terms.Set(info.Term, rapid.Int64Range(0, info.Max).Draw(t, info.Name))
 		}
 		adopted := adoption(state.New().View(), held).Policy()

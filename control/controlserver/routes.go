@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
@@ -260,9 +261,9 @@ func keyRoute(k state.Key) *fairleadv1.KeyRoute {
 }
 
 // termNames lets the routes of one message share equal terms, as all tenants of a plan have.
-type termNames map[cell.Terms]map[string]int64
+type termNames map[tenancy.Terms]map[string]int64
 
-func (n termNames) of(terms *cell.Terms) map[string]int64 {
+func (n termNames) of(terms *tenancy.Terms) map[string]int64 {
 	named, ok := n[*terms]
 	if !ok {
 		named = terms.ByName()

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/dataplane/forward"
@@ -158,8 +159,8 @@ func tenantNumber(i int) cell.TenantID { return cell.TenantID(fmt.Sprintf("tenan
 
 // create commits the cells, a plan, and its tenants with their homes, as a manifest does.
 func (p *platform) create(ctx context.Context) error {
-	now, plan := p.instant(), command.PlanSpec{ID: "standard", Policy: cell.BasePolicy()}
-	plan.Policy.Terms.Set(cell.TermPayloadBytesMax, 100)
+	now, plan := p.instant(), command.PlanSpec{ID: "standard", Policy: tenancy.BasePolicy()}
+	plan.Policy.Terms.Set(tenancy.TermPayloadBytesMax, 100)
 	err := p.ensureCluster(ctx, actorControl)
 	commit := func(c command.Command) {
 		_, failed := p.propose(ctx, c)
@@ -178,7 +179,7 @@ func (p *platform) create(ctx context.Context) error {
 		d := command.Declare{Time: now}
 		for i := first; i < min(first+2000, p.tenants); i++ {
 			id, home := tenantNumber(i), p.cells[i%len(p.cells)].name
-			d.Tenants = append(d.Tenants, command.MemberSpec{ID: string(id), Plan: plan.ID, Policy: cell.BasePolicy()})
+			d.Tenants = append(d.Tenants, command.MemberSpec{ID: string(id), Plan: plan.ID, Policy: tenancy.BasePolicy()})
 			d.Homes = append(d.Homes, command.Assign{Tenant: id, Cell: home, Time: now})
 		}
 		commit(d)
@@ -221,7 +222,7 @@ func (p *platform) routed(ctx context.Context, payloadBytesMax int64) error {
 	table := p.watcher.Table()
 	for i := range p.tenants {
 		l, _ := table.Lane(tenantNumber(i))
-		if l.Cell != p.cells[i%len(p.cells)].name || l.Terms.Of(cell.TermPayloadBytesMax) != payloadBytesMax {
+		if l.Cell != p.cells[i%len(p.cells)].name || l.Terms.Of(tenancy.TermPayloadBytesMax) != payloadBytesMax {
 			return fmt.Errorf("the route of tenant %d is %+v", i, l)
 		}
 	}

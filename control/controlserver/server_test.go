@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/state"
@@ -58,8 +59,8 @@ func (f *fakeLog) set(fail error) {
 // fakeCells remembers the policies that it was told last, and like a cell refuses what does not fit in what it knows.
 type fakeCells struct {
 	mu            sync.Mutex
-	organizations map[cell.OrganizationID]cell.OrganizationPolicy
-	policies      map[cell.TenantID]cell.TenantPolicy
+	organizations map[cell.OrganizationID]tenancy.OrganizationPolicy
+	policies      map[cell.TenantID]tenancy.TenantPolicy
 	calls         int
 	largest       int
 	fail          error
@@ -68,11 +69,11 @@ type fakeCells struct {
 
 func newFakeCells() *fakeCells {
 	return &fakeCells{
-		organizations: map[cell.OrganizationID]cell.OrganizationPolicy{}, policies: map[cell.TenantID]cell.TenantPolicy{},
+		organizations: map[cell.OrganizationID]tenancy.OrganizationPolicy{}, policies: map[cell.TenantID]tenancy.TenantPolicy{},
 	}
 }
 
-func (f *fakeCells) Configure(_ context.Context, organizations []cell.OrganizationPolicy, tenants []cell.TenantPolicy) error {
+func (f *fakeCells) Configure(_ context.Context, organizations []tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) error {
 	f.mu.Lock()
 	before := f.before
 	f.mu.Unlock()
@@ -121,7 +122,7 @@ func (f *fakeCells) ExplainTenant(_ context.Context, tenant cell.TenantID) (*fai
 	return &fairleadv1.ExplainTenantResponse{Cell: "cell-of-" + string(tenant), Running: 7}, nil
 }
 
-func (f *fakeCells) policy(id cell.TenantID) (cell.TenantPolicy, bool) {
+func (f *fakeCells) policy(id cell.TenantID) (tenancy.TenantPolicy, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p, ok := f.policies[id]
@@ -224,7 +225,7 @@ func TestTenantLife(t *testing.T) {
 	if got.GetWeight() != 2.5 || got.GetBacklogJobsMax() != 10 || !got.GetCreateTime().AsTime().Equal(r.clock.now()) {
 		t.Errorf("created %v", got)
 	}
-	if p, _ := r.told.policy("acme"); p != (cell.TenantPolicy{Tenant: "acme", Weight: 2500, BacklogJobsMax: 10, BacklogBytesMax: 20, Epoch: 2}) {
+	if p, _ := r.told.policy("acme"); p != (tenancy.TenantPolicy{Tenant: "acme", Weight: 2500, BacklogJobsMax: 10, BacklogBytesMax: 20, Epoch: 2}) {
 		t.Errorf("the cell knows %+v", p)
 	}
 	if w := r.create(t, "plain").GetWeight(); w != 1 {

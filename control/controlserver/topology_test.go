@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -39,9 +40,9 @@ func (d localDialer) Configure(
 	if r.Draining != nil {
 		return &pb.ConfigureResponse{}, nil
 	}
-	var organizations []cell.OrganizationPolicy
+	var organizations []tenancy.OrganizationPolicy
 	for _, m := range r.GetOrganizations() {
-		organizations = append(organizations, cell.OrganizationPolicy{
+		organizations = append(organizations, tenancy.OrganizationPolicy{
 			Organization: cell.OrganizationID(m.GetOrganization()), Weight: cell.Weight(m.GetWeight()),
 			Limit: cell.Rate(m.GetLimit()), Epoch: cell.Epoch(m.GetEpoch()),
 			Reservation: [2]cell.Rate{
@@ -49,7 +50,7 @@ func (d localDialer) Configure(
 			},
 		})
 	}
-	var tenants []cell.TenantPolicy
+	var tenants []tenancy.TenantPolicy
 	for _, m := range r.GetTenants() {
 		p, err := wire.ParsePolicy("tenants", m)
 		if err != nil {

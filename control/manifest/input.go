@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -41,7 +42,7 @@ func (in *input) kept(name string) string {
 	return in.before[name]
 }
 
-func (in *input) number(name string, form cell.Form) int64 {
+func (in *input) number(name string, form tenancy.Form) int64 {
 	n, err := form.Parse(name, cmp.Or(in.kept(name), "0"))
 	in.note(err)
 	return n
@@ -57,13 +58,13 @@ func (in *input) labels(name string) (labels []placement.Label) {
 }
 
 // settings reads all fields that are left, so it comes last.
-func (in *input) settings(of cell.Settings) (cell.TenantPolicy, cell.Settings) {
+func (in *input) settings(of tenancy.Settings) (tenancy.TenantPolicy, tenancy.Settings) {
 	p, given, err := of.Parse(in.fields)
 	in.note(err)
 	return p, given
 }
 
-func numberText[N ~int | ~int64](n N, form cell.Form) string {
+func numberText[N ~int | ~int64](n N, form tenancy.Form) string {
 	if n == 0 {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
@@ -54,12 +55,12 @@ func idsOf[T any, ID ~string](rows iter.Seq[T], id func(T) ID) (ids []string) {
 }
 
 func planIDs(v state.View) []string {
-	return idsOf(v.Plans(""), func(p state.Plan) cell.PlanID { return p.ID })
+	return idsOf(v.Plans(""), func(p state.Plan) tenancy.PlanID { return p.ID })
 }
 
 // PlanFields returns the manifest fields that describe an existing plan.
 func PlanFields(v state.View, id string) (map[string]string, bool) {
-	p, ok := v.Plan(cell.PlanID(id))
+	p, ok := v.Plan(tenancy.PlanID(id))
 	if !ok {
 		return nil, false
 	}
@@ -78,11 +79,11 @@ func planFields(p command.PlanSpec) fields {
 
 func readPlan(in *input) (fields, func(*command.Declare)) {
 	p := command.PlanSpec{
-		ID: cell.PlanID(in.id), DisplayName: in.kept(policy.FieldDisplayName),
+		ID: tenancy.PlanID(in.id), DisplayName: in.kept(policy.FieldDisplayName),
 		Default: in.text(policy.FieldDefault) == "true",
 	}
 	parent := in.text(policy.FieldOrganization)
-	p.Policy, _ = in.settings(cell.AllSettings)
+	p.Policy, _ = in.settings(tenancy.AllSettings)
 	p.Policy.Organization = cell.OrganizationID(parent)
 	in.note(p.Check())
 	if p.Default && p.Policy.Reservation != [2]cell.Rate{} {
@@ -95,7 +96,7 @@ func readPlan(in *input) (fields, func(*command.Declare)) {
 }
 
 func removePlan(c *command.Declare, id string) {
-	c.DeletePlans = append(c.DeletePlans, cell.PlanID(id))
+	c.DeletePlans = append(c.DeletePlans, tenancy.PlanID(id))
 }
 
 func memberFields(m command.MemberSpec) fields {
@@ -106,15 +107,15 @@ func memberFields(m command.MemberSpec) fields {
 	f[policy.FieldDisplayName], f[policy.FieldPlan] = m.DisplayName, string(m.Plan)
 	f[policy.FieldOrganization] = string(m.Policy.Organization)
 	f["placement.require"], f["placement.apart"] = labelsText(m.Rules.Require), m.Rules.Apart
-	f["placement.compute_min"] = numberText(m.Rules.ComputeMin, cell.FormCost)
+	f["placement.compute_min"] = numberText(m.Rules.ComputeMin, tenancy.FormCost)
 	f["placement.cell"], f[command.FieldTenantPrefix] = string(m.Rules.Cell), m.TenantPrefix
 	return f
 }
 
-func readMember(in *input, of cell.Settings) command.MemberSpec {
+func readMember(in *input, of tenancy.Settings) command.MemberSpec {
 	m := command.MemberSpec{
 		ID: in.id, DisplayName: in.kept(policy.FieldDisplayName),
-		Plan: cell.PlanID(in.text(policy.FieldPlan)),
+		Plan: tenancy.PlanID(in.text(policy.FieldPlan)),
 	}
 	m.Policy, m.Overrides = in.settings(of)
 	return m
@@ -138,7 +139,7 @@ func currentOrganization(v state.View, id string) (fields, bool) {
 
 func readOrganization(in *input) (fields, func(*command.Declare)) {
 	prefix := in.kept(command.FieldTenantPrefix)
-	m := readMember(in, cell.OrganizationSettings)
+	m := readMember(in, tenancy.OrganizationSettings)
 	m.TenantPrefix = prefix
 	in.note(m.Check())
 	add := func(c *command.Declare) { c.Organizations = append(c.Organizations, m) }
@@ -162,10 +163,10 @@ func readTenant(in *input) (fields, func(*command.Declare)) {
 	parent := in.text(policy.FieldOrganization)
 	rules := placement.Rules{
 		Require: in.labels("placement.require"), Apart: in.kept("placement.apart"),
-		ComputeMin: cell.Rate(in.number("placement.compute_min", cell.FormCost)),
+		ComputeMin: cell.Rate(in.number("placement.compute_min", tenancy.FormCost)),
 		Cell:       cell.ID(in.kept("placement.cell")),
 	}
-	m := readMember(in, cell.AllSettings)
+	m := readMember(in, tenancy.AllSettings)
 	m.Policy.Organization, m.Rules = cell.OrganizationID(parent), rules
 	if in.before == nil {
 		in.note(cell.CheckNewTenantID("id", cell.TenantID(in.id)))
@@ -192,26 +193,26 @@ func currentCell(v state.View, id string) (fields, bool) {
 func cellFields(c command.CreateCell) fields {
 	return fields{
 		"kind":             c.Kind.String(),
-		"replicas":         numberText(c.Replicas, cell.FormCount),
+		"replicas":         numberText(c.Replicas, tenancy.FormCount),
 		"labels":           labelsText(c.Labels),
-		"capacity.compute": numberText(c.Capacity.Compute, cell.FormCost),
-		"capacity.jobs":    numberText(c.Capacity.Jobs, cell.FormCount),
-		"capacity.bytes":   numberText(c.Capacity.Bytes, cell.FormBytes),
-		"worker_groups":    numberText(c.Groups, cell.FormCount),
-		"hand":             numberText(c.Hand, cell.FormCount),
+		"capacity.compute": numberText(c.Capacity.Compute, tenancy.FormCost),
+		"capacity.jobs":    numberText(c.Capacity.Jobs, tenancy.FormCount),
+		"capacity.bytes":   numberText(c.Capacity.Bytes, tenancy.FormBytes),
+		"worker_groups":    numberText(c.Groups, tenancy.FormCount),
+		"hand":             numberText(c.Hand, tenancy.FormCount),
 	}
 }
 
 func readCell(in *input) (fields, func(*command.Declare)) {
-	count := func(name string) int { return int(in.number(name, cell.FormCount)) }
+	count := func(name string) int { return int(in.number(name, tenancy.FormCount)) }
 	kind, err := placement.ParseKind("kind", cmp.Or(in.kept("kind"), placement.KindPooled.String()))
 	c := command.CreateCell{
 		Cell: cell.ID(in.id), Kind: kind, Replicas: cmp.Or(count("replicas"), 1), Time: in.now,
 		Labels: in.labels("labels"), Groups: count("worker_groups"), Hand: count("hand"),
 		Capacity: placement.Load{
-			Compute: cell.Rate(in.number("capacity.compute", cell.FormCost)),
-			Jobs:    in.number("capacity.jobs", cell.FormCount),
-			Bytes:   in.number("capacity.bytes", cell.FormBytes),
+			Compute: cell.Rate(in.number("capacity.compute", tenancy.FormCost)),
+			Jobs:    in.number("capacity.jobs", tenancy.FormCount),
+			Bytes:   in.number("capacity.bytes", tenancy.FormBytes),
 		},
 	}
 	in.note(cmp.Or(err, command.Check(c)))

@@ -18,13 +18,14 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Amounts holds a limit, and then the reservations by cell.Class.Index, in micro-units.
 type Amounts [3]int64
 
 // AmountsOf returns an organization's limit and reservations.
-func AmountsOf(p cell.OrganizationPolicy) Amounts {
+func AmountsOf(p tenancy.OrganizationPolicy) Amounts {
 	return Amounts{int64(p.Limit), int64(p.Reservation[0]), int64(p.Reservation[1])}
 }
 
@@ -43,7 +44,7 @@ type Part struct {
 
 // First returns the first division of an organization, in equal parts. cells must be sorted. It
 // returns nil if there is nothing to divide, or no cell.
-func First(p cell.OrganizationPolicy, cells []cell.ID) *Division {
+func First(p tenancy.OrganizationPolicy, cells []cell.ID) *Division {
 	if AmountsOf(p) == (Amounts{}) || len(cells) == 0 {
 		return nil
 	}
@@ -69,14 +70,14 @@ func (d *Division) Cells() (ids []cell.ID) {
 
 // PolicyIn returns p with a cell's share. A cell without a part has a share of nothing. d may be
 // nil.
-func (d *Division) PolicyIn(p cell.OrganizationPolicy, id cell.ID) cell.OrganizationPolicy {
+func (d *Division) PolicyIn(p tenancy.OrganizationPolicy, id cell.ID) tenancy.OrganizationPolicy {
 	if d == nil || AmountsOf(p) == (Amounts{}) || len(d.Parts) == 1 && d.Parts[0].Cell == id {
 		return p
 	}
 	p.Divided = true
 	if i := slices.IndexFunc(d.Parts, func(p Part) bool { return p.Cell == id }); i >= 0 {
 		s := d.adjusted(AmountsOf(p)).Parts[i].Share
-		p.Share = cell.OrganizationShare{
+		p.Share = tenancy.OrganizationShare{
 			Limit: cell.Rate(s[0]), Reservation: [2]cell.Rate{cell.Rate(s[1]), cell.Rate(s[2])},
 		}
 	}
@@ -123,11 +124,11 @@ func (d *Division) Valid() bool {
 
 // Input is the current situation of one organization.
 type Input struct {
-	Policy cell.OrganizationPolicy
+	Policy tenancy.OrganizationPolicy
 	// Members lists, in order, the cells that have or are about to receive one of its tenants.
 	Members []cell.ID
 	// Uses holds the reports of the cells that have confirmed the policy's current epoch.
-	Uses map[cell.ID]cell.OrganizationUse
+	Uses map[cell.ID]tenancy.OrganizationUse
 	// Gone reports whether a cell will never run a job again.
 	Gone func(cell.ID) bool
 }
@@ -206,7 +207,7 @@ func (x *Divider) divideAmount(k int, d *Division, in Input) {
 //
 // A cell repays what it uses above its share of the limit by starting no jobs, so that use is not
 // also withheld from the other cells. Only the overrun of running jobs is, since nothing stops it.
-func budgetUse(k int, use cell.OrganizationUse, total int64) budget.Use {
+func budgetUse(k int, use tenancy.OrganizationUse, total int64) budget.Use {
 	if k == 0 {
 		overrun := min(total, int64(use.Overrun))
 		return budget.Use{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func never(cell.ID) bool { return false }
@@ -26,10 +27,10 @@ func cellIDs(n int) (ids []cell.ID) {
 // to more than the organization has.
 func TestSharesInForceStayWithinTheTotal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		policy := cell.OrganizationPolicy{Limit: 8e6, Reservation: [2]cell.Rate{2e6, 0}, Epoch: 1}
+		policy := tenancy.OrganizationPolicy{Limit: 8e6, Reservation: [2]cell.Rate{2e6, 0}, Epoch: 1}
 		all, amount := cellIDs(4), rapid.Int64Range(0, 9e6)
 		members, x := all[:1], &Divider{}
-		d, known := First(policy, members), map[cell.ID]cell.OrganizationPolicy{}
+		d, known := First(policy, members), map[cell.ID]tenancy.OrganizationPolicy{}
 		for range 60 {
 			switch rapid.IntRange(0, 9).Draw(t, "event") {
 			case 0:
@@ -38,15 +39,15 @@ func TestSharesInForceStayWithinTheTotal(t *testing.T) {
 			case 1:
 				x = &Divider{} // a new leader
 			}
-			uses := map[cell.ID]cell.OrganizationUse{}
+			uses := map[cell.ID]tenancy.OrganizationUse{}
 			for _, id := range all {
 				if rapid.IntRange(0, 3).Draw(t, "delivery") > 0 {
 					known[id] = d.PolicyIn(policy, id)
 				}
 				if known[id].Epoch == policy.Epoch && rapid.IntRange(0, 3).Draw(t, "report") > 0 {
 					wanted := cell.Rate(amount.Draw(t, "wanted"))
-					uses[id] = cell.OrganizationUse{
-						Wanted: cell.OrganizationShare{Limit: wanted, Reservation: [2]cell.Rate{wanted}},
+					uses[id] = tenancy.OrganizationUse{
+						Wanted: tenancy.OrganizationShare{Limit: wanted, Reservation: [2]cell.Rate{wanted}},
 					}
 				}
 			}
@@ -76,10 +77,10 @@ func TestSharesInForceStayWithinTheTotal(t *testing.T) {
 
 // Running jobs cannot be stopped, so the other cells get only what they leave.
 func TestOverrunIsWithheldFromOtherCells(t *testing.T) {
-	policy, cells := cell.OrganizationPolicy{Limit: 4e6}, cellIDs(2)
-	d, x, all := First(policy, cells), &Divider{}, cell.OrganizationShare{Limit: 4e6}
+	policy, cells := tenancy.OrganizationPolicy{Limit: 4e6}, cellIDs(2)
+	d, x, all := First(policy, cells), &Divider{}, tenancy.OrganizationShare{Limit: 4e6}
 	for range 3 {
-		d = x.Divide(d, Input{Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]cell.OrganizationUse{
+		d = x.Divide(d, Input{Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]tenancy.OrganizationUse{
 			cells[0]: {Overrun: 3e6, Wanted: all}, cells[1]: {Wanted: all},
 		}})
 	}
@@ -90,24 +91,24 @@ func TestOverrunIsWithheldFromOtherCells(t *testing.T) {
 
 func TestPolicyChangesApplyAtOnce(t *testing.T) {
 	cells := cellIDs(2)
-	d := First(cell.OrganizationPolicy{Limit: 8e6}, cells)
-	got := d.PolicyIn(cell.OrganizationPolicy{Limit: 2e6, Reservation: [2]cell.Rate{0, 1e6}}, cells[0])
-	if want := (cell.OrganizationShare{Limit: 1e6, Reservation: [2]cell.Rate{0, 5e5}}); got.Share != want {
+	d := First(tenancy.OrganizationPolicy{Limit: 8e6}, cells)
+	got := d.PolicyIn(tenancy.OrganizationPolicy{Limit: 2e6, Reservation: [2]cell.Rate{0, 1e6}}, cells[0])
+	if want := (tenancy.OrganizationShare{Limit: 1e6, Reservation: [2]cell.Rate{0, 5e5}}); got.Share != want {
 		t.Errorf("got %+v, want %+v", got.Share, want)
 	}
-	raised := cell.OrganizationPolicy{Limit: 16e6}
-	if got := First(cell.OrganizationPolicy{Limit: 8e6}, cells[:1]).PolicyIn(raised, cells[0]); got != raised {
+	raised := tenancy.OrganizationPolicy{Limit: 16e6}
+	if got := First(tenancy.OrganizationPolicy{Limit: 8e6}, cells[:1]).PolicyIn(raised, cells[0]); got != raised {
 		t.Errorf("the only cell has %+v", got)
 	}
 }
 
 func TestReservationFollowsDemandAboveTheTenantsOwn(t *testing.T) {
-	policy, cells := cell.OrganizationPolicy{Reservation: [2]cell.Rate{10e6}}, cellIDs(2)
+	policy, cells := tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{10e6}}, cellIDs(2)
 	d, x := First(policy, cells), &Divider{}
 	for range 3 {
-		d = x.Divide(d, Input{Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]cell.OrganizationUse{
+		d = x.Divide(d, Input{Policy: policy, Members: cells, Gone: never, Uses: map[cell.ID]tenancy.OrganizationUse{
 			cells[0]: {Reserved: [2]cell.Rate{3e6}},
-			cells[1]: {Wanted: cell.OrganizationShare{Reservation: [2]cell.Rate{50e6}}},
+			cells[1]: {Wanted: tenancy.OrganizationShare{Reservation: [2]cell.Rate{50e6}}},
 		}})
 	}
 	if idle, busy := d.Parts[0].Share[1], d.Parts[1].Share[1]; idle != 3e6 || busy != 7e6 {
@@ -127,7 +128,7 @@ type simCell struct {
 
 const simTick = 50 * time.Millisecond
 
-func (c *simCell) receive(t *testing.T, p cell.OrganizationPolicy) {
+func (c *simCell) receive(t *testing.T, p tenancy.OrganizationPolicy) {
 	t.Helper()
 	if err := c.tree.SetOrganization(p); err != nil {
 		t.Fatal(err)
@@ -135,7 +136,7 @@ func (c *simCell) receive(t *testing.T, p cell.OrganizationPolicy) {
 	c.epoch = p.Epoch
 }
 
-func newSimCell(t *testing.T, id cell.ID, p cell.OrganizationPolicy, now cell.Instant) *simCell {
+func newSimCell(t *testing.T, id cell.ID, p tenancy.OrganizationPolicy, now cell.Instant) *simCell {
 	t.Helper()
 	c := &simCell{id: id}
 	var err error
@@ -147,7 +148,7 @@ func newSimCell(t *testing.T, id cell.ID, p cell.OrganizationPolicy, now cell.In
 		t.Fatal(err)
 	}
 	c.receive(t, p)
-	n, err := c.tree.SetTenant(cell.TenantPolicy{
+	n, err := c.tree.SetTenant(tenancy.TenantPolicy{
 		Tenant: "t", Organization: p.Organization, Weight: cell.WeightDefault, Epoch: 1,
 	}, func(cell.Class) int { return 0 })
 	if err != nil {
@@ -183,7 +184,7 @@ func (c *simCell) run(now cell.Instant, r *rand.Rand) {
 // simulate runs an organization whose backlog jumps to a random half of its cells every minute. The
 // control plane gets a new leader every 97 s, and with partitions one cell is cut off for 20 s of
 // every 150. It returns the cumulative cost at each second.
-func simulate(t *testing.T, n int, policy cell.OrganizationPolicy, partitions bool) (sums []float64) {
+func simulate(t *testing.T, n int, policy tenancy.OrganizationPolicy, partitions bool) (sums []float64) {
 	t.Helper()
 	r, ids, now := rand.New(rand.NewPCG(uint64(n), 1)), cellIDs(n), cell.Instant(time.Hour)
 	d, x := First(policy, ids), &Divider{}
@@ -197,7 +198,7 @@ func simulate(t *testing.T, n int, policy cell.OrganizationPolicy, partitions bo
 				cells[i].setBusy(rank < n/2)
 			}
 		}
-		sum, uses := 0.0, map[cell.ID]cell.OrganizationUse{}
+		sum, uses := 0.0, map[cell.ID]tenancy.OrganizationUse{}
 		for i, c := range cells {
 			c.run(now, r)
 			sum += c.charged
@@ -230,7 +231,7 @@ func simulate(t *testing.T, n int, policy cell.OrganizationPolicy, partitions bo
 // be one job ahead.
 func TestLimitHoldsAcrossCells(t *testing.T) {
 	const limit, burst, jobMax = 20, 10, 3
-	policy := cell.OrganizationPolicy{
+	policy := tenancy.OrganizationPolicy{
 		Organization: "o", Weight: cell.WeightDefault, Limit: limit * cell.Unit, Epoch: 1,
 	}
 	for _, n := range []int{2, 4, 8} {

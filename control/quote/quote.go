@@ -13,6 +13,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/allocate"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
@@ -79,7 +80,7 @@ type candidateCell struct {
 	Setup
 	result  Result
 	room    [2]cell.Rate
-	members []cell.TenantPolicy
+	members []tenancy.TenantPolicy
 }
 
 // Make computes a quote. It returns a *cell.FieldError for a policy that would be rejected.
@@ -113,7 +114,7 @@ func Make(question Question) (Quote, error) {
 	return answer, err
 }
 
-func checkPolicy(v state.View, p cell.TenantPolicy) error {
+func checkPolicy(v state.View, p tenancy.TenantPolicy) error {
 	if err := p.Check(); err != nil || p.Organization == "" {
 		return err
 	}
@@ -225,7 +226,7 @@ func (s *candidateCell) remedy(class int, reserved cell.Rate) string {
 }
 
 // classesOf returns the classes in which a tenant reserves, or both when it does not.
-func classesOf(p cell.TenantPolicy) (classes []cell.Class) {
+func classesOf(p tenancy.TenantPolicy) (classes []cell.Class) {
 	for i, c := range cell.Classes() {
 		if p.Reservation[i] > 0 || p.Reservation == [2]cell.Rate{} {
 			classes = append(classes, c)
@@ -296,7 +297,7 @@ func (q *quoter) touched(s *candidateCell) (touches []Touch, _ error) {
 
 // divide allocates a class's capacity among tenants at maximum demand.
 func divide(
-	v state.View, room cell.Rate, class cell.Class, tenants []cell.TenantPolicy,
+	v state.View, room cell.Rate, class cell.Class, tenants []tenancy.TenantPolicy,
 ) (allocate.Plan, error) {
 	var claims []allocate.Claim
 	var parents []allocate.Organization

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/quote"
 	"github.com/fairlead/fairlead/control/state"
@@ -26,7 +27,7 @@ func ask(t rapid.TB, wanted cell.Rate, reserved ...cell.Rate) quote.Question {
 	}
 	q := quote.Question{
 		Now: now, Placement: placement.DefaultConfig(), Setups: map[cell.ID]quote.Setup{},
-		Tenant: state.Tenant{Policy: cell.TenantPolicy{
+		Tenant: state.Tenant{Policy: tenancy.TenantPolicy{
 			Tenant: "new", Weight: cell.WeightDefault, Epoch: 1, Reservation: batch(wanted),
 		}},
 	}

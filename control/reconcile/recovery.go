@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -20,7 +21,7 @@ type Copy struct {
 	Cell         cell.ID
 	PolicyEpoch  cell.Epoch
 	Organization cell.OrganizationID
-	DataKey      cell.DataKey
+	DataKey      tenancy.DataKey
 	Lanes        [2]LaneCopy // by Class.Index
 }
 

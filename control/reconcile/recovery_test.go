@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -86,7 +87,7 @@ func (c *recoveryCluster) apply(id cell.ID, f engine.Fact) error {
 	return s.Apply(s.Index()+1, &engine.Entry{Time: c.tick(), Facts: []engine.Fact{f}}).Results[0].Err
 }
 
-func (c *recoveryCluster) policy() cell.TenantPolicy {
+func (c *recoveryCluster) policy() tenancy.TenantPolicy {
 	t, _ := c.state.View().Tenant(acme)
 	return t.Policy
 }
@@ -99,7 +100,7 @@ func (c *recoveryCluster) createTenant(id cell.ID) {
 	c.open(id, c.policy())
 }
 
-func (c *recoveryCluster) open(id cell.ID, p cell.TenantPolicy) {
+func (c *recoveryCluster) open(id cell.ID, p tenancy.TenantPolicy) {
 	c.t.Helper()
 	c.must(c.apply(id, &engine.PolicyFact{Policy: p}))
 	for _, class := range cell.Classes() {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
@@ -140,7 +141,7 @@ func (v View) TenantsIn(id cell.ID) []cell.TenantID {
 
 // PolicyIn returns the tenant's policy with its shuffle shard in that cell and the pauses of all
 // tenants, if the cell must know the tenant.
-func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, bool) {
+func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (tenancy.TenantPolicy, bool) {
 	t, _ := v.Tenant(tenant)
 	if v.cellsSupport(cell.Level6) {
 		t.Policy.Plan = t.Plan
@@ -158,7 +159,7 @@ func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (cell.TenantPolicy, boo
 	}
 	m, moving := v.liveOf(tenant)
 	if !moving || !m.Names(id) {
-		return cell.TenantPolicy{}, false
+		return tenancy.TenantPolicy{}, false
 	}
 	t.Policy.Groups = m.Groups[m.side(id)]
 	return t.Policy, true

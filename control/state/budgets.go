@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
@@ -101,8 +102,8 @@ func (s *State) setBudget(spec cell.Budget) error {
 
 // checkBudgetList rejects a list that adds a budget which does not exist. A budget that was deleted
 // may stay in a list, so that the list's owner can still be edited.
-func (s *State) checkBudgetList(old, list cell.BudgetList) error {
-	if list == "" || list == cell.None {
+func (s *State) checkBudgetList(old, list tenancy.BudgetList) error {
+	if list == "" || list == tenancy.None {
 		return nil
 	}
 	for id := range strings.SplitSeq(string(list), ",") {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -94,8 +95,8 @@ func (d *draft) declareCells(c command.Declare) {
 }
 
 // declarePlans stores the plans and returns the existing ones whose values changed.
-func (d *draft) declarePlans(specs []command.PlanSpec) map[cell.PlanID]bool {
-	edited := make(map[cell.PlanID]bool)
+func (d *draft) declarePlans(specs []command.PlanSpec) map[tenancy.PlanID]bool {
+	edited := make(map[tenancy.PlanID]bool)
 	for _, spec := range specs {
 		if old, ok := d.before.Plan(spec.ID); ok && old.Policy != spec.Policy {
 			edited[spec.ID] = true
@@ -107,7 +108,7 @@ func (d *draft) declarePlans(specs []command.PlanSpec) map[cell.PlanID]bool {
 
 // declareMembers stores the organizations and tenants in c, then propagates the new values of
 // edited plans to their members.
-func (d *draft) declareMembers(c command.Declare, edited map[cell.PlanID]bool) {
+func (d *draft) declareMembers(c command.Declare, edited map[tenancy.PlanID]bool) {
 	for _, spec := range c.Organizations {
 		d.note(KindOrganization, spec.ID, d.setOrganization(spec))
 	}
@@ -132,7 +133,7 @@ func (d *draft) declareMembers(c command.Declare, edited map[cell.PlanID]bool) {
 
 // exactPlanChange returns the change that gives a member exactly the plan and overrides of spec.
 func exactPlanChange(spec command.MemberSpec) command.PlanChange {
-	return command.PlanChange{ID: &spec.Plan, Override: spec.Overrides, Inherit: cell.AllSettings}
+	return command.PlanChange{ID: &spec.Plan, Override: spec.Overrides, Inherit: tenancy.AllSettings}
 }
 
 func (d *draft) setOrganization(spec command.MemberSpec) error {
@@ -184,7 +185,7 @@ func (d *draft) setTenant(spec command.MemberSpec) error {
 	return d.saveTenant(old, t, exactPlanChange(spec))
 }
 
-func (d *draft) saveTenant(old cell.TenantPolicy, t Tenant, c command.PlanChange) error {
+func (d *draft) saveTenant(old tenancy.TenantPolicy, t Tenant, c command.PlanChange) error {
 	p, oldPlan := &t.Policy, t.Plan
 	if err := cmp.Or(d.enrollTenant(&t, c, 0), d.findParent(p.Organization)); err != nil {
 		return err

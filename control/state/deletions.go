@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
@@ -187,7 +188,7 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 	s.holds.drop(Hold{Tenant: id})
 	s.putDecision(decision{tenant: id})
 	s.profiles.drop(packedProfile{tenant: id})
-	s.putTenant(t.Policy, Tenant{Policy: cell.TenantPolicy{Tenant: id}}) // frees its reservation
+	s.putTenant(t.Policy, Tenant{Policy: tenancy.TenantPolicy{Tenant: id}}) // frees its reservation
 	s.tenants.drop(tenantRow{id: id})
 	return keys
 }

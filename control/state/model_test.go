@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
@@ -74,8 +75,8 @@ func (m *model) put(t Tenant) string {
 }
 
 // repause adds a pause to the tenant's, or takes the one of its part away.
-func (m *model) repause(t Tenant, p cell.Pause, add bool) string {
-	var left []cell.Pause
+func (m *model) repause(t Tenant, p tenancy.Pause, add bool) string {
+	var left []tenancy.Pause
 	changed := add
 	for old := range t.Policy.Pauses.All() {
 		if old.Class != p.Class || old.Operation != p.Operation {
@@ -94,7 +95,7 @@ func (m *model) repause(t Tenant, p cell.Pause, add bool) string {
 		left = append(left, p)
 	}
 	var err error
-	if t.Policy.Pauses, err = cell.NewPauses("pauses", left); err != nil {
+	if t.Policy.Pauses, err = tenancy.NewPauses("pauses", left); err != nil {
 		panic(err)
 	}
 	t.Updated = m.clock
@@ -169,13 +170,13 @@ func (m *model) apply(index uint64, c command.Command) string {
 		if !ok {
 			return "missing"
 		}
-		return m.repause(t, cell.Pause{Class: c.Class, Operation: c.Operation, Refuse: c.Refuse, Since: m.clock}, true)
+		return m.repause(t, tenancy.Pause{Class: c.Class, Operation: c.Operation, Refuse: c.Refuse, Since: m.clock}, true)
 	case command.ResumeTenant:
 		t, ok := m.tenants[c.Tenant]
 		if !ok {
 			return "missing"
 		}
-		return m.repause(t, cell.Pause{Class: c.Class, Operation: c.Operation}, false)
+		return m.repause(t, tenancy.Pause{Class: c.Class, Operation: c.Operation}, false)
 	case command.CreateOrganization:
 		o := Organization{Policy: c.Policy(), DisplayName: c.DisplayName, Created: m.clock, Updated: m.clock}
 		o.Policy.Epoch = 1

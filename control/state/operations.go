@@ -1,26 +1,26 @@
 package state
 
 import (
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 )
 
 // PausedOperations returns the operations that are paused for all tenants.
-func (v View) PausedOperations() cell.Pauses { return v.head.paused }
+func (v View) PausedOperations() tenancy.Pauses { return v.head.paused }
 
 // PausesOf returns all pauses that apply to a tenant. Its record has only its own.
-func (v View) PausesOf(t Tenant) cell.Pauses { return t.Policy.Pauses.Join(v.head.paused) }
+func (v View) PausesOf(t Tenant) tenancy.Pauses { return t.Policy.Pauses.Join(v.head.paused) }
 
 func pauseOperation(s *State, c command.PauseOperation) Result {
 	paused, err := s.head.paused.With("paused operations",
-		cell.Pause{Operation: c.Operation, Since: s.head.clock, AllTenants: true})
+		tenancy.Pause{Operation: c.Operation, Since: s.head.clock, AllTenants: true})
 	if err != nil {
 		return Result{Refused: err}
 	}
 	return setPaused(s, paused)
 }
 
-func setPaused(s *State, paused cell.Pauses) Result {
+func setPaused(s *State, paused tenancy.Pauses) Result {
 	was := s.head.paused
 	s.head.paused = paused
 	return Result{Repeated: was == paused}

@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/orgshare"
@@ -13,7 +14,7 @@ import (
 // Organization is a row of the table of organizations.
 type Organization struct {
 	// Policy is the part that cells need, including the id. Its epoch rises with every change.
-	Policy      cell.OrganizationPolicy
+	Policy      tenancy.OrganizationPolicy
 	DisplayName string
 	Created     cell.Instant
 	Updated     cell.Instant
@@ -46,7 +47,7 @@ func (o *Organization) fields(w *codec.Wire) {
 func (o Organization) ID() cell.OrganizationID { return o.Policy.Organization }
 
 // PolicyIn returns the policy to send to a cell, with that cell's share.
-func (o Organization) PolicyIn(id cell.ID) cell.OrganizationPolicy {
+func (o Organization) PolicyIn(id cell.ID) tenancy.OrganizationPolicy {
 	return o.Division.PolicyIn(o.Policy, id)
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
@@ -24,7 +25,7 @@ func group(t *testing.T) *State {
 		command.CreateTenant{Tenant: "a", Organization: "group", Reservation: [2]cell.Rate{0, 100}, Time: 1200},
 		command.CreateTenant{
 			Tenant: "b", Organization: "group", Reservation: [2]cell.Rate{0, 200}, Limit: 500, RunningMax: 3,
-			Credit: cell.Credit{Max: 9, Refill: 8, Extra: 7}, Starts: cell.StartRate{Jobs: 2, Per: 1e9}, Time: 1200,
+			Credit: tenancy.Credit{Max: 9, Refill: 8, Extra: 7}, Starts: tenancy.StartRate{Jobs: 2, Per: 1e9}, Time: 1200,
 		},
 	} {
 		if r := apply(t, s, 50+uint64(i), c); r.Refused != nil {
@@ -135,7 +136,7 @@ func TestOrganizationEpochs(t *testing.T) {
 	}
 	r := apply(t, s, 101, command.UpdateOrganization{Organization: "group", Weight: new(cell.Weight(1)), DisplayName: new("G"), Time: 3000})
 	want := Organization{
-		Policy:      cell.OrganizationPolicy{Organization: "group", Weight: 1, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Epoch: 2},
+		Policy:      tenancy.OrganizationPolicy{Organization: "group", Weight: 1, Reservation: [2]cell.Rate{0, 400}, Limit: 900, Epoch: 2},
 		DisplayName: "G", Created: 1100, Updated: 3000, Reserved: [2]cell.Rate{0, 300},
 	}
 	if r.Organization != want {

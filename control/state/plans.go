@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
@@ -17,7 +18,7 @@ type Plan struct {
 	command.PlanSpec
 	Created, Updated cell.Instant
 	// Schedules is the only copy of the definitions: the rows of tenants do not have them.
-	Schedules cell.PlanSchedules
+	Schedules tenancy.PlanSchedules
 }
 
 func (p *Plan) fields(w *codec.Wire) {
@@ -30,9 +31,9 @@ func (p *Plan) fields(w *codec.Wire) {
 // Membership records the source of a tenant's or an organization's settings. Rows hold the
 // effective values, so readers need not know about plans.
 type Membership struct {
-	Plan cell.PlanID
+	Plan tenancy.PlanID
 	// overrides is empty without a plan, so that such a row is stored as earlier releases read it.
-	overrides cell.Settings
+	overrides tenancy.Settings
 }
 
 func membershipField(w *codec.Wire, num int, m *Membership) {
@@ -41,7 +42,7 @@ func membershipField(w *codec.Wire, num int, m *Membership) {
 }
 
 // Overrides returns the settings that the member does not inherit from its plan.
-func (m Membership) Overrides(values cell.TenantPolicy) cell.Settings {
+func (m Membership) Overrides(values tenancy.TenantPolicy) tenancy.Settings {
 	if m.Plan == "" {
 		return values.Custom()
 	}
@@ -49,10 +50,10 @@ func (m Membership) Overrides(values cell.TenantPolicy) cell.Settings {
 }
 
 // Plan returns the plan, if there is one.
-func (v View) Plan(id cell.PlanID) (Plan, bool) { return v.plans.get(string(id)) }
+func (v View) Plan(id tenancy.PlanID) (Plan, bool) { return v.plans.get(string(id)) }
 
 // Plans returns the plans whose id is above after, ordered by id.
-func (v View) Plans(after cell.PlanID) iter.Seq[Plan] { return v.plans.after(string(after)) }
+func (v View) Plans(after tenancy.PlanID) iter.Seq[Plan] { return v.plans.after(string(after)) }
 
 // DefaultPlan returns the plan of tenants that first use creates, if there is one.
 func (v View) DefaultPlan() (Plan, bool) { return firstOf(v.plans.by(byDefault).all()) }
@@ -62,8 +63,8 @@ type Members struct{ Tenants, Organizations int }
 
 // Members counts the members of every plan. It scans all tenants, because an index would
 // permanently cost memory for an occasional operator query.
-func (v View) Members() map[cell.PlanID]Members {
-	all := make(map[cell.PlanID]Members)
+func (v View) Members() map[tenancy.PlanID]Members {
+	all := make(map[tenancy.PlanID]Members)
 	for t := range v.tenants.all() {
 		plan := t.values.membership.Plan
 		all[plan] = Members{Tenants: all[plan].Tenants + 1}
@@ -80,12 +81,12 @@ func (v View) Reserved() cell.Rate { return v.head.reserved[0] + v.head.reserved
 // enroll changes a member's plan and overrides, and inherits all other settings from the plan.
 // given names the settings that were just set in values.
 func (s *State) enroll(
-	m *Membership, values *cell.TenantPolicy, c command.PlanChange, given cell.Settings,
+	m *Membership, values *tenancy.TenantPolicy, c command.PlanChange, given tenancy.Settings,
 ) error {
 	m.overrides = m.Overrides(*values)&^c.Inherit | c.Override | given
 	set(&m.Plan, c.ID)
 	if m.Plan == "" {
-		*values, m.overrides = values.Inherit(new(cell.BasePolicy()), m.overrides), 0
+		*values, m.overrides = values.Inherit(new(tenancy.BasePolicy()), m.overrides), 0
 		return values.Check()
 	}
 	plan, ok := s.plans.get(string(m.Plan))
@@ -100,7 +101,7 @@ func (s *State) enroll(
 }
 
 func (s *State) enrollOrganization(
-	o *Organization, c command.PlanChange, given cell.Settings,
+	o *Organization, c command.PlanChange, given tenancy.Settings,
 ) error {
 	values := o.Policy.Values()
 	err := s.enroll(&o.Membership, &values, c, given)
@@ -128,7 +129,7 @@ func (s *State) setPlan(spec command.PlanSpec) error {
 	return nil
 }
 
-func (s *State) deletePlans(ids []cell.PlanID) error {
+func (s *State) deletePlans(ids []tenancy.PlanID) error {
 	if len(ids) == 0 {
 		return nil
 	}

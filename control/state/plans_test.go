@@ -9,20 +9,21 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 )
 
 // naivePlans keeps plans and overrides as texts, and merges them whenever it is asked.
 type naivePlans struct {
 	values map[string]map[string]string // of plans, organizations and tenants, by id
-	plan   map[string]cell.PlanID       // of organizations and tenants
+	plan   map[string]tenancy.PlanID    // of organizations and tenants
 }
 
-func (n naivePlans) policy(id string) cell.TenantPolicy {
+func (n naivePlans) policy(id string) tenancy.TenantPolicy {
 	all := map[string]string{}
 	maps.Copy(all, n.values[string(n.plan[id])])
 	maps.Copy(all, n.values[id])
-	p, _, _ := cell.AllSettings.Parse(all)
+	p, _, _ := tenancy.AllSettings.Parse(all)
 	return p
 }
 
@@ -38,13 +39,13 @@ func (n naivePlans) draw(t *rapid.T) command.Declare {
 			continue
 		}
 		n.values[id] = values.Draw(t, id)
-		p, given, _ := cell.AllSettings.Parse(n.values[id])
+		p, given, _ := tenancy.AllSettings.Parse(n.values[id])
 		if id == "p" || id == "q" {
-			plan := command.PlanSpec{ID: cell.PlanID(id), Policy: p, Default: pick("", "y") != ""}
+			plan := command.PlanSpec{ID: tenancy.PlanID(id), Policy: p, Default: pick("", "y") != ""}
 			c.Plans = append(c.Plans, plan)
 			continue
 		}
-		n.plan[id] = cell.PlanID(pick("p", "q", ""))
+		n.plan[id] = tenancy.PlanID(pick("p", "q", ""))
 		m := command.MemberSpec{ID: id, Plan: n.plan[id], Overrides: given, Policy: p}
 		if id == "o" {
 			c.Organizations = append(c.Organizations, m)
@@ -54,7 +55,7 @@ func (n naivePlans) draw(t *rapid.T) command.Declare {
 		}
 	}
 	if pick("", "", "", "delete") != "" {
-		c.DeletePlans = []cell.PlanID{"q"}
+		c.DeletePlans = []tenancy.PlanID{"q"}
 	}
 	return c
 }
@@ -63,7 +64,7 @@ func (n naivePlans) draw(t *rapid.T) command.Declare {
 // told of each that changed. A refusal or a try changes nothing, and a snapshot loses nothing.
 func TestPlansAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, model := New(), naivePlans{map[string]map[string]string{}, map[string]cell.PlanID{}}
+		s, model := New(), naivePlans{map[string]map[string]string{}, map[string]tenancy.PlanID{}}
 		for range 15 {
 			next := naivePlans{maps.Clone(model.values), maps.Clone(model.plan)}
 			c, before := next.draw(t), s.View()

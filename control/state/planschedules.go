@@ -3,7 +3,7 @@ package state
 import (
 	"errors"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -11,7 +11,7 @@ import (
 var ErrPlanSchedulesChanged = errors.New(
 	"the plan's schedules were changed concurrently: read them again")
 
-func (t *tables) schedulesOf(id cell.PlanID) cell.PlanSchedules {
+func (t *tables) schedulesOf(id tenancy.PlanID) tenancy.PlanSchedules {
 	if p := t.plans.ref(string(id)); p != nil {
 		return p.Schedules
 	}
@@ -20,7 +20,7 @@ func (t *tables) schedulesOf(id cell.PlanID) cell.PlanSchedules {
 
 // enrollTenant is [State.enroll] for a tenant. It records when the tenant joins a plan with
 // schedules. Any schedule that a plan gets later is younger than its tenants' membership anyway.
-func (s *State) enrollTenant(t *Tenant, c command.PlanChange, given cell.Settings) error {
+func (s *State) enrollTenant(t *Tenant, c command.PlanChange, given tenancy.Settings) error {
 	old := t.Plan
 	err := s.enroll(&t.Membership, &t.Policy, c, given)
 	if t.Plan != old {

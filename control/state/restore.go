@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/migrate"
 )
@@ -170,7 +171,7 @@ func (s *State) restoreTenant(t Tenant) error {
 	if p.Organization != "" && !s.organizations.has(string(p.Organization)) {
 		return fmt.Errorf("%w: organization %q of tenant %q is missing", ErrSnapshot, p.Organization, t.ID())
 	}
-	s.putTenant(cell.TenantPolicy{}, t)
+	s.putTenant(tenancy.TenantPolicy{}, t)
 	return s.restoreMembership(t.Membership)
 }
 

@@ -23,6 +23,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 )
@@ -97,7 +98,7 @@ type head struct {
 	assignments   int    // of lanes
 	decisionBytes int    // of the texts of decisions
 	cluster       Cluster
-	paused        cell.Pauses // the operations that are paused for all tenants
+	paused        tenancy.Pauses // the operations that are paused for all tenants
 	audit         auditHead
 	deletedEpoch  cell.Epoch // the highest of any deletion
 	// deletedOrganizationEpoch is the highest epoch of any deleted organization. Cells remember

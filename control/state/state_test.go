@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 )
 
@@ -173,7 +174,7 @@ func TestUpdateChangesWhatIsSet(t *testing.T) {
 	apply(t, s, 20, command.UpdateTenant{Tenant: "acme-2", DisplayName: new("Two"), Time: 2000})
 	r := apply(t, s, 21, command.UpdateTenant{Tenant: "acme-2", BacklogBytesMax: new(int64(9)), Time: 1500})
 	want := Tenant{
-		Policy:      cell.TenantPolicy{Tenant: "acme-2", Weight: 5, BacklogJobsMax: 7, BacklogBytesMax: 9, Epoch: 1},
+		Policy:      tenancy.TenantPolicy{Tenant: "acme-2", Weight: 5, BacklogJobsMax: 7, BacklogBytesMax: 9, Epoch: 1},
 		DisplayName: "Two", Created: 200,
 		Updated: 2000, // the log's time does not fall
 	}

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -20,12 +21,12 @@ type tenantRow struct {
 	created, updated cell.Instant
 	planJoined       cell.Instant
 	displayName      string
-	dataKey          cell.DataKey
+	dataKey          tenancy.DataKey
 }
 
 // tenantValues holds the values that many tenants typically share.
 type tenantValues struct {
-	policy     cell.TenantPolicy // excludes the fields of tenantRow
+	policy     tenancy.TenantPolicy // excludes the fields of tenantRow
 	membership Membership
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/placement"
@@ -17,7 +18,7 @@ import (
 type Tenant struct {
 	// Policy is the part that cells need, including the id. It lacks the plan's schedules, which
 	// [View.PolicyIn] adds.
-	Policy      cell.TenantPolicy
+	Policy      tenancy.TenantPolicy
 	DisplayName string
 	Created     cell.Instant
 	Updated     cell.Instant
@@ -122,14 +123,14 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		return Result{Refused: err}
 	}
 	err := cmp.Or(s.checkBudgetList("", c.Budgets),
-		s.fits(cell.TenantPolicy{}, t.Policy, c.Capacity))
+		s.fits(tenancy.TenantPolicy{}, t.Policy, c.Capacity))
 	if err != nil {
 		return Result{Refused: err}
 	}
 	if err := s.chargeFirstUse(c.FirstUse); err != nil {
 		return Result{Refused: err}
 	}
-	s.putTenant(cell.TenantPolicy{}, t)
+	s.putTenant(tenancy.TenantPolicy{}, t)
 	s.unplaced.put(t.ID())
 	return Result{Tenant: t}
 }
@@ -179,16 +180,16 @@ func (s *State) resetQuota(c command.ResetQuota) Result {
 }
 
 func (s *State) pauseTenant(c command.PauseTenant) Result {
-	return s.updatePauses(c.Tenant, func(ps cell.Pauses) (cell.Pauses, error) { return c.Onto(ps, s.head.clock) })
+	return s.updatePauses(c.Tenant, func(ps tenancy.Pauses) (tenancy.Pauses, error) { return c.Onto(ps, s.head.clock) })
 }
 
 func (s *State) resumeTenant(c command.ResumeTenant) Result {
-	return s.updatePauses(c.Tenant, func(ps cell.Pauses) (cell.Pauses, error) { return c.Onto(ps), nil })
+	return s.updatePauses(c.Tenant, func(ps tenancy.Pauses) (tenancy.Pauses, error) { return c.Onto(ps), nil })
 }
 
 // updatePauses changes a tenant's pauses. A change without effect counts as a repeat, not an error,
 // so pausing is idempotent.
-func (s *State) updatePauses(id cell.TenantID, change func(cell.Pauses) (cell.Pauses, error)) Result {
+func (s *State) updatePauses(id cell.TenantID, change func(tenancy.Pauses) (tenancy.Pauses, error)) Result {
 	t, ok := s.View().Tenant(id)
 	if !ok {
 		return Result{Refused: &NotFoundError{KindTenant, string(id)}}
@@ -207,7 +208,7 @@ func (s *State) updatePauses(id cell.TenantID, change func(cell.Pauses) (cell.Pa
 
 // fits returns an error if a tenant's policy does not fit alongside the others. old is the tenant's
 // previous policy.
-func (s *State) fits(old, policy cell.TenantPolicy, capacity [2]cell.Rate) error {
+func (s *State) fits(old, policy tenancy.TenantPolicy, capacity [2]cell.Rate) error {
 	if policy.Organization != "" {
 		o, ok := s.View().Organization(policy.Organization)
 		if !ok {
@@ -227,7 +228,7 @@ func (s *State) fits(old, policy cell.TenantPolicy, capacity [2]cell.Rate) error
 
 // putTenant stores t and updates the reservation sums. old is the previous policy, or zero for a
 // new tenant.
-func (s *State) putTenant(old cell.TenantPolicy, t Tenant) {
+func (s *State) putTenant(old tenancy.TenantPolicy, t Tenant) {
 	changed, reserved := s.reservationsAfter(old, t.Policy)
 	for _, o := range changed {
 		s.organizations.put(o)
@@ -239,7 +240,7 @@ func (s *State) putTenant(old cell.TenantPolicy, t Tenant) {
 // reservationsAfter returns the changed organizations and the total reservations that result from
 // replacing a tenant's old policy.
 func (s *State) reservationsAfter(
-	old, policy cell.TenantPolicy,
+	old, policy tenancy.TenantPolicy,
 ) (changed []Organization, reserved [2]cell.Rate) {
 	reserved = s.head.reserved
 	if old.Organization == policy.Organization && old.Reservation == policy.Reservation {

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Backoff is exponential backoff with full jitter (Brooker, "Exponential Backoff And Jitter",
@@ -157,7 +157,7 @@ func Transient(e *Error) bool {
 		return true
 	case connect.CodeResourceExhausted, connect.CodeAborted:
 		// A quota resets after hours or weeks, so the caller decides whether to wait.
-		return e.RetryAfter > 0 && e.Limit != cell.LimitQuota.String()
+		return e.RetryAfter > 0 && e.Limit != tenancy.LimitQuota.String()
 	case connect.CodeUnauthenticated, connect.CodePermissionDenied, connect.CodeNotFound,
 		connect.CodeUnimplemented:
 		return !own

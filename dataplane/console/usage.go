@@ -1,7 +1,7 @@
 package console
 
 import (
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -30,7 +30,7 @@ func limitRows(u *pb.GetUsageResponse) (rows []limitRow) {
 		}
 		if l.GetRate() > 0 {
 			r.Note += " It refills by " + format(l.GetRate()) + " " +
-				cell.PerSeconds(l.GetRateSeconds()) + "."
+				tenancy.PerSeconds(l.GetRateSeconds()) + "."
 		} else if l.GetResetTime() != nil {
 			r.Note += " It resets on " + date(l.GetResetTime()) + "."
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -168,7 +169,7 @@ func (w *Watcher) Heard() time.Time {
 }
 
 // Terms returns a tenant's numeric limits.
-func (w *Watcher) Terms(tenant cell.TenantID) cell.Terms { return w.Table().Terms(tenant) }
+func (w *Watcher) Terms(tenant cell.TenantID) tenancy.Terms { return w.Table().Terms(tenant) }
 
 // Lookup implements [gateway.Directory]. It rejects every key after [WatchConfig.KeysStaleMax]
 // without contact with the control plane.
@@ -405,10 +406,10 @@ func updateOf(m *fairleadv1.WatchRoutesResponse) route.Update {
 // terms, which are then parsed and stored once.
 type termsCache struct {
 	named  []map[string]int64
-	parsed []*cell.Terms
+	parsed []*tenancy.Terms
 }
 
-func (s *termsCache) of(named map[string]int64) *cell.Terms {
+func (s *termsCache) of(named map[string]int64) *tenancy.Terms {
 	const rememberedMax = 16
 	for i, known := range s.named {
 		if maps.Equal(known, named) {
@@ -423,12 +424,12 @@ func (s *termsCache) of(named map[string]int64) *cell.Terms {
 }
 
 // termsOf ignores unknown terms, which a later release may have added.
-func termsOf(named map[string]int64) *cell.Terms {
+func termsOf(named map[string]int64) *tenancy.Terms {
 	if len(named) == 0 {
 		return nil
 	}
-	known, _ := cell.ParseTerms("terms", named)
-	return new(known.Onto(cell.Terms{}))
+	known, _ := tenancy.ParseTerms("terms", named)
+	return new(known.Onto(tenancy.Terms{}))
 }
 
 func replicasOf(agents []*fairleadv1.Agent) []route.Replica {

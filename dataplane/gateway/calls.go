@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -19,11 +20,11 @@ func (r *Rates) admit(
 	}
 	now, terms := time.Now(), r.terms(tenant)
 	if err := r.take(now, tenant, proc, bytes); err != nil {
-		r.hit(tenant, cell.LimitRequestRate, false)
+		r.hit(tenant, tenancy.LimitRequestRate, false)
 		return nil, err
 	}
 	if r.exceedsObserved(now, tenant, &terms, unitsOf(proc, bytes)) {
-		r.hit(tenant, cell.LimitRequestRate, true)
+		r.hit(tenant, tenancy.LimitRequestRate, true)
 	}
 	return r.enter(tenant, &terms, proc)
 }
@@ -32,13 +33,13 @@ func (r *Rates) admit(
 // limit, each gateway enforces it, and the cell's leader enforces it again across all gateways.
 // Workers' calls free capacity, so they are not counted.
 func (r *Rates) enter(
-	tenant cell.TenantID, terms *cell.Terms, proc wire.Procedure,
+	tenant cell.TenantID, terms *tenancy.Terms, proc wire.Procedure,
 ) (leave func(), err error) {
-	bound := terms.Of(cell.TermCallsInFlightMax)
+	bound := terms.Of(tenancy.TermCallsInFlightMax)
 	if bound == 0 || !proc.ForTenant {
 		return func() {}, nil
 	}
-	observed := terms.Observes(cell.LimitCallsInFlight)
+	observed := terms.Observes(tenancy.LimitCallsInFlight)
 	r.mu.Lock()
 	calls := r.calls.Of(tenant) + 1
 	if calls <= bound || observed {
@@ -46,7 +47,7 @@ func (r *Rates) enter(
 	}
 	r.mu.Unlock()
 	if calls > bound {
-		if r.hit(tenant, cell.LimitCallsInFlight, observed); !observed {
+		if r.hit(tenant, tenancy.LimitCallsInFlight, observed); !observed {
 			return nil, rejectCalls(calls, bound)
 		}
 	}
@@ -59,7 +60,7 @@ func (r *Rates) enter(
 
 func rejectCalls(calls, bound int64) error {
 	rejected, _ := rejection.Error(&cell.LimitError{
-		Limit: cell.LimitCallsInFlight.String(), Scope: cell.ScopeTenant, Value: calls, Bound: bound,
+		Limit: tenancy.LimitCallsInFlight.String(), Scope: cell.ScopeTenant, Value: calls, Bound: bound,
 		RetryAfter: RetryAfter, Remedy: "wait for calls to complete, or batch them",
 	})
 	return rejected
@@ -73,7 +74,7 @@ type HitCounter func(tenant cell.TenantID, limit string, observed bool, n int64)
 // process without a cell sends its counts along with the tenant's next call instead.
 func (r *Rates) CountHits(count HitCounter) { r.count = count }
 
-func (r *Rates) hit(tenant cell.TenantID, limit cell.Limit, observed bool) {
+func (r *Rates) hit(tenant cell.TenantID, limit tenancy.Limit, observed bool) {
 	if r.count != nil {
 		r.count(tenant, limit.String(), observed, 1)
 		return
@@ -85,7 +86,7 @@ func (r *Rates) hit(tenant cell.TenantID, limit cell.Limit, observed bool) {
 	defer r.mu.Unlock()
 	counts := r.unsent[tenant].counts
 	if counts == nil {
-		counts = map[cell.Limit]int64{}
+		counts = map[tenancy.Limit]int64{}
 	}
 	counts[limit]++
 	r.unsent[tenant] = unsentHits{counts, time.Now()}
@@ -93,7 +94,7 @@ func (r *Rates) hit(tenant cell.TenantID, limit cell.Limit, observed bool) {
 
 // unsentHits counts a tenant's rejected calls until its next call carries the counts to its cell.
 type unsentHits struct {
-	counts map[cell.Limit]int64
+	counts map[tenancy.Limit]int64
 	last   time.Time
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/limit"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -76,7 +77,7 @@ type DecoderConfig struct {
 	BytesMax int64
 	// Terms returns a tenant's own limits, of which the decoder uses decoding_bytes_max. It must
 	// not block. Optional.
-	Terms func(cell.TenantID) cell.Terms
+	Terms func(cell.TenantID) tenancy.Terms
 	// Rates is charged for bytes beyond a body's declared length. Optional.
 	Rates *Rates
 	// Refusals counts rejections. Optional.
@@ -94,7 +95,7 @@ func NewDecoder(cfg DecoderConfig) (*Decoder, error) {
 				cfg.BytesMax, DecodingBytesMin)
 	}
 	if cfg.Terms == nil {
-		cfg.Terms = func(cell.TenantID) cell.Terms { return cell.Terms{} }
+		cfg.Terms = func(cell.TenantID) tenancy.Terms { return tenancy.Terms{} }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
@@ -153,14 +154,14 @@ func (d *Decoder) begin(ctx context.Context, procedure string) *incoming {
 	caller, _ := CallerFrom(ctx) // zero for an anonymous procedure
 	return &incoming{
 		d: d, ctx: ctx, shape: d.requests[procedure], tenant: caller.Bounded(),
-		tenantMax: d.termsOf(caller.Bounded()).Of(cell.TermDecodingBytesMax),
+		tenantMax: d.termsOf(caller.Bounded()).Of(tenancy.TermDecodingBytesMax),
 		bound:     cmp.Or(procedureAt(procedure).BytesMax, RequestBytesMax),
 	}
 }
 
-func (d *Decoder) termsOf(tenant cell.TenantID) cell.Terms {
+func (d *Decoder) termsOf(tenant cell.TenantID) tenancy.Terms {
 	if tenant == "" {
-		return cell.Terms{}
+		return tenancy.Terms{}
 	}
 	return d.cfg.Terms(tenant)
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -216,9 +217,9 @@ func TestBadKeysSlowDownNobodyElse(t *testing.T) {
 // A tenant has one rate for all of its keys, each call costs what it does, and another tenant has
 // its own.
 func TestRates(t *testing.T) {
-	terms := func(tenant cell.TenantID) (own cell.Terms) {
+	terms := func(tenant cell.TenantID) (own tenancy.Terms) {
 		if tenant == "small" {
-			own.Set(cell.TermRequestRate, 10)
+			own.Set(tenancy.TermRequestRate, 10)
 		}
 		return own
 	}

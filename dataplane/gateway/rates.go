@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/limit"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -39,7 +40,7 @@ const (
 // Rates is safe for concurrent use.
 type Rates struct {
 	rate, burst int64
-	terms       func(cell.TenantID) cell.Terms
+	terms       func(cell.TenantID) tenancy.Terms
 	// Both are nil if this process has no cell.
 	count      HitCounter
 	rejectsKey func(tenant cell.TenantID, key string) bool
@@ -55,13 +56,13 @@ type Rates struct {
 
 // NewRates returns rate limits with defaults for tenants whose terms set no request_rate or
 // request_burst. The terms function must not block, and may be nil.
-func NewRates(rate, burst int64, terms func(cell.TenantID) cell.Terms) (*Rates, error) {
+func NewRates(rate, burst int64, terms func(cell.TenantID) tenancy.Terms) (*Rates, error) {
 	if rate < 1 || burst < 1 || rate > RequestRateMax || burst > RequestRateMax {
 		return nil, fmt.Errorf("gateway: the request rate is %d and its burst %d: give each from 1 to %d",
 			rate, burst, RequestRateMax)
 	}
 	if terms == nil {
-		terms = func(cell.TenantID) cell.Terms { return cell.Terms{} }
+		terms = func(cell.TenantID) tenancy.Terms { return tenancy.Terms{} }
 	}
 	return &Rates{
 		rate: rate, burst: burst, terms: terms, unsent: map[cell.TenantID]unsentHits{},
@@ -73,7 +74,7 @@ func NewRates(rate, burst int64, terms func(cell.TenantID) cell.Terms) (*Rates, 
 func (r *Rates) enforced(tenant cell.TenantID) (rate, burst int64) {
 	t := r.terms(tenant)
 	rate, burst = r.configured(&t)
-	if t.Observes(cell.LimitRequestRate) {
+	if t.Observes(tenancy.LimitRequestRate) {
 		return max(rate, r.rate), max(burst, r.burst)
 	}
 	return rate, burst
@@ -81,9 +82,9 @@ func (r *Rates) enforced(tenant cell.TenantID) (rate, burst int64) {
 
 // exceedsObserved charges an observed rate limit, and reports whether it would reject the call.
 func (r *Rates) exceedsObserved(
-	now time.Time, tenant cell.TenantID, t *cell.Terms, cost int64,
+	now time.Time, tenant cell.TenantID, t *tenancy.Terms, cost int64,
 ) bool {
-	if !t.Observes(cell.LimitRequestRate) {
+	if !t.Observes(tenancy.LimitRequestRate) {
 		return false
 	}
 	rate, burst := r.configured(t)
@@ -98,8 +99,8 @@ func unitsOf(proc wire.Procedure, bytes int64) int64 {
 }
 
 // configured returns a tenant's own rate and burst. The burst defaults to two seconds of the rate.
-func (r *Rates) configured(t *cell.Terms) (rate, burst int64) {
-	rate, burst = t.Of(cell.TermRequestRate), t.Of(cell.TermRequestBurst)
+func (r *Rates) configured(t *tenancy.Terms) (rate, burst int64) {
+	rate, burst = t.Of(tenancy.TermRequestRate), t.Of(tenancy.TermRequestBurst)
 	if burst == 0 && rate > 0 {
 		burst = 2 * rate
 	}

@@ -5,14 +5,15 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 func TestSweepKeepsEachBucketsRate(t *testing.T) {
-	r, _ := NewRates(RequestRateDefault, RequestBurstDefault, func(id cell.TenantID) (ts cell.Terms) {
+	r, _ := NewRates(RequestRateDefault, RequestBurstDefault, func(id cell.TenantID) (ts tenancy.Terms) {
 		if id == "slow" {
-			ts.Set(cell.TermRequestRate, 1)
-			ts.Set(cell.TermRequestBurst, 1000)
+			ts.Set(tenancy.TermRequestRate, 1)
+			ts.Set(tenancy.TermRequestBurst, 1000)
 		}
 		return ts
 	})
@@ -31,15 +32,15 @@ func TestSweepKeepsEachBucketsRate(t *testing.T) {
 }
 
 func TestSweepForgetsIdleTenants(t *testing.T) {
-	r, _ := NewRates(RequestRateDefault, RequestBurstDefault, func(cell.TenantID) (ts cell.Terms) {
-		all, _ := cell.FormLimits.Parse("observe", "all")
-		ts.Set(cell.TermObserve, all)
+	r, _ := NewRates(RequestRateDefault, RequestBurstDefault, func(cell.TenantID) (ts tenancy.Terms) {
+		all, _ := tenancy.FormLimits.Parse("observe", "all")
+		ts.Set(tenancy.TermObserve, all)
 		return ts
 	})
 	if _, err := r.admit("idle", wire.Procedure{}, 0); err != nil || r.observed.Len() != 1 {
 		t.Fatal(err, r.observed)
 	}
-	r.hit("idle", cell.LimitRequestRate, false)
+	r.hit("idle", tenancy.LimitRequestRate, false)
 	_ = r.take(time.Now().Add(2*unsentAgeMax), "other", wire.Procedure{}, 0)
 	if r.buckets.Len() != 1 || r.observed.Len() != 0 || len(r.unsent) != 0 {
 		t.Errorf("left after the sweep: %v, %v, %v", r.buckets, r.observed, r.unsent)

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -46,7 +47,7 @@ type cacheKey struct{ contentType, acceptEncoding, class, key string }
 
 // tenantCache holds the responses that the leader gave while the tenant had these terms.
 type tenantCache struct {
-	terms   cell.Terms
+	terms   tenancy.Terms
 	entries map[cacheKey]cachedRejection
 }
 
@@ -122,7 +123,7 @@ func (rc *rejectionCache) submit(
 	if left := time.Until(entry.until); ok && left > 0 {
 		maps.Copy(w.Header(), entry.header)
 		w.status, w.jobs, w.certain, w.body = http.StatusTooManyRequests, 1, left, entry.body
-		rc.rates.hit(tenant, cell.LimitSubmitRate, false)
+		rc.rates.hit(tenant, tenancy.LimitSubmitRate, false)
 		rc.refusals.count("SUBMIT_RATE", "the gateway repeated the cell's rejection", tenant)
 		rc.refusals.countSubmission(tenant, "SUBMIT_RATE")
 		return
@@ -182,7 +183,7 @@ func (s *rejectionThrottle) isThrottled(now time.Time, tenant cell.TenantID) boo
 
 // cached returns the last rejection for a key under the same terms, or the zero value.
 func (s *rejectionThrottle) cached(
-	tenant cell.TenantID, terms *cell.Terms, ck cacheKey,
+	tenant cell.TenantID, terms *tenancy.Terms, ck cacheKey,
 ) cachedRejection {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,7 +194,7 @@ func (s *rejectionThrottle) cached(
 }
 
 func (s *rejectionThrottle) store(
-	tenant cell.TenantID, terms *cell.Terms, ck cacheKey, k cachedRejection,
+	tenant cell.TenantID, terms *tenancy.Terms, ck cacheKey, k cachedRejection,
 ) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

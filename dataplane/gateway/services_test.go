@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -57,9 +58,9 @@ func stable(w *httptest.ResponseRecorder) string {
 
 // A call on a gateway's stream gets the response that it would get as a plain request.
 func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
-	terms, _ := cell.ParseTerms("terms", map[string]int64{"decoding_bytes_max": 1 << 20})
+	terms, _ := tenancy.ParseTerms("terms", map[string]int64{"decoding_bytes_max": 1 << 20})
 	decoder, err := NewDecoder(DecoderConfig{
-		Terms: func(cell.TenantID) cell.Terms { return terms.Onto(cell.Terms{}) },
+		Terms: func(cell.TenantID) tenancy.Terms { return terms.Onto(tenancy.Terms{}) },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/client"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/tracing"
@@ -84,8 +85,8 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 	type refused struct {
 		key      client.Token
 		tenant   string
-		terms    map[cell.Term]int64 // of globex
-		requests int                 // of a key for one tenant
+		terms    map[tenancy.Term]int64 // of globex
+		requests int                    // of a key for one tenant
 		handler  error
 		want     string
 	}
@@ -99,15 +100,15 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 		},
 		"request rate": {
 			key: "platform", tenant: "globex", want: "REQUEST_RATE",
-			terms: map[cell.Term]int64{cell.TermRequestRate: 1, cell.TermRequestBurst: 1},
+			terms: map[tenancy.Term]int64{tenancy.TermRequestRate: 1, tenancy.TermRequestBurst: 1},
 		},
 		"calls in flight": {
 			key: "platform", tenant: "globex", want: "CALLS_IN_FLIGHT_MAX",
-			terms: map[cell.Term]int64{cell.TermCallsInFlightMax: 1},
+			terms: map[tenancy.Term]int64{tenancy.TermCallsInFlightMax: 1},
 		},
 		"memory for decoding": {
 			key: "platform", tenant: "globex", want: "DECODING_BYTES_MAX",
-			terms: map[cell.Term]int64{cell.TermDecodingBytesMax: 1},
+			terms: map[tenancy.Term]int64{tenancy.TermDecodingBytesMax: 1},
 		},
 		"a handler's own": {
 			key: "acme", want: "ABORTED",
@@ -150,15 +151,15 @@ func TestStreamedCallsAreRefusedAsPlainOnes(t *testing.T) {
 }
 
 // ratesOf returns rates under which one tenant has terms.
-func ratesOf(t *testing.T, tenant cell.TenantID, values map[cell.Term]int64) *Rates {
+func ratesOf(t *testing.T, tenant cell.TenantID, values map[tenancy.Term]int64) *Rates {
 	t.Helper()
-	var terms cell.Terms
+	var terms tenancy.Terms
 	for term, value := range values {
 		terms.Set(term, value)
 	}
-	rates, err := NewRates(1000, 1000, func(id cell.TenantID) cell.Terms {
+	rates, err := NewRates(1000, 1000, func(id cell.TenantID) tenancy.Terms {
 		if id != tenant {
-			return cell.Terms{}
+			return tenancy.Terms{}
 		}
 		return terms
 	})

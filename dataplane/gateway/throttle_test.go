@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -31,13 +32,13 @@ type stormDoor struct {
 	handler http.Handler
 	cell    http.HandlerFunc
 	rates   *Rates
-	terms   cell.Terms
+	terms   tenancy.Terms
 	asked   atomic.Int64
 }
 
 func newStormDoor(t *testing.T) *stormDoor {
 	d := &stormDoor{t: t}
-	d.rates, _ = NewRates(RequestRateMax, RequestRateMax, func(cell.TenantID) cell.Terms {
+	d.rates, _ = NewRates(RequestRateMax, RequestRateMax, func(cell.TenantID) tenancy.Terms {
 		return d.terms
 	})
 	other := tenantKey(cell.PermissionSubmit)
@@ -137,7 +138,7 @@ func TestEarlyRefusalOnlyRepeatsTheLeader(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		want(false, "acme", "")
 		want(true, "acme", "")
-		d.terms.Set(cell.TermSubmitRate, 1000)
+		d.terms.Set(tenancy.TermSubmitRate, 1000)
 		want(false, "acme", "")
 		if got := d.hits(); !maps.Equal(got, map[string]int64{"submit_rate": 3}) || len(d.hits()) > 0 {
 			t.Errorf("the cell hears of %v", got)
@@ -180,7 +181,7 @@ func TestCellsDoorRefusesNewKeysEarly(t *testing.T) {
 func TestCallsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newStormDoor(t)
-		d.terms.Set(cell.TermCallsInFlightMax, 5)
+		d.terms.Set(tenancy.TermCallsInFlightMax, 5)
 		var observed atomic.Int64
 		d.rates.CountHits(func(_ cell.TenantID, _ string, only bool, n int64) {
 			if only {
@@ -189,7 +190,7 @@ func TestCallsInFlight(t *testing.T) {
 		})
 		for _, want := range []int64{5, 5, 64} {
 			if want == 64 {
-				d.terms.Set(cell.TermObserve, 1<<cell.LimitCallsInFlight)
+				d.terms.Set(tenancy.TermObserve, 1<<tenancy.LimitCallsInFlight)
 			}
 			var callers sync.WaitGroup
 			for range 64 {

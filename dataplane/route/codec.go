@@ -7,6 +7,7 @@ import (
 	"hash/fnv"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // magic begins a file, with the version of its format.
@@ -146,13 +147,13 @@ func (w *wire) batchHome(l *Lane) {
 
 // terms describes a tenant's terms. A file may have fewer than this release knows.
 func (w *wire) terms(l *Lane) {
-	var values cell.TermValues
+	var values tenancy.TermValues
 	if !w.reading {
 		values = l.Terms.Values()
 	}
 	// An older release rejects more terms than it knows, so newer terms are omitted while unset.
 	n := len(values)
-	for n > int(cell.TermDecodingBytesMax) && values[n-1] == 0 {
+	for n > int(tenancy.TermDecodingBytesMax) && values[n-1] == 0 {
 		n--
 	}
 	if n = w.count(n); w.require(n <= len(values)) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Hash is the SHA-256 of an API key's secret, which identifies the key to the control plane and
@@ -31,7 +32,7 @@ type Lane struct {
 	BatchCell  cell.ID
 	BatchEpoch cell.Epoch
 	// Terms holds the tenant's scalar limits. It is nil for most tenants.
-	Terms *cell.Terms
+	Terms *tenancy.Terms
 	// Organization is the tenant's parent; empty for none.
 	Organization cell.OrganizationID
 }
@@ -218,11 +219,11 @@ func (t *Table) Lane(id cell.TenantID) (Lane, bool) {
 }
 
 // Terms returns a tenant's scalar limits, or the zero value if it has none.
-func (t *Table) Terms(id cell.TenantID) cell.Terms {
+func (t *Table) Terms(id cell.TenantID) tenancy.Terms {
 	if l, ok := t.lanes.get(id); ok && l.Terms != nil {
 		return *l.Terms
 	}
-	return cell.Terms{}
+	return tenancy.Terms{}
 }
 
 // Cell returns the cell of that name.

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/route"
 )
 
@@ -435,7 +436,7 @@ func BenchmarkApply(b *testing.B) {
 // The terms of tenants are kept in the file, beside lanes that are apart and without them. A file without any is as it always was: see TestOldFile.
 func TestTermsAreKept(t *testing.T) {
 	limited := func(l route.Lane, n int64) route.Lane {
-		l.Terms = new(cell.TermValues{n, len(cell.TermValues{}) - 1: n}.Terms())
+		l.Terms = new(tenancy.TermValues{n, len(tenancy.TermValues{}) - 1: n}.Terms())
 		return l
 	}
 	for name, lanes := range map[string][]route.Lane{
@@ -449,11 +450,11 @@ func TestTermsAreKept(t *testing.T) {
 		if err != nil || !slices.Equal(route.Encode(s), data) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if got := s.Table.Terms("t2"); got != *lanes[0].Terms || s.Table.Terms("t1") != (cell.Terms{}) || s.Table.Terms("none") != (cell.Terms{}) {
+		if got := s.Table.Terms("t2"); got != *lanes[0].Terms || s.Table.Terms("t1") != (tenancy.Terms{}) || s.Table.Terms("none") != (tenancy.Terms{}) {
 			t.Errorf("%s: %v", name, got)
 		}
 		damage(t, data)
-		if got := s.Table.Apply(route.Update{Index: 12, Lanes: []route.Lane{lane(2, "a", 4)}}).Terms("t2"); got != (cell.Terms{}) {
+		if got := s.Table.Apply(route.Update{Index: 12, Lanes: []route.Lane{lane(2, "a", 4)}}).Terms("t2"); got != (tenancy.Terms{}) {
 			t.Errorf("%s: taken away, and there is %v", name, got)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestAnythingMayChange changes everything that can be in random worlds while they run: promises of tenants and organizations, who belongs
@@ -80,7 +81,7 @@ func (c *churn) tenant() {
 	if a == nil {
 		return
 	}
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: id, Epoch: a.policy.Epoch + 1, Weight: []cell.Weight{0, 500, 1000, 4000}[c.rng.IntN(4)],
 		Reservation: [2]cell.Rate{c.rate(300), c.rate(300)}, Limit: c.rate(4000), RunningMax: int64(c.rng.IntN(3) * c.rng.IntN(4)),
 	}
@@ -88,13 +89,13 @@ func (c *churn) tenant() {
 		p.Organization = cell.OrganizationID(fmt.Sprintf("org-%d", n))
 	}
 	if c.rng.IntN(3) == 0 {
-		p.Starts = cell.StartRate{Jobs: 1 + c.rng.Int64N(20), Per: time.Duration(1+c.rng.IntN(50)) * time.Millisecond}
+		p.Starts = tenancy.StartRate{Jobs: 1 + c.rng.Int64N(20), Per: time.Duration(1+c.rng.IntN(50)) * time.Millisecond}
 	}
 	if c.groups > 0 {
 		p.Groups = c.hand(c.groups)
 	}
 	if c.rng.IntN(3) == 0 {
-		p.Credit = cell.Credit{Max: 1 + cell.Cost(c.rng.IntN(100_000)), Refill: c.rate(100), Extra: 1000 * (1 + cell.Rate(c.rng.IntN(1000)))}
+		p.Credit = tenancy.Credit{Max: 1 + cell.Cost(c.rng.IntN(100_000)), Refill: c.rate(100), Extra: 1000 * (1 + cell.Rate(c.rng.IntN(1000)))}
 	}
 	if err := c.s.SetTenant(p); err != nil {
 		c.refused++
@@ -104,7 +105,7 @@ func (c *churn) tenant() {
 }
 
 func (c *churn) organization() {
-	p := cell.OrganizationPolicy{
+	p := tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(fmt.Sprintf("org-%d", c.rng.IntN(3))), Weight: []cell.Weight{0, 500, 1000, 4000}[c.rng.IntN(4)],
 		Reservation: [2]cell.Rate{c.rate(900), c.rate(900)}, Limit: c.rate(4000), Epoch: 1,
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func (s *script) do(a args) string {
@@ -108,7 +109,7 @@ func (s *script) weight(a args) cell.Weight {
 func (s *script) organization(a args) string {
 	s.t.Helper()
 	reserve := a.pair("reserve", "0:0")
-	return s.promise(&leader.Policy{Organizations: []cell.OrganizationPolicy{{
+	return s.promise(&leader.Policy{Organizations: []tenancy.OrganizationPolicy{{
 		Organization: cell.OrganizationID(s.name(a.word(1))), Weight: s.weight(a), Limit: s.slots(a.text("limit", "0")),
 		Reservation: [2]cell.Rate{s.slots(reserve[0]), s.slots(reserve[1])}, Epoch: 1,
 	}}})
@@ -117,7 +118,7 @@ func (s *script) organization(a args) string {
 func (s *script) tenant(a args) string {
 	s.t.Helper()
 	reserve := a.pair("reserve", "0:0")
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(s.name(a.word(1))), Organization: cell.OrganizationID(s.name(a.text("org", ""))), Weight: s.weight(a),
 		Reservation: [2]cell.Rate{s.slots(reserve[0]), s.slots(reserve[1])}, Limit: s.slots(a.text("limit", "0")),
 		RunningMax: a.int("running", 0), BacklogJobsMax: a.int("jobs", 0), Epoch: 1,
@@ -127,14 +128,14 @@ func (s *script) tenant(a args) string {
 	}
 	if text, ok := a.set["credit"]; ok {
 		v := strings.Split(text, ":")
-		p.Credit = cell.Credit{Max: cell.Cost(s.slots(v[0])), Refill: s.slots(v[1]), Extra: s.slots(v[2])}
+		p.Credit = tenancy.Credit{Max: cell.Cost(s.slots(v[0])), Refill: s.slots(v[1]), Extra: s.slots(v[2])}
 	}
 	if jobs, per, ok := strings.Cut(a.text("starts", ""), "/"); ok {
-		p.Starts = cell.StartRate{Jobs: integer(s.t, jobs), Per: duration(s.t, per)}
+		p.Starts = tenancy.StartRate{Jobs: integer(s.t, jobs), Per: duration(s.t, per)}
 	}
 	old := s.r.bounds.tenants[p.Tenant]
 	s.r.bounds.tenants[p.Tenant] = p.RunningMax
-	answer := s.promise(&leader.Policy{Policies: []cell.TenantPolicy{p}})
+	answer := s.promise(&leader.Policy{Policies: []tenancy.TenantPolicy{p}})
 	if answer != "" {
 		s.r.bounds.tenants[p.Tenant] = old
 	}

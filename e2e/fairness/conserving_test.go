@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // mixed draws a world with everything in it: both classes, several offer sets, organizations, every kind of promise and cap, jobs with keys
@@ -36,12 +37,12 @@ func mixed(t *rapid.T, cfg sched.Config) *world {
 			c.policy.RunningMax = rapid.Int64Range(1, 4).Draw(t, "running max")
 		}
 		if rapid.IntRange(0, 4).Draw(t, "starts") == 0 {
-			c.policy.Starts = cell.StartRate{
+			c.policy.Starts = tenancy.StartRate{
 				Jobs: rapid.Int64Range(1, 20).Draw(t, "jobs"), Per: time.Duration(rapid.IntRange(1, 100).Draw(t, "per")) * time.Millisecond,
 			}
 		}
 		if rapid.IntRange(0, 3).Draw(t, "credit") == 0 {
-			c.policy.Credit = cell.Credit{Max: 1_000_000, Refill: slot / 50, Extra: slot / 5}
+			c.policy.Credit = tenancy.Credit{Max: 1_000_000, Refill: slot / 50, Extra: slot / 5}
 		}
 		w.tenant(c.policy)
 		w.flood(t, c)

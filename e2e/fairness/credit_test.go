@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestCreditIsWorthWhatItHolds gives one tenant a full bucket beside others that always have work: it is granted the bucket above its
@@ -19,11 +20,11 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 		extra := cell.Rate(rapid.Int64Range(100, 900).Draw(t, "extra")) * 1000
 		lasts := time.Duration(rapid.Int64Range(200, 800).Draw(t, "lasts")) * time.Millisecond
 		refill := extra / cell.Rate(rapid.Int64Range(20, 200).Draw(t, "refill"))
-		c := cell.Credit{Max: cell.Cost(due(extra, lasts).Microseconds()), Refill: refill, Extra: extra}
+		c := tenancy.Credit{Max: cell.Cost(due(extra, lasts).Microseconds()), Refill: refill, Extra: extra}
 		load := &workload{slots: slots, class: cell.ClassBatch}
 		for _, id := range []cell.TenantID{"a", "b", "spender"} {
 			x := &claimant{
-				policy: cell.TenantPolicy{Tenant: id, Weight: 1000}, least: time.Millisecond, most: 3 * time.Millisecond, declares: honest,
+				policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: time.Millisecond, most: 3 * time.Millisecond, declares: honest,
 			}
 			if id == "spender" {
 				x.policy.Credit = c
@@ -60,7 +61,7 @@ func TestCreditOfALoneTenantStays(t *testing.T) {
 	w := newWorld(t, quickConfig(), 1)
 	w.pool(4, "op")
 	load := &workload{slots: 4, class: cell.ClassBatch, tenants: []*claimant{{
-		policy: cell.TenantPolicy{Tenant: "a", Weight: 1000, Credit: cell.Credit{Max: 10_000_000, Extra: slot}}, least: time.Millisecond,
+		policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000, Credit: tenancy.Credit{Max: 10_000_000, Extra: slot}}, least: time.Millisecond,
 		most: time.Millisecond, declares: honest,
 	}}}
 	w.granted = func(r *run) {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // hand draws a hand of at most three of so many groups, or none.
@@ -61,7 +62,7 @@ const endless = 1000 * time.Hour
 
 // poison floods the cell with jobs that never end, as many as could take every slot twice.
 func (w *world) poison(hand uint64) {
-	w.tenant(cell.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: hand})
+	w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: hand})
 	for range 2 * w.slots() {
 		j := &job{run: endless}
 		j.Lane, j.Cost = cell.Lane{Tenant: "poison", Class: cell.ClassBatch}, 1000
@@ -74,7 +75,7 @@ func (w *world) others(t *rapid.T, hands []uint64, crowded bool) map[uint64]*qui
 	others := map[uint64]*quiet{}
 	for i, hand := range hands {
 		q := &quiet{claimant: &claimant{
-			policy:   cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault, Groups: hand},
+			policy:   tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%02d", i)), Weight: cell.WeightDefault, Groups: hand},
 			declares: honest,
 		}}
 		q.least = time.Duration(rapid.Int64Range(1000, 4000).Draw(t, "least")) * time.Microsecond
@@ -224,7 +225,7 @@ func TestPoisonReachesOnlyItsHand(t *testing.T) {
 		}
 		other := deal()
 		held := w.books["poison"].held
-		w.tenant(cell.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: other})
+		w.tenant(tenancy.TenantPolicy{Tenant: "poison", Weight: cell.WeightDefault, Groups: other})
 		w.runFor(500 * time.Millisecond)
 		// Where others always have work it may get nothing there: it owes for what it holds, and a new hand is no pardon.
 		if got := w.spoiled(); got&^(poison|other) != 0 || got != poison|other && !crowded && len(list) < 3 {

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestSayingLessGainsNothing has A declare a fraction of what its jobs run, or many times as much, beside B, which is honest, both with
@@ -23,10 +24,10 @@ func TestSayingLessGainsNothing(t *testing.T) {
 		}
 		w.pool(slots, ops...)
 		percent := rapid.SampledFrom([]int64{1, 10, 50, 300, 1000}).Draw(t, "percent")
-		a := &claimant{policy: cell.TenantPolicy{Tenant: "a", Weight: 1000}, declares: func(run time.Duration) cell.Cost {
+		a := &claimant{policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, declares: func(run time.Duration) cell.Cost {
 			return max(1, honest(run)*cell.Cost(percent)/100)
 		}}
-		b := &claimant{policy: cell.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
+		b := &claimant{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
 		for _, c := range []*claimant{a, b} {
 			c.least = time.Duration(rapid.Int64Range(500, 8000).Draw(t, "least")) * time.Microsecond
 			c.most = c.least * time.Duration(rapid.Int64Range(1, 3).Draw(t, "spread"))
@@ -60,11 +61,11 @@ func TestSayingLessInBurstsGainsLittle(t *testing.T) {
 			w.teach = c.teach
 			w.pool(4, "op")
 			a := &claimant{
-				policy: cell.TenantPolicy{Tenant: "a", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond,
+				policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond,
 				declares: func(run time.Duration) cell.Cost { return honest(run) / 10 },
 			}
 			b := &claimant{
-				policy: cell.TenantPolicy{Tenant: "b", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond, declares: honest,
+				policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, least: 4 * time.Millisecond, most: 4 * time.Millisecond, declares: honest,
 			}
 			w.tenant(a.policy)
 			w.tenant(b.policy)
@@ -101,7 +102,7 @@ func TestANewcomerStarvesNobody(t *testing.T) {
 		length := time.Duration(rapid.IntRange(1, 8).Draw(t, "length")) * time.Millisecond
 		tenth := func(d time.Duration) cell.Cost { return max(1, honest(d)/10) }
 		for _, id := range []cell.TenantID{"a", "b"} {
-			c := &claimant{policy: cell.TenantPolicy{Tenant: id, Weight: 1000}, least: length, most: length, declares: tenth}
+			c := &claimant{policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000}, least: length, most: length, declares: tenth}
 			w.tenant(c.policy)
 			think := time.Duration(rapid.Int64Range(1, 100).Draw(t, "think")) * time.Microsecond
 			var again func()
@@ -115,7 +116,7 @@ func TestANewcomerStarvesNobody(t *testing.T) {
 			}
 		}
 		w.runFor(time.Second)
-		newcomer := &claimant{policy: cell.TenantPolicy{Tenant: "c", Weight: 1000}, least: length, most: length, declares: honest}
+		newcomer := &claimant{policy: tenancy.TenantPolicy{Tenant: "c", Weight: 1000}, least: length, most: length, declares: honest}
 		w.tenant(newcomer.policy)
 		for range 2 * slots {
 			newcomer.replace(w, cell.ClassBatch)

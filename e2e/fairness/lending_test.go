@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // lender is what the world itself knows of one class's readiness: it is quiet while it has no job that waits, counted from the later of the
@@ -31,7 +32,7 @@ func TestRoomIsHeldBackAndLent(t *testing.T) {
 		x.lenders = [2]lender{{epoch}, {epoch}}
 		for _, class := range cell.Classes() {
 			id := cell.TenantID("of-" + class.String())
-			x.tenant(cell.TenantPolicy{Tenant: id, Weight: 1000})
+			x.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
 			x.come(cell.Lane{Tenant: id, Class: class}, rapid.IntRange(1, 80).Draw(t, "pause"), rapid.IntRange(1, 30).Draw(t, "run"))
 		}
 		x.granted = x.look

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestAClassGetsItsOwnBack has one class borrow, and the other come with work at random times. Whoever has work has its nominal slots
@@ -34,7 +35,7 @@ func TestAClassGetsItsOwnBack(t *testing.T) {
 		b := &backAndForth{w: w, t: t, longest: longest, stop: stop}
 		for _, class := range cell.Classes() {
 			id := cell.TenantID("of-" + class.String())
-			w.tenant(cell.TenantPolicy{Tenant: id, Weight: 1000})
+			w.tenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000})
 			b.come(cell.Lane{Tenant: id, Class: class}, preempts)
 		}
 		w.check = b.look
@@ -135,12 +136,12 @@ func TestVictimsKeepTheirReservation(t *testing.T) {
 		half := rapid.IntRange(2, 5).Draw(t, "half")
 		w.pool(2*half, "op")
 		own := rapid.IntRange(1, half).Draw(t, "reserved slots")
-		w.tenant(cell.TenantPolicy{Tenant: "owner", Weight: 1000})
-		w.tenant(cell.TenantPolicy{Tenant: "victim", Weight: 1000, Reservation: [2]cell.Rate{0, cell.Rate(own) * slot}})
-		w.tenant(cell.TenantPolicy{Tenant: "other", Weight: rapid.SampledFrom([]cell.Weight{100, 1000, 5000}).Draw(t, "weight")})
+		w.tenant(tenancy.TenantPolicy{Tenant: "owner", Weight: 1000})
+		w.tenant(tenancy.TenantPolicy{Tenant: "victim", Weight: 1000, Reservation: [2]cell.Rate{0, cell.Rate(own) * slot}})
+		w.tenant(tenancy.TenantPolicy{Tenant: "other", Weight: rapid.SampledFrom([]cell.Weight{100, 1000, 5000}).Draw(t, "weight")})
 		length := 30 * time.Millisecond
 		for _, id := range []cell.TenantID{"victim", "other"} {
-			c := &claimant{policy: cell.TenantPolicy{Tenant: id}, least: length, most: length, declares: honest}
+			c := &claimant{policy: tenancy.TenantPolicy{Tenant: id}, least: length, most: length, declares: honest}
 			for range 4 * half {
 				j := c.job(w, cell.ClassBatch)
 				j.Preemptible = true

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // promised watches that a tenant which always has something waiting is charged at the rate that it reserves, over any time. By the bound on
@@ -50,7 +51,7 @@ func TestReservationsAreDelivered(t *testing.T) {
 			case r > 0:
 				watched[c.policy.Tenant] = &promised{rate: float64(r) / float64(slot), most: float64(c.most.Microseconds())}
 			case rapid.Bool().Draw(t, "credit"):
-				c.policy.Credit = cell.Credit{Max: 5_000_000, Refill: slot / 10, Extra: cell.Rate(load.slots) * slot}
+				c.policy.Credit = tenancy.Credit{Max: 5_000_000, Refill: slot / 10, Extra: cell.Rate(load.slots) * slot}
 			default:
 				c.declares = func(run time.Duration) cell.Cost { return honest(run) / 10 }
 			}
@@ -113,7 +114,7 @@ func (l *workload) blocked(c *claimant) float64 {
 
 // borrow floods the other class, whose jobs take what is lent.
 func (l *workload) borrow(w *world, run time.Duration) {
-	b := &claimant{policy: cell.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run, declares: honest}
+	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "borrower", Weight: 1000}, least: run, most: run, declares: honest}
 	w.tenant(b.policy)
 	for range 2 * l.slots {
 		b.replace(w, cell.ClassInteractive)

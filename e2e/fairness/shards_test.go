@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestSpreadingGainsNothing has A spread its work over keys, operations, priorities and offer sets, as many of each as there can be, beside
@@ -24,8 +25,8 @@ func TestSpreadingGainsNothing(t *testing.T) {
 
 func spread(t *rapid.T, keys, operations, sets int) {
 	w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
-	a := &claimant{policy: cell.TenantPolicy{Tenant: "a", Weight: 1000}, declares: honest}
-	b := &claimant{policy: cell.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
+	a := &claimant{policy: tenancy.TenantPolicy{Tenant: "a", Weight: 1000}, declares: honest}
+	b := &claimant{policy: tenancy.TenantPolicy{Tenant: "b", Weight: 1000}, declares: honest}
 	for _, c := range []*claimant{a, b} {
 		c.least = time.Duration(rapid.Int64Range(500, 3000).Draw(t, "least")) * time.Microsecond
 		c.most = 2 * c.least

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // tolerance is how far a long-run share may be from the planner's, after the first four seconds.
@@ -100,7 +101,7 @@ func TestFigureD(t *testing.T) {
 			{"birch", 3000, 4050, 2000, 1500 * time.Microsecond},
 			{"cedar", 1800, 2700, 1000, 600 * time.Microsecond},
 		} {
-			c := &claimant{policy: cell.TenantPolicy{Tenant: x.id, Weight: x.weight}, least: x.run, most: x.run, declares: honest}
+			c := &claimant{policy: tenancy.TenantPolicy{Tenant: x.id, Weight: x.weight}, least: x.run, most: x.run, declares: honest}
 			c.policy.Reservation[1] = cell.Rate(x.reservation * 1000) // a cpu_ms is a slot's millisecond
 			if !endless {
 				c.demand = cell.Rate(x.demand * 1000)

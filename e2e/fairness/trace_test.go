@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sim"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 )
 
@@ -128,7 +129,7 @@ func driveCell(t *rapid.T, p policy.File, s *sim.Scenario) *rig {
 	promises := &leader.Policy{Organizations: p.Organizations, Policies: slices.Clone(p.Tenants)}
 	for _, j := range s.Jobs {
 		id := cell.TenantID(j.Tenant)
-		if !slices.ContainsFunc(promises.Policies, func(t cell.TenantPolicy) bool { return t.Tenant == id }) {
+		if !slices.ContainsFunc(promises.Policies, func(t tenancy.TenantPolicy) bool { return t.Tenant == id }) {
 			promises.Policies = append(promises.Policies, p.TenantPolicy(id))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The longest wait of a tenant that has one job at a time, in a cell of W slots that is never idle, beside others that always have more.
@@ -46,11 +47,11 @@ func TestNobodyWaitsLong(t *testing.T) {
 		for _, c := range load.tenants {
 			c.demand = 0
 			if rapid.IntRange(0, 4).Draw(t, "credit") == 0 {
-				c.policy.Credit = cell.Credit{Max: 2_000_000, Refill: slot / 50, Extra: slot / 20}
+				c.policy.Credit = tenancy.Credit{Max: 2_000_000, Refill: slot / 50, Extra: slot / 20}
 			}
 		}
 		q := &quiet{claimant: load.tenants[0]}
-		q.policy.Limit, q.policy.Credit = 0, cell.Credit{}
+		q.policy.Limit, q.policy.Credit = 0, tenancy.Credit{}
 		w := newWorld(t, quickConfig(), rapid.Uint64().Draw(t, "seed"))
 		load.tenants = load.tenants[1:]
 		for i := range load.orgs { // a limit of its organization's could block it
@@ -119,7 +120,7 @@ func micros(f float64) time.Duration { return time.Duration(f) * time.Microsecon
 func (l *workload) sharedBound(q *quiet, quantum, m float64) float64 {
 	weight := func(w cell.Weight) float64 { return float64(w) / 1000 }
 	own, before := weight(q.policy.Weight), 0.0
-	var org *cell.OrganizationPolicy
+	var org *tenancy.OrganizationPolicy
 	for i := range l.orgs {
 		if l.orgs[i].Organization == q.policy.Organization {
 			org = &l.orgs[i]

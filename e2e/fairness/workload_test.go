@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/allocate"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // slot is a slot's worth of cost per second.
@@ -17,13 +18,13 @@ const slot cell.Rate = 1e6
 type workload struct {
 	slots   int
 	class   cell.Class
-	orgs    []cell.OrganizationPolicy
+	orgs    []tenancy.OrganizationPolicy
 	tenants []*claimant
 }
 
 // claimant is a tenant and its jobs.
 type claimant struct {
-	policy cell.TenantPolicy
+	policy tenancy.TenantPolicy
 	least  time.Duration // what its jobs run
 	most   time.Duration
 	// demand is what it submits a second; 0 for always having something to run.
@@ -50,11 +51,11 @@ func drawWorkload(t *rapid.T) *workload {
 		return rapid.SampledFrom([]cell.Weight{500, 1000, 1000, 2000, 3000}).Draw(t, "weight")
 	}
 	for i := range rapid.IntRange(0, 3).Draw(t, "organizations") {
-		w.orgs = append(w.orgs, cell.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprintf("org-%d", i)), Weight: weight()})
+		w.orgs = append(w.orgs, tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprintf("org-%d", i)), Weight: weight()})
 	}
 	below := make([]cell.Rate, len(w.orgs))
 	for i := range rapid.IntRange(2, 7).Draw(t, "tenants") {
-		c := &claimant{policy: cell.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%d", i)), Weight: weight()}, declares: honest}
+		c := &claimant{policy: tenancy.TenantPolicy{Tenant: cell.TenantID(fmt.Sprintf("tenant-%d", i)), Weight: weight()}, declares: honest}
 		c.policy.Reservation[w.class.Index()] = reserve(3)
 		if n := rapid.IntRange(-1, len(w.orgs)-1).Draw(t, "of"); n >= 0 {
 			c.policy.Organization = w.orgs[n].Organization

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // world drives a scheduler by itself on a virtual clock: jobs arrive, slots ask, jobs end. It keeps its own books, by looking at what
@@ -54,7 +55,7 @@ type pool struct {
 
 // account is what the world keeps of a tenant.
 type account struct {
-	policy cell.TenantPolicy
+	policy tenancy.TenantPolicy
 	held   int64
 	keys   map[string]int64
 	starts []cell.Instant
@@ -155,7 +156,7 @@ func (w *world) slots() int64 {
 	return int64(n)
 }
 
-func (w *world) organization(p cell.OrganizationPolicy) {
+func (w *world) organization(p tenancy.OrganizationPolicy) {
 	p.Epoch = max(p.Epoch, 1)
 	if err := w.s.SetOrganization(p); err != nil {
 		w.tb.Fatalf("%+v: %v", p, err)
@@ -163,7 +164,7 @@ func (w *world) organization(p cell.OrganizationPolicy) {
 	w.known(p)
 }
 
-func (w *world) known(p cell.OrganizationPolicy) {
+func (w *world) known(p tenancy.OrganizationPolicy) {
 	if l := w.orgs[p.Organization]; l != nil {
 		l.become(w.now, p.Limit)
 		return
@@ -185,7 +186,7 @@ func (l *limit) become(now cell.Instant, rate cell.Rate) {
 	l.rate = rate
 }
 
-func (w *world) tenant(p cell.TenantPolicy) {
+func (w *world) tenant(p tenancy.TenantPolicy) {
 	p.Epoch = max(p.Epoch, 1)
 	if err := w.s.SetTenant(p); err != nil {
 		w.tb.Fatalf("%+v: %v", p, err)
@@ -194,7 +195,7 @@ func (w *world) tenant(p cell.TenantPolicy) {
 }
 
 // promised takes a promise into the books that the scheduler has taken.
-func (w *world) promised(p cell.TenantPolicy) {
+func (w *world) promised(p tenancy.TenantPolicy) {
 	if a := w.books[p.Tenant]; a != nil {
 		// Of a start rate only so many starts are remembered as it allows.
 		a.starts = a.starts[max(0, len(a.starts)-int(a.policy.Starts.Jobs)):]

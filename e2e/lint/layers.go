@@ -102,6 +102,10 @@ func cellLayers() []Layer {
 			Path: "cell", Kind: Pure, Also: []string{"encoding/json", "golang.org/x/text/unicode/norm", "unicode"},
 			Why: "ids and policies have a text form; tables of Unicode are functions of characters",
 		},
+		{
+			Path: "cell/tenancy", Kind: Pure, May: []string{"cell"},
+			Also: []string{"encoding/json", "unicode"}, Why: "policies have a text form",
+		},
 		{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 		{
 			Path: "cell/text/textfile", Kind: Pure,
@@ -673,6 +677,7 @@ func forbidden(layers []Layer, row Layer, f *File, imported string) string {
 		}
 	case f.Test, row.Kind == Wiring, row.Kind == Proof:
 	case to == "cell/text/display": // It imports nothing of ours, and any message may quote user input.
+	case to == "cell/tenancy": // Like package cell, it is vocabulary that all layers share.
 	case !slices.Contains(row.May, to):
 		return fmt.Sprintf("%s may not import %s; the allowed arrows are in e2e/lint/layers.go", row.Path, to)
 	}

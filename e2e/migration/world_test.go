@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -88,7 +89,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		c, _ := w.control.View().Cell(id)
 		w.must(command.SetCellVoters{Cell: id, Voters: []command.Replica{{Name: "v"}}, Generation: c.Generation, Time: w.now})
 	}
-	w.must(command.CreateTenant{Tenant: tenant, Weight: cell.WeightDefault, Time: w.now, Credit: cell.Credit{Max: creditMax, Refill: 1, Extra: 10}})
+	w.must(command.CreateTenant{Tenant: tenant, Weight: cell.WeightDefault, Time: w.now, Credit: tenancy.Credit{Max: creditMax, Refill: 1, Extra: 10}})
 	w.must(command.Assign{Tenant: tenant, Cell: "a", Time: w.now})
 	p, _ := w.control.View().Tenant(tenant)
 	w.apply("a", &engine.PolicyFact{Policy: p.Policy})

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
@@ -103,14 +103,14 @@ func writeTenantSettings(p *page) {
 	renamed := strings.NewReplacer("_", "-", "quotas", "quota", "limit", "compute-limit",
 		"objective", "slo")
 	p.table("Setting", "Flag", "Description")
-	for s := range cell.AllSettings.Each() {
+	for s := range tenancy.AllSettings.Each() {
 		key, _, _ := strings.Cut(s.String(), ".")
 		flag := "--" + renamed.Replace(key)
 		if !strings.Contains(help, " "+flag+" ") {
 			p.Errorf("fairlead plan create has no flag %s for the setting %s", flag, s)
 		}
 		text := prose(sentence(s.Help()))
-		if cell.OrganizationSettings.Has(s) {
+		if tenancy.OrganizationSettings.Has(s) {
 			text += " Organizations have this setting too."
 		}
 		p.row(code(s.String()), code(flag), text)

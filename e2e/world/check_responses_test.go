@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 )
@@ -105,8 +106,8 @@ func (m *model) confirmPause(req *pb.PauseTenantRequest, began time.Time) {
 	if !t.resumed.Before(began) || t.deleted != 0 {
 		return
 	}
-	p := cell.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(req.GetOperation())}
-	t.paused = t.paused || p == cell.Pause{}
+	p := tenancy.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(req.GetOperation())}
+	t.paused = t.paused || p == tenancy.Pause{}
 	for _, a := range m.control.Homes(t.id) {
 		if a.Cell != "" && a.Cell != m.lostCell && !m.restored {
 			m.checkPaused(a.Cell, a.Lane, p)
@@ -114,7 +115,7 @@ func (m *model) confirmPause(req *pb.PauseTenantRequest, began time.Time) {
 	}
 }
 
-func (m *model) checkPaused(in cell.ID, id cell.Lane, p cell.Pause) {
+func (m *model) checkPaused(in cell.ID, id cell.Lane, p tenancy.Pause) {
 	l := m.cells[in].Lane(id)
 	if l == nil || l.Mode != cell.ModeOpen || p.Class != 0 && p.Class != id.Class {
 		return

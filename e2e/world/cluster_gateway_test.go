@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/dataplane/incident"
@@ -83,7 +84,7 @@ func withCrossTenant(services []gateway.Mount, watcher *forward.Watcher) []gatew
 	return append(slices.DeleteFunc(services, func(m gateway.Mount) bool { return m.Path == own.Path }), own)
 }
 
-func newRates(terms func(cell.TenantID) cell.Terms) *gateway.Rates {
+func newRates(terms func(cell.TenantID) tenancy.Terms) *gateway.Rates {
 	return must(gateway.NewRates(gateway.RequestRateDefault, gateway.RequestBurstDefault, terms))
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
 )
@@ -21,7 +22,7 @@ const PlanSpreadDefault = 5 * time.Minute
 type Definition = pb.StoredPlanSchedules_Definition
 
 // DecodePlan returns the definitions of a plan's schedules.
-func DecodePlan(stored cell.PlanSchedules) (*pb.StoredPlanSchedules, error) {
+func DecodePlan(stored tenancy.PlanSchedules) (*pb.StoredPlanSchedules, error) {
 	m := &pb.StoredPlanSchedules{}
 	if err := proto.Unmarshal([]byte(stored), m); err != nil {
 		return nil, fmt.Errorf("the plan's schedules are damaged: %w", err)
@@ -30,7 +31,7 @@ func DecodePlan(stored cell.PlanSchedules) (*pb.StoredPlanSchedules, error) {
 }
 
 // EncodePlan is the inverse of [DecodePlan]. A plan without schedules is encoded as "".
-func EncodePlan(m *pb.StoredPlanSchedules) (cell.PlanSchedules, error) {
+func EncodePlan(m *pb.StoredPlanSchedules) (tenancy.PlanSchedules, error) {
 	if len(m.GetSchedules()) == 0 {
 		return "", nil
 	}
@@ -38,12 +39,12 @@ func EncodePlan(m *pb.StoredPlanSchedules) (cell.PlanSchedules, error) {
 	if err != nil {
 		return "", fmt.Errorf("encoding the plan's schedules: %w", err)
 	}
-	return cell.PlanSchedules(data), nil
+	return tenancy.PlanSchedules(data), nil
 }
 
 // TenantRule returns the rule that a plan's schedule has for a tenant in the given time zone.
 func TenantRule(
-	spec *pb.ScheduleSpec, created cell.Instant, zone cell.TimeZone,
+	spec *pb.ScheduleSpec, created cell.Instant, zone tenancy.TimeZone,
 ) (schedule.Rule, error) {
 	r, err := StoredRule(spec, created)
 	r.Spread = cmp.Or(r.Spread, PlanSpreadDefault)

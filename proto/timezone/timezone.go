@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // names lists the zones of the IANA database, as in zoneinfo.zip. [time.LoadLocation]
@@ -59,7 +60,7 @@ func FindStored(name string) *time.Location {
 }
 
 // Check returns a *[cell.FieldError] when a quota names a zone that does not exist.
-func Check(field string, quotas cell.Quotas) error {
+func Check(field string, quotas tenancy.Quotas) error {
 	for _, q := range quotas.List() {
 		if err := CheckName(field+".zone", q.Zone); err != nil {
 			return err

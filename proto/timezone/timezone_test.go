@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/timezone"
 )
 
@@ -22,15 +23,15 @@ func TestPeriodsFollowTheWallClock(t *testing.T) {
 		"Australia/Lord_Howe",
 	} {
 		zone := timezone.Find(name)
-		var ends [cell.PeriodMonth + 1]cell.Instant
+		var ends [tenancy.PeriodMonth + 1]cell.Instant
 		for next := newYear.Add(year); next > newYear; next = next.Add(-step) {
 			now := next.Add(-step)
 			a, b := now.Time().In(zone), next.Time().In(zone)
 			for i, over := range []bool{
 				b.Minute() == 0 || a.Hour() != b.Hour(), a.Day() != b.Day(), a.Month() != b.Month(),
 			} {
-				per := cell.Period(i + 1)
-				if over || per == cell.PeriodHour && b.Minute() < a.Minute() {
+				per := tenancy.Period(i + 1)
+				if over || per == tenancy.PeriodHour && b.Minute() < a.Minute() {
 					ends[per] = next
 				}
 				if got := admit.PeriodEnd(now, per, 0, zone); ends[per] != 0 && got != ends[per] {
@@ -42,7 +43,7 @@ func TestPeriodsFollowTheWallClock(t *testing.T) {
 }
 
 func TestUnknownZonesAreRefused(t *testing.T) {
-	for _, name := range []cell.Quotas{"Mars/Base", "Local", "Europe", "+01:00"} {
+	for _, name := range []tenancy.Quotas{"Mars/Base", "Local", "Europe", "+01:00"} {
 		if timezone.Check("quotas", "jobs=1,per=day,zone="+name) == nil {
 			t.Errorf("%s is taken for a zone", name)
 		}

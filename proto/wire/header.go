@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -270,7 +271,7 @@ func DecodeRefused(value string) []*fairleadv1.RefusalCount {
 }
 
 // EncodeHits returns the value of [HeaderHits]: a URL query that maps limits to counts.
-func EncodeHits(hits map[cell.Limit]int64) string {
+func EncodeHits(hits map[tenancy.Limit]int64) string {
 	query := url.Values{}
 	for limit, n := range hits {
 		query.Set(limit.String(), strconv.FormatInt(n, 10))
@@ -281,7 +282,7 @@ func EncodeHits(hits map[cell.Limit]int64) string {
 // DecodeHits parses [HeaderHits] and calls count for each limit that this release knows.
 func DecodeHits(value string, count func(limit string, n int64)) {
 	query, _ := url.ParseQuery(value) // it returns the pairs that it could parse
-	for _, limit := range cell.LimitNames() {
+	for _, limit := range tenancy.LimitNames() {
 		if n, err := strconv.ParseInt(query.Get(limit), 10, 32); err == nil && n > 0 {
 			count(limit, n)
 		}

@@ -8,11 +8,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // PolicyMessage returns the wire form of p. [ParsePolicy] is its exact inverse.
-func PolicyMessage(p cell.TenantPolicy) *fairleadv1.TenantPromise {
+func PolicyMessage(p tenancy.TenantPolicy) *fairleadv1.TenantPromise {
 	m := &fairleadv1.TenantPromise{
 		Tenant: string(p.Tenant), Organization: string(p.Organization), Weight: int64(p.Weight),
 		ReservationInteractive: int64(p.Reservation[0]), ReservationBatch: int64(p.Reservation[1]),
@@ -37,7 +38,7 @@ func PolicyMessage(p cell.TenantPolicy) *fairleadv1.TenantPromise {
 }
 
 // PauseMessage returns a pause in the API's form, which uses the same class numbers.
-func PauseMessage(p cell.Pause) *fairleadv1.TenantPause {
+func PauseMessage(p tenancy.Pause) *fairleadv1.TenantPause {
 	return &fairleadv1.TenantPause{
 		Class: fairleadv1.Class(p.Class), Operation: string(p.Operation), Refuse: p.Refuse,
 		PauseTime: timestamppb.New(p.Since.Time()), AllTenants: p.AllTenants,
@@ -45,8 +46,8 @@ func PauseMessage(p cell.Pause) *fairleadv1.TenantPause {
 }
 
 // PauseOf reverses [PauseMessage]. It does not validate m.
-func PauseOf(m *fairleadv1.TenantPause) cell.Pause {
-	return cell.Pause{
+func PauseOf(m *fairleadv1.TenantPause) tenancy.Pause {
+	return tenancy.Pause{
 		Class: cell.Class(m.GetClass()), Operation: cell.Operation(m.GetOperation()),
 		Refuse: m.GetRefuse(),
 		Since:  cell.InstantOf(m.GetPauseTime().AsTime()), AllTenants: m.GetAllTenants(),
@@ -55,34 +56,34 @@ func PauseOf(m *fairleadv1.TenantPause) cell.Pause {
 
 // ParsePolicy returns the policy in m. It returns a *[cell.FieldError] for a term, quota or pause
 // that this release does not know and so could not enforce.
-func ParsePolicy(field string, m *fairleadv1.TenantPromise) (cell.TenantPolicy, error) {
-	terms, badTerm := cell.ParseTerms(field+".terms", m.GetTerms())
+func ParsePolicy(field string, m *fairleadv1.TenantPromise) (tenancy.TenantPolicy, error) {
+	terms, badTerm := tenancy.ParseTerms(field+".terms", m.GetTerms())
 	pauses, badPause := parsePauses(field+".pauses", m.GetPauses())
-	quotas, badQuota := cell.ParseQuotas(field+".quotas", m.GetQuotas())
-	return cell.TenantPolicy{
+	quotas, badQuota := tenancy.ParseQuotas(field+".quotas", m.GetQuotas())
+	return tenancy.TenantPolicy{
 		Tenant: cell.TenantID(m.GetTenant()), Organization: cell.OrganizationID(m.GetOrganization()),
 		Weight: cell.Weight(m.GetWeight()), Limit: cell.Rate(m.GetLimit()),
 		Reservation: [2]cell.Rate{
 			cell.Rate(m.GetReservationInteractive()), cell.Rate(m.GetReservationBatch()),
 		},
-		Credit: cell.Credit{
+		Credit: tenancy.Credit{
 			Max: cell.Cost(m.GetCreditMax()), Refill: cell.Rate(m.GetCreditRefill()),
 			Extra: cell.Rate(m.GetCreditExtra()),
 		},
 		RunningMax:     m.GetRunningMax(),
-		Starts:         cell.StartRate{Jobs: m.GetStartsJobs(), Per: m.GetStartsPer().AsDuration()},
+		Starts:         tenancy.StartRate{Jobs: m.GetStartsJobs(), Per: m.GetStartsPer().AsDuration()},
 		BacklogJobsMax: m.GetBacklogJobsMax(), BacklogBytesMax: m.GetBacklogBytesMax(),
-		Groups: m.GetGroups(), Epoch: cell.Epoch(m.GetEpoch()), Terms: terms.Onto(cell.Terms{}),
-		Pauses: pauses, Quotas: quotas, DataKey: cell.DataKey(m.GetDataKey()),
-		QuotaResets: cell.QuotaResets(m.GetQuotaResets()), Budgets: cell.BudgetList(m.GetBudgets()),
-		Plan: cell.PlanID(m.GetPlan()), PredecessorEpoch: cell.Epoch(m.GetPredecessorEpoch()),
-		TimeZone: cell.TimeZone(m.GetTimeZone()), PlanJoined: cell.Instant(m.GetPlanJoined()),
-		PlanSchedules: cell.PlanSchedules(m.GetPlanSchedules()),
+		Groups: m.GetGroups(), Epoch: cell.Epoch(m.GetEpoch()), Terms: terms.Onto(tenancy.Terms{}),
+		Pauses: pauses, Quotas: quotas, DataKey: tenancy.DataKey(m.GetDataKey()),
+		QuotaResets: tenancy.QuotaResets(m.GetQuotaResets()), Budgets: tenancy.BudgetList(m.GetBudgets()),
+		Plan: tenancy.PlanID(m.GetPlan()), PredecessorEpoch: cell.Epoch(m.GetPredecessorEpoch()),
+		TimeZone: tenancy.TimeZone(m.GetTimeZone()), PlanJoined: cell.Instant(m.GetPlanJoined()),
+		PlanSchedules: tenancy.PlanSchedules(m.GetPlanSchedules()),
 	}, cmp.Or(badTerm, badPause, badQuota)
 }
 
-func parsePauses(field string, ms []*fairleadv1.TenantPause) (cell.Pauses, error) {
-	list := make([]cell.Pause, len(ms))
+func parsePauses(field string, ms []*fairleadv1.TenantPause) (tenancy.Pauses, error) {
+	list := make([]tenancy.Pause, len(ms))
 	for i, m := range ms {
 		if _, known := fairleadv1.Class_name[int32(m.GetClass())]; !known {
 			return "", &cell.FieldError{
@@ -92,11 +93,11 @@ func parsePauses(field string, ms []*fairleadv1.TenantPause) (cell.Pauses, error
 		}
 		list[i] = PauseOf(m)
 	}
-	return cell.NewPauses(field, list)
+	return tenancy.NewPauses(field, list)
 }
 
 // OrganizationShareMessage returns a share of an organization in the API's form.
-func OrganizationShareMessage(s cell.OrganizationShare) *fairleadv1.OrganizationShare {
+func OrganizationShareMessage(s tenancy.OrganizationShare) *fairleadv1.OrganizationShare {
 	return &fairleadv1.OrganizationShare{
 		Limit: int64(s.Limit), ReservationInteractive: int64(s.Reservation[0]),
 		ReservationBatch: int64(s.Reservation[1]),
@@ -104,8 +105,8 @@ func OrganizationShareMessage(s cell.OrganizationShare) *fairleadv1.Organization
 }
 
 // ParseOrganizationShare is the inverse of [OrganizationShareMessage]. m may be nil.
-func ParseOrganizationShare(m *fairleadv1.OrganizationShare) cell.OrganizationShare {
-	return cell.OrganizationShare{
+func ParseOrganizationShare(m *fairleadv1.OrganizationShare) tenancy.OrganizationShare {
+	return tenancy.OrganizationShare{
 		Limit: cell.Rate(m.GetLimit()), Reservation: [2]cell.Rate{
 			cell.Rate(m.GetReservationInteractive()), cell.Rate(m.GetReservationBatch()),
 		},

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -84,7 +85,7 @@ func TestHeadersRoundTrip(t *testing.T) {
 	rows := DecodeRefused(EncodeRefused([]*fairleadv1.RefusalCount{{Reason: "R", Count: 2}}))
 	equal(t, []any{len(rows), rows[0].GetReason(), rows[0].GetCount()}, []any{1, "R", int64(2)})
 
-	equal(t, EncodeHits(map[cell.Limit]int64{cell.LimitRequestRate: 4}), "request_rate=4")
+	equal(t, EncodeHits(map[tenancy.Limit]int64{tenancy.LimitRequestRate: 4}), "request_rate=4")
 	hits := map[string]int64{}
 	DecodeHits("request_rate=4&unknown=1", func(limit string, n int64) { hits[limit] = n })
 	equal(t, hits, map[string]int64{"request_rate": 4})
@@ -133,7 +134,7 @@ func TestConversionsRoundTrip(t *testing.T) {
 		got, err := ParseDuration("delay", Duration(d))
 		equal(t, []any{got, err}, []any{d, nil})
 	}
-	policy := cell.TenantPolicy{Tenant: "acme", Weight: 3, Epoch: 2, RunningMax: 9}
+	policy := tenancy.TenantPolicy{Tenant: "acme", Weight: 3, Epoch: 2, RunningMax: 9}
 	got, err := ParsePolicy("policy", PolicyMessage(policy))
 	equal(t, []any{got, err}, []any{policy, nil})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -35,7 +36,7 @@ func (h Erasure) CloseTenant(
 		s.replica.RaiseLevel(cell.Level4) // deletion implies this level, and may arrive before it
 		_, err = s.logStep(ctx, &engine.EraseFact{Tenant: id, Epoch: cell.Epoch(req.GetEpoch())})
 		if err == nil {
-			s.server.RefreshTerms(cell.TenantPolicy{Tenant: id})
+			s.server.RefreshTerms(tenancy.TenantPolicy{Tenant: id})
 			held, err = h.countRecords(ctx, id)
 		}
 	}

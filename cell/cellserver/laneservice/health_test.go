@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -36,7 +37,7 @@ func trackedLane(tenant cell.TenantID) *engine.Lane {
 	}
 	id := cell.Lane{Tenant: tenant, Class: cell.ClassBatch}
 	s.Apply(1, &engine.Entry{Facts: []engine.Fact{
-		&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: tenant}}, &engine.TrackFact{Lane: id},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: tenant}}, &engine.TrackFact{Lane: id},
 	}})
 	return s.Lane(id)
 }
@@ -147,7 +148,7 @@ func TestWaitsElsewhereAreNotMeasured(t *testing.T) {
 	}
 	id, now := cell.Lane{Tenant: "acme", Class: cell.ClassBatch}, cell.Instant(time.Hour)
 	state.Apply(1, &engine.Entry{Time: now, Facts: []engine.Fact{
-		&engine.PolicyFact{Policy: cell.TenantPolicy{Tenant: id.Tenant}}, &engine.TrackFact{Lane: id},
+		&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id.Tenant}}, &engine.TrackFact{Lane: id},
 	}})
 	h := health{}
 	h.applied(state, &replica.Applied{Entry: &engine.Entry{}, Applied: engine.Applied{Lanes: []cell.Lane{id}}})

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -245,7 +246,7 @@ func (h Lanes) StageLane(
 	}
 	s.server.LearnLevel(policy)
 	if o := req.GetOrganization(); o.GetOrganization() != "" {
-		err := s.server.Configure(ctx, []cell.OrganizationPolicy{organizationOf(o)}, nil)
+		err := s.server.Configure(ctx, []tenancy.OrganizationPolicy{organizationOf(o)}, nil)
 		if err != nil && !errors.Is(err, engine.ErrPolicyStale) {
 			return nil, s.server.Fail(ctx, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -47,11 +48,11 @@ func (h Tenancy) Configure(
 				n, PoliciesMax), Remedy: "use several calls",
 		})
 	}
-	organizations := make([]cell.OrganizationPolicy, 0, len(req.GetOrganizations()))
+	organizations := make([]tenancy.OrganizationPolicy, 0, len(req.GetOrganizations()))
 	for _, m := range req.GetOrganizations() {
 		organizations = append(organizations, organizationOf(m))
 	}
-	tenants := make([]cell.TenantPolicy, 0, len(req.GetTenants()))
+	tenants := make([]tenancy.TenantPolicy, 0, len(req.GetTenants()))
 	for i, m := range req.GetTenants() {
 		t, err := wire.ParsePolicy(fmt.Sprintf("tenants[%d]", i), m)
 		if err != nil {
@@ -72,8 +73,8 @@ func (h Tenancy) Configure(
 	return &fairleadv1.ConfigureResponse{}, nil
 }
 
-func organizationOf(m *fairleadv1.OrganizationPromise) cell.OrganizationPolicy {
-	return cell.OrganizationPolicy{
+func organizationOf(m *fairleadv1.OrganizationPromise) tenancy.OrganizationPolicy {
+	return tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(m.GetOrganization()), Weight: cell.Weight(m.GetWeight()),
 		Reservation: [2]cell.Rate{cell.Rate(m.GetReservationInteractive()), cell.Rate(m.GetReservationBatch())},
 		Limit:       cell.Rate(m.GetLimit()), Epoch: cell.Epoch(m.GetEpoch()),

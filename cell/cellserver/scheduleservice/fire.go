@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/schedule"
 	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -107,7 +108,7 @@ func (s *Service) loadSchedule(o scheduleObject) *storedSchedule {
 	x := decodeSchedule(o)
 	x.fault = cmp.Or(x.fault, s.decryptSpec(x))
 	x.level7 = x.level7 || s.replica.Level() >= cell.Level7
-	var pauses cell.Pauses
+	var pauses tenancy.Pauses
 	var source planSource
 	s.replica.View(func(v replica.View) {
 		if t := v.State.Tenant(o.lane.Tenant); t != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -27,14 +28,14 @@ const retiredKept = 24 * time.Hour
 type planOrigin struct {
 	plan        string
 	planUpdated int64 // 0 until the schedule has begun
-	zone        cell.TimeZone
+	zone        tenancy.TimeZone
 	retired     cell.Instant // when the definition disappeared
 }
 
 // planSource is the part of a tenant's policy that defines its plan's schedules.
 type planSource struct {
-	schedules cell.PlanSchedules
-	zone      cell.TimeZone
+	schedules tenancy.PlanSchedules
+	zone      tenancy.TimeZone
 	joined    cell.Instant
 }
 
@@ -135,7 +136,7 @@ func (x *storedSchedule) adopt(
 }
 
 // rezone moves the schedule's current definition to another time zone.
-func (x *storedSchedule) rezone(now cell.Instant, zone cell.TimeZone) {
+func (x *storedSchedule) rezone(now cell.Instant, zone tenancy.TimeZone) {
 	if rule, err := schedulespec.TenantRule(x.spec, x.created, zone); err == nil && zone != x.zone {
 		previous := x.Rule
 		x.Rule = rule

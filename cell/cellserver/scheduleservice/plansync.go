@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 )
 
@@ -180,7 +181,7 @@ func (s *Service) park(ctx context.Context, x *storedSchedule, now cell.Instant)
 // for each definition that has none yet.
 func (s *Service) planInstances(id cell.TenantID) (objects []scheduleObject, _ error) {
 	var open [2]bool
-	var definitions cell.PlanSchedules
+	var definitions tenancy.PlanSchedules
 	s.replica.View(func(v replica.View) {
 		t := v.State.Tenant(id)
 		for i, class := range cell.Classes() {

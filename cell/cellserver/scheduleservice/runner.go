@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellserver/internal/fairqueue"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -76,7 +77,7 @@ type firingLane struct {
 	busy      bool
 	restUntil time.Time // the earliest turn that the fire rate allows
 	// paused has the versions of the schedules that are known to be covered by pauses.
-	pauses cell.Pauses
+	pauses tenancy.Pauses
 	paused map[string]uint64
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/schedulespec"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -71,7 +72,7 @@ func decodeSchedule(o scheduleObject) *storedSchedule {
 	}
 	x.planOrigin = planOrigin{
 		plan: m.GetPlan(), planUpdated: m.GetPlanUpdated(),
-		zone: cell.TimeZone(m.GetTenantTimeZone()), retired: cell.Instant(m.GetRetired()),
+		zone: tenancy.TimeZone(m.GetTenantTimeZone()), retired: cell.Instant(m.GetRetired()),
 	}
 	if fromPlan(o.id) {
 		x.Rule, x.fault = schedulespec.TenantRule(x.spec, x.created, x.zone)

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/proto/costline"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -103,7 +104,7 @@ func (s *Service) addPlans(ctx context.Context, lines []*fairleadv1.CostLine, by
 				l.Plan = string(t.Policy.Plan)
 			}
 			if byPlan && l.Tenant != "" {
-				l.Tenant, l.Organization, l.Plan = "", "", cmp.Or(l.Plan, string(cell.NoPlan))
+				l.Tenant, l.Organization, l.Plan = "", "", cmp.Or(l.Plan, string(tenancy.NoPlan))
 			}
 		}
 		lines = lines[len(piece):]

@@ -21,6 +21,7 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/shed"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -214,7 +215,7 @@ func (n *census) keep(v replica.View, l *engine.Lane) {
 }
 
 // pausesTo returns the pauses that concern a class.
-func pausesTo(ps cell.Pauses, class cell.Class) []*fairleadv1.TenantPause {
+func pausesTo(ps tenancy.Pauses, class cell.Class) []*fairleadv1.TenantPause {
 	var all []*fairleadv1.TenantPause
 	for p := range ps.All() {
 		if p.Class == 0 || p.Class == class {

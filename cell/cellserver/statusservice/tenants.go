@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/tenantpage"
 )
@@ -88,7 +89,7 @@ func (x *tenantScan) complete(v replica.View) (more bool, err error) {
 }
 
 func (x *tenantScan) matches(t *engine.Tenant) bool {
-	plan := cell.PlanID(x.query.GetPlan())
+	plan := tenancy.PlanID(x.query.GetPlan())
 	if plan != "" && t.Policy.Plan != plan || len(x.ids) > 0 && !x.ids[string(t.Policy.Tenant)] {
 		return false
 	}

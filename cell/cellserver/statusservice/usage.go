@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -116,13 +117,13 @@ func addClassUsage(resp *pb.GetUsageResponse, l *engine.Lane) {
 		Waiting: jobs - l.Count(engine.Leased), Running: l.Count(engine.Leased),
 	})
 	for _, st := range (admit.Sizes{Jobs: jobs, Bytes: bytes, Keys: l.Keys()}).Standings(p) {
-		if st.Bound != 0 && st.Limit != cell.LimitPayloadBytes {
+		if st.Bound != 0 && st.Limit != tenancy.LimitPayloadBytes {
 			m := limitUsageTo(st)
 			m.Class = wire.Class(class)
 			resp.Limits = append(resp.Limits, m)
 		}
 	}
-	if bound, used := p.Terms.Of(cell.TermOperationsMax), int64(l.Operations()); bound != 0 {
+	if bound, used := p.Terms.Of(tenancy.TermOperationsMax), int64(l.Operations()); bound != 0 {
 		resp.Limits = append(resp.Limits, &pb.LimitUsage{
 			Limit: "operations_max", Class: wire.Class(class), Unit: "operations",
 			Action: admit.Refused.String(), Bound: bound, Used: used, Left: max(0, bound-used),

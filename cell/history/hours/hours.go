@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cause"
 	"github.com/fairlead/fairlead/cell/history/costing"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // GapMax is how much of an hour may lack records while it still counts. A restart or an election
@@ -156,7 +157,7 @@ func (h *Hour) judge(class int, begins, ends cell.Instant, witnesses []witness) 
 		atBegin, atEnd, gap = atBegin || had, atEnd || home || w.has, gap || (had || home) && lacks
 	}
 	switch {
-	case !cell.Objective{PPM: sum.PPM}.Kept(sum.OnTime, sum.AllLate()):
+	case !tenancy.Objective{PPM: sum.PPM}.Kept(sum.OnTime, sum.AllLate()):
 		h.Outcomes[class] = Missed
 	case gap || !atBegin || !atEnd:
 		h.Outcomes[class] = Unknown

@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/flight"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -55,7 +56,7 @@ type Config struct {
 	Free    func() (int64, error)
 	FreeMin int64
 	// Objectives are those of tenants without their own, by cell.Class.Index.
-	Objectives [2]cell.Objective
+	Objectives [2]tenancy.Objective
 	// ByUnit is set if the cell counts cost in another unit than slot time.
 	ByUnit bool
 	Logger *slog.Logger

@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/sim/trace"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // midnight is when the tests' logs begin.
@@ -48,7 +49,7 @@ func newWorld(t testing.TB) *world {
 		Dir:    filepath.Join(t.TempDir(), "recorder"),
 		Events: Bound{256 << 20, 24 * time.Hour}, Sums: Bound{1 << 30, 48 * time.Hour},
 		Free: func() (int64, error) { return w.room.Load(), nil }, FreeMin: 128 << 20,
-		Objectives: cell.DefaultObjectives(), Logger: slog.New(slog.DiscardHandler),
+		Objectives: tenancy.DefaultObjectives(), Logger: slog.New(slog.DiscardHandler),
 	}
 	w.restart()
 	t.Cleanup(func() { w.Close() })
@@ -110,7 +111,7 @@ func (w *world) apply(after time.Duration, facts ...engine.Fact) {
 }
 
 func policy(tenant cell.TenantID, slots cell.Rate) engine.Fact {
-	return &engine.PolicyFact{Policy: cell.TenantPolicy{
+	return &engine.PolicyFact{Policy: tenancy.TenantPolicy{
 		Tenant: tenant, Weight: cell.WeightDefault, Epoch: 1, Reservation: [2]cell.Rate{0, slots * 1e6},
 	}}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/sched"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // QueuesMax limits Scene.Queues and Scene.Running.
@@ -22,17 +23,17 @@ const QueuesMax = 50_000
 type Scene struct {
 	Time          cell.Instant
 	Sched         sched.Config
-	ByUnit        bool              // cost is not slot time
-	Objectives    [2]cell.Objective // of tenants that have none
-	Organizations []cell.OrganizationPolicy
-	Tenants       map[cell.TenantID]int // indexes into Policies
-	Policies      []cell.TenantPolicy   // without a name: most tenants share theirs
-	Budgets       []budget.Share        // except those that apply per key
+	ByUnit        bool                 // cost is not slot time
+	Objectives    [2]tenancy.Objective // of tenants that have none
+	Organizations []tenancy.OrganizationPolicy
+	Tenants       map[cell.TenantID]int  // indexes into Policies
+	Policies      []tenancy.TenantPolicy // without a name: most tenants share theirs
+	Budgets       []budget.Share         // except those that apply per key
 	Workers       []Workers
 	Queues        []Jobs
 	Running       []Jobs
 
-	places map[cell.TenantPolicy]int
+	places map[tenancy.TenantPolicy]int
 }
 
 // Workers is a set of live workers with the same offer.
@@ -53,12 +54,12 @@ type Jobs struct {
 }
 
 // SetPolicy adds a tenant, or replaces its policy.
-func (s *Scene) SetPolicy(p cell.TenantPolicy) {
+func (s *Scene) SetPolicy(p tenancy.TenantPolicy) {
 	if s.Tenants == nil {
 		s.Tenants = map[cell.TenantID]int{}
 	}
 	if s.places == nil {
-		s.places = map[cell.TenantPolicy]int{}
+		s.places = map[tenancy.TenantPolicy]int{}
 	}
 	id := p.Tenant
 	p.Tenant, p.Epoch = "", 1
@@ -71,8 +72,8 @@ func (s *Scene) SetPolicy(p cell.TenantPolicy) {
 }
 
 // Policy returns a tenant's policy, or the default for one that the cell does not know.
-func (s *Scene) Policy(id cell.TenantID) cell.TenantPolicy {
-	p := cell.TenantPolicy{Weight: cell.WeightDefault, Epoch: 1}
+func (s *Scene) Policy(id cell.TenantID) tenancy.TenantPolicy {
+	p := tenancy.TenantPolicy{Weight: cell.WeightDefault, Epoch: 1}
 	if i, ok := s.Tenants[id]; ok && i >= 0 && i < len(s.Policies) {
 		p = s.Policies[i]
 	}
@@ -81,7 +82,7 @@ func (s *Scene) Policy(id cell.TenantID) cell.TenantPolicy {
 }
 
 // Objective returns a lane's SLO.
-func (s *Scene) Objective(id cell.Lane) cell.Objective {
+func (s *Scene) Objective(id cell.Lane) tenancy.Objective {
 	p := s.Policy(id.Tenant)
 	return p.Terms.Objective(id.Class, s.Objectives)
 }

@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func FuzzDecode(f *testing.F) {
 	lane := cell.Lane{Tenant: "a", Class: cell.ClassBatch}
 	sent := &Scene{Queues: []Jobs{{Lane: lane, Count: 3}}}
-	p := cell.TenantPolicy{Weight: 7, RunningMax: 2, Groups: 1 << 63, Epoch: 1}
-	p.Terms.SetObjective(cell.ClassBatch, cell.DefaultObjectives()[0])
+	p := tenancy.TenantPolicy{Weight: 7, RunningMax: 2, Groups: 1 << 63, Epoch: 1}
+	p.Terms.SetObjective(cell.ClassBatch, tenancy.DefaultObjectives()[0])
 	for _, p.Tenant = range []cell.TenantID{"b", "a"} {
 		sent.SetPolicy(p)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // again returns a tree with the same promises and accounts, as after a restart: accounts are restored before anything is offered.
@@ -30,7 +31,7 @@ func (w *world) again() *world {
 			}
 		}
 		old := w.tree.Tenant(cell.TenantID(l.id))
-		c := n.tenant(l.claim, func(p *cell.TenantPolicy) { *p = old.Policy() })
+		c := n.tenant(l.claim, func(p *tenancy.TenantPolicy) { *p = old.Policy() })
 		a, b := w.tree.LaneAccount(w.lane(l)), w.tree.TenantAccount(old)
 		n.tree.RestoreLane(n.lane(c), a)
 		n.tree.RestoreTenant(n.tree.Tenant(old.ID()), b)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // forest makes a tree of depth 3 with n tenants that all have something to do: ten in an organization, half of them with a reservation, a quarter
@@ -49,7 +50,7 @@ func seedlings(tb testing.TB, n int) *tree.Tree[int] {
 		tb.Fatal(err)
 	}
 	for i := range (n + 9) / 10 {
-		p := cell.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i)), Weight: 1000, Epoch: 1}
+		p := tenancy.OrganizationPolicy{Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i)), Weight: 1000, Epoch: 1}
 		if i%4 == 0 {
 			p.Limit = 1e9
 		}
@@ -58,7 +59,7 @@ func seedlings(tb testing.TB, n int) *tree.Tree[int] {
 		}
 	}
 	for i := range n {
-		p := cell.TenantPolicy{Tenant: tenantID(i), Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i/10)), Weight: cell.Weight(1000 * (1 + i%4)), Epoch: 1}
+		p := tenancy.TenantPolicy{Tenant: tenantID(i), Organization: cell.OrganizationID(fmt.Sprintf("organization-%06d", i/10)), Weight: cell.Weight(1000 * (1 + i%4)), Epoch: 1}
 		if i%2 == 0 {
 			p.Reservation[1] = 5_000 // half of what is served
 		}
@@ -66,7 +67,7 @@ func seedlings(tb testing.TB, n int) *tree.Tree[int] {
 			p.Limit = 3_000 // less than its share
 		}
 		if i%8 == 2 {
-			p.Credit = cell.Credit{Max: 1e9, Refill: 100, Extra: 1_000}
+			p.Credit = tenancy.Credit{Max: 1e9, Refill: 100, Extra: 1_000}
 		}
 		if _, err := tr.SetTenant(p, func(cell.Class) int { return i }); err != nil {
 			tb.Fatal(err)
@@ -139,7 +140,7 @@ func BenchmarkIdle(b *testing.B) {
 		}
 		withIDs := heapBytes()
 		for _, id := range ids {
-			if _, err := tr.SetTenant(cell.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}, func(cell.Class) *int { return nil }); err != nil {
+			if _, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}, func(cell.Class) *int { return nil }); err != nil {
 				b.Fatal(err)
 			}
 		}

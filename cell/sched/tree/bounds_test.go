@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestWorkDoesNotGrowWithTenants: the nodes that a dispatch touches are bounded by a constant and the heaps' paths, and nothing is allocated, in a
@@ -79,7 +80,7 @@ func bounded(t *rapid.T, name string, most int64) int64 { return min(end(t, name
 func (s *stress) organization(t *rapid.T) {
 	r := func(name string) cell.Rate { return cell.Rate(bounded(t, name, int64(cell.RateMax))) }
 	// Refusals are no concern of this test.
-	_ = s.t.SetOrganization(cell.OrganizationPolicy{
+	_ = s.t.SetOrganization(tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(rapid.SampledFrom([]string{"m", "n"}).Draw(t, "organization")), Weight: cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
 		Reservation: [2]cell.Rate{r("r"), r("r")}, Limit: r("limit"),
 	})
@@ -87,13 +88,13 @@ func (s *stress) organization(t *rapid.T) {
 
 func (s *stress) tenant(t *rapid.T) {
 	r := func(name string) cell.Rate { return cell.Rate(bounded(t, name, int64(cell.RateMax))) }
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(rapid.SampledFrom([]string{"a", "b", "c", "d"}).Draw(t, "tenant")), Weight: cell.Weight(bounded(t, "weight", int64(cell.WeightMax))),
 		Organization: cell.OrganizationID(rapid.SampledFrom([]string{"", "m", "n"}).Draw(t, "of")),
 		Reservation:  [2]cell.Rate{r("r"), r("r")}, Limit: r("limit"),
 	}
 	if rapid.Bool().Draw(t, "credit") {
-		p.Credit = cell.Credit{Max: cell.Cost(bounded(t, "max", int64(cell.CreditMax))), Refill: r("refill"), Extra: r("extra")}
+		p.Credit = tenancy.Credit{Max: cell.Cost(bounded(t, "max", int64(tenancy.CreditMax))), Refill: r("refill"), Extra: r("extra")}
 	}
 	if n, err := s.t.SetTenant(p, func(c cell.Class) string { return string(p.Tenant) + c.String() }); err == nil {
 		for _, id := range s.ids {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestCheckNoticesWhatIsBroken breaks one thing at a time in a tree of everything.
@@ -74,13 +75,13 @@ func everything(tb testing.TB) *Tree[int] {
 	if err := tr.OpenSet(0); err != nil {
 		tb.Fatal(err)
 	}
-	err = tr.SetOrganization(cell.OrganizationPolicy{Organization: "m", Weight: 1000, Reservation: [2]cell.Rate{0, 2e6}, Limit: 9e6})
+	err = tr.SetOrganization(tenancy.OrganizationPolicy{Organization: "m", Weight: 1000, Reservation: [2]cell.Rate{0, 2e6}, Limit: 9e6})
 	if err != nil {
 		tb.Fatal(err)
 	}
-	for _, p := range []cell.TenantPolicy{
+	for _, p := range []tenancy.TenantPolicy{
 		{Tenant: "a", Organization: "m", Weight: 1000, Reservation: [2]cell.Rate{0, 1e6}},
-		{Tenant: "b", Weight: 1000, Limit: 3e6, Credit: cell.Credit{Max: 5e6, Refill: 1e6, Extra: 1e6}},
+		{Tenant: "b", Weight: 1000, Limit: 3e6, Credit: tenancy.Credit{Max: 5e6, Refill: 1e6, Extra: 1e6}},
 		{Tenant: "c", Weight: 0, Reservation: [2]cell.Rate{0, 1e6}},
 	} {
 		n, err := tr.SetTenant(p, func(cell.Class) int { return 0 })

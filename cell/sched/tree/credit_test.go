@@ -6,11 +6,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func credit(most, refill, extra float64) func(*cell.TenantPolicy) {
-	return func(p *cell.TenantPolicy) {
-		p.Credit = cell.Credit{Max: cell.Cost(units(most)), Refill: cell.Rate(units(refill)), Extra: cell.Rate(units(extra))}
+func credit(most, refill, extra float64) func(*tenancy.TenantPolicy) {
+	return func(p *tenancy.TenantPolicy) {
+		p.Credit = tenancy.Credit{Max: cell.Cost(units(most)), Refill: cell.Rate(units(refill)), Extra: cell.Rate(units(extra))}
 	}
 }
 

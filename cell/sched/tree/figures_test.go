@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestFigureD wants what each tenant is served to be within half a percent of the planner's, in the running order, four seconds after the start:
@@ -35,17 +36,17 @@ func TestFigureD(t *testing.T) {
 		"directly": func(*world, *claim) {},
 		"one organization": func(w *world, c *claim) {
 			c.organization = "grove"
-			w.organization(cell.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1})
+			w.organization(tenancy.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1})
 		},
 		"one organization that reserves the sum": func(w *world, c *claim) {
 			c.organization = "grove"
-			p := cell.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1}
+			p := tenancy.OrganizationPolicy{Organization: "grove", Weight: 1000, Epoch: 1}
 			p.Reservation[testClass.Index()] = cell.Rate(units(8400))
 			w.organization(p)
 		},
 		"one organization each": func(w *world, c *claim) {
 			c.organization = "grove-" + c.id
-			w.organization(cell.OrganizationPolicy{Organization: cell.OrganizationID(c.organization), Weight: cell.Weight(c.weight * 1000), Epoch: 1})
+			w.organization(tenancy.OrganizationPolicy{Organization: cell.OrganizationID(c.organization), Weight: cell.Weight(c.weight * 1000), Epoch: 1})
 		},
 	}
 	for name, row := range rows {

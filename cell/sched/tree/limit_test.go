@@ -7,10 +7,11 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
-func limit(rate float64) func(*cell.TenantPolicy) {
-	return func(p *cell.TenantPolicy) { p.Limit = cell.Rate(units(rate)) }
+func limit(rate float64) func(*tenancy.TenantPolicy) {
+	return func(p *tenancy.TenantPolicy) { p.Limit = cell.Rate(units(rate)) }
 }
 
 // TestLimitIsMetExactly: beside its burst a tenant gets its limit and not a micro-unit more, and is woken at the nanosecond, whatever its jobs cost.
@@ -121,7 +122,7 @@ func TestEveryTierIsLimited(t *testing.T) {
 	for _, tier := range []tree.Tier{tree.TierReserved, tree.TierOrganization, tree.TierCredit, tree.TierShared} {
 		w := newWorld(t, 1000)
 		w.organization(organization("m", 1, 200, 400))
-		a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *cell.TenantPolicy) {
+		a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *tenancy.TenantPolicy) {
 			limit(200)(p)
 			credit(1000, 0, 100)(p)
 		})

@@ -3,8 +3,8 @@ package tree
 import (
 	"math"
 
-	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // never precedes all times. It is the tag of an account that was never charged.
@@ -18,7 +18,7 @@ type meter[T any] struct {
 	rate  int64 // of the limit, micro-units of cost per second; 0: none
 	limit tag   // L
 
-	credit    cell.Credit
+	credit    tenancy.Credit
 	spent     tag   // K
 	balance   int64 // C, as of filled
 	filled    int64 // when refilling starts; never if the bucket is full and unused
@@ -45,7 +45,7 @@ func (m *meter[T]) setLimit(rate, now int64) {
 }
 
 // setCredit changes the bucket. Enlarging it adds the difference to the balance immediately.
-func (m *meter[T]) setCredit(c cell.Credit, now int64) {
+func (m *meter[T]) setCredit(c tenancy.Credit, now int64) {
 	if m.credit == c {
 		return
 	}

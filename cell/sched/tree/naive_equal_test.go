@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestTreeEqualsNaive runs random commands against the tree and the naive model, and wants the same refusals, the same lane and tier at
@@ -102,7 +103,7 @@ func weight(t *rapid.T) cell.Weight {
 }
 
 func (w *pair) organization(t *rapid.T) {
-	p := cell.OrganizationPolicy{
+	p := tenancy.OrganizationPolicy{
 		Organization: rapid.SampledFrom([]cell.OrganizationID{"m", "n", "o"}).Draw(t, "organization"), Weight: weight(t),
 		Reservation: [2]cell.Rate{rate(t, "r", 6), rate(t, "r", 6)}, Limit: rate(t, "limit", 8), Epoch: 1,
 	}
@@ -114,12 +115,12 @@ func (w *pair) organization(t *rapid.T) {
 }
 
 func (w *pair) tenant(t *rapid.T) {
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: rapid.SampledFrom([]cell.TenantID{"a", "b", "c", "d", "p", "q"}).Draw(t, "tenant"), Weight: weight(t),
 		Reservation: [2]cell.Rate{rate(t, "r", 6), rate(t, "r", 6)}, Limit: rate(t, "limit", 8), Epoch: 1,
 	}
 	if rapid.Bool().Draw(t, "credit") {
-		p.Credit = cell.Credit{
+		p.Credit = tenancy.Credit{
 			Max: cell.Cost(rapid.SampledFrom([]int64{1, 100, 2000}).Draw(t, "max")) * 1000, Refill: rate(t, "refill", 4),
 			Extra: max(1e6, rate(t, "extra", 8)),
 		}

@@ -7,10 +7,11 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // setOrganization is rule 3 for an organization; true when it is refused.
-func (m *naive) setOrganization(p cell.OrganizationPolicy) bool {
+func (m *naive) setOrganization(p tenancy.OrganizationPolicy) bool {
 	b := m.branch(p.Organization)
 	if m.breaks(p, m.promisedBelow(b, nil)) {
 		return true
@@ -41,8 +42,8 @@ func (m *naive) setOrganization(p cell.OrganizationPolicy) bool {
 }
 
 // promisedBelow returns the policies of the organization's tenants, with one of them as it is to become.
-func (m *naive) promisedBelow(b *branch, changed *cell.TenantPolicy) []cell.TenantPolicy {
-	var out []cell.TenantPolicy
+func (m *naive) promisedBelow(b *branch, changed *tenancy.TenantPolicy) []tenancy.TenantPolicy {
+	var out []tenancy.TenantPolicy
 	for _, p := range m.people {
 		if b != nil && p.org == b && (changed == nil || changed.Tenant != p.policy.Tenant) {
 			out = append(out, p.policy)
@@ -55,7 +56,7 @@ func (m *naive) promisedBelow(b *branch, changed *cell.TenantPolicy) []cell.Tena
 }
 
 // breaks reports whether an organization's promise cannot be kept with these tenants below it.
-func (m *naive) breaks(p cell.OrganizationPolicy, tenants []cell.TenantPolicy) bool {
+func (m *naive) breaks(p tenancy.OrganizationPolicy, tenants []tenancy.TenantPolicy) bool {
 	var sum [2]cell.Rate
 	for _, t := range tenants {
 		for class, r := range t.Reservation {
@@ -75,7 +76,7 @@ func (m *naive) breaks(p cell.OrganizationPolicy, tenants []cell.TenantPolicy) b
 }
 
 // setTenant is rule 3 for a tenant; true when it is refused.
-func (m *naive) setTenant(p cell.TenantPolicy, now cell.Instant) bool {
+func (m *naive) setTenant(p tenancy.TenantPolicy, now cell.Instant) bool {
 	b := m.branch(p.Organization)
 	if p.Organization != "" && b == nil || p.Limit > 0 && p.Limit < p.Reservation[0]+p.Reservation[1] {
 		return true
@@ -169,7 +170,7 @@ func (r *reserve) become(m *naive, class int, from, to cell.Rate) {
 }
 
 // setCredit changes the bucket: a larger one has as much more in it at once.
-func (m *naive) setCredit(p *person, c cell.Credit) {
+func (m *naive) setCredit(p *person, c tenancy.Credit) {
 	old := p.policy.Credit
 	if old == c {
 		return

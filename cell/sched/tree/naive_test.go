@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // naive is the tree's rules written down as plainly as possible: every question is answered by looking at everybody. Its sums are exact
@@ -45,7 +46,7 @@ type reserve struct {
 
 // branch is an organization.
 type branch struct {
-	policy   cell.OrganizationPolicy
+	policy   tenancy.OrganizationPolicy
 	reserves [2]reserve
 	limit    cell.Instant // L
 	flows    [2]*flow
@@ -57,7 +58,7 @@ type branch struct {
 
 // person is a tenant.
 type person struct {
-	policy  cell.TenantPolicy
+	policy  tenancy.TenantPolicy
 	org     *branch
 	lanes   [2]*leaf
 	limit   cell.Instant // L

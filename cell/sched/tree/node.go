@@ -3,6 +3,7 @@ package tree
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Tenant is a handle to a tenant. It stays valid for the lifetime of the tree.
@@ -11,10 +12,10 @@ type Tenant[T any] struct {
 	organization *organization[T] // nil for a direct child of the cell
 	weight       cell.Weight
 	epoch        cell.Epoch
-	policy       *cell.TenantPolicy // nil if the fields above describe it fully
-	meter        *meter[T]          // nil: neither limit nor credit
-	held         int32              // outstanding calls of Hold
-	limited      bool               // its limit's tag is ahead
+	policy       *tenancy.TenantPolicy // nil if the fields above describe it fully
+	meter        *meter[T]             // nil: neither limit nor credit
+	held         int32                 // outstanding calls of Hold
+	limited      bool                  // its limit's tag is ahead
 	lanes        [2]Lane[T]
 }
 
@@ -22,11 +23,11 @@ type Tenant[T any] struct {
 func (n *Tenant[T]) ID() cell.TenantID { return n.id }
 
 // Policy returns the policy that the tenant was given last.
-func (n *Tenant[T]) Policy() cell.TenantPolicy {
+func (n *Tenant[T]) Policy() tenancy.TenantPolicy {
 	if n.policy != nil {
 		return *n.policy
 	}
-	p := cell.TenantPolicy{Tenant: n.id, Weight: n.weight, Epoch: n.epoch}
+	p := tenancy.TenantPolicy{Tenant: n.id, Weight: n.weight, Epoch: n.epoch}
 	if n.organization != nil {
 		p.Organization = n.organization.policy.Organization
 	}
@@ -55,7 +56,7 @@ func (n *Tenant[T]) Groups() uint64 {
 
 // Pauses returns the pauses in the tenant's policy. The caller enforces them when it activates
 // lanes; the tree does not.
-func (n *Tenant[T]) Pauses() cell.Pauses {
+func (n *Tenant[T]) Pauses() tenancy.Pauses {
 	if n.policy == nil {
 		return ""
 	}
@@ -95,7 +96,7 @@ type organization[T any] struct {
 	limited  bool      // its limit's tag is ahead
 	runnable int       // its lanes whose tenant is not blocked, counted once per offer set
 	branches [2]branch[T]
-	policy   cell.OrganizationPolicy
+	policy   tenancy.OrganizationPolicy
 	reserved [2]cell.Rate // the sum of its tenants' reservations
 	usage    usage
 }

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // SetOrganization adds an organization or changes its policy, which applies to active lanes
 // immediately. It returns one or more *cell.FieldError if the policy is invalid or does not cover
 // its tenants' reservations. It returns a *cell.LimitError if Config.OrganizationsMax would be
 // exceeded. An error changes nothing.
-func (t *Tree[T]) SetOrganization(p cell.OrganizationPolicy) error {
+func (t *Tree[T]) SetOrganization(p tenancy.OrganizationPolicy) error {
 	o := t.organizations[p.Organization]
 	if err := t.checkOrganization(p, o); err != nil {
 		return err
@@ -49,7 +50,7 @@ func (t *Tree[T]) setOrganizationLimit(o *organization[T], limit int64) {
 	t.updateOrganization(o)
 }
 
-func (t *Tree[T]) checkOrganization(p cell.OrganizationPolicy, o *organization[T]) error {
+func (t *Tree[T]) checkOrganization(p tenancy.OrganizationPolicy, o *organization[T]) error {
 	if err := p.Check(); err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func (t *Tree[T]) checkOrganization(p cell.OrganizationPolicy, o *organization[T
 // It returns one or more *cell.FieldError if the policy is invalid, or its organization is unknown
 // or cannot cover its reservations. It returns a *cell.LimitError if Config.LanesMax would be
 // exceeded. An error changes nothing.
-func (t *Tree[T]) SetTenant(p cell.TenantPolicy, value func(cell.Class) T) (*Tenant[T], error) {
+func (t *Tree[T]) SetTenant(p tenancy.TenantPolicy, value func(cell.Class) T) (*Tenant[T], error) {
 	n := t.tenants[p.Tenant]
 	if err := t.checkTenant(p, n); err != nil {
 		return nil, err
@@ -177,9 +178,9 @@ func (t *Tree[T]) carryDebt(n *Tenant[T]) {
 }
 
 // setMeter changes the tenant's limit and credit.
-func (t *Tree[T]) setMeter(n *Tenant[T], p cell.TenantPolicy) {
+func (t *Tree[T]) setMeter(n *Tenant[T], p tenancy.TenantPolicy) {
 	if n.meter == nil {
-		if p.Limit == 0 && p.Credit == (cell.Credit{}) {
+		if p.Limit == 0 && p.Credit == (tenancy.Credit{}) {
 			return
 		}
 		n.meter = newMeter(&n.lanes[0])
@@ -189,7 +190,7 @@ func (t *Tree[T]) setMeter(n *Tenant[T], p cell.TenantPolicy) {
 	t.updateTenant(n)
 }
 
-func (t *Tree[T]) checkTenant(p cell.TenantPolicy, n *Tenant[T]) error {
+func (t *Tree[T]) checkTenant(p tenancy.TenantPolicy, n *Tenant[T]) error {
 	values := p
 	values.Tenant, values.Organization, values.Epoch = "", "", 0
 	if values != t.valid {
@@ -230,9 +231,9 @@ func (t *Tree[T]) checkTenant(p cell.TenantPolicy, n *Tenant[T]) error {
 }
 
 // set stores the policy in as little memory as possible.
-func (n *Tenant[T]) set(p cell.TenantPolicy) {
+func (n *Tenant[T]) set(p tenancy.TenantPolicy) {
 	n.weight, n.epoch, n.policy = p.Weight, p.Epoch, nil
-	if p != (cell.TenantPolicy{
+	if p != (tenancy.TenantPolicy{
 		Tenant: p.Tenant, Organization: p.Organization, Weight: p.Weight, Epoch: p.Epoch,
 	}) {
 		kept := p // taking the address of p would allocate for every tenant

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestPromisesThatCannotBeKeptAreRefused (rule 3), with the numbers, and nothing is changed.
@@ -19,43 +20,45 @@ func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
 		says  []string
 	}{
 		"an organization that is not known": {
-			func(w *world) error { return w.set(cell.TenantPolicy{Tenant: "x", Organization: "nobody", Weight: 1}) },
+			func(w *world) error {
+				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "nobody", Weight: 1})
+			},
 			"organization",
 			[]string{"nobody"},
 		},
-		"an id that is none":    {func(w *world) error { return w.set(cell.TenantPolicy{Tenant: "", Weight: 1}) }, "tenant.id", nil},
-		"an organization's too": {func(w *world) error { return w.tree.SetOrganization(cell.OrganizationPolicy{Weight: 1}) }, "organization.id", nil},
-		"a weight below 0":      {func(w *world) error { return w.set(cell.TenantPolicy{Tenant: "a", Weight: -1}) }, "weight", []string{"-1"}},
+		"an id that is none":    {func(w *world) error { return w.set(tenancy.TenantPolicy{Tenant: "", Weight: 1}) }, "tenant.id", nil},
+		"an organization's too": {func(w *world) error { return w.tree.SetOrganization(tenancy.OrganizationPolicy{Weight: 1}) }, "organization.id", nil},
+		"a weight below 0":      {func(w *world) error { return w.set(tenancy.TenantPolicy{Tenant: "a", Weight: -1}) }, "weight", []string{"-1"}},
 		"a reservation too high": {func(w *world) error {
-			return w.set(cell.TenantPolicy{Tenant: "a", Reservation: [2]cell.Rate{0, cell.RateMax + 1}})
+			return w.set(tenancy.TenantPolicy{Tenant: "a", Reservation: [2]cell.Rate{0, cell.RateMax + 1}})
 		}, "reservation_batch", nil},
 		"a limit below the reservations of both classes": {
 			func(w *world) error {
-				return w.set(cell.TenantPolicy{Tenant: "a", Reservation: both(60, 50), Limit: cell.Rate(units(100))})
+				return w.set(tenancy.TenantPolicy{Tenant: "a", Reservation: both(60, 50), Limit: cell.Rate(units(100))})
 			},
 			"limit",
 			[]string{"100", "60", "50", "110"},
 		},
 		"credit that cannot be spent": {
-			func(w *world) error { return w.set(cell.TenantPolicy{Tenant: "a", Credit: cell.Credit{Max: 5}}) }, "credit.extra", nil,
+			func(w *world) error { return w.set(tenancy.TenantPolicy{Tenant: "a", Credit: tenancy.Credit{Max: 5}}) }, "credit.extra", nil,
 		},
 		"a new tenant beyond what its organization reserves": {
 			func(w *world) error {
-				return w.set(cell.TenantPolicy{Tenant: "x", Organization: "m", Reservation: both(101, 0)})
+				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "m", Reservation: both(101, 0)})
 			},
 			"reservation_interactive",
 			[]string{"101", "100", "200"},
 		},
 		"a tenant whose reservation is raised beyond it": {
 			func(w *world) error {
-				return w.set(cell.TenantPolicy{Tenant: "a", Organization: "m", Reservation: both(201, 0)})
+				return w.set(tenancy.TenantPolicy{Tenant: "a", Organization: "m", Reservation: both(201, 0)})
 			},
 			"reservation_interactive",
 			[]string{"201", "200"},
 		},
 		"a tenant that moves in with more than there is": {
 			func(w *world) error {
-				return w.set(cell.TenantPolicy{Tenant: "b", Organization: "m", Reservation: both(150, 0)})
+				return w.set(tenancy.TenantPolicy{Tenant: "b", Organization: "m", Reservation: both(150, 0)})
 			},
 			"reservation_interactive",
 			[]string{"150", "100", "200"},
@@ -71,7 +74,7 @@ func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
 		},
 		"a tenant's reservation that reaches its organization's limit": {
 			func(w *world) error {
-				return w.set(cell.TenantPolicy{Tenant: "x", Organization: "l", Reservation: both(30, 20)})
+				return w.set(tenancy.TenantPolicy{Tenant: "x", Organization: "l", Reservation: both(30, 20)})
 			},
 			"organization",
 			[]string{"50"},
@@ -106,7 +109,7 @@ func TestPromisesThatCannotBeKeptAreRefused(t *testing.T) {
 	}
 }
 
-func (w *world) set(p cell.TenantPolicy) error {
+func (w *world) set(p tenancy.TenantPolicy) error {
 	_, err := w.tree.SetTenant(p, func(cell.Class) *line { return &line{} })
 	return err
 }
@@ -120,7 +123,7 @@ func TestFullTreeRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := func(id cell.TenantID) error {
-		_, err := tr.SetTenant(cell.TenantPolicy{Tenant: id, Weight: 1, Epoch: 1}, func(cell.Class) int { return 0 })
+		_, err := tr.SetTenant(tenancy.TenantPolicy{Tenant: id, Weight: 1, Epoch: 1}, func(cell.Class) int { return 0 })
 		return err
 	}
 	if err := errors.Join(set("a"), set("b"), set("a"), tr.SetOrganization(organization("m", 1, 0, 0)), tr.SetOrganization(organization("m", 2, 0, 0))); err != nil {
@@ -154,7 +157,7 @@ func TestEditsReachWhatIsActive(t *testing.T) {
 	w.tenant(claim{id: "a", cost: 1, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "b", cost: 1, weight: 1, organization: "m"}, nil)
 	w.tenant(claim{id: "c", cost: 1, weight: 2}, nil)
-	edit := func(id string, change func(*cell.TenantPolicy)) {
+	edit := func(id string, change func(*tenancy.TenantPolicy)) {
 		p := w.tree.Tenant(cell.TenantID(id)).Policy()
 		change(&p)
 		if _, err := w.tree.SetTenant(p, nil); err != nil {
@@ -164,11 +167,11 @@ func TestEditsReachWhatIsActive(t *testing.T) {
 			t.Fatalf("%s: %+v", id, w.tree.Tenant(cell.TenantID(id)).Policy())
 		}
 	}
-	reserve := func(rate float64) func(*cell.TenantPolicy) {
-		return func(p *cell.TenantPolicy) { p.Reservation[testClass.Index()] = cell.Rate(units(rate)) }
+	reserve := func(rate float64) func(*tenancy.TenantPolicy) {
+		return func(p *tenancy.TenantPolicy) { p.Reservation[testClass.Index()] = cell.Rate(units(rate)) }
 	}
-	weight := func(f float64) func(*cell.TenantPolicy) {
-		return func(p *cell.TenantPolicy) { p.Weight = cell.Weight(f * 1000) }
+	weight := func(f float64) func(*tenancy.TenantPolicy) {
+		return func(p *tenancy.TenantPolicy) { p.Weight = cell.Weight(f * 1000) }
 	}
 	steps := []struct {
 		what    string
@@ -189,8 +192,8 @@ func TestEditsReachWhatIsActive(t *testing.T) {
 		{"a tenant's limit", func() { edit("b", limit(100)) }, 600 + 100, 100, 200},
 		{"a lower one", func() { edit("b", limit(10)) }, 790, 10, 200},
 		{"none", func() { edit("b", limit(0)) }, 160, 640, 200},
-		{"a move", func() { edit("c", func(p *cell.TenantPolicy) { p.Organization = "m" }) }, 1000. / 7, 4000. / 7, 2000. / 7},
-		{"a move out", func() { edit("b", func(p *cell.TenantPolicy) { p.Organization = "" }) }, 8. / 12 * 1000 / 3, 4. / 12 * 1000, 16. / 12 * 1000 / 3},
+		{"a move", func() { edit("c", func(p *tenancy.TenantPolicy) { p.Organization = "m" }) }, 1000. / 7, 4000. / 7, 2000. / 7},
+		{"a move out", func() { edit("b", func(p *tenancy.TenantPolicy) { p.Organization = "" }) }, 8. / 12 * 1000 / 3, 4. / 12 * 1000, 16. / 12 * 1000 / 3},
 		{"weight 0", func() { edit("b", weight(0)) }, 1000. / 3, 0, 2000. / 3},
 		{"a weight again", func() { edit("b", weight(8)) }, 500. / 3, 500, 1000. / 3},
 		{"credit", func() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -135,7 +136,7 @@ func (w *world) command(line string) string {
 }
 
 func (w *world) setTenant(id string, options map[string]string) string {
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(id), Organization: cell.OrganizationID(options["of"]), Weight: cell.Weight(1000 * option(options, "weight", 1)),
 		Limit: cell.Rate(units(option(options, "limit", 0))), Epoch: 1,
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // TestWeightsLevelByLevel: an organization has its weight however many tenants it has.
@@ -116,7 +117,7 @@ func TestSettlementHitsTheSameAccounts(t *testing.T) {
 			make3 := func(costs ...float64) (tree.Standing, cell.LaneAccount, cell.TenantAccount, cell.OrganizationAccount, cell.Cost) {
 				w := newWorld(t, 1000)
 				w.organization(organization("m", 1, 200, 100_000))
-				a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *cell.TenantPolicy) {
+				a := w.tenant(claim{id: "a", reservation: 100, weight: 1, organization: "m"}, func(p *tenancy.TenantPolicy) {
 					limit(50_000)(p)
 					credit(1000, 0, 100)(p)
 				})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Tree holds a cell's tenants, organizations and their accounts. See the package documentation.
@@ -21,7 +22,7 @@ type Tree[T any] struct {
 	touched       int
 	// valid caches the last policy values that passed validation. All tenants of a plan have the
 	// same values, and validation dominates the cost of SetTenant.
-	valid cell.TenantPolicy
+	valid tenancy.TenantPolicy
 
 	// See WatchLimits.
 	tenantLimited       func(*Tenant[T])
@@ -79,11 +80,11 @@ func (t *Tree[T]) Tenant(id cell.TenantID) *Tenant[T] { return t.tenants[id] }
 func (t *Tree[T]) Len() int { return len(t.tenants) }
 
 // Organization returns an organization's policy; false when the tree does not know it.
-func (t *Tree[T]) Organization(id cell.OrganizationID) (cell.OrganizationPolicy, bool) {
+func (t *Tree[T]) Organization(id cell.OrganizationID) (tenancy.OrganizationPolicy, bool) {
 	if o := t.organizations[id]; o != nil {
 		return o.policy, true
 	}
-	return cell.OrganizationPolicy{}, false
+	return tenancy.OrganizationPolicy{}, false
 }
 
 // OpenSet creates an offer set in both classes, unless it is already open. It returns a

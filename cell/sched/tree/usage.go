@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // These constants shape an organization's demand, from which the control plane divides its limit
@@ -56,14 +57,14 @@ func (u *usage) add(now int64, class uint8, cost int64, granted bool) {
 // unfinished jobs. It changes nothing, and returns the zero value for an unknown organization.
 func (t *Tree[T]) OrganizationUse(
 	id cell.OrganizationID, now cell.Instant, jobs int64,
-) cell.OrganizationUse {
+) tenancy.OrganizationUse {
 	o := t.organizations[id]
 	if o == nil {
-		return cell.OrganizationUse{}
+		return tenancy.OrganizationUse{}
 	}
 	u, at := o.usage, int64(max(now, t.now))
 	u.decay(at)
-	use := cell.OrganizationUse{
+	use := tenancy.OrganizationUse{
 		Used: rateOf(u.charged, usageWindow), Overrun: rateOf(u.settled, usageWindow),
 		Reserved: o.reserved,
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/sched/tree"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // claim is a tenant of figure D: what it offers and what it should get, in units of cost per second.
@@ -66,17 +67,17 @@ func newWorldAt(tb testing.TB, capacity float64, now cell.Instant) *world {
 	return &world{tb: tb, tree: t, capacity: units(capacity), now: now}
 }
 
-func (w *world) organization(p cell.OrganizationPolicy) {
+func (w *world) organization(p tenancy.OrganizationPolicy) {
 	w.tb.Helper()
 	if err := w.tree.SetOrganization(p); err != nil {
 		w.tb.Fatal(err)
 	}
 }
 
-func (w *world) tenant(c claim, change func(*cell.TenantPolicy)) *line {
+func (w *world) tenant(c claim, change func(*tenancy.TenantPolicy)) *line {
 	w.tb.Helper()
 	l := &line{claim: c}
-	p := cell.TenantPolicy{
+	p := tenancy.TenantPolicy{
 		Tenant: cell.TenantID(c.id), Organization: cell.OrganizationID(c.organization), Weight: cell.Weight(c.weight * 1000), Epoch: 1,
 	}
 	p.Reservation[testClass.Index()] = cell.Rate(units(c.reservation))
@@ -198,8 +199,8 @@ func (w *world) advance(d time.Duration) {
 	w.tree.Advance(w.now)
 }
 
-func organization(id string, weight, reservation, limit float64) cell.OrganizationPolicy {
-	p := cell.OrganizationPolicy{
+func organization(id string, weight, reservation, limit float64) tenancy.OrganizationPolicy {
+	p := tenancy.OrganizationPolicy{
 		Organization: cell.OrganizationID(id), Weight: cell.Weight(weight * 1000), Limit: cell.Rate(units(limit)), Epoch: 1,
 	}
 	p.Reservation[testClass.Index()] = cell.Rate(units(reservation))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // BesideFlood simulates the worst case: all other tenants have unlimited work in both classes,
@@ -14,7 +15,7 @@ func (c *Case) BesideFlood() (Outcome, error) {
 	const headStart = time.Millisecond
 	length := min(period(c.JobTime, c.Load), period(c.FloodTime/4, float64(c.Slots)))
 	until := headStart + length + c.Objective().Within
-	tenants, jobs := []cell.TenantPolicy{c.Tenant}, c.ownJobs(headStart, length)
+	tenants, jobs := []tenancy.TenantPolicy{c.Tenant}, c.ownJobs(headStart, length)
 	own := len(jobs)
 	if crowd, ok := c.crowd(); ok {
 		tenants = append(tenants, crowd)
@@ -34,8 +35,8 @@ func (c *Case) BesideFlood() (Outcome, error) {
 }
 
 // crowd returns one tenant with the weights and reservations of all others; false without any.
-func (c *Case) crowd() (crowd cell.TenantPolicy, ok bool) {
-	crowd = cell.TenantPolicy{Tenant: "others", Epoch: 1}
+func (c *Case) crowd() (crowd tenancy.TenantPolicy, ok bool) {
+	crowd = tenancy.TenantPolicy{Tenant: "others", Epoch: 1}
 	if crowd.Tenant == c.Tenant.Tenant {
 		crowd.Tenant = "the-others"
 	}

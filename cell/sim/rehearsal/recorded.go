@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // BesideRecorded runs the recorded work twice: unchanged, and with the lane's work replaced by the
@@ -17,7 +18,7 @@ func (c *Case) BesideRecorded() (Outcome, error) {
 	length := period(c.JobTime, c.Load)
 	until := length + c.Objective().Within
 	jobs := c.recordedJobs(length)
-	tenants := []cell.TenantPolicy{c.Scene.Policy(c.Tenant.Tenant)}
+	tenants := []tenancy.TenantPolicy{c.Scene.Policy(c.Tenant.Tenant)}
 	seen := map[string]bool{string(c.Tenant.Tenant): true}
 	for _, j := range jobs {
 		if !seen[j.Tenant] {

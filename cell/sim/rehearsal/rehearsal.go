@@ -18,6 +18,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/sim/trace"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -35,7 +36,7 @@ type Case struct {
 	Scene  *scene.Scene
 	Work   *replay.Work
 	Slots  int
-	Tenant cell.TenantPolicy // the proposed policy
+	Tenant tenancy.TenantPolicy // the proposed policy
 	Class  cell.Class
 
 	// These are assumed. Assume fills in those that are 0.
@@ -56,7 +57,7 @@ type Outcome struct {
 }
 
 // Objective returns the lane's proposed SLO.
-func (c *Case) Objective() cell.Objective {
+func (c *Case) Objective() tenancy.Objective {
 	return c.Tenant.Terms.Objective(c.Class, c.Scene.Objectives)
 }
 
@@ -100,13 +101,13 @@ func (c *Case) ownJobs(from, length time.Duration) (jobs []sim.Job) {
 
 // run simulates until a time, and returns how each lane fared.
 func (c *Case) run(
-	tenants []cell.TenantPolicy, jobs []sim.Job, until time.Duration,
+	tenants []tenancy.TenantPolicy, jobs []sim.Job, until time.Duration,
 ) (map[cell.Lane]Outcome, error) {
 	file := policy.Default()
 	file.Sched, file.Organizations = c.Scene.Sched, c.Scene.Organizations
-	objectives := map[cell.Lane]cell.Objective{}
+	objectives := map[cell.Lane]tenancy.Objective{}
 	for _, p := range tenants {
-		known := func(o cell.OrganizationPolicy) bool { return o.Organization == p.Organization }
+		known := func(o tenancy.OrganizationPolicy) bool { return o.Organization == p.Organization }
 		if p.Groups = 0; !slices.ContainsFunc(file.Organizations, known) {
 			p.Organization = ""
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/sim/rehearsal"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func TestOutcomes(t *testing.T) {
@@ -27,7 +28,7 @@ func TestOutcomes(t *testing.T) {
 		"a neighbour lived on spare": {6, 0, 18, 10 * time.Second, "true [globex] true"},
 	} {
 		const from, to = 1e18, 1e18 + cell.Instant(time.Hour)
-		s := &scene.Scene{Sched: sched.DefaultConfig(), Objectives: cell.DefaultObjectives()}
+		s := &scene.Scene{Sched: sched.DefaultConfig(), Objectives: tenancy.DefaultObjectives()}
 		s.SetPolicy(s.Policy("globex"))
 		lane := &replay.Lane{ID: cell.Lane{Tenant: "globex", Class: cell.ClassBatch}}
 		x := &rehearsal.Case{

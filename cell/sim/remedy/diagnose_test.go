@@ -7,13 +7,14 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/scene"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func TestCatchingUpIsNotOnesOwnDoing(t *testing.T) {
 	o := &replay.Observed{}
 	lane := func(tenant string, asked float64) *replay.Lane {
 		l := &replay.Lane{ID: batch(tenant), Asked: asked}
-		l.Objective = cell.DefaultObjectives()[cell.ClassBatch.Index()]
+		l.Objective = tenancy.DefaultObjectives()[cell.ClassBatch.Index()]
 		o.Lanes = append(o.Lanes, l)
 		return l
 	}

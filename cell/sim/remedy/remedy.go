@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/scene"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Kind is a kind of mitigation. Among equally effective ones the first is recommended: a policy
@@ -61,8 +62,8 @@ type Remedy struct {
 	Outcome
 
 	Kind     Kind
-	Policies []cell.TenantPolicy // that are changed
-	Workers  int64               // that are added
+	Policies []tenancy.TenantPolicy // that are changed
+	Workers  int64                  // that are added
 	Helps    bool
 }
 
@@ -206,7 +207,7 @@ func (x *comparer) restrain() {
 	var caps []Remedy
 	for _, most := range slices.Compact([]int64{held * 3 / 4, held / 2, held / 4}) {
 		if p.RunningMax = most; most > 0 {
-			caps = append(caps, Remedy{Kind: RunningMax, Policies: []cell.TenantPolicy{p}})
+			caps = append(caps, Remedy{Kind: RunningMax, Policies: []tenancy.TenantPolicy{p}})
 		}
 	}
 	most := max(1, held)
@@ -215,11 +216,11 @@ func (x *comparer) restrain() {
 	}
 	// New slots alone may go to the neighbour, and a cap alone frees none before its jobs end.
 	p.RunningMax = most
-	x.choose(x.workers(Remedy{Kind: RunningMaxAndWorkers, Policies: []cell.TenantPolicy{p}})...)
+	x.choose(x.workers(Remedy{Kind: RunningMaxAndWorkers, Policies: []tenancy.TenantPolicy{p}})...)
 	p = x.Scene.Policy(x.Neighbour)
 	if limit := x.rate(p.Tenant, most); p.Limit == 0 || limit < p.Limit {
 		p.Limit = limit
-		x.choose(Remedy{Kind: Limit, Policies: []cell.TenantPolicy{p}})
+		x.choose(Remedy{Kind: Limit, Policies: []tenancy.TenantPolicy{p}})
 	}
 }
 
@@ -244,7 +245,7 @@ func (x *comparer) weight() Remedy {
 	} else {
 		p.Weight = min(max(cell.WeightDefault, p.Weight*factor), cell.WeightMax)
 	}
-	return Remedy{Kind: Weight, Policies: []cell.TenantPolicy{p}}
+	return Remedy{Kind: Weight, Policies: []tenancy.TenantPolicy{p}}
 }
 
 // reservation reserves the demand of the most affected tenants, up to the available slots.

@@ -20,6 +20,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/cell/sim/trace"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 
@@ -32,7 +33,7 @@ func batch(tenant string) cell.Lane {
 // sceneAt returns a cell of workers with four slots each.
 func sceneAt(now time.Duration, slots int64) *scene.Scene {
 	return &scene.Scene{
-		Time: start.Add(now), Sched: sched.DefaultConfig(), Objectives: cell.DefaultObjectives(),
+		Time: start.Add(now), Sched: sched.DefaultConfig(), Objectives: tenancy.DefaultObjectives(),
 		Workers: []scene.Workers{{
 			Operations: []cell.Operation{"op"}, Classes: [2]bool{true, true},
 			Count: slots / 4, Slots: slots,

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sched"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -121,7 +122,7 @@ func (t *trial) applyPolicies() error {
 		}
 	}
 	var err error
-	set := func(p cell.TenantPolicy) {
+	set := func(p tenancy.TenantPolicy) {
 		if t.uniform {
 			p.Groups = 0
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/scene"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Steps is how many equal steps a period is divided into.
@@ -31,7 +32,7 @@ type Observed struct {
 // Lane is the recorded history of one lane.
 type Lane struct {
 	ID        cell.Lane
-	Objective cell.Objective
+	Objective tenancy.Objective
 	Held      Series  // slots, on average
 	OnTime    Series  // jobs, by their start
 	Overdue   *Series // jobs, on average; nil when none was late

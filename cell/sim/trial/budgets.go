@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/trace"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 const (
@@ -66,7 +67,7 @@ func (b *budgetTrial) add(j job, end *flight.Event) {
 
 // delays simulates the jobs. It also describes what it could not test.
 func (b *budgetTrial) delays(
-	policies map[cell.TenantID]cell.TenantPolicy,
+	policies map[cell.TenantID]tenancy.TenantPolicy,
 ) (all []Delay, untried []string) {
 	if len(b.jobs) == 0 {
 		return nil, nil
@@ -84,7 +85,7 @@ func (b *budgetTrial) delays(
 	}
 	for _, id := range slices.Sorted(maps.Keys(byTenant)) {
 		if p, ok := policies[id]; ok && p.Organization == "" {
-			p = cell.TenantPolicy{Tenant: id, Weight: p.Weight, Epoch: 1}
+			p = tenancy.TenantPolicy{Tenant: id, Weight: p.Weight, Epoch: 1}
 			file.Tenants = append(file.Tenants, p)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/history/flight"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func TestBudgetsAreTried(t *testing.T) {
@@ -15,7 +16,7 @@ func TestBudgetsAreTried(t *testing.T) {
 	}
 	x := New(Config{
 		Budgets:  []cell.Budget{llm},
-		Policies: map[cell.TenantID]cell.TenantPolicy{"barred": {Budgets: cell.None}},
+		Policies: map[cell.TenantID]tenancy.TenantPolicy{"barred": {Budgets: tenancy.None}},
 	})
 	var recording flight.Builder
 	recording.Advance(flight.Position{Index: 1, At: cell.Instant(time.Hour)})

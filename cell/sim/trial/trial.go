@@ -16,6 +16,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/flight"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // Config holds the limits to try.
@@ -23,20 +24,20 @@ type Config struct {
 	// Jobs from From on are counted. Earlier ones use up quotas and fill backlogs all the same.
 	From cell.Instant
 	// Policies may leave out tenants without limits.
-	Policies map[cell.TenantID]cell.TenantPolicy
+	Policies map[cell.TenantID]tenancy.TenantPolicy
 	Zones    admit.Zones
 	Budgets  []cell.Budget
 }
 
 // WarmUp returns how long before a period the jobs of a tenant still matter to its limits.
-func WarmUp(p *cell.TenantPolicy) time.Duration {
+func WarmUp(p *tenancy.TenantPolicy) time.Duration {
 	const day, month = 25 * time.Hour, 32 * 24 * time.Hour
 	if p.BacklogJobsMax > 0 || p.BacklogBytesMax > 0 {
 		return month
 	}
 	longest := time.Hour
 	for _, q := range p.Quotas.List() {
-		longest = max(longest, [...]time.Duration{cell.PeriodDay: day, cell.PeriodMonth: month}[q.Per])
+		longest = max(longest, [...]time.Duration{tenancy.PeriodDay: day, tenancy.PeriodMonth: month}[q.Per])
 	}
 	return longest
 }
@@ -81,7 +82,7 @@ type Trial struct {
 type tenant struct {
 	Outcome
 
-	policy    cell.TenantPolicy
+	policy    tenancy.TenantPolicy
 	allowance *admit.Allowance
 	lanes     [2]lane
 }
@@ -151,14 +152,14 @@ func (t *Trial) tenant(id cell.TenantID) *tenant {
 		return x
 	}
 	p := t.cfg.Policies[id]
-	p.Terms.Set(cell.TermObserve, 0)
+	p.Terms.Set(tenancy.TermObserve, 0)
 	p.Quotas = enforced(p.Quotas)
-	for _, term := range []cell.Term{
-		cell.TermKeysMax, cell.TermResultBytesMax, cell.TermRequestRate, cell.TermDecodingBytesMax,
-		cell.TermCallsInFlightMax, cell.TermDeadlinePolicy, cell.TermSidelineJobsMax,
-		cell.TermOperationsMax,
+	for _, term := range []tenancy.Term{
+		tenancy.TermKeysMax, tenancy.TermResultBytesMax, tenancy.TermRequestRate, tenancy.TermDecodingBytesMax,
+		tenancy.TermCallsInFlightMax, tenancy.TermDeadlinePolicy, tenancy.TermSidelineJobsMax,
+		tenancy.TermOperationsMax,
 	} {
-		name := cell.AllTerms()[term-1].Name
+		name := tenancy.AllTerms()[term-1].Name
 		if p.Terms.Of(term) != 0 && !slices.Contains(t.untried, name) {
 			t.untried = append(t.untried, name)
 		}
@@ -168,13 +169,13 @@ func (t *Trial) tenant(id cell.TenantID) *tenant {
 	return x
 }
 
-func enforced(quotas cell.Quotas) cell.Quotas {
+func enforced(quotas tenancy.Quotas) tenancy.Quotas {
 	var texts []string
 	for _, q := range quotas.List() {
 		q.Observe = false
 		texts = append(texts, q.String())
 	}
-	return cell.Quotas(strings.Join(texts, " "))
+	return tenancy.Quotas(strings.Join(texts, " "))
 }
 
 func (t *Trial) arrive(x *tenant, l *lane, e *flight.Event) {

@@ -9,12 +9,13 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/flight"
 	"github.com/fairlead/fairlead/cell/sim/trial"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // A story has one event a second: + an arrival, r a retry, a digit the end of that job, ? a gap,
 // and | the beginning of the period. Each job is expected to cost 1, and costs 5.
 func TestTrial(t *testing.T) {
-	type policy = cell.TenantPolicy
+	type policy = tenancy.TenantPolicy
 	for name, c := range map[string]struct {
 		policy             policy
 		story              string

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/forward"
@@ -87,16 +88,16 @@ func (a admission) services(server *cellnode.Node) *gateway.Services {
 
 // termSource supplies the tenants' own limits. Until a role sets it, no tenant has any.
 type termSource struct {
-	lookup atomic.Pointer[func(cell.TenantID) cell.Terms]
+	lookup atomic.Pointer[func(cell.TenantID) tenancy.Terms]
 }
 
-func (s *termSource) set(of func(cell.TenantID) cell.Terms) { s.lookup.Store(&of) }
+func (s *termSource) set(of func(cell.TenantID) tenancy.Terms) { s.lookup.Store(&of) }
 
-func (s *termSource) get(tenant cell.TenantID) cell.Terms {
+func (s *termSource) get(tenant cell.TenantID) tenancy.Terms {
 	if of := s.lookup.Load(); of != nil {
 		return (*of)(tenant)
 	}
-	return cell.Terms{}
+	return tenancy.Terms{}
 }
 
 // newAdmission builds the limiters from the operator's validated limits. role is reported as the

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 	"github.com/fairlead/fairlead/dataplane/client"
@@ -41,13 +41,13 @@ func TestEveryTermIsCarried(t *testing.T) {
 	}
 	a, tenants := start()
 	want := map[string]int64{}
-	for _, info := range cell.AllTerms() {
+	for _, info := range tenancy.AllTerms() {
 		want[info.Name] = info.Max
 	}
 	if _, err := tenants.CreateTenant(t.Context(), &fairleadv1.CreateTenantRequest{Id: "birch", Terms: want}); err != nil {
 		t.Fatal(err)
 	}
-	for _, info := range cell.AllTerms() {
+	for _, info := range tenancy.AllTerms() {
 		if _, err := tenants.UpdateTenant(t.Context(), &fairleadv1.UpdateTenantRequest{Id: "acme", Terms: map[string]int64{info.Name: 1}}); err != nil {
 			t.Errorf("%s: %v", info.Name, err)
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
 	"github.com/fairlead/fairlead/control/consensus"
@@ -147,7 +148,7 @@ func crowdedCell(t *testing.T, tenants int) *metrics.Cell {
 	check(t, group.current().Ready(t.Context()))
 	t.Cleanup(func() { server.Close(); group.Close() })
 	check(t, server.Lead(group))
-	policies := make([]cell.TenantPolicy, tenants)
+	policies := make([]tenancy.TenantPolicy, tenants)
 	for i := range policies {
 		policies[i].Tenant = cell.TenantID(fmt.Sprint("crowd-", i))
 		policies[i].Weight = cell.WeightDefault

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim/remedy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -79,7 +80,7 @@ func update(m *pb.Remedy, id cell.TenantID, flag string, value any) *pb.UpdateTe
 	return u
 }
 
-func (f *Findings) reserve(m *pb.Remedy, policies []cell.TenantPolicy) {
+func (f *Findings) reserve(m *pb.Remedy, policies []tenancy.TenantPolicy) {
 	class, sum := f.Affected[0].ID.Class, cell.Rate(0)
 	var names []string
 	for _, p := range policies {

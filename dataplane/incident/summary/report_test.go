@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -37,7 +38,7 @@ func TestTheLaneThatHeldTheSlotsIsExplained(t *testing.T) {
 	lane := func(tenant cell.TenantID, run time.Duration, held float32) *replay.Lane {
 		return &replay.Lane{
 			ID: cell.Lane{Tenant: tenant}, Run: run, Held: replay.Series{held},
-			Objective: cell.Objective{Within: time.Minute}, Overdue: &replay.Series{1},
+			Objective: tenancy.Objective{Within: time.Minute}, Overdue: &replay.Series{1},
 			FirstLate: began, LastLate: began,
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config/setting"
 )
 
@@ -40,7 +41,7 @@ func (m MeasureLimits) Config() measure.Config {
 	cfg := measure.DefaultConfig()
 	cfg.Off, cfg.Period, cfg.DetailBytes = !m.Measures, m.ObjectivePeriod, int64(m.MeasureDetailBytes)
 	for i, text := range []string{m.ObjectiveInteractive, m.ObjectiveBatch} {
-		o, _ := cell.ParseObjective("", text)
+		o, _ := tenancy.ParseObjective("", text)
 		cfg.Objectives[i] = cmp.Or(o, cfg.Objectives[i])
 	}
 	return cfg
@@ -51,7 +52,7 @@ func (m MeasureLimits) check(c *limitCheck) {
 	within(c, "objective-period", m.ObjectivePeriod, measure.PeriodMin, measure.PeriodMax,
 		"give a duration such as 1h")
 	for i, text := range []string{m.ObjectiveInteractive, m.ObjectiveBatch} {
-		_, err := cell.ParseObjective("objective-"+cell.Classes()[i].String(), text)
+		_, err := tenancy.ParseObjective("objective-"+cell.Classes()[i].String(), text)
 		if fault, ok := errors.AsType[*cell.FieldError](err); ok {
 			c.fault(fault.Field, fault.Remedy, "%s", fault.Problem)
 		}

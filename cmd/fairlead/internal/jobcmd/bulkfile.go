@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
@@ -374,7 +374,7 @@ func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection
 
 // retryable reports whether a rejected job may be accepted later without a change.
 func retryable(r *fairleadv1.Rejection) bool {
-	if r.GetLimit() == cell.LimitQuota.String() {
+	if r.GetLimit() == tenancy.LimitQuota.String() {
 		return false // a quota may take hours to reset
 	}
 	return r.GetRetryAfter().AsDuration() > 0 || r.GetReason() == rejection.ReasonNotApplied ||

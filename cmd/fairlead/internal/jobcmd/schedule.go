@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -552,8 +553,8 @@ func backfill(ctx context.Context, a *cli.App, s *cli.Session, id string, f back
 		return err
 	}
 	zone := zoneOf(x.GetSpec())
-	start, badStart := parseScheduleTime("--from", cmp.Or(f.from, cell.None), zone, a.Now())
-	end, badEnd := parseScheduleEnd("--to", cmp.Or(f.to, cell.None), zone, a.Now())
+	start, badStart := parseScheduleTime("--from", cmp.Or(f.from, tenancy.None), zone, a.Now())
+	end, badEnd := parseScheduleEnd("--to", cmp.Or(f.to, tenancy.None), zone, a.Now())
 	if err := errors.Join(badStart, badEnd); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 )
@@ -28,15 +29,15 @@ func everyExpression(cmd *cobra.Command, current string) (string, error) {
 	value := func(flag string) string { return cmd.Flags().Lookup(flag).Value.String() }
 	parts, given := everyParts(current), cmd.Flags().Changed
 	_, notClock := time.Parse("15:04", value("at"))
-	retimes := parts["every"] != "" && (notClock == nil || value("at") == cell.None)
+	retimes := parts["every"] != "" && (notClock == nil || value("at") == tenancy.None)
 	if !given("every") && !given("on") && !retimes {
 		return "", nil
 	}
-	if value("at") == cell.None {
+	if value("at") == tenancy.None {
 		delete(parts, "on")
 	}
 	for _, flag := range []string{"every", "on", "at"} {
-		if value(flag) == cell.None && flag != "every" {
+		if value(flag) == tenancy.None && flag != "every" {
 			delete(parts, flag)
 		} else if given(flag) {
 			parts[flag] = value(flag)

@@ -19,6 +19,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/schedule"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -91,7 +92,7 @@ func parsePolicyName(field, text string, names []string) (int, error) {
 func parseScheduleDuration(field, text string) (*durationpb.Duration, error) {
 	d, err := cell.ParseDuration(text)
 	switch {
-	case text == cell.None || err == nil && d == 0:
+	case text == tenancy.None || err == nil && d == 0:
 		return nil, nil
 	case err != nil || d < 0:
 		return nil, &cell.FieldError{
@@ -105,7 +106,7 @@ func parseScheduleDuration(field, text string) (*durationpb.Duration, error) {
 func parseScheduleTime(
 	field, text string, zone *time.Location, now time.Time,
 ) (*timestamppb.Timestamp, error) {
-	if text == cell.None {
+	if text == tenancy.None {
 		return nil, nil
 	}
 	if date, err := time.Parse(time.DateOnly, text); err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -80,7 +81,7 @@ func usagePairs(u *fairleadv1.GetUsageResponse, operation string) []output.Pair 
 }
 
 func overflows(l *fairleadv1.LimitUsage) bool {
-	return l.GetLeft() == 0 && l.GetAction() == cell.FormOverflow.Format(cell.OverflowSideline)
+	return l.GetLeft() == 0 && l.GetAction() == tenancy.FormOverflow.Format(tenancy.OverflowSideline)
 }
 
 func quotaExhausted(l *fairleadv1.LimitUsage) bool {
@@ -109,14 +110,14 @@ func printLimitUsage(p *output.Printer, u *fairleadv1.GetUsageResponse) error {
 	for _, l := range u.GetLimits() {
 		amount := cli.Decimal
 		switch l.GetUnit() {
-		case cell.QuotaBytes.String():
+		case tenancy.QuotaBytes.String():
 			amount = output.Bytes
-		case cell.QuotaCost.String():
+		case tenancy.QuotaCost.String():
 			amount = cli.UnitOf(u.GetCostUnit()).Text
 		}
 		detail, resets, note := l.GetQuota(), "", ""
 		if l.GetRate() > 0 {
-			detail = amount(l.GetRate()) + " " + cell.PerSeconds(l.GetRateSeconds())
+			detail = amount(l.GetRate()) + " " + tenancy.PerSeconds(l.GetRateSeconds())
 		}
 		if d := l.GetResetTime().AsTime().Sub(u.GetTime().AsTime()); d > 0 {
 			resets = output.Duration(d)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/measure"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/problem"
@@ -129,7 +130,7 @@ func WorstFirst(a, b *pb.ObjectiveStatus) int { return rank(a).Compare(rank(b)) 
 func rank(o *pb.ObjectiveStatus) measure.Rank {
 	s := measure.Standing{
 		Lane:      cell.Lane{Tenant: cell.TenantID(o.GetTenant()), Class: cell.Class(o.GetClass())},
-		Objective: cell.Objective{Within: o.GetWithin().AsDuration()},
+		Objective: tenancy.Objective{Within: o.GetWithin().AsDuration()},
 		Now:       measure.Attainment{Broken: o.GetNow().GetBroken(), Late: o.GetNow().GetLate()},
 		Period:    measure.Attainment{Late: o.GetPeriod().GetLate()},
 		Longest:   o.GetLongestWait().AsDuration(),
@@ -208,7 +209,7 @@ func workRow(class pb.Class, w *pb.WorkMeasures) []string {
 
 func objective(o *pb.ObjectiveStatus) string {
 	ppm := int64(math.Round(o.GetPercent() * 1e4))
-	text := cell.Objective{PPM: ppm, Within: o.GetWithin().AsDuration()}.String()
+	text := tenancy.Objective{PPM: ppm, Within: o.GetWithin().AsDuration()}.String()
 	return strings.Replace(text, ",", " in ", 1)
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/allocate"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // WithPolicy returns an input whose tenants have a policy's settings for the given classes, with
@@ -23,7 +24,7 @@ func WithPolicy(f policy.File, classes []cell.Class, demands Input) Input {
 			})
 		}
 	}
-	policies := make(map[string]cell.TenantPolicy, len(f.Tenants))
+	policies := make(map[string]tenancy.TenantPolicy, len(f.Tenants))
 	for _, t := range f.Tenants {
 		policies[string(t.Tenant)] = t
 	}

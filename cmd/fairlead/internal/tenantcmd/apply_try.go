@@ -7,21 +7,22 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // proposal holds the settings that would be in effect if a manifest were applied.
 type proposal struct {
-	tenants map[cell.TenantID]cell.TenantPolicy
-	plans   map[cell.PlanID]cell.TenantPolicy
+	tenants map[cell.TenantID]tenancy.TenantPolicy
+	plans   map[tenancy.PlanID]tenancy.TenantPolicy
 	objects []policy.Object // of the manifest
 }
 
 // proposed asks the control plane for a dry run of the files.
 func proposed(ctx context.Context, a *cli.App, s *cli.Session, paths ...string) (proposal, error) {
 	p := proposal{
-		tenants: map[cell.TenantID]cell.TenantPolicy{}, plans: map[cell.PlanID]cell.TenantPolicy{},
+		tenants: map[cell.TenantID]tenancy.TenantPolicy{}, plans: map[tenancy.PlanID]tenancy.TenantPolicy{},
 	}
 	var m policy.Manifest
 	var err error
@@ -37,7 +38,7 @@ func proposed(ctx context.Context, a *cli.App, s *cli.Session, paths ...string) 
 		return p, err
 	}
 	for _, group := range resp.GetPolicies() {
-		values, _, err := cell.AllSettings.Parse(group.GetSettings())
+		values, _, err := tenancy.AllSettings.Parse(group.GetSettings())
 		if err != nil {
 			return p, err
 		}
@@ -49,14 +50,14 @@ func proposed(ctx context.Context, a *cli.App, s *cli.Session, paths ...string) 
 	if err := p.addExistingPlans(ctx, s); err != nil {
 		return p, err
 	}
-	names := cell.AllSettings.Names()
+	names := tenancy.AllSettings.Names()
 	p.objects = m.Objects
 	for _, o := range m.Objects {
 		if o.Kind != policy.KindPlan {
 			continue
 		}
 		maps.DeleteFunc(o.Fields, func(name, _ string) bool { return !slices.Contains(names, name) })
-		if p.plans[cell.PlanID(o.ID)], _, err = cell.AllSettings.Parse(o.Fields); err != nil {
+		if p.plans[tenancy.PlanID(o.ID)], _, err = tenancy.AllSettings.Parse(o.Fields); err != nil {
 			return p, err
 		}
 	}
@@ -71,7 +72,7 @@ func (p proposal) addExistingPlans(ctx context.Context, s *cli.Session) error {
 			return err
 		}
 		for _, plan := range resp.GetPlans() {
-			p.plans[cell.PlanID(plan.GetId())], _, err = cell.AllSettings.Parse(plan.GetSettings())
+			p.plans[tenancy.PlanID(plan.GetId())], _, err = tenancy.AllSettings.Parse(plan.GetSettings())
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -26,7 +27,7 @@ func declaredOwners(m policy.Manifest) map[policy.ScheduleOwner]bool {
 	declared := map[policy.ScheduleOwner]bool{}
 	for _, o := range m.Objects {
 		if o.Kind == policy.KindPlan {
-			declared[policy.ScheduleOwner{Plan: cell.PlanID(o.ID)}] = true
+			declared[policy.ScheduleOwner{Plan: tenancy.PlanID(o.ID)}] = true
 		}
 		if o.Kind == policy.KindTenant {
 			declared[policy.ScheduleOwner{Tenant: cell.TenantID(o.ID)}] = true
@@ -94,7 +95,7 @@ func addActiveSchedules(ids map[policy.ScheduleOwner][]string, t *fairleadv1.Ten
 	for _, x := range t.GetSchedules() {
 		owner, id := tenant, strings.TrimPrefix(x.GetId(), cell.PlanSchedulePrefix)
 		if x.GetPlan() != "" {
-			owner = policy.ScheduleOwner{Plan: cell.PlanID(x.GetPlan())}
+			owner = policy.ScheduleOwner{Plan: tenancy.PlanID(x.GetPlan())}
 		}
 		if !x.GetPaused() && !slices.Contains(ids[owner], id) {
 			ids[owner] = append(ids[owner], id)

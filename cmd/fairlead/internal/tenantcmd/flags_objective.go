@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
@@ -33,7 +34,7 @@ func (f *objectiveFlag) terms() (map[string]int64, error) {
 			}
 		}
 		class, badClass := cell.ParseClass(flag, name)
-		o, badObjective := cell.ParseObjective(flag, value)
+		o, badObjective := tenancy.ParseObjective(flag, value)
 		if err := errors.Join(badClass, badObjective); err != nil {
 			return nil, err
 		}
@@ -52,17 +53,17 @@ func (f *objectiveFlag) terms() (map[string]int64, error) {
 }
 
 func objectiveTermNames(c cell.Class) (ppm, millis string) {
-	p, m := cell.ObjectiveTerms(c)
-	return cell.AllTerms()[p-1].Name, cell.AllTerms()[m-1].Name
+	p, m := tenancy.ObjectiveTerms(c)
+	return tenancy.AllTerms()[p-1].Name, tenancy.AllTerms()[m-1].Name
 }
 
 // objectivePairs describes the SLOs that a tenant has set, or those of all classes.
 func objectivePairs(named map[string]int64, all bool) []output.Pair {
-	changes, _ := cell.ParseTerms("terms", named) // ignore terms from a later release
-	terms := changes.Onto(cell.Terms{})
+	changes, _ := tenancy.ParseTerms("terms", named) // ignore terms from a later release
+	terms := changes.Onto(tenancy.Terms{})
 	var parts []string
 	for _, c := range cell.Classes() {
-		if o := terms.Objective(c, [2]cell.Objective{}); all || o != (cell.Objective{}) {
+		if o := terms.Objective(c, [2]tenancy.Objective{}); all || o != (tenancy.Objective{}) {
 			parts = append(parts, fmt.Sprintf("%v=%v", c, o))
 		}
 	}

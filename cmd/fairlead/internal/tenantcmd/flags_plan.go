@@ -11,17 +11,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
 // settingFlag returns the name of a setting's flag, and the class if one flag covers both classes.
-func settingFlag(s cell.Setting) (flag, class string) {
-	if s == cell.SettingQuotas {
+func settingFlag(s tenancy.Setting) (flag, class string) {
+	if s == tenancy.SettingQuotas {
 		return "quota", ""
 	}
-	if s == cell.SettingLimit {
+	if s == tenancy.SettingLimit {
 		return "compute-limit", ""
 	}
 	flag, class, _ = strings.Cut(strings.ReplaceAll(s.String(), "_", "-"), ".")
@@ -47,7 +48,7 @@ func (v *repeatedValue) Set(s string) error {
 
 func addSettingFlags(cmd *cobra.Command) settingFlags {
 	f := make(settingFlags)
-	for s := range cell.AllSettings.Each() {
+	for s := range tenancy.AllSettings.Each() {
 		if name, _ := settingFlag(s); f[name] == nil {
 			f[name] = new(repeatedValue)
 			cmd.Flags().Var(f[name], name, s.Help())
@@ -58,13 +59,13 @@ func addSettingFlags(cmd *cobra.Command) settingFlags {
 
 // given returns the values of the flags that were given, keyed by setting name.
 func (f settingFlags) given() (map[string]string, error) {
-	p := cell.BasePolicy()
-	var given cell.Settings
+	p := tenancy.BasePolicy()
+	var given tenancy.Settings
 	var errs []error
-	for s := range cell.AllSettings.Each() {
+	for s := range tenancy.AllSettings.Each() {
 		name, class := settingFlag(s)
 		text, ok := f[name].String(), len(*f[name]) > 0
-		if ok && class != "" && text != cell.None && text != "0" {
+		if ok && class != "" && text != tenancy.None && text != "0" {
 			values, err := byClass("--"+name, strings.Join(*f[name], ","))
 			if err != nil {
 				return nil, err
@@ -108,14 +109,14 @@ func (f *memberFlags) addPlan(cmd *cobra.Command) {
 	if cmd.Name() == "update" {
 		cmd.Flags().StringSliceVar(&f.inherit, "inherit", nil,
 			"remove the overrides of these `settings`, such as weight,limit, or all")
-		cli.CompleteFlag(cmd, "inherit", cli.CompleteWords(append(cell.AllSettings.Names(), "all")...))
+		cli.CompleteFlag(cmd, "inherit", cli.CompleteWords(append(tenancy.AllSettings.Names(), "all")...))
 	}
 }
 
 // overrides lists the settings whose flags were given, because a create request cannot distinguish
 // 0 from unset. SLOs are terms, so they do not have this problem.
 func (f *shareFlags) overrides(cmd *cobra.Command) (names []string) {
-	for s := range cell.AllSettings.Each() {
+	for s := range tenancy.AllSettings.Each() {
 		flag, class := settingFlag(s)
 		reserves := flag == "reservation" && f.reservation.Get(class) != nil
 		if f.plan != "" && cmd.Flags().Changed(flag) && (class == "" || reserves) {

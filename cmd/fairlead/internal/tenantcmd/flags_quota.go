@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -22,7 +22,7 @@ func (f *quotaFlag) add(cmd *cobra.Command) {
 }
 
 func (f *quotaFlag) check() error {
-	quotas, err := cell.ParseQuotas("--quota", f.given().GetQuotas())
+	quotas, err := tenancy.ParseQuotas("--quota", f.given().GetQuotas())
 	return cmp.Or(err, timezone.Check("--quota", quotas))
 }
 

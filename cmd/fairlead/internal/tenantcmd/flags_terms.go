@@ -9,54 +9,54 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 )
 
 // termFlags has a flag for each tenant term, generated from the table of terms.
 type termFlags struct {
-	counts [len(cell.TermValues{})]int64
-	sizes  [len(cell.TermValues{})]cli.SizeValue
-	texts  [len(cell.TermValues{})]string
+	counts [len(tenancy.TermValues{})]int64
+	sizes  [len(tenancy.TermValues{})]cli.SizeValue
+	texts  [len(tenancy.TermValues{})]string
 
 	objective objectiveFlag
 }
 
 // flagTerms returns the terms that have a flag of their own.
-func flagTerms() []cell.TermInfo {
-	all := cell.AllTerms()
-	return slices.DeleteFunc(all[:], func(t cell.TermInfo) bool { return t.Term.Partial() })
+func flagTerms() []tenancy.TermInfo {
+	all := tenancy.AllTerms()
+	return slices.DeleteFunc(all[:], func(t tenancy.TermInfo) bool { return t.Term.Partial() })
 }
 
 // termFlag returns the name of a term's flag.
-func termFlag(info cell.TermInfo) string { return strings.ReplaceAll(info.Name, "_", "-") }
+func termFlag(info tenancy.TermInfo) string { return strings.ReplaceAll(info.Name, "_", "-") }
 
 func (f *termFlags) add(cmd *cobra.Command) {
 	f.objective.add(cmd)
 	for i, info := range flagTerms() {
 		name := termFlag(info)
-		if info.Term == cell.TermSubmitRate {
+		if info.Term == tenancy.TermSubmitRate {
 			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help+", and 0 removes the limit")
 			continue
 		}
 		switch info.Form {
-		case cell.FormCost, cell.FormOverflow, cell.FormDeadline, cell.FormLimits, cell.FormSeconds:
+		case tenancy.FormCost, tenancy.FormOverflow, tenancy.FormDeadline, tenancy.FormLimits, tenancy.FormSeconds:
 			cmd.Flags().StringVar(&f.texts[i], name, "", info.Help)
-		case cell.FormBytes:
+		case tenancy.FormBytes:
 			cmd.Flags().Var(&f.sizes[i], name, info.Help+", such as 512KiB; 0 uses the server's default")
-		case cell.FormCount:
+		case tenancy.FormCount:
 			cmd.Flags().Int64Var(&f.counts[i], name, 0, info.Help+"; 0 uses the server's default")
 		}
 	}
 }
 
 // value returns the terms that a flag sets.
-func (f *termFlags) value(i int, info cell.TermInfo) (cell.Terms, error) {
+func (f *termFlags) value(i int, info tenancy.TermInfo) (tenancy.Terms, error) {
 	text := cmp.Or(f.texts[i], cli.Decimal(f.counts[i]+f.sizes[i].Bytes))
-	var terms cell.Terms
-	if info.Term == cell.TermSubmitRate {
-		rate, err := cell.ParseSubmitRate("--"+termFlag(info), text)
+	var terms tenancy.Terms
+	if info.Term == tenancy.TermSubmitRate {
+		rate, err := tenancy.ParseSubmitRate("--"+termFlag(info), text)
 		terms.SetSubmitRate(rate)
 		return terms, err
 	}
@@ -113,7 +113,7 @@ func termPairs(terms map[string]int64, all bool) []output.Pair {
 		value := termText(terms, info)
 		if n == 0 {
 			value = "default"
-		} else if info.Form == cell.FormBytes {
+		} else if info.Form == tenancy.FormBytes {
 			value = output.Bytes(n)
 		}
 		name := strings.ReplaceAll(info.Name, "_", " ")
@@ -125,8 +125,8 @@ func termPairs(terms map[string]int64, all bool) []output.Pair {
 // termsText formats a tenant's terms for one table column.
 func termsText(terms map[string]int64) string {
 	var parts []string
-	for _, info := range cell.AllTerms() {
-		if terms[info.Name] != 0 && info.Term != cell.TermSubmitRateSeconds {
+	for _, info := range tenancy.AllTerms() {
+		if terms[info.Name] != 0 && info.Term != tenancy.TermSubmitRateSeconds {
 			parts = append(parts, info.Name+"="+termText(terms, info))
 		}
 	}
@@ -134,10 +134,10 @@ func termsText(terms map[string]int64) string {
 }
 
 // termText formats one of a tenant's terms. A rate limit includes its period.
-func termText(terms map[string]int64, info cell.TermInfo) string {
-	if info.Term != cell.TermSubmitRate {
+func termText(terms map[string]int64, info tenancy.TermInfo) string {
+	if info.Term != tenancy.TermSubmitRate {
 		return info.Format(terms[info.Name])
 	}
-	period := cell.AllTerms()[cell.TermSubmitRateSeconds-1]
-	return cell.SubmitRate{Jobs: terms[info.Name], Seconds: terms[period.Name]}.String()
+	period := tenancy.AllTerms()[tenancy.TermSubmitRateSeconds-1]
+	return tenancy.SubmitRate{Jobs: terms[info.Name], Seconds: terms[period.Name]}.String()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -181,13 +182,13 @@ func plansView(a *cli.App) output.View[*fairleadv1.Plan] {
 			for _, row := range settingRows(p.GetSettings()) {
 				all = append(all, strings.Join(row, "="))
 			}
-			value := func(s cell.Setting) string {
-				return output.Safe(cmp.Or(p.GetSettings()[s.String()], cell.None))
+			value := func(s tenancy.Setting) string {
+				return output.Safe(cmp.Or(p.GetSettings()[s.String()], tenancy.None))
 			}
 			return []string{
 				output.Safe(p.GetId()), output.Cut(output.Safe(p.GetDisplayName()), 40),
 				defaultText(p), cli.Decimal(p.GetTenants()), cli.Decimal(p.GetOrganizations()),
-				value(cell.SettingWeight), value(cell.TermSubmitRate.Setting()),
+				value(tenancy.SettingWeight), value(tenancy.TermSubmitRate.Setting()),
 				output.Age(a.Now(), p.GetUpdateTime()), strings.Join(all, " "),
 			}
 		},

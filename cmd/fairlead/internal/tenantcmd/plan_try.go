@@ -15,6 +15,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/sim/trial"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -101,7 +102,7 @@ func tryPlans(
 	if err != nil {
 		return nil, err
 	}
-	policies, err := triedPolicies(proposal, cell.PlanID(f.plan))
+	policies, err := triedPolicies(proposal, tenancy.PlanID(f.plan))
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +123,7 @@ func tryPlans(
 
 // triedPolicies returns the policy that each tenant would have with the files applied, or with only
 // the given plan.
-func triedPolicies(p proposal, only cell.PlanID) (map[cell.TenantID]cell.TenantPolicy, error) {
+func triedPolicies(p proposal, only tenancy.PlanID) (map[cell.TenantID]tenancy.TenantPolicy, error) {
 	if only == "" {
 		return p.tenants, nil
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
@@ -34,7 +34,7 @@ Billing and cost reports do not change. It needs an API key with the scope admin
 		Args: cli.Arguments(false, "TENANT"), ValidArgsFunction: a.CompleteOne(cli.TenantNames),
 		PreRunE: func(cmd *cobra.Command, args []string) error {
 			req.Id, req.Operation = args[0], cli.IfSet(cmd, "operation", operation)
-			if _, err := cell.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation); err != nil {
+			if _, err := tenancy.ParseQuotaFilter(req.GetUnit(), req.GetPer(), req.Operation); err != nil {
 				return err
 			}
 			return cli.CheckTenant("TENANT", args[0])

@@ -15,6 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/sim"
 	"github.com/fairlead/fairlead/cell/sim/rehearsal"
 	"github.com/fairlead/fairlead/cell/sim/replay"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/contractview"
@@ -98,19 +99,19 @@ func readLastHour(ctx context.Context, s *cli.Session, p *cli.Progress) (*rehear
 }
 
 // quotedPolicy converts a tenant to the scheduler's policy, with some terms replaced.
-func quotedPolicy(t *pb.Tenant, terms map[string]int64) cell.TenantPolicy {
+func quotedPolicy(t *pb.Tenant, terms map[string]int64) tenancy.TenantPolicy {
 	rate := func(units float64) cell.Rate { return cell.Rate(math.Round(units * cell.Unit)) }
 	weight, _ := cell.ParseWeight("", t.GetWeight()) // the server has validated all of these
-	own, _ := cell.ParseTerms("", t.GetTerms())
-	changes, _ := cell.ParseTerms("", terms)
+	own, _ := tenancy.ParseTerms("", t.GetTerms())
+	changes, _ := tenancy.ParseTerms("", terms)
 	credit, starts := t.GetCredit(), t.GetStarts()
-	return cell.TenantPolicy{
+	return tenancy.TenantPolicy{
 		Tenant: cell.TenantID(t.GetId()), Organization: cell.OrganizationID(t.GetOrganization()),
 		Weight: weight, Limit: rate(t.GetLimit()), RunningMax: t.GetRunningMax(), Epoch: 1,
 		Reservation: [2]cell.Rate{rate(t.GetReservationInteractive()), rate(t.GetReservationBatch())},
-		Starts:      cell.StartRate{Jobs: starts.GetJobs(), Per: starts.GetPer().AsDuration()},
-		Terms:       changes.Onto(own.Onto(cell.Terms{})),
-		Credit: cell.Credit{
+		Starts:      tenancy.StartRate{Jobs: starts.GetJobs(), Per: starts.GetPer().AsDuration()},
+		Terms:       changes.Onto(own.Onto(tenancy.Terms{})),
+		Credit: tenancy.Credit{
 			Max: cell.Cost(rate(credit.GetMax())), Refill: rate(credit.GetRefill()),
 			Extra: rate(credit.GetExtra()),
 		},

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -69,19 +70,19 @@ func (f *tenantFlags) add(cmd *cobra.Command, updates bool) {
 		"maximum size of the backlog per class, such as 64MiB; 0 uses the cell's default")
 	f.terms.add(cmd)
 	f.quotas.add(cmd)
-	flags.Var(&f.budgets, "budgets", cell.SettingBudgets.Help())
-	flags.StringVar(&f.timeZone, "time-zone", "", cell.SettingTimeZone.Help())
+	flags.Var(&f.budgets, "budgets", tenancy.SettingBudgets.Help())
+	flags.StringVar(&f.timeZone, "time-zone", "", tenancy.SettingTimeZone.Help())
 	f.placement.add(cmd, updates)
 }
 
 // check returns all errors that can be found without a server.
 func (f *tenantFlags) check() error {
 	errs := []error{f.shareFlags.check(), f.placement.check(), f.terms.check(), f.quotas.check()}
-	if f.timeZone != cell.None {
+	if f.timeZone != tenancy.None {
 		errs = append(errs, timezone.CheckName("--time-zone", f.timeZone))
 	}
 	if len(f.budgets) > 0 {
-		_, err := cell.ParseBudgetList("--budgets", f.budgets.String())
+		_, err := tenancy.ParseBudgetList("--budgets", f.budgets.String())
 		errs = append(errs, err)
 	}
 	if f.organization != "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/leader"
+	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
@@ -75,7 +76,7 @@ Requires an API key with the operate or admin scope.`,
 				return err
 			}
 			// Both class enums use the same numbers.
-			p := cell.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(part.operation)}
+			p := tenancy.Pause{Class: cell.Class(req.GetClass()), Operation: cell.Operation(part.operation)}
 			a.Hintf("%s", leader.ResumeCommand(cell.TenantID(args[0]), p))
 			return nil
 		}),

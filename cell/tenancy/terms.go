@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"encoding/binary"
@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Term is a tenant limit that consists of a single number. Logs, snapshots, the API, the policy
@@ -71,53 +73,53 @@ const submitJobsMax = 1e9
 func AllTerms() [termsEnd - 1]TermInfo {
 	all := [termsEnd - 1]TermInfo{
 		{
-			TermKeysMax, "keys_max", termCountMax, FormCount, Level2,
+			TermKeysMax, "keys_max", termCountMax, FormCount, cell.Level2,
 			"maximum number of idempotency keys in each class",
 		},
 		{
-			TermEndedJobsMax, "ended_jobs_max", termCountMax, FormCount, Level2,
+			TermEndedJobsMax, "ended_jobs_max", termCountMax, FormCount, cell.Level2,
 			"maximum number of finished jobs kept in each class",
 		},
 		{
-			TermEndedBytesMax, "ended_bytes_max", termCountMax, FormBytes, Level2,
+			TermEndedBytesMax, "ended_bytes_max", termCountMax, FormBytes, cell.Level2,
 			"maximum size of the finished jobs kept in each class",
 		},
 		{
-			TermPayloadBytesMax, "payload_bytes_max", 1 << 20, FormBytes, Level2,
+			TermPayloadBytesMax, "payload_bytes_max", 1 << 20, FormBytes, cell.Level2,
 			"maximum size of a job's payload, overriding the cell's limit",
 		},
 		{
-			TermResultBytesMax, "result_bytes_max", 1 << 20, FormBytes, Level2,
+			TermResultBytesMax, "result_bytes_max", 1 << 20, FormBytes, cell.Level2,
 			"maximum size of a job's result, overriding the cell's limit",
 		},
 		{
-			TermRequestRate, "request_rate", termCountMax, FormCount, Level2,
+			TermRequestRate, "request_rate", termCountMax, FormCount, cell.Level2,
 			"API rate limit in request units per second: a simple call costs 1, a list 50",
 		},
 		{
-			TermRequestBurst, "request_burst", termCountMax, FormCount, Level2,
+			TermRequestBurst, "request_burst", termCountMax, FormCount, cell.Level2,
 			"API burst in request units; defaults to twice request_rate",
 		},
 		{
-			TermDecodingBytesMax, "decoding_bytes_max", termCountMax, FormBytes, Level2,
+			TermDecodingBytesMax, "decoding_bytes_max", termCountMax, FormBytes, cell.Level2,
 			"maximum size of the requests being decoded at a time",
 		},
 		{
-			TermInteractiveObjectivePPM, "interactive_objective_ppm", million, FormCount, Level4,
+			TermInteractiveObjectivePPM, "interactive_objective_ppm", million, FormCount, cell.Level4,
 			"interactive SLO: jobs per million that should start on time",
 		},
 		{
 			TermInteractiveObjectiveMillis, "interactive_objective_ms",
-			ObjectiveWithinMax.Milliseconds(), FormCount, Level4,
+			ObjectiveWithinMax.Milliseconds(), FormCount, cell.Level4,
 			"interactive SLO: target wait in milliseconds",
 		},
 		{
-			TermBatchObjectivePPM, "batch_objective_ppm", million, FormCount, Level4,
+			TermBatchObjectivePPM, "batch_objective_ppm", million, FormCount, cell.Level4,
 			"batch SLO: jobs per million that should start on time",
 		},
 		{
 			TermBatchObjectiveMillis, "batch_objective_ms",
-			ObjectiveWithinMax.Milliseconds(), FormCount, Level4,
+			ObjectiveWithinMax.Milliseconds(), FormCount, cell.Level4,
 			"batch SLO: target wait in milliseconds",
 		},
 	}
@@ -130,66 +132,66 @@ func AllTerms() [termsEnd - 1]TermInfo {
 func submissionTerms() [termsEnd - TermSubmitRate]TermInfo {
 	return [...]TermInfo{
 		{
-			TermSubmitRate, "submit_rate", submitJobsMax, FormCount, Level4,
+			TermSubmitRate, "submit_rate", submitJobsMax, FormCount, cell.Level4,
 			"rate limit in submitted jobs, such as 10/s or 100/m; a plain number is per second",
 		},
 		{
-			TermSubmitBurst, "submit_burst", submitJobsMax, FormCount, Level4,
+			TermSubmitBurst, "submit_burst", submitJobsMax, FormCount, cell.Level4,
 			"burst of submitted jobs; defaults to two seconds of submit_rate",
 		},
 		{
-			TermSubmitCostRate, "submit_cost_rate", int64(RateMax), FormCost, Level4,
+			TermSubmitCostRate, "submit_cost_rate", int64(cell.RateMax), FormCost, cell.Level4,
 			"rate limit in units of expected cost submitted per second",
 		},
 		{
-			TermSubmitCostBurst, "submit_cost_burst", int64(CreditMax), FormCost, Level4,
+			TermSubmitCostBurst, "submit_cost_burst", int64(CreditMax), FormCost, cell.Level4,
 			"burst in units of expected cost; defaults to twice the cost rate",
 		},
 		{
-			TermCallsInFlightMax, "calls_in_flight_max", million, FormCount, Level4,
+			TermCallsInFlightMax, "calls_in_flight_max", million, FormCount, cell.Level4,
 			"maximum number of API calls in flight",
 		},
 		{
-			TermOverflow, "overflow", OverflowSideline, FormOverflow, Level4,
+			TermOverflow, "overflow", OverflowSideline, FormOverflow, cell.Level4,
 			"action for a job over a rate limit or quota: refuse it, or sideline it to the " +
 				"overflow queue",
 		},
 		{
-			TermDeadlinePolicy, "deadline_policy", DeadlineRefuse, FormDeadline, Level4,
+			TermDeadlinePolicy, "deadline_policy", DeadlineRefuse, FormDeadline, cell.Level4,
 			"action for a job that is unlikely to meet its deadline: accept, warn or refuse",
 		},
 		{
-			TermObserve, "observe", observeAll, FormLimits, Level4,
+			TermObserve, "observe", observeAll, FormLimits, cell.Level4,
 			"limits that only count violations instead of rejecting: all, none, or names such as " +
 				"quota",
 		},
 		{
-			TermCriticalRate, "critical_rate", submitJobsMax, FormCount, Level4,
+			TermCriticalRate, "critical_rate", submitJobsMax, FormCount, cell.Level4,
 			"maximum jobs per second with the shedding priority critical",
 		},
 		{
-			TermSidelineJobsMax, "sideline_jobs_max", termCountMax, FormCount, Level4,
+			TermSidelineJobsMax, "sideline_jobs_max", termCountMax, FormCount, cell.Level4,
 			"maximum number of jobs in each class's overflow queue",
 		},
 		{
-			TermRetention, "retention", 30 * secondsPerDay, FormSeconds, Level4,
+			TermRetention, "retention", 30 * secondsPerDay, FormSeconds, cell.Level4,
 			"how long finished jobs are kept, such as 7d; a job may ask for less",
 		},
 		{
-			TermSchedulesMax, "schedules_max", termCountMax, FormCount, Level4,
+			TermSchedulesMax, "schedules_max", termCountMax, FormCount, cell.Level4,
 			"maximum number of schedules, overriding the cell's limit",
 		},
 		{
-			TermOperationsMax, "operations_max", million, FormCount, Level5,
+			TermOperationsMax, "operations_max", million, FormCount, cell.Level5,
 			"maximum number of distinct operations among the unfinished jobs of each class",
 		},
 		{
-			TermBillingDay, "billing_day", 31, FormCount, Level6,
+			TermBillingDay, "billing_day", 31, FormCount, cell.Level6,
 			"day of the month on which monthly quotas reset, 1 to 31; a shorter month uses its " +
 				"last day",
 		},
 		{
-			TermSubmitRateSeconds, "submit_rate_seconds", submitRateSecondsMax, FormCount, Level7,
+			TermSubmitRateSeconds, "submit_rate_seconds", submitRateSecondsMax, FormCount, cell.Level7,
 			"period of submit_rate in seconds; setting submit_rate alone resets it to 1",
 		},
 	}
@@ -210,7 +212,7 @@ func ParseTerm(field, name string) (Term, error) {
 		}
 		names = append(names, info.Name)
 	}
-	return 0, &FieldError{Field: field, Problem: fmt.Sprintf(
+	return 0, &cell.FieldError{Field: field, Problem: fmt.Sprintf(
 		"has %.40q, which is not a known setting",
 		name), Remedy: "use " + strings.Join(names, ", ")}
 }
@@ -294,7 +296,7 @@ func (ts *Terms) UnmarshalJSON(data []byte) error {
 
 // Level returns the feature level that the set terms need, and the term that needs it.
 func (ts Terms) Level() (level int, by TermInfo) {
-	level = Level1
+	level = cell.Level1
 	if ts == (Terms{}) {
 		return level, by
 	}
@@ -342,7 +344,7 @@ func (ts Terms) Changes() TermChanges {
 	return c
 }
 
-// ParseTerms converts terms from the API's form. It returns a *[FieldError] for an unknown name.
+// ParseTerms converts terms from the API's form. It returns a *[cell.FieldError] for an unknown name.
 func ParseTerms(field string, named map[string]int64) (TermChanges, error) {
 	var c TermChanges
 	var errs []error

@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Form is the text format of a number in flags and files. The API uses the plain number.
@@ -49,7 +51,7 @@ func (f Form) Words() []string {
 	return nil
 }
 
-// Parse parses text, or returns a *[FieldError]. Every form accepts 0.
+// Parse parses text, or returns a *[cell.FieldError]. Every form accepts 0.
 func (f Form) Parse(field, text string) (n int64, err error) {
 	if text == "0" {
 		return 0, nil
@@ -57,18 +59,18 @@ func (f Form) Parse(field, text string) (n int64, err error) {
 	var wanted, remedy string
 	switch f {
 	case FormCount:
-		n, err = ParseCount(text)
+		n, err = cell.ParseCount(text)
 		wanted, remedy = "a whole number", "give one, such as 1000"
 	case FormBytes:
-		n, err = ParseBytes(text)
+		n, err = cell.ParseBytes(text)
 		wanted, remedy = "a size", "write it as 512MiB, 64KiB, 1GB or a number of bytes"
 	case FormCost:
-		n, err = ParseUnits(text)
+		n, err = cell.ParseUnits(text)
 		wanted, remedy = "an amount of cost", "give units, such as 2.5, in steps of 0.000001"
 	case FormOverflow, FormDeadline:
 		return parseWord(field, text, f.Words())
 	case FormSeconds:
-		d, err := ParseDuration(text)
+		d, err := cell.ParseDuration(text)
 		if err != nil || d%time.Second != 0 {
 			return 0, notA(field, text, "a duration in whole seconds", "write it as 90s, 12h or 7d")
 		}
@@ -78,7 +80,7 @@ func (f Form) Parse(field, text string) (n int64, err error) {
 	}
 	if err != nil {
 		problem := fmt.Sprintf("is %.40q, not %s", text, wanted)
-		return 0, &FieldError{Field: field, Problem: problem, Remedy: remedy}
+		return 0, &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
 	}
 	return n, nil
 }
@@ -88,7 +90,7 @@ func parseWord(field, text string, words []string) (int64, error) {
 	if i := slices.Index(words, text); i >= 0 {
 		return int64(i + 1), nil
 	}
-	return 0, &FieldError{
+	return 0, &cell.FieldError{
 		Field: field, Problem: fmt.Sprintf("is %.40q", text),
 		Remedy: "use one of " + strings.Join(words, ", "),
 	}
@@ -98,13 +100,13 @@ func parseWord(field, text string, words []string) (int64, error) {
 func (f Form) Format(n int64) string {
 	switch {
 	case f == FormBytes:
-		return FormatBytes(n)
+		return cell.FormatBytes(n)
 	case f == FormSeconds && n%secondsPerDay != 0:
-		return FormatDuration(time.Duration(n) * time.Second)
+		return cell.FormatDuration(time.Duration(n) * time.Second)
 	case f == FormSeconds && n != 0:
 		return fmt.Sprintf("%dd", n/secondsPerDay)
 	case f == FormCost:
-		return FormatUnits(n)
+		return cell.FormatUnits(n)
 	case f == FormLimits && n > 0:
 		return formatObserved(n)
 	case n > 0 && n <= int64(len(f.Words())):
@@ -121,7 +123,7 @@ func (t TermInfo) Parse(field, text string) (int64, error) {
 		if t.Form == FormCost || t.Form == FormSeconds {
 			form = t.Form
 		}
-		return 0, &FieldError{
+		return 0, &cell.FieldError{
 			Field:   field,
 			Problem: fmt.Sprintf("is %s, outside 0 to %s", form.Format(n), form.Format(t.Max)),
 			Remedy:  "give a number in that range, or 0 for the server's default",

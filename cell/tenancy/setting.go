@@ -1,10 +1,12 @@
-package cell
+package tenancy
 
 import (
 	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Setting is a value of a [TenantPolicy] that a plan provides and a tenant may override. Every term
@@ -116,7 +118,7 @@ func (s Setting) in(p *TenantPolicy) value {
 	case SettingBacklogBytesMax:
 		return numberValue{&p.BacklogBytesMax, FormBytes}
 	case SettingObjectiveInteractive, SettingObjectiveBatch:
-		return objectiveValue{&p.Terms, Classes()[s-SettingObjectiveInteractive]}
+		return objectiveValue{&p.Terms, cell.Classes()[s-SettingObjectiveInteractive]}
 	case SettingQuotas:
 		return (*quotasValue)(&p.Quotas)
 	case SettingBudgets:
@@ -152,7 +154,7 @@ func (s Setting) copy(to, from *TenantPolicy) bool {
 	case SettingBacklogBytesMax:
 		return replace(&to.BacklogBytesMax, from.BacklogBytesMax)
 	case SettingObjectiveInteractive, SettingObjectiveBatch:
-		ppm, millis := ObjectiveTerms(Classes()[s-SettingObjectiveInteractive])
+		ppm, millis := ObjectiveTerms(cell.Classes()[s-SettingObjectiveInteractive])
 		changed := copyTerm(ppm, to, from)
 		return copyTerm(millis, to, from) || changed
 	case SettingQuotas:
@@ -189,7 +191,7 @@ func (s Setting) Format(p *TenantPolicy) string {
 	return None
 }
 
-// Parse reads text into p, or returns a *[FieldError]. [TenantPolicy.Check] checks the range.
+// Parse reads text into p, or returns a *[cell.FieldError]. [TenantPolicy.Check] checks the range.
 func (s Setting) Parse(field, text string, p *TenantPolicy) error {
 	if text == "0" || text == None && s != SettingWeight && s != SettingBudgets {
 		s.copy(p, &TenantPolicy{})
@@ -200,7 +202,7 @@ func (s Setting) Parse(field, text string, p *TenantPolicy) error {
 
 func notA(field, text, wanted, remedy string) error {
 	problem := fmt.Sprintf("is %.40q, not %s", text, wanted)
-	return &FieldError{Field: field, Problem: problem, Remedy: remedy}
+	return &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
 }
 
 type numberValue struct {
@@ -228,15 +230,15 @@ func (v termValue) parse(field, text string) error {
 	return err
 }
 
-type weightValue Weight
+type weightValue cell.Weight
 
-const weightStep = Unit / 1000
+const weightStep = cell.Unit / 1000
 
-func (v *weightValue) String() string { return FormatUnits(int64(*v) * weightStep) }
+func (v *weightValue) String() string { return cell.FormatUnits(int64(*v) * weightStep) }
 
 func (v *weightValue) parse(field, text string) error {
-	n, err := ParseUnits(text)
-	if err != nil || n < 0 || n%weightStep != 0 || n/weightStep > int64(WeightMax) {
+	n, err := cell.ParseUnits(text)
+	if err != nil || n < 0 || n%weightStep != 0 || n/weightStep > int64(cell.WeightMax) {
 		return notA(field, text, "a weight", "give 0 to 1000000, in steps of 0.001")
 	}
 	*v = weightValue(n / weightStep)
@@ -249,7 +251,7 @@ func (v *creditValue) String() string {
 	if *v == (creditValue{}) {
 		return "0"
 	}
-	return fmt.Sprintf("max=%s,refill=%v,extra=%v", FormatUnits(int64(v.Max)), v.Refill, v.Extra)
+	return fmt.Sprintf("max=%s,refill=%v,extra=%v", cell.FormatUnits(int64(v.Max)), v.Refill, v.Extra)
 }
 
 func (v *creditValue) parse(field, text string) error {
@@ -257,13 +259,13 @@ func (v *creditValue) parse(field, text string) error {
 	for pair := range strings.SplitSeq(text, ",") {
 		name, number, _ := strings.Cut(strings.TrimSpace(pair), "=")
 		i := slices.Index([]string{"max", "refill", "extra"}, name)
-		n, err := ParseUnits(number)
+		n, err := cell.ParseUnits(number)
 		if i < 0 || err != nil || amounts[i] != 0 {
 			return notA(field, text, "a credit", "write it as max=600,refill=0.1,extra=2, or none")
 		}
 		amounts[i] = n
 	}
-	*v = creditValue{Max: Cost(amounts[0]), Refill: Rate(amounts[1]), Extra: Rate(amounts[2])}
+	*v = creditValue{Max: cell.Cost(amounts[0]), Refill: cell.Rate(amounts[1]), Extra: cell.Rate(amounts[2])}
 	return nil
 }
 
@@ -273,13 +275,13 @@ func (v *startsValue) String() string {
 	if *v == (startsValue{}) {
 		return "0"
 	}
-	return fmt.Sprintf("%d/%s", v.Jobs, FormatDuration(v.Per))
+	return fmt.Sprintf("%d/%s", v.Jobs, cell.FormatDuration(v.Per))
 }
 
 func (v *startsValue) parse(field, text string) error {
 	count, period, _ := strings.Cut(text, "/")
-	jobs, badJobs := ParseCount(count)
-	per, badPer := ParseDuration(period)
+	jobs, badJobs := cell.ParseCount(count)
+	per, badPer := cell.ParseDuration(period)
 	if badJobs != nil || badPer != nil {
 		return notA(field, text, "a number of jobs and a period", "write it as 2/120s, or none")
 	}
@@ -289,7 +291,7 @@ func (v *startsValue) parse(field, text string) error {
 
 type objectiveValue struct {
 	terms *Terms
-	class Class
+	class cell.Class
 }
 
 func (v objectiveValue) String() string {

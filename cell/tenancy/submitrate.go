@@ -1,9 +1,11 @@
-package cell
+package tenancy
 
 import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // submitRateSecondsMax is the longest period of a rate limit. Quotas cover longer periods.
@@ -24,13 +26,13 @@ func ParseRatePeriod(text string) (seconds int64, ok bool) {
 	case "h", "hour":
 		text = "1h"
 	}
-	d, err := ParseDuration(text)
+	d, err := cell.ParseDuration(text)
 	seconds = int64(d / time.Second)
 	return seconds, err == nil && d%time.Second == 0 && seconds > 0 && seconds <= submitRateSecondsMax
 }
 
 // ParseSubmitRate reads a rate such as 100/m, or a number of jobs per second. It returns a
-// *[FieldError].
+// *[cell.FieldError].
 func ParseSubmitRate(field, text string) (SubmitRate, error) {
 	count, period, hasPeriod := strings.Cut(text, "/")
 	if !hasPeriod {

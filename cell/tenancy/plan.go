@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // PlanID identifies a plan, a policy shared by many tenants and organizations. Empty means no plan.
@@ -17,7 +19,7 @@ type PlanID string
 const NoPlan PlanID = "(none)"
 
 // BasePolicy returns the policy of a tenant that has neither a plan nor overrides.
-func BasePolicy() TenantPolicy { return TenantPolicy{Weight: WeightDefault} }
+func BasePolicy() TenantPolicy { return TenantPolicy{Weight: cell.WeightDefault} }
 
 // Settings is a set of settings, such as those that a tenant overrides.
 type Settings uint64
@@ -58,7 +60,7 @@ func (ss Settings) Names() []string {
 	return names
 }
 
-// Named returns the subset with the given names, or a *[FieldError]. A name may be spelled like its
+// Named returns the subset with the given names, or a *[cell.FieldError]. A name may be spelled like its
 // flag. The names reservation and objective select both classes, and all selects the whole set.
 func (ss Settings) Named(field string, names ...string) (Settings, error) {
 	var named Settings
@@ -81,7 +83,7 @@ func (ss Settings) Named(field string, names ...string) (Settings, error) {
 }
 
 func (ss Settings) unknown(field, name string) error {
-	return &FieldError{
+	return &cell.FieldError{
 		Field: field, Problem: fmt.Sprintf("has %.40q, which is not a setting", name),
 		Remedy: "use " + strings.Join(ss.Names(), ", "),
 	}
@@ -97,7 +99,7 @@ func (ss Settings) Format(p TenantPolicy) map[string]string {
 }
 
 // Parse is the inverse of Format: it returns the base policy with the values, and which were given.
-// It returns a *[FieldError] for each value that cannot be read, or whose name is not in the set.
+// It returns a *[cell.FieldError] for each value that cannot be read, or whose name is not in the set.
 func (ss Settings) Parse(texts map[string]string) (p TenantPolicy, given Settings, err error) {
 	p = BasePolicy()
 	if len(texts) == 0 {

@@ -1,4 +1,4 @@
-package cell_test
+package tenancy_test
 
 import (
 	"encoding/json"
@@ -11,20 +11,21 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // The numbers of terms are in logs, and their names in the audit's chain. A new one is added at the end; these stay.
 func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
 	const first = "1 keys_max 2 ended_jobs_max 3 ended_bytes_max 4 payload_bytes_max 5 result_bytes_max 6 request_rate 7 request_burst 8 decoding_bytes_max"
 	var all []string
-	for i, info := range cell.AllTerms() {
+	for i, info := range tenancy.AllTerms() {
 		if int(info.Term) != i+1 {
 			t.Errorf("%s has the number %d at place %d of the table", info.Name, info.Term, i+1)
 		}
 		if info.Name == "" || info.Max < 1 || info.Level < cell.Level2 || info.Help == "" {
 			t.Errorf("the row of %s is not complete: %+v", info.Name, info)
 		}
-		if got, err := cell.ParseTerm("f", info.Name); err != nil || got != info.Term {
+		if got, err := tenancy.ParseTerm("f", info.Name); err != nil || got != info.Term {
 			t.Errorf("%s is read as %d, %v", info.Name, got, err)
 		}
 		all = append(all, fmt.Sprintf("%d %s", info.Term, info.Name))
@@ -32,16 +33,16 @@ func TestTermsKeepTheirNumbersAndNames(t *testing.T) {
 	if got := strings.Join(all, " "); !strings.HasPrefix(got, first) {
 		t.Errorf("the terms are %s, and have begun with %s since they are in logs", got, first)
 	}
-	if cell.Term(0).Valid() || !cell.Term(1).Valid() || cell.Term(len(all)+1).Valid() {
+	if tenancy.Term(0).Valid() || !tenancy.Term(1).Valid() || tenancy.Term(len(all)+1).Valid() {
 		t.Error("a number without a row is valid, or one with a row is not")
 	}
 }
 
 // Each term at its bound and beyond it, by its name.
 func TestTermsAtTheirBounds(t *testing.T) {
-	for _, info := range cell.AllTerms() {
+	for _, info := range tenancy.AllTerms() {
 		for n, good := range map[int64]bool{0: true, 1: true, info.Max: true, info.Max + 1: false, -1: false} {
-			p := cell.TenantPolicy{Weight: 1}
+			p := tenancy.TenantPolicy{Weight: 1}
 			p.Terms.Set(info.Term, n)
 			fe, refused := errors.AsType[*cell.FieldError](p.Check())
 			if refused == good || refused && (fe.Field != "terms."+info.Name || fe.Remedy == "") {
@@ -58,12 +59,12 @@ func TestTermsAtTheirBounds(t *testing.T) {
 // Terms behave as an array of their values: when they are set, compared, and sent as JSON.
 func TestTermsAreLikeAnArray(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var ts, read cell.Terms
-		var model cell.TermValues
+		var ts, read tenancy.Terms
+		var model tenancy.TermValues
 		for range rapid.IntRange(0, 60).Draw(t, "changes") {
 			i := rapid.IntRange(0, len(model)-1).Draw(t, "term")
 			model[i] = rapid.OneOf(rapid.Just[int64](0), rapid.Int64()).Draw(t, "value")
-			if ts.Set(cell.Term(i+1), model[i]); ts.Of(cell.Term(i+1)) != model[i] {
+			if ts.Set(tenancy.Term(i+1), model[i]); ts.Of(tenancy.Term(i+1)) != model[i] {
 				t.Fatalf("%v, want %v", ts, model)
 			}
 		}
@@ -81,8 +82,8 @@ func TestTermsAreLikeAnArray(t *testing.T) {
 
 // What a message says of terms is what they are, and changes leave out what is not named.
 func TestTermsAsMessages(t *testing.T) {
-	any := rapid.Custom(func(t *rapid.T) cell.Terms {
-		var v cell.TermValues
+	any := rapid.Custom(func(t *rapid.T) tenancy.Terms {
+		var v tenancy.TermValues
 		for i := range v {
 			v[i] = rapid.Int64Range(0, 3).Draw(t, "term")
 		}
@@ -90,25 +91,25 @@ func TestTermsAsMessages(t *testing.T) {
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		ts, old := any.Draw(t, "terms"), any.Draw(t, "old")
-		c, err := cell.ParseTerms("f", ts.ByName())
-		if err != nil || c.Onto(cell.Terms{}) != ts || ts.Changes().Onto(old) != ts {
+		c, err := tenancy.ParseTerms("f", ts.ByName())
+		if err != nil || c.Onto(tenancy.Terms{}) != ts || ts.Changes().Onto(old) != ts {
 			t.Fatalf("%v is read as %v, %v", ts, c, err)
 		}
 		changed := c.Onto(old)
-		if ts.Of(cell.TermSubmitRate) != 0 { // a new rate does not keep the old period
-			old.Set(cell.TermSubmitRateSeconds, 0)
+		if ts.Of(tenancy.TermSubmitRate) != 0 { // a new rate does not keep the old period
+			old.Set(tenancy.TermSubmitRateSeconds, 0)
 		}
 		for i, n := range changed.Values() {
-			if want := ts.Or(cell.Term(i+1), old.Values()[i]); n != want {
+			if want := ts.Or(tenancy.Term(i+1), old.Values()[i]); n != want {
 				t.Fatalf("%v onto %v has %d at %d, want %d", ts, old, n, i, want)
 			}
 		}
 	})
-	c, err := cell.ParseTerms("terms", map[string]int64{"keys_max": 0, "key_max": 1})
+	c, err := tenancy.ParseTerms("terms", map[string]int64{"keys_max": 0, "key_max": 1})
 	if fe, ok := errors.AsType[*cell.FieldError](err); !ok || fe.Field != "terms" || !strings.Contains(fe.Error(), "decoding_bytes_max") {
 		t.Errorf("a name that is none: %v", err)
 	}
-	if !reflect.DeepEqual(c, cell.TermChanges{new(int64)}) {
+	if !reflect.DeepEqual(c, tenancy.TermChanges{new(int64)}) {
 		t.Errorf("a term that is taken away: %v", c)
 	}
 }

@@ -1,4 +1,6 @@
-package cell
+package tenancy
+
+import "github.com/fairlead/fairlead/cell"
 
 // Level returns the feature level from which the setting may be stored.
 func (s Setting) Level() int {
@@ -6,11 +8,11 @@ func (s Setting) Level() int {
 	case SettingWeight, SettingReservationInteractive, SettingReservationBatch, SettingLimit,
 		SettingCredit, SettingRunningMax, SettingStarts, SettingBacklogJobsMax,
 		SettingBacklogBytesMax:
-		return Level1
+		return cell.Level1
 	case SettingObjectiveInteractive, SettingObjectiveBatch, SettingQuotas:
-		return Level4
+		return cell.Level4
 	case SettingBudgets, SettingTimeZone:
-		return Level6
+		return cell.Level6
 	}
 	t, _ := s.Term()
 	return AllTerms()[t-1].Level

@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"slices"
@@ -6,15 +6,17 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // TestPauses compares pauses with a map of the parts that are paused.
 func TestPauses(t *testing.T) {
 	type part struct {
-		class Class
-		op    Operation
+		class cell.Class
+		op    cell.Operation
 	}
-	classes, operations := []Class{0, ClassInteractive, ClassBatch}, []Operation{"", "a", "a.b", "c"}
+	classes, operations := []cell.Class{0, cell.ClassInteractive, cell.ClassBatch}, []cell.Operation{"", "a", "a.b", "c"}
 	rapid.Check(t, func(t *rapid.T) {
 		var ps Pauses
 		model := map[part]Pause{}
@@ -22,7 +24,7 @@ func TestPauses(t *testing.T) {
 			"pause": func(t *rapid.T) {
 				p := Pause{
 					Class: rapid.SampledFrom(classes).Draw(t, "class"), Operation: rapid.SampledFrom(operations).Draw(t, "operation"),
-					Refuse: rapid.Bool().Draw(t, "refuse"), Since: Instant(rapid.Int64().Draw(t, "since")),
+					Refuse: rapid.Bool().Draw(t, "refuse"), Since: cell.Instant(rapid.Int64().Draw(t, "since")),
 				}
 				var err error
 				if ps, err = ps.With("pauses", p); err != nil {
@@ -55,7 +57,7 @@ func TestPauses(t *testing.T) {
 				if again, err := NewPauses("pauses", slices.Collect(ps.All())); again != ps || err != nil {
 					t.Fatalf("%q comes back as %q, %v", ps, again, err)
 				}
-				for _, c := range Classes() {
+				for _, c := range cell.Classes() {
 					for _, op := range operations[1:] {
 						paused, refused := false, false
 						for _, x := range []part{{0, ""}, {c, ""}, {0, op}, {c, op}} {
@@ -78,7 +80,7 @@ func TestPausesRefused(t *testing.T) {
 	var all Pauses
 	for i := range PausesMax {
 		var err error
-		if all, err = all.With("pauses", Pause{Operation: Operation("op" + strings.Repeat("x", i))}); err != nil {
+		if all, err = all.With("pauses", Pause{Operation: cell.Operation("op" + strings.Repeat("x", i))}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -102,4 +104,13 @@ func TestPausesRefused(t *testing.T) {
 			t.Errorf("%q passes", text)
 		}
 	}
+}
+
+func FuzzPauses(f *testing.F) {
+	f.Add("0 0 1 \n1 1 2 mail\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		if ps := Pauses(text); ps.Valid() && format(slices.Collect(ps.All())) != ps {
+			t.Errorf("%q is valid, and is written differently", text)
+		}
+	})
 }

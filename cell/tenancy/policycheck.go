@@ -1,15 +1,17 @@
-package cell
+package tenancy
 
 import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Limits of policy values. The others are declared with their types.
 const (
 	// CreditMax limits a credit bucket to a thousand slots for 11 days.
-	CreditMax Cost = 1e15
+	CreditMax cell.Cost = 1e15
 	// RunningMaxMax limits TenantPolicy.RunningMax. A cap above a million slots has no use.
 	RunningMaxMax = 1_000_000
 	// StartPeriodMax and StartPeriodMin are the range of StartRate.Per.
@@ -25,10 +27,10 @@ const (
 )
 
 // fieldReservation is the field of a class's reservation, by Class.Index.
-func fieldReservation(i int) string { return "reservation_" + Classes()[i].String() }
+func fieldReservation(i int) string { return "reservation_" + cell.Classes()[i].String() }
 
 // Check returns all errors in p that do not depend on other policies, or nil. Each is a
-// *[FieldError] that names the API's field. IDs and the epoch are not checked.
+// *[cell.FieldError] that names the API's field. IDs and the epoch are not checked.
 func (p TenantPolicy) Check() error {
 	return errors.Join(
 		checkWeight(p.Weight),
@@ -53,13 +55,13 @@ func (p OrganizationPolicy) Check() error {
 }
 
 // CheckReserved checks p against the sum of its tenants' reservations, by Class.Index, and returns
-// a *[FieldError] for each conflict. A smaller reservation would be exceeded, and a limit at or
+// a *[cell.FieldError] for each conflict. A smaller reservation would be exceeded, and a limit at or
 // below the sum would starve the tenants without a reservation.
-func (p OrganizationPolicy) CheckReserved(sum [2]Rate) error {
+func (p OrganizationPolicy) CheckReserved(sum [2]cell.Rate) error {
 	var errs []error
 	for i, r := range p.Reservation {
 		if r != 0 && r < sum[i] {
-			errs = append(errs, &FieldError{
+			errs = append(errs, &cell.FieldError{
 				Field:   fieldReservation(i),
 				Problem: fmt.Sprintf("is %v, below the %v that its tenants reserve", r, sum[i]),
 				Remedy:  fmt.Sprintf("give 0, or %v or more", sum[i]),
@@ -67,7 +69,7 @@ func (p OrganizationPolicy) CheckReserved(sum [2]Rate) error {
 		}
 	}
 	if all := sum[0] + sum[1]; p.Limit != 0 && p.Limit <= all {
-		errs = append(errs, &FieldError{
+		errs = append(errs, &cell.FieldError{
 			Field: fieldLimit, Problem: fmt.Sprintf("is %v, not above the %v that its tenants reserve", p.Limit, all),
 			Remedy: fmt.Sprintf("give 0 for none, or more than %v", all),
 		})
@@ -75,14 +77,14 @@ func (p OrganizationPolicy) CheckReserved(sum [2]Rate) error {
 	return errors.Join(errs...)
 }
 
-// CheckWithin returns a *[FieldError] for each of p's reservations that does not fit in its
+// CheckWithin returns a *[cell.FieldError] for each of p's reservations that does not fit in its
 // organization, given the other tenants' reservations. It checks the same condition as
 // [OrganizationPolicy.CheckReserved], with messages about the tenant.
-func (p TenantPolicy) CheckWithin(o OrganizationPolicy, others [2]Rate) error {
+func (p TenantPolicy) CheckWithin(o OrganizationPolicy, others [2]cell.Rate) error {
 	var errs []error
 	for i, r := range p.Reservation {
 		if of := o.Reservation[i]; of != 0 && r > 0 && r+others[i] > of {
-			errs = append(errs, &FieldError{
+			errs = append(errs, &cell.FieldError{
 				Field: fieldReservation(i),
 				Problem: fmt.Sprintf("is %v, but other tenants of organization %s already "+
 					"reserve %v of its %v", r, o.Organization, others[i], of),
@@ -93,7 +95,7 @@ func (p TenantPolicy) CheckWithin(o OrganizationPolicy, others [2]Rate) error {
 	}
 	own, all := p.Reservation[0]+p.Reservation[1], others[0]+others[1]
 	if o.Limit != 0 && own > 0 && own+all >= o.Limit {
-		errs = append(errs, &FieldError{
+		errs = append(errs, &cell.FieldError{
 			Field: "organization",
 			Problem: fmt.Sprintf("is %s, whose limit %v is not above the %v that its tenants would reserve",
 				o.Organization, o.Limit, own+all),
@@ -103,17 +105,17 @@ func (p TenantPolicy) CheckWithin(o OrganizationPolicy, others [2]Rate) error {
 	return errors.Join(errs...)
 }
 
-func checkWeight(w Weight) error {
-	if w >= 0 && w <= WeightMax {
+func checkWeight(w cell.Weight) error {
+	if w >= 0 && w <= cell.WeightMax {
 		return nil
 	}
-	return &FieldError{
-		Field: "weight", Problem: fmt.Sprintf("is %d thousandths, outside 0 to %d", int64(w), int64(WeightMax)),
+	return &cell.FieldError{
+		Field: "weight", Problem: fmt.Sprintf("is %d thousandths, outside 0 to %d", int64(w), int64(cell.WeightMax)),
 		Remedy: "give 0, or 0.001 to 1000000 in steps of 0.001",
 	}
 }
 
-func checkReservations(rs [2]Rate, limit Rate) error {
+func checkReservations(rs [2]cell.Rate, limit cell.Rate) error {
 	var errs []error
 	for i, r := range rs {
 		errs = append(errs, checkRate(fieldReservation(i), r))
@@ -123,7 +125,7 @@ func checkReservations(rs [2]Rate, limit Rate) error {
 		return err
 	}
 	if sum := rs[0] + rs[1]; limit != 0 && limit < sum {
-		return &FieldError{
+		return &cell.FieldError{
 			Field: fieldLimit, Problem: fmt.Sprintf("is %v, below the reservations of %v and %v",
 				limit, rs[0], rs[1]),
 			Remedy: fmt.Sprintf("give 0 for none, or %v or more", sum),
@@ -142,13 +144,13 @@ func (c Credit) check() error {
 	}
 	switch {
 	case c.Max == 0 && (c.Refill != 0 || c.Extra != 0):
-		return &FieldError{
+		return &cell.FieldError{
 			Field: fieldCreditMax, Problem: "is 0, but a rate is set",
 			Remedy: "give the size of the credit " +
 				"bucket, or leave out refill and extra",
 		}
 	case c.Max != 0 && c.Extra == 0:
-		return &FieldError{
+		return &cell.FieldError{
 			Field: "credit.extra", Problem: "is 0, so the credit could never be spent",
 			Remedy: "give the rate at which it may " +
 				"be spent, or leave out max",
@@ -163,13 +165,13 @@ func (s StartRate) check() error {
 	case s == StartRate{}:
 		return nil
 	case s.Jobs < 1 || s.Jobs > StartsMax:
-		return &FieldError{
+		return &cell.FieldError{
 			Field: "starts.jobs", Problem: fmt.Sprintf("is %d, outside 1 to %d", s.Jobs, StartsMax),
 			Remedy: "for a higher rate, use a " +
 				"shorter period",
 		}
 	case s.Per < StartPeriodMin || s.Per > StartPeriodMax:
-		return &FieldError{
+		return &cell.FieldError{
 			Field:   fieldStartsPer,
 			Problem: fmt.Sprintf("is %v, outside %v to %v", s.Per, StartPeriodMin, StartPeriodMax),
 			Remedy:  "give the period, such as 120s",
@@ -179,8 +181,8 @@ func (s StartRate) check() error {
 	}
 }
 
-func checkRate(field string, r Rate) error {
-	return checkAmount(field, int64(r), int64(RateMax), "give cost units per second, or 0 for none")
+func checkRate(field string, r cell.Rate) error {
+	return checkAmount(field, int64(r), int64(cell.RateMax), "give cost units per second, or 0 for none")
 }
 
 // checkAmount is checkRange for micro-units.
@@ -188,8 +190,8 @@ func checkAmount(field string, n, most int64, remedy string) error {
 	if n >= 0 && n <= most {
 		return nil
 	}
-	return &FieldError{
-		Field: field, Problem: fmt.Sprintf("is %s, outside 0 to %s", FormatUnits(n), FormatUnits(most)),
+	return &cell.FieldError{
+		Field: field, Problem: fmt.Sprintf("is %s, outside 0 to %s", cell.FormatUnits(n), cell.FormatUnits(most)),
 		Remedy: remedy,
 	}
 }
@@ -199,7 +201,7 @@ func checkBacklog(field string, n int64) error {
 	if n >= 0 {
 		return nil
 	}
-	return &FieldError{Field: field, Problem: fmt.Sprintf("is %d, below 0",
+	return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %d, below 0",
 		n), Remedy: "give a limit, or 0 for the " +
 		"cell's default"}
 }
@@ -208,5 +210,5 @@ func checkRange(field string, n, most int64, remedy string) error {
 	if n >= 0 && n <= most {
 		return nil
 	}
-	return &FieldError{Field: field, Problem: fmt.Sprintf("is %d, outside 0 to %d", n, most), Remedy: remedy}
+	return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %d, outside 0 to %d", n, most), Remedy: remedy}
 }

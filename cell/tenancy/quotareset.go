@@ -1,10 +1,12 @@
-package cell
+package tenancy
 
 import (
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // QuotaResets holds the time of the last reset of each meter, as words such as jobs/day/export@1.
@@ -18,11 +20,11 @@ type QuotaResets string
 func (m Meter) resetPrefix() string { return fmt.Sprintf("%v/%v/%s@", m.Unit, m.Per, m.Operation) }
 
 // Of returns when the meter was last reset, or 0 if it never was.
-func (rs QuotaResets) Of(m Meter) Instant {
+func (rs QuotaResets) Of(m Meter) cell.Instant {
 	for word := range strings.FieldsSeq(string(rs)) {
 		if digits, ok := strings.CutPrefix(word, m.resetPrefix()); ok {
 			n, _ := strconv.ParseInt(digits, 10, 64) // With always writes a valid number
-			return Instant(n)
+			return cell.Instant(n)
 		}
 	}
 	return 0
@@ -30,7 +32,7 @@ func (rs QuotaResets) Of(m Meter) Instant {
 
 // With returns rs after a reset at now of the quotas that match the filter. It drops meters that
 // none of the quotas uses, which limits its size.
-func (rs QuotaResets) With(now Instant, quotas Quotas, f QuotaFilter) QuotaResets {
+func (rs QuotaResets) With(now cell.Instant, quotas Quotas, f QuotaFilter) QuotaResets {
 	var words []string
 	for _, q := range quotas.List() {
 		at := rs.Of(q.Meter)
@@ -49,12 +51,12 @@ func (rs QuotaResets) With(now Instant, quotas Quotas, f QuotaFilter) QuotaReset
 type QuotaFilter struct {
 	Unit      QuotaUnit
 	Per       Period
-	Operation *Operation // the empty operation selects the quotas that count all operations
+	Operation *cell.Operation // the empty operation selects the quotas that count all operations
 }
 
-// ParseQuotaFilter returns the filter with the given parts, or a *[FieldError].
+// ParseQuotaFilter returns the filter with the given parts, or a *[cell.FieldError].
 func ParseQuotaFilter(unit, per string, operation *string) (QuotaFilter, error) {
-	f := QuotaFilter{Operation: (*Operation)(operation)}
+	f := QuotaFilter{Operation: (*cell.Operation)(operation)}
 	if unit != "" {
 		n, err := parseWord("unit", unit, quotaUnits())
 		if err != nil {
@@ -72,15 +74,15 @@ func ParseQuotaFilter(unit, per string, operation *string) (QuotaFilter, error) 
 	return f, f.Check()
 }
 
-// Check returns a *[FieldError] if the filter is invalid.
+// Check returns a *[cell.FieldError] if the filter is invalid.
 func (f QuotaFilter) Check() error {
 	if f.Unit > QuotaBytes || f.Per > PeriodMonth {
-		return &FieldError{
+		return &cell.FieldError{
 			Field: "unit", Problem: "or the period is unknown", Remedy: "run the same release everywhere",
 		}
 	}
 	if f.Operation != nil && *f.Operation != "" {
-		return CheckID("operation", string(*f.Operation))
+		return cell.CheckID("operation", string(*f.Operation))
 	}
 	return nil
 }

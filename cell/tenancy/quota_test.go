@@ -1,4 +1,4 @@
-package cell_test
+package tenancy_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 func FuzzParseQuotas(f *testing.F) {
@@ -13,12 +14,12 @@ func FuzzParseQuotas(f *testing.F) {
 	f.Add("bytes=1.5 GiB,per=month,operation=a.b,zone=Asia/Tokyo,overflow=sideline,mode=observe")
 	f.Fuzz(func(t *testing.T, text string) {
 		texts := strings.Split(text, ";")
-		quotas, err := cell.ParseQuotas("quotas", texts)
+		quotas, err := tenancy.ParseQuotas("quotas", texts)
 		if err != nil {
 			return
 		}
 		for i, text := range texts {
-			if want, _ := cell.ParseQuota("quotas", text); quotas.List()[i] != want {
+			if want, _ := tenancy.ParseQuota("quotas", text); quotas.List()[i] != want {
 				t.Fatalf("%q is stored as %q", text, quotas)
 			}
 		}
@@ -30,7 +31,7 @@ func FuzzParseTerm(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, info := range cell.AllTerms() {
+		for _, info := range tenancy.AllTerms() {
 			n, _ := info.Parse("f", text)
 			if again, err := info.Parse("f", info.Format(n)); err != nil || again != n {
 				t.Fatalf("%s of %q is %d, and then %d, %v", info.Name, text, n, again, err)
@@ -54,9 +55,9 @@ func TestBadQuotasNameTheirFault(t *testing.T) {
 		"jobs=1,per=day,operation=a b":  "q.operation",
 		"jobs=1,per=day;jobs=2,per=day": "count the same",
 
-		strings.Repeat(";", cell.QuotasMax): "the limit is 16",
+		strings.Repeat(";", tenancy.QuotasMax): "the limit is 16",
 	} {
-		_, err := cell.ParseQuotas("q", strings.Split(text, ";"))
+		_, err := tenancy.ParseQuotas("q", strings.Split(text, ";"))
 		if fault, ok := errors.AsType[*cell.FieldError](err); !ok ||
 			!strings.Contains(fault.Error(), want) {
 			t.Errorf("%q gives %v, want %q", text, err, want)

@@ -1,62 +1,40 @@
-package cell
+package tenancy
 
 import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
-// BudgetLendPeriodMax is the longest period of a rate whose unused reservations are lent to other
-// tenants. Lent units come back within the period, so the owner's wait is bounded by it.
-const BudgetLendPeriodMax = time.Minute
-
-// KeepsReservations reports whether reserved units stay free while their tenant does not use them.
-// Units that jobs hold, and those of a long period, cannot be taken back in time.
-func (l BudgetLimit) KeepsReservations() bool { return l.Per == 0 || l.Per > BudgetLendPeriodMax }
-
-// UnitsFor returns the most that a tenant can use of the budget: the limit minus the reservations
-// kept for other tenants.
-func (b Budget) UnitsFor(tenant TenantID) int64 {
-	units := b.Limit.Units
-	if !b.Limit.KeepsReservations() {
-		return units
-	}
-	for other, reserved := range b.Reservations.All() {
-		if other != string(tenant) {
-			units -= reserved
-		}
-	}
-	return units
-}
-
 // BudgetList lists the budgets that a tenant's jobs may name, as sorted, comma-separated IDs. The
-// zero value allows all budgets, and [None] allows none. A nonzero value needs [Level6].
+// zero value allows all budgets, and [None] allows none. A nonzero value needs [cell.Level6].
 type BudgetList string
 
 // allBudgets is the text of the zero BudgetList.
 const allBudgets = "all"
 
 // ParseBudgetList reads "all", "none", or ids with commas or spaces between them. Like every
-// setting it reads "0" as no restriction. It returns a *[FieldError] naming field.
+// setting it reads "0" as no restriction. It returns a *[cell.FieldError] naming field.
 func ParseBudgetList(field, text string) (BudgetList, error) {
 	ids := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	const remedy = "give budget ids such as sms,orders-db, or all, or none"
-	if len(ids) == 0 || len(ids) > BudgetsMax {
-		problem := fmt.Sprintf("has %d budgets, outside 1 to %d", len(ids), BudgetsMax)
-		return "", &FieldError{Field: field, Problem: problem, Remedy: remedy}
+	if len(ids) == 0 || len(ids) > cell.BudgetsMax {
+		problem := fmt.Sprintf("has %d budgets, outside 1 to %d", len(ids), cell.BudgetsMax)
+		return "", &cell.FieldError{Field: field, Problem: problem, Remedy: remedy}
 	}
 	if len(ids) == 1 && (ids[0] == allBudgets || ids[0] == "0") {
 		return "", nil
 	}
 	for _, id := range ids {
 		if len(ids) > 1 && (id == allBudgets || id == None) {
-			return "", &FieldError{Field: field, Problem: "has " + id + " beside other ids", Remedy: remedy}
+			return "", &cell.FieldError{Field: field, Problem: "has " + id + " beside other ids", Remedy: remedy}
 		}
-		if err := CheckID(field, id); err != nil {
+		if err := cell.CheckID(field, id); err != nil {
 			return "", err
 		}
 	}

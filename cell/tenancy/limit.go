@@ -1,9 +1,11 @@
-package cell
+package tenancy
 
 import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Limit is a per-tenant limit that rejects requests, and that can be set to observe mode instead.
@@ -53,7 +55,7 @@ func parseObserved(field, text string) (int64, error) {
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(LimitNames(), strings.TrimSpace(name))
 		if i < 0 {
-			return 0, &FieldError{
+			return 0, &cell.FieldError{
 				Field: field, Problem: fmt.Sprintf("has %.40q, which cannot be observed", name),
 				Remedy: "use all, none, or one or more of " + strings.Join(LimitNames(), ", "),
 			}

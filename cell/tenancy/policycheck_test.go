@@ -1,4 +1,4 @@
-package cell_test
+package tenancy_test
 
 import (
 	"errors"
@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
 // fieldsOf returns the fields that err finds fault with, and fails for one that says nothing.
@@ -35,35 +36,35 @@ func fieldsOf(t testing.TB, err error) []string {
 }
 
 func TestTenantPolicyCheck(t *testing.T) {
-	good := cell.TenantPolicy{
+	good := tenancy.TenantPolicy{
 		Weight: 1000, Reservation: [2]cell.Rate{1, 3_600_000_000}, Limit: 3_600_000_001, RunningMax: 7,
-		Credit: cell.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, Starts: cell.StartRate{Jobs: 2, Per: 2 * time.Minute},
+		Credit: tenancy.Credit{Max: 180_000_000_000, Refill: 100_000_000, Extra: 600_000_000}, Starts: tenancy.StartRate{Jobs: 2, Per: 2 * time.Minute},
 	}
 	for name, c := range map[string]struct {
-		change func(*cell.TenantPolicy)
+		change func(*tenancy.TenantPolicy)
 		fields []string
 	}{
-		"good":                    {func(*cell.TenantPolicy) {}, nil},
-		"nothing":                 {func(p *cell.TenantPolicy) { *p = cell.TenantPolicy{} }, nil},
-		"weight":                  {func(p *cell.TenantPolicy) { p.Weight = -1 }, []string{"weight"}},
-		"negative reservation":    {func(p *cell.TenantPolicy) { p.Reservation[0] = -1 }, []string{"reservation_interactive"}},
-		"huge reservation":        {func(p *cell.TenantPolicy) { p.Reservation[1] = cell.RateMax + 1 }, []string{"reservation_batch"}},
-		"negative limit":          {func(p *cell.TenantPolicy) { p.Limit = -1 }, []string{"limit"}},
-		"limit below":             {func(p *cell.TenantPolicy) { p.Limit-- }, []string{"limit"}},
-		"no limit":                {func(p *cell.TenantPolicy) { p.Limit = 0 }, nil},
-		"credit without max":      {func(p *cell.TenantPolicy) { p.Credit.Max = 0 }, []string{"credit.max"}},
-		"credit without extra":    {func(p *cell.TenantPolicy) { p.Credit.Extra = 0 }, []string{"credit.extra"}},
-		"credit, no refill":       {func(p *cell.TenantPolicy) { p.Credit.Refill = 0 }, nil},
-		"credit, huge":            {func(p *cell.TenantPolicy) { p.Credit.Max = cell.CreditMax + 1 }, []string{"credit.max"}},
-		"no credit":               {func(p *cell.TenantPolicy) { p.Credit = cell.Credit{} }, nil},
-		"running max":             {func(p *cell.TenantPolicy) { p.RunningMax = -1 }, []string{"running_max"}},
-		"starts without a length": {func(p *cell.TenantPolicy) { p.Starts.Per = 0 }, []string{"starts.per"}},
-		"starts without jobs":     {func(p *cell.TenantPolicy) { p.Starts.Jobs = 0 }, []string{"starts.jobs"}},
-		"too many starts":         {func(p *cell.TenantPolicy) { p.Starts.Jobs = cell.StartsMax + 1 }, []string{"starts.jobs"}},
-		"starts a year":           {func(p *cell.TenantPolicy) { p.Starts.Per = 365 * 24 * time.Hour }, []string{"starts.per"}},
-		"backlog":                 {func(p *cell.TenantPolicy) { p.BacklogJobsMax = -1 }, []string{"backlog_jobs_max"}},
-		"all at once": {func(p *cell.TenantPolicy) {
-			*p = cell.TenantPolicy{Weight: -1, Limit: -1, RunningMax: -1, Credit: cell.Credit{Refill: -1}, Starts: cell.StartRate{Jobs: 1}, BacklogBytesMax: -1}
+		"good":                    {func(*tenancy.TenantPolicy) {}, nil},
+		"nothing":                 {func(p *tenancy.TenantPolicy) { *p = tenancy.TenantPolicy{} }, nil},
+		"weight":                  {func(p *tenancy.TenantPolicy) { p.Weight = -1 }, []string{"weight"}},
+		"negative reservation":    {func(p *tenancy.TenantPolicy) { p.Reservation[0] = -1 }, []string{"reservation_interactive"}},
+		"huge reservation":        {func(p *tenancy.TenantPolicy) { p.Reservation[1] = cell.RateMax + 1 }, []string{"reservation_batch"}},
+		"negative limit":          {func(p *tenancy.TenantPolicy) { p.Limit = -1 }, []string{"limit"}},
+		"limit below":             {func(p *tenancy.TenantPolicy) { p.Limit-- }, []string{"limit"}},
+		"no limit":                {func(p *tenancy.TenantPolicy) { p.Limit = 0 }, nil},
+		"credit without max":      {func(p *tenancy.TenantPolicy) { p.Credit.Max = 0 }, []string{"credit.max"}},
+		"credit without extra":    {func(p *tenancy.TenantPolicy) { p.Credit.Extra = 0 }, []string{"credit.extra"}},
+		"credit, no refill":       {func(p *tenancy.TenantPolicy) { p.Credit.Refill = 0 }, nil},
+		"credit, huge":            {func(p *tenancy.TenantPolicy) { p.Credit.Max = tenancy.CreditMax + 1 }, []string{"credit.max"}},
+		"no credit":               {func(p *tenancy.TenantPolicy) { p.Credit = tenancy.Credit{} }, nil},
+		"running max":             {func(p *tenancy.TenantPolicy) { p.RunningMax = -1 }, []string{"running_max"}},
+		"starts without a length": {func(p *tenancy.TenantPolicy) { p.Starts.Per = 0 }, []string{"starts.per"}},
+		"starts without jobs":     {func(p *tenancy.TenantPolicy) { p.Starts.Jobs = 0 }, []string{"starts.jobs"}},
+		"too many starts":         {func(p *tenancy.TenantPolicy) { p.Starts.Jobs = tenancy.StartsMax + 1 }, []string{"starts.jobs"}},
+		"starts a year":           {func(p *tenancy.TenantPolicy) { p.Starts.Per = 365 * 24 * time.Hour }, []string{"starts.per"}},
+		"backlog":                 {func(p *tenancy.TenantPolicy) { p.BacklogJobsMax = -1 }, []string{"backlog_jobs_max"}},
+		"all at once": {func(p *tenancy.TenantPolicy) {
+			*p = tenancy.TenantPolicy{Weight: -1, Limit: -1, RunningMax: -1, Credit: tenancy.Credit{Refill: -1}, Starts: tenancy.StartRate{Jobs: 1}, BacklogBytesMax: -1}
 		}, []string{"weight", "limit", "credit.refill", "running_max", "starts.per", "backlog_bytes_max"}},
 	} {
 		p := good
@@ -76,19 +77,19 @@ func TestTenantPolicyCheck(t *testing.T) {
 
 func TestOrganizationPolicyCheck(t *testing.T) {
 	for name, c := range map[string]struct {
-		policy cell.OrganizationPolicy
+		policy tenancy.OrganizationPolicy
 		sum    [2]cell.Rate
 		own    []string
 		below  []string
 	}{
-		"nothing promised":  {cell.OrganizationPolicy{}, [2]cell.Rate{5, 6}, nil, nil},
-		"exactly":           {cell.OrganizationPolicy{Reservation: [2]cell.Rate{5, 6}, Limit: 12}, [2]cell.Rate{5, 6}, nil, nil},
-		"one class only":    {cell.OrganizationPolicy{Reservation: [2]cell.Rate{0, 6}}, [2]cell.Rate{5, 6}, nil, nil},
-		"too little of two": {cell.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}}, [2]cell.Rate{5, 6}, nil, []string{"reservation_interactive", "reservation_batch"}},
-		"limit at the sum":  {cell.OrganizationPolicy{Limit: 11}, [2]cell.Rate{5, 6}, nil, []string{"limit"}},
-		"limit of nothing":  {cell.OrganizationPolicy{Limit: 1}, [2]cell.Rate{}, nil, nil},
-		"limit below own":   {cell.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}, Limit: 8}, [2]cell.Rate{}, []string{"limit"}, nil},
-		"weight":            {cell.OrganizationPolicy{Weight: cell.WeightMax + 1}, [2]cell.Rate{}, []string{"weight"}, nil},
+		"nothing promised":  {tenancy.OrganizationPolicy{}, [2]cell.Rate{5, 6}, nil, nil},
+		"exactly":           {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{5, 6}, Limit: 12}, [2]cell.Rate{5, 6}, nil, nil},
+		"one class only":    {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{0, 6}}, [2]cell.Rate{5, 6}, nil, nil},
+		"too little of two": {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}}, [2]cell.Rate{5, 6}, nil, []string{"reservation_interactive", "reservation_batch"}},
+		"limit at the sum":  {tenancy.OrganizationPolicy{Limit: 11}, [2]cell.Rate{5, 6}, nil, []string{"limit"}},
+		"limit of nothing":  {tenancy.OrganizationPolicy{Limit: 1}, [2]cell.Rate{}, nil, nil},
+		"limit below own":   {tenancy.OrganizationPolicy{Reservation: [2]cell.Rate{4, 5}, Limit: 8}, [2]cell.Rate{}, []string{"limit"}, nil},
+		"weight":            {tenancy.OrganizationPolicy{Weight: cell.WeightMax + 1}, [2]cell.Rate{}, []string{"weight"}, nil},
 	} {
 		if got := fieldsOf(t, c.policy.Check()); !reflect.DeepEqual(got, c.own) {
 			t.Errorf("%s: faults in %v, want %v", name, got, c.own)
@@ -104,12 +105,12 @@ func TestNestingIsOneRule(t *testing.T) {
 	rate := rapid.Map(rapid.IntRange(0, 6), func(n int) cell.Rate { return cell.Rate(n) * 500_000 })
 	rapid.Check(t, func(rt *rapid.T) {
 		two := func(name string) [2]cell.Rate { return [2]cell.Rate{rate.Draw(rt, name), rate.Draw(rt, name)} }
-		o := cell.OrganizationPolicy{Organization: "acme", Reservation: two("organization"), Limit: rate.Draw(rt, "limit")}
+		o := tenancy.OrganizationPolicy{Organization: "acme", Reservation: two("organization"), Limit: rate.Draw(rt, "limit")}
 		others := two("others")
 		if o.CheckReserved(others) != nil {
 			return // not a state that there is
 		}
-		p := cell.TenantPolicy{Tenant: "a", Reservation: two("tenant")}
+		p := tenancy.TenantPolicy{Tenant: "a", Reservation: two("tenant")}
 		sum := [2]cell.Rate{others[0] + p.Reservation[0], others[1] + p.Reservation[1]}
 		within, reserved := p.CheckWithin(o, others), o.CheckReserved(sum)
 		if (within == nil) != (reserved == nil) {
@@ -189,5 +190,13 @@ func TestUnitName(t *testing.T) {
 	}
 	if got := (cell.Costing{ByUnit: true, Unit: cell.ResourceTokens}).UnitName(); got != "tokens" {
 		t.Error(got)
+	}
+}
+
+func fieldError(t testing.TB, err error, field string) {
+	t.Helper()
+	var e *cell.FieldError
+	if !errors.As(err, &e) || e.Field != field || e.Problem == "" || e.Remedy == "" || len(err.Error()) > 300 {
+		t.Errorf("got %v, want an error about %s", err, field)
 	}
 }

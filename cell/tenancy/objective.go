@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Objective is a lane's SLO for start latency, such as "95% within 1 minute". It is only measured,
@@ -29,13 +31,13 @@ func DefaultObjectives() [2]Objective {
 }
 
 // ParseObjective reads the form "95%,1m", or "default" for the zero value. It returns a
-// *[FieldError] for anything else.
+// *[cell.FieldError] for anything else.
 func ParseObjective(field, text string) (Objective, error) {
 	if text == "default" {
 		return Objective{}, nil
 	}
 	fault := func(problem string) (Objective, error) {
-		return Objective{}, &FieldError{
+		return Objective{}, &cell.FieldError{
 			Field: field, Problem: fmt.Sprintf("is %.40q, %s", text, problem),
 			Remedy: "write 95%,1m for 95 % of jobs to start within a minute, or default",
 		}
@@ -71,8 +73,8 @@ func (o Objective) String() string {
 func (o Objective) Kept(onTime, late int64) bool { return onTime*million >= (onTime+late)*o.PPM }
 
 // ObjectiveTerms returns the two terms that hold a class's objective.
-func ObjectiveTerms(c Class) (ppm, millis Term) {
-	if c == ClassInteractive {
+func ObjectiveTerms(c cell.Class) (ppm, millis Term) {
+	if c == cell.ClassInteractive {
 		return TermInteractiveObjectivePPM, TermInteractiveObjectiveMillis
 	}
 	return TermBatchObjectivePPM, TermBatchObjectiveMillis
@@ -84,7 +86,7 @@ func (t Term) OfObjective() bool {
 }
 
 // Objective returns the tenant's objective in a class. Unset values come from defaults.
-func (ts *Terms) Objective(c Class, defaults [2]Objective) Objective {
+func (ts *Terms) Objective(c cell.Class, defaults [2]Objective) Objective {
 	ppm, millis := ObjectiveTerms(c)
 	o := defaults[c.Index()]
 	if n := ts.Of(ppm); n != 0 {
@@ -97,7 +99,7 @@ func (ts *Terms) Objective(c Class, defaults [2]Objective) Objective {
 }
 
 // SetObjective sets the tenant's objective in a class.
-func (ts *Terms) SetObjective(c Class, o Objective) {
+func (ts *Terms) SetObjective(c cell.Class, o Objective) {
 	ppm, millis := ObjectiveTerms(c)
 	ts.Set(ppm, o.PPM)
 	ts.Set(millis, o.Within.Milliseconds())

@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"cmp"
@@ -8,22 +8,24 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // Pause selects jobs of a tenant that an operator has stopped from starting.
 type Pause struct {
-	Class     Class     // 0 for both
-	Operation Operation // empty for all
+	Class     cell.Class     // 0 for both
+	Operation cell.Operation // empty for all
 	// Refuse is set if new matching jobs are also rejected.
 	Refuse bool
-	Since  Instant
+	Since  cell.Instant
 	// AllTenants is set if the operation is paused in the whole cluster. The control plane adds such
 	// pauses to the policies that it sends to cells. It needs Level6.
 	AllTenants bool
 }
 
 // covers reports whether the pause applies to jobs of the class and operation.
-func (p Pause) covers(c Class, op Operation) bool {
+func (p Pause) covers(c cell.Class, op cell.Operation) bool {
 	return (p.Class == 0 || p.Class == c) && (p.Operation == "" || p.Operation == op)
 }
 
@@ -63,7 +65,7 @@ const PausesMax = 32
 // because it may later contain any character but a newline.
 type Pauses string
 
-// NewPauses encodes a list of pauses. It returns a *[FieldError] for an invalid class or operation,
+// NewPauses encodes a list of pauses. It returns a *[cell.FieldError] for an invalid class or operation,
 // a duplicate, or too many pauses.
 func NewPauses(field string, list []Pause) (Pauses, error) {
 	var all Pauses
@@ -73,7 +75,7 @@ func NewPauses(field string, list []Pause) (Pauses, error) {
 			return "", err
 		}
 		if next == all {
-			return "", &FieldError{Field: field, Problem: "names the same class and operation " +
+			return "", &cell.FieldError{Field: field, Problem: "names the same class and operation " +
 				"twice", Remedy: "give each one once"}
 		}
 		all = next
@@ -100,7 +102,7 @@ func parsePause(line string) (p Pause, ok bool) {
 	at, badTime := strconv.ParseInt(since, 10, 64)
 	bits, _ := strconv.Atoi(flags) // Valid rejects what does not format back
 	p = Pause{
-		Class: Class(c), Operation: Operation(operation), Since: Instant(at),
+		Class: cell.Class(c), Operation: cell.Operation(operation), Since: cell.Instant(at),
 		Refuse: bits&pauseRefuses != 0, AllTenants: bits&pauseAllTenants != 0,
 	}
 	return p, err == nil && badTime == nil && (p.Class == 0 || p.Class.Valid())
@@ -152,7 +154,7 @@ func format(list []Pause) Pauses {
 }
 
 // Of returns the broadest pause that applies to a class and operation, or false if there is none.
-func (ps Pauses) Of(c Class, op Operation) (Pause, bool) { return ps.find(c, op, false) }
+func (ps Pauses) Of(c cell.Class, op cell.Operation) (Pause, bool) { return ps.find(c, op, false) }
 
 // Whole returns the pause of the whole tenant, or false if there is none.
 func (ps Pauses) Whole() (Pause, bool) {
@@ -164,9 +166,9 @@ func (ps Pauses) Whole() (Pause, bool) {
 
 // Refusing returns the pause that rejects new jobs of a class and operation, or false if there is
 // none.
-func (ps Pauses) Refusing(c Class, op Operation) (Pause, bool) { return ps.find(c, op, true) }
+func (ps Pauses) Refusing(c cell.Class, op cell.Operation) (Pause, bool) { return ps.find(c, op, true) }
 
-func (ps Pauses) find(c Class, op Operation, refusing bool) (Pause, bool) {
+func (ps Pauses) find(c cell.Class, op cell.Operation, refusing bool) (Pause, bool) {
 	if ps == "" {
 		return Pause{}, false
 	}
@@ -179,15 +181,15 @@ func (ps Pauses) find(c Class, op Operation, refusing bool) (Pause, bool) {
 }
 
 // With returns ps with p added. An existing pause of the same class and operation keeps its time,
-// and rejects new jobs if either does. With returns a *[FieldError] for an invalid class or
+// and rejects new jobs if either does. With returns a *[cell.FieldError] for an invalid class or
 // operation, or too many pauses.
 func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 	if p.Class != 0 && !p.Class.Valid() {
-		return ps, &FieldError{Field: field, Problem: fmt.Sprintf("has the unknown class %d",
+		return ps, &cell.FieldError{Field: field, Problem: fmt.Sprintf("has the unknown class %d",
 			p.Class), Remedy: "use interactive or batch, or neither for both"}
 	}
 	if p.Operation != "" {
-		if err := CheckID("operation", string(p.Operation)); err != nil {
+		if err := cell.CheckID("operation", string(p.Operation)); err != nil {
 			return ps, err
 		}
 	}
@@ -201,7 +203,7 @@ func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 		if p.AllTenants {
 			remedy = "resume another operation first"
 		}
-		return ps, &FieldError{
+		return ps, &cell.FieldError{
 			Field: field, Problem: fmt.Sprintf("would be %d, but the limit is %d", PausesMax+1, PausesMax),
 			Remedy: remedy,
 		}
@@ -213,12 +215,12 @@ func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 
 // Without returns ps without the pause of a class and operation. Its jobs may start again unless
 // another pause covers them. With accept, the pause stays but no longer rejects new jobs.
-func (ps Pauses) Without(c Class, op Operation, accept bool) Pauses {
+func (ps Pauses) Without(c cell.Class, op cell.Operation, accept bool) Pauses {
 	return ps.without(Pause{Class: c, Operation: op}, accept)
 }
 
 // WithoutOperation returns ps without the pause of an operation for all tenants.
-func (ps Pauses) WithoutOperation(op Operation) Pauses {
+func (ps Pauses) WithoutOperation(op cell.Operation) Pauses {
 	return ps.without(Pause{Operation: op, AllTenants: true}, false)
 }
 
@@ -239,21 +241,21 @@ func (ps Pauses) without(p Pause, accept bool) Pauses {
 // Level returns the feature level that a cluster needs for the pauses.
 func (ps Pauses) Level() int {
 	if ps == "" {
-		return Level1
+		return cell.Level1
 	}
 	for p := range ps.All() {
 		if p.AllTenants {
-			return Level6
+			return cell.Level6
 		}
 	}
-	return Level3
+	return cell.Level3
 }
 
 func (ps Pauses) check() error {
 	if ps.Valid() {
 		return nil
 	}
-	return &FieldError{
+	return &cell.FieldError{
 		Field: "pauses", Problem: "have a format that this release does not support",
 		Remedy: "pause and resume the tenant " +
 			"through the API",
@@ -264,7 +266,7 @@ func (ps Pauses) check() error {
 // or operation. The call had no effect. No limit was reached, and only an operator can lift the
 // pause.
 type PausedError struct {
-	Tenant TenantID
+	Tenant cell.TenantID
 	Pause  Pause
 }
 

@@ -1,4 +1,4 @@
-package cell
+package tenancy
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/fairlead/fairlead/cell"
 )
 
 // QuotaUnit is the quantity that a quota counts. The numbers are stored in logs.
@@ -53,7 +55,7 @@ const (
 type Meter struct {
 	Unit      QuotaUnit
 	Per       Period
-	Operation Operation // empty for all
+	Operation cell.Operation // empty for all
 }
 
 // Valid reports whether this release knows the unit and the period.
@@ -62,7 +64,7 @@ func (m Meter) Valid() bool {
 }
 
 // Counts reports whether jobs of the operation are counted.
-func (m Meter) Counts(op Operation) bool { return m.Operation == "" || m.Operation == op }
+func (m Meter) Counts(op cell.Operation) bool { return m.Operation == "" || m.Operation == op }
 
 // Quota limits a tenant's submissions per calendar hour, day or month.
 type Quota struct {
@@ -80,10 +82,10 @@ func QuotaKeys() []string {
 }
 
 // ParseQuota reads a text such as jobs=100,per=day,operation=export,zone=Europe/Berlin. It returns
-// a *[FieldError] for any other. Whether the zone exists is for the caller to check.
+// a *[cell.FieldError] for any other. Whether the zone exists is for the caller to check.
 func ParseQuota(field, text string) (Quota, error) {
 	fault := func(problem string) (Quota, error) {
-		return Quota{}, &FieldError{
+		return Quota{}, &cell.FieldError{
 			Field: field, Problem: fmt.Sprintf("is %.80q, which %s", text, problem),
 			Remedy: "write it as jobs=100,per=day; the keys are " + strings.Join(QuotaKeys(), ", "),
 		}
@@ -113,7 +115,7 @@ func ParseQuota(field, text string) (Quota, error) {
 
 func (q *Quota) set(field, key, value string) (err error) {
 	fault := func(remedy string) error {
-		return &FieldError{Field: field, Problem: fmt.Sprintf("is %.70q", value), Remedy: remedy}
+		return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %.70q", value), Remedy: remedy}
 	}
 	var word int64
 	switch key {
@@ -121,7 +123,7 @@ func (q *Quota) set(field, key, value string) (err error) {
 		word, err = parseWord(field, value, periods())
 		q.Per = Period(word)
 	case "operation":
-		q.Operation, err = Operation(value), CheckID(field, value)
+		q.Operation, err = cell.Operation(value), cell.CheckID(field, value)
 	case "zone":
 		odd := func(r rune) bool { return r <= ' ' || r > '~' }
 		if value == "" || len(value) > zoneBytesMax || strings.ContainsFunc(value, odd) {
@@ -173,11 +175,11 @@ func (q Quota) String() string {
 // Quotas is a tenant's quotas as space-separated text, so that policies are comparable with ==.
 type Quotas string
 
-// ParseQuotas parses a list of quotas, or returns a *[FieldError].
+// ParseQuotas parses a list of quotas, or returns a *[cell.FieldError].
 func ParseQuotas(field string, texts []string) (Quotas, error) {
 	if len(texts) > QuotasMax {
 		problem := fmt.Sprintf("has %d quotas, but the limit is %d", len(texts), QuotasMax)
-		return "", &FieldError{Field: field, Problem: problem, Remedy: "give fewer"}
+		return "", &cell.FieldError{Field: field, Problem: problem, Remedy: "give fewer"}
 	}
 	var list []Quota
 	var shortest []string
@@ -201,7 +203,7 @@ func (q Quota) checkBeside(field string, other Quota) error {
 	if q.Meter != other.Meter || differ && q.Zone == other.Zone {
 		return nil
 	}
-	return &FieldError{
+	return &cell.FieldError{
 		Field: field, Problem: fmt.Sprintf("has %v and %v, which count the same thing", other, q),
 		Remedy: "remove one, or give them the same time zone and a different mode or overflow",
 	}
@@ -224,9 +226,9 @@ func (qs Quotas) List() []Quota {
 // Level returns the feature level that a cluster needs for the quotas.
 func (qs Quotas) Level() int {
 	if qs == "" {
-		return Level1
+		return cell.Level1
 	}
-	return Level4
+	return cell.Level4
 }
 
 func (qs Quotas) check() error {

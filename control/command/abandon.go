@@ -2,7 +2,7 @@ package command
 
 import (
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // AbandonCell gives up a cell that is permanently lost. Migrations and deletions stop waiting for

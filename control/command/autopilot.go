@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // Autopilot says what the control plane does about whales and unbalanced cells. The numbers are

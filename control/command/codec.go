@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // version is the format version that this release writes. Changing a command's meaning raises it;

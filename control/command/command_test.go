@@ -19,7 +19,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/orgshare"
+	"github.com/fairlead/fairlead/control/internal/orgshare"
 	"github.com/fairlead/fairlead/e2e/testenv"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // DataKeysMax limits the keys of one SetDataKeys, and dataKeyBytesMax each of them.

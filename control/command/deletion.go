@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // DeleteTenant removes a tenant with its API keys and migrations from the control plane, and begins

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // These build bytes that no description would write.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // AssignStandbys turns standby agents into agents of a cell or of the control plane.

@@ -2,7 +2,7 @@ package command
 
 import (
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // DeleteOrganization removes an organization that has no tenants and no active API keys.

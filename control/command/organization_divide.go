@@ -2,8 +2,8 @@ package command
 
 import (
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
-	"github.com/fairlead/fairlead/control/orgshare"
+	"github.com/fairlead/fairlead/control/internal/codec"
+	"github.com/fairlead/fairlead/control/internal/orgshare"
 )
 
 // DivideOrganizations changes the cells' shares of some organizations. As with [DivideBudgets],

@@ -3,7 +3,7 @@ package command
 import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // ResetQuota sets the usage of a tenant's matching quotas to zero. It needs Level6.

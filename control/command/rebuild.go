@@ -2,7 +2,7 @@ package command
 
 import (
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // RebuildCell makes an abandoned cell form again from agents without a log. Its tenants are held

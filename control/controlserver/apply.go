@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/cell/text/document"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/internal/manifest"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/timezone"

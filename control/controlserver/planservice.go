@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/internal/manifest"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"

@@ -12,7 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/manifest"
+	"github.com/fairlead/fairlead/control/internal/manifest"
 	"github.com/fairlead/fairlead/control/state"
 )
 

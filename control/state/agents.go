@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // TokenRetryMax is how long after first use the same agent may present a join token again, in case

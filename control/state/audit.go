@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // AuditRecord records one requested change. Records form a hash chain, so modifying, removing or

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // EpochsPerRestore is added to every epoch when a backup is restored. It exceeds any increase that

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/codec"
 	"github.com/fairlead/fairlead/placement"
 )
 

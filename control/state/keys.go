@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // Key is a row of the table of keys. Its slices are shared and must not be changed.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/orgshare"
+	"github.com/fairlead/fairlead/control/internal/codec"
+	"github.com/fairlead/fairlead/control/internal/orgshare"
 )
 
 // Organization is a row of the table of organizations.

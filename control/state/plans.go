@@ -6,8 +6,8 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/codec"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/codec"
 )
 
 // PlansMax limits the number of plans. Settings for a single tenant belong in overrides.

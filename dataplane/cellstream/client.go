@@ -10,7 +10,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/fairlead/fairlead/dataplane/limit"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 const (

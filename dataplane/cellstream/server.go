@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fairlead/fairlead/dataplane/limit"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 var errShutdown = errors.New("cell stream: the agent is stopping")

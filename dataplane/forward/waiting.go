@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/limit"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 // waiting limits the requests that wait for a migration. They use none of a cell's capacity

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/limit"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 )
 
 // Directory looks up valid API keys.

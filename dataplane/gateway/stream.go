@@ -16,7 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
-	"github.com/fairlead/fairlead/dataplane/limit"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/dataplane/limit"
+	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 

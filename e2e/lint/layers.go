@@ -283,22 +283,22 @@ func placementLayers() []Layer {
 func controlLayers() []Layer {
 	return []Layer{
 		{
-			Path: "control/codec", Kind: Pure, May: []string{"cell", "placement", "migrate"},
+			Path: "control/internal/codec", Kind: Pure, May: []string{"cell", "placement", "migrate"},
 			Also: codec(), Why: "the codec of control's log and snapshots",
 		},
-		{Path: "control/orgshare", Kind: Pure, May: []string{"cell", "cell/budget"}},
+		{Path: "control/internal/orgshare", Kind: Pure, May: []string{"cell", "cell/budget"}},
 		{
 			Path: "control/command", Kind: Pure,
 			May: []string{
-				"cell", "placement", "migrate", "control/codec", "cell/budget", "control/orgshare",
+				"cell", "placement", "migrate", "control/internal/codec", "cell/budget", "control/internal/orgshare",
 			},
 			Also: codec(), Why: "commands carry hashes",
 		},
 		{
 			Path: "control/state", Kind: Pure,
 			May: []string{
-				"cell", "cell/budget", "placement", "migrate", "control/codec", "control/command",
-				"control/orgshare",
+				"cell", "cell/budget", "placement", "migrate", "control/internal/codec", "control/command",
+				"control/internal/orgshare",
 			},
 			Also: slices.Concat(codec(), []string{"github.com/google/btree", "io"}),
 			Why: "a copy-on-write B-tree is a value with snapshots in constant time;" +
@@ -309,18 +309,18 @@ func controlLayers() []Layer {
 			May: []string{"cell", "placement", "migrate", "control/command", "control/state"},
 		},
 		{
-			Path: "control/quote", Kind: Pure,
+			Path: "control/internal/quote", Kind: Pure,
 			May: []string{"cell", "cell/allocate", "placement", "control/state", "control/reconcile"},
 		},
 		{
-			Path: "control/contract", Kind: Wire,
+			Path: "control/internal/contract", Kind: Wire,
 			May: []string{
 				"cell", "cell/cause", "cell/history/costing", "cell/text/display", "cell/history/hours", "placement",
 				"control/state", pb,
 			},
 		},
 		{
-			Path: "control/manifest", Kind: Pure,
+			Path: "control/internal/manifest", Kind: Pure,
 			May: []string{
 				"cell", "cell/text/document", "cell/policy", "placement",
 				"control/command", "control/state", "control/reconcile",
@@ -342,9 +342,9 @@ func controlLayers() []Layer {
 			Path: "control/controlserver", Kind: Edge,
 			May: []string{
 				"control/backup", "cell", "placement", "placement/fleet", "migrate",
-				"cell/budget", "cell/text/document", "cell/policy", "control/manifest", "control/orgshare",
+				"cell/budget", "cell/text/document", "cell/policy", "control/internal/manifest", "control/internal/orgshare",
 				"control/command", "control/state", "control/reconcile", "control/consensus", pb, rpc, rejection,
-				"cell/cause", "cell/history/costing", "cell/history/hours", "control/contract", "control/quote",
+				"cell/cause", "cell/history/costing", "cell/history/hours", "control/internal/contract", "control/internal/quote",
 				"cell/schedule", "proto/schedulespec", "proto/timezone", "proto/wire", "proto/problem",
 			},
 		},
@@ -358,19 +358,19 @@ func dataplaneLayers() []Layer {
 		{
 			Path: "dataplane/gateway", Kind: Edge,
 			May: []string{
-				"cell", "cell/admit", "cell/text/document", "cell/tally", "dataplane/limit",
+				"cell", "cell/admit", "cell/text/document", "cell/tally", "dataplane/internal/limit",
 				"dataplane/cellstream", "proto/wire", pb, rpc, rejection, tracing,
 			},
 		},
 		{
 			Path: "dataplane/forward", Kind: Edge,
 			May: []string{
-				"cell", "cell/admit", "dataplane/gateway", "dataplane/limit", "dataplane/route",
+				"cell", "cell/admit", "dataplane/gateway", "dataplane/internal/limit", "dataplane/route",
 				"dataplane/cellstream", "placement/fleet", "proto/wire", pb, rpc, rejection,
 			},
 		},
-		{Path: "dataplane/cellstream", Kind: Edge, May: []string{"dataplane/limit"}},
-		{Path: "dataplane/limit", Kind: Edge},
+		{Path: "dataplane/cellstream", Kind: Edge, May: []string{"dataplane/internal/limit"}},
+		{Path: "dataplane/internal/limit", Kind: Edge},
 		{
 			Path: "dataplane/signin", Kind: Edge,
 			May: []string{"cell", "dataplane/console", "dataplane/gateway", pb, rpc},

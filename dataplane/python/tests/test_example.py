@@ -80,7 +80,7 @@ class Example(WithPrograms):
             "DJANGO_SETTINGS_MODULE": "shop.settings",
             **{"PGUSER": "app", "PGDATABASE": "postgres", "PGHOST": "127.0.0.1"},
         }
-        shutil.copytree(PACKAGE / "../../examples/django/shop", self.directory / "shop")
+        shutil.copytree(PACKAGE / "examples/django/shop", self.directory / "shop")
         wheel = self.finish(self.python, str(PACKAGE / "backend.py"), "dist").split()[0]
         self.finish(self.python, *"-m pip install --no-index --target site".split(), wheel)
 

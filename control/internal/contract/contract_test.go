@@ -11,7 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/history/costing"
 	"github.com/fairlead/fairlead/cell/history/hours"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/contract"
+	"github.com/fairlead/fairlead/control/internal/contract"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/fairlead/fairlead/cell/tenancy"
-	"github.com/fairlead/fairlead/control/contract"
+	"github.com/fairlead/fairlead/control/internal/contract"
 )
 
 func TestContractStatesEncryption(t *testing.T) {

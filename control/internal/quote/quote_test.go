@@ -10,7 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/quote"
+	"github.com/fairlead/fairlead/control/internal/quote"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
 )

@@ -76,13 +76,9 @@ func parseAmount(field string, f float64, most int64) (int64, error) {
 	remedy := "give 0 to " + FormatUnits(most) + ", in steps of 0.000001"
 	switch {
 	case math.IsNaN(f) || f < 0 || f > float64(most)/Unit:
-		return 0, &FieldError{
-			Field: field, Problem: fmt.Sprintf("is %v, outside 0 to %s", f, FormatUnits(most)), Remedy: remedy,
-		}
+		return 0, Invalidf(field, remedy, "is %v, outside 0 to %s", f, FormatUnits(most))
 	case f > 0 && f*Unit < 0.5:
-		return 0, &FieldError{
-			Field: field, Problem: fmt.Sprintf("is %v, above 0 but below 0.000001", f), Remedy: remedy,
-		}
+		return 0, Invalidf(field, remedy, "is %v, above 0 but below 0.000001", f)
 	default:
 		return min(int64(math.Round(f*Unit)), most), nil
 	}

@@ -113,11 +113,10 @@ func ParseBudgetLimit(field, text string) (BudgetLimit, error) {
 		l.Per, err = parsePeriod(strings.TrimSpace(period))
 	}
 	if err != nil || isRate && l.Per <= 0 {
-		return BudgetLimit{}, &FieldError{
-			Field: field, Problem: fmt.Sprintf("is %.40q, which is not a valid limit", text),
-			Remedy: `write a rate as 100/s or 5000/10m, optionally followed by "per tenant" or ` +
+		return BudgetLimit{}, Invalidf(field,
+			`write a rate as 100/s or 5000/10m, optionally followed by "per tenant" or `+
 				`"per key" and by "unpaced", or a concurrency limit as "100 connections"`,
-		}
+			"is %.40q, which is not a valid limit", text)
 	}
 	return l, l.Check(field)
 }
@@ -167,7 +166,7 @@ func (l BudgetLimit) String() string {
 // Check returns a *[FieldError] naming field if the limit is out of range.
 func (l BudgetLimit) Check(field string) error {
 	fault := func(remedy, format string, args ...any) error {
-		return &FieldError{Field: field, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+		return Invalidf(field, remedy, format, args...)
 	}
 	notLetter := func(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') }
 	_, settled := l.Resource()
@@ -208,10 +207,8 @@ func (b Budget) Check() error {
 		reserved += n
 	}
 	if err == nil && reserved > b.Limit.Units {
-		return &FieldError{
-			Field: "reservations", Remedy: "reserve less, or raise the limit",
-			Problem: fmt.Sprintf("add up to %d, above the limit of %v", reserved, b.Limit),
-		}
+		return Invalidf("reservations", "reserve less, or raise the limit",
+			"add up to %d, above the limit of %v", reserved, b.Limit)
 	}
 	return err
 }
@@ -254,10 +251,8 @@ func ParseUnit(field, text string) (name string, units int32, err error) {
 	}
 	n, err := strconv.ParseInt(text[at+1:], 10, 32)
 	if err != nil {
-		return "", 0, &FieldError{
-			Field: field, Problem: fmt.Sprintf("has %.60q, whose units are not a whole number", text),
-			Remedy: fmt.Sprintf("give 1 to %d", BudgetUnitsMax),
-		}
+		return "", 0, Invalidf(field, fmt.Sprintf("give 1 to %d", BudgetUnitsMax),
+			"has %.60q, whose units are not a whole number", text)
 	}
 	return text[:at], int32(n), nil
 }
@@ -343,10 +338,7 @@ func (u Units) CheckBudgets(field string) error {
 
 func (u Units) check(field string, namesMax int, most int64, id func(_, _ string) error) error {
 	if n := strings.Count(string(u), "\n") + 1; n > namesMax {
-		return &FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d, but the limit is %d", n, namesMax),
-			Remedy: "use fewer",
-		}
+		return Invalidf(field, "use fewer", "has %d, but the limit is %d", n, namesMax)
 	}
 	last := ""
 	for name, n := range u.All() {
@@ -354,10 +346,8 @@ func (u Units) check(field string, namesMax int, most int64, id func(_, _ string
 			return err
 		}
 		if n < 1 || n > most {
-			return &FieldError{
-				Field: field, Problem: fmt.Sprintf("has %d units for %s, outside 1 to %d", n, name, most),
-				Remedy: "give at least 1, and no more than the budget's limit",
-			}
+			return Invalidf(field, "give at least 1, and no more than the budget's limit",
+				"has %d units for %s, outside 1 to %d", n, name, most)
 		}
 		if name <= last {
 			return &FieldError{

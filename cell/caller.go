@@ -54,10 +54,8 @@ func ParsePermission(field, s string) (Permission, error) {
 		}
 		names = append(names, p.String())
 	}
-	return 0, &FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a scope", s),
-		Remedy: "use one or more of " + strings.Join(names, ", "),
-	}
+	return 0, Invalidf(field, "use one or more of "+strings.Join(names, ", "),
+		"%.40q is not a scope", s)
 }
 
 // Caller is the authenticated identity behind a request. It is read-only once created.

@@ -38,9 +38,7 @@ func ParseClass(field, s string) (Class, error) {
 			return c, nil
 		}
 	}
-	return 0, &FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a class", s), Remedy: "use interactive or batch",
-	}
+	return 0, Invalidf(field, "use interactive or batch", "%.40q is not a class", s)
 }
 
 // Lane is a tenant in a class: the unit of ownership, queueing and migration.

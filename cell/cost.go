@@ -1,9 +1,6 @@
 package cell
 
-import (
-	"fmt"
-	"math"
-)
+import "math"
 
 // Cost is an amount of work in micro-units of the cell's cost unit, by default slot-microseconds. A
 // cost given by a caller is never negative.
@@ -16,10 +13,9 @@ const CostMax Cost = 1e12
 // CheckCost returns a *[FieldError] unless c is 0 (unknown) to [CostMax].
 func CheckCost(field string, c int64) error {
 	if c < 0 || c > int64(CostMax) {
-		return &FieldError{
-			Field: field, Problem: fmt.Sprintf("is %d, outside 0 to %d", c, int64(CostMax)),
-			Remedy: "give the expected slot time in microseconds, or 0 to let the cell estimate it",
-		}
+		return Invalidf(field,
+			"give the expected slot time in microseconds, or 0 to let the cell estimate it",
+			"is %d, outside 0 to %d", c, int64(CostMax))
 	}
 	return nil
 }
@@ -40,13 +36,11 @@ const (
 func ParseWeight(field string, f float64) (Weight, error) {
 	const remedy = "give 0, or 0.001 to 1000000 in steps of 0.001"
 	if math.IsNaN(f) || math.IsInf(f, 0) || f < 0 || f > float64(WeightMax)/1000 {
-		return 0, &FieldError{Field: field, Problem: fmt.Sprintf("is %v, outside 0 to 1000000", f), Remedy: remedy}
+		return 0, Invalidf(field, remedy, "is %v, outside 0 to 1000000", f)
 	}
 	w := Weight(math.Round(f * 1000))
 	if f > 0 && w < WeightMin {
-		return 0, &FieldError{
-			Field: field, Problem: fmt.Sprintf("is %v, above 0 but below 0.001", f), Remedy: remedy,
-		}
+		return 0, Invalidf(field, remedy, "is %v, above 0 but below 0.001", f)
 	}
 	return w, nil
 }

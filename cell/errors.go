@@ -13,6 +13,12 @@ type FieldError struct {
 	Remedy  string // how to fix it
 }
 
+// Invalidf returns a *[FieldError] whose problem is formatted as by [fmt.Sprintf].
+func Invalidf(field, remedy, format string, args ...any) error {
+	problem := fmt.Sprintf(format, args...)
+	return &FieldError{Field: field, Problem: problem, Remedy: remedy}
+}
+
 func (e *FieldError) Error() string {
 	return fmt.Sprintf("%s %s: %s", e.Field, e.Problem, e.Remedy)
 }

@@ -1,7 +1,6 @@
 package cell
 
 import (
-	"fmt"
 	"math/bits"
 	"strconv"
 	"strings"
@@ -36,10 +35,9 @@ func (g WorkerGroup) Bit() uint64 {
 // is out of range.
 func CheckWorkerGroup(field string, n int64) (WorkerGroup, error) {
 	if n < 0 || n > WorkerGroupsMax {
-		return 0, &FieldError{
-			Field: field, Problem: fmt.Sprintf("is %d, outside 0 to %d", n, WorkerGroupsMax),
-			Remedy: "give the number of one of the cell's worker groups, or 0 for none",
-		}
+		return 0, Invalidf(field,
+			"give the number of one of the cell's worker groups, or 0 for none",
+			"is %d, outside 0 to %d", n, WorkerGroupsMax)
 	}
 	return WorkerGroup(n), nil
 }

@@ -2,7 +2,6 @@ package cell
 
 import (
 	"encoding/hex"
-	"fmt"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -53,7 +52,7 @@ func parseTenantID(field, s string) (string, error) {
 // versions.
 func CheckTenantID(field, s string) error {
 	fault := func(remedy, format string, args ...any) error {
-		return &FieldError{Field: field, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+		return Invalidf(field, remedy, format, args...)
 	}
 	switch {
 	case s == "":
@@ -168,11 +167,8 @@ func UnescapeID(field, s string) (string, error) {
 }
 
 func brokenEscape(field, s string, at int) error {
-	return &FieldError{
-		Field:   field,
-		Problem: fmt.Sprintf("%.140q has a %% without two hexadecimal digits, at byte %d", s, at),
-		Remedy:  "write a % of the id itself as %25",
-	}
+	return Invalidf(field, "write a % of the id itself as %25",
+		"%.140q has a %% without two hexadecimal digits, at byte %d", s, at)
 }
 
 // ParseOperation returns s as an operation's name. It returns a *[FieldError] when s is not an
@@ -189,14 +185,11 @@ func CheckID(field, s string) error {
 		return &FieldError{Field: field, Problem: "is empty", Remedy: remedy}
 	}
 	if len(s) > IDBytesMax {
-		return &FieldError{Field: field, Problem: fmt.Sprintf("has %d bytes, but the limit is %d",
-			len(s), IDBytesMax), Remedy: remedy}
+		return Invalidf(field, remedy, "has %d bytes, but the limit is %d", len(s), IDBytesMax)
 	}
 	for i := range len(s) {
 		if !idByte(s[i], i == 0) {
-			return &FieldError{
-				Field: field, Problem: fmt.Sprintf("%.40q has %q at byte %d", s, s[i:i+1], i), Remedy: remedy,
-			}
+			return Invalidf(field, remedy, "%.40q has %q at byte %d", s, s[i:i+1], i)
 		}
 	}
 	return nil
@@ -261,10 +254,8 @@ func ParseJobID(field, s string) (JobID, error) {
 }
 
 func notAJobID(field, s string) error {
-	return &FieldError{
-		Field: field, Problem: fmt.Sprintf("%.60q is not a job id", s),
-		Remedy: "use the id that the submission returned: job_ followed by a UUID",
-	}
+	return Invalidf(field, "use the id that the submission returned: job_ followed by a UUID",
+		"%.60q is not a job id", s)
 }
 
 // ID names a cell.
@@ -291,9 +282,8 @@ func CheckNewTenantID(field string, id TenantID) error {
 	if id != "*" {
 		return nil
 	}
-	return &FieldError{
-		Field: field, Problem: `is "*", which is not a wildcard`,
-		Remedy: "name one tenant; to run a job for every tenant, put a schedule on their plan " +
+	return Invalidf(field,
+		"name one tenant; to run a job for every tenant, put a schedule on their plan "+
 			"with fairlead schedule create --plan",
-	}
+		`is "*", which is not a wildcard`)
 }

@@ -32,20 +32,17 @@ func ParseIDPart(field, s string) (IDPart, error) {
 		switch {
 		case rest[i] == '-':
 		case digit < 0 || p.count == jobIDDigits:
-			return IDPart{}, &FieldError{
-				Field: field, Problem: fmt.Sprintf("%.60q is not a job id", s),
-				Remedy: "use the id that the submission returned, or its first or last digits",
-			}
+			return IDPart{}, Invalidf(field,
+				"use the id that the submission returned, or its first or last digits",
+				"%.60q is not a job id", s)
 		default:
 			p.digits[p.count] = byte(digit)
 			p.count++
 		}
 	}
 	if p.count < IDPartDigitsMin {
-		return IDPart{}, &FieldError{
-			Field: field, Problem: fmt.Sprintf("%.60q is too short for a job id", s),
-			Remedy: fmt.Sprintf("use at least %d digits", IDPartDigitsMin),
-		}
+		return IDPart{}, Invalidf(field, fmt.Sprintf("use at least %d digits", IDPartDigitsMin),
+			"%.60q is too short for a job id", s)
 	}
 	return p, nil
 }

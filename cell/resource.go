@@ -56,10 +56,7 @@ func ParseResource(field, s string) (Resource, error) {
 			return Resource(i), nil
 		}
 	}
-	return 0, &FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a resource", s),
-		Remedy: "use " + strings.Join(names[:], ", "),
-	}
+	return 0, Invalidf(field, "use "+strings.Join(names[:], ", "), "%.40q is not a resource", s)
 }
 
 // ResourceMax limits each component of a vector.
@@ -73,11 +70,9 @@ type Resources [resources]int64
 func (r Resources) Check(field string) error {
 	for i, v := range r {
 		if v < 0 || v > ResourceMax {
-			return &FieldError{
-				Field:   field + "." + Resource(i).String(),
-				Problem: fmt.Sprintf("is %d micro-units, outside 0 to %d", v, ResourceMax),
-				Remedy:  "give the job's expected usage, or leave it out",
-			}
+			return Invalidf(field+"."+Resource(i).String(),
+				"give the job's expected usage, or leave it out",
+				"is %d micro-units, outside 0 to %d", v, ResourceMax)
 		}
 	}
 	return nil
@@ -130,13 +125,12 @@ func share(used, whole, capacity int64) Cost {
 // Validate returns a *[FieldError] for the first invalid field of c.
 func (c Costing) Validate(field string) error {
 	if c.Unit >= resources {
-		return &FieldError{Field: field + ".unit", Problem: fmt.Sprintf("is %v", c.Unit), Remedy: "name a resource"}
+		return Invalidf(field+".unit", "name a resource", "is %v", c.Unit)
 	}
 	if c.Whole < 0 || c.Whole > RateMax*1000 {
-		return &FieldError{
-			Field: field + ".whole", Problem: fmt.Sprintf("is %d, outside 0 to %d", c.Whole, RateMax*1000),
-			Remedy: "give the cost of one second of the whole cell, in micro-units",
-		}
+		return Invalidf(field+".whole",
+			"give the cost of one second of the whole cell, in micro-units",
+			"is %d, outside 0 to %d", c.Whole, RateMax*1000)
 	}
 	return c.Capacity.Check(field + ".capacity")
 }

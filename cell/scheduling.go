@@ -1,9 +1,6 @@
 package cell
 
-import (
-	"fmt"
-	"slices"
-)
+import "slices"
 
 // PriorityMax limits a job's head start, in seconds, in either direction.
 const PriorityMax = 86_400
@@ -46,12 +43,8 @@ func (o *Option) CheckLevel(level int) error {
 	if !set || level >= o.Level {
 		return nil
 	}
-	return &FieldError{
-		Field: o.Name,
-		Problem: fmt.Sprintf("needs feature level %d, but the cluster is at level %d",
-			o.Level, level),
-		Remedy: "leave it out, or run: fairlead cluster upgrade",
-	}
+	return Invalidf(o.Name, "leave it out, or run: fairlead cluster upgrade",
+		"needs feature level %d, but the cluster is at level %d", o.Level, level)
 }
 
 // Options lists the fields that are single values. Traces and scenarios read and write these.

@@ -65,14 +65,12 @@ func (d *Declaration) validate() error {
 		return err
 	}
 	if d.Source == d.Target {
-		return &cell.FieldError{Field: "target", Problem: fmt.Sprintf(
-			"is %s, where the tenant already is", d.Target), Remedy: "name another cell"}
+		return cell.Invalidf("target", "name another cell",
+			"is %s, where the tenant already is", d.Target)
 	}
 	ordered := d.Order[0].Valid() && d.Order[1].Valid() && d.Order[0] != d.Order[1]
 	if d.Order != ([2]cell.Class{}) && !ordered {
-		return &cell.FieldError{
-			Field: "order", Problem: fmt.Sprintf("is %s, %s", d.Order[0], d.Order[1]), Remedy: "name each class once",
-		}
+		return cell.Invalidf("order", "name each class once", "is %s, %s", d.Order[0], d.Order[1])
 	}
 	return d.Options.Validate()
 }

@@ -38,8 +38,7 @@ func ParseKind(field, s string) (Kind, error) {
 			return k, nil
 		}
 	}
-	return 0, &cell.FieldError{Field: field, Problem: fmt.Sprintf("%.40q is not a cell kind",
-		s), Remedy: "use pooled or dedicated"}
+	return 0, cell.Invalidf(field, "use pooled or dedicated", "%.40q is not a cell kind", s)
 }
 
 // Phase is a cell's lifecycle state. The numbers are part of the control plane's log format and the
@@ -87,10 +86,8 @@ func ParsePhase(field, s string) (Phase, error) {
 		}
 		names = append(names, p.String())
 	}
-	return 0, &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a cell phase", s),
-		Remedy: "use one of " + strings.Join(names, ", "),
-	}
+	return 0, cell.Invalidf(field, "use one of "+strings.Join(names, ", "),
+		"%.40q is not a cell phase", s)
 }
 
 // Label is an attribute of a cell that tenants can require, such as residency: eu.
@@ -117,20 +114,16 @@ const (
 // values are 1 to [LabelValueBytesMax] bytes of printable ASCII.
 func CheckLabels(field string, labels []Label) error {
 	if len(labels) > LabelsMax {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d labels, but the limit is %d", len(labels), LabelsMax),
-			Remedy: "give fewer",
-		}
+		return cell.Invalidf(field, "give fewer",
+			"has %d labels, but the limit is %d", len(labels), LabelsMax)
 	}
 	for i, l := range labels {
 		if err := checkLabel(field, l); err != nil {
 			return err
 		}
 		if i > 0 && labels[i-1].Key >= l.Key {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has the key %.64q after %.64q", l.Key, labels[i-1].Key),
-				Remedy: "give each key once, in sorted order",
-			}
+			return cell.Invalidf(field, "give each key once, in sorted order",
+				"has the key %.64q after %.64q", l.Key, labels[i-1].Key)
 		}
 	}
 	return nil
@@ -138,27 +131,20 @@ func CheckLabels(field string, labels []Label) error {
 
 func checkLabel(field string, l Label) error {
 	if len(l.Key) > LabelKeyBytesMax {
-		return &cell.FieldError{
-			Field:   field,
-			Problem: fmt.Sprintf("has a key of %d bytes, but the limit is %d", len(l.Key), LabelKeyBytesMax),
-			Remedy:  "shorten it",
-		}
+		return cell.Invalidf(field, "shorten it",
+			"has a key of %d bytes, but the limit is %d", len(l.Key), LabelKeyBytesMax)
 	}
 	if err := cell.CheckID(field, l.Key); err != nil {
 		return err
 	}
 	if n := len(l.Value); n < 1 || n > LabelValueBytesMax {
-		return &cell.FieldError{
-			Field: field + "." + l.Key, Problem: fmt.Sprintf("has %d bytes, outside 1 to %d",
-				n, LabelValueBytesMax), Remedy: "give it a short value",
-		}
+		return cell.Invalidf(field+"."+l.Key, "give it a short value",
+			"has %d bytes, outside 1 to %d", n, LabelValueBytesMax)
 	}
 	for i := range len(l.Value) {
 		if c := l.Value[i]; c < ' ' || c > '~' {
-			return &cell.FieldError{
-				Field: field + "." + l.Key, Problem: fmt.Sprintf("has %q at byte %d", l.Value[i:i+1], i),
-				Remedy: "use printable ASCII",
-			}
+			return cell.Invalidf(field+"."+l.Key, "use printable ASCII",
+				"has %q at byte %d", l.Value[i:i+1], i)
 		}
 	}
 	return nil
@@ -194,10 +180,9 @@ func (r Rules) Check(field string) error {
 		}
 	}
 	if r.ComputeMin < 0 || r.ComputeMin > cell.RateMax {
-		return &cell.FieldError{
-			Field: field + ".compute_min", Problem: fmt.Sprintf("is %s, outside 0 to %s", r.ComputeMin, cell.RateMax),
-			Remedy: "give the capacity to set aside for the tenant, in cost units per second",
-		}
+		return cell.Invalidf(field+".compute_min",
+			"give the capacity to set aside for the tenant, in cost units per second",
+			"is %s, outside 0 to %s", r.ComputeMin, cell.RateMax)
 	}
 	if r.Cell != "" {
 		return cell.CheckID(field+".cell", string(r.Cell))

@@ -110,7 +110,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var faults []error
 	fault := func(field string, value any, bound, remedy string) {
-		faults = append(faults, &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %v, outside %s", value, bound), Remedy: remedy})
+		faults = append(faults, cell.Invalidf(field, remedy, "is %v, outside %s", value, bound))
 	}
 	share := func(field string, f float64, remedy string) {
 		if !(f > 0 && f <= 1) {

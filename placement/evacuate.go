@@ -1,10 +1,6 @@
 package placement
 
-import (
-	"fmt"
-
-	"github.com/fairlead/fairlead/cell"
-)
+import "github.com/fairlead/fairlead/cell"
 
 // Evacuate plans a move for every tenant of a cell, largest first, ignoring the budget and the
 // cool-down. It preserves the failure reserve where it can. A tenant that fits nowhere gets a
@@ -13,11 +9,10 @@ import (
 func (s *Snapshot) Evacuate(id cell.ID) (Plan, error) {
 	source := s.cell(id)
 	if source == none {
-		return Plan{}, &cell.FieldError{
-			Field: "cell", Problem: fmt.Sprintf("%.128q is not known", string(id)),
-			Remedy: "give one of the cells in " +
+		return Plan{}, cell.Invalidf("cell",
+			"give one of the cells in "+
 				"fairlead cell list",
-		}
+			"%.128q is not known", string(id))
 	}
 	plan := Plan{ImbalanceBefore: s.Imbalance()}
 	var done undoLog

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"fmt"
 	"math"
 	"math/bits"
 	"time"
@@ -29,9 +28,7 @@ func Check(workers, hand int) error {
 }
 
 func outside(field string, value, least, most int, remedy string) error {
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %d, outside %d to %d", value, least, most), Remedy: remedy,
-	}
+	return cell.Invalidf(field, remedy, "is %d, outside %d to %d", value, least, most)
 }
 
 // Shards returns how many different hands there are: workers choose hand. It is exact, and false

@@ -72,22 +72,17 @@ func (l Limits) Result(field string, p *engine.Payload) error {
 // Checkpoint returns a *cell.FieldError if p cannot be stored as a job's checkpoint.
 func Checkpoint(field string, p *engine.Payload) error {
 	if len(p.Data) > CheckpointBytesMax {
-		return &cell.FieldError{
-			Field:   field,
-			Problem: fmt.Sprintf("has %d bytes, but the limit is %d", len(p.Data), CheckpointBytesMax),
-			Remedy:  "store the data elsewhere and checkpoint a reference",
-		}
+		return cell.Invalidf(field, "store the data elsewhere and checkpoint a reference",
+			"has %d bytes, but the limit is %d", len(p.Data), CheckpointBytesMax)
 	}
 	return Limits{}.payload(field, "", CheckpointBytesMax, p)
 }
 
 func (l Limits) payload(field, limit string, bound int, p *engine.Payload) error {
 	if len(p.Data) > bound {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d bytes, but the limit is %d (%s)",
-				len(p.Data), bound, limit),
-			Remedy: "store the data elsewhere and pass a reference, or have an operator raise " + limit,
-		}
+		return cell.Invalidf(field,
+			"store the data elsewhere and pass a reference, or have an operator raise "+limit,
+			"has %d bytes, but the limit is %d (%s)", len(p.Data), bound, limit)
 	}
 	if p.ContentType == "" {
 		return nil
@@ -114,19 +109,13 @@ func key(field, k string) error {
 
 func times(now cell.Instant, prefix string, s *Job) error {
 	if s.NotBefore > now.Add(DelayMax) {
-		return &cell.FieldError{
-			Field: prefix + "not_before", Problem: fmt.Sprintf(
-				"is %v in the future, but the limit is 365 days",
-				s.NotBefore.Sub(now).Round(time.Hour)),
-			Remedy: "submit it later",
-		}
+		return cell.Invalidf(prefix+"not_before", "submit it later",
+			"is %v in the future, but the limit is 365 days",
+			s.NotBefore.Sub(now).Round(time.Hour))
 	}
 	if s.Deadline != 0 && s.Deadline <= now {
-		return &cell.FieldError{
-			Field:   prefix + "deadline",
-			Problem: fmt.Sprintf("passed %v ago", now.Sub(s.Deadline).Round(time.Millisecond)),
-			Remedy:  "give a future time, or none",
-		}
+		return cell.Invalidf(prefix+"deadline", "give a future time, or none",
+			"passed %v ago", now.Sub(s.Deadline).Round(time.Millisecond))
 	}
 	if s.Deadline != 0 && s.Deadline <= s.NotBefore {
 		return &cell.FieldError{
@@ -147,16 +136,12 @@ func retry(prefix string, r engine.Retry) error {
 
 func labels(field string, ls []engine.Label) error {
 	if len(ls) > LabelsMax {
-		return &cell.FieldError{Field: field, Problem: fmt.Sprintf("has %d, but the limit is %d",
-			len(ls), LabelsMax), Remedy: "use fewer"}
+		return cell.Invalidf(field, "use fewer", "has %d, but the limit is %d", len(ls), LabelsMax)
 	}
 	for _, l := range ls {
 		if len(l.Name) > LabelNameBytesMax {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has a name of %d bytes, but the limit is %d",
-					len(l.Name), LabelNameBytesMax),
-				Remedy: "use a shorter name",
-			}
+			return cell.Invalidf(field, "use a shorter name",
+				"has a name of %d bytes, but the limit is %d", len(l.Name), LabelNameBytesMax)
 		}
 		if err := cell.CheckID(field, l.Name); err != nil {
 			return err
@@ -170,11 +155,9 @@ func labels(field string, ls []engine.Label) error {
 
 func concurrencyKeys(field string, keys []cell.ConcurrencyKey) error {
 	if len(keys) > cell.ConcurrencyKeysMax {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d, but the limit is %d",
-				len(keys), cell.ConcurrencyKeysMax),
-			Remedy: "use fewer keys, such as one for the scarcest resource that the jobs use",
-		}
+		return cell.Invalidf(field,
+			"use fewer keys, such as one for the scarcest resource that the jobs use",
+			"has %d, but the limit is %d", len(keys), cell.ConcurrencyKeysMax)
 	}
 	for i, k := range keys {
 		at := fmt.Sprintf("%s[%d].", field, i)
@@ -186,8 +169,7 @@ func concurrencyKeys(field string, keys []cell.ConcurrencyKey) error {
 		}
 		for _, other := range keys[:i] {
 			if other.Key == k.Key {
-				return &cell.FieldError{Field: at + "key", Problem: fmt.Sprintf("%q appears twice",
-					k.Key), Remedy: "give each key once"}
+				return cell.Invalidf(at+"key", "give each key once", "%q appears twice", k.Key)
 			}
 		}
 	}
@@ -206,8 +188,8 @@ func resources(field string, r *cell.Resources) error {
 func text(field, s string, bound int) error {
 	switch {
 	case len(s) > bound:
-		return &cell.FieldError{Field: field, Problem: fmt.Sprintf(
-			"has %d bytes, but the limit is %d", len(s), bound), Remedy: "shorten it"}
+		return cell.Invalidf(field, "shorten it",
+			"has %d bytes, but the limit is %d", len(s), bound)
 	case !utf8.ValidString(s):
 		return &cell.FieldError{Field: field, Problem: "is not UTF-8", Remedy: "encode it as UTF-8"}
 	case strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f }):
@@ -219,22 +201,20 @@ func text(field, s string, bound int) error {
 
 func within(field string, v, lowest, highest int64, unit string) error {
 	if v < lowest || v > highest {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %d%s, outside %d to %d", v, unit, lowest, highest),
-			Remedy: "use a value in that " +
+		return cell.Invalidf(field,
+			"use a value in that "+
 				"range",
-		}
+			"is %d%s, outside %d to %d", v, unit, lowest, highest)
 	}
 	return nil
 }
 
 func span(field string, d, lowest, highest time.Duration) error {
 	if d < lowest || d > highest {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %v, outside %v to %v", d, lowest, highest),
-			Remedy: "use a value in that range, or " +
+		return cell.Invalidf(field,
+			"use a value in that range, or "+
 				"none for the default",
-		}
+			"is %v, outside %v to %v", d, lowest, highest)
 	}
 	return nil
 }

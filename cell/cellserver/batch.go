@@ -173,10 +173,8 @@ func (h Batches) CreateBatch(
 func (h Batches) retention(tenant cell.TenantID, req *pb.CreateBatchRequest) (time.Duration, error) {
 	d, err := wire.ParseDuration("retention", req.GetRetention())
 	if d != 0 && (d < batchRetentionMin || d > admit.RetentionMax) {
-		err = &cell.FieldError{
-			Field: "retention", Problem: fmt.Sprintf("is %v, outside 1 minute to 30 days", d),
-			Remedy: "use a value in that range, or none for the default",
-		}
+		err = cell.Invalidf("retention", "use a value in that range, or none for the default",
+			"is %v, outside 1 minute to 30 days", d)
 	}
 	limits := h.server.LimitsOf(tenant)
 	d = cmp.Or(d, limits.Retention, limits.RetentionDefault)
@@ -275,19 +273,13 @@ func (h Batches) follower(n batchRef, class pb.Class, job *pb.JobSpec) (engine.S
 	f := engine.SubmitFact{ID: newJobID(now), Tenant: n.tenant}
 	switch {
 	case job.GetAfter() != nil:
-		return f, &cell.FieldError{
-			Field: "after", Problem: "is set for a batch's follow-up job",
-			Remedy: "leave it out, or submit the job separately and name the batch there",
-		}
+		return f, cell.Invalidf("after",
+			"leave it out, or submit the job separately and name the batch there",
+			"is set for a batch's follow-up job")
 	case job.GetBatchId() == n.id:
-		return f, &cell.FieldError{
-			Field: "batch_id", Problem: "is the batch that the job follows", Remedy: "leave it out",
-		}
+		return f, cell.Invalidf("batch_id", "leave it out", "is the batch that the job follows")
 	case cmp.Or(job.GetClass(), class) != class:
-		return f, &cell.FieldError{
-			Field: "class", Problem: "differs from the batch's class",
-			Remedy: "leave it out",
-		}
+		return f, cell.Invalidf("class", "leave it out", "differs from the batch's class")
 	}
 	job = proto.CloneOf(job)
 	// The batch already deduplicates this job. An idempotency key could match another job and leave

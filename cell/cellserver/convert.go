@@ -1,7 +1,6 @@
 package cellserver
 
 import (
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -23,16 +22,14 @@ func payloadOf(field string, p *fairleadv1.Payload, buf []byte) (engine.Payload,
 	case *fairleadv1.Payload_Json:
 		data := append(buf[:0], b.Json...)
 		if !textfile.ValidJSON(data) {
-			return engine.Payload{}, &cell.FieldError{
-				Field: field + ".json", Problem: "is not a JSON document",
-				Remedy: "send valid JSON, or data with a content type",
-			}
+			return engine.Payload{}, cell.Invalidf(field+".json",
+				"send valid JSON, or data with a content type",
+				"is not a JSON document")
 		}
 		if ct := p.GetContentType(); ct != "" && ct != engine.PayloadJSON.ContentType() {
-			return engine.Payload{}, &cell.FieldError{
-				Field: field + ".content_type", Problem: fmt.Sprintf(
-					"is %.40q, but the body is json", ct), Remedy: "leave it out, or send data",
-			}
+			return engine.Payload{}, cell.Invalidf(field+".content_type",
+				"leave it out, or send data",
+				"is %.40q, but the body is json", ct)
 		}
 		return engine.Payload{Kind: engine.PayloadJSON, Data: data}, nil
 	case *fairleadv1.Payload_Data:
@@ -42,9 +39,7 @@ func payloadOf(field string, p *fairleadv1.Payload, buf []byte) (engine.Payload,
 		}
 		return engine.Payload{Kind: engine.PayloadData, ContentType: ct, Data: b.Data}, nil
 	default:
-		return engine.Payload{}, &cell.FieldError{
-			Field: field, Problem: "has an unknown body", Remedy: "send json or data",
-		}
+		return engine.Payload{}, cell.Invalidf(field, "send json or data", "has an unknown body")
 	}
 }
 
@@ -106,14 +101,10 @@ func specOf(now cell.Instant, job *fairleadv1.JobSpec, s *admit.Job, buf []byte)
 		s.Deadline = now.Add(after)
 	}
 	if delay > 0 && s.NotBefore != 0 {
-		return &cell.FieldError{
-			Field: "delay", Problem: "cannot be combined with not_before",
-			Remedy: "give one of them",
-		}
+		return cell.Invalidf("delay", "give one of them", "cannot be combined with not_before")
 	}
 	if delay > admit.DelayMax { // admission control would name not_before, which was not given
-		return &cell.FieldError{Field: "delay", Problem: fmt.Sprintf(
-			"is %v, but the limit is 365 days", delay), Remedy: "submit it later"}
+		return cell.Invalidf("delay", "submit it later", "is %v, but the limit is 365 days", delay)
 	}
 	if delay > 0 {
 		s.NotBefore = now.Add(delay)

@@ -180,9 +180,10 @@ func filterOf(req filterMessage) (filter, error) {
 		own := engine.JobState(st)
 		// Converting back detects a value that overflowed.
 		if !own.Valid() || convert.StateTo(own) != st {
-			return f, &cell.FieldError{Field: fmt.Sprintf("states[%d]", i), Problem: fmt.Sprintf(
-				"is %d, which is not a job state", st), Remedy: "use a valid job " +
-				"state"}
+			return f, cell.Invalidf(fmt.Sprintf("states[%d]", i),
+				"use a valid job "+
+					"state",
+				"is %d, which is not a job state", st)
 		}
 		if !slices.Contains(f.states, own) {
 			f.states = append(f.states, own)
@@ -200,9 +201,10 @@ func filterOf(req filterMessage) (filter, error) {
 		}
 	}
 	if n := len(req.GetLabels()); n > labelsMax {
-		return f, &cell.FieldError{Field: "labels", Problem: fmt.Sprintf(
-			"has %d, but the limit is %d", n, labelsMax), Remedy: "no job has more than that: " +
-			"remove some"}
+		return f, cell.Invalidf("labels",
+			"no job has more than that: "+
+				"remove some",
+			"has %d, but the limit is %d", n, labelsMax)
 	}
 	for name, value := range req.GetLabels() {
 		f.labels = append(f.labels, engine.Label{Name: name, Value: value})
@@ -224,10 +226,8 @@ const filterIDsMax = 100
 
 func (f *filter) parseNames(req filterMessage) error {
 	if n := len(req.GetJobIds()); n > filterIDsMax {
-		return &cell.FieldError{
-			Field: "job_ids", Problem: fmt.Sprintf("has %d ids, but the limit is %d", n, filterIDsMax),
-			Remedy: "select fewer jobs, or use other conditions",
-		}
+		return cell.Invalidf("job_ids", "select fewer jobs, or use other conditions",
+			"has %d ids, but the limit is %d", n, filterIDsMax)
 	} else if n > 0 {
 		f.ids = make(map[cell.JobID]bool, n)
 	}
@@ -265,18 +265,13 @@ func filterPeriod(field string, after, before *timestamppb.Timestamp) (period, e
 
 func checkErrorFields(req filterMessage) error {
 	if n := len(req.GetErrorContains()); n > errorTextBytesMax {
-		return &cell.FieldError{
-			Field: "error_contains", Problem: fmt.Sprintf("has %d bytes, but the limit is %d",
-				n, errorTextBytesMax),
-			Remedy: "give part of the text",
-		}
+		return cell.Invalidf("error_contains", "give part of the text",
+			"has %d bytes, but the limit is %d", n, errorTextBytesMax)
 	}
 	id := req.GetErrorGroup()
 	if id != "" && (len(id) != 2*failureGroupBytes || strings.Trim(id, "0123456789abcdef") != "") {
-		return &cell.FieldError{
-			Field: "error_group", Problem: fmt.Sprintf("is %.40q, which is not a failure group id", id),
-			Remedy: "give an id that fairlead job failures shows",
-		}
+		return cell.Invalidf("error_group", "give an id that fairlead job failures shows",
+			"is %.40q, which is not a failure group id", id)
 	}
 	return nil
 }

@@ -49,9 +49,7 @@ func (s *Server) admit(
 	now cell.Instant, limits admit.Limits, job *fairleadv1.JobSpec, in *intake, f *engine.SubmitFact,
 ) (err error) {
 	if job == nil {
-		return &cell.FieldError{
-			Field: "operation", Problem: "is missing", Remedy: "give a job with an operation",
-		}
+		return cell.Invalidf("operation", "give a job with an operation", "is missing")
 	}
 	if f.Class, err = wire.ParseClass("class", job.GetClass()); err != nil {
 		return err

@@ -2,7 +2,6 @@ package cellserver
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
@@ -32,10 +31,8 @@ func checkRank(r fairleadv1.Rank) error {
 	if r >= 0 && r <= fairleadv1.Rank_RANK_TEST {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "rank", Problem: fmt.Sprintf("is %d, which is not a rank", r),
-		Remedy: "use critical, interactive, batch or test",
-	}
+	return cell.Invalidf("rank", "use critical, interactive, batch or test",
+		"is %d, which is not a rank", r)
 }
 
 // setRank passes a job's validated shedding priority to the leader.

@@ -93,10 +93,9 @@ func (s *Server) newScan(resume []byte) (*scan, error) {
 	case 24:
 		w.order, w.lane, w.seq = be.Uint64(resume), be.Uint64(resume[8:]), be.Uint64(resume[16:])
 	default:
-		return nil, &cell.FieldError{
-			Field: "resume", Problem: "does not belong to this call",
-			Remedy: "pass the previous response's value unchanged, or start without one",
-		}
+		return nil, cell.Invalidf("resume",
+			"pass the previous response's value unchanged, or start without one",
+			"does not belong to this call")
 	}
 	return w, nil
 }

@@ -80,9 +80,7 @@ func (h Scans) ChangeCellBulk(
 	c := &bulkChange{scan: w, id: req.GetId(), spec: req.GetSpec()}
 	switch {
 	case req.GetStop() == (req.GetSpec() != nil):
-		err = &cell.FieldError{
-			Field: "spec", Problem: "or stop must be set, but not both", Remedy: "set one",
-		}
+		err = cell.Invalidf("spec", "set one", "or stop must be set, but not both")
 	case req.GetStop():
 		err = c.stop(ctx)
 	default:

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"hash/fnv"
 	"maps"
 	"slices"
@@ -68,10 +67,8 @@ func (w *scan) read(ctx context.Context, req *pb.ScanCellRequest, resp *pb.ScanC
 	f.at = w.server.replica.Now()
 	limit := int(req.GetLimit())
 	if limit < 1 || limit > scanLimitMax {
-		return &cell.FieldError{
-			Field: "limit", Problem: fmt.Sprintf("is %d, outside 1 to %d", limit, scanLimitMax),
-			Remedy: "use several pages",
-		}
+		return cell.Invalidf("limit", "use several pages",
+			"is %d, outside 1 to %d", limit, scanLimitMax)
 	}
 	after := cell.TenantID(req.GetAfterTenant())
 	switch req.GetKind() { //nolint:exhaustive // the default rejects an unspecified kind

@@ -95,10 +95,8 @@ func (h Workers) parsePoll(ctx context.Context, req *fairleadv1.LeaseRequest) (*
 func pollOffer(p *leader.Poll, caller cell.Caller, req *fairleadv1.LeaseRequest) error {
 	n := len(req.GetOperations())
 	if n < 1 || n > sched.OperationsMax {
-		return &cell.FieldError{
-			Field: "operations", Problem: fmt.Sprintf("has %d, outside 1 to %d", n, sched.OperationsMax),
-			Remedy: "offer the operations that the worker has handlers for",
-		}
+		return cell.Invalidf("operations", "offer the operations that the worker has handlers for",
+			"has %d, outside 1 to %d", n, sched.OperationsMax)
 	}
 	for i, name := range req.GetOperations() {
 		op, err := cell.ParseOperation("operations", name)
@@ -108,11 +106,9 @@ func pollOffer(p *leader.Poll, caller cell.Caller, req *fairleadv1.LeaseRequest)
 			return err
 		}
 		if !caller.MayLease(op) {
-			return &cell.FieldError{
-				Field: fmt.Sprintf("operations[%d]", i), Problem: fmt.Sprintf(
-					"%q is not an operation that this API key may lease", name),
-				Remedy: "use another API key, or leave the operation out",
-			}
+			return cell.Invalidf(fmt.Sprintf("operations[%d]", i),
+				"use another API key, or leave the operation out",
+				"%q is not an operation that this API key may lease", name)
 		}
 		p.Operations = append(p.Operations, op)
 	}
@@ -351,9 +347,10 @@ func (h Workers) mayKnow(tenant cell.TenantID, id cell.JobID) bool {
 // range.
 func boundedDelay(field string, d time.Duration) (time.Duration, error) {
 	if d < 0 || d > admit.DelayMax {
-		return 0, &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %v, outside 0 to 365 days",
-			d), Remedy: "use a value in that " +
-			"range"}
+		return 0, cell.Invalidf(field,
+			"use a value in that "+
+				"range",
+			"is %v, outside 0 to 365 days", d)
 	}
 	return d, nil
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 
@@ -44,9 +43,8 @@ func ParseToken(field, s string) (Token, error) {
 }
 
 func notAToken(field, s string) error {
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("%.60q is not a lease token", s),
-		Remedy: "pass the lease's token " +
+	return cell.Invalidf(field,
+		"pass the lease's token "+
 			"unchanged",
-	}
+		"%.60q is not a lease token", s)
 }

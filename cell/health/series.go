@@ -1,7 +1,6 @@
 package health
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -18,10 +17,8 @@ func Step(field string, window time.Duration) (time.Duration, error) {
 	case 24 * time.Hour:
 		return 15 * time.Minute, nil
 	}
-	return 0, &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %v, which is not a supported window", window),
-		Remedy: "use 1h or 24h",
-	}
+	return 0, cell.Invalidf(field, "use 1h or 24h",
+		"is %v, which is not a supported window", window)
 }
 
 // Activity counts the events of a period, and the unfinished jobs at its end.

@@ -61,12 +61,10 @@ func (l *Leader) checkChildSequence(lane *engine.Lane, k *engine.Links) error {
 	if j == nil {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "job.sequence",
-		Problem: fmt.Sprintf("is %q, where the job would wait behind %v, which waits for the "+
-			"batch %q", k.Sequence, j.ID, k.Batch),
-		Remedy: "give the job another sequence or none, or the batch could never finish",
-	}
+	return cell.Invalidf("job.sequence",
+		"give the job another sequence or none, or the batch could never finish",
+		"is %q, where the job would wait behind %v, which waits for the "+
+			"batch %q", k.Sequence, j.ID, k.Batch)
 }
 
 // checkRetriedSequence rejects a retry that would put a job behind one that waits for it.

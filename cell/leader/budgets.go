@@ -170,37 +170,28 @@ func CheckBudgets(state *engine.State, p *tenancy.TenantPolicy, budgets cell.Uni
 	for name, units := range budgets.All() {
 		id, key := cell.SplitBudgetKey(name)
 		if !p.Budgets.Allows(id) {
-			return &cell.FieldError{
-				Field: "budgets", Remedy: "leave it out, or have an operator add it to the plan's budgets",
-				Problem: fmt.Sprintf("has %s, and the tenant may use these budgets: %v", id, p.Budgets),
-			}
+			return cell.Invalidf("budgets",
+				"leave it out, or have an operator add it to the plan's budgets",
+				"has %s, and the tenant may use these budgets: %v", id, p.Budgets)
 		}
 		b, ok := state.Budget(id)
 		if !ok {
-			return &cell.FieldError{
-				Field: "budgets", Problem: fmt.Sprintf("names the budget %s, which does not exist", id),
-				Remedy: "check the id, or have an operator run: " + display.Command("budget create", id),
-			}
+			return cell.Invalidf("budgets",
+				"check the id, or have an operator run: "+display.Command("budget create", id),
+				"names the budget %s, which does not exist", id)
 		}
 		if key != "" && b.Limit.Scope != cell.BudgetPerKey {
-			return &cell.FieldError{
-				Field: "budgets", Remedy: "leave the key out",
-				Problem: fmt.Sprintf("has a key for %s, whose limit of %v is not per key",
-					id, b.Limit),
-			}
+			return cell.Invalidf("budgets", "leave the key out",
+				"has a key for %s, whose limit of %v is not per key", id, b.Limit)
 		}
 		if units > b.Limit.Units {
-			return &cell.FieldError{
-				Field: "budgets", Remedy: "split the job, or have an operator raise the limit",
-				Problem: fmt.Sprintf("has %d units of %s, whose limit is %v", units, id, b.Limit),
-			}
+			return cell.Invalidf("budgets", "split the job, or have an operator raise the limit",
+				"has %d units of %s, whose limit is %v", units, id, b.Limit)
 		}
 		if most := b.UnitsFor(p.Tenant); units > most {
-			return &cell.FieldError{
-				Field: "budgets", Remedy: "split the job, or have an operator raise the limit",
-				Problem: fmt.Sprintf("has %d units of %s, of at most %d: the rest of its limit of %v "+
-					"is reserved for other tenants", units, id, most, b.Limit),
-			}
+			return cell.Invalidf("budgets", "split the job, or have an operator raise the limit",
+				"has %d units of %s, of at most %d: the rest of its limit of %v "+
+					"is reserved for other tenants", units, id, most, b.Limit)
 		}
 	}
 	return nil

@@ -2,7 +2,6 @@ package measure
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -28,10 +27,7 @@ func CheckTimelineWindow(field string, d time.Duration) error {
 	if slices.Contains(windows[1:], d) {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %v, which is not a supported window", d),
-		Remedy: "use 10m, 1h or 24h",
-	}
+	return cell.Invalidf(field, "use 10m, 1h or 24h", "is %v, which is not a supported window", d)
 }
 
 // SlotUse describes a cell's slots and waits over a period. Numbers of slots are averages.

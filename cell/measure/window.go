@@ -2,7 +2,6 @@ package measure
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -19,10 +18,8 @@ func CheckWindow(field string, d time.Duration) error {
 	if windows := Windows(); slices.Contains(windows[:], d) {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %v, which is not a supported window", d),
-		Remedy: "use 1m, 5m, 1h or 24h",
-	}
+	return cell.Invalidf(field, "use 1m, 5m, 1h or 24h",
+		"is %v, which is not a supported window", d)
 }
 
 // Snapshot is a copy of the history of a tenant or of the cell. It is cheap to take and can be read

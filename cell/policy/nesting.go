@@ -2,7 +2,6 @@ package policy
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -39,12 +38,10 @@ func (r *reader) nesting(f *File) {
 	}
 	for i, c := range cell.Classes() {
 		if capacity := f.Sched.Bulkheads[i].Capacity; capacity != 0 && all[i] > capacity {
-			r.faultsOf(0, "classes."+c.String()+".", &cell.FieldError{
-				Field: "capacity",
-				Problem: fmt.Sprintf("is %v, below the %v that organizations and tenants reserve in the class",
-					capacity, all[i]),
-				Remedy: "reserve less, or give the class a larger share of the cell",
-			})
+			r.faultsOf(0, "classes."+c.String()+".", cell.Invalidf("capacity",
+				"reserve less, or give the class a larger share of the cell",
+				"is %v, below the %v that organizations and tenants reserve in the class",
+				capacity, all[i]))
 		}
 	}
 }

@@ -53,10 +53,8 @@ func (r *reader) faultsOf(line int, prefix string, err error) {
 		return
 	}
 	if ce, ok := errors.AsType[*drr.ConfigError](err); ok {
-		err = &cell.FieldError{
-			Field: ce.Field, Problem: fmt.Sprintf("is %d, outside %d to %d", ce.Value, ce.Min, ce.Max),
-			Remedy: ce.Remedy,
-		}
+		err = cell.Invalidf(ce.Field, ce.Remedy,
+			"is %d, outside %d to %d", ce.Value, ce.Min, ce.Max)
 	}
 	fe, ok := errors.AsType[*cell.FieldError](err)
 	if !ok {

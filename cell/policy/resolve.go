@@ -1,8 +1,6 @@
 package policy
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -44,11 +42,8 @@ func (r *reader) refer(e *entry, kind string) *entry {
 	}
 	other := r.named[name{kind, id}]
 	if other == nil {
-		r.faultsOf(e.Line, e.prefix(), &cell.FieldError{
-			Field: kind, Problem: fmt.Sprintf("is %.140q, but this policy has no such %s",
-				id, kind),
-			Remedy: "add it to " + kind + "s",
-		})
+		r.faultsOf(e.Line, e.prefix(), cell.Invalidf(kind, "add it to "+kind+"s",
+			"is %.140q, but this policy has no such %s", id, kind))
 	}
 	return other
 }

@@ -123,12 +123,8 @@ func (r *reader) sources(e *entry) {
 		switch name, value := s.String(), s.Format(&e.policy); {
 		case value == e.inherited[name]:
 		case listed.Has(s) && value != e.overrides[name]:
-			r.faultsOf(e.Line, e.prefix(), &cell.FieldError{
-				Field: name,
-				Problem: fmt.Sprintf("is %s, but also %s under overrides",
-					value, e.overrides[name]),
-				Remedy: "remove one of them",
-			})
+			r.faultsOf(e.Line, e.prefix(), cell.Invalidf(name, "remove one of them",
+				"is %s, but also %s under overrides", value, e.overrides[name]))
 		default:
 			edited = edited.With(s)
 		}

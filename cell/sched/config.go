@@ -39,9 +39,7 @@ func ParsePolicy(field, s string) (Policy, error) {
 			return p, nil
 		}
 	}
-	return 0, &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a policy", s), Remedy: "use fairlead or fifo",
-	}
+	return 0, cell.Invalidf(field, "use fairlead or fifo", "%.40q is not a policy", s)
 }
 
 // Isolation is the trade-off between quiet tenants' waits and the use of slots.
@@ -66,10 +64,8 @@ func ParseIsolation(field, s string) (Isolation, error) {
 			return Isolation(mode), nil
 		}
 	}
-	return 0, &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not an isolation mode", s),
-		Remedy: "use balanced, strict or off",
-	}
+	return 0, cell.Invalidf(field, "use balanced, strict or off",
+		"%.40q is not an isolation mode", s)
 }
 
 // OperationsMax limits the operations of one offer set.
@@ -172,15 +168,13 @@ func (c Config) Validate() error {
 	}
 	first, second := c.Bulkheads[0].StartWithin, c.Bulkheads[1].StartWithin
 	if second > 0 && first >= second {
-		errs = append(errs, &cell.FieldError{
-			Field:   "interactive.start_within",
-			Problem: fmt.Sprintf("is %v, but the batch class has %v", first, second),
-			Remedy:  "give interactive the shorter duration, or 0 to turn it off",
-		})
+		errs = append(errs, cell.Invalidf("interactive.start_within",
+			"give interactive the shorter duration, or 0 to turn it off",
+			"is %v, but the batch class has %v", first, second))
 	}
 	if c.Policy > PolicyFIFO {
-		errs = append(errs, &cell.FieldError{Field: "policy", Problem: fmt.Sprintf(
-			"%d is not a policy", c.Policy), Remedy: "use fairlead or fifo"})
+		errs = append(errs, cell.Invalidf("policy", "use fairlead or fifo",
+			"%d is not a policy", c.Policy))
 	}
 	within := rangeOf("")
 	errs = append(
@@ -219,9 +213,7 @@ func rangeOf(prefix string) func(field string, n, least, most int64, remedy stri
 		if n >= least && n <= most {
 			return nil
 		}
-		return &cell.FieldError{
-			Field: prefix + field, Problem: fmt.Sprintf("is %d, outside %d to %d", n, least, most), Remedy: remedy,
-		}
+		return cell.Invalidf(prefix+field, remedy, "is %d, outside %d to %d", n, least, most)
 	}
 }
 

@@ -149,12 +149,10 @@ func (x *reserved) check(before [2]cell.Rate, cfg Config) error {
 	var errs []error
 	for i, b := range cfg.Bulkheads {
 		if total := x.total[i]; b.Capacity > 0 && total > b.Capacity && total > before[i] {
-			errs = append(errs, &cell.FieldError{
-				Field: "reservation_" + cell.Classes()[i].String(),
-				Problem: fmt.Sprintf("would bring the class's reservations to %v, but its "+
-					"capacity is %v", total, b.Capacity),
-				Remedy: fmt.Sprintf("reserve %v less, or give the class more slots", total-b.Capacity),
-			})
+			errs = append(errs, cell.Invalidf("reservation_"+cell.Classes()[i].String(),
+				fmt.Sprintf("reserve %v less, or give the class more slots", total-b.Capacity),
+				"would bring the class's reservations to %v, but its "+
+					"capacity is %v", total, b.Capacity))
 		}
 	}
 	return errors.Join(errs...)

@@ -1,7 +1,6 @@
 package sched
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -147,17 +146,12 @@ func (s *Scheduler) Add(it Item) (bool, error) {
 	s.beginCall()
 	t := s.tenant(it.Lane.Tenant)
 	if t == nil {
-		return false, &cell.FieldError{
-			Field: "tenant", Problem: fmt.Sprintf("is %.40q, which the cell does not know", it.Lane.Tenant),
-			Remedy: "create the tenant before its first job",
-		}
+		return false, cell.Invalidf("tenant", "create the tenant before its first job",
+			"is %.40q, which the cell does not know", it.Lane.Tenant)
 	}
 	if j != nil && j.lane() != it.Lane {
-		return false, &cell.FieldError{
-			Field: "job", Problem: fmt.Sprintf("%v is held in lane %v and would wait in %v",
-				it.ID, j.lane(), it.Lane),
-			Remedy: "drop its lease first",
-		}
+		return false, cell.Invalidf("job", "drop its lease first",
+			"%v is held in lane %v and would wait in %v", it.ID, j.lane(), it.Lane)
 	}
 	s.waiting++
 	if j != nil {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"embed"
-	"fmt"
 	"io"
 	"strings"
 
@@ -41,10 +40,9 @@ func Builtin(name string) (*Scenario, error) {
 func BuiltinText(name string) ([]byte, error) {
 	text, err := scenarios.ReadFile("scenarios/" + name + ".yaml")
 	if err != nil {
-		return nil, &cell.FieldError{
-			Field: "scenario", Problem: fmt.Sprintf("%.60q is not a built-in scenario", name),
-			Remedy: "use " + strings.Join(Builtins(), ", ") + ", or a file",
-		}
+		return nil, cell.Invalidf("scenario",
+			"use "+strings.Join(Builtins(), ", ")+", or a file",
+			"%.60q is not a built-in scenario", name)
 	}
 	return text, nil
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -74,10 +73,8 @@ func PolicyNamed(name string) (Policy, error) {
 	if base == PolicyCappedRR && hasParam {
 		limit, err := strconv.ParseInt(param, 10, 32)
 		if err != nil || limit < 1 {
-			return Policy{}, &cell.FieldError{
-				Field: "policy", Problem: fmt.Sprintf("%.40q has no cap above 0", name),
-				Remedy: "write it as capped-rr:2",
-			}
+			return Policy{}, cell.Invalidf("policy", "write it as capped-rr:2",
+				"%.40q has no cap above 0", name)
 		}
 		return Policy{
 			Name: name, New: func(s *Scenario) (Dispatcher, error) { return newRotation(s, limit), nil },
@@ -99,10 +96,9 @@ func PolicyNamed(name string) (Policy, error) {
 			Name: name, New: func(s *Scenario) (Dispatcher, error) { return newFairlead(s, s.policy()) },
 		}, nil
 	default:
-		return Policy{}, &cell.FieldError{
-			Field: "policy", Problem: fmt.Sprintf("%.40q is not known", name),
-			Remedy: "use " + strings.Join(Policies(), ", ") + ", or a policy file",
-		}
+		return Policy{}, cell.Invalidf("policy",
+			"use "+strings.Join(Policies(), ", ")+", or a policy file",
+			"%.40q is not known", name)
 	}
 }
 

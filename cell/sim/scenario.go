@@ -68,7 +68,7 @@ func (s *Scenario) Slots() int {
 func (s *Scenario) Validate() error {
 	var errs []error
 	fault := func(field, remedy, problem string, args ...any) {
-		errs = append(errs, &cell.FieldError{Field: field, Problem: fmt.Sprintf(problem, args...), Remedy: remedy})
+		errs = append(errs, cell.Invalidf(field, remedy, problem, args...))
 	}
 	if n := len(s.Workers); n < 1 || n > WorkersMax {
 		fault("workers", "describe at least one group of workers", "has %d groups, outside 1 to %d", n, WorkersMax)

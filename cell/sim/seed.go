@@ -17,10 +17,8 @@ import (
 // 2^63-1.
 func Reseed(text []byte, seed uint64) ([]byte, error) {
 	if seed > math.MaxInt64 {
-		return nil, &cell.FieldError{
-			Field: "seed", Problem: fmt.Sprintf("is %d, above %d", seed, int64(math.MaxInt64)),
-			Remedy: "give a smaller number",
-		}
+		return nil, cell.Invalidf("seed", "give a smaller number",
+			"is %d, above %d", seed, int64(math.MaxInt64))
 	}
 	r := document.New("the scenario")
 	object := r.Root(text, len(text))

@@ -1,7 +1,6 @@
 package tenancy
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -55,10 +54,9 @@ func parseObserved(field, text string) (int64, error) {
 	for name := range strings.SplitSeq(text, ",") {
 		i := slices.Index(LimitNames(), strings.TrimSpace(name))
 		if i < 0 {
-			return 0, &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has %.40q, which cannot be observed", name),
-				Remedy: "use all, none, or one or more of " + strings.Join(LimitNames(), ", "),
-			}
+			return 0, cell.Invalidf(field,
+				"use all, none, or one or more of "+strings.Join(LimitNames(), ", "),
+				"has %.40q, which cannot be observed", name)
 		}
 		set |= 1 << i
 	}

@@ -1,7 +1,6 @@
 package tenancy
 
 import (
-	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -37,10 +36,9 @@ func ParseObjective(field, text string) (Objective, error) {
 		return Objective{}, nil
 	}
 	fault := func(problem string) (Objective, error) {
-		return Objective{}, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %.40q, %s", text, problem),
-			Remedy: "write 95%,1m for 95 % of jobs to start within a minute, or default",
-		}
+		return Objective{}, cell.Invalidf(field,
+			"write 95%,1m for 95 % of jobs to start within a minute, or default",
+			"is %.40q, %s", text, problem)
 	}
 	part, limit, _ := strings.Cut(text, ",")
 	number, isPercent := strings.CutSuffix(strings.TrimSpace(part), "%")

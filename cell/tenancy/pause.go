@@ -185,8 +185,8 @@ func (ps Pauses) find(c cell.Class, op cell.Operation, refusing bool) (Pause, bo
 // operation, or too many pauses.
 func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 	if p.Class != 0 && !p.Class.Valid() {
-		return ps, &cell.FieldError{Field: field, Problem: fmt.Sprintf("has the unknown class %d",
-			p.Class), Remedy: "use interactive or batch, or neither for both"}
+		return ps, cell.Invalidf(field, "use interactive or batch, or neither for both",
+			"has the unknown class %d", p.Class)
 	}
 	if p.Operation != "" {
 		if err := cell.CheckID("operation", string(p.Operation)); err != nil {
@@ -203,10 +203,8 @@ func (ps Pauses) With(field string, p Pause) (Pauses, error) {
 		if p.AllTenants {
 			remedy = "resume another operation first"
 		}
-		return ps, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("would be %d, but the limit is %d", PausesMax+1, PausesMax),
-			Remedy: remedy,
-		}
+		return ps, cell.Invalidf(field, remedy,
+			"would be %d, but the limit is %d", PausesMax+1, PausesMax)
 	default:
 		list = slices.Insert(list, at, p)
 	}
@@ -255,11 +253,10 @@ func (ps Pauses) check() error {
 	if ps.Valid() {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "pauses", Problem: "have a format that this release does not support",
-		Remedy: "pause and resume the tenant " +
+	return cell.Invalidf("pauses",
+		"pause and resume the tenant "+
 			"through the API",
-	}
+		"have a format that this release does not support")
 }
 
 // PausedError is returned when a job is rejected because an operator has paused its tenant, class

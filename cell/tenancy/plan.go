@@ -2,7 +2,6 @@ package tenancy
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"maps"
 	"math/bits"
@@ -83,10 +82,8 @@ func (ss Settings) Named(field string, names ...string) (Settings, error) {
 }
 
 func (ss Settings) unknown(field, name string) error {
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("has %.40q, which is not a setting", name),
-		Remedy: "use " + strings.Join(ss.Names(), ", "),
-	}
+	return cell.Invalidf(field, "use "+strings.Join(ss.Names(), ", "),
+		"has %.40q, which is not a setting", name)
 }
 
 // Format returns p's values of the settings, by name.

@@ -61,18 +61,15 @@ func (p OrganizationPolicy) CheckReserved(sum [2]cell.Rate) error {
 	var errs []error
 	for i, r := range p.Reservation {
 		if r != 0 && r < sum[i] {
-			errs = append(errs, &cell.FieldError{
-				Field:   fieldReservation(i),
-				Problem: fmt.Sprintf("is %v, below the %v that its tenants reserve", r, sum[i]),
-				Remedy:  fmt.Sprintf("give 0, or %v or more", sum[i]),
-			})
+			errs = append(errs, cell.Invalidf(fieldReservation(i),
+				fmt.Sprintf("give 0, or %v or more", sum[i]),
+				"is %v, below the %v that its tenants reserve", r, sum[i]))
 		}
 	}
 	if all := sum[0] + sum[1]; p.Limit != 0 && p.Limit <= all {
-		errs = append(errs, &cell.FieldError{
-			Field: fieldLimit, Problem: fmt.Sprintf("is %v, not above the %v that its tenants reserve", p.Limit, all),
-			Remedy: fmt.Sprintf("give 0 for none, or more than %v", all),
-		})
+		errs = append(errs, cell.Invalidf(fieldLimit,
+			fmt.Sprintf("give 0 for none, or more than %v", all),
+			"is %v, not above the %v that its tenants reserve", p.Limit, all))
 	}
 	return errors.Join(errs...)
 }
@@ -84,23 +81,19 @@ func (p TenantPolicy) CheckWithin(o OrganizationPolicy, others [2]cell.Rate) err
 	var errs []error
 	for i, r := range p.Reservation {
 		if of := o.Reservation[i]; of != 0 && r > 0 && r+others[i] > of {
-			errs = append(errs, &cell.FieldError{
-				Field: fieldReservation(i),
-				Problem: fmt.Sprintf("is %v, but other tenants of organization %s already "+
-					"reserve %v of its %v", r, o.Organization, others[i], of),
-				Remedy: fmt.Sprintf("give at most %v, or raise the organization's reservation "+
+			errs = append(errs, cell.Invalidf(fieldReservation(i),
+				fmt.Sprintf("give at most %v, or raise the organization's reservation "+
 					"first", max(0, of-others[i])),
-			})
+				"is %v, but other tenants of organization %s already "+
+					"reserve %v of its %v", r, o.Organization, others[i], of))
 		}
 	}
 	own, all := p.Reservation[0]+p.Reservation[1], others[0]+others[1]
 	if o.Limit != 0 && own > 0 && own+all >= o.Limit {
-		errs = append(errs, &cell.FieldError{
-			Field: "organization",
-			Problem: fmt.Sprintf("is %s, whose limit %v is not above the %v that its tenants would reserve",
-				o.Organization, o.Limit, own+all),
-			Remedy: "reserve less, or raise the organization's limit first",
-		})
+		errs = append(errs, cell.Invalidf("organization",
+			"reserve less, or raise the organization's limit first",
+			"is %s, whose limit %v is not above the %v that its tenants would reserve",
+			o.Organization, o.Limit, own+all))
 	}
 	return errors.Join(errs...)
 }
@@ -109,10 +102,8 @@ func checkWeight(w cell.Weight) error {
 	if w >= 0 && w <= cell.WeightMax {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "weight", Problem: fmt.Sprintf("is %d thousandths, outside 0 to %d", int64(w), int64(cell.WeightMax)),
-		Remedy: "give 0, or 0.001 to 1000000 in steps of 0.001",
-	}
+	return cell.Invalidf("weight", "give 0, or 0.001 to 1000000 in steps of 0.001",
+		"is %d thousandths, outside 0 to %d", int64(w), int64(cell.WeightMax))
 }
 
 func checkReservations(rs [2]cell.Rate, limit cell.Rate) error {
@@ -125,11 +116,8 @@ func checkReservations(rs [2]cell.Rate, limit cell.Rate) error {
 		return err
 	}
 	if sum := rs[0] + rs[1]; limit != 0 && limit < sum {
-		return &cell.FieldError{
-			Field: fieldLimit, Problem: fmt.Sprintf("is %v, below the reservations of %v and %v",
-				limit, rs[0], rs[1]),
-			Remedy: fmt.Sprintf("give 0 for none, or %v or more", sum),
-		}
+		return cell.Invalidf(fieldLimit, fmt.Sprintf("give 0 for none, or %v or more", sum),
+			"is %v, below the reservations of %v and %v", limit, rs[0], rs[1])
 	}
 	return nil
 }
@@ -144,17 +132,15 @@ func (c Credit) check() error {
 	}
 	switch {
 	case c.Max == 0 && (c.Refill != 0 || c.Extra != 0):
-		return &cell.FieldError{
-			Field: fieldCreditMax, Problem: "is 0, but a rate is set",
-			Remedy: "give the size of the credit " +
+		return cell.Invalidf(fieldCreditMax,
+			"give the size of the credit "+
 				"bucket, or leave out refill and extra",
-		}
+			"is 0, but a rate is set")
 	case c.Max != 0 && c.Extra == 0:
-		return &cell.FieldError{
-			Field: "credit.extra", Problem: "is 0, so the credit could never be spent",
-			Remedy: "give the rate at which it may " +
+		return cell.Invalidf("credit.extra",
+			"give the rate at which it may "+
 				"be spent, or leave out max",
-		}
+			"is 0, so the credit could never be spent")
 	default:
 		return nil
 	}
@@ -165,17 +151,13 @@ func (s StartRate) check() error {
 	case s == StartRate{}:
 		return nil
 	case s.Jobs < 1 || s.Jobs > StartsMax:
-		return &cell.FieldError{
-			Field: "starts.jobs", Problem: fmt.Sprintf("is %d, outside 1 to %d", s.Jobs, StartsMax),
-			Remedy: "for a higher rate, use a " +
+		return cell.Invalidf("starts.jobs",
+			"for a higher rate, use a "+
 				"shorter period",
-		}
+			"is %d, outside 1 to %d", s.Jobs, StartsMax)
 	case s.Per < StartPeriodMin || s.Per > StartPeriodMax:
-		return &cell.FieldError{
-			Field:   fieldStartsPer,
-			Problem: fmt.Sprintf("is %v, outside %v to %v", s.Per, StartPeriodMin, StartPeriodMax),
-			Remedy:  "give the period, such as 120s",
-		}
+		return cell.Invalidf(fieldStartsPer, "give the period, such as 120s",
+			"is %v, outside %v to %v", s.Per, StartPeriodMin, StartPeriodMax)
 	default:
 		return nil
 	}
@@ -190,10 +172,8 @@ func checkAmount(field string, n, most int64, remedy string) error {
 	if n >= 0 && n <= most {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %s, outside 0 to %s", cell.FormatUnits(n), cell.FormatUnits(most)),
-		Remedy: remedy,
-	}
+	return cell.Invalidf(field, remedy,
+		"is %s, outside 0 to %s", cell.FormatUnits(n), cell.FormatUnits(most))
 }
 
 // checkBacklog has no maximum, because the cell's own limit always applies.
@@ -201,14 +181,15 @@ func checkBacklog(field string, n int64) error {
 	if n >= 0 {
 		return nil
 	}
-	return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %d, below 0",
-		n), Remedy: "give a limit, or 0 for the " +
-		"cell's default"}
+	return cell.Invalidf(field,
+		"give a limit, or 0 for the "+
+			"cell's default",
+		"is %d, below 0", n)
 }
 
 func checkRange(field string, n, most int64, remedy string) error {
 	if n >= 0 && n <= most {
 		return nil
 	}
-	return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %d, outside 0 to %d", n, most), Remedy: remedy}
+	return cell.Invalidf(field, remedy, "is %d, outside 0 to %d", n, most)
 }

@@ -85,10 +85,9 @@ func QuotaKeys() []string {
 // a *[cell.FieldError] for any other. Whether the zone exists is for the caller to check.
 func ParseQuota(field, text string) (Quota, error) {
 	fault := func(problem string) (Quota, error) {
-		return Quota{}, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %.80q, which %s", text, problem),
-			Remedy: "write it as jobs=100,per=day; the keys are " + strings.Join(QuotaKeys(), ", "),
-		}
+		return Quota{}, cell.Invalidf(field,
+			"write it as jobs=100,per=day; the keys are "+strings.Join(QuotaKeys(), ", "),
+			"is %.80q, which %s", text, problem)
 	}
 	q := Quota{WarnPercent: QuotaWarnDefault}
 	var seen []string
@@ -115,7 +114,7 @@ func ParseQuota(field, text string) (Quota, error) {
 
 func (q *Quota) set(field, key, value string) (err error) {
 	fault := func(remedy string) error {
-		return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %.70q", value), Remedy: remedy}
+		return cell.Invalidf(field, remedy, "is %.70q", value)
 	}
 	var word int64
 	switch key {
@@ -203,10 +202,9 @@ func (q Quota) checkBeside(field string, other Quota) error {
 	if q.Meter != other.Meter || differ && q.Zone == other.Zone {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("has %v and %v, which count the same thing", other, q),
-		Remedy: "remove one, or give them the same time zone and a different mode or overflow",
-	}
+	return cell.Invalidf(field,
+		"remove one, or give them the same time zone and a different mode or overflow",
+		"has %v and %v, which count the same thing", other, q)
 }
 
 // Texts returns the text of each quota; nil for none.

@@ -77,9 +77,7 @@ func ParseQuotaFilter(unit, per string, operation *string) (QuotaFilter, error) 
 // Check returns a *[cell.FieldError] if the filter is invalid.
 func (f QuotaFilter) Check() error {
 	if f.Unit > QuotaBytes || f.Per > PeriodMonth {
-		return &cell.FieldError{
-			Field: "unit", Problem: "or the period is unknown", Remedy: "run the same release everywhere",
-		}
+		return cell.Invalidf("unit", "run the same release everywhere", "or the period is unknown")
 	}
 	if f.Operation != nil && *f.Operation != "" {
 		return cell.CheckID("operation", string(*f.Operation))

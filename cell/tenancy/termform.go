@@ -90,10 +90,7 @@ func parseWord(field, text string, words []string) (int64, error) {
 	if i := slices.Index(words, text); i >= 0 {
 		return int64(i + 1), nil
 	}
-	return 0, &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %.40q", text),
-		Remedy: "use one of " + strings.Join(words, ", "),
-	}
+	return 0, cell.Invalidf(field, "use one of "+strings.Join(words, ", "), "is %.40q", text)
 }
 
 // Format returns the text that Parse reads as n.
@@ -123,11 +120,9 @@ func (t TermInfo) Parse(field, text string) (int64, error) {
 		if t.Form == FormCost || t.Form == FormSeconds {
 			form = t.Form
 		}
-		return 0, &cell.FieldError{
-			Field:   field,
-			Problem: fmt.Sprintf("is %s, outside 0 to %s", form.Format(n), form.Format(t.Max)),
-			Remedy:  "give a number in that range, or 0 for the server's default",
-		}
+		return 0, cell.Invalidf(field,
+			"give a number in that range, or 0 for the server's default",
+			"is %s, outside 0 to %s", form.Format(n), form.Format(t.Max))
 	}
 	return n, err
 }

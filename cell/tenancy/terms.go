@@ -212,9 +212,8 @@ func ParseTerm(field, name string) (Term, error) {
 		}
 		names = append(names, info.Name)
 	}
-	return 0, &cell.FieldError{Field: field, Problem: fmt.Sprintf(
-		"has %.40q, which is not a known setting",
-		name), Remedy: "use " + strings.Join(names, ", ")}
+	return 0, cell.Invalidf(field, "use "+strings.Join(names, ", "),
+		"has %.40q, which is not a known setting", name)
 }
 
 // Terms holds a tenant's terms. A term of 0 selects the cell's or gateway's default. Terms are

@@ -44,16 +44,12 @@ func timeOf(id string) (time.Time, bool) {
 // CheckName returns a *[cell.FieldError] unless id and name can locate a file of a backup.
 func CheckName(id, name string) error {
 	if _, ok := timeOf(id); !ok {
-		return &cell.FieldError{
-			Field: "id", Problem: fmt.Sprintf("is %.60q, which is not a backup's id", id),
-			Remedy: "give one that fairlead backup list shows",
-		}
+		return cell.Invalidf("id", "give one that fairlead backup list shows",
+			"is %.60q, which is not a backup's id", id)
 	}
 	if !fs.ValidPath(name) || name == "." || strings.Contains(name, `\`) {
-		return &cell.FieldError{
-			Field: "file", Problem: fmt.Sprintf("is %.60q, which is not a path in a backup", name),
-			Remedy: "give a name from the backup's manifest",
-		}
+		return cell.Invalidf("file", "give a name from the backup's manifest",
+			"is %.60q, which is not a path in a backup", name)
 	}
 	return nil
 }

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -33,10 +31,8 @@ func (c *RecordAccess) fields(w *codec.Wire) {
 func (c RecordAccess) check() error {
 	const field = "calls"
 	if n := len(c.Calls); n < 1 || n > accessCallsMax {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d entries, outside 1 to %d", n, accessCallsMax),
-			Remedy: "name each method once",
-		}
+		return cell.Invalidf(field, "name each method once",
+			"has %d entries, outside 1 to %d", n, accessCallsMax)
 	}
 	last := ""
 	for _, call := range c.Calls {
@@ -44,10 +40,8 @@ func (c RecordAccess) check() error {
 			return err
 		}
 		if call.Method <= last || call.Count < 1 {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has %s %d times after %q", call.Method, call.Count, last),
-				Remedy: "list the called methods in sorted order",
-			}
+			return cell.Invalidf(field, "list the called methods in sorted order",
+				"has %s %d times after %q", call.Method, call.Count, last)
 		}
 		last = call.Method
 	}

@@ -56,10 +56,8 @@ func ParseRole(field, s string) (Role, error) {
 			return r, nil
 		}
 	}
-	return 0, &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a role", s),
-		Remedy: "use control, cell, gateway or standby",
-	}
+	return 0, cell.Invalidf(field, "use control, cell, gateway or standby",
+		"%.40q is not a role", s)
 }
 
 // Agent describes a process as it reports itself. Agents are comparable with ==.
@@ -115,11 +113,8 @@ func (c *RegisterAgent) fields(w *codec.Wire) {
 func (c RegisterAgent) check() error {
 	a := c.Agent
 	if a.FeatureLevelMax < FeatureLevelFirst || a.FeatureLevelMax > featureLevelBound {
-		return &cell.FieldError{
-			Field: "feature_level_max", Problem: fmt.Sprintf("is %d, outside %d to %d",
-				a.FeatureLevelMax, FeatureLevelFirst, featureLevelBound),
-			Remedy: "run a release of Fairlead",
-		}
+		return cell.Invalidf("feature_level_max", "run a release of Fairlead",
+			"is %d, outside %d to %d", a.FeatureLevelMax, FeatureLevelFirst, featureLevelBound)
 	}
 	return first(
 		cell.CheckID("name", string(a.Name)),
@@ -198,9 +193,7 @@ func (c CreateJoinToken) check() error {
 		return err
 	}
 	if lifetime := c.Expires.Sub(c.Time); lifetime <= 0 || lifetime > JoinTokenLifetimeMax {
-		return &cell.FieldError{
-			Field: "lifetime", Problem: fmt.Sprintf("is %v, outside 0 to 24h", lifetime), Remedy: "give 1m to 24h",
-		}
+		return cell.Invalidf("lifetime", "give 1m to 24h", "is %v, outside 0 to 24h", lifetime)
 	}
 	return nil
 }
@@ -242,15 +235,13 @@ func (c UseJoinToken) audit() (string, []string) {
 func checkRole(r Role, of cell.ID) error {
 	switch {
 	case r < RoleControl || r > RoleStandby:
-		return &cell.FieldError{Field: "role", Problem: fmt.Sprintf("is %v, which is not valid",
-			r), Remedy: "use control, cell, gateway or standby"}
+		return cell.Invalidf("role", "use control, cell, gateway or standby",
+			"is %v, which is not valid", r)
 	case r == RoleCell:
 		return cell.CheckID("cell", string(of))
 	case of != "":
-		return &cell.FieldError{
-			Field: "cell", Problem: fmt.Sprintf("is set for the role %v", r),
-			Remedy: "leave it out, or use the role cell",
-		}
+		return cell.Invalidf("cell", "leave it out, or use the role cell",
+			"is set for the role %v", r)
 	default:
 		return nil
 	}
@@ -260,16 +251,12 @@ func checkRole(r Role, of cell.ID) error {
 // dials no peers.
 func checkAddress(field, s string) error {
 	if len(s) > AddressBytesMax {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d bytes, but the limit is %d", len(s), AddressBytesMax),
-			Remedy: "give a host and a port",
-		}
+		return cell.Invalidf(field, "give a host and a port",
+			"has %d bytes, but the limit is %d", len(s), AddressBytesMax)
 	}
 	for i := range len(s) {
 		if s[i] <= ' ' || s[i] >= 0x7f {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has %q at byte %d", s[i:i+1], i), Remedy: "give a host and a port",
-			}
+			return cell.Invalidf(field, "give a host and a port", "has %q at byte %d", s[i:i+1], i)
 		}
 	}
 	return nil

@@ -104,15 +104,13 @@ func (c *RecordDemand) fields(w *codec.Wire) {
 func (c RecordDemand) check() error {
 	switch {
 	case len(c.Samples) == 0 || len(c.Samples) > SamplesMax:
-		return &cell.FieldError{
-			Field:   "samples",
-			Problem: fmt.Sprintf("has %d entries, outside 1 to %d", len(c.Samples), SamplesMax),
-			Remedy:  "split them over several commands",
-		}
+		return cell.Invalidf("samples", "split them over several commands",
+			"has %d entries, outside 1 to %d", len(c.Samples), SamplesMax)
 	case c.Hour < 0:
-		return &cell.FieldError{Field: "hour", Problem: fmt.Sprintf("is %d, which is before 1970",
-			c.Hour), Remedy: "correct the server's " +
-			"clock"}
+		return cell.Invalidf("hour",
+			"correct the server's "+
+				"clock",
+			"is %d, which is before 1970", c.Hour)
 	}
 	for i, s := range c.Samples {
 		field := fmt.Sprintf("samples[%d]", i)
@@ -123,16 +121,12 @@ func (c RecordDemand) check() error {
 			return err
 		}
 		if s.Sample.Limited < 0 {
-			return &cell.FieldError{
-				Field: field + ".limited", Problem: fmt.Sprintf("is %d, below 0", s.Sample.Limited),
-				Remedy: "give a count",
-			}
+			return cell.Invalidf(field+".limited", "give a count",
+				"is %d, below 0", s.Sample.Limited)
 		}
 		if i > 0 && s.Tenant <= c.Samples[i-1].Tenant {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("names %s twice or out of order", s.Tenant),
-				Remedy: "sort them by tenant",
-			}
+			return cell.Invalidf(field, "sort them by tenant",
+				"names %s twice or out of order", s.Tenant)
 		}
 	}
 	return first(cell.CheckID("cell", string(c.Cell)), checkTime(c.Time))
@@ -146,17 +140,15 @@ func (c RecordDemand) audit() (string, []string) {
 func checkMultiline(field, s string, most int) error {
 	const remedy = "use printable text"
 	if len(s) > most {
-		return &cell.FieldError{Field: field, Problem: fmt.Sprintf(
-			"has %d bytes, but the limit is %d", len(s), most), Remedy: "shorten it"}
+		return cell.Invalidf(field, "shorten it",
+			"has %d bytes, but the limit is %d", len(s), most)
 	}
 	if !utf8.ValidString(s) {
 		return &cell.FieldError{Field: field, Problem: "is not valid UTF-8", Remedy: remedy}
 	}
 	for i, r := range s {
 		if r < ' ' && r != '\n' && r != '\t' || 0x7f <= r && r <= 0x9f {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has the control character %U at byte %d", r, i), Remedy: remedy,
-			}
+			return cell.Invalidf(field, remedy, "has the control character %U at byte %d", r, i)
 		}
 	}
 	return nil

@@ -34,10 +34,8 @@ func (c Audited) check() error {
 			"that makes the request"}
 	}
 	if _, nested := c.Command.(Audited); nested || c.Command == nil {
-		return &cell.FieldError{
-			Field: "command", Problem: fmt.Sprintf("is a %T within one that is audited", c.Command),
-			Remedy: "audit a command once",
-		}
+		return cell.Invalidf("command", "audit a command once",
+			"is a %T within one that is audited", c.Command)
 	}
 	return first(checkText("actor", c.Actor), Check(c.Command))
 }

@@ -44,9 +44,7 @@ func (c *SetAutopilot) fields(w *codec.Wire) {
 
 func (c SetAutopilot) check() error {
 	if c.Mode < AutopilotOff || c.Mode > AutopilotOn {
-		return &cell.FieldError{
-			Field: "mode", Problem: "is missing or unknown", Remedy: "use off, propose or on",
-		}
+		return cell.Invalidf("mode", "use off, propose or on", "is missing or unknown")
 	}
 	return checkTime(c.Time)
 }

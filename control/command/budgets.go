@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -65,10 +63,8 @@ func (c DivideBudgets) check() error {
 	return first(checkTime(c.Time), each(c.Divisions, func(d Division) error {
 		return each(d.Parts, func(p budget.Part) error {
 			if p.Share < 0 || p.Held < p.Share {
-				return &cell.FieldError{
-					Field: "share", Problem: fmt.Sprintf("is %d, outside 0 to %d", p.Share, p.Held),
-					Remedy: "give a cell no more than its recorded share",
-				}
+				return cell.Invalidf("share", "give a cell no more than its recorded share",
+					"is %d, outside 0 to %d", p.Share, p.Held)
 			}
 			return nil
 		})

@@ -61,8 +61,8 @@ func (c CreateCell) check() error {
 		return err
 	}
 	if c.Kind != placement.KindPooled && c.Kind != placement.KindDedicated {
-		return &cell.FieldError{Field: "kind", Problem: fmt.Sprintf("is %v, which is not valid",
-			c.Kind), Remedy: "use pooled or dedicated"}
+		return cell.Invalidf("kind", "use pooled or dedicated",
+			"is %v, which is not valid", c.Kind)
 	}
 	return first(
 		cell.CheckID("name", string(c.Cell)),
@@ -77,10 +77,7 @@ func checkReplicas(n int) error {
 	if n == 1 || n == 3 {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "replicas", Problem: fmt.Sprintf("is %d", n),
-		Remedy: "use 3 to survive the loss of a machine, or 1",
-	}
+	return cell.Invalidf("replicas", "use 3 to survive the loss of a machine, or 1", "is %d", n)
 }
 
 func (c CreateCell) audit() (string, []string) {
@@ -127,10 +124,9 @@ func (c UpdateCell) level() (int, string) {
 
 func (c UpdateCell) check() error {
 	if c == (UpdateCell{Cell: c.Cell, Time: c.Time}) {
-		return first(cell.CheckID("name", string(c.Cell)), &cell.FieldError{
-			Field: "request", Problem: "changes nothing",
-			Remedy: "set at least one of labels, capacity, worker_groups and hand",
-		})
+		return first(cell.CheckID("name", string(c.Cell)), cell.Invalidf("request",
+			"set at least one of labels, capacity, worker_groups and hand",
+			"changes nothing"))
 	}
 	return first(
 		cell.CheckID("name", string(c.Cell)),
@@ -188,10 +184,8 @@ func (c SetCellPhase) check() error {
 	case placement.PhaseForming, placement.PhaseAbandoned:
 		fallthrough // other commands set them
 	default:
-		return &cell.FieldError{
-			Field: "phase", Problem: fmt.Sprintf("is %v, which cannot be set directly", c.Phase),
-			Remedy: "use open, cordoned or draining",
-		}
+		return cell.Invalidf("phase", "use open, cordoned or draining",
+			"is %v, which cannot be set directly", c.Phase)
 	}
 }
 
@@ -224,10 +218,8 @@ func (c *SetCellVoters) fields(w *codec.Wire) {
 
 func (c SetCellVoters) check() error {
 	if len(c.Voters) == 0 || len(c.Voters) > VotersMax {
-		return &cell.FieldError{
-			Field: "voters", Problem: fmt.Sprintf("has %d entries, outside 1 to %d", len(c.Voters), VotersMax),
-			Remedy: "list the cell's voting replicas",
-		}
+		return cell.Invalidf("voters", "list the cell's voting replicas",
+			"has %d entries, outside 1 to %d", len(c.Voters), VotersMax)
 	}
 	for i, r := range c.Voters {
 		field := fmt.Sprintf("voters[%d]", i)
@@ -235,8 +227,8 @@ func (c SetCellVoters) check() error {
 			return err
 		}
 		if i > 0 && r.Name <= c.Voters[i-1].Name {
-			return &cell.FieldError{Field: field, Problem: fmt.Sprintf(
-				"names %s twice or out of order", r.Name), Remedy: "sort them by name"}
+			return cell.Invalidf(field, "sort them by name",
+				"names %s twice or out of order", r.Name)
 		}
 	}
 	return first(cell.CheckID("name", string(c.Cell)), checkTime(c.Time))
@@ -281,11 +273,8 @@ func CheckHand(groups, hand int) error {
 		return err
 	}
 	if hand > groups || groups > 0 && hand == 0 {
-		return &cell.FieldError{
-			Field: "hand", Problem: fmt.Sprintf("is %d, but the cell has %d worker groups",
-				hand, groups),
-			Remedy: "give a number from 1 to the number of groups, or 0 for both",
-		}
+		return cell.Invalidf("hand", "give a number from 1 to the number of groups, or 0 for both",
+			"is %d, but the cell has %d worker groups", hand, groups)
 	}
 	return nil
 }
@@ -294,9 +283,10 @@ func checkCount(field string, n, most int) error {
 	if n >= 0 && n <= most {
 		return nil
 	}
-	return &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %d, outside 0 to %d",
-		n, most), Remedy: "give a count in that " +
-		"range"}
+	return cell.Invalidf(field,
+		"give a count in that "+
+			"range",
+		"is %d, outside 0 to %d", n, most)
 }
 
 func checkLoad(field string, l placement.Load) error {
@@ -305,11 +295,9 @@ func checkLoad(field string, l placement.Load) error {
 		n    int64
 	}{{"compute", int64(l.Compute)}, {"jobs", l.Jobs}, {"bytes", l.Bytes}} {
 		if part.n < 0 || part.n > placement.AmountMax {
-			return &cell.FieldError{
-				Field:   field + "." + part.name,
-				Problem: fmt.Sprintf("is %d, outside 0 to %d", part.n, int64(placement.AmountMax)),
-				Remedy:  "give the capacity that you measured, or 0",
-			}
+			return cell.Invalidf(field+"."+part.name,
+				"give the capacity that you measured, or 0",
+				"is %d, outside 0 to %d", part.n, int64(placement.AmountMax))
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"fmt"
 	"unicode/utf8"
 
 	"github.com/fairlead/fairlead/cell"
@@ -20,15 +19,12 @@ func Check(c Command) error {
 	if c, ok := c.(description); ok {
 		return c.check()
 	}
-	return &cell.FieldError{
-		Field: "command", Problem: fmt.Sprintf("is a %T", c), Remedy: "use one of package command",
-	}
+	return cell.Invalidf("command", "use one of package command", "is a %T", c)
 }
 
 func errNoChange(fields string) error {
-	return &cell.FieldError{
-		Field: "request", Problem: "changes nothing", Remedy: "set at least one of display_name, weight, " + fields,
-	}
+	return cell.Invalidf("request", "set at least one of display_name, weight, "+fields,
+		"changes nothing")
 }
 
 // checkParent validates an optional organization id. Nil and empty mean no organization.
@@ -42,8 +38,8 @@ func checkParent(id *cell.OrganizationID) error {
 func checkText(field, s string) error {
 	const remedy = "use up to 256 bytes of printable text on one line"
 	if len(s) > TextBytesMax {
-		return &cell.FieldError{Field: field, Problem: fmt.Sprintf(
-			"has %d bytes, but the limit is %d", len(s), TextBytesMax), Remedy: remedy}
+		return cell.Invalidf(field, remedy,
+			"has %d bytes, but the limit is %d", len(s), TextBytesMax)
 	}
 	if !utf8.ValidString(s) {
 		return &cell.FieldError{Field: field, Problem: "is not valid UTF-8", Remedy: remedy}
@@ -51,9 +47,7 @@ func checkText(field, s string) error {
 	for i, r := range s {
 		// C0, DEL and C1 characters would let a name control the terminal that displays it.
 		if r < ' ' || 0x7f <= r && r <= 0x9f {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has the control character %U at byte %d", r, i), Remedy: remedy,
-			}
+			return cell.Invalidf(field, remedy, "has the control character %U at byte %d", r, i)
 		}
 	}
 	return nil
@@ -64,9 +58,10 @@ func checkTime(t cell.Instant) error {
 	if t > 0 {
 		return nil
 	}
-	return &cell.FieldError{Field: "time", Problem: fmt.Sprintf("is %d, which is not after 1970",
-		t), Remedy: "correct the server's " +
-		"clock"}
+	return cell.Invalidf("time",
+		"correct the server's "+
+			"clock",
+		"is %d, which is not after 1970", t)
 }
 
 // given runs check on *v unless v is nil.

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -69,11 +67,9 @@ func (c *SetFeatureLevel) fields(w *codec.Wire) {
 
 func (c SetFeatureLevel) check() error {
 	if c.Level < FeatureLevelFirst || c.Level > featureLevelMax {
-		return &cell.FieldError{
-			Field: "level", Problem: fmt.Sprintf("is %d, outside %d to %d",
-				c.Level, FeatureLevelFirst, featureLevelMax),
-			Remedy: "give the level that this release's changelog names, or run a later release",
-		}
+		return cell.Invalidf("level",
+			"give the level that this release's changelog names, or run a later release",
+			"is %d, outside %d to %d", c.Level, FeatureLevelFirst, featureLevelMax)
 	}
 	return checkTime(c.Time)
 }

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -48,18 +46,13 @@ func (c *SetDataKeys) fields(w *codec.Wire) {
 
 func (c SetDataKeys) check() error {
 	if len(c.Keys) > DataKeysMax {
-		return &cell.FieldError{
-			Field: "keys", Problem: fmt.Sprintf("has %d, but the limit is %d",
-				len(c.Keys), DataKeysMax),
-			Remedy: "use several commands",
-		}
+		return cell.Invalidf("keys", "use several commands",
+			"has %d, but the limit is %d", len(c.Keys), DataKeysMax)
 	}
 	for _, k := range c.Keys {
 		if n := len(k.New); n == 0 || n > dataKeyBytesMax {
-			return &cell.FieldError{
-				Field: "data_key", Problem: fmt.Sprintf("has %d bytes, outside 1 to %d", n, dataKeyBytesMax),
-				Remedy: "give a wrapped key",
-			}
+			return cell.Invalidf("data_key", "give a wrapped key",
+				"has %d bytes, outside 1 to %d", n, dataKeyBytesMax)
 		}
 	}
 	return checkTime(c.Time)

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/internal/codec"
 )
@@ -109,11 +107,8 @@ func (c *AdvanceDeletion) fields(w *codec.Wire) {
 
 func (c AdvanceDeletion) check() error {
 	if c.Erasure.Stage > StageAbsent {
-		return &cell.FieldError{
-			Field: "stage", Problem: fmt.Sprintf("is %d, but the limit is %d",
-				c.Erasure.Stage, StageAbsent),
-			Remedy: "use a stage of this release",
-		}
+		return cell.Invalidf("stage", "use a stage of this release",
+			"is %d, but the limit is %d", c.Erasure.Stage, StageAbsent)
 	}
 	return first(cell.CheckTenantID("id", string(c.Tenant)), checkTime(c.Time))
 }

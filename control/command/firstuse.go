@@ -2,7 +2,6 @@ package command
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -37,10 +36,9 @@ func checkTenantPrefix(prefix string) error {
 	}
 	var unterminated error
 	if !strings.Contains(prefixSeparators, prefix[len(prefix)-1:]) {
-		unterminated = &cell.FieldError{
-			Field: FieldTenantPrefix, Problem: fmt.Sprintf("is %.140q, which does not end with punctuation", prefix),
-			Remedy: "end it with a separator, as in acme- or acme/",
-		}
+		unterminated = cell.Invalidf(FieldTenantPrefix,
+			"end it with a separator, as in acme- or acme/",
+			"is %.140q, which does not end with punctuation", prefix)
 	}
 	return cmp.Or(cell.CheckTenantID(FieldTenantPrefix, prefix), unterminated)
 }

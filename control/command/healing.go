@@ -1,7 +1,6 @@
 package command
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
@@ -37,11 +36,8 @@ func (c *AssignStandbys) fields(w *codec.Wire) {
 
 func (c AssignStandbys) check() error {
 	if len(c.Names) == 0 || len(c.Names) > VotersMax {
-		return &cell.FieldError{
-			Field:   "names",
-			Problem: fmt.Sprintf("has %d entries, outside 1 to %d", len(c.Names), VotersMax),
-			Remedy:  "name one standby for each replica",
-		}
+		return cell.Invalidf("names", "name one standby for each replica",
+			"has %d entries, outside 1 to %d", len(c.Names), VotersMax)
 	}
 	for _, name := range c.Names {
 		if err := cell.CheckID("names", string(name)); err != nil {

@@ -52,11 +52,10 @@ func (c CreateKey) check() error {
 		tenant = cell.CheckTenantID("tenant", string(c.Tenant))
 	}
 	if c.Tenant != "" && c.Organization != "" {
-		tenant = &cell.FieldError{
-			Field: "organization", Problem: "cannot be combined with a tenant",
-			Remedy: "remove one of them: an API key belongs to a tenant, an organization or the " +
+		tenant = cell.Invalidf("organization",
+			"remove one of them: an API key belongs to a tenant, an organization or the "+
 				"platform",
-		}
+			"cannot be combined with a tenant")
 	}
 	return first(
 		cell.CheckID("id", string(c.Key)),
@@ -123,35 +122,28 @@ func (c RevokeKey) audit() (string, []string) { return string(c.Key), nil }
 func checkPermissions(c CreateKey, ps []cell.Permission) error {
 	const field = "scopes"
 	if len(ps) == 0 {
-		return &cell.FieldError{
-			Field: field, Problem: "is empty", Remedy: "give at least one of submit, read, work, operate, admin",
-		}
+		return cell.Invalidf(field, "give at least one of submit, read, work, operate, admin",
+			"is empty")
 	}
 	for i, p := range ps {
 		switch {
 		case !slices.Contains(cell.Permissions(), p):
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("contains %s, which is not a scope", p),
-				Remedy: "use one or more of submit, " +
+			return cell.Invalidf(field,
+				"use one or more of submit, "+
 					"read, work, operate, admin",
-			}
+				"contains %s, which is not a scope", p)
 		case i > 0 && p == ps[i-1]:
-			return &cell.FieldError{Field: field, Problem: fmt.Sprintf("contains %s twice",
-				p), Remedy: "give each scope once"}
+			return cell.Invalidf(field, "give each scope once", "contains %s twice", p)
 		case i > 0 && p < ps[i-1]:
 			return &cell.FieldError{Field: field, Problem: "is not in order", Remedy: "sort the scopes by number"}
 		case p.OfPlatformOnly() && c.Tenant != "":
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf(
-					"contains %s, which a tenant's API key cannot have", p),
-				Remedy: "leave the tenant empty to create a platform key, or remove the scope",
-			}
+			return cell.Invalidf(field,
+				"leave the tenant empty to create a platform key, or remove the scope",
+				"contains %s, which a tenant's API key cannot have", p)
 		case c.Organization != "" && p != cell.PermissionSubmit && p != cell.PermissionRead:
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf(
-					"contains %s, which an organization's API key cannot have", p),
-				Remedy: "use submit and read, or leave the organization out to create a platform key",
-			}
+			return cell.Invalidf(field,
+				"use submit and read, or leave the organization out to create a platform key",
+				"contains %s, which an organization's API key cannot have", p)
 		}
 	}
 	return nil
@@ -166,11 +158,9 @@ func checkOperations(ps []cell.Permission, ops []cell.Operation) error {
 		return &cell.FieldError{Field: field, Problem: "is set on an API key without the work " +
 			"scope", Remedy: "add the scope, or leave operations out"}
 	case len(ops) > OperationsMax:
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d entries, but the limit is %d",
-				len(ops), OperationsMax),
-			Remedy: "split them over several keys, or leave operations out to allow all",
-		}
+		return cell.Invalidf(field,
+			"split them over several keys, or leave operations out to allow all",
+			"has %d entries, but the limit is %d", len(ops), OperationsMax)
 	}
 	for i, op := range ops {
 		name := fmt.Sprintf("%s[%d]", field, i)
@@ -178,9 +168,7 @@ func checkOperations(ps []cell.Permission, ops []cell.Operation) error {
 			return err
 		}
 		if slices.Contains(ops[:i], op) {
-			return &cell.FieldError{
-				Field: name, Problem: fmt.Sprintf("repeats %s", op), Remedy: "give each operation once",
-			}
+			return cell.Invalidf(name, "give each operation once", "repeats %s", op)
 		}
 	}
 	return nil
@@ -190,9 +178,8 @@ func checkExpiry(now, expires cell.Instant) error {
 	if expires == 0 || expires > now {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "lifetime", Problem: "is before the key's creation",
-		Remedy: "give a lifetime above 0, or " +
+	return cell.Invalidf("lifetime",
+		"give a lifetime above 0, or "+
 			"none for a key that never expires",
-	}
+		"is before the key's creation")
 }

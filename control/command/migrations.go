@@ -143,26 +143,18 @@ func (c AdvanceMigration) check() error {
 	e := c.Event
 	switch {
 	case e.Kind < migrate.EventPass || e.Kind > migrate.EventEnd:
-		return &cell.FieldError{Field: "event", Problem: fmt.Sprintf("has the unknown kind %d",
-			e.Kind), Remedy: "run the release that proposed it"}
+		return cell.Invalidf("event", "run the release that proposed it",
+			"has the unknown kind %d", e.Kind)
 	case e.Class != 0 && !e.Class.Valid():
-		return &cell.FieldError{
-			Field: "class", Problem: fmt.Sprintf("is %d", e.Class),
-			Remedy: "name a class, or none where there is none to name",
-		}
+		return cell.Invalidf("class", "name a class, or none where there is none to name",
+			"is %d", e.Class)
 	case len(e.Gates) > migrate.GatesMax:
-		return &cell.FieldError{
-			Field:   "gates",
-			Problem: fmt.Sprintf("has %d entries, but the limit is %d", len(e.Gates), migrate.GatesMax),
-			Remedy:  "leave the oldest out",
-		}
+		return cell.Invalidf("gates", "leave the oldest out",
+			"has %d entries, but the limit is %d", len(e.Gates), migrate.GatesMax)
 	case e.Pause < 0 || e.Wait < 0 || e.BytesPerSecond < 0:
-		return &cell.FieldError{
-			Field: "event", Problem: fmt.Sprintf(
-				"has a pause of %v, a wait of %v and %d bytes per second",
-				e.Pause, e.Wait, e.BytesPerSecond),
-			Remedy: "give amounts of 0 or more",
-		}
+		return cell.Invalidf("event", "give amounts of 0 or more",
+			"has a pause of %v, a wait of %v and %d bytes per second",
+			e.Pause, e.Wait, e.BytesPerSecond)
 	}
 	for i, g := range e.Gates {
 		if err := checkGate(fmt.Sprintf("gates[%d]", i), g); err != nil {
@@ -217,8 +209,8 @@ func checkApart(source, target cell.ID) error {
 	if source != target {
 		return nil
 	}
-	return &cell.FieldError{Field: "target", Problem: fmt.Sprintf(
-		"is %s, where the tenant already is", target), Remedy: "name another cell"}
+	return cell.Invalidf("target", "name another cell",
+		"is %s, where the tenant already is", target)
 }
 
 // checkOptions requires that defaults have been filled in. The proposer checks that values are
@@ -235,10 +227,8 @@ func checkOptions(o migrate.Options) error {
 		{"options.rollback_window", int64(o.RollbackWindow), 0},
 	} {
 		if n.value < n.least {
-			return &cell.FieldError{
-				Field: n.field, Problem: fmt.Sprintf("is %d, below %d", n.value, n.least),
-				Remedy: "fill in its default",
-			}
+			return cell.Invalidf(n.field, "fill in its default",
+				"is %d, below %d", n.value, n.least)
 		}
 	}
 	return nil
@@ -248,16 +238,12 @@ func checkOrder(order [2]cell.Class) error {
 	if order[0].Valid() && order[1].Valid() && order[0] != order[1] {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "order", Problem: fmt.Sprintf("is %v, %v", order[0], order[1]), Remedy: "name each class once",
-	}
+	return cell.Invalidf("order", "name each class once", "is %v, %v", order[0], order[1])
 }
 
 func checkGate(field string, g migrate.Gate) error {
 	if g.Verdict < migrate.Pass || g.Verdict > migrate.Fail {
-		return &cell.FieldError{
-			Field: field + ".verdict", Problem: fmt.Sprintf("is %d", g.Verdict), Remedy: "give pass, warn or fail",
-		}
+		return cell.Invalidf(field+".verdict", "give pass, warn or fail", "is %d", g.Verdict)
 	}
 	return first(cell.CheckID(field+".name", g.Name), checkLine(field+".evidence", g.Evidence))
 }
@@ -265,9 +251,7 @@ func checkGate(field string, g migrate.Gate) error {
 // checkLine validates a single line of human-readable migration text.
 func checkLine(field, s string) error {
 	if strings.ContainsAny(s, "\n\t") {
-		return &cell.FieldError{
-			Field: field, Problem: "has more than one line, or a tab", Remedy: "write it on one line",
-		}
+		return cell.Invalidf(field, "write it on one line", "has more than one line, or a tab")
 	}
 	return checkMultiline(field, s, migrate.EvidenceMax)
 }
@@ -278,9 +262,7 @@ func checkProgress(p migrate.Progress) error {
 		p.BytesPerSecond, int64(p.At),
 	} {
 		if n < 0 {
-			return &cell.FieldError{
-				Field: "progress", Problem: fmt.Sprintf("has an amount of %d", n), Remedy: "give amounts of 0 or more",
-			}
+			return cell.Invalidf("progress", "give amounts of 0 or more", "has an amount of %d", n)
 		}
 	}
 	return nil

@@ -59,10 +59,8 @@ func (c DivideOrganizations) check() error {
 		if d.Division == nil || d.Division.Valid() {
 			return nil
 		}
-		return &cell.FieldError{
-			Field: "parts", Problem: "are missing, out of order or above the organization's total",
-			Remedy: "divide it again",
-		}
+		return cell.Invalidf("parts", "divide it again",
+			"are missing, out of order or above the organization's total")
 	}))
 }
 

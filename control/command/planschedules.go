@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -27,11 +25,10 @@ func (c *PlanSchedulesChange) fields(w *codec.Wire) {
 
 func (c PlanSchedulesChange) check() error {
 	if n := len(c.Schedules); n > tenancy.PlanSchedulesBytesMax {
-		return &cell.FieldError{
-			Field: "spec", Remedy: "use a smaller payload, or delete one of the plan's schedules",
-			Problem: fmt.Sprintf("brings the plan's schedules to %d bytes, but the limit is %d",
-				n, tenancy.PlanSchedulesBytesMax),
-		}
+		return cell.Invalidf("spec",
+			"use a smaller payload, or delete one of the plan's schedules",
+			"brings the plan's schedules to %d bytes, but the limit is %d",
+			n, tenancy.PlanSchedulesBytesMax)
 	}
 	return first(cell.CheckID("plan", string(c.Plan)), cell.CheckID("verb", c.Verb),
 		cell.CheckID("id", c.ID))

@@ -1,8 +1,6 @@
 package command
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -123,20 +121,17 @@ func (c *Recover) fields(w *codec.Wire) {
 
 func (c Recover) check() error {
 	if n := len(c.Corrections); n > CorrectionsMax {
-		return &cell.FieldError{
-			Field: "corrections", Problem: fmt.Sprintf("has %d entries; the limit is %d", n, CorrectionsMax),
-			Remedy: "use several commands",
-		}
+		return cell.Invalidf("corrections", "use several commands",
+			"has %d entries; the limit is %d", n, CorrectionsMax)
 	}
 	for _, x := range c.Corrections {
 		if err := cell.CheckTenantID("corrections.tenant", string(x.Tenant)); err != nil {
 			return err
 		}
 		if x.Homes[0] != x.Homes[1] && (!x.Moved.Valid() || x.Move.Migration == "") {
-			return &cell.FieldError{
-				Field: "corrections.move", Problem: "is missing although the homes differ",
-				Remedy: "name the migration and the class that it moved",
-			}
+			return cell.Invalidf("corrections.move",
+				"name the migration and the class that it moved",
+				"is missing although the homes differ")
 		}
 	}
 	return checkTime(c.Time)

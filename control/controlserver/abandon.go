@@ -76,10 +76,9 @@ func (s cellService) mayAbandon(
 	}
 	switch {
 	case len(req.GetDiscardCopies()) > 0 && !req.GetKeepTenants():
-		return &cell.FieldError{
-			Field: "discard_copies", Problem: "is set without keep_tenants",
-			Remedy: "discard a copy only to restore its tenant from a backup",
-		}
+		return cell.Invalidf("discard_copies",
+			"discard a copy only to restore its tenant from a backup",
+			"is set without keep_tenants")
 	case c.Phase == placement.PhaseForming:
 		return &state.PhaseError{Cell: c.ID, Phase: c.Phase, Remedy: "it has no data, so delete it instead"}
 	case !c.Serves():

@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"fmt"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -65,11 +64,9 @@ func receiveManifest(
 		m := stream.Msg()
 		bytes += proto.Size(m)
 		if len(objects)+len(m.GetObjects()) > manifestObjectsMax || bytes > policy.ManifestBytesMax {
-			return nil, nil, &cell.FieldError{
-				Field: "objects", Remedy: "apply them in parts",
-				Problem: fmt.Sprintf("exceed %d, or exceed %s",
-					manifestObjectsMax, cell.FormatBytes(policy.ManifestBytesMax)),
-			}
+			return nil, nil, cell.Invalidf("objects", "apply them in parts",
+				"exceed %d, or exceed %s",
+				manifestObjectsMax, cell.FormatBytes(policy.ManifestBytesMax))
 		}
 		for _, o := range m.GetObjects() {
 			objects = append(objects, policy.Object{
@@ -81,10 +78,9 @@ func receiveManifest(
 		proto.Merge(options, m)
 	}
 	if stream.Err() != nil || !options.GetComplete() {
-		return nil, nil, &cell.FieldError{
-			Field: "complete", Problem: "is not set, or the stream was cut off",
-			Remedy: "send the manifest again, and set it in the last message",
-		}
+		return nil, nil, cell.Invalidf("complete",
+			"send the manifest again, and set it in the last message",
+			"is not set, or the stream was cut off")
 	}
 	return objects, options, nil
 }

@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -41,11 +40,10 @@ func (a auditService) list(
 	before := uint64(0)
 	if last != "" {
 		if before, err = strconv.ParseUint(last, 10, 64); err != nil {
-			return nil, &cell.FieldError{
-				Field: "page_token", Problem: fmt.Sprintf("names the record %.40q", last),
-				Remedy: "pass the previous page's " +
+			return nil, cell.Invalidf("page_token",
+				"pass the previous page's "+
 					"next_page_token",
-			}
+				"names the record %.40q", last)
 		}
 	}
 	view := a.machine.View()

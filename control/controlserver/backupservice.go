@@ -130,10 +130,9 @@ func (h backupService) ReadBackup(
 	}
 	// An admin of this cluster has no right to the data of others that share the target.
 	if cluster, _ := h.server.machine.View().Cluster(); !backup.BelongsTo(req.GetId(), cluster.ID) {
-		return h.fail(ctx, &cell.FieldError{
-			Field: "id", Problem: "names a backup of another cluster",
-			Remedy: "read the directory or bucket directly, with --target",
-		})
+		return h.fail(ctx, cell.Invalidf("id",
+			"read the directory or bucket directly, with --target",
+			"names a backup of another cluster"))
 	}
 	r, err := x.catalog().Open(ctx, req.GetId(), req.GetFile())
 	if errors.Is(err, fs.ErrNotExist) {

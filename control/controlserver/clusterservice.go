@@ -2,7 +2,6 @@ package controlserver
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -95,11 +94,9 @@ func (s clusterService) SetFeatureLevel(
 		return nil, s.fail(ctx, err)
 	}
 	if level, least := s.commonLevel(r); int(req.GetLevel()) > level {
-		return nil, s.fail(ctx, &cell.FieldError{
-			Field: "level", Problem: fmt.Sprintf("is %d, but agent %s supports at most %d",
-				req.GetLevel(), least, level),
-			Remedy: "upgrade every agent first, or stop that agent and wait until it is forgotten",
-		})
+		return nil, s.fail(ctx, cell.Invalidf("level",
+			"upgrade every agent first, or stop that agent and wait until it is forgotten",
+			"is %d, but agent %s supports at most %d", req.GetLevel(), least, level))
 	}
 	c := command.SetFeatureLevel{Level: int(req.GetLevel()), Time: s.instant()}
 	c.Autopilot = c.Level >= cell.Level6 && isNew(s.machine.View())
@@ -129,11 +126,8 @@ func (s clusterService) createJoinToken(
 	}
 	if life < joinTokenLifetimeMin || life > joinTokenLifetimeMax ||
 		req.GetLifetime().CheckValid() != nil && req.GetLifetime() != nil {
-		return nil, &cell.FieldError{
-			Field: "lifetime", Problem: fmt.Sprintf("is %v, outside %v to %v",
-				life, joinTokenLifetimeMin, joinTokenLifetimeMax),
-			Remedy: "leave it out for the default of an hour",
-		}
+		return nil, cell.Invalidf("lifetime", "leave it out for the default of an hour",
+			"is %v, outside %v to %v", life, joinTokenLifetimeMin, joinTokenLifetimeMax)
 	}
 	if s.cfg.Certifier == nil {
 		return nil, errNoAuthority
@@ -288,12 +282,9 @@ func (s clusterService) agentFor(id cell.ID, name string) (state.Agent, error) {
 		wanted = command.RoleCell
 	}
 	if a.Role != wanted || a.Cell != id || a.RaftAddress == "" {
-		return a, &cell.FieldError{
-			Field: "name", Problem: fmt.Sprintf(
-				"belongs to a %v agent of cell %q with the Raft address %q",
-				a.Role, a.Cell, a.RaftAddress),
-			Remedy: "name an agent with the Raft group's role and cell",
-		}
+		return a, cell.Invalidf("name", "name an agent with the Raft group's role and cell",
+			"belongs to a %v agent of cell %q with the Raft address %q",
+			a.Role, a.Cell, a.RaftAddress)
 	}
 	return a, nil
 }
@@ -438,10 +429,8 @@ func (s clusterService) transferCell(ctx context.Context, id cell.ID, name strin
 	if name != "" && !slices.ContainsFunc(home.Voters, func(v command.Replica) bool {
 		return string(v.Name) == name
 	}) {
-		return "", &cell.FieldError{
-			Field: "name", Problem: fmt.Sprintf("is %.140q, which is not a voter of cell %s", name, id),
-			Remedy: "see fairlead cluster peers",
-		}
+		return "", cell.Invalidf("name", "see fairlead cluster peers",
+			"is %.140q, which is not a voter of cell %s", name, id)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -66,10 +66,8 @@ func (c *contractService) contract(
 ) (*pb.GetContractResponse, error) {
 	days := cmp.Or(req.GetDays(), contractDaysDefault)
 	if days < 1 || days > contractDaysMax {
-		return nil, &cell.FieldError{
-			Field: "days", Problem: fmt.Sprintf("is %d, outside 1 to %d", days, contractDaysMax),
-			Remedy: "give the number of days to look back",
-		}
+		return nil, cell.Invalidf("days", "give the number of days to look back",
+			"is %d, outside 1 to %d", days, contractDaysMax)
 	}
 	caller, _ := c.cfg.Caller(ctx)
 	done, err := c.lockTenant(ctx, caller)

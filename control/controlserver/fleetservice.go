@@ -156,8 +156,6 @@ func checkCount(field string, n, least, most int) error {
 	if n >= least && n <= most {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("has %d, outside %d to %d", n, least, most),
-		Remedy: "give a number in that range",
-	}
+	return cell.Invalidf(field, "give a number in that range",
+		"has %d, outside %d to %d", n, least, most)
 }

@@ -181,11 +181,9 @@ func (o *outboxes) report(now cell.Instant, owner outboxOwner, req *pb.ReportOut
 			}
 		}
 		if peers >= outboxesMax || !owner.isPlatform() && own >= tenantOutboxesMax {
-			return &cell.FieldError{
-				Field: "name", Problem: fmt.Sprintf("is one outbox too many: a tenant may report %d, "+
-					"and the cluster %d", tenantOutboxesMax, outboxesMax),
-				Remedy: "monitor this relay through its own metrics",
-			}
+			return cell.Invalidf("name", "monitor this relay through its own metrics",
+				"is one outbox too many: a tenant may report %d, "+
+					"and the cluster %d", tenantOutboxesMax, outboxesMax)
 		}
 	}
 	if o.reports == nil {

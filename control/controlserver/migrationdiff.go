@@ -69,9 +69,7 @@ func (s migrationService) diff(
 		c.class = of.Order[0]
 	}
 	if !c.class.Valid() {
-		return nil, &cell.FieldError{
-			Field: "class", Problem: fmt.Sprintf("is %d", req.GetClass()), Remedy: "use interactive or batch",
-		}
+		return nil, cell.Invalidf("class", "use interactive or batch", "is %d", req.GetClass())
 	}
 	if of.State < migrate.Seeding || of.State > migrate.CutOver && of.State != migrate.Reversing {
 		return nil, errNoCopy

@@ -108,10 +108,9 @@ func reasonOf(reason string) (string, error) {
 		string(placement.ReasonReturn), string(placement.ReasonRebalance),
 	}
 	if reason = cmp.Or(reason, migrate.ReasonOperator); !slices.Contains(known, reason) {
-		return "", &cell.FieldError{
-			Field: "reason", Problem: fmt.Sprintf("is %.60q", reason),
-			Remedy: "use one of " + strings.Join(known, ", ") + ", or leave it out",
-		}
+		return "", cell.Invalidf("reason",
+			"use one of "+strings.Join(known, ", ")+", or leave it out",
+			"is %.60q", reason)
 	}
 	return reason, nil
 }
@@ -167,8 +166,8 @@ func (s migrationService) targetOf(
 		case err != nil:
 			return "", err
 		case c.ID == home:
-			return "", &cell.FieldError{Field: "target", Problem: fmt.Sprintf(
-				"is %s, where the tenant already is", name), Remedy: "name another cell"}
+			return "", cell.Invalidf("target", "name another cell",
+				"is %s, where the tenant already is", name)
 		}
 		return c.ID, nil
 	}
@@ -250,9 +249,8 @@ func (s migrationService) migration(id, tenant string) (state.Migration, error) 
 	view := s.machine.View()
 	switch {
 	case (id == "") == (tenant == ""):
-		return state.Migration{}, &cell.FieldError{
-			Field: "id", Problem: "and tenant are both given or both missing", Remedy: "give one of them",
-		}
+		return state.Migration{}, cell.Invalidf("id", "give one of them",
+			"and tenant are both given or both missing")
 	case id != "":
 		m, ok := view.Migration(cell.MigrationID(id))
 		if !ok {
@@ -296,11 +294,10 @@ func (s migrationService) list(
 	before := uint64(0)
 	if after != "" {
 		if before, err = strconv.ParseUint(after, 10, 64); err != nil {
-			return nil, &cell.FieldError{
-				Field: "page_token", Problem: "does not belong to this list",
-				Remedy: "pass the previous page's " +
+			return nil, cell.Invalidf("page_token",
+				"pass the previous page's "+
 					"next_page_token",
-			}
+				"does not belong to this list")
 		}
 	}
 	rows := s.machine.View().Migrations(before)
@@ -417,12 +414,10 @@ func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrat
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_THROTTLE:
 		e.Kind, e.BytesPerSecond = migrate.EventThrottle, req.GetBytesPerSecond()
 		if n := e.BytesPerSecond; n < migrate.BytesPerSecondMin || n > migrate.BytesPerSecondMax {
-			return e, &cell.FieldError{
-				Field: "bytes_per_second", Problem: fmt.Sprintf("is %d, outside %d to %d",
-					n, migrate.BytesPerSecondMin, migrate.BytesPerSecondMax),
-				Remedy: "give the maximum copy rate in bytes per second; pause the migration to " +
+			return e, cell.Invalidf("bytes_per_second",
+				"give the maximum copy rate in bytes per second; pause the migration to "+
 					"stop it",
-			}
+				"is %d, outside %d to %d", n, migrate.BytesPerSecondMin, migrate.BytesPerSecondMax)
 		}
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_SWITCH:
 		e.Kind, e.Class = migrate.EventAllow, cell.Class(req.GetClass())
@@ -430,9 +425,7 @@ func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrat
 			e.Class = nextClass(r)
 		}
 		if !e.Class.Valid() {
-			return e, &cell.FieldError{
-				Field: "class", Problem: fmt.Sprintf("is %d", req.GetClass()), Remedy: "use interactive or batch",
-			}
+			return e, cell.Invalidf("class", "use interactive or batch", "is %d", req.GetClass())
 		}
 	case fairleadv1.MigrationAction_MIGRATION_ACTION_ABORT:
 		e.Kind = migrate.EventAbort
@@ -444,9 +437,10 @@ func eventOf(r *migrate.Record, req *fairleadv1.ControlMigrationRequest) (migrat
 	default:
 	}
 	if e.Kind == 0 {
-		return e, &cell.FieldError{Field: "action", Problem: fmt.Sprintf("is %d",
-			req.GetAction()), Remedy: "name an " +
-			"action"}
+		return e, cell.Invalidf("action",
+			"name an "+
+				"action",
+			"is %d", req.GetAction())
 	}
 	return e, nil
 }

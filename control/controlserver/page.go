@@ -3,7 +3,6 @@ package controlserver
 import (
 	"cmp"
 	"encoding/base64"
-	"fmt"
 	"iter"
 	"strings"
 
@@ -31,12 +30,10 @@ func pageAfter(list, token string) (string, error) {
 	text, err := base64.RawURLEncoding.DecodeString(token)
 	of, last, ok := strings.Cut(string(text), "\n")
 	if err != nil || !ok || of != list {
-		return "", &cell.FieldError{
-			Field: "page_token", Problem: fmt.Sprintf("%.60q is not a page token of this list",
-				token),
-			Remedy: "pass the previous page's next_page_token with the other fields unchanged, " +
+		return "", cell.Invalidf("page_token",
+			"pass the previous page's next_page_token with the other fields unchanged, "+
 				"or none to start",
-		}
+			"%.60q is not a page token of this list", token)
 	}
 	return last, nil
 }
@@ -51,10 +48,8 @@ type pageRequest interface {
 func pageOf(list string, r pageRequest) (size int, after string, err error) {
 	size = int(r.GetPageSize())
 	if size < 0 || size > pageSizeMax {
-		return 0, "", &cell.FieldError{
-			Field: "page_size", Problem: fmt.Sprintf("is %d, outside 0 to %d", size, pageSizeMax),
-			Remedy: "give 1 to 500, or 0 for 100",
-		}
+		return 0, "", cell.Invalidf("page_size", "give 1 to 500, or 0 for 100",
+			"is %d, outside 0 to %d", size, pageSizeMax)
 	}
 	after, err = pageAfter(list, r.GetPageToken())
 	return cmp.Or(size, pageSizeDefault), after, err

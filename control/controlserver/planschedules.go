@@ -103,10 +103,8 @@ func (e *planScheduleEdit) decide(
 			cmp.Or(d.GetSpec().GetCron(), d.GetSpec().GetAt().AsTime().Format(time.RFC3339)))
 	}
 	if n := len(all.GetSchedules()); n > tenancy.PlanSchedulesMax {
-		return c, &cell.FieldError{
-			Field: "plan", Remedy: "delete one of them first",
-			Problem: fmt.Sprintf("would have %d schedules, but the limit is %d", n, tenancy.PlanSchedulesMax),
-		}
+		return c, cell.Invalidf("plan", "delete one of them first",
+			"would have %d schedules, but the limit is %d", n, tenancy.PlanSchedulesMax)
 	}
 	c.Schedules, err = schedulespec.EncodePlan(all)
 	return c, err
@@ -124,11 +122,8 @@ func (e *planScheduleEdit) exists() error {
 
 func (e *planScheduleEdit) create(ctx context.Context, spec *pb.ScheduleSpec, paused bool) error {
 	if len(e.id) > tenancy.PlanScheduleIDBytesMax {
-		return &cell.FieldError{
-			Field: "id", Remedy: "use a shorter id",
-			Problem: fmt.Sprintf("has %d bytes, but the limit is %d", len(e.id),
-				tenancy.PlanScheduleIDBytesMax),
-		}
+		return cell.Invalidf("id", "use a shorter id",
+			"has %d bytes, but the limit is %d", len(e.id), tenancy.PlanScheduleIDBytesMax)
 	}
 	e.def = &schedulespec.Definition{Id: e.id, Paused: paused, Created: int64(e.now)}
 	err := e.setSpec(ctx, spec)
@@ -154,10 +149,9 @@ func (e *planScheduleEdit) setSpec(ctx context.Context, spec *pb.ScheduleSpec) e
 	}
 	isBatch := func(s *pb.ScheduleSpec) bool { return s.GetJob().GetClass() == pb.Class_CLASS_BATCH }
 	if err == nil && old != nil && isBatch(old) != isBatch(spec) {
-		err = &cell.FieldError{
-			Field: "spec.job.class", Problem: "differs from the schedule's class",
-			Remedy: "a schedule's class cannot change: delete the schedule and create it again",
-		}
+		err = cell.Invalidf("spec.job.class",
+			"a schedule's class cannot change: delete the schedule and create it again",
+			"differs from the schedule's class")
 	}
 	d.Spec, d.Generation, e.verb = spec, d.GetGeneration()+1, "update"
 	return err

@@ -202,10 +202,8 @@ func (r *leadership) incarnationOf(ctx context.Context, a state.Agent) (string, 
 			return seen.Incarnation, nil
 		}
 		if pause(ctx, caughtUpPoll) != nil {
-			return "", &cell.FieldError{
-				Field: "name", Problem: "belongs to an agent that has not registered with its log",
-				Remedy: "start the agent, and check its log for errors",
-			}
+			return "", cell.Invalidf("name", "start the agent, and check its log for errors",
+				"belongs to an agent that has not registered with its log")
 		}
 	}
 }

@@ -54,12 +54,8 @@ func (s tenantService) resetQuota(
 
 func noQuotaError(quotas tenancy.Quotas) error {
 	if quotas == "" {
-		return &cell.FieldError{
-			Field: "id", Problem: "names a tenant without quotas", Remedy: "check the tenant's id",
-		}
+		return cell.Invalidf("id", "check the tenant's id", "names a tenant without quotas")
 	}
-	return &cell.FieldError{
-		Field: "id", Problem: "names a tenant with no quota of that unit, period and operation",
-		Remedy: "select one of " + strings.Join(quotas.Texts(), "; "),
-	}
+	return cell.Invalidf("id", "select one of "+strings.Join(quotas.Texts(), "; "),
+		"names a tenant with no quota of that unit, period and operation")
 }

@@ -3,7 +3,6 @@ package controlserver
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -167,16 +166,12 @@ func (s clusterService) heldPolicy(
 		}
 	}
 	if newest.Tenant == "" {
-		return newest, &cell.FieldError{
-			Field: "id", Problem: "names a tenant whose cells are gone", Remedy: "delete it instead",
-		}
+		return newest, cell.Invalidf("id", "delete it instead",
+			"names a tenant whose cells are gone")
 	}
 	if _, ok := v.Organization(newest.Organization); newest.Organization != "" && !ok {
-		return newest, &cell.FieldError{
-			Field:   "id",
-			Problem: fmt.Sprintf("names a tenant of the unknown organization %s", newest.Organization),
-			Remedy:  "create the organization first",
-		}
+		return newest, cell.Invalidf("id", "create the organization first",
+			"names a tenant of the unknown organization %s", newest.Organization)
 	}
 	return newest, nil
 }

@@ -263,11 +263,10 @@ func (s registry) join(ctx context.Context, req *fairleadv1.JoinRequest) (*fairl
 		return nil, err
 	}
 	if n := len(req.GetHosts()); n > joinHostsMax {
-		return nil, &cell.FieldError{
-			Field: "hosts", Problem: fmt.Sprintf("has %d entries, but the limit is %d", n, joinHostsMax),
-			Remedy: "give only the addresses that " +
+		return nil, cell.Invalidf("hosts",
+			"give only the addresses that "+
 				"other agents connect to",
-		}
+			"has %d entries, but the limit is %d", n, joinHostsMax)
 	}
 	t, ok := s.machine.View().JoinToken(token.hash())
 	if !ok { // the log decides whether a known token is still valid
@@ -340,9 +339,8 @@ func tokenError(err error) error {
 // hashOf checks that b has the length of a SHA-256.
 func hashOf(field string, b []byte) ([32]byte, error) {
 	if len(b) != 32 {
-		return [32]byte{}, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d bytes", len(b)), Remedy: "give the 32 bytes of a SHA-256",
-		}
+		return [32]byte{}, cell.Invalidf(field, "give the 32 bytes of a SHA-256",
+			"has %d bytes", len(b))
 	}
 	return [32]byte(b), nil
 }

@@ -118,11 +118,10 @@ func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationI
 		return nil, err
 	}
 	if !migrate.IsRestore(id) {
-		return nil, &cell.FieldError{
-			Field: "move", Problem: "does not identify a restore",
-			Remedy: "give the value that " +
+		return nil, cell.Invalidf("move",
+			"give the value that "+
 				"BeginRestore returned",
-		}
+			"does not identify a restore")
 	}
 	v := s.machine.View()
 	x := &restoreCall{
@@ -249,10 +248,9 @@ func (h restoreService) begin(
 	if file := req.GetFile(); !req.GetEmpty() {
 		if cell.CheckID("file", file) != nil || len(file) > restoreFileBytesMax ||
 			req.GetSpec().GetSavedTime() == nil {
-			return nil, &cell.FieldError{
-				Field: "file", Problem: "is not a checksum, or saved_time is missing",
-				Remedy: fmt.Sprintf("give 1 to %d letters and digits, and the time", restoreFileBytesMax),
-			}
+			return nil, cell.Invalidf("file",
+				fmt.Sprintf("give 1 to %d letters and digits, and the time", restoreFileBytesMax),
+				"is not a checksum, or saved_time is missing")
 		}
 		id = migrate.RestoreID(file)
 	}

@@ -218,11 +218,9 @@ func (s *Server) needLevel(level int, field string) error {
 	if level <= have {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("needs feature level %d, but the cluster is at level %d",
-			level, have),
-		Remedy: fmt.Sprintf("run fairlead cluster upgrade --level %d once every agent runs this release", level),
-	}
+	return cell.Invalidf(field,
+		fmt.Sprintf("run fairlead cluster upgrade --level %d once every agent runs this release", level),
+		"needs feature level %d, but the cluster is at level %d", level, have)
 }
 
 // instant returns the current time in the form that commands use.

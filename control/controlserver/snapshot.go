@@ -200,11 +200,10 @@ func (f *chunkReader) first() error {
 			"SaveSnapshot returned"}
 	}
 	if m := f.stream.Msg(); m.GetCell() != "" {
-		return &cell.FieldError{
-			Field: "cell", Problem: fmt.Sprintf("names the cell %.140q", m.GetCell()),
-			Remedy: "leave it out: this call restores only the control plane, and RestoreService " +
+		return cell.Invalidf("cell",
+			"leave it out: this call restores only the control plane, and RestoreService "+
 				"restores a cell",
-		}
+			"names the cell %.140q", m.GetCell())
 	}
 	f.rest = f.stream.Msg().GetData()
 	return nil

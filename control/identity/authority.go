@@ -160,17 +160,13 @@ func (ca *CA) Sign(csr []byte, r Request, now time.Time) ([]byte, error) {
 		err = asked.CheckSignature()
 	}
 	if err != nil {
-		return nil, &cell.FieldError{
-			Field: "csr", Problem: "is not a signed certificate request in DER",
-			Remedy: "let fairlead agent create it",
-		}
+		return nil, cell.Invalidf("csr", "let fairlead agent create it",
+			"is not a signed certificate request in DER")
 	}
 	key, ok := asked.PublicKey.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P256() {
-		return nil, &cell.FieldError{
-			Field: "csr", Problem: "does not use an ECDSA key on P-256",
-			Remedy: "let fairlead agent create it",
-		}
+		return nil, cell.Invalidf("csr", "let fairlead agent create it",
+			"does not use an ECDSA key on P-256")
 	}
 	return ca.sign(r, key, now)
 }
@@ -183,9 +179,8 @@ func (ca *CA) sign(r Request, public any, now time.Time) ([]byte, error) {
 		return nil, err
 	}
 	if r.Identity.ClusterID != ca.id {
-		return nil, &cell.FieldError{Field: "cluster", Problem: fmt.Sprintf(
-			"is %q, but the CA belongs to %s",
-			r.Identity.ClusterID, ca.id), Remedy: "use that cluster's own CA"}
+		return nil, cell.Invalidf("cluster", "use that cluster's own CA",
+			"is %q, but the CA belongs to %s", r.Identity.ClusterID, ca.id)
 	}
 	until := now.Add(r.Lifetime)
 	if r.Lifetime == 0 {
@@ -226,17 +221,14 @@ func cutTo(s string, n int) string { return s[:min(len(s), n)] }
 func (r Request) check() error {
 	var errs []error
 	if r.Lifetime != 0 && (r.Lifetime < LifetimeMin || r.Lifetime > CALifetime) {
-		errs = append(errs, &cell.FieldError{
-			Field:   "lifetime",
-			Problem: fmt.Sprintf("is %v, outside %v to %v", r.Lifetime, LifetimeMin, CALifetime),
-			Remedy:  "give a duration such as 365d",
-		})
+		errs = append(errs, cell.Invalidf("lifetime", "give a duration such as 365d",
+			"is %v, outside %v to %v", r.Lifetime, LifetimeMin, CALifetime))
 	}
 	if len(r.Hosts) > HostsMax {
-		errs = append(errs, &cell.FieldError{Field: "hosts", Problem: fmt.Sprintf(
-			"has %d, but the limit is %d",
-			len(r.Hosts), HostsMax), Remedy: "list only the names that " +
-			"clients connect to"})
+		errs = append(errs, cell.Invalidf("hosts",
+			"list only the names that "+
+				"clients connect to",
+			"has %d, but the limit is %d", len(r.Hosts), HostsMax))
 	}
 	for _, h := range r.Hosts {
 		errs = append(errs, CheckHost("hosts", h))
@@ -250,9 +242,8 @@ const hostBytesMax = 253
 // CheckHost returns a *[cell.FieldError] naming field unless h is an IP address or a DNS name,
 // optionally with a leading wildcard.
 func CheckHost(field, h string) error {
-	bad := &cell.FieldError{Field: field, Problem: fmt.Sprintf(
-		"%.60q is neither an address nor a host name",
-		h), Remedy: "give it as 10.0.0.7 or agent-1.example.com"}
+	bad := cell.Invalidf(field, "give it as 10.0.0.7 or agent-1.example.com",
+		"%.60q is neither an address nor a host name", h)
 	if net.ParseIP(h) != nil {
 		return nil
 	}

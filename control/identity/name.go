@@ -33,10 +33,7 @@ func ParseRole(field, s string) (Role, error) {
 			return r, nil
 		}
 	}
-	return "", &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %.40q", s),
-		Remedy: "use control, cell, gateway or standby",
-	}
+	return "", cell.Invalidf(field, "use control, cell, gateway or standby", "is %.40q", s)
 }
 
 // Identity is the agent identity in a certificate.
@@ -67,16 +64,12 @@ func CheckClusterID(field, s string) error {
 	const remedy = "use 1 to 63 lower-case letters, digits and hyphens, starting with a letter " +
 		"or digit"
 	if s == "" || len(s) > clusterIDBytesMax {
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %d bytes, outside 1 to %d", len(s), clusterIDBytesMax),
-			Remedy: remedy,
-		}
+		return cell.Invalidf(field, remedy,
+			"has %d bytes, outside 1 to %d", len(s), clusterIDBytesMax)
 	}
 	for i, r := range s {
 		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && (r != '-' || i == 0) {
-			return &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("%.40q has %q at byte %d", s, r, i), Remedy: remedy,
-			}
+			return cell.Invalidf(field, remedy, "%.40q has %q at byte %d", s, r, i)
 		}
 	}
 	return nil
@@ -98,10 +91,8 @@ func (id Identity) Check() error {
 		return err
 	}
 	if id.Cell != "" {
-		return &cell.FieldError{
-			Field: "cell", Problem: fmt.Sprintf("is %.40q for an agent with the role %s", id.Cell, id.Role),
-			Remedy: "name a cell only for the cell role",
-		}
+		return cell.Invalidf("cell", "name a cell only for the cell role",
+			"is %.40q for an agent with the role %s", id.Cell, id.Role)
 	}
 	return nil
 }

@@ -105,9 +105,8 @@ func (cfg PrepareConfig) check() error {
 		errs = append(errs, CheckClusterID("cluster", cfg.ClusterID))
 	}
 	if len(cfg.Agents) > AgentsMax {
-		errs = append(errs, &cell.FieldError{Field: "agents", Problem: fmt.Sprintf(
-			"has %d, but the limit is %d",
-			len(cfg.Agents), AgentsMax), Remedy: "let the others join with a token"})
+		errs = append(errs, cell.Invalidf("agents", "let the others join with a token",
+			"has %d, but the limit is %d", len(cfg.Agents), AgentsMax))
 	}
 	seen := make(map[string]bool, len(cfg.Agents))
 	for _, r := range cfg.Agents {
@@ -115,10 +114,8 @@ func (cfg PrepareConfig) check() error {
 		id.ClusterID = "any"
 		errs = append(errs, id.Check(), r.check())
 		if id.Name == "." || id.Name == ".." || seen[id.Name] {
-			errs = append(errs, &cell.FieldError{
-				Field: "agents", Problem: fmt.Sprintf("has the name %.40q twice", id.Name),
-				Remedy: "give each agent a unique name",
-			})
+			errs = append(errs, cell.Invalidf("agents", "give each agent a unique name",
+				"has the name %.40q twice", id.Name))
 		}
 		seen[id.Name] = true
 	}

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -82,11 +81,10 @@ func (c Config) Validate() error {
 		{"retry_after", c.RetryAfter, time.Second, "each attempt examines every cell"},
 	} {
 		if d.value < d.least || d.value > 365*24*time.Hour {
-			faults = append(faults, &cell.FieldError{
-				Field: d.field, Problem: fmt.Sprintf("is %v, outside %v to a year", d.value, d.least),
-				Remedy: "give a duration in that " +
-					"range: " + d.why,
-			})
+			faults = append(faults, cell.Invalidf(d.field,
+				"give a duration in that "+
+					"range: "+d.why,
+				"is %v, outside %v to a year", d.value, d.least))
 		}
 	}
 	return errors.Join(append(faults, c.Placement.Validate(), c.Whales.Options.Validate(),

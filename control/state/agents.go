@@ -98,11 +98,9 @@ func (s *State) registerAgent(c command.RegisterAgent) Result {
 			"wait until agents that are gone are forgotten")
 	case !ok: // a new agent
 	case old.Role != row.Role || old.Cell != row.Cell:
-		return Result{Refused: &cell.FieldError{
-			Field: "name", Problem: fmt.Sprintf(
-				"belongs to an agent with the role %v and the cell %q", old.Role, old.Cell),
-			Remedy: "choose another name, or wait until that agent is forgotten",
-		}}
+		return Result{Refused: cell.Invalidf("name",
+			"choose another name, or wait until that agent is forgotten",
+			"belongs to an agent with the role %v and the cell %q", old.Role, old.Cell)}
 	default:
 		row.Created = old.Created
 		row.LogOpen = row.LogOpen || old.LogOpen

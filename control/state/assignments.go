@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"iter"
 	"math/bits"
 	"slices"
@@ -248,29 +247,22 @@ func (c Cell) MayHold(t Tenant, groups uint64) bool { return checkConstraints(c,
 // have changed since, and data residency is guaranteed.
 func checkConstraints(home Cell, t Tenant, groups uint64) error {
 	if t.Rules.Cell != "" && t.Rules.Cell != home.ID {
-		return &cell.FieldError{
-			Field:   "cell",
-			Problem: fmt.Sprintf("is %s, but the tenant is pinned to %s", home.ID, t.Rules.Cell),
-			Remedy:  "change its rules first",
-		}
+		return cell.Invalidf("cell", "change its rules first",
+			"is %s, but the tenant is pinned to %s", home.ID, t.Rules.Cell)
 	}
 	for _, l := range t.Rules.Require {
 		if !slices.Contains(home.Labels, l) {
-			return &cell.FieldError{
-				Field: "cell", Problem: fmt.Sprintf(
-					"is %s, which lacks the label %s=%s that the tenant requires",
-					home.ID, l.Key, l.Value),
-				Remedy: "choose a cell that has it, or change the tenant's rules first",
-			}
+			return cell.Invalidf("cell",
+				"choose a cell that has it, or change the tenant's rules first",
+				"is %s, which lacks the label %s=%s that the tenant requires",
+				home.ID, l.Key, l.Value)
 		}
 	}
 	if bits.Len64(groups) > home.Groups || (groups == 0) != (home.Groups == 0) {
-		return &cell.FieldError{
-			Field:   "groups",
-			Problem: fmt.Sprintf("is %b, but the cell has %d worker groups", groups, home.Groups),
-			Remedy: "choose a shuffle shard from " +
+		return cell.Invalidf("groups",
+			"choose a shuffle shard from "+
 				"the cell's groups",
-		}
+			"is %b, but the cell has %d worker groups", groups, home.Groups)
 	}
 	return nil
 }

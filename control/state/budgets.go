@@ -137,11 +137,9 @@ func (s *State) checkOperations(spec cell.Budget) error {
 			n += int(min(1, b.Operations.Of(op)))
 		}
 		if n > cell.BudgetsPerJobMax {
-			return &cell.FieldError{
-				Field: "operations", Remedy: "remove it from another budget",
-				Problem: fmt.Sprintf("has %s, which would be in %d budgets, but the limit is %d",
-					op, n, cell.BudgetsPerJobMax),
-			}
+			return cell.Invalidf("operations", "remove it from another budget",
+				"has %s, which would be in %d budgets, but the limit is %d",
+				op, n, cell.BudgetsPerJobMax)
 		}
 	}
 	return nil

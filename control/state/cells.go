@@ -151,12 +151,10 @@ func (s *State) updateCell(c command.UpdateCell) Result {
 		return Result{Refused: err}
 	}
 	if row.Groups < groups && (row.Tenants > 0 || s.View().moves(row.ID)) {
-		return Result{Refused: &cell.FieldError{
-			Field: "worker_groups",
-			Problem: fmt.Sprintf("is %d, below the %d groups that the shuffle shards of %d "+
-				"tenants and of incoming tenants use", row.Groups, groups, row.Tenants),
-			Remedy: "give more groups, or evacuate the cell first",
-		}}
+		return Result{Refused: cell.Invalidf("worker_groups",
+			"give more groups, or evacuate the cell first",
+			"is %d, below the %d groups that the shuffle shards of %d "+
+				"tenants and of incoming tenants use", row.Groups, groups, row.Tenants)}
 	}
 	return s.changeCell(row)
 }
@@ -196,12 +194,10 @@ func (s *State) setCellVoters(c command.SetCellVoters) Result {
 	case row.Generation != c.Generation:
 		return Result{Refused: &StaleError{KindCell, string(c.Cell), c.Generation, row.Generation}}
 	case forming && len(c.Voters) != row.Replicas:
-		return Result{Refused: &cell.FieldError{
-			Field:   "voters",
-			Problem: fmt.Sprintf("has %d entries, but the cell has %d replicas", len(c.Voters), row.Replicas),
-			Remedy: "form the Raft group with all " +
+		return Result{Refused: cell.Invalidf("voters",
+			"form the Raft group with all "+
 				"of its replicas",
-		}}
+			"has %d entries, but the cell has %d replicas", len(c.Voters), row.Replicas)}
 	}
 	if !forming && !slices.EqualFunc(row.Voters, c.Voters, func(a, b command.Replica) bool {
 		return a.Name == b.Name

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"fmt"
-
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/codec"
@@ -60,11 +58,10 @@ func (s *State) setFeatureLevel(c command.SetFeatureLevel) Result {
 	case s.head.cluster.ID == "":
 		return Result{Refused: &NotFoundError{Kind: KindCluster}}
 	case c.Level < was:
-		return Result{Refused: &cell.FieldError{
-			Field: "level", Problem: fmt.Sprintf("is %d, below the current level %d", c.Level, was),
-			Remedy: "the level cannot be lowered: " +
+		return Result{Refused: cell.Invalidf("level",
+			"the level cannot be lowered: "+
 				"restore a snapshot instead",
-		}}
+			"is %d, below the current level %d", c.Level, was)}
 	}
 	s.head.cluster.FeatureLevel = c.Level
 	if c.Autopilot && was < cell.Level6 && c.Level >= cell.Level6 {

@@ -247,10 +247,8 @@ func (v View) checkCanMigrate(t Tenant, homes [2]Assignment, c command.StartMigr
 		case a.Epoch != c.Expect[i]:
 			return &StaleError{KindAssignment, string(c.Tenant), uint64(c.Expect[i]), uint64(a.Epoch)}
 		case a.Cell != c.Source:
-			return &cell.FieldError{
-				Field: "source", Problem: fmt.Sprintf("is %s, but the tenant is in %q", c.Source, a.Cell),
-				Remedy: "migrate it from its current cell",
-			}
+			return cell.Invalidf("source", "migrate it from its current cell",
+				"is %s, but the tenant is in %q", c.Source, a.Cell)
 		}
 	}
 	switch {

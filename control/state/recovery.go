@@ -292,10 +292,9 @@ func (v View) CheckResolve(id cell.TenantID, erase bool) (Hold, error) {
 	case v.Recovery().Active:
 		return h, ErrRecovering
 	case h.Reason == command.HoldDuplicate && !erase:
-		return h, &cell.FieldError{
-			Field: "id", Problem: "names a tenant that is already served from its newer copy",
-			Remedy: "erase the older copy with " + display.Command("cluster recovery delete", id),
-		}
+		return h, cell.Invalidf("id",
+			"erase the older copy with "+display.Command("cluster recovery delete", id),
+			"names a tenant that is already served from its newer copy")
 	default:
 		return h, nil
 	}

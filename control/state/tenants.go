@@ -281,13 +281,10 @@ func (s *State) checkCapacity(reserved, capacity [2]cell.Rate) error {
 			continue
 		}
 		class := cell.Classes()[i].String()
-		return &cell.FieldError{
-			Field: "reservation_" + class,
-			Problem: fmt.Sprintf("brings the class's reservations to %v, but the limit is %v",
-				r, capacity[i]),
-			Remedy: fmt.Sprintf("reserve at most %v more, or give the class more capacity",
+		return cell.Invalidf("reservation_"+class,
+			fmt.Sprintf("reserve at most %v more, or give the class more capacity",
 				max(0, capacity[i]-s.head.reserved[i])),
-		}
+			"brings the class's reservations to %v, but the limit is %v", r, capacity[i])
 	}
 	return nil
 }

@@ -124,10 +124,8 @@ func problemsPage(ctx context.Context, v *visit) (*page, error) {
 		Kind: problem.ParseKind(kind), Name: v.get("name"), PageSize: pageRows, PageToken: v.get("page"),
 	}
 	if req.GetKind() == 0 && kind != "" {
-		return nil, &cell.FieldError{
-			Field: "kind", Problem: "is not a kind of problem",
-			Remedy: "use one of " + strings.Join(problem.Labels(), ", "),
-		}
+		return nil, cell.Invalidf("kind", "use one of "+strings.Join(problem.Labels(), ", "),
+			"is not a kind of problem")
 	}
 	list, err := api(v, rpc.NewIncidentServiceClient).ListProblems(ctx, req)
 	if err != nil {

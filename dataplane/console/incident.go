@@ -91,10 +91,8 @@ func parseTime(field, text string) (*timestamppb.Timestamp, error) {
 			return timestamppb.New(t), nil
 		}
 	}
-	return nil, &cell.FieldError{
-		Field: field, Problem: "is not a valid time",
-		Remedy: "use the form 2026-12-15T02:32, in UTC",
-	}
+	return nil, cell.Invalidf(field, "use the form 2026-12-15T02:32, in UTC",
+		"is not a valid time")
 }
 
 func stamp(t *timestamppb.Timestamp) string {

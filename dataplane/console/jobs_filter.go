@@ -183,11 +183,10 @@ func parseMoment(field, text string, now time.Time) (*timestamppb.Timestamp, err
 	}
 	t, err := parseTime(field, strings.Replace(text, " ", "T", 1))
 	if err != nil {
-		return nil, &cell.FieldError{
-			Field: field, Problem: "is not a valid time",
-			Remedy: "write how long ago it was, such as 15m or 2d, or a time in UTC, such as " +
+		return nil, cell.Invalidf(field,
+			"write how long ago it was, such as 15m or 2d, or a time in UTC, such as "+
 				"2026-12-15 02:32",
-		}
+			"is not a valid time")
 	}
 	return t, nil
 }

@@ -44,11 +44,10 @@ func parsePage(text string) (page, bool, error) {
 	if !ok {
 		return page{}, false, nil
 	}
-	wrong, _ := rejection.Error(&cell.FieldError{
-		Field: "page_token", Problem: "does not belong to this list",
-		Remedy: "pass next_page_token " +
+	wrong, _ := rejection.Error(cell.Invalidf("page_token",
+		"pass next_page_token "+
 			"unchanged, or start without one",
-	})
+		"does not belong to this list"))
 	classes, tokens, ok := strings.Cut(rest, ".")
 	if !ok || len(classes) != len("ib") {
 		return page{}, true, wrong

@@ -60,9 +60,7 @@ func fieldFault(value json.RawMessage, f protoreflect.FieldDescriptor, path stri
 			Remedy: "send whole characters: truncating a string by UTF-16 units can split an emoji",
 		}
 	}
-	return &cell.FieldError{
-		Field: path, Problem: fmt.Sprintf("is %.60s", value), Remedy: "give " + describeField(f),
-	}
+	return cell.Invalidf(path, "give "+describeField(f), "is %.60s", value)
 }
 
 // loneSurrogate returns the first escape in valid JSON that is an unpaired surrogate.
@@ -96,9 +94,7 @@ func listFault(value json.RawMessage, d protoreflect.MessageDescriptor, path str
 	}
 	for i, e := range elements {
 		if e[0] != '{' {
-			return &cell.FieldError{
-				Field: fmt.Sprintf("%s[%d]", path, i), Problem: fmt.Sprintf("is %.60s", e), Remedy: "give an object",
-			}
+			return cell.Invalidf(fmt.Sprintf("%s[%d]", path, i), "give an object", "is %.60s", e)
 		}
 		if err := messageFault(e, d, fmt.Sprintf("%s[%d]", path, i)); err != nil {
 			return err
@@ -121,20 +117,18 @@ func unknownField(d protoreflect.MessageDescriptor, path, name string) error {
 		where = "the request"
 	}
 	if isPayload(d) {
-		return &cell.FieldError{
-			Field: where, Problem: fmt.Sprintf("has no field %.40q", name),
-			Remedy: `write a document as {"json": ...}, and bytes as {"data": "base64", "contentType": "text/csv"}`,
-		}
+		return cell.Invalidf(where,
+			`write a document as {"json": ...}, and bytes as {"data": "base64", "contentType": "text/csv"}`,
+			"has no field %.40q", name)
 	}
 	var known []string
 	for i := range d.Fields().Len() {
 		f := d.Fields().Get(i)
 		known = append(known, f.JSONName())
 		if m := f.Message(); m != nil && !f.IsMap() && !f.IsList() && !wellKnown(m) && fieldNamed(m, name) != nil {
-			return &cell.FieldError{
-				Field: where, Problem: fmt.Sprintf("has no field %.40q", name),
-				Remedy: fmt.Sprintf(`write it as {%q: {%q: ...}}`, f.JSONName(), name),
-			}
+			return cell.Invalidf(where,
+				fmt.Sprintf(`write it as {%q: {%q: ...}}`, f.JSONName(), name),
+				"has no field %.40q", name)
 		}
 	}
 	remedy := "it has " + strings.Join(known, ", ")
@@ -144,7 +138,7 @@ func unknownField(d protoreflect.MessageDescriptor, path, name string) error {
 	if len(known) == 0 {
 		remedy = "send {}"
 	}
-	return &cell.FieldError{Field: where, Problem: fmt.Sprintf("has no field %.40q", name), Remedy: remedy}
+	return cell.Invalidf(where, remedy, "has no field %.40q", name)
 }
 
 // wellKnown reports whether messages of type d have a special JSON form.

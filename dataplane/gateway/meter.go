@@ -145,10 +145,9 @@ func (m *meter) count(p *fieldShape) error {
 	}
 	if m.addItems(p, 1) > p.itemsMax {
 		// The exact count is not reported, because finishing the scan would defeat the limit.
-		return &cell.FieldError{
-			Field: string(p.field.Name()), Problem: fmt.Sprintf("has more than %d items", p.itemsMax),
-			Remedy: fmt.Sprintf("give 1 to %d, and send the rest in further requests", p.itemsMax),
-		}
+		return cell.Invalidf(string(p.field.Name()),
+			fmt.Sprintf("give 1 to %d, and send the rest in further requests", p.itemsMax),
+			"has more than %d items", p.itemsMax)
 	}
 	return nil
 }

@@ -127,10 +127,8 @@ func (g *Gateway) leaveLookup(key string) {
 // namedTenant parses the values of [wire.HeaderTenant].
 func namedTenant(values []string) (cell.TenantID, error) {
 	if len(values) > 1 {
-		return "", badTenant(&cell.FieldError{
-			Field: wire.HeaderTenant, Problem: fmt.Sprintf("appears %d times", len(values)),
-			Remedy: "name one tenant",
-		})
+		return "", badTenant(cell.Invalidf(wire.HeaderTenant, "name one tenant",
+			"appears %d times", len(values)))
 	}
 	id, err := wire.DecodeTenant(values[0])
 	if err != nil {

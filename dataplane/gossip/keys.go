@@ -74,9 +74,7 @@ func nextKeys(
 // has an invalid length.
 func (g *Gossip) Rotate(keys [][]byte) error {
 	if len(keys) == 0 {
-		return &cell.FieldError{
-			Field: "gossip keys", Problem: "are missing", Remedy: "give at least one, of 32 bytes",
-		}
+		return cell.Invalidf("gossip keys", "give at least one, of 32 bytes", "are missing")
 	}
 	if err := checkKeys(keys); err != nil {
 		return err

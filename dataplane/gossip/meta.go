@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -65,12 +64,9 @@ func roleName(b byte) string {
 // encode returns the bytes of m. It returns a *[cell.FieldError] when they are too many.
 func (m meta) encode() ([]byte, error) {
 	if n := metaFixed + 2 + len(m.cell) + len(m.api); n > MetaBytesMax {
-		return nil, &cell.FieldError{
-			Field: "gossip meta",
-			Problem: fmt.Sprintf("has %d bytes including the cell name and API address, but the "+
-				"limit is %d", n, MetaBytesMax),
-			Remedy: "give shorter ones",
-		}
+		return nil, cell.Invalidf("gossip meta", "give shorter ones",
+			"has %d bytes including the cell name and API address, but the "+
+				"limit is %d", n, MetaBytesMax)
 	}
 	b := append([]byte{metaVersion}, m.cluster[:]...)
 	b = append(b, m.role, byte(max(0, min(m.load, 255))))

@@ -69,10 +69,9 @@ func tooSlow() error {
 func checkPeriod(now time.Time, req *pb.GetIncidentRequest) error {
 	for i, t := range []*timestamppb.Timestamp{req.GetFrom(), req.GetTo()} {
 		if year := t.AsTime().Year(); t != nil && (!t.IsValid() || year < 2000 || year > 2200) {
-			return &cell.FieldError{
-				Field: [...]string{"from", "to"}[i], Problem: "is outside the years 2000 to 2200",
-				Remedy: "give a time within the last day, which is what the flight recorder keeps",
-			}
+			return cell.Invalidf([...]string{"from", "to"}[i],
+				"give a time within the last day, which is what the flight recorder keeps",
+				"is outside the years 2000 to 2200")
 		}
 	}
 	from, end := instant(req.GetFrom()), cell.InstantOf(now)

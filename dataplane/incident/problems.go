@@ -22,10 +22,8 @@ func (s *Service) ListProblems(
 ) (*pb.ListProblemsResponse, error) {
 	size, err := admit.Page("page_size", req.GetPageSize())
 	if !problem.ValidToken(req.GetPageToken()) {
-		err = &cell.FieldError{
-			Field: "page_token", Problem: "does not belong to this list",
-			Remedy: "pass the previous page's next_page_token, or none",
-		}
+		err = cell.Invalidf("page_token", "pass the previous page's next_page_token, or none",
+			"does not belong to this list")
 	}
 	if rejected, bad := rejection.Error(err); bad {
 		return nil, rejected

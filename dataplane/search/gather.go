@@ -236,10 +236,8 @@ func scanAll[T any](
 // sizeOf returns a page size or limit, or usual for 0.
 func sizeOf(field string, n, usual, most int32) (int32, error) {
 	if n < 0 || n > most {
-		return 0, invalid(&cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %d, outside 1 to %d", n, most),
-			Remedy: fmt.Sprintf("leave it out for %d", usual),
-		})
+		return 0, invalid(cell.Invalidf(field, fmt.Sprintf("leave it out for %d", usual),
+			"is %d, outside 1 to %d", n, most))
 	}
 	return cmp.Or(n, usual), nil
 }
@@ -250,8 +248,7 @@ func invalid(err error) error {
 }
 
 func badToken() error {
-	return invalid(&cell.FieldError{
-		Field: "page_token", Problem: "does not belong to this call",
-		Remedy: "pass next_page_token unchanged, or start without one",
-	})
+	return invalid(cell.Invalidf("page_token",
+		"pass next_page_token unchanged, or start without one",
+		"does not belong to this call"))
 }

@@ -30,10 +30,9 @@ type Grant struct {
 // for anything else.
 func ParseGrant(field, text string) (Grant, error) {
 	fault := func(problem string) (Grant, error) {
-		return Grant{}, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("has %.100q, %s", text, problem),
-			Remedy: "write sre=operate or leads=operate+admin, and for a tenant staff=read+submit@acme",
-		}
+		return Grant{}, cell.Invalidf(field,
+			"write sre=operate or leads=operate+admin, and for a tenant staff=read+submit@acme",
+			"has %.100q, %s", text, problem)
 	}
 	at := strings.LastIndexByte(text, '=') // LDAP names contain '=' too
 	g := Grant{Group: strings.TrimSpace(text[:max(0, at)])}

@@ -3,7 +3,6 @@ package worker
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"os"
 	"runtime"
@@ -153,51 +152,34 @@ func (cfg Config) check() error {
 		if d >= low && d <= high {
 			return nil
 		}
-		return &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %v, outside %v to %v", d, low, high),
-			Remedy: "leave it 0 for the default",
-		}
+		return cell.Invalidf(field, "leave it 0 for the default",
+			"is %v, outside %v to %v", d, low, high)
 	}
 	switch {
 	case cfg.Slots < 1 || cfg.Slots > SlotsMax:
-		return &cell.FieldError{
-			Field: "slots", Problem: fmt.Sprintf("is %d, outside 1 to %d", cfg.Slots, SlotsMax),
-			Remedy: "run more workers",
-		}
+		return cell.Invalidf("slots", "run more workers",
+			"is %d, outside 1 to %d", cfg.Slots, SlotsMax)
 	case cfg.Group < 0 || cfg.Group > cell.WorkerGroupsMax:
-		return &cell.FieldError{
-			Field: "group", Problem: fmt.Sprintf("is %d, outside 1 to %d", cfg.Group, cell.WorkerGroupsMax),
-			Remedy: "leave it 0 for none",
-		}
+		return cell.Invalidf("group", "leave it 0 for none",
+			"is %d, outside 1 to %d", cfg.Group, cell.WorkerGroupsMax)
 	case cfg.Prefetch > SlotsMax:
-		return &cell.FieldError{
-			Field: "prefetch", Problem: fmt.Sprintf("is %d, above %d", cfg.Prefetch, SlotsMax),
-			Remedy: "a few are enough",
-		}
+		return cell.Invalidf("prefetch", "a few are enough",
+			"is %d, above %d", cfg.Prefetch, SlotsMax)
 	case cfg.ReportsInFlight < 0 || cfg.ReportsInFlight > ReportsInFlightMax:
-		return &cell.FieldError{
-			Field: "reports_in_flight", Remedy: "leave it 0 for the default",
-			Problem: fmt.Sprintf("is %d, outside 1 to %d", cfg.ReportsInFlight, ReportsInFlightMax),
-		}
+		return cell.Invalidf("reports_in_flight", "leave it 0 for the default",
+			"is %d, outside 1 to %d", cfg.ReportsInFlight, ReportsInFlightMax)
 	case len(cfg.Name) > cell.IDBytesMax || !utf8.ValidString(cfg.Name):
-		return &cell.FieldError{
-			Field: "name", Problem: "is longer than 128 bytes or not UTF-8",
-			Remedy: "give a short name",
-		}
+		return cell.Invalidf("name", "give a short name", "is longer than 128 bytes or not UTF-8")
 	}
 	for _, l := range cfg.Labels {
 		if key, value, _ := strings.Cut(l, "="); key == "" || value == "" {
-			return &cell.FieldError{
-				Field: "labels", Problem: fmt.Sprintf("has %.80q", l),
-				Remedy: "write each label as key=value, such as residency=eu",
-			}
+			return cell.Invalidf("labels", "write each label as key=value, such as residency=eu",
+				"has %.80q", l)
 		}
 	}
 	for _, c := range cfg.Classes {
 		if !c.Valid() {
-			return &cell.FieldError{
-				Field: "classes", Problem: fmt.Sprintf("has %v", c), Remedy: "use interactive or batch",
-			}
+			return cell.Invalidf("classes", "use interactive or batch", "has %v", c)
 		}
 	}
 	prefetchTime := cmp.Or(cfg.PrefetchTime, PrefetchTimeMin) // 0 with a fixed prefetch

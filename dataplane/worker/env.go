@@ -2,7 +2,6 @@ package worker
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"strconv"
 	"strings"
@@ -58,9 +57,7 @@ func parseVariable[T any](name string, into *T, parse func(string) (T, error), w
 	}
 	value, err := parse(text)
 	if err != nil {
-		return &cell.FieldError{
-			Field: variablePrefix + name, Problem: fmt.Sprintf("is %.40q", text), Remedy: "give " + want,
-		}
+		return cell.Invalidf(variablePrefix+name, "give "+want, "is %.40q", text)
 	}
 	*into = value
 	return nil

@@ -102,19 +102,16 @@ func Exec(cfg ExecConfig) (HandlerFunc, error) {
 	argv := slices.Clone(cfg.Command)
 	switch {
 	case len(argv) > 0 && cfg.Shell != "":
-		return nil, &cell.FieldError{
-			Field: "exec", Problem: "has both a command and a shell line",
-			Remedy: "give one of them",
-		}
+		return nil, cell.Invalidf("exec", "give one of them",
+			"has both a command and a shell line")
 	case cfg.Shell != "":
 		argv = shellCommand(cfg.Shell)
 	case len(argv) == 0 || argv[0] == "":
 		return nil, &cell.FieldError{Field: "exec", Problem: "names no program", Remedy: "give a command"}
 	}
 	if cfg.KillGrace < 0 {
-		return nil, &cell.FieldError{
-			Field: "kill_grace", Problem: fmt.Sprintf("is %v, below 0", cfg.KillGrace), Remedy: "leave it 0 for 5 s",
-		}
+		return nil, cell.Invalidf("kill_grace", "leave it 0 for 5 s",
+			"is %v, below 0", cfg.KillGrace)
 	}
 	if cfg.KillGrace == 0 {
 		cfg.KillGrace = KillGraceDefault

@@ -18,10 +18,8 @@ func (s *session) serveHealth(ctx context.Context) (stop func(), err error) {
 	}
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", s.cfg.HealthListen)
 	if err != nil {
-		return nil, &cell.FieldError{
-			Field: "health_listen", Problem: fmt.Sprintf("cannot be used (%v)", err),
-			Remedy: "give a free address, such as :7710",
-		}
+		return nil, cell.Invalidf("health_listen", "give a free address, such as :7710",
+			"cannot be used (%v)", err)
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /-/health", s.serveLive)

@@ -85,24 +85,17 @@ func HTTP(cfg HTTPConfig) (HandlerFunc, error) {
 	case err != nil || u.Host == "":
 		return nil, &cell.FieldError{Field: "url", Problem: "is not a URL", Remedy: "give https://host/path"}
 	case u.Scheme != "https" && u.Scheme != "http":
-		return nil, &cell.FieldError{
-			Field: "url", Problem: fmt.Sprintf("has scheme %.20q", u.Scheme), Remedy: "give https://host/path",
-		}
+		return nil, cell.Invalidf("url", "give https://host/path", "has scheme %.20q", u.Scheme)
 	case u.Scheme == "http" && !cfg.AllowPlain:
-		return nil, &cell.FieldError{
-			Field: "url", Problem: "is plain http, which can be read and changed in transit",
-			Remedy: "use https, or allow plain http",
-		}
+		return nil, cell.Invalidf("url", "use https, or allow plain http",
+			"is plain http, which can be read and changed in transit")
 	case u.User != nil:
-		return nil, &cell.FieldError{
-			Field: "url", Problem: "contains a user name",
-			Remedy: "put credentials in a " +
+		return nil, cell.Invalidf("url",
+			"put credentials in a "+
 				"header",
-		}
+			"contains a user name")
 	case cfg.Timeout < 0:
-		return nil, &cell.FieldError{
-			Field: "timeout", Problem: fmt.Sprintf("is %v, below 0", cfg.Timeout), Remedy: "leave it 0 for 60 s",
-		}
+		return nil, cell.Invalidf("timeout", "leave it 0 for 60 s", "is %v, below 0", cfg.Timeout)
 	}
 	if cfg.Timeout == 0 {
 		cfg.Timeout = HTTPTimeoutDefault

@@ -31,17 +31,12 @@ func (r *Registry) Add(operation string, h HandlerFunc) error {
 		return err
 	}
 	if r.handlers[operation] != nil {
-		return &cell.FieldError{
-			Field: "operation", Problem: fmt.Sprintf("%q already has a handler", operation),
-			Remedy: "register each operation once",
-		}
+		return cell.Invalidf("operation", "register each operation once",
+			"%q already has a handler", operation)
 	}
 	if len(r.handlers) == OperationsMax {
-		return &cell.FieldError{
-			Field:   "operation",
-			Problem: fmt.Sprintf("%q would exceed the limit of %d", operation, OperationsMax),
-			Remedy:  "run another worker for it",
-		}
+		return cell.Invalidf("operation", "run another worker for it",
+			"%q would exceed the limit of %d", operation, OperationsMax)
 	}
 	if h == nil {
 		return &cell.FieldError{Field: "handler", Problem: "of " + operation + " is nil", Remedy: "give a function"}

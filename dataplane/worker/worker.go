@@ -84,9 +84,8 @@ func New(cfg Config, reg *Registry) (*Worker, error) {
 		return nil, err
 	}
 	if reg == nil || len(reg.handlers) == 0 {
-		return nil, &cell.FieldError{
-			Field: "registry", Problem: "has no handler", Remedy: "register one for at least one operation",
-		}
+		return nil, cell.Invalidf("registry", "register one for at least one operation",
+			"has no handler")
 	}
 	if reg.overflow != nil {
 		return nil, reg.overflow

@@ -5,7 +5,6 @@ package schedulespec
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -60,14 +59,10 @@ func ruleIn(
 
 func checkPolicies(spec *pb.ScheduleSpec) error {
 	if o := spec.GetOverlap(); o < 0 || o > pb.Overlap_OVERLAP_CANCEL {
-		return &cell.FieldError{
-			Field: "overlap", Problem: fmt.Sprintf("is %d", o), Remedy: "use skip, queue, allow or cancel",
-		}
+		return cell.Invalidf("overlap", "use skip, queue, allow or cancel", "is %d", o)
 	}
 	if c := spec.GetCatchUp(); c < 0 || c > pb.CatchUp_CATCH_UP_ALL {
-		return &cell.FieldError{
-			Field: "catch_up", Problem: fmt.Sprintf("is %d", c), Remedy: "use none, one or all",
-		}
+		return cell.Invalidf("catch_up", "use none, one or all", "is %d", c)
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -58,20 +57,15 @@ func Select(q *pb.TenantQuery) (*Selection, error) {
 	after, err := hex.DecodeString(s.after)
 	switch {
 	case !slices.Contains(Orders(), s.order):
-		return nil, &cell.FieldError{
-			Field: "tenants.order", Problem: fmt.Sprintf("is %.40q, which is not an order", s.order),
-			Remedy: "use one of " + strings.Join(Orders(), ", "),
-		}
+		return nil, cell.Invalidf("tenants.order", "use one of "+strings.Join(Orders(), ", "),
+			"is %.40q, which is not an order", s.order)
 	case err != nil, s.after != "" && !strings.HasPrefix(string(after), s.order):
-		return nil, &cell.FieldError{
-			Field: "tenants.page_token", Problem: "does not belong to this list",
-			Remedy: "pass the previous page's next_page_token, or none",
-		}
+		return nil, cell.Invalidf("tenants.page_token",
+			"pass the previous page's next_page_token, or none",
+			"does not belong to this list")
 	case len(q.GetIds()) > admit.PageMax:
-		return nil, &cell.FieldError{
-			Field: "tenants.ids", Problem: fmt.Sprintf("has more than %d entries", admit.PageMax),
-			Remedy: "ask for fewer tenants at a time",
-		}
+		return nil, cell.Invalidf("tenants.ids", "ask for fewer tenants at a time",
+			"has more than %d entries", admit.PageMax)
 	}
 	s.size, err = admit.Page("tenants.page_size", q.GetPageSize())
 	return s, err

@@ -4,7 +4,6 @@ package timezone
 
 import (
 	_ "embed"
-	"fmt"
 	"path"
 	"strings"
 	"sync"
@@ -74,8 +73,6 @@ func CheckName(field, name string) error {
 	if Find(name) != nil {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %.60q, which is not a time zone", name),
-		Remedy: "use an IANA time zone name, such as Europe/Berlin or UTC",
-	}
+	return cell.Invalidf(field, "use an IANA time zone name, such as Europe/Berlin or UTC",
+		"is %.60q, which is not a time zone", name)
 }

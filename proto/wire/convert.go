@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"fmt"
 	"math"
 	"time"
 
@@ -28,10 +27,8 @@ func ParseClass(field string, c fairleadv1.Class) (cell.Class, error) {
 	case fairleadv1.Class_CLASS_BATCH:
 		return cell.ClassBatch, nil
 	default:
-		return 0, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %d, which is not a class", c),
-			Remedy: "use interactive or batch",
-		}
+		return 0, cell.Invalidf(field, "use interactive or batch",
+			"is %d, which is not a class", c)
 	}
 }
 
@@ -50,10 +47,8 @@ func ParseTime(field string, t *timestamppb.Timestamp) (cell.Instant, error) {
 	}
 	const secondsMax = math.MaxInt64/int64(time.Second) - 1
 	if t.CheckValid() != nil || t.GetSeconds() <= 0 || t.GetSeconds() > secondsMax {
-		return 0, &cell.FieldError{
-			Field: field, Problem: "is not a time from 1970 to 2262",
-			Remedy: "give RFC 3339, such as 2027-01-31T08:00:00Z",
-		}
+		return 0, cell.Invalidf(field, "give RFC 3339, such as 2027-01-31T08:00:00Z",
+			"is not a time from 1970 to 2262")
 	}
 	return cell.InstantOf(t.AsTime()), nil
 }
@@ -72,10 +67,8 @@ func ParseDuration(field string, d *durationpb.Duration) (time.Duration, error) 
 		return 0, nil
 	}
 	if d.CheckValid() != nil || d.AsDuration() < 0 {
-		return 0, &cell.FieldError{
-			Field: field, Problem: "is negative or not a duration",
-			Remedy: "give seconds with the suffix s, such as 90s",
-		}
+		return 0, cell.Invalidf(field, "give seconds with the suffix s, such as 90s",
+			"is negative or not a duration")
 	}
 	return d.AsDuration(), nil
 }

@@ -122,10 +122,9 @@ func DecodeEpochs(value string) ([2]cell.Epoch, error) {
 	interactive, badFirst := strconv.ParseUint(first, 10, 64)
 	batch, badSecond := strconv.ParseUint(second, 10, 64)
 	if cmp.Or(badFirst, badSecond) != nil {
-		return [2]cell.Epoch{}, &cell.FieldError{
-			Field: HeaderEpochs, Problem: fmt.Sprintf("is %.40q", value),
-			Remedy: "give the epochs of the interactive and batch lanes, or none",
-		}
+		return [2]cell.Epoch{}, cell.Invalidf(HeaderEpochs,
+			"give the epochs of the interactive and batch lanes, or none",
+			"is %.40q", value)
 	}
 	return [2]cell.Epoch{cell.Epoch(interactive), cell.Epoch(batch)}, nil
 }

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"cmp"
-	"fmt"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -86,10 +85,9 @@ func parsePauses(field string, ms []*fairleadv1.TenantPause) (tenancy.Pauses, er
 	list := make([]tenancy.Pause, len(ms))
 	for i, m := range ms {
 		if _, known := fairleadv1.Class_name[int32(m.GetClass())]; !known {
-			return "", &cell.FieldError{
-				Field: field, Problem: fmt.Sprintf("has the unknown class %d", m.GetClass()),
-				Remedy: "run the same release on the control plane and the cell",
-			}
+			return "", cell.Invalidf(field,
+				"run the same release on the control plane and the cell",
+				"has the unknown class %d", m.GetClass())
 		}
 		list[i] = PauseOf(m)
 	}

@@ -53,11 +53,10 @@ func budgetsOf(req *pb.ShareBudgetsRequest) (*leader.Budgets, error) {
 			return nil, convert.Under(fmt.Sprintf("shares[%d].", i), err)
 		}
 		if i >= cell.BudgetsMax || b.ID <= last || m.GetShare() < 0 || m.GetShare() > b.Limit.Units {
-			return nil, &cell.FieldError{
-				Field: fmt.Sprintf("shares[%d]", i), Remedy: "run the same release on the " +
+			return nil, cell.Invalidf(fmt.Sprintf("shares[%d]", i),
+				"run the same release on the "+
 					"control plane and the cells",
-				Problem: "has too many entries, is out of order, or exceeds its limit",
-			}
+				"has too many entries, is out of order, or exceeds its limit")
 		}
 		last, call.Shares = b.ID, append(call.Shares, budget.Share{Budget: b, Units: m.GetShare()})
 	}

@@ -123,11 +123,8 @@ func (h Lanes) ImportLane(
 	s := h.service
 	m, err := parseLaneRef(req)
 	if n := len(req.GetRecords()); err == nil && n > cellserver.ImportBytesMax {
-		err = &cell.FieldError{
-			Field:   "records",
-			Problem: fmt.Sprintf("has %d bytes, but the limit is %d", n, cellserver.ImportBytesMax),
-			Remedy:  "export fewer at a time",
-		}
+		err = cell.Invalidf("records", "export fewer at a time",
+			"has %d bytes, but the limit is %d", n, cellserver.ImportBytesMax)
 	}
 	var r engine.Result
 	f := &engine.ImportFact{

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -173,9 +172,7 @@ func moveOf(m *fairleadv1.Move) (cell.Move, error) {
 		return cell.Move{}, err
 	}
 	if m.GetAttempt() == 0 {
-		return cell.Move{}, &cell.FieldError{
-			Field: "move.attempt", Problem: "is 0", Remedy: "number attempts from 1",
-		}
+		return cell.Move{}, cell.Invalidf("move.attempt", "number attempts from 1", "is 0")
 	}
 	return cell.Move{Migration: cell.MigrationID(m.GetMigration()), Attempt: m.GetAttempt()}, nil
 }
@@ -192,8 +189,7 @@ func modeOf(m fairleadv1.LaneMode) (cell.Mode, error) {
 	if mode := cell.Mode(m - 1); m > 0 && mode.Valid() && modeTo(mode) == m {
 		return mode, nil
 	}
-	return 0, &cell.FieldError{Field: "mode", Problem: fmt.Sprintf("is %d, which is not a mode",
-		m), Remedy: "use a valid lane mode"}
+	return 0, cell.Invalidf("mode", "use a valid lane mode", "is %d, which is not a mode", m)
 }
 
 func modeTo(m cell.Mode) fairleadv1.LaneMode { return fairleadv1.LaneMode(m) + 1 }
@@ -209,10 +205,8 @@ func cursorTo(c engine.Cursor) *fairleadv1.LaneCursor {
 // intInRange returns n, or otherwise if n is 0. It returns a *cell.FieldError if n is out of range.
 func intInRange(field string, n, otherwise, most int32) (int, error) {
 	if n < 0 || n > most {
-		return 0, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %d, outside 1 to %d", n, most),
-			Remedy: "use a value in that range, or none",
-		}
+		return 0, cell.Invalidf(field, "use a value in that range, or none",
+			"is %d, outside 1 to %d", n, most)
 	}
 	if n == 0 {
 		n = otherwise

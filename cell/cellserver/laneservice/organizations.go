@@ -2,7 +2,6 @@ package laneservice
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/replica"
@@ -17,10 +16,8 @@ func (h Tenancy) MeasureOrganizations(
 ) (*pb.MeasureOrganizationsResponse, error) {
 	s := h.service
 	if n := len(req.GetOrganizations()); n > PoliciesMax {
-		return nil, s.server.Fail(ctx, &cell.FieldError{
-			Field: "organizations", Remedy: "use several calls",
-			Problem: fmt.Sprintf("has %d entries, but the limit is %d", n, PoliciesMax),
-		})
+		return nil, s.server.Fail(ctx, cell.Invalidf("organizations", "use several calls",
+			"has %d entries, but the limit is %d", n, PoliciesMax))
 	}
 	resp := &pb.MeasureOrganizationsResponse{}
 	measure := func(v replica.View) (more bool, err error) {

@@ -42,11 +42,8 @@ func (h Tenancy) Configure(
 ) (*fairleadv1.ConfigureResponse, error) {
 	s := h.service
 	if n := len(req.GetOrganizations()) + len(req.GetTenants()); n > PoliciesMax {
-		return nil, s.server.Fail(ctx, &cell.FieldError{
-			Field: "tenants", Problem: fmt.Sprintf(
-				"has %d entries including organizations, but the limit is %d",
-				n, PoliciesMax), Remedy: "use several calls",
-		})
+		return nil, s.server.Fail(ctx, cell.Invalidf("tenants", "use several calls",
+			"has %d entries including organizations, but the limit is %d", n, PoliciesMax))
 	}
 	organizations := make([]tenancy.OrganizationPolicy, 0, len(req.GetOrganizations()))
 	for _, m := range req.GetOrganizations() {

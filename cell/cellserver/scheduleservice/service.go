@@ -494,8 +494,7 @@ func parseScheduleToken(token string) (class cell.Class, from string, err error)
 			return class, from, nil
 		}
 	}
-	return 0, "", &cell.FieldError{
-		Field: "page_token", Problem: "does not belong to this list",
-		Remedy: "pass next_page_token unchanged, or start without one",
-	}
+	return 0, "", cell.Invalidf("page_token",
+		"pass next_page_token unchanged, or start without one",
+		"does not belong to this list")
 }

@@ -2,7 +2,6 @@ package statusservice
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -56,10 +55,8 @@ func (s *Service) capture(
 		return nil, err
 	}
 	if c.to != 0 && c.to <= c.from {
-		return nil, &cell.FieldError{
-			Field: "to", Problem: fmt.Sprintf("is %v, not after from", c.to.Time()),
-			Remedy: "give a later time, or none",
-		}
+		return nil, cell.Invalidf("to", "give a later time, or none",
+			"is %v, not after from", c.to.Time())
 	}
 	if c.last, err = convert.ParsePageToken(req.GetPageToken()); err != nil {
 		return nil, err

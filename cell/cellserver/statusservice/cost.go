@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,9 +59,8 @@ func (s *Service) costReport(
 		return nil, err
 	}
 	if req.GetByPlan() && req.GetByOrganization() {
-		return nil, &cell.FieldError{
-			Field: "by_plan", Problem: "is set together with by_organization", Remedy: "set only one",
-		}
+		return nil, cell.Invalidf("by_plan", "set only one",
+			"is set together with by_organization")
 	}
 	coverage := &fairleadv1.CostCoverage{Cell: s.cfg.Cell}
 	resp := &fairleadv1.GetCostReportResponse{
@@ -135,10 +133,9 @@ func costPeriod(
 
 func costRuleOf(r fairleadv1.CostRule) (costing.Rule, error) {
 	if r < 0 || r > fairleadv1.CostRule_COST_RULE_EQUAL {
-		return 0, &cell.FieldError{
-			Field: "rule", Problem: fmt.Sprintf("%d is not a rule", r),
-			Remedy: "use COST_RULE_USAGE, COST_RULE_RESERVATION or COST_RULE_EQUAL",
-		}
+		return 0, cell.Invalidf("rule",
+			"use COST_RULE_USAGE, COST_RULE_RESERVATION or COST_RULE_EQUAL",
+			"%d is not a rule", r)
 	}
 	return costing.Rule(max(0, r-1)), nil
 }
@@ -192,10 +189,8 @@ func (p *pagedReports) next(token string) (*fairleadv1.GetCostReportResponse, er
 	defer p.mu.Unlock()
 	i := slices.IndexFunc(p.kept, func(r pagedReport) bool { return r.id == id })
 	if err != nil || i < 0 || offset < 0 || offset >= len(p.kept[i].lines) {
-		return nil, &cell.FieldError{
-			Field: "page_token", Problem: "refers to a report that has expired",
-			Remedy: "start again",
-		}
+		return nil, cell.Invalidf("page_token", "start again",
+			"refers to a report that has expired")
 	}
 	page := p.kept[i].page(offset)
 	if page.NextPageToken == "" {

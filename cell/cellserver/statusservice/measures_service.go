@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -53,11 +52,8 @@ func (h Measures) view(ctx context.Context, use func(replica.View) error) error 
 	s := h.service
 	if info, ok := wire.CallInfoFrom(ctx); ok {
 		if named := info.RequestHeader().Get(header); named != "" && named != s.cfg.Cell {
-			return &cell.FieldError{
-				Field: header, Remedy: "name that cell, or none",
-				Problem: fmt.Sprintf("names cell %.40q, but the only cell is %s",
-					named, s.cfg.Cell),
-			}
+			return cell.Invalidf(header, "name that cell, or none",
+				"names cell %.40q, but the only cell is %s", named, s.cfg.Cell)
 		}
 	}
 	return s.replica.Read(ctx, func() error { return replica.Query(s.replica, use) })
@@ -185,10 +181,9 @@ func searchOf(req *pb.ListObjectivesRequest) (search *measure.Search, err error)
 	if token := req.GetPageToken(); token != "" {
 		text, err := base64.RawURLEncoding.DecodeString(token)
 		if err != nil || json.Unmarshal(text, &search.After) != nil {
-			return nil, &cell.FieldError{
-				Field: "page_token", Problem: "does not belong to this list",
-				Remedy: "pass the previous page's next_page_token, or none",
-			}
+			return nil, cell.Invalidf("page_token",
+				"pass the previous page's next_page_token, or none",
+				"does not belong to this list")
 		}
 	}
 	return search, nil

@@ -32,10 +32,9 @@ func ParsePrice(field, text string) (Money, error) {
 	padding := strings.Repeat("0", max(0, decimals-len(fraction)))
 	n, err := strconv.ParseUint(whole+fraction+padding, 10, 63)
 	if !named || err != nil || whole+fraction == "" || len(fraction) > decimals {
-		return 0, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("%.40q is not a valid price", text),
-			Remedy: "write it as slot_hour=0.04, with at most six decimals and no currency",
-		}
+		return 0, cell.Invalidf(field,
+			"write it as slot_hour=0.04, with at most six decimals and no currency",
+			"%.40q is not a valid price", text)
 	}
 	return Money(n), CheckPrice(field, Money(n))
 }
@@ -45,11 +44,8 @@ func CheckPrice(field string, price Money) error {
 	if price > 0 && price <= PriceMax {
 		return nil
 	}
-	return &cell.FieldError{
-		Field:   field,
-		Problem: fmt.Sprintf("must be between 0.000001 and %d per slot hour", int64(PriceMax/Unit)),
-		Remedy:  "give a worker's hourly cost divided by its slots",
-	}
+	return cell.Invalidf(field, "give a worker's hourly cost divided by its slots",
+		"must be between 0.000001 and %d per slot hour", int64(PriceMax/Unit))
 }
 
 // At returns the cost of t at the given price per slot hour.

@@ -93,10 +93,8 @@ func (r *Recorder) cursor(token string) (cursor, error) {
 		_, err = binary.Decode(b, binary.BigEndian, &c)
 	}
 	if err != nil || c.Recorder != r.id || c.Offset < 0 {
-		return c, &cell.FieldError{
-			Field: "page_token", Problem: "is not from the cell's current leader",
-			Remedy: "start again",
-		}
+		return c, cell.Invalidf("page_token", "start again",
+			"is not from the cell's current leader")
 	}
 	return c, nil
 }

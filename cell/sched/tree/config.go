@@ -2,7 +2,6 @@ package tree
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -49,25 +48,20 @@ func (c Config) Validate() error {
 	var errs []error
 	for i, b := range c.Burst {
 		if b < BurstMin || b > BurstMax {
-			errs = append(errs, &cell.FieldError{
-				Field:   cell.Classes()[i].String() + ".burst",
-				Problem: fmt.Sprintf("is %v, outside %v to %v", b, BurstMin, BurstMax),
-				Remedy:  "give the longest typical run time of the class",
-			})
+			errs = append(errs, cell.Invalidf(cell.Classes()[i].String()+".burst",
+				"give the longest typical run time of the class",
+				"is %v, outside %v to %v", b, BurstMin, BurstMax))
 		}
 	}
 	if c.OrganizationsMax < 1 || c.OrganizationsMax > OrganizationsMax {
-		errs = append(errs, &cell.FieldError{
-			Field:   "organizations_max",
-			Problem: fmt.Sprintf("is %d, outside 1 to %d", c.OrganizationsMax, OrganizationsMax),
-			Remedy:  "give the number of organizations that the cell may host",
-		})
+		errs = append(errs, cell.Invalidf("organizations_max",
+			"give the number of organizations that the cell may host",
+			"is %d, outside 1 to %d", c.OrganizationsMax, OrganizationsMax))
 	}
 	if c.LanesMax < 2 || c.LanesMax > drr.FlowsMax {
-		errs = append(errs, &cell.FieldError{
-			Field: "lanes_max", Problem: fmt.Sprintf("is %d, outside 2 to %d", c.LanesMax, drr.FlowsMax),
-			Remedy: "give two for each tenant that the cell may host",
-		})
+		errs = append(errs, cell.Invalidf("lanes_max",
+			"give two for each tenant that the cell may host",
+			"is %d, outside 2 to %d", c.LanesMax, drr.FlowsMax))
 	}
 	ring := drr.Config{Quantum: c.Quantum, FlowsMax: 1, Rounds: c.Rounds}
 	return errors.Join(errors.Join(errs...), ring.Validate())

@@ -1,7 +1,6 @@
 package tree
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -216,10 +215,8 @@ func (t *Tree[T]) checkTenant(p tenancy.TenantPolicy, n *Tenant[T]) error {
 	}
 	o := t.organizations[p.Organization]
 	if o == nil {
-		return &cell.FieldError{
-			Field: "organization", Problem: fmt.Sprintf("is %.40q, which the cell does not know", p.Organization),
-			Remedy: "create the organization first, or name another",
-		}
+		return cell.Invalidf("organization", "create the organization first, or name another",
+			"is %.40q, which the cell does not know", p.Organization)
 	}
 	others := o.reserved
 	if n != nil && n.organization == o {

@@ -1,7 +1,6 @@
 package trace
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,11 +34,10 @@ func ParseColumn(field, s string) (Column, error) {
 		for _, f := range fields() {
 			all = append(all, f.what)
 		}
-		return c, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("%.60q is not a column mapping", s),
-			Remedy: "write it as arrival=created_at or run=duration:ms, with one of " +
+		return c, cell.Invalidf(field,
+			"write it as arrival=created_at or run=duration:ms, with one of "+
 				strings.Join(all, ", "),
-		}
+			"%.60q is not a column mapping", s)
 	}
 	c.What = known.what
 	return c, nil

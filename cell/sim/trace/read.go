@@ -35,10 +35,8 @@ func ParseForm(field, s string) (Form, error) {
 	if f := Form(s); slices.Contains(forms, f) {
 		return f, nil
 	}
-	return "", &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("%.40q is not a trace format", s),
-		Remedy: "use csv, jsonl, swf, tokens or sacct, or leave it out",
-	}
+	return "", cell.Invalidf(field, "use csv, jsonl, swf, tokens or sacct, or leave it out",
+		"%.40q is not a trace format", s)
 }
 
 // JobsMax limits the jobs of a trace: at about 100 bytes each, more than a gigabyte of memory.
@@ -99,11 +97,10 @@ const (
 // *cell.FieldError for an option, and a *cell.LimitError for a trace of more than JobsMax jobs.
 func Read(r io.Reader, o Options) (*Trace, error) {
 	if o.Tenants < 0 || o.Tenants > tenantsMax {
-		return nil, &cell.FieldError{
-			Field: "tenants", Problem: fmt.Sprintf("is %d, outside 1 to %d", o.Tenants, tenantsMax),
-			Remedy: "give the number of tenants to " +
+		return nil, cell.Invalidf("tenants",
+			"give the number of tenants to "+
 				"distribute the jobs over",
-		}
+			"is %d, outside 1 to %d", o.Tenants, tenantsMax)
 	}
 	in := bufio.NewReader(r)
 	if magic, _ := in.Peek(2); bytes.Equal(magic, []byte{0x1f, 0x8b}) {

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -65,10 +64,8 @@ func checkRestored(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, restoringFile)); err != nil {
 		return nil //nolint:nilerr // opening the logs reports an unreadable directory
 	}
-	return &cell.FieldError{
-		Field: "dir", Problem: "holds an unfinished restore",
-		Remedy: "run the same fairlead backup restore command again",
-	}
+	return cell.Invalidf("dir", "run the same fairlead backup restore command again",
+		"holds an unfinished restore")
 }
 
 // Backup is the verified content of a single server's backup.
@@ -87,10 +84,9 @@ func CheckRestorable(dir string) error {
 	}
 	for _, log := range []string{controlLogDir, cellName, cellLogDir} {
 		if _, err := os.Stat(filepath.Join(dir, log)); err == nil {
-			return &cell.FieldError{
-				Field: "--dir", Problem: fmt.Sprintf("is %s, which already holds a server's state", dir),
-				Remedy: "give an empty directory, or stop the server and move this one away",
-			}
+			return cell.Invalidf("--dir",
+				"give an empty directory, or stop the server and move this one away",
+				"is %s, which already holds a server's state", dir)
 		}
 	}
 	return nil

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -71,10 +70,8 @@ func (m *monitor) serve(
 ) (baseURL string, err error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
 	if err != nil {
-		return "", &cell.FieldError{
-			Field: key, Problem: fmt.Sprintf("cannot be opened (%v)", err),
-			Remedy: "give another --" + key + ", or off",
-		}
+		return "", cell.Invalidf(key, "give another --"+key+", or off",
+			"cannot be opened (%v)", err)
 	}
 	server := &http.Server{
 		Handler: handler, ReadHeaderTimeout: monitorReadTimeout, WriteTimeout: monitorWriteTimeout,

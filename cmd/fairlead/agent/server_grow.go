@@ -44,17 +44,13 @@ func PlanGrowth(dir, to string) (Grown, error) {
 	case err != nil || began == to:
 		return g, err
 	case began != "":
-		return g, &cell.FieldError{
-			Field: "--to", Problem: "differs from the directory of an earlier run",
-			Remedy: "use " + began,
-		}
+		return g, cell.Invalidf("--to", "use "+began,
+			"differs from the directory of an earlier run")
 	}
 	for from, target := range g.moves(dir) {
 		if _, err := os.Stat(from); err != nil {
-			return g, &cell.FieldError{
-				Field: "--dir", Problem: fmt.Sprintf("holds no server (%v)", err),
-				Remedy: "give the directory that fairlead server uses",
-			}
+			return g, cell.Invalidf("--dir", "give the directory that fairlead server uses",
+				"holds no server (%v)", err)
 		}
 		if _, err := os.Stat(target); err == nil {
 			return g, &cell.FieldError{
@@ -141,10 +137,9 @@ func checkMovable(from, to string) error {
 		return err
 	}
 	if err := os.Rename(probe, moved); err != nil {
-		return errors.Join(os.Remove(probe), &cell.FieldError{
-			Field: "--to", Problem: fmt.Sprintf("cannot receive the server's files (%v)", err),
-			Remedy: "choose a directory on the same file system as --dir",
-		})
+		return errors.Join(os.Remove(probe), cell.Invalidf("--to",
+			"choose a directory on the same file system as --dir",
+			"cannot receive the server's files (%v)", err))
 	}
 	return os.Remove(moved)
 }
@@ -163,8 +158,6 @@ func checkNotGrown(dir string) error {
 	if to == "" {
 		return err
 	}
-	return &cell.FieldError{
-		Field: "--dir", Problem: "belongs to a server that has grown into a cluster",
-		Remedy: "start the agents whose state is in " + to,
-	}
+	return cell.Invalidf("--dir", "start the agents whose state is in "+to,
+		"belongs to a server that has grown into a cluster")
 }

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -48,10 +47,9 @@ func certificateFiles(certFile, keyFile string) certificateSource {
 	return func(*tls.Certificate) (*tls.Certificate, error) {
 		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 		if err != nil {
-			return nil, &cell.FieldError{
-				Field: "tls-cert-file", Problem: fmt.Sprintf("cannot be used (%v)", err),
-				Remedy: "give a PEM certificate chain, and its private key as --tls-key-file",
-			}
+			return nil, cell.Invalidf("tls-cert-file",
+				"give a PEM certificate chain, and its private key as --tls-key-file",
+				"cannot be used (%v)", err)
 		}
 		return &pair, nil
 	}

@@ -4,7 +4,6 @@ package target
 
 import (
 	"cmp"
-	"fmt"
 	"net/url"
 	"path"
 	"strings"
@@ -20,7 +19,7 @@ const example = "give a directory, or a URL such as " +
 // getenv. Errors are a *[cell.FieldError] about field, and never quote a secret.
 func Open(field, text string, getenv func(string) string) (backup.Store, error) {
 	invalid := func(format string, args ...any) (backup.Store, error) {
-		return nil, &cell.FieldError{Field: field, Problem: fmt.Sprintf(format, args...), Remedy: example}
+		return nil, cell.Invalidf(field, example, format, args...)
 	}
 	scheme, _, isURL := strings.Cut(text, "://")
 	if text == "" {

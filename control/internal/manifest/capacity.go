@@ -18,13 +18,11 @@ func (a account) check(before account, where string) error {
 	if a.excess() <= before.excess() {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: "reservations",
-		Problem: fmt.Sprintf("would add up to %v in %s, above the %v that a capacity of %v "+
+	return cell.Invalidf("reservations",
+		fmt.Sprintf("reserve %v less, or add capacity", a.excess()),
+		"would add up to %v in %s, above the %v that a capacity of %v "+
 			"leaves after the reserve of %v",
-			a.reserved, where, a.usable, a.capacity, a.capacity-a.usable),
-		Remedy: fmt.Sprintf("reserve %v less, or add capacity", a.excess()),
-	}
+		a.reserved, where, a.usable, a.capacity, a.capacity-a.usable)
 }
 
 func (a account) excess() cell.Rate {

@@ -87,10 +87,9 @@ func readPlan(in *input) (fields, func(*command.Declare)) {
 	p.Policy.Organization = cell.OrganizationID(parent)
 	in.note(p.Check())
 	if p.Default && p.Policy.Reservation != [2]cell.Rate{} {
-		in.note(&cell.FieldError{
-			Field: "reservation", Problem: "is set in the default plan",
-			Remedy: "leave it out, because any number of tenants can get this plan",
-		})
+		in.note(cell.Invalidf("reservation",
+			"leave it out, because any number of tenants can get this plan",
+			"is set in the default plan"))
 	}
 	return planFields(p), func(c *command.Declare) { c.Plans = append(c.Plans, p) }
 }

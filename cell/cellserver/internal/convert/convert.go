@@ -64,11 +64,10 @@ func ParsePageToken(text string) (uint64, error) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	seq, n := binary.Uvarint(b)
 	if err != nil || n != len(b) || seq == 0 {
-		return 0, &cell.FieldError{
-			Field: "page_token", Problem: "does not belong to this list",
-			Remedy: "pass next_page_token " +
+		return 0, cell.Invalidf("page_token",
+			"pass next_page_token "+
 				"unchanged, or start without one",
-		}
+			"does not belong to this list")
 	}
 	return seq, nil
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -111,19 +110,16 @@ func CheckLabels(flag string, m map[string]string) error {
 	var errs []error
 	if len(m) > labelsMax {
 		errs = append(errs,
-			&cell.FieldError{Field: flag, Problem: fmt.Sprintf("has %d labels, but the limit is %d",
-				len(m), labelsMax), Remedy: "use fewer labels"})
+			cell.Invalidf(flag, "use fewer labels",
+				"has %d labels, but the limit is %d", len(m), labelsMax))
 	}
 	for name, value := range m {
 		if err := cell.CheckID(flag, name); err != nil {
 			errs = append(errs, err)
 		}
 		if len(value) > labelBytesMax || !utf8.ValidString(value) {
-			errs = append(errs, &cell.FieldError{
-				Field:   flag,
-				Problem: fmt.Sprintf("%.40q has a value longer than %d bytes", name, labelBytesMax),
-				Remedy:  "use a shorter value",
-			})
+			errs = append(errs, cell.Invalidf(flag, "use a shorter value",
+				"%.40q has a value longer than %d bytes", name, labelBytesMax))
 		}
 	}
 	return errors.Join(errs...)

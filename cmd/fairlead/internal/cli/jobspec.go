@@ -136,10 +136,7 @@ func specError(fields map[string]json.RawMessage, err error) error {
 		}
 		one, marshalErr := json.Marshal(map[string]json.RawMessage{name: fields[name]})
 		if marshalErr == nil && protojson.Unmarshal(one, &fairleadv1.JobSpec{}) != nil {
-			return &cell.FieldError{
-				Field: name, Problem: fmt.Sprintf("is %.60s", fields[name]),
-				Remedy: "specify " + expectedValue(d),
-			}
+			return cell.Invalidf(name, "specify "+expectedValue(d), "is %.60s", fields[name])
 		}
 	}
 	return fmt.Errorf("not a valid job: %s",

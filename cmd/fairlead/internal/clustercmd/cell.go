@@ -67,11 +67,8 @@ func (f *cellFlags) add(cmd *cobra.Command) {
 func (f *cellFlags) check(cmd *cobra.Command) error {
 	errs := []error{cli.CheckLabels("--label", f.labels.Labels), f.capacity.Check()}
 	if f.groups < 0 || f.groups > cell.WorkerGroupsMax {
-		errs = append(errs, &cell.FieldError{
-			Field:   "--worker-groups",
-			Problem: fmt.Sprintf("is %d, outside 0 to %d", f.groups, cell.WorkerGroupsMax),
-			Remedy:  "use a number in that range",
-		})
+		errs = append(errs, cell.Invalidf("--worker-groups", "use a number in that range",
+			"is %d, outside 0 to %d", f.groups, cell.WorkerGroupsMax))
 	}
 	most := int32(cell.WorkerGroupsMax)
 	if cmd.Flags().Changed("worker-groups") {
@@ -79,12 +76,13 @@ func (f *cellFlags) check(cmd *cobra.Command) error {
 	}
 	if f.shardSize < 0 || f.shardSize > most {
 		errs = append(errs,
-			&cell.FieldError{Field: "--hand", Problem: fmt.Sprintf("is %d, outside 0 to %d", f.shardSize,
-				most), Remedy: "use at most the number of worker groups"})
+			cell.Invalidf("--hand", "use at most the number of worker groups",
+				"is %d, outside 0 to %d", f.shardSize, most))
 	}
 	if f.replicas != 1 && f.replicas != 3 {
-		errs = append(errs, &cell.FieldError{Field: "--replicas", Problem: fmt.Sprintf("is %d",
-			f.replicas), Remedy: "use 1, or 3 to survive the loss of a machine"})
+		errs = append(errs, cell.Invalidf("--replicas",
+			"use 1, or 3 to survive the loss of a machine",
+			"is %d", f.replicas))
 	}
 	return errors.Join(errs...)
 }
@@ -415,16 +413,13 @@ func (f *waitFlags) check() error {
 	var errs []error
 	if f.timeout.Value <= 0 {
 		errs = append(errs,
-			&cell.FieldError{
-				Field:   "--wait-timeout",
-				Problem: fmt.Sprintf("is %v, but must be greater than 0", f.timeout),
-				Remedy:  "use a duration such as 1h",
-			})
+			cell.Invalidf("--wait-timeout", "use a duration such as 1h",
+				"is %v, but must be greater than 0", f.timeout))
 	}
 	if f.interval.Value < cli.WatchMin {
 		errs = append(errs,
-			&cell.FieldError{Field: "--interval", Problem: fmt.Sprintf("is %v, below %v", f.interval,
-				cli.WatchMin), Remedy: "use a duration such as 2s"})
+			cell.Invalidf("--interval", "use a duration such as 2s",
+				"is %v, below %v", f.interval, cli.WatchMin))
 	}
 	return errors.Join(errs...)
 }

@@ -407,10 +407,8 @@ func checkRole(role, cellName string) error {
 		_, err := cell.ParseCellID("--cell", cellName)
 		errs = append(errs, err)
 	} else if cellName != "" {
-		errs = append(errs, &cell.FieldError{
-			Field: "--cell", Problem: "applies only to the cell role",
-			Remedy: "omit the flag, or give --role cell",
-		})
+		errs = append(errs, cell.Invalidf("--cell", "omit the flag, or give --role cell",
+			"applies only to the cell role"))
 	}
 	return errors.Join(errs...)
 }
@@ -422,11 +420,8 @@ func checkToken(role, cellName, name string, lifetime time.Duration) error {
 		errs = append(errs, cell.CheckID("--name", name))
 	}
 	if lifetime < tokenLifetimeMin || lifetime > tokenLifetimeMax {
-		errs = append(errs, &cell.FieldError{
-			Field:   "--lifetime",
-			Problem: fmt.Sprintf("is %v, outside %v to %v", lifetime, tokenLifetimeMin, tokenLifetimeMax),
-			Remedy:  "use a duration such as 1h",
-		})
+		errs = append(errs, cell.Invalidf("--lifetime", "use a duration such as 1h",
+			"is %v, outside %v to %v", lifetime, tokenLifetimeMin, tokenLifetimeMax))
 	}
 	return errors.Join(errs...)
 }

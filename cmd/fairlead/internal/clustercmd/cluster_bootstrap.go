@@ -147,26 +147,19 @@ func (f *bootstrapFlags) check() error {
 		}
 	}
 	if problem := checkHostPort(f.control); f.control != "" && problem != "" {
-		errs = append(errs, &cell.FieldError{
-			Field:   "--control",
-			Problem: fmt.Sprintf("%.100q %s", f.control, problem), Remedy: "use the form control-1:7700",
-		})
+		errs = append(errs, cell.Invalidf("--control", "use the form control-1:7700",
+			"%.100q %s", f.control, problem))
 	}
 	if n := len(f.voters.peers); n == 0 || n > votersMax || n%2 == 0 {
-		errs = append(errs, &cell.FieldError{
-			Field:   "--voter",
-			Problem: fmt.Sprintf("lists %d agents, but must list an odd number up to %d", n, votersMax),
-			Remedy: "use 3 voters to survive one failure, or 5 to survive two; an even number adds no " +
+		errs = append(errs, cell.Invalidf("--voter",
+			"use 3 voters to survive one failure, or 5 to survive two; an even number adds no "+
 				"fault tolerance",
-		})
+			"lists %d agents, but must list an odd number up to %d", n, votersMax))
 	}
 	if f.timeout.Value <= 0 {
 		errs = append(errs,
-			&cell.FieldError{
-				Field:   "--wait-timeout",
-				Problem: fmt.Sprintf("is %v, but must be greater than 0", f.timeout),
-				Remedy:  "use a duration such as 2m",
-			})
+			cell.Invalidf("--wait-timeout", "use a duration such as 2m",
+				"is %v, but must be greater than 0", f.timeout))
 	}
 	return errors.Join(errs...)
 }

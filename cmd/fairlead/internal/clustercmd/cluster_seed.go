@@ -172,11 +172,8 @@ func seed(a *cli.App, cmd *cobra.Command, f *seedFlags) error {
 		return failure.Usagef("specify --cell, --tenant or --keys-dir", "there is nothing to seed")
 	}
 	if f.wait.Value <= 0 {
-		return &cell.FieldError{
-			Field:   "--wait-timeout",
-			Problem: fmt.Sprintf("is %v, but must be greater than 0", f.wait),
-			Remedy:  "use a duration such as 60s",
-		}
+		return cell.Invalidf("--wait-timeout", "use a duration such as 60s",
+			"is %v, but must be greater than 0", f.wait)
 	}
 	s, err := a.Connect(cmd, cli.RoleAdmin)
 	if err != nil {

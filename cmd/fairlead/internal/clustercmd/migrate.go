@@ -116,15 +116,11 @@ func (f *migrationOptions) check(cmd *cobra.Command) error {
 		switch {
 		case !cmd.Flags().Changed(d.flag):
 		case d.value.Value < 0:
-			errs = append(errs, &cell.FieldError{
-				Field:   "--" + d.flag,
-				Problem: fmt.Sprintf("is %v, below 0", d.value), Remedy: "use a duration such as 30s",
-			})
+			errs = append(errs, cell.Invalidf("--"+d.flag, "use a duration such as 30s",
+				"is %v, below 0", d.value))
 		case d.value.Value == 0 && d.above:
-			errs = append(errs, &cell.FieldError{
-				Field:   "--" + d.flag,
-				Problem: "is 0s, but must be greater than 0", Remedy: "use a duration such as 2s",
-			})
+			errs = append(errs, cell.Invalidf("--"+d.flag, "use a duration such as 2s",
+				"is 0s, but must be greater than 0"))
 		}
 	}
 	if f.canaryJobs < 0 {

@@ -51,10 +51,8 @@ that could not be placed.`,
 			}
 			if limit < 0 {
 				errs = append(errs,
-					&cell.FieldError{
-						Field: "--limit", Problem: fmt.Sprintf("is %d, below 0", limit),
-						Remedy: "use a number of lanes, or 0 for all",
-					})
+					cell.Invalidf("--limit", "use a number of lanes, or 0 for all",
+						"is %d, below 0", limit))
 			}
 			return errors.Join(errs...)
 		},

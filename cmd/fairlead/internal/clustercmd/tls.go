@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path/filepath"
 	"strings"
@@ -227,20 +226,16 @@ func (f *certFlags) check(name string) error {
 	}
 	errs = append(errs, cell.CheckID("NAME", name), checkRole(f.role.Value, f.cell))
 	if f.signs && f.role.Value != string(identity.RoleControl) {
-		errs = append(errs, &cell.FieldError{
-			Field:   "--with-ca-key",
-			Problem: "applies only to control agents", Remedy: "omit the flag",
-		})
+		errs = append(errs, cell.Invalidf("--with-ca-key", "omit the flag",
+			"applies only to control agents"))
 	}
 	for _, h := range f.hosts {
 		errs = append(errs, identity.CheckHost("--host", h))
 	}
 	if f.lifetime.Value < identity.LifetimeMin || f.lifetime.Value > identity.CALifetime {
-		errs = append(errs, &cell.FieldError{
-			Field: "--lifetime", Problem: fmt.Sprintf("is %v, outside %v to %s",
-				f.lifetime, identity.LifetimeMin, setting.FormatDuration(identity.CALifetime)),
-			Remedy: "use a duration such as 365d",
-		})
+		errs = append(errs, cell.Invalidf("--lifetime", "use a duration such as 365d",
+			"is %v, outside %v to %s",
+			f.lifetime, identity.LifetimeMin, setting.FormatDuration(identity.CALifetime)))
 	}
 	return errors.Join(errs...)
 }

@@ -2,7 +2,6 @@ package demo
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
@@ -57,7 +56,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var errs []error
 	fault := func(field, remedy, format string, args ...any) {
-		errs = append(errs, &cell.FieldError{Field: field, Problem: fmt.Sprintf(format, args...), Remedy: remedy})
+		errs = append(errs, cell.Invalidf(field, remedy, format, args...))
 	}
 	for _, r := range []struct {
 		field     string

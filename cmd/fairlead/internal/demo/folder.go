@@ -178,9 +178,7 @@ func checkProgram(program string) error {
 	}
 	words := strings.Fields(program)
 	if len(words) == 0 {
-		return &cell.FieldError{
-			Field: "--exec", Problem: "is blank", Remedy: "give a command such as 'gzip -c | wc -c'",
-		}
+		return cell.Invalidf("--exec", "give a command such as 'gzip -c | wc -c'", "is blank")
 	}
 	if strings.ContainsFunc(words[0], notPlain) {
 		return nil
@@ -190,11 +188,8 @@ func checkProgram(program string) error {
 	check := &exec.Cmd{Path: shell, Args: []string{shell, "-c", `command -v "$1" > /dev/null`, shell, words[0]}}
 	if err := check.Run(); err != nil {
 		if _, ran := errors.AsType[*exec.ExitError](err); ran {
-			return &cell.FieldError{
-				Field: "--exec", Problem: fmt.Sprintf(
-					"names %.100q, which is not an installed program", words[0]),
-				Remedy: "install it, or give its path",
-			}
+			return cell.Invalidf("--exec", "install it, or give its path",
+				"names %.100q, which is not an installed program", words[0])
 		}
 		return fmt.Errorf("the shell: %w", err)
 	}

@@ -106,7 +106,7 @@ func (c Cluster) check() error {
 }
 
 func badAgents(remedy, format string, args ...any) error {
-	return &cell.FieldError{Field: "--agent", Problem: fmt.Sprintf(format, args...), Remedy: remedy}
+	return cell.Invalidf("--agent", remedy, format, args...)
 }
 
 func render(name string, data any) (string, error) {

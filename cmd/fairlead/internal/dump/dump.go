@@ -90,10 +90,8 @@ func CheckCPU(field string, d time.Duration) error {
 	if d >= 0 && d <= CPUMax {
 		return nil
 	}
-	return &cell.FieldError{
-		Field: field, Problem: fmt.Sprintf("is %v, outside 0s to %v", d, CPUMax),
-		Remedy: "give a few seconds, or 0 for no profile",
-	}
+	return cell.Invalidf(field, "give a few seconds, or 0 for no profile",
+		"is %v, outside 0s to %v", d, CPUMax)
 }
 
 // Dump returns the process's files.

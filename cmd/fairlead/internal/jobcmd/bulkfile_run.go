@@ -65,11 +65,8 @@ func runOf(
 			return fileRun{}, err
 		}
 		if len(key) > runKeyBytesMax {
-			return fileRun{}, &cell.FieldError{
-				Field: "--idempotency-key",
-				Problem: fmt.Sprintf("is %d bytes long, but the limit for a bulk file is %d", len(key),
-					runKeyBytesMax), Remedy: "use a shorter key",
-			}
+			return fileRun{}, cell.Invalidf("--idempotency-key", "use a shorter key",
+				"is %d bytes long, but the limit for a bulk file is %d", len(key), runKeyBytesMax)
 		}
 		return fileRun{key: key, resumeHint: same}, nil
 	}

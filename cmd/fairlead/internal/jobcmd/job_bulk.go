@@ -100,10 +100,8 @@ func (f *filterFlags) check(cmd *cobra.Command) error {
 	// Reject an empty value, because an unset shell variable would otherwise select every job.
 	for _, name := range []string{"error", "error-group", "id", "idempotency-key"} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
-			errs = append(errs, &cell.FieldError{
-				Field: "--" + name, Problem: "is empty",
-				Remedy: "specify a value, or omit the flag",
-			})
+			errs = append(errs, cell.Invalidf("--"+name, "specify a value, or omit the flag",
+				"is empty"))
 		}
 	}
 	if f.idPart != "" {

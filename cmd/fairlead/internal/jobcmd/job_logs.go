@@ -36,10 +36,8 @@ escaped; -o json has the exact text.`,
 		Args: cli.Arguments(false, "JOB"),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("attempt") && number < 1 {
-				return &cell.FieldError{
-					Field: "--attempt", Problem: fmt.Sprintf("is %d, below 1", number),
-					Remedy: "attempts are numbered from 1",
-				}
+				return cell.Invalidf("--attempt", "attempts are numbered from 1",
+					"is %d, below 1", number)
 			}
 			return cli.Exclusive(cmd, "attempt", "all")
 		},

@@ -45,10 +45,7 @@ func checkSpec(spec *fairleadv1.JobSpec, f fieldNames) error {
 	}
 	for name, value := range spec.GetLabels() {
 		if !utf8.ValidString(name) || !utf8.ValidString(value) {
-			errs = append(errs, &cell.FieldError{
-				Field:   f.label,
-				Problem: fmt.Sprintf("%.40q is not UTF-8", name), Remedy: "use UTF-8",
-			})
+			errs = append(errs, cell.Invalidf(f.label, "use UTF-8", "%.40q is not UTF-8", name))
 		}
 	}
 	if _, err := cell.ParseResources(f.resource, spec.GetResources()); err != nil {
@@ -60,28 +57,21 @@ func checkSpec(spec *fairleadv1.JobSpec, f fieldNames) error {
 func checkConcurrency(keys []*fairleadv1.ConcurrencyKey, f fieldNames) error {
 	var errs []error
 	if len(keys) > cell.ConcurrencyKeysMax {
-		errs = append(errs, &cell.FieldError{
-			Field:   f.concurrencyKey,
-			Problem: fmt.Sprintf("is given %d times, but the limit is %d", len(keys), cell.ConcurrencyKeysMax),
-			Remedy:  "remove some of them",
-		})
+		errs = append(errs, cell.Invalidf(f.concurrencyKey, "remove some of them",
+			"is given %d times, but the limit is %d", len(keys), cell.ConcurrencyKeysMax))
 	}
 	for i, k := range keys {
 		errs = append(errs, cell.CheckKey(f.concurrencyKey, k.GetKey()))
 		if n := k.GetMax(); n < 1 || n > cell.ConcurrencyMax {
-			errs = append(errs, &cell.FieldError{
-				Field: f.concurrencyKey, Problem: fmt.Sprintf("%.40q allows %d jobs, outside 1 to %d",
-					k.GetKey(), n, cell.ConcurrencyMax),
-				Remedy: "specify how many jobs may run at once",
-			})
+			errs = append(errs, cell.Invalidf(f.concurrencyKey,
+				"specify how many jobs may run at once",
+				"%.40q allows %d jobs, outside 1 to %d", k.GetKey(), n, cell.ConcurrencyMax))
 		}
 		if slices.ContainsFunc(keys[:i], func(o *fairleadv1.ConcurrencyKey) bool {
 			return o.GetKey() == k.GetKey()
 		}) {
-			errs = append(errs, &cell.FieldError{
-				Field:   f.concurrencyKey,
-				Problem: fmt.Sprintf("%.40q is repeated", k.GetKey()), Remedy: "specify each key once",
-			})
+			errs = append(errs, cell.Invalidf(f.concurrencyKey, "specify each key once",
+				"%.40q is repeated", k.GetKey()))
 		}
 	}
 	return errors.Join(errs...)
@@ -89,17 +79,11 @@ func checkConcurrency(keys []*fairleadv1.ConcurrencyKey, f fieldNames) error {
 
 func checkPayload(p *fairleadv1.Payload, f fieldNames) error {
 	if n := len(p.GetJson()) + len(p.GetData()); n > payloadBytesMax {
-		return &cell.FieldError{
-			Field:   f.payload,
-			Problem: fmt.Sprintf("is %d bytes long, but the limit is %d", n, payloadBytesMax),
-			Remedy:  "store the data elsewhere and submit a reference to it",
-		}
+		return cell.Invalidf(f.payload, "store the data elsewhere and submit a reference to it",
+			"is %d bytes long, but the limit is %d", n, payloadBytesMax)
 	}
 	if !utf8.ValidString(p.GetContentType()) {
-		return &cell.FieldError{
-			Field: "--content-type", Problem: "is not UTF-8",
-			Remedy: "use a media type such as text/csv",
-		}
+		return cell.Invalidf("--content-type", "use a media type such as text/csv", "is not UTF-8")
 	}
 	if _, isJSON := p.GetBody().(*fairleadv1.Payload_Json); isJSON {
 		return checkJSON(p.GetJson(), f.payload)

@@ -39,10 +39,9 @@ func setScheduleFields(spec *fairleadv1.ScheduleSpec, texts map[string]string, n
 		spec.TimeZone = zone
 	}
 	if timezone.Find(spec.GetTimeZone()) == nil {
-		return &cell.FieldError{
-			Field: "time_zone", Problem: fmt.Sprintf("is %.60q, which is no time zone", spec.GetTimeZone()),
-			Remedy: "use a name of the IANA database, such as Europe/Berlin or UTC",
-		}
+		return cell.Invalidf("time_zone",
+			"use a name of the IANA database, such as Europe/Berlin or UTC",
+			"is %.60q, which is no time zone", spec.GetTimeZone())
 	}
 	for _, name := range slices.Sorted(maps.Keys(texts)) {
 		var n int
@@ -82,9 +81,7 @@ func zoneOf(spec *fairleadv1.ScheduleSpec) *time.Location {
 func parsePolicyName(field, text string, names []string) (int, error) {
 	i := slices.Index(names, strings.TrimPrefix(strings.ToLower(text), field+"_"))
 	if i < 0 {
-		return 0, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: "use " + strings.Join(names, ", "),
-		}
+		return 0, cell.Invalidf(field, "use "+strings.Join(names, ", "), "is %.40q", text)
 	}
 	return i + 1, nil
 }
@@ -95,9 +92,7 @@ func parseScheduleDuration(field, text string) (*durationpb.Duration, error) {
 	case text == tenancy.None || err == nil && d == 0:
 		return nil, nil
 	case err != nil || d < 0:
-		return nil, &cell.FieldError{
-			Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: "write it as 90s, 10m or 7d",
-		}
+		return nil, cell.Invalidf(field, "write it as 90s, 10m or 7d", "is %.40q", text)
 	}
 	return durationpb.New(d), nil
 }
@@ -128,7 +123,7 @@ func parseScheduleTime(
 		}
 		remedy += ", or as a duration from now, such as 2h or -7d"
 	}
-	return nil, &cell.FieldError{Field: field, Problem: fmt.Sprintf("is %.40q", text), Remedy: remedy}
+	return nil, cell.Invalidf(field, remedy, "is %.40q", text)
 }
 
 // parseScheduleEnd is parseScheduleTime for the end of a range. A date includes its whole day.

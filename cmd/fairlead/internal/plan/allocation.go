@@ -56,11 +56,10 @@ func (in Input) Allocate() (Allocation, error) {
 				"in cost units per second"}
 	}
 	if len(in.Tenants) == 0 {
-		return Allocation{}, &cell.FieldError{
-			Field: "tenants", Problem: "are missing",
-			Remedy: "list the tenants that share " +
+		return Allocation{}, cell.Invalidf("tenants",
+			"list the tenants that share "+
 				"the capacity",
-		}
+			"are missing")
 	}
 	p, err := allocate.Allocate(in.Capacity, in.claims(), in.Organizations)
 	if err != nil {

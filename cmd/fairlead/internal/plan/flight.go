@@ -35,15 +35,16 @@ type Flight struct {
 func NewFlights(offered Micro, times []time.Duration, running int64) (Flights, error) {
 	const most = int64(microMax) / cell.Unit
 	if running < 0 || running > most {
-		return Flights{}, &cell.FieldError{Field: "cap", Problem: fmt.Sprintf("is %d, outside 0 to %d",
-			running, most), Remedy: "use 0 for no " +
-			"limit"}
+		return Flights{}, cell.Invalidf("cap",
+			"use 0 for no "+
+				"limit",
+			"is %d, outside 0 to %d", running, most)
 	}
 	f := Flights{Offered: offered, Cap: running}
 	for _, each := range times {
 		if each <= 0 {
-			return Flights{}, &cell.FieldError{Field: "time", Problem: fmt.Sprintf(
-				"is %v, but must be above 0", each), Remedy: "give the run time of a job"}
+			return Flights{}, cell.Invalidf("time", "give the run time of a job",
+				"is %v, but must be above 0", each)
 		}
 		x := Flight{
 			Time: each.String(), InFlight: Micro(placement.InFlight(int64(offered), each)), Started: offered,

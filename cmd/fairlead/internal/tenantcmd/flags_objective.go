@@ -28,10 +28,9 @@ func (f *objectiveFlag) terms() (map[string]int64, error) {
 	for _, text := range *f {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || strings.Contains(value, "=") {
-			return nil, &cell.FieldError{
-				Field: flag, Problem: fmt.Sprintf("is %.60q, but must name exactly one class", text),
-				Remedy: "use the form --slo batch=95%,1m, and repeat the flag for the other class",
-			}
+			return nil, cell.Invalidf(flag,
+				"use the form --slo batch=95%,1m, and repeat the flag for the other class",
+				"is %.60q, but must name exactly one class", text)
 		}
 		class, badClass := cell.ParseClass(flag, name)
 		o, badObjective := tenancy.ParseObjective(flag, value)

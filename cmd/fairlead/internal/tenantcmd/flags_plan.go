@@ -2,7 +2,6 @@ package tenantcmd
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -87,10 +86,9 @@ func byClass(flag, text string) (map[string]string, error) {
 	for pair := range strings.SplitSeq(nextClass.ReplaceAllString(text, "\n$1"), "\n") {
 		class, value, _ := strings.Cut(pair, "=")
 		if _, twice := values[class]; twice || !slices.Contains(config.ClassNames(), class) {
-			return nil, &cell.FieldError{
-				Field: flag, Problem: fmt.Sprintf("is %.60q", text),
-				Remedy: "use interactive=VALUE or batch=VALUE, each at most once, or none",
-			}
+			return nil, cell.Invalidf(flag,
+				"use interactive=VALUE or batch=VALUE, each at most once, or none",
+				"is %.60q", text)
 		}
 		values[class] = value
 	}

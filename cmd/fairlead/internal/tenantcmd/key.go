@@ -51,16 +51,14 @@ func (f *keyFlags) request(cmd *cobra.Command) (*fairleadv1.CreateKeyRequest, er
 		errs = append(errs, cli.CheckTenant("--organization", f.organization))
 	}
 	if f.tenant != "" && f.organization != "" {
-		errs = append(errs, &cell.FieldError{
-			Field: "--organization", Problem: "cannot be combined with --tenant",
-			Remedy: "specify only one of them; an organization's key acts for all of its tenants",
-		})
+		errs = append(errs, cell.Invalidf("--organization",
+			"specify only one of them; an organization's key acts for all of its tenants",
+			"cannot be combined with --tenant"))
 	}
 	if len(f.scopes.Values) == 0 {
-		errs = append(errs, &cell.FieldError{
-			Field: "--scope", Problem: "is missing",
-			Remedy: "specify one or more of " + strings.Join(scopeNames(), ", "),
-		})
+		errs = append(errs, cell.Invalidf("--scope",
+			"specify one or more of "+strings.Join(scopeNames(), ", "),
+			"is missing"))
 	}
 	for _, name := range f.scopes.Values {
 		p, err := cell.ParsePermission("--scope", name)
@@ -85,11 +83,8 @@ func (f *keyFlags) request(cmd *cobra.Command) (*fairleadv1.CreateKeyRequest, er
 	}
 	if len(f.operations) > 0 && !slices.Contains(f.scopes.Values, "work") {
 		errs = append(errs,
-			&cell.FieldError{
-				Field:   "--operation",
-				Problem: "restricts a worker's operations, but the key does not have the work scope",
-				Remedy:  "add --scope work",
-			})
+			cell.Invalidf("--operation", "add --scope work",
+				"restricts a worker's operations, but the key does not have the work scope"))
 	}
 	if !utf8.ValidString(f.description) {
 		errs = append(errs,

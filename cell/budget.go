@@ -97,7 +97,8 @@ func SplitBudgetKey(name string) (id, key string) {
 func ParseBudgetLimit(field, text string) (BudgetLimit, error) {
 	var l BudgetLimit
 	rest := strings.Join(strings.Fields(text), " ")
-	if l.Unpaced = strings.Contains(rest, unpacedSuffix); l.Unpaced {
+	l.Unpaced = strings.Contains(rest, unpacedSuffix)
+	if l.Unpaced {
 		rest = strings.Replace(rest, unpacedSuffix, "", 1)
 	}
 	for _, scope := range []BudgetScope{BudgetPerTenant, BudgetPerKey} {
@@ -157,7 +158,8 @@ func (l BudgetLimit) String() string {
 			period = p.names[0]
 		}
 	}
-	if text += "/" + period + l.Scope.suffix(); l.Unpaced {
+	text += "/" + period + l.Scope.suffix()
+	if l.Unpaced {
 		text += unpacedSuffix
 	}
 	return text
@@ -329,7 +331,8 @@ func (u Units) CheckBudgets(field string) error {
 				Field: field, Problem: "has " + id + " twice", Remedy: "give each once",
 			}
 		}
-		if ids = append(ids, id); id == name {
+		ids = append(ids, id)
+		if id == name {
 			return CheckID(field, id)
 		}
 		return cmp.Or(CheckID(field, id), CheckTenantID(field+" key", key))

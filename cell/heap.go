@@ -46,7 +46,8 @@ func (h *Heap[T, O]) Remove(x T) {
 	i, end := h.index(x), len(*h)-1
 	last := (*h)[end]
 	(*h)[end] = none
-	if *h = (*h)[:end]; i < end {
+	*h = (*h)[:end]
+	if i < end {
 		h.sift(i, last)
 	}
 }

@@ -27,7 +27,8 @@ func TestHeap(t *testing.T) {
 		for step := range 100 {
 			x := &all[rapid.IntRange(0, len(all)-1).Draw(t, "which")]
 			x.value, x.in = rapid.IntRange(-9, 9).Draw(t, "value"), step%4 != 0
-			if h.Place(x, x.in); step%30 == 0 {
+			h.Place(x, x.in)
+			if step%30 == 0 {
 				for _, y := range h {
 					y.value = -y.value
 				}

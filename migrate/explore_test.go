@@ -292,7 +292,8 @@ func settles(w world, x mutation, good map[[16]byte]bool) string {
 		w.look(modelTarget)
 		for _, m := range w.next(now, x) {
 			w.deliver(m, x, true)
-			if w.check(); w.bad != "" {
+			w.check()
+			if w.bad != "" {
 				return w.bad
 			}
 		}

@@ -205,11 +205,13 @@ func wantOutcome(t *testing.T, w *simulator, name string, v GateResult) {
 	}
 	w.r.Gates, w.r.GatesAt = []Gate{{name, Fail, "so far"}}, w.now
 	w.now = w.now.Add(w.cfg.WindowTime - time.Millisecond)
-	if kind, why = proposed(w.next()); kind != 0 {
+	kind, why = proposed(w.next())
+	if kind != 0 {
 		t.Errorf("soon: %s (%s)", kind, why)
 	}
 	w.now = w.now.Add(time.Millisecond)
-	if kind, why = proposed(w.next()); kind != EventReverse || !strings.Contains(why, name) {
+	kind, why = proposed(w.next())
+	if kind != EventReverse || !strings.Contains(why, name) {
 		t.Errorf("when it has lasted: %s (%s)", kind, why)
 	}
 }

@@ -152,10 +152,12 @@ func TestRace(t *testing.T) {
 		}
 		g.drivers[0].r, g.drivers[1].r = g.r, g.r
 		for range 50 + g.rng.IntN(250) {
-			if g.step(); g.bad != "" {
+			g.step()
+			if g.bad != "" {
 				break
 			}
-			if g.check(); g.bad != "" || g.r.Done() && len(g.late) == 0 {
+			g.check()
+			if g.bad != "" || g.r.Done() && len(g.late) == 0 {
 				break
 			}
 		}

@@ -272,7 +272,8 @@ func (w *world) next(now cell.Instant, x mutation) []message {
 		if c, ok := e.(Copy); ok {
 			from := w.view[side(c.To)][c.Class.Index()].cursor
 			var left bool
-			if m.chunk, left = w.at(c.From, c.Class).export(from, w.r.Attempt); !left {
+			m.chunk, left = w.at(c.From, c.Class).export(from, w.r.Attempt)
+			if !left {
 				w.view[side(c.To)] = w.cells[side(c.To)] // the driver looks where it stands
 				w.view[side(c.From)] = w.cells[side(c.From)]
 				continue

@@ -305,7 +305,8 @@ func (l *loss) search(from int) bool {
 		if b == l.lost {
 			continue
 		}
-		if l.steps++; l.steps > CheckStepsMax {
+		l.steps++
+		if l.steps > CheckStepsMax {
 			return false
 		}
 		if l.rejects(t, b) != feasible {

@@ -65,7 +65,8 @@ func (s *Snapshot) pick(t *tenantState, a constraints) ranking {
 			continue
 		}
 		if a.reserve && s.cfg.FailureReserve && !s.exempt(t, i) {
-			if ch.backup = s.backupFor(t, i); ch.backup == none && s.elsewhere(t, i) {
+			ch.backup = s.backupFor(t, i)
+			if ch.backup == none && s.elsewhere(t, i) {
 				ans.reject(i, failureReserve)
 				continue
 			}
@@ -235,7 +236,8 @@ func (s *Snapshot) decide(t *tenantState, why Reason, a constraints) Decision {
 func (s *Snapshot) tooLarge(t *tenantState) (tooLarge bool) {
 	for i := range s.cells {
 		if c := &s.cells[i]; c.Kind == KindPooled || named(t, c) {
-			if tooLarge = !within(t.top, c.bound); !tooLarge {
+			tooLarge = !within(t.top, c.bound)
+			if !tooLarge {
 				break
 			}
 		}

@@ -168,7 +168,8 @@ func (s *Snapshot) moveWhales(plan *Plan, left *budget, done undoLog) undoLog {
 		}
 		if w.Verdict == VerdictPropose {
 			why, a.only, a.spare = ReasonWhale, KindDedicated, !w.Small
-			if w.Held, w.NoCell = s.lacksCell(t, w); w.Held != "" {
+			w.Held, w.NoCell = s.lacksCell(t, w)
+			if w.Held != "" {
 				continue // it is up to an operator, so the plan does not list it as deferred
 			}
 		}

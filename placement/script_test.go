@@ -45,7 +45,8 @@ func runScript(t *testing.T, file string) {
 		head, want, _ := strings.Cut(block+"\n", "----\n")
 		var got strings.Builder
 		for line := range strings.Lines(head) {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+			line = strings.TrimSpace(line)
+			if line != "" && !strings.HasPrefix(line, "#") {
 				got.WriteString(s.run(strings.Fields(line)))
 			}
 		}

@@ -66,7 +66,8 @@ func (s *Snapshot) enroll(t *Tenant) {
 	if c := s.cell(t.Rules.Cell); c != none {
 		s.cells[c].pinned = true
 	}
-	if s.tenants = append(s.tenants, st); st.of != nil {
+	s.tenants = append(s.tenants, st)
+	if st.of != nil {
 		st.of.tenants++
 	}
 }

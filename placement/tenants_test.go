@@ -33,7 +33,8 @@ func TestAddedTenantsCount(t *testing.T) {
 		kept.Add(next)
 		kept.Add(next)
 		kept.Assume(got)
-		if next.Home = got.Target; got.Target == "" {
+		next.Home = got.Target
+		if got.Target == "" {
 			refused++
 		}
 		tenants = append(tenants, next)
@@ -74,7 +75,8 @@ func TestIdleMeterGivesTheSameSamples(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Fatalf("step %d: %v, want %v", step, got, want)
 		}
-		if samples += len(got); lazy.windows == nil {
+		samples += len(got)
+		if lazy.windows == nil {
 			without++
 		}
 	}

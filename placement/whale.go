@@ -174,7 +174,8 @@ func (s *Snapshot) sharing(t *tenantState) (share float64, hours int, since cell
 			run = 0
 			continue
 		}
-		if run++; run > hours {
+		run++
+		if run > hours {
 			hours, since = run, s.cfg.Hour.instantOf(hour-int64(run)+1)
 		}
 	}

@@ -130,7 +130,8 @@ func TestQuotaIsExactAcrossMoves(t *testing.T) {
 			move(either.Draw(t, "moves"), either.Draw(t, "to"))
 		}
 		move(0, home[1])
-		if submit(0, bound); accepted != bound {
+		submit(0, bound)
+		if accepted != bound {
 			t.Fatalf("accepted %d of %d", accepted, bound)
 		}
 	})

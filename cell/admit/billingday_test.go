@@ -29,7 +29,8 @@ func TestMonthsEndOnTheBillingDay(t *testing.T) {
 			for !begins(end) {
 				end = end.AddDate(0, 0, 1)
 			}
-			if jobs++; begins(at) {
+			jobs++
+			if begins(at) {
 				jobs = 1
 			}
 			used = submitAt(billedOn(int64(day)), at, used)

@@ -133,7 +133,8 @@ func newTree(capacity cell.Rate, claims []Claim, organizations []Organization) *
 		}
 		n.bound(c.Limit)
 		t.claims = append(t.claims, n)
-		if n.parent = named[c.Organization]; n.parent == nil {
+		n.parent = named[c.Organization]
+		if n.parent == nil {
 			t.top = append(t.top, n)
 			continue
 		}

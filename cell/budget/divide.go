@@ -169,7 +169,8 @@ func setTargets(open int64, bids []*bid) {
 	fair := fill(float64(open), bids)
 	narrow := false
 	for i, b := range bids {
-		if b.owed += fair[i] - float64(b.Used); b.Jobs == 0 {
+		b.owed += fair[i] - float64(b.Used)
+		if b.Jobs == 0 {
 			b.owed = 0
 		} else if fair[i] < float64(b.NextUnits+b.Kept) {
 			narrow = true

@@ -58,7 +58,8 @@ func attemptsOf(v replica.View, now cell.Instant, j *engine.Job) []engine.Attemp
 		return all
 	}
 	running := &all[len(all)-1]
-	if running.Ran = max(0, now.Sub(running.Started)); v.Leader != nil {
+	running.Ran = max(0, now.Sub(running.Started))
+	if v.Leader != nil {
 		if log := v.Leader.RunningLog(j.ID); log != nil {
 			running.Log = *log
 		}

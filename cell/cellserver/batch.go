@@ -67,7 +67,8 @@ func findBatch(v replica.View, n batchRef) (*engine.Lane, engine.Batch, error) {
 			break
 		}
 		if b, ok := l.Batch(n.id); ok {
-			if away = CheckReadable(l, n.known[c.Index()]); away == nil {
+			away = CheckReadable(l, n.known[c.Index()])
+			if away == nil {
 				return l, b, nil
 			}
 		}
@@ -87,7 +88,8 @@ func (h Batches) describe(n batchRef) (*pb.Batch, error) {
 		if b.Live() == 0 {
 			return m, nil
 		}
-		if m.JobsPerSecond = b.Pace(s.replica.Now()); m.JobsPerSecond > 0 {
+		m.JobsPerSecond = b.Pace(s.replica.Now())
+		if m.JobsPerSecond > 0 {
 			seconds := min(float64(b.Live())/m.JobsPerSecond, admit.DelayMax.Seconds())
 			m.TimeLeft = wire.Duration(time.Duration(seconds * float64(time.Second)))
 		} else if v.Leader != nil {

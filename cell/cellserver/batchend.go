@@ -69,7 +69,8 @@ func (e *batchEnd) read(ctx context.Context, id string) (err error) {
 		if err = cmp.Or(err, s.checkLevel6("cancelling or deleting a batch")); err != nil {
 			return err
 		}
-		if e.lane, e.batch = l.ID, batchTo(l, &b); e.deletes() {
+		e.lane, e.batch = l.ID, batchTo(l, &b)
+		if e.deletes() {
 			return l.CheckDelete(&b, max(s.replica.Now(), v.State.Time()))
 		}
 		return nil

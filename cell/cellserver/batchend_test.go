@@ -136,7 +136,8 @@ func TestChildRacesWithItsParentsOutcome(t *testing.T) {
 			if childFirst {
 				calls[0], calls[1] = calls[1], calls[0]
 			}
-			if w.inOneEntry(calls...); added == nil {
+			w.inOneEntry(calls...)
+			if added == nil {
 				w.wantBatch("b", pb.BatchState_BATCH_STATE_CLOSED, 2)
 			} else {
 				refused(t, "the child", added, connect.CodeFailedPrecondition, "BATCH_PARENT", "")

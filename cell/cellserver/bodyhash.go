@@ -95,7 +95,8 @@ func (h Jobs) retryOtherHashes(
 				continue
 			}
 			f := call.Items[k]
-			if f.BodyHash, _ = bodyHash(job, other, nil); f.BodyHash == call.Items[k].BodyHash {
+			f.BodyHash, _ = bodyHash(job, other, nil)
+			if f.BodyHash == call.Items[k].BodyHash {
 				continue
 			}
 			second.Items = append(second.Items, f)

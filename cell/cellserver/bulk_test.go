@@ -25,7 +25,8 @@ func (w *world) count(who context.Context, f *fairleadv1.JobFilter) (n int64) {
 			w.t.Fatal(err)
 		}
 		n += resp.GetJobs()
-		if token = resp.GetNextPageToken(); token == "" {
+		token = resp.GetNextPageToken()
+		if token == "" {
 			return n
 		}
 	}
@@ -40,7 +41,8 @@ func (w *world) cancelAll(who context.Context, f *fairleadv1.JobFilter, between 
 			w.t.Fatal(err)
 		}
 		n += resp.GetCancelled()
-		if token = resp.GetNextPageToken(); token == "" {
+		token = resp.GetNextPageToken()
+		if token == "" {
 			return n
 		}
 	}
@@ -159,7 +161,8 @@ func TestRetryJobs(t *testing.T) {
 				}
 				fail(4) // makes room, and they have failed again
 			}
-			if token = resp.GetNextPageToken(); token == "" {
+			token = resp.GetNextPageToken()
+			if token == "" {
 				break
 			}
 		}

@@ -93,7 +93,8 @@ func (b *tenantLocks) try(tenant cell.TenantID) (release func()) {
 func (b *tenantLocks) leave(tenant cell.TenantID, t *tenantLock) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if t.users--; t.users == 0 {
+	t.users--
+	if t.users == 0 {
 		delete(b.locks, tenant)
 	}
 	select {
@@ -143,7 +144,8 @@ func (h Bulks) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
 	s.replica.View(func(v replica.View) {
 		now, looked := max(s.replica.Now(), v.State.Time()), 0
 		v.State.DueObjects(engine.ObjectBulk, now, func(o *engine.Object) bool {
-			if release = s.bulkLocks.try(o.Lane.ID.Tenant); release != nil {
+			release = s.bulkLocks.try(o.Lane.ID.Tenant)
+			if release != nil {
 				b = storedBulkOf(o)
 			}
 			looked++
@@ -235,7 +237,8 @@ func (p *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
 		return
 	}
 	if x.Action == leader.ActionRetry {
-		if p.wait = p.walk.server.replica.CheckCapacity(); p.wait != nil {
+		p.wait = p.walk.server.replica.CheckCapacity()
+		if p.wait != nil {
 			return
 		}
 	}

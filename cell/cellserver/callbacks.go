@@ -212,7 +212,8 @@ func (c *callbackDispatcher) throttle(d *delivery) {
 		if t.Idle(now) {
 			delete(c.throttles, endpoint)
 		}
-		if checked++; checked == 4 {
+		checked++
+		if checked == 4 {
 			break
 		}
 	}
@@ -255,7 +256,8 @@ func (c *callbackDispatcher) finish(d *delivery) {
 	c.count(d, -1)
 	c.throttle(d)
 	now := time.Now()
-	if c.slow[d.to.tenant] = now; d.took < slowPost {
+	c.slow[d.to.tenant] = now
+	if d.took < slowPost {
 		delete(c.slow, d.to.tenant)
 	}
 	if now.Sub(c.swept) > slowMemory {
@@ -271,7 +273,8 @@ func (c *callbackDispatcher) isBusy(j *engine.Job) bool {
 
 // count adds a post to the in-flight counts, or removes it if n is -1.
 func (c *callbackDispatcher) count(d *delivery, n int) {
-	if c.busy[d.job] = struct{}{}; n < 0 {
+	c.busy[d.job] = struct{}{}
+	if n < 0 {
 		delete(c.busy, d.job)
 	}
 	fairqueue.AddCount(c.shares, d.of, n)

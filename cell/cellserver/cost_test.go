@@ -77,7 +77,8 @@ func (d *door) submit(keyed bool, changes ...func(*fairleadv1.JobSpec)) {
 	payload := document(`"` + strings.Repeat("x", 198) + `"`)
 	for range costBatch {
 		job := &fairleadv1.JobSpec{Operation: "report.render", Payload: payload, RetryKey: keyed}
-		if d.ids++; keyed {
+		d.ids++
+		if keyed {
 			job.IdempotencyKey = fmt.Sprintf("%032d", d.ids)
 		}
 		for _, change := range changes {
@@ -114,7 +115,8 @@ func BenchmarkJob(b *testing.B) {
 			b.ReportAllocs()
 			d := newDoor(b)
 			for n := 0; n < b.N; n += costBatch {
-				if d.submit(true); name == "life" {
+				d.submit(true)
+				if name == "life" {
 					d.drain()
 				}
 			}

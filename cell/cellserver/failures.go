@@ -125,7 +125,8 @@ func (gs failureGroups) add(j *engine.Job) bool {
 		gs[kind] = g
 	}
 	g.count(j.Lane.ID.Tenant, 1)
-	if g.first = min(g.first, at); at >= g.last {
+	g.first = min(g.first, at)
+	if at >= g.last {
 		g.last, g.example, g.exampleTenant, g.exampleError = at, j.ID, j.Lane.ID.Tenant, j.Error
 	}
 	return true

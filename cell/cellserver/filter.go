@@ -245,7 +245,8 @@ func (f *filter) parseNames(req filterMessage) error {
 		}
 		f.idPart = &part
 	}
-	if f.key = req.GetIdempotencyKey(); f.key != "" {
+	f.key = req.GetIdempotencyKey()
+	if f.key != "" {
 		return cell.CheckKey("idempotency_key", f.key)
 	}
 	return nil

@@ -94,7 +94,8 @@ func TestDeletionClearsAFollowersStatistics(t *testing.T) {
 				_, failures := replica.Query2(follower.Replica, follower.StatusService.Activity)
 				return strings.Contains(fmt.Sprint(failures), secretMarker)
 			}
-			if follow(); !shows() {
+			follow()
+			if !shows() {
 				t.Fatal("the follower does not count errors")
 			}
 			w.erase()

@@ -50,7 +50,8 @@ func newCrowd(t testing.TB) *crowd {
 }
 
 func (c *crowd) add(f engine.Fact) {
-	if c.facts = append(c.facts, f); len(c.facts) == 1000 {
+	c.facts = append(c.facts, f)
+	if len(c.facts) == 1000 {
 		c.flush()
 	}
 }

@@ -504,7 +504,8 @@ func (l *listing) add(v replica.View, j *engine.Job) (steps int) {
 		return listedSteps
 	}
 	bytes := len(j.Spec.Content) + len(j.Result.Data) + j.HistoryBytes()
-	if l.bytes += bytes; l.bytes >= fullPageBytes {
+	l.bytes += bytes
+	if l.bytes >= fullPageBytes {
 		l.size = len(l.resp.GetJobs())
 	}
 	return listedSteps + bytes/stepBytes

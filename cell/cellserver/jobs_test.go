@@ -245,7 +245,8 @@ func TestListPages(t *testing.T) {
 					}
 				}
 				pages++
-				if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+				req.PageToken = resp.GetNextPageToken()
+				if req.GetPageToken() == "" {
 					return ids, pages
 				}
 			}

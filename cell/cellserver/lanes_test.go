@@ -391,7 +391,8 @@ func TestPagesOfLanesThatMet(t *testing.T) {
 					}
 					seen[j.GetId()] = true
 				}
-				if token = resp.GetNextPageToken(); token == "" {
+				token = resp.GetNextPageToken()
+				if token == "" {
 					break
 				}
 			}
@@ -422,7 +423,8 @@ func capturedIn(t *testing.T, w *world, size int32) map[string]bool {
 			}
 			seen[r.GetJobId()] = true
 		}
-		if token = resp.GetNextPageToken(); token == "" {
+		token = resp.GetNextPageToken()
+		if token == "" {
 			return seen
 		}
 	}

@@ -192,7 +192,8 @@ func TestBatchLife(t *testing.T) {
 		synctest.Wait()
 		idle(t, "the wait", waiting)
 		b.runOne("row", true)
-		if synctest.Wait(); len(waiting) == 0 || <-waiting != nil {
+		synctest.Wait()
+		if len(waiting) == 0 || <-waiting != nil {
 			t.Error("the wait has not ended with the batch")
 		}
 		if l := b.runOne("then", true); l.GetPayload().GetJson() != `{"batch":"b"}` {
@@ -202,7 +203,8 @@ func TestBatchLife(t *testing.T) {
 		if body := receivers.wantPosts("app", 1)[0]; !strings.Contains(body, `"total":4,"succeeded":3,"failed":1`) {
 			t.Errorf("the callback is %s", body)
 		}
-		if p.check(); stateOf(b.Node).JobCount() != 4+3+1 {
+		p.check()
+		if stateOf(b.Node).JobCount() != 4+3+1 {
 			t.Errorf("%d jobs", stateOf(b.Node).JobCount())
 		}
 	})
@@ -425,7 +427,8 @@ func TestThrottlingReceiverIsPaced(t *testing.T) {
 		for _, n := range receivers.seconds {
 			accepted += min(n, 5)
 		}
-		if t.Logf("%d posts", posts); accepted != 100 || posts >= 125 {
+		t.Logf("%d posts", posts)
+		if accepted != 100 || posts >= 125 {
 			t.Errorf("%d of %d posts were accepted", accepted, posts)
 		}
 	})

@@ -83,7 +83,8 @@ func TestMemoryOfBacklogs(t *testing.T) {
 	for _, c := range backlogs {
 		t.Run(c.name, func(t *testing.T) {
 			each, _ := memoryPerJob(t, 20_000, c.add)
-			if t.Logf("%d bytes", each); each > c.most {
+			t.Logf("%d bytes", each)
+			if each > c.most {
 				t.Errorf("a job may take %d", c.most)
 			}
 		})

@@ -109,8 +109,10 @@ func (p *pair) copy(c fairleadv1.Class, chunk int32) *fairleadv1.ExportLaneRespo
 		if err != nil || !y.GetApplied() {
 			p.t.Fatalf("import: %v, %v", y, err)
 		}
-		if cursor = y.GetCursor(); len(x.GetDigest()) > 0 && len(y.GetDigest()) > 0 {
-			if p.compared++; !bytes.Equal(x.GetDigest(), y.GetDigest()) {
+		cursor = y.GetCursor()
+		if len(x.GetDigest()) > 0 && len(y.GetDigest()) > 0 {
+			p.compared++
+			if !bytes.Equal(x.GetDigest(), y.GetDigest()) {
 				p.t.Errorf("%v: the digests differ as of change %d", c, cursor.GetChange())
 			}
 		}

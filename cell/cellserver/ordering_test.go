@@ -234,7 +234,8 @@ func TestConstantReplacementsStarveNoJob(t *testing.T) {
 		synctest.Wait()
 		release()
 		_, _, _ = <-one, <-two, <-polled
-		if w.wantState(w.acme, first.GetJobId(), engine.Leased); second.GetReplacedJobId() != "" {
+		w.wantState(w.acme, first.GetJobId(), engine.Leased)
+		if second.GetReplacedJobId() != "" {
 			t.Errorf("the second submission got %v", second)
 		}
 	})

@@ -259,7 +259,8 @@ func TestStatusOfLending(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		w.lease(w.worker, &fairleadv1.LeaseRequest{Session: "t", Operations: []string{"op"}, Slots: 2})
-		if i, b = status(); i.GetHeldBack() != 0 || i.GetHeldBackUntil() != nil || b.GetLimit() != 6 || b.GetUsed() != 4 || i.GetLent() != 1 {
+		i, b = status()
+		if i.GetHeldBack() != 0 || i.GetHeldBackUntil() != nil || b.GetLimit() != 6 || b.GetUsed() != 4 || i.GetLent() != 1 {
 			t.Errorf("later: %v and %v", i, b)
 		}
 	})
@@ -275,7 +276,8 @@ func (w *world) capture(req *fairleadv1.CaptureTraceRequest) (records []*fairlea
 		}
 		pages++
 		records = append(records, resp.GetRecords()...)
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return records, pages
 		}
 	}

@@ -103,7 +103,8 @@ func TestFollowUpJobFindsAllResults(t *testing.T) {
 		}
 		p.check()
 		b.runOne("report", true)
-		if time.Sleep(time.Second); b.retained(rows...) != 0 {
+		time.Sleep(time.Second)
+		if b.retained(rows...) != 0 {
 			t.Error("results outlive their retention and the follow-up job")
 		}
 		p.check()

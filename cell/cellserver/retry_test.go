@@ -304,7 +304,8 @@ func TestRetryBudgetOfABacklog(t *testing.T) {
 				report := &pb.ReportRequest{Session: "w"}
 				for _, l := range w.wantGranted("w", 10) {
 					o := succeeded(l, "1")
-					if n++; n%failEvery == 0 {
+					n++
+					if n%failEvery == 0 {
 						o, last = failed(l, &pb.Failure{Error: "no"}), l.GetJobId()
 					}
 					report.Outcomes = append(report.Outcomes, o)

@@ -117,7 +117,8 @@ func (w *scan) lanes(ctx context.Context, visit func(*engine.Lane) (finished boo
 		}
 		w.order = shared.order
 		for w.spent = 0; w.spent < scanStepsPerHold && !w.full; w.spent++ {
-			if w.done = w.lane >= uint64(v.State.LaneCount()); w.done {
+			w.done = w.lane >= uint64(v.State.LaneCount())
+			if w.done {
 				return false, nil
 			}
 			if l := v.State.LaneAt(int(w.lane)); !w.isOpen(l) || visit(l) { //nolint:gosec // checked above
@@ -149,7 +150,8 @@ func (w *scan) jobs(
 		if enough != nil && enough(j) {
 			return false
 		}
-		if w.spent += f.steps(j); f.matches(j) && !take(j) {
+		w.spent += f.steps(j)
+		if f.matches(j) && !take(j) {
 			w.full, finished = true, false
 			return false
 		}

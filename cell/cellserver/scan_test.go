@@ -133,7 +133,8 @@ func TestFailureScanContinuesAfterAFullPiece(t *testing.T) {
 		groups := map[string]int64{}
 		for pieces := 1; pieces <= 2; pieces++ {
 			resp, err := w.Scans().ScanCell(w.onCall(), req)
-			if req.Resume = resp.GetProgress().GetResume(); err != nil || (req.Resume == nil) != (pieces == 2) {
+			req.Resume = resp.GetProgress().GetResume()
+			if err != nil || (req.Resume == nil) != (pieces == 2) {
 				t.Fatalf("piece %d: %v, %v", pieces, resp.GetProgress(), err)
 			}
 			for _, g := range resp.GetGroups() {

@@ -47,7 +47,8 @@ func (w *scan) storedBulks(
 ) (all []*storedBulk, err error) {
 	err = w.lanes(ctx, func(l *engine.Lane) bool {
 		l.Objects(engine.ObjectBulk, id, func(o *engine.Object) bool {
-			if w.spent += listedSteps; id == "" || o.ID == id {
+			w.spent += listedSteps
+			if id == "" || o.ID == id {
 				all = append(all, storedBulkOf(o))
 			}
 			return id == ""

@@ -81,7 +81,8 @@ func (w *world) wantFired(want ...string) {
 		fired, _ := time.Parse(time.RFC3339, j.GetLabels()[schedule.LabelFireTime])
 		got = append(got, fired.Format("2 15:04"))
 	}
-	if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+	slices.Sort(got)
+	if err != nil || !slices.Equal(got, want) {
 		w.t.Fatalf("fired at %q, want %q: %v", got, want, err)
 	}
 }
@@ -244,7 +245,8 @@ func TestPlanScheduleSurvivesAStalePolicy(t *testing.T) {
 				return true
 			})
 		})
-		if slices.Sort(fired); !slices.Equal(fired, []int{10, 20, 30, 40}) {
+		slices.Sort(fired)
+		if !slices.Equal(fired, []int{10, 20, 30, 40}) {
 			t.Errorf("fired in the minutes %v", fired)
 		}
 	})
@@ -297,7 +299,8 @@ func TestPlanScheduleFiresOnceForEveryTenant(t *testing.T) {
 					}
 					return true
 				})
-				if slices.Sort(got); !slices.Equal(got, []string{"1 09:00", "2 09:00"}) && !t.Failed() {
+				slices.Sort(got)
+				if !slices.Equal(got, []string{"1 09:00", "2 09:00"}) && !t.Failed() {
 					t.Errorf("%s in %q fired at %q", p.Tenant, p.TimeZone, got)
 				}
 			}
@@ -337,7 +340,8 @@ func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 		}
 		before := w.scheduleStatus(w.acme, "s")
 		time.Sleep(10 * time.Minute)
-		if declare("a"); !proto.Equal(before, w.scheduleStatus(w.acme, "s")) {
+		declare("a")
+		if !proto.Equal(before, w.scheduleStatus(w.acme, "s")) {
 			t.Errorf("an unchanged declaration changed %v to %v", before, w.scheduleStatus(w.acme, "s"))
 		}
 		created, updated := declare("b")
@@ -348,7 +352,8 @@ func TestDeclaredScheduleKeepsItsTimingAndPause(t *testing.T) {
 		if _, err := w.Schedules().PauseSchedule(w.acme, &pb.PauseScheduleRequest{Id: "s"}); err != nil {
 			t.Fatal(err)
 		}
-		if declare("c"); len(w.scheduleStatus(w.acme, "s").GetNextTimes()) > 0 {
+		declare("c")
+		if len(w.scheduleStatus(w.acme, "s").GetNextTimes()) > 0 {
 			t.Error("a declaration ended the pause")
 		}
 	})

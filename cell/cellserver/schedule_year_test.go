@@ -87,7 +87,8 @@ func (y *year) now() time.Time { return time.Now().Add(time.Duration(y.skew.Load
 func (y *year) watch(s *cellnode.Node) func(uint64, []byte) any {
 	return func(index uint64, data []byte) any {
 		entry, err := engine.DecodeEntry(data)
-		if s.Apply(index, data); err != nil {
+		s.Apply(index, data)
+		if err != nil {
 			panic(err)
 		}
 		y.mu.Lock()
@@ -178,7 +179,8 @@ func (y *year) step() {
 		fault = "failover"
 		w.log.next(fate{dropped: y.random.IntN(2) == 0, err: errUnclear})
 		y.leap(d)
-		if w.Follow(); w.Lead(w.log) != nil {
+		w.Follow()
+		if w.Lead(w.log) != nil {
 			y.t.Fatal("it does not lead again")
 		}
 	case 4:
@@ -256,7 +258,8 @@ func TestAYearOfSchedules(t *testing.T) {
 
 func (y *year) close() {
 	for i, log := range y.own {
-		if y.cells[i].Close(); log != nil {
+		y.cells[i].Close()
+		if log != nil {
 			log.close()
 		}
 	}

@@ -197,7 +197,8 @@ func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 		for _, s := range page.GetSchedules() {
 			ids = append(ids, s.GetId())
 		}
-		if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			break
 		}
 	}
@@ -205,7 +206,8 @@ func TestSchedulesMaxHoldsUnderAFlood(t *testing.T) {
 	for i := 0; w.trySchedule(w.acme, fmt.Sprint("t", i), cronSpec("@yearly", 0)) == nil; i++ {
 		ids = append(ids, fmt.Sprint("t", i))
 	}
-	if slices.Sort(ids); len(ids) != 5 || len(slices.Compact(slices.Clone(ids))) != 5 {
+	slices.Sort(ids)
+	if len(ids) != 5 || len(slices.Compact(slices.Clone(ids))) != 5 {
 		t.Fatalf("created %v, want 5 with different ids", ids)
 	}
 	refused(t, "one more", w.trySchedule(w.acme, "u", cronSpec("@yearly", 0)),

@@ -51,10 +51,12 @@ func TestSidelinedJobRunsLastAndIsNeverLate(t *testing.T) {
 			t.Error("the job or the status does not say that it is sidelined")
 		}
 		w.sound()
-		if order = append(order, w.runJobs(2)...); slices.Index(order, id) != 3 {
+		order = append(order, w.runJobs(2)...)
+		if slices.Index(order, id) != 3 {
 			t.Errorf("%s ran in %v", id, order)
 		}
-		if summary, _ = w.Summary(); slices.Max(summary.Classes[0].Late[:]) != 0 {
+		summary, _ = w.Summary()
+		if slices.Max(summary.Classes[0].Late[:]) != 0 {
 			t.Errorf("late: %v", summary.Classes[0].Late)
 		}
 	})

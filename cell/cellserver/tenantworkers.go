@@ -53,7 +53,8 @@ func (h Workers) pollAsTenant(ctx context.Context, p *leader.Poll) ([]leader.Lea
 	defer end(nil)
 	var gone error
 	s.replica.Update(func(v replica.View) {
-		if gone = lanesLeft(v, tenant, known); gone == nil {
+		gone = lanesLeft(v, tenant, known)
+		if gone == nil {
 			s.polls.add(p, end)
 		}
 	})

@@ -42,7 +42,8 @@ type Ring struct {
 func ParseRing(text []byte) (*Ring, error) {
 	r := &Ring{byID: map[string]cipher.AEAD{}}
 	for i, line := range strings.Split(string(text), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		secret, err := base64.StdEncoding.DecodeString(line)

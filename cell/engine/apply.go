@@ -675,7 +675,8 @@ func (s *State) CheckOutcome(f *OutcomeFact) (*Job, Result) {
 		return nil, Result{JobID: f.ID, Err: ErrJobUnknown}
 	}
 	r := Result{JobID: j.ID, State: j.State}
-	if r.Err = j.Lane.CheckLane(f.Epoch); r.Err != nil {
+	r.Err = j.Lane.CheckLane(f.Epoch)
+	if r.Err != nil {
 		return j, r
 	}
 	switch {

@@ -236,7 +236,8 @@ func (h history) withoutDetails() history {
 	all := h.attempts()
 	for i := range all {
 		a := &all[i]
-		if a.Error = shorten(a.Error, briefErrorBytes); a.Log.Text.Kind != PayloadNone {
+		a.Error = shorten(a.Error, briefErrorBytes)
+		if a.Log.Text.Kind != PayloadNone {
 			a.Log = Log{Dropped: true}
 		}
 	}
@@ -268,7 +269,8 @@ func (c *laneSums) addDetails(j *Job, n int64) {
 
 // countDetails is the part of State.count for a job that has a history.
 func (l *Lane) countDetails(j *Job, n int64) {
-	switch l.addDetails(j, n); {
+	l.addDetails(j, n)
+	switch {
 	case !j.State.Ended() || j.Pinned() || j.history().detailBytes() == 0:
 	case n > 0:
 		l.detailed.put(j.Seq, j)
@@ -330,7 +332,8 @@ func (s *State) applyLog(f *LogFact) Result {
 	}
 	all[at].Log = f.Log
 	s.touch(j)
-	if s.setAttempts(j, all); j.State.Ended() {
+	s.setAttempts(j, all)
+	if j.State.Ended() {
 		s.trimFinished(j.Lane)
 	}
 	return Result{JobID: j.ID, State: j.State}

@@ -91,7 +91,8 @@ func (r *attemptsRun) outcome(token engine.Token) {
 func (r *attemptsRun) log() {
 	at, forged := r.d.IntN(len(r.all)), r.d.IntN(5) == 0
 	f := &engine.LogFact{ID: r.id, Token: r.tokens[at], Log: logOf(fmt.Sprint("line ", r.d.Int()))}
-	if f.Log.Truncated = r.d.IntN(2) == 0; forged {
+	f.Log.Truncated = r.d.IntN(2) == 0
+	if forged {
 		f.Token.Nonce++
 	}
 	r.entry(&engine.Entry{Facts: []engine.Fact{f}})
@@ -253,7 +254,8 @@ func TestFrozenJobKeepsEveryField(t *testing.T) {
 			}
 			return true
 		})
-		if snapshots[i] = snapshotOf(t, x.s); x.s.Frozen() != i {
+		snapshots[i] = snapshotOf(t, x.s)
+		if x.s.Frozen() != i {
 			t.Errorf("%d jobs are frozen, want %d", x.s.Frozen(), i)
 		}
 	}

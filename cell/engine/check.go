@@ -342,7 +342,8 @@ func checkOrder[T any](c *checker, l *Lane, what string, o *order[T]) {
 			if p.item == nil {
 				continue
 			}
-			if count++; at < r.head {
+			count++
+			if at < r.head {
 				c.fault("number %d of the %s of %v is before the first", p.number, what, l.ID)
 			}
 		}
@@ -386,7 +387,8 @@ func (c *checker) slabs(l *Lane) (jobs int) {
 			if r.seq <= last || !r.taken && (at < b.head || l.list.at(r.seq) != nil) {
 				c.fault("shelved job %v is out of order in %v", r.id, l.ID)
 			}
-			if last = r.seq; !r.taken {
+			last = r.seq
+			if !r.taken {
 				live, bytes = live+1, bytes+int(r.content+r.key)
 			}
 		}

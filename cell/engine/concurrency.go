@@ -37,7 +37,8 @@ func (s *State) leaveKeys(j *Job) {
 	t := j.Lane.Tenant
 	for _, k := range j.Spec.Keys {
 		c := t.concurrency[k.Key]
-		if c.live[j.Lane.ID.Class.Index()]--; c.live != [2]int64{} {
+		c.live[j.Lane.ID.Class.Index()]--
+		if c.live != [2]int64{} {
 			continue
 		}
 		s.touchConcurrency(c)

@@ -134,7 +134,8 @@ func (c *Content) takePayload() (kind PayloadKind, data, media []byte) {
 	body, _ := rest.take(leasePayload)
 	for kind = PayloadJSON; kind <= PayloadData; kind++ {
 		if data, ok := body.take(byte(kind)); ok {
-			if media, _ = body.take(payloadContentType); len(body) > 0 {
+			media, _ = body.take(payloadContentType)
+			if len(body) > 0 {
 				break
 			}
 			*c = rest

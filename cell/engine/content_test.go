@@ -81,7 +81,8 @@ func TestPackedJobs(t *testing.T) {
 		}
 		x.s.AdvanceDigest(lane, 10)
 		d, whole := x.s.Digest(lane)
-		if sums = append(sums, d.Sum); !whole || d.Sum != sums[0] {
+		sums = append(sums, d.Sum)
+		if !whole || d.Sum != sums[0] {
 			t.Errorf("digests %x, whole %v", sums, whole)
 		}
 	}

@@ -236,7 +236,8 @@ func (s *State) forget(j *Job) {
 	if j.Lane.watched() {
 		r = s.keyOf(j).ended
 	}
-	if s.remove(j); r != nil {
+	s.remove(j)
+	if r != nil {
 		s.markKey(j.Lane, r)
 	}
 }

@@ -64,7 +64,8 @@ func (j *Job) thaw() *Job {
 	job, sp := new(*j), j.Spec.Whole()
 	job.Progress, job.thawed = &Progress{}, true
 	job.frozenFields(&wire{b: []byte(j.Spec.Key), reading: true}, &sp)
-	if job.Spec.Key = sp.Key; sp.NotBefore != 0 || sp.Deadline != 0 {
+	job.Spec.Key = sp.Key
+	if sp.NotBefore != 0 || sp.Deadline != 0 {
 		job.Spec = sp.Kept()
 	}
 	return job
@@ -138,7 +139,8 @@ func (j *Job) frozenFields(w *wire, sp *Spec) {
 	signed(w, &j.Ran)
 	m := j.Metering()
 	text(w, &m.history)
-	if w.resources(&m.Used); w.reading {
+	w.resources(&m.Used)
+	if w.reading {
 		j.setMetering(m)
 	}
 	j.meteringEnd(w)
@@ -151,9 +153,13 @@ func (w *wire) partOf(whole string, v *string) {
 	if !w.reading {
 		at = strings.Index(whole, *v)
 	}
-	if small(w, &at); at < 0 {
+	small(w, &at)
+	if at < 0 {
 		text(w, v)
-	} else if small(w, &n); w.reading {
-		*v = whole[at : at+n]
+	} else {
+		small(w, &n)
+		if w.reading {
+			*v = whole[at : at+n]
+		}
 	}
 }

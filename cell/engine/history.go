@@ -131,7 +131,8 @@ func (a *Attempt) fields(w *wire, previous *Attempt) {
 // historyEnd encodes the history in a job's record. It needs cell.Level6.
 func (p *Progress) historyEnd(w *wire) {
 	h := p.history()
-	if text(w, &h); w.reading && h != "" {
+	text(w, &h)
+	if w.reading && h != "" {
 		_, valid := h.decode()
 		w.valid(valid, "a job's attempts are malformed")
 		p.setHistory(h)

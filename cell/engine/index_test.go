@@ -15,7 +15,8 @@ func tides(d *rand.Rand, most int, step func(rise bool), turn func()) {
 	for _, target := range []int{most, 3, most / 3, 0} {
 		for n != target {
 			rise := n == 0 || n < target == (d.IntN(4) != 0)
-			if step(rise); rise {
+			step(rise)
+			if rise {
 				n++
 			} else {
 				n--
@@ -58,7 +59,8 @@ func TestKeyRunsAreAList(t *testing.T) {
 		}, func() {
 			var got []uint64
 			for r := q.from(0); r != nil; r = q.from(r.seq + 1) {
-				if got = append(got, r.seq); q.behind(r.seq) != int64(len(want)-len(got)) {
+				got = append(got, r.seq)
+				if q.behind(r.seq) != int64(len(want)-len(got)) {
 					t.Fatalf("seed %d: %d are behind the %dth of %d",
 						seed, q.behind(r.seq), len(got), len(want))
 				}
@@ -86,7 +88,8 @@ func TestTimersFireInOrder(t *testing.T) {
 	var seq uint64
 	spec := (&Spec{}).Kept()
 	tides(d, 5*pageLen, func(rise bool) {
-		if seq++; !rise {
+		seq++
+		if !rise {
 			h.remove(takeAny(d, &jobs))
 			return
 		}

@@ -131,7 +131,8 @@ func (n *Inspection) follow(j *Job, by int64, inState bool) {
 	sums := &n.total
 	switch {
 	case j.Lane == n.lane && !n.keys:
-		if sums = &n.sums; j.Seq > n.walk.seq {
+		sums = &n.sums
+		if j.Seq > n.walk.seq {
 			return // not visited yet
 		}
 	case j.Lane.inspected != n.number:
@@ -189,7 +190,8 @@ func (c *laneSums) plus(more laneSums) {
 
 // sums compares a lane's counters with the sums over its jobs.
 func (c *checker) sums(l *Lane, want laneSums) {
-	if want.liveBytes += l.objects.size(); l.laneSums != want {
+	want.liveBytes += l.objects.size()
+	if l.laneSums != want {
 		c.fault("lane %v counts %+v, its jobs come to %+v", l.ID, l.laneSums, want)
 	}
 }

@@ -62,7 +62,8 @@ func (s *State) addKey(l *Lane, h keyHash, ref keyRef) {
 // dropKey undoes addKey.
 func (s *State) dropKey(l *Lane, h keyHash, ref keyRef) {
 	l.keys.index.Remove(tagOf(s.seed, h), ref)
-	if s.countKey(l, -1); l.keys.len() == 0 {
+	s.countKey(l, -1)
+	if l.keys.len() == 0 {
 		l.keys = nil
 	}
 }
@@ -182,7 +183,8 @@ func (s *State) startWindow(j *Job) {
 		return
 	}
 	r, window := keyTarget{live: j}.record(), s.limits.KeyWindow
-	if r.brief = j.Spec.KeyWindow != 0; r.brief {
+	r.brief = j.Spec.KeyWindow != 0
+	if r.brief {
 		window = min(window, j.Spec.KeyWindow)
 	}
 	r.seq, r.expires = j.finishSeq, after(j.Finished, window)

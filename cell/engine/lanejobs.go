@@ -56,7 +56,8 @@ func (l *Lane) shelvedAfter(seq uint64, last slabPos) slabPos {
 	}
 	p := slabPos{last.slab, last.at + 1}
 	if p.slab == nil || p.slab.lane != l || last.record().seq != seq {
-		if p.slab = l.slabStore.before(seq + 1); p.slab != nil {
+		p.slab = l.slabStore.before(seq + 1)
+		if p.slab != nil {
 			p.at = p.slab.from(seq + 1)
 		}
 	}

@@ -51,7 +51,8 @@ func (b *naiveBatch) count(is func(engine.JobState) bool) (n int64) {
 func endedBadly(s engine.JobState) bool { return s.Ended() && s != engine.Succeeded }
 
 func (m *naiveLinks) end(j *naiveJob, state engine.JobState) {
-	if j.state = state; j.links.Callback.URL != "" {
+	j.state = state
+	if j.links.Callback.URL != "" {
 		m.posts[j.id.String()]++
 	}
 }
@@ -241,7 +242,8 @@ func (r *linkRun) links() (k engine.Links, accepted bool) {
 		name := r.batchName()
 		b := r.model.batches[name]
 		k.After, accepted = []engine.Dependency{{Batch: name}}, accepted && b != nil && b.closed
-		if k.Follows = r.random.IntN(2) == 0; k.Follows {
+		k.Follows = r.random.IntN(2) == 0
+		if k.Follows {
 			k.When = engine.When(r.random.IntN(3))
 			return k, accepted && !b.followed[k.When]
 		}

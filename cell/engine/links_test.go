@@ -87,7 +87,8 @@ func TestBlockedJobKeepsItsTimes(t *testing.T) {
 	x.must(early)
 	want := func(id cell.JobID, state engine.JobState) {
 		t.Helper()
-		if x.entry(&engine.Entry{}); x.s.Job(id).State != state {
+		x.entry(&engine.Entry{})
+		if x.s.Job(id).State != state {
 			t.Errorf("%v is %v, want %v", id, x.s.Job(id).State, state)
 		}
 	}
@@ -177,7 +178,8 @@ func TestPostLife(t *testing.T) {
 		t.Fatal("it is due during its back-off")
 	}
 	x.now += second
-	if x.entry(&engine.Entry{}); !x.s.Posting() {
+	x.entry(&engine.Entry{})
+	if !x.s.Posting() {
 		t.Fatal("it is not due after its back-off")
 	}
 	states := []engine.JobState{

@@ -45,7 +45,8 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	before := heapBytes()
 	c.submitPlain(0, jobs)
 	each := (heapBytes() - before) / jobs
-	if t.Logf("a waiting job takes %d bytes", each); each > 480 {
+	t.Logf("a waiting job takes %d bytes", each)
+	if each > 480 {
 		t.Error("it may take 480")
 	}
 	for i := range uint64(jobs) {
@@ -58,7 +59,8 @@ func TestMemoryIsGivenBack(t *testing.T) {
 		c.apply()
 	}
 	each = (heapBytes() - before) / (jobs / spared)
-	if t.Logf("a job that is left keeps %d bytes", each); each > 1500 {
+	t.Logf("a job that is left keeps %d bytes", each)
+	if each > 1500 {
 		t.Error("it may keep 1,500")
 	}
 	if err := c.s.Check(); err != nil || c.s.Keys() != jobs/spared {
@@ -111,7 +113,8 @@ func TestRestoreRefusesAKeyOfTwoJobs(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		a, b := newCrowd(t, 0), newCrowd(t, 0)
 		first, second := a.submission(4), a.submission(8)
-		if a.apply(first, second); ended {
+		a.apply(first, second)
+		if ended {
 			a.apply(&engine.CancelFact{ID: first.ID, Tenant: first.Tenant})
 		}
 		other := *second

@@ -421,7 +421,8 @@ func (r *modelRun) precheck(e *engine.Entry) {
 	switch f := e.Facts[0].(type) {
 	case *engine.SubmitFact:
 		var done bool
-		if early, done = r.a.Precheck(f, engine.Extra{}); !done {
+		early, done = r.a.Precheck(f, engine.Extra{})
+		if !done {
 			early = engine.Result{JobID: f.ID}
 		}
 	case *engine.OutcomeFact:

@@ -133,7 +133,8 @@ func (m *model) carrying(k modelConcurrency) (live, held int64) {
 			if j.Lane.Tenant != k.tenant || own.Key != k.key || j.State.Ended() {
 				continue
 			}
-			if live++; j.State == engine.Leased {
+			live++
+			if j.State == engine.Leased {
 				held++
 			}
 		}
@@ -441,7 +442,8 @@ func (m *model) outcome(f *engine.OutcomeFact) engine.Result {
 			sum = *j.Used
 		}
 		for i, v := range f.Used {
-			if v = max(v, 0); sum[i] > math.MaxInt64-v {
+			v = max(v, 0)
+			if sum[i] > math.MaxInt64-v {
 				sum[i] = math.MaxInt64
 			} else {
 				sum[i] += v
@@ -472,14 +474,16 @@ func (m *model) outcome(f *engine.OutcomeFact) engine.Result {
 		j.Failed++
 		final = engine.Failed
 	case engine.OutcomeFailure:
-		if j.Failed++; j.Failed >= j.Spec.Retry.AttemptsMax {
+		j.Failed++
+		if j.Failed >= j.Spec.Retry.AttemptsMax {
 			final = engine.Failed
 		}
 	case engine.OutcomeLoss:
 		j.Lost++
 	case engine.OutcomeCrash:
 		j.Lost++
-		if j.Crashes++; j.Crashes >= m.limits.CrashesMax {
+		j.Crashes++
+		if j.Crashes >= m.limits.CrashesMax {
 			final = engine.Quarantined
 		}
 	case engine.OutcomePreempt:
@@ -511,11 +515,13 @@ func (m *model) retry(f *engine.RetryFact) engine.Result {
 	}
 	k := m.key(j.Lane, j.Spec.Key)
 	if j.Spec.Key != "" && k == nil {
-		if r.Err = m.keyRoom(); r.Err != nil {
+		r.Err = m.keyRoom()
+		if r.Err != nil {
 			return r
 		}
 	}
-	if r.Err = m.room(j.Lane, modelBytes(&j.Spec)); r.Err != nil {
+	r.Err = m.room(j.Lane, modelBytes(&j.Spec))
+	if r.Err != nil {
 		return r
 	}
 	switch {
@@ -559,7 +565,8 @@ func (m *model) end(j *modelJob, to engine.JobState) {
 	for _, k := range m.keys {
 		if k.job == j.ID && k.lane == j.Lane && k.key == j.Spec.Key {
 			window := m.limits.KeyWindow
-			if k.brief = j.Spec.KeyWindow != 0; k.brief {
+			k.brief = j.Spec.KeyWindow != 0
+			if k.brief {
 				m.seen["brief key"]++
 				window = min(window, j.Spec.KeyWindow)
 			}
@@ -588,7 +595,8 @@ func (m *model) largest() (largest cell.Lane, total int64) {
 		for _, c := range cell.Classes() {
 			lane := cell.Lane{Tenant: tenant, Class: c}
 			_, bytes := m.kept(lane)
-			if total += bytes; bytes > most {
+			total += bytes
+			if bytes > most {
 				largest, most = lane, bytes
 			}
 		}

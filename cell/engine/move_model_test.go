@@ -390,7 +390,8 @@ func (r *moveRun) grant(c, class int, d *dice) {
 	if res.Err != nil {
 		r.t.Fatal(res.Err)
 	}
-	if j = r.cells[c].a.Job(j.ID); j.Lease.Token.Epoch != epoch {
+	j = r.cells[c].a.Job(j.ID)
+	if j.Lease.Token.Epoch != epoch {
 		r.t.Fatalf("granted at epoch %d, not %d", j.Lease.Token.Epoch, epoch)
 	}
 	r.byID[j.ID].token = j.Lease.Token
@@ -780,7 +781,8 @@ func (r *moveRun) compare(class int) {
 		for !r.cells[c].a.AdvanceDigest(laneOf(class), 7) {
 		}
 		var whole bool
-		if digests[c], whole = r.cells[c].a.Digest(laneOf(class)); !whole || digests[c].Done != 1000 {
+		digests[c], whole = r.cells[c].a.Digest(laneOf(class))
+		if !whole || digests[c].Done != 1000 {
 			r.t.Fatal("not whole")
 		}
 		for i := range 8 { // of 256: which ones differs from time to time

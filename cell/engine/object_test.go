@@ -33,7 +33,8 @@ func (r *moveRun) object(d *dice) {
 	}
 	f.ID = fmt.Sprint(f.Kind, d.n(5))
 	was := r.objects[class][f.ID].version
-	if f.Was = was; d.one(6) {
+	f.Was = was
+	if d.one(6) {
 		f.Was++
 	}
 	res := r.do(c, f)
@@ -92,7 +93,8 @@ func (r *moveRun) checkObjects() {
 			return true
 		})
 		slices.Sort(got)
-		if slices.Sort(want[c]); !slices.Equal(got, want[c]) {
+		slices.Sort(want[c])
+		if !slices.Equal(got, want[c]) {
 			r.t.Fatalf("due in cell %d: %v, by the ledger %v", c, got, want[c])
 		}
 	}

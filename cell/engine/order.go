@@ -78,7 +78,8 @@ func (o *order[T]) put(number uint64, item *T) {
 		r.places[at] = p
 	}
 	r.head = min(r.head, at)
-	if r.count++; len(r.places) > runMax {
+	r.count++
+	if len(r.places) > runMax {
 		o.split(i)
 	}
 }
@@ -145,7 +146,8 @@ func (o *order[T]) take(number uint64) {
 	o.count--
 	r := o.runs[i]
 	r.places[at].item = nil
-	if r.count--; r.count == 0 {
+	r.count--
+	if r.count == 0 {
 		o.runs = slices.Delete(o.runs, i, i+1)
 		return
 	}
@@ -224,7 +226,8 @@ func (o *order[T]) behind(number uint64) int64 {
 	n := 0
 	for i := o.find(number + 1); i < len(o.runs); i++ {
 		r := o.runs[i]
-		if n += r.count; r.places[0].number > number {
+		n += r.count
+		if r.places[0].number > number {
 			continue
 		}
 		for _, p := range r.places[:r.find(number+1)] {

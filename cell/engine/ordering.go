@@ -78,7 +78,8 @@ func (o *Ordering) orderingFields(w *wire) {
 	w.bool(&o.Behind)
 	unsigned(w, &o.Place)
 	replaced := o.ReplacedBy != cell.JobID{}
-	if w.bool(&replaced); replaced {
+	w.bool(&replaced)
+	if replaced {
 		w.fixed(o.ReplacedBy[:])
 	}
 	if burst := o.Burst != nil; w.more(o.Spared || burst) {
@@ -208,7 +209,8 @@ func (j *Job) shareShape() {
 	}
 	q, other := j.Lane.sequence(k.Sequence), j
 	for range shapesCompared {
-		if other = q.before(other.place()); other == nil {
+		other = q.before(other.place())
+		if other == nil {
 			return
 		}
 		if j.Spec.equals(other.Spec.shape, k.Ordering) {

@@ -73,7 +73,8 @@ func (r *orderRun) submit() {
 		facts, want = append(facts, f), append(want, r.accept(f, now))
 	}
 	for i, got := range r.step(facts...).Results {
-		if got.State = 0; got != want[i] {
+		got.State = 0
+		if got != want[i] {
 			r.t.Fatalf("the result is %+v, in the model %+v", got, want[i])
 		}
 	}
@@ -115,12 +116,14 @@ func (r *orderRun) advance(j *orderedJob) {
 		j.state, j.started = engine.Leased, true
 	case job.State == engine.Leased:
 		f := &engine.OutcomeFact{ID: j.id, Token: job.Lease.Token, Kind: engine.OutcomeSuccess}
-		switch j.state = engine.Succeeded; r.random.IntN(4) {
+		j.state = engine.Succeeded
+		switch r.random.IntN(4) {
 		case 0:
 			f.Kind, j.state = engine.OutcomeLoss, engine.Delayed
 		case 1:
 			f.Kind, f.WakeAt, j.state = engine.OutcomeFailure, r.now+30*second, engine.Delayed
-			if j.failures++; j.failures == 3 {
+			j.failures++
+			if j.failures == 3 {
 				j.state = engine.Failed
 			}
 		}
@@ -208,7 +211,8 @@ func TestImportKeepsThePlacesOfRetriedJobs(t *testing.T) {
 	r.move()
 	r.step(c)
 	for _, f := range []*engine.SubmitFact{b, a, c} {
-		if r.drain(); r.s.Count(engine.Ready) != 1 || r.s.Job(f.ID).State != engine.Ready {
+		r.drain()
+		if r.s.Count(engine.Ready) != 1 || r.s.Job(f.ID).State != engine.Ready {
 			t.Fatalf("%v is %v, with %d ready", f.ID, r.s.Job(f.ID).State, r.s.Count(engine.Ready))
 		}
 		r.run(f.ID)
@@ -223,7 +227,8 @@ func TestRepeatedSubmissionReplacesNothing(t *testing.T) {
 	x.must(old)
 	x.must(newer)
 	x.now += cell.Instant(engine.ReplacedRetention)
-	if x.entry(&engine.Entry{}); x.s.Job(old.ID) != nil {
+	x.entry(&engine.Entry{})
+	if x.s.Job(old.ID) != nil {
 		t.Error("the replaced job outlived its retention")
 	}
 	if r := x.do(repeat); !r.Duplicate || r.JobID != old.ID || x.s.Job(newer.ID).State != engine.Ready {

@@ -70,41 +70,48 @@ func (rs *restorer) record(kind byte, r *wire) {
 	case recordHeader:
 		rs.headed = true
 		var h headerRecord
-		if h.fields(r); r.err == nil {
+		h.fields(r)
+		if r.err == nil {
 			rs.header(&h)
 		}
 	case recordBudgets:
 		rs.budgets(r)
 	case recordLane:
 		var l laneRecord
-		if l.fields(r); r.err == nil {
+		l.fields(r)
+		if r.err == nil {
 			rs.lane(&l)
 		}
 	case recordMove:
 		var m moveRecord
-		if m.fields(r); r.err == nil {
+		m.fields(r)
+		if r.err == nil {
 			rs.move(m.lane, &m.laneMove)
 		}
 	case recordTenant:
 		var t tenantRecord
-		if t.fields(r); r.err == nil {
+		t.fields(r)
+		if r.err == nil {
 			rs.tenant(&t)
 		}
 	case recordOrganization:
 		o := &Organization{}
-		if o.fields(r); r.err == nil {
+		o.fields(r)
+		if r.err == nil {
 			rs.organization(o)
 		}
 	case recordConcurrency:
 		var c concurrency
-		if c.fields(r); r.err == nil {
+		c.fields(r)
+		if r.err == nil {
 			rs.concurrency(&c)
 		}
 	case recordJob, recordPackedJob:
 		rs.noted = append(rs.noted, notedJob{r.b, rs.records, kind})
 	case recordKey:
 		var k laneKey
-		if k.fields(r); r.err == nil {
+		k.fields(r)
+		if r.err == nil {
 			rs.key(&k)
 		}
 	case recordObject:

@@ -95,7 +95,8 @@ func (rs *restorer) buildLanes(jobs []readJob, slabs []readSlab) {
 				j.ID, j.State, j.finishSeq, j.Attempt)
 			return
 		}
-		if s.admit(j, false); j.State.Ended() {
+		s.admit(j, false)
+		if j.State.Ended() {
 			ended = append(ended, readJob{job: j, seq: j.finishSeq})
 		}
 	}

@@ -65,12 +65,14 @@ func (rs *restorer) scan(block []byte) (rest []byte, end *wire, err error) {
 		if len(rest) < size {
 			break
 		}
-		if r.b, r.err = rest[recordHeadBytes:size], nil; kind == recordEnd {
+		r.b, r.err = rest[recordHeadBytes:size], nil
+		if kind == recordEnd {
 			end = r
 			break
 		}
 		rest = rest[size:]
-		if rs.records++; rs.fault == nil {
+		rs.records++
+		if rs.fault == nil {
 			rs.record(kind, r)
 			rs.unreadable(rs.records, kind, r.err)
 		}
@@ -174,7 +176,8 @@ func (d *jobDecoder) decode(s *State, noted []notedJob) {
 	var j Job
 	for _, n := range noted {
 		j, r.b = Job{packed: n.kind == recordPackedJob, Progress: progress}, n.body
-		if j.fields(r); r.err != nil {
+		j.fields(r)
+		if r.err != nil {
 			d.err, d.failed = r.err, n
 			return
 		}
@@ -206,7 +209,8 @@ func (s *State) ownRecord(j Job) readJob {
 
 func (d *jobDecoder) endRun(s *State) {
 	run, bytes := d.run, d.runBytes
-	if d.run, d.runBytes = run[:0], 0; len(run) < slabJobsMin {
+	d.run, d.runBytes = run[:0], 0
+	if len(run) < slabJobsMin {
 		for i := range run {
 			d.keep(s, &run[i])
 		}

@@ -48,10 +48,12 @@ func (x *site) pass(d time.Duration) {
 func TestFailedRetention(t *testing.T) {
 	x := tieredSite(t, func(*engine.Limits) {})
 	success, failure := x.finish(nil, engine.OutcomeSuccess), x.finish(nil, engine.OutcomeFatal)
-	if x.pass(5*time.Hour - time.Second); x.s.Job(success) != nil || x.s.Job(failure) == nil {
+	x.pass(5*time.Hour - time.Second)
+	if x.s.Job(success) != nil || x.s.Job(failure) == nil {
 		t.Error("only the failed job is to outlive its ordinary retention")
 	}
-	if x.pass(time.Second); x.s.Job(failure) != nil {
+	x.pass(time.Second)
+	if x.s.Job(failure) != nil {
 		t.Error("the failed job outlives its retention")
 	}
 }
@@ -97,7 +99,8 @@ func TestOpenBatchPinsAreBounded(t *testing.T) {
 	if pinned := x.s.Lane(siteLane).PinnedBytes(); pinned > backlog/2 || pinned < backlog/3 {
 		t.Errorf("%d bytes are pinned in a backlog of %d", pinned, backlog)
 	}
-	if x.pass(3 * time.Hour); x.s.Lane(siteLane).Left() != 0 {
+	x.pass(3 * time.Hour)
+	if x.s.Lane(siteLane).Left() != 0 {
 		t.Errorf("%d records outlive the batch", x.s.Lane(siteLane).Left())
 	}
 }

@@ -50,7 +50,8 @@ func (o RetryOverrides) Apply(sp *Spec) {
 		return
 	}
 	sp.NotBefore = 0
-	if sp.Keys = slices.DeleteFunc(slices.Clone(sp.Keys), IsOverlapKey); len(sp.Keys) == 0 {
+	sp.Keys = slices.DeleteFunc(slices.Clone(sp.Keys), IsOverlapKey)
+	if len(sp.Keys) == 0 {
 		sp.Keys = nil
 	}
 }
@@ -97,7 +98,8 @@ func (s *State) restoreConditions(j *Job, o RetryOverrides) {
 	}
 	// A dependency that released the job once may have been retried too.
 	k := *j.Spec.Links
-	if k.Pending = 1<<len(k.After) - 1; o.Now {
+	k.Pending = 1<<len(k.After) - 1
+	if o.Now {
 		k.Pending = 0
 	}
 	j.Spec.edit().Links = &k
@@ -110,14 +112,16 @@ func (s *State) PrecheckRetry(f *RetryFact, x Extra) Result {
 		return Result{JobID: f.ID, Err: ErrJobUnknown}
 	}
 	r := Result{JobID: j.ID, State: j.State}
-	if r.Err = j.Lane.CheckLane(f.Epoch); r.Err != nil {
+	r.Err = j.Lane.CheckLane(f.Epoch)
+	if r.Err != nil {
 		return r
 	}
 	if _, ok := next(j.State, eventRetry, false); !ok {
 		r.Err = &StateError{JobID: j.ID, State: j.State, Asked: eventRetry.String()}
 		return r
 	}
-	if r.Err = cmp.Or(j.checkRejoin(), j.checkUniqueRetry()); r.Err != nil {
+	r.Err = cmp.Or(j.checkRejoin(), j.checkUniqueRetry())
+	if r.Err != nil {
 		return r
 	}
 	if j.Dropped {
@@ -126,7 +130,8 @@ func (s *State) PrecheckRetry(f *RetryFact, x Extra) Result {
 		return r
 	}
 	if j.Spec.Key != "" && !s.key(j.Lane, hashKey(j.Spec.Key)).stands() {
-		if r.Err = s.checkKeys(x); r.Err != nil {
+		r.Err = s.checkKeys(x)
+		if r.Err != nil {
 			return r
 		}
 	}

@@ -29,7 +29,8 @@ func (s *State) applyRunNow(f *RunNowFact) Result {
 	if j == nil {
 		return r
 	}
-	if r.Duplicate = !j.Sleeping(s.time); r.Duplicate {
+	r.Duplicate = !j.Sleeping(s.time)
+	if r.Duplicate {
 		return r
 	}
 	now := max(s.time, 1)

@@ -48,7 +48,8 @@ func (l *Lane) shelvedBefore(p slabPos) slabPos {
 				return p
 			}
 		}
-		if p.slab = l.slabStore.before(p.slab.firstSeq()); p.slab != nil {
+		p.slab = l.slabStore.before(p.slab.firstSeq())
+		if p.slab != nil {
 			p.at = len(p.slab.jobs)
 		}
 	}
@@ -77,7 +78,8 @@ func (c *cursor[T]) previous() *T {
 				return item
 			}
 		}
-		if c.runs = c.runs[:len(c.runs)-1]; len(c.runs) > 0 {
+		c.runs = c.runs[:len(c.runs)-1]
+		if len(c.runs) > 0 {
 			c.at = len(c.runs[len(c.runs)-1].places)
 		}
 	}

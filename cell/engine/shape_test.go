@@ -53,7 +53,8 @@ func TestShapesAreSharedAndEditedAlone(t *testing.T) {
 	if a.shape != b.shape {
 		t.Error("equal settings are not shared")
 	}
-	if a.edit().Priority = 5; b.Priority != 0 || all.keep(&Spec{Operation: "op"}).Priority != 0 {
+	a.edit().Priority = 5
+	if b.Priority != 0 || all.keep(&Spec{Operation: "op"}).Priority != 0 {
 		t.Error("an edit reached another job")
 	}
 }

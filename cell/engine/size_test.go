@@ -28,7 +28,8 @@ func TestIdleTenantsAreSmall(t *testing.T) {
 		c.apply(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: id, Weight: 1000, Epoch: 1}})
 	}
 	each := (heapBytes() - before) / tenants
-	if t.Logf("an idle tenant takes %d bytes", each); each > 1100 || c.s.TenantCount() < tenants {
+	t.Logf("an idle tenant takes %d bytes", each)
+	if each > 1100 || c.s.TenantCount() < tenants {
 		t.Error("it may take 1,100")
 	}
 }

@@ -224,7 +224,8 @@ func (s *State) unshelve(j *Job) {
 
 	l.shelved--
 	b.liveBytes -= j.ownBytes()
-	if b.live--; b.live == 0 {
+	b.live--
+	if b.live == 0 {
 		l.slabStore.take(b.firstSeq())
 		s.slabs.Remove(b.first)
 		return

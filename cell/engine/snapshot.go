@@ -429,7 +429,8 @@ func (n *Snapshot) stepGone(w *wire) bool {
 		n.put(w, recordChange, &c)
 	case n.gone < len(n.trackers):
 		number, t := n.trackers[n.gone].changes.next(n.change)
-		if n.change = number; t == nil {
+		n.change = number
+		if t == nil {
 			n.gone++
 			break
 		}

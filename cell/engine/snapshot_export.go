@@ -143,11 +143,13 @@ func (e *laneExport) exportObjects() error {
 // in State.walk.
 func (e *laneExport) put(p *portable, name [16]byte, position uint64) error {
 	b := &e.buckets[bucketOf(name)]
-	if *b = b.plus(p.sum(&e.scratch)); position <= e.chunk.End.Seeded {
+	*b = b.plus(p.sum(&e.scratch))
+	if position <= e.chunk.End.Seeded {
 		return nil
 	}
 	e.out.putPortable(p)
-	if e.chunk.End.Seeded = position; len(e.out.b) < e.bytesMax {
+	e.chunk.End.Seeded = position
+	if len(e.out.b) < e.bytesMax {
 		return nil
 	}
 	return e.flush()

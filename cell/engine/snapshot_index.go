@@ -74,7 +74,8 @@ func IndexSnapshot(from io.ReaderAt) (*SnapshotIndex, error) {
 			return x, rs.end(&in.wire)
 		}
 		rs.crc = crc32.Update(rs.crc, table, raw)
-		if rs.records++; rs.fault == nil {
+		rs.records++
+		if rs.fault == nil {
 			if !rs.headed || !x.add(kind, in, offset) {
 				rs.record(kind, &in.wire)
 			}
@@ -98,20 +99,23 @@ func (x *SnapshotIndex) add(kind byte, in *recordReader, offset int64) bool {
 		}
 	case recordKey:
 		var k laneKey
-		if k.fields(&in.wire); in.err == nil {
+		k.fields(&in.wire)
+		if in.err == nil {
 			l := x.own(k.lane)
 			l.keys = append(l.keys, recordAt{k.seq, offset})
 			l.keysByHash = append(l.keysByHash, keyIn{k.hash, k.seq})
 		}
 	case recordObject:
 		var o Object
-		if o.fields(&in.wire); in.err == nil {
+		o.fields(&in.wire)
+		if in.err == nil {
 			l := x.own(o.Lane)
 			l.objects = append(l.objects, recordAt{o.seq, offset})
 		}
 	case recordConcurrency:
 		var c concurrency
-		if c.fields(&in.wire); in.err == nil {
+		c.fields(&in.wire)
+		if in.err == nil {
 			x.bounds[boundName(c.tenant, c.key)] = c.bound
 		}
 	case recordChange: // only a migration's source needs it
@@ -206,7 +210,8 @@ func (r *recordReader) slice(offset int64, n int) ([]byte, error) {
 		size := max(n, r.readBytes)
 		r.block, r.blockAt = slices.Grow(r.block[:0], size)[:size], offset
 		got, err := r.from.ReadAt(r.block, offset)
-		if r.block = r.block[:got]; got < n {
+		r.block = r.block[:got]
+		if got < n {
 			return nil, fmt.Errorf("%w: %w", err, ErrSnapshot)
 		}
 	}

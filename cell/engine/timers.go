@@ -37,7 +37,8 @@ func (s *State) disarm(j *Job) {
 		s.indexLinks(j, -1)
 	}
 	if l, first := j.Lane, j.timer == 1; j.timer != 0 {
-		if l.timers.remove(j); first {
+		l.timers.remove(j)
+		if first {
 			s.retime(l)
 		}
 	}
@@ -56,7 +57,8 @@ func (s *State) arm(j *Job) {
 	if l.timers == nil {
 		l.timers = &timerHeap{}
 	}
-	if l.timers.add(due, j); j.timer == 1 {
+	l.timers.add(due, j)
+	if j.timer == 1 {
 		s.retime(l)
 	}
 }

@@ -22,7 +22,8 @@ func TestLanesTakeTurnsAtTimers(t *testing.T) {
 		for i := range many + 2 {
 			x.number(i)
 			f := x.submission()
-			if f.Spec.NotBefore = start + second; i >= many {
+			f.Spec.NotBefore = start + second
+			if i >= many {
 				f.Tenant, f.Spec.NotBefore = "globex", start+2*second
 			}
 			x.must(f)

@@ -35,7 +35,8 @@ type changeEntry struct {
 func (s *State) changeEntryOf(r walked) *changeEntry {
 	switch j, k, o := r.job, r.key.record(), r.object; {
 	case j != nil:
-		if s.unshelve(j); j.changeEntry == nil {
+		s.unshelve(j)
+		if j.changeEntry == nil {
 			j.changeEntry = &changeEntry{walked: r, lane: j.Lane, id: j.ID}
 		}
 		return j.changeEntry
@@ -143,7 +144,8 @@ func (s *State) renumber(t *changeEntry) {
 	if !t.gone() {
 		return
 	}
-	if k.gone++; k.gone > s.goneMax {
+	k.gone++
+	if k.gone > s.goneMax {
 		s.trimDeletions(k)
 	}
 }

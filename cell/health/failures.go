@@ -187,7 +187,8 @@ func (f *Failures) Succeed(now cell.Instant, tenant cell.TenantID, name string) 
 	records := f.tenants[tenant]
 	if i := indexOf(records, name); i >= 0 {
 		records[i].at(now).succeeded++
-		if records[i].streak++; records[i].streak >= streakCertain {
+		records[i].streak++
+		if records[i].streak >= streakCertain {
 			f.keep(tenant, slices.Delete(records, i, i+1))
 		}
 	}

@@ -55,7 +55,8 @@ func TestRecoveryNeedsSuccessesAndCalm(t *testing.T) {
 			t.Fatalf("after %d successes: %+v, then %+v", i, soon, later)
 		}
 	}
-	if f.Succeed(start, "acme", "op"); len(f.Of(start, "acme", finished)) > 0 {
+	f.Succeed(start, "acme", "op")
+	if len(f.Of(start, "acme", finished)) > 0 {
 		t.Error("a long streak did not end the failures")
 	}
 }
@@ -79,7 +80,8 @@ func TestOneTenantCannotCrowdOutAnother(t *testing.T) {
 	if n, known := f.Succeeded(later, "new"); n != 1 || !known {
 		t.Error("expired totals were not replaced")
 	}
-	if f.Fail(start.Add(48*time.Hour), Failure{Tenant: "acme", Name: "new"}); len(f.tenants) != 1 {
+	f.Fail(start.Add(48*time.Hour), Failure{Tenant: "acme", Name: "new"})
+	if len(f.tenants) != 1 {
 		t.Errorf("after two days without a survey, %d tenants have records", len(f.tenants))
 	}
 }
@@ -112,7 +114,8 @@ func TestSeriesEqualsALog(t *testing.T) {
 			var want Activity
 			for _, e := range log {
 				if e.at < p.Start.Add(step) {
-					if want.Backlog = e.backlog; e.at >= p.Start {
+					want.Backlog = e.backlog
+					if e.at >= p.Start {
 						want.Succeeded++
 					}
 				}

@@ -18,11 +18,13 @@ func (l *Leader) sealBatchEnd(c *Call, x *Link) sealResult {
 	if r.Err == nil {
 		lane := l.state.Lane(f.Lane)
 		b, _ := lane.Batch(f.ID)
-		if record = x.Bulk(lane, &b, d.entry.Time); record != nil {
+		record = x.Bulk(lane, &b, d.entry.Time)
+		if record != nil {
 			r.Err = l.state.PrecheckObject(record)
 		}
 	}
-	if x.Result = r; r.Err != nil {
+	x.Result = r
+	if r.Err != nil {
 		d.bytes += refusalBytes
 		return l.finishIdle(c)
 	}

@@ -89,7 +89,8 @@ func (d *departedUnits) countDivision() bool {
 	if d.units == nil {
 		return false
 	}
-	if d.calls--; d.calls == 0 {
+	d.calls--
+	if d.calls == 0 {
 		d.units = nil
 	}
 	return d.units == nil

@@ -25,11 +25,13 @@ func TestRestartedSourceCountsUnitsOfMovedJobs(t *testing.T) {
 	w.backlog(2, "b", time.Hour)
 	w.runFor(time.Second)
 	w.share(1, "2") // the division from before the move
-	if w.runFor(time.Second); len(w.starts) != 2 {
+	w.runFor(time.Second)
+	if len(w.starts) != 2 {
 		t.Fatalf("%d jobs run under a limit of 2", len(w.starts))
 	}
 	w.share(2, "4")
-	if w.runFor(time.Second); len(w.starts) != 4 {
+	w.runFor(time.Second)
+	if len(w.starts) != 4 {
 		t.Errorf("%d jobs run after a new division, want 4", len(w.starts))
 	}
 }

@@ -70,11 +70,13 @@ func TestBudgetHoldsThroughLeaders(t *testing.T) {
 		for range 20 {
 			w.runFor(time.Duration(w.rng.Int64N(int64(500 * time.Millisecond))))
 			hash := w.state.Hash()
-			if w.restart(); w.state.Hash() != hash {
+			w.restart()
+			if w.state.Hash() != hash {
 				t.Fatalf("seed %d: the snapshot has another state", seed)
 			}
 		}
-		if w.runFor(2 * time.Minute); w.state.Count(engine.Succeeded) != 500 {
+		w.runFor(2 * time.Minute)
+		if w.state.Count(engine.Succeeded) != 500 {
 			t.Errorf("seed %d: %d of 500 jobs have run", seed, w.state.Count(engine.Succeeded))
 		}
 	}
@@ -87,7 +89,8 @@ func TestLateSharesAreIgnored(t *testing.T) {
 	w.share(3, "2")
 	w.restart()
 	late := w.share(2, "9")
-	if w.runFor(time.Second); late.Version.Changes != 3 || late.Uses[0].Used != 2 || len(w.starts) != 2 {
+	w.runFor(time.Second)
+	if late.Version.Changes != 3 || late.Uses[0].Used != 2 || len(w.starts) != 2 {
 		t.Errorf("%+v, and %d jobs run", late, len(w.starts))
 	}
 	x, _ := w.lead.Explain(w.now, "a", plans[8].id)
@@ -103,7 +106,8 @@ func TestDoorRefusesWhatABudgetCannotGive(t *testing.T) {
 		j := job{plan: plan{tenant: "a", class: cell.ClassBatch}}
 		j.spec.Budgets = named
 		p := w.submit(j)[0]
-		if w.runFor(time.Millisecond); errors.As(p.result.Err, new(*cell.FieldError)) != refused {
+		w.runFor(time.Millisecond)
+		if errors.As(p.result.Err, new(*cell.FieldError)) != refused {
 			t.Errorf("%v: %v", named, p.result.Err)
 		}
 	}

@@ -322,7 +322,8 @@ func (l *Leader) checkSubmission(
 		r.Err = l.checkAllowance(s, b, f)
 		done = r.Err != nil
 	}
-	if done = l.share(b, more, &r, done); !done {
+	done = l.share(b, more, &r, done)
+	if !done {
 		r.Err = l.screen(s, b, f)
 		done = r.Err != nil
 	}

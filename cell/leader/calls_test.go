@@ -99,7 +99,8 @@ func TestLargeJobsGiveWay(t *testing.T) {
 		one := &Call{Submit: c.submission(quiet, 1, nil, false)}
 		c.lead.Enqueue(one)
 		ended := c.entry()
-		if done = slices.Contains(ended, batch); !slices.Contains(ended, one) {
+		done = slices.Contains(ended, batch)
+		if !slices.Contains(ended, one) {
 			t.Fatalf("entry %d has no room for a small job", entries)
 		}
 	}

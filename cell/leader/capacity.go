@@ -163,7 +163,8 @@ func (l *Leader) checkShare(b *laneState, more growth) error {
 	parent := cell.Weight(0)
 	var organization *engine.Organization
 	if policy.Organization != "" {
-		if organization = l.state.Organization(policy.Organization); organization != nil {
+		organization = l.state.Organization(policy.Organization)
+		if organization != nil {
 			parent = organization.Policy.Weight
 		}
 	}

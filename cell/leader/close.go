@@ -58,8 +58,11 @@ func (l *Leader) checkFollowers(s *Submit, b *laneState, batch string) error {
 			s.firstFollower = cmp.Or(s.firstFollower, f)
 			l.spendAllowance(s, b, f)
 			s.Hits = nil // accept collects the real ones
-		} else if s.Results[i] = l.refusal(s, b, r); r.Err != nil {
-			return s.Results[i].Err
+		} else {
+			s.Results[i] = l.refusal(s, b, r)
+			if r.Err != nil {
+				return s.Results[i].Err
+			}
 		}
 	}
 	return nil
@@ -123,7 +126,8 @@ func (l *Leader) checkpoint(b *laneState) (rollback func()) {
 			return
 		}
 		used := tenant.Usage
-		if a.fact = fact; fact >= 0 {
+		a.fact = fact
+		if fact >= 0 {
 			used = &usages[fact].Usage
 		}
 		a.Resume(d.entry.Time, used, tenant.Apart())

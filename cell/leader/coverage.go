@@ -65,7 +65,8 @@ func (l *Leader) sampleOffers(now cell.Instant) []measure.Offer {
 		}
 		o := &byID[s.offer]
 		o.Bit = 1 << s.offer
-		if open |= o.Bit; !s.gone(now) {
+		open |= o.Bit
+		if !s.gone(now) {
 			o.Slots += s.slots
 		}
 		if s.silent(now) {

@@ -55,7 +55,8 @@ func TestStepsAreSmall(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	for l := (*Leader)(nil); l == nil && err == nil; before = after {
 		l, err = f.Step(state.Time(), records)
-		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > most {
+		runtime.ReadMemStats(&after)
+		if after.TotalAlloc-before.TotalAlloc > most {
 			t.Fatalf("a step allocates %d bytes, up to %d organizations, %d tenants and %d lanes",
 				after.TotalAlloc-before.TotalAlloc, f.organizations, f.tenants, f.lanes)
 		}

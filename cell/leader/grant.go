@@ -121,13 +121,17 @@ func (l *Leader) grantOne(c *Call, beyond bool) bool {
 	var le *lease
 	if c.Poll == nil {
 		le = l.newLease(s, &g, engine.ChannelReport, c.Report.Sequence, c)
-	} else if le = l.newLease(s, &g, engine.ChannelLease, c.Poll.Sequence, c); c.granted == 0 {
-		d.answer = append(d.answer, c)
+	} else {
+		le = l.newLease(s, &g, engine.ChannelLease, c.Poll.Sequence, c)
+		if c.granted == 0 {
+			d.answer = append(d.answer, c)
+		}
 	}
 	c.left--
 	c.granted++
 	c.bytes += g.Item.Bytes
-	if s.trial = nil; suspect {
+	s.trial = nil
+	if suspect {
 		l.beginTrial(le)
 	}
 	return true
@@ -143,7 +147,8 @@ func (l *Leader) newLease(
 		channel: channel, sequence: sequence, charged: g.Cost, granted: d.now, duration: s.duration,
 		expires: d.now.Add(s.duration),
 	}
-	if d.grants++; d.grants == 1 {
+	d.grants++
+	if d.grants == 1 {
 		l.served.note(d.now, g.Item.Lane.Tenant)
 	}
 	l.hold(le)

@@ -23,11 +23,13 @@ func TestReleasedHeadroomIsGrantedInTheSameEntry(t *testing.T) {
 	other.start()
 	w.runFor(time.Second)
 	flood := w.submitMany(4, plan{tenant: "flood", run: time.Hour}, engine.Spec{})
-	if w.runFor(time.Minute); w.runningOf("flood") != 2 {
+	w.runFor(time.Minute)
+	if w.runningOf("flood") != 2 {
 		t.Fatalf("the flood runs %d jobs, want 2", w.runningOf("flood"))
 	}
 	p := w.submitMany(1, plan{tenant: "reserved", run: time.Hour}, engine.Spec{Operation: "other"})[0]
-	if w.runFor(5 * time.Second); p.started == 0 || flood[2].started != p.started {
+	w.runFor(5 * time.Second)
+	if p.started == 0 || flood[2].started != p.started {
 		t.Errorf("the reserved job starts at %v, and the held job at %v",
 			w.since(p.started), w.since(flood[2].started))
 	}
@@ -56,14 +58,16 @@ func TestInstantJobsKeepUpBesideLongOnes(t *testing.T) {
 		var newcomer *plan
 		for i := range 1000 {
 			jobs = append(jobs, instant())
-			if w.runFor(4 * time.Millisecond); i == 500 {
+			w.runFor(4 * time.Millisecond)
+			if i == 500 {
 				newcomer = w.submitMany(1, plan{tenant: "newcomer", run: time.Millisecond}, engine.Spec{})[0]
 			}
 		}
 		w.runFor(time.Minute)
 		longest := time.Duration(0)
 		for _, p := range append(jobs, newcomer) {
-			if longest = max(longest, p.started.Sub(p.at)); p.started == 0 {
+			longest = max(longest, p.started.Sub(p.at))
+			if p.started == 0 {
 				t.Fatalf("%d workers: %s never started", workers, p.name)
 			}
 		}

@@ -18,7 +18,8 @@ import (
 func (k *worker) crash() {
 	w := k.w
 	k.kill()
-	if w.crashed++; k.restarts {
+	w.crashed++
+	if k.restarts {
 		w.after(time.Second, rankArrive, func() {
 			w.sdkWorker(fmt.Sprint("restarted-", w.pushed), k.slots)
 		})
@@ -45,7 +46,8 @@ func (a *attempt) checkpoint() engine.Payload {
 // iterate takes the job's steps like the SDKs' iteration helpers.
 func (k *worker) iterate(a *attempt) {
 	p, w := a.plan, k.w
-	if a.cursor = a.resumed() + w.now.Sub(a.began); p.step == 0 || a.aborted || a.outcome != nil || !k.alive {
+	a.cursor = a.resumed() + w.now.Sub(a.began)
+	if p.step == 0 || a.aborted || a.outcome != nil || !k.alive {
 		return
 	}
 	if !a.asked {
@@ -67,7 +69,8 @@ func (a *attempt) describe(r *Report) {
 		r.Handlers = map[LeaseRef]Handler{}
 	}
 	iterates := a.started && a.plan.step > 0
-	if r.Handlers[a.ref()] = (Handler{CanYield: iterates}); iterates {
+	r.Handlers[a.ref()] = (Handler{CanYield: iterates})
+	if iterates {
 		r.Checkpoints = append(r.Checkpoints, Checkpoint{LeaseRef: a.ref(), State: a.checkpoint()})
 	}
 }
@@ -147,14 +150,16 @@ func TestNewcomersStartBesideIteratingJobs(t *testing.T) {
 				}
 				p := w.submitMany(1, plan{tenant: add("newcomer", i), run: c.run}, engine.Spec{})[0]
 				w.after(5*time.Second, rankArrive, func() {
-					if longest = max(longest, p.started.Sub(p.at)); p.started == 0 {
+					longest = max(longest, p.started.Sub(p.at))
+					if p.started == 0 {
 						x, _ := w.lead.Explain(w.now, p.tenant, p.id)
 						t.Errorf("%s has not started after 5 s: %s", p.name, x.Message)
 					}
 				})
 			}
 			use := 100 * float64(busy) / float64(samples)
-			if t.Logf("longest wait %v, slots %.1f%% busy", longest, use); use < 95 {
+			t.Logf("longest wait %v, slots %.1f%% busy", longest, use)
+			if use < 95 {
 				t.Error("slots must be 95% busy")
 			}
 			w.runFor(time.Hour)
@@ -202,7 +207,8 @@ func TestYieldsEndAtTheFairShare(t *testing.T) {
 			}
 			w.runFor(20 * time.Second)
 			starts := len(w.starts)
-			if w.runFor(20 * time.Second); w.runningOf("A") != c.keeps || len(w.starts) != starts {
+			w.runFor(20 * time.Second)
+			if w.runningOf("A") != c.keeps || len(w.starts) != starts {
 				t.Errorf("A runs %d of %d jobs, want %d; %d started later, want none",
 					w.runningOf("A"), w.runningOf(""), c.keeps, len(w.starts)-starts)
 			}
@@ -216,7 +222,8 @@ func TestJobsWithDeadlinesAreNotAskedToYield(t *testing.T) {
 	w.submitMany(2, iterating("A", 0), engine.Spec{Deadline: w.now.Add(5 * time.Second)})
 	w.runFor(10 * time.Second)
 	w.submitMany(1, plan{tenant: "B", run: time.Minute}, engine.Spec{})
-	if w.runFor(10 * time.Second); w.runningOf("A") != 2 {
+	w.runFor(10 * time.Second)
+	if w.runningOf("A") != 2 {
 		t.Errorf("A runs %d jobs, want 2", w.runningOf("A"))
 	}
 }
@@ -250,7 +257,8 @@ func TestCheckpointsHaveLimits(t *testing.T) {
 	}
 	stored := 0
 	for x := store(); limitOf(x) != "checkpoint_rate_max"; x = store() {
-		if stored++; !x.Stored || stored > 1000 {
+		stored++
+		if !x.Stored || stored > 1000 {
 			t.Fatalf("after %d checkpoints: %v", stored, x.Err)
 		}
 	}
@@ -279,10 +287,12 @@ func TestHungHandlersTimeOut(t *testing.T) {
 		}
 	}
 	other := w.submitMany(1, plan{tenant: "B", run: time.Millisecond}, spec)[0]
-	if w.runFor(time.Minute); len(old.held) != 4 || w.state.Job(other.id).State != engine.Ready {
+	w.runFor(time.Minute)
+	if len(old.held) != 4 || w.state.Job(other.id).State != engine.Ready {
 		t.Errorf("the hung worker holds %d jobs, and B's is %v", len(old.held), w.state.Job(other.id).State)
 	}
-	if w.runFor(10 * time.Minute); other.done != 1 {
+	w.runFor(10 * time.Minute)
+	if other.done != 1 {
 		t.Error("the worker got no job after its handlers had returned")
 	}
 }
@@ -342,7 +352,8 @@ func TestOnlyCrashingJobsAreQuarantined(t *testing.T) {
 		}
 		worst = max(worst, w.crashed)
 	}
-	if t.Logf("three jobs crashed at most %d workers", worst); worst > 12 {
+	t.Logf("three jobs crashed at most %d workers", worst)
+	if worst > 12 {
 		t.Error("they may crash 12")
 	}
 }
@@ -359,10 +370,12 @@ func TestInnocentSuspectBlocksItsWorkerBriefly(t *testing.T) {
 	w.sdkWorker("w", 8)
 	w.runFor(time.Second)
 	other := w.submitMany(1, plan{tenant: "B", run: time.Second}, engine.Spec{})[0]
-	if w.runFor(20 * time.Second); other.started != 0 || w.state.Job(long.id).State != engine.Leased {
+	w.runFor(20 * time.Second)
+	if other.started != 0 || w.state.Job(long.id).State != engine.Leased {
 		t.Fatal("the suspect does not run alone")
 	}
-	if w.runFor(15 * time.Second); other.done != 1 {
+	w.runFor(15 * time.Second)
+	if other.done != 1 {
 		t.Error("the worker is still blocked after the trial")
 	}
 }

@@ -87,7 +87,8 @@ func TestPlantedIncidents(t *testing.T) {
 		right += got[want]
 	}
 	all := each * len(plants())
-	if t.Logf("%d of %d are right", right, all); 100*right < 95*all {
+	t.Logf("%d of %d are right", right, all)
+	if 100*right < 95*all {
 		t.Error("want 95 %")
 	}
 }
@@ -188,7 +189,8 @@ func (x *incident) limit() {
 	s := x.streams[0]
 	s.slots = max(s.slots, 1.5)
 	p, half := s.policy, s.slots/2
-	switch p.Epoch = 2; x.rng.IntN(5) {
+	p.Epoch = 2
+	switch x.rng.IntN(5) {
 	case 0:
 		p.RunningMax = max(1, int64(half))
 	case 1:

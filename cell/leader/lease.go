@@ -137,7 +137,8 @@ func (l *Leader) adopt(j *engine.Job, now cell.Instant) {
 		duration: j.Lease.Duration,
 		expires:  now.Add(j.Lease.Duration),
 	}
-	if le.frozen = j.Lane.Mode == cell.ModeFenced; le.frozen {
+	le.frozen = j.Lane.Mode == cell.ModeFenced
+	if le.frozen {
 		le.expires = never
 	}
 	le.adopted = l.chargedSince(le, now)

@@ -33,7 +33,8 @@ type slotUse struct {
 
 // begin notes that a lease's worker has a slot for it.
 func (le *lease) begin(at cell.Instant) {
-	if le.began = at; !le.private {
+	le.began = at
+	if !le.private {
 		le.laneState.use.running++
 		le.laneState.use.began += at
 	}
@@ -176,7 +177,8 @@ func (l *Leader) measureApplied(d *flight, a *engine.Applied) {
 		l.measureFound(j)
 	}
 	for _, id := range a.Lanes {
-		if m.Watch(id); l.state.Lane(id).Mode == cell.ModeOpen && !ownsLeases(l.laneState(id).mode) {
+		m.Watch(id)
+		if l.state.Lane(id).Mode == cell.ModeOpen && !ownsLeases(l.laneState(id).mode) {
 			m.Arrived(id)
 		}
 	}

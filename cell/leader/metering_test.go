@@ -29,7 +29,8 @@ func meteredWorld(t *testing.T, limit string) *world {
 func (w *world) failOver() {
 	w.tb.Helper()
 	hash := w.state.Hash()
-	if w.restart(); w.state.Hash() != hash {
+	w.restart()
+	if w.state.Hash() != hash {
 		w.tb.Fatal("the snapshot has another state")
 	}
 }
@@ -94,7 +95,8 @@ func TestAllowancePerTenantOutlastsALeader(t *testing.T) {
 	w.runFor(time.Second)
 	w.failOver()
 	w.backlog(15, "b", time.Millisecond)
-	if w.runFor(time.Minute); len(w.starts) != 20 {
+	w.runFor(time.Minute)
+	if len(w.starts) != 20 {
 		t.Errorf("%d starts, want 10 of each tenant", len(w.starts))
 	}
 	if x, _ := w.lead.Explain(w.now, "a", plans[14].id); x.Reason != ReasonBudget {
@@ -113,7 +115,8 @@ func TestRetryNeedsItsBudgets(t *testing.T) {
 	w.runFor(time.Millisecond)
 	x := &Retry{Tenant: "a", JobID: p.id}
 	w.call(&Call{Retry: x}, func() {})
-	if w.runFor(time.Millisecond); !errors.As(x.Result.Err, new(*ConditionError)) {
+	w.runFor(time.Millisecond)
+	if !errors.As(x.Result.Err, new(*ConditionError)) {
 		t.Errorf("the retry returned %v", x.Result.Err)
 	}
 }

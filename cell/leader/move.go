@@ -246,7 +246,8 @@ func (l *Leader) syncLaneMode(lane *engine.Lane, now cell.Instant) {
 func (l *Leader) Withhold(tenant cell.TenantID, withheld bool) {
 	for _, c := range cell.Classes() {
 		b := l.laneState(cell.Lane{Tenant: tenant, Class: c})
-		if b.withheld = withheld; withheld {
+		b.withheld = withheld
+		if withheld {
 			l.sched.Suspend(b.lane)
 		} else if b.mode == cell.ModeOpen {
 			l.sched.Resume(b.lane)

@@ -61,10 +61,12 @@ func busyWorld(t *testing.T, seed uint64) *world {
 		for i := range jobs {
 			j := c.job()
 			j.tenant, j.run, j.crashes = tenant, millis(8), false
-			if j.spec.NotBefore = 0; rng.IntN(8) == 0 {
+			j.spec.NotBefore = 0
+			if rng.IntN(8) == 0 {
 				j.spec.NotBefore = w.now.Add(millis(20))
 			}
-			if j.spec.Deadline = 0; rng.IntN(3) == 0 {
+			j.spec.Deadline = 0
+			if rng.IntN(3) == 0 {
 				j.spec.Deadline = w.now.Add(millis(30))
 			}
 			if j.spec.Key != "" {
@@ -129,7 +131,8 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 	for range 2 {
 		r := &Report{Session: id, Sequence: 1, Want: 1}
 		w.call(&Call{Report: r}, func() {
-			if answers++; len(r.Leases) != 1 || r.Leases[0].Token.Attempt != 1 {
+			answers++
+			if len(r.Leases) != 1 || r.Leases[0].Token.Attempt != 1 {
 				t.Errorf("answer %d has the leases %+v", answers, r.Leases)
 			}
 		})
@@ -138,10 +141,12 @@ func TestARepeatedReportWaitsForItsGrant(t *testing.T) {
 			w.fly(engine.AppendEntry(nil, entry), time.Second)
 		}
 	}
-	if w.runFor(time.Millisecond); answers != 0 {
+	w.runFor(time.Millisecond)
+	if answers != 0 {
 		t.Errorf("%d answers before the grant is committed", answers)
 	}
-	if w.runFor(3 * time.Second); answers != 2 {
+	w.runFor(3 * time.Second)
+	if answers != 2 {
 		t.Errorf("%d answers", answers)
 	}
 }

@@ -20,7 +20,8 @@ type pollList struct {
 
 func (p *pollList) push(c *Call) {
 	c.offer = c.session.offer
-	if p.count[c.offer]++; p.count[c.offer] == 1 {
+	p.count[c.offer]++
+	if p.count[c.offer] == 1 {
 		p.offers |= 1 << c.offer
 	}
 	c.prev, c.next = p.last, nil
@@ -47,7 +48,8 @@ func (p *pollList) remove(c *Call) {
 		p.last = c.prev
 	}
 	c.prev, c.next = nil, nil
-	if p.count[c.offer]--; p.count[c.offer] == 0 {
+	p.count[c.offer]--
+	if p.count[c.offer] == 0 {
 		p.offers &^= 1 << c.offer
 	}
 }

@@ -38,7 +38,8 @@ func (l *Leader) silentSlots(now cell.Instant) (slots int64) {
 		if quiet < s.pulse.quiet {
 			s.pulse.usual = max(s.pulse.usual, s.pulse.quiet)
 		}
-		if s.pulse.quiet = quiet; !s.private() && s.silent(now) {
+		s.pulse.quiet = quiet
+		if !s.private() && s.silent(now) {
 			slots += s.slots
 		}
 	}

@@ -66,7 +66,8 @@ func (l *Leader) requestJobs(c *Call, r *Report) bool {
 	default:
 		r.Leases = l.redelivered(s, engine.ChannelReport, r.Sequence)
 	}
-	if c.left = r.Want - len(r.Leases); c.left > 0 && (s.offered || s.private()) {
+	c.left = r.Want - len(r.Leases)
+	if c.left > 0 && (s.offered || s.private()) {
 		l.draft.asking = append(l.draft.asking, c)
 	}
 	return true

@@ -178,7 +178,8 @@ func (l *Leader) leave(s *session) {
 	if !s.private() {
 		return
 	}
-	if l.tenantSessions[s.id.Tenant]--; l.tenantSessions[s.id.Tenant] == 0 {
+	l.tenantSessions[s.id.Tenant]--
+	if l.tenantSessions[s.id.Tenant] == 0 {
 		delete(l.tenantSessions, s.id.Tenant)
 	}
 }

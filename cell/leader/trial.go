@@ -87,7 +87,8 @@ func (l *Leader) withhold(le *lease) {
 	s := le.session
 	le.undelivered, le.withheld = true, true
 	l.expireAfter(le, withheldCheck)
-	if s.withheld = append(s.withheld, le); len(s.withheld) == 1 {
+	s.withheld = append(s.withheld, le)
+	if len(s.withheld) == 1 {
 		l.emptying = append(l.emptying, s)
 	}
 }

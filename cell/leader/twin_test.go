@@ -245,7 +245,8 @@ func (x *twin) reported(k *worker, r *Report, c *Call) {
 	}
 	waits := 1
 	done := func() {
-		if waits--; waits == 0 {
+		waits--
+		if waits == 0 {
 			k.reported(r, c)
 		}
 	}
@@ -406,7 +407,8 @@ func (m *move) mode(side int, mode cell.Mode, epoch cell.Epoch, then func()) {
 // seed copies while the source works, and then fences it.
 func (m *move) seed() {
 	m.copyAll(m.from, m.to, func() {
-		if m.rounds--; m.rounds > 0 {
+		m.rounds--
+		if m.rounds > 0 {
 			m.t.sides[m.from].after(time.Duration(m.t.rng.IntN(800))*time.Millisecond, rankArrive, m.seed)
 			return
 		}
@@ -470,7 +472,8 @@ func (m *move) decide() {
 func (m *move) follow() {
 	x := m.t
 	m.copyAll(m.to, m.from, func() {
-		if m.rounds--; m.rounds > 0 {
+		m.rounds--
+		if m.rounds > 0 {
 			x.sides[m.from].after(time.Duration(x.rng.IntN(2000))*time.Millisecond, rankArrive, m.follow)
 			return
 		}

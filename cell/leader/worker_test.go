@@ -258,7 +258,8 @@ func (k *worker) begin(a *attempt) {
 			o.Kind, o.Error = engine.OutcomeFailure, "it failed"
 		}
 		if p.throttle != nil {
-			if o.Delay = p.throttle(); o.Delay > 0 {
+			o.Delay = p.throttle()
+			if o.Delay > 0 {
 				o.Kind, o.Error = engine.OutcomeFailure, "429"
 			}
 		}

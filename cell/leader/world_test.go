@@ -317,7 +317,8 @@ func (w *world) apply(entry []byte) engine.Applied {
 	}
 	for _, j := range a.Ended {
 		if p := w.plans[j.ID]; p != nil {
-			if p.ended++; p.ended > 1 {
+			p.ended++
+			if p.ended > 1 {
 				w.tb.Fatalf("%s ended twice", p.name)
 			}
 		}

@@ -44,7 +44,8 @@ func (w *conditions) lostPart(total cell.SlotTime, elapsed float64) float64 {
 	keep := math.Exp(-elapsed / lostSpan.Seconds())
 	w.live = w.live*keep + total.Live - w.slotTime.Live
 	w.lost = w.lost*keep + total.Lost - w.slotTime.Lost
-	if w.slotTime = total; w.live <= 0 {
+	w.slotTime = total
+	if w.live <= 0 {
 		return 0
 	}
 	return min(1, w.lost/w.live)
@@ -53,7 +54,8 @@ func (w *conditions) lostPart(total cell.SlotTime, elapsed float64) float64 {
 func (w *conditions) next(now cell.Instant, period time.Duration, s signs, lost float64) Condition {
 	failing := s.failing || w.losses > 0 && lost > lostMax
 	hold := min(conditionHold, period)
-	if w.losses = 0; s.short {
+	w.losses = 0
+	if s.short {
 		w.short = now
 	}
 	if failing {
@@ -64,7 +66,8 @@ func (w *conditions) next(now cell.Instant, period time.Duration, s signs, lost 
 	if w.failed != 0 && (since < hold || short && since < recoveryHolds*hold) {
 		return Recovery
 	}
-	switch w.failed = 0; {
+	w.failed = 0
+	switch {
 	case short:
 		return Overload
 	case s.moving:

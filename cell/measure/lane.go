@@ -147,7 +147,8 @@ func (a *activity) enter(now, since cell.Instant) {
 
 func (a *activity) leave(since cell.Instant) {
 	if _, i := a.cohortOf(since); i >= 0 {
-		if a.young[i].jobs--; a.young[i].jobs == 0 {
+		a.young[i].jobs--
+		if a.young[i].jobs == 0 {
 			a.young = slices.Delete(a.young, i, i+1)
 		}
 	}

@@ -94,7 +94,8 @@ func TestWindowsEqualALog(t *testing.T) {
 				f.run("acme", cell.Operation(fmt.Sprint("op", random.IntN(20))), wait, time.Second)
 				log = append(log, event{f.c.now, wait})
 			}
-			if f.c.Advance(f.c.now.Add(pause)); random.IntN(3) == 0 {
+			f.c.Advance(f.c.now.Add(pause))
+			if random.IntN(3) == 0 {
 				f.c.pack(f.c.tenant("acme"))
 			}
 		}
@@ -231,7 +232,8 @@ func TestEachMissedHourHasItsCause(t *testing.T) {
 	if s := f.standing("acme"); s.PeriodsKept != 1 || s.PeriodsMissed != 4 {
 		t.Errorf("%d hours kept, %d missed", s.PeriodsKept, s.PeriodsMissed)
 	}
-	if f.pass(24 * time.Hour); len(f.c.byID) != 0 {
+	f.pass(24 * time.Hour)
+	if len(f.c.byID) != 0 {
 		t.Error("a tenant without jobs for a day is still kept")
 	}
 }
@@ -365,7 +367,8 @@ func TestInventedNamesCrowdNobodyOut(t *testing.T) {
 	const names = 1_000_000
 	for i := range names {
 		j := Job{Lane: batch("hog"), Operation: cell.Operation(fmt.Sprint(i)), Private: true}
-		if f.c.Submitted(j); i%1000 == 0 {
+		f.c.Submitted(j)
+		if i%1000 == 0 {
 			f.c.Started(j, &cell.Wait{})
 			f.c.Refused(j, string(j.Operation), 1)
 			f.pass(time.Second)

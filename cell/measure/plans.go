@@ -116,7 +116,8 @@ func (r *rejections) with(now cell.Instant, reason string, jobs int64) *rejectio
 func (c *Cell) Rejections(id cell.TenantID) Rejections {
 	r := c.rejected
 	if id != "" {
-		if r = nil; c.byID[id] != nil {
+		r = nil
+		if c.byID[id] != nil {
 			r = c.byID[id].rejected
 		}
 	}

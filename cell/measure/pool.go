@@ -64,7 +64,8 @@ func (r *Round) pools() []*pool {
 
 // lend divides the pool's slots between the classes in the same proportion as the cell's.
 func (p *pool) lend(c *CellSample) {
-	if p.nominal = c.Nominal; p.slots != c.Slots {
+	p.nominal = c.Nominal
+	if p.slots != c.Slots {
 		p.nominal[0] = int64(math.Round(float64(c.Nominal[0]*p.slots) / float64(max(1, c.Slots))))
 		p.nominal[1] = max(0, p.slots-p.nominal[0])
 	}

@@ -323,7 +323,8 @@ func (r *Round) applyLane(x *laneData, class cell.Class) {
 		g.OldestQuietWait = max(g.OldestQuietWait, x.oldest)
 	}
 	if r.began.Sub(a.busy) > recentLength {
-		if l.activity = nil; l.lateness != nil {
+		l.activity = nil
+		if l.lateness != nil {
 			l.lateness.latest = cause.Diagnosis{}
 		}
 	}

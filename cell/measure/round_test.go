@@ -27,7 +27,8 @@ func TestRoundIsLightUnderTheLock(t *testing.T) {
 		return bytesAllocated(func() {
 			for more := true; more; {
 				before := *done
-				if more = step(); *done-before > pieceTenants {
+				more = step()
+				if *done-before > pieceTenants {
 					t.Fatalf("one step took %d tenants, want at most %d", *done-before, pieceTenants)
 				}
 			}

@@ -214,7 +214,8 @@ func keepTop(top *[]Party, p *Party, rank float64) {
 	for i > 0 && (*top)[i-1].rank < rank {
 		i--
 	}
-	if p.rank = rank; rank > 0 && i < PartiesMax {
+	p.rank = rank
+	if rank > 0 && i < PartiesMax {
 		*top = slices.Insert((*top)[:min(len(*top), PartiesMax-1)], i, *p)
 	}
 }

@@ -175,7 +175,8 @@ func (x *Search) consider(s Standing) {
 		return
 	}
 	if last := x.Size - 1; len(x.Found) > last {
-		if x.More = true; rank.Compare(x.Found[last].Rank()) > 0 {
+		x.More = true
+		if rank.Compare(x.Found[last].Rank()) > 0 {
 			return
 		}
 		x.Found = x.Found[:last]

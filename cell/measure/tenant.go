@@ -64,7 +64,8 @@ func (t *tenant) number(op cell.Operation) int {
 	if len(t.operations) < TenantOperationsMax {
 		t.operations = append(t.operations, "")
 	}
-	if i = slices.Index(t.operations, ""); i >= 0 {
+	i = slices.Index(t.operations, "")
+	if i >= 0 {
 		t.operations[i] = cell.Operation(strings.Clone(string(op)))
 	} else {
 		t.crowded = true
@@ -81,7 +82,8 @@ type row struct {
 func (c *Cell) row(t *tenant, j Job) row {
 	h := &t.history
 	if len(h.open) > 0 && h.at != c.all.at || len(h.open) >= openSumsMax {
-		if h.cut(); len(h.closed) > 2*c.historyBytesMax { // no round came in time
+		h.cut()
+		if len(h.closed) > 2*c.historyBytesMax { // no round came in time
 			c.pack(t)
 		}
 	}

@@ -167,7 +167,8 @@ func (s *Snapshot) named(numbered []Work) (all []*Work) {
 		if w.Submitted+w.Wait.Count() == 0 && w.Refused == nil && slices.Max(w.Outcomes[:]) == 0 {
 			continue
 		}
-		if w.Operation = Other; i > 0 {
+		w.Operation = Other
+		if i > 0 {
 			w.Operation = string(s.operations[i-1])
 		}
 		all = append(all, w)

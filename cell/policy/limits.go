@@ -19,8 +19,11 @@ func (r *reader) term(info tenancy.TermInfo, to *tenancy.Terms) key {
 		}
 		if info.Form == tenancy.FormLimits && document.Resolved(n).Kind == yaml.SequenceNode {
 			r.Each(n, at, word)
-		} else if word(n, at); words == nil {
-			return
+		} else {
+			word(n, at)
+			if words == nil {
+				return
+			}
 		}
 		value, err := info.Parse(at, strings.Join(words, ","))
 		to.Set(info.Term, value)

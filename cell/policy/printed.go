@@ -87,7 +87,8 @@ func rewritten(n *yaml.Node, change func(name string, v *yaml.Node) *yaml.Node) 
 	out := &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
 	for k, v := range pairs(n) {
 		name := strings.Replace(snakeCase(k.Value), "reservation_", "reservation.", 1)
-		if v = change(name, v); v != nil {
+		v = change(name, v)
+		if v != nil {
 			out.Content = append(out.Content, scalar(name, k), v)
 		}
 	}

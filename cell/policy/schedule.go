@@ -58,7 +58,8 @@ func (r *reader) schedule(n *yaml.Node, at string) {
 	keys := append([]key{
 		r.Text("id", &s.ID), r.Text("tenant", &tenant), r.Text("plan", &plan),
 		{"paused", func(n *yaml.Node, at string) {
-			if s.Paused = new(false); n.Decode(s.Paused) != nil {
+			s.Paused = new(false)
+			if n.Decode(s.Paused) != nil {
 				r.Fault(n.Line, at, fmt.Sprintf("is %.40q", n.Value), "write true or false")
 			}
 		}},

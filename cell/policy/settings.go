@@ -103,7 +103,8 @@ func (r *reader) apart(name string, to *map[string]string, settings []key) key {
 		e, faults := &r.entry, len(r.Faults)
 		policy, given := e.policy, e.given
 		e.policy, e.given = tenancy.BasePolicy(), 0
-		if r.Mapping(n, at, settings...); len(r.Faults) == faults {
+		r.Mapping(n, at, settings...)
+		if len(r.Faults) == faults {
 			*to = e.given.Format(e.policy)
 		}
 		e.policy, e.given = policy, given

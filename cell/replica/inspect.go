@@ -69,7 +69,8 @@ func (i *inspector) step() {
 	done := false
 	var err error
 	if !over {
-		if done = i.walk.Step(inspectStep, r.lead.CheckJob); done {
+		done = i.walk.Step(inspectStep, r.lead.CheckJob)
+		if done {
 			err = i.walk.Err()
 		}
 		if done && err == nil && small(r.state) {

@@ -17,7 +17,8 @@ import (
 func TestKeysMakeAStateLarge(t *testing.T) {
 	c := newCrowd(t)
 	c.tenant("acme")
-	if c.flush(); !small(c.s.state) {
+	c.flush()
+	if !small(c.s.state) {
 		t.Error("an empty cell is not checked at once")
 	}
 	for i := range fullCheckRecordsMax {
@@ -69,7 +70,8 @@ func newCrowd(t testing.TB) *crowd {
 }
 
 func (c *crowd) add(f engine.Fact) {
-	if c.facts = append(c.facts, f); len(c.facts) == 1000 {
+	c.facts = append(c.facts, f)
+	if len(c.facts) == 1000 {
 		c.flush()
 	}
 }

@@ -148,7 +148,8 @@ func (s *Scheduler) divertAll(ask Ask, admits length) bool {
 		ready = ready || s.budgets.ready[i]>>set&1 == 1
 		for moved := true; moved; {
 			pick, _, j := s.turn(class, ask, admits)
-			if moved = j != nil; moved {
+			moved = j != nil
+			if moved {
 				_, moved = s.divert(j, s.slotTurn(j, pick, admits))
 			}
 		}
@@ -415,7 +416,8 @@ func (s *Scheduler) gatheredAt(c *claim) (at cell.Instant) {
 	needs := s.budgets.needs(c.job(), s.now)
 	for _, n := range needs.all() {
 		room := n.budget.meter.Room(n.units + s.gathered(n.budget, c))
-		if at = max(at, room); room > s.now {
+		at = max(at, room)
+		if room > s.now {
 			n.budget.noteExhausted(s.now, n.units)
 		}
 	}
@@ -605,7 +607,8 @@ func (s *Scheduler) bestPrivate(l *lane, operations []cell.Operation) *job {
 	}
 	j, must := s.bestNamed(l, operations), false
 	for moved := true; moved && j != nil; {
-		if must, moved = s.divert(j, claim{asked: s.now}); moved {
+		must, moved = s.divert(j, claim{asked: s.now})
+		if moved {
 			j = s.bestNamed(l, operations)
 		}
 	}

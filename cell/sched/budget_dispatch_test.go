@@ -555,7 +555,8 @@ func TestBudgetsAtRandom(t *testing.T) {
 			p.fund("sms", "30/s", ops("x", "y=3"))
 			for range 120 {
 				p.disturb(r)
-				if p.pass(time.Duration(r.ExpFloat64() * float64(40*ms))); p.Check() != nil {
+				p.pass(time.Duration(r.ExpFloat64() * float64(40*ms)))
+				if p.Check() != nil {
 					t.Fatal(p.Check())
 				}
 			}
@@ -565,7 +566,8 @@ func TestBudgetsAtRandom(t *testing.T) {
 				p.weight(tenant, 1000)
 				p.Resume(laneOf(tenant))
 			}
-			if p.pass(time.Hour); p.Len() > 0 {
+			p.pass(time.Hour)
+			if p.Len() > 0 {
 				t.Errorf("%d jobs are stuck", p.Len())
 			}
 			p.check()

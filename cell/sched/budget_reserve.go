@@ -76,7 +76,8 @@ func (b *localBudget) user(id cell.TenantID) *budgetUser {
 func (b *localBudget) refresh(u *budgetUser) {
 	kept := max(0, u.local-u.used())
 	b.meter.Keep(kept - u.kept)
-	if u.kept = kept; u.reserved == 0 && u.used() == 0 {
+	u.kept = kept
+	if u.reserved == 0 && u.used() == 0 {
 		delete(b.users, u.tenant)
 	}
 }

@@ -63,7 +63,8 @@ func TestReservedUnitsReturnToTheirTenant(t *testing.T) {
 		p.submit(100, work("a", "op", "db=1"), 24*time.Hour)
 		p.pass(2 * d)
 		p.submit(100, work("b", "op", "db=1"), d)
-		if p.pass(3*d + time.Second); p.startsOf("b") < 12 {
+		p.pass(3*d + time.Second)
+		if p.startsOf("b") < 12 {
 			t.Errorf("%s: b started %d jobs, want 3 in each of 4 rounds", limit, p.startsOf("b"))
 		}
 	}
@@ -74,7 +75,8 @@ func TestATenantsOwnReservationIsNotInItsWay(t *testing.T) {
 	p.submit(1, work("a", "op", "db=2"), time.Minute)
 	p.pass(time.Second)
 	p.submit(1, work("b", "op", "db=10"), time.Minute)
-	if p.pass(time.Minute); p.startsOf("b") != 1 {
+	p.pass(time.Minute)
+	if p.startsOf("b") != 1 {
 		t.Error("a job that takes its tenant's reservation and all other units did not start")
 	}
 }
@@ -85,7 +87,8 @@ func TestReservationFollowsItsTenant(t *testing.T) {
 		p.Suspend(cell.Lane{Tenant: "b", Class: class})
 	}
 	p.submit(20, work("a", "op", "db=1"), time.Hour)
-	if p.pass(time.Second); p.startsOf("a") != 10 {
+	p.pass(time.Second)
+	if p.startsOf("a") != 10 {
 		t.Errorf("%d jobs run on a share of 10, and b is in another cell", p.startsOf("a"))
 	}
 }

@@ -168,7 +168,8 @@ func TestBudgetPerTenantAndKey(t *testing.T) {
 	}
 	p.shares = nil
 	p.SetBudgets(nil)
-	if p.pass(time.Second); p.Len() != 0 {
+	p.pass(time.Second)
+	if p.Len() != 0 {
 		t.Errorf("%d jobs wait for budgets that were deleted", p.Len())
 	}
 }

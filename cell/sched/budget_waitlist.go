@@ -153,7 +153,8 @@ func (s *Scheduler) setAside(q *queue, b *localBudget, to queueState) *claim {
 		s.leave(q.claim, false)
 	}
 	c := s.registerClaim(q, b)
-	if c.state = to; offered {
+	c.state = to
+	if offered {
 		s.offer(q, false)
 	}
 	if to == inWaitlist {
@@ -215,7 +216,8 @@ func (s *Scheduler) leave(c *claim, keepPlace bool) {
 func (s *Scheduler) joinWaitlist(c *claim) {
 	l := &c.budget.waitlist
 	st := s.memberOf(c.budget, c.queue.lane.owner)
-	if c.member, st.claims = st, append(st.claims, c); len(st.claims) == 1 {
+	c.member, st.claims = st, append(st.claims, c)
+	if len(st.claims) == 1 {
 		l.count(st, 1)
 	}
 	l.queues++
@@ -250,7 +252,8 @@ func (l *waitlist) remove(c *claim, keepPlace bool) {
 	}
 	for sets := c.sets; sets != 0; sets &= sets - 1 {
 		set := first(sets)
-		if l.runnable[class][set]--; l.runnable[class][set] == 0 {
+		l.runnable[class][set]--
+		if l.runnable[class][set] == 0 {
 			l.sets[class] &^= 1 << set
 		}
 		if still>>set&1 == 0 {
@@ -275,7 +278,8 @@ func (l *waitlist) count(st *member, by int) {
 	}
 	p := l.parents[st.parent]
 	l.weight -= p.weight
-	if p = (parent{p.tenants + by, st.weight}); p.tenants == 0 {
+	p = (parent{p.tenants + by, st.weight})
+	if p.tenants == 0 {
 		delete(l.parents, st.parent)
 		return
 	}

@@ -15,7 +15,8 @@ func (s *Scheduler) checkBudgets(f *violations) {
 		queues, members := 0, map[*member]bool{}
 		for _, c := range slices.Concat(b.claims[0], b.claims[1]) {
 			s.checkClaim(f, b, c)
-			if jobs += int64(c.queue.size); c.state != inWaitlist {
+			jobs += int64(c.queue.size)
+			if c.state != inWaitlist {
 				continue
 			}
 			queues, members[c.member] = queues+1, true

@@ -20,7 +20,8 @@ func (s *Scheduler) checkHeadroom(f *violations) {
 			flooding[le.pool]++
 		}
 		n := flows[le.flow]
-		if n[0]++; le.overdue {
+		n[0]++
+		if le.overdue {
 			n[1]++
 		}
 		flows[le.flow] = n
@@ -84,7 +85,8 @@ func (s *Scheduler) longsByPool() map[*workerPool][tiers]int64 {
 		n := longs[le.pool]
 		for tier := range le.length {
 			p := place{le.pool, le.worker, tier}
-			if leases[p]++; le.worker.occupied(leases[p]) == leases[p] {
+			leases[p]++
+			if le.worker.occupied(leases[p]) == leases[p] {
 				n[tier]++
 			}
 		}

@@ -43,7 +43,8 @@ func (s *Scheduler) loadFront(st *keyGroup, n int) {
 	for st.store != nil {
 		b := st.store.slabs[0]
 		p := position{of: b.jobs[b.head].sortKey(), left: 2*n + 1}
-		if p.jobs(st, 0); p.before >= int64(n) {
+		p.jobs(st, 0)
+		if p.before >= int64(n) {
 			return
 		}
 		s.moveToHeap(b, b.head)

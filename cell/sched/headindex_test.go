@@ -57,7 +57,8 @@ func TestHeadIndexAgreesWithAScan(t *testing.T) {
 			}
 		}
 		var faults violations
-		if l.checkHeads(&faults); len(faults) > 0 {
+		l.checkHeads(&faults)
+		if len(faults) > 0 {
 			t.Fatalf("step %d: %v", step, faults)
 		}
 		var want *job

@@ -66,7 +66,8 @@ func (x *index) get(id cell.JobID) *job {
 // add inserts a job whose ID is not yet present.
 func (x *index) add(j *job) {
 	sh, hash := x.locate(j.ID)
-	if sh.used++; 5*sh.used > 4*len(sh.hashes) {
+	sh.used++
+	if 5*sh.used > 4*len(sh.hashes) {
 		sh.resize(max(shardSlotsMin, 2*len(sh.hashes)))
 	}
 	sh.put(hash, j)
@@ -89,7 +90,8 @@ func (x *index) remove(j *job) {
 		}
 	}
 	sh.hashes[free], sh.jobs[free] = 0, nil
-	if sh.used--; len(sh.hashes) > 4*shardSlotsMin && 8*sh.used < len(sh.hashes) {
+	sh.used--
+	if len(sh.hashes) > 4*shardSlotsMin && 8*sh.used < len(sh.hashes) {
 		sh.resize(len(sh.hashes) / 2)
 	}
 }

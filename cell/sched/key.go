@@ -159,7 +159,8 @@ func (s *Scheduler) unref(ks *keySet) {
 		if k == nil {
 			return
 		}
-		if k.refs--; k.refs > 0 {
+		k.refs--
+		if k.refs > 0 {
 			continue
 		}
 		delete(k.owner.keys, k.name)

@@ -87,7 +87,8 @@ func (s *Scheduler) keyGroupOf(q *queue, ks keySet) *keyGroup {
 }
 
 func (q *queue) grow(jobs int) {
-	if q.size += jobs; q.claim != nil {
+	q.size += jobs
+	if q.claim != nil {
 		q.claim.budget.jobs += int64(jobs)
 	}
 }

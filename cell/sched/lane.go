@@ -231,7 +231,8 @@ func (s *Scheduler) offerMore(l *lane, set drr.SetID) {
 	for len(l.offered) <= int(set) {
 		l.offered = append(l.offered, 0)
 	}
-	if l.offered[set]++; l.offered[set] == 1 {
+	l.offered[set]++
+	if l.offered[set] == 1 {
 		s.turns.Activate(l.node(), set)
 		if l.active == 0 {
 			s.runnable.add(l)
@@ -246,7 +247,8 @@ func (s *Scheduler) offerLess(l *lane, set drr.SetID) {
 	if l.overflow {
 		return
 	}
-	if l.offered[set]--; l.offered[set] == 0 {
+	l.offered[set]--
+	if l.offered[set] == 0 {
 		s.withdraw(l, set)
 	} else {
 		s.refresh(l, set)
@@ -256,7 +258,8 @@ func (s *Scheduler) offerLess(l *lane, set drr.SetID) {
 // withdraw takes the lane out of a rotation.
 func (s *Scheduler) withdraw(l *lane, set drr.SetID) {
 	s.turns.Deactivate(l.node(), set)
-	if l.active &^= 1 << set; l.active == 0 {
+	l.active &^= 1 << set
+	if l.active == 0 {
 		s.runnable.remove(l)
 	}
 	for short := range long {

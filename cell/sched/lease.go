@@ -158,7 +158,8 @@ func (s *Scheduler) countLease(le *lease) {
 	le.at = len(s.leases.all)
 	s.leases.all = append(s.leases.all, le)
 	t := le.job.owner
-	if t.held++; t.held == 1 {
+	t.held++
+	if t.held == 1 {
 		t.holder = s.spareHolders.get()
 	}
 	s.updateCaps(t)
@@ -273,7 +274,8 @@ func (s *Scheduler) Drop(id cell.JobID) bool {
 		t.holder.taken[le.class()]--
 		s.heldChanged(t)
 	}
-	if t.held--; t.held == 0 {
+	t.held--
+	if t.held == 0 {
 		s.spareHolders.put(t.holder)
 		t.holder = nil
 	}

@@ -129,7 +129,8 @@ func (s *Scheduler) Ran(id cell.JobID, ran time.Duration) {
 	j, t, f := le.job, le.job.owner, le.flow
 	s.learn(t, j.operation.name, t.estimate(j.operation.name))
 	t.estimates[0].runs.observe(ran)
-	if f.proven++; !s.isShort(ran) || s.cfg.Isolation == IsolationStrict {
+	f.proven++
+	if !s.isShort(ran) || s.cfg.Isolation == IsolationStrict {
 		f.proven = 0
 	}
 	op := s.offers.present(j.operation)
@@ -297,7 +298,8 @@ func (s *Scheduler) releaseLength(le *lease) {
 		f.overdue--
 	}
 	f.trusted = slices.DeleteFunc(f.trusted, func(o *lease) bool { return o == le })
-	if f.held--; f.held == 0 {
+	f.held--
+	if f.held == 0 {
 		t.holder.flows = slices.DeleteFunc(t.holder.flows, func(o *flow) bool { return o == f })
 	}
 	s.leaveFlow(t, f)

@@ -94,7 +94,8 @@ func (p *pair) private(t *rapid.T) {
 	if !found {
 		best, found = p.best(cell.Lane{Tenant: tenant, Class: cell.ClassBatch}, ops)
 	}
-	if found = found && p.cfg.Policy != PolicyFIFO; ok != found || ok && g.Item.ID != best.ID {
+	found = found && p.cfg.Policy != PolicyFIFO
+	if ok != found || ok && g.Item.ID != best.ID {
 		t.Fatalf("private: %v %+v, not %v %+v", ok, g.Item, found, best)
 	}
 	if ok {

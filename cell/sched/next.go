@@ -178,7 +178,8 @@ func (s *Scheduler) grant(j *job, ask Ask, pick tree.Pick[*tenant], turns drr.Se
 	}
 	le := s.start(j)
 	le.turn = turn
-	if le.flow = f; f == nil && s.headroomEnabled() {
+	le.flow = f
+	if f == nil && s.headroomEnabled() {
 		le.flow = s.flowOf(j.owner, s.offers.latest(j.operation))
 		s.joinFlow(j.owner, le.flow)
 	}
@@ -227,7 +228,8 @@ func (s *Scheduler) start(j *job) *lease {
 	}
 	gated := s.passGates(j)
 	s.waiting--
-	if s.unqueue(j); gated {
+	s.unqueue(j)
+	if gated {
 		s.updateGates(j.owner)
 	}
 	if c := j.owner.caps; c != nil && s.fifoTenant == nil {

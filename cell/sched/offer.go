@@ -108,7 +108,8 @@ func (s *Scheduler) Leave(id OfferID) {
 		return
 	}
 	s.observe() // while its offer still counts
-	if o.workers--; o.workers == 0 {
+	o.workers--
+	if o.workers == 0 {
 		s.offers.live &^= 1 << id
 	}
 }

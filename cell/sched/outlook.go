@@ -31,7 +31,8 @@ func (p *pace) start(now cell.Instant) {
 		p.since = now
 		return
 	}
-	if p.starts++; p.starts >= 4*paceStartsMin && now.Sub(p.since) > paceMemory {
+	p.starts++
+	if p.starts >= 4*paceStartsMin && now.Sub(p.since) > paceMemory {
 		p.since, p.starts = p.since.Add(now.Sub(p.since)/2), p.starts/2
 	}
 }

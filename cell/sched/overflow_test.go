@@ -96,7 +96,8 @@ func TestSidelineAgainstAModel(t *testing.T) {
 				if ok != (len(runnable) > 0) || ok && (!runnable[g.Item.ID] || g.Item.Sidelined == others) {
 					t.Fatalf("granted %+v, %v of %v", g.Item, ok, runnable)
 				}
-				if delete(waiting, g.Item.ID); ok {
+				delete(waiting, g.Item.ID)
+				if ok {
 					held = append(held, g.Item.ID)
 				}
 			},

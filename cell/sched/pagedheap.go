@@ -68,7 +68,8 @@ func (p *pagedHeap[T, O]) push(x T) {
 		if p.far == nil {
 			p.far = &pages[T]{}
 		}
-		if p.far.used++; p.far.used > pageLen*len(p.far.list) {
+		p.far.used++
+		if p.far.used > pageLen*len(p.far.list) {
 			p.far.list = append(p.far.list, new([pageLen]T))
 		}
 	}
@@ -90,8 +91,11 @@ func (p *pagedHeap[T, O]) remove(x T) {
 	*p.slot(end) = none
 	if end < pageLen {
 		p.near, p.far = p.near[:end], nil
-	} else if p.far.used--; len(p.far.list) > p.far.used/pageLen+2 {
-		takeLast(&p.far.list)
+	} else {
+		p.far.used--
+		if len(p.far.list) > p.far.used/pageLen+2 {
+			takeLast(&p.far.list)
+		}
 	}
 	if i := int(*o.Index(x)); i < end {
 		p.sift(i, last)

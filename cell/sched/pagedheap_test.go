@@ -40,7 +40,8 @@ func TestPileAndIndexFollowTheirModels(t *testing.T) {
 				p.remove(j)
 				x.remove(j)
 				model.Remove(twins[j.ID])
-				if delete(twins, j.ID); x.get(j.ID) != nil {
+				delete(twins, j.ID)
+				if x.get(j.ID) != nil {
 					t.Fatalf("%v is found after it was removed", j.ID)
 				}
 			}

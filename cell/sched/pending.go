@@ -78,7 +78,8 @@ func (l *fifoQueue[T]) pop() T {
 	var none T
 	x := l.items[l.from]
 	l.items[l.from] = none
-	if l.from++; l.from == len(l.items) {
+	l.from++
+	if l.from == len(l.items) {
 		l.items, l.from = l.items[:0], 0
 	} else if l.from > spareCapMax && 2*l.from > len(l.items) {
 		n := copy(l.items, l.items[l.from:])

@@ -50,7 +50,8 @@ func (s *Scheduler) SetTenant(p tenancy.TenantPolicy) error {
 	s.beginCall()
 	var old tenancy.TenantPolicy
 	if n := s.tree.Tenant(p.Tenant); n != nil {
-		if old = n.Policy(); old != p {
+		old = n.Policy()
+		if old != p {
 			s.sendAllBack(s.tenantOf(p.Tenant))
 		}
 	}

@@ -132,7 +132,8 @@ func (s *Scheduler) flowOf(t *tenant, op *operation) *flow {
 // joinFlow counts a new job. If the flow becomes a backlog without a short completion, its leases
 // are no longer expected to finish soon.
 func (s *Scheduler) joinFlow(t *tenant, f *flow) {
-	if f.jobs++; f.jobs != quietJobs+1 {
+	f.jobs++
+	if f.jobs != quietJobs+1 {
 		return
 	}
 	if f.proven == 0 {
@@ -148,7 +149,8 @@ func (s *Scheduler) joinFlow(t *tenant, f *flow) {
 // leaveFlow undoes joinFlow.
 func (s *Scheduler) leaveFlow(t *tenant, f *flow) {
 	f.jobs--
-	if f.proven = min(f.proven, f.jobs); f.jobs > 0 {
+	f.proven = min(f.proven, f.jobs)
+	if f.jobs > 0 {
 		s.reclassify(t, f.operation)
 		return
 	}

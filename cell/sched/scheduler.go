@@ -234,7 +234,8 @@ func (s *Scheduler) unqueue(j *job) {
 	if q.size == 0 {
 		s.forgetQueue(q)
 	}
-	if l.ready--; l.ready == 0 {
+	l.ready--
+	if l.ready == 0 {
 		s.forgetLane(l)
 	}
 	if f != nil {

@@ -64,7 +64,8 @@ func runScript(t *testing.T, file string) {
 		head, want, _ := strings.Cut(block+"\n", "----\n")
 		var got []string
 		for line := range strings.Lines(head) {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+			line = strings.TrimSpace(line)
+			if line != "" && !strings.HasPrefix(line, "#") {
 				if answer := s.run(line); answer != "" {
 					got = append(got, answer)
 				}
@@ -75,7 +76,8 @@ func runScript(t *testing.T, file string) {
 				t.Fatalf("%s\n%v", head, err)
 			}
 		}
-		if want = strings.TrimSpace(want); strings.Join(got, "\n") != want && !testenv.Rewrite() {
+		want = strings.TrimSpace(want)
+		if strings.Join(got, "\n") != want && !testenv.Rewrite() {
 			t.Errorf("%s\ngot:\n%s\nwant:\n%s", head, strings.Join(got, "\n"), want)
 		}
 		block = strings.TrimRight(head, "\n")

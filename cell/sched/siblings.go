@@ -27,7 +27,8 @@ func sameBudgets(a, b cell.Units) bool {
 	}
 	n := 0
 	for name := range b.All() {
-		if n++; !slices.Contains(names, withoutKey(name)) {
+		n++
+		if !slices.Contains(names, withoutKey(name)) {
 			return false
 		}
 	}
@@ -74,7 +75,8 @@ func (l *lane) unlink(q *queue) {
 	}
 	delete(l.byOp, q.operation)
 	if next := q.sibling; next != nil {
-		if next.follows = false; l.byOp != nil {
+		next.follows = false
+		if l.byOp != nil {
 			l.byOp[q.operation] = next
 		}
 	}

@@ -167,7 +167,8 @@ func (s *Scheduler) moveToSlab(j *job) bool {
 	}
 	var b *jobSlab
 	if n := len(st.store.slabs); n > 0 {
-		if b = st.store.slabs[n-1]; !b.last().sortKey().before(j) {
+		b = st.store.slabs[n-1]
+		if !b.last().sortKey().before(j) {
 			return false
 		}
 	}
@@ -210,7 +211,8 @@ func (s *Scheduler) moveToHeap(b *jobSlab, at int) *job {
 	r.taken = true
 	b.live--
 	f := st.store
-	switch f.jobs--; {
+	f.jobs--
+	switch {
 	case b.live > 0:
 		for b.jobs[b.head].taken {
 			b.head++

@@ -74,7 +74,8 @@ func TestShelvesChangeNothing(t *testing.T) {
 		if roll < 60 {
 			added++
 		}
-		if most = max(most, with.slabIndex.byID.Len()); step%1000 == 0 {
+		most = max(most, with.slabIndex.byID.Len())
+		if step%1000 == 0 {
 			if err := with.Check(); err != nil {
 				t.Fatal(err)
 			}

@@ -67,7 +67,8 @@ func (x *waitSums) shorten(by time.Duration) {
 		largest := &x.time[slices.Index(x.time[:], slices.Max(x.time[:]))]
 		taken := min(by, *largest)
 		*largest -= taken
-		if by -= taken; by == 0 {
+		by -= taken
+		if by == 0 {
 			return
 		}
 	}
@@ -181,7 +182,8 @@ func (s *Scheduler) releaseCheckpoint(j *job) {
 		return
 	}
 	j.checkpoint = nil
-	if m.jobs--; m.jobs == 0 {
+	m.jobs--
+	if m.jobs == 0 {
 		m.accumulator = nil
 		s.spareCheckpoints.put(m)
 	}

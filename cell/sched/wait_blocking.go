@@ -57,7 +57,8 @@ func (s *Scheduler) laneAccumulator(q *queue) *waitAccumulator {
 	p := s.waitPoolOf(l.class.Index(), q.sets)
 	parent := &p.accumulator
 	if id := l.owner.node.Organization(); id != "" && s.fifoTenant == nil {
-		if parent = p.organizations[id]; parent == nil {
+		parent = p.organizations[id]
+		if parent == nil {
 			parent = s.newAccumulator(&p.accumulator)
 			parent.organization, parent.reason = id, s.organizationReason(id)
 			p.organizations[id] = parent
@@ -79,7 +80,8 @@ func (s *Scheduler) laneAccumulator(q *queue) *waitAccumulator {
 
 // leaveAccumulator undoes laneAccumulator, and frees accumulators and pools that become unused.
 func (s *Scheduler) leaveAccumulator(l *lane, g *waitAccumulator) {
-	if g.users--; g.users > 0 {
+	g.users--
+	if g.users > 0 {
 		return
 	}
 	parent := g.parent

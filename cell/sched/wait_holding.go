@@ -35,7 +35,8 @@ func (h *holdings) count(le *lease, by int32) {
 	if le.tier == tree.TierReserved || le.tier == tree.TierOrganization {
 		n.reserved += by
 	}
-	if n.all += by; n.all == 0 {
+	n.all += by
+	if n.all == 0 {
 		*h = slices.Delete(*h, at, at+1)
 	}
 }

@@ -187,7 +187,8 @@ func (d *diary) add() {
 
 func (d *diary) offerJob(it Item) {
 	added, err := d.Add(it)
-	if d.must(err); !added {
+	d.must(err)
+	if !added {
 		return
 	}
 	before := oneOf(d.rng, 0, 0, 0, time.Minute)

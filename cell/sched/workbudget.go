@@ -33,7 +33,8 @@ func (s *Scheduler) soon(steps int) cell.Instant {
 
 // refileLater notes that an operation's offer sets have changed.
 func (s *Scheduler) refileLater(op *operation) {
-	if op.refiled = 0; !op.refiling {
+	op.refiled = 0
+	if !op.refiling {
 		op.refiling = true
 		s.offers.refiling.push(op)
 	}
@@ -92,7 +93,8 @@ func (s *Scheduler) takeOver(set drr.SetID) {
 // shard.
 func (s *Scheduler) refile(q *queue) {
 	was := q.sets
-	if q.sets = s.offers.having(q); !q.offers() || q.lane.suspended() {
+	q.sets = s.offers.having(q)
+	if !q.offers() || q.lane.suspended() {
 		return
 	}
 	for sets := q.sets &^ was; sets != 0; sets &= sets - 1 {

@@ -68,7 +68,8 @@ func (x *throng) states() []any {
 		}
 		q := j.group.queue
 		st := state{sets: q.sets, active: q.lane.active, length: q.length, shared: q.shared, own: q.own}
-		if st.claimed = q.claim != nil; st.claimed {
+		st.claimed = q.claim != nil
+		if st.claimed {
 			st.booked = q.claim.attributed
 		}
 		for l := range long {
@@ -239,7 +240,8 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 					it.Keys = []cell.ConcurrencyKey{{Key: fmt.Sprint(n), Max: 1}}
 				}
 				m.Advance(m.now + 1000) // each comes by itself
-				if m.add(it); n%step == 0 && n >= jobs*3/4 {
+				m.add(it)
+				if n%step == 0 && n >= jobs*3/4 {
 					was := stats.TotalAlloc
 					runtime.ReadMemStats(&stats)
 					if took := float64(stats.TotalAlloc - was); was > 0 && took > stepMax {
@@ -248,7 +250,8 @@ func TestBacklogGrowsInSmallSteps(t *testing.T) {
 				}
 			}
 			each := (heapBytes() - before) / jobs
-			if t.Logf("%.0f bytes for each job", each); each > c.jobMax {
+			t.Logf("%.0f bytes for each job", each)
+			if each > c.jobMax {
 				t.Errorf("that is more than %.0f", c.jobMax)
 			}
 			for n := range uint64(jobs) {

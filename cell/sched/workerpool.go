@@ -98,7 +98,8 @@ func (s *Scheduler) assignLease(le *lease, c *workerPool) {
 		old.vacatedAt = s.now
 		s.countLength(le, -1)
 	}
-	if le.pool = c; c != nil {
+	le.pool = c
+	if c != nil {
 		c.held++
 		c.vacated = max(0, c.vacated-1)
 		s.countLength(le, 1)
@@ -132,7 +133,8 @@ func (s *Scheduler) countLength(le *lease, by int64) {
 	if c.longsBy == nil {
 		c.longsBy = map[Worker][tiers]int64{}
 	}
-	if c.longsBy[w] = n; n == [tiers]int64{} {
+	c.longsBy[w] = n
+	if n == [tiers]int64{} {
 		delete(c.longsBy, w)
 	}
 	s.headroom.stale = true

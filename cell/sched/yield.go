@@ -71,7 +71,8 @@ func (s *Scheduler) setAbleToYield(le *lease, able bool) {
 		return
 	}
 	by := int64(1)
-	if y.able = able; !able {
+	y.able = able
+	if !able {
 		by, y.asked = -1, 0
 	}
 	s.yields.able += by
@@ -128,7 +129,8 @@ func (s *Scheduler) ReviewYields(now cell.Instant) {
 			if le != nil {
 				asked[le], claimed[c.id] = c.id, true
 			}
-			if c.jobs--; le == nil || c.jobs == 0 {
+			c.jobs--
+			if le == nil || c.jobs == 0 {
 				claims = slices.DeleteFunc(claims, func(x *yieldClaim) bool { return x == c })
 			}
 		}
@@ -179,7 +181,8 @@ func (s *Scheduler) yieldClaims() []*yieldClaim {
 			if c.sets == 0 {
 				continue
 			}
-			if c.jobs = s.runnableOf(l); c.jobs > 0 {
+			c.jobs = s.runnableOf(l)
+			if c.jobs > 0 {
 				claims = append(claims, new(c))
 			}
 		}

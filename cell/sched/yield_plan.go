@@ -97,7 +97,8 @@ func (p *yieldPlan) share(id shareID, t *tenant) *slotShare {
 
 func (p *yieldPlan) add(x party, slots int64) {
 	p.classes[x.class] += slots
-	if x.own.held += float64(slots); x.top != x.own {
+	x.own.held += float64(slots)
+	if x.top != x.own {
 		x.top.held += float64(slots)
 	}
 }

@@ -51,7 +51,8 @@ func (s *Schedule) PlanBackfill(
 	}
 	b.Next = s.toBackfill(b, start-1)
 	for t := b.Next; t != 0; t = s.toBackfill(b, t) {
-		if b.Total++; b.Total > most {
+		b.Total++
+		if b.Total > most {
 			return Backfill{}, fault("start_time",
 				fmt.Sprintf("covers more than %d fire times (schedule_backfill_max)", most),
 				"backfill a shorter period first, then the rest")

@@ -50,7 +50,8 @@ func TestCycleSelectsDaysByCounting(t *testing.T) {
 		}
 		for at := all.Next(from); count < 60; at = all.Next(at) {
 			if count%n == 0 && at > created {
-				if after = got.Next(after); after != at {
+				after = got.Next(after)
+				if after != at {
 					r.Fatalf("%s: %v, want %v", text, after.Time().In(zone), at.Time().In(zone))
 				}
 			}
@@ -140,7 +141,8 @@ func TestRezoneKeepsOneRunPerDate(t *testing.T) {
 		s.Begin(now)
 		want := s.Next.Time().UTC()
 		for range 24 * 25 {
-			if now = now.Add(time.Hour); rapid.IntRange(0, 9).Draw(r, "move") == 0 {
+			now = now.Add(time.Hour)
+			if rapid.IntRange(0, 9).Draw(r, "move") == 0 {
 				previous := s.Rule
 				s.Calendar = daily.In(location(t, rapid.SampledFrom(zoneNames).Draw(r, "zone")))
 				s.Rezone(now, previous)

@@ -18,10 +18,12 @@ func (s *Schedule) Pause() {
 func (s *Schedule) Resume(now cell.Instant) {
 	first := s.Behind
 	s.Paused = false
-	if s.Begin(now); first == 0 || first > now {
+	s.Begin(now)
+	if first == 0 || first > now {
 		return
 	}
-	if s.Next = first; s.hasFired(first) { // by a backfill
+	s.Next = first
+	if s.hasFired(first) { // by a backfill
 		s.Next = s.unfired(first)
 	}
 	s.Skipped += s.passOver(min(now.Add(-s.Offset), s.beginning(now)), KindSkipped)
@@ -53,7 +55,8 @@ func (s *Schedule) Retime(now cell.Instant, previous Rule) {
 	if !keep {
 		s.miss(now)
 	}
-	if s.Rule = next; !keep {
+	s.Rule = next
+	if !keep {
 		s.Begin(now)
 	}
 }

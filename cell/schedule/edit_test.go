@@ -56,7 +56,8 @@ func TestEveryFireTimeIsAccountedFor(t *testing.T) {
 		at := 0
 		pass := func(minutes int, running bool) {
 			for range minutes {
-				if at++; s.Calendar.Next(minute(at-1)) == minute(at) {
+				at++
+				if s.Calendar.Next(minute(at-1)) == minute(at) {
 					times = append(times, at)
 				}
 			}
@@ -108,7 +109,8 @@ func TestEveryFireTimeIsAccountedFor(t *testing.T) {
 func TestALongPauseIsCountedBeyondTheLimit(t *testing.T) {
 	s := everyTenMinutes(t, OverlapSkip, CatchUpOne)
 	s.Pause()
-	if s.Resume(minute(30 * countMax)); s.Skipped != 3*countMax {
+	s.Resume(minute(30 * countMax))
+	if s.Skipped != 3*countMax {
 		t.Errorf("%d fire times were skipped, want %d", s.Skipped, 3*countMax)
 	}
 }

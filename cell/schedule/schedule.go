@@ -222,7 +222,8 @@ func (s *Schedule) BeginAfter(since, exclude cell.Instant) {
 // NextTimes returns up to n unprocessed fire times.
 func (s *Schedule) NextTimes(n int) (times []cell.Instant) {
 	for t := s.Next; t != 0; t = s.unfired(t) {
-		if times = append(times, t); len(times) == n {
+		times = append(times, t)
+		if len(times) == n {
 			break
 		}
 	}

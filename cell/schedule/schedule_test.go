@@ -97,7 +97,8 @@ func TestOverlap(t *testing.T) {
 			s := everyTenMinutes(t, c.overlap, c.catchUp)
 			s.runTime = 25 * time.Minute
 			s.runUntil(65)
-			if s.want(t, c.skipped, c.missed, c.fired...); s.cancels != c.cancels {
+			s.want(t, c.skipped, c.missed, c.fired...)
+			if s.cancels != c.cancels {
 				t.Errorf("%d jobs were cancelled, want %d", s.cancels, c.cancels)
 			}
 		})
@@ -116,7 +117,8 @@ func TestCatchUp(t *testing.T) {
 			}
 			s.now, s.refuses = minute(95), false
 			s.runUntil(105)
-			if s.want(t, 0, int64(10-len(fired)), fired...); s.Refusal != "" || s.Waiting != 0 {
+			s.want(t, 0, int64(10-len(fired)), fired...)
+			if s.Refusal != "" || s.Waiting != 0 {
 				t.Errorf("after %s it still waits: %q", why, s.Refusal)
 			}
 		}
@@ -218,7 +220,8 @@ func TestSpreadLevelsTheLoad(t *testing.T) {
 	}
 	s := Schedule{Rule: Rule{Calendar: calendar(t, "@daily", "UTC"), Spread: window}}
 	for seed := range uint64(schedules) {
-		if s.Place(origin, load, seed); s.Offset < time.Second || s.Offset >= window {
+		s.Place(origin, load, seed)
+		if s.Offset < time.Second || s.Offset >= window {
 			t.Fatalf("the offset %v is in the full second, or outside the window", s.Offset)
 		}
 	}
@@ -226,7 +229,8 @@ func TestSpreadLevelsTheLoad(t *testing.T) {
 		t.Errorf("%d in one second", most)
 	}
 	s.Calendar = calendar(t, "* * * * *", "UTC")
-	if s.Place(origin, load, 1); s.Offset >= time.Minute {
+	s.Place(origin, load, 1)
+	if s.Offset >= time.Minute {
 		t.Errorf("the offset %v reaches the following fire time", s.Offset)
 	}
 }

@@ -74,7 +74,8 @@ func (s *Shedder) Status() Status { return s.status }
 // Sample records a reading. Call it once every Interval.
 func (s *Shedder) Sample(now cell.Instant, x Sample) {
 	st := &s.status
-	if st.Pressures = s.cfg.pressures(x); s.cfg.Mode == Off {
+	st.Pressures = s.cfg.pressures(x)
+	if s.cfg.Mode == Off {
 		return
 	}
 	pressure := slices.Max(st.Pressures[:])
@@ -82,11 +83,13 @@ func (s *Shedder) Sample(now cell.Instant, x Sample) {
 		st.Cause = Signal(slices.Index(st.Pressures[:], pressure))
 	}
 	s.move(pressure)
-	if st.Since = cmp.Or(st.Since, now); st.Level == 0 {
+	st.Since = cmp.Or(st.Since, now)
+	if st.Level == 0 {
 		st.Since = 0
 	}
 	s.samples++
-	if s.watching = pressure >= relief || st.Level > 0; !s.watching {
+	s.watching = pressure >= relief || st.Level > 0
+	if !s.watching {
 		s.present, s.last = window{}, window{}
 	} else if s.samples%windowSamples == 0 {
 		s.present, s.last = window{}, s.present
@@ -100,7 +103,8 @@ func (s *Shedder) Sample(now cell.Instant, x Sample) {
 func (s *Shedder) move(pressure float64) {
 	step := min(1, 2*Interval.Seconds()/s.cfg.After.Seconds())
 	level := &s.status.Level
-	if s.overloaded += Interval; pressure < 1 {
+	s.overloaded += Interval
+	if pressure < 1 {
 		s.overloaded = 0
 	}
 	switch {
@@ -158,7 +162,8 @@ func (s *Shedder) Judge(now cell.Instant, j *Job, random float64) error {
 	if spared && !reserved || j.Rank == Critical && s.allow(now, j) {
 		return nil
 	}
-	if s.status.Shed[rank]++; s.cfg.Mode == Observe {
+	s.status.Shed[rank]++
+	if s.cfg.Mode == Observe {
 		return nil
 	}
 	cause := s.status.Cause

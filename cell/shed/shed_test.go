@@ -80,7 +80,8 @@ func TestLevel(t *testing.T) {
 			ms := rapid.SampledFrom([]int{0, 950, 1000, 60_000}).Draw(t, "ms")
 			wait := time.Duration(ms) * time.Millisecond
 			for range rapid.IntRange(1, 20).Draw(t, "seconds") {
-				if unbroken++; wait < time.Second {
+				unbroken++
+				if wait < time.Second {
 					unbroken = 0
 				}
 				was := d.Status().Level
@@ -95,7 +96,8 @@ func TestLevel(t *testing.T) {
 				}
 			}
 		}
-		if d.pass(30, Sample{}); !d.Calm(0) || d.Status().Since != 0 {
+		d.pass(30, Sample{})
+		if !d.Calm(0) || d.Status().Since != 0 {
 			t.Errorf("30 s after the pressure: %+v", d.Status())
 		}
 	})

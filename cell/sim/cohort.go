@@ -143,7 +143,8 @@ func (l *loader) budgets(n *yaml.Node, path string) cell.Units {
 	numbers := map[string]int32{}
 	l.list(n, path, func(n *yaml.Node, path string) {
 		name, units, err := cell.ParseUnit(path, l.text(n, path))
-		if numbers[name] = units; err != nil {
+		numbers[name] = units
+		if err != nil {
 			l.refuse(n, path, err)
 		}
 	})

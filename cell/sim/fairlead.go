@@ -279,7 +279,8 @@ func (f *fairlead) Next(now time.Duration, workers int) (*Record, bool) {
 func (f *fairlead) Complete(_ time.Duration, r *Record) {
 	id := r.id()
 	cost := f.sched.AttemptCost(r.Job.Charge())
-	if f.sched.Settle(id, cost); f.budgeted {
+	f.sched.Settle(id, cost)
+	if f.budgeted {
 		f.sched.Spend(id, f.used(r.Job), sched.StageFinished)
 	}
 	f.sched.Observe(cell.TenantID(r.Job.Tenant), r.Job.Operation, cost)

@@ -125,7 +125,8 @@ func runFloods(t *testing.T, build func(*floodScene), seeds int, off bool) (p95,
 	for seed := range seeds {
 		g := &floodScene{Rand: rand.New(rand.NewPCG(uint64(101+seed), 7)), file: policy.Default()}
 		g.s = &Scenario{Name: "floods", Seed: 1, Unit: cell.UnitSlotSeconds}
-		if build(g); off {
+		build(g)
+		if off {
 			g.file.Sched.Isolation = sched.IsolationOff
 		}
 		slices.SortStableFunc(g.s.Jobs, func(a, b Job) int { return cmp.Compare(a.Arrival, b.Arrival) })

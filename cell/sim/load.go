@@ -72,7 +72,8 @@ func LoadScenario(name string, text []byte, open Opener) (*Scenario, error) {
 	l := &loader{
 		values: values{document.New(name)}, open: open, s: &Scenario{Name: name, Unit: trace.UnitSlotTime},
 	}
-	if l.top = l.Root(text, policy.BytesMax); l.top != nil {
+	l.top = l.Root(text, policy.BytesMax)
+	if l.top != nil {
 		l.read(l.top)
 	}
 	if len(l.Faults) == 0 {

@@ -43,7 +43,8 @@ func (l *loader) pattern(n *yaml.Node, path string) pattern {
 			l.list(n, path, func(n *yaml.Node, path string) { p.at = append(p.at, l.duration(n, path)) })
 		})},
 		key{"every", count(func(n *yaml.Node, path string) {
-			if p.every = l.duration(n, path); p.every == 0 {
+			p.every = l.duration(n, path)
+			if p.every == 0 {
 				l.fault(n, path, "give a time above 0", "is 0")
 			}
 		})},

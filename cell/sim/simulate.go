@@ -91,7 +91,8 @@ func (w *world) loop() error {
 		if at == math.MaxInt64 || w.s.Until > 0 && at > w.s.Until {
 			return nil
 		}
-		if wakes++; eventful {
+		wakes++
+		if eventful {
 			wakes = 0
 		}
 		before := w.slots.left

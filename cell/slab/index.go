@@ -122,7 +122,8 @@ func (x *Index[R]) merge(p *page[R], tag uint32) bool {
 		return false
 	}
 	p.putAll(other.slots)
-	if p.depth--; p.depth == 0 {
+	p.depth--
+	if p.depth == 0 {
 		x.pages, x.depth = []*page[R]{p}, 0
 	}
 	x.point(tag, p)

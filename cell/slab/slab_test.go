@@ -18,7 +18,8 @@ func TestIndexIsAMap(t *testing.T) {
 	}
 	for _, target := range []int{30_000, 3, 10_000, 0} {
 		for len(want) != target {
-			if refs++; len(want) == 0 || len(want) < target == (d.IntN(4) != 0) {
+			refs++
+			if len(want) == 0 || len(want) < target == (d.IntN(4) != 0) {
 				s := slot[int32]{max(1, d.Uint32()), refs}
 				if len(want) > 0 && d.IntN(8) == 0 {
 					s.tag = want[d.IntN(len(want))].tag
@@ -31,7 +32,8 @@ func TestIndexIsAMap(t *testing.T) {
 			i := d.IntN(len(want))
 			s := want[i]
 			want[i], want = want[len(want)-1], want[:len(want)-1]
-			if x.Remove(s.tag, s.ref); has(s) {
+			x.Remove(s.tag, s.ref)
+			if has(s) {
 				t.Fatalf("%v is found after its removal", s)
 			}
 		}

@@ -44,7 +44,8 @@ func (t *Table[T]) Add(slab *T) Ref {
 // Remove forgets the slab of a record. A later slab may get its references.
 func (t *Table[T]) Remove(r Ref) {
 	t.slabs[r>>placeBits] = nil
-	if t.free = append(t.free, r&^(RecordsMax-1)); t.Len() == 0 {
+	t.free = append(t.free, r&^(RecordsMax-1))
+	if t.Len() == 0 {
 		*t = Table[T]{}
 	}
 }

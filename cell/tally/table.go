@@ -106,7 +106,8 @@ func (t *Table) own(name string) *owner {
 }
 
 func (t *Table) disown(r *row) {
-	if r.owner.rows--; r.owner.rows == 0 {
+	r.owner.rows--
+	if r.owner.rows == 0 {
 		delete(t.owners, r.owner.name)
 	}
 }

@@ -40,7 +40,8 @@ func TestPauses(t *testing.T) {
 				accept := rapid.Bool().Draw(t, "accept")
 				ps = ps.Without(x.class, x.op, accept)
 				p, there := model[x]
-				if delete(model, x); there && accept {
+				delete(model, x)
+				if there && accept {
 					p.Refuse = false
 					model[x] = p
 				}

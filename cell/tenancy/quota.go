@@ -93,7 +93,8 @@ func ParseQuota(field, text string) (Quota, error) {
 	var seen []string
 	for pair := range strings.SplitSeq(text, ",") {
 		key, value, _ := strings.Cut(pair, "=")
-		switch key = strings.TrimSpace(key); {
+		key = strings.TrimSpace(key)
+		switch {
 		case !slices.Contains(QuotaKeys(), key):
 			return fault(fmt.Sprintf("has the unknown key %.40q", key))
 		case slices.Contains(seen, key):

@@ -64,7 +64,8 @@ func TestTermsAreLikeAnArray(t *testing.T) {
 		for range rapid.IntRange(0, 60).Draw(t, "changes") {
 			i := rapid.IntRange(0, len(model)-1).Draw(t, "term")
 			model[i] = rapid.OneOf(rapid.Just[int64](0), rapid.Int64()).Draw(t, "value")
-			if ts.Set(tenancy.Term(i+1), model[i]); ts.Of(tenancy.Term(i+1)) != model[i] {
+			ts.Set(tenancy.Term(i+1), model[i])
+			if ts.Of(tenancy.Term(i+1)) != model[i] {
 				t.Fatalf("%v, want %v", ts, model)
 			}
 		}

@@ -173,7 +173,8 @@ func TestShownCommandsKeepTheTarget(t *testing.T) {
 	} {
 		_, talk := execute(strings.Fields(tt.args)...)
 		_, line, found := strings.Cut(talk, tt.want)
-		if line, _, _ = strings.Cut(line, "\n"); !found || !strings.Contains(line, flags+d.URL) {
+		line, _, _ = strings.Cut(line, "\n")
+		if !found || !strings.Contains(line, flags+d.URL) {
 			t.Errorf("%s: no %q with%s%s: %s", tt.args, tt.want, flags, d.URL, talk)
 		}
 	}

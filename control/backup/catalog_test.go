@@ -98,7 +98,8 @@ func TestFilesAreVerified(t *testing.T) {
 			t.Fatalf("a failed write returned %v, and reading it %v", err, read())
 		}
 		for _, damaged := range [][]byte{data[1:], append(slices.Clone(data), 0), bytes.ToUpper(data)} {
-			if put(t, c, b.GetId(), f.GetName(), damaged); !errors.Is(read(), backup.ErrDamaged) {
+			put(t, c, b.GetId(), f.GetName(), damaged)
+			if !errors.Is(read(), backup.ErrDamaged) {
 				t.Errorf("%d wrong bytes: %v", len(damaged), read())
 			}
 		}

@@ -30,7 +30,8 @@ func TestSnapshotDuringReplayIsNotTheLast(t *testing.T) {
 	if !s.untidy(m.applied.Load()) {
 		t.Error("the outcomes count as covered by the snapshot before them")
 	}
-	if snapshot(); s.untidy(m.applied.Load()) {
+	snapshot()
+	if s.untidy(m.applied.Load()) {
 		t.Error("a snapshot of everything is followed by another")
 	}
 }

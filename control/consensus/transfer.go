@@ -24,7 +24,8 @@ func (g *Group) Transfer(ctx context.Context, id string) error {
 		return err
 	}
 	if id == "" {
-		if id = g.successor(configuration); id == "" {
+		id = g.successor(configuration)
+		if id == "" {
 			return fmt.Errorf("%w: %w: no other voter responds", ErrNotApplied, ErrSuccessor)
 		}
 	}

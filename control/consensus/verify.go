@@ -76,7 +76,8 @@ func (c *contents) readEntries(log raft.LogStore) error {
 		}
 		c.lastTerm = entry.Term
 		c.disagrees = c.disagrees || (index == c.snapshotIndex && entry.Term != c.snapshotTerm)
-		if kept += entryBytes(&entry); kept <= replayKeepBytes {
+		kept += entryBytes(&entry)
+		if kept <= replayKeepBytes {
 			c.replay = append(c.replay, entry)
 		}
 		if index > c.snapshotIndex {

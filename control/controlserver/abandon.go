@@ -138,7 +138,8 @@ func (s cellService) migrationOutcomes(
 				}
 			}
 			outcome := m.OutcomeOfLoss(lost, &seen)
-			if out.Outcome = string(outcome); outcome == migrate.OutcomeCopy {
+			out.Outcome = string(outcome)
+			if outcome == migrate.OutcomeCopy {
 				out.CopyTime = wire.Time(m.CopyTime())
 			}
 		})
@@ -158,7 +159,8 @@ func describeLoss(v state.View, lost cell.ID, resp *fairleadv1.AbandonCellRespon
 		if saved[tenant] {
 			continue
 		}
-		if resp.TenantsLost++; len(resp.GetTenants()) < lostTenantsShown {
+		resp.TenantsLost++
+		if len(resp.GetTenants()) < lostTenantsShown {
 			resp.Tenants = append(resp.Tenants, string(tenant))
 		}
 		hours := v.Profile(tenant).Hours

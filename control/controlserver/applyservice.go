@@ -97,7 +97,8 @@ func outcomeMessage(o manifest.Outcome) *fairleadv1.ApplyManifestResponse {
 	for _, c := range o.Changes {
 		*counts[c.Action]++
 		group := [2]string{c.Kind, string(c.Action)}
-		if shown[group]++; shown[group] > changesShown && c.Action != manifest.Delete {
+		shown[group]++
+		if shown[group] > changesShown && c.Action != manifest.Delete {
 			continue
 		}
 		change := &fairleadv1.ManifestChange{Action: string(c.Action), Kind: c.Kind, Id: c.ID}

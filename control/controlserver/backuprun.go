@@ -129,7 +129,8 @@ func (x *backupRun) saveCells(ctx context.Context) error {
 				return err
 			}
 			f.Cell, f.CellCreateTime, savedAt[c.ID] = string(c.ID), wire.Time(c.Created), view
-			if delete(gaps, c.ID); awaitsBackup(view, c.ID) {
+			delete(gaps, c.ID)
+			if awaitsBackup(view, c.ID) {
 				gaps[c.ID] = "some of its tenants have not been restored yet"
 			}
 		}

@@ -321,7 +321,8 @@ func (f *fakeCell) GetLog(ctx context.Context, _ *fairleadv1.GetLogRequest) (*fa
 	m := &fairleadv1.GetLogResponse{Open: len(f.voters) > 0, CommitIndex: 1000, LastIndex: 1001, Term: 4}
 	for _, v := range f.voters {
 		v = proto.CloneOf(v)
-		if v.LastIndex, v.LastContact = 1000, durationpb.New(0); f.lagging {
+		v.LastIndex, v.LastContact = 1000, durationpb.New(0)
+		if f.lagging {
 			v.LastIndex = 1
 		}
 		m.Peers = append(m.Peers, v)
@@ -705,7 +706,8 @@ func TestConfiguredAnew(t *testing.T) {
 		east := c.cellWith("east", 100, nil)
 		c.tenantIn("ash", nil)
 		_, err := c.CellService().DrainCell(c.ctx, &fairleadv1.DrainCellRequest{Name: "east"})
-		if synctest.Wait(); err != nil || !east.now().draining {
+		synctest.Wait()
+		if err != nil || !east.now().draining {
 			t.Fatalf("%v, draining %v", err, east.now().draining)
 		}
 		forget := func() {

@@ -53,7 +53,8 @@ func (x demandMeter) measure(ctx context.Context, l *cellLink) {
 		if d, deleted := view.Deletion(id); m == nil || deleted && d.Finished >= l.metered {
 			m = &placement.Meter{Hour: x.server.cfg.Reconcile.Placement.Hour}
 		}
-		if seen[id] = m; use.GetJobs() > 0 {
+		seen[id] = m
+		if use.GetJobs() > 0 {
 			busy = append(busy, id)
 		}
 		for _, h := range m.Observe(at, readingOf(use)) {

@@ -93,7 +93,8 @@ func TestDiffMigration(t *testing.T) {
 				for _, one := range d.GetDifferences() {
 					found = append(found, one.GetId()+" "+one.GetProblem())
 				}
-				if after = d.GetNextBucket(); after == 0 {
+				after = d.GetNextBucket()
+				if after == 0 {
 					return found, d
 				}
 			}

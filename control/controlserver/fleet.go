@@ -55,7 +55,8 @@ func (x *fleetManager) run(ctx context.Context) {
 	for tick := 0; ; {
 		if x.server.needLevel(cell.Level6, "") == nil {
 			x.measure(ctx)
-			if tick++; tick%forecastTicks == 1 {
+			tick++
+			if tick%forecastTicks == 1 {
 				x.forecast(ctx)
 			}
 		}

@@ -92,7 +92,8 @@ func (h *healer) run(ctx context.Context) {
 	for {
 		next := map[cell.ID]context.CancelFunc{}
 		for _, id := range h.groups(h.server.machine.View()) {
-			if next[id] = running[id]; next[id] == nil {
+			next[id] = running[id]
+			if next[id] == nil {
 				of, cancel := context.WithCancel(ctx)
 				next[id] = cancel
 				watchers.Go(func() { h.watch(of, id) })
@@ -102,7 +103,8 @@ func (h *healer) run(ctx context.Context) {
 		for _, cancel := range running {
 			cancel()
 		}
-		if running = next; pause(ctx, reconcileInterval) != nil {
+		running = next
+		if pause(ctx, reconcileInterval) != nil {
 			return
 		}
 	}

@@ -175,7 +175,8 @@ func (o *outboxes) report(now cell.Instant, owner outboxOwner, req *pb.ReportOut
 			if now.Sub(r.at) > outboxKept {
 				delete(o.reports, other)
 			} else if other.isPlatform() == owner.isPlatform() {
-				if peers++; other.outboxOwner == owner {
+				peers++
+				if other.outboxOwner == owner {
 					own++
 				}
 			}

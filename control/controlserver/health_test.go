@@ -18,8 +18,10 @@ func TestOutboxReports(t *testing.T) {
 	now, view := cell.Instant(time.Hour), state.New().View()
 	want := func(after time.Duration, req *pb.ReportOutboxRequest, text string) {
 		t.Helper()
-		if now = now.Add(after); req != nil {
-			if req.Name = "t"; o.report(now, outboxOwner{}, req) != nil {
+		now = now.Add(after)
+		if req != nil {
+			req.Name = "t"
+			if o.report(now, outboxOwner{}, req) != nil {
 				t.Fatal("the report was rejected")
 			}
 		}

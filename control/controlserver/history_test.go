@@ -125,7 +125,8 @@ func TestHistoryReusesSlots(t *testing.T) {
 			}
 		}
 		for free, deadline := 0, time.Now().Add(time.Minute); free < perRound-1; {
-			if runtime.GC(); time.Now().After(deadline) {
+			runtime.GC()
+			if time.Now().After(deadline) {
 				t.Fatalf("round %d: %d slots are free", round, free)
 			}
 			h.mu.Lock()

@@ -21,7 +21,8 @@ import (
 
 func (f *fakeCell) setDown(down bool) {
 	f.set(func() {
-		if f.fail = nil; down {
+		f.fail = nil
+		if down {
 			f.fail = connect.NewError(connect.CodeUnavailable, errors.New("connection refused"))
 		}
 	})

@@ -155,7 +155,8 @@ func (r *leadership) recordSeen(
 	old, known := r.seen[a.Name]
 	r.seen[a.Name] = seen
 	r.mu.Unlock()
-	if old.At = now; !known || old != seen {
+	old.At = now
+	if !known || old != seen {
 		r.wakeUp()
 	}
 }

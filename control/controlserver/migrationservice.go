@@ -107,7 +107,8 @@ func reasonOf(reason string) (string, error) {
 		migrate.ReasonOperator, string(placement.ReasonWhale), string(placement.ReasonEvacuate),
 		string(placement.ReasonReturn), string(placement.ReasonRebalance),
 	}
-	if reason = cmp.Or(reason, migrate.ReasonOperator); !slices.Contains(known, reason) {
+	reason = cmp.Or(reason, migrate.ReasonOperator)
+	if !slices.Contains(known, reason) {
 		return "", cell.Invalidf("reason",
 			"use one of "+strings.Join(known, ", ")+", or leave it out",
 			"is %.60q", reason)

@@ -146,7 +146,8 @@ func TestListMigrations(t *testing.T) {
 					t.Error("a list has events")
 				}
 			}
-			if token = l.GetNextPageToken(); token == "" {
+			token = l.GetNextPageToken()
+			if token == "" {
 				break
 			}
 		}

@@ -187,7 +187,8 @@ func TestShowAndExplain(t *testing.T) {
 					t.Errorf("%v", a)
 				}
 			}
-			if token = p.GetNextPageToken(); token == "" {
+			token = p.GetNextPageToken()
+			if token == "" {
 				break
 			}
 		}
@@ -231,7 +232,8 @@ func TestAudit(t *testing.T) {
 			if l.GetFirstSequence() != 1 || len(l.GetHashBeforeFirst()) != 32 {
 				t.Errorf("%v", l)
 			}
-			if token = l.GetNextPageToken(); token == "" {
+			token = l.GetNextPageToken()
+			if token == "" {
 				break
 			}
 		}

@@ -71,7 +71,8 @@ func TestOrganizationLife(t *testing.T) {
 		for _, o := range l.GetOrganizations() {
 			ids = append(ids, o.GetId())
 		}
-		if token = l.GetNextPageToken(); token == "" {
+		token = l.GetNextPageToken()
+		if token == "" {
 			break
 		}
 	}
@@ -309,7 +310,8 @@ func TestPromise(t *testing.T) {
 		}
 		for _, p := range groups {
 			row, _ := r.machine.View().Organization(p.Organization)
-			if p.Epoch = row.Policy.Epoch; row.Policy != p || r.told.organizations[p.Organization] != p {
+			p.Epoch = row.Policy.Epoch
+			if row.Policy != p || r.told.organizations[p.Organization] != p {
 				t.Errorf("%+v becomes %+v, and %+v in the cell", p, row.Policy, r.told.organizations[p.Organization])
 			}
 		}

@@ -71,7 +71,8 @@ func (x *organizationDivider) divide(ctx context.Context) bool {
 	dividers := make(map[cell.OrganizationID]*orgshare.Divider, len(due))
 	for _, o := range due {
 		id := o.ID()
-		if dividers[id] = x.dividers[id]; dividers[id] == nil {
+		dividers[id] = x.dividers[id]
+		if dividers[id] == nil {
 			dividers[id] = &orgshare.Divider{}
 		}
 		next := dividers[id].Divide(o.Division,

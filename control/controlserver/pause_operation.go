@@ -87,7 +87,8 @@ func (s tenantService) changeOperation(
 	if err != nil {
 		return false, nil, err
 	}
-	if changed = !result.Repeated; changed {
+	changed = !result.Repeated
+	if changed {
 		r.eachLink((*cellLink).refresh)
 	}
 	ctx, cancel := context.WithTimeout(ctx, pauseConfirmTimeout)

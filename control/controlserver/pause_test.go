@@ -53,7 +53,8 @@ func TestPauseTenant(t *testing.T) {
 	}
 	resume(&fairleadv1.ResumeTenantRequest{}, false, 2) // all of it was never paused
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch, AcceptOnly: true}, true, 2)
-	if p, _ = r.told.policy("acme"); p.Pauses.Len() != 2 {
+	p, _ = r.told.policy("acme")
+	if p.Pauses.Len() != 2 {
 		t.Errorf("the cell knows %q", p.Pauses)
 	}
 	if _, refused := p.Pauses.Refusing(cell.ClassBatch, "x"); refused {
@@ -61,7 +62,8 @@ func TestPauseTenant(t *testing.T) {
 	}
 	resume(&fairleadv1.ResumeTenantRequest{Class: batch}, true, 1)
 	resume(&fairleadv1.ResumeTenantRequest{All: true}, true, 0)
-	if p, _ = r.told.policy("acme"); p.Pauses != "" {
+	p, _ = r.told.policy("acme")
+	if p.Pauses != "" {
 		t.Errorf("the cell knows %q", p.Pauses)
 	}
 	for field, req := range map[string]*fairleadv1.PauseTenantRequest{

@@ -93,7 +93,8 @@ func tenantsOf(rows iter.Seq[state.Assignment]) iter.Seq[state.Assignment] {
 			if a.Lane.Tenant == last {
 				continue
 			}
-			if last = a.Lane.Tenant; !yield(a) {
+			last = a.Lane.Tenant
+			if !yield(a) {
 				return
 			}
 		}

@@ -16,7 +16,8 @@ func (p *parser) newMember(
 	of tenancy.Settings, plan string, overrides []string, weight *float64, given tenancy.Settings,
 ) command.PlanChange {
 	named, err := of.Named("overrides", overrides...)
-	if p.keep(err); plan == "" {
+	p.keep(err)
+	if plan == "" {
 		return command.PlanChange{}
 	}
 	if weight != nil {

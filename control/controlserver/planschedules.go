@@ -192,7 +192,8 @@ func (e *planScheduleEdit) setPaused(paused bool) error {
 	if err := e.exists(); err != nil || e.def.GetPaused() == paused {
 		return err
 	}
-	if e.def.Paused, e.verb = paused, "pause"; !paused {
+	e.def.Paused, e.verb = paused, "pause"
+	if !paused {
 		e.def.Since, e.verb = int64(e.now), "resume"
 	}
 	return nil

@@ -123,8 +123,9 @@ func TestPlanSchedulesAreLimitedUnderConcurrency(t *testing.T) {
 		for req := (&pb.ListPlanSchedulesRequest{PageSize: 5}); ; {
 			page, err := c.Plans().ListPlanSchedules(c.ctx, req)
 			c.check(page, err)
-			if listed, req.PageToken = listed+len(page.GetSchedules()),
-				page.GetNextPageToken(); req.GetPageToken() == "" {
+			listed, req.PageToken = listed+len(page.GetSchedules()),
+				page.GetNextPageToken()
+			if req.GetPageToken() == "" {
 				break
 			}
 		}

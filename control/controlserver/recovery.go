@@ -283,7 +283,8 @@ func (x *recoverer) listAll(
 	var all errgroup.Group
 	all.SetLimit(recoveryCallsMax)
 	for i, id := range cells {
-		if errs[i] = errCellBehind; !x.silent[id] {
+		errs[i] = errCellBehind
+		if !x.silent[id] {
 			all.Go(func() error {
 				lists[i], errs[i] = x.list(ctx, id, "")
 				return nil
@@ -298,7 +299,8 @@ func (x *recoverer) listAll(
 	copies := map[cell.TenantID][]reconcile.Copy{}
 	for i, id := range cells {
 		c, _ := v.Cell(id)
-		switch x.silent[id] = errs[i] != nil; {
+		x.silent[id] = errs[i] != nil
+		switch {
 		case c.ID == "" || !c.Serves():
 			if errs[i] != nil || slices.ContainsFunc(lists[i], tenantCopy.inUse) {
 				report.unknown = append(report.unknown, id)

@@ -103,7 +103,8 @@ func (s registry) register(
 		r.recordSeen(a, req, resp.GetOrder(), s.instant())
 		return resp, nil
 	}
-	if s.orderRecovery(r, a, req, resp); resp.GetOrder() == fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED {
+	s.orderRecovery(r, a, req, resp)
+	if resp.GetOrder() == fairleadv1.AgentOrder_AGENT_ORDER_SUPERSEDED {
 		return resp, nil // it is not registered, so nothing is routed to it
 	}
 	old, known := s.machine.View().Agent(a.Name)

@@ -147,7 +147,8 @@ func (s *Server) newRestoreCall(spec *fairleadv1.RestoreSpec, id cell.MigrationI
 	switch {
 	case !exists || x.Lost == target:
 	case s.needLevel(cell.Level6, "") == nil:
-		if x.Silence = x.SilenceMin; lost.Serves() {
+		x.Silence = x.SilenceMin
+		if lost.Serves() {
 			x.Silence = s.instant().Sub(r.observed().LastQuorum(lost))
 		}
 		if x.Moving && m.Names(x.Lost) && x.Silence >= x.SilenceMin {

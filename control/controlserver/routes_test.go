@@ -313,7 +313,8 @@ func TestEverythingInParts(t *testing.T) {
 	}
 	to, messages := newTable(), 0
 	if err := sendAllRoutes(m.View(), 1, most, func(m *fairleadv1.WatchRoutesResponse) error {
-		if messages++; rowsOf(m) > most || m.GetReset_() != (messages == 1) {
+		messages++
+		if rowsOf(m) > most || m.GetReset_() != (messages == 1) {
 			t.Errorf("message %d has %d rows, reset %v", messages, rowsOf(m), m.GetReset_())
 		}
 		return to.take(m)

@@ -90,13 +90,15 @@ func (f *fakeCells) Configure(_ context.Context, organizations []tenancy.Organiz
 	var first error
 	for _, o := range organizations {
 		err := o.CheckReserved(f.reserved(o.Organization, ""))
-		if first = cmp.Or(first, err); err == nil {
+		first = cmp.Or(first, err)
+		if err == nil {
 			f.organizations[o.Organization] = o
 		}
 	}
 	for _, p := range tenants {
 		err := p.CheckWithin(f.organizations[p.Organization], f.reserved(p.Organization, p.Tenant))
-		if first = cmp.Or(first, err); err == nil {
+		first = cmp.Or(first, err)
+		if err == nil {
 			f.policies[p.Tenant] = p
 		}
 	}

@@ -120,7 +120,8 @@ func (c *raftConn) authenticate() error {
 		//nolint:forbidigo // raft passes no context
 		ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 		defer cancel()
-		if c.err = handshake(ctx, c.Conn); c.err != nil {
+		c.err = handshake(ctx, c.Conn)
+		if c.err != nil {
 			c.t.log.Warn("rejected a connection to the Raft port",
 				"peer", c.RemoteAddr().String(), "error", c.err.Error())
 			_ = c.Conn.Close()

@@ -23,7 +23,8 @@ func TestRecheck(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if putAgent(t, s.dir, by, issued); s.Reload() != nil {
+		putAgent(t, s.dir, by, issued)
+		if s.Reload() != nil {
 			t.Fatal("the reload failed")
 		}
 	}

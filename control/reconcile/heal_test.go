@@ -116,7 +116,8 @@ func TestHealEndsWithThreeVoters(t *testing.T) {
 		w := newWard()
 		for range rapid.IntRange(1, 5).Draw(t, "faults") {
 			m := rapid.SampledFrom(w.group.Members).Draw(t, "victim")
-			if delete(w.running, m.Name); rapid.Bool().Draw(t, "returns empty") {
+			delete(w.running, m.Name)
+			if rapid.Bool().Draw(t, "returns empty") {
 				w.empty(m.Name)
 			}
 			w.start(command.RoleStandby, Seen{Standby: true})

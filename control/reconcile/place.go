@@ -54,7 +54,8 @@ func dueTenants(v state.View, o Observed, now cell.Instant, cfg Config, mark uin
 		if ok && tried.Cells == mark && now.Sub(tried.At) < cfg.RetryAfter && t.Updated <= tried.At {
 			continue
 		}
-		if due = append(due, t); len(due) == candidatesMax {
+		due = append(due, t)
+		if len(due) == candidatesMax {
 			break
 		}
 	}
@@ -92,7 +93,8 @@ func tenantsOf(v state.View, wanted func(*placement.Tenant) bool) placement.Tena
 		var p placement.Tenant
 		for t := range v.Tenants("") {
 			p.Profile = *profile(t.ID())
-			if describe(&p, &v, &t); (wanted == nil || wanted(&p)) && !yield(&p) {
+			describe(&p, &v, &t)
+			if (wanted == nil || wanted(&p)) && !yield(&p) {
 				return
 			}
 		}
@@ -119,7 +121,8 @@ func cellsOf(v state.View, o Observed, now cell.Instant, cfg Config) (cells []pl
 		if p.Phase == placement.PhaseOpen && o.silent(v, c.ID, now, cfg) {
 			p.Phase = placement.PhaseCordoned
 		}
-		if cells = append(cells, p); p.Phase == placement.PhaseOpen {
+		cells = append(cells, p)
+		if p.Phase == placement.PhaseOpen {
 			// Writing to a hash never fails.
 			_, _ = h.Write(fmt.Appendln(nil, c.ID, c.Generation, int64(p.Measured), p.Unstaffed))
 		}

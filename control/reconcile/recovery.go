@@ -132,7 +132,8 @@ func Recover(v state.View, id cell.TenantID, copies []Copy, complete bool) Recov
 	r := &recovery{view: v, id: id, copies: copies, complete: complete}
 	r.hold, r.held = v.Hold(id)
 	var known bool
-	if r.tenant, known = v.Tenant(id); !known {
+	r.tenant, known = v.Tenant(id)
+	if !known {
 		return r.unknown()
 	}
 	if step, deleted := r.deleted(); deleted {
@@ -462,7 +463,8 @@ func (r *recovery) repairs(owners [2]*Copy, want command.Correction) (all []Repa
 			switch {
 			case c == owners[i]:
 				steps := open(l, at, want.Move, goesBack)
-				if opens = append(opens, steps...); len(steps) > 0 && steps[0].Kind != RepairUntrack {
+				opens = append(opens, steps...)
+				if len(steps) > 0 && steps[0].Kind != RepairUntrack {
 					highest = max(highest, l.Epoch)
 				}
 			case l.Mode == cell.ModeOpen:

@@ -352,11 +352,13 @@ func TestRecoveryAtEveryStepOfAMigration(t *testing.T) {
 					for range 2 { // the second time, the cells have epochs of a restore that the backup lacks
 						c.restore(backups[backupAge], false)
 						c.down[down] = true
-						if c.settle(); c.state.View().Recovery().Active != (down != "") {
+						c.settle()
+						if c.state.View().Recovery().Active != (down != "") {
 							t.Fatalf("the recovery is %+v", c.state.View().Recovery())
 						}
 						clear(c.down)
-						if c.settle(); backupAge == "before the tenant" {
+						c.settle()
+						if backupAge == "before the tenant" {
 							c.wantHeld(command.HoldUnknown)
 							c.resolve(false)
 						}
@@ -376,7 +378,8 @@ func TestRecoveryOfALaterCell(t *testing.T) {
 		c.createCell("c")
 		c.migrate("a", "c")
 		c.restore(backup, running)
-		if c.settle(); !running { // a new control plane has to be told of the cell
+		c.settle()
+		if !running { // a new control plane has to be told of the cell
 			c.wantHeld(command.HoldStranded)
 			c.createCell("c")
 			c.settle()
@@ -416,7 +419,8 @@ func TestRecoveryKeepsADeletedTenantDeleted(t *testing.T) {
 			c.commit(command.DeleteTenant{Tenant: acme, Time: c.tick()})
 			during := c.save()
 			d, _ := c.state.View().Deletion(acme)
-			if c.erase(d.Epoch, successorIn != ""); successorIn != "" {
+			c.erase(d.Epoch, successorIn != "")
+			if successorIn != "" {
 				for _, e := range d.Erasures {
 					e.Stage = command.StagePurged
 					c.commit(command.AdvanceDeletion{Tenant: acme, Epoch: d.Epoch, Erasure: e, Time: c.tick()})
@@ -487,7 +491,8 @@ func TestRecoveryAdoptsTheNewestOfTwoOpenCopies(t *testing.T) {
 	c.settle()
 	c.wantHeld(command.HoldDuplicate)
 	c.resolve(true)
-	if c.wantServed(1); c.state.View().Homes(acme)[0].Cell != "b" || c.policy().DataKey != p.DataKey {
+	c.wantServed(1)
+	if c.state.View().Homes(acme)[0].Cell != "b" || c.policy().DataKey != p.DataKey {
 		t.Errorf("the homes are %v, and the data key is %q", c.state.View().Homes(acme), c.policy().DataKey)
 	}
 }

@@ -66,7 +66,8 @@ func standing(v state.View, o Observed, now cell.Instant, cfg Config, c state.Ce
 func (o Observed) silent(v state.View, id cell.ID, now cell.Instant, cfg Config) bool {
 	agents := 0
 	for a := range v.AgentsOf(id) {
-		if agents++; o.fresh(a.Name, now, cfg) {
+		agents++
+		if o.fresh(a.Name, now, cfg) {
 			return false
 		}
 	}

@@ -92,7 +92,8 @@ func TestAbandonCellFinishesDeletions(t *testing.T) {
 	purgeOthers := func(tenant cell.TenantID) {
 		d := commit(t, s, command.DeleteTenant{Tenant: tenant, Time: 9000}).Deletion
 		for _, e := range d.Erasures {
-			if e.Stage = command.StagePurged; e.Cell != "us" {
+			e.Stage = command.StagePurged
+			if e.Cell != "us" {
 				commit(t, s, command.AdvanceDeletion{Tenant: tenant, Epoch: d.Epoch, Erasure: e, Time: 9000})
 			}
 		}

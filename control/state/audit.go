@@ -170,7 +170,8 @@ func (v View) writeAudit(out *writer) {
 	v.writeRetained(out)
 	for _, block := range append(slices.Collect(v.auditLog.all()), v.head.audit.open) {
 		bodies, err := v.auditBodies(block)
-		if out.fail(err); out.err != nil {
+		out.fail(err)
+		if out.err != nil {
 			return
 		}
 		for i, body := range bodies {

@@ -155,7 +155,8 @@ func (s *State) divideBudgets(c command.DivideBudgets) Result {
 		if !ok {
 			return Result{Refused: &NotFoundError{KindBudget, string(d.Budget)}}
 		}
-		if b.Parts = d.Parts; !b.fits() {
+		b.Parts = d.Parts
+		if !b.fits() {
 			return Result{Refused: &cell.FieldError{
 				Field: "parts", Problem: "add up to more than " + b.Limit.String(), Remedy: "divide it " +
 					"again",

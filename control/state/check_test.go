@@ -152,7 +152,8 @@ func (s *State) checkHomes() []string {
 		var of [2]Assignment
 		for i, class := range cell.Classes() {
 			a, ok := v.AssignmentOf(cell.Lane{Tenant: t.ID(), Class: class})
-			if of[i] = a; !ok {
+			of[i] = a
+			if !ok {
 				continue
 			}
 			assignments++
@@ -185,7 +186,8 @@ func (s *State) checkHomes() []string {
 		}
 		if text, at := v.mustDecision(t.ID()); text != "" {
 			decisions++
-			if bytes += len(text); !apart && at != max(of[0].Since, of[1].Since) {
+			bytes += len(text)
+			if !apart && at != max(of[0].Since, of[1].Since) {
 				say("the decision of %s is from %d, and its home from %d", t.ID(), at, of[0].Since)
 			}
 		}
@@ -205,7 +207,8 @@ func (s *State) checkHomes() []string {
 		n := 0
 		var last cell.Lane
 		for a := range v.AssignmentsIn(c.ID, "") {
-			if n++; a.Cell != c.ID || a.Lane.Tenant < last.Tenant || a.Lane.Tenant == last.Tenant && a.Lane.Class <= last.Class {
+			n++
+			if a.Cell != c.ID || a.Lane.Tenant < last.Tenant || a.Lane.Tenant == last.Tenant && a.Lane.Class <= last.Class {
 				say("cell %s lists %+v after %v", c.ID, a, last)
 			}
 			last = a.Lane
@@ -243,7 +246,8 @@ func (s *State) checkCluster() []string {
 		}
 	}
 	for t := range v.JoinTokens() {
-		if tokens++; (t.UsedBy == "") != (t.Used == 0) || t.Used > v.Clock() {
+		tokens++
+		if (t.UsedBy == "") != (t.Used == 0) || t.Used > v.Clock() {
 			say("token %+v at clock %d", t, v.Clock())
 		}
 	}
@@ -318,7 +322,8 @@ func (s *State) checkMigrations() []string {
 	number := uint64(0)
 	listed := 0
 	for m := range v.LiveMigrations() {
-		if listed++; m.Done() || m.Number <= number {
+		listed++
+		if m.Done() || m.Number <= number {
 			say("migration %s is listed as live after %d", m.ID, number)
 		}
 		number = m.Number

@@ -199,7 +199,8 @@ func TestClusterByCommand(t *testing.T) {
 				if c.want == "ok" {
 					return
 				}
-				if before.head.clock, before.head.index = after.head.clock, 500; before.Hash() != after.Hash() {
+				before.head.clock, before.head.index = after.head.clock, 500
+				if before.Hash() != after.Hash() {
 					t.Error("what took no effect changed the state")
 				}
 			})
@@ -681,7 +682,8 @@ func TestCostsDoNotGrow(t *testing.T) {
 		for i := range tenants {
 			index++
 			s.Apply(index, command.CreateTenant{Tenant: cell.TenantID(fmt.Sprintf("t%07d", i)), Time: 3000})
-			if index++; i%2 == 0 {
+			index++
+			if i%2 == 0 {
 				s.Apply(index, command.Assign{Tenant: cell.TenantID(fmt.Sprintf("t%07d", i)), Cell: "eu", Groups: 1, Time: 3000})
 			}
 		}

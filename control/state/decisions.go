@@ -77,7 +77,8 @@ func (v View) writeDecisions(out *writer) {
 	for row := range v.decisions.all() {
 		var err error
 		d, err = row.read()
-		if out.fail(err); out.err != nil {
+		out.fail(err)
+		if out.err != nil {
 			return
 		}
 		body = out.wire.Append(body[:0], d.fields)

@@ -204,7 +204,8 @@ func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 		return Result{Deletion: d, Repeated: true}
 	}
 	d.Erasures = slices.Clone(d.Erasures)
-	if d.Erasures[at] = c.Erasure; c.Erasure.Stage == command.StageAbsent {
+	d.Erasures[at] = c.Erasure
+	if c.Erasure.Stage == command.StageAbsent {
 		d.Erasures = slices.Delete(d.Erasures, at, at+1)
 		d.Absent++
 	}

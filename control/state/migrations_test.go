@@ -172,7 +172,8 @@ func TestMigrationByCommand(t *testing.T) {
 				return
 			}
 			after := s.View()
-			if before.head.clock, before.head.index = after.head.clock, index; before.Hash() != after.Hash() {
+			before.head.clock, before.head.index = after.head.clock, index
+			if before.Hash() != after.Hash() {
 				t.Error("what took no effect changed the state")
 			}
 		})

@@ -415,19 +415,22 @@ func compareCluster(t *rapid.T, v View, m *model) {
 	}
 	homes := 0
 	for row := range v.Assignments("") {
-		if homes++; row != m.homes[row.Lane] {
+		homes++
+		if row != m.homes[row.Lane] {
 			t.Fatalf("assignment %+v, want %+v", row, m.homes[row.Lane])
 		}
 	}
 	agents := 0
 	for row := range v.Agents("") {
-		if agents++; row != m.agents[row.Name] {
+		agents++
+		if row != m.agents[row.Name] {
 			t.Fatalf("agent %+v, want %+v", row, m.agents[row.Name])
 		}
 	}
 	tokens := 0
 	for row := range v.JoinTokens() {
-		if tokens++; row != m.tokens[row.Hash] {
+		tokens++
+		if row != m.tokens[row.Hash] {
 			t.Fatalf("token %+v, want %+v", row, m.tokens[row.Hash])
 		}
 	}

@@ -265,7 +265,8 @@ func drawMigration(t *rapid.T, m *model, tenant cell.TenantID, at cell.Instant) 
 func compareMigrations(t *rapid.T, v View, m *model) {
 	n := 0
 	for row := range v.Migrations(0) {
-		if n++; !reflect.DeepEqual(row, m.rows[row.ID]) {
+		n++
+		if !reflect.DeepEqual(row, m.rows[row.ID]) {
 			t.Fatalf("migration %+v, want %+v", row, m.rows[row.ID])
 		}
 	}

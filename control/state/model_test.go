@@ -68,7 +68,8 @@ func (m *model) put(t Tenant) string {
 	if m.fit() {
 		return "ok"
 	}
-	if m.tenants[t.ID()] = old; !had {
+	m.tenants[t.ID()] = old
+	if !had {
 		delete(m.tenants, t.ID())
 	}
 	return "bad"
@@ -83,7 +84,8 @@ func (m *model) repause(t Tenant, p tenancy.Pause, add bool) string {
 			left = append(left, old)
 			continue
 		}
-		if changed = !add; add {
+		changed = !add
+		if add {
 			changed = p.Refuse && !old.Refuse
 			p.Refuse, p.Since = p.Refuse || old.Refuse, old.Since
 		}
@@ -110,7 +112,8 @@ func (m *model) putOrganization(o Organization) string {
 	if m.fit() {
 		return "ok"
 	}
-	if m.organizations[o.ID()] = old; !had {
+	m.organizations[o.ID()] = old
+	if !had {
 		delete(m.organizations, o.ID())
 	}
 	return "bad"
@@ -447,7 +450,8 @@ func compare(t *rapid.T, v View, m *model) {
 	organizations := 0
 	for row := range v.Organizations("") {
 		organizations++
-		if row.Reserved = [2]cell.Rate{}; row != m.organizations[row.ID()] {
+		row.Reserved = [2]cell.Rate{}
+		if row != m.organizations[row.ID()] {
 			t.Fatalf("organization %+v, want %+v", row, m.organizations[row.ID()])
 		}
 	}

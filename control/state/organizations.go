@@ -77,7 +77,8 @@ func (s *State) createOrganization(c command.CreateOrganization) Result {
 	}
 	if old, ok := s.View().Organization(c.Organization); ok {
 		// Detect a retry as createTenant does. The sums may have changed since.
-		if o.Created, o.Updated, o.Reserved = old.Created, old.Updated, old.Reserved; o == old &&
+		o.Created, o.Updated, o.Reserved = old.Created, old.Updated, old.Reserved
+		if o == old &&
 			c.Time == old.Created {
 			return Result{Organization: old, Repeated: true}
 		}

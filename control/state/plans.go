@@ -94,7 +94,8 @@ func (s *State) enroll(
 		return &NotFoundError{KindPlan, string(m.Plan)}
 	}
 	m.Plan = plan.ID // all members share the one string
-	if *values = values.Inherit(&plan.Policy, m.overrides); m.overrides == 0 {
+	*values = values.Inherit(&plan.Policy, m.overrides)
+	if m.overrides == 0 {
 		return nil // the plan was checked
 	}
 	return values.Check()

@@ -24,7 +24,8 @@ func (s *State) enrollTenant(t *Tenant, c command.PlanChange, given tenancy.Sett
 	old := t.Plan
 	err := s.enroll(&t.Membership, &t.Policy, c, given)
 	if t.Plan != old {
-		if t.Policy.PlanJoined = 0; s.schedulesOf(t.Plan) != "" {
+		t.Policy.PlanJoined = 0
+		if s.schedulesOf(t.Plan) != "" {
 			t.Policy.PlanJoined = s.head.clock
 		}
 	}

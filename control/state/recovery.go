@@ -315,7 +315,8 @@ func (s *State) resolveHold(index uint64, c command.ResolveHold) Result {
 	var r Result
 	if h.Reason == command.HoldUnknown {
 		s.holds.drop(h) // it would reject the id
-		if r = s.createTenant(c.Tenant); r.Refused != nil {
+		r = s.createTenant(c.Tenant)
+		if r.Refused != nil {
 			s.holds.put(h)
 			return r
 		}

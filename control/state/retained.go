@@ -94,8 +94,11 @@ func (s *State) retain(r RetainedRecord) {
 	}
 	if l.count < s.auditMax {
 		l.count++
-	} else if l.evicted++; len(l.blocks) > 0 && l.evicted == l.blocks[0].count {
-		l.blocks, l.evicted = slices.Clone(l.blocks[1:]), 0 // a copy, so that the text is released
+	} else {
+		l.evicted++
+		if len(l.blocks) > 0 && l.evicted == l.blocks[0].count {
+			l.blocks, l.evicted = slices.Clone(l.blocks[1:]), 0 // a copy, so that the text is released
+		}
 	}
 }
 

@@ -133,7 +133,8 @@ func writeRows[T any](
 	var row T
 	for row = range rows {
 		body = out.wire.Append(body[:0], func(w *codec.Wire) { fields(&row, w) })
-		if out.record(num, body); out.err != nil {
+		out.record(num, body)
+		if out.err != nil {
 			return
 		}
 	}

@@ -123,7 +123,8 @@ func TestStateByCommand(t *testing.T) {
 			}
 			after := s.View()
 			if r.Refused != nil {
-				if before.head.clock, before.head.index = after.head.clock, 100; before.Hash() != after.Hash() {
+				before.head.clock, before.head.index = after.head.clock, 100
+				if before.Hash() != after.Hash() {
 					t.Error("a refused command changed the state")
 				}
 				return

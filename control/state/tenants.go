@@ -114,7 +114,8 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		t.Policy.Epoch, t.Policy.Groups, t.Policy.Pauses = old.Policy.Epoch, old.Policy.Groups, old.Policy.Pauses
 		t.Policy.DataKey, t.Policy.QuotaResets = old.Policy.DataKey, old.Policy.QuotaResets
 		t.Policy.PlanJoined = old.Policy.PlanJoined
-		if t.Created, t.Updated = old.Created, old.Updated; t.Equal(old) && c.Time == old.Created {
+		t.Created, t.Updated = old.Created, old.Updated
+		if t.Equal(old) && c.Time == old.Created {
 			return Result{Tenant: old, Repeated: true}
 		}
 		return Result{Refused: &ExistsError{KindTenant, string(c.Tenant)}}

@@ -101,7 +101,8 @@ func fuzzClient(t *testing.T, data []byte) {
 		c.begin(open)
 	}
 	c.out.take(nil)
-	if _ = c.Run(t.Context()); len(c.calls) != 0 || c.bytes.Total() != 0 || c.waiting != 0 {
+	_ = c.Run(t.Context())
+	if len(c.calls) != 0 || c.bytes.Total() != 0 || c.waiting != 0 {
 		t.Errorf("the gateway ended with %d open calls", len(c.calls))
 	}
 }

@@ -114,7 +114,8 @@ func (l *link) write() error {
 		case <-l.ended:
 			return nil
 		}
-		if b = l.gather(b[:0]); len(b) == 0 {
+		b = l.gather(b[:0])
+		if len(b) == 0 {
 			continue
 		}
 		if _, err := l.conn.Write(b); err != nil {
@@ -141,7 +142,8 @@ func (l *link) gather(b []byte) []byte {
 	case <-l.wake:
 	default:
 	}
-	if b, l.wrote = l.out.take(b), true; !l.out.empty() {
+	b, l.wrote = l.out.take(b), true
+	if !l.out.empty() {
 		l.signal()
 	}
 	return b
@@ -159,7 +161,8 @@ func (l *link) watch(ctx context.Context, retire func()) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if silent++; l.heard.Swap(false) {
+		silent++
+		if l.heard.Swap(false) {
 			silent = 0
 		}
 		l.mu.Lock()

@@ -22,7 +22,8 @@ type flow struct {
 }
 
 func (f *flow) push(m *message) {
-	if m.next = nil; f.head == nil {
+	m.next = nil
+	if f.head == nil {
 		f.head = m
 	} else {
 		f.tail.next = m
@@ -60,7 +61,8 @@ func (o *outbox) add(tenant string, m *message) {
 }
 
 func (o *outbox) enqueue(f *flow) {
-	if f.next = nil; o.head == nil {
+	f.next = nil
+	if o.head == nil {
 		o.head = f
 	} else {
 		o.tail.next = f

@@ -159,10 +159,12 @@ func (n *session) receive(ctx context.Context, f frame) error {
 	case !begun:
 		n.bytes += callBytes
 	}
-	if n.bytes += len(f.data); n.bytes > BytesMost {
+	n.bytes += len(f.data)
+	if n.bytes > BytesMost {
 		return fmt.Errorf("%w: the open calls exceed %d bytes", errProtocol, BytesMost)
 	}
-	if pieces = join(pieces, f.data); f.kind == kindPiece {
+	pieces = join(pieces, f.data)
+	if f.kind == kindPiece {
 		n.partial[f.id] = pieces
 		return nil
 	}

@@ -120,7 +120,8 @@ type holder struct {
 func newHolder() *holder { return &holder{release: make(chan struct{})} }
 
 func (h *holder) serve(ctx context.Context, r *Request) Response {
-	if h.started.Add(1); r.Tenant == "held" {
+	h.started.Add(1)
+	if r.Tenant == "held" {
 		select {
 		case <-h.release:
 		case <-ctx.Done():
@@ -238,8 +239,10 @@ func TestOutboxTakesTurns(t *testing.T) {
 			if err != nil {
 				break
 			}
-			if got[f.id] = join(got[f.id], f.data); got[light] == nil {
-				if ahead[tenantOf[f.id]] += len(f.data); ahead[tenantOf[f.id]] > 2*pieceBytes {
+			got[f.id] = join(got[f.id], f.data)
+			if got[light] == nil {
+				ahead[tenantOf[f.id]] += len(f.data)
+				if ahead[tenantOf[f.id]] > 2*pieceBytes {
 					t.Fatalf("these bytes were ahead, by tenant: %v", ahead)
 				}
 			}
@@ -305,7 +308,8 @@ func TestTheDeadlineTravelsWithTheCall(t *testing.T) {
 		r.start(ctx, "held", nil)
 		r.wire.hold()
 		time.Sleep(time.Second / 2)
-		if synctest.Wait(); h.ended.Load() == nil || !errors.Is(*h.ended.Load(), context.DeadlineExceeded) {
+		synctest.Wait()
+		if h.ended.Load() == nil || !errors.Is(*h.ended.Load(), context.DeadlineExceeded) {
 			t.Errorf("the call ended with %v", h.ended.Load())
 		}
 	})
@@ -316,7 +320,8 @@ func TestOnlyASilentPeerEndsALongPoll(t *testing.T) {
 		h := newHolder()
 		r := newRig(t, DefaultLimits(), h.serve, nil)
 		poll := r.start(t.Context(), "held", nil)
-		if time.Sleep(time.Hour); !r.Accepts() {
+		time.Sleep(time.Hour)
+		if !r.Accepts() {
 			t.Fatal("a quiet stream has ended")
 		}
 		r.wire.hold()
@@ -324,7 +329,8 @@ func TestOnlyASilentPeerEndsALongPoll(t *testing.T) {
 		if err := <-r.served; !errors.Is(err, errSilent) || time.Since(began) > (silentTicks+1)*tick {
 			t.Errorf("the stream ended after %v with %v", time.Since(began), err)
 		}
-		if wantUnknown(t, poll); h.ended.Load() == nil {
+		wantUnknown(t, poll)
+		if h.ended.Load() == nil {
 			t.Error("the poll of a dead gateway can still be granted a lease")
 		}
 	})
@@ -390,7 +396,8 @@ func TestCertificatesAreCheckedWhileOpen(t *testing.T) {
 func TestAHandlerThatBreaksOffIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, DefaultLimits(), func(context.Context, *Request) Response { return Response{} }, nil)
-		if wantUnknown(t, r.start(t.Context(), "a", nil)); !r.Accepts() {
+		wantUnknown(t, r.start(t.Context(), "a", nil))
+		if !r.Accepts() {
 			t.Error("one call ended the stream")
 		}
 	})

@@ -164,7 +164,8 @@ func (c *Client) ListBatches(ctx context.Context, class cell.Class) iter.Seq2[*p
 					return
 				}
 			}
-			if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+			req.PageToken = page.GetNextPageToken()
+			if req.GetPageToken() == "" {
 				return
 			}
 		}

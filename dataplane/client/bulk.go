@@ -32,7 +32,8 @@ func (c *Client) Count(ctx context.Context, f Filter) (int64, error) {
 			return n, err
 		}
 		n += answer.GetJobs()
-		if req.PageToken = answer.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = answer.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return n, nil
 		}
 	}

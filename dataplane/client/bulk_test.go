@@ -22,7 +22,8 @@ type fakeBulk struct {
 func (f *fakeBulk) take(token string, m *fairleadv1.JobFilter) (int64, string) {
 	f.filter = m
 	n := min(f.left, 3)
-	if f.left -= n; f.left > 0 {
+	f.left -= n
+	if f.left > 0 {
 		return n, token + "x"
 	}
 	return n, ""

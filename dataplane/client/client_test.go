@@ -699,7 +699,8 @@ func TestRepeatsEndBeforeTheKey(t *testing.T) {
 		s := newFakeServer()
 		var first, last time.Time
 		s.after = func(context.Context, int, []*fairleadv1.JobSpec) error {
-			if last = time.Now(); first.IsZero() {
+			last = time.Now()
+			if first.IsZero() {
 				first = last
 				return connect.NewError(connect.CodeUnavailable, errors.New("the answer is lost"))
 			}

@@ -210,7 +210,8 @@ func (c *coalescer) seal(cancel context.CancelCauseFunc) *flight {
 			s.flight = f
 			s.lock.retain()
 		}
-		if f.waiting = len(f.submissions); f.waiting > 1 {
+		f.waiting = len(f.submissions)
+		if f.waiting > 1 {
 			f.awake = make(chan struct{})
 			f.asleep.Store(int32(f.waiting)) //nolint:gosec // at most batchJobsMax
 		}

@@ -59,7 +59,8 @@ func TestTheNextBatchDoesNotWaitForCallersThatHaveGone(t *testing.T) {
 		submit(time.Second/2, time.Minute)
 		submit(time.Second/2, time.Second) // it gives up during the second batch
 		submit(3*time.Second/2, time.Minute)
-		if all.Wait(); time.Since(began) != 3*time.Second {
+		all.Wait()
+		if time.Since(began) != 3*time.Second {
 			t.Errorf("three batches of a second took %v: %v", time.Since(began), s.sizes())
 		}
 	})

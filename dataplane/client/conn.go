@@ -152,7 +152,8 @@ func Dial(cfg Config) (*Conn, error) {
 	}
 	var as *actingTenant
 	if cfg.Tenant != "" {
-		if as = partyOf("tenant", cfg.Tenant); as.fault != nil {
+		as = partyOf("tenant", cfg.Tenant)
+		if as.fault != nil {
 			return nil, as.fault
 		}
 	}

@@ -56,7 +56,8 @@ func (cfg Config) withDev(devKey string) (Config, error) {
 	}
 	cfg.Addr = cmp.Or(cfg.Addr, dev.Addr)
 	for _, key := range dev.Keys {
-		if cfg.Tenant = cmp.Or(cfg.Tenant, key.Tenant); key.Name == devKey {
+		cfg.Tenant = cmp.Or(cfg.Tenant, key.Tenant)
+		if key.Name == devKey {
 			cfg.Token = Token(key.Secret)
 		}
 	}

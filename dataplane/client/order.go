@@ -103,18 +103,22 @@ func (l *orderLock) release() {
 	}
 	l.of.mu.Lock()
 	defer l.of.mu.Unlock()
-	if l.users--; l.users > 0 {
+	l.users--
+	if l.users > 0 {
 		return
 	}
 	for _, key := range l.keys {
 		q := l.of.queues[key]
 		at := slices.Index(q, l)
-		if q = slices.Delete(q, at, at+1); len(q) == 0 {
+		q = slices.Delete(q, at, at+1)
+		if len(q) == 0 {
 			delete(l.of.queues, key)
 			continue
 		}
-		if l.of.queues[key] = q; at == 0 {
-			if q[0].behind--; q[0].behind == 0 {
+		l.of.queues[key] = q
+		if at == 0 {
+			q[0].behind--
+			if q[0].behind == 0 {
 				close(q[0].acquired)
 			}
 		}

@@ -126,7 +126,8 @@ func (c *Client) ListSchedules(ctx context.Context) iter.Seq2[*fairleadv1.Schedu
 					return
 				}
 			}
-			if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+			req.PageToken = page.GetNextPageToken()
+			if req.GetPageToken() == "" {
 				return
 			}
 		}

@@ -107,7 +107,8 @@ func (c *Client) Failures(ctx context.Context, f Filter) ([]*fairleadv1.FailureG
 			return nil, err
 		}
 		all = append(all, answer.GetGroups()...)
-		if req.PageToken = answer.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = answer.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return MergeFailures(all), nil
 		}
 	}

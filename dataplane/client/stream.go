@@ -113,7 +113,8 @@ func (s *stream) begin(m *fairleadv1.CallRequest, answer chan *fairleadv1.CallRe
 	if len(s.open) >= int(s.terms.Load().GetCredit()) || s.out.Len() >= streamUnsentBytesMax {
 		return false
 	}
-	if m.Id = s.last + 1; !s.sendLocked(m) {
+	m.Id = s.last + 1
+	if !s.sendLocked(m) {
 		return false
 	}
 	s.last, s.open[m.GetId()] = m.GetId(), answer
@@ -245,10 +246,12 @@ func (s *stream) tick() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := &s.watch
-	if w.silent++; s.heard.Swap(false) {
+	w.silent++
+	if s.heard.Swap(false) {
 		w.silent = 0
 	}
-	if w.idle++; s.waiting > 0 {
+	w.idle++
+	if s.waiting > 0 {
 		w.idle = 0
 	}
 	switch {
@@ -322,7 +325,8 @@ func (s *stream) receive(body io.Reader) {
 		if size > readBytesMax {
 			return
 		}
-		if data.Reset(); data.Cap() > streamUnsentBytesMax {
+		data.Reset()
+		if data.Cap() > streamUnsentBytesMax {
 			data = bytes.Buffer{}
 		}
 		if _, err := io.CopyN(&data, in, size); err != nil {

@@ -89,7 +89,8 @@ func TestTenantsTakeTurns(t *testing.T) {
 		s.before = func(ctx context.Context, n int, specs []*fairleadv1.JobSpec) error {
 			as := partyIn(ctx)
 			mu.Lock()
-			if flying[as]++; flying[as] > 1 {
+			flying[as]++
+			if flying[as] > 1 {
 				t.Errorf("%s has %d batches under way", as, flying[as])
 			}
 			if _, ok := turn[as]; !ok {

@@ -32,7 +32,8 @@ type polls struct {
 
 // answered records a poll that lasted its full length.
 func (p *polls) answered() {
-	if p.held++; p.held == pollsHeld {
+	p.held++
+	if p.held == pollsHeld {
 		p.length, p.held = min(pollMax, p.length*5/4), 0
 	}
 }

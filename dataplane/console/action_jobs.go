@@ -149,7 +149,8 @@ func bulkSpec(v *visit, a jobAction, f jobFilter) (*pb.BulkSpec, error) {
 	case scope != "all":
 		return nil, reject(connect.CodeInvalidArgument, "the scope must be selected or all")
 	case f.State != "":
-		if filter.States = a.among(filter.GetStates()); len(filter.GetStates()) == 0 {
+		filter.States = a.among(filter.GetStates())
+		if len(filter.GetStates()) == 0 {
 			return nil, reject(connect.CodeInvalidArgument,
 				"this action does not apply to jobs in the chosen state")
 		}
@@ -191,7 +192,8 @@ func changeJobs(ctx context.Context, v *visit) (*proposal, error) {
 	p.do = func(ctx context.Context) (string, error) {
 		return p.startBulk(forTenant(ctx, tenant), v, tenant, id, spec)
 	}
-	if p.needSubmit(v.Caller); v.confirmed {
+	p.needSubmit(v.Caller)
+	if v.confirmed {
 		return p, nil
 	}
 	count, more, err := countJobs(ctx, v, tenant, spec.GetFilter())

@@ -59,7 +59,8 @@ func (view *batchesView) list(ctx context.Context, v *visit, tenant string) erro
 		for _, b := range list.GetBatches() {
 			view.Rows = append(view.Rows, batchRowOf(tenant, b))
 		}
-		if token = list.GetNextPageToken(); token != "" {
+		token = list.GetNextPageToken()
+		if token != "" {
 			view.Next = href("batches", "tenant", v.get("tenant"), "class", className(class), "page", token)
 			break
 		}

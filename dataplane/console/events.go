@@ -141,7 +141,8 @@ func (s *streams) addLocked(c Caller, n int) {
 		return
 	}
 	s.others += n
-	if s.byTenant[c.Tenant] += n; s.byTenant[c.Tenant] == 0 {
+	s.byTenant[c.Tenant] += n
+	if s.byTenant[c.Tenant] == 0 {
 		delete(s.byTenant, c.Tenant)
 	}
 }

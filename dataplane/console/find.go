@@ -48,7 +48,8 @@ func findPage(ctx context.Context, v *visit, tenant string) (*page, error) {
 		wg.Go(func() { view.Tenants, view.MoreTenants, errTenants = findTenants(ctx, v, q) })
 	}
 	wg.Wait()
-	if p.missing("tenants with this name", errTenants); errTenants != nil {
+	p.missing("tenants with this name", errTenants)
+	if errTenants != nil {
 		p.offer("Open it as a tenant", href("tenant", "tenant", q))
 	}
 	rows := slices.Concat(view.add(v, p, "by-id", "Jobs with this id", byID),

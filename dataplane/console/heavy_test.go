@@ -63,7 +63,8 @@ type backlogAPI struct {
 func (b *backlogAPI) Do(r *http.Request) (*http.Response, error) {
 	if strings.HasSuffix(r.URL.Path, "/ListJobs") {
 		list := &pb.ListJobsResponse{NextPageToken: "older"}
-		if b.emptyPages--; b.emptyPages < 0 {
+		b.emptyPages--
+		if b.emptyPages < 0 {
 			list.Jobs = []*pb.Job{{Id: "job_oldest", State: pb.JobState_JOB_STATE_LEASED}}
 		}
 		b.answer("ListJobs", list)

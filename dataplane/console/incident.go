@@ -65,7 +65,8 @@ func incidentPage(ctx context.Context, v *visit) (*page, error) {
 		row := mitigationRow{r, spellsBar(got, r), applyLink(r)}
 		view.Compared = append(view.Compared, row)
 		if i == 0 {
-			if p.Commands = r.GetCommands(); row.Apply.URL != "" {
+			p.Commands = r.GetCommands()
+			if row.Apply.URL != "" {
 				p.Buttons = []link{row.Apply}
 			}
 		}

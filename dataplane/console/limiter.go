@@ -64,7 +64,8 @@ func (t *pageLimiter) addUsers(id cell.TenantID, n int) *pageSemaphore {
 		q = &pageSemaphore{taken: make(chan struct{}, t.most)}
 		t.byTenant[id] = q
 	}
-	if q.users += n; q.users == 0 {
+	q.users += n
+	if q.users == 0 {
 		delete(t.byTenant, id)
 	}
 	return q

@@ -146,7 +146,8 @@ func (c *Console) handle(rt route) http.HandlerFunc {
 		} else {
 			f.About = v.get("tenant")
 		}
-		if f.Subtabs = subtabs(caller, rt, f.About); caller.Operator() {
+		f.Subtabs = subtabs(caller, rt, f.About)
+		if caller.Operator() {
 			f.About = "" // an operator searches all tenants
 		}
 		f.Notice = takeNotice(w, r)

@@ -80,7 +80,8 @@ func plansPage(ctx context.Context, v *visit) (*page, error) {
 		&pb.ListPlansRequest{PageSize: pageRows, PageToken: v.get("page")})
 	view.Plans, view.Next = list.GetPlans(), v.with("page", list.GetNextPageToken())
 	p.Command = "fairlead plan list"
-	if p.missing("the list of plans", err); err == nil && len(view.Plans) == 0 {
+	p.missing("the list of plans", err)
+	if err == nil && len(view.Plans) == 0 {
 		p.Headline, p.Commands = "There are no plans.", []string{"fairlead plan create pro --weight 4"}
 	}
 	return p, nil

@@ -141,7 +141,8 @@ func scheduleRowOf(v *visit, tenant string, s *pb.Schedule) scheduleRow {
 	}
 	if runs := status.GetRuns(); len(runs) > 0 {
 		result, resultTone := runResult(runs[0])
-		if r.LastRun = "last run: " + result; r.Tone == "" && !s.GetPaused() {
+		r.LastRun = "last run: " + result
+		if r.Tone == "" && !s.GetPaused() {
 			r.Tone = resultTone
 		}
 	}

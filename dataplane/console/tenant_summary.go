@@ -95,7 +95,8 @@ func exceedsTarget(o *pb.ObjectiveStatus) bool {
 // own summary, which has more detail.
 func (p *page) addTenantHealth(ctx context.Context, v *visit, tenant string) {
 	h, err := healthOf(ctx, v, tenant)
-	if p.missing("current problems", err); err != nil && p.Tone == toneGood {
+	p.missing("current problems", err)
+	if err != nil && p.Tone == toneGood {
 		p.Tone = ""
 	}
 	p.setHealth(v, tenant, h)

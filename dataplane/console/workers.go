@@ -44,7 +44,8 @@ func workersPage(ctx context.Context, v *visit) (*page, error) {
 		if connect.CodeOf(c.err) == connect.CodePermissionDenied {
 			return nil, c.err
 		}
-		if p.missing("the workers of "+c.Cell, c.err); c.err != nil {
+		p.missing("the workers of "+c.Cell, c.err)
+		if c.err != nil {
 			continue
 		}
 		known = append(known, c)
@@ -111,7 +112,8 @@ func workersOf(ctx context.Context, v *visit, name string) cellWorkers {
 			c.live, c.slots, c.running = c.live+1, c.slots+w.GetSlots(), c.running+w.GetRunning()
 		}
 	}
-	if c.More = v.get("cell") == "" && len(c.Workers) > pageRows; c.More {
+	c.More = v.get("cell") == "" && len(c.Workers) > pageRows
+	if c.More {
 		c.Workers = c.Workers[:pageRows]
 	}
 	// Where nothing is measured, the page makes no claim about what is needed.

@@ -847,7 +847,8 @@ func bothHomesInTurn(t *testing.T, w *lanes) {
 			t.Fatal(resp, err)
 		}
 		at, _, _ := strings.Cut(resp.GetLeases()[0].GetToken(), ".")
-		if from[at]++; n == each-1 && len(from) != 2 {
+		from[at]++
+		if n == each-1 && len(from) != 2 {
 			t.Errorf("the first %d come from %v", each, from)
 		}
 	}

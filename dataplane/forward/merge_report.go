@@ -89,8 +89,11 @@ func mergeReport(
 func (r *report) begin(ctx context.Context) error {
 	if r.tenant != "" {
 		r.tenants = []cell.TenantID{r.tenant}
-	} else if r.tenants = r.redirect.Tenants; len(r.tenants) > 0 {
-		r.tenant = r.tenants[0] // waiting counts against this tenant's limits
+	} else {
+		r.tenants = r.redirect.Tenants
+		if len(r.tenants) > 0 {
+			r.tenant = r.tenants[0] // waiting counts against this tenant's limits
+		}
 	}
 	if r.first == nil {
 		return r.sendFirst(ctx)

@@ -58,11 +58,13 @@ func (e *mergeRequest) waitAtHomes(
 	for _, home := range slices.Compact([]cell.ID{interactive, batch}) {
 		part, s, err := callCell[fairleadv1.WaitJobsRequest, fairleadv1.WaitJobsResponse](ctx, e,
 			home, &fairleadv1.WaitJobsRequest{JobIds: ids, Timeout: durationpb.New(wait)}, nil)
-		if stale = s.rejected || s.redirect.Epoch > newest(lane); stale || err != nil {
+		stale = s.rejected || s.redirect.Epoch > newest(lane)
+		if stale || err != nil {
 			return nil, stale, err
 		}
 		resp.Jobs, resp.Rejections = append(resp.Jobs, part.GetJobs()...), part.GetRejections()
-		if ids = slices.Collect(maps.Keys(resp.Rejections)); len(ids) == 0 {
+		ids = slices.Collect(maps.Keys(resp.Rejections))
+		if len(ids) == 0 {
 			break
 		}
 		if len(resp.Jobs) > 0 {

@@ -231,7 +231,8 @@ func TestAStoppedCellsStreamDelaysNoOtherCell(t *testing.T) {
 		if reasons[rejection.ReasonOutcomeUnknown] != 1 || reasons[""] != cap(answers)-1 {
 			t.Errorf("the stopped cell's tenant: %v", reasons)
 		}
-		if time.Sleep(2 * probeLinger); open.Load() != 0 {
+		time.Sleep(2 * probeLinger)
+		if open.Load() != 0 {
 			t.Error("an idle stream is still open")
 		}
 	})

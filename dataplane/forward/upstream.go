@@ -197,7 +197,8 @@ func (u *upstream) syncLocked() {
 			continue
 		}
 		// A removed replica is still probed until its requests have ended.
-		if r.gone = true; len(r.inFlight) > 0 {
+		r.gone = true
+		if len(r.inFlight) > 0 {
 			next = append(next, r)
 			continue
 		}

@@ -69,7 +69,8 @@ func (g *Gateway) serveWithKey(
 	if err == nil {
 		c, err = g.actFor(ctx, r, c)
 	}
-	switch r.caller = c; {
+	r.caller = c
+	switch {
 	case err == nil:
 		g.serveAuthorized(ctx, w, r, next)
 	case errors.Is(err, errFirstUse):

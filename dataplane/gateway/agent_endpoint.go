@@ -114,7 +114,8 @@ func (d *agentEndpoint) authorize(peer Peer, r *request) (leader bool, bound int
 	if r.path == PathLeader {
 		proc.AgentRoles = []string{wire.RoleControl, wire.RoleCell, wire.RoleGateway}
 	}
-	if r.proc = proc; len(proc.AgentRoles) > 0 {
+	r.proc = proc
+	if len(proc.AgentRoles) > 0 {
 		if !slices.Contains(proc.AgentRoles, peer.Role) {
 			return false, 0, rejectRole(r.path, peer, proc.AgentRoles)
 		}
@@ -140,7 +141,8 @@ func (d *agentEndpoint) authorize(peer Peer, r *request) (leader bool, bound int
 	if err != nil {
 		return false, 0, err
 	}
-	if r.caller = c; !proc.StreamsBody {
+	r.caller = c
+	if !proc.StreamsBody {
 		bound = cmp.Or(proc.BytesMax, RequestBytesMax)
 	}
 	return true, bound, nil

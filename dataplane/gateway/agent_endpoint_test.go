@@ -116,7 +116,8 @@ func TestAgentEndpointBadCaller(t *testing.T) {
 		r := from(t, wire.RoleGateway, submit, nil, untouched{t})
 		r.Header.Set(wire.HeaderCaller, text)
 		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, r); w.Code != http.StatusUnauthorized {
+		h.ServeHTTP(w, r)
+		if w.Code != http.StatusUnauthorized {
 			t.Errorf("%q: %d %s", text, w.Code, w.Body)
 		}
 	}
@@ -154,12 +155,14 @@ func TestNotLeader(t *testing.T) {
 		fairleadv1connect.ReplicaServiceOpenLogProcedure, fairleadv1connect.RegistryServiceBootstrapProcedure, PathLeader,
 	} {
 		reached = false
-		if h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleControl, procedure, nil, strings.NewReader("{}"))); !reached {
+		h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleControl, procedure, nil, strings.NewReader("{}")))
+		if !reached {
 			t.Errorf("%s: a follower does not answer", procedure)
 		}
 	}
 	leads, reached = true, false
-	if h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleGateway, submit, &all, strings.NewReader("{}"))); !reached {
+	h.ServeHTTP(httptest.NewRecorder(), from(t, wire.RoleGateway, submit, &all, strings.NewReader("{}")))
+	if !reached {
 		t.Error("a leader does not answer")
 	}
 }
@@ -196,7 +199,8 @@ func TestOwnPaths(t *testing.T) {
 	for want, is := range map[int]bool{http.StatusOK: true, http.StatusServiceUnavailable: false} {
 		ready = is
 		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, from(t, "", PathHealth, nil, http.NoBody)); w.Code != want {
+		h.ServeHTTP(w, from(t, "", PathHealth, nil, http.NoBody))
+		if w.Code != want {
 			t.Errorf("ready %v: %d", is, w.Code)
 		}
 	}
@@ -207,7 +211,8 @@ func TestOwnPaths(t *testing.T) {
 		t.Errorf("%s", w.Body)
 	}
 	if w := httptest.NewRecorder(); true {
-		if h.ServeHTTP(w, from(t, "", PathLeader, nil, http.NoBody)); w.Code != http.StatusUnauthorized {
+		h.ServeHTTP(w, from(t, "", PathLeader, nil, http.NoBody))
+		if w.Code != http.StatusUnauthorized {
 			t.Errorf("a stranger: %d", w.Code)
 		}
 	}

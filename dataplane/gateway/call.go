@@ -65,7 +65,8 @@ type callBody struct{ *Call }
 
 func (b callBody) Read(p []byte) (int, error) {
 	n := copy(p, b.Body)
-	if b.Body = b.Body[n:]; len(b.Body) > 0 {
+	b.Body = b.Body[n:]
+	if len(b.Body) > 0 {
 		return n, nil
 	}
 	b.Body = nil

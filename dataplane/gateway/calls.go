@@ -47,7 +47,8 @@ func (r *Rates) enter(
 	}
 	r.mu.Unlock()
 	if calls > bound {
-		if r.hit(tenant, tenancy.LimitCallsInFlight, observed); !observed {
+		r.hit(tenant, tenancy.LimitCallsInFlight, observed)
+		if !observed {
 			return nil, rejectCalls(calls, bound)
 		}
 	}

@@ -21,7 +21,8 @@ func TestOneKeyLeavesLookupsToOthers(t *testing.T) {
 	for range held {
 		g.leaveLookup("flood")
 	}
-	if g.leaveLookup("other"); g.lookups.Len() != 0 || g.lookups.Total() != 0 {
+	g.leaveLookup("other")
+	if g.lookups.Len() != 0 || g.lookups.Total() != 0 {
 		t.Errorf("%v are held at the end", g.lookups)
 	}
 }

@@ -235,7 +235,8 @@ func checkMatrix(t *testing.T) {
 	var reached *cell.Caller
 	next := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		c, ok := CallerFrom(r.Context())
-		if reached = &c; !ok {
+		reached = &c
+		if !ok {
 			reached = &cell.Caller{Key: "nobody"}
 		}
 	})

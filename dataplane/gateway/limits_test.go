@@ -34,7 +34,8 @@ func TestConnectionsTooManyAreAnswered(t *testing.T) {
 			s := httptest.NewUnstartedServer(nil)
 			s.Config = Server(g.Handler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "served") })))
 			s.Listener = g.Listener(s.Listener)
-			if s.EnableHTTP2 = true; tt.tls {
+			s.EnableHTTP2 = true
+			if tt.tls {
 				s.StartTLS()
 			} else {
 				s.Start()
@@ -200,7 +201,8 @@ func TestBadKeysSlowDownNobodyElse(t *testing.T) {
 		}
 		for range badKeysDelayedPerAddress {
 			a := <-all
-			if answers[a.status]++; a.took != badKeyDelay {
+			answers[a.status]++
+			if a.took != badKeyDelay {
 				t.Errorf("held for %v", a.took)
 			}
 		}

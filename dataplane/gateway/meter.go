@@ -119,7 +119,8 @@ type meter struct {
 var errCostly = errors.New("gateway: the request would take too much memory")
 
 func (m *meter) add(n int64) error {
-	if m.cost += n; m.cost > m.bound {
+	m.cost += n
+	if m.cost > m.bound {
 		return errCostly
 	}
 	return nil

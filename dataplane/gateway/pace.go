@@ -375,7 +375,8 @@ func (p *Pacer) charge(
 	}
 	p.at = now
 	level := p.buckets.Level(now, tenant, p.rate)
-	if heavy = p.buckets.Take(now, tenant, cost, p.rate, p.burst) > 0; heavy {
+	heavy = p.buckets.Take(now, tenant, cost, p.rate, p.burst) > 0
+	if heavy {
 		// Paced requests count too, or a flood would get the light rate on top of its slots. The
 		// debt is capped, so that the tenant becomes light again soon after it stops.
 		p.buckets.Set(now, tenant, max(level, min(level, float64(2*p.burst))+float64(cost)), p.rate)

@@ -34,7 +34,8 @@ func TestOneSlowSubmissionPausesNobody(t *testing.T) {
 	f, now := latencyFeedback{budget: LightLatencyDefault}, time.Unix(1e9, 0)
 	for range 10 {
 		now = now.Add(feedbackExpiry + time.Second)
-		if f.observe(now, time.Minute); f.pause(now) != 0 {
+		f.observe(now, time.Minute)
+		if f.pause(now) != 0 {
 			t.Fatalf("the pause factor is %v", f.pause(now))
 		}
 	}

@@ -241,7 +241,8 @@ func TestUnreadAnswerKeepsNobodyWaiting(t *testing.T) {
 		go list(unread{httptest.NewRecorder(), t.Context().Done()}, "deaf")
 		synctest.Wait()
 		w, began := httptest.NewRecorder(), time.Now()
-		if list(w, "quiet"); w.Code != http.StatusOK || time.Since(began) > 0 {
+		list(w, "quiet")
+		if w.Code != http.StatusOK || time.Since(began) > 0 {
 			t.Errorf("another tenant's list: %d after %v", w.Code, time.Since(began))
 		}
 	})
@@ -264,7 +265,8 @@ func TestBatchesNowAndThenDoNotWait(t *testing.T) {
 			all = append(all, took)
 			time.Sleep(200 * time.Millisecond)
 		}
-		if slices.Sort(all[1:]); all[len(all)-1] > 3*takes { // at the first the flood was alone
+		slices.Sort(all[1:])
+		if all[len(all)-1] > 3*takes { // at the first the flood was alone
 			t.Errorf("batches took %v", all)
 		}
 		wg.Wait()

@@ -234,7 +234,8 @@ func (q *quoter) skip() error {
 		q.space()
 		switch q.peek() {
 		case '{', '[':
-			if depth++; depth > jsonDepthMax {
+			depth++
+			if depth > jsonDepthMax {
 				return q.bad(fmt.Sprintf("nests deeper than %d (json_depth_max): flatten it, or send it as data",
 					jsonDepthMax))
 			}

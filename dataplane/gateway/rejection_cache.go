@@ -144,7 +144,8 @@ func readCacheKey(w http.ResponseWriter, r *http.Request) (ck cacheKey, ok bool,
 	}
 	body, clearDeadline := make([]byte, r.ContentLength), BodyDeadline(w)
 	_, err = io.ReadFull(r.Body, body)
-	if clearDeadline(err); err != nil {
+	clearDeadline(err)
+	if err != nil {
 		return ck, false, err
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))

@@ -97,11 +97,13 @@ func TestStreamedAndPlainCallsAgreeAtTheCell(t *testing.T) {
 		"an agent that lost":  {body: job("ok"), follower: true, status: 503},
 		"an unknown encoding": {body: job("ok"), header: "Content-Encoding", value: "br", status: 501},
 	} {
-		if leads = !tt.follower; tt.caller == nil {
+		leads = !tt.follower
+		if tt.caller == nil {
 			tt.caller = &submitter
 		}
 		r := from(t, wire.RoleGateway, submitBatch, tt.caller, strings.NewReader(tt.body))
-		if r.Header.Set(wire.HeaderEpochs, "3,4"); tt.header != "" {
+		r.Header.Set(wire.HeaderEpochs, "3,4")
+		if tt.header != "" {
 			r.Header.Set(tt.header, tt.value)
 		}
 		call := &Call{Procedure: submitBatch, Header: r.Header.Clone(), Body: []byte(tt.body)}
@@ -135,7 +137,8 @@ func TestOnlyGatewaysOpenStreamsAndOnlyForStreamedProcedures(t *testing.T) {
 		wire.RoleGateway: http.StatusUpgradeRequired, wire.RoleControl: http.StatusUpgradeRequired,
 	} {
 		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, from(t, role, cellstream.Path, nil, io.Reader(http.NoBody))); w.Code != want {
+		h.ServeHTTP(w, from(t, role, cellstream.Path, nil, io.Reader(http.NoBody)))
+		if w.Code != want {
 			t.Errorf("%q got %d, want %d", role, w.Code, want)
 		}
 	}
@@ -143,8 +146,9 @@ func TestOnlyGatewaysOpenStreamsAndOnlyForStreamedProcedures(t *testing.T) {
 		Procedure: rpc.LaneServiceWipeLaneProcedure, Header: http.Header{"Content-Type": {protoType}},
 	}
 	endpoint, _ := h.(*agentEndpoint)
-	if endpoint.serveCall(t.Context(), w, Peer{Role: wire.RoleControl},
-		call); w.Code != http.StatusForbidden {
+	endpoint.serveCall(t.Context(), w, Peer{Role: wire.RoleControl},
+		call)
+	if w.Code != http.StatusForbidden {
 		t.Errorf("an internal procedure got %d", w.Code)
 	}
 }

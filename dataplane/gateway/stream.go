@@ -196,7 +196,8 @@ func (s *stream) write(messages *callStream) (cause error) {
 	var batch []*fairleadv1.CallResponse
 	var broken error
 	for {
-		if batch, cause = s.ledger.take(batch); len(batch) == 0 {
+		batch, cause = s.ledger.take(batch)
+		if len(batch) == 0 {
 			return cause
 		}
 		for _, m := range batch {

@@ -48,7 +48,8 @@ func (s *stream) request(m *fairleadv1.CallRequest) *request {
 		// The value is encoded again, because invalid header bytes would make a forwarder treat the
 		// cell as unreachable. It is not parsed into ctx, which could have its own span.
 		parsed := tracing.WithParent(context.Background(), text) //nolint:forbidigo // only parsed into
-		if text = tracing.Traceparent(parsed); text != "" {
+		text = tracing.Traceparent(parsed)
+		if text != "" {
 			h[tracing.Header] = []string{text}
 		}
 	}
@@ -56,7 +57,8 @@ func (s *stream) request(m *fairleadv1.CallRequest) *request {
 		Procedure: m.GetProcedure(), Header: h, Body: m.GetBody(),
 		Timeout: timeoutOfCall(m),
 	})
-	if r.origin = s.r; m.GetTenant() != "" {
+	r.origin = s.r
+	if m.GetTenant() != "" {
 		r.tenants = []string{cell.EscapeID(m.GetTenant())}
 	}
 	return r

@@ -63,7 +63,8 @@ func (l *streamLedger) begin(id uint64, cancel context.CancelFunc) (bool, error)
 }
 
 func (l *streamLedger) spendLocked() error {
-	if l.spare--; l.spare >= 0 {
+	l.spare--
+	if l.spare >= 0 {
 		return nil
 	}
 	return badMessage("id", "sent too many messages that start no call",

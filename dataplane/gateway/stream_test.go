@@ -68,7 +68,8 @@ func TestStreamsAreReplacedUnnoticed(t *testing.T) {
 		var callers sync.WaitGroup
 		for i := range 120 {
 			callers.Go(func() {
-				if r.accept(c, "acme", fmt.Sprint(i)); r.times(fmt.Sprint(i)) != 1 {
+				r.accept(c, "acme", fmt.Sprint(i))
+				if r.times(fmt.Sprint(i)) != 1 {
 					t.Errorf("call %d was made %d times", i, r.times(fmt.Sprint(i)))
 				}
 			})
@@ -349,7 +350,8 @@ func TestCallsOutliveTheirStream(t *testing.T) {
 				}
 				synctest.Wait()
 				plain := r.plain.Load()
-				if r.accept(c, "acme", "last"); r.plain.Load() != plain {
+				r.accept(c, "acme", "last")
+				if r.plain.Load() != plain {
 					t.Error("no stream was opened again")
 				}
 			})
@@ -440,7 +442,8 @@ func TestAStreamEndsWithItsKey(t *testing.T) {
 		synctest.Wait()
 		release()
 		caller.Wait()
-		if synctest.Wait(); r.open.Load() != 0 {
+		synctest.Wait()
+		if r.open.Load() != 0 {
 			t.Error("the stream outlives its key")
 		}
 	})
@@ -487,7 +490,8 @@ func TestGivingUpCancelsAStreamedCall(t *testing.T) {
 			t.Errorf("%d plain calls: the credit did not come back", r.plain.Load())
 		}
 		c.Close()
-		if synctest.Wait(); r.open.Load() != 0 {
+		synctest.Wait()
+		if r.open.Load() != 0 {
 			t.Error("the stream outlives its client")
 		}
 	})

@@ -56,7 +56,8 @@ func answersIn(t *testing.T, data []byte) map[uint64]*fairleadv1.CallResponse {
 		if err := proto.Unmarshal(data[envelopeSize:end], m); err != nil || answers[m.GetId()] != nil {
 			t.Fatalf("%v: %v, or it is answered twice", m, err)
 		}
-		if data = data[end:]; m.GetId() != 0 {
+		data = data[end:]
+		if m.GetId() != 0 {
 			answers[m.GetId()] = m
 		}
 	}
@@ -188,7 +189,8 @@ func TestUnreadAnswersKeepTheirPlaces(t *testing.T) {
 		w := stuckWriter{httptest.NewRecorder(), make(chan struct{})}
 		go func() {
 			defer close(w.reads)
-			if synctest.Wait(); left.Load() != 2 {
+			synctest.Wait()
+			if left.Load() != 2 {
 				t.Errorf("%d calls have left their answers behind", left.Load())
 			}
 		}()

@@ -142,7 +142,8 @@ func (w *rejectionWriter) WriteHeader(status int) {
 }
 
 func (w *rejectionWriter) Write(p []byte) (int, error) {
-	if w.WriteHeader(http.StatusOK); w.jobs == 0 {
+	w.WriteHeader(http.StatusOK)
+	if w.jobs == 0 {
 		return w.ResponseWriter.Write(p)
 	}
 	w.body = append(w.body, p...)

@@ -38,7 +38,8 @@ func (d delegate) NotifyMsg(b []byte) {
 	if !known {
 		return
 	}
-	if e.leaving = true; e.State == StateDead {
+	e.leaving = true
+	if e.State == StateDead {
 		e.State = StateLeft
 	}
 	g.members[e.Name] = e
@@ -119,7 +120,8 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 	if !known {
 		return
 	}
-	if e.State, e.since = StateDead, time.Now(); e.leaving {
+	e.State, e.since = StateDead, time.Now()
+	if e.leaving {
 		e.State = StateLeft
 	}
 	g.members[n.Name] = e

@@ -171,8 +171,11 @@ func TestPartitionHeals(t *testing.T) {
 				net.cut(nil)
 				if c.heals {
 					within(t, time.Minute, "they see each other again", together)
-				} else if time.Sleep(3 * time.Minute); together() {
-					t.Error("memberlist heals by itself now: rejoin is not needed any more")
+				} else {
+					time.Sleep(3 * time.Minute)
+					if together() {
+						t.Error("memberlist heals by itself now: rejoin is not needed any more")
+					}
 				}
 				stop(t, gs...)
 			})
@@ -349,7 +352,8 @@ func TestOtherCluster(t *testing.T) {
 		if d.NotifyAlive(node) == nil || d.NotifyMerge([]*memberlist.Node{node}) == nil {
 			t.Error("an agent of another cluster is taken in")
 		}
-		if node.Meta = nil; d.NotifyAlive(node) == nil {
+		node.Meta = nil
+		if d.NotifyAlive(node) == nil {
 			t.Error("an agent that says nothing is taken in")
 		}
 		stop(t, append(gs, stranger)...)

@@ -65,7 +65,8 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 		err = e.diagnose(ctx)
 		again = err == nil && e.narrow()
 	}
-	if e.Incident = e.seen; err != nil || len(e.Affected) == 0 {
+	e.Incident = e.seen
+	if err != nil || len(e.Affected) == 0 {
 		return &e.Findings, err
 	}
 	switch {
@@ -75,7 +76,8 @@ func (e *analysis) run(ctx context.Context) (*summary.Findings, error) {
 	case e.seen != nil:
 		e.Caveats = append(e.Caveats, "The figures cover only the part of the incident in the period.")
 	}
-	if e.Observed = e.Observed.Around(e.Affected[0]); !e.forecast && !whole {
+	e.Observed = e.Observed.Around(e.Affected[0])
+	if !e.forecast && !whole {
 		e.Incident = e.Recorded()
 	}
 	e.Held = max(e.Peak(e.Observed), summary.Held(e.Incident))
@@ -189,7 +191,8 @@ func (e *analysis) read(ctx context.Context) error {
 				within, first = within+len(stored), cmp.Or(first, b.To.At)
 			}
 		}
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			break
 		}
 	}
@@ -224,7 +227,8 @@ func (e *analysis) witness() remedy.Witness {
 // planMove asks the control plane which cell the noisy neighbor could migrate to.
 func (e *analysis) planMove(ctx context.Context) {
 	s, tenant := e.service, string(e.Neighbour)
-	if e.MoveTime, e.NoMove = moveTimeMin, "there is no other cell"; len(s.cfg.Cells()) < 2 {
+	e.MoveTime, e.NoMove = moveTimeMin, "there is no other cell"
+	if len(s.cfg.Cells()) < 2 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

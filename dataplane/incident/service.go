@@ -94,7 +94,8 @@ func New(cfg Config) *Service {
 // Close cancels background work and waits for it to stop.
 func (s *Service) Close() {
 	s.mu.Lock()
-	if s.closed = true; s.cancel != nil {
+	s.closed = true
+	if s.cancel != nil {
 		s.cancel()
 	}
 	s.mu.Unlock()
@@ -156,7 +157,8 @@ func (s *Service) controlHealth(ctx context.Context) *pb.Health {
 // cells returns the names of all cells in order, or only the given one.
 func (s *Service) cells(only string) ([]string, error) {
 	names := s.cfg.Cells()
-	if slices.Sort(names); only == "" {
+	slices.Sort(names)
+	if only == "" {
 		return names, nil
 	}
 	if !slices.Contains(names, only) {
@@ -235,7 +237,8 @@ func (s *Service) advise(ctx context.Context, o *pb.GetOverviewResponse) {
 		instant(was.GetStartTime()) == instant(x.GetStartTime())
 	if known.GetForecast() && fresh && was.GetCell() == x.GetCell() &&
 		was.GetCause() == x.GetCause() && was.GetNeighbour() == x.GetNeighbour() {
-		if x.Events = was.GetEvents(); o.GetVerdict().GetState() == summary.Late {
+		x.Events = was.GetEvents()
+		if o.GetVerdict().GetState() == summary.Late {
 			o.Verdict.Lead = known.GetVerdict().GetHeadline()
 		}
 	}

@@ -138,7 +138,8 @@ func (r *Relay) turn(ctx context.Context, tenant string, s tenantState) outcome 
 			break
 		}
 		except = append(except, spent...)
-		if o, waiting = r.batch(ctx, tenant, except, n); o == idle {
+		o, waiting = r.batch(ctx, tenant, except, n)
+		if o == idle {
 			return rejected
 		}
 	}

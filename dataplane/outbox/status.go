@@ -71,7 +71,8 @@ func (r *Relay) countBacklog(ctx context.Context) {
 	for r.Options.CountBacklog {
 		counts, err := r.Table.countStates(ctx)
 		r.monitor.update(func(s *Status) {
-			if s.Counted = err == nil; s.Counted {
+			s.Counted = err == nil
+			if s.Counted {
 				c := counts.rows[0]
 				s.Pending, s.Failed, s.Unknown, s.OldestPending = c.Pending, c.Failed, c.Unknown, c.Oldest
 			}

@@ -156,7 +156,8 @@ func (w *wire) terms(l *Lane) {
 	for n > int(tenancy.TermDecodingBytesMax) && values[n-1] == 0 {
 		n--
 	}
-	if n = w.count(n); w.require(n <= len(values)) {
+	n = w.count(n)
+	if w.require(n <= len(values)) {
 		for i := range n {
 			number(w, &values[i])
 		}

@@ -37,7 +37,8 @@ func number[N ~int | ~int64 | ~uint8 | ~uint64](w *wire, v *N) {
 // count writes n or reads a count. Each item takes a byte at least, so a count beyond what is left
 // is damage and reserves no memory.
 func (w *wire) count(n int) int {
-	if number(w, &n); w.reading && !w.require(0 <= n && n <= len(w.b)) {
+	number(w, &n)
+	if w.reading && !w.require(0 <= n && n <= len(w.b)) {
 		return 0
 	}
 	return n

@@ -146,7 +146,8 @@ func scanCell[T any](
 			continue
 		}
 		r.switches, r.err = append(r.switches, p.GetSwitches()...), err
-		if resume = p.GetResume(); len(resume) == 0 {
+		resume = p.GetResume()
+		if len(resume) == 0 {
 			return r
 		}
 	}

@@ -41,7 +41,8 @@ type fakeProvider struct {
 func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.outages--; p.outages >= 0 {
+	p.outages--
+	if p.outages >= 0 {
 		http.Error(w, "down", http.StatusBadGateway)
 		return
 	}
@@ -82,7 +83,8 @@ func (p *fakeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			"iss": issuer, "aud": "fairlead", "sub": "u-1", "exp": time.Now().Add(time.Hour).Unix(),
 			"nonce": p.asked.Get("nonce"), "email": "oncall@example.com", "groups": []string{"sre"},
 		}
-		if maps.Copy(claims, p.claims); p.otherKey {
+		maps.Copy(claims, p.claims)
+		if p.otherKey {
 			_, key, _ = ed25519.GenerateKey(nil)
 		}
 		if p.groupsNeedScope && !p.wasAsked("groups") {

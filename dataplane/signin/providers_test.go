@@ -100,7 +100,8 @@ func TestProviders(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := providerMock(strings.Fields(name)[0])
 			p.groupsClaim, p.scopes = c.groupsClaim, c.scopes
-			if maps.Copy(p.claims, c.claims); c.userInfo != nil {
+			maps.Copy(p.claims, c.claims)
+			if c.userInfo != nil {
 				p.userInfo = c.userInfo
 			}
 			w := p.start(t)

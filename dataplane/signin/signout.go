@@ -85,7 +85,8 @@ func (o *signOuts) merge(news []*pb.SignOuts) (changed bool) {
 	for _, n := range news {
 		known := o.of[n.GetOwner()]
 		union := slices.Compact(slices.Sorted(slices.Values(slices.Concat(known, n.GetSessions()))))
-		if union = union[max(0, len(union)-signOutsPerOwner):]; !slices.Equal(union, known) {
+		union = union[max(0, len(union)-signOutsPerOwner):]
+		if !slices.Equal(union, known) {
 			o.of[n.GetOwner()], changed = union, true
 		}
 	}

@@ -47,7 +47,8 @@ func (c *caller) answered() {
 func (c *caller) failed(e *client.Error) (wait time.Duration, final bool) {
 	now := time.Now()
 	c.session.unreachable.Store(true)
-	if c.tries++; c.tries == 1 {
+	c.tries++
+	if c.tries == 1 {
 		c.since, c.loggedAt = now, time.Time{}
 	}
 	wait = c.session.backoff.Next(c.tries, e.RetryAfter)

@@ -317,7 +317,8 @@ func extensionChunk(list []*attempt) (chunk []*attempt, extensions []*fairleadv1
 		logs < reportLogBytesMax; {
 		x := list[len(extensions)].extension()
 		logs += len(x.GetLog())
-		if extensions = append(extensions, x); x.GetCheckpoint() != nil {
+		extensions = append(extensions, x)
+		if x.GetCheckpoint() != nil {
 			n++
 		}
 	}

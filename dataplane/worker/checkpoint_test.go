@@ -46,7 +46,8 @@ func (c *checkpointCell) Report(ctx context.Context, req *fairleadv1.ReportReque
 		return nil, errLost()
 	}
 	for _, o := range req.GetOutcomes() {
-		if c.ask.Store(false); o.GetCheckpoint() != nil {
+		c.ask.Store(false)
+		if o.GetCheckpoint() != nil {
 			c.stored.Store(o.GetCheckpoint())
 		}
 	}
@@ -109,7 +110,8 @@ func TestIterateYieldsToTheCellAndToADrain(t *testing.T) {
 		})
 		time.Sleep(10500 * time.Millisecond)
 		c.ask.Store(true)
-		if time.Sleep(2 * time.Second); attempts.Load() != 2 {
+		time.Sleep(2 * time.Second)
+		if attempts.Load() != 2 {
 			t.Errorf("%d attempts 2 s after the request", attempts.Load())
 		}
 		began := time.Now()
@@ -157,7 +159,8 @@ func TestStuckHandlersCostTheirSlotsAndThenTheWorker(t *testing.T) {
 		offers(0, 4+PrefetchDefault)
 		hang()
 		hang()
-		if <-r.done; !errors.Is(r.err, ErrStuck) {
+		<-r.done
+		if !errors.Is(r.err, ErrStuck) {
 			t.Errorf("Run = %v", r.err)
 		}
 		r.cancel()

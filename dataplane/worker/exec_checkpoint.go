@@ -76,7 +76,8 @@ func (f *checkpointFiles) watch(ctx context.Context) {
 			continue
 		}
 		// A request that cannot be passed on is like one that is ignored.
-		if asked = !asked; asked {
+		asked = !asked
+		if asked {
 			_ = os.WriteFile(f.yield(), nil, 0o600)
 		} else {
 			_ = os.Remove(f.yield())

@@ -57,7 +57,8 @@ func TestFailuresKeepTheirCauses(t *testing.T) {
 				t.Errorf("the hook got %+v", got)
 			}
 			a, result := &attempt{lease: lease, report: reportOf(lease, out)}, &fairleadv1.OutcomeResult{}
-			if a.report.cause = task.err; c.final {
+			a.report.cause = task.err
+			if c.final {
 				result.State = fairleadv1.JobState_JOB_STATE_FAILED
 			}
 			s.logOutcome(note{a, result})

@@ -169,11 +169,15 @@ func (f *floating) move(to *pb.AssignResponse) error {
 		f.session.log.Warn("no cell is assigned to this worker; waiting", "reason", to.GetReason())
 	} else if conn, err := f.dial(v.cell); err != nil {
 		return err
-	} else if v.remote = newRemote(conn); v.cell != "" {
-		f.session.log.Info("assigned to a cell", "cell", v.cell, "reason", to.GetReason())
+	} else {
+		v.remote = newRemote(conn)
+		if v.cell != "" {
+			f.session.log.Info("assigned to a cell", "cell", v.cell, "reason", to.GetReason())
+		}
 	}
 	f.mu.Lock()
-	if f.visits++; from != nil {
+	f.visits++
+	if from != nil {
 		v.session = fmt.Sprintf("%s-%d", v.session, f.visits)
 		if from.remote != nil {
 			f.former, from.left = append(f.former, from), time.Now()
@@ -402,7 +406,8 @@ func (f *floating) runFormer(ctx context.Context) {
 			continue
 		}
 		was := away
-		if away = f.prune(); away != was {
+		away = f.prune()
+		if away != was {
 			f.announce() // the current cell gets each slot as it becomes free
 		}
 		f.settle(ctx)

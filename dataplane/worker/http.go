@@ -165,7 +165,8 @@ func (p *poster) post(ctx context.Context, task *Task, checkpoint *string) (clie
 		addUsageText(ctx, used, ",")
 	}
 	if next := resp.Header.Get(headerCheckpoint); next != "" {
-		if *checkpoint = next; resp.StatusCode == http.StatusAccepted {
+		*checkpoint = next
+		if resp.StatusCode == http.StatusAccepted {
 			return client.Payload{}, errContinue
 		}
 	}

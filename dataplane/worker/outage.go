@@ -28,7 +28,8 @@ type outage struct {
 // returns the outage and whether a new round began. Concurrent attempts count as one round.
 func (l *ledger) unable(a *attempt, now time.Time) (o *outage, round bool) {
 	op := a.lease.GetOperation()
-	if o = l.outages[op]; o == nil {
+	o = l.outages[op]
+	if o == nil {
 		o = &outage{since: now}
 		if l.outages == nil {
 			l.outages = make(map[string]*outage)

@@ -132,7 +132,8 @@ func execute(ctx context.Context, h HandlerFunc, task *Task, out *Outcome) {
 		stopped := ctx.Err() != nil && out.Verdict != VerdictSuccess
 		out.Log = task.log.take(out.Verdict == VerdictFailure || stopped || out.Unable != "")
 		var fault error
-		if out.Used, fault = within.usage.take(); fault != nil {
+		out.Used, fault = within.usage.take()
+		if fault != nil {
 			out.UsageFault = clip(fault.Error())
 		}
 	}()

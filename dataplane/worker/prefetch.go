@@ -74,7 +74,8 @@ func (l *ledger) trim(keep int) {
 		if a.revoked {
 			return true
 		}
-		if keep--; keep >= 0 {
+		keep--
+		if keep >= 0 {
 			return false
 		}
 		l.release(a)

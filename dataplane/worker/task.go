@@ -84,7 +84,8 @@ func taskOf(l *fairleadv1.JobLease) *Task {
 		LastCheckpoint:   client.PayloadOf(l.GetCheckpoint()),
 		LastAttempt:      l.GetAttemptsMax() > 0 && l.GetAttemptsFailed()+1 >= l.GetAttemptsMax(),
 	}
-	if t.BatchID = t.Labels["fairlead.batch"]; t.BatchID != "" {
+	t.BatchID = t.Labels["fairlead.batch"]
+	if t.BatchID != "" {
 		t.BatchParent = client.Token(t.ID + ":" + l.GetToken())
 	}
 	if l.CreateTime != nil {

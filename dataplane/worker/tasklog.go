@@ -128,7 +128,8 @@ func (l *taskLog) logLocked() Log {
 		text = fromRuneStart(text)
 	}
 	// A replacement character is longer than the byte that it replaces.
-	if text = strings.ToValidUTF8(text, "\uFFFD"); len(text) > l.tail.max {
+	text = strings.ToValidUTF8(text, "\uFFFD")
+	if len(text) > l.tail.max {
 		text, truncated = fromRuneStart(text[len(text)-l.tail.max:]), true
 	}
 	return Log{text, truncated}
@@ -146,7 +147,8 @@ func fromRuneStart(text string) string {
 func (l *taskLog) addTo(x *fairleadv1.Extension) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.skipped++; l.sent == l.written && l.skipped < logResendEvery {
+	l.skipped++
+	if l.sent == l.written && l.skipped < logResendEvery {
 		return
 	}
 	log := l.logLocked()

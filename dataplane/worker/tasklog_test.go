@@ -157,7 +157,8 @@ func TestCancelledHandlerDeliversItsLog(t *testing.T) {
 		time.Sleep(time.Second)
 		c.cancel("job-0000")
 		time.Sleep(time.Minute)
-		if mustStop(t, r); c.last.GetLog() != "rolled back" {
+		mustStop(t, r)
+		if c.last.GetLog() != "rolled back" {
 			t.Errorf("the outcome is %v", c.last)
 		}
 	})

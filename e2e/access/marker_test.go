@@ -47,7 +47,8 @@ func (m *matrix) searchForMarker(dial func(who string, named cell.TenantID) *cli
 					if !strings.Contains(response, marker) {
 						continue
 					}
-					if found[procedure] = true; !caller.May(cell.PermissionRead) {
+					found[procedure] = true
+					if !caller.May(cell.PermissionRead) {
 						m.t.Errorf("%s by %s over %s reveals the marker: %.200s", procedure, who, name, response)
 					}
 				}

@@ -82,7 +82,8 @@ func (w *writers) commit(write func(records int) error) {
 		for more := true; more; {
 			select {
 			case next, open := <-w.records:
-				if more = open; open {
+				more = open
+				if open {
 					batch = append(batch, next)
 				}
 			default:

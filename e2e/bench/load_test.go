@@ -50,7 +50,8 @@ func (l load) run(tb testing.TB, d time.Duration) tally {
 	for i := range l.callers {
 		running.Go(func() {
 			for !over.Load() && errs[i] == nil {
-				if errs[i] = l.do(i); errs[i] == nil {
+				errs[i] = l.do(i)
+				if errs[i] == nil {
 					calls.Add(1)
 				}
 			}

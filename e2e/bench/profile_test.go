@@ -84,7 +84,8 @@ func (w profiledWorkload) profile(tb testing.TB, dir string) profile {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	if p.samples, p.total = countSamples(string(traces)); p.total == 0 {
+	p.samples, p.total = countSamples(string(traces))
+	if p.total == 0 {
 		tb.Fatalf("%s has no samples: raise -speed.time", path)
 	}
 	return p

@@ -73,7 +73,8 @@ func BenchmarkSearch(b *testing.B) {
 		}
 		began := time.Now()
 		groups, err := all.SearchFailures(b.Context(), &pb.SearchFailuresRequest{})
-		if must(b, err); len(groups.GetGroups()) != 1 || groups.GetGroups()[0].GetJobs() != int64(jobs/4) {
+		must(b, err)
+		if len(groups.GetGroups()) != 1 || groups.GetGroups()[0].GetJobs() != int64(jobs/4) {
 			b.Errorf("failures: %v", groups)
 		}
 		b.ReportMetric(time.Since(began).Seconds()*1000, "ms-failure-groups")
@@ -109,7 +110,8 @@ func fillForSearch(b *testing.B, s *harness.Server, tenants []string, jobs int) 
 			}
 		})
 	}
-	if fills.Wait(); b.Failed() {
+	fills.Wait()
+	if b.Failed() {
 		b.FailNow()
 	}
 	conn := s.Conn("worker")

@@ -77,7 +77,8 @@ func (p *probe) take() (p99 time.Duration, of int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	slices.Sort(p.times)
-	if of = len(p.times); of > 0 {
+	of = len(p.times)
+	if of > 0 {
 		p99 = p.times[(of*99)/100]
 	}
 	p.times = nil

@@ -276,7 +276,8 @@ func interruptAndResume(t *testing.T, admin client.Config, restore string) {
 	forward, chunks := httputil.NewSingleHostReverseProxy(server), make(chan int64, 100)
 	proxy := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == fairleadv1connect.RestoreServiceImportRestoreProcedure {
-			if chunks <- r.ContentLength; len(chunks) == 2 {
+			chunks <- r.ContentLength
+			if len(chunks) == 2 {
 				denied := &fairleadv1.Rejection{Reason: rejection.ReasonNotAllowed, Message: "interrupted"}
 				_ = connect.NewErrorWriter().Write(w, r, rejection.New(connect.CodePermissionDenied, denied))
 				return

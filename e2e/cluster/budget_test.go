@@ -179,7 +179,8 @@ func BenchmarkBudget(b *testing.B) {
 		if at, ok := sent[c.job]; ok {
 			waits[c.tenant] = append(waits[c.tenant], c.at.Sub(at))
 		}
-		if handled = append(handled, c.at); c.at.After(began) && c.at.Before(ended) {
+		handled = append(handled, c.at)
+		if c.at.After(began) && c.at.Before(ended) {
 			steady++
 		}
 	}

@@ -138,7 +138,8 @@ func runEchoJobs(b *testing.B, s *harness.Server, count, size int) time.Duration
 			Session: "echo", Operations: []string{"echo"}, Slots: 4 * batch, MaxJobs: 2 * batch,
 		})
 		report := echoReport(leased)
-		if left -= len(report.GetOutcomes()); err == nil {
+		left -= len(report.GetOutcomes())
+		if err == nil {
 			_, err = workers.Report(b.Context(), report)
 		}
 		if err != nil {

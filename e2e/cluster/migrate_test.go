@@ -95,7 +95,8 @@ func (m *moves) retry(what string, do func(context.Context) error) {
 	harness.Eventually(m.tb, 2*m.within, what, func() bool {
 		ctx, cancel := context.WithTimeout(m.tb.Context(), callTimeout)
 		defer cancel()
-		if last = do(ctx); last != nil && time.Now().After(deadline) {
+		last = do(ctx)
+		if last != nil && time.Now().After(deadline) {
 			m.tb.Fatalf("%s: %v", what, last)
 		}
 		return last == nil

@@ -151,7 +151,8 @@ func besideNeighbour(b *testing.B, c *harness.Cluster, name string, work func())
 	work()
 	close(done)
 	working.Wait()
-	if slices.Sort(took); len(took) > 0 {
+	slices.Sort(took)
+	if len(took) > 0 {
 		b.ReportMetric(took[len(took)*99/100].Seconds()*1000, name+"-p99-ms")
 		b.ReportMetric(took[len(took)-1].Seconds()*1000, name+"-max-ms")
 	}

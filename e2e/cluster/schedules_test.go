@@ -143,7 +143,8 @@ func wantEverySecondOnce(t *testing.T, tenant *client.Client, s *fairleadv1.Sche
 		at = at.Add(time.Second)
 		want = append(want, at.Format(time.RFC3339))
 	}
-	if slices.Sort(got); !slices.Equal(got, want) {
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
 		t.Errorf("%s has jobs for %v, want %v", id, got, want)
 	}
 }

@@ -155,7 +155,8 @@ func (r *sequenceRun) submit(ctx context.Context, part int, moved <-chan struct{
 					failed = append(failed, pending[i])
 				}
 			}
-			if pending = failed; len(failed) > 0 {
+			pending = failed
+			if len(failed) > 0 {
 				rest(ctx, 50*time.Millisecond)
 			}
 		}
@@ -178,7 +179,8 @@ func (r *sequenceRun) submit(ctx context.Context, part int, moved <-chan struct{
 		if r.sequenced {
 			job.Sequence = "account-" + strconv.Itoa(n%r.sequences)
 		}
-		if pending = append(pending, job); len(pending) == 500 {
+		pending = append(pending, job)
+		if len(pending) == 500 {
 			flush()
 		}
 	}
@@ -193,7 +195,8 @@ func (r *sequenceRun) handle(_ context.Context, job *worker.Job[int]) error {
 	if r.sequenced && (n < *latest || before >= 0 && !r.succeeded[before]) && !r.tb.Failed() {
 		r.tb.Errorf("job %d of %s started after job %d", n, job.Sequence, *latest)
 	}
-	switch *latest = n; {
+	*latest = n
+	switch {
 	case n%failEvery == 0 && job.Attempt == 1:
 		return errors.New("a planned failure")
 	case r.succeeded[n]:

@@ -49,7 +49,8 @@ type inProcess struct {
 func (s *inProcess) start(tb testing.TB) *agent.Agent {
 	tb.Helper()
 	s.once.Do(func() {
-		if s.dir, s.err = os.MkdirTemp("", "fairlead-e2e-cli-"); s.err != nil { //nolint:usetesting // it outlives the test that starts it
+		s.dir, s.err = os.MkdirTemp("", "fairlead-e2e-cli-")
+		if s.err != nil { //nolint:usetesting // it outlives the test that starts it
 			return
 		}
 		cfg := agent.DefaultConfig(filepath.Join(s.dir, "state"), "127.0.0.1:0")

@@ -163,7 +163,8 @@ func (l *load) explain() {
 		for job, err := range l.clients[tenant].List(ctx, client.Filter{States: []fairleadv1.JobState{
 			fairleadv1.JobState_JOB_STATE_DELAYED, fairleadv1.JobState_JOB_STATE_READY, fairleadv1.JobState_JOB_STATE_LEASED,
 		}}) {
-			if explained++; err != nil || explained > 5 {
+			explained++
+			if err != nil || explained > 5 {
 				break
 			}
 			why, err := l.clients[tenant].Explain(ctx, job.GetId())

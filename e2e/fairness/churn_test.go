@@ -27,7 +27,8 @@ func anythingChanges(t *rapid.T, w *world, groups int) {
 		if err := w.held(); err != nil {
 			t.Fatalf("at %v: %v", w.now.Sub(epoch), err)
 		}
-		if looks++; looks%10 != 0 {
+		looks++
+		if looks%10 != 0 {
 			return
 		}
 		if err := w.s.Check(); err != nil {
@@ -36,7 +37,8 @@ func anythingChanges(t *rapid.T, w *world, groups int) {
 		w.idle(t)
 		asked := 0
 		for id, j := range w.waits { // order-free: each for itself
-			if asked++; asked > 5 {
+			asked++
+			if asked > 5 {
 				break
 			}
 			if why, ok := w.s.Explain(w.now, id); !ok || w.true(j, why) != nil {

@@ -92,7 +92,8 @@ func TestNoSlotIdles(t *testing.T) {
 			if err := w.held(); err != nil {
 				t.Fatalf("at %v: %v", w.now.Sub(epoch), err)
 			}
-			if looks++; looks%5 == 0 || len(w.waits) < 40 {
+			looks++
+			if looks%5 == 0 || len(w.waits) < 40 {
 				w.idle(t)
 			}
 		}

@@ -37,7 +37,8 @@ func TestCreditIsWorthWhatItHolds(t *testing.T) {
 			if r.tier != tree.TierCredit {
 				return
 			}
-			if spent += r.charged; spent >= c.Max && empty == 0 {
+			spent += r.charged
+			if spent >= c.Max && empty == 0 {
 				empty = w.now
 			}
 		}

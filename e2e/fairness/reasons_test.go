@@ -19,12 +19,14 @@ func TestReasonsAreTrue(t *testing.T) {
 		w := mixed(t, quickConfig())
 		looks := 0
 		w.check = func() {
-			if looks++; looks%20 != 0 && len(w.waits) > 20 {
+			looks++
+			if looks%20 != 0 && len(w.waits) > 20 {
 				return
 			}
 			asked := 0
 			for id, j := range w.waits { // order-free: each for itself
-				if asked++; asked > 20 {
+				asked++
+				if asked > 20 {
 					break
 				}
 				why, ok := w.s.Explain(w.now, id)

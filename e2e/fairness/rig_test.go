@@ -135,7 +135,8 @@ func (r *rig) pump() {
 		entry, done := r.lead.Seal(r.now, r.rng.Uint64())
 		r.finish(done)
 		if entry == nil {
-			if r.wake = r.lead.Wake(); r.wake != 0 && r.wake <= r.now {
+			r.wake = r.lead.Wake()
+			if r.wake != 0 && r.wake <= r.now {
 				continue
 			}
 			r.look(false)
@@ -191,7 +192,8 @@ func (r *rig) apply(data []byte) engine.Applied {
 	a := r.state.Apply(r.index, e)
 	for _, j := range a.Ended {
 		if p := r.plans[j.ID]; p != nil {
-			if p.ended++; p.ended > 1 {
+			p.ended++
+			if p.ended > 1 {
 				r.tb.Fatalf("%s ended twice", p.name)
 			}
 		}

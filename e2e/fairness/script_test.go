@@ -77,7 +77,8 @@ func runScript(t *testing.T, file string) {
 		}
 		title, _, _ := strings.Cut(block, "\n")
 		got := runBlock(t, title, commands)
-		if want = strings.TrimSpace(want); got != want && !testenv.Rewrite() {
+		want = strings.TrimSpace(want)
+		if got != want && !testenv.Rewrite() {
 			t.Errorf("%s: %s\ngot:\n%s\nwant:\n%s", file, title, got, want)
 		}
 		out = append(out, strings.TrimSpace(head)+"\n----\n"+got)

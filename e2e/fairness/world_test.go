@@ -274,8 +274,10 @@ func (w *world) turn() {
 		w.check()
 	}
 	before := w.woken
-	if w.woken = w.s.Wake(w.now); w.woken != 0 && w.woken <= w.now {
-		if w.loops++; w.loops > 1000 || w.woken != before && w.loops > 2000 {
+	w.woken = w.s.Wake(w.now)
+	if w.woken != 0 && w.woken <= w.now {
+		w.loops++
+		if w.loops > 1000 || w.woken != before && w.loops > 2000 {
 			w.tb.Fatalf("at %v the scheduler wants to be woken at %v, and never comes to rest", w.now.Sub(epoch), w.woken.Sub(epoch))
 		}
 		w.woken = w.now + 1

@@ -20,7 +20,8 @@ func (k *keyring) Addr() string { return k.base.Addr }
 // ClientConfig returns the client configuration for the named API key.
 func (k *keyring) ClientConfig(key string) client.Config {
 	cfg := k.base
-	if cfg.Token = k.keys[key]; cfg.Token == "" {
+	cfg.Token = k.keys[key]
+	if cfg.Token == "" {
 		k.tb.Fatalf("there is no key %q", key)
 	}
 	return cfg

@@ -55,7 +55,8 @@ func TestSecurityNamesRealTests(t *testing.T) {
 		case !strings.HasPrefix(line, "|"):
 			needsTest = false
 		case needsTest && !strings.HasPrefix(line, "|---"):
-			if rows++; tests == nil {
+			rows++
+			if tests == nil {
 				t.Errorf("this row names no test: %s", line)
 			}
 		}

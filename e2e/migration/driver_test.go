@@ -125,7 +125,8 @@ func (d *driver) copy(e migrate.Copy, lane cell.Lane) {
 			break
 		}
 		if x := compare(from.state, to.state, lane, next); x.Known {
-			if w.compared++; x.From != x.To {
+			w.compared++
+			if x.From != x.To {
 				w.t.Fatalf("%v has %x at %s and %x at %s, as of change %d", lane, x.From, e.From, x.To, e.To, x.Change)
 			}
 			compared = x

@@ -121,7 +121,8 @@ func (w *world) apply(id cell.ID, facts ...engine.Fact) []engine.Result {
 	results := n.state.Apply(n.index, &engine.Entry{Time: w.now, Facts: facts}).Results
 	for i, r := range results {
 		if f, ok := facts[i].(*engine.OutcomeFact); ok && r.Err == nil && !r.Duplicate && r.State.Ended() {
-			if w.won[f.ID]++; w.won[f.ID] > 1 {
+			w.won[f.ID]++
+			if w.won[f.ID] > 1 {
 				w.t.Fatalf("job %v ended twice, the second time in %s", f.ID, id)
 			}
 		}

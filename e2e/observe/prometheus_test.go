@@ -163,7 +163,8 @@ func documentedQueries(t *testing.T, file, key string) []string {
 			walk(child)
 		}
 	}
-	if walk(&root); len(queries) == 0 {
+	walk(&root)
+	if len(queries) == 0 {
 		t.Fatalf("%s has no %s", file, key)
 	}
 	return queries

@@ -123,7 +123,8 @@ func lightTenant(ctx context.Context, o options, q queue) (figures, error) {
 	var lightErr error
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if lightErr = client.Pause(ctx, o.time/4); lightErr == nil { // the busy tenant's warm-up
+		lightErr = client.Pause(ctx, o.time/4)
+		if lightErr == nil { // the busy tenant's warm-up
 			busy, lightErr = submitLatencies(ctx, o, &light, o.time)
 		}
 	})

@@ -64,7 +64,8 @@ func TestFeatureTable(t *testing.T) {
 		equal(t, "the columns of "+cells[0], len(cells), 1+len(drivers))
 		for i, driver := range drivers {
 			name, isAPI := strings.CutPrefix(cells[1+i], "`")
-			if name = strings.TrimSuffix(name, "`"); !isAPI {
+			name = strings.TrimSuffix(name, "`")
+			if !isAPI {
 				equal(t, "a feature without an API", name, "Automatic")
 			} else if !strings.Contains(read(driver), name) {
 				t.Errorf("%s does not use %s", driver, name)

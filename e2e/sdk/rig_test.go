@@ -106,7 +106,8 @@ func (r *rig) get(id string) *fairleadv1.Job {
 func (r *rig) reaches(id, state string) (j *fairleadv1.Job) {
 	r.Helper()
 	must(r, launch.Until(r.Context(), patience, 50*time.Millisecond, func(context.Context) error {
-		if j = r.get(id); stateOf(j) != state && !client.Ended(j.GetState()) {
+		j = r.get(id)
+		if stateOf(j) != state && !client.Ended(j.GetState()) {
 			return fmt.Errorf("not %s: %v", state, j)
 		}
 		return nil

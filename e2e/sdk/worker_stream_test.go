@@ -45,7 +45,8 @@ func (p *relay) start(r *rig) string {
 		case rpc.WorkerServiceReportProcedure:
 			p.plainReports.Add(1)
 		case rpc.StreamServiceCallProcedure:
-			if p.streams.Add(1); p.hook != nil {
+			p.streams.Add(1)
+			if p.hook != nil {
 				w = p.hook(w, req)
 			}
 		}
@@ -71,7 +72,8 @@ type cutter struct {
 }
 
 func (c *cutter) Write(p []byte) (int, error) {
-	if c.left--; c.left < 0 {
+	c.left--
+	if c.left < 0 {
 		_ = c.request.Close() // or the proxy would wait for the worker's next message
 		return 0, io.ErrClosedPipe
 	}
@@ -183,7 +185,8 @@ func TestWorkerStream(t *testing.T) {
 			t.Parallel()
 			r := &rig{T: t, server: shared.server, witness: shared.witness}
 			p, cfg := &relay{hook: tt.hook}, tt.cfg
-			if cfg.Addr = p.start(r); cfg.Token == "" {
+			cfg.Addr = p.start(r)
+			if cfg.Token == "" {
 				cfg.Token = client.Token(r.key("worker"))
 			}
 			w, jobs := startCounting(r, cfg, name), 0

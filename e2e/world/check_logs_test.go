@@ -94,7 +94,8 @@ func (m *model) checkAdmission(known *job, j *engine.Job) {
 		l.keys[key] = j.ID
 	}
 	if j.Lane.Tenant.Policy.Quotas != "" && !j.Spec.Sidelined {
-		if t.quotaLeft--; t.quotaLeft < 0 {
+		t.quotaLeft--
+		if t.quotaLeft < 0 {
 			m.fail("no quota is exceeded", "%v is beyond the %d jobs of %s", j.ID, quotaJobs, t.id)
 		}
 	}
@@ -122,7 +123,8 @@ func (m *model) checkJobs(in cell.ID, s *engine.State, l *engine.Lane) {
 	ours.finished = false
 	for _, j := range ours.jobs {
 		if !j.gone && s.Job(j.id) == nil {
-			if j.gone = true; !j.state.Ended() || !mayEvict {
+			j.gone = true
+			if !j.state.Ended() || !mayEvict {
 				m.fail("no accepted job is lost", "%v is open in %s without %v, which was %v in %s",
 					l.ID, in, j.id, j.state, ours.holder)
 			}

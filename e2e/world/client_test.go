@@ -105,7 +105,8 @@ func (c client) call(requests ...proto.Message) (proto.Message, error) {
 	ctx, cancel := context.WithTimeout(c.alive, callTimeout)
 	defer cancel()
 	var wire []byte
-	if wire, x.err = c.send(ctx, x.procedure, header, requests); x.err == nil {
+	wire, x.err = c.send(ctx, x.procedure, header, requests)
+	if x.err == nil {
 		kind, _ := protoregistry.GlobalTypes.FindMessageByName(x.method.Output().FullName())
 		x.response = kind.New().Interface()
 		x.err = proto.Unmarshal(wire, x.response)

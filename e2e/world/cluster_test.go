@@ -164,7 +164,8 @@ func (p *process) register(role pb.AgentRole, fence func()) {
 				fence()
 				return
 			}
-			if wait = registerInterval; err != nil {
+			wait = registerInterval
+			if err != nil {
 				wait /= 4
 			}
 		}

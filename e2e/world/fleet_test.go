@@ -126,13 +126,15 @@ func TestFleetFollowsDemand(t *testing.T) {
 			f.submit(name, 500, 15*time.Second)
 			pause(f.alive, 50*time.Second)
 			busy := f.busy(10 * time.Second)
-			if t.Logf("with a backlog in %s the fleet is %.0f %% busy", name, 100*busy); busy < 0.85 {
+			t.Logf("with a backlog in %s the fleet is %.0f %% busy", name, 100*busy)
+			if busy < 0.85 {
 				t.Errorf("the fleet did not follow the backlog: %v",
 					must(call[*pb.ListCellsResponse](f.client, &pb.ListCellsRequest{})))
 			}
 			before := f.count(cellNames[2]).Load()
 			f.submit(cellNames[2], 1, 0)
-			if pause(f.alive, time.Second); f.count(cellNames[2]).Load() == before {
+			pause(f.alive, time.Second)
+			if f.count(cellNames[2]).Load() == before {
 				t.Error("a quiet tenant's job waits")
 			}
 			for i := 0; f.count(name).Load() < 500 && i < 120; i++ {

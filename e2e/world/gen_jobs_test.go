@@ -193,7 +193,8 @@ func batchGenerators() []*generator {
 	return []*generator{
 		request(batches, 12, func(s *step) *pb.CreateBatchRequest {
 			req := &pb.CreateBatchRequest{Class: s.class()}
-			if req.BatchId = s.batchID(req.GetClass()); s.sometimes(webhooks, 30) {
+			req.BatchId = s.batchID(req.GetClass())
+			if s.sometimes(webhooks, 30) {
 				req.Callback = s.webhook()
 			}
 			return req

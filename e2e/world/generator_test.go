@@ -97,7 +97,8 @@ func newStep(w *world, number int) *step {
 	n, aim, toSource := s.IntN(1<<16), s.chance(50), s.chance(40)
 	if active := w.model.activeMigrations(); aim && len(active) > 0 {
 		m := active[n%len(active)]
-		if s.tenant, s.cell = string(m.Tenant), string(m.Target); toSource {
+		s.tenant, s.cell = string(m.Tenant), string(m.Target)
+		if toSource {
 			s.cell = string(m.Source)
 		}
 	}

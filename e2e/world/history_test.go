@@ -71,7 +71,8 @@ func (h *history) String() string {
 // brief formats the beginning of a message.
 func brief(m proto.Message) string {
 	text := strings.Join(strings.Fields(prototext.MarshalOptions{}.Format(m)), " ")
-	if text = strings.ReplaceAll(text, padding, ""); len(text) > 200 && !*verbose {
+	text = strings.ReplaceAll(text, padding, "")
+	if len(text) > 200 && !*verbose {
 		return text[:200] + "..."
 	}
 	return text

@@ -49,7 +49,8 @@ func (o operator) achieve(goal string, request proto.Message) {
 	c := o.client
 	o.await(goal, func() error {
 		_, err := c.call(request)
-		if c = c.quietly(); err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+		c = c.quietly()
+		if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 			return fmt.Errorf("%s: %w", methodOf(procedureOf(request).Path), err)
 		}
 		return nil

@@ -35,7 +35,8 @@ func TestProblemsArePagedAcrossCells(t *testing.T) {
 				got = append(got, p.GetName()+" "+problem.Subject(p).GetTenant())
 				cells[problem.Subject(p).GetCell()]++
 			}
-			if req.PageToken = page.GetNextPageToken(); req.GetPageToken() == "" {
+			req.PageToken = page.GetNextPageToken()
+			if req.GetPageToken() == "" {
 				break
 			}
 		}

@@ -94,7 +94,8 @@ func searchAll(s *step) {
 			}
 			seen[j.GetJob().GetId()] = true
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			break
 		}
 	}

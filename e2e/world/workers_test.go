@@ -90,7 +90,8 @@ func (w worker) work() {
 		if connect.CodeOf(err) == connect.CodeUnauthenticated && w.key != w.keys.worker {
 			return
 		}
-		if failures++; err == nil {
+		failures++
+		if err == nil {
 			failures = 0
 		}
 		pause(w.alive, time.Duration(min(failures, 4))*time.Second)

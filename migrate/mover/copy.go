@@ -96,7 +96,8 @@ func (r *round) copy(ctx context.Context) (int64, error) {
 			r.notify(c)
 			return moved, nil
 		}
-		if ahead = nil; !c.last() && !r.over() {
+		ahead = nil
+		if !c.last() && !r.over() {
 			ahead = r.readAhead(ctx, &reads, c.GetNext())
 		}
 		taken, err := r.put(ctx, &c)
@@ -104,7 +105,8 @@ func (r *round) copy(ctx context.Context) (int64, error) {
 			return moved, err
 		}
 		if !taken {
-			if turnedAway++; turnedAway == cursorMismatchMax {
+			turnedAway++
+			if turnedAway == cursorMismatchMax {
 				return moved, errCursorMismatch
 			}
 			ahead = nil // it starts at the wrong cursor
@@ -216,7 +218,8 @@ func (r *round) put(ctx context.Context, c *chunk) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if r.cursor = m.GetCursor(); r.cursor == nil {
+	r.cursor = m.GetCursor()
+	if r.cursor == nil {
 		r.cursor = &fairleadv1.LaneCursor{}
 	}
 	c.arrived = m.GetDigest()

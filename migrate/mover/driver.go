@@ -91,7 +91,8 @@ func (d *driver) run(ctx context.Context) {
 				"attempt", r.Attempt, "held", r.Held)
 			d.state = r.State
 		}
-		if spins++; r.Generation != generation {
+		spins++
+		if r.Generation != generation {
 			spins, generation = 0, r.Generation
 		}
 		until, err := d.step(ctx, r)

@@ -321,7 +321,8 @@ func (c *fakeCell) ExportLane(ctx context.Context, r *fairleadv1.ExportLaneReque
 	default:
 		out = changes[:min(len(changes), c.most)]
 		m.ChangesLeft = int64(len(changes) - len(out))
-		if next.Change = l.change; m.ChangesLeft > 0 {
+		next.Change = l.change
+		if m.ChangesLeft > 0 {
 			next.Change = out[len(out)-1].Change
 		}
 	}
@@ -443,7 +444,8 @@ func (c *fakeCell) WipeLane(ctx context.Context, r *fairleadv1.WipeLaneRequest) 
 	c.index++
 	n := 0
 	for _, id := range slices.Sorted(maps.Keys(l.jobs)) {
-		if n++; n > c.most {
+		n++
+		if n > c.most {
 			break
 		}
 		l.drop(id)

@@ -243,7 +243,8 @@ func (d *driver) observed(r *migrate.Record, now time.Time) migrate.Observed {
 		}
 		from.LagRecords = from.SeedLeft + from.ChangesLeft
 		from.LagBytes = from.LagRecords * d.total.perRecord()
-		switch from.LagTime = 0; {
+		from.LagTime = 0
+		switch {
 		case from.LagRecords == 0:
 		case one.complete.IsZero(): // never up to date, so use the time in this state
 			from.LagTime = now.Sub(r.Entered.Time())

@@ -197,7 +197,8 @@ func (l *level) observe(sample, elapsed float64) {
 	const apartMax = 6
 	l.fast += (sample - l.fast) * (1 - math.Exp(-elapsed/fastest))
 	gap := math.Abs(l.fast-l.value) / variation(max(l.value, 0.25))
-	if l.apart += elapsed; gap < 1 {
+	l.apart += elapsed
+	if gap < 1 {
 		l.apart = 0
 	}
 	// The smaller the gap, the longer it must last. A brief burst is over before workers could arrive.

@@ -313,7 +313,8 @@ func (w *worker) enter(now cell.Instant, to *share) {
 		s.workers = slices.DeleteFunc(s.workers, func(x *worker) bool { return x == w })
 		s.slots -= float64(w.slots)
 	}
-	if w.share, w.arrived = to, now; to != nil {
+	w.share, w.arrived = to, now
+	if to != nil {
 		to.workers = append(to.workers, w)
 		to.slots += float64(w.slots)
 		to.emptySince = 0

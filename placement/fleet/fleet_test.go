@@ -41,7 +41,8 @@ func usage(needed, backlog float64) *fleet.Usage {
 }
 
 func (r *rig) add(n int, w fleet.Worker) {
-	if w.Slots = workerSlots; w.Operations == nil {
+	w.Slots = workerSlots
+	if w.Operations == nil {
 		w.Offer = offer
 	}
 	for range n {

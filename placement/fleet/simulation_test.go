@@ -135,7 +135,8 @@ func (s *simulation) lease(w *simWorker) {
 	}
 	l := &c.quiet
 	if len(l.ready) == 0 {
-		if l = &c.large; c.deadly {
+		l = &c.large
+		if c.deadly {
 			s.restart(w, s.restartDelay)
 			return
 		}
@@ -160,7 +161,8 @@ func (s *simulation) assign(w *simWorker) {
 	if err != nil {
 		panic(err)
 	}
-	if w.calls = s.now.Add(fleet.DefaultConfig().Interval); a.Cell == req.Cell {
+	w.calls = s.now.Add(fleet.DefaultConfig().Interval)
+	if a.Cell == req.Cell {
 		return
 	}
 	if w.cell != nil {
@@ -188,7 +190,8 @@ func (s *simulation) quietP95() (worst time.Duration) {
 			all += n
 		}
 		for steps, n := range slices.Backward(c.quiet.waits[:]) {
-			if longer += n; longer*20 > all {
+			longer += n
+			if longer*20 > all {
 				worst = max(worst, time.Duration(steps)*s.step)
 				break
 			}

@@ -38,7 +38,8 @@ type Status struct {
 func (f *Fleet) Status() Status {
 	st := Status{Cells: make(map[cell.ID]Staffing, len(f.cells)), Workers: len(f.workers)}
 	for w := range maps.Values(f.workers) { // order-free: sums
-		if st.Slots += w.slots; w.share == nil {
+		st.Slots += w.slots
+		if w.share == nil {
 			st.Unassigned++
 		}
 	}

@@ -135,7 +135,8 @@ func (s *Set) Part() *pb.Health { return s.worst(partLinesMax) }
 func (s *Set) worst(linesMax int) *pb.Health {
 	h, lines := &pb.Health{}, map[pb.ProblemKind]int{}
 	for _, p := range s.All() {
-		if lines[p.Kind]++; lines[p.Kind] > linesMax {
+		lines[p.Kind]++
+		if lines[p.Kind] > linesMax {
 			h.Omitted++
 		} else {
 			h.Problems = append(h.Problems, p)

@@ -157,7 +157,8 @@ func names(p *pb.Problem, name func(*pb.ProblemSubject) string) string {
 	if more := p.Count - int64(len(list)); more > 0 {
 		list = append(list, display.Number(more)+" more")
 	}
-	if list = slices.Compact(list); len(list) < 2 {
+	list = slices.Compact(list)
+	if len(list) < 2 {
 		return strings.Join(list, "")
 	}
 	return strings.Join(list[:len(list)-1], ", ") + " and " + list[len(list)-1]

@@ -68,13 +68,15 @@ func addBulk(sum, part *pb.ClusterBulk) {
 	if p.GetEndTime().AsTime().After(s.GetEndTime().AsTime()) {
 		s.EndTime = p.GetEndTime()
 	}
-	if s.Waiting = cmp.Or(s.GetWaiting(),
-		p.GetWaiting()); sum.GetTenantsWaiting() < sum.GetTenantsUnfinished() {
+	s.Waiting = cmp.Or(s.GetWaiting(),
+		p.GetWaiting())
+	if sum.GetTenantsWaiting() < sum.GetTenantsUnfinished() {
 		s.Waiting = nil
 	}
 	switch {
 	case sum.GetTenantsUnfinished() > 0:
-		if s.EndTime = nil; s.GetState() != p.GetState() {
+		s.EndTime = nil
+		if s.GetState() != p.GetState() {
 			s.State = pb.BulkState_BULK_STATE_RUNNING
 		}
 	case s.GetStoppedBy() != "":

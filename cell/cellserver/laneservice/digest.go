@@ -226,7 +226,8 @@ func (s *Service) scheduledOperations(ctx context.Context, tenant cell.TenantID)
 				return false, nil
 			}
 			l.Objects(engine.ObjectSchedule, from, func(o *engine.Object) bool {
-				if from, more = o.ID, len(records) == end; !more {
+				from, more = o.ID, len(records) == end
+				if !more {
 					records = append(records, o.Data)
 				}
 				return !more

@@ -105,7 +105,8 @@ func checkWindows(t *rapid.T, got *pb.LaneHealth, all []happening, began, now ce
 			}
 		}
 		w.Waits, w.ReadyLeast = w.Started, slices.Min(least)
-		if slices.Sort(waits); len(waits) > 0 {
+		slices.Sort(waits)
+		if len(waits) > 0 {
 			w.WaitP99 = durationpb.New(waits[(99*len(waits)+99)/100-1])
 		}
 		want = append(want, w)

@@ -12,7 +12,8 @@ import (
 // encryptSpec sets the stored form of x's spec. It encrypts the payload's entire message, so that
 // the spec is read back exactly as it was sent.
 func (s *Service) encryptSpec(x *storedSchedule) error {
-	if x.encrypted = nil; fromPlan(x.id) {
+	x.encrypted = nil
+	if fromPlan(x.id) {
 		return nil // the payload is the operator's, and the tenant's policy has it in the clear
 	}
 	key, err := s.server.Keyring().KeyOf(x.lane.Tenant)

@@ -70,7 +70,8 @@ func (s *Service) stepSchedule(ctx context.Context, o scheduleObject) error {
 			return err
 		}
 		s.server.CountRejections(change.Object.Lane.Tenant, change.JobResult)
-		if refusal = change.JobResult.Err; refusal == nil {
+		refusal = change.JobResult.Err
+		if refusal == nil {
 			return change.Err
 		}
 	}
@@ -83,7 +84,8 @@ func (s *Service) stepSchedule(ctx context.Context, o scheduleObject) error {
 func (s *Service) awaitJob(o scheduleObject, id cell.JobID) {
 	s.replica.View(func(v replica.View) {
 		if j := v.State.JobOf(o.lane.Tenant, id); j != nil {
-			if s.awaited[id] = o.id; j.State.Ended() {
+			s.awaited[id] = o.id
+			if j.State.Ended() {
 				s.jobEndedLocked(j)
 			}
 		}

@@ -47,7 +47,8 @@ func fromPlan(id string) bool { return strings.HasPrefix(id, cell.PlanSchedulePr
 
 // placeOf returns the id and the class that a definition has among a tenant's schedules.
 func placeOf(d *schedulespec.Definition) (id string, class cell.Class) {
-	if class = cell.ClassInteractive; d.GetSpec().GetJob().GetClass() == fairleadv1.Class_CLASS_BATCH {
+	class = cell.ClassInteractive
+	if d.GetSpec().GetJob().GetClass() == fairleadv1.Class_CLASS_BATCH {
 		class = cell.ClassBatch
 	}
 	return cell.PlanSchedulePrefix + d.GetId(), class
@@ -96,7 +97,8 @@ func (x *storedSchedule) follow(now cell.Instant, source planSource) {
 		return
 	}
 	if x.retired == 0 {
-		if x.retired, x.followed, x.Backfill.Next = now, true, 0; !x.Paused {
+		x.retired, x.followed, x.Backfill.Next = now, true, 0
+		if !x.Paused {
 			x.Pause()
 		}
 	}

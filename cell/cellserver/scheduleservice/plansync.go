@@ -53,7 +53,8 @@ func (q *tenantQueue) take(n int) []cell.TenantID {
 	for _, id := range taken {
 		delete(q.queued, id)
 	}
-	if q.order = q.order[n:]; n > 0 && len(q.order) == 0 {
+	q.order = q.order[n:]
+	if n > 0 && len(q.order) == 0 {
 		q.order, q.queued = nil, map[cell.TenantID]bool{} // an emptied map would keep its size
 	}
 	return taken
@@ -129,7 +130,8 @@ func (s *Service) syncTenants(ctx context.Context, tenants []cell.TenantID) erro
 	var calls sync.WaitGroup
 	for i, id := range tenants {
 		calls.Go(func() {
-			if errs[i] = s.syncTenant(ctx, id); errs[i] != nil {
+			errs[i] = s.syncTenant(ctx, id)
+			if errs[i] != nil {
 				s.replica.View(func(replica.View) { s.unsynced.add(id) })
 			}
 		})
@@ -185,7 +187,8 @@ func (s *Service) planInstances(id cell.TenantID) (objects []scheduleObject, _ e
 	s.replica.View(func(v replica.View) {
 		t := v.State.Tenant(id)
 		for i, class := range cell.Classes() {
-			if open[i] = t != nil && t.Lane(class).Mode == cell.ModeOpen; open[i] {
+			open[i] = t != nil && t.Lane(class).Mode == cell.ModeOpen
+			if open[i] {
 				objects = append(objects, planObjects(t.Lane(class))...)
 				definitions = t.Policy.PlanSchedules
 			}

@@ -189,7 +189,8 @@ func (r *scheduleRunner) scan() (sleep time.Duration) {
 	ready := due[:0]
 	for _, d := range due {
 		l, repeated := r.lanes[d.id], isDue[d.id]
-		switch isDue[d.id] = true; {
+		isDue[d.id] = true
+		switch {
 		case repeated:
 		case l == nil:
 			ready = append(ready, d)
@@ -229,7 +230,8 @@ func (r *scheduleRunner) pop() (fairqueue.Owner, cell.Lane, bool) {
 				of == planOwner && r.firing[of] < firingPlanLanesMax
 		})
 		if ok && of == planOwner {
-			if id, r.plans = r.plans[0], r.plans[1:]; len(r.plans) > 0 {
+			id, r.plans = r.plans[0], r.plans[1:]
+			if len(r.plans) > 0 {
 				r.queue.Push(planOwner, planLane)
 			}
 		}
@@ -317,7 +319,8 @@ func (r *scheduleRunner) finish(turn *scheduleTurn) {
 		}
 	}
 	rest := time.Duration(units) * time.Second / time.Duration(r.service.cfg.Schedules.FireRate)
-	if rest += time.Duration(turn.skipped) * pausedRestEach; units == 0 && turn.skipped > 0 {
+	rest += time.Duration(turn.skipped) * pausedRestEach
+	if units == 0 && turn.skipped > 0 {
 		rest = max(rest, pausedRestMin)
 	}
 	turn.lane.busy, turn.lane.restUntil = false, turn.began.Add(rest)

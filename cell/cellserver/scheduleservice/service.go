@@ -204,7 +204,8 @@ func (s *Service) editSchedule(
 		if err != nil {
 			return false, err
 		}
-		if x = s.loadSchedule(o); x.retired != 0 {
+		x = s.loadSchedule(o)
+		if x.retired != 0 {
 			return false, &scheduleAbsentError{id: id, where: errScheduleUnknown}
 		}
 		change, err := edit(x, s.timeOfDay())
@@ -333,7 +334,8 @@ func setPaused(paused bool) func(*storedSchedule, cell.Instant) (*leader.Change,
 		if err := x.checkOwn(); err != nil || x.Paused == paused {
 			return nil, err
 		}
-		if x.updated = now; paused {
+		x.updated = now
+		if paused {
 			x.Pause()
 		} else {
 			x.Resume(now)
@@ -352,7 +354,8 @@ func (s *Service) RunSchedule(
 			return nil, err
 		}
 		var repeated bool
-		if job, repeated = x.Repeated(req.GetRequestId()); repeated && job != (cell.JobID{}) {
+		job, repeated = x.Repeated(req.GetRequestId())
+		if repeated && job != (cell.JobID{}) {
 			return nil, nil
 		} else if repeated {
 			return nil, requestIDTaken("a backfill")

@@ -39,7 +39,8 @@ func FuzzStoredSchedule(f *testing.F) {
 	f.Add(seed.change(now).Object.Data)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		x := decodeSchedule(scheduleObject{data: data})
-		if x.message(timesShown); x.fault != nil {
+		x.message(timesShown)
+		if x.fault != nil {
 			return
 		}
 		if firing, fires := x.Step(now); fires {

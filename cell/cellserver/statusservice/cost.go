@@ -121,7 +121,8 @@ func costPeriod(
 		return 0, 0, err
 	}
 	to = min(cmp.Or(to, now), now)
-	if from = cmp.Or(from, to.Add(-costPeriodDefault)); from >= to {
+	from = cmp.Or(from, to.Add(-costPeriodDefault))
+	if from >= to {
 		return 0, 0, &cell.FieldError{
 			Field: "from", Problem: "is not before the period's end, " + to.Time().Format(time.RFC3339),
 			Remedy: "give an earlier time",

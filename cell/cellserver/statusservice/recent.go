@@ -78,7 +78,8 @@ func (a *awayLanes) count(state *engine.State) int64 {
 		if l != nil && cellserver.Elsewhere(l) {
 			jobs, _ = l.Live()
 		}
-		if a.jobs += jobs; jobs == 0 && (l == nil || l.Mode != cell.ModeStaged) {
+		a.jobs += jobs
+		if jobs == 0 && (l == nil || l.Mode != cell.ModeStaged) {
 			delete(a.lanes, id)
 		}
 	}

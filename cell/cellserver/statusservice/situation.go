@@ -88,7 +88,8 @@ func (h Situation) addParties(
 	var ongoing []*pb.Party // a past incident does not show current problems
 	for _, x := range seen.Incidents {
 		m := h.incidentTo(&x)
-		if resp.Incidents = append(resp.Incidents, m); !x.Over {
+		resp.Incidents = append(resp.Incidents, m)
+		if !x.Over {
 			resp.Cell.State = pb.VerdictState_VERDICT_STATE_LATE
 			resp.Cell.Harmed += m.GetTenantsHarmed()
 			ongoing = append(ongoing, m.GetParties()...)

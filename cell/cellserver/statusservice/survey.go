@@ -85,7 +85,8 @@ func (s *Service) runSurveys(ctx context.Context) {
 			result := s.surveys.last.Load()
 			if began := time.Now(); result == nil || !began.Before(result.expires) {
 				x := s.newSurvey("")
-				if result = nil; s.replica.Scan(ctx, x.step) == nil {
+				result = nil
+				if s.replica.Scan(ctx, x.step) == nil {
 					result = x.result(began)
 				}
 				if took := time.Since(began); result != nil && took >= surveySlow {
@@ -194,7 +195,8 @@ func (x *survey) step(v replica.View) (more bool, err error) {
 func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
 	for classes := cell.Classes(); x.stage < 3*len(classes); x.stage++ {
 		l, from := t.Lane(classes[x.stage/3]), x.from
-		switch x.from = ""; {
+		x.from = ""
+		switch {
 		case cellserver.Elsewhere(l):
 		case x.stage%3 == 0:
 			l.Objects(engine.ObjectSchedule, from, func(o *engine.Object) bool {
@@ -225,7 +227,8 @@ func (x *survey) visit(v replica.View, t *engine.Tenant) bool {
 
 // proceed counts one more object, or remembers it for the next step.
 func (x *survey) proceed(id string) bool {
-	if x.work++; x.work > surveyPiece {
+	x.work++
+	if x.work > surveyPiece {
 		x.from = id
 	}
 	return x.from == ""
@@ -270,7 +273,8 @@ func (x *survey) unserved(v replica.View, l *engine.Lane) {
 	x.work++
 	target := l.Tenant.Policy.Terms.Objective(l.ID.Class, x.service.cfg.Leader.Measure.Objectives)
 	for u := range v.Leader.Unserved(x.now, x.coverage, l.ID) {
-		if x.work++; u.Waited > min(unservedMin, target.Within) {
+		x.work++
+		if u.Waited > min(unservedMin, target.Within) {
 			s := x.subject(l.ID.Tenant)
 			s.Operation, s.Class, s.Count = string(u.Operation), wire.Class(l.ID.Class), u.Jobs
 			x.report(x.warn(problem.NoWorker, s.Operation, x.now.Add(-u.Waited), s))

@@ -102,8 +102,11 @@ func (h Usage) of(id cell.TenantID, op cell.Operation) (*pb.GetUsageResponse, er
 		}
 		if worst := admit.Worst(next); worst.Action != admit.Refused {
 			resp.NextAcceptTime = wire.Time(now)
-		} else if resp.LimitedBy = worst.Err.Limit; worst.Err.RetryAfter > 0 {
-			resp.NextAcceptTime = wire.Time(now.Add(worst.Err.RetryAfter))
+		} else {
+			resp.LimitedBy = worst.Err.Limit
+			if worst.Err.RetryAfter > 0 {
+				resp.NextAcceptTime = wire.Time(now.Add(worst.Err.RetryAfter))
+			}
 		}
 		return resp, nil
 	})

@@ -132,7 +132,8 @@ func (b *Builder) placeOf(s *Source) (place int64, known bool) {
 		return b.last.place, true
 	}
 	b.last.source = *s
-	if place, known = b.sources[*s]; !known {
+	place, known = b.sources[*s]
+	if !known {
 		if b.sources == nil {
 			b.sources = map[Source]int64{}
 		}

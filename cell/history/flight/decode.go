@@ -14,13 +14,15 @@ func (b Block) Events(visit func(*Event)) error {
 	d := decoder{rest: b.Bytes[HeaderBytes:], sources: []Source{{}}}
 	e := Event{Position: b.From}
 	for len(d.rest) > 0 {
-		if d.next(&e); d.damaged {
+		d.next(&e)
+		if d.damaged {
 			return ErrDamaged
 		}
 		if e.Kind >= Arrival && e.Kind <= Lane {
 			visit(&e)
 		}
-		if e.Budgets = ""; e.Kind == budgetsOfNext && len(e.Keys) == 1 {
+		e.Budgets = ""
+		if e.Kind == budgetsOfNext && len(e.Keys) == 1 {
 			e.Budgets = cell.Units(e.Keys[0].Key)
 		}
 	}

@@ -11,7 +11,8 @@ func FuzzParse(f *testing.F) {
 	f.Add(empty.Bytes)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if b, err := Parse(bytes.Clone(data)); err == nil {
-			if b.writeHeader(); !bytes.Equal(b.Bytes, data) {
+			b.writeHeader()
+			if !bytes.Equal(b.Bytes, data) {
 				t.Errorf("%x is written as %x", data, b.Bytes)
 			}
 		}

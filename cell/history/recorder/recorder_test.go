@@ -269,14 +269,16 @@ func benchmarkJobs(b *testing.B, tenants int, on bool) {
 		j := w.job(names[r.IntN(tenants)])
 		end := outcome(j, 1, engine.OutcomeSuccess, time.Duration(r.Int64N(int64(second))))
 		for i, f := range [...]engine.Fact{j, grant(j), end} {
-			if entries[i] = append(entries[i], f); len(entries[i]) == 100 {
+			entries[i] = append(entries[i], f)
+			if len(entries[i]) == 100 {
 				w.now = w.now.Add(20 * time.Millisecond)
 				w.Apply(w.state, w.state.Index()+1, &engine.Entry{Time: w.now.Add(second), Facts: entries[i]})
 				entries[i] = entries[i][:0]
 			}
 		}
 	}
-	if w.Sync(); on {
+	w.Sync()
+	if on {
 		size := float64(totalBytes(w.files(eventsSuffix))) / float64(b.N)
 		b.ReportMetric(size, "disk-B/job")
 		b.ReportMetric((256<<20)/size, "jobs/256MiB")

@@ -144,7 +144,8 @@ func scan(dir string, segment file, offset int64, visit func(flight.Block) bool)
 			data := make([]byte, size)
 			_, _ = f.ReadAt(data, offset) // the checksum decides
 			if b, err := flight.Parse(data); err == nil {
-				if offset += size; !visit(b) {
+				offset += size
+				if !visit(b) {
 					return offset
 				}
 				continue

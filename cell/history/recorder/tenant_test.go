@@ -51,7 +51,8 @@ func TestWaitsAreCountedOnceWhereverACrashComes(t *testing.T) {
 				func() { w.apply(time.Hour); w.report(cause.NoWorker, "", 1) },
 				func() { w.apply(0, grant(late), &engine.CancelFact{Tenant: "acme", ID: cancelled.ID}) },
 			} {
-				if step(); i == crashAt {
+				step()
+				if i == crashAt {
 					w.crash(0)
 					w.restart()
 				}

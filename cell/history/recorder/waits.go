@@ -112,7 +112,8 @@ func (l *ledger) waitsAt(p flight.Position, lane cell.Lane) (_ *laneWaits, first
 	}
 	s.changed = true
 	row := s.waits[lane]
-	if first = row == nil; first {
+	first = row == nil
+	if first {
 		row = &laneWaits{Lane: lane}
 		s.waits[lane], s.Waits = row, append(s.Waits, row)
 	}

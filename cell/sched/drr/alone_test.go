@@ -236,7 +236,8 @@ func TestNewcomerStarvesNobody(t *testing.T) {
 			c := f.add(&tenant{declared: 10_000, actual: 10_000, waiting: 1_000})
 			f.runUntil(14 * second)
 			for i, x := range []*tenant{a, b, c} {
-				if x.gap = max(x.gap, f.now-x.started); x.gap > 100_000 {
+				x.gap = max(x.gap, f.now-x.started)
+				if x.gap > 100_000 {
 					t.Errorf("%d jobs each: flow %d is not served for %d us", jobs, i, x.gap)
 				}
 				if got := float64(x.used) / (4 * second); got < 1.15 {
@@ -257,7 +258,8 @@ func TestAloneIsNoDebt(t *testing.T) {
 			a.gap, a.used = 0, 0
 			f.add(&tenant{declared: 10_000, actual: 10_000, waiting: 1_000})
 			f.runUntil(14 * second)
-			if a.gap = max(a.gap, f.now-a.started); a.gap > 100_000 {
+			a.gap = max(a.gap, f.now-a.started)
+			if a.gap > 100_000 {
 				t.Errorf("%d jobs: not served for %d us after another came", jobs, a.gap)
 			}
 			if got := float64(a.used) / (4 * second); got < 1.95 {

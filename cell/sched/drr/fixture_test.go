@@ -25,7 +25,8 @@ func newQueue(cfg drr.Config) (*queue, error) {
 }
 
 func (q *queue) flow(name string) (f *drr.Flow[*backlog], err error) {
-	if f = q.flows[name]; f == nil {
+	f = q.flows[name]
+	if f == nil {
 		f, err = q.ring.NewFlow(&backlog{}, drr.WeightUnit)
 		q.flows[name] = f
 	}
@@ -49,7 +50,8 @@ func (q *queue) Pop() (string, bool) {
 	}
 	it := f.Value.items[0]
 	q.ring.Charge(f, 0, it.cost)
-	if f.Value.items = f.Value.items[1:]; len(f.Value.items) == 0 {
+	f.Value.items = f.Value.items[1:]
+	if len(f.Value.items) == 0 {
 		q.ring.Deactivate(f, 0)
 	}
 	return it.name, true

@@ -46,12 +46,14 @@ func TestScripts(t *testing.T) {
 				for strings.HasPrefix(command, "#") {
 					_, command, _ = strings.Cut(command, "\n")
 				}
-				if command = strings.TrimSpace(command); command == "" {
+				command = strings.TrimSpace(command)
+				if command == "" {
 					out = append(out, strings.TrimRight(block, "\n"))
 					continue
 				}
 				got := s.run(command)
-				if want = strings.TrimSpace(want); got != want && !testenv.Rewrite() {
+				want = strings.TrimSpace(want)
+				if got != want && !testenv.Rewrite() {
 					t.Errorf("%s\ngot:\n%s\nwant:\n%s", command, got, want)
 				}
 				out = append(out, strings.TrimRight(head, "\n")+"\n----\n"+got)

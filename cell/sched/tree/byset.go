@@ -28,7 +28,8 @@ func (m *bySet[E]) get(set drr.SetID) *E {
 
 // open returns the value for a set, creating it if needed, and reports whether it did.
 func (m *bySet[E]) open(set drr.SetID) (e *E, made bool) {
-	if e = m.get(set); e != nil {
+	e = m.get(set)
+	if e != nil {
 		return e, false
 	}
 	if m.sets.Empty() {

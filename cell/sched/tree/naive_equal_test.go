@@ -262,7 +262,8 @@ func (w *pair) settle(t *rapid.T) {
 	delta := rapid.SampledFrom([]cell.Cost{g.cost, 3 * g.cost, -g.cost / 2000 * 1000, -g.cost}).Draw(t, "delta")
 	w.tree.Settle(g.pick.Lane, g.set, g.pick.Tier, delta)
 	w.model.settle(choice{g.pick.Lane.Value, g.pick.Tier}, g.set, delta)
-	if g.cost += delta; g.cost == 0 {
+	g.cost += delta
+	if g.cost == 0 {
 		w.granted = slices.Delete(w.granted, i, i+1)
 	}
 }

@@ -213,7 +213,8 @@ func (r *rounds) charge(f *flow, set drr.SetID, cost int64, granted bool) {
 			c.due++
 		}
 	}
-	if s.deficit -= cost; s.deficit <= 0 {
+	s.deficit -= cost
+	if s.deficit <= 0 {
 		r.yield(f, s, 1<<62)
 		r.file(s)
 		// A charge that empties the deficit can leave the flow alone or not as before: whether it waits does not change.

@@ -50,7 +50,8 @@ func runScript(t *testing.T, file string) {
 		var got []string
 		commands := false
 		for line := range strings.Lines(head) {
-			if line = strings.TrimSpace(line); line == "" || strings.HasPrefix(line, "#") {
+			line = strings.TrimSpace(line)
+			if line == "" || strings.HasPrefix(line, "#") {
 				continue
 			}
 			commands = true
@@ -66,7 +67,8 @@ func runScript(t *testing.T, file string) {
 			continue
 		}
 		printed := strings.Join(got, "\n")
-		if want = strings.TrimSpace(want); printed != want && !testenv.Rewrite() {
+		want = strings.TrimSpace(want)
+		if printed != want && !testenv.Rewrite() {
 			t.Errorf("%s\ngot:\n%s\nwant:\n%s", head, printed, want)
 		}
 		out = append(out, strings.TrimSpace(head+"----\n"+printed))

@@ -127,7 +127,8 @@ func (w *world) run(d time.Duration) {
 		cost := units(l.cost)
 		w.tree.Charge(pick, 0, cell.Cost(cost))
 		l.served += cost
-		if l.jobs--; l.jobs == 0 && l.ops > 0 {
+		l.jobs--
+		if l.jobs == 0 && l.ops > 0 {
 			w.tree.Deactivate(pick.Lane, 0)
 		}
 		// Exactly as long as the cost is of the capacity, to the nanosecond.

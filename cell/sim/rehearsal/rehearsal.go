@@ -108,7 +108,8 @@ func (c *Case) run(
 	objectives := map[cell.Lane]tenancy.Objective{}
 	for _, p := range tenants {
 		known := func(o tenancy.OrganizationPolicy) bool { return o.Organization == p.Organization }
-		if p.Groups = 0; !slices.ContainsFunc(file.Organizations, known) {
+		p.Groups = 0
+		if !slices.ContainsFunc(file.Organizations, known) {
 			p.Organization = ""
 		}
 		file.Tenants = append(file.Tenants, p)
@@ -138,7 +139,8 @@ func (c *Case) run(
 		if r.State == sim.StateWaiting {
 			wait = until - r.Job.Arrival
 		}
-		if o.Jobs++; wait > objectives[lane].Within {
+		o.Jobs++
+		if wait > objectives[lane].Within {
 			o.Late++
 		}
 		o.Longest, o.Kept = max(o.Longest, wait), objectives[lane].Kept(o.Jobs-o.Late, o.Late)

@@ -87,7 +87,8 @@ func (x *comparer) findAdded() {
 	s := slices.MaxFunc(x.Affected[0].Streams(), func(a, b *replay.Stream) int {
 		return cmp.Or(cmp.Compare(unserved(a), unserved(b)), cmp.Compare(jobs[a], jobs[b]))
 	})
-	if x.added, x.Operation = x.fleetOf(s), s.Operation; x.added < 0 {
+	x.added, x.Operation = x.fleetOf(s), s.Operation
+	if x.added < 0 {
 		w := scene.Workers{Operations: []cell.Operation{s.Operation}, Classes: [2]bool{true, true}}
 		for hand := x.Scene.Policy(s.Lane.ID.Tenant).Groups; !w.Group.In(hand); {
 			w.Group++
@@ -95,7 +96,8 @@ func (x *comparer) findAdded() {
 		x.added, x.fleets = len(x.fleets), append(x.fleets, w)
 	}
 	w := x.fleets[x.added]
-	if x.Present, x.SlotsEach = w.Count, slotsEachDefault; w.Count > 0 {
+	x.Present, x.SlotsEach = w.Count, slotsEachDefault
+	if w.Count > 0 {
 		x.SlotsEach = max(1, w.Slots/w.Count)
 	}
 }

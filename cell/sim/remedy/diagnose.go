@@ -50,11 +50,13 @@ func Diagnose(o *replay.Observed, w Witness) Diagnosis {
 				crowds[l.Workers] = newCrowd(o.Around(l))
 			}
 			v := crowds[l.Workers].judge(l)
-			if affected = !v.Cause.Own() && !w.All; affected {
+			affected = !v.Cause.Own() && !w.All
+			if affected {
 				tally.Add(v, l.Late)
 			}
 		}
-		if d.Own[l.ID] = !affected; affected && (l.Late > 0 || w.Now) {
+		d.Own[l.ID] = !affected
+		if affected && (l.Late > 0 || w.Now) {
 			d.Affected = append(d.Affected, l)
 		}
 	}
@@ -106,7 +108,8 @@ func newCrowd(o *replay.Observed) *crowd {
 	c := &crowd{Observed: o}
 	for _, l := range o.Lanes {
 		for i, held := range l.Held {
-			if c.used[i] += held; c.largest[i] == nil || held > c.largest[i].Held[i] {
+			c.used[i] += held
+			if c.largest[i] == nil || held > c.largest[i].Held[i] {
 				c.largest[i] = l
 			}
 		}

@@ -114,7 +114,8 @@ func (t *trial) conclude() {
 		}
 	}
 	o := &t.remedy.Outcome
-	if o.Kept = t.Work.From; len(o.Spells) > 0 {
+	o.Kept = t.Work.From
+	if len(o.Spells) > 0 {
 		o.Kept = o.Spells[len(o.Spells)-1].To
 	}
 	if o.Kept >= t.calm() {

@@ -126,7 +126,8 @@ func (x *comparer) choose(strengths ...Remedy) *Remedy {
 		ends := r.Kept != 0 && base.Kept == 0 && r.Overdue < base.Overdue
 		r.Helps = (r.Overdue < harmLeftMax*base.Overdue || ends) &&
 			r.LateOthers-base.LateOthers <= max(0, base.Late-r.Late)/10
-		if tried, x.err = append(tried, r), err; r.Overdue == 0 && !r.tight {
+		tried, x.err = append(tried, r), err
+		if r.Overdue == 0 && !r.tight {
 			break
 		}
 	}
@@ -206,7 +207,8 @@ func (x *comparer) restrain() {
 	held := min(x.Held, cmp.Or(p.RunningMax, x.Held))
 	var caps []Remedy
 	for _, most := range slices.Compact([]int64{held * 3 / 4, held / 2, held / 4}) {
-		if p.RunningMax = most; most > 0 {
+		p.RunningMax = most
+		if most > 0 {
 			caps = append(caps, Remedy{Kind: RunningMax, Policies: []tenancy.TenantPolicy{p}})
 		}
 	}

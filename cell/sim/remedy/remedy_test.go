@@ -60,7 +60,8 @@ func (r *tape) add(events ...flight.Event) {
 	for _, e := range events {
 		r.index++
 		r.block.Advance(flight.Position{Index: r.index, At: e.At})
-		if r.block.Add(&e); r.block.Len() > 1<<16 {
+		r.block.Add(&e)
+		if r.block.Len() > 1<<16 {
 			r.flush()
 		}
 	}
@@ -231,7 +232,8 @@ func flooded(tb testing.TB, jobs, tenants int) *Case {
 	}
 	for i := range jobs {
 		tenant := fmt.Sprint("t", i%tenants)
-		if r.add(life(tenant, i, time.Duration(i)*gap, 0, 0)[0]); i < tenants {
+		r.add(life(tenant, i, time.Duration(i)*gap, 0, 0)[0])
+		if i < tenants {
 			s.Queues = append(s.Queues, scene.Jobs{
 				Lane: batch(tenant), Operation: "op", Count: int64(jobs / tenants), Since: start,
 				Estimate: cell.Cost(20 * gap.Microseconds()),

@@ -91,7 +91,8 @@ func (x *comparer) try(r *Remedy) error {
 
 func (t *trial) setUp() (err error) {
 	cfg := t.Scene.Sched
-	if cfg.WaitsOff = true; t.Scene.ByUnit {
+	cfg.WaitsOff = true
+	if t.Scene.ByUnit {
 		cfg.OverrunMin, cfg.CostByUnit = 0, true
 	}
 	// Start in the past, so that no class holds back slots that it has not asked for.
@@ -146,7 +147,8 @@ func (t *trial) resize(slots int64) {
 	}
 	for i, w := range t.fleets {
 		c, n := &t.fleetStates[i], slots*w.Slots/max(1, parts)
-		if slots, parts = slots-n, parts-w.Slots; i == t.added {
+		slots, parts = slots-n, parts-w.Slots
+		if i == t.added {
 			n += more
 		}
 		t.sched.Staff(c.offer, w.Classes, n-c.slots, n-c.slots)
@@ -260,7 +262,8 @@ func (t *trial) grant(fleet int) bool {
 	if !j.counted {
 		t.waited(&j.batch, t.now)
 	}
-	if j.counted = true; expired(&j.batch, t.now) > 0 {
+	j.counted = true
+	if expired(&j.batch, t.now) > 0 {
 		t.vacate(j, 0)
 		delete(t.jobs, j.ID)
 	}
@@ -274,7 +277,8 @@ func (t *trial) advance(to cell.Instant) {
 	for _, c := range t.fleetStates {
 		free += max(0, c.slots-c.busy)
 	}
-	if t.sched.Advance(to); free > 0 && !t.sched.Starved() {
+	t.sched.Advance(to)
+	if free > 0 && !t.sched.Starved() {
 		t.sched.Idle(free * to.Sub(t.now).Microseconds())
 	}
 	t.now = to

@@ -182,14 +182,16 @@ func (s *Stream) describe(e *flight.Event) {
 		keys = nil
 	}
 	s.Scheduling = e.Scheduling
-	if s.Keys, s.Sidelined, s.Patience = keys, false, 0; e.Deadline != 0 && allExpire {
+	s.Keys, s.Sidelined, s.Patience = keys, false, 0
+	if e.Deadline != 0 && allExpire {
 		s.Patience = e.Deadline - e.Ready
 	}
 }
 
 func (d *Digest) start(s *Stream, e *flight.Event) {
 	ready := e.At.Add(min(0, e.Ready))
-	if s.describe(e); ready >= d.begins && !e.Sidelined {
+	s.describe(e)
+	if ready >= d.begins && !e.Sidelined {
 		d.add(s, ready, -1, 0, 0)
 	}
 	if e.Is(flight.Private) {
@@ -232,7 +234,8 @@ func (d *Digest) end(s *Stream, e *flight.Event) {
 	if outcome.Teaches() {
 		s.Familiar = s.Familiar || e.At < d.From
 		s.ran = s.ran.Observe(cell.Cost(e.Ran.Microseconds()))
-		if s.cost = s.cost.Observe(e.Cost); e.Amount > 0 {
+		s.cost = s.cost.Observe(e.Cost)
+		if e.Amount > 0 {
 			s.Tokens = s.Tokens.Observe(cell.Cost(e.Amount))
 		}
 	}

@@ -88,7 +88,8 @@ func (o *Observed) waited(l *Lane, ready, end cell.Instant, jobs int64) {
 		l.OnTime[o.stepOf(end)] += float32(jobs)
 		return
 	}
-	if l.Late += jobs; l.Overdue == nil {
+	l.Late += jobs
+	if l.Overdue == nil {
 		l.Overdue = &Series{}
 	}
 	o.spread(l.Overdue, due, end, jobs)

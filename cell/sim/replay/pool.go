@@ -49,7 +49,8 @@ func (o *Observed) Around(l *Lane) *Observed {
 	// The recording counts only all slots together, so assume that the other workers were either
 	// all there or not yet there.
 	for i, slots := range o.Slots {
-		if around.Slots[i] -= float32(others); around.Slots[i] < 0.5 {
+		around.Slots[i] -= float32(others)
+		if around.Slots[i] < 0.5 {
 			around.Slots[i] = min(slots, float32(own))
 		}
 	}

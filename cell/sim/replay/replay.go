@@ -177,7 +177,8 @@ func (x *Joiner) move(l *lane, e *flight.Event) {
 	if l.away {
 		l.came = e.At
 	}
-	if l.away = e.Is(flight.Away); l.away {
+	l.away = e.Is(flight.Away)
+	if l.away {
 		x.unfinished(slices.Collect(maps.Values(l.attempts)), e.At, true)
 		x.live -= len(l.attempts)
 		clear(l.attempts)

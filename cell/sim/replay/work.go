@@ -144,7 +144,8 @@ func (d *Digest) estimate() {
 		if all := ages[s]; len(all) > 0 {
 			age, s.Started = all[len(all)/2], true
 		}
-		if s.Guessed = s.Run == 0 || age > 2*s.Run; s.Guessed {
+		s.Guessed = s.Run == 0 || age > 2*s.Run
+		if s.Guessed {
 			s.Run = max(2*age, cmp.Or(usual[s.Operation], serviceDefault))
 		}
 	}

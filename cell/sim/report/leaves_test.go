@@ -114,7 +114,8 @@ func TestTicks(t *testing.T) {
 	if len(marks) != 6 || marks[1].label != "5" || unit != "seconds" {
 		t.Errorf("of 26 s they are %v in %s", marks, unit)
 	}
-	if marks, unit = ticks(0, 90*24*time.Hour, ticksMax); len(marks) != 10 || marks[1].label != "10" || unit != "days" {
+	marks, unit = ticks(0, 90*24*time.Hour, ticksMax)
+	if len(marks) != 10 || marks[1].label != "10" || unit != "days" {
 		t.Errorf("of 90 days they are %v in %s", marks, unit)
 	}
 }

@@ -348,7 +348,8 @@ func span(m marks, s string) (d, least time.Duration, err error) {
 			return 0, 0, twoNumbers(s)
 		}
 		rest = rest[end:]
-		if end = strings.IndexFunc(rest, func(r rune) bool { return !unicode.IsLetter(r) }); end < 0 {
+		end = strings.IndexFunc(rest, func(r rune) bool { return !unicode.IsLetter(r) })
+		if end < 0 {
 			end = len(rest)
 		}
 		unit := unitNamed(rest[:end])
@@ -360,7 +361,8 @@ func span(m marks, s string) (d, least time.Duration, err error) {
 			return 0, 0, noSpan(s)
 		}
 		part, ok := times(text, unit)
-		if d += part; !ok || part > TimeMax || d > TimeMax {
+		d += part
+		if !ok || part > TimeMax || d > TimeMax {
 			return 0, 0, noSpan(s)
 		}
 		least = unit

@@ -75,7 +75,8 @@ func (t *table) next() ([]string, error) {
 		t.line = t.header.line + line
 		filled := 0
 		for i, f := range fields {
-			if fields[i] = strings.TrimSpace(f); fields[i] != "" {
+			fields[i] = strings.TrimSpace(f)
+			if fields[i] != "" {
 				filled = i + 1
 			}
 		}

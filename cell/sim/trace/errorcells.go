@@ -22,7 +22,8 @@ func (r *errorCells) Read(p []byte) (int, error) {
 		if !r.partial && beginsWithErrorValue(r.rest) {
 			r.rest = append([]byte{' '}, r.rest...)
 		}
-		if r.partial = errors.Is(r.err, bufio.ErrBufferFull); r.partial {
+		r.partial = errors.Is(r.err, bufio.ErrBufferFull)
+		if r.partial {
 			r.err = nil
 		}
 	}

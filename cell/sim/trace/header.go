@@ -255,7 +255,8 @@ func exported(x *reading, names []string) []Column {
 		{"processors", "NCPUS", 0},
 	} {
 		taken := func(o Column) bool { return o.What == c.What || o.Name == has(c.Name) }
-		if c.Name = has(c.Name); c.Name != "" && !slices.ContainsFunc(out, taken) &&
+		c.Name = has(c.Name)
+		if c.Name != "" && !slices.ContainsFunc(out, taken) &&
 			!slices.ContainsFunc(x.columns, taken) {
 			out = append(out, c)
 		}

@@ -177,7 +177,8 @@ func (x *reading) runLeast() time.Duration {
 // byProcessors makes a record a job of a machine for batch work, see the package's comment on the
 // Standard Workload Format.
 func (r *row) byProcessors() {
-	if r.processors = max(1, r.processors); r.processors == 1 {
+	r.processors = max(1, r.processors)
+	if r.processors == 1 {
 		r.traits.Class = cell.ClassInteractive
 	}
 	r.Actual = processorHours(r.Service, r.processors)

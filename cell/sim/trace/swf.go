@@ -125,7 +125,8 @@ func swfJob(line int, text string) (j swfRecord, n int, err error) {
 	}
 	seconds := func(i int, least time.Duration) (d time.Duration) {
 		known, ok := times(fields[i], time.Second)
-		if d = known; !ok && least < 0 && strings.HasPrefix(fields[i], "-1") {
+		d = known
+		if !ok && least < 0 && strings.HasPrefix(fields[i], "-1") {
 			return -1
 		}
 		if err == nil && (!ok || d > TimeMax) {
@@ -143,7 +144,8 @@ func swfJob(line int, text string) (j swfRecord, n int, err error) {
 		return number
 	}
 	j.submit, j.service = seconds(swfSubmit, 0), seconds(swfRun, -1)
-	if j.processors = whole(swfAllocated); j.processors < 1 {
+	j.processors = whole(swfAllocated)
+	if j.processors < 1 {
 		j.processors = max(1, whole(swfRequested))
 	}
 	j.user, j.group = whole(swfUser), whole(swfGroup)

@@ -32,7 +32,8 @@ func (r *Reader) merged(n *yaml.Node, at string) (content []*yaml.Node) {
 	// An explicit stack, because a chain of merges is as long as the file makes it.
 	for stack := []*yaml.Node{n}; len(stack) > 0; {
 		m := Resolved(stack[len(stack)-1])
-		if stack = stack[:len(stack)-1]; visited[m] {
+		stack = stack[:len(stack)-1]
+		if visited[m] {
 			continue
 		}
 		visited[m] = true

@@ -61,7 +61,8 @@ func (s *scanner) list(end byte, depth int, item func(int) bool) bool {
 		return false
 	}
 	s.at++
-	if s.space(); s.peek() == end {
+	s.space()
+	if s.peek() == end {
 		s.at++
 		return true
 	}
@@ -77,10 +78,12 @@ func (s *scanner) list(end byte, depth int, item func(int) bool) bool {
 }
 
 func (s *scanner) member(depth int) bool {
-	if s.space(); s.peek() != '"' || !s.text() {
+	s.space()
+	if s.peek() != '"' || !s.text() {
 		return false
 	}
-	if s.space(); s.peek() != ':' {
+	s.space()
+	if s.peek() != ':' {
 		return false
 	}
 	s.at++
@@ -159,12 +162,14 @@ func (s *scanner) number() bool {
 		return false
 	}
 	if s.peek() == '.' {
-		if s.at++; !s.digits() {
+		s.at++
+		if !s.digits() {
 			return false
 		}
 	}
 	if s.peek()|0x20 == 'e' {
-		if s.at++; s.peek() == '+' || s.peek() == '-' {
+		s.at++
+		if s.peek() == '+' || s.peek() == '-' {
 			s.at++
 		}
 		return s.digits()

@@ -30,7 +30,8 @@ type site struct {
 // newSite builds the console and its sign-in server. It completes cfg from settings.
 func newSite(settings agentconfig.Console, cfg signin.Config) (*site, error) {
 	var faults []setting.Fault
-	if cfg.OIDC, faults = settings.OIDC.Read(""); len(faults) > 0 {
+	cfg.OIDC, faults = settings.OIDC.Read("")
+	if len(faults) > 0 {
 		return nil, &setting.FaultsError{Faults: faults}
 	}
 	pages := console.New(console.Config{

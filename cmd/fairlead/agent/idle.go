@@ -45,7 +45,8 @@ func releaseWhenIdle(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if metrics.Read(allocated); i.due(allocated[0].Value.Uint64()) {
+		metrics.Read(allocated)
+		if i.due(allocated[0].Value.Uint64()) {
 			debug.FreeOSMemory()
 		}
 	}

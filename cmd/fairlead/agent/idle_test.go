@@ -20,7 +20,8 @@ func TestMemoryIsReleasedOnceIdle(t *testing.T) {
 		{releaseBytes / 2, false},
 		{0, true},
 	} {
-		if total += step.allocated; i.due(total) != step.want {
+		total += step.allocated
+		if i.due(total) != step.want {
 			t.Errorf("step %d: released is %v", n, !step.want)
 		}
 	}

@@ -49,7 +49,8 @@ func TestMemoryLimit(t *testing.T) {
 		if got := debug.SetMemoryLimit(-1); got != want {
 			t.Errorf("with GOMEMLIMIT=%q the limit is %d, want %d", env, got, want)
 		}
-		if undo(); debug.SetMemoryLimit(-1) != math.MaxInt64 {
+		undo()
+		if debug.SetMemoryLimit(-1) != math.MaxInt64 {
 			t.Errorf("with GOMEMLIMIT=%q the limit stays", env)
 		}
 	}

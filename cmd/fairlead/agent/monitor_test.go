@@ -122,7 +122,8 @@ func TestProfilesAreForThisMachine(t *testing.T) {
 	} {
 		w := httptest.NewRecorder()
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
-		if profileHandler().ServeHTTP(w, r); w.Code != want {
+		profileHandler().ServeHTTP(w, r)
+		if w.Code != want {
 			t.Errorf("%s: status %d, want %d", url, w.Code, want)
 		}
 	}

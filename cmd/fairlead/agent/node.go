@@ -308,7 +308,8 @@ func (n *node) learn(ctx context.Context, resp *fairleadv1.RegisterResponse) {
 	case standbyHost:
 		n.obey(ctx, nil, resp)
 	case *cellHost:
-		if n.obey(ctx, h.log, resp); n.restarting.Load() {
+		n.obey(ctx, h.log, resp)
+		if n.restarting.Load() {
 			return
 		}
 		h.learnLevel(int(resp.GetFeatureLevel()))
@@ -317,7 +318,8 @@ func (n *node) learn(ctx context.Context, resp *fairleadv1.RegisterResponse) {
 		}
 		n.admit(h.log, resp)
 	case *controlHost:
-		if n.obey(ctx, h.log, resp); !n.restarting.Load() {
+		n.obey(ctx, h.log, resp)
+		if !n.restarting.Load() {
 			n.admit(h.log, resp)
 		}
 	}

@@ -91,7 +91,8 @@ func (c *serverCertificate) run(ctx context.Context) {
 		next, err := c.source(current)
 		if err != nil {
 			// One failure is expected when the files are read between two writes.
-			if failures++; failures == 2 {
+			failures++
+			if failures == 2 {
 				c.logger.Error("certificate reload failed; keeping the old certificate", "error", err)
 			}
 			continue

@@ -47,7 +47,8 @@ func (n *node) renewCertificates(ctx context.Context) {
 		wait := time.Until(n.store.RenewAt())
 		if wait <= 0 {
 			err := n.renewCertificate(ctx)
-			if wait = time.Until(n.store.Expires()) / 10; err == nil {
+			wait = time.Until(n.store.Expires()) / 10
+			if err == nil {
 				wait = 0
 				n.logger.Info("certificate renewed",
 					"expires", n.store.Expires().UTC().Format(time.RFC3339))

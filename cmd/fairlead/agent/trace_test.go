@@ -58,7 +58,8 @@ func (d *tracedDev) expect(t *testing.T, want ...string) map[string]otlptest.Spa
 		got, spans[name] = append(got, name), s
 	}
 	slices.Sort(got)
-	if slices.Sort(want); !slices.Equal(got, want) {
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
 		t.Fatalf("spans:\n%q, want\n%q", got, want)
 	}
 	return spans

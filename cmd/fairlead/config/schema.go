@@ -174,7 +174,8 @@ func (w *fileWalk) value(k setting.Key, n *yaml.Node) {
 	if k.Type.Kind() == reflect.Slice {
 		if n.Kind == yaml.SequenceNode {
 			for _, item := range n.Content {
-				if item = document.Resolved(item); item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
+				item = document.Resolved(item)
+				if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
 					w.fault(item, k.Path, "has an item that is not a string", "write it as [a, b]")
 				}
 			}

@@ -130,7 +130,8 @@ func TestRestartingCollectorIsRetried(t *testing.T) {
 		if short, long := export(retryFor/2), export(2*retryFor); short != nil || long == nil {
 			t.Errorf("after a short outage: %v; after a long one: %v", short, long)
 		}
-		if close(stopping); export(time.Second) == nil {
+		close(stopping)
+		if export(time.Second) == nil {
 			t.Error("a stopping process waited for the collector")
 		}
 	})

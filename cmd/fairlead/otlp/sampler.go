@@ -44,7 +44,8 @@ func (s *tenantSampler) ShouldSample(p sdktrace.SamplingParameters) sdktrace.Sam
 	if time.Since(s.since) >= time.Second {
 		s.since, s.spans = time.Now(), map[string]int{}
 	}
-	if s.spans[tenant]++; s.spans[tenant] > s.rate {
+	s.spans[tenant]++
+	if s.spans[tenant] > s.rate {
 		result.Decision = sdktrace.Drop
 	}
 	return result

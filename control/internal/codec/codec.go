@@ -66,7 +66,8 @@ func (w *Wire) read(data []byte, fields func()) error {
 	w.in = cursor{data: data}
 	for w.in.next(); w.in.num != 0; {
 		at := w.in.start
-		if fields(); w.in.start == at {
+		fields()
+		if w.in.start == at {
 			unknown = cmp.Or[error](unknown, &UnknownError{w.in.num})
 			w.in.next()
 		}
@@ -150,7 +151,8 @@ func Flag(w *Wire, num int, v *bool) {
 	if *v {
 		n = 1
 	}
-	if Enum(w, num, &n, 0, 1); w.reading {
+	Enum(w, num, &n, 0, 1)
+	if w.reading {
 		*v = n == 1
 	}
 }
@@ -247,7 +249,8 @@ func List[T any](w *Wire, num int, v *[]T, field Field[T]) {
 	for w.Has(num) {
 		var element T
 		at := w.in.start
-		if field(w, num, &element); w.in.start == at {
+		field(w, num, &element)
+		if w.in.start == at {
 			return
 		}
 		*v = append(*v, element)

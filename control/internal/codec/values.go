@@ -29,7 +29,8 @@ func Starts(w *Wire, num int, s *tenancy.StartRate) {
 func Terms(w *Wire, num int, ts *tenancy.Terms) {
 	was := ts.Values()
 	values := was
-	if Sparse(w, num, values[:], 1, Number); values != was {
+	Sparse(w, num, values[:], 1, Number)
+	if values != was {
 		*ts = values.Terms()
 	}
 }

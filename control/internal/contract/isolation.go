@@ -25,7 +25,8 @@ type Neighbours struct {
 
 // Add counts a neighbor of the tenant whose shuffle shard is hand.
 func (n *Neighbours) Add(hand uint64, other *tenancy.TenantPolicy) {
-	if n.count++; n.count <= namesMax {
+	n.count++
+	if n.count <= namesMax {
 		n.names = append(n.names, string(other.Tenant))
 	}
 	for i, r := range other.Reservation {

@@ -63,7 +63,8 @@ func accounts(v state.View, cfg placement.Config) (pool account, cells map[cell.
 	largest, untested := cell.Rate(0), false
 	for c := range v.Cells("") {
 		a := account{reserved[c.ID], c.Capacity.Compute, c.Capacity.Scale(cfg.FillMax).Compute}
-		if cells[c.ID] = a; c.Kind == placement.KindDedicated {
+		cells[c.ID] = a
+		if c.Kind == placement.KindDedicated {
 			pool.reserved -= a.reserved
 			continue
 		}

@@ -27,7 +27,8 @@ func (d *decision) split() {
 	c.Capacity, c.Time = d.Capacity, d.Now
 	size := len(command.Encode(c))
 	fit := func(bytes int) {
-		if size += bytes; size > commandBytes {
+		size += bytes
+		if size > commandBytes {
 			d.Commands = append(d.Commands, c)
 			c, size = command.Declare{Capacity: d.Capacity, Time: d.Now}, bytes
 		}
@@ -80,7 +81,8 @@ func (d *decision) place() {
 			}
 		}
 	}
-	if slices.Sort(homeless); len(homeless) > 0 {
+	slices.Sort(homeless)
+	if len(homeless) > 0 {
 		d.warnf("no cell can take %s yet, and jobs are rejected until one can: fairlead "+
 			"placement explain shows why", some(homeless))
 	}

@@ -85,7 +85,8 @@ func Decide(w World, r Request) (Outcome, error) {
 	if len(d.faults) > 0 {
 		return Outcome{}, &document.FaultsError{Faults: d.faults}
 	}
-	if d.After = w.View; len(d.Changes) == 0 {
+	d.After = w.View
+	if len(d.Changes) == 0 {
 		return d.Outcome, nil
 	}
 	d.split()
@@ -109,7 +110,8 @@ func (d *decision) index(objects []policy.Object) map[string][]*policy.Object {
 		if _, ok := kindNamed(o.Kind); !ok {
 			err = errors.New("this release does not support that kind: remove it")
 		}
-		if d.fault(&o, err); err == nil {
+		d.fault(&o, err)
+		if err == nil {
 			o.ID = id
 			d.named[name{o.Kind, id}], byKind[o.Kind] = &o, append(byKind[o.Kind], &o)
 		}

@@ -54,7 +54,8 @@ func TestSharesInForceStayWithinTheTotal(t *testing.T) {
 			var limit, reserved cell.Rate
 			for _, p := range known {
 				l, r := p.Enforced()
-				if limit, reserved = limit+l-1, reserved+r[0]; l == 0 {
+				limit, reserved = limit+l-1, reserved+r[0]
+				if l == 0 {
 					t.Fatalf("%+v is unlimited", p)
 				}
 			}
@@ -159,7 +160,8 @@ func newSimCell(t *testing.T, id cell.ID, p tenancy.OrganizationPolicy, now cell
 }
 
 func (c *simCell) setBusy(busy bool) {
-	if c.busy = busy; busy {
+	c.busy = busy
+	if busy {
 		c.tree.Activate(c.lane, 0)
 	} else {
 		c.tree.Deactivate(c.lane, 0)

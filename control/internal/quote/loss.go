@@ -61,7 +61,8 @@ func (q *quoter) reserving(tenants []placement.Tenant, class int) (out []placeme
 		if t.ID == q.tenant.ID {
 			record = q.Tenant
 		}
-		if t.Reserved = record.Policy.Reservation[class]; t.Reserved > 0 {
+		t.Reserved = record.Policy.Reservation[class]
+		if t.Reserved > 0 {
 			t.Profile, t.Rules.ComputeMin = placement.Profile{}, 0
 			out = append(out, t)
 		}

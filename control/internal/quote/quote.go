@@ -203,7 +203,8 @@ func (q *quoter) checkFit(s *candidateCell) error {
 		}
 		v.Text += fmt.Sprintf("%s%v would have %v of its %v %s reserved",
 			separator, class, all.Reserved, s.room[i], unit)
-		if separator = "; "; all.Reserved > s.room[i] {
+		separator = "; "
+		if all.Reserved > s.room[i] {
 			v.Fits, v.Text = false, v.Text+", "+s.remedy(i, all.Reserved)
 		}
 	}

@@ -46,7 +46,8 @@ func Overview(
 		o.OwnDoing = append(o.OwnDoing, c.GetOwnDoing()...)
 		o.Floods = append(o.Floods, c.GetFloods()...)
 		for _, x := range c.GetIncidents() {
-			if describe(x); x.GetEndTime() == nil {
+			describe(x)
+			if x.GetEndTime() == nil {
 				o.Incidents = append(o.Incidents, x)
 			} else {
 				o.Past = append(o.Past, x)
@@ -105,7 +106,8 @@ func breachedStatus(now time.Time, o *pb.GetOverviewResponse, sum *pb.CellOvervi
 	})]
 	v := &pb.Verdict{State: Late, Headline: x.Summary, Lead: advice(x), Next: first.Command}
 	for _, other := range o.Incidents {
-		if affected += other.TenantsHarmed; other.StartTime.AsTime().Before(since) {
+		affected += other.TenantsHarmed
+		if other.StartTime.AsTime().Before(since) {
 			since = other.StartTime.AsTime()
 		}
 	}

@@ -101,7 +101,8 @@ func (f *Findings) move(m *pb.Remedy) {
 	m.Title = fmt.Sprintf("Migrate %s to %s",
 		f.Neighbour, cmp.Or(f.Move.GetTarget(), "another cell"))
 	tenant := display.Flag("tenant", f.Neighbour)
-	switch m.Move = f.Move; {
+	m.Move = f.Move
+	switch {
 	case f.Move == nil:
 		m.Detail = sentence("The migration is not possible now: " + f.NoMove)
 		m.Commands = []string{display.Command("migrate plan", tenant)}

@@ -65,7 +65,8 @@ func (f *Findings) Recorded() *pb.Incident {
 	first, last := top.FirstLate, top.LastLate
 	for i, l := range f.Affected {
 		first, last = min(first, l.FirstLate), max(last, l.LastLate)
-		if x.LateJobs += l.Late; i < listedMax {
+		x.LateJobs += l.Late
+		if i < listedMax {
 			list(l, Affected)
 		}
 	}
@@ -84,7 +85,8 @@ func (f *Findings) causes() (lanes []*replay.Lane) {
 		}
 	}
 	held := func(l *replay.Lane) float64 { return remedy.While(f.Affected[0], &l.Held) }
-	if lanes = highest(lanes, len(lanes), held); len(lanes) > 1 && held(lanes[1]) < heldMin {
+	lanes = highest(lanes, len(lanes), held)
+	if len(lanes) > 1 && held(lanes[1]) < heldMin {
 		return lanes[:1]
 	}
 	return lanes

@@ -59,7 +59,8 @@ func Plans(names []string, cells []*pb.GetCellPlansResponse) *pb.ListPlanMeasure
 			sum.MissingCells = append(sum.MissingCells, names[i])
 			continue
 		}
-		if sum.CostUnit = c.CostUnit; c.StartTime.AsTime().After(sum.StartTime.AsTime()) {
+		sum.CostUnit = c.CostUnit
+		if c.StartTime.AsTime().After(sum.StartTime.AsTime()) {
 			sum.StartTime = c.StartTime
 		}
 		for _, p := range c.Plans {
@@ -96,7 +97,8 @@ func addPlan(to, p *pb.PlanMeasures) {
 func percentile(p *pb.PlanMeasures, percent int64) *durationpb.Duration {
 	rank := (percent*p.Started + 99) / 100
 	for _, wait := range slices.Sorted(maps.Keys(p.Waits)) {
-		if rank -= p.Waits[wait]; rank <= 0 {
+		rank -= p.Waits[wait]
+		if rank <= 0 {
 			return durationpb.New(time.Duration(wait))
 		}
 	}

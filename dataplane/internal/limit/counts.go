@@ -14,7 +14,8 @@ func (c *Counts[K]) Add(key K, n int64) {
 		c.held = map[K]int64{}
 	}
 	c.total += n
-	if c.held[key] += n; c.held[key] == 0 {
+	c.held[key] += n
+	if c.held[key] == 0 {
 		delete(c.held, key)
 	}
 }

@@ -130,7 +130,8 @@ func (q *FairQueue[K]) Release(key K, n int64) {
 
 func (q *FairQueue[K]) dequeueLocked(key K, i int) {
 	q.waiting--
-	if q.queues[key] = slices.Delete(q.queues[key], i, i+1); len(q.queues[key]) == 0 {
+	q.queues[key] = slices.Delete(q.queues[key], i, i+1)
+	if len(q.queues[key]) == 0 {
 		delete(q.queues, key)
 	}
 }

@@ -11,7 +11,8 @@ func TestCountsDropIdleKeys(t *testing.T) {
 	if !first || !second || c.TryAdd("a", 2) || !c.TryAdd("b", 2) {
 		t.Errorf("the bound does not apply to each key: %+v", c)
 	}
-	if c.Add("a", -2); c.Of("a") != 0 || c.Of("b") != 1 || c.Total() != 1 || c.Len() != 1 {
+	c.Add("a", -2)
+	if c.Of("a") != 0 || c.Of("b") != 1 || c.Total() != 1 || c.Len() != 1 {
 		t.Errorf("after the release: %+v", c)
 	}
 }

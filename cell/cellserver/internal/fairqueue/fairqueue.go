@@ -59,12 +59,14 @@ func (q *Queue) Push(of Owner, lane cell.Lane) {
 func (q *Queue) Pop(eligible func(Owner) bool) (Owner, cell.Lane, bool) {
 	for range len(q.turns) {
 		of := q.turns[0]
-		if q.turns = q.turns[1:]; !eligible(of) {
+		q.turns = q.turns[1:]
+		if !eligible(of) {
 			q.turns = append(q.turns, of)
 			continue
 		}
 		lanes := q.lanes[of]
-		if q.lanes[of] = lanes[1:]; len(lanes) > 1 {
+		q.lanes[of] = lanes[1:]
+		if len(lanes) > 1 {
 			q.turns = append(q.turns, of)
 		}
 		return of, lanes[0], true
@@ -74,7 +76,8 @@ func (q *Queue) Pop(eligible func(Owner) bool) (Owner, cell.Lane, bool) {
 
 // AddCount adds n to a count, and deletes the entry at zero.
 func AddCount[K comparable](counts map[K]int, key K, n int) {
-	if counts[key] += n; counts[key] == 0 {
+	counts[key] += n
+	if counts[key] == 0 {
 		delete(counts, key)
 	}
 }

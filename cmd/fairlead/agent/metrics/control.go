@@ -55,7 +55,8 @@ func (c *Control) write(w writer) {
 	w.gauge("fairlead_control_tenants", float64(view.TenantsLen()), "Tenants in the cluster.")
 	unplaced := 0
 	for range view.Unplaced("") {
-		if unplaced++; unplaced == unplacedMax {
+		unplaced++
+		if unplaced == unplacedMax {
 			break
 		}
 	}
@@ -71,7 +72,8 @@ func (c *Control) write(w writer) {
 		"Tenants that are held for the operator's decision after a restore.")
 	cells := 0
 	for record := range view.Cells("") {
-		if cells++; cells > SeriesMax {
+		cells++
+		if cells > SeriesMax {
 			break
 		}
 		w.with("cell", string(record.ID)).gauge("fairlead_control_cell_tenants",

@@ -124,7 +124,8 @@ func (s *Session) findOwnJob(ctx context.Context, arg string, part *cell.IDPart)
 		}
 		// Ids start with the time, so the jobs with one prefix are adjacent.
 		passed := before > 0 && len(found) == before && strings.HasPrefix(found[0], prefix)
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" || passed || len(found) > 1 {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" || passed || len(found) > 1 {
 			return pickOne(arg, found, &failure.Problem{
 				Code: failure.NotFound, What: fmt.Sprintf(
 					"this tenant has no job whose id starts or ends with %q", arg),

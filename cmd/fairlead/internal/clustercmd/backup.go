@@ -45,7 +45,8 @@ func backupView(a *cli.App) output.View[*fairleadv1.Backup] {
 		Row: func(b *fairleadv1.Backup) []string {
 			var cells, size int64
 			for _, f := range b.GetFiles() {
-				if size += f.GetBytes(); f.GetCell() != "" {
+				size += f.GetBytes()
+				if f.GetCell() != "" {
 					cells++
 				}
 			}

@@ -214,7 +214,8 @@ func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 			return err
 		}
 		row := found.row(tenant)
-		if row.Cell = home; row.Outcome == restoreToEmpty {
+		row.Cell = home
+		if row.Outcome == restoreToEmpty {
 			return &failure.Problem{
 				Code: failure.NotFound, Remedy: "name another backup; fairlead backup list shows them",
 				What: "backup " + x.backupOf(home).GetId() + " does not contain tenant " +
@@ -242,7 +243,8 @@ func (x *clusterRestore) restoreInto(ctx context.Context) error {
 		return err
 	}
 	// Once the cell has released its tenants, only the backup knows which they were.
-	if r.addRows(found.rows()...); len(placed) > 0 {
+	r.addRows(found.rows()...)
+	if len(placed) > 0 {
 		r.rows = nil
 		for _, tenant := range placed {
 			r.addRows(found.row(tenant))

@@ -45,7 +45,8 @@ If a cell does not respond, the others are still saved, and the exit code is 1.`
 			defer stream.Close() //nolint:errcheck // what matters was received
 			r := &backupReceiver{session: s, stream: stream, shown: a.NewProgress()}
 			b, err := r.receive(ctx, into)
-			if r.shown.End(); err != nil {
+			r.shown.End()
+			if err != nil {
 				return err
 			}
 			if into.Store != nil {
@@ -73,7 +74,8 @@ func (r *backupReceiver) next(ctx context.Context) bool {
 			cli.InterruptOr(ctx, cmp.Or(r.stream.Err(), io.ErrUnexpectedEOF)))
 		return false
 	}
-	if r.message = r.stream.Msg(); r.message.GetFile() != "" {
+	r.message = r.stream.Msg()
+	if r.message.GetFile() != "" {
 		r.shown.Updatef("save %s: %s", r.message.GetFile(), output.Bytes(r.message.GetOffset()))
 	}
 	return true

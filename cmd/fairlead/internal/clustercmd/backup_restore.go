@@ -148,7 +148,8 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 		if _, err := os.Stat(f.dir); errors.Is(err, os.ErrNotExist) {
 			defer os.Remove(f.dir) //nolint:errcheck // it succeeds only if the backup was rejected
 		}
-		if source.tempDir = f.dir; consensus.MakeDir(f.dir) != nil {
+		source.tempDir = f.dir
+		if consensus.MakeDir(f.dir) != nil {
 			return failure.Usagef("specify a directory that you can write to", "cannot create %s", f.dir)
 		}
 	}
@@ -165,7 +166,8 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 		shown.Updatef("write the cell: %s of %s", output.Bytes(n), output.Bytes(content.CellInfo.Size))
 	}})
 	err = agent.Restore(f.dir, content)
-	if shown.End(); err != nil {
+	shown.End()
+	if err != nil {
 		return cmp.Or[error](context.Cause(ctx), &failure.Problem{
 			Code: failure.Failed, What: "the restore into " + f.dir + " did not finish", Why: err.Error(),
 			Remedy: "fix the cause, and repeat the command",

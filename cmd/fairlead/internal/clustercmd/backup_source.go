@@ -109,7 +109,8 @@ func (x *backupSource) narrow(id string) error {
 		id, x.named = filepath.Base(id), true
 	}
 	other := func(b *fairleadv1.Backup) bool { return id != "" && b.GetId() != id }
-	if x.all = slices.DeleteFunc(x.all, other); len(x.all) > 0 {
+	x.all = slices.DeleteFunc(x.all, other)
+	if len(x.all) > 0 {
 		return nil
 	}
 	return &failure.Problem{

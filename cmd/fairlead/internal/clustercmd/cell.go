@@ -125,7 +125,8 @@ be renamed.`,
 			if f.capacity.Given(cmd) {
 				req.Capacity = f.capacity.Apply(cmd, nil)
 			}
-			if req.FromStandby = f.fromStandby; f.fromStandby && !cmd.Flags().Changed("replicas") {
+			req.FromStandby = f.fromStandby
+			if f.fromStandby && !cmd.Flags().Changed("replicas") {
 				req.Replicas = 3
 			}
 			resp, err := cli.Call(cmd.Context(), s, "create the cell "+args[0], s.Cells.CreateCell, req)

@@ -238,7 +238,8 @@ func (r *cellRestore) tenantsIn(ctx context.Context, name string) ([]string, err
 		for _, a := range resp.GetAssignments() {
 			all = append(all, a.GetTenant())
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return slices.Compact(all), nil
 		}
 	}
@@ -293,7 +294,8 @@ func (r *cellRestore) each(
 func (r *cellRestore) show(copied int64, last string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.copied += copied; r.jobs > 0 {
+	r.copied += copied
+	if r.jobs > 0 {
 		last = fmt.Sprintf("%s of %s jobs copied; %s", display.Number(r.copied), display.Number(r.jobs), last)
 	}
 	r.shown.Updatef("%s", last)

@@ -72,8 +72,9 @@ func (v *seedCells) Set(s string) error {
 		Name: name, Replicas: int32(n), Kind: fairleadv1.CellKind_CELL_KIND_POOLED,
 	}
 	if hasKind {
-		if req.Kind = fairleadv1.CellKind(fairleadv1.CellKind_value["CELL_KIND_"+
-			strings.ToUpper(kind)]); req.GetKind() == 0 {
+		req.Kind = fairleadv1.CellKind(fairleadv1.CellKind_value["CELL_KIND_"+
+			strings.ToUpper(kind)])
+		if req.GetKind() == 0 {
 			return cli.NotOneOf(kind, cellKinds())
 		}
 	}

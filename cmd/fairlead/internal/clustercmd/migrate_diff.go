@@ -129,7 +129,8 @@ func diffClass(
 		}
 		next := resp.GetNextBucket()
 		// A bucket number that does not increase would loop forever.
-		if v.More = next > after || len(v.Differences) > limit; next <= after || len(v.Differences) >= limit {
+		v.More = next > after || len(v.Differences) > limit
+		if next <= after || len(v.Differences) >= limit {
 			v.Differences = v.Differences[:min(limit, len(v.Differences))]
 			return v, nil
 		}

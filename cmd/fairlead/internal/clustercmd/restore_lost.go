@@ -36,7 +36,8 @@ func (r *cellRestore) planAbandon(ctx context.Context) error {
 			req.DiscardCopies = append(req.DiscardCopies, m.GetTenant())
 		}
 	}
-	if r.discard = req.GetDiscardCopies(); len(r.discard) > 0 {
+	r.discard = req.GetDiscardCopies()
+	if len(r.discard) > 0 {
 		if err := plan(); err != nil {
 			return err
 		}

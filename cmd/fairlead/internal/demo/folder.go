@@ -101,7 +101,8 @@ func list(root fs.FS, name string, skipped *Skipped) (folder, error) {
 			if info, err := e.Info(); err == nil {
 				size = info.Size()
 			}
-			if f.files = append(f.files, file{path: at, bytes: size}); len(f.files) > filesMax {
+			f.files = append(f.files, file{path: at, bytes: size})
+			if len(f.files) > filesMax {
 				return fs.SkipAll
 			}
 		}

@@ -166,7 +166,8 @@ func waitLine(s state, scale time.Duration, text string, width int) string {
 	if worst == 0 && s.waitWorst > 0 {
 		worst = 1 // show even a small wait
 	}
-	if now = min(now, worst); s.phase == phaseDone {
+	now = min(now, worst)
+	if s.phase == phaseDone {
 		now = worst
 	}
 	c := colorGood

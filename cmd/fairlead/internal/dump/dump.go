@@ -78,7 +78,8 @@ func Mask(text []byte) []byte {
 func (p *Process) Write(line []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.log = append(p.log, line...); len(p.log) > logBytesMax {
+	p.log = append(p.log, line...)
+	if len(p.log) > logBytesMax {
 		_, newer, _ := bytes.Cut(p.log[len(p.log)-logBytesMax/2:], []byte("\n"))
 		p.log = bytes.Clone(newer)
 	}

@@ -22,7 +22,8 @@ func (p *page) addHealth(o *pb.GetOverviewResponse) {
 		if i > 0 {
 			p.addProblem(x)
 		}
-		if p.addCommand("Next", x.GetCommand()); problem.Abridged(x) {
+		p.addCommand("Next", x.GetCommand())
+		if problem.Abridged(x) {
 			p.addCommand("List", problem.ListCommand(x))
 		}
 	}

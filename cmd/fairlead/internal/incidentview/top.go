@@ -68,7 +68,8 @@ func (m *top) Init() tea.Cmd {
 	return tea.Tick(m.source.Every, func(time.Time) tea.Msg {
 		o, err := m.source.Overview()
 		return change(func() tea.Cmd {
-			if m.stale = err; err == nil {
+			m.stale = err
+			if err == nil {
 				m.overview = o
 			}
 			return m.Init()
@@ -97,7 +98,8 @@ func (m *top) follow(d *detail, after time.Duration) tea.Cmd {
 	return tea.Tick(after, func(time.Time) tea.Msg {
 		text, err := m.source.Tenant(d.tenant)
 		return change(func() tea.Cmd {
-			if d.text, d.err = text, err; m.detail != d {
+			d.text, d.err = text, err
+			if m.detail != d {
 				return nil
 			}
 			return m.follow(d, m.source.Every)
@@ -132,7 +134,8 @@ func (m *top) typed(key tea.KeyPressMsg) tea.Cmd {
 	case "backspace":
 		*m.typing = string(name[:max(0, len(name)-1)])
 	case "enter":
-		if m.typing = nil; len(name) > 0 {
+		m.typing = nil
+		if len(name) > 0 {
 			return m.open(&detail{tenant: string(name)})
 		}
 	default:

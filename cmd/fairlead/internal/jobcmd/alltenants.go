@@ -179,7 +179,8 @@ func (c *clusterBulks) count(
 ) (matching int64, jobs string, err error) {
 	resp, err := cli.Call(ctx, c.session, "count the jobs", c.session.CrossTenant.CountMatches,
 		&pb.CountMatchesRequest{Filter: f, Action: action})
-	if c.unread = resp.GetGaps(); len(c.unread) > 0 {
+	c.unread = resp.GetGaps()
+	if len(c.unread) > 0 {
 		a.Notef("Warning: the count leaves out:\n%s", cli.GapProblem("", c.unread).Why)
 	}
 	return resp.GetJobs(), display.Count(resp.GetJobs(), "job", "jobs") + " of " +
@@ -203,7 +204,8 @@ func untilComplete[Req any, Resp clusterBulkResponse](
 		} else if err != nil {
 			return b, nil //nolint:nilerr // an earlier call has had an effect, and its gaps are known
 		}
-		if b, *gaps = resp.GetBulk().GetBulk(), resp.GetGaps(); len(*gaps) == 0 {
+		b, *gaps = resp.GetBulk().GetBulk(), resp.GetGaps()
+		if len(*gaps) == 0 {
 			break
 		}
 	}

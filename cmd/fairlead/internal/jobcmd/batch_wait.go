@@ -78,7 +78,8 @@ func followBatch(
 		if err != nil {
 			return last, s.CallError(doing, err)
 		}
-		if last = b; b.GetFinishTime() == nil {
+		last = b
+		if b.GetFinishTime() == nil {
 			progress.Updatef("%s", batchProgressLine(b))
 		}
 	}

@@ -353,7 +353,8 @@ func (b *fileSubmitter) sendOnce(ctx context.Context) (why *fairleadv1.Rejection
 				b.duplicates++
 			}
 		case retryable(rejected):
-			if left = append(left, q); why == nil {
+			left = append(left, q)
+			if why == nil {
 				why = rejected
 			}
 			continue

@@ -55,7 +55,8 @@ func (r *lineReader) read() (tooLong bool) {
 	r.text = r.text[:0]
 	for {
 		piece, err := r.in.ReadSlice('\n')
-		if tooLong = tooLong || len(r.text)+len(piece) > lineBytesMax; tooLong {
+		tooLong = tooLong || len(r.text)+len(piece) > lineBytesMax
+		if tooLong {
 			r.text = r.text[:0]
 		} else {
 			r.text = append(r.text, piece...)

@@ -189,7 +189,8 @@ func (f *bulkFlags) add(cmd *cobra.Command, states []string) {
 	cli.YesFlag(cmd, &f.yes)
 	named := cli.Arguments(true, "JOB")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		switch f.all = f.all || f.allTenants; {
+		f.all = f.all || f.allTenants
+		switch {
 		case f.allTenants && len(args) > 0:
 			return failure.Usagef("omit --all-tenants: an operator's API key finds the job's tenant",
 				"--all-tenants cannot be combined with the job id %.60q", args[0])

@@ -46,10 +46,12 @@ func (f *linkFlags) add(cmd *cobra.Command) {
 func fillLinks(a *cli.App, cmd *cobra.Command, f *linkFlags, spec *fairleadv1.JobSpec) error {
 	given := cmd.Flags().Changed
 	var errs []error
-	if spec.BatchId = f.batch; given("batch") {
+	spec.BatchId = f.batch
+	if given("batch") {
 		errs = append(errs, cell.CheckID("--batch", f.batch))
 	}
-	if spec.BatchParent = f.parent; given("batch-parent") && (f.parent == "" || !given("batch")) {
+	spec.BatchParent = f.parent
+	if given("batch-parent") && (f.parent == "" || !given("batch")) {
 		return failure.Usagef(`in a job of a batch, pass --batch "$FAIRLEAD_BATCH_ID" `+
 			`--batch-parent "$FAIRLEAD_BATCH_PARENT"`, "--batch-parent is empty, or --batch is missing")
 	}

@@ -106,7 +106,8 @@ func reportProgress(ctx context.Context, a *cli.App, s *cli.Session, id string) 
 				pause = min(pause+every/4, 5*every) // most handlers never report progress
 				continue
 			}
-			if pause = every; text != last {
+			pause = every
+			if text != last {
 				last = text
 				a.Notef("%s: %s", id, text)
 			}

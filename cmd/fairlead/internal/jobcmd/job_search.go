@@ -102,7 +102,8 @@ func groupFailures(
 		for _, g := range resp.GetGroups() {
 			parts, jobs = append(parts, g), jobs+g.GetJobs()
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return client.MergeFailures(parts), nil
 		}
 		shown.Updatef("%s failures so far", display.Number(jobs))

@@ -415,7 +415,8 @@ func scheduleDeleteCommand(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if a.Notef("Deleted schedule %s.", args[0]); s.Out.Human() {
+			a.Notef("Deleted schedule %s.", args[0])
+			if s.Out.Human() {
 				return nil
 			}
 			return s.Out.Object(args[0], resp)

@@ -205,7 +205,8 @@ func schedulePairs(a *cli.App, x *fairleadv1.Schedule, wide bool) []output.Pair 
 		catchUp += " within " + cell.FormatDuration(window)
 	}
 	if d := spreadOf(x); d > 0 {
-		if spread = cell.FormatDuration(d); status.GetOffset() != nil {
+		spread = cell.FormatDuration(d)
+		if status.GetOffset() != nil {
 			spread += "; submits " + output.ProtoDuration(status.GetOffset()) + " after each fire time"
 		}
 	}

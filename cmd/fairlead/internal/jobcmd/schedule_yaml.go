@@ -57,7 +57,8 @@ func (p jobPlace) child(key string) jobPlace {
 }
 
 func (w *jobWriter) node(n *yaml.Node, place jobPlace, depth int) error {
-	if n = document.Resolved(n); depth > jobDepthMax || w.Len() > jobBytesMax {
+	n = document.Resolved(n)
+	if depth > jobDepthMax || w.Len() > jobBytesMax {
 		return errJobTooLarge
 	}
 	if n.Kind == yaml.ScalarNode {
@@ -98,7 +99,8 @@ func (w *jobWriter) node(n *yaml.Node, place jobPlace, depth int) error {
 func (w *jobWriter) merged(
 	n *yaml.Node, seen map[string]bool, depth int,
 ) (members []*yaml.Node, err error) {
-	if w.nodes += 1 + len(n.Content); depth > jobDepthMax || w.nodes > jobBytesMax {
+	w.nodes += 1 + len(n.Content)
+	if depth > jobDepthMax || w.nodes > jobBytesMax {
 		return nil, errJobTooLarge
 	}
 	var others []*yaml.Node
@@ -118,7 +120,8 @@ func (w *jobWriter) merged(
 		own[key.Value] = true
 	}
 	for _, other := range others {
-		if other = document.Resolved(other); other.Kind != yaml.MappingNode {
+		other = document.Resolved(other)
+		if other.Kind != yaml.MappingNode {
 			return nil, fmt.Errorf("<< in line %d is not a mapping: use the form <<: *name", other.Line)
 		}
 		more, err := w.merged(other, seen, depth+1)

@@ -84,7 +84,8 @@ func addTenantUsage(
 			addUsage(sum, u)
 		}
 		tenants += len(usages)
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			return tenants, nil
 		}
 		progress.Updatef("read the usage of %d tenants", tenants)

@@ -226,7 +226,8 @@ func (w *whaleDemo) floodAndMove(
 		return err
 	}
 	w.ledger.mark(markEnd)
-	if shrink(); !r.Moved() {
+	shrink()
+	if !r.Moved() {
 		return nil
 	}
 	w.board.logf("the whale shrinks to %d jobs per second; it returns after a whole quiet day, "+
@@ -264,7 +265,8 @@ func (w *whaleDemo) follow(ctx context.Context, r *WhaleReport) error {
 			w.board.logf("migration: %s", moveview.Line(m))
 		}
 		if text, names := moveview.Blocked(m); names != blocked {
-			if blocked = names; blocked != "" {
+			blocked = names
+			if blocked != "" {
 				w.board.logf("not yet: %s", text)
 			}
 		}

@@ -181,7 +181,8 @@ func (f *flood) cleanUp(ctx context.Context) error {
 	req := &pb.CancelJobsRequest{Filter: &pb.JobFilter{Labels: map[string]string{"demo": "flood"}}}
 	for {
 		page, err := cli.Call(ctx, s, "cancel the flood", s.Jobs.CancelJobs, req)
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			return err
 		}
 	}

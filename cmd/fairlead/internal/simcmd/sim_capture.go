@@ -161,7 +161,8 @@ func capture(
 			shown = now
 			a.Notef("%d jobs so far", len(c.jobs))
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			break
 		}
 	}

@@ -67,7 +67,8 @@ func readRecording(
 			progress.Updatef("%d jobs so far; read %s, up to %s",
 				jobs, output.Bytes(read), cli.UTCText(b.To.At.Time()))
 		}
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" || joiner.Done() {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" || joiner.Done() {
 			end := flight.Position{Index: page.GetEndIndex(), At: cli.InstantOrZero(page.GetEndTime())}
 			return joiner.Finish(end), nil
 		}

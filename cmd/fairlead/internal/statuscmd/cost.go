@@ -150,7 +150,8 @@ func costOfCell(
 			return nil, err
 		}
 		lines = append(lines, page.GetLines()...)
-		if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
+		req.PageToken = page.GetNextPageToken()
+		if req.PageToken == "" {
 			page.Lines = lines
 			return page, nil
 		}

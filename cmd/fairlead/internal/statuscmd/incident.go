@@ -44,7 +44,8 @@ Requires an API key with the operate scope.`,
 			progress.UpdateBeforef(incident.TimeMax, "Replaying the recorded work with each mitigation…")
 		}
 		resp, err := getIncident(cmd.Context(), s, req)
-		if progress.End(); err != nil {
+		progress.End()
+		if err != nil {
 			return err
 		}
 		return printIncident(a, s.Out, resp)

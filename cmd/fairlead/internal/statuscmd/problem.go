@@ -43,7 +43,8 @@ Requires an API key with the operate or admin scope.`,
 			"  fairlead problem list --kind stalled_schedules -o json",
 		Args: cli.Arguments(false),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
-			if req.Kind = problem.ParseKind(kind); req.GetKind() == 0 && kind != "" {
+			req.Kind = problem.ParseKind(kind)
+			if req.GetKind() == 0 && kind != "" {
 				return failure.Usagef("use one of "+strings.Join(problem.Labels(), ", "),
 					"--kind is %.40q, which is not a kind of problem", kind)
 			}

@@ -182,7 +182,8 @@ func sendChunks(
 		m := &fairleadv1.ManifestObject{
 			Kind: o.Kind, Id: o.ID, Fields: o.Fields, File: o.File, Line: int32(o.Line),
 		}
-		if piece, size = append(piece, m), size+proto.Size(m); size >= manifestChunkBytes {
+		piece, size = append(piece, m), size+proto.Size(m)
+		if size >= manifestChunkBytes {
 			if err := send(&fairleadv1.ApplyManifestRequest{Objects: piece}); err != nil {
 				return err
 			}
@@ -222,7 +223,8 @@ func differenceText(r *fairleadv1.ApplyManifestResponse, all bool) string {
 	left := r.GetCreated() + r.GetUpdated() + r.GetDeleted()
 	for _, c := range r.GetChanges() {
 		group := signs[c.GetAction()] + " " + c.GetKind()
-		if listed[group]++; listed[group] > changesListed && !all && c.GetAction() != "delete" {
+		listed[group]++
+		if listed[group] > changesListed && !all && c.GetAction() != "delete" {
 			continue
 		}
 		left--

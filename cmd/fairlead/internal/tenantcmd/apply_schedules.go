@@ -148,7 +148,8 @@ func compareSchedules(
 	absent := make([]bool, len(owners))
 	err = inParallel(ctx, a, "Reading schedules", len(owners), func(i int) error {
 		err := matchSchedules(ctx, s, owners[i], wanted[owners[i]], prune)
-		if absent[i] = connect.CodeOf(err) == connect.CodeNotFound; !absent[i] {
+		absent[i] = connect.CodeOf(err) == connect.CodeNotFound
+		if !absent[i] {
 			return err
 		} else if declared[owners[i]] {
 			return nil // the manifest creates the owner
@@ -224,7 +225,8 @@ func matchSchedules(
 				wanted[id].current = current
 			}
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return nil
 		}
 	}
@@ -311,7 +313,8 @@ func inParallel(ctx context.Context, a *cli.App, doing string, n int, do func(in
 	next := func(err error) (int, bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if first = cmp.Or(first, err, context.Cause(ctx)); first != nil || begun == n {
+		first = cmp.Or(first, err, context.Cause(ctx))
+		if first != nil || begun == n {
 			return 0, false
 		}
 		bar.Updatef("%s: %d of %d", doing, begun, n)

@@ -77,7 +77,8 @@ func (p proposal) addExistingPlans(ctx context.Context, s *cli.Session) error {
 				return err
 			}
 		}
-		if req.PageToken = resp.GetNextPageToken(); req.GetPageToken() == "" {
+		req.PageToken = resp.GetNextPageToken()
+		if req.GetPageToken() == "" {
 			return nil
 		}
 	}
@@ -92,7 +93,8 @@ func (p proposal) budgets(ctx context.Context, s *cli.Session) (all []cell.Budge
 	}
 	for _, m := range resp.GetBudgets() {
 		b, err := cell.NewBudget(m.GetId(), m.GetLimit(), m.GetOperations(), m.GetReservations())
-		if all = append(all, b); err != nil {
+		all = append(all, b)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -123,7 +123,8 @@ The exit code is 1 if the chain is broken.`,
 					return err
 				}
 				bar.Updatef("read %d audit records", c.count)
-				if token = resp.GetNextPageToken(); token == "" {
+				token = resp.GetNextPageToken()
+				if token == "" {
 					if err := c.end(resp); err != nil {
 						return err
 					}

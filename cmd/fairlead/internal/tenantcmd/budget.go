@@ -188,7 +188,8 @@ new jobs that name it are rejected.`,
 			if err != nil {
 				return err
 			}
-			if a.Notef("Deleted budget %s.", args[0]); s.Out.Human() {
+			a.Notef("Deleted budget %s.", args[0])
+			if s.Out.Human() {
 				return nil
 			}
 			return s.Out.Object(args[0], resp)

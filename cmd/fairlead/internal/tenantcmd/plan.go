@@ -161,7 +161,8 @@ organization uses the plan.`,
 			if err != nil {
 				return err
 			}
-			if a.Notef("Deleted plan %s.", args[0]); s.Out.Human() {
+			a.Notef("Deleted plan %s.", args[0])
+			if s.Out.Human() {
 				return nil
 			}
 			return s.Out.Object(args[0], resp)

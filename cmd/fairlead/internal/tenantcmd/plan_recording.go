@@ -95,7 +95,8 @@ func replayRecorders(
 	for _, name := range cells {
 		req := &fairleadv1.ReadRecorderRequest{Since: timestamppb.New(span.since.Time())}
 		tapes = append(tapes, &recorderReader{cell: name, req: req, gap: func(from, to cell.Instant) {
-			if into.Gap(name); to > span.from && from < span.to {
+			into.Gap(name)
+			if to > span.from && from < span.to {
 				gaps = append(gaps, name+" has no records from "+
 					cli.UTCText(max(from, span.from).Time())+" to "+cli.UTCText(to.Time()))
 			}

@@ -123,7 +123,8 @@ func exportPages[T proto.Message](
 			}
 		}
 		x.bar.Updatef("Exporting %s: %s", x.tenant, x.summary())
-		if token = next; token == "" {
+		token = next
+		if token == "" {
 			return nil
 		}
 	}

@@ -138,7 +138,8 @@ func tenantQuote(a *cli.App, cmd *cobra.Command, args []string, f *quoteFlags) e
 		return err
 	}
 	var keeps bool
-	if q.Headline, keeps = contractview.Answer(q); s.Out.Human() {
+	q.Headline, keeps = contractview.Answer(q)
+	if s.Out.Human() {
 		err = contractview.Quote(s.Out, q)
 	} else {
 		err = s.Out.Object(q.GetCell(), q)
@@ -174,7 +175,8 @@ func suggestQuoteSteps(a *cli.App, cmd *cobra.Command, q *pb.QuoteTenantResponse
 		add("require", label+"="+f.placement.require.Labels[label])
 	}
 	if q.GetExists() {
-		if verb = "update"; f.placement.anywhere {
+		verb = "update"
+		if f.placement.anywhere {
 			flags = append(flags, display.Switch("anywhere"))
 		}
 	}

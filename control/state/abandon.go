@@ -31,7 +31,7 @@ func (a *abandonment) fields(w *codec.Wire) {
 // Abandoned returns when a cell of that name was last abandoned, or 0 if none was. A log that was
 // created before that time must never serve again.
 func (v View) Abandoned(id cell.ID) cell.Instant {
-	a, _ := v.abandonments.get(string(id))
+	a, _ := v.abandonments.Get(string(id))
 	return a.time
 }
 
@@ -57,7 +57,7 @@ func (s *State) abandonCell(index uint64, c command.AbandonCell) Result {
 		// The time must rise even if the log's clock stands still: agents compare it.
 		s.putAbandonment(abandonment{c.Cell, max(s.head.clock, s.View().Abandoned(c.Cell)+1)})
 		for a := range s.View().AgentsOf(c.Cell) {
-			s.agents.drop(a)
+			s.agents.Drop(a)
 		}
 		s.abandonMigrations(index, c)
 		s.abandonErasures(c.Cell)
@@ -70,9 +70,9 @@ func (s *State) abandonCell(index uint64, c command.AbandonCell) Result {
 }
 
 func (s *State) putAbandonment(a abandonment) {
-	s.abandonments.put(a)
-	if s.abandonments.len() > AbandonmentsMax {
-		s.abandonments.drop(slices.MinFunc(slices.Collect(s.abandonments.all()),
+	s.abandonments.Put(a)
+	if s.abandonments.Len() > AbandonmentsMax {
+		s.abandonments.Drop(slices.MinFunc(slices.Collect(s.abandonments.All()),
 			func(a, b abandonment) int { return cmp.Compare(a.time, b.time) }))
 	}
 }
@@ -85,7 +85,7 @@ func (s *State) abandonMigrations(index uint64, c command.AbandonCell) {
 		was := m.Record
 		m.Record = m.Abandon(c.Cell, slices.Contains(c.DiscardCopies, m.ID), s.head.clock)
 		s.syncAssignments(index, was, m)
-		s.migrations.put(m)
+		s.migrations.Put(m)
 	}
 }
 
@@ -125,7 +125,7 @@ func (s *State) releaseIfAbandoned(id cell.TenantID) {
 	}
 	s.dropAssignments(id)
 	s.putDecision(decision{tenant: id})
-	s.unplaced.put(id)
+	s.unplaced.Put(id)
 	// The next cell may have a tombstone of an aborted migration, whose epoch is above the
 	// tenant's.
 	t, _ := v.Tenant(id)
@@ -135,7 +135,7 @@ func (s *State) releaseIfAbandoned(id cell.TenantID) {
 
 // keepAbandonments carries abandonments into a restored state, so that a restore unfences no agent.
 func (s *State) keepAbandonments(running View) {
-	for a := range running.abandonments.all() {
+	for a := range running.abandonments.All() {
 		if a.time > s.View().Abandoned(a.cell) {
 			s.putAbandonment(a)
 		}
@@ -143,10 +143,10 @@ func (s *State) keepAbandonments(running View) {
 }
 
 func (s *State) restoreAbandonment(a abandonment) error {
-	if a.cell == "" || s.abandonments.has(string(a.cell)) {
+	if a.cell == "" || s.abandonments.Has(string(a.cell)) {
 		return fmt.Errorf("%w: the abandonment of cell %q is duplicated or has no name",
 			ErrSnapshot, a.cell)
 	}
-	s.abandonments.put(a)
+	s.abandonments.Put(a)
 	return nil
 }

@@ -55,28 +55,28 @@ func (t *JoinToken) fields(w *codec.Wire) {
 
 // Agent returns the agent, if there is one.
 func (v View) Agent(name command.AgentName) (Agent, bool) {
-	return v.agents.get(string(name))
+	return v.agents.Get(string(name))
 }
 
 // Agents returns the agents whose name is above after, ordered by name.
 func (v View) Agents(after command.AgentName) iter.Seq[Agent] {
-	return v.agents.after(string(after))
+	return v.agents.After(string(after))
 }
 
 // AgentsOf returns a cell's agents, ordered by name. An empty id selects agents without a cell.
 func (v View) AgentsOf(id cell.ID) iter.Seq[Agent] {
-	return v.agents.by(byCell).under(string(id), "")
+	return v.agents.By(byCell).Under(string(id), "")
 }
 
 // JoinToken returns the token whose SHA-256 is hash, if it is still stored. Expired tokens may have
 // been dropped.
 func (v View) JoinToken(hash [sha256.Size]byte) (JoinToken, bool) {
-	return v.tokens.get(string(hash[:]))
+	return v.tokens.Get(string(hash[:]))
 }
 
 // JoinTokens returns the tokens in the order of their hashes.
 func (v View) JoinTokens() iter.Seq[JoinToken] {
-	return v.tokens.all()
+	return v.tokens.All()
 }
 
 // TokenError is returned when a join token may not be used.
@@ -93,8 +93,8 @@ func (s *State) registerAgent(c command.RegisterAgent) Result {
 	row := Agent{Agent: c.Agent, Created: s.head.clock, Updated: s.head.clock}
 	old, ok := s.View().Agent(c.Agent.Name)
 	switch {
-	case !ok && s.agents.len() >= AgentsMax:
-		return full(limitAgents, s.agents.len(), AgentsMax,
+	case !ok && s.agents.Len() >= AgentsMax:
+		return full(limitAgents, s.agents.Len(), AgentsMax,
 			"wait until agents that are gone are forgotten")
 	case !ok: // a new agent
 	case old.Role != row.Role || old.Cell != row.Cell:
@@ -108,7 +108,7 @@ func (s *State) registerAgent(c command.RegisterAgent) Result {
 			return Result{Agent: old, Repeated: true}
 		}
 	}
-	s.agents.put(row)
+	s.agents.Put(row)
 	return Result{Agent: row}
 }
 
@@ -125,7 +125,7 @@ func (s *State) forgetAgent(c command.ForgetAgent) Result {
 			"remove it from the Raft group first",
 		}}
 	}
-	s.agents.drop(row)
+	s.agents.Drop(row)
 	return Result{Agent: row}
 }
 
@@ -144,17 +144,17 @@ func (s *State) createJoinToken(c command.CreateJoinToken) Result {
 			expired = append(expired, t)
 		}
 	}
-	if live := s.tokens.len() - len(expired); live >= JoinTokensMax {
+	if live := s.tokens.Len() - len(expired); live >= JoinTokensMax {
 		return full(limitJoinTokens, live, JoinTokensMax,
 			"wait until some have expired")
 	}
 	for _, t := range expired {
-		s.tokens.drop(t)
+		s.tokens.Drop(t)
 	}
 	row := JoinToken{
 		Hash: c.Hash, Role: c.Role, Cell: c.Cell, Name: c.Name, Created: s.head.clock, Expires: c.Expires,
 	}
-	s.tokens.put(row)
+	s.tokens.Put(row)
 	return Result{JoinToken: row}
 }
 
@@ -174,6 +174,6 @@ func (s *State) useJoinToken(c command.UseJoinToken) Result {
 		return Result{Refused: &TokenError{name, "has been used"}}
 	}
 	row.UsedBy, row.Used = c.Name, s.head.clock
-	s.tokens.put(row)
+	s.tokens.Put(row)
 	return Result{JoinToken: row}
 }

@@ -110,7 +110,7 @@ func TestArchiveChangesNoState(t *testing.T) {
 		must(err)
 		archived.auditMax = most
 	}
-	if blocks := archived.auditLog.len(); blocks == 0 || blocks > 8 || archive.kept == 0 {
+	if blocks := archived.auditLog.Len(); blocks == 0 || blocks > 8 || archive.kept == 0 {
 		t.Errorf("%d blocks for %d records, %d bytes archived", blocks, most, archive.kept)
 	}
 }

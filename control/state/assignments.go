@@ -80,14 +80,14 @@ func (v View) AssignmentOf(lane cell.Lane) (Assignment, bool) {
 // Homes returns the tenant's assignments by Class.Index, with the zero value for an unassigned
 // lane. The two cells differ only during a migration.
 func (v View) Homes(tenant cell.TenantID) [2]Assignment {
-	return v.assignments.ref(string(tenant)).assignments()
+	return v.assignments.Ref(string(tenant)).assignments()
 }
 
 // Assignments returns the assignments of the tenants whose id is above after, ordered by id and
 // then of their classes.
 func (v View) Assignments(after cell.TenantID) iter.Seq[Assignment] {
 	return func(yield func(Assignment) bool) {
-		for row := range v.assignments.after(string(after)) {
+		for row := range v.assignments.After(string(after)) {
 			if !row.each("", yield) {
 				return
 			}
@@ -100,8 +100,8 @@ func (v View) Assignments(after cell.TenantID) iter.Seq[Assignment] {
 func (v View) AssignmentsIn(id cell.ID, after cell.TenantID) iter.Seq[Assignment] {
 	return func(yield func(Assignment) bool) {
 		// Only tenants that are moving have their batch lane here without the other.
-		apart := slices.Collect(v.assignments.by(byBatchCell).under(string(id), string(after)))
-		for row := range v.assignments.by(byCell).under(string(id), string(after)) {
+		apart := slices.Collect(v.assignments.By(byBatchCell).Under(string(id), string(after)))
+		for row := range v.assignments.By(byCell).Under(string(id), string(after)) {
 			for ; len(apart) > 0 && apart[0].tenant < row.tenant; apart = apart[1:] {
 				if !apart[0].each(id, yield) {
 					return
@@ -167,13 +167,13 @@ func (v View) PolicyIn(tenant cell.TenantID, id cell.ID) (tenancy.TenantPolicy, 
 // cellsSupport reports whether policies may have the fields of a feature level. A single process
 // registers no agents and never raises the recorded level.
 func (v View) cellsSupport(level int) bool {
-	return v.head.cluster.FeatureLevel >= level || v.agents.len() == 0
+	return v.head.cluster.FeatureLevel >= level || v.agents.Len() == 0
 }
 
 // Unplaced returns the unassigned tenants whose id is above after, ordered by id.
 func (v View) Unplaced(after cell.TenantID) iter.Seq[Tenant] {
 	return func(yield func(Tenant) bool) {
-		for id := range v.unplaced.after(string(after)) {
+		for id := range v.unplaced.After(string(after)) {
 			t, ok := v.Tenant(id)
 			if !ok {
 				panic("state: a tenant without a home is missing: " + string(id))
@@ -269,31 +269,31 @@ func checkConstraints(home Cell, t Tenant, groups uint64) error {
 
 // putAssignments replaces lanes of one tenant and updates the derived counts and lists.
 func (s *State) putAssignments(tenant cell.TenantID, lanes ...Assignment) {
-	row, placed := s.assignments.get(string(tenant))
+	row, placed := s.assignments.Get(string(tenant))
 	if !placed {
 		row.tenant = tenant
 	}
-	if !placed && s.unplaced.has(string(tenant)) {
-		s.unplaced.drop(tenant)
+	if !placed && s.unplaced.Has(string(tenant)) {
+		s.unplaced.Drop(tenant)
 	}
 	before := row.cells()
 	for _, a := range lanes {
 		row.lanes[a.Lane.Class.Index()] = laneHome{a.Cell, a.Epoch, a.Since, a.Groups}
 	}
-	s.assignments.put(row)
+	s.assignments.Put(row)
 	s.recount(before, row.cells())
 }
 
 func (s *State) dropAssignments(tenant cell.TenantID) {
 	s.recount(s.homes(tenant), homes{})
-	s.assignments.drop(homesRow{tenant: tenant})
+	s.assignments.Drop(homesRow{tenant: tenant})
 }
 
 // homes are the cells of a tenant's lanes, by Class.Index; empty for none.
 type homes [2]cell.ID
 
 func (s *State) homes(tenant cell.TenantID) homes {
-	row, _ := s.assignments.get(string(tenant))
+	row, _ := s.assignments.Get(string(tenant))
 	return row.cells()
 }
 
@@ -314,7 +314,7 @@ func (s *State) count(of, others homes, n int) {
 		if i > 0 && id == of[0] || slices.Contains(others[:], id) {
 			continue
 		}
-		row := s.cells.ref(string(id))
+		row := s.cells.Ref(string(id))
 		if row == nil {
 			panic("state: a lane's cell is missing: " + string(id))
 		}
@@ -324,6 +324,6 @@ func (s *State) count(of, others homes, n int) {
 		}
 		counted := *row
 		counted.Tenants += n
-		s.cells.put(counted)
+		s.cells.Put(counted)
 	}
 }

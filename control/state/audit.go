@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/codec"
+	"github.com/fairlead/fairlead/control/internal/table"
 )
 
 // AuditRecord records one requested change. Records form a hash chain, so modifying, removing or
@@ -121,7 +122,7 @@ func (v View) auditLen() int {
 }
 
 func (v View) auditBlockOf(sequence uint64) auditBlock {
-	if block, ok := firstOf(v.auditLog.from(rowKey{id: sortableUint(sequence)})); ok {
+	if block, ok := firstOf(v.auditLog.From(table.Key{ID: sortableUint(sequence)})); ok {
 		return block
 	}
 	return v.head.audit.open
@@ -168,7 +169,7 @@ func (v View) readAudit(block auditBlock) ([]AuditRecord, error) {
 
 func (v View) writeAudit(out *writer) {
 	v.writeRetained(out)
-	for _, block := range append(slices.Collect(v.auditLog.all()), v.head.audit.open) {
+	for _, block := range append(slices.Collect(v.auditLog.All()), v.head.audit.open) {
 		bodies, err := v.auditBodies(block)
 		out.fail(err)
 		if out.err != nil {
@@ -193,8 +194,8 @@ func (s *State) audit(index uint64, actor string, r command.Record) {
 		return
 	}
 	a.first++
-	if oldest, ok := firstOf(s.auditLog.all()); ok && oldest.last < a.first {
-		s.auditLog.drop(oldest)
+	if oldest, ok := firstOf(s.auditLog.All()); ok && oldest.last < a.first {
+		s.auditLog.Drop(oldest)
 	}
 }
 
@@ -213,7 +214,7 @@ func (s *State) putAudit(r AuditRecord) {
 	a.hash = sha256.Sum256(chained)
 	if len(a.records) >= auditBlockBytes {
 		a.open.text = s.keepText(string(a.records))
-		s.auditLog.put(a.open)
+		s.auditLog.Put(a.open)
 		a.open, a.records = auditBlock{before: a.hash}, nil
 	}
 }

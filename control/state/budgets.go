@@ -43,15 +43,15 @@ func (b *Budget) Part(id cell.ID) budget.Part {
 }
 
 // Budget returns the budget, if there is one.
-func (v View) Budget(id cell.BudgetID) (Budget, bool) { return v.budgets.get(string(id)) }
+func (v View) Budget(id cell.BudgetID) (Budget, bool) { return v.budgets.Get(string(id)) }
 
 // Budgets returns the budgets whose id is above after, ordered by id.
 func (v View) Budgets(after cell.BudgetID) iter.Seq[Budget] {
-	return v.budgets.after(string(after))
+	return v.budgets.After(string(after))
 }
 
 // BudgetsLen returns how many budgets there are.
-func (v View) BudgetsLen() int { return v.budgets.len() }
+func (v View) BudgetsLen() int { return v.budgets.Len() }
 
 // BudgetsVersion rises with every change of a budget or of its parts, and with every restore.
 func (v View) BudgetsVersion() budget.Version {
@@ -60,12 +60,12 @@ func (v View) BudgetsVersion() budget.Version {
 
 func (d *draft) declareBudgets(c command.Declare) {
 	for _, id := range c.DeleteBudgets {
-		b, ok := d.budgets.get(string(id))
+		b, ok := d.budgets.Get(string(id))
 		if !ok {
 			d.refused = cmp.Or(d.refused, error(&NotFoundError{KindBudget, string(id)}))
 			return
 		}
-		d.budgets.drop(b)
+		d.budgets.Drop(b)
 		d.head.budgetChanges++
 	}
 	for _, spec := range c.Budgets {
@@ -78,9 +78,9 @@ func (d *draft) declareBudgets(c command.Declare) {
 }
 
 func (s *State) setBudget(spec cell.Budget) error {
-	b, ok := s.budgets.get(string(spec.ID))
-	if !ok && s.budgets.len() >= cell.BudgetsMax {
-		return full("budgets_max", s.budgets.len(), cell.BudgetsMax, "delete one first").Refused
+	b, ok := s.budgets.Get(string(spec.ID))
+	if !ok && s.budgets.Len() >= cell.BudgetsMax {
+		return full("budgets_max", s.budgets.Len(), cell.BudgetsMax, "delete one first").Refused
 	}
 	if !ok {
 		b.Created = s.head.clock
@@ -96,7 +96,7 @@ func (s *State) setBudget(spec cell.Budget) error {
 		}
 	}
 	b.Budget, b.Updated = spec, s.head.clock
-	s.budgets.put(b)
+	s.budgets.Put(b)
 	return nil
 }
 
@@ -107,7 +107,7 @@ func (s *State) checkBudgetList(old, list tenancy.BudgetList) error {
 		return nil
 	}
 	for id := range strings.SplitSeq(string(list), ",") {
-		if !s.budgets.has(id) && (old == "" || !old.Allows(id)) {
+		if !s.budgets.Has(id) && (old == "" || !old.Allows(id)) {
 			return &cell.FieldError{
 				Field: "budgets", Problem: "has " + id + ", which is not a budget",
 				Remedy: "check the id with fairlead budget list, or create the budget first",
@@ -125,7 +125,7 @@ func (s *State) dropBudgetReservations(id cell.TenantID) {
 			continue
 		}
 		b.Reservations, b.Updated = b.Reservations.Without(string(id)), s.head.clock
-		s.budgets.put(b)
+		s.budgets.Put(b)
 		s.head.budgetChanges++
 	}
 }
@@ -133,7 +133,7 @@ func (s *State) dropBudgetReservations(id cell.TenantID) {
 func (s *State) checkOperations(spec cell.Budget) error {
 	for op := range spec.Operations.All() {
 		n := 0
-		for b := range s.budgets.all() {
+		for b := range s.budgets.All() {
 			n += int(min(1, b.Operations.Of(op)))
 		}
 		if n > cell.BudgetsPerJobMax {
@@ -151,7 +151,7 @@ func (s *State) divideBudgets(c command.DivideBudgets) Result {
 	}
 	rows := make([]Budget, len(c.Divisions))
 	for i, d := range c.Divisions {
-		b, ok := s.budgets.get(string(d.Budget))
+		b, ok := s.budgets.Get(string(d.Budget))
 		if !ok {
 			return Result{Refused: &NotFoundError{KindBudget, string(d.Budget)}}
 		}
@@ -165,7 +165,7 @@ func (s *State) divideBudgets(c command.DivideBudgets) Result {
 		rows[i] = b
 	}
 	for _, b := range rows {
-		s.budgets.put(b)
+		s.budgets.Put(b)
 	}
 	s.head.budgetChanges++
 	return Result{}
@@ -184,9 +184,9 @@ func (b *Budget) fits() bool {
 }
 
 func (s *State) restoreBudget(b Budget) error {
-	if s.budgets.has(string(b.ID)) || b.Check() != nil || !b.fits() {
+	if s.budgets.Has(string(b.ID)) || b.Check() != nil || !b.fits() {
 		return fmt.Errorf("%w: budget %q appears twice or out of its bounds", ErrSnapshot, b.ID)
 	}
-	s.budgets.put(b)
+	s.budgets.Put(b)
 	return nil
 }

@@ -63,11 +63,11 @@ func (c *Cell) fields(w *codec.Wire) {
 }
 
 // Cell returns the cell, if there is one.
-func (v View) Cell(id cell.ID) (Cell, bool) { return v.cells.get(string(id)) }
+func (v View) Cell(id cell.ID) (Cell, bool) { return v.cells.Get(string(id)) }
 
 // Cells returns the cells whose name is above after, ordered by name.
 func (v View) Cells(after cell.ID) iter.Seq[Cell] {
-	return v.cells.after(string(after))
+	return v.cells.After(string(after))
 }
 
 // PhaseError is returned when a cell's phase does not allow an operation.
@@ -127,11 +127,11 @@ func (s *State) createCell(c command.CreateCell) Result {
 		}
 		return Result{Refused: &ExistsError{KindCell, string(c.Cell)}}
 	}
-	if s.cells.len() >= CellsMax {
-		return full(limitCells, s.cells.len(), CellsMax,
+	if s.cells.Len() >= CellsMax {
+		return full(limitCells, s.cells.Len(), CellsMax,
 			"run a second cluster for more cells")
 	}
-	s.cells.put(row)
+	s.cells.Put(row)
 	return Result{Cell: row}
 }
 
@@ -237,9 +237,9 @@ func (s *State) deleteCell(c command.DeleteCell) Result {
 	// Drop the agents' records too, because their logs are unrelated to a later cell of the same
 	// name. Live agents register again.
 	for a := range s.View().AgentsOf(c.Cell) {
-		s.agents.drop(a)
+		s.agents.Drop(a)
 	}
-	s.cells.drop(row)
+	s.cells.Drop(row)
 	return Result{Cell: row}
 }
 
@@ -247,7 +247,7 @@ func (s *State) deleteCell(c command.DeleteCell) Result {
 func (s *State) changeCell(row Cell) Result {
 	row.Generation++
 	row.Updated = s.head.clock
-	s.cells.put(row)
+	s.cells.Put(row)
 	return Result{Cell: row}
 }
 

@@ -69,8 +69,8 @@ func (s *State) check() []string {
 			say("tenant %q has %d live and %d ended keys", owner, live, ended)
 		}
 	}
-	if tenants != s.tenants.len() || keys != s.keys.len() || byOwner != keys {
-		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner, s.tenants.len(), s.keys.len())
+	if tenants != s.tenants.Len() || keys != s.keys.Len() || byOwner != keys {
+		say("%d tenants and %d keys (%d by owner), counted as %d and %d", tenants, keys, byOwner, s.tenants.Len(), s.keys.Len())
 	}
 	return wrong
 }
@@ -134,8 +134,8 @@ func (s *State) checkOrganizations() []string {
 	if all != s.head.reserved {
 		say("%v is reserved, summed as %v", all, s.head.reserved)
 	}
-	if organizations != s.organizations.len() {
-		say("%d organizations, counted as %d", organizations, s.organizations.len())
+	if organizations != s.organizations.Len() {
+		say("%d organizations, counted as %d", organizations, s.organizations.Len())
 	}
 	return wrong
 }
@@ -199,9 +199,9 @@ func (s *State) checkHomes() []string {
 	if !slices.Equal(listed, nowhere) {
 		say("%v are listed as unplaced, of %v", listed, nowhere)
 	}
-	if assignments != s.head.assignments || profiles > s.profiles.len() || decisions != s.decisions.len() || bytes != s.head.decisionBytes {
+	if assignments != s.head.assignments || profiles > s.profiles.Len() || decisions != s.decisions.Len() || bytes != s.head.decisionBytes {
 		say("%d assignments, %d profiles, %d decisions of %d bytes, counted as %d, %d, %d, %d", assignments, profiles, decisions, bytes,
-			s.head.assignments, s.profiles.len(), s.decisions.len(), s.head.decisionBytes)
+			s.head.assignments, s.profiles.Len(), s.decisions.Len(), s.head.decisionBytes)
 	}
 	for c := range v.Cells("") {
 		n := 0
@@ -251,8 +251,8 @@ func (s *State) checkCluster() []string {
 			say("token %+v at clock %d", t, v.Clock())
 		}
 	}
-	if cells != s.cells.len() || agents != s.agents.len() || tokens != s.tokens.len() {
-		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens, s.cells.len(), s.agents.len(), s.tokens.len())
+	if cells != s.cells.Len() || agents != s.agents.Len() || tokens != s.tokens.Len() {
+		say("%d cells, %d agents, %d tokens, counted as %d, %d, %d", cells, agents, tokens, s.cells.Len(), s.agents.Len(), s.tokens.Len())
 	}
 	b := v.mustAuditBounds()
 	hash, next := b.Before, b.First
@@ -328,8 +328,8 @@ func (s *State) checkMigrations() []string {
 		}
 		number = m.Number
 	}
-	if all != s.migrations.len() || live != s.migrations.by(byLive).len() || listed != live || ended > s.endedMax || v.LiveMigrationsCount() != live {
-		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live, listed, ended, s.migrations.len(), s.migrations.by(byLive).len())
+	if all != s.migrations.Len() || live != s.migrations.By(byLive).Len() || listed != live || ended > s.endedMax || v.LiveMigrationsCount() != live {
+		say("%d migrations, %d live (%d listed) and %d ended, counted as %d and %d", all, live, listed, ended, s.migrations.Len(), s.migrations.By(byLive).Len())
 	}
 	return wrong
 }

@@ -84,14 +84,14 @@ func (s *State) restored() Result {
 	// Drop all join tokens, because a token in the backup may have been used since. Tokens created
 	// after the backup are rejected anyway.
 	for t := range s.View().JoinTokens() {
-		s.tokens.drop(t)
+		s.tokens.Drop(t)
 	}
 	// A cell may have been rebuilt since, and its new log must not pass for a superseded one. The
 	// terms of its agents still show its recoveries.
 	for c := range s.View().Cells("") {
 		if c.Recoveries > 0 {
 			c.Recoveries = 0
-			s.cells.put(c)
+			s.cells.Put(c)
 		}
 	}
 	s.head.cluster.Restores++
@@ -115,7 +115,7 @@ func (s *State) raiseEpochs(by cell.Epoch) {
 	}
 	for o := range v.Organizations("") {
 		o.Policy.Epoch += by
-		s.organizations.put(o)
+		s.organizations.Put(o)
 	}
 	for a := range v.Assignments("") {
 		a.Epoch += by
@@ -125,6 +125,6 @@ func (s *State) raiseEpochs(by cell.Epoch) {
 		for i := range m.Lanes {
 			m.Lanes[i].Epoch += by
 		}
-		s.migrations.put(m)
+		s.migrations.Put(m)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // Decision returns the score table of the tenant's placement and when it took effect. It returns
 // zero values if there is none or it was evicted. Errors come from the archive.
 func (v View) Decision(id cell.TenantID) (text string, at cell.Instant, err error) {
-	row := v.decisions.ref(string(id))
+	row := v.decisions.Ref(string(id))
 	if row == nil {
 		return "", 0, nil
 	}
@@ -52,29 +52,29 @@ func (r *decisionRow) read() (decision, error) {
 // putDecision replaces the tenant's decision with d, then evicts the oldest decisions until their
 // texts fit the size limit.
 func (s *State) putDecision(d decision) {
-	if old, ok := s.decisions.get(string(d.tenant)); ok {
+	if old, ok := s.decisions.Get(string(d.tenant)); ok {
 		s.dropDecision(old)
 	}
 	if d.text == "" {
 		return
 	}
-	s.decisions.put(decisionRow{d.tenant, s.keepText(d.text), d.at, d.index})
+	s.decisions.Put(decisionRow{d.tenant, s.keepText(d.text), d.at, d.index})
 	s.head.decisionBytes += len(d.text)
 	for s.head.decisionBytes > s.decisionsBytesMax {
-		oldest, _ := firstOf(s.decisions.by(byAge).all())
+		oldest, _ := firstOf(s.decisions.By(byAge).All())
 		s.dropDecision(oldest)
 	}
 }
 
 func (s *State) dropDecision(d decisionRow) {
-	s.decisions.drop(d)
+	s.decisions.Drop(d)
 	s.head.decisionBytes -= d.text.Len()
 }
 
 func (v View) writeDecisions(out *writer) {
 	var body []byte
 	var d decision
-	for row := range v.decisions.all() {
+	for row := range v.decisions.All() {
 		var err error
 		d, err = row.read()
 		out.fail(err)

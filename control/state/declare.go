@@ -66,7 +66,7 @@ func (s *State) declare(index uint64, c command.Declare) Result {
 	}
 	for _, home := range c.Homes {
 		d.assign(index, home)
-		if d.before.tenants.has(string(home.Tenant)) { // new tenants are already listed
+		if d.before.tenants.Has(string(home.Tenant)) { // new tenants are already listed
 			d.Tenants, d.Routed = append(d.Tenants, home.Tenant), append(d.Routed, home.Tenant)
 		}
 	}
@@ -119,11 +119,11 @@ func (d *draft) declareMembers(c command.Declare, edited map[tenancy.PlanID]bool
 		return
 	}
 	for was := range d.before.Organizations("") {
-		if o, _ := d.organizations.get(string(was.ID())); edited[o.Plan] {
+		if o, _ := d.organizations.Get(string(was.ID())); edited[o.Plan] {
 			d.note(KindOrganization, string(o.ID()), d.saveOrganization(o, o, command.PlanChange{}))
 		}
 	}
-	for was := range d.before.tenants.all() {
+	for was := range d.before.tenants.All() {
 		if edited[was.values.membership.Plan] {
 			t, _ := d.tenant(was.id)
 			d.note(KindTenant, string(t.ID()), d.saveTenant(t.Policy, t, command.PlanChange{}))
@@ -137,7 +137,7 @@ func exactPlanChange(spec command.MemberSpec) command.PlanChange {
 }
 
 func (d *draft) setOrganization(spec command.MemberSpec) error {
-	old, ok := d.organizations.get(spec.ID)
+	old, ok := d.organizations.Get(spec.ID)
 	o := old
 	if !ok {
 		if err := d.checkOrganizationLimit(); err != nil {
@@ -162,7 +162,7 @@ func (d *draft) saveOrganization(old, o Organization, c command.PlanChange) erro
 	for i, r := range o.reserves() {
 		d.head.reserved[i] += r - old.reserves()[i]
 	}
-	d.organizations.put(o)
+	d.organizations.Put(o)
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (d *draft) setTenant(spec command.MemberSpec) error {
 			return err
 		}
 		t.Policy.Tenant, t.Policy.Epoch, t.Created = cell.TenantID(spec.ID), d.firstEpoch(), d.head.clock
-		d.unplaced.put(t.ID())
+		d.unplaced.Put(t.ID())
 	}
 	if err := d.checkBudgetList(old.Budgets, spec.Policy.Budgets); err != nil {
 		return err
@@ -201,7 +201,7 @@ func (d *draft) saveTenant(old tenancy.TenantPolicy, t Tenant, c command.PlanCha
 }
 
 func (d *draft) findParent(id cell.OrganizationID) error {
-	if id != "" && !d.organizations.has(string(id)) {
+	if id != "" && !d.organizations.Has(string(id)) {
 		return &NotFoundError{KindOrganization, string(id)}
 	}
 	return nil
@@ -212,7 +212,7 @@ func (d *draft) checkParents(plans []command.PlanSpec) {
 		d.note(KindPlan, string(p.ID), d.findParent(p.Policy.Organization))
 	}
 	for _, id := range slices.Sorted(maps.Keys(d.parents)) {
-		if o, ok := d.organizations.get(string(id)); ok {
+		if o, ok := d.organizations.Get(string(id)); ok {
 			d.note(KindOrganization, string(id), o.Policy.CheckReserved(o.Reserved))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/codec"
+	"github.com/fairlead/fairlead/control/internal/table"
 	"github.com/fairlead/fairlead/placement"
 )
 
@@ -57,36 +58,36 @@ func (d *Deletion) fields(w *codec.Wire) {
 	codec.Number(w, 9, &d.Absent)
 }
 
-func newDeletions(inPlace *bool) table[Deletion] {
-	return newTable(inPlace, func(d *Deletion) string { return string(d.Tenant) },
-		newIndex(byLive, func(d *Deletion) rowKey {
+func newDeletions(inPlace *bool) table.Table[Deletion] {
+	return table.New(inPlace, func(d *Deletion) string { return string(d.Tenant) },
+		table.NewOrder(byLive, func(d *Deletion) table.Key {
 			return only(d.Finished == 0, join(sortableUint(uint64(d.Begun)), d.Tenant)) //nolint:gosec // checked
 		}),
-		newIndex(byEnd, func(d *Deletion) rowKey {
+		table.NewOrder(byEnd, func(d *Deletion) table.Key {
 			return only(d.Finished != 0, join(sortableUint(uint64(d.Finished)), d.Tenant)) //nolint:gosec // same
 		}))
 }
 
 // Deletion returns the latest deletion of a tenant id, if it is still stored. The id may have been
 // reused since.
-func (v View) Deletion(id cell.TenantID) (Deletion, bool) { return v.deletions.get(string(id)) }
+func (v View) Deletion(id cell.TenantID) (Deletion, bool) { return v.deletions.Get(string(id)) }
 
 // Deletions returns the deletions whose tenant id is above after, in the order of those ids.
 func (v View) Deletions(after cell.TenantID) iter.Seq[Deletion] {
-	return v.deletions.after(string(after))
+	return v.deletions.After(string(after))
 }
 
 // LiveDeletions returns the deletions that have not finished, the oldest first.
-func (v View) LiveDeletions() iter.Seq[Deletion] { return v.deletions.by(byLive).all() }
+func (v View) LiveDeletions() iter.Seq[Deletion] { return v.deletions.By(byLive).All() }
 
 // Deleted reports whether the tenant was deleted and has not been recreated.
 func (v View) Deleted(id cell.TenantID) bool {
-	return v.deletions.has(string(id)) && !v.tenants.has(string(id))
+	return v.deletions.Has(string(id)) && !v.tenants.Has(string(id))
 }
 
 // TenantEpoch returns the tenant's epoch, or 0 if there is no such tenant.
 func (v View) TenantEpoch(id cell.TenantID) cell.Epoch {
-	if row := v.tenants.ref(string(id)); row != nil {
+	if row := v.tenants.Ref(string(id)); row != nil {
 		return row.epoch
 	}
 	return 0
@@ -95,7 +96,7 @@ func (v View) TenantEpoch(id cell.TenantID) cell.Epoch {
 // PredecessorEpoch returns the epoch at which an earlier tenant with the same id was deleted, or 0
 // if no such receipt is stored.
 func (v View) PredecessorEpoch(id cell.TenantID) cell.Epoch {
-	if d := v.deletions.ref(string(id)); d != nil && d.Epoch < v.TenantEpoch(id) {
+	if d := v.deletions.Ref(string(id)); d != nil && d.Epoch < v.TenantEpoch(id) {
 		return d.Epoch
 	}
 	return 0
@@ -116,7 +117,7 @@ func (s *State) checkNotDeleting(id cell.TenantID) error {
 }
 
 func (s *State) checkDeletionLimit() error {
-	if live := s.deletions.by(byLive).len(); live >= DeletionsLiveMax {
+	if live := s.deletions.By(byLive).Len(); live >= DeletionsLiveMax {
 		return full(limitDeletions, live, DeletionsLiveMax,
 			"wait until some have finished: fairlead tenant receipt shows what they are waiting for").Refused
 	}
@@ -145,7 +146,7 @@ func (s *State) deleteTenant(index uint64, c command.DeleteTenant) Result {
 	keys := s.dropTenant(t)
 	d.Keys = len(keys)
 	s.head.deletedEpoch = max(s.head.deletedEpoch, d.Epoch)
-	s.deletions.put(d)
+	s.deletions.Put(d)
 	return Result{Deletion: d, KeysDropped: keys}
 }
 
@@ -155,7 +156,7 @@ func (s *State) deleteTenant(index uint64, c command.DeleteTenant) Result {
 func (v View) erasures(index uint64, id cell.TenantID) []command.Erasure {
 	homes := v.Homes(id)
 	expected := []cell.ID{homes[0].Cell, homes[1].Cell}
-	for m := range v.migrations.by(byTenant).under(string(id), "") {
+	for m := range v.migrations.By(byTenant).Under(string(id), "") {
 		expected = append(expected, m.Source, m.Target)
 	}
 	all := []command.Erasure{{Stage: command.StageWiped, Index: index, Closed: v.head.clock}}
@@ -177,19 +178,19 @@ func (s *State) dropTenant(t Tenant) (keys []command.KeyID) {
 	v, id := s.View(), t.ID()
 	for k := range v.KeysOf(id, "") {
 		keys = append(keys, k.ID)
-		s.keys.drop(k)
+		s.keys.Drop(k)
 	}
-	for m := range v.migrations.by(byTenant).under(string(id), "") {
-		s.migrations.drop(m)
+	for m := range v.migrations.By(byTenant).Under(string(id), "") {
+		s.migrations.Drop(m)
 	}
 	s.dropAssignments(id)
 	s.dropBudgetReservations(id)
-	s.unplaced.drop(id)
-	s.holds.drop(Hold{Tenant: id})
+	s.unplaced.Drop(id)
+	s.holds.Drop(Hold{Tenant: id})
 	s.putDecision(decision{tenant: id})
-	s.profiles.drop(packedProfile{tenant: id})
+	s.profiles.Drop(packedProfile{tenant: id})
 	s.putTenant(t.Policy, Tenant{Policy: tenancy.TenantPolicy{Tenant: id}}) // frees its reservation
-	s.tenants.drop(tenantRow{id: id})
+	s.tenants.Drop(tenantRow{id: id})
 	return keys
 }
 
@@ -212,21 +213,21 @@ func (s *State) advanceDeletion(c command.AdvanceDeletion) Result {
 	if !slices.ContainsFunc(d.Erasures, func(e command.Erasure) bool { return !e.Stage.Ended() }) {
 		d.Finished = s.head.clock
 	}
-	s.deletions.put(d)
-	for s.deletions.by(byEnd).len() > DeletionsEndedMax {
-		oldest, _ := firstOf(s.deletions.by(byEnd).all())
-		s.deletions.drop(oldest)
+	s.deletions.Put(d)
+	for s.deletions.By(byEnd).Len() > DeletionsEndedMax {
+		oldest, _ := firstOf(s.deletions.By(byEnd).All())
+		s.deletions.Drop(oldest)
 	}
 	return Result{Deletion: d}
 }
 
 func (s *State) restoreDeletion(d Deletion) error {
 	live := d.Finished == 0
-	if d.Tenant == "" || s.deletions.has(string(d.Tenant)) || live && s.tenants.has(string(d.Tenant)) {
+	if d.Tenant == "" || s.deletions.Has(string(d.Tenant)) || live && s.tenants.Has(string(d.Tenant)) {
 		return fmt.Errorf("%w: the deletion of %q appears twice, has no tenant id, or its tenant "+
 			"lives",
 			ErrSnapshot, d.Tenant)
 	}
-	s.deletions.put(d)
+	s.deletions.Put(d)
 	return nil
 }

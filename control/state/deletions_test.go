@@ -69,7 +69,7 @@ func TestDeleteEveryTenant(t *testing.T) {
 			t.Fatal(r.Refused)
 		}
 	}
-	if v := s.View(); v.TenantsLen()+v.assignments.len()+v.profiles.len()+v.decisions.len()+v.unplaced.len() > 0 {
+	if v := s.View(); v.TenantsLen()+v.assignments.Len()+v.profiles.Len()+v.decisions.Len()+v.unplaced.Len() > 0 {
 		t.Errorf("rows are left: %v", v.counts())
 	}
 }

@@ -59,7 +59,7 @@ func unpack(body *string) *placement.Profile {
 
 func (v View) writeProfiles(out *writer) {
 	var body []byte
-	for p := range v.profiles.all() {
+	for p := range v.profiles.All() {
 		body = out.wire.Append(body[:0], func(w *codec.Wire) { codec.Text(w, 1, &p.tenant) })
 		body = append(body, *p.body...)
 		out.record(recordProfile, body)
@@ -68,7 +68,7 @@ func (v View) writeProfiles(out *writer) {
 
 // Profile returns the tenant's measured demand, or the zero value if it was never measured.
 func (v View) Profile(id cell.TenantID) placement.Profile {
-	row, _ := v.profiles.get(string(id))
+	row, _ := v.profiles.Get(string(id))
 	return *unpack(row.body)
 }
 
@@ -78,7 +78,7 @@ func (v View) Profiles() func(cell.TenantID) *placement.Profile {
 	const rememberedMax = 256
 	profiles, known := v.profiles, make(map[*string]*placement.Profile)
 	return func(id cell.TenantID) *placement.Profile {
-		row, _ := profiles.get(string(id))
+		row, _ := profiles.Get(string(id))
 		p, ok := known[row.body]
 		if !ok {
 			if len(known) >= rememberedMax {
@@ -100,7 +100,7 @@ func (s *State) recordDemand(c command.RecordDemand) Result {
 		return Result{Refused: &NotFoundError{KindCell, string(c.Cell)}}
 	}
 	inPlace := true
-	s.profiles.fork(&inPlace)
+	s.profiles.Fork(&inPlace)
 	defer func() { inPlace = false }()
 	type step struct {
 		from *string
@@ -114,15 +114,15 @@ func (s *State) recordDemand(c command.RecordDemand) Result {
 		} else if of := s.homes(sample.Tenant); of[0] != c.Cell && of[1] != c.Cell {
 			continue
 		}
-		row, known := s.profiles.get(string(sample.Tenant))
+		row, known := s.profiles.Get(string(sample.Tenant))
 		if !known {
-			row.tenant = s.tenants.ref(string(sample.Tenant)).id // the rows share the string
+			row.tenant = s.tenants.Ref(string(sample.Tenant)).id // the rows share the string
 		}
 		this := step{row.body, used}
 		if next[this] == nil {
 			next[this] = s.pack(unpack(row.body).Record(c.Hour, used))
 		}
-		s.profiles.put(packedProfile{row.tenant, next[this]})
+		s.profiles.Put(packedProfile{row.tenant, next[this]})
 		recorded++
 	}
 	return Result{Recorded: recorded, Repeated: recorded == 0}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/table"
 )
 
 const limitFirstUsePerKey = "first_use_tenants_per_key_max"
@@ -35,7 +36,7 @@ func (s *State) chargeFirstUse(use command.FirstUse) error {
 		return err
 	}
 	k.TenantsCreated++
-	s.keys.put(k)
+	s.keys.Put(k)
 	return nil
 }
 
@@ -47,7 +48,7 @@ func (v View) PrefixOwner(id cell.TenantID) (Organization, bool) {
 
 func (v View) prefixOwner(id string, except cell.OrganizationID) (Organization, bool) {
 	for n := range len(id) {
-		for o := range v.organizations.by(byPrefix).under(id[:n+1], "") {
+		for o := range v.organizations.By(byPrefix).Under(id[:n+1], "") {
 			if o.ID() != except {
 				return o, true
 			}
@@ -70,7 +71,7 @@ func (v View) checkTenantPrefix(o Organization) error {
 		}
 	}
 	other, overlaps := v.prefixOwner(prefix, o.ID())
-	for next := range v.organizations.by(byPrefix).from(rowKey{group: prefix}) {
+	for next := range v.organizations.By(byPrefix).From(table.Key{Group: prefix}) {
 		if overlaps || !strings.HasPrefix(next.TenantPrefix, prefix) {
 			break
 		}
@@ -79,7 +80,7 @@ func (v View) checkTenantPrefix(o Organization) error {
 	if overlaps {
 		return taken("overlaps the prefix %q of organization %s", other.TenantPrefix, other.ID())
 	}
-	for t := range v.tenants.from(plain(prefix)) {
+	for t := range v.tenants.From(plain(prefix)) {
 		if !strings.HasPrefix(string(t.id), prefix) {
 			break
 		}
@@ -93,8 +94,8 @@ func (v View) checkTenantPrefix(o Organization) error {
 // checkTenantPrefixes checks the prefixes that a manifest changes, once all of it is applied.
 func (d *draft) checkTenantPrefixes(specs []command.MemberSpec) {
 	for _, spec := range specs {
-		old, _ := d.before.organizations.get(spec.ID)
-		if o, ok := d.organizations.get(spec.ID); ok && o.TenantPrefix != old.TenantPrefix {
+		old, _ := d.before.organizations.Get(spec.ID)
+		if o, ok := d.organizations.Get(spec.ID); ok && o.TenantPrefix != old.TenantPrefix {
 			d.note(KindOrganization, spec.ID, d.View().checkTenantPrefix(o))
 		}
 	}

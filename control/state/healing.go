@@ -30,9 +30,9 @@ func assignStandbys(s *State, c command.AssignStandbys) Result {
 	}
 	var r Result
 	for _, a := range rows {
-		s.agents.drop(a)
+		s.agents.Drop(a)
 		a.Role, a.Cell, a.Updated = c.Role(), c.Cell, s.head.clock
-		s.agents.put(a)
+		s.agents.Put(a)
 		r.Agent = a
 	}
 	return r
@@ -55,7 +55,7 @@ func recoverCell(s *State, c command.RecoverCell) Result {
 	// log.
 	for _, a := range slices.Collect(s.View().AgentsOf(c.Cell)) {
 		if a.Name != c.Survivor {
-			s.agents.drop(a)
+			s.agents.Drop(a)
 		}
 	}
 	row.Voters = []command.Replica{{Name: survivor.Name, RaftAddress: survivor.RaftAddress}}

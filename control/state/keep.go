@@ -59,7 +59,7 @@ func (s *State) Keep(running View) Kept {
 		}
 		kept.Revoked++
 		touched[k.Tenant] = struct{}{}
-		s.keys.put(k)
+		s.keys.Put(k)
 	}
 	for k := range running.Keys("") {
 		old, there := saved.sameKey(k)
@@ -81,7 +81,7 @@ func (s *State) Keep(running View) Kept {
 		}
 		// Revoked keys are kept because a later backup that contains them may be restored next.
 		touched[k.Tenant] = struct{}{}
-		s.keys.put(k)
+		s.keys.Put(k)
 	}
 	// order-free: each tenant's keys are handled independently
 	for tenant := range touched {
@@ -106,7 +106,7 @@ func (s *State) keepOrphanedKeys(keys []Key) {
 	slices.SortStableFunc(keys, func(a, b Key) int { return cmp.Compare(b.Revoked, a.Revoked) })
 	for _, k := range keys[:min(max(room, 0), len(keys))] {
 		k.Tenant = ""
-		s.keys.put(k)
+		s.keys.Put(k)
 	}
 }
 

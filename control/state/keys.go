@@ -77,22 +77,22 @@ func (k Key) created(c command.CreateKey) bool {
 }
 
 // Key returns the API key, if it is still stored.
-func (v View) Key(id command.KeyID) (Key, bool) { return v.keys.get(string(id)) }
+func (v View) Key(id command.KeyID) (Key, bool) { return v.keys.Get(string(id)) }
 
 // KeyByHash returns the key whose secret has this SHA-256, live or not.
 func (v View) KeyByHash(hash [sha256.Size]byte) (Key, bool) {
-	return v.keys.by(byHash).get(string(hash[:]))
+	return v.keys.By(byHash).Get(string(hash[:]))
 }
 
 // Keys returns the keys whose id is above after, ordered by id.
 func (v View) Keys(after command.KeyID) iter.Seq[Key] {
-	return v.keys.after(string(after))
+	return v.keys.After(string(after))
 }
 
 // KeysOf returns the tenant's keys, or the platform's for no tenant, whose id is above after,
 // ordered by id.
 func (v View) KeysOf(tenant cell.TenantID, after command.KeyID) iter.Seq[Key] {
-	return v.keys.by(byTenant).under(string(tenant), string(after))
+	return v.keys.By(byTenant).Under(string(tenant), string(after))
 }
 
 func (s *State) createKey(c command.CreateKey) Result {
@@ -124,7 +124,7 @@ func (s *State) createKey(c command.CreateKey) Result {
 		Operations: c.Operations, Hash: c.Hash,
 		Created: s.head.clock, Expires: c.Expires, Organization: c.Organization,
 	}
-	s.keys.put(k)
+	s.keys.Put(k)
 	s.forgetEnded(c.Tenant)
 	return Result{Key: k}
 }
@@ -142,7 +142,7 @@ func (s *State) revokeKey(c command.RevokeKey) Result {
 		return Result{Refused: &LastAdminError{k.ID}}
 	}
 	k.Revoked = s.head.clock
-	s.keys.put(k)
+	s.keys.Put(k)
 	s.forgetEnded(k.Tenant)
 	return Result{Key: k}
 }
@@ -199,6 +199,6 @@ func (s *State) forgetEnded(tenant cell.TenantID) {
 	// The sort is stable and the keys are ordered by id, so ties are broken by id.
 	slices.SortStableFunc(ended, func(a, b Key) int { return cmp.Compare(a.ended(), b.ended()) })
 	for _, k := range ended[:len(ended)-KeysEndedMax] {
-		s.keys.drop(k)
+		s.keys.Drop(k)
 	}
 }

@@ -109,13 +109,13 @@ func (m *Migration) side(id cell.ID) int { return slices.Index([]cell.ID{m.Sourc
 
 // Migration returns the migration, if it is still stored.
 func (v View) Migration(id cell.MigrationID) (Migration, bool) {
-	return v.migrations.get(string(id))
+	return v.migrations.Get(string(id))
 }
 
 // MigrationOf returns the tenant's latest migration, which is its live one if it has any; see
 // [migrate.Record.Done].
 func (v View) MigrationOf(tenant cell.TenantID) (Migration, bool) {
-	return firstOf(v.migrations.by(byTenant).under(string(tenant), ""))
+	return firstOf(v.migrations.By(byTenant).Under(string(tenant), ""))
 }
 
 // liveOf returns the tenant's live migration.
@@ -126,7 +126,7 @@ func (v View) liveOf(tenant cell.TenantID) (Migration, bool) {
 
 // Migrations returns the migrations whose Number is below before, the newest first; 0 for all.
 func (v View) Migrations(before uint64) iter.Seq[Migration] {
-	return v.migrations.by(byAge).from(plain(newest(before - 1)))
+	return v.migrations.By(byAge).From(plain(newest(before - 1)))
 }
 
 // MigrationsOf is like Migrations but returns only migrations from or to the cell.
@@ -142,11 +142,11 @@ func (v View) MigrationsOf(id cell.ID, before uint64) iter.Seq[Migration] {
 
 // LiveMigrations returns the migrations that have not ended, the oldest first.
 func (v View) LiveMigrations() iter.Seq[Migration] {
-	return v.migrations.by(byLive).all()
+	return v.migrations.By(byLive).All()
 }
 
 // LiveMigrationsCount returns the number of unfinished migrations.
-func (v View) LiveMigrationsCount() int { return v.migrations.by(byLive).len() }
+func (v View) LiveMigrationsCount() int { return v.migrations.By(byLive).Len() }
 
 // moves reports whether a live migration is from or to the cell.
 func (v View) moves(id cell.ID) bool {
@@ -204,8 +204,8 @@ func (s *State) startMigration(index uint64, c command.StartMigration) Result {
 	if old, moving := v.liveOf(c.Tenant); moving {
 		return Result{Refused: existsError(old)}
 	}
-	if s.migrations.by(byLive).len() >= s.liveMax {
-		return full(limitMigrations, s.migrations.by(byLive).len(), s.liveMax,
+	if s.migrations.By(byLive).Len() >= s.liveMax {
+		return full(limitMigrations, s.migrations.By(byLive).Len(), s.liveMax,
 			"wait until some have finished: only a few copy at a time")
 	}
 	homes := v.Homes(c.Tenant)
@@ -224,7 +224,7 @@ func (s *State) startMigration(index uint64, c command.StartMigration) Result {
 	if c.Claim {
 		claimSpare(s, c.Target, c.Tenant)
 	}
-	s.migrations.put(m)
+	s.migrations.Put(m)
 	return Result{Migration: m, Tenant: t}
 }
 
@@ -286,7 +286,7 @@ func (s *State) advanceMigration(index uint64, c command.AdvanceMigration) Resul
 	if m.Done() {
 		m.EndNumber = index
 	}
-	s.migrations.put(m)
+	s.migrations.Put(m)
 	s.releaseIfAbandoned(m.Tenant)
 	s.forgetMigrations()
 	return Result{Migration: m, Tenant: t}
@@ -339,9 +339,9 @@ func (s *State) syncAssignments(index uint64, was migrate.Record, m Migration) T
 
 // forgetMigrations drops the oldest finished migrations beyond MigrationsEndedMax.
 func (s *State) forgetMigrations() {
-	for s.migrations.by(byEnd).len() > s.endedMax {
-		oldest, _ := firstOf(s.migrations.by(byEnd).all())
-		s.migrations.drop(oldest)
+	for s.migrations.By(byEnd).Len() > s.endedMax {
+		oldest, _ := firstOf(s.migrations.By(byEnd).All())
+		s.migrations.Drop(oldest)
 	}
 }
 
@@ -356,7 +356,7 @@ func (s *State) forgetMigration(c command.ForgetMigration) Result {
 			"wait until it has finished, or abort, reverse or complete it",
 		}}
 	}
-	s.migrations.drop(m)
+	s.migrations.Drop(m)
 	return Result{Migration: m}
 }
 
@@ -364,7 +364,7 @@ func (s *State) forgetMigration(c command.ForgetMigration) Result {
 // for both.
 func (s *State) addMigrationSample(m Migration, side int, h placement.HourSample) placement.Sample {
 	m.used[side] = h
-	s.migrations.put(m)
+	s.migrations.Put(m)
 	all, other := h.Sample, m.used[1-side]
 	if other.Hour == h.Hour {
 		all.Average, all.P95 = all.Average.Add(other.Average), all.P95.Add(other.P95)

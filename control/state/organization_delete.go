@@ -52,9 +52,9 @@ func (s *State) deleteOrganization(c command.DeleteOrganization) Result {
 	}
 	result := Result{Organization: o}
 	for _, k := range keys {
-		s.keys.drop(k)
+		s.keys.Drop(k)
 		result.KeysDropped = append(result.KeysDropped, k.ID)
 	}
-	s.organizations.drop(o)
+	s.organizations.Drop(o)
 	return result
 }

@@ -59,12 +59,12 @@ func (o Organization) reserves() [2]cell.Rate {
 
 // Organization returns the organization, if there is one.
 func (v View) Organization(id cell.OrganizationID) (Organization, bool) {
-	return v.organizations.get(string(id))
+	return v.organizations.Get(string(id))
 }
 
 // Organizations returns the organizations whose id is above after, ordered by id.
 func (v View) Organizations(after cell.OrganizationID) iter.Seq[Organization] {
-	return v.organizations.after(string(after))
+	return v.organizations.After(string(after))
 }
 
 func (s *State) createOrganization(c command.CreateOrganization) Result {
@@ -94,14 +94,14 @@ func (s *State) createOrganization(c command.CreateOrganization) Result {
 	if err := s.checkCapacity(reserved, c.Capacity); err != nil {
 		return Result{Refused: err}
 	}
-	s.organizations.put(o)
+	s.organizations.Put(o)
 	s.head.reserved = reserved
 	return Result{Organization: o}
 }
 
 func (s *State) checkOrganizationLimit() error {
-	if s.organizations.len() >= OrganizationsMax {
-		return full(limitOrganizations, s.organizations.len(), OrganizationsMax,
+	if s.organizations.Len() >= OrganizationsMax {
+		return full(limitOrganizations, s.organizations.Len(), OrganizationsMax,
 			"use organizations only for tenants that share limits").Refused
 	}
 	return nil
@@ -137,7 +137,7 @@ func (s *State) updateOrganization(c command.UpdateOrganization) Result {
 	}
 	o.Policy.Epoch++
 	o.Updated = s.head.clock
-	s.organizations.put(o)
+	s.organizations.Put(o)
 	s.head.reserved = reserved
 	return Result{Organization: o}
 }
@@ -150,7 +150,7 @@ func divideOrganizations(s *State, c command.DivideOrganizations) Result {
 		if o, ok := s.View().Organization(d.Organization); ok && o.Policy.Epoch == d.Expect {
 			o.Division, changed = d.Division, true
 			o.Policy.Epoch++
-			s.organizations.put(o)
+			s.organizations.Put(o)
 		}
 	}
 	return Result{Repeated: !changed}

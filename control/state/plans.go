@@ -50,13 +50,13 @@ func (m Membership) Overrides(values tenancy.TenantPolicy) tenancy.Settings {
 }
 
 // Plan returns the plan, if there is one.
-func (v View) Plan(id tenancy.PlanID) (Plan, bool) { return v.plans.get(string(id)) }
+func (v View) Plan(id tenancy.PlanID) (Plan, bool) { return v.plans.Get(string(id)) }
 
 // Plans returns the plans whose id is above after, ordered by id.
-func (v View) Plans(after tenancy.PlanID) iter.Seq[Plan] { return v.plans.after(string(after)) }
+func (v View) Plans(after tenancy.PlanID) iter.Seq[Plan] { return v.plans.After(string(after)) }
 
 // DefaultPlan returns the plan of tenants that first use creates, if there is one.
-func (v View) DefaultPlan() (Plan, bool) { return firstOf(v.plans.by(byDefault).all()) }
+func (v View) DefaultPlan() (Plan, bool) { return firstOf(v.plans.By(byDefault).All()) }
 
 // Members counts the members of a plan.
 type Members struct{ Tenants, Organizations int }
@@ -65,7 +65,7 @@ type Members struct{ Tenants, Organizations int }
 // permanently cost memory for an occasional operator query.
 func (v View) Members() map[tenancy.PlanID]Members {
 	all := make(map[tenancy.PlanID]Members)
-	for t := range v.tenants.all() {
+	for t := range v.tenants.All() {
 		plan := t.values.membership.Plan
 		all[plan] = Members{Tenants: all[plan].Tenants + 1}
 	}
@@ -89,7 +89,7 @@ func (s *State) enroll(
 		*values, m.overrides = values.Inherit(new(tenancy.BasePolicy()), m.overrides), 0
 		return values.Check()
 	}
-	plan, ok := s.plans.get(string(m.Plan))
+	plan, ok := s.plans.Get(string(m.Plan))
 	if !ok {
 		return &NotFoundError{KindPlan, string(m.Plan)}
 	}
@@ -112,8 +112,8 @@ func (s *State) enrollOrganization(
 
 func (s *State) setPlan(spec command.PlanSpec) error {
 	p, ok := s.View().Plan(spec.ID)
-	if !ok && s.plans.len() >= PlansMax {
-		return full("plans_max", s.plans.len(), PlansMax, "use overrides for individual tenants").Refused
+	if !ok && s.plans.Len() >= PlansMax {
+		return full("plans_max", s.plans.Len(), PlansMax, "use overrides for individual tenants").Refused
 	}
 	if err := s.checkBudgetList(p.Policy.Budgets, spec.Policy.Budgets); err != nil {
 		return err
@@ -123,10 +123,10 @@ func (s *State) setPlan(spec command.PlanSpec) error {
 	}
 	if old, ok := s.View().DefaultPlan(); ok && spec.Default {
 		old.Default, old.Updated = false, s.head.clock
-		s.plans.put(old)
+		s.plans.Put(old)
 	}
 	p.PlanSpec, p.Updated = spec, s.head.clock
-	s.plans.put(p)
+	s.plans.Put(p)
 	return nil
 }
 
@@ -144,23 +144,23 @@ func (s *State) deletePlans(ids []tenancy.PlanID) error {
 			by := fmt.Sprintf("tenants (%d) or organizations (%d)", m.Tenants, m.Organizations)
 			return &InUseError{KindPlan, string(id), by, "give them another plan first"}
 		}
-		s.plans.drop(p)
+		s.plans.Drop(p)
 	}
 	return nil
 }
 
 func (s *State) restorePlan(p Plan) error {
 	_, other := s.View().DefaultPlan()
-	if p.ID == "" || s.plans.has(string(p.ID)) || other && p.Default {
+	if p.ID == "" || s.plans.Has(string(p.ID)) || other && p.Default {
 		return fmt.Errorf("%w: plan %q appears twice, has no id or is a second default",
 			ErrSnapshot, p.ID)
 	}
-	s.plans.put(p)
+	s.plans.Put(p)
 	return nil
 }
 
 func (s *State) restoreMembership(m Membership) error {
-	if m.Plan != "" && !s.plans.has(string(m.Plan)) {
+	if m.Plan != "" && !s.plans.Has(string(m.Plan)) {
 		return fmt.Errorf("%w: plan %q is missing", ErrSnapshot, m.Plan)
 	}
 	return nil

@@ -12,7 +12,7 @@ var ErrPlanSchedulesChanged = errors.New(
 	"the plan's schedules were changed concurrently: read them again")
 
 func (t *tables) schedulesOf(id tenancy.PlanID) tenancy.PlanSchedules {
-	if p := t.plans.ref(string(id)); p != nil {
+	if p := t.plans.Ref(string(id)); p != nil {
 		return p.Schedules
 	}
 	return ""
@@ -36,7 +36,7 @@ func (s *State) enrollTenant(t *Tenant, c command.PlanChange, given tenancy.Sett
 // cells of the plans' tenants must be notified.
 func (d *draft) declarePlanSchedules(changes []command.PlanSchedulesChange) {
 	for _, c := range changes {
-		p, ok := d.plans.get(string(c.Plan))
+		p, ok := d.plans.Get(string(c.Plan))
 		switch {
 		case !ok:
 			d.note(KindPlan, string(c.Plan), &NotFoundError{KindPlan, string(c.Plan)})
@@ -46,8 +46,8 @@ func (d *draft) declarePlanSchedules(changes []command.PlanSchedulesChange) {
 			return
 		}
 		p.Schedules, p.Updated = c.Schedules, d.head.clock
-		d.plans.put(p)
-		for t := range d.tenants.all() {
+		d.plans.Put(p)
+		for t := range d.tenants.All() {
 			if t.values.membership.Plan == c.Plan {
 				d.Tenants = append(d.Tenants, t.id)
 			}

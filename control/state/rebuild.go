@@ -40,7 +40,7 @@ func (s *State) rebuildCell(c command.RebuildCell) Result {
 		if !s.View().Suspended(id) {
 			t, _ := s.View().Tenant(id)
 			hold := command.Hold{Reason: command.HoldStranded, Organization: t.Policy.Organization}
-			s.holds.put(Hold{Tenant: id, Hold: hold, Since: s.head.clock})
+			s.holds.Put(Hold{Tenant: id, Hold: hold, Since: s.head.clock})
 		}
 	}
 	row.Phase, row.Created = placement.PhaseForming, s.head.clock
@@ -57,14 +57,14 @@ func (h Hold) AwaitsBackup() bool { return h.Reason == command.HoldStranded && l
 // a saved state for use with a snapshot of that cell from that time.
 func (s *State) RepeatErasures(id cell.ID, since cell.Instant) {
 	for d := range s.View().Deletions("") {
-		if d.Finished != 0 && d.Finished < since || s.tenants.has(string(d.Tenant)) {
+		if d.Finished != 0 && d.Finished < since || s.tenants.Has(string(d.Tenant)) {
 			continue
 		}
 		at := slices.IndexFunc(d.Erasures, func(e command.Erasure) bool { return e.Cell == id })
 		if at >= 0 {
 			d.Erasures, d.Finished = slices.Clone(d.Erasures), 0
 			d.Erasures[at] = command.Erasure{Cell: id, Expected: true}
-			s.deletions.put(d)
+			s.deletions.Put(d)
 		}
 	}
 }

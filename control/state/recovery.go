@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/codec"
+	"github.com/fairlead/fairlead/control/internal/table"
 	"github.com/fairlead/fairlead/migrate"
 	"github.com/fairlead/fairlead/placement"
 )
@@ -62,16 +63,16 @@ func (h *Hold) fields(w *codec.Wire) {
 	codec.Flag(w, 4, &h.Resolving)
 }
 
-func newHolds(inPlace *bool) table[Hold] {
-	return newTable(inPlace, func(h *Hold) string { return string(h.Tenant) },
-		newIndex(byLive, func(h *Hold) rowKey { return only(h.Resolving, plain(h.Tenant)) }))
+func newHolds(inPlace *bool) table.Table[Hold] {
+	return table.New(inPlace, func(h *Hold) string { return string(h.Tenant) },
+		table.NewOrder(byLive, func(h *Hold) table.Key { return only(h.Resolving, plain(h.Tenant)) }))
 }
 
 func (s *State) restoreHold(h Hold) error {
-	if h.Tenant == "" || s.holds.has(string(h.Tenant)) {
+	if h.Tenant == "" || s.holds.Has(string(h.Tenant)) {
 		return fmt.Errorf("%w: the hold of %q is repeated or has no tenant id", ErrSnapshot, h.Tenant)
 	}
-	s.holds.put(h)
+	s.holds.Put(h)
 	return nil
 }
 
@@ -79,21 +80,21 @@ func (s *State) restoreHold(h Hold) error {
 func (v View) Recovery() Recovery { return v.head.cluster.Recovery }
 
 // Hold returns the tenant's hold, if it has one.
-func (v View) Hold(id cell.TenantID) (Hold, bool) { return v.holds.get(string(id)) }
+func (v View) Hold(id cell.TenantID) (Hold, bool) { return v.holds.Get(string(id)) }
 
 // Holds returns the holds whose tenant id is above after, ordered by id.
-func (v View) Holds(after cell.TenantID) iter.Seq[Hold] { return v.holds.after(string(after)) }
+func (v View) Holds(after cell.TenantID) iter.Seq[Hold] { return v.holds.After(string(after)) }
 
 // HoldsLen returns the number of held tenants.
-func (v View) HoldsLen() int { return v.holds.len() }
+func (v View) HoldsLen() int { return v.holds.Len() }
 
 // ResolvingHolds returns the holds that the operator has decided on.
-func (v View) ResolvingHolds() iter.Seq[Hold] { return v.holds.by(byLive).all() }
+func (v View) ResolvingHolds() iter.Seq[Hold] { return v.holds.By(byLive).All() }
 
 // Suspended reports whether a hold keeps the tenant out of service. Its policy must not be sent to
 // a cell, which would open empty lanes, and its migration must not be driven.
 func (v View) Suspended(id cell.TenantID) bool {
-	h := v.holds.ref(string(id))
+	h := v.holds.Ref(string(id))
 	return h != nil && h.Reason != command.HoldDuplicate
 }
 
@@ -106,7 +107,7 @@ func (s *State) checkRecovered(id cell.TenantID) error {
 	switch {
 	case s.head.cluster.Recovery.Active:
 		return ErrRecovering
-	case s.holds.has(string(id)):
+	case s.holds.Has(string(id)):
 		return &InUseError{
 			KindTenant, string(id), "data that is held since the control plane was restored",
 			"run " + display.Command("cluster recovery adopt", id) + " or " +
@@ -120,7 +121,7 @@ func (s *State) checkRecovered(id cell.TenantID) error {
 // checkAssignable is checkRecovered, except that restoring a cell's backup may replace a stranded
 // tenant's data or move a tenant to any cell that does not have its duplicate.
 func (s *State) checkAssignable(id cell.TenantID, to cell.ID) error {
-	h, held := s.holds.get(string(id))
+	h, held := s.holds.Get(string(id))
 	ontoDuplicate := h.Reason == command.HoldDuplicate && slices.Contains(h.Cells, to)
 	if held && !h.Resolving && !ontoDuplicate && !s.head.cluster.Recovery.Active {
 		return nil
@@ -131,7 +132,7 @@ func (s *State) checkAssignable(id cell.TenantID, to cell.ID) error {
 // releaseStranded ends the hold of a stranded tenant that has been assigned a home.
 func (s *State) releaseStranded(id cell.TenantID) {
 	if s.View().Suspended(id) {
-		s.holds.drop(Hold{Tenant: id})
+		s.holds.Drop(Hold{Tenant: id})
 	}
 }
 
@@ -166,7 +167,7 @@ func (s *State) recover(index uint64, c command.Recover) Result {
 		return Result{Refused: &StaleError{KindCluster, "the recovery", c.Generation, r.Generation}}
 	}
 	for _, x := range c.Corrections {
-		if h, _ := s.holds.get(string(x.Tenant)); r.Active || h.Resolving {
+		if h, _ := s.holds.Get(string(x.Tenant)); r.Active || h.Resolving {
 			s.correct(index, x)
 		}
 	}
@@ -186,7 +187,7 @@ func (s *State) recover(index uint64, c command.Recover) Result {
 }
 
 func (s *State) answered(cells []cell.ID) bool {
-	for c := range s.cells.all() {
+	for c := range s.cells.All() {
 		if c.Serves() && !slices.Contains(cells, c.ID) {
 			return false
 		}
@@ -205,17 +206,17 @@ func (s *State) correct(index uint64, x command.Correction) {
 		}
 	case command.CorrectHold:
 		if known == (x.Hold.Reason != command.HoldUnknown) {
-			s.holds.put(Hold{Tenant: x.Tenant, Hold: x.Hold, Since: s.head.clock})
+			s.holds.Put(Hold{Tenant: x.Tenant, Hold: x.Hold, Since: s.head.clock})
 		}
 	case command.CorrectRelease:
-		s.holds.drop(Hold{Tenant: x.Tenant})
+		s.holds.Drop(Hold{Tenant: x.Tenant})
 	case command.CorrectDelete:
 		s.deleteHeld(index, x.Tenant)
 	case command.CorrectForget:
 		if known {
 			s.dropTenant(t)
 		} else if d, ok := s.View().Deletion(x.Tenant); ok && d.Finished == 0 {
-			s.deletions.drop(d) // it must have finished, but its receipt is lost
+			s.deletions.Drop(d) // it must have finished, but its receipt is lost
 		}
 	}
 }
@@ -228,15 +229,15 @@ func (v View) ChangesMigrations(x command.Correction) bool {
 }
 
 func (s *State) canCorrectHomes(index uint64, x command.Correction) bool {
-	numbered := s.migrations.by(byEnd).has(sortableUint(index)) || s.migrations.by(byAge).has(newest(index))
-	return s.cells.has(string(x.Homes[0])) && s.cells.has(string(x.Homes[1])) &&
+	numbered := s.migrations.By(byEnd).Has(sortableUint(index)) || s.migrations.By(byAge).Has(newest(index))
+	return s.cells.Has(string(x.Homes[0])) && s.cells.Has(string(x.Homes[1])) &&
 		(!numbered || !s.View().ChangesMigrations(x))
 }
 
 func (s *State) correctHomes(index uint64, t Tenant, x command.Correction) {
 	if m, moving := s.View().liveOf(t.ID()); moving {
 		m.Record, m.EndNumber = m.Superseded(x.Homes[0], s.head.clock), index
-		s.migrations.put(m)
+		s.migrations.Put(m)
 		s.forgetMigrations()
 	}
 	lanes := s.View().Homes(t.ID())
@@ -257,7 +258,7 @@ func (s *State) correctHomes(index uint64, t Tenant, x command.Correction) {
 	s.putDecision(decision{t.ID(), text, s.head.clock, index})
 	if x.Homes[0] != x.Homes[1] {
 		moved := x.Moved.Index()
-		s.migrations.put(Migration{
+		s.migrations.Put(Migration{
 			Record: migrate.Reuniting(t.ID(), x.Move, x.Moved, x.Homes, x.Epoch, s.head.clock),
 			Number: index, Groups: [2]uint64{x.Groups[1-moved], x.Groups[moved]},
 		})
@@ -266,7 +267,7 @@ func (s *State) correctHomes(index uint64, t Tenant, x command.Correction) {
 
 // deleteHeld begins the deletion of a tenant, whether or not the state has its record.
 func (s *State) deleteHeld(index uint64, id cell.TenantID) Result {
-	if s.tenants.has(string(id)) {
+	if s.tenants.Has(string(id)) {
 		return s.deleteTenant(index, command.DeleteTenant{Tenant: id})
 	}
 	if err := cmp.Or(s.checkNotDeleting(id), s.checkDeletionLimit()); err != nil {
@@ -277,8 +278,8 @@ func (s *State) deleteHeld(index uint64, id cell.TenantID) Result {
 		Begun: s.head.clock, Erasures: s.View().erasures(index, id),
 	}
 	s.head.deletedEpoch = d.Epoch
-	s.deletions.put(d)
-	s.holds.drop(Hold{Tenant: id})
+	s.deletions.Put(d)
+	s.holds.Drop(Hold{Tenant: id})
 	return Result{Deletion: d}
 }
 
@@ -314,17 +315,17 @@ func (s *State) resolveHold(index uint64, c command.ResolveHold) Result {
 	}
 	var r Result
 	if h.Reason == command.HoldUnknown {
-		s.holds.drop(h) // it would reject the id
+		s.holds.Drop(h) // it would reject the id
 		r = s.createTenant(c.Tenant)
 		if r.Refused != nil {
-			s.holds.put(h)
+			s.holds.Put(h)
 			return r
 		}
 		r.Tenant.Policy.Pauses = c.Pauses
 		s.storeTenant(r.Tenant)
 	}
 	h.Resolving = true
-	s.holds.put(h)
+	s.holds.Put(h)
 	return r
 }
 
@@ -356,21 +357,21 @@ func (s *State) keepRecovery(running View, restores int64) {
 // keepCells keeps the cells and cell agents that were added after the backup: tenants may be there.
 func (s *State) keepCells(running View) {
 	for c := range running.Cells("") {
-		saved, ok := s.cells.get(string(c.ID))
+		saved, ok := s.cells.Get(string(c.ID))
 		if !ok || saved.Created < c.Created || saved.Phase == placement.PhaseForming {
 			c.Tenants = saved.Tenants
-			s.cells.put(c)
+			s.cells.Put(c)
 		}
 	}
 	for a := range running.Agents("") {
-		if saved, ok := s.agents.get(string(a.Name)); a.Role == command.RoleCell &&
+		if saved, ok := s.agents.Get(string(a.Name)); a.Role == command.RoleCell &&
 			(!ok || saved.Updated <= a.Updated) {
 			// A rebuilt control plane never saw the agent's log. Forgetting that it had one would
 			// form its cell again without any jobs.
 			if _, known := running.Cell(a.Cell); !known && saved.Cell == a.Cell {
 				a.LogOpen = a.LogOpen || saved.LogOpen
 			}
-			s.agents.put(a)
+			s.agents.Put(a)
 		}
 	}
 }
@@ -384,9 +385,9 @@ func (s *State) assumeLogs(running View) {
 			continue
 		}
 		for _, voter := range c.Voters {
-			if a, ok := s.agents.get(string(voter.Name)); ok {
+			if a, ok := s.agents.Get(string(voter.Name)); ok {
 				a.LogOpen = true
-				s.agents.put(a)
+				s.agents.Put(a)
 			}
 		}
 	}
@@ -403,7 +404,7 @@ func (s *State) keepDeletions(running View) {
 		if exists {
 			s.dropTenant(t)
 		}
-		s.holds.drop(Hold{Tenant: d.Tenant})
-		s.deletions.put(d)
+		s.holds.Drop(Hold{Tenant: d.Tenant})
+		s.deletions.Put(d)
 	}
 }

@@ -119,12 +119,12 @@ func (s *State) restoreEnd(want counts) error {
 	if got := s.View().counts(); got != want {
 		return fmt.Errorf("%w: it has %v records by kind in place of %v", ErrSnapshot, got, want)
 	}
-	if s.assignments.len() == s.tenants.len() {
+	if s.assignments.Len() == s.tenants.Len() {
 		return nil
 	}
-	for t := range s.tenants.all() {
-		if !s.assignments.has(string(t.id)) {
-			s.unplaced.put(t.id)
+	for t := range s.tenants.All() {
+		if !s.assignments.Has(string(t.id)) {
+			s.unplaced.Put(t.id)
 		}
 	}
 	return nil
@@ -145,7 +145,7 @@ func (s *State) restoreOrganization(o Organization) error {
 	if o.Division != nil && !o.Division.Valid() {
 		return fmt.Errorf("%w: the shares of organization %q are invalid", ErrSnapshot, o.ID())
 	}
-	s.organizations.put(o)
+	s.organizations.Put(o)
 	for i, r := range o.reserves() {
 		s.head.reserved[i] += r
 	}
@@ -156,7 +156,7 @@ func (s *State) restoreCell(c Cell) error {
 	if _, ok := s.View().Cell(c.ID); ok || c.ID == "" {
 		return fmt.Errorf("%w: cell %q appears twice or has no id", ErrSnapshot, c.ID)
 	}
-	s.cells.put(c)
+	s.cells.Put(c)
 	return nil
 }
 
@@ -165,10 +165,10 @@ func (s *State) restoreTenant(t Tenant) error {
 	if !p.Pauses.Valid() {
 		return fmt.Errorf("%w: the pauses of tenant %q are unreadable", ErrSnapshot, t.ID())
 	}
-	if s.tenants.has(string(t.ID())) || t.ID() == "" {
+	if s.tenants.Has(string(t.ID())) || t.ID() == "" {
 		return fmt.Errorf("%w: tenant %q appears twice or has no id", ErrSnapshot, t.ID())
 	}
-	if p.Organization != "" && !s.organizations.has(string(p.Organization)) {
+	if p.Organization != "" && !s.organizations.Has(string(p.Organization)) {
 		return fmt.Errorf("%w: organization %q of tenant %q is missing", ErrSnapshot, p.Organization, t.ID())
 	}
 	s.putTenant(tenancy.TenantPolicy{}, t)
@@ -185,12 +185,12 @@ func (s *State) restoreKey(k Key) error {
 		return fmt.Errorf("%w: key %q appears twice, or has no id, or its owner is missing",
 			ErrSnapshot, k.ID)
 	}
-	s.keys.put(k)
+	s.keys.Put(k)
 	return nil
 }
 
 func (s *State) restoreAssignment(a Assignment) error {
-	tenant, home := s.tenants.ref(string(a.Lane.Tenant)), s.cells.ref(string(a.Cell))
+	tenant, home := s.tenants.Ref(string(a.Lane.Tenant)), s.cells.Ref(string(a.Cell))
 	if tenant == nil || home == nil || !a.Lane.Class.Valid() ||
 		s.homes(tenant.id)[a.Lane.Class.Index()] != "" {
 		return fmt.Errorf("%w: the lane %v is assigned twice or is none, or its cell %q is missing",
@@ -205,7 +205,7 @@ func (s *State) restoreAgent(a Agent) error {
 	if _, ok := s.View().Agent(a.Name); ok || a.Name == "" {
 		return fmt.Errorf("%w: agent %q appears twice or has no name", ErrSnapshot, a.Name)
 	}
-	s.agents.put(a)
+	s.agents.Put(a)
 	return nil
 }
 
@@ -224,13 +224,13 @@ func (s *State) restoreToken(t storedToken) error {
 	if _, ok := s.View().JoinToken(t.Hash); ok || !t.hashed {
 		return fmt.Errorf("%w: a join token appears twice or has no hash", ErrSnapshot)
 	}
-	s.tokens.put(t.JoinToken)
+	s.tokens.Put(t.JoinToken)
 	return nil
 }
 
 func (s *State) restoreDecision(d decision) error {
-	tenant := s.tenants.ref(string(d.tenant))
-	if tenant == nil || s.decisions.has(string(d.tenant)) || d.text == "" {
+	tenant := s.tenants.Ref(string(d.tenant))
+	if tenant == nil || s.decisions.Has(string(d.tenant)) || d.text == "" {
 		return fmt.Errorf("%w: the decision on tenant %q appears twice or empty, or the tenant "+
 			"is missing", ErrSnapshot, d.tenant)
 	}
@@ -249,18 +249,18 @@ func (s *State) restoreMigration(m Migration) error {
 		return fmt.Errorf("%w: migration %q appears twice, or has no id, or its tenant is missing",
 			ErrSnapshot, m.ID)
 	}
-	if _, same := v.migrations.by(byAge).get(newest(m.Number)); same {
+	if _, same := v.migrations.By(byAge).Get(newest(m.Number)); same {
 		return fmt.Errorf("%w: migration %q was declared with another", ErrSnapshot, m.ID)
 	}
 	if m.Done() {
-		_, same := v.migrations.by(byEnd).get(sortableUint(m.EndNumber))
+		_, same := v.migrations.By(byEnd).Get(sortableUint(m.EndNumber))
 		if same || m.EndNumber == 0 {
 			return fmt.Errorf("%w: migration %q has ended with another, or never", ErrSnapshot, m.ID)
 		}
 	} else if err := s.restoreLive(m); err != nil {
 		return err
 	}
-	s.migrations.put(m)
+	s.migrations.Put(m)
 	return nil
 }
 
@@ -295,11 +295,11 @@ func (s *State) restoreAudit(r AuditRecord) error {
 }
 
 func (s *State) restoreProfile(p profile) error {
-	tenant := s.tenants.ref(string(p.tenant))
-	if tenant == nil || s.profiles.has(string(p.tenant)) {
+	tenant := s.tenants.Ref(string(p.tenant))
+	if tenant == nil || s.profiles.Has(string(p.tenant)) {
 		return fmt.Errorf("%w: the profile of tenant %q appears twice, or the tenant is missing",
 			ErrSnapshot, p.tenant)
 	}
-	s.profiles.put(packedProfile{tenant.id, s.pack(p.Profile)})
+	s.profiles.Put(packedProfile{tenant.id, s.pack(p.Profile)})
 	return nil
 }

@@ -87,12 +87,12 @@ func (c *counts) fields(w *codec.Wire) {
 
 func (v View) counts() counts {
 	rows := [...]int{
-		v.tenants.len(), v.keys.len(), v.organizations.len(), v.cells.len(), v.head.assignments,
-		v.agents.len(), v.tokens.len(), v.profiles.len(), v.decisions.len(), v.migrations.len(),
-		v.plans.len(), v.deletions.len(), v.budgets.len(),
+		v.tenants.Len(), v.keys.Len(), v.organizations.Len(), v.cells.Len(), v.head.assignments,
+		v.agents.Len(), v.tokens.Len(), v.profiles.Len(), v.decisions.Len(), v.migrations.Len(),
+		v.plans.Len(), v.deletions.Len(), v.budgets.Len(),
 	}
 	return counts{
-		rows: rows, audit: v.auditLen(), abandonments: v.abandonments.len(), holds: v.holds.len(),
+		rows: rows, audit: v.auditLen(), abandonments: v.abandonments.Len(), holds: v.holds.Len(),
 	}
 }
 
@@ -106,21 +106,21 @@ func (v View) WriteTo(w io.Writer) (int64, error) {
 	if c, ok := v.Cluster(); ok {
 		out.record(recordCluster, codec.Append(nil, c.fields))
 	}
-	writeRows(out, recordPlan, v.plans.all(), (*Plan).fields)
-	writeRows(out, recordBudget, v.budgets.all(), (*Budget).fields)
-	writeRows(out, recordOrganization, v.organizations.all(), (*Organization).fields)
-	writeRows(out, recordCell, v.cells.all(), (*Cell).fields)
+	writeRows(out, recordPlan, v.plans.All(), (*Plan).fields)
+	writeRows(out, recordBudget, v.budgets.All(), (*Budget).fields)
+	writeRows(out, recordOrganization, v.organizations.All(), (*Organization).fields)
+	writeRows(out, recordCell, v.cells.All(), (*Cell).fields)
 	writeRows(out, recordTenant, v.Tenants(""), (*Tenant).fields)
-	writeRows(out, recordKey, v.keys.all(), (*Key).fields)
+	writeRows(out, recordKey, v.keys.All(), (*Key).fields)
 	writeRows(out, recordAssignment, v.Assignments(""), (*Assignment).fields)
-	writeRows(out, recordAgent, v.agents.all(), (*Agent).fields)
-	writeRows(out, recordToken, v.tokens.all(), (*JoinToken).fields)
+	writeRows(out, recordAgent, v.agents.All(), (*Agent).fields)
+	writeRows(out, recordToken, v.tokens.All(), (*JoinToken).fields)
 	v.writeProfiles(out)
 	v.writeDecisions(out)
-	writeRows(out, recordMigration, v.migrations.all(), (*Migration).fields)
-	writeRows(out, recordDeletion, v.deletions.all(), (*Deletion).fields)
-	writeRows(out, recordAbandonment, v.abandonments.all(), (*abandonment).fields)
-	writeRows(out, recordHold, v.holds.all(), (*Hold).fields)
+	writeRows(out, recordMigration, v.migrations.All(), (*Migration).fields)
+	writeRows(out, recordDeletion, v.deletions.All(), (*Deletion).fields)
+	writeRows(out, recordAbandonment, v.abandonments.All(), (*abandonment).fields)
+	writeRows(out, recordHold, v.holds.All(), (*Hold).fields)
 	v.writeAudit(out)
 	out.record(recordEnd, codec.Append(nil, last.fields))
 	return out.written, out.err

@@ -57,11 +57,11 @@ func (s *State) storeTenant(t Tenant) {
 	if r := &t.Rules; len(r.Require) > 0 || r.Apart != "" || r.ComputeMin != 0 || r.Cell != "" {
 		row.rules = new(*r)
 	}
-	s.tenants.put(row)
+	s.tenants.Put(row)
 }
 
 func (t *tables) tenant(id cell.TenantID) (Tenant, bool) {
-	if row := t.tenants.ref(string(id)); row != nil {
+	if row := t.tenants.Ref(string(id)); row != nil {
 		return row.tenant(), true
 	}
 	return Tenant{}, false

@@ -74,24 +74,24 @@ func (v View) Tenant(id cell.TenantID) (Tenant, bool) {
 
 // Tenants returns the tenants whose id is above after, ordered by id.
 func (v View) Tenants(after cell.TenantID) iter.Seq[Tenant] {
-	return tenantsOf(v.tenants.after(string(after)))
+	return tenantsOf(v.tenants.After(string(after)))
 }
 
 // TenantsOf returns the tenants of the organization whose id is above after, ordered by id.
 func (v View) TenantsOf(id cell.OrganizationID, after cell.TenantID) iter.Seq[Tenant] {
-	return tenantsOf(v.tenants.by(byOrganization).under(string(id), string(after)))
+	return tenantsOf(v.tenants.By(byOrganization).Under(string(id), string(after)))
 }
 
 // TenantsLen returns how many tenants there are.
-func (v View) TenantsLen() int { return v.tenants.len() }
+func (v View) TenantsLen() int { return v.tenants.Len() }
 
 // TenantsAlike returns the tenants whose ids equal id ignoring case, including an exact match,
 // ordered by id.
 func (v View) TenantsAlike(id cell.TenantID) iter.Seq[Tenant] {
 	folded := cell.FoldID(string(id))
-	rows := slices.Collect(v.tenants.by(byFold).under(folded, ""))
+	rows := slices.Collect(v.tenants.By(byFold).Under(folded, ""))
 	lower := strings.ToLower(folded)
-	if row, ok := v.tenants.get(lower); ok && lowerCase(row.id) && cell.FoldID(lower) == folded {
+	if row, ok := v.tenants.Get(lower); ok && lowerCase(row.id) && cell.FoldID(lower) == folded {
 		rows = append(rows, row)
 	}
 	slices.SortFunc(rows, func(a, b tenantRow) int { return cmp.Compare(a.id, b.id) })
@@ -132,13 +132,13 @@ func (s *State) createTenant(c command.CreateTenant) Result {
 		return Result{Refused: err}
 	}
 	s.putTenant(tenancy.TenantPolicy{}, t)
-	s.unplaced.put(t.ID())
+	s.unplaced.Put(t.ID())
 	return Result{Tenant: t}
 }
 
 func (s *State) checkTenantLimit(id cell.TenantID) error {
-	if s.tenants.len() >= TenantsMax {
-		return full(limitTenants, s.tenants.len(), TenantsMax,
+	if s.tenants.Len() >= TenantsMax {
+		return full(limitTenants, s.tenants.Len(), TenantsMax,
 			"run a second cluster for more tenants").Refused
 	}
 	return cmp.Or(s.checkNotDeleting(id), s.checkRecovered(id))
@@ -232,7 +232,7 @@ func (s *State) fits(old, policy tenancy.TenantPolicy, capacity [2]cell.Rate) er
 func (s *State) putTenant(old tenancy.TenantPolicy, t Tenant) {
 	changed, reserved := s.reservationsAfter(old, t.Policy)
 	for _, o := range changed {
-		s.organizations.put(o)
+		s.organizations.Put(o)
 	}
 	s.head.reserved = reserved
 	s.storeTenant(t)

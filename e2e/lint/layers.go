@@ -294,11 +294,12 @@ func controlLayers() []Layer {
 			},
 			Also: codec(), Why: "commands carry hashes",
 		},
+		{Path: "control/internal/table", Kind: Pure},
 		{
 			Path: "control/state", Kind: Pure,
 			May: []string{
-				"cell", "cell/budget", "placement", "migrate", "control/internal/codec", "control/command",
-				"control/internal/orgshare",
+				"cell", "cell/budget", "placement", "migrate", "control/internal/codec",
+				"control/command", "control/internal/orgshare", "control/internal/table",
 			},
 			Also: slices.Concat(codec(), []string{"github.com/google/btree", "io"}),
 			Why: "a copy-on-write B-tree is a value with snapshots in constant time;" +

@@ -1,4 +1,4 @@
-package state
+package table
 
 import (
 	"slices"
@@ -10,14 +10,14 @@ import (
 // tree against the size of the nodes that each change copies.
 const nodeMax = 32
 
-// rowKey orders rows by group, then by id. No row has the zero key.
-type rowKey struct{ group, id string }
+// Key orders rows by group, then by id. No row has the zero key.
+type Key struct{ Group, ID string }
 
-func (k rowKey) compare(o rowKey) int {
-	if c := strings.Compare(k.group, o.group); c != 0 {
+func (k Key) compare(o Key) int {
+	if c := strings.Compare(k.Group, o.Group); c != 0 {
 		return c
 	}
-	return strings.Compare(k.id, o.id)
+	return strings.Compare(k.ID, o.ID)
 }
 
 // node is a node of a copy-on-write B+ tree. A leaf holds only pointers to rows and computes their
@@ -31,11 +31,11 @@ type node[T any] struct {
 	children []*node[T]
 	// bounds[i] is above every key in children[i] and at most every key in children[i+1]. Copies of
 	// a node share it, so it is replaced and never changed.
-	bounds []rowKey
+	bounds []Key
 }
 
 // child returns the position of the child in which k belongs.
-func (n *node[T]) child(k rowKey) int {
+func (n *node[T]) child(k Key) int {
 	if last := len(n.bounds) - 1; last < 0 || n.bounds[last].compare(k) <= 0 {
 		return last + 1 // a snapshot's rows come in order
 	}
@@ -43,18 +43,18 @@ func (n *node[T]) child(k rowKey) int {
 }
 
 // find returns the position in a leaf of the first row whose key is at least k.
-func (n *node[T]) find(k rowKey, keyOf func(*T) rowKey) (at int, found bool) {
+func (n *node[T]) find(k Key, keyOf func(*T) Key) (at int, found bool) {
 	if last := len(n.rows) - 1; last >= 0 {
 		if c := keyOf(n.rows[last]).compare(k); c <= 0 {
 			return last - c, c == 0
 		}
 	}
-	return slices.BinarySearchFunc(n.rows, k, func(row *T, k rowKey) int { return keyOf(row).compare(k) })
+	return slices.BinarySearchFunc(n.rows, k, func(row *T, k Key) int { return keyOf(row).compare(k) })
 }
 
 func (n *node[T]) size() int { return len(n.rows) + len(n.children) }
 
-func (n *node[T]) get(k rowKey, keyOf func(*T) rowKey) *T {
+func (n *node[T]) get(k Key, keyOf func(*T) Key) *T {
 	for len(n.children) > 0 {
 		n = n.children[n.child(k)]
 	}
@@ -65,9 +65,9 @@ func (n *node[T]) get(k rowKey, keyOf func(*T) rowKey) *T {
 }
 
 // ascend yields the rows starting at k. It returns false if yield stopped the iteration.
-func (n *node[T]) ascend(k rowKey, keyOf func(*T) rowKey, yield func(*T) bool) bool {
+func (n *node[T]) ascend(k Key, keyOf func(*T) Key, yield func(*T) bool) bool {
 	at := 0
-	if k != (rowKey{}) {
+	if k != (Key{}) {
 		at, _ = n.find(k, keyOf)
 	}
 	for _, row := range n.rows[at:] {
@@ -79,16 +79,16 @@ func (n *node[T]) ascend(k rowKey, keyOf func(*T) rowKey, yield func(*T) bool) b
 		if !child.ascend(k, keyOf, yield) {
 			return false
 		}
-		k = rowKey{}
+		k = Key{}
 	}
 	return true
 }
 
 // change sets the row of one key.
 type change[T any] struct {
-	key   rowKey
+	key   Key
 	row   *T // nil removes it
-	keyOf func(*T) rowKey
+	keyOf func(*T) Key
 	batch *bool
 	grown int // net number of rows added
 }
@@ -144,7 +144,7 @@ func (c *change[T]) applyToLeaf(n *node[T]) {
 func (c *change[T]) split(parent *node[T], i int) {
 	const half = nodeMax / 2
 	n, left, right := parent.children[i], &node[T]{batch: c.batch}, &node[T]{batch: c.batch}
-	var bound rowKey
+	var bound Key
 	if len(n.children) == 0 {
 		left.rows, right.rows = slices.Clone(n.rows[:half]), slices.Clone(n.rows[half:])
 		bound = c.keyOf(right.rows[0])
@@ -153,5 +153,5 @@ func (c *change[T]) split(parent *node[T], i int) {
 		left.bounds, bound, right.bounds = n.bounds[:half-1], n.bounds[half-1], n.bounds[half:]
 	}
 	parent.children = slices.Replace(parent.children, i, i+1, left, right)
-	parent.bounds = slices.Concat(parent.bounds[:i], []rowKey{bound}, parent.bounds[i:])
+	parent.bounds = slices.Concat(parent.bounds[:i], []Key{bound}, parent.bounds[i:])
 }

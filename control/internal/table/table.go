@@ -1,0 +1,101 @@
+// Package table holds rows in ordered copy-on-write tables.
+//
+// The implementation is behind interfaces for the sake of build time. Go compiles the methods of a
+// generic type again in every package that can reach the type, even through private fields.
+package table
+
+import (
+	"iter"
+	"slices"
+)
+
+// Table holds rows in the order of their IDs, and optionally in other orders. It is a value: a
+// change copies the nodes on its path and shares the rest, so an earlier copy stays as it was and
+// may be read concurrently.
+type Table[T any] struct{ version[T] }
+
+// Index reads a table in one order.
+type Index[T any] interface {
+	Len() int
+	Has(id string) bool
+	Get(id string) (T, bool)
+	// Ref returns the row itself, which must not be changed, or nil.
+	Ref(id string) *T
+	All() iter.Seq[T]
+	// From returns the rows whose key is at least k.
+	From(k Key) iter.Seq[T]
+	// After returns the rows whose ID is above id. The index must not have groups.
+	After(id string) iter.Seq[T]
+	// Under returns the rows of a group whose ID is above after.
+	Under(group, after string) iter.Seq[T]
+}
+
+type version[T any] interface {
+	Index[T]
+	// By returns a secondary index. It panics for one that the table does not have.
+	By(name string) Index[T]
+	// replace puts row, or nothing if it is nil, in the place of the row that has the ID of like.
+	replace(like, row *T) version[T]
+	fork(inPlace *bool) version[T]
+}
+
+// Order defines a secondary index.
+type Order[T any] struct {
+	name string
+	key  func(*T) Key
+}
+
+// NewOrder returns an order by a unique key. A row with the zero key is not in its index.
+func NewOrder[T any](name string, key func(*T) Key) Order[T] { return Order[T]{name, key} }
+
+// New returns an empty table. While *inPlace is true, changes copy no nodes, so the table must not
+// be copied.
+func New[T any](inPlace *bool, id func(*T) string, orders ...Order[T]) Table[T] {
+	byID := NewOrder("id", func(row *T) Key { return Key{ID: id(row)} })
+	t := &indexes[T]{index: newIndex(byID), inPlace: inPlace}
+	for _, o := range orders {
+		t.others = append(t.others, newIndex(o))
+	}
+	return Table[T]{t}
+}
+
+// Put adds the row, or replaces the one with its ID.
+func (t *Table[T]) Put(row T) { t.version = t.replace(&row, &row) }
+
+// Drop removes the row with that ID.
+func (t *Table[T]) Drop(row T) { t.version = t.replace(&row, nil) }
+
+// Fork makes t an independent table that changes in place while *inPlace is true. A batch of
+// changes then copies each node at most once.
+func (t *Table[T]) Fork(inPlace *bool) { t.version = t.fork(inPlace) }
+
+// indexes implements version.
+type indexes[T any] struct {
+	*index[T] // the primary one, by ID
+	others    []*index[T]
+	inPlace   *bool
+}
+
+func (t *indexes[T]) By(name string) Index[T] {
+	return t.others[slices.IndexFunc(t.others, func(x *index[T]) bool { return x.name == name })]
+}
+
+func (t *indexes[T]) replace(like, row *T) version[T] {
+	if !*t.inPlace {
+		t = &indexes[T]{t.index, slices.Clone(t.others), t.inPlace}
+	}
+	old := t.root.get(t.key(like), t.key)
+	t.index = t.with(old, row, t.inPlace)
+	for i, x := range t.others {
+		t.others[i] = x.with(old, row, t.inPlace)
+	}
+	return t
+}
+
+func (t *indexes[T]) fork(inPlace *bool) version[T] {
+	forked := &indexes[T]{index: new(*t.index), inPlace: inPlace}
+	for _, x := range t.others {
+		forked.others = append(forked.others, new(*x))
+	}
+	return forked
+}

@@ -1,0 +1,82 @@
+package table
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+type testRow struct{ id, group string }
+
+// A table grows to three levels and shrinks to nothing, by single changes and in batches. Every
+// copy that was taken on the way still equals the map of its time.
+func TestTableIsAPersistentMap(t *testing.T) {
+	const ids, rounds, changes = 4000, 40, 400
+	random := rand.New(rand.NewPCG(1, 2))
+	rows := New(new(false), func(r *testRow) string { return r.id },
+		NewOrder("group", groupKey))
+	model := map[string]testRow{}
+	var tables []Table[testRow]
+	var models []map[string]testRow
+	for round := range rounds {
+		inPlace := round%3 == 0
+		rows.Fork(&inPlace)
+		for range changes {
+			row := testRow{fmt.Sprint(random.IntN(ids)), []string{"", "a", "ab", "b"}[random.IntN(4)]}
+			if round < rounds/2 {
+				rows.Put(row)
+				model[row.id] = row
+				continue
+			}
+			if next, ok := firstOf(rows.After(row.id[:1])); ok { // runs of neighbours empty nodes
+				row = next
+			} else if next, ok := firstOf(rows.All()); ok {
+				row = next
+			}
+			rows.Drop(row)
+			delete(model, row.id)
+		}
+		inPlace = false
+		tables, models = append(tables, rows), append(models, maps.Clone(model))
+	}
+	last, _ := rows.version.(*indexes[testRow])
+	if len(model) > 0 || last.root.size() > 0 {
+		t.Errorf("%d rows are left, under a root of %d", len(model), last.root.size())
+	}
+	for i, rows := range tables {
+		want := slices.SortedFunc(maps.Values(models[i]),
+			func(a, b testRow) int { return cmp.Compare(a.id, b.id) })
+		if rows.Len() != len(want) || !slices.Equal(slices.Collect(rows.All()), want) {
+			t.Fatalf("copy %d has %d rows, which are not the %d wanted", i, rows.Len(), len(want))
+		}
+		for n := range ids {
+			id := fmt.Sprint(n)
+			if got, _ := rows.Get(id); got != models[i][id] {
+				t.Fatalf("copy %d has %v for %s, want %v", i, got, id, models[i][id])
+			}
+		}
+		after := fmt.Sprint(random.IntN(ids))
+		want = slices.DeleteFunc(want, func(r testRow) bool { return r.group != "a" || r.id <= after })
+		if got := slices.Collect(rows.By("group").Under("a", after)); !slices.Equal(got, want) {
+			t.Fatalf("copy %d has %v after %s, want %v", i, got, after, want)
+		}
+	}
+}
+
+func groupKey(r *testRow) Key {
+	if r.group == "" {
+		return Key{}
+	}
+	return Key{r.group, r.id}
+}
+
+func firstOf[T any](rows iter.Seq[T]) (none T, ok bool) {
+	for row := range rows {
+		return row, true
+	}
+	return none, false
+}

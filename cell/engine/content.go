@@ -83,6 +83,13 @@ func (c Content) PayloadBytes() int {
 	return sentBytes(data, media)
 }
 
+// DataBytes returns the size of the payload's data as the cell stores it, which includes the
+// overhead of encryption. It is the same whether the data is in memory or on disk.
+func (c Content) DataBytes() int {
+	_, data, _ := c.takePayload()
+	return len(data)
+}
+
 // Traceparent returns the job's trace context. It does not allocate if there is none.
 func (c Content) Traceparent() string {
 	c.take(leasePayload)

@@ -82,15 +82,15 @@ func (o *Ordering) orderingFields(w *wire) {
 	if replaced {
 		w.fixed(o.ReplacedBy[:])
 	}
-	if burst := o.Burst != nil; w.more(o.Spared || burst) {
-		w.bool(&o.Spared)
-		w.bool(&burst)
-		if burst && w.reading {
-			o.Burst = &Burst{}
-		}
-		if burst {
-			o.Burst.fields(w)
-		}
+	w.later()
+	burst := o.Burst != nil
+	w.bool(&o.Spared)
+	w.bool(&burst)
+	if burst && w.reading {
+		o.Burst = &Burst{}
+	}
+	if burst {
+		o.Burst.fields(w)
 	}
 	w.valid(o.Place < keyPlaces && (o.Sequence != "" || !o.Behind && o.Place == 0),
 		"a job's place in its sequence is invalid")

@@ -7,6 +7,7 @@ import (
 	"context"
 
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/cellserver/bulkservice"
 	"github.com/fairlead/fairlead/cell/cellserver/laneservice"
 	"github.com/fairlead/fairlead/cell/cellserver/scheduleservice"
 	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
@@ -18,6 +19,7 @@ type Node struct {
 	*replica.Replica
 	*cellserver.Server
 
+	BulkService     *bulkservice.Service
 	ScheduleService *scheduleservice.Service
 	LaneService     *laneservice.Service
 	StatusService   *statusservice.Service
@@ -31,11 +33,12 @@ func New(cfg cellserver.Config) (*Node, error) {
 	}
 	schedules := scheduleservice.New(server)
 	n := &Node{
-		Replica: server.Replica(), Server: server, ScheduleService: schedules,
+		Replica: server.Replica(), Server: server,
+		BulkService: bulkservice.New(server), ScheduleService: schedules,
 		LaneService: laneservice.New(server, schedules), StatusService: statusservice.New(server),
 	}
 	n.AddHooks(server.Hooks()...)
-	n.AddHooks(schedules.Hooks(), n.LaneService.Hooks(), n.StatusService.Hooks())
+	n.AddHooks(n.BulkService.Hooks(), schedules.Hooks(), n.LaneService.Hooks(), n.StatusService.Hooks())
 	return n, nil
 }
 
@@ -43,6 +46,18 @@ func New(cfg cellserver.Config) (*Node, error) {
 func (n *Node) CheckDataKeys(ctx context.Context) (cellserver.KeyReport, error) {
 	return n.Keyring().CheckDataKeys(ctx)
 }
+
+// Jobs returns the handler of JobService.
+func (n *Node) Jobs() bulkservice.Jobs { return n.BulkService.Jobs() }
+
+// Batches returns the handler of BatchService.
+func (n *Node) Batches() bulkservice.Batches { return n.BulkService.Batches() }
+
+// Bulks returns the handler of BulkService.
+func (n *Node) Bulks() *bulkservice.Service { return n.BulkService }
+
+// Scans returns the handler of CellScanService.
+func (n *Node) Scans() *bulkservice.Service { return n.BulkService }
 
 // Schedules returns the handler of ScheduleService.
 func (n *Node) Schedules() *scheduleservice.Service { return n.ScheduleService }

@@ -2,7 +2,6 @@ package cellserver
 
 import (
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -45,7 +44,7 @@ func (h Workers) parseLog(id cell.JobID, m logMessage) *engine.Log {
 		Text:      engine.Payload{Kind: engine.PayloadData, Data: []byte(text[from:])},
 		Truncated: from > 0 || m.GetLogTruncated(),
 	}
-	if h.server.keys.encryptFor(id, &log.Text) != nil {
+	if h.server.keys.EncryptFor(id, &log.Text) != nil {
 		return &engine.Log{Dropped: true}
 	}
 	return log
@@ -80,16 +79,4 @@ func attemptsTo(all []engine.Attempt) []*fairleadv1.Attempt {
 		}
 	}
 	return list
-}
-
-// addLogs decrypts the logs of a job's attempts into its message.
-func (ring *Keyring) addLogs(tenant cell.TenantID, m *fairleadv1.Job, all []engine.Attempt) error {
-	for i := range all {
-		text, err := ring.Decrypt(tenant, all[i].Log.Text)
-		if err != nil {
-			return err
-		}
-		m.Attempts[i].Log = strings.ToValidUTF8(string(text.Data), "\uFFFD")
-	}
-	return nil
 }

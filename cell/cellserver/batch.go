@@ -16,14 +16,11 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// Batches serves BatchService.
+// Batches serves BatchService, except for cancelling and deleting, which package bulkservice adds.
 type Batches struct{ server *Server }
-
-var _ fairleadv1connect.BatchServiceHandler = Batches{}
 
 // Batches returns the handler of BatchService.
 func (s *Server) Batches() Batches { return Batches{server: s} }
@@ -31,17 +28,18 @@ func (s *Server) Batches() Batches { return Batches{server: s} }
 // batchRetentionMin leaves time to retry a call whose response was lost.
 const batchRetentionMin = time.Minute
 
-// batchRef identifies the job batch of a request.
-type batchRef struct {
-	tenant cell.TenantID
-	id     string
-	known  leader.Epochs
+// BatchRef identifies the job batch of a request.
+type BatchRef struct {
+	Tenant cell.TenantID
+	ID     string
+	Epochs leader.Epochs // the gateway's epochs for the tenant's lanes
 }
 
-func (h Batches) parseRef(ctx context.Context, id string) (batchRef, error) {
+// ParseRef returns the reference to the caller's batch with the given id.
+func (h Batches) ParseRef(ctx context.Context, id string) (BatchRef, error) {
 	tenant, noTenant := h.server.CallerTenant(ctx)
 	known, badEpochs := EpochsOf(ctx)
-	return batchRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, cell.CheckID("batch_id", id))
+	return BatchRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, cell.CheckID("batch_id", id))
 }
 
 // absentBatchError means that neither of the tenant's lanes has the batch here. It wraps the result
@@ -58,33 +56,34 @@ func (e *absentBatchError) Error() string {
 
 func (e *absentBatchError) Unwrap() error { return e.absent }
 
-// findBatch is findJob for a batch.
-func findBatch(v replica.View, n batchRef) (*engine.Lane, engine.Batch, error) {
+// FindBatch returns a batch and its lane. If another cell may have the batch, the error redirects
+// the gateway.
+func FindBatch(v replica.View, n BatchRef) (*engine.Lane, engine.Batch, error) {
 	var away error
 	for _, c := range cell.Classes() {
-		l := v.State.Lane(cell.Lane{Tenant: n.tenant, Class: c})
+		l := v.State.Lane(cell.Lane{Tenant: n.Tenant, Class: c})
 		if l == nil {
 			break
 		}
-		if b, ok := l.Batch(n.id); ok {
-			away = CheckReadable(l, n.known[c.Index()])
+		if b, ok := l.Batch(n.ID); ok {
+			away = CheckReadable(l, n.Epochs[c.Index()])
 			if away == nil {
 				return l, b, nil
 			}
 		}
 	}
-	return nil, engine.Batch{}, cmp.Or[error](away, &absentBatchError{n.id, Absent(v, n.tenant)})
+	return nil, engine.Batch{}, cmp.Or[error](away, &absentBatchError{n.ID, Absent(v, n.Tenant)})
 }
 
-// describe returns the batch without confirming leadership.
-func (h Batches) describe(n batchRef) (*pb.Batch, error) {
+// Describe returns the batch without confirming leadership.
+func (h Batches) Describe(n BatchRef) (*pb.Batch, error) {
 	s := h.server
 	return replica.Query2(s.replica, func(v replica.View) (*pb.Batch, error) {
-		l, b, err := findBatch(v, n)
+		l, b, err := FindBatch(v, n)
 		if err != nil {
 			return nil, err
 		}
-		m := batchTo(l, &b)
+		m := BatchTo(l, &b)
 		if b.Live() == 0 {
 			return m, nil
 		}
@@ -99,15 +98,16 @@ func (h Batches) describe(n batchRef) (*pb.Batch, error) {
 	})
 }
 
-func (h Batches) read(ctx context.Context, n batchRef) (m *pb.Batch, err error) {
+func (h Batches) read(ctx context.Context, n BatchRef) (m *pb.Batch, err error) {
 	err = h.server.replica.Read(ctx, func() (err error) {
-		m, err = h.describe(n)
+		m, err = h.Describe(n)
 		return err
 	})
 	return m, err
 }
 
-func batchTo(l *engine.Lane, b *engine.Batch) *pb.Batch {
+// BatchTo converts a batch for the API.
+func BatchTo(l *engine.Lane, b *engine.Batch) *pb.Batch {
 	running := min(l.Running(b.ID), b.Live())
 	next := func(when engine.When) string {
 		if id := b.Next[when].Job; id != (cell.JobID{}) {
@@ -148,23 +148,23 @@ func (h Batches) CreateBatch(
 	ctx context.Context, req *pb.CreateBatchRequest,
 ) (*pb.CreateBatchResponse, error) {
 	s := h.server
-	n, badName := h.parseRef(ctx, req.GetBatchId())
+	n, badName := h.ParseRef(ctx, req.GetBatchId())
 	class, badClass := wire.ParseClass("class", req.GetClass())
-	retention, badRetention := h.retention(n.tenant, req)
+	retention, badRetention := h.retention(n.Tenant, req)
 	tell, badCallback := s.callbackOf(req.GetCallback())
 	if err := cmp.Or(badName, badClass, badRetention, badCallback); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
 	if room := s.replica.CheckCapacity(); room != nil {
 		result := make([]engine.Result, 1)
-		err := s.rejectAll(ctx, room, n.tenant, n.known, []*pb.JobSpec{{Class: req.GetClass()}}, result)
+		err := s.rejectAll(ctx, room, n.Tenant, n.Epochs, []*pb.JobSpec{{Class: req.GetClass()}}, result)
 		return nil, s.Fail(ctx, cmp.Or(err, result[0].Err))
 	}
 	duplicate, err := h.change(ctx, n, class, &engine.BatchFact{Retention: retention, Callback: tell}, nil)
 	if err != nil {
 		return nil, s.Fail(ctx, err)
 	}
-	m, err := h.describe(n)
+	m, err := h.Describe(n)
 	if err != nil {
 		return nil, s.Fail(ctx, err)
 	}
@@ -184,18 +184,17 @@ func (h Batches) retention(tenant cell.TenantID, req *pb.CreateBatchRequest) (ti
 }
 
 func (h Batches) change(
-	ctx context.Context, n batchRef, class cell.Class, f *engine.BatchFact, followers *leader.Submit,
+	ctx context.Context, n BatchRef, class cell.Class, f *engine.BatchFact, followers *leader.Submit,
 ) (duplicate bool, err error) {
-	f.Lane, f.Epoch, f.ID = cell.Lane{Tenant: n.tenant, Class: class}, n.known[class.Index()], n.id
-	x := &leader.Link{Tenant: n.tenant, Batch: f, Followers: followers}
+	f.Lane, f.Epoch, f.ID = cell.Lane{Tenant: n.Tenant, Class: class}, n.Epochs[class.Index()], n.ID
+	x := &leader.Link{Tenant: n.Tenant, Batch: f, Followers: followers}
 	s := h.server
 	term := s.replica.Term()
 	if err := s.replica.Do(ctx, &leader.Call{Link: x}); err != nil {
 		return false, err
 	}
 	if followers != nil {
-		s.countHits(n.tenant, followers.Results, followers.Hits)
-		s.limited.count(n.tenant, followers.Results)
+		s.rejections.recordSubmission(n.Tenant, followers.Results, followers.Hits)
 	}
 	if x.Result.Err != nil || x.Result.Duplicate {
 		if err := s.replica.ConfirmRejection(ctx, term); err != nil {
@@ -217,7 +216,7 @@ func (h Batches) CloseBatch(
 }
 
 func (h Batches) close(ctx context.Context, req *pb.CloseBatchRequest) (*pb.Batch, error) {
-	n, err := h.parseRef(ctx, req.GetBatchId())
+	n, err := h.ParseRef(ctx, req.GetBatchId())
 	if err != nil {
 		return nil, err
 	}
@@ -238,14 +237,14 @@ func (h Batches) close(ctx context.Context, req *pb.CloseBatchRequest) (*pb.Batc
 	if _, err := h.change(ctx, n, class, &engine.BatchFact{Close: true}, call); err != nil {
 		return nil, err
 	}
-	return h.describe(n)
+	return h.Describe(n)
 }
 
 // followers validates a batch's follow-up jobs and returns the call that submits them.
 func (h Batches) followers(
-	ctx context.Context, n batchRef, class pb.Class, req *pb.CloseBatchRequest,
+	ctx context.Context, n BatchRef, class pb.Class, req *pb.CloseBatchRequest,
 ) (*leader.Submit, error) {
-	call := &leader.Submit{Epochs: n.known}
+	call := &leader.Submit{Epochs: n.Epochs}
 	for _, x := range [...]struct {
 		field string
 		when  engine.When
@@ -270,15 +269,15 @@ func (h Batches) followers(
 	return call, nil
 }
 
-func (h Batches) follower(n batchRef, class pb.Class, job *pb.JobSpec) (engine.SubmitFact, error) {
+func (h Batches) follower(n BatchRef, class pb.Class, job *pb.JobSpec) (engine.SubmitFact, error) {
 	s, now := h.server, h.server.replica.Now()
-	f := engine.SubmitFact{ID: newJobID(now), Tenant: n.tenant}
+	f := engine.SubmitFact{ID: newJobID(now), Tenant: n.Tenant}
 	switch {
 	case job.GetAfter() != nil:
 		return f, cell.Invalidf("after",
 			"leave it out, or submit the job separately and name the batch there",
 			"is set for a batch's follow-up job")
-	case job.GetBatchId() == n.id:
+	case job.GetBatchId() == n.ID:
 		return f, cell.Invalidf("batch_id", "leave it out", "is the batch that the job follows")
 	case cmp.Or(job.GetClass(), class) != class:
 		return f, cell.Invalidf("class", "leave it out", "differs from the batch's class")
@@ -286,12 +285,12 @@ func (h Batches) follower(n batchRef, class pb.Class, job *pb.JobSpec) (engine.S
 	job = proto.CloneOf(job)
 	// The batch already deduplicates this job. An idempotency key could match another job and leave
 	// the batch without its follow-up.
-	job.IdempotencyKey, job.Class, job.After = "", class, &pb.After{BatchIds: []string{n.id}}
+	job.IdempotencyKey, job.Class, job.After = "", class, &pb.After{BatchIds: []string{n.ID}}
 	if job.GetPayload().GetBody() == nil {
-		job.Payload = &pb.Payload{Body: &pb.Payload_Json{Json: fmt.Sprintf(`{"batch":%q}`, n.id)}}
+		job.Payload = &pb.Payload{Body: &pb.Payload_Json{Json: fmt.Sprintf(`{"batch":%q}`, n.ID)}}
 	}
 	in := &intake{}
-	if err := s.admit(now, s.LimitsOf(n.tenant), job, in, &f); err != nil {
+	if err := s.admit(now, s.LimitsOf(n.Tenant), job, in, &f); err != nil {
 		return f, err
 	}
 	s.pack(job, in, &f)
@@ -301,7 +300,7 @@ func (h Batches) follower(n batchRef, class pb.Class, job *pb.JobSpec) (engine.S
 
 // GetBatch returns one batch of the tenant.
 func (h Batches) GetBatch(ctx context.Context, req *pb.GetBatchRequest) (*pb.GetBatchResponse, error) {
-	n, err := h.parseRef(ctx, req.GetBatchId())
+	n, err := h.ParseRef(ctx, req.GetBatchId())
 	if err != nil {
 		return nil, h.server.Fail(ctx, err)
 	}
@@ -311,6 +310,9 @@ func (h Batches) GetBatch(ctx context.Context, req *pb.GetBatchRequest) (*pb.Get
 	}
 	return &pb.GetBatchResponse{Batch: m}, nil
 }
+
+// batchesPerHold limits the batches that a list visits per hold of the cell's lock.
+const batchesPerHold = 32
 
 // ListBatches returns a page of the batches of one class.
 func (h Batches) ListBatches(
@@ -332,13 +334,13 @@ func (h Batches) ListBatches(
 		if l == nil {
 			return false, nil
 		}
-		end := min(size, len(resp.Batches)+listPiece/listedSteps)
+		end := min(size, len(resp.Batches)+batchesPerHold)
 		l.Batches(from, func(b *engine.Batch) bool {
 			if len(resp.Batches) == end {
 				resp.NextPageToken = b.ID
 				return false
 			}
-			resp.Batches = append(resp.Batches, batchTo(l, b))
+			resp.Batches = append(resp.Batches, BatchTo(l, b))
 			return true
 		})
 		return resp.GetNextPageToken() != "" && end < size, CheckReadable(l, known[class.Index()])
@@ -354,7 +356,7 @@ func (h Batches) WaitBatch(
 	ctx context.Context, req *pb.WaitBatchRequest,
 ) (*pb.WaitBatchResponse, error) {
 	s := h.server
-	n, badName := h.parseRef(ctx, req.GetBatchId())
+	n, badName := h.ParseRef(ctx, req.GetBatchId())
 	timeout, badTimeout := wire.ParseDuration("timeout", req.GetTimeout())
 	timeout, tooLong := admit.Wait("timeout", timeout, admit.WaitMax)
 	if err := cmp.Or(badName, badTimeout, tooLong); err != nil {
@@ -378,11 +380,11 @@ func batchWaitID(id string) cell.JobID {
 }
 
 // await is Jobs.await for a batch.
-func (h Batches) await(ctx context.Context, n batchRef, timeout time.Duration) error {
-	s, w, id := h.server, newWatcher(false), batchWaitID(n.id)
+func (h Batches) await(ctx context.Context, n BatchRef, timeout time.Duration) error {
+	s, w, id := h.server, newWatcher(false), batchWaitID(n.ID)
 	var lane cell.Lane
 	s.replica.Update(func(v replica.View) {
-		if l, b, err := findBatch(v, n); err == nil && b.Finished == 0 && v.Leader != nil {
+		if l, b, err := FindBatch(v, n); err == nil && b.Finished == 0 && v.Leader != nil {
 			lane = l.ID
 			s.waiters.add(lane, id, w)
 		}

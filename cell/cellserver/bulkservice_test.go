@@ -16,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/cellserver/bulkservice"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
@@ -300,7 +301,7 @@ func TestBulkBadInput(t *testing.T) {
 			{"rate", &pb.BulkSpec{Action: bulkCancel, Rate: -1}},
 			{"filter.states", &pb.BulkSpec{Action: bulkDelete, Filter: inStates(engine.Ready)}},
 			{"filter", cancel(later)},
-			{"filter", cancel(&pb.JobFilter{Labels: map[string]string{"a": strings.Repeat("x", cellserver.BulkSpecBytesMax)}})},
+			{"filter", cancel(&pb.JobFilter{Labels: map[string]string{"a": strings.Repeat("x", bulkservice.SpecBytesMax)}})},
 			{"filter.error_group", cancel(&pb.JobFilter{ErrorGroup: "timeout"})},
 			{"filter.error_contains", cancel(&pb.JobFilter{ErrorContains: strings.Repeat("x", 257)})},
 			{"filter.ended_before", cancel(&pb.JobFilter{EndedAfter: now, EndedBefore: now})},
@@ -356,7 +357,7 @@ func TestSearchAndGroupFailures(t *testing.T) {
 func TestFailureGroupsArePaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := open(t, nil)
-		const kinds = cellserver.FailureGroupsMax + 5
+		const kinds = bulkservice.FailureGroupsMax + 5
 		for i := range kinds {
 			w.submit(w.acme, &pb.JobSpec{Operation: fmt.Sprint("op", i), DeadlineAfter: durationpb.New(time.Second)})
 		}
@@ -364,7 +365,7 @@ func TestFailureGroupsArePaged(t *testing.T) {
 		seen := map[string]bool{}
 		for req, more := (&pb.GroupFailuresRequest{}), true; more; more = req.GetPageToken() != "" {
 			resp, err := w.Bulks().GroupFailures(w.acme, req)
-			if err != nil || len(resp.GetGroups()) > cellserver.FailureGroupsMax {
+			if err != nil || len(resp.GetGroups()) > bulkservice.FailureGroupsMax {
 				t.Fatal(len(resp.GetGroups()), err)
 			}
 			for _, g := range resp.GetGroups() {

@@ -17,7 +17,7 @@ func (h Workers) parseCheckpoint(id cell.JobID, m *fairleadv1.Payload) (engine.P
 		err = admit.Checkpoint("checkpoint", &p)
 	}
 	if err == nil {
-		err = h.server.keys.encryptFor(id, &p)
+		err = h.server.keys.EncryptFor(id, &p)
 	}
 	return p, err
 }
@@ -48,7 +48,7 @@ func (h Workers) checkpointResults(
 		if x.Stored || x.Err != nil {
 			results = append(results, &fairleadv1.CheckpointResult{
 				JobId: x.JobID.String(), Token: x.Token.String(),
-				Rejection: h.server.itemRejection(ctx, x.Err),
+				Rejection: h.server.ItemRejection(ctx, x.Err),
 			})
 		}
 	}

@@ -120,3 +120,28 @@ const ImportBytesMax = 3 << 20
 // Other entries are filled to [leader.Config].EntryBytesAloneMax, plus at most one job or result of
 // the largest size.
 const EntryBytesMax = ImportBytesMax + 1<<20
+
+// BulkLimits limits the stored bulk operations of a cell.
+type BulkLimits struct {
+	// Rate is the number of jobs per second that all operations change together. They take turns.
+	Rate int64
+	// RunningMax limits a tenant's unfinished operations. Further ones are rejected with 429.
+	RunningMax int
+	// KeptMax limits all of a tenant's operations. A new one replaces the oldest finished one.
+	KeptMax int
+	// Retention is how long a finished operation is kept.
+	Retention time.Duration
+}
+
+// DefaultBulkLimits returns the defaults.
+func DefaultBulkLimits() BulkLimits {
+	return BulkLimits{Rate: 10_000, RunningMax: 4, KeptMax: 50, Retention: 24 * time.Hour}
+}
+
+// Validate returns an error if a limit is invalid.
+func (l BulkLimits) Validate() error {
+	if l.Rate < 1 || l.RunningMax < 1 || l.KeptMax < l.RunningMax || l.Retention <= 0 {
+		return fmt.Errorf("bulk limits are %+v: all must be above 0, and KeptMax at least RunningMax", l)
+	}
+	return nil
+}

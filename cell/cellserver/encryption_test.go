@@ -14,6 +14,7 @@ import (
 	"github.com/fairlead/fairlead/cell/cellnode"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/crypt"
+	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -203,8 +204,9 @@ func TestDataKeyIsGuarded(t *testing.T) {
 		}
 		resp, err := w.Erasure().CloseTenant(t.Context(),
 			&fairleadv1.CloseTenantRequest{Tenant: "acme", Epoch: erasedAt})
+		_, keyErr := w.Keyring().KeyOf("acme")
 		if resp.GetRecords().GetJobs() != 1 || bytes.Contains(w.saved(), []byte(k)) ||
-			w.Keyring().Has("acme") {
+			!errors.Is(keyErr, engine.ErrTenantUnknown) {
 			t.Errorf("the key outlives the closing: %v, %v", resp, err)
 		}
 	})

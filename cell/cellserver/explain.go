@@ -44,7 +44,7 @@ func (h Jobs) explain(
 		if _, err := findJob(v, n); err != nil {
 			return nil, err
 		}
-		if s.keys.withheld[n.tenant] {
+		if s.keys.Withheld(n.tenant) {
 			_, err := s.keys.KeyOf(n.tenant)
 			return nil, err
 		}

@@ -1,15 +1,12 @@
 package cellserver
 
 import (
-	"github.com/fairlead/fairlead/cell"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
 // These names are exported for the tests of the complete cell, in package cellserver_test.
 const (
-	BulkSpecBytesMax = bulkSpecBytesMax
-	FailureGroupsMax = failureGroupsMax
-	WaitPiece        = waitPiece
+	WaitPiece = waitPiece
 )
 
 var (
@@ -23,4 +20,3 @@ var (
 func (s *Server) HashingOf(job *pb.JobSpec) hashScheme { return s.hashSchemeOf(job) }
 func (s *Server) OpenWaits() int                       { return len(s.waiters) }
 func (s *Server) OpenPolls() int                       { return len(s.polls) }
-func (ring *Keyring) Has(id cell.TenantID) bool        { return ring.get(id) != nil }

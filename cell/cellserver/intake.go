@@ -101,7 +101,7 @@ func (s *Server) pack(job *fairleadv1.JobSpec, in *intake, f *engine.SubmitFact)
 		return
 	}
 	f.BodyHash, in.buf = bodyHash(job, s.hashSchemeOf(job), in.buf)
-	f.BodyHash = s.keys.blind(f.Tenant, f.BodyHash)
+	f.BodyHash = s.keys.Blind(f.Tenant, f.BodyHash)
 	if job.GetRetryKey() {
 		f.Spec.KeyWindow = s.cfg.Leader.RetryKeyWindow
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/ordering"
 	"github.com/fairlead/fairlead/proto/wire"
 )
@@ -24,10 +23,8 @@ import (
 // errNoCaller means that a request reached a handler without passing through a gateway.
 var errNoCaller = errors.New("the request has no authenticated caller")
 
-// Jobs serves JobService.
+// Jobs serves JobService, except for the calls with a filter, which package bulkservice adds.
 type Jobs struct{ server *Server }
-
-var _ fairleadv1connect.JobServiceHandler = Jobs{}
 
 // Jobs returns the handler of JobService.
 func (s *Server) Jobs() Jobs { return Jobs{server: s} }
@@ -76,12 +73,12 @@ func (h Jobs) SubmitBatch(
 	}
 	resp := &fairleadv1.SubmitBatchResponse{Results: make([]*fairleadv1.SubmitResult, len(results))}
 	items := make([]fairleadv1.SubmitResult, len(results))
-	var away redirectHint
+	var away RedirectHint
 	for i := range results {
 		r, item := &results[i], &items[i]
 		if r.Err != nil {
-			away.addError(r.Err)
-			item.Rejection = s.itemRejection(ctx, r.Err)
+			away.AddError(r.Err)
+			item.Rejection = s.ItemRejection(ctx, r.Err)
 		} else {
 			item.JobId, item.State, item.Duplicate = r.JobID.String(), convert.StateTo(r.State), r.Duplicate
 			item.Sidelined, item.DeadlineWarning = r.Sidelined, call.DeadlineWarning(r.JobID)
@@ -94,7 +91,7 @@ func (h Jobs) SubmitBatch(
 		return items[i].GetRejection().GetReason()
 	})
 	setRefusalForItems(ctx, resp.Results)
-	away.send(ctx)
+	away.Send(ctx)
 	return resp, nil
 }
 
@@ -144,11 +141,10 @@ func (h Jobs) submit(
 		unlogged = unlogged || results[i].Err != nil || results[i].Duplicate
 	}
 	s.putIntake(in)
-	s.countHits(tenant, results, call.Hits)
+	s.rejections.recordSubmission(tenant, results, call.Hits)
 	s.countShed(tenant, call)
 	setRateLimitHeaders(ctx, call.Standings, jobs)
 	if unlogged {
-		s.limited.count(tenant, results)
 		return results, s.replica.ConfirmRejection(ctx, term)
 	}
 	return results, nil
@@ -253,7 +249,7 @@ func (h Jobs) read(ctx context.Context, text string, logs bool) (*fairleadv1.Job
 	err = s.replica.ReadView(ctx, func(v replica.View) error {
 		j, err := findJob(v, n)
 		if err == nil {
-			job = jobWithProgress(v, j, true)
+			job = JobWithProgress(v, j, true)
 			if logs || j.State == engine.Leased {
 				attempts = attemptsOf(v, s.replica.Now(), j)
 				job.Attempts = attemptsTo(attempts)
@@ -262,9 +258,9 @@ func (h Jobs) read(ctx context.Context, text string, logs bool) (*fairleadv1.Job
 		return err
 	})
 	if err == nil && logs {
-		err = s.keys.addLogs(n.tenant, job, attempts)
+		err = s.keys.DecryptLogs(n.tenant, job, attempts)
 	}
-	return job, cmp.Or(err, s.keys.decryptJobs(n.tenant, job))
+	return job, cmp.Or(err, s.keys.DecryptJobs(n.tenant, job))
 }
 
 // jobRef identifies the job of a request.
@@ -279,105 +275,6 @@ func (h Jobs) parseRef(ctx context.Context, text string) (jobRef, error) {
 	known, badEpochs := EpochsOf(ctx)
 	id, badID := cell.ParseJobID("job_id", text)
 	return jobRef{tenant, id, known}, cmp.Or(noTenant, badEpochs, badID)
-}
-
-const (
-	// listScanMax limits the jobs visited for one page, so that a selective filter still gets a
-	// prompt response. The page is then short or empty, with a token to continue.
-	listScanMax = 20_000
-	// listPiece limits the steps per hold of the cell's lock. Visiting a job costs one step, and
-	// adding it to the page costs listedSteps.
-	listPiece   = 256
-	listedSteps = 8
-)
-
-// ListJobs returns a page of the tenant's jobs, newest first.
-func (h Jobs) ListJobs(
-	ctx context.Context, req *fairleadv1.ListJobsRequest,
-) (*fairleadv1.ListJobsResponse, error) {
-	var resp *fairleadv1.ListJobsResponse
-	var away redirectHint
-	err := h.server.replica.Read(ctx, func() (err error) {
-		resp, away, err = h.list(ctx, req)
-		return err
-	})
-	if err != nil {
-		return nil, h.server.Fail(ctx, err)
-	}
-	away.send(ctx)
-	return resp, nil
-}
-
-func (h Jobs) list(
-	ctx context.Context, req *fairleadv1.ListJobsRequest,
-) (resp *fairleadv1.ListJobsResponse, away redirectHint, err error) {
-	s := h.server
-	tenant, noTenant := s.CallerTenant(ctx)
-	size, badSize := admit.Page("page_size", req.GetPageSize())
-	known, badEpochs := EpochsOf(ctx)
-	end, badToken := parseListEnd(req.GetPageToken())
-	if err := cmp.Or(noTenant, badSize, badEpochs, badToken); err != nil {
-		return nil, away, err
-	}
-	l := listing{tenant: tenant, end: end, size: size, resp: &fairleadv1.ListJobsResponse{}}
-	if l.filter, err = filterOf(req); err != nil {
-		return nil, away, err
-	}
-	l.resp.Whole = req.GetWhole()
-	l.at = s.replica.Now()
-	err = s.replica.Search(ctx, func(v replica.View) (more bool, err error) {
-		if away, err = checkListable(v, tenant, l.class, known); err != nil {
-			return false, err
-		}
-		return l.step(v), nil
-	})
-	if err != nil {
-		return nil, away, err
-	}
-	return l.resp, away, s.keys.decryptJobs(tenant, l.resp.GetJobs()...)
-}
-
-// listing builds a page of a tenant's jobs from the lanes that are open here. It holds the cell's
-// lock in short steps. Jobs accepted in between are newer than the page, and a job that changes
-// appears as it is when it is visited.
-type listing struct {
-	filter
-	tenant  cell.TenantID
-	size    int
-	scanned int
-	bytes   int     // of payloads and results on the page
-	end     listEnd // the last visited job
-	resp    *fairleadv1.ListJobsResponse
-}
-
-// step visits some more jobs and reports whether the page needs further steps.
-func (l *listing) step(v replica.View) (more bool) {
-	if !l.mayMatchTenant(v.State.Tenant(l.tenant)) {
-		return false
-	}
-	from, steps := l.end, 0
-	v.State.List(l.tenant, from.before(), func(j *engine.Job) bool {
-		if from.listed(j) {
-			return true
-		}
-		full := len(l.resp.Jobs) == l.size || l.scanned >= listScanMax
-		if full || steps >= listPiece {
-			l.end.split = j.Seq == l.end.seq
-			more = !full
-			if full {
-				l.resp.NextPageToken = l.end.token()
-			}
-			return false
-		}
-		cost := l.steps(j)
-		steps, l.scanned = steps+cost, l.scanned+cost
-		l.end = listEnd{seq: j.Seq, class: j.Lane.ID.Class}
-		if j.Lane.Mode == cell.ModeOpen && l.matches(j) {
-			steps += l.add(v, j)
-		}
-		return true
-	})
-	return more
 }
 
 // CancelJob cancels a job.
@@ -396,13 +293,14 @@ func (h Jobs) CancelJob(
 	return &fairleadv1.CancelJobResponse{Job: job, Cancelled: !x.Result.Duplicate}, nil
 }
 
-// retryRequest is a message that can override the conditions of the jobs that it retries.
-type retryRequest interface {
+// RetryRequest is a message that can override the conditions of the jobs that it retries.
+type RetryRequest interface {
 	GetNow() bool
 	GetDropDeadline() bool
 }
 
-func overridesOf(req retryRequest) engine.RetryOverrides {
+// OverridesOf returns the overrides that a request asks for.
+func OverridesOf(req RetryRequest) engine.RetryOverrides {
 	return engine.RetryOverrides{Now: req.GetNow(), DropDeadline: req.GetDropDeadline()}
 }
 
@@ -420,7 +318,7 @@ func (h Jobs) RetryJob(
 		}
 		return nil, h.server.Fail(ctx, err)
 	}
-	x := &leader.Retry{Tenant: n.tenant, JobID: n.id, Overrides: overridesOf(req), Epochs: n.known}
+	x := &leader.Retry{Tenant: n.tenant, JobID: n.id, Overrides: OverridesOf(req), Epochs: n.known}
 	job, err := h.change(ctx, &leader.Call{Retry: x}, &x.Result, n)
 	if err != nil {
 		return nil, h.server.Fail(ctx, err)
@@ -443,7 +341,7 @@ func (h Jobs) change(
 			return nil, Absent(v, n.tenant)
 		}
 		m := jobTo(j, true)
-		return m, s.keys.decryptJobs(n.tenant, m)
+		return m, s.keys.DecryptJobs(n.tenant, m)
 	})
 }
 
@@ -487,26 +385,4 @@ func (h Jobs) await(ctx context.Context, n jobRef, failed *int32, timeout time.D
 		return nil // the caller's read of the job reports the reason
 	}
 	return h.server.waitFor(ctx, lane, n.id, w, timeout)
-}
-
-const (
-	// fullPageBytes ends a page that includes payloads and results early. A page has at least one
-	// job.
-	fullPageBytes = 1 << 20
-	// stepBytes is the number of payload bytes that take as long to copy as one step of a list.
-	stepBytes = 1 << 10
-)
-
-// add puts a job on the page and returns its cost in steps.
-func (l *listing) add(v replica.View, j *engine.Job) (steps int) {
-	l.resp.Jobs = append(l.resp.Jobs, jobWithProgress(v, j, l.resp.GetWhole()))
-	if !l.resp.GetWhole() {
-		return listedSteps
-	}
-	bytes := len(j.Spec.Content) + len(j.Result.Data) + j.HistoryBytes()
-	l.bytes += bytes
-	if l.bytes >= fullPageBytes {
-		l.size = len(l.resp.GetJobs())
-	}
-	return listedSteps + bytes/stepBytes
 }

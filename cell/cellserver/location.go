@@ -85,13 +85,18 @@ func (s *Server) withRedirect(err error, tenant cell.TenantID) error {
 	return err
 }
 
-// checkListable returns an error if a tenant's jobs of a class (0 for both) cannot be listed here
+// lookUpJob returns a job, or nil. Only its lane's id may be read without the lock.
+func lookUpJob(r *replica.Replica, id cell.JobID) *engine.Job {
+	return replica.Query(r, func(v replica.View) *engine.Job { return v.State.Job(id) })
+}
+
+// CheckListable returns an error if a tenant's jobs of a class (0 for both) cannot be listed here
 // now. Otherwise it returns a hint, because one lane may be served here while the other is
 // elsewhere.
-func checkListable(
+func CheckListable(
 	v replica.View, tenant cell.TenantID, class cell.Class, known leader.Epochs,
-) (redirectHint, error) {
-	var away redirectHint
+) (RedirectHint, error) {
+	var away RedirectHint
 	t := v.State.Tenant(tenant)
 	if t == nil {
 		return away, nil
@@ -106,7 +111,7 @@ func checkListable(
 		case err == nil:
 			here = true
 		case errors.As(err, &moved) && laneLocationOf(moved) == wire.LaneMoved:
-			away.addError(err)
+			away.AddError(err)
 		default:
 			return away, err // a list without this lane would look as if its jobs were gone
 		}
@@ -116,10 +121,5 @@ func checkListable(
 	}
 	all := *moved
 	all.Lane.Class, all.Epoch = away.Class, away.Epoch
-	return redirectHint{}, &all
-}
-
-// lookUpJob returns a job, or nil. Only its lane's id may be read without the lock.
-func lookUpJob(r *replica.Replica, id cell.JobID) *engine.Job {
-	return replica.Query(r, func(v replica.View) *engine.Job { return v.State.Job(id) })
+	return RedirectHint{}, &all
 }

@@ -43,8 +43,8 @@ func addUsage(r *leader.Report, extensions []*fairleadv1.Extension) {
 	}
 }
 
-// jobWithProgress is jobTo plus the job's progress, which only the leader knows.
-func jobWithProgress(v replica.View, j *engine.Job, whole bool) *fairleadv1.Job {
+// JobWithProgress converts a job for the API, with its progress, which only the leader knows.
+func JobWithProgress(v replica.View, j *engine.Job, whole bool) *fairleadv1.Job {
 	m := jobTo(j, whole)
 	if v.Leader == nil || j.State != engine.Leased {
 		return m

@@ -20,11 +20,11 @@ func EpochsOf(ctx context.Context) (known leader.Epochs, err error) {
 	return wire.DecodeEpochs(info.RequestHeader().Get(wire.HeaderEpochs))
 }
 
-// redirectHint collects the redirect of a response. The zero value sends none.
-type redirectHint struct{ wire.Redirect }
+// RedirectHint collects the redirect of a response. The zero value sends none.
+type RedirectHint struct{ wire.Redirect }
 
-// addError adds the lane that err is about, if any.
-func (n *redirectHint) addError(err error) {
+// AddError adds the lane that err is about, if any.
+func (n *RedirectHint) AddError(err error) {
 	if lane, ok := errors.AsType[*engine.LaneError](err); ok {
 		n.Add(laneLocationOf(lane), lane.Lane.Class, lane.Epoch)
 	} else if absent, ok := errors.AsType[*absentError](err); ok {
@@ -32,20 +32,20 @@ func (n *redirectHint) addError(err error) {
 	}
 }
 
-// addItemError is addError for an item of a worker's call. For a platform worker, whose tenant is
+// addItemError is AddError for an item of a worker's call. For a platform worker, whose tenant is
 // "", it also names the lane's tenant.
-func (n *redirectHint) addItemError(err error, worker cell.TenantID) {
+func (n *RedirectHint) addItemError(err error, worker cell.TenantID) {
 	if err == nil {
 		return
 	}
-	n.addError(err)
+	n.AddError(err)
 	if lane, ok := errors.AsType[*engine.LaneError](err); ok && worker == "" {
 		n.AddTenant(lane.Lane.Tenant)
 	}
 }
 
-// send sets the redirect headers of the call's response.
-func (n *redirectHint) send(ctx context.Context) {
+// Send sets the redirect headers of the call's response.
+func (n *RedirectHint) Send(ctx context.Context) {
 	if info, ok := wire.CallInfoFrom(ctx); ok {
 		wire.EncodeRedirect(info.ResponseHeader(), n.Redirect)
 	}

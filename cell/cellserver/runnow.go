@@ -27,8 +27,8 @@ func (h Jobs) runNow(ctx context.Context, id string) (*pb.RunJobNowResponse, err
 	}
 	x := &leader.Bulk{
 		Tenant: n.tenant, Action: leader.ActionRunNow, Jobs: []cell.JobID{n.id}, Epochs: n.known,
+		States: []engine.JobState{engine.Delayed},
 	}
-	x.States, _ = statesFor(leader.ActionRunNow)
 	if err := h.server.replica.Do(ctx, &leader.Call{Bulk: x}); err != nil {
 		return nil, err
 	}

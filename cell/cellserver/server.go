@@ -3,8 +3,11 @@ package cellserver
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver/internal/dispatch"
+	"github.com/fairlead/fairlead/cell/cellserver/internal/keyring"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -13,8 +16,8 @@ import (
 // measureDetailPercent is the share of the memory budget that detailed statistics may use.
 const measureDetailPercent = 5
 
-// Server serves jobs, workers, batches and bulk operations on a replica, and holds what all
-// services share. Its methods are safe for concurrent use.
+// Server serves jobs, workers and batches on a replica, and holds what all services share.
+// Its methods are safe for concurrent use.
 type Server struct {
 	cfg     Config
 	replica *replica.Replica
@@ -24,19 +27,14 @@ type Server struct {
 	waiters waiters
 	polls   tenantPolls
 	orphans orphanedLeases
-	scans   scanState
 	wiping  []*engine.Job // the leased jobs that the entry being applied may wipe
 
-	terms     termsCache
-	keys      *Keyring
-	intakes   sync.Pool     // of empty *intake
-	posts     chan struct{} // capacity 1; signals that callbacks are due
-	bulkLocks *tenantLocks
-
-	limited    limitedCounts
-	hits       hits
-	rejections rejectionLog
-
+	terms        termsCache
+	keys         *keyring.Keyring
+	intakes      sync.Pool // of empty *intake
+	webhooks     *dispatch.Dispatcher
+	rejections   *rejectionCounter
+	onErase      atomic.Pointer[func(cell.TenantID)]
 	predecessors predecessors
 }
 
@@ -50,7 +48,7 @@ func New(cfg Config) (*Server, error) {
 		m := &cfg.Leader.Measure
 		m.DetailBytes = min(m.DetailBytes, cfg.Memory().Budget/100*measureDetailPercent)
 	}
-	keys := &Keyring{}
+	keys := keyring.New(cfg.Cell, cfg.MasterKeys, cfg.Logger)
 	cfg.Leader.Zones, cfg.Leader.Decrypt = timezone.FindStored, keys.Decrypt
 	r, err := replica.New(cfg.Config)
 	if err != nil {
@@ -58,12 +56,12 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		cfg: cfg, replica: r, errors: errorMappings(), waiters: waiters{}, polls: tenantPolls{},
-		orphans: newOrphanedLeases(), posts: make(chan struct{}, 1), bulkLocks: newTenantLocks(),
-		rejections: newRejectionLog(), scans: newScanState(), keys: keys,
+		orphans: newOrphanedLeases(), keys: keys, rejections: newRejectionCounter(r, cfg.Wall),
+		webhooks: dispatch.New(r, dispatch.Config{
+			Post: cfg.Links.Post, ReceiverPostsMax: cfg.Links.ReceiverPostsMax,
+			TenantPostsMax: cfg.Links.TenantPostsMax, PostsMax: cfg.Links.PostsMax,
+		}),
 	}
-	keys.cfg, keys.replica = &s.cfg, r
-	s.hits.reset(cell.InstantOf(r.Stats().Started()))
-	s.limited.of = map[cell.TenantID]int64{}
 	return s, nil
 }
 
@@ -74,8 +72,16 @@ func (s *Server) Config() *Config { return &s.cfg }
 // Replica returns the replica that the server runs on.
 func (s *Server) Replica() *replica.Replica { return s.replica }
 
+// KeyReport describes which of a cell's data keys a replica can unwrap.
+type KeyReport = keyring.Report
+
 // Keyring returns the tenants' data keys.
-func (s *Server) Keyring() *Keyring { return s.keys }
+func (s *Server) Keyring() *keyring.Keyring { return s.keys }
+
+// RequireLevel returns a *[cell.LevelError] if the cell is below the level that a feature needs.
+func (s *Server) RequireLevel(level int, feature string) error {
+	return cell.RequireLevel(s.replica.Level(), level, feature)
+}
 
 // Hooks returns the hooks that the server needs on its replica.
 func (s *Server) Hooks() []replica.Hooks {
@@ -84,10 +90,8 @@ func (s *Server) Hooks() []replica.Hooks {
 			BeforeLead: s.beforeLead, Review: s.terms.update, LostLead: s.waiters.wakeAll,
 			BeforeApply: s.beforeApply, Applied: s.applied, Erased: s.forget, Restoring: s.restoring,
 		},
-		{BeforeLead: s.keys.loadDataKeys, LeaderBuilt: s.keys.leaderBuilt, Applied: s.keys.applied},
-		{Run: s.Bulks().runBulks},
-		s.scans.hooks(),
-		{Run: s.postCallbacks},
+		s.keys.Attach(s.replica),
+		{Run: s.webhooks.Run},
 		{Review: s.predecessors.review, Authorize: s.authorize},
 	}
 	if t := newJobTracer(s.cfg.Tracer); t != nil {
@@ -99,7 +103,7 @@ func (s *Server) Hooks() []replica.Hooks {
 func (s *Server) beforeLead(context.Context) error {
 	s.replica.Update(func(replica.View) {
 		s.terms.reset()
-		s.hits.reset(s.replica.Now())
+		s.rejections.resetHits(s.replica.Now())
 	})
 	return nil
 }
@@ -131,5 +135,17 @@ func (s *Server) applied(v replica.View, a *replica.Applied) {
 // restoring clears all per-tenant counters, because a snapshot may skip a tenant's deletion and
 // even the creation of its successor.
 func (s *Server) restoring(*engine.State) (install func()) {
-	return func() { s.forgetCounts(func(cell.TenantID) bool { return true }) }
+	return func() { s.rejections.forget(func(cell.TenantID) bool { return true }) }
+}
+
+// OnErase registers a function that clears the rest of the process's data about a deleted tenant.
+// Every replica calls it, possibly several times for one deletion. It must not block.
+func (s *Server) OnErase(forget func(cell.TenantID)) { s.onErase.Store(&forget) }
+
+// forget clears the statistics of a deleted tenant.
+func (s *Server) forget(id cell.TenantID) {
+	s.rejections.forget(func(tenant cell.TenantID) bool { return tenant == id })
+	if onErase := s.onErase.Load(); onErase != nil {
+		(*onErase)(id)
+	}
 }

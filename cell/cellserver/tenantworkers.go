@@ -82,14 +82,14 @@ func lanesLeft(v replica.View, tenant cell.TenantID, known leader.Epochs) error 
 	if t == nil || !Elsewhere(t.Lane(cell.ClassInteractive)) || !Elsewhere(t.Lane(cell.ClassBatch)) {
 		return nil
 	}
-	_, err := checkListable(v, tenant, 0, known)
+	_, err := CheckListable(v, tenant, 0, known)
 	return err
 }
 
 // redirectLeases adds the lanes of a worker's leases that are not served here to the hint. A
 // tenant's own worker is told about every lane of its tenant that is elsewhere, whatever leases it
 // holds.
-func (h Workers) redirectLeases(away *redirectHint, worker cell.TenantID, held []leader.LeaseRef) {
+func (h Workers) redirectLeases(away *RedirectHint, worker cell.TenantID, held []leader.LeaseRef) {
 	s := h.server
 	if worker == "" && len(held) == 0 {
 		return // avoid waiting for the lock, which the next entry holds by now
@@ -99,7 +99,7 @@ func (h Workers) redirectLeases(away *redirectHint, worker cell.TenantID, held [
 			if t := v.State.Tenant(worker); t != nil {
 				for _, c := range cell.Classes() {
 					if l := t.Lane(c); Elsewhere(l) {
-						away.addError(CheckReadable(l, 0))
+						away.AddError(CheckReadable(l, 0))
 					}
 				}
 			}

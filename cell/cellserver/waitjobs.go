@@ -44,14 +44,14 @@ func (h Jobs) WaitJobs(
 	}
 	h.awaitAny(ctx, jobs, timeout)
 	var resp *fairleadv1.WaitJobsResponse
-	var away redirectHint
+	var away RedirectHint
 	if err := s.replica.Read(ctx, func() (err error) {
 		resp, away, err = h.finishedJobs(ctx, jobs)
 		return err
 	}); err != nil {
 		return nil, s.Fail(ctx, err)
 	}
-	away.send(ctx)
+	away.Send(ctx)
 	return resp, nil
 }
 
@@ -107,13 +107,13 @@ func (h Jobs) eachLocked(n int, step func(v replica.View, i int) bool) {
 // the gateway that another cell may have the latter.
 func (h Jobs) finishedJobs(
 	ctx context.Context, jobs []awaited,
-) (resp *fairleadv1.WaitJobsResponse, away redirectHint, err error) {
+) (resp *fairleadv1.WaitJobsResponse, away RedirectHint, err error) {
 	s := h.server
 	resp = &fairleadv1.WaitJobsResponse{Rejections: map[string]*fairleadv1.Rejection{}}
 	var missing []awaited
 	bytes, tenant := 0, jobs[0].tenant
 	err = s.replica.Scan(ctx, func(v replica.View) (bool, error) {
-		beside, err := checkListable(v, jobs[0].tenant, 0, jobs[0].known)
+		beside, err := CheckListable(v, jobs[0].tenant, 0, jobs[0].known)
 		if err != nil {
 			return false, err
 		}
@@ -135,7 +135,7 @@ func (h Jobs) finishedJobs(
 		return len(jobs) > 0, nil
 	})
 	for _, a := range missing {
-		resp.Rejections[a.text] = s.itemRejection(ctx, cmp.Or(a.malformed, engine.ErrJobUnknown))
+		resp.Rejections[a.text] = s.ItemRejection(ctx, cmp.Or(a.malformed, engine.ErrJobUnknown))
 	}
-	return resp, away, cmp.Or(err, s.keys.decryptJobs(tenant, resp.GetJobs()...))
+	return resp, away, cmp.Or(err, s.keys.DecryptJobs(tenant, resp.GetJobs()...))
 }

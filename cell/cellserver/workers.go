@@ -47,11 +47,11 @@ func (h Workers) Lease(ctx context.Context, req *fairleadv1.LeaseRequest) (*fair
 	if err != nil {
 		return nil, s.Fail(ctx, err)
 	}
-	var away redirectHint
+	var away RedirectHint
 	h.redirectLeases(&away, p.Session.Tenant, p.Held)
-	away.send(ctx)
+	away.Send(ctx)
 	resp := &fairleadv1.LeaseResponse{Session: p.Session.Name}
-	return resp, addLeases(ctx, resp, s.keys.decryptLeases(leases))
+	return resp, addLeases(ctx, resp, s.keys.DecryptLeases(leases))
 }
 
 // parsePoll validates a worker's request and converts it for the leader.
@@ -158,18 +158,18 @@ func (h Workers) Report(
 	}
 	resp := &fairleadv1.ReportResponse{Results: make([]*fairleadv1.OutcomeResult, len(results))}
 	items := make([]fairleadv1.OutcomeResult, len(results))
-	var away redirectHint
+	var away RedirectHint
 	for i := range results {
 		away.addItemError(results[i].Err, r.Session.Tenant)
-		items[i].State, items[i].Rejection = convert.StateTo(results[i].State), s.itemRejection(ctx, results[i].Err)
+		items[i].State, items[i].Rejection = convert.StateTo(results[i].State), s.ItemRejection(ctx, results[i].Err)
 		resp.Results[i] = &items[i]
 	}
 	h.setRetryDelays(results, items)
 	resp.Cancels, resp.Recalls = refsTo(h.leasesToStop(ctx, r.Cancels)), refsTo(r.Recalls)
 	resp.Yields, resp.Checkpoints = refsTo(r.Yields), h.checkpointResults(ctx, r.Checkpoints)
 	h.redirectLeases(&away, r.Session.Tenant, r.Elsewhere)
-	away.send(ctx)
-	return resp, addLeases(ctx, resp, s.keys.decryptLeases(r.Leases))
+	away.Send(ctx)
+	return resp, addLeases(ctx, resp, s.keys.DecryptLeases(r.Leases))
 }
 
 // setRetryDelays sets the retry delay in the results of delayed jobs.
@@ -314,7 +314,7 @@ func (h Workers) parseOutcome(m *fairleadv1.Outcome) (leader.Outcome, error) {
 			return o, err
 		}
 		if err = s.checkResult(o.JobID, &o.Result); err == nil {
-			err = s.keys.encryptFor(o.JobID, &o.Result)
+			err = s.keys.EncryptFor(o.JobID, &o.Result)
 		}
 	case *fairleadv1.Outcome_Failure:
 		o.Kind = engine.OutcomeFailure

@@ -74,7 +74,7 @@ func Layers() []Layer {
 			},
 			{Path: rejection, Kind: Wire, May: []string{"cell", pb}},
 		},
-		cellLayers(), engineLayers(), serverLayers(), placementLayers(),
+		cellLayers(), engineLayers(), serverLayers(), serviceLayers(), placementLayers(),
 		controlStateLayers(), controlLayers(), dataplaneLayers(),
 		[]Layer{
 			{Path: "cmd/fairlead", Kind: Wiring},
@@ -193,7 +193,7 @@ func engineLayers() []Layer {
 	}
 }
 
-// serverLayers are the running cell and its services.
+// serverLayers are the running cell and its server.
 func serverLayers() []Layer {
 	return []Layer{
 		{
@@ -216,14 +216,40 @@ func serverLayers() []Layer {
 			},
 		},
 		{
+			Path: "cell/cellserver/internal/keyring", Kind: Edge,
+			May: []string{
+				"cell", "cell/cellserver/internal/convert", "cell/crypt", "cell/engine", "cell/leader",
+				"cell/replica", pb,
+			},
+		},
+		{
+			Path: "cell/cellserver/internal/dispatch", Kind: Edge,
+			May: []string{
+				"cell", "cell/budget", "cell/callback", "cell/cellserver/internal/fairqueue",
+				"cell/engine", "cell/leader", "cell/replica",
+			},
+		},
+		{
 			Path: "cell/cellserver", Kind: Edge,
 			May: []string{
-				"cell", "cell/admit", "cell/callback", "cell/cellserver/internal/convert",
-				"proto/ordering",
-				"cell/cellserver/internal/fairqueue", "cell/crypt", "cell/engine", "cell/leader",
-				"cell/measure", "cell/replica", "cell/sched", "cell/shed", "cell/tally",
-				"cell/text/textfile", pb, rpc, rejection, "proto/timezone", tracing, "proto/wire",
-				"cell/budget",
+				"cell", "cell/admit", "cell/budget", "cell/callback", "cell/cellserver/internal/convert",
+				"cell/cellserver/internal/dispatch", "cell/cellserver/internal/keyring", "cell/crypt",
+				"cell/engine", "cell/leader", "cell/measure", "cell/replica", "cell/sched", "cell/shed",
+				"cell/tally", "cell/text/textfile", pb, rpc, rejection, "proto/ordering",
+				"proto/timezone", tracing, "proto/wire",
+			},
+		},
+	}
+}
+
+// serviceLayers are the services on top of a cell's server, and their assembly.
+func serviceLayers() []Layer {
+	return []Layer{
+		{
+			Path: "cell/cellserver/bulkservice", Kind: Edge,
+			May: []string{
+				"cell", "cell/admit", "cell/cellserver", "cell/cellserver/internal/convert",
+				"cell/engine", "cell/leader", "cell/replica", "cell/tally", pb, rejection, "proto/wire",
 			},
 		},
 		{
@@ -256,7 +282,7 @@ func serverLayers() []Layer {
 			Path: "cell/cellnode", Kind: Edge,
 			May: []string{
 				"cell/cellserver", "cell/cellserver/laneservice", "cell/cellserver/scheduleservice",
-				"cell/cellserver/statusservice", "cell/replica",
+				"cell/cellserver/bulkservice", "cell/cellserver/statusservice", "cell/replica",
 			},
 		},
 	}

@@ -238,7 +238,7 @@ func (h Lanes) StageLane(
 	if err := cmp.Or(badID, badClass, badMove, badPolicy, s.server.Keyring().CheckPolicy(&policy)); err != nil {
 		return nil, s.server.Fail(ctx, err)
 	}
-	s.server.LearnLevel(policy)
+	s.server.PreparePolicies(policy)
 	if o := req.GetOrganization(); o.GetOrganization() != "" {
 		err := s.server.Configure(ctx, []tenancy.OrganizationPolicy{organizationOf(o)}, nil)
 		if err != nil && !errors.Is(err, engine.ErrPolicyStale) {

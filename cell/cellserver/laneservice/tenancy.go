@@ -204,7 +204,7 @@ func (h Tenancy) CheckFirstWork(
 	if !s.replica.Leading() {
 		return nil, s.server.Fail(ctx, replica.ErrNotLeading)
 	}
-	s.server.LearnLevel(policy)
+	s.server.PreparePolicies(policy)
 	c, resp := s.server.Candidate(&policy), &fairleadv1.CheckFirstWorkResponse{}
 	switch work := req.GetWork().GetRequest().(type) {
 	case *fairleadv1.FirstWork_Submit:

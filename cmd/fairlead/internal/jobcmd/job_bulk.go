@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver"
+	"github.com/fairlead/fairlead/cell/cellserver/bulkservice"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/config"
@@ -296,7 +296,7 @@ func countChange(
 func countKeptWebhooks(
 	ctx context.Context, a *cli.App, s *cli.Session, filter *fairleadv1.JobFilter,
 ) (int64, error) {
-	if filter.GetOperation() != "" || cellserver.NamesWebhooks(filter) {
+	if filter.GetOperation() != "" || bulkservice.NamesWebhooks(filter) {
 		return 0, nil
 	}
 	webhooks := proto.CloneOf(filter)

@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/fairlead/fairlead/cell"
@@ -30,9 +31,9 @@ var errScanLost = errors.New("the cell's leader has changed since the scan began
 
 // scanState is what the scans of a cell share.
 type scanState struct {
-	// turn has capacity 1. Scans take turns by piece, so that many operators slow the tenants no
-	// more than one does.
-	turn chan struct{}
+	// lock is held for one piece of a scan, so that many operators slow the tenants no more than
+	// one does.
+	lock *semaphore.Weighted
 
 	// The cell's lock guards these fields.
 	order    uint64 // identifies the order of the lanes, which differs between replicas
@@ -41,17 +42,13 @@ type scanState struct {
 
 func newScanState() scanState {
 	return scanState{
-		turn: make(chan struct{}, 1), order: rand.Uint64(), switched: map[cell.TenantID]time.Time{},
+		lock: semaphore.NewWeighted(1), order: rand.Uint64(), switched: map[cell.TenantID]time.Time{},
 	}
 }
 
-func (s *scanState) hooks() replica.Hooks {
-	return replica.Hooks{
-		Applied: s.applied,
-		Restoring: func(*engine.State) func() {
-			return func() { s.order = rand.Uint64() }
-		},
-	}
+// restoring ends the scans in progress, because a snapshot has its own order of lanes.
+func (s *scanState) restoring(*engine.State) (install func()) {
+	return func() { s.order = rand.Uint64() }
 }
 
 // applied records the lanes that a migration opens or closes.
@@ -75,10 +72,10 @@ func (s *scanState) forgetSwitches() {
 // scan visits a piece of the cell's open lanes. A lane is open in only one cell, so the scans of
 // all cells together see each job once, unless its lane switches meanwhile.
 type scan struct {
-	server *Server
-	order  uint64 // see scanState; 0 at the start
-	lane   uint64 // the index of the lane to visit next
-	seq    uint64 // the last visited job of that lane, or 0 for none
+	service *Service
+	order   uint64 // see scanState; 0 at the start
+	lane    uint64 // the index of the lane to visit next
+	seq     uint64 // the last visited job of that lane, or 0 for none
 
 	spent  int  // steps during this hold of the lock
 	full   bool // the piece must end
@@ -86,8 +83,8 @@ type scan struct {
 	fenced map[cell.TenantID]bool
 }
 
-func (s *Server) newScan(resume []byte) (*scan, error) {
-	w := &scan{server: s, fenced: map[cell.TenantID]bool{}}
+func (s *Service) newScan(resume []byte) (*scan, error) {
+	w := &scan{service: s, fenced: map[cell.TenantID]bool{}}
 	switch be := binary.BigEndian; len(resume) {
 	case 0:
 	case 24:
@@ -103,15 +100,13 @@ func (s *Server) newScan(resume []byte) (*scan, error) {
 // lanes calls visit for each open lane until the piece ends. If visit returns false, it is called
 // again for the same lane, in a later hold of the lock or a later piece.
 func (w *scan) lanes(ctx context.Context, visit func(*engine.Lane) (finished bool)) error {
-	shared := &w.server.scans
-	select {
-	case shared.turn <- struct{}{}:
-		defer func() { <-shared.turn }()
-	case <-ctx.Done():
-		return ctx.Err()
+	shared := &w.service.scans
+	if err := shared.lock.Acquire(ctx, 1); err != nil {
+		return err
 	}
+	defer shared.lock.Release(1)
 	until := time.Now().Add(scanPieceTime)
-	return w.server.replica.Search(ctx, func(v replica.View) (more bool, err error) {
+	return w.service.replica.Search(ctx, func(v replica.View) (more bool, err error) {
 		if w.order != 0 && w.order != shared.order {
 			return false, errScanLost
 		}
@@ -173,9 +168,9 @@ func (w *scan) progress() *pb.ScanProgress {
 	for tenant := range w.fenced {
 		ages[tenant] = switchMemory
 	}
-	w.server.replica.View(func(replica.View) {
-		w.server.scans.forgetSwitches()
-		for tenant, at := range w.server.scans.switched {
+	w.service.replica.View(func(replica.View) {
+		w.service.scans.forgetSwitches()
+		for tenant, at := range w.service.scans.switched {
 			ages[tenant] = time.Since(at)
 		}
 	})

@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"cmp"
@@ -15,86 +15,47 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
-// BulkLimits limits the stored bulk operations of a cell.
-type BulkLimits struct {
-	// Rate is the number of jobs per second that all operations change together. They take turns.
-	Rate int64
-	// RunningMax limits a tenant's unfinished operations. Further ones are rejected with 429.
-	RunningMax int
-	// KeptMax limits all of a tenant's operations. A new one replaces the oldest finished one.
-	KeptMax int
-	// Retention is how long a finished operation is kept.
-	Retention time.Duration
-}
-
-// DefaultBulkLimits returns the defaults.
-func DefaultBulkLimits() BulkLimits {
-	return BulkLimits{Rate: 10_000, RunningMax: 4, KeptMax: 50, Retention: 24 * time.Hour}
-}
-
-// Validate returns an error if a limit is invalid.
-func (l BulkLimits) Validate() error {
-	if l.Rate < 1 || l.RunningMax < 1 || l.KeptMax < l.RunningMax || l.Retention <= 0 {
-		return fmt.Errorf("bulk limits are %+v: all must be above 0, and KeptMax at least RunningMax", l)
-	}
-	return nil
-}
-
-// bulkSpecBytesMax limits the stored spec, which is rewritten with every step. It fits a filter
+// SpecBytesMax limits the stored spec, which is rewritten with every step. It fits a filter
 // with the most and longest labels that a job can have.
-const bulkSpecBytesMax = 6 << 10
+const SpecBytesMax = 6 << 10
 
 var (
 	errBulkUnknown = errors.New(
 		"this tenant has no such bulk operation: it was never started, or finished long ago")
 	errBulkTaken = errors.New(
 		"the id belongs to another bulk operation: use another id, or the same spec")
-	errBulkNeedsLevel = errors.New(
-		"this kind of bulk operation needs feature level 6: run fairlead cluster upgrade")
 )
 
-// Bulks serves BulkService.
-//
-// An operation is stored as one object in its tenant's interactive lane, whichever jobs it affects,
-// because gateways send a tenant's calls there. The operation of a job batch is stored in the
-// batch's lane instead, since both change in one log entry. The leader executes them in runBulks.
-type Bulks struct{ server *Server }
-
-var _ fairleadv1connect.BulkServiceHandler = Bulks{}
-
-// Bulks returns the handler of BulkService.
-func (s *Server) Bulks() Bulks { return Bulks{s} }
-
-func (h Bulks) fail(ctx context.Context, err error) error {
-	r := &fairleadv1.Rejection{Message: err.Error()}
+func (s *Service) fail(ctx context.Context, err error) error {
+	r := &pb.Rejection{Message: err.Error()}
 	switch {
 	case errors.Is(err, errBulkUnknown):
-		var hint redirectHint
-		hint.addError(err)
-		hint.send(ctx)
+		var hint cellserver.RedirectHint
+		hint.AddError(err)
+		hint.Send(ctx)
 		r.Reason, r.Message = rejection.ReasonNotFound, errBulkUnknown.Error()
 		return rejection.New(connect.CodeNotFound, r)
 	case errors.Is(err, errBulkTaken):
 		r.Reason, r.Field = rejection.ReasonAlreadyExists, "id"
 		return rejection.New(connect.CodeAlreadyExists, r)
 	default:
-		return h.server.Fail(ctx, err)
+		return s.server.Fail(ctx, err)
 	}
 }
 
 // storedBulk is an operation read from the state.
 type storedBulk struct {
-	*fairleadv1.BulkRecord
+	*pb.BulkRecord
 	// was identifies the object and has its version, due time and bytes as they were read.
 	was engine.ObjectFact
 }
@@ -111,7 +72,7 @@ func storedBulkOf(o *engine.Object) *storedBulk {
 }
 
 func (b *storedBulk) decode() error {
-	b.BulkRecord = &fairleadv1.BulkRecord{}
+	b.BulkRecord = &pb.BulkRecord{}
 	err := proto.Unmarshal(b.was.Data, b.BulkRecord)
 	if err == nil && (b.GetBulk().GetStartTime() == nil || !cell.Class(b.GetClass()).Valid()) {
 		err = errors.New("it has no start or no class")
@@ -129,7 +90,7 @@ func (b *storedBulk) fact(due cell.Instant) engine.ObjectFact {
 	data, err := proto.Marshal(b.BulkRecord)
 	if err != nil {
 		// Its strings came from a request, or were made valid UTF-8.
-		panic("cellserver: " + err.Error())
+		panic("bulkservice: " + err.Error())
 	}
 	f := b.was
 	f.Due, f.Data = due, data
@@ -144,17 +105,17 @@ func (b *storedBulk) deletion() engine.ObjectFact {
 
 // writeBulk logs a record without jobs. It waits for the outcome even if the caller has gone,
 // because the tenant's lock must be held until then.
-func (h Bulks) writeBulk(ctx context.Context, f engine.ObjectFact) error {
+func (s *Service) writeBulk(ctx context.Context, f engine.ObjectFact) error {
 	r := &leader.Record{Fact: f}
 	call := &leader.Call{Bulk: &leader.Bulk{Tenant: f.Lane.Tenant, Record: r}}
-	return h.server.replica.Commit(context.WithoutCancel(ctx), call, &r.Result)
+	return s.replica.Commit(context.WithoutCancel(ctx), call, &r.Result)
 }
 
 // storedBulks returns a tenant's operations, newest first. The given lane must be here, and the
 // tenant's other lane is left out unless it is.
-func (h Bulks) storedBulks(ctx context.Context, needed cell.Lane) ([]*storedBulk, error) {
+func (s *Service) storedBulks(ctx context.Context, needed cell.Lane) ([]*storedBulk, error) {
 	var all []*storedBulk
-	err := h.readLanes(ctx, needed.Tenant, func(_ replica.View, l *engine.Lane, away error) error {
+	err := s.readLanes(ctx, needed.Tenant, func(_ replica.View, l *engine.Lane, away error) error {
 		if away == nil {
 			l.Objects(engine.ObjectBulk, "", func(o *engine.Object) bool {
 				all = append(all, storedBulkOf(o))
@@ -173,8 +134,8 @@ func (h Bulks) storedBulks(ctx context.Context, needed cell.Lane) ([]*storedBulk
 	return all, err
 }
 
-// storedBulk is findJob for an operation.
-func (h Bulks) storedBulk(
+// storedBulk returns one operation. If another cell may have it, the error redirects the gateway.
+func (s *Service) storedBulk(
 	ctx context.Context, tenant cell.TenantID, id string,
 ) (found *storedBulk, _ error) {
 	if err := cell.CheckID("id", id); err != nil {
@@ -182,10 +143,10 @@ func (h Bulks) storedBulk(
 	}
 	var copied error // from a lane that has the operation but is not served here
 	missing := errBulkUnknown
-	err := h.readLanes(ctx, tenant, func(v replica.View, l *engine.Lane, away error) error {
+	err := s.readLanes(ctx, tenant, func(v replica.View, l *engine.Lane, away error) error {
 		switch o := l.Object(engine.ObjectBulk, id); {
 		case o == nil:
-			missing = errors.Join(errBulkUnknown, Absent(v, tenant))
+			missing = errors.Join(errBulkUnknown, cellserver.Absent(v, tenant))
 		case away != nil:
 			copied = away
 		case found == nil:
@@ -201,22 +162,22 @@ func (h Bulks) storedBulk(
 
 // readLanes calls read for each of a tenant's lanes, with the lane's error if it is not served
 // here. It returns the first lane's error if neither is.
-func (h Bulks) readLanes(
+func (s *Service) readLanes(
 	ctx context.Context, tenant cell.TenantID,
 	read func(v replica.View, l *engine.Lane, away error) error,
 ) error {
-	known, err := EpochsOf(ctx)
+	known, err := cellserver.EpochsOf(ctx)
 	if err != nil {
 		return err
 	}
-	return h.server.replica.ReadView(ctx, func(v replica.View) error {
+	return s.replica.ReadView(ctx, func(v replica.View) error {
 		t := v.State.Tenant(tenant)
 		if t == nil {
 			return nil
 		}
 		var away [2]error
 		for i, class := range cell.Classes() {
-			away[i] = CheckReadable(t.Lane(class), known[class.Index()])
+			away[i] = cellserver.CheckReadable(t.Lane(class), known[class.Index()])
 			if err := read(v, t.Lane(class), away[i]); err != nil {
 				return err
 			}
@@ -229,13 +190,13 @@ func (h Bulks) readLanes(
 }
 
 // bulkPlan validates a spec and returns its action and filter.
-func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
-	action, known := map[fairleadv1.BulkAction]leader.Action{
-		fairleadv1.BulkAction_BULK_ACTION_CANCEL:     leader.ActionCancel,
-		fairleadv1.BulkAction_BULK_ACTION_RETRY:      leader.ActionRetry,
-		fairleadv1.BulkAction_BULK_ACTION_DELETE:     leader.ActionDelete,
-		fairleadv1.BulkAction_BULK_ACTION_PRIORITIZE: leader.ActionPrioritize,
-		fairleadv1.BulkAction_BULK_ACTION_RUN_NOW:    leader.ActionRunNow,
+func bulkPlan(spec *pb.BulkSpec) (leader.Action, filter, error) {
+	action, known := map[pb.BulkAction]leader.Action{
+		pb.BulkAction_BULK_ACTION_CANCEL:     leader.ActionCancel,
+		pb.BulkAction_BULK_ACTION_RETRY:      leader.ActionRetry,
+		pb.BulkAction_BULK_ACTION_DELETE:     leader.ActionDelete,
+		pb.BulkAction_BULK_ACTION_PRIORITIZE: leader.ActionPrioritize,
+		pb.BulkAction_BULK_ACTION_RUN_NOW:    leader.ActionRunNow,
 	}[spec.GetAction()]
 	wrong := func(field, remedy, format string, args ...any) (leader.Action, filter, error) {
 		problem := fmt.Sprintf(format, args...)
@@ -260,9 +221,9 @@ func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
 	case len(spec.GetFilter().ProtoReflect().GetUnknown()) > 0:
 		// Ignoring a condition would change more jobs than intended.
 		return wrong("filter", "upgrade the cell", "has a field that this release does not support")
-	case proto.Size(spec) > bulkSpecBytesMax:
+	case proto.Size(spec) > SpecBytesMax:
 		return wrong("filter", "give shorter labels", "has %d bytes, but the limit is %d",
-			proto.Size(spec), bulkSpecBytesMax)
+			proto.Size(spec), SpecBytesMax)
 	}
 	f, err := filterFor(action, spec.GetFilter())
 	return action, f, err
@@ -271,49 +232,48 @@ func bulkPlan(spec *fairleadv1.BulkSpec) (leader.Action, filter, error) {
 func newBulkID() string { return fmt.Sprintf("bulk_%012x", rand.Uint64()>>16) }
 
 // StartBulk stores an operation for runBulks.
-func (h Bulks) StartBulk(
-	ctx context.Context, req *fairleadv1.StartBulkRequest,
-) (*fairleadv1.StartBulkResponse, error) {
-	tenant, err := h.server.CallerTenant(ctx)
+func (s *Service) StartBulk(
+	ctx context.Context, req *pb.StartBulkRequest,
+) (*pb.StartBulkResponse, error) {
+	tenant, err := s.server.CallerTenant(ctx)
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
 	id := cmp.Or(req.GetId(), newBulkID())
-	b, err := h.startBulk(ctx, tenant, &fairleadv1.Bulk{Id: id, Spec: req.GetSpec()})
+	b, err := s.startBulk(ctx, tenant, &pb.Bulk{Id: id, Spec: req.GetSpec()})
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	return &fairleadv1.StartBulkResponse{Bulk: b}, nil
+	return &pb.StartBulkResponse{Bulk: b}, nil
 }
 
 // checkStart validates the id and the spec of a new operation, and returns its filter.
-func (h Bulks) checkStart(m *fairleadv1.Bulk) (filter, error) {
+func (s *Service) checkStart(m *pb.Bulk) (filter, error) {
 	action, f, badSpec := bulkPlan(m.GetSpec())
 	if err := cmp.Or(cell.CheckID("id", m.GetId()), convert.Under("spec.", badSpec)); err != nil {
 		return f, err
 	}
-	if (m.GetAllTenants() || action == leader.ActionRunNow || f.byName()) &&
-		h.server.replica.Level() < cell.Level6 {
-		return f, errBulkNeedsLevel
+	if m.GetAllTenants() || action == leader.ActionRunNow || f.byName() {
+		return f, s.server.RequireLevel(cell.Level6, "this kind of bulk operation")
 	}
 	return f, nil
 }
 
 // startBulk starts an operation with the id, spec and scope of m.
-func (h Bulks) startBulk(
-	ctx context.Context, tenant cell.TenantID, m *fairleadv1.Bulk,
-) (*fairleadv1.Bulk, error) {
-	s, id, spec := h.server, m.GetId(), m.GetSpec()
-	f, err := h.checkStart(m)
+func (s *Service) startBulk(
+	ctx context.Context, tenant cell.TenantID, m *pb.Bulk,
+) (*pb.Bulk, error) {
+	id, spec := m.GetId(), m.GetSpec()
+	f, err := s.checkStart(m)
 	if err != nil {
 		return nil, err
 	}
-	release, err := s.bulkLocks.take(ctx, tenant)
+	release, err := s.locks.take(ctx, tenant)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	all, err := h.storedBulks(ctx, bulkLane(tenant))
+	all, err := s.storedBulks(ctx, bulkLane(tenant))
 	if err != nil {
 		return nil, err
 	}
@@ -324,13 +284,13 @@ func (h Bulks) startBulk(
 		}
 		return all[i].GetBulk(), nil
 	}
-	if err := h.checkBulkLimits(ctx, all, m.GetAllTenants()); err != nil {
+	if err := s.checkBulkLimits(ctx, all, m.GetAllTenants()); err != nil {
 		return nil, err
 	}
 	caller, _ := s.cfg.Caller(ctx)
-	b, began := h.newBulk(tenant, id, &f)
+	b, began := s.newBulk(tenant, id, &f)
 	b.Bulk.Spec, b.Bulk.StartedBy, b.Bulk.AllTenants = spec, caller.Key, m.GetAllTenants()
-	if err := h.writeBulk(ctx, b.fact(began)); err != nil {
+	if err := s.writeBulk(ctx, b.fact(began)); err != nil {
 		return nil, err
 	}
 	s.cfg.Logger.Log(ctx, b.logLevel(), "bulk operation started", "tenant", string(tenant), "bulk", id,
@@ -339,19 +299,18 @@ func (h Bulks) startBulk(
 }
 
 // newBulk returns the record of an operation that starts now, and its start time.
-func (h Bulks) newBulk(tenant cell.TenantID, id string, f *filter) (*storedBulk, cell.Instant) {
-	s := h.server
+func (s *Service) newBulk(tenant cell.TenantID, id string, f *filter) (*storedBulk, cell.Instant) {
 	return replica.Query2(s.replica, func(v replica.View) (*storedBulk, cell.Instant) {
 		began := max(1, s.replica.Now(), v.State.Time())
-		r := &fairleadv1.BulkRecord{
-			Bulk: &fairleadv1.Bulk{
-				Id: id, State: fairleadv1.BulkState_BULK_STATE_COUNTING, StartTime: wire.Time(began),
+		r := &pb.BulkRecord{
+			Bulk: &pb.Bulk{
+				Id: id, State: pb.BulkState_BULK_STATE_COUNTING, StartTime: wire.Time(began),
 			},
 			Class: wire.Class(cmp.Or(f.class, cell.ClassInteractive)),
 		}
 		if t := v.State.Tenant(tenant); t != nil {
 			r.LastInteractive = newestSeq(t.Lane(cell.ClassInteractive))
-			if l := t.Lane(cell.ClassBatch); !Elsewhere(l) {
+			if l := t.Lane(cell.ClassBatch); !cellserver.Elsewhere(l) {
 				r.LastBatch = newestSeq(l)
 			}
 		}
@@ -363,10 +322,9 @@ func (h Bulks) newBulk(tenant cell.TenantID, id string, f *filter) (*storedBulk,
 // checkBulkLimits returns an error if a tenant cannot start another operation. It deletes the
 // oldest finished one if necessary. Cross-tenant operations are counted separately, so that neither
 // a tenant nor an operator can block the other.
-func (h Bulks) checkBulkLimits(ctx context.Context, all []*storedBulk, allTenants bool) error {
+func (s *Service) checkBulkLimits(ctx context.Context, all []*storedBulk, allTenants bool) error {
 	all = slices.DeleteFunc(all,
 		func(b *storedBulk) bool { return b.GetBulk().GetAllTenants() != allTenants })
-	s := h.server
 	ended := slices.DeleteFunc(slices.Clone(all), func(b *storedBulk) bool { return !b.ended() })
 	if running, most := len(all)-len(ended), s.cfg.Bulk.RunningMax; running >= most {
 		return &cell.LimitError{
@@ -378,28 +336,28 @@ func (h Bulks) checkBulkLimits(ctx context.Context, all []*storedBulk, allTenant
 	if len(all) < s.cfg.Bulk.KeptMax {
 		return nil
 	}
-	return h.writeBulk(ctx, ended[len(ended)-1].deletion())
+	return s.writeBulk(ctx, ended[len(ended)-1].deletion())
 }
 
 // GetBulk returns one operation.
-func (h Bulks) GetBulk(
-	ctx context.Context, req *fairleadv1.GetBulkRequest,
-) (*fairleadv1.GetBulkResponse, error) {
-	tenant, err := h.server.CallerTenant(ctx)
+func (s *Service) GetBulk(
+	ctx context.Context, req *pb.GetBulkRequest,
+) (*pb.GetBulkResponse, error) {
+	tenant, err := s.server.CallerTenant(ctx)
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	b, err := h.storedBulk(ctx, tenant, req.GetId())
+	b, err := s.storedBulk(ctx, tenant, req.GetId())
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	return &fairleadv1.GetBulkResponse{Bulk: h.shown(ctx, b.GetBulk())}, nil
+	return &pb.GetBulkResponse{Bulk: s.shown(ctx, b.GetBulk())}, nil
 }
 
 // shown returns b as the caller may see it. An operator's filter for all tenants can name another
 // tenant's jobs or quote their data, so only operators see those fields.
-func (h Bulks) shown(ctx context.Context, b *fairleadv1.Bulk) *fairleadv1.Bulk {
-	caller, _ := h.server.cfg.Caller(ctx)
+func (s *Service) shown(ctx context.Context, b *pb.Bulk) *pb.Bulk {
+	caller, _ := s.cfg.Caller(ctx)
 	if !b.GetAllTenants() || b.GetSpec().GetFilter() == nil || caller.Operates() {
 		return b
 	}
@@ -410,62 +368,61 @@ func (h Bulks) shown(ctx context.Context, b *fairleadv1.Bulk) *fairleadv1.Bulk {
 }
 
 // ListBulks returns the tenant's operations.
-func (h Bulks) ListBulks(
-	ctx context.Context, _ *fairleadv1.ListBulksRequest,
-) (*fairleadv1.ListBulksResponse, error) {
-	tenant, err := h.server.CallerTenant(ctx)
+func (s *Service) ListBulks(
+	ctx context.Context, _ *pb.ListBulksRequest,
+) (*pb.ListBulksResponse, error) {
+	tenant, err := s.server.CallerTenant(ctx)
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	all, err := h.storedBulks(ctx, bulkLane(tenant))
+	all, err := s.storedBulks(ctx, bulkLane(tenant))
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	resp := &fairleadv1.ListBulksResponse{}
+	resp := &pb.ListBulksResponse{}
 	for _, b := range all {
-		resp.Bulks = append(resp.Bulks, h.shown(ctx, b.GetBulk()))
+		resp.Bulks = append(resp.Bulks, s.shown(ctx, b.GetBulk()))
 	}
 	return resp, nil
 }
 
 // StopBulk ends an operation between two of its steps.
-func (h Bulks) StopBulk(
-	ctx context.Context, req *fairleadv1.StopBulkRequest,
-) (*fairleadv1.StopBulkResponse, error) {
-	tenant, err := h.server.CallerTenant(ctx)
+func (s *Service) StopBulk(
+	ctx context.Context, req *pb.StopBulkRequest,
+) (*pb.StopBulkResponse, error) {
+	tenant, err := s.server.CallerTenant(ctx)
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	b, err := h.stopBulk(ctx, tenant, req.GetId())
+	b, err := s.stopBulk(ctx, tenant, req.GetId())
 	if err != nil {
-		return nil, h.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
-	return &fairleadv1.StopBulkResponse{Bulk: h.shown(ctx, b.GetBulk())}, nil
+	return &pb.StopBulkResponse{Bulk: s.shown(ctx, b.GetBulk())}, nil
 }
 
-func (h Bulks) stopBulk(ctx context.Context, tenant cell.TenantID, id string) (*storedBulk, error) {
-	s := h.server
-	release, err := s.bulkLocks.take(ctx, tenant)
+func (s *Service) stopBulk(ctx context.Context, tenant cell.TenantID, id string) (*storedBulk, error) {
+	release, err := s.locks.take(ctx, tenant)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	b, err := h.storedBulk(ctx, tenant, id)
+	b, err := s.storedBulk(ctx, tenant, id)
 	if err != nil || b.ended() {
 		return b, err
 	}
 	caller, _ := s.cfg.Caller(ctx)
 	now := s.replica.Now()
-	b.end(fairleadv1.BulkState_BULK_STATE_STOPPED, now)
+	b.end(pb.BulkState_BULK_STATE_STOPPED, now)
 	b.Bulk.StoppedBy = caller.Key
-	if err := h.writeBulk(ctx, b.fact(now.Add(s.cfg.Bulk.Retention))); err != nil {
+	if err := s.writeBulk(ctx, b.fact(now.Add(s.cfg.Bulk.Retention))); err != nil {
 		return nil, err
 	}
-	h.logBulkEnd(ctx, b)
+	s.logBulkEnd(ctx, b)
 	return b, nil
 }
 
-func (b *storedBulk) end(state fairleadv1.BulkState, now cell.Instant) {
+func (b *storedBulk) end(state pb.BulkState, now cell.Instant) {
 	b.Bulk.State, b.Bulk.EndTime, b.Bulk.Waiting = state, wire.Time(now), nil
 }
 
@@ -477,9 +434,9 @@ func (b *storedBulk) logLevel() slog.Level {
 	return slog.LevelInfo
 }
 
-func (h Bulks) logBulkEnd(ctx context.Context, b *storedBulk) {
+func (s *Service) logBulkEnd(ctx context.Context, b *storedBulk) {
 	m := b.GetBulk()
-	h.server.cfg.Logger.Log(ctx, b.logLevel(), "bulk operation finished",
+	s.cfg.Logger.Log(ctx, b.logLevel(), "bulk operation finished",
 		"tenant", string(b.was.Lane.Tenant), "bulk", m.GetId(),
 		"state", m.GetState().String(), "changed", m.GetChanged(), "refused", m.GetRefused())
 }

@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
@@ -21,11 +22,11 @@ func (h Batches) CancelBatch(
 	err := e.read(ctx, req.GetBatchId())
 	if err == nil && !req.GetDryRun() && e.batch.GetFinishTime() == nil {
 		if err = e.commit(ctx, &engine.BatchFact{Cancel: true}); err == nil {
-			e.batch, err = h.describe(e.ref)
+			e.batch, err = h.Describe(e.ref)
 		}
 	}
 	if err != nil {
-		return nil, h.server.Fail(ctx, err)
+		return nil, h.service.server.Fail(ctx, err)
 	}
 	return &pb.CancelBatchResponse{Batch: e.batch, Bulk: e.bulk}, nil
 }
@@ -40,7 +41,7 @@ func (h Batches) DeleteBatch(
 		err = e.commit(ctx, &engine.BatchFact{Delete: true})
 	}
 	if err != nil {
-		return nil, h.server.Fail(ctx, err)
+		return nil, h.service.server.Fail(ctx, err)
 	}
 	return &pb.DeleteBatchResponse{Batch: e.batch, Bulk: e.bulk}, nil
 }
@@ -50,7 +51,7 @@ type batchEnd struct {
 	Batches
 
 	action pb.BulkAction
-	ref    batchRef
+	ref    cellserver.BatchRef
 	lane   cell.Lane
 	batch  *pb.Batch
 	bulk   *pb.Bulk // nil if no job needs to change
@@ -60,16 +61,16 @@ func (e *batchEnd) deletes() bool { return e.action == pb.BulkAction_BULK_ACTION
 
 // read finds the batch and checks that the action is allowed.
 func (e *batchEnd) read(ctx context.Context, id string) (err error) {
-	s := e.server
-	if e.ref, err = e.parseRef(ctx, id); err != nil {
+	s := e.service
+	if e.ref, err = e.ParseRef(ctx, id); err != nil {
 		return err
 	}
 	return s.replica.ReadView(ctx, func(v replica.View) error {
-		l, b, err := findBatch(v, e.ref)
-		if err = cmp.Or(err, s.checkLevel6("cancelling or deleting a batch")); err != nil {
+		l, b, err := cellserver.FindBatch(v, e.ref)
+		if err = cmp.Or(err, s.server.RequireLevel(cell.Level6, "cancelling or deleting a batch")); err != nil {
 			return err
 		}
-		e.lane, e.batch = l.ID, batchTo(l, &b)
+		e.lane, e.batch = l.ID, cellserver.BatchTo(l, &b)
 		if e.deletes() {
 			return l.CheckDelete(&b, max(s.replica.Now(), v.State.Time()))
 		}
@@ -79,14 +80,14 @@ func (e *batchEnd) read(ctx context.Context, id string) (err error) {
 
 // commit logs the change of the batch together with its bulk operation.
 func (e *batchEnd) commit(ctx context.Context, f *engine.BatchFact) error {
-	s := e.server
-	release, err := s.bulkLocks.take(ctx, e.lane.Tenant)
+	s := e.service
+	release, err := s.locks.take(ctx, e.lane.Tenant)
 	if err != nil {
 		return err
 	}
 	defer release()
 	if err = e.reserveBulk(ctx); err == nil && e.bulk == nil {
-		f.Lane, f.Epoch, f.ID = e.lane, e.ref.known[e.lane.Class.Index()], e.ref.id
+		f.Lane, f.Epoch, f.ID = e.lane, e.ref.Epochs[e.lane.Class.Index()], e.ref.ID
 		caller, _ := s.cfg.Caller(ctx)
 		x := &leader.Link{Tenant: e.lane.Tenant, Batch: f}
 		x.Bulk = func(l *engine.Lane, b *engine.Batch, now cell.Instant) *engine.ObjectFact {
@@ -101,21 +102,20 @@ func (e *batchEnd) commit(ctx context.Context, f *engine.BatchFact) error {
 // reserveBulk checks that the tenant may start another bulk operation. If an earlier call's
 // operation is still cancelling the batch's jobs, it sets e.bulk instead.
 func (e *batchEnd) reserveBulk(ctx context.Context) error {
-	bulks := e.server.Bulks()
-	all, err := bulks.storedBulks(ctx, e.lane)
+	all, err := e.service.storedBulks(ctx, e.lane)
 	if err != nil {
 		return err
 	}
 	for _, b := range all {
 		m := b.GetBulk()
-		if !e.deletes() && !b.ended() && m.GetBatchId() == e.ref.id &&
+		if !e.deletes() && !b.ended() && m.GetBatchId() == e.ref.ID &&
 			m.GetSpec().GetAction() == e.action && e.batch.GetCancelTime() != nil &&
 			!m.GetStartTime().AsTime().Before(e.batch.GetCancelTime().AsTime()) {
 			e.bulk = m
 			return nil
 		}
 	}
-	err = bulks.checkBulkLimits(ctx, all, false)
+	err = e.service.checkBulkLimits(ctx, all, false)
 	if away, ok := errors.AsType[*engine.LaneError](err); ok && away.Lane != e.lane {
 		return nil // an old operation has just left with the other lane, and will expire there
 	}
@@ -126,7 +126,7 @@ func (e *batchEnd) reserveBulk(ctx context.Context) error {
 func (e *batchEnd) newBulk(
 	l *engine.Lane, b *engine.Batch, now cell.Instant, key string,
 ) *engine.ObjectFact {
-	e.batch = batchTo(l, b)
+	e.batch = cellserver.BatchTo(l, b)
 	last := newestSeq(l)
 	if b.Jobs == 0 || last == 0 || !e.deletes() && b.Live() == 0 {
 		return nil

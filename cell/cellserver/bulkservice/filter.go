@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -45,7 +45,7 @@ func (f *filter) byName() bool { return f.ids != nil || f.idPart != nil || f.key
 
 // NamesWebhooks reports whether the webhook deliveries that a filter matches are selected on
 // purpose. A bulk cancellation leaves out any others.
-func NamesWebhooks(m *fairleadv1.JobFilter) bool {
+func NamesWebhooks(m *pb.JobFilter) bool {
 	return m.GetOperation() == string(engine.CallbackOperation) || len(m.GetJobIds()) > 0 ||
 		m.GetIdPart() != "" || m.GetErrorGroup() != "" || m.GetLabels()[engine.LabelAbout] != ""
 }
@@ -151,9 +151,9 @@ func (f *filter) mayMatchLane(l *engine.Lane) bool {
 
 // filterMessage is a message with the fields of a filter.
 type filterMessage interface {
-	GetStates() []fairleadv1.JobState
+	GetStates() []pb.JobState
 	GetOperation() string
-	GetClass() fairleadv1.Class
+	GetClass() pb.Class
 	GetLabels() map[string]string
 	GetOlderThan() *durationpb.Duration
 	GetNewerThan() *durationpb.Duration
@@ -181,8 +181,7 @@ func filterOf(req filterMessage) (filter, error) {
 		// Converting back detects a value that overflowed.
 		if !own.Valid() || convert.StateTo(own) != st {
 			return f, cell.Invalidf(fmt.Sprintf("states[%d]", i),
-				"use a valid job "+
-					"state",
+				"use a valid job state",
 				"is %d, which is not a job state", st)
 		}
 		if !slices.Contains(f.states, own) {
@@ -190,7 +189,7 @@ func filterOf(req filterMessage) (filter, error) {
 		}
 	}
 	var err error
-	if req.GetClass() != fairleadv1.Class_CLASS_UNSPECIFIED {
+	if req.GetClass() != pb.Class_CLASS_UNSPECIFIED {
 		if f.class, err = wire.ParseClass("class", req.GetClass()); err != nil {
 			return f, err
 		}
@@ -202,8 +201,7 @@ func filterOf(req filterMessage) (filter, error) {
 	}
 	if n := len(req.GetLabels()); n > labelsMax {
 		return f, cell.Invalidf("labels",
-			"no job has more than that: "+
-				"remove some",
+			"no job has more than that: remove some",
 			"has %d, but the limit is %d", n, labelsMax)
 	}
 	for name, value := range req.GetLabels() {

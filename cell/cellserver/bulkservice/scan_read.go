@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"bytes"
@@ -12,12 +12,12 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
-	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -29,19 +29,11 @@ const (
 	rankSkewMax = time.Minute
 )
 
-// Scans serves CellScanService.
-type Scans struct{ server *Server }
-
-var _ fairleadv1connect.CellScanServiceHandler = Scans{}
-
-// Scans returns the handler of CellScanService.
-func (s *Server) Scans() Scans { return Scans{s} }
-
 // ScanCell reads a piece of the cell's tenants.
-func (h Scans) ScanCell(
+func (s *Service) ScanCell(
 	ctx context.Context, req *pb.ScanCellRequest,
 ) (*pb.ScanCellResponse, error) {
-	s, resp := h.server, &pb.ScanCellResponse{}
+	resp := &pb.ScanCellResponse{}
 	err := s.replica.Read(ctx, func() error {
 		w, err := s.newScan(req.GetResume())
 		if err != nil {
@@ -54,7 +46,7 @@ func (h Scans) ScanCell(
 		return nil
 	})
 	if err != nil {
-		return nil, s.Fail(ctx, err)
+		return nil, s.server.Fail(ctx, err)
 	}
 	return resp, nil
 }
@@ -64,7 +56,7 @@ func (w *scan) read(ctx context.Context, req *pb.ScanCellRequest, resp *pb.ScanC
 	if err != nil {
 		return err
 	}
-	f.at = w.server.replica.Now()
+	f.at = w.service.replica.Now()
 	limit := int(req.GetLimit())
 	if limit < 1 || limit > scanLimitMax {
 		return cell.Invalidf("limit", "use several pages",
@@ -153,13 +145,13 @@ func (n *newestJobs) find(ctx context.Context) (jobs []*pb.TenantJob, err error)
 		return nil, err
 	}
 	// The messages are built last, because most candidates are displaced by newer jobs.
-	err = n.server.replica.Search(ctx, func(v replica.View) (more bool, err error) {
+	err = n.service.replica.Search(ctx, func(v replica.View) (more bool, err error) {
 		for _, r := range n.found[len(jobs):min(len(n.found), len(jobs)+listPiece/listedSteps)] {
 			// A job that has gone since keeps its place, without a tenant. Otherwise the gateway would
 			// take the short list to mean that this cell has no older jobs.
 			m := &pb.TenantJob{Job: &pb.Job{Id: r.id.String(), CreateTime: wire.Time(r.created)}}
 			if j := v.State.Job(r.id); j != nil && !j.Lane.Erased() {
-				m.Tenant, m.Job = string(j.Lane.ID.Tenant), jobWithProgress(v, j, false)
+				m.Tenant, m.Job = string(j.Lane.ID.Tenant), cellserver.JobWithProgress(v, j, false)
 			}
 			jobs = append(jobs, m)
 		}
@@ -180,7 +172,7 @@ func (f *filter) wholeIDs() []cell.JobID {
 
 func (n *newestJobs) lookUp(ids []cell.JobID) {
 	n.done = true
-	n.server.replica.View(func(v replica.View) {
+	n.service.replica.View(func(v replica.View) {
 		for _, id := range ids {
 			if j := v.State.Job(id); j != nil && n.isOpen(j.Lane) && n.filter.matches(j) {
 				n.add(j)

@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"testing"

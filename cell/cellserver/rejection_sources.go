@@ -1,16 +1,18 @@
 package cellserver
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/measure"
 	"github.com/fairlead/fairlead/cell/replica"
+	"github.com/fairlead/fairlead/cell/shed"
 	"github.com/fairlead/fairlead/cell/tally"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -35,7 +37,7 @@ func (h Jobs) measureRejections(
 	// Count before taking the lock, since a flood's submission mostly repeats one rejection.
 	counts := map[refusal]int64{}
 	passing := []string{
-		"", reasonCallerGone, reasonMoving, reasonMoved, reasonBehind, rejection.ReasonOutcomeUnknown,
+		"", reasonCallerGone, ReasonMoving, reasonMoved, reasonBehind, rejection.ReasonOutcomeUnknown,
 	}
 	for i, job := range jobs {
 		r := refusal{reason: reason(i)}
@@ -94,34 +96,11 @@ func (h Jobs) failSubmit(ctx context.Context, err error, jobs ...*fairleadv1.Job
 	return answer
 }
 
-const (
-	// RecentWindow is the period over which errors and rejections are counted. It is long enough to
-	// show a fault that recurs every few minutes, and short enough for a fixed one to disappear.
-	RecentWindow = 10 * time.Minute
-	// rejectionsKept limits the reasons that are counted, and rejectionsShown those that are
-	// reported.
-	rejectionsKept  = 128
-	rejectionsShown = 40
-)
-
-// rejectionLog counts the recent rejections by reason.
-type rejectionLog struct {
-	mu    sync.Mutex
-	table *tally.Table
-}
-
-func newRejectionLog() rejectionLog {
-	return rejectionLog{table: tally.NewTable(RecentWindow, rejectionsKept)}
-}
-
-// rejectedByCell names the cell as the source of a rejection.
-const rejectedByCell = "cell"
-
 // recordRejection records a rejection that is returned to a caller. It ignores calls between
 // agents, which have no caller, and rejections that a gateway handles itself.
 func (s *Server) recordRejection(ctx context.Context, r *fairleadv1.Rejection) {
 	if r == nil || slices.Contains([]string{
-		reasonCallerGone, reasonPollReplaced, reasonMoving, reasonMoved, reasonBehind,
+		reasonCallerGone, reasonPollReplaced, ReasonMoving, reasonMoved, reasonBehind,
 	}, r.GetReason()) {
 		return
 	}
@@ -129,21 +108,16 @@ func (s *Server) recordRejection(ctx context.Context, r *fairleadv1.Rejection) {
 	if !ok && r.GetReason() != rejection.ReasonUnauthenticated {
 		return
 	}
-	s.rejections.mu.Lock()
-	defer s.rejections.mu.Unlock()
-	s.rejections.table.AddName(cell.InstantOf(s.cfg.Wall()), r.GetReason(), r.GetMessage(), string(caller.Tenant))
+	s.rejections.recordResponse(caller.Tenant, r)
 }
 
 // RecentRejections returns the recent rejections of this cell and of the gateways that the call
 // passed through.
 func (s *Server) RecentRejections(ctx context.Context) []*fairleadv1.RefusalCount {
-	s.rejections.mu.Lock()
-	rows := s.rejections.table.Top(cell.InstantOf(s.cfg.Wall()), rejectionsShown)
-	s.rejections.mu.Unlock()
 	var all []*fairleadv1.RefusalCount
-	for _, r := range rows {
+	for _, r := range s.rejections.recentReasons() {
 		all = append(all, &fairleadv1.RefusalCount{
-			Reason: r.Name, By: rejectedByCell, Count: r.Count, LastTime: wire.Time(r.Last),
+			Reason: r.Name, By: "cell", Count: r.Count, LastTime: wire.Time(r.Last),
 			Tenant: r.Owner, Message: tally.Shorten(r.Text),
 		})
 	}
@@ -151,62 +125,50 @@ func (s *Server) RecentRejections(ctx context.Context) []*fairleadv1.RefusalCoun
 		all = append(all, s.cfg.Refused(ctx)...)
 	}
 	slices.SortStableFunc(all, func(a, b *fairleadv1.RefusalCount) int {
-		return int(max(-1, min(1, b.GetCount()-a.GetCount())))
+		return cmp.Compare(b.GetCount(), a.GetCount())
 	})
 	return all[:min(rejectionsShown, len(all))]
 }
 
-// RefusesKey reports whether the tenant's submit_rate would now reject a job with this idempotency
-// key, because the key is unused and the rate is exhausted. Committed state is enough to decide:
-// with the rate exhausted, no entry in flight can hold a job of the tenant.
-func (s *Server) RefusesKey(tenant cell.TenantID, key string) bool {
-	return replica.Query(s.replica, func(v replica.View) bool {
-		t := v.State.Tenant(tenant)
-		if v.Leader == nil || t == nil || !admit.RateSpent(s.replica.Now(), &t.Policy.Terms, t.Usage) {
-			return false
-		}
-		f := engine.SubmitFact{Tenant: tenant, Spec: engine.Spec{Key: key}}
-		for _, f.Class = range cell.Classes() {
-			if _, answered := v.State.Precheck(&f, engine.Extra{}); answered {
-				return false // a duplicate, or a lane whose keys are elsewhere
-			}
-		}
-		return true
-	})
-}
-
-// isCapacityRejection reports whether a rejection, which may be nil, is one that callers retry
-// until there is capacity.
-func isCapacityRejection(r *fairleadv1.Rejection) bool {
-	return r.GetLimit() != "" && r.GetRetryAfter() != nil
-}
-
-// setRefusalForCall sets [wire.HeaderRefusal] for a submission that is rejected as a whole.
-func setRefusalForCall(ctx context.Context, jobs int, r *fairleadv1.Rejection) {
-	switch {
-	case r.GetLimit() == tenancy.LimitSubmitRate.String():
-		setRefusal(ctx, jobs, r.GetRetryAfter().AsDuration())
-	case isCapacityRejection(r):
-		setRefusal(ctx, jobs, 0)
-	}
-}
-
-// setRefusalForItems sets [wire.HeaderRefusal] if most jobs of a submission were rejected for lack
-// of capacity.
-func setRefusalForItems(ctx context.Context, results []*fairleadv1.SubmitResult) {
-	refused := 0
-	for _, r := range results {
-		if isCapacityRejection(r.GetRejection()) {
-			refused++
+// countShed counts the jobs that were shed, or would miss their deadline, in their tenant's usage.
+func (s *Server) countShed(tenant cell.TenantID, call *leader.Submit) {
+	deadline := tenancy.LimitDeadline.String()
+	for i := range call.Results {
+		err := call.Results[i].Err
+		if e, ok := errors.AsType[*shed.Error](err); ok {
+			s.rejections.recordHit(tenant, HitKind{e.Limit, admit.Refused}, 1, e)
+		} else if e, ok := errors.AsType[*leader.DeadlineError](err); ok {
+			s.rejections.recordHit(tenant, HitKind{deadline, admit.Refused}, 1, e)
 		}
 	}
-	if 2*refused > len(results) {
-		setRefusal(ctx, refused, 0)
+	if call.DeadlinesObserved > 0 {
+		s.Hit(tenant, deadline, admit.Observed, call.DeadlinesObserved)
 	}
 }
 
-func setRefusal(ctx context.Context, jobs int, certain time.Duration) {
-	if info, ok := wire.CallInfoFrom(ctx); ok {
-		info.ResponseHeader().Set(wire.HeaderRefusal, wire.EncodeRefusal(jobs, certain))
+// countResult counts a result that exceeds the enforced size limit, or the tenant's observed one.
+func (s *Server) countResult(tenant cell.TenantID, size, enforced int) {
+	switch own := s.Terms(tenant).Of(tenancy.TermResultBytesMax); {
+	case size > enforced:
+		s.Hit(tenant, tenancy.LimitResultBytes.String(), admit.Refused, 1)
+	case own != 0 && int64(size) > own:
+		s.Hit(tenant, tenancy.LimitResultBytes.String(), admit.Observed, 1)
 	}
+}
+
+// countOversize counts a job that was rejected for the size of its payload.
+func (s *Server) countOversize(tenant cell.TenantID, err error, large bool) {
+	if e, ok := errors.AsType[*cell.FieldError](err); ok && large && e.Field == "payload" {
+		s.rejections.recordHit(tenant, HitKind{tenancy.LimitPayloadBytes.String(), admit.Refused}, 1, new(*e))
+	}
+}
+
+// Hit counts n jobs or calls of a tenant that exceeded a limit. It does not take the cell's lock.
+func (s *Server) Hit(tenant cell.TenantID, limit string, action admit.Action, n int64) {
+	s.rejections.recordHit(tenant, HitKind{limit, action}, n, nil)
+}
+
+// CountRejections counts the jobs among results that a limit rejected in their tenant's usage.
+func (s *Server) CountRejections(tenant cell.TenantID, results ...engine.Result) {
+	s.rejections.recordSubmission(tenant, results, nil)
 }

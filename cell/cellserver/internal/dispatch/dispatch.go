@@ -1,4 +1,7 @@
-package cellserver
+// Package dispatch posts a cell's due webhooks while its replica leads. They take no slot and bypass
+// the scheduler, so a slow receiver uses up only its own concurrency limit. Only the outcome of a
+// post is logged, so a post that a crash or a migration interrupts is repeated.
+package dispatch
 
 import (
 	"cmp"
@@ -16,14 +19,38 @@ import (
 	"github.com/fairlead/fairlead/cell/replica"
 )
 
-// callbackDispatcher posts due webhooks while this replica leads. They take no slot and bypass the
-// scheduler, so a slow receiver uses up only its own concurrency limit. Only the outcome of a post
-// is logged, so a post that a crash or a migration interrupts is repeated.
-//
-// One goroutine owns the dispatcher and starts another for each post.
-type callbackDispatcher struct {
-	server    *Server
-	cfg       *LinkConfig
+// Config configures a [Dispatcher].
+type Config struct {
+	Post callback.Config
+	// These limit the posts in flight to one receiver of a tenant, for a tenant, and for the cell.
+	ReceiverPostsMax, TenantPostsMax, PostsMax int
+}
+
+// Dispatcher posts the webhooks of one replica.
+type Dispatcher struct {
+	cfg     Config
+	replica *replica.Replica
+	wake    chan struct{} // capacity 1
+}
+
+// New returns a dispatcher that does nothing until it runs.
+func New(r *replica.Replica, cfg Config) *Dispatcher {
+	return &Dispatcher{cfg: cfg, replica: r, wake: make(chan struct{}, 1)}
+}
+
+// Wake tells the dispatcher that webhooks are due. It does not block.
+func (d *Dispatcher) Wake() {
+	select {
+	case d.wake <- struct{}{}:
+	default:
+	}
+}
+
+// session is the dispatcher's state during one term of leadership. One goroutine owns it, and
+// starts another for each post.
+type session struct {
+	*Dispatcher
+
 	busy      map[cell.JobID]struct{}
 	shares    map[fairqueue.Owner]int
 	tenants   map[cell.TenantID]int
@@ -70,28 +97,28 @@ const (
 	dispatchInterval = 200 * time.Millisecond
 )
 
-// postCallbacks posts due webhooks until ctx is done, which also cancels the posts in flight.
-func (s *Server) postCallbacks(ctx context.Context) {
-	c := &callbackDispatcher{
-		server: s, cfg: &s.cfg.Links, busy: map[cell.JobID]struct{}{},
+// Run posts due webhooks until ctx is done, which also cancels the posts in flight.
+func (d *Dispatcher) Run(ctx context.Context) {
+	s := &session{
+		Dispatcher: d, busy: map[cell.JobID]struct{}{},
 		tenants: map[cell.TenantID]int{}, receivers: map[receiver]int{},
 		shares: map[fairqueue.Owner]int{}, slow: map[cell.TenantID]time.Time{},
 		endpoints: map[receiver]int{}, throttles: map[receiver]*budget.Throttle{},
 	}
-	poster := callback.New(c.cfg.Post)
+	poster := callback.New(s.cfg.Post)
 	defer poster.Close()
 	var posts sync.WaitGroup
 	defer posts.Wait()
-	over := make(chan *delivery, c.cfg.PostsMax)
+	finished := make(chan *delivery, s.cfg.PostsMax)
 	for ctx.Err() == nil {
-		for len(over) > 0 {
-			c.finish(<-over)
+		for len(finished) > 0 {
+			s.finish(<-finished)
 		}
-		picked, lanes := c.pick()
+		picked, lanes := s.pick()
 		for _, d := range picked {
 			posts.Go(func() {
 				s.deliver(ctx, poster, d)
-				over <- d
+				finished <- d
 			})
 		}
 		if rest := fairqueue.ScanPause(lanes); rest > 0 {
@@ -100,28 +127,28 @@ func (s *Server) postCallbacks(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		c.wait(ctx, over, lanes > 0)
+		s.wait(ctx, finished, lanes > 0)
 	}
 }
 
 // wait returns when a webhook may be ready to start, or ctx is done.
-func (c *callbackDispatcher) wait(ctx context.Context, over <-chan *delivery, due bool) {
+func (s *session) wait(ctx context.Context, finished <-chan *delivery, due bool) {
 	var rested, again <-chan time.Time
-	asked := c.server.posts
+	asked := s.wake
 	if due {
 		next := dispatchInterval
-		if c.resumes != 0 {
-			next = min(next, max(dispatchPause, c.resumes.Sub(c.server.replica.Now())))
+		if s.resumes != 0 {
+			next = min(next, max(dispatchPause, s.resumes.Sub(s.replica.Now())))
 		}
 		asked, rested, again = nil, time.After(dispatchPause), time.After(next)
 	}
 	for {
 		select {
 		case <-rested:
-			asked = c.server.posts
+			asked = s.wake
 			continue
-		case d := <-over:
-			c.finish(d)
+		case d := <-finished:
+			s.finish(d)
 		case <-asked:
 		case <-again:
 		case <-ctx.Done():
@@ -132,20 +159,20 @@ func (c *callbackDispatcher) wait(ctx context.Context, over <-chan *delivery, du
 
 // pick starts as many webhooks as the concurrency limits allow. Organizations take turns, and so do
 // the lanes of each. It also returns the number of lanes with due webhooks.
-func (c *callbackDispatcher) pick() (picked []*delivery, lanes int) {
-	return replica.Query2(c.server.replica, c.pickDue)
+func (s *session) pick() (picked []*delivery, lanes int) {
+	return replica.Query2(s.replica, s.pickDue)
 }
 
-func (c *callbackDispatcher) pickDue(v replica.View) (picked []*delivery, lanes int) {
-	c.resumes = 0
+func (s *session) pickDue(v replica.View) (picked []*delivery, lanes int) {
+	s.resumes = 0
 	var queue fairqueue.Queue
 	var again []*engine.Lane // queued after the tenants that are not demanding
 	for l := range v.State.PostingLanes {
 		lanes++
 		_, paused := l.Tenant.Policy.Pauses.Of(l.ID.Class, engine.CallbackOperation)
 		switch of := fairqueue.OwnerOf(l); {
-		case paused || l.Mode != cell.ModeOpen || !c.hasCapacity(of, l.ID.Tenant):
-		case c.demanding(l.ID.Tenant):
+		case paused || l.Mode != cell.ModeOpen || !s.hasCapacity(of, l.ID.Tenant):
+		case s.demanding(l.ID.Tenant):
 			again = append(again, l)
 		default:
 			queue.Push(of, l.ID)
@@ -154,15 +181,15 @@ func (c *callbackDispatcher) pickDue(v replica.View) (picked []*delivery, lanes 
 	for _, l := range again {
 		queue.Push(fairqueue.OwnerOf(l), l.ID)
 	}
-	for len(c.busy) < c.cfg.PostsMax {
+	for len(s.busy) < s.cfg.PostsMax {
 		of, id, ok := queue.Pop(func(fairqueue.Owner) bool { return true })
 		if !ok {
 			break
 		}
-		if !c.hasCapacity(of, id.Tenant) {
+		if !s.hasCapacity(of, id.Tenant) {
 			continue
 		}
-		if d := c.take(of, v.State.Lane(id)); d != nil {
+		if d := s.take(of, v.State.Lane(id)); d != nil {
 			picked = append(picked, d)
 			queue.Push(of, id)
 		}
@@ -172,45 +199,45 @@ func (c *callbackDispatcher) pickDue(v replica.View) (picked []*delivery, lanes 
 
 // take starts one of the lane's webhooks, or returns nil if all due ones go to receivers that are
 // busy or throttled.
-func (c *callbackDispatcher) take(of fairqueue.Owner, l *engine.Lane) (d *delivery) {
-	now := c.server.replica.Now()
+func (s *session) take(of fairqueue.Owner, l *engine.Lane) (d *delivery) {
+	now := s.replica.Now()
 	full := func(host string) bool {
-		inFlight := c.receivers[receiver{l.ID.Tenant, host}]
-		return inFlight >= endpointsPerReceiver*c.cfg.ReceiverPostsMax
+		inFlight := s.receivers[receiver{l.ID.Tenant, host}]
+		return inFlight >= endpointsPerReceiver*s.cfg.ReceiverPostsMax
 	}
-	l.DuePosts(full, c.isBusy, func(j *engine.Job) bool {
-		tell := &j.Spec.Links.Callback
-		endpoint := receiver{l.ID.Tenant, tell.Endpoint()}
-		if c.endpoints[endpoint] >= c.cfg.ReceiverPostsMax {
+	l.DuePosts(full, s.isBusy, func(j *engine.Job) bool {
+		hook := &j.Spec.Links.Callback
+		endpoint := receiver{l.ID.Tenant, hook.Endpoint()}
+		if s.endpoints[endpoint] >= s.cfg.ReceiverPostsMax {
 			return true
 		}
-		if t := c.throttles[endpoint]; t != nil {
+		if t := s.throttles[endpoint]; t != nil {
 			if due := t.Due(j.ID, j.Attempt > 0); due > now {
-				c.resumes = min(cmp.Or(c.resumes, due), due)
+				s.resumes = min(cmp.Or(s.resumes, due), due)
 				return true
 			}
 			t.Start(now, j.ID, j.Attempt > 0)
 		}
 		d = &delivery{
-			job: j.ID, attempt: j.Attempt, to: receiver{l.ID.Tenant, tell.Receiver()},
+			job: j.ID, attempt: j.Attempt, to: receiver{l.ID.Tenant, hook.Receiver()},
 			endpoint: endpoint, of: of, began: now, Post: callback.Post{
-				ID: j.ID.String(), URL: tell.URL, Secret: tell.Secret,
-				Authorization: tell.Authorization, SecondSecret: tell.SecondSecret,
+				ID: j.ID.String(), URL: hook.URL, Secret: hook.Secret,
+				Authorization: hook.Authorization, SecondSecret: hook.SecondSecret,
 				Body: j.Spec.Content.Parts().Payload.Data,
 			},
 		}
-		c.count(d, 1)
+		s.count(d, 1)
 		return false
 	})
 	return d
 }
 
 // throttle tells the endpoint's throttle about a post's outcome, and forgets a few idle throttles.
-func (c *callbackDispatcher) throttle(d *delivery) {
-	now, checked := c.server.replica.Now(), 0
-	for endpoint, t := range c.throttles { // in random order
+func (s *session) throttle(d *delivery) {
+	now, checked := s.replica.Now(), 0
+	for endpoint, t := range s.throttles { // in random order
 		if t.Idle(now) {
-			delete(c.throttles, endpoint)
+			delete(s.throttles, endpoint)
 		}
 		checked++
 		if checked == 4 {
@@ -218,73 +245,73 @@ func (c *callbackDispatcher) throttle(d *delivery) {
 		}
 	}
 	a := budget.Attempt{Job: d.job, Began: d.began, Retries: d.attempt, NeverPolls: true}
-	if t := c.throttles[d.endpoint]; t != nil && d.accepted {
+	if t := s.throttles[d.endpoint]; t != nil && d.accepted {
 		t.Succeed(now, a)
 	}
 	if d.pause == 0 {
 		return
 	}
-	if c.throttles[d.endpoint] == nil {
-		c.throttles[d.endpoint] = &budget.Throttle{}
+	if s.throttles[d.endpoint] == nil {
+		s.throttles[d.endpoint] = &budget.Throttle{}
 	}
-	c.throttles[d.endpoint].Reject(now, a, d.pause, true)
+	s.throttles[d.endpoint].Reject(now, a, d.pause, true)
 }
 
 // demanding reports whether a tenant has a post in flight, or its last post was slow.
-func (c *callbackDispatcher) demanding(tenant cell.TenantID) bool {
-	_, slow := c.slow[tenant]
-	return slow || c.tenants[tenant] > 0
+func (s *session) demanding(tenant cell.TenantID) bool {
+	_, slow := s.slow[tenant]
+	return slow || s.tenants[tenant] > 0
 }
 
 // hasCapacity lets an organization have only as many posts in flight as the cell still has free, so
 // that it never takes the last ones, however many tenants it has. Demanding tenants stop at half of
 // that, and at half of the cell's limit, which also leaves capacity for the other tenants of their
 // organization.
-func (c *callbackDispatcher) hasCapacity(of fairqueue.Owner, tenant cell.TenantID) bool {
-	held, free := c.shares[of], c.cfg.PostsMax-len(c.busy)
+func (s *session) hasCapacity(of fairqueue.Owner, tenant cell.TenantID) bool {
+	held, free := s.shares[of], s.cfg.PostsMax-len(s.busy)
 	if of.Organization == "" {
 		held = 0 // the tenant's own limit applies
 	}
-	if !c.demanding(tenant) {
+	if !s.demanding(tenant) {
 		return held < free
 	}
-	return c.tenants[tenant] < c.cfg.TenantPostsMax && 2*held < free && free > c.cfg.PostsMax/2
+	return s.tenants[tenant] < s.cfg.TenantPostsMax && 2*held < free && free > s.cfg.PostsMax/2
 }
 
 // finish ends a post and remembers whether it was slow.
-func (c *callbackDispatcher) finish(d *delivery) {
-	c.count(d, -1)
-	c.throttle(d)
+func (s *session) finish(d *delivery) {
+	s.count(d, -1)
+	s.throttle(d)
 	now := time.Now()
-	c.slow[d.to.tenant] = now
+	s.slow[d.to.tenant] = now
 	if d.took < slowPost {
-		delete(c.slow, d.to.tenant)
+		delete(s.slow, d.to.tenant)
 	}
-	if now.Sub(c.swept) > slowMemory {
-		c.swept = now
-		maps.DeleteFunc(c.slow, func(_ cell.TenantID, at time.Time) bool { return now.Sub(at) > slowMemory })
+	if now.Sub(s.swept) > slowMemory {
+		s.swept = now
+		maps.DeleteFunc(s.slow, func(_ cell.TenantID, at time.Time) bool { return now.Sub(at) > slowMemory })
 	}
 }
 
-func (c *callbackDispatcher) isBusy(j *engine.Job) bool {
-	_, busy := c.busy[j.ID]
+func (s *session) isBusy(j *engine.Job) bool {
+	_, busy := s.busy[j.ID]
 	return busy
 }
 
 // count adds a post to the in-flight counts, or removes it if n is -1.
-func (c *callbackDispatcher) count(d *delivery, n int) {
-	c.busy[d.job] = struct{}{}
+func (s *session) count(d *delivery, n int) {
+	s.busy[d.job] = struct{}{}
 	if n < 0 {
-		delete(c.busy, d.job)
+		delete(s.busy, d.job)
 	}
-	fairqueue.AddCount(c.shares, d.of, n)
-	fairqueue.AddCount(c.tenants, d.to.tenant, n)
-	fairqueue.AddCount(c.receivers, d.to, n)
-	fairqueue.AddCount(c.endpoints, d.endpoint, n)
+	fairqueue.AddCount(s.shares, d.of, n)
+	fairqueue.AddCount(s.tenants, d.to.tenant, n)
+	fairqueue.AddCount(s.receivers, d.to, n)
+	fairqueue.AddCount(s.endpoints, d.endpoint, n)
 }
 
 // deliver makes one post and logs its outcome.
-func (s *Server) deliver(ctx context.Context, poster *callback.Poster, d *delivery) {
+func (s *session) deliver(ctx context.Context, poster *callback.Poster, d *delivery) {
 	began := time.Now()
 	o := poster.Post(ctx, d.Post)
 	d.took, d.accepted = time.Since(began), o.Error == ""

@@ -1,18 +1,18 @@
-package cellserver
+package bulkservice
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
@@ -34,80 +34,10 @@ const (
 	bulkRetry = 2 * time.Second
 )
 
-// tenantLocks lets one goroutine at a time read and write a tenant's operations. That enforces
-// their limits, and keeps a stop from losing the race against every step.
-type tenantLocks struct {
-	freed chan struct{} // capacity 1; signals that a lock was released
-
-	mu    sync.Mutex
-	locks map[cell.TenantID]*tenantLock
-}
-
-type tenantLock struct {
-	held  chan struct{} // capacity 1
-	users int           // the holder and the waiters
-}
-
-func newTenantLocks() *tenantLocks {
-	return &tenantLocks{freed: make(chan struct{}, 1), locks: map[cell.TenantID]*tenantLock{}}
-}
-
-// take waits for the tenant's lock.
-func (b *tenantLocks) take(ctx context.Context, tenant cell.TenantID) (release func(), err error) {
-	b.mu.Lock()
-	t := b.locks[tenant]
-	if t == nil {
-		t = &tenantLock{held: make(chan struct{}, 1)}
-		b.locks[tenant] = t
-	}
-	t.users++
-	b.mu.Unlock()
-	select {
-	case t.held <- struct{}{}:
-		return func() {
-			<-t.held
-			b.leave(tenant, t)
-		}, nil
-	case <-ctx.Done():
-		b.leave(tenant, t)
-		return nil, ctx.Err()
-	}
-}
-
-// try takes the tenant's lock without waiting. It returns nil if the lock is held or awaited.
-func (b *tenantLocks) try(tenant cell.TenantID) (release func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.locks[tenant] != nil {
-		return nil
-	}
-	t := &tenantLock{held: make(chan struct{}, 1), users: 1}
-	t.held <- struct{}{}
-	b.locks[tenant] = t
-	return func() {
-		<-t.held
-		b.leave(tenant, t)
-	}
-}
-
-func (b *tenantLocks) leave(tenant cell.TenantID, t *tenantLock) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	t.users--
-	if t.users == 0 {
-		delete(b.locks, tenant)
-	}
-	select {
-	case b.freed <- struct{}{}:
-	default:
-	}
-}
-
 // runBulks executes the stored operations one step at a time until ctx is done. Its only state is
 // the pace: each step reads a record and writes it with a later due time, so operations take turns
 // and any leader can continue them.
-func (h Bulks) runBulks(ctx context.Context) {
-	s := h.server
+func (s *Service) runBulks(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var freed <-chan struct{}
@@ -118,14 +48,14 @@ func (h Bulks) runBulks(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		b, release, idle := h.dueBulk()
+		b, release, idle := s.dueBulk()
 		if b == nil {
-			freed = s.bulkLocks.freed
+			freed = s.locks.freed
 			timer.Reset(idle)
 			continue
 		}
 		began := time.Now()
-		cost, err := h.stepBulk(ctx, b)
+		cost, err := s.stepBulk(ctx, b)
 		release()
 		rest := time.Duration(cost)*time.Second/time.Duration(s.cfg.Bulk.Rate) - time.Since(began)
 		if err != nil && ctx.Err() == nil {
@@ -139,12 +69,11 @@ func (h Bulks) runBulks(ctx context.Context) {
 }
 
 // dueBulk returns the next due operation with its tenant's lock held, or else the time to sleep.
-func (h Bulks) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
-	s := h.server
+func (s *Service) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
 	s.replica.View(func(v replica.View) {
 		now, looked := max(s.replica.Now(), v.State.Time()), 0
 		v.State.DueObjects(engine.ObjectBulk, now, func(o *engine.Object) bool {
-			release = s.bulkLocks.try(o.Lane.ID.Tenant)
+			release = s.locks.try(o.Lane.ID.Tenant)
 			if release != nil {
 				b = storedBulkOf(o)
 			}
@@ -162,7 +91,7 @@ func (h Bulks) dueBulk() (b *storedBulk, release func(), idle time.Duration) {
 // bulkStep is the part of an operation that one entry performs.
 type bulkStep struct {
 	*storedBulk
-	limits    BulkLimits
+	limits    cellserver.BulkLimits
 	now       cell.Instant
 	walk      *walk
 	positions []walkPosition // before each job that the walk found
@@ -170,8 +99,7 @@ type bulkStep struct {
 }
 
 // stepBulk advances an operation by one step, and returns the step's cost against the cell's rate.
-func (h Bulks) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err error) {
-	s := h.server
+func (s *Service) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err error) {
 	size := min(max(s.cfg.Bulk.Rate/bulkStepsPerSecond, 1), bulkStepMax)
 	least := max(size/2, 1) // an entry costs about the same however few jobs it has
 	unread := b.decode()
@@ -180,19 +108,19 @@ func (h Bulks) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err err
 		s.cfg.Logger.Warn("bulk operation is not supported by this release; skipping it for an hour",
 			"tenant", string(b.was.Lane.Tenant), "bulk", b.was.ID, "error", err)
 		b.was.Due = s.replica.Now().Add(time.Hour)
-		return least, h.writeBulk(ctx, b.was)
+		return least, s.writeBulk(ctx, b.was)
 	}
 	if b.ended() {
-		return least, h.writeBulk(ctx, b.deletion())
+		return least, s.writeBulk(ctx, b.deletion())
 	}
 	spec := b.GetBulk().GetSpec()
 	x := &leader.Bulk{
 		Tenant: b.was.Lane.Tenant, Action: action, Priority: spec.GetPriority(), States: f.states,
-		Overrides: overridesOf(spec),
+		Overrides: cellserver.OverridesOf(spec),
 	}
 	step := &bulkStep{storedBulk: b, limits: s.cfg.Bulk, now: s.replica.Now()}
 	step.walk = &walk{
-		filter: f, walkPosition: b.position(), server: s, tenant: x.Tenant,
+		filter: f, walkPosition: b.position(), service: s, tenant: x.Tenant,
 		scanMax: int(size * bulkVisitsPerJob), batch: b.GetBulk().GetBatchId(),
 	}
 	if rate := spec.GetRate(); rate > 0 {
@@ -208,7 +136,7 @@ func (h Bulks) stepBulk(ctx context.Context, b *storedBulk) (cost int64, err err
 		return 0, cmp.Or(err, x.Record.Result.Err)
 	}
 	if b.ended() {
-		h.logBulkEnd(ctx, b)
+		s.logBulkEnd(ctx, b)
 	}
 	return max(least, int64(len(x.Results)), int64(step.walk.scanned/bulkVisitsPerJob)), nil
 }
@@ -228,7 +156,7 @@ func (b *storedBulk) position() walkPosition {
 // scan counts the next matching jobs, or adds up to size of them to x.
 func (p *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
 	m := p.GetBulk()
-	if m.GetState() == fairleadv1.BulkState_BULK_STATE_COUNTING {
+	if m.GetState() == pb.BulkState_BULK_STATE_COUNTING {
 		p.walk.total = &m.Matched
 		p.wait = p.walk.next(ctx, func(*engine.Job) bool {
 			m.Matched++
@@ -237,7 +165,7 @@ func (p *bulkStep) scan(ctx context.Context, x *leader.Bulk, size int) {
 		return
 	}
 	if x.Action == leader.ActionRetry {
-		p.wait = p.walk.server.replica.CheckCapacity()
+		p.wait = p.walk.service.replica.CheckCapacity()
 		if p.wait != nil {
 			return
 		}
@@ -261,12 +189,12 @@ func (p *bulkStep) update(results []engine.Result, f *engine.ObjectFact) {
 	due := p.now
 	switch rate := m.GetSpec().GetRate(); {
 	case p.wait != nil:
-		m.Waiting, due = p.walk.server.bulkWaiting(p.wait), due.Add(bulkRetry)
-	case done && m.GetState() == fairleadv1.BulkState_BULK_STATE_COUNTING && m.GetMatched() > 0:
-		m.State = fairleadv1.BulkState_BULK_STATE_RUNNING
+		m.Waiting, due = p.walk.service.bulkWaiting(p.wait), due.Add(bulkRetry)
+	case done && m.GetState() == pb.BulkState_BULK_STATE_COUNTING && m.GetMatched() > 0:
+		m.State = pb.BulkState_BULK_STATE_RUNNING
 		p.Class, p.Seq = wire.Class(cmp.Or(p.walk.filter.class, cell.ClassInteractive)), 0
 	case done:
-		p.end(fairleadv1.BulkState_BULK_STATE_DONE, p.now)
+		p.end(pb.BulkState_BULK_STATE_DONE, p.now)
 		due = due.Add(p.limits.Retention)
 	case rate > 0:
 		due = due.Add(time.Duration(handled) * time.Second / time.Duration(rate))
@@ -295,10 +223,10 @@ func (p *bulkStep) count(results []engine.Result) int {
 }
 
 // bulkWaiting returns the reason for an operation's wait, as shown to its tenant.
-func (s *Server) bulkWaiting(err error) *fairleadv1.Rejection {
-	code, r := s.rejectionOf(err)
+func (s *Service) bulkWaiting(err error) *pb.Rejection {
+	code, r := s.server.RejectionOf(err)
 	if errors.As(err, new(*engine.LaneError)) {
-		r = &fairleadv1.Rejection{Reason: reasonMoving, Message: "the tenant is being migrated"}
+		r = &pb.Rejection{Reason: cellserver.ReasonMoving, Message: "the tenant is being migrated"}
 	}
 	r.Code = code.String()
 	return r

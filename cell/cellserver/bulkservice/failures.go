@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"cmp"
@@ -13,14 +13,14 @@ import (
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/tally"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
-	// failureGroupsMax limits the groups of one response. The next page starts with the job that
+	// FailureGroupsMax limits the groups of one response. The next page starts with the job that
 	// would have added a group.
-	failureGroupsMax = 500
+	FailureGroupsMax = 500
 	// failureGroupBytes is the number of hash bytes in a group's id.
 	failureGroupBytes = 6
 )
@@ -48,10 +48,10 @@ func failureGroupID(op cell.Operation, pattern string) string {
 }
 
 // GroupFailures counts a page of the matching jobs, by operation and error pattern.
-func (h Bulks) GroupFailures(
-	ctx context.Context, req *fairleadv1.GroupFailuresRequest,
-) (*fairleadv1.GroupFailuresResponse, error) {
-	s, resp := h.server, &fairleadv1.GroupFailuresResponse{}
+func (s *Service) GroupFailures(
+	ctx context.Context, req *pb.GroupFailuresRequest,
+) (*pb.GroupFailuresResponse, error) {
+	resp := &pb.GroupFailuresResponse{}
 	err := s.replica.Read(ctx, func() error {
 		f, err := filterOf(req.GetFilter())
 		if err != nil {
@@ -74,7 +74,7 @@ func (h Bulks) GroupFailures(
 		return err
 	})
 	if err != nil {
-		return nil, s.Fail(ctx, err)
+		return nil, s.server.Fail(ctx, err)
 	}
 	return resp, nil
 }
@@ -100,8 +100,8 @@ func (g *failureGroup) count(tenant cell.TenantID, jobs int64) {
 	g.jobs += jobs
 }
 
-func (g *failureGroup) message(kind failureKind) *fairleadv1.FailureGroup {
-	return &fairleadv1.FailureGroup{
+func (g *failureGroup) message(kind failureKind) *pb.FailureGroup {
+	return &pb.FailureGroup{
 		Id: failureGroupID(kind.operation, kind.pattern), Operation: string(kind.operation),
 		Pattern: kind.pattern, Jobs: g.jobs, FirstTime: wire.Time(g.first), LastTime: wire.Time(g.last),
 		ExampleJobId: g.example.String(), ExampleError: tally.Shorten(cell.FailureLine(g.exampleError)),
@@ -118,7 +118,7 @@ func (gs failureGroups) add(j *engine.Job) bool {
 	}
 	at, g := cmp.Or(j.Finished, j.LeasedAt), gs[kind]
 	if g == nil {
-		if len(gs) == failureGroupsMax {
+		if len(gs) == FailureGroupsMax {
 			return false
 		}
 		g = &failureGroup{first: at}
@@ -133,12 +133,12 @@ func (gs failureGroups) add(j *engine.Job) bool {
 }
 
 // messages returns the groups, the largest first.
-func (gs failureGroups) messages() []*fairleadv1.FailureGroup {
-	var all []*fairleadv1.FailureGroup
+func (gs failureGroups) messages() []*pb.FailureGroup {
+	var all []*pb.FailureGroup
 	for kind, g := range gs {
 		all = append(all, g.message(kind))
 	}
-	slices.SortFunc(all, func(a, b *fairleadv1.FailureGroup) int {
+	slices.SortFunc(all, func(a, b *pb.FailureGroup) int {
 		return cmp.Or(cmp.Compare(b.GetJobs(), a.GetJobs()), strings.Compare(a.GetId(), b.GetId()))
 	})
 	return all

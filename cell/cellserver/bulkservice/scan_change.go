@@ -1,4 +1,4 @@
-package cellserver
+package bulkservice
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/replica"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -70,13 +71,12 @@ func sumBulks(stored []*storedBulk) []*pb.ClusterBulk {
 }
 
 // ChangeCellBulk starts or stops a cross-tenant operation for a piece of the cell's tenants.
-func (h Scans) ChangeCellBulk(
+func (s *Service) ChangeCellBulk(
 	ctx context.Context, req *pb.ChangeCellBulkRequest,
 ) (*pb.ChangeCellBulkResponse, error) {
-	bulks := h.server.Bulks()
-	w, err := h.server.newScan(req.GetResume())
+	w, err := s.newScan(req.GetResume())
 	if err = cmp.Or(err, cell.CheckID("id", req.GetId())); err != nil {
-		return nil, bulks.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
 	c := &bulkChange{scan: w, id: req.GetId(), spec: req.GetSpec()}
 	switch {
@@ -88,7 +88,7 @@ func (h Scans) ChangeCellBulk(
 		err = c.start(ctx)
 	}
 	if err != nil {
-		return nil, bulks.fail(ctx, err)
+		return nil, s.fail(ctx, err)
 	}
 	resp := &pb.ChangeCellBulkResponse{Progress: w.progress(), Gaps: c.gaps}
 	if sums := wire.MergeBulks(c.parts); len(sums) > 0 {
@@ -108,7 +108,7 @@ type bulkChange struct {
 
 func (c *bulkChange) stop(ctx context.Context) error {
 	var stored []*storedBulk
-	err := c.server.replica.Read(ctx, func() (err error) {
+	err := c.service.replica.Read(ctx, func() (err error) {
 		stored, err = c.storedBulks(ctx, c.id, scanChangesMax)
 		return err
 	})
@@ -124,7 +124,7 @@ func (c *bulkChange) stop(ctx context.Context) error {
 		}
 	}
 	return c.forEach(tenants, func(tenant cell.TenantID) (*pb.Bulk, error) {
-		b, err := c.server.Bulks().stopBulk(ctx, tenant, c.id)
+		b, err := c.service.stopBulk(ctx, tenant, c.id)
 		if err != nil {
 			return nil, err
 		}
@@ -133,14 +133,13 @@ func (c *bulkChange) stop(ctx context.Context) error {
 }
 
 func (c *bulkChange) start(ctx context.Context) error {
-	bulks := c.server.Bulks()
 	var tenants []cell.TenantID
 	var f filter
-	err := c.server.replica.Read(ctx, func() (err error) {
-		if f, err = bulks.checkStart(&pb.Bulk{Id: c.id, Spec: c.spec, AllTenants: true}); err != nil {
+	err := c.service.replica.Read(ctx, func() (err error) {
+		if f, err = c.service.checkStart(&pb.Bulk{Id: c.id, Spec: c.spec, AllTenants: true}); err != nil {
 			return err
 		}
-		f.at = c.server.replica.Now()
+		f.at = c.service.replica.Now()
 		tenants, err = c.concerned(ctx, &f)
 		return err
 	})
@@ -152,7 +151,7 @@ func (c *bulkChange) start(ctx context.Context) error {
 		if f.ids != nil && len(spec.GetFilter().GetJobIds()) == 0 {
 			return nil, errBulkUnknown // a filter without ids would select all of the tenant's jobs
 		}
-		return bulks.startBulk(ctx, tenant, &pb.Bulk{Id: c.id, Spec: spec, AllTenants: true})
+		return c.service.startBulk(ctx, tenant, &pb.Bulk{Id: c.id, Spec: spec, AllTenants: true})
 	})
 }
 
@@ -175,7 +174,7 @@ func (c *bulkChange) concerned(
 			if l == home && c.seq == 0 { // otherwise an earlier piece has just started it
 				stored, c.spent = append(stored, storedBulkOf(o)), c.spent+listedSteps
 			}
-		case f.class != cell.ClassInteractive && Elsewhere(l.Tenant.Lane(cell.ClassBatch)):
+		case f.class != cell.ClassInteractive && cellserver.Elsewhere(l.Tenant.Lane(cell.ClassBatch)):
 			add(nil) // jobs in another cell may match; the part waits for the migration
 		default:
 			finished = c.jobs(l, f, added, add)
@@ -200,8 +199,8 @@ func (c *bulkChange) specFor(tenant cell.TenantID, f *filter) *pb.BulkSpec {
 		return spec
 	}
 	spec.Filter.JobIds = nil
-	c.server.replica.View(func(v replica.View) {
-		split := Elsewhere(v.State.Tenant(tenant).Lane(cell.ClassBatch))
+	c.service.replica.View(func(v replica.View) {
+		split := cellserver.Elsewhere(v.State.Tenant(tenant).Lane(cell.ClassBatch))
 		for id := range f.ids {
 			if j := v.State.Job(id); j == nil && split || j != nil && j.Lane.ID.Tenant == tenant {
 				spec.Filter.JobIds = append(spec.Filter.JobIds, id.String())
@@ -232,7 +231,7 @@ func (c *bulkChange) forEach(
 			case errors.Is(err, errBulkUnknown), moved && c.erased(lane.Lane):
 			case moved, errors.As(err, new(*cell.LimitError)):
 				c.gaps = append(c.gaps, &pb.SearchGap{
-					Tenant: tenant, Problem: c.server.bulkWaiting(err).GetMessage(),
+					Tenant: tenant, Problem: c.service.bulkWaiting(err).GetMessage(),
 				})
 			default:
 				return err
@@ -243,6 +242,6 @@ func (c *bulkChange) forEach(
 }
 
 func (c *bulkChange) erased(id cell.Lane) bool {
-	return replica.Query(c.server.replica,
+	return replica.Query(c.service.replica,
 		func(v replica.View) bool { return v.State.Lane(id).Erased() })
 }

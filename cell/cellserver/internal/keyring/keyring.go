@@ -1,47 +1,61 @@
-package cellserver
+// Package keyring caches the tenants' data keys, and encrypts and decrypts their jobs' data.
+//
+// The leader's handlers encrypt payloads and results on the way in and decrypt them on the way out.
+// A policy with a data key that the leader cannot unwrap is rejected. If the state already has such
+// a key, that tenant is unavailable: its calls fail with DATA_KEY and its jobs wait.
+package keyring
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
 	"github.com/fairlead/fairlead/cell/crypt"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/replica"
 	"github.com/fairlead/fairlead/cell/tenancy"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
-// The leader's handlers encrypt payloads and results on the way in and decrypt them on the way out.
-// A policy with a data key that the leader cannot unwrap is rejected. If the state already has such
-// a key, that tenant is unavailable: its calls fail with DATA_KEY and its jobs wait.
-
-// errUndecryptable is wrapped by all errors in encrypting or decrypting a tenant's data.
-var errUndecryptable = errors.New("the tenant's data key cannot be used")
-
-const reasonDataKey = "DATA_KEY"
+// ErrUndecryptable is wrapped by all errors in encrypting or decrypting a tenant's data.
+var ErrUndecryptable = errors.New("the tenant's data key cannot be used")
 
 // Keyring caches the data key of every tenant that the state knows and has not erased, so that a
 // submission need not wait for the cell's lock. It is empty in a cell without encryption.
 type Keyring struct {
-	cfg     *Config
-	replica *replica.Replica
+	cell       string
+	masterKeys *crypt.Ring
+	logger     *slog.Logger
+	replica    *replica.Replica
 
-	of sync.Map // cell.TenantID to *dataKey
+	keys sync.Map // cell.TenantID to *dataKey
 	// found is true if the state had a data key when this replica began to lead.
 	found atomic.Bool
 	// withheld has the tenants whose master key is missing. The cell's lock guards it.
 	withheld map[cell.TenantID]bool
 }
 
+// New returns the empty keyring of the named cell. masterKeys is nil if nothing is encrypted.
+func New(cell string, masterKeys *crypt.Ring, logger *slog.Logger) *Keyring {
+	return &Keyring{cell: cell, masterKeys: masterKeys, logger: logger}
+}
+
+// Attach binds the keyring to a replica, and returns the hooks that keep it up to date. It is a
+// separate step because the replica's configuration refers to [Keyring.Decrypt].
+func (ring *Keyring) Attach(r *replica.Replica) replica.Hooks {
+	ring.replica = r
+	return replica.Hooks{
+		BeforeLead: ring.loadDataKeys, LeaderBuilt: ring.leaderBuilt, Applied: ring.applied,
+	}
+}
+
 // encrypts reports whether any tenant may have a data key.
-func (ring *Keyring) encrypts() bool { return ring.cfg.MasterKeys != nil || ring.found.Load() }
+func (ring *Keyring) encrypts() bool { return ring.masterKeys != nil || ring.found.Load() }
 
 // dataKey unwraps a key when it is first used: most tenants of a large cell are idle.
 type dataKey struct {
@@ -54,7 +68,7 @@ type dataKey struct {
 func (ring *Keyring) updateKey(v replica.View, id cell.TenantID) {
 	t := v.State.Tenant(id)
 	if t == nil || t.Lane(cell.ClassBatch).Erased() && t.Lane(cell.ClassInteractive).Erased() {
-		ring.of.Delete(id)
+		ring.keys.Delete(id)
 		ring.withhold(v, id, nil)
 		return
 	}
@@ -63,16 +77,16 @@ func (ring *Keyring) updateKey(v replica.View, id cell.TenantID) {
 		return
 	}
 	if k.wrapped != "" {
-		switch err := ring.cfg.MasterKeys.Check(id, k.wrapped); {
+		switch err := ring.masterKeys.Check(id, k.wrapped); {
 		case err == nil:
 			k.unwrap = sync.OnceValues(func() (*crypt.Key, error) {
-				return ring.cfg.MasterKeys.Unwrap(id, k.wrapped)
+				return ring.masterKeys.Unwrap(id, k.wrapped)
 			})
 		case !movedAway(t): // the callers of a tenant that has moved away are redirected instead
 			k.missing = err
 		}
 	}
-	ring.of.Store(id, k)
+	ring.keys.Store(id, k)
 	ring.withhold(v, id, k.missing)
 }
 
@@ -94,8 +108,12 @@ func (ring *Keyring) withhold(v replica.View, id cell.TenantID, missing error) {
 	}
 }
 
+// Withheld reports whether a tenant's jobs wait for a missing master key. The caller holds the
+// cell's lock.
+func (ring *Keyring) Withheld(id cell.TenantID) bool { return ring.withheld[id] }
+
 func (ring *Keyring) get(id cell.TenantID) *dataKey {
-	v, _ := ring.of.Load(id)
+	v, _ := ring.keys.Load(id)
 	k, _ := v.(*dataKey)
 	return k
 }
@@ -119,8 +137,8 @@ func (ring *Keyring) applied(v replica.View, a *replica.Applied) {
 	}
 }
 
-// KeyReport describes which of a cell's data keys a replica can unwrap.
-type KeyReport struct {
+// Report describes which of a cell's data keys a replica can unwrap.
+type Report struct {
 	// Readable and Unreadable count the tenants that have a data key and a lane in the cell.
 	Readable, Unreadable int
 	// Err is the *[crypt.MissingError] of the first unreadable key, or nil.
@@ -129,12 +147,12 @@ type KeyReport struct {
 
 // CheckDataKeys reports which tenants would be unavailable while this replica leads. A caller can
 // use it to let another replica lead instead.
-func (ring *Keyring) CheckDataKeys(ctx context.Context) (r KeyReport, err error) {
+func (ring *Keyring) CheckDataKeys(ctx context.Context) (r Report, err error) {
 	err = ring.eachTenant(ctx, func(_ replica.View, t *engine.Tenant) {
 		if t.Policy.DataKey == "" || movedAway(t) {
 			return
 		}
-		if missing := ring.cfg.MasterKeys.Check(t.Policy.Tenant, t.Policy.DataKey); missing != nil {
+		if missing := ring.masterKeys.Check(t.Policy.Tenant, t.Policy.DataKey); missing != nil {
 			r.Unreadable, r.Err = r.Unreadable+1, cmp.Or(r.Err, missing)
 		} else {
 			r.Readable++
@@ -164,11 +182,11 @@ func (ring *Keyring) loadDataKeys(ctx context.Context) error {
 		return err
 	}
 	if r.Err != nil {
-		ring.cfg.Logger.Error("cannot unwrap data keys; their tenants are unavailable",
+		ring.logger.Error("cannot unwrap data keys; their tenants are unavailable",
 			"tenants", r.Unreadable, "error", r.Err)
 	}
 	ring.replica.Update(func(replica.View) {
-		ring.of.Clear()
+		ring.keys.Clear()
 		ring.found.Store(r.Readable+r.Unreadable > 0)
 		ring.withheld = nil
 	})
@@ -189,14 +207,14 @@ func movedAway(t *engine.Tenant) bool {
 // that would replace the key of the tenant's jobs here. The latter happens when the control plane
 // is restored from a backup that predates the key.
 func (ring *Keyring) CheckPolicy(p *tenancy.TenantPolicy) error {
-	refuse := func(problem, remedy string) error {
+	reject := func(problem, remedy string) error {
 		return &cell.FieldError{Field: "data_key", Problem: problem, Remedy: remedy}
 	}
 	var key *crypt.Key
 	if p.DataKey != "" {
 		var err error
-		if key, err = ring.cfg.MasterKeys.Unwrap(p.Tenant, p.DataKey); err != nil {
-			return refuse("cannot be unwrapped in cell "+ring.cfg.Cell, err.Error())
+		if key, err = ring.masterKeys.Unwrap(p.Tenant, p.DataKey); err != nil {
+			return reject("cannot be unwrapped in cell "+ring.cell, err.Error())
 		}
 	}
 	old := ring.get(p.Tenant)
@@ -211,7 +229,7 @@ func (ring *Keyring) CheckPolicy(p *tenancy.TenantPolicy) error {
 	if free || key != nil && old.mayBe(key) {
 		return nil
 	}
-	return refuse(
+	return reject(
 		fmt.Sprintf("of tenant %s is not the key that its jobs are encrypted with", p.Tenant),
 		"restore a control plane snapshot that has the key, or export and delete the tenant")
 }
@@ -226,10 +244,10 @@ func (k *dataKey) mayBe(key *crypt.Key) bool {
 	return err == nil && was.Equal(key)
 }
 
-// usablePolicies returns the policies that pass CheckPolicy, and the first error of the others.
-func (ring *Keyring) usablePolicies(
+// UsablePolicies returns the policies that pass CheckPolicy, and the first error of the others.
+func (ring *Keyring) UsablePolicies(
 	all []tenancy.TenantPolicy,
-) (usable []tenancy.TenantPolicy, refused error) {
+) (usable []tenancy.TenantPolicy, rejected error) {
 	usable = make([]tenancy.TenantPolicy, 0, len(all))
 	for i := range all {
 		// A key that the state already has is no reason to reject the rest of a policy.
@@ -237,11 +255,11 @@ func (ring *Keyring) usablePolicies(
 			usable = append(usable, all[i])
 		} else if err := ring.CheckPolicy(&all[i]); err == nil {
 			usable = append(usable, all[i])
-		} else if refused == nil {
-			refused = err
+		} else if rejected == nil {
+			rejected = err
 		}
 	}
-	return usable, refused
+	return usable, rejected
 }
 
 // KeyOf returns the tenant's data key, or nil if its data is not encrypted. An unknown tenant is
@@ -254,133 +272,13 @@ func (ring *Keyring) KeyOf(tenant cell.TenantID) (key *crypt.Key, err error) {
 	case k == nil:
 		err = engine.ErrTenantUnknown
 	case k.missing != nil:
-		err = fmt.Errorf("%w: %w", errUndecryptable, k.missing)
+		err = fmt.Errorf("%w: %w", ErrUndecryptable, k.missing)
 	case k.unwrap != nil:
 		if key, err = k.unwrap(); err != nil {
-			err = fmt.Errorf("%w: %w", errUndecryptable, err)
+			err = fmt.Errorf("%w: %w", ErrUndecryptable, err)
 		}
 	}
 	return key, err
-}
-
-// Encrypt encrypts p if the tenant has a key.
-func (ring *Keyring) Encrypt(now cell.Instant, tenant cell.TenantID, p *engine.Payload) error {
-	key, err := ring.KeyOf(tenant)
-	if key != nil && p.Kind != engine.PayloadNone {
-		label := p.SealedType()
-		*p = engine.Payload{Kind: engine.PayloadData, ContentType: label, Data: key.Seal(now, p.Data, label)}
-	}
-	return err
-}
-
-// encryptFor encrypts a job's result or checkpoint.
-func (ring *Keyring) encryptFor(id cell.JobID, p *engine.Payload) error {
-	if !ring.encrypts() || p.Kind == engine.PayloadNone {
-		return nil
-	}
-	j := lookUpJob(ring.replica, id)
-	if j == nil {
-		return nil // the leader rejects the outcome and logs nothing
-	}
-	err := ring.Encrypt(ring.replica.Now(), j.Lane.ID.Tenant, p)
-	if errors.Is(err, engine.ErrTenantUnknown) {
-		return nil // erased: the leader rejects it too, and frees the worker's slot
-	}
-	return err
-}
-
-// blind returns the hash under which the tenant's job bodies are stored.
-func (ring *Keyring) blind(tenant cell.TenantID, hash [16]byte) [16]byte {
-	if key, _ := ring.KeyOf(tenant); key != nil { // admit has already returned any error
-		return key.Blind(hash)
-	}
-	return hash
-}
-
-// Decrypt returns a payload as it was sent.
-func (ring *Keyring) Decrypt(tenant cell.TenantID, p engine.Payload) (engine.Payload, error) {
-	plain, sealed := engine.Unsealed(p.ContentType)
-	if !sealed {
-		return p, nil
-	}
-	key, err := ring.KeyOf(tenant)
-	if err != nil {
-		return p, err
-	}
-	if key == nil {
-		return p, fmt.Errorf("%w: this cell has not received it", errUndecryptable)
-	}
-	if plain.Data, err = key.Open(p.Data, p.ContentType); err != nil {
-		return p, fmt.Errorf("%w: a payload: %w", errUndecryptable, err)
-	}
-	return plain, nil
-}
-
-// decryptJobs decrypts the payloads and results of a tenant's jobs in a response. A job may be nil.
-func (ring *Keyring) decryptJobs(tenant cell.TenantID, jobs ...*fairleadv1.Job) (err error) {
-	for _, j := range jobs {
-		if j == nil {
-			continue
-		}
-		if j.Payload, err = ring.decryptMessage(tenant, j.GetPayload()); err != nil {
-			return err
-		}
-		if j.Checkpoint, err = ring.decryptMessage(tenant, j.GetCheckpoint()); err != nil {
-			return err
-		}
-		if j.Result, err = ring.decryptMessage(tenant, j.GetResult()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// decryptMessage returns m, decrypted if it is encrypted.
-func (ring *Keyring) decryptMessage(
-	tenant cell.TenantID, m *fairleadv1.Payload,
-) (*fairleadv1.Payload, error) {
-	if _, sealed := engine.Unsealed(m.GetContentType()); !sealed {
-		return m, nil
-	}
-	p, err := ring.Decrypt(tenant, engine.Payload{ContentType: m.GetContentType(), Data: m.GetData()})
-	if err != nil {
-		return nil, err
-	}
-	return convert.PayloadTo(&p), nil
-}
-
-// decryptLeases returns the leases with their payloads decrypted. It omits a lease that cannot be
-// decrypted, so that the others still run. The leader later treats that lease as lost.
-func (ring *Keyring) decryptLeases(leases []leader.Leased) []leader.Leased {
-	if !ring.encrypts() {
-		return leases
-	}
-	// The leader may still read an abandoned poll's leases.
-	plain := make([]leader.Leased, 0, len(leases))
-	for _, le := range leases {
-		if err := ring.decryptLease(&le); err != nil {
-			// Otherwise the tenant was just deleted.
-			if !errors.Is(err, engine.ErrTenantUnknown) {
-				ring.cfg.Logger.Error("cannot decrypt a job's payload; not running it",
-					"tenant", string(le.Lane.Tenant), "job", le.JobID.String(), "error", err)
-			}
-			continue
-		}
-		plain = append(plain, le)
-	}
-	return plain
-}
-
-func (ring *Keyring) decryptLease(le *leader.Leased) (err error) {
-	if le.Spec.Content.Sealed() {
-		p, err := ring.Decrypt(le.Lane.Tenant, le.Spec.Content.Payload())
-		if err != nil {
-			return err
-		}
-		le.Spec.Content = le.Spec.Content.WithPayload(p)
-	}
-	le.Checkpoint, err = ring.Decrypt(le.Lane.Tenant, le.Checkpoint)
-	return err
 }
 
 // leaderBuilt tells a new leader which tenants' jobs it must not grant.

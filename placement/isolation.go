@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // These limits keep every call within milliseconds.
@@ -137,7 +138,7 @@ func Stuck(workers, hand, heavy int) (float64, error) {
 // D. C. Little, "A Proof for the Queuing Formula: L = lambda W", Operations Research 1961). Jobs
 // are in millionths. The result saturates, and negative inputs count as 0.
 func InFlight(started int64, each time.Duration) int64 {
-	return scale(started, int64(each), int64(time.Second))
+	return arith.MulDiv(started, int64(each), int64(time.Second))
 }
 
 // Ceiling returns the highest start rate, in millionths of jobs per second, that a concurrency cap
@@ -146,15 +147,5 @@ func Ceiling(running int64, each time.Duration) int64 {
 	if each <= 0 {
 		return math.MaxInt64
 	}
-	return scale(running, cell.Unit*int64(time.Second), int64(each))
-}
-
-// scale returns a*b/c, rounded down and saturating. c must be positive.
-func scale(a, b, c int64) int64 {
-	hi, lo := bits.Mul64(uint64(max(a, 0)), uint64(max(b, 0)))
-	if hi >= uint64(c) {
-		return math.MaxInt64
-	}
-	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, math.MaxInt64))
+	return arith.MulDiv(running, cell.Unit*int64(time.Second), int64(each))
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // Load is an amount of each resource that placement counts.
@@ -21,8 +22,8 @@ const AmountMax = 100_000_000_000_000
 // Add returns l + m for each resource, saturating on overflow.
 func (l Load) Add(m Load) Load {
 	return Load{
-		Compute: cell.Rate(sum(int64(l.Compute), int64(m.Compute))), Jobs: sum(l.Jobs, m.Jobs),
-		Bytes: sum(l.Bytes, m.Bytes),
+		Compute: cell.Rate(arith.Add(int64(l.Compute), int64(m.Compute))), Jobs: arith.Add(l.Jobs, m.Jobs),
+		Bytes: arith.Add(l.Bytes, m.Bytes),
 	}
 }
 
@@ -30,8 +31,8 @@ func (l Load) Add(m Load) Load {
 // saturate.
 func (l Load) Sub(m Load) Load {
 	return Load{
-		Compute: cell.Rate(less(int64(l.Compute), int64(m.Compute))), Jobs: less(l.Jobs, m.Jobs),
-		Bytes: less(l.Bytes, m.Bytes),
+		Compute: cell.Rate(arith.Sub(int64(l.Compute), int64(m.Compute))), Jobs: arith.Sub(l.Jobs, m.Jobs),
+		Bytes: arith.Sub(l.Bytes, m.Bytes),
 	}
 }
 
@@ -84,28 +85,6 @@ func (l Load) String() string {
 		return "nothing"
 	}
 	return strings.Join(parts, ", ")
-}
-
-func sum(a, b int64) int64 {
-	switch s := a + b; {
-	case b > 0 && s < a:
-		return math.MaxInt64
-	case b < 0 && s > a:
-		return math.MinInt64
-	default:
-		return s
-	}
-}
-
-func less(a, b int64) int64 {
-	switch s := a - b; {
-	case b < 0 && s < a:
-		return math.MaxInt64
-	case b > 0 && s > a:
-		return math.MinInt64
-	default:
-		return s
-	}
 }
 
 func times(a int64, f float64) int64 {

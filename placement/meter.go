@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // Reading is a cell's report on a tenant at one instant: its cumulative charges and current
@@ -116,7 +117,7 @@ func (m *Meter) spread(now cell.Instant, r Reading) (completed []HourSample) {
 		i := m.Hour.windowAt(from.Sub(start))
 		until := min(now, start.Add(m.Hour.windowBegins(i+1)))
 		// Subtracting from the cumulative share keeps rounding from losing any charge.
-		part := scale(charged, int64(until.Sub(m.at)), whole) - given
+		part := arith.MulDiv(charged, int64(until.Sub(m.at)), whole) - given
 		given += part
 		w := &m.windows[i]
 		w.charged += part
@@ -150,7 +151,7 @@ func (m *Meter) sample() (Sample, bool) {
 			continue
 		}
 		total, covered = total+w.charged, covered+w.covered
-		rates = append(rates, scale(w.charged, int64(time.Second), w.covered))
+		rates = append(rates, arith.MulDiv(w.charged, int64(time.Second), w.covered))
 		jobs = append(jobs, w.jobs)
 		bytes = append(bytes, w.bytes)
 	}
@@ -159,7 +160,7 @@ func (m *Meter) sample() (Sample, bool) {
 	}
 	return Sample{
 		Average: Load{
-			Compute: cell.Rate(scale(total, int64(time.Second), covered)), Jobs: mean(jobs), Bytes: mean(bytes),
+			Compute: cell.Rate(arith.MulDiv(total, int64(time.Second), covered)), Jobs: mean(jobs), Bytes: mean(bytes),
 		}.bounded(),
 		P95:     Load{Compute: cell.Rate(p95(rates)), Jobs: p95(jobs), Bytes: p95(bytes)}.bounded(),
 		Limited: m.limited,
@@ -169,7 +170,7 @@ func (m *Meter) sample() (Sample, bool) {
 func mean(of []int64) int64 {
 	total := int64(0)
 	for _, n := range of {
-		total = sum(total, n)
+		total = arith.Add(total, n)
 	}
 	return total / int64(len(of))
 }

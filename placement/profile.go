@@ -1,5 +1,7 @@
 package placement
 
+import "github.com/fairlead/fairlead/cell/arith"
+
 // Sample is a tenant's usage in one hour.
 type Sample struct {
 	Average Load  // over the hour
@@ -82,7 +84,7 @@ func (p *Profile) recordDay(day int64, peak Load, limited int64) {
 		*d = DaySample{Day: day}
 	}
 	d.Peak = d.Peak.Max(peak)
-	d.Limited = sum(d.Limited, limited)
+	d.Limited = arith.Add(d.Limited, limited)
 }
 
 // newest returns the newest hour that is known; 0 for none.

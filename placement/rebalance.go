@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // HeldMax limits the entries in Plan.Held.
@@ -39,7 +40,7 @@ func budgetOf(cfg Config, now cell.Instant, pending []Move) budget {
 	for _, m := range pending {
 		if m.Ended == 0 && !m.CutOver || now.Sub(m.Since) < cfg.MovePeriod {
 			b.moves--
-			b.bytes = less(b.bytes, max(0, m.Bytes))
+			b.bytes = arith.Sub(b.bytes, max(0, m.Bytes))
 		}
 	}
 	return b

@@ -3,10 +3,10 @@ package admit
 import (
 	"fmt"
 	"math"
-	"math/bits"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -120,11 +120,6 @@ func (r *rate) standing() Standing {
 // mulDiv returns a*b/c and the remainder, for non-negative arguments. The quotient is capped at
 // half of MaxInt64, so that adding to it cannot overflow.
 func mulDiv(a, b, c int64) (quotient, rest int64) {
-	const most = math.MaxInt64 / 2
-	hi, lo := bits.Mul64(uint64(a), uint64(b))
-	if hi >= uint64(c) {
-		return most, 0
-	}
-	q, r := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, most)), int64(r)
+	quotient, rest = arith.MulDivRem(a, b, c)
+	return min(quotient, math.MaxInt64/2), rest
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math/bits"
 	"slices"
+
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // bucket is one recipient in water-filling.
@@ -26,9 +28,7 @@ func (f fraction) of(weight int64) int64 {
 }
 
 func (f fraction) divide(weight int64) (quotient, remainder int64) {
-	hi, lo := bits.Mul64(uint64(f.num), uint64(weight))
-	q, r := bits.Div64(hi, lo, uint64(f.den))
-	return int64(q), int64(r)
+	return arith.MulDivRem(f.num, weight, f.den)
 }
 
 // waterFill raises a common level until the amount is used or all buckets are full, and returns the

@@ -1,11 +1,10 @@
 package engine
 
 import (
-	"math"
-	"math/bits"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // inherited is the tenant state received from a migrating lane's source cell. It is immutable once
@@ -123,41 +122,22 @@ func refilledAccount(t *Tenant, now cell.Instant) cell.TenantAccount {
 	case a.CreditAt == 0: // never spent
 		a.Credit, a.CreditAt = credit.Max, now
 	case a.CreditAt < now:
-		more := scale(int64(now-a.CreditAt), int64(credit.Refill), int64(time.Second))
+		more := arith.MulDiv(int64(now-a.CreditAt), int64(credit.Refill), int64(time.Second))
 		a.Credit = min(addCredit(a.Credit, cell.Cost(more)), credit.Max)
 		a.CreditAt = now
 	}
 	return a
 }
 
-// addCredit returns the saturating sum of two credits, either of which may be negative.
-func addCredit(a, b cell.Cost) cell.Cost {
-	switch sum := a + b; {
-	case a > 0 && b > 0 && sum < 0:
-		return math.MaxInt64
-	case a < 0 && b < 0 && sum >= 0:
-		return math.MinInt64
-	default:
-		return sum
-	}
-}
+// addCredit returns a + b, saturating.
+func addCredit(a, b cell.Cost) cell.Cost { return cell.Cost(arith.Add(int64(a), int64(b))) }
 
 // portion returns the given thousandths of a credit, which may be negative.
 func portion(c cell.Cost, thousandths int32) cell.Cost {
 	if c < 0 {
-		return -cell.Cost(scale(-int64(c), int64(thousandths), wholeShare))
+		return -cell.Cost(arith.MulDiv(-int64(c), int64(thousandths), wholeShare))
 	}
-	return cell.Cost(scale(int64(c), int64(thousandths), wholeShare))
-}
-
-// scale returns a*b/c, saturating on overflow. No argument may be negative, and c must not be 0.
-func scale(a, b, c int64) int64 {
-	hi, lo := bits.Mul64(uint64(max(a, 0)), uint64(max(b, 0)))
-	if hi >= uint64(c) {
-		return math.MaxInt64
-	}
-	q, _ := bits.Div64(hi, lo, uint64(c))
-	return int64(min(q, math.MaxInt64))
+	return cell.Cost(arith.MulDiv(int64(c), int64(thousandths), wholeShare))
 }
 
 // exportTenant returns the tenant state to send to a migrating lane's destination.

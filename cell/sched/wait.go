@@ -1,10 +1,10 @@
 package sched
 
 import (
-	"math/bits"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // waitStats measures waits and slot time. No decision depends on it.
@@ -164,7 +164,5 @@ func portion(d time.Duration, part, whole int64) time.Duration {
 	if part <= 0 || whole <= 0 {
 		return 0
 	}
-	high, low := bits.Mul64(uint64(d), uint64(min(part, whole)))
-	quotient, _ := bits.Div64(high, low, uint64(whole))
-	return time.Duration(quotient)
+	return time.Duration(arith.MulDiv(int64(d), min(part, whole), whole))
 }

@@ -3,11 +3,11 @@ package sim
 import (
 	"fmt"
 	"math"
-	"math/bits"
 	"slices"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // Progress is called periodically with the number of finished jobs.
@@ -226,10 +226,7 @@ func (w *world) review() error {
 
 // proratedCost returns the prorated cost of a partly run job.
 func proratedCost(j *Job, ran time.Duration) cell.Cost {
-	ran = max(0, min(ran, j.Service))
-	hi, lo := bits.Mul64(uint64(j.Charge()), uint64(ran))
-	q, _ := bits.Div64(hi, lo, uint64(j.Service)) // ran <= Service: it fits
-	return cell.Cost(q)
+	return cell.Cost(arith.MulDiv(int64(j.Charge()), int64(min(ran, j.Service)), int64(j.Service)))
 }
 
 // dispatch gives free slots jobs, one of each group of workers in turn, until no group can be given

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 const (
@@ -56,7 +58,7 @@ func (g *Group) checkHash(hash logHash, reports map[raft.ServerID]report, voters
 		}
 	case outvoted:
 		err := writeSynced(filepath.Join(g.cfg.Dir, divergedName), fmt.Appendln(nil, ErrDiverged))
-		g.fatal(errors.Join(fmt.Errorf("%w: %w", ErrStore, ErrDiverged), err, syncDir(g.cfg.Dir)))
+		g.fatal(errors.Join(fmt.Errorf("%w: %w", ErrStore, ErrDiverged), err, atomicfile.SyncDir(g.cfg.Dir)))
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 const lockName = "lock"
@@ -42,7 +44,7 @@ type files struct {
 // open takes the lock, verifies everything in the directory and opens it. On error nothing stays
 // open.
 func (f *files) open(cfg Config, onFatal func(error)) (err error) {
-	if err := MakeDir(cfg.Dir); err != nil {
+	if err := atomicfile.MakeDir(cfg.Dir); err != nil {
 		return err
 	}
 	if f.lock, err = lockDir(cfg.Dir); err != nil {
@@ -80,7 +82,7 @@ func (f *files) open(cfg Config, onFatal func(error)) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := syncDir(cfg.Dir); err != nil { // the names of log and snapshots, if they are new
+	if err := atomicfile.SyncDir(cfg.Dir); err != nil { // the names of log and snapshots, if they are new
 		return err
 	}
 	if f.mark, err = openMark(cfg.Dir); err != nil {

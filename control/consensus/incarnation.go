@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 // A replica's Raft ID is its name, followed by a random incarnation if it joined an existing group
@@ -128,7 +130,7 @@ func Reset(cfg Config, initial bool) (kept string, err error) {
 		kept = ""
 	}
 	if initial {
-		return kept, MakeDir(cfg.Dir)
+		return kept, atomicfile.MakeDir(cfg.Dir)
 	}
 	return kept, withFiles(cfg, func(f *files) error { return f.reincarnate(cfg.ID) })
 }

@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"os"
 	"path/filepath"
+
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 const (
@@ -68,7 +70,7 @@ func createMark(dir string) error {
 	if err := os.Rename(path+tmpSuffix, path); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 func openMark(dir string) (*mark, error) {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 // purgeRest is the delay before a snapshot that only a purge needs, as a multiple of the last
@@ -43,7 +45,7 @@ func (g *Group) Purge(index uint64) (purged bool, err error) {
 		return false, err
 	case first > index && oldest >= index:
 		// The deletion receipt must remain true after a power failure.
-		err := errors.Join(syncDir(g.files.log.dir), syncDir(g.files.snapshots.dir))
+		err := errors.Join(atomicfile.SyncDir(g.files.log.dir), atomicfile.SyncDir(g.files.snapshots.dir))
 		return err == nil, err
 	case next == 0:
 		raise(&g.files.log.rotation.cut, index)

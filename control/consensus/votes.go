@@ -12,6 +12,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 const (
@@ -89,7 +91,7 @@ func createVotes(dir string) error {
 	if err := os.Rename(path+tmpSuffix, path); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 func isNotFound(err error) bool { return errors.Is(err, raftboltdb.ErrKeyNotFound) }

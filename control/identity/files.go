@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cell/text/textfile"
 )
 
@@ -135,30 +136,15 @@ func write(path string, content []byte, mode fs.FileMode) error {
 	if err := os.MkdirAll(dir, dirMode); err != nil {
 		return fail(err)
 	}
-	f, err := os.CreateTemp(dir, "."+filepath.Base(path)+".*")
+	err := atomicfile.Replace(path, func(f *os.File) error {
+		_, err := f.Write(content)
+		return errors.Join(err, f.Chmod(mode))
+	})
 	if err != nil {
 		return fail(err)
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone when all went well
-	_, err = f.Write(content)
-	err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close())
-	if err != nil {
-		return fail(err)
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return fail(err)
-	}
-	return syncDir(dir)
-}
-
-// syncDir makes the names in dir durable, where the system can.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return &FileError{Path: dir, Problem: "cannot be read: " + reason(err), Err: err}
-	}
-	defer d.Close() //nolint:errcheck // only read
-	if err := d.Sync(); err != nil && runtime.GOOS != "windows" && !errors.Is(err, errors.ErrUnsupported) {
+	err = atomicfile.SyncDir(dir)
+	if err != nil && runtime.GOOS != "windows" && !errors.Is(err, errors.ErrUnsupported) {
 		return &FileError{Path: dir, Problem: "cannot be synced to disk: " + reason(err), Err: err}
 	}
 	return nil

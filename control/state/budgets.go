@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"math/bits"
 	"slices"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
@@ -90,9 +90,7 @@ func (s *State) setBudget(spec cell.Budget) error {
 		// has responded.
 		b.Parts = slices.Clone(b.Parts)
 		for i := range b.Parts {
-			high, low := bits.Mul64(uint64(b.Parts[i].Share), uint64(spec.Limit.Units))
-			share, _ := bits.Div64(high, low, uint64(was))
-			b.Parts[i].Share = int64(share)
+			b.Parts[i].Share = arith.MulDiv(b.Parts[i].Share, spec.Limit.Units, was)
 		}
 	}
 	b.Budget, b.Updated = spec, s.head.clock

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/dataplane/internal/limit"
 	"github.com/fairlead/fairlead/dataplane/route"
 )
@@ -88,7 +88,7 @@ func (w *Watcher) save(later time.Duration) {
 		return
 	}
 	data := route.Encode(route.Saved{Cluster: w.cfg.Cluster, Heard: cell.InstantOf(heard), Table: table})
-	if err := replaceFile(w.cfg.Path, data); err != nil {
+	if err := atomicfile.Write(w.cfg.Path, data); err != nil {
 		w.log.Error("cannot write the routes file; older routes would be served after a restart",
 			"error", err)
 		return
@@ -96,30 +96,4 @@ func (w *Watcher) save(later time.Duration) {
 	w.mu.Lock()
 	w.saved, w.savedAt = table, heard
 	w.mu.Unlock()
-}
-
-// replaceFile replaces a file's content atomically and durably.
-func replaceFile(path string, data []byte) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return fmt.Errorf("gateway: %w", err)
-	}
-	_, err = f.Write(data)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("gateway: %w", err), os.Remove(f.Name()))
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-// syncDir makes a rename in the directory durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("gateway: %w", err)
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -31,12 +31,10 @@ func (s *Service) GetIncident(
 	}
 	ctx, cancel := context.WithTimeout(ctx, TimeMax)
 	defer cancel()
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-ctx.Done():
+	if s.lock.Acquire(ctx, 1) != nil {
 		return nil, tooSlow()
 	}
+	defer s.lock.Release(1)
 	if proto.Equal(s.last.request, req) && time.Since(s.last.at) < s.last.ttl {
 		return s.last.response, nil
 	}

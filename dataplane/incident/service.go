@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/fairlead/fairlead/cell/sim/replay"
 	"github.com/fairlead/fairlead/dataplane/incident/summary"
@@ -62,7 +63,7 @@ type Service struct {
 	cluster    rpc.ClusterServiceClient
 	advising   sync.WaitGroup
 
-	turn chan struct{} // a semaphore that guards last
+	lock *semaphore.Weighted // guards last
 	last cachedResponse
 
 	mu     sync.Mutex
@@ -84,7 +85,7 @@ func New(cfg Config) *Service {
 	const url = "http://gateway"
 	cfg.Bounds = cmp.Or(cfg.Bounds, replay.DefaultBounds())
 	return &Service{
-		cfg: cfg, turn: make(chan struct{}, 1), situations: rpc.NewSituationServiceClient(cfg.API, url),
+		cfg: cfg, lock: semaphore.NewWeighted(1), situations: rpc.NewSituationServiceClient(cfg.API, url),
 		history:    rpc.NewHistoryServiceClient(cfg.API, url),
 		migrations: rpc.NewMigrationServiceClient(cfg.API, url),
 		cluster:    rpc.NewClusterServiceClient(cfg.API, url),

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	rpc "github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
 )
@@ -69,10 +70,7 @@ func (o *signOuts) learn(news []*pb.SignOuts) {
 	defer o.saving.Unlock()
 	b, err := proto.Marshal(&pb.ShareSignOutsResponse{SignOuts: o.all()})
 	if err == nil {
-		err = os.WriteFile(o.file+".tmp", b, 0o600)
-	}
-	if err == nil {
-		err = os.Rename(o.file+".tmp", o.file)
+		err = atomicfile.Write(o.file, b)
 	}
 	if err != nil {
 		o.log.Warn("cannot save the console's sign-outs", "file", o.file, "error", err)

@@ -100,6 +100,8 @@ func cellLayers() []Layer {
 			Path: "cell/tenancy", Kind: Pure, May: []string{"cell"},
 			Also: []string{"encoding/json", "unicode"}, Why: "policies have a text form",
 		},
+		{Path: "cell/arith", Kind: Pure},
+		{Path: "cell/atomicfile", Kind: Edge},
 		{Path: "cell/clock", Kind: Pure, May: []string{"cell"}},
 		{
 			Path: "cell/text/textfile", Kind: Pure,
@@ -120,16 +122,16 @@ func cellLayers() []Layer {
 			Path: "cell/text/document", Kind: Pure, May: []string{"cell", "cell/text/textfile"},
 			Also: []string{"go.yaml.in/yaml/v3", "io"}, Why: "decoding is a function of bytes; io.EOF ends it",
 		},
-		{Path: "cell/sched/drr", Kind: Pure},
-		{Path: "cell/sched/tree", Kind: Pure, May: []string{"cell", "cell/sched/drr"}},
+		{Path: "cell/sched/drr", Kind: Pure, May: []string{"cell/arith"}},
+		{Path: "cell/sched/tree", Kind: Pure, May: []string{"cell", "cell/arith", "cell/sched/drr"}},
 		{Path: "cell/budget", Kind: Pure, May: []string{"cell"}},
 		{Path: "cell/slab", Kind: Pure},
 		{
 			Path: "cell/sched", Kind: Pure,
-			May: []string{"cell", "cell/budget", "cell/sched/drr", "cell/slab", "cell/sched/tree"},
+			May: []string{"cell", "cell/arith", "cell/budget", "cell/sched/drr", "cell/slab", "cell/sched/tree"},
 		},
 		{Path: "cell/shed", Kind: Pure, May: []string{"cell"}},
-		{Path: "cell/allocate", Kind: Pure, May: []string{"cell"}},
+		{Path: "cell/allocate", Kind: Pure, May: []string{"cell/arith", "cell"}},
 		{Path: "cell/cause", Kind: Pure, May: []string{"cell", "cell/allocate"}},
 		{
 			Path: "cell/policy", Kind: Pure, May: []string{
@@ -144,7 +146,7 @@ func engineLayers() []Layer {
 	return []Layer{
 		// The engine applies its leader's decisions and knows nothing of scheduling or admission.
 		{
-			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/budget", "cell/slab"},
+			Path: "cell/engine", Kind: Pure, May: []string{"cell", "cell/arith", "cell/budget", "cell/slab"},
 			Also: slices.Concat(codec(), []string{"encoding/json", "github.com/google/btree", "hash/maphash", "io"}),
 			Why: "the codec of the cell's log; a snapshot is restored from whatever reader the caller hands over; " +
 				"a random seed decides the layout of indexes and nothing else, as in a Go map",
@@ -154,7 +156,7 @@ func engineLayers() []Layer {
 			Also: []string{"github.com/netresearch/go-cron"},
 			Why:  "only its parser is used, and never on text that names a time zone",
 		},
-		{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/engine"}},
+		{Path: "cell/admit", Kind: Pure, May: []string{"cell", "cell/arith", "cell/engine"}},
 		{
 			Path: "cell/measure", Kind: Pure,
 			May: []string{"cell", "cell/allocate", "cell/cause", "cell/tally"},
@@ -181,11 +183,11 @@ func engineLayers() []Layer {
 		{Path: "cell/callback", Kind: Edge, May: []string{"cell", "proto/webhook"}},
 		{Path: "cell/history/flight", Kind: Pure, May: []string{"cell"}, Also: codec(), Why: "checksums"},
 		{Path: "cell/history/hours", Kind: Pure, May: []string{"cell", "cell/cause", "cell/history/costing"}},
-		{Path: "cell/history/costing", Kind: Pure, May: []string{"cell"}},
+		{Path: "cell/history/costing", Kind: Pure, May: []string{"cell/arith", "cell"}},
 		{
 			Path: "cell/history/recorder", Kind: Edge,
 			May: []string{
-				"cell", "cell/engine", "cell/history/flight", "cell/history/costing",
+				"cell", "cell/atomicfile", "cell/engine", "cell/history/flight", "cell/history/costing",
 				"cell/cause", "cell/history/hours", "cell/budget",
 			},
 		},
@@ -290,7 +292,7 @@ func serviceLayers() []Layer {
 
 func placementLayers() []Layer {
 	return []Layer{
-		{Path: "placement", Kind: Pure, May: []string{"cell"}},
+		{Path: "placement", Kind: Pure, May: []string{"cell/arith", "cell"}},
 		{Path: "placement/fleet", Kind: Pure, May: []string{"cell"}},
 		{
 			Path: "migrate", Kind: Pure, May: []string{"cell"},
@@ -306,7 +308,7 @@ func controlStateLayers() []Layer {
 			Path: "control/internal/codec", Kind: Pure, May: []string{"cell", "placement", "migrate"},
 			Also: codec(), Why: "the codec of control's log and snapshots",
 		},
-		{Path: "control/internal/orgshare", Kind: Pure, May: []string{"cell", "cell/budget"}},
+		{Path: "control/internal/orgshare", Kind: Pure, May: []string{"cell", "cell/arith", "cell/budget"}},
 		{
 			Path: "control/command", Kind: Pure,
 			May: []string{
@@ -318,7 +320,7 @@ func controlStateLayers() []Layer {
 		{
 			Path: "control/state", Kind: Pure,
 			May: []string{
-				"cell", "cell/budget", "placement", "migrate", "control/internal/codec",
+				"cell", "cell/arith", "cell/budget", "placement", "migrate", "control/internal/codec",
 				"control/command", "control/internal/orgshare", "control/internal/table",
 			},
 			Also: slices.Concat(codec(), []string{"github.com/google/btree", "io"}),
@@ -354,15 +356,15 @@ func controlLayers() []Layer {
 		},
 		{
 			Path: "control/identity", Kind: Edge,
-			May: []string{"cell", "cell/text/textfile", pb, rpc, rejection},
+			May: []string{"cell", "cell/atomicfile", "cell/text/textfile", pb, rpc, rejection},
 		},
 		// It serves both the control plane's log and the cells', so it sees their states only
 		// through an interface.
-		{Path: "control/consensus", Kind: Edge, May: []string{"cell", "cell/clock"}},
+		{Path: "control/consensus", Kind: Edge, May: []string{"cell", "cell/atomicfile", "cell/clock"}},
 		{Path: "control/backup", Kind: Edge, May: []string{"cell", pb}},
 		{
 			Path: "control/backup/target", Kind: Edge,
-			May: []string{"cell", "control/backup", "control/consensus"},
+			May: []string{"cell", "cell/atomicfile", "control/backup"},
 		},
 		{
 			Path: "control/controlserver", Kind: Edge,
@@ -391,7 +393,7 @@ func dataplaneLayers() []Layer {
 		{
 			Path: "dataplane/forward", Kind: Edge,
 			May: []string{
-				"cell", "cell/admit", "dataplane/gateway", "dataplane/internal/limit", "dataplane/route",
+				"cell", "cell/atomicfile", "cell/admit", "dataplane/gateway", "dataplane/internal/limit", "dataplane/route",
 				"dataplane/cellstream", "placement/fleet", "proto/wire", pb, rpc, rejection,
 			},
 		},
@@ -399,7 +401,7 @@ func dataplaneLayers() []Layer {
 		{Path: "dataplane/internal/limit", Kind: Edge},
 		{
 			Path: "dataplane/signin", Kind: Edge,
-			May: []string{"cell", "dataplane/console", "dataplane/gateway", pb, rpc},
+			May: []string{"cell", "cell/atomicfile", "dataplane/console", "dataplane/gateway", pb, rpc},
 		},
 		{
 			Path: "dataplane/console", Kind: Edge,
@@ -455,14 +457,14 @@ func simulatorLayers() []Layer {
 		{
 			Path: "cell/sim", Kind: Simulation,
 			May: []string{
-				"cell", "cell/policy", "cell/sched", "cell/sched/drr", "cell/sim/trace",
+				"cell", "cell/arith", "cell/policy", "cell/sched", "cell/sched/drr", "cell/sim/trace",
 				"cell/text/document", "cell/budget",
 			},
 		},
 		{
 			Path: "cell/sim/report", Kind: Simulation,
 			May: []string{
-				"cell", "cell/sim", "cell/text/display",
+				"cell", "cell/arith", "cell/sim", "cell/text/display",
 			},
 		},
 		{

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"golang.org/x/sync/semaphore"
 
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/rejection"
@@ -18,7 +19,7 @@ const ConfigureOrderMemory = time.Minute
 // configureOrder rejects a Configure call that a later one has overtaken. A policy's epoch does not
 // rise with every change, so a delayed call would undo a pause that was already confirmed.
 type configureOrder struct {
-	lock chan struct{} // capacity 1; held until the call's entry is in the log
+	lock *semaphore.Weighted // held until the call's entry is in the log
 
 	term, sequence uint64
 	at             time.Time
@@ -27,10 +28,8 @@ type configureOrder struct {
 // enter admits a call, which must call leave when it is done. A call without a sequence number
 // comes from an earlier release and is always admitted.
 func (o *configureOrder) enter(ctx context.Context, req *fairleadv1.ConfigureRequest) error {
-	select {
-	case o.lock <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := o.lock.Acquire(ctx, 1); err != nil {
+		return err
 	}
 	if req.GetSequence() == 0 {
 		return nil
@@ -47,4 +46,4 @@ func (o *configureOrder) enter(ctx context.Context, req *fairleadv1.ConfigureReq
 	return nil
 }
 
-func (o *configureOrder) leave() { <-o.lock }
+func (o *configureOrder) leave() { o.lock.Release(1) }

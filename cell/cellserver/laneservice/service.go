@@ -3,6 +3,8 @@ package laneservice
 import (
 	"context"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/cellserver"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -37,7 +39,7 @@ func New(server *cellserver.Server, schedules ScheduleChecker) *Service {
 	return &Service{
 		server: server, replica: server.Replica(), cfg: server.Config(),
 		schedules: schedules, health: health{}, charges: charges{}, digests: newDigestWorker(),
-		configureOrder: configureOrder{lock: make(chan struct{}, 1)},
+		configureOrder: configureOrder{lock: semaphore.NewWeighted(1)},
 	}
 }
 

@@ -2,12 +2,11 @@ package costing
 
 import (
 	"fmt"
-	"math"
-	"math/bits"
 	"strconv"
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // Money is an amount in millionths of the price's currency.
@@ -50,17 +49,7 @@ func CheckPrice(field string, price Money) error {
 
 // At returns the cost of t at the given price per slot hour.
 func (t SlotTime) At(price Money) Money {
-	return Money(scale(int64(t), int64(price), int64(SlotHour)))
-}
-
-// scale returns n*a/b, rounded down and capped at the largest int64. None is negative; b is not 0.
-func scale(n, a, b int64) int64 {
-	hi, lo := bits.Mul64(uint64(n), uint64(a))
-	if hi >= uint64(b) {
-		return math.MaxInt64
-	}
-	q, _ := bits.Div64(hi, lo, uint64(b))
-	return int64(min(q, math.MaxInt64))
+	return Money(arith.MulDiv(int64(t), int64(price), int64(SlotHour)))
 }
 
 // split divides total in proportion to weights. It rounds running sums, so that the parts add up
@@ -73,7 +62,7 @@ func split(total int64, weights []int64) []int64 {
 	parts := make([]int64, len(weights))
 	for i, w := range weights {
 		running += w
-		parts[i] = scale(total, running, max(1, sum)) - given
+		parts[i] = arith.MulDiv(total, running, max(1, sum)) - given
 		given += parts[i]
 	}
 	return parts

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // SlotTime is slots multiplied by time, in microseconds.
@@ -22,7 +23,7 @@ func (t SlotTime) Hours() float64 { return float64(t) / float64(SlotHour) }
 
 // Reserve returns the slot time that a reservation provides in d.
 func Reserve(rate cell.Rate, d time.Duration) SlotTime {
-	return SlotTime(scale(int64(rate), int64(d), int64(time.Second)))
+	return SlotTime(arith.MulDiv(int64(rate), int64(d), int64(time.Second)))
 }
 
 // Payer is a tenant in the organization that it had at the time. The zero value stands for cost

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 // A file is named for the instant at which it begins, with one of these endings.
@@ -64,12 +65,8 @@ func remove(path string) error { return unless(os.Remove(path), fs.ErrNotExist) 
 
 // syncDir makes new names durable, on the systems that can sync a directory.
 func syncDir(dir string) {
-	for _, path := range []string{dir, filepath.Dir(dir)} {
-		if d, err := os.Open(path); err == nil {
-			_ = d.Sync()
-			_ = d.Close()
-		}
-	}
+	_ = atomicfile.SyncDir(dir)
+	_ = atomicfile.SyncDir(filepath.Dir(dir))
 }
 
 func unless(err, harmless error) error {

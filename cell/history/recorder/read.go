@@ -44,10 +44,10 @@ type cursor struct {
 // Read returns a page of blocks. Without a token it begins at or before since. It returns a
 // *cell.FieldError for a token that is not this recorder's.
 func (r *Recorder) Read(ctx context.Context, since cell.Instant, token string) (Page, error) {
-	if err := acquire(ctx, r.reading); err != nil {
+	if err := r.reading.Acquire(ctx, 1); err != nil {
 		return Page{}, err
 	}
-	defer time.AfterFunc(pagePause, func() { <-r.reading })
+	defer time.AfterFunc(pagePause, func() { r.reading.Release(1) })
 	c, err := r.cursor(token)
 	if err != nil {
 		return Page{}, err
@@ -104,10 +104,10 @@ func (r *Recorder) cursor(token string) (cursor, error) {
 func (r *Recorder) Usage(
 	ctx context.Context, from, to cell.Instant,
 ) (period *costing.Period, first cell.Instant, err error) {
-	if err := acquire(ctx, r.summing); err != nil {
+	if err := r.summing.Acquire(ctx, 1); err != nil {
 		return nil, 0, err
 	}
-	defer func() { <-r.summing }()
+	defer r.summing.Release(1)
 	r.Sync()
 	period = &costing.Period{ByUnit: r.cfg.ByUnit}
 	files, _ := list(r.cfg.Dir, sumsSuffix) // a listing error shows as unrecorded time
@@ -127,13 +127,4 @@ func (r *Recorder) Usage(
 		}
 	}
 	return period, first, nil
-}
-
-func acquire(ctx context.Context, turn chan<- struct{}) error {
-	select {
-	case turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/history/flight"
@@ -86,10 +88,10 @@ type Recorder struct {
 	syncs       chan chan struct{}
 	stop        func()
 	stopped     chan struct{}
-	reading     chan struct{} // semaphore for reading the ring
-	summing     chan struct{} // semaphore for reading the sums
-	tenantReads chan struct{} // semaphore for reading one tenant's sums
-	looks       chan func()   // ledger queries for run to execute
+	reading     *semaphore.Weighted // held while reading the ring
+	summing     *semaphore.Weighted // held while reading the sums
+	tenantReads *semaphore.Weighted // held while reading one tenant's sums
+	looks       chan func()         // ledger queries for run to execute
 
 	// These belong to run.
 	ring   ring
@@ -112,8 +114,8 @@ func Open(cfg Config) *Recorder {
 		resumed: map[cell.JobID]time.Duration{}, returned: map[cell.JobID]cell.Instant{},
 		wake: make(chan struct{}, 1), syncs: make(chan chan struct{}),
 		stop: sync.OnceFunc(func() { close(stop) }), stopped: make(chan struct{}),
-		reading: make(chan struct{}, 1), summing: make(chan struct{}, 1),
-		tenantReads: make(chan struct{}, 1), looks: make(chan func()),
+		reading: semaphore.NewWeighted(1), summing: semaphore.NewWeighted(1),
+		tenantReads: semaphore.NewWeighted(1), looks: make(chan func()),
 		ring: ring{dir: cfg.Dir, bound: cfg.Events}, ledger: newLedger(cfg.Dir, cfg.Sums),
 	}
 	var err error

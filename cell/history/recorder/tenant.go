@@ -26,11 +26,11 @@ var errClosed = errors.New("the recorder is closed")
 func (r *Recorder) Tenant(
 	ctx context.Context, id cell.TenantID, from cell.Instant,
 ) ([]hours.Record, error) {
-	if err := acquire(ctx, r.tenantReads); err != nil {
+	if err := r.tenantReads.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	rest := tenantRestMin
-	defer func() { time.AfterFunc(rest, func() { <-r.tenantReads }) }()
+	defer func() { time.AfterFunc(rest, func() { r.tenantReads.Release(1) }) }()
 	found, err := r.openHours(ctx, id, from)
 	if err != nil {
 		return nil, err

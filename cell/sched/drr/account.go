@@ -1,6 +1,10 @@
 package drr
 
-import "math"
+import (
+	"math"
+
+	"github.com/fairlead/fairlead/cell/arith"
+)
 
 // NoStanding is the Behind of a flow that has no account in the set.
 const NoStanding int64 = math.MinInt64
@@ -43,7 +47,7 @@ func (f *Flow[T]) Account(set SetID) Account {
 	if e, w := f.ring.account(f, set); e != nil && e.round != noRound {
 		a.Behind = e.round - w.now
 		a.Deficit = e.deficit
-		a.Unseen = sub(f.charged, e.seen)
+		a.Unseen = arith.Sub(f.charged, e.seen)
 	}
 	return a
 }
@@ -58,11 +62,11 @@ func (r *Ring[T]) Restore(f *Flow[T], set SetID, a Account) {
 	}
 	e, w := f.open(set, o.generation), o.wheel(f.weight)
 	// Preserve the other sets' unseen charges, regardless of the order of restores.
-	by := sub(a.Charged, f.charged)
-	f.each(func(o *entry[T]) { o.seen = add(o.seen, by) })
+	by := arith.Sub(a.Charged, f.charged)
+	f.each(func(o *entry[T]) { o.seen = arith.Add(o.seen, by) })
 	f.charged, f.largest = a.Charged, max(a.Largest, 0)
-	e.seen = sub(a.Charged, a.Unseen)
-	e.round, e.deficit = min(add(w.now, min(a.Behind, RoundsAheadMax)), roundMax), a.Deficit
+	e.seen = arith.Sub(a.Charged, a.Unseen)
+	e.round, e.deficit = min(arith.Add(w.now, min(a.Behind, RoundsAheadMax)), roundMax), a.Deficit
 	if a.Behind > 0 {
 		e.deficit = min(e.deficit, f.quantum()) // the flow may have had a larger weight when it was saved
 	}

@@ -1,6 +1,10 @@
 package drr
 
-import "math"
+import (
+	"math"
+
+	"github.com/fairlead/fairlead/cell/arith"
+)
 
 // refresh brings an inactive account up to the current round. An account in debt keeps its round.
 // Otherwise the leftover deficit has expired. Charges from other sets are first set against the
@@ -11,7 +15,7 @@ func (w *wheel[T]) refresh(e *entry[T]) {
 	}
 	f := e.flow
 	if e.round != noRound {
-		e.deficit = sub(e.deficit, sub(f.charged, e.seen))
+		e.deficit = arith.Sub(e.deficit, arith.Sub(f.charged, e.seen))
 		if e.deficit <= 0 {
 			e.forward(e.round, w.now+f.foreignRoundsMax(), f.quantum())
 		}
@@ -25,11 +29,11 @@ func (w *wheel[T]) refresh(e *entry[T]) {
 // forward adds quanta q to an account until its deficit is positive, and schedules it that many
 // rounds after from. Debt beyond the round last is forgiven.
 func (e *entry[T]) forward(from, last, q int64) {
-	owed := sub(0, e.deficit)
-	k := add(owed/q, 1)
+	owed := arith.Sub(0, e.deficit)
+	k := arith.Add(owed/q, 1)
 	// The result is in (0, q], and no product can overflow.
 	e.deficit = q - owed%q
-	e.round = max(from, min(add(from, k), last, roundMax))
+	e.round = max(from, min(arith.Add(from, k), last, roundMax))
 }
 
 // debit charges an account for service in its own set.
@@ -40,7 +44,7 @@ func (w *wheel[T]) debit(e *entry[T], cost int64) {
 	if w.alone(e) {
 		w.chargeAlone(cost, f.quantum())
 	}
-	e.deficit = sub(e.deficit, cost)
+	e.deficit = arith.Sub(e.deficit, cost)
 	if e.deficit > 0 {
 		return
 	}
@@ -66,7 +70,7 @@ func (w *wheel[T]) yield(e *entry[T], last int64) {
 // credit applies a refund. delta is negative.
 func (w *wheel[T]) credit(e *entry[T], delta int64) {
 	e.advance(delta)
-	e.deficit = sub(e.deficit, delta)
+	e.deficit = arith.Sub(e.deficit, delta)
 	w.applySurplus(e)
 }
 
@@ -82,15 +86,15 @@ func (w *wheel[T]) applySurplus(e *entry[T]) {
 		e.deficit -= steps * q
 		w.reattach(e, filed)
 	}
-	e.deficit = min(e.deficit, mul(1+int64(e.yielded), q))
+	e.deficit = min(e.deficit, arith.Mul(1+int64(e.yielded), q))
 }
 
 // advance adds to both the flow's total and this set's view of it, so that a saturated total does
 // not look like a charge from another set.
 func (e *entry[T]) advance(by int64) {
 	before := e.flow.charged
-	e.flow.charged = add(before, by)
-	e.seen = add(e.seen, e.flow.charged-before)
+	e.flow.charged = arith.Add(before, by)
+	e.seen = arith.Add(e.seen, e.flow.charged-before)
 }
 
 // detach removes an active account from its round so that the round can change, and reports whether
@@ -117,12 +121,12 @@ func (w *wheel[T]) reattach(e *entry[T], filed bool) {
 // postpones it and returns true.
 func (w *wheel[T]) catchUp(e *entry[T]) bool {
 	f := e.flow
-	x := sub(f.charged, e.seen)
+	x := arith.Sub(f.charged, e.seen)
 	if x == 0 {
 		return false
 	}
 	e.seen = f.charged
-	e.deficit = sub(e.deficit, x)
+	e.deficit = arith.Sub(e.deficit, x)
 	if e.deficit > 0 {
 		w.applySurplus(e)
 		return false
@@ -140,8 +144,8 @@ func (e *entry[T]) reweigh(from, to *wheel[T], quantum int64) {
 		return
 	}
 	filed := from.detach(e)
-	spent := add(mul(e.round-from.now, e.flow.quantum()), sub(e.flow.quantum(), e.deficit))
-	e.round, e.deficit = to.now, sub(quantum, spent)
+	spent := arith.Add(arith.Mul(e.round-from.now, e.flow.quantum()), arith.Sub(e.flow.quantum(), e.deficit))
+	e.round, e.deficit = to.now, arith.Sub(quantum, spent)
 	if e.deficit <= 0 {
 		e.forward(e.round, to.now+RoundsAheadMax, quantum)
 	}
@@ -156,5 +160,5 @@ func (f *Flow[T]) foreignRoundsMax() int64 {
 // rounds returns how many rounds the flow needs to pay for the given number of its largest charges,
 // up to RoundsAheadMax.
 func (f *Flow[T]) rounds(charges int64) int64 {
-	return min(mul(charges, f.largest)/f.quantum(), RoundsAheadMax)
+	return min(arith.Mul(charges, f.largest)/f.quantum(), RoundsAheadMax)
 }

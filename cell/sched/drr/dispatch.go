@@ -1,6 +1,10 @@
 package drr
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/fairlead/fairlead/cell/arith"
+)
 
 // Activate marks the flow as having work for the set. It does nothing if the flow is already active
 // there. A flow in debt keeps its round; any other joins the end of the current round with one
@@ -66,7 +70,7 @@ func (r *Ring[T]) Charge(f *Flow[T], set SetID, cost int64) {
 	}
 	w.debit(e, cost)
 	if w.alone(e) {
-		w.due = add(w.due, 1) // the grant's own round, which a cost below the quantum would not fill
+		w.due = arith.Add(w.due, 1) // the grant's own round, which a cost below the quantum would not fill
 	}
 	if f.weight == 0 {
 		// Time used by flows of weight zero is idle time for all other flows.

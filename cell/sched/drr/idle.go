@@ -1,5 +1,7 @@
 package drr
 
+import "github.com/fairlead/fairlead/cell/arith"
+
 // IdleClock accumulates idle time for many Rings that share the same servers, such as those of all
 // organizations in a class. Reporting time takes constant time. Each Ring catches up when it is
 // next used, exactly as if [Ring.Idle] had been called at the time. The zero value is ready for
@@ -15,12 +17,12 @@ type IdleClock struct {
 // because no flow was waiting.
 func (c *IdleClock) Pass(set SetID, microunits int64) {
 	if set < MaxSets {
-		c.sets[set] = add(c.sets[set], max(microunits, 0))
+		c.sets[set] = arith.Add(c.sets[set], max(microunits, 0))
 	}
 }
 
 // PassAll is Pass for every set.
-func (c *IdleClock) PassAll(microunits int64) { c.all = add(c.all, max(microunits, 0)) }
+func (c *IdleClock) PassAll(microunits int64) { c.all = arith.Add(c.all, max(microunits, 0)) }
 
 // passed returns a set's total idle time.
-func (c *IdleClock) passed(set SetID) int64 { return add(c.all, c.sets[set]) }
+func (c *IdleClock) passed(set SetID) int64 { return arith.Add(c.all, c.sets[set]) }

@@ -3,6 +3,8 @@ package drr
 import (
 	"math"
 	"math/bits"
+
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // noRound is the round of an empty account. It precedes all other rounds, so activation starts the
@@ -151,7 +153,7 @@ func (w *wheel[T]) advanceRound(e *entry[T]) {
 	if w.active > 1 {
 		w.now = e.round
 	} else {
-		w.now = min(e.round, max(add(w.now, w.due), e.round-e.flow.rounds(LoneDebtMax)))
+		w.now = min(e.round, max(arith.Add(w.now, w.due), e.round-e.flow.rounds(LoneDebtMax)))
 		e.yielded = 0
 	}
 	w.due = 0
@@ -164,8 +166,8 @@ func (w *wheel[T]) alone(e *entry[T]) bool {
 
 // chargeAlone counts a charge made while no other flow was waiting.
 func (w *wheel[T]) chargeAlone(cost, quantum int64) {
-	c := add(w.part, cost)
-	w.due = add(w.due, c/quantum)
+	c := arith.Add(w.part, cost)
+	w.due = arith.Add(w.due, c/quantum)
 	w.part = c % quantum
 }
 
@@ -174,7 +176,7 @@ func (w *wheel[T]) addIdle(time, quantum int64) {
 	if w.active > 0 || time <= 0 {
 		return
 	}
-	t := add(w.idle, time)
-	w.now = min(add(w.now, t/quantum), roundMax)
+	t := arith.Add(w.idle, time)
+	w.now = min(arith.Add(w.now, t/quantum), roundMax)
 	w.idle = t % quantum
 }

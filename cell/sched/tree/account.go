@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 // LaneAccount returns the lane's account in a form that can be persisted.
@@ -23,11 +24,11 @@ func (t *Tree[T]) RestoreLane(l *Lane[T], a cell.LaneAccount) {
 		return
 	}
 	s := &t.classes[l.class]
-	x.home, x.part = add(s.offers[x.from].virtual(t.now, s.burst), int64(a.Ahead)), 0
+	x.home, x.part = arith.Add(s.offers[x.from].virtual(t.now, s.burst), int64(a.Ahead)), 0
 	for set := range x.entries.sets.All() {
 		o, e := &s.offers[set], x.entries.get(set)
 		o.advance(t.now, s.burst)
-		e.reserved.key = add(o.v, max(int64(a.Ahead), -s.burst))
+		e.reserved.key = arith.Add(o.v, max(int64(a.Ahead), -s.burst))
 		if e.reserved.inHeap() {
 			t.touched += t.reservedHeap(l, set).put(&e.reserved)
 			if b := l.branch(); b != nil {

@@ -3,6 +3,7 @@ package tree
 import (
 	"fmt"
 
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
@@ -167,7 +168,7 @@ func (t *Tree[T]) joinRoot(b *branch[T], set drr.SetID) {
 	o := &s.offers[set]
 	o.advance(t.now, s.burst)
 	b.node.sets.Add(set)
-	b.inSet(set).floor = sub(o.v, s.burst)
+	b.inSet(set).floor = arith.Sub(o.v, s.burst)
 	t.joinReserved(&b.node, set)
 	t.refresh(b, set)
 }

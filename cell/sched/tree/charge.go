@@ -2,6 +2,7 @@ package tree
 
 import (
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
@@ -59,7 +60,7 @@ func (t *Tree[T]) account(l *Lane[T], set drr.SetID, tier Tier, cost, turn int64
 		}
 		t.chargeRing(l, set, turn, granted)
 	}
-	l.charged = add(l.charged, cost)
+	l.charged = arith.Add(l.charged, cost)
 	if n.meter != nil {
 		n.meter.charge(cost, now, burst)
 		t.updateTenant(n)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
@@ -246,7 +247,7 @@ func (c *checker[T]) class(i int) error {
 			}
 		}
 		for _, h := range []*heap[T]{&o.reserved, &o.orgReserved} {
-			if least := h.least(); least != nil && o.v > add(least.key, 2*s.burst) {
+			if least := h.least(); least != nil && o.v > arith.Add(least.key, 2*s.burst) {
 				return fmt.Errorf("set %d: virtual time %d is more than two bursts after %d", set, o.v, least.key)
 			}
 		}

@@ -101,33 +101,8 @@ func everything(tb testing.TB) *Tree[int] {
 	return tr
 }
 
-// TestHeldAtTheEnds: sums and products stop at the ends of their range, and a tag goes back exactly as far as it went.
-func TestHeldAtTheEnds(t *testing.T) {
+func TestTagRefundsExactlyAndSaturates(t *testing.T) {
 	const most, least = 1<<63 - 1, -1 << 63
-	for _, c := range []struct{ got, want int64 }{
-		{add(most, 1), most},
-		{add(least, -1), least},
-		{add(most, least), -1},
-		{add(3, -5), -2},
-		{add(least, least), least},
-		{sub(most, -1), most},
-		{sub(least, 1), least},
-		{sub(0, least), most},
-		{sub(-1, least), most},
-		{sub(3, 5), -2},
-		{sub(least, least), 0},
-	} {
-		if c.got != c.want {
-			t.Errorf("%d, want %d", c.got, c.want)
-		}
-	}
-	for _, c := range []struct{ a, b, c, quotient, rest int64 }{
-		{7, 3, 4, 5, 1}, {most, most, most, most, 0}, {most, most, 1, most, 0}, {most, 2, 1, most, 0}, {0, most, 1, 0, 0},
-	} {
-		if q, r := muldiv(c.a, c.b, c.c); q != c.quotient || r != c.rest {
-			t.Errorf("%d x %d / %d is %d and %d", c.a, c.b, c.c, q, r)
-		}
-	}
 	for _, rate := range []int64{1, 3, 7e5, 1e6, 1e12} {
 		g := tag{at: 5}
 		costs := []int64{1, 2, 3, 999_999, 1e6, 1e9 + 7}

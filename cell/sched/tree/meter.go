@@ -3,6 +3,7 @@ package tree
 import (
 	"math"
 
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -53,7 +54,7 @@ func (m *meter[T]) setCredit(c tenancy.Credit, now int64) {
 		m.balance = m.balanceAt(now)
 		m.filled = max(m.filled, now)
 		if more := int64(c.Max - m.credit.Max); more > 0 {
-			m.balance = add(m.balance, more)
+			m.balance = arith.Add(m.balance, more)
 		}
 		m.balance = min(m.balance, int64(c.Max))
 	}
@@ -69,7 +70,7 @@ func (m *meter[T]) charge(cost, now, burst int64) {
 		return
 	}
 	if cost > 0 {
-		m.limit.raise(sub(now, burst))
+		m.limit.raise(arith.Sub(now, burst))
 	}
 	m.limit.move(cost, m.rate)
 }
@@ -88,16 +89,16 @@ func (m *meter[T]) spend(cost, now, burst int64) {
 		return
 	}
 	m.balance = m.balanceAt(now)
-	if cost > 0 && m.spent.at < sub(now, burst) {
+	if cost > 0 && m.spent.at < arith.Sub(now, burst) {
 		m.spent = tag{at: now}
 	}
 	m.spent.move(cost, int64(m.credit.Extra))
-	m.balance = min(sub(m.balance, cost), int64(m.credit.Max))
+	m.balance = min(arith.Sub(m.balance, cost), int64(m.credit.Max))
 	m.filled = m.spent.due()
 	if m.balance > 0 {
 		// A tenant that is served slightly late still counts as spending, unless its bucket is
 		// empty.
-		m.filled = add(m.filled, burst)
+		m.filled = arith.Add(m.filled, burst)
 	}
 	m.filled = max(now, m.filled)
 }
@@ -110,8 +111,8 @@ func (m *meter[T]) balanceAt(now int64) int64 {
 	if m.credit.Refill == 0 || now <= m.filled {
 		return m.balance
 	}
-	earned, _ := muldiv(sub(now, m.filled), int64(m.credit.Refill), second)
-	return min(add(m.balance, earned), int64(m.credit.Max))
+	earned, _ := arith.MulDivRem(arith.Sub(now, m.filled), int64(m.credit.Refill), second)
+	return min(arith.Add(m.balance, earned), int64(m.credit.Max))
 }
 
 // refillTime returns when an empty bucket has a positive balance again, or MaxInt64 for never.
@@ -119,11 +120,11 @@ func (m *meter[T]) refillTime() int64 {
 	if m.credit.Refill == 0 {
 		return math.MaxInt64
 	}
-	wait, rest := muldiv(sub(1, m.balance), second, int64(m.credit.Refill))
+	wait, rest := arith.MulDivRem(arith.Sub(1, m.balance), second, int64(m.credit.Refill))
 	if rest > 0 {
-		wait = add(wait, 1)
+		wait = arith.Add(wait, 1)
 	}
-	return add(m.filled, wait)
+	return arith.Add(m.filled, wait)
 }
 
 // updateTenant brings all state that depends on the tenant's limit and credit up to date: whether

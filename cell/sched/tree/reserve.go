@@ -2,6 +2,7 @@ package tree
 
 import (
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/sched/drr"
 )
 
@@ -38,7 +39,7 @@ func (t *Tree[T]) enter(l *Lane[T], set drr.SetID) *entry[T] {
 	e, _ := x.entries.open(set)
 	e.reserved.lane, e.reserved.id = l, l.id()
 	e.credit.lane, e.credit.id = l, l.id()
-	e.reserved.key = add(t.classes[l.class].offers[set].v, ahead)
+	e.reserved.key = arith.Add(t.classes[l.class].offers[set].v, ahead)
 	return e
 }
 
@@ -47,12 +48,12 @@ func (t *Tree[T]) enter(l *Lane[T], set drr.SetID) *entry[T] {
 // reservations shrink in proportion; lost time is not made up. In an empty or closed set it runs
 // like real time.
 func (o *offer[T]) virtual(now cell.Instant, burst int64) int64 {
-	v := add(o.v, int64(now.Sub(o.polled)))
+	v := arith.Add(o.v, int64(now.Sub(o.polled)))
 	if r := o.reserved.least(); r != nil {
-		v = min(v, add(r.key, 2*burst))
+		v = min(v, arith.Add(r.key, 2*burst))
 	}
 	if r := o.orgReserved.least(); r != nil {
-		v = min(v, add(r.key, 2*burst))
+		v = min(v, arith.Add(r.key, 2*burst))
 	}
 	return v
 }
@@ -72,7 +73,7 @@ func (t *Tree[T]) joinReserved(l *Lane[T], set drr.SetID) {
 	o := &s.offers[set]
 	o.advance(t.now, s.burst)
 	e := t.enter(l, set)
-	e.reserved.key = max(e.reserved.key, sub(o.v, s.burst))
+	e.reserved.key = max(e.reserved.key, arith.Sub(o.v, s.burst))
 	t.touched += t.reservedHeap(l, set).put(&e.reserved)
 }
 
@@ -102,7 +103,7 @@ func (t *Tree[T]) reserve(l *Lane[T], set drr.SetID, cost int64) {
 	if x.entries.get(set) != nil {
 		x.from = set
 	}
-	x.home = add(x.home, step.at)
+	x.home = arith.Add(x.home, step.at)
 }
 
 // moveReserved moves R in one set.
@@ -112,18 +113,18 @@ func (t *Tree[T]) moveReserved(l *Lane[T], set drr.SetID, by int64) {
 	e := l.extra.entries.get(set)
 	at := e.reserved.key
 	if !e.reserved.inHeap() {
-		e.reserved.key = add(at, by)
+		e.reserved.key = arith.Add(at, by)
 		return
 	}
 	b := l.branch()
 	if b != nil {
 		at = max(at, b.inSet(set).floor)
 	}
-	e.reserved.key = add(at, by)
+	e.reserved.key = arith.Add(at, by)
 	if by < 0 {
 		// A refund must not turn back virtual time, which would reduce the other nodes'
 		// reservations.
-		e.reserved.key = max(e.reserved.key, min(at, sub(o.v, 2*s.burst)))
+		e.reserved.key = max(e.reserved.key, min(at, arith.Sub(o.v, 2*s.burst)))
 	}
 	t.touched += t.reservedHeap(l, set).put(&e.reserved)
 	if b != nil {
@@ -168,10 +169,10 @@ func (t *Tree[T]) ahead(l *Lane[T]) int64 {
 			if b := l.branch(); b != nil {
 				at = max(at, b.inSet(x.from).floor)
 			}
-			return sub(at, o.v)
+			return arith.Sub(at, o.v)
 		}
 	}
-	return max(sub(at, o.virtual(t.now, s.burst)), -s.burst)
+	return max(arith.Sub(at, o.virtual(t.now, s.burst)), -s.burst)
 }
 
 // setReservation changes a node's rate. A new reservation counts from now. An existing one keeps

@@ -3,6 +3,8 @@ package tree
 import (
 	"math"
 	"math/bits"
+
+	"github.com/fairlead/fairlead/cell/arith"
 )
 
 const second = int64(1e9)
@@ -27,13 +29,13 @@ func (t *tag) move(cost, rate int64) {
 			return
 		}
 		q, r := bits.Div64(hi, lo, uint64(rate))
-		t.at, t.part = add(t.at, int64(min(q, math.MaxInt64))), int64(r)
+		t.at, t.part = arith.Add(t.at, int64(min(q, math.MaxInt64))), int64(r)
 		return
 	}
-	q, r := muldiv(-max(cost, -math.MaxInt64), second, rate)
-	t.at, t.part = sub(t.at, q), t.part-r
+	q, r := arith.MulDivRem(-max(cost, -math.MaxInt64), second, rate)
+	t.at, t.part = arith.Sub(t.at, q), t.part-r
 	if t.part < 0 {
-		t.at, t.part = sub(t.at, 1), t.part+rate
+		t.at, t.part = arith.Sub(t.at, 1), t.part+rate
 	}
 }
 
@@ -47,17 +49,17 @@ func (t *tag) raise(at int64) {
 // due returns the tag rounded up to a whole nanosecond.
 func (t *tag) due() int64 {
 	if t.part > 0 {
-		return add(t.at, 1)
+		return arith.Add(t.at, 1)
 	}
 	return t.at
 }
 
 // rescaled converts a tag to a new rate, preserving the cost by which it is ahead of now.
 func rescaled(at, now, from, to int64) int64 {
-	ahead := sub(at, now)
+	ahead := arith.Sub(at, now)
 	if ahead <= 0 {
 		return at
 	}
-	q, _ := muldiv(ahead, from, to)
-	return add(now, q)
+	q, _ := arith.MulDivRem(ahead, from, to)
+	return arith.Add(now, q)
 }

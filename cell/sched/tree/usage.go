@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
 
@@ -31,7 +32,7 @@ type usage struct {
 }
 
 func (u *usage) decay(now int64) {
-	elapsed := float64(sub(now, u.at))
+	elapsed := float64(arith.Sub(now, u.at))
 	if elapsed < float64(decayStep) {
 		return
 	}
@@ -82,7 +83,7 @@ func (t *Tree[T]) OrganizationUse(
 		use.Wanted.Reservation[i] = rateOf(steady, demandWindow)
 	}
 	if m := o.meter; m != nil && m.limited(at) {
-		wanted += float64(sub(m.limit.due(), at)) / float64(second) * float64(m.rate) // its debt
+		wanted += float64(arith.Sub(m.limit.due(), at)) / float64(second) * float64(m.rate) // its debt
 		if o.runnable > 0 {
 			wanted += backlog
 		}
@@ -111,6 +112,6 @@ func (m *meter[T]) keepSavings(rate, now, burst int64) {
 	if m.rate == 0 || rate <= m.rate || m.limited(now) {
 		return
 	}
-	saved, _ := muldiv(sub(now, max(m.limit.due(), sub(now, burst))), m.rate, rate)
-	m.limit = tag{at: sub(now, saved)}
+	saved, _ := arith.MulDivRem(arith.Sub(now, max(m.limit.due(), arith.Sub(now, burst))), m.rate, rate)
+	m.limit = tag{at: arith.Sub(now, saved)}
 }

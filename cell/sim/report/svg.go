@@ -2,10 +2,10 @@ package report
 
 import (
 	"encoding/xml"
-	"math/bits"
 	"strconv"
 	"strings"
 
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/text/display"
 )
 
@@ -34,12 +34,7 @@ func scaled(part, whole int64, length px) px {
 	if whole <= 0 || part <= 0 {
 		return 0
 	}
-	if part >= whole {
-		return length
-	}
-	hi, lo := bits.Mul64(uint64(part), uint64(length))
-	q, _ := bits.Div64(hi, lo, uint64(whole))
-	return px(q)
+	return px(arith.MulDiv(min(part, whole), int64(length), whole))
 }
 
 // style defines the light and dark colors of all charts. A chart has its own background, so it does

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
@@ -96,7 +97,7 @@ func CheckRestorable(dir string) error {
 // directory until it has been repeated.
 func Restore(dir string, b Backup) error {
 	marker := filepath.Join(dir, restoringFile)
-	if err := errors.Join(CheckRestorable(dir), consensus.MakeDir(dir)); err != nil {
+	if err := errors.Join(CheckRestorable(dir), atomicfile.MakeDir(dir)); err != nil {
 		return err
 	}
 	if err := identity.WritePublic(marker, []byte("A restore has not finished.\n")); err != nil {
@@ -130,7 +131,7 @@ func Restore(dir string, b Backup) error {
 	if err := os.Remove(marker); err != nil {
 		return err
 	}
-	return consensus.MakeDir(filepath.Join(dir, cellName)) // which syncs the marker's removal
+	return atomicfile.MakeDir(filepath.Join(dir, cellName)) // which syncs the marker's removal
 }
 
 func writeIdentity(dir string, files map[string][]byte) error {
@@ -142,7 +143,7 @@ func writeIdentity(dir string, files map[string][]byte) error {
 		if filepath.Ext(name) == ".crt" {
 			write = identity.WritePublic
 		}
-		if err := errors.Join(consensus.MakeDir(filepath.Dir(path)), write(path, files[name])); err != nil {
+		if err := errors.Join(atomicfile.MakeDir(filepath.Dir(path)), write(path, files[name])); err != nil {
 			return err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
@@ -178,7 +179,7 @@ func (n *node) startRoles(ctx context.Context) (_ http.Handler, _ *tls.Config, e
 // been assigned a role takes it from the certificate.
 func (n *node) identify(ctx context.Context, logger *slog.Logger) error {
 	a := n.cfg.Agent
-	if err := consensus.MakeDir(a.Dir); err != nil {
+	if err := atomicfile.MakeDir(a.Dir); err != nil {
 		return fmt.Errorf("the state directory: %w", err)
 	}
 	has, err := identity.Exists(a.TLSPath())

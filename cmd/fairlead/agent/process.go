@@ -13,11 +13,11 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cell/cellserver/statusservice"
 	"github.com/fairlead/fairlead/cell/leader"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/agentconfig"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent/metrics"
-	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/dataplane/cellstream"
 	"github.com/fairlead/fairlead/dataplane/gateway"
 	"github.com/fairlead/fairlead/proto/timezone"
@@ -79,7 +79,7 @@ func newProcess(s settings, logger *slog.Logger) (*process, error) {
 	if err := checkRestored(s.dir); err != nil {
 		return nil, err
 	}
-	if err := consensus.MakeDir(s.dir); err != nil {
+	if err := atomicfile.MakeDir(s.dir); err != nil {
 		return nil, fmt.Errorf("the state directory: %w", err)
 	}
 	p := &process{settings: s, served: make(chan error, 1)}

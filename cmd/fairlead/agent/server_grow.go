@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/control/command"
-	"github.com/fairlead/fairlead/control/consensus"
 	"github.com/fairlead/fairlead/control/identity"
 )
 
@@ -129,7 +129,7 @@ func (g Grown) prepare(ctx context.Context, cfg Config, replicas int) (err error
 
 // checkMovable creates the directory to, and checks that files can be renamed into it.
 func checkMovable(from, to string) error {
-	if err := consensus.MakeDir(to); err != nil {
+	if err := atomicfile.MakeDir(to); err != nil {
 		return err
 	}
 	probe, moved := filepath.Join(from, ".probe"), filepath.Join(to, ".probe")

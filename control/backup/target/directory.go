@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 )
 
 // syncBytes is how much is written between syncs. A log on the same disk would wait for one large
@@ -49,30 +49,23 @@ func (d directory) Put(ctx context.Context, name string, r io.Reader) error {
 }
 
 func writeFile(name string, r io.Reader) error {
-	if err := consensus.MakeDir(filepath.Dir(name)); err != nil {
+	if err := atomicfile.MakeDir(filepath.Dir(name)); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(name), ".partial-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it is gone after a success
-	for n := int64(syncBytes); n == syncBytes && err == nil; {
-		if n, err = io.Copy(f, io.LimitReader(r, syncBytes)); err == nil {
-			err = f.Sync()
+	err := atomicfile.Replace(name, func(f *os.File) error {
+		for {
+			if n, err := io.Copy(f, io.LimitReader(r, syncBytes)); err != nil || n < syncBytes {
+				return err
+			}
+			if err := f.Sync(); err != nil {
+				return err
+			}
 		}
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), name)
-	}
+	})
 	if err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(name))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.SyncDir(filepath.Dir(name))
 }
 
 // Open implements backup.Store.

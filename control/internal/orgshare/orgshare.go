@@ -13,10 +13,10 @@ package orgshare
 
 import (
 	"cmp"
-	"math/bits"
 	"slices"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/arith"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/cell/tenancy"
 )
@@ -96,9 +96,7 @@ func (d *Division) adjusted(total Amounts) *Division {
 				p.Share[k] = now / int64(len(d.Parts))
 				p.Held[k] = p.Share[k]
 			case now < was:
-				high, low := bits.Mul64(uint64(p.Share[k]), uint64(now))
-				share, _ := bits.Div64(high, low, uint64(was))
-				p.Share[k] = int64(share)
+				p.Share[k] = arith.MulDiv(p.Share[k], now, was)
 			}
 		}
 	}

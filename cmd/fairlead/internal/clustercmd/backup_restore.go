@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/cell/atomicfile"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/agent"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/control/consensus"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -149,7 +149,7 @@ func restoreServer(ctx context.Context, source *backupSource, f *backupRestoreFl
 			defer os.Remove(f.dir) //nolint:errcheck // it succeeds only if the backup was rejected
 		}
 		source.tempDir = f.dir
-		if consensus.MakeDir(f.dir) != nil {
+		if atomicfile.MakeDir(f.dir) != nil {
 			return failure.Usagef("specify a directory that you can write to", "cannot create %s", f.dir)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package backup defines how backups are stored in a target, and when they expire. Start at
-// [Catalog].
+// Package backup takes, stores and expires backups. [Scheduler] takes them, and [Catalog] reads and
+// writes them in a target.
 //
 // A backup is a directory that is named after its id. It holds snapshots in the format of "fairlead
 // cluster snapshot save", and a manifest with their checksums. The manifest is written last and

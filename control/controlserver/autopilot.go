@@ -6,6 +6,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -71,7 +72,7 @@ func (a *autopilot) current(ctx context.Context) (reconcile.Survey, error) {
 func (a *autopilot) run(ctx context.Context) {
 	every := min(surveyInterval, a.server.cfg.Reconcile.Placement.Hour.Length())
 	var started cell.MigrationID
-	for pause(ctx, every) == nil {
+	for sleep.For(ctx, every) == nil {
 		survey, err := a.current(ctx)
 		if err != nil {
 			return

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 )
 
 // writeOnlyStore accepts files and shows none.
@@ -34,28 +36,28 @@ func TestSlowBackupsDoNotOverlap(t *testing.T) {
 		starts := make(chan time.Time, 100)
 		s := c.replica(c.group)
 		s.cfg.OnlyCell = "east"
-		s.cfg.Backup = BackupConfig{Store: writeOnlyStore{}, Interval: interval}
-		s.cfg.Backup.SaveLocal = func(ctx context.Context, id cell.ID, w io.Writer) error {
+		s.cfg.Backup = backup.Config{Store: writeOnlyStore{}, Interval: interval}
+		s.cfg.SaveLocal = func(ctx context.Context, id cell.ID, w io.Writer) error {
 			if id != "" {
 				starts <- time.Now()
-				if err := pause(ctx, duration); err != nil {
+				if err := sleep.For(ctx, duration); err != nil {
 					return err
 				}
 			}
 			return consensus.WriteSaved(w, consensus.SavedInfo{}, strings.NewReader(""))
 		}
-		x := newBackupScheduler(s)
+		x := s.newBackupScheduler()
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		var schedule sync.WaitGroup
-		schedule.Go(func() { x.run(ctx) })
+		schedule.Go(func() { x.Run(ctx) })
 		first := <-starts
-		download := x.newRun()
-		if err := download.take(ctx); err != nil {
+		download, err := x.Download(ctx, func(string, string, int64, []byte) error { return nil })
+		if err != nil {
 			t.Error(err)
 		}
 		second := <-starts
-		if stamp := download.manifest.GetStartTime().AsTime(); second.Sub(first) < duration ||
+		if stamp := download.GetStartTime().AsTime(); second.Sub(first) < duration ||
 			!stamp.Equal(second) {
 			t.Errorf("backups started at %v and %v, the second with the time %v", first, second, stamp)
 		}

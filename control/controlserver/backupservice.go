@@ -52,7 +52,7 @@ func (h backupService) fail(ctx context.Context, err error) error {
 }
 
 // scheduler returns the leader's scheduler, or an error if there is no target.
-func (h backupService) scheduler() (*backupScheduler, error) {
+func (h backupService) scheduler() (*backup.Scheduler, error) {
 	r, err := h.server.leading()
 	if err != nil {
 		return nil, err
@@ -75,9 +75,13 @@ func (h backupService) CreateBackup(
 	if !req.GetDownload() && h.server.cfg.Backup.Store == nil {
 		return h.fail(ctx, errNoBackupTarget)
 	}
-	run, sent := r.backups.newRun(), time.Time{}
-	run.progress = func(name string, offset int64, data []byte) error {
-		m := &fairleadv1.CreateBackupResponse{Id: run.manifest.GetId(), File: name, Offset: offset}
+	take := r.backups.Create
+	if req.GetDownload() {
+		take = r.backups.Download
+	}
+	var sent time.Time
+	b, err := take(ctx, func(id, name string, offset int64, data []byte) error {
+		m := &fairleadv1.CreateBackupResponse{Id: id, File: name, Offset: offset}
 		if req.GetDownload() {
 			m.Data = data
 		} else if time.Since(sent) < backupProgressEvery {
@@ -85,19 +89,11 @@ func (h backupService) CreateBackup(
 		}
 		sent = time.Now()
 		return stream.Send(m)
-	}
-	if req.GetDownload() {
-		run.sink = func(_ context.Context, _, _ string, write func(io.Writer) error) error {
-			return write(io.Discard) // progress sends the data
-		}
-		err = run.take(ctx)
-	} else {
-		err = r.backups.create(ctx, run)
-	}
+	})
 	if err != nil {
 		return h.fail(ctx, err)
 	}
-	return stream.Send(&fairleadv1.CreateBackupResponse{Id: run.manifest.GetId(), Backup: run.manifest})
+	return stream.Send(&fairleadv1.CreateBackupResponse{Id: b.GetId(), Backup: b})
 }
 
 // ListBackups implements BackupService.
@@ -108,14 +104,10 @@ func (h backupService) ListBackups(
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	call, cancel := context.WithTimeout(ctx, targetTimeout)
-	defer cancel()
-	all, err := x.catalog().List(call)
+	all, err := x.List(ctx)
 	if err != nil {
 		return nil, h.fail(ctx, err)
 	}
-	s := h.server
-	s.cfg.Backup.Retention.SetExpiry(all, s.backupHistory(), s.cfg.Now())
 	return &fairleadv1.ListBackupsResponse{Backups: all}, nil
 }
 
@@ -124,7 +116,7 @@ func (h backupService) ReadBackup(
 	ctx context.Context, req *fairleadv1.ReadBackupRequest,
 	stream *connect.ServerStream[fairleadv1.ReadBackupResponse],
 ) error {
-	x, err := h.scheduler()
+	_, err := h.scheduler()
 	if err = cmp.Or(backup.CheckName(req.GetId(), req.GetFile()), err); err != nil {
 		return h.fail(ctx, err)
 	}
@@ -134,7 +126,7 @@ func (h backupService) ReadBackup(
 			"read the directory or bucket directly, with --target",
 			"names a backup of another cluster"))
 	}
-	r, err := x.catalog().Open(ctx, req.GetId(), req.GetFile())
+	r, err := backup.Catalog{Store: h.server.cfg.Backup.Store}.Open(ctx, req.GetId(), req.GetFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		rejected, _ := reject(connect.CodeNotFound, rejection.ReasonNotFound, "file",
 			errors.New("the target has no such file"))
@@ -159,4 +151,21 @@ func (h backupService) GetBackupStatus(
 		return nil, h.fail(ctx, err)
 	}
 	return cmp.Or(status, &fairleadv1.GetBackupStatusResponse{}), nil
+}
+
+// BackupStatus returns the status of scheduled backups. It returns nil if this replica does not
+// lead or no target is configured. It does not block.
+func (s *Server) BackupStatus() *fairleadv1.GetBackupStatusResponse {
+	r := s.leadership.Load()
+	if r == nil || s.cfg.Backup.Store == nil {
+		return nil
+	}
+	return r.backups.Status()
+}
+
+func (s *Server) newBackupScheduler() *backup.Scheduler {
+	return backup.NewScheduler(s.cfg.Backup, backup.Source{
+		View: s.machine.View, SaveLog: s.saveLog, SingleServer: !s.topology.hasAgents(),
+		Now: s.cfg.Now, Log: s.cfg.Log,
+	})
 }

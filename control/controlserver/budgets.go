@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/budget"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -52,7 +53,7 @@ func (x *budgetDivider) latest() budgetUses {
 
 // run divides the budgets periodically until ctx ends.
 func (x *budgetDivider) run(ctx context.Context) {
-	for pause(ctx, divideInterval) == nil {
+	for sleep.For(ctx, divideInterval) == nil {
 		x.divide(ctx)
 	}
 }

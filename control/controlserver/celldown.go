@@ -11,6 +11,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/text/display"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/placement"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -37,7 +38,7 @@ func (s *Server) answers(ctx context.Context, r *leadership, id cell.ID) bool {
 		if _, err := client.MeasureDemand(ctx, &fairleadv1.MeasureDemandRequest{PageSize: 1}); err == nil {
 			return true
 		}
-		if pause(ctx, probeRetry) != nil {
+		if sleep.For(ctx, probeRetry) != nil {
 			return false
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -307,7 +308,7 @@ func (s clusterService) addControl(ctx context.Context, p consensus.Peer) error 
 		if ok {
 			return group.AddPeer(ctx, p)
 		}
-		if pause(ctx, caughtUpPoll) != nil {
+		if sleep.For(ctx, caughtUpPoll) != nil {
 			return errNotCaughtUp
 		}
 	}
@@ -415,7 +416,7 @@ func (s clusterService) transfer(ctx context.Context, id cell.ID, name string) (
 		if leader, _ := s.cfg.Group.Leader(); leader != "" && leader != string(s.cfg.Name) {
 			return leader, nil
 		}
-		_ = pause(wait, transferPoll) // the loop checks wait
+		_ = sleep.For(wait, transferPoll) // the loop checks wait
 	}
 	return name, nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 )
 
 // MasterKeys wraps the tenants' data keys.
@@ -84,7 +85,7 @@ func (x *dataKeyIssuer) awaitEncryption(ctx context.Context) {
 		x.server.cfg.Log.WarnContext(ctx,
 			"encryption needs feature level 4; payloads are stored unencrypted until then")
 		for !x.encrypts() {
-			if pause(ctx, coalesceDelay) != nil {
+			if sleep.For(ctx, coalesceDelay) != nil {
 				return
 			}
 		}

@@ -93,7 +93,7 @@ func (s deletionService) deletionMessage(d state.Deletion) *fairleadv1.Deletion 
 	}
 	lead := s.leadership.Load()
 	if lead != nil {
-		m.BackupExpireTime = lead.backups.lastExpiry(d)
+		m.BackupExpireTime = lead.backups.LastExpiry(d)
 	}
 	for _, e := range d.Erasures {
 		p := &fairleadv1.DeletionPlace{

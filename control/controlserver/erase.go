@@ -8,6 +8,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -54,7 +55,7 @@ func (x erasers) run(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		if pause(ctx, coalesceDelay) != nil {
+		if sleep.For(ctx, coalesceDelay) != nil {
 			return
 		}
 	}
@@ -91,7 +92,7 @@ func (e eraser) run(ctx context.Context) {
 			}
 		}
 		logged = err != nil
-		if pause(ctx, delay) != nil {
+		if sleep.For(ctx, delay) != nil {
 			return
 		}
 	}
@@ -194,7 +195,7 @@ func (e eraser) wipe(ctx context.Context, c *command.AdvanceDeletion) error {
 			return e.record(ctx, c, command.StageWiped)
 		}
 		e.setWaiting(c, fmt.Sprintf("%d records to be wiped", resp.GetLeft()))
-		if err := pause(ctx, time.Since(began)); err != nil {
+		if err := sleep.For(ctx, time.Since(began)); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -104,7 +105,7 @@ func (h *healer) run(ctx context.Context) {
 			cancel()
 		}
 		running = next
-		if pause(ctx, reconcileInterval) != nil {
+		if sleep.For(ctx, reconcileInterval) != nil {
 			return
 		}
 	}
@@ -122,7 +123,7 @@ func (h *healer) watch(ctx context.Context, id cell.ID) {
 		if whole || err != nil {
 			delay = healIdleInterval
 		}
-		if pause(ctx, delay) != nil {
+		if sleep.For(ctx, delay) != nil {
 			return
 		}
 	}

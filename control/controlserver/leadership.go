@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
@@ -36,7 +37,7 @@ type leadership struct {
 	dataKeys   *dataKeyIssuer
 	autopilot  *autopilot
 	survey     atomic.Pointer[reconcile.Survey] // the autopilot's latest, for metrics
-	backups    *backupScheduler
+	backups    *backup.Scheduler
 	recovery   recoveryStatus
 
 	mu    sync.Mutex
@@ -57,7 +58,7 @@ func (s *Server) newLeadership(term uint64) *leadership {
 	r.autopilot = &autopilot{server: s, leadership: r, held: make(chan struct{}, 1)}
 	r.fleet = newFleetManager(s, r)
 	r.dataKeys = &dataKeyIssuer{server: s, leadership: r}
-	r.backups = newBackupScheduler(s)
+	r.backups = s.newBackupScheduler()
 	r.newLink = func(id cell.ID) *cellLink {
 		agents := func() []state.Agent { return r.agentsOf(id) }
 		l := newLink(id, cellClient{id: id, server: s, agents: agents, term: term}, s.machine, s.cfg.Log)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fairlead/fairlead/cell"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/migrate"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -165,7 +166,7 @@ func (c *laneComparison) digest(
 		if len(m.GetDigest()) > 0 {
 			return m, nil
 		}
-		if err := pause(ctx, digestPoll); err != nil {
+		if err := sleep.For(ctx, digestPoll); err != nil {
 			return nil, cellError(id, fmt.Errorf("its digest is only %d thousandths computed: %w",
 				m.GetDone(), err))
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
@@ -199,7 +200,7 @@ func (m *Moves) run(ctx context.Context) {
 		err := m.server.cfg.Drive(ctx, m)
 		if ctx.Err() == nil {
 			m.server.cfg.Log.ErrorContext(ctx, "migration driver stopped; restarting it", "error", err)
-			_ = pause(ctx, driveRetryDelay) // the loop checks ctx
+			_ = sleep.For(ctx, driveRetryDelay) // the loop checks ctx
 		}
 	}
 }

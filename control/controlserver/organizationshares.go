@@ -11,6 +11,7 @@ import (
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/orgshare"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/migrate"
 	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -37,8 +38,8 @@ type organizationDivider struct {
 
 // run divides the organizations periodically until ctx ends.
 func (x *organizationDivider) run(ctx context.Context) {
-	for pause(ctx, divideInterval) == nil {
-		if x.divide(ctx) && pause(ctx, confirmDelay) == nil {
+	for sleep.For(ctx, divideInterval) == nil {
+		if x.divide(ctx) && sleep.For(ctx, confirmDelay) == nil {
 			x.divide(ctx)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cell/policy"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/internal/manifest"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 )
 
@@ -55,7 +56,7 @@ func (s *Server) applyPolicyFile(ctx context.Context) {
 	}
 	digest := hex.EncodeToString(h.Sum(nil))
 	var tried state.Cluster
-	for next := s.cfg.Now(); pause(ctx, coalesceDelay) == nil; {
+	for next := s.cfg.Now(); sleep.For(ctx, coalesceDelay) == nil; {
 		cluster, bootstrapped := s.machine.View().Cluster()
 		if cluster.PolicyDigest == digest {
 			return

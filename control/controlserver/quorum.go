@@ -12,6 +12,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/fairlead/v1/fairleadv1connect"
@@ -201,7 +202,7 @@ func (r *leadership) incarnationOf(ctx context.Context, a state.Agent) (string, 
 		if !seen.Restarting && !seen.Standby && (seen.At != 0 || r.recoveries(a.Cell) == 0) {
 			return seen.Incarnation, nil
 		}
-		if pause(ctx, caughtUpPoll) != nil {
+		if sleep.For(ctx, caughtUpPoll) != nil {
 			return "", cell.Invalidf("name", "start the agent, and check its log for errors",
 				"belongs to an agent that has not registered with its log")
 		}

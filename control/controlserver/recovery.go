@@ -17,6 +17,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -137,7 +138,7 @@ func (x *recoverer) run(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		if pause(ctx, delay) != nil {
+		if sleep.For(ctx, delay) != nil {
 			return
 		}
 	}
@@ -499,7 +500,7 @@ func (x *recoverer) repair(
 			if err != nil || resp.GetLeft() == 0 {
 				return err
 			}
-			if err := pause(ctx, time.Since(began)); err != nil { // leaves the log to other tenants
+			if err := sleep.For(ctx, time.Since(began)); err != nil { // leaves the log to other tenants
 				return err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
@@ -102,7 +103,7 @@ func (s clusterService) awaitRecovery(ctx context.Context) *fairleadv1.Recovery 
 			report = r.recovery.of(view)
 		}
 		if !view.Recovery().Active || report.idle || time.Now().After(deadline) ||
-			pause(ctx, coalesceDelay) != nil {
+			sleep.For(ctx, coalesceDelay) != nil {
 			return recoveryMessage(view, report)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -163,7 +164,7 @@ func promote(ctx context.Context, leader fairleadv1connect.ReplicaServiceClient,
 		}) {
 			break
 		}
-		if pause(ctx, caughtUpPoll) != nil {
+		if sleep.For(ctx, caughtUpPoll) != nil {
 			return errNotCaughtUp
 		}
 	}

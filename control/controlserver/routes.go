@@ -458,15 +458,3 @@ func errNoContact(why string) error {
 		Message: why + ": ask another control agent",
 	})
 }
-
-// pause waits for d. It returns ctx's cause when ctx ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}

@@ -10,6 +10,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/reconcile"
 )
 
@@ -125,7 +126,7 @@ func (s *Server) startDuties(ctx context.Context, r *leadership, workers *sync.W
 		duties = append(duties, r.dataKeys.awaitEncryption)
 	}
 	if s.cfg.Backup.Store != nil {
-		duties = append(duties, r.backups.run)
+		duties = append(duties, r.backups.Run)
 	}
 	if len(s.cfg.Policy) > 0 {
 		duties = append(duties, s.applyPolicyFile)
@@ -153,7 +154,7 @@ func (r *leadership) await(
 ) bool {
 	select {
 	case <-changed:
-		return pause(ctx, coalesceDelay) == nil
+		return sleep.For(ctx, coalesceDelay) == nil
 	case <-r.wake:
 		return true
 	case <-tick:

@@ -23,6 +23,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/tenancy"
 	"github.com/fairlead/fairlead/control/command"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
 	"github.com/fairlead/fairlead/dataplane/forward"
 	"github.com/fairlead/fairlead/dataplane/route"
@@ -57,7 +58,7 @@ func watchMemory(ctx context.Context) *atomic.Uint64 {
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
 	}
 	go func() {
-		for pause(ctx, 20*time.Millisecond) == nil {
+		for sleep.For(ctx, 20*time.Millisecond) == nil {
 			metrics.Read(held)
 			peak.Store(max(peak.Load(), held[0].Value.Uint64()-held[1].Value.Uint64()))
 		}

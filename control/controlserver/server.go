@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/policy"
+	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/reconcile"
 	"github.com/fairlead/fairlead/control/state"
@@ -80,7 +82,10 @@ type Config struct {
 	// Policy holds the objects of the policy file, which a cluster's leader applies once.
 	Policy []policy.Object
 	// Backup configures backups. None are scheduled by default.
-	Backup BackupConfig
+	Backup backup.Config
+	// SaveLocal saves the log of the only cell, or of the control plane if id is empty. A process
+	// with OnlyCell needs it for backups and snapshots.
+	SaveLocal func(ctx context.Context, id cell.ID, w io.Writer) error
 }
 
 // Server is one replica of the control plane. It holds what the API services and the leader's

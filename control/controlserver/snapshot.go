@@ -46,7 +46,7 @@ func (s clusterService) SaveSnapshot(
 
 // saveLog writes a snapshot of a cell, or of the control plane if id is empty.
 func (s *Server) saveLog(ctx context.Context, id cell.ID, w io.Writer) error {
-	switch local := s.cfg.Backup.SaveLocal; {
+	switch local := s.cfg.SaveLocal; {
 	case local != nil && id != "" && id != s.cfg.OnlyCell:
 		return &state.NotFoundError{Kind: state.KindCell, ID: string(id)}
 	case local != nil:

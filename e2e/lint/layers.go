@@ -361,7 +361,20 @@ func controlLayers() []Layer {
 		// It serves both the control plane's log and the cells', so it sees their states only
 		// through an interface.
 		{Path: "control/consensus", Kind: Edge, May: []string{"cell", "cell/atomicfile", "cell/clock"}},
-		{Path: "control/backup", Kind: Edge, May: []string{"cell", pb}},
+		{Path: "control/internal/sleep", Kind: Edge},
+		{
+			Path: "control/backup", Kind: Edge,
+			May: []string{
+				"cell", "control/command", "control/consensus", "control/internal/sleep",
+				"control/state", pb, "proto/wire",
+			},
+		},
+		{
+			Path: "control/restore", Kind: Edge,
+			May: []string{
+				"cell", "cell/engine", "control/consensus", "control/internal/sleep", pb, rpc, rejection,
+			},
+		},
 		{
 			Path: "control/backup/target", Kind: Edge,
 			May: []string{"cell", "cell/atomicfile", "control/backup"},
@@ -369,7 +382,7 @@ func controlLayers() []Layer {
 		{
 			Path: "control/controlserver", Kind: Edge,
 			May: []string{
-				"control/backup", "cell", "placement", "placement/fleet", "migrate",
+				"control/backup", "control/internal/sleep", "cell", "placement", "placement/fleet", "migrate",
 				"cell/budget", "cell/text/document", "cell/policy", "control/internal/manifest", "control/internal/orgshare",
 				"control/command", "control/state", "control/reconcile", "control/consensus", pb, rpc, rejection,
 				"cell/cause", "cell/history/costing", "cell/history/hours", "control/internal/contract", "control/internal/quote",

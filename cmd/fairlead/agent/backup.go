@@ -16,7 +16,6 @@ import (
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
 	"github.com/fairlead/fairlead/control/consensus"
-	"github.com/fairlead/fairlead/control/controlserver"
 	"github.com/fairlead/fairlead/control/identity"
 	"github.com/fairlead/fairlead/control/state"
 )
@@ -29,7 +28,7 @@ const restoringFile = "restoring"
 func identityFiles() []string { return []string{"tls/ca.crt", "tls/ca.key", "tls/gossip.keys"} }
 
 // scheduleBackups copies the operator's settings into cfg.
-func scheduleBackups(cfg *controlserver.BackupConfig, b agentconfig.Backup) (err error) {
+func scheduleBackups(cfg *backup.Config, b agentconfig.Backup) (err error) {
 	cfg.Target, cfg.Interval, cfg.BytesPerSecond = b.Target, b.Interval, int64(b.Rate)
 	cfg.Retention = backup.Retention{All: b.KeepAll, Daily: b.Retention}
 	if b.Target != "" {
@@ -38,7 +37,7 @@ func scheduleBackups(cfg *controlserver.BackupConfig, b agentconfig.Backup) (err
 	return err
 }
 
-// saveLog implements controlserver.BackupConfig.SaveLocal.
+// saveLog implements controlserver.Config.SaveLocal.
 func (a *Agent) saveLog(ctx context.Context, id cell.ID, w io.Writer) error {
 	if id == "" {
 		return a.control.log.Save(ctx, w)
@@ -46,7 +45,7 @@ func (a *Agent) saveLog(ctx context.Context, id cell.ID, w io.Writer) error {
 	return a.cell.log.Save(ctx, w)
 }
 
-// readIdentity implements controlserver.BackupConfig.Files.
+// readIdentity implements backup.Config.Files.
 func (a *Agent) readIdentity() (map[string][]byte, error) {
 	files := map[string][]byte{}
 	for _, name := range identityFiles() {

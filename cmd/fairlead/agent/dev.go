@@ -132,7 +132,7 @@ func (a *Agent) leadCell(ctx context.Context) error {
 // openControl constructs the control plane and waits until its log is replayed.
 func (a *Agent) openControl(ctx context.Context, keys *crypt.Ring) (err error) {
 	cfg := controlserver.Config{OnlyCell: cellName, Dialer: localDialer{a.process}}
-	cfg.Backup.SaveLocal, cfg.Backup.Files = a.saveLog, a.readIdentity
+	cfg.SaveLocal, cfg.Backup.Files = a.saveLog, a.readIdentity
 	if a.role == ServerName {
 		cfg.ClusterID = identity.NewClusterID() // used only if the log has none yet
 	}

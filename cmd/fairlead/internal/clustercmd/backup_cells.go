@@ -168,7 +168,7 @@ func (x *clusterRestore) planCells(ctx context.Context, cells []string) (*cellRe
 			return nil, err
 		}
 		for _, tenant := range placed {
-			row := found.row(tenant)
+			row := planRow(found, tenant)
 			row.Cell = name
 			r.addRows(row)
 		}

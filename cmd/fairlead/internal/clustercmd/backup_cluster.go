@@ -13,6 +13,7 @@ import (
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/backup"
+	"github.com/fairlead/fairlead/control/restore"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -146,8 +147,8 @@ func (x *clusterRestore) backupOf(name string) *fairleadv1.Backup {
 }
 
 // gather loads the tenants in a cell's backup, and those of wanted that were in other cells then.
-func (x *clusterRestore) gather(ctx context.Context, name string, wanted []string) (savedTenants, error) {
-	found, b := savedTenants{}, x.backupOf(name)
+func (x *clusterRestore) gather(ctx context.Context, name string, wanted []string) (restore.Tenants, error) {
+	found, b := restore.Tenants{}, x.backupOf(name)
 	add := func(name string, match func(cell.TenantID) bool) error {
 		from, file := b, backup.CellFile(name)
 		if !backup.Covers(from, name) {
@@ -158,16 +159,16 @@ func (x *clusterRestore) gather(ctx context.Context, name string, wanted []strin
 		}
 		f, err := x.source.load(ctx, from, file)
 		if err == nil {
-			found.add(f.cell, match)
+			found.Add(f.cell, match)
 		}
 		return err
 	}
-	if err := add(name, everyTenant); err != nil {
+	if err := add(name, nil); err != nil {
 		return nil, err
 	}
 	missing, homes := map[cell.TenantID]bool{}, []cell.ID{}
 	for _, tenant := range wanted {
-		if id := cell.TenantID(tenant); !found[id].whole() {
+		if id := cell.TenantID(tenant); !found[id].Whole() {
 			control, err := x.source.load(ctx, b, backup.ControlFile)
 			if err != nil {
 				return nil, err
@@ -213,7 +214,7 @@ func (x *clusterRestore) restoreTenants(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		row := found.row(tenant)
+		row := planRow(found, tenant)
 		row.Cell = home
 		if row.Outcome == restoreToEmpty {
 			return &failure.Problem{
@@ -243,11 +244,11 @@ func (x *clusterRestore) restoreInto(ctx context.Context) error {
 		return err
 	}
 	// Once the cell has released its tenants, only the backup knows which they were.
-	r.addRows(found.rows()...)
+	r.addRows(planRows(found)...)
 	if len(placed) > 0 {
 		r.rows = nil
 		for _, tenant := range placed {
-			r.addRows(found.row(tenant))
+			r.addRows(planRow(found, tenant))
 		}
 	}
 	if err := x.awaitMissed(ctx, r); err != nil {
@@ -257,7 +258,7 @@ func (x *clusterRestore) restoreInto(ctx context.Context) error {
 }
 
 // checkSaved returns an error if the backups have nothing of a cell.
-func (x *clusterRestore) checkSaved(name string, found savedTenants) error {
+func (x *clusterRestore) checkSaved(name string, found restore.Tenants) error {
 	if len(found) > 0 || backup.File(x.backupOf(name), backup.CellFile(name)) != nil {
 		return nil
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/backup/target"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/restore"
 	"github.com/fairlead/fairlead/control/state"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
@@ -50,7 +51,7 @@ type backupSource struct {
 // loadedFile is a verified file of a backup. It has the field that fits its kind.
 type loadedFile struct {
 	snapshot *snapshotFile
-	cell     *savedCell
+	cell     *restore.Snapshot
 	control  *state.State
 	data     []byte
 }

@@ -10,16 +10,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/text/display"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
-	"github.com/fairlead/fairlead/dataplane/client"
+	"github.com/fairlead/fairlead/control/restore"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
 )
 
@@ -40,7 +38,6 @@ const (
 	// restoreOutageMax is how long a call is retried. It allows for an election or a restart of the
 	// target cell.
 	restoreOutageMax = time.Minute
-	digestPoll       = 50 * time.Millisecond
 	// restoreChunkBytes is the approximate size of a chunk. A chunk becomes one entry in the
 	// target's log, and the cell's other tenants wait for it.
 	restoreChunkBytes = 64 << 10
@@ -116,7 +113,7 @@ type restoreRow struct {
 	// Cell is set if the tenant is restored into a cell other than --cell.
 	Cell string `json:"cell,omitempty"`
 
-	saved savedTenant
+	saved restore.Tenant
 }
 
 // cellRestore holds the state of one restore into a cell.
@@ -192,12 +189,12 @@ func (r *cellRestore) execute(ctx context.Context, dryRun, yes bool) error {
 }
 
 // choose lists the selected tenants.
-func (r *cellRestore) choose(ctx context.Context, file *savedCell) error {
-	found := savedTenants{}
-	found.add(file, func(id cell.TenantID) bool {
+func (r *cellRestore) choose(ctx context.Context, file *restore.Snapshot) error {
+	found := restore.Tenants{}
+	found.Add(file, func(id cell.TenantID) bool {
 		return len(r.tenants) == 0 || slices.Contains(r.tenants, string(id))
 	})
-	r.saved, r.rows = file.saved, found.rows()
+	r.saved, r.rows = file.Saved, planRows(found)
 	for _, name := range r.tenants {
 		if _, ok := found[cell.TenantID(name)]; !ok {
 			return &failure.Problem{
@@ -211,7 +208,7 @@ func (r *cellRestore) choose(ctx context.Context, file *savedCell) error {
 	}
 	left, err := r.tenantsIn(ctx, r.lost)
 	for _, name := range left {
-		if row := found.row(name); row.Outcome == restoreToEmpty {
+		if row := planRow(found, name); row.Outcome == restoreToEmpty {
 			r.addRows(row)
 		}
 	}
@@ -220,8 +217,8 @@ func (r *cellRestore) choose(ctx context.Context, file *savedCell) error {
 
 func (r *cellRestore) addRows(rows ...*restoreRow) {
 	for _, row := range rows {
-		if row.saved.whole() && row.saved.time().Before(r.saved) {
-			r.saved = row.saved.time()
+		if row.saved.Whole() && row.saved.Time().Before(r.saved) {
+			r.saved = row.saved.Time()
 		}
 	}
 	r.rows = append(r.rows, rows...)
@@ -276,8 +273,8 @@ func (r *cellRestore) each(
 		workers.Go(func() {
 			for i := first; i < len(rows) && ctx.Err() == nil; i += restoreConcurrency {
 				err := do(ctx, rows[i])
-				if why := cli.RejectionOf(err); why.GetReason() == "NOT_RESTORABLE" {
-					rows[i].Outcome, rows[i].Why = restoreRejected, why.GetMessage()
+				if why, rejected := restore.Rejected(err); rejected {
+					rows[i].Outcome, rows[i].Why = restoreRejected, why
 				} else if err != nil {
 					stop(err)
 				}
@@ -301,29 +298,30 @@ func (r *cellRestore) show(copied int64, last string) {
 	r.shown.Updatef("%s", last)
 }
 
-func (r *cellRestore) spec(row *restoreRow) *fairleadv1.RestoreSpec {
-	spec := &fairleadv1.RestoreSpec{Tenant: row.Tenant, Cell: cmp.Or(row.Cell, r.target), LostCell: r.lost}
-	if row.saved.whole() {
-		spec.SavedTime = timestamppb.New(row.saved.time())
+// client returns the client that restores a row's tenant.
+func (r *cellRestore) client(row *restoreRow) restore.Client {
+	c := restore.Client{
+		Service: r.session.Restores, Retry: r.retry, Progress: r.show, ChunkBytes: restoreChunkBytes,
+		Tenant: row.Tenant, Saved: row.saved, Cell: cmp.Or(row.Cell, r.target), LostCell: r.lost,
+		Overwrite: r.overwrite,
 	}
-	return spec
+	if r.rebuilt {
+		c.ChunkBytes = rebuildChunkBytes
+	}
+	return c
 }
 
-func (r *cellRestore) begin(
-	ctx context.Context, row *restoreRow, dryRun bool,
-) (*fairleadv1.BeginRestoreResponse, error) {
-	req := &fairleadv1.BeginRestoreRequest{
-		Spec: r.spec(row), DryRun: dryRun, Empty: row.Outcome == restoreToEmpty, Resume: true,
-	}
-	if !req.GetEmpty() {
-		req.File, req.Overwrite = row.saved.fileID(), r.overwrite
-	}
-	return restoreCall(ctx, r, "restore "+row.Tenant, r.session.Restores.BeginRestore, req)
+func (r *cellRestore) retry(
+	ctx context.Context, doing string, attempt func(context.Context) error,
+) error {
+	method := func(ctx context.Context, none *struct{}) (*struct{}, error) { return none, attempt(ctx) }
+	_, err := restoreCall(ctx, r, doing, method, nil)
+	return err
 }
 
 func (r *cellRestore) checkOne(ctx context.Context, row *restoreRow) error {
-	resp, err := r.begin(ctx, row, true)
-	if err == nil && len(resp.GetClasses()) == 0 {
+	needed, err := r.client(row).Check(ctx)
+	if err == nil && !needed {
 		row.Outcome = restoreBefore
 	}
 	return err
@@ -403,100 +401,23 @@ func (r *cellRestore) run(ctx context.Context, yes bool) error {
 }
 
 func (r *cellRestore) restoreOne(ctx context.Context, row *restoreRow) error {
-	begun, err := r.begin(ctx, row, false)
+	needed, err := r.client(row).Run(ctx)
 	switch {
 	case err != nil:
 		return err
 	case row.Outcome == restoreToEmpty:
 		row.Outcome = restoreEmptied
-		return nil
-	case len(begun.GetClasses()) == 0:
-		row.Outcome = restoreBefore
-		return nil
-	}
-	if err = r.fill(ctx, row, begun); err == nil {
+	case needed:
 		row.Outcome = restoreDone
-	} else if cli.RejectionOf(err).GetReason() == "NOT_RESTORABLE" { // a retry would not help
-		req := &fairleadv1.AbortRestoreRequest{
-			Tenant: row.Tenant, Cell: r.spec(row).GetCell(), Move: begun.GetMove(),
-		}
-		if _, err := restoreCall(ctx, r, "abort the restore of "+row.Tenant,
-			r.session.Restores.AbortRestore, req); err != nil {
-			return err
-		}
+	default:
+		row.Outcome = restoreBefore
 	}
-	return err
-}
-
-// fill copies the tenant's lanes, and has the server verify and open them.
-func (r *cellRestore) fill(ctx context.Context, row *restoreRow, begun *fairleadv1.BeginRestoreResponse) error {
-	finish := &fairleadv1.FinishRestoreRequest{Spec: r.spec(row), Move: begun.GetMove()}
-	for i, class := range begun.GetClasses() {
-		var from engine.Cursor
-		if at := begun.GetCursors(); i < len(at) {
-			from = engine.Cursor{Seeded: at[i].GetSeeded(), Change: at[i].GetChange()}
-		}
-		lane := row.saved[cell.Class(class).Index()]
-		digest, err := r.copyLane(ctx, finish.GetSpec().GetCell(), lane, begun.GetMove(), from)
-		if err != nil {
-			return err
-		}
-		if class == fairleadv1.Class_CLASS_BATCH {
-			finish.BatchDigest = digest
-		} else {
-			finish.InteractiveDigest = digest
-		}
-	}
-	for {
-		resp, err := restoreCall(ctx, r, "open "+row.Tenant, r.session.Restores.FinishRestore, finish)
-		if err != nil || resp.GetDone() {
-			return err
-		}
-		r.show(0, "comparing "+row.Tenant)
-		if err := client.Pause(ctx, digestPoll); err != nil {
-			return err
-		}
-	}
-}
-
-// copyLane sends a lane's records after from, and returns its digest. It reads the next chunk while
-// the cell stores the previous one.
-func (r *cellRestore) copyLane(
-	ctx context.Context, target string, lane savedLane, move *fairleadv1.Move, from engine.Cursor,
-) (digest []byte, err error) {
-	cursor := func(c engine.Cursor) *fairleadv1.LaneCursor {
-		return &fairleadv1.LaneCursor{Seeded: c.Seeded, Change: c.Change}
-	}
-	sending, ctx := errgroup.WithContext(ctx)
-	sending.SetLimit(1)
-	send := func(chunk engine.LaneChunk) error {
-		req := &fairleadv1.ImportRestoreRequest{Cell: target, Chunk: &fairleadv1.ImportLaneRequest{
-			Move: move, Tenant: string(lane.ID.Tenant), Class: fairleadv1.Class(lane.ID.Class),
-			Records: chunk.Records, Cursor: cursor(chunk.Begin), Next: cursor(chunk.End),
-		}}
-		resp, err := restoreCall(ctx, r, "copy "+lane.ID.String(), r.session.Restores.ImportRestore, req)
-		if err == nil && resp.GetCursor().GetSeeded() != chunk.End.Seeded {
-			return fmt.Errorf("another restore is writing %v in %s", lane.ID, target)
-		}
-		r.show(chunk.Jobs, "now "+string(lane.ID.Tenant))
-		return err
-	}
-	chunkBytes := restoreChunkBytes
-	if r.rebuilt {
-		chunkBytes = rebuildChunkBytes
-	}
-	err = lane.in.Export(lane.ID, from, chunkBytes, func(chunk engine.LaneChunk) error {
-		digest = chunk.Digest
-		sending.Go(func() error { return send(chunk) })
-		return context.Cause(ctx)
-	})
-	return digest, cmp.Or(sending.Wait(), err)
+	return nil
 }
 
 func (r *cellRestore) abortOne(ctx context.Context, row *restoreRow) error {
-	resp, err := restoreCall(ctx, r, "abort the restore of "+row.Tenant, r.session.Restores.AbortRestore,
-		&fairleadv1.AbortRestoreRequest{Tenant: row.Tenant, Cell: r.spec(row).GetCell()})
-	if resp.GetAborted() {
+	aborted, err := r.client(row).Abort(ctx)
+	if aborted {
 		row.Outcome = restoreAborted
 	}
 	return err

@@ -3,21 +3,19 @@ package clustercmd
 import (
 	"bufio"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/cli"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/failure"
 	"github.com/fairlead/fairlead/cmd/fairlead/internal/output"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/restore"
 	"github.com/fairlead/fairlead/control/state"
 )
 
@@ -81,27 +79,13 @@ func (f *snapshotFile) control() (*state.State, error) {
 	return state.Restore(bufio.NewReader(f.body()))
 }
 
-// savedCell is a cell's snapshot, which acts as the source of a migration.
-type savedCell struct {
-	*engine.SnapshotIndex
-
-	id    string // derived from the file's checksum
-	saved time.Time
-}
-
 // cell indexes a snapshot of a cell.
-func (f *snapshotFile) cell() (*savedCell, error) {
-	index, err := engine.IndexSnapshot(f.body())
-	if err != nil {
-		return nil, err
-	}
-	sum := make([]byte, 8)
-	_, err = f.ReadAt(sum, f.size-int64(len(sum)))
-	return &savedCell{index, hex.EncodeToString(sum), f.info.Saved}, err
-}
+func (f *snapshotFile) cell() (*restore.Snapshot, error) { return restore.Index(f, f.size, f.info) }
 
 // readSavedCell verifies and indexes a file that the operator has named.
-func readSavedCell(ctx context.Context, a *cli.App, f *os.File, size int64) (*savedCell, error) {
+func readSavedCell(
+	ctx context.Context, a *cli.App, f *os.File, size int64,
+) (*restore.Snapshot, error) {
 	p := &failure.Problem{
 		Code:   failure.Refused,
 		Remedy: "use a file written by: fairlead cluster snapshot save FILE --cell CELL",
@@ -122,58 +106,17 @@ func readSavedCell(ctx context.Context, a *cli.App, f *os.File, size int64) (*sa
 	return c, nil
 }
 
-// savedLane is a lane and the snapshot that has it.
-type savedLane struct {
-	engine.SavedLane
-
-	in *savedCell // nil if no snapshot has the lane
-}
-
-// savedTenant is a tenant's lanes, by Class.Index. They are in two snapshots if the tenant was half
-// migrated.
-type savedTenant [2]savedLane
-
-func (t savedTenant) whole() bool { return t[0].in != nil && t[1].in != nil }
-
-// fileID identifies the snapshots to the server.
-func (t savedTenant) fileID() string {
-	if t[0].in == t[1].in {
-		return t[0].in.id
-	}
-	return t[0].in.id + t[1].in.id
-}
-
-// time returns when a whole tenant was saved.
-func (t savedTenant) time() time.Time { return t[0].in.saved }
-
-// savedTenants holds the tenants of one or more snapshots.
-type savedTenants map[cell.TenantID]savedTenant
-
-// add adds the lanes of a snapshot whose tenants match. Of two copies of a lane, the one with the
-// later epoch stays.
-func (all savedTenants) add(c *savedCell, match func(cell.TenantID) bool) {
-	for _, l := range c.Lanes() {
-		t := all[l.ID.Tenant]
-		if had := &t[l.ID.Class.Index()]; match(l.ID.Tenant) && (had.in == nil || had.Epoch < l.Epoch) {
-			*had = savedLane{l, c}
-			all[l.ID.Tenant] = t
-		}
-	}
-}
-
-func everyTenant(cell.TenantID) bool { return true }
-
-// rows returns a row for each tenant, sorted by id.
-func (all savedTenants) rows() []*restoreRow {
+// planRows returns a row for each tenant, sorted by id.
+func planRows(all restore.Tenants) []*restoreRow {
 	var rows []*restoreRow
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		rows = append(rows, all.row(string(id)))
+		rows = append(rows, planRow(all, string(id)))
 	}
 	return rows
 }
 
-// row plans a tenant's restore. A tenant that no snapshot has is to start empty.
-func (all savedTenants) row(tenant string) *restoreRow {
+// planRow plans a tenant's restore. A tenant that no snapshot has is to start empty.
+func planRow(all restore.Tenants, tenant string) *restoreRow {
 	t, ok := all[cell.TenantID(tenant)]
 	row := &restoreRow{
 		Tenant: tenant, Outcome: restorePlanned, saved: t, Waiting: t[0].Waiting + t[1].Waiting,
@@ -181,7 +124,7 @@ func (all savedTenants) row(tenant string) *restoreRow {
 	}
 	if !ok {
 		row.Outcome = restoreToEmpty
-	} else if !t.whole() {
+	} else if !t.Whole() {
 		row.Outcome = restoreRejected
 		row.Why = "one of its classes was in another cell when the snapshot was saved: use an " +
 			"earlier or a later snapshot"

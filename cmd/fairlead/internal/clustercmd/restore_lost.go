@@ -32,7 +32,7 @@ func (r *cellRestore) planAbandon(ctx context.Context) error {
 		}
 		if row := r.row(m.GetTenant()); row != nil && row.Outcome == restorePlanned &&
 			m.GetOutcome() == string(migrate.OutcomeCopy) &&
-			migrate.PreferBackup(cell.InstantOf(row.saved.time()), copied) {
+			migrate.PreferBackup(cell.InstantOf(row.saved.Time()), copied) {
 			req.DiscardCopies = append(req.DiscardCopies, m.GetTenant())
 		}
 	}

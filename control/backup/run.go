@@ -1,4 +1,4 @@
-package controlserver
+package backup
 
 import (
 	"bytes"
@@ -16,82 +16,81 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/fairlead/fairlead/cell"
-	"github.com/fairlead/fairlead/control/backup"
 	"github.com/fairlead/fairlead/control/command"
 	"github.com/fairlead/fairlead/control/consensus"
+	"github.com/fairlead/fairlead/control/internal/sleep"
 	"github.com/fairlead/fairlead/control/state"
-	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
+	pb "github.com/fairlead/fairlead/proto/fairlead/v1"
 	"github.com/fairlead/fairlead/proto/wire"
 )
 
 const (
-	// backupStallMax ends a backup that makes no progress. A large cell sends nothing while it
+	// stallMax ends a backup that makes no progress. A large cell sends nothing while it
 	// writes its snapshot.
-	backupStallMax = 5 * time.Minute
-	// backupAttempts is how often a cell is asked for its snapshot, and backupRetryDelay the pause
+	stallMax = 5 * time.Minute
+	// saveAttempts is how often a cell is asked for its snapshot, and retryDelay the pause
 	// in between. Together they outlast an election.
-	backupAttempts   = 3
-	backupRetryDelay = 2 * time.Second
+	saveAttempts = 3
+	retryDelay   = 2 * time.Second
 	// savedHeadBytes is enough for the header of a saved state.
 	savedHeadBytes = 4 << 10
 )
 
-var errBackupStalled = fmt.Errorf("the backup made no progress for %v", backupStallMax)
+var errStalled = fmt.Errorf("the backup made no progress for %v", stallMax)
 
-// backupSink stores a file of a backup, replacing any earlier one with that name.
-type backupSink func(ctx context.Context, id, name string, write func(io.Writer) error) error
+// Progress receives each part of a backup's file as it is written. An error ends the backup.
+type Progress func(id, file string, offset int64, data []byte) error
 
-// backupRun takes one backup.
-type backupRun struct {
-	server   *Server
-	busy     chan struct{} // the scheduler's
-	sink     backupSink
-	progress func(name string, offset int64, data []byte) error
-	manifest *fairleadv1.Backup
+// run takes one backup.
+type run struct {
+	scheduler *Scheduler
+	// store stores a file, replacing any earlier one with that name.
+	store    func(ctx context.Context, id, name string, write func(io.Writer) error) error
+	progress Progress
+	manifest *pb.Backup
 
 	watchdog *time.Timer
 	// resume is when the rate limit allows the next write.
 	resume time.Time
 }
 
-// newRun returns a manual backup into the configured target.
-func (x *backupScheduler) newRun() *backupRun {
-	return &backupRun{
-		server: x.server, busy: x.busy, sink: x.catalog().Put, manifest: &fairleadv1.Backup{},
-		progress: func(string, int64, []byte) error { return nil },
+// Download takes a backup without storing it, so the files' data goes only to progress.
+func (x *Scheduler) Download(ctx context.Context, progress Progress) (*pb.Backup, error) {
+	r := &run{scheduler: x, progress: progress, manifest: &pb.Backup{}}
+	r.store = func(_ context.Context, _, _ string, write func(io.Writer) error) error {
+		return write(io.Discard)
 	}
+	return r.manifest, r.take(ctx)
 }
 
 // take waits for any running backup, writes the files and fills in the manifest. The control plane
 // is saved last, so that it knows every tenant, setting and data key that the cells' snapshots have.
-func (x *backupRun) take(ctx context.Context) error {
-	select {
-	case x.busy <- struct{}{}:
-	case <-ctx.Done():
+func (x *run) take(ctx context.Context) error {
+	s, m := x.scheduler, x.manifest
+	if s.busy.Acquire(ctx, 1) != nil {
 		return context.Cause(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// A caller that stops reading its download blocks this function, but not the next backup.
-	context.AfterFunc(ctx, func() { <-x.busy })
-	s, m := x.server, x.manifest
-	if s.machine.View().Recovery().Active {
+	context.AfterFunc(ctx, func() { s.busy.Release(1) })
+	if s.source.View().Recovery().Active {
 		return state.ErrRecovering
 	}
-	h, now := s.backupHistory(), s.cfg.Now()
-	m.Id, m.StartTime = backup.NewID(h.Cluster, now), timestamppb.New(now)
-	m.ClusterId, m.SingleServer = h.Cluster, !s.topology.hasAgents()
+	h, now := s.history(), s.source.Now()
+	m.Id, m.StartTime = NewID(h.Cluster, now), timestamppb.New(now)
+	m.ClusterId, m.SingleServer = h.Cluster, s.source.SingleServer
 	m.ClusterCreateTime, m.RestoreTime = wire.Time(h.Created), wire.Time(h.Restored)
-	x.watchdog = time.AfterFunc(backupStallMax, func() { cancel(errBackupStalled) })
+	x.watchdog = time.AfterFunc(stallMax, func() { cancel(errStalled) })
 	defer x.watchdog.Stop()
 	err := x.saveCells(ctx)
 	if err == nil {
-		_, err = x.saveLog(ctx, backup.ControlFile, "")
+		_, err = x.saveLog(ctx, ControlFile, "")
 	}
-	if err == nil && s.cfg.Backup.Files != nil {
+	if err == nil && s.cfg.Files != nil {
 		err = x.saveFiles(ctx)
 	}
-	x.manifest.FinishTime = timestamppb.New(s.cfg.Now())
+	x.manifest.FinishTime = timestamppb.New(s.source.Now())
 	if cause := context.Cause(ctx); err != nil && cause != nil {
 		return cause
 	}
@@ -100,11 +99,11 @@ func (x *backupRun) take(ctx context.Context) error {
 
 // saveCells saves every cell, and notes a gap for each that it cannot save. A cell that gains a
 // tenant meanwhile is saved again, because the tenant's old cell may have been saved without it.
-func (x *backupRun) saveCells(ctx context.Context) error {
-	s := x.server
+func (x *run) saveCells(ctx context.Context) error {
+	s := x.scheduler
 	savedAt, gaps := map[cell.ID]state.View{}, map[cell.ID]string{}
 	for attempt := 0; ; attempt++ {
-		began, failed := s.machine.View(), false
+		began, failed := s.source.View(), false
 		todo := slices.DeleteFunc(slices.Collect(began.Cells("")), func(c state.Cell) bool {
 			at, saved := savedAt[c.ID]
 			if saved && gainedTenant(at, began, c.ID) {
@@ -115,12 +114,12 @@ func (x *backupRun) saveCells(ctx context.Context) error {
 			}
 			return saved || !c.Serves()
 		})
-		if len(todo) == 0 || attempt == backupAttempts {
+		if len(todo) == 0 || attempt == saveAttempts {
 			break
 		}
 		for _, c := range todo {
-			view := s.machine.View()
-			f, err := x.saveLog(ctx, backup.CellFile(string(c.ID)), c.ID)
+			view := s.source.View()
+			f, err := x.saveLog(ctx, CellFile(string(c.ID)), c.ID)
 			if source, ok := errors.AsType[sourceError](err); ok && ctx.Err() == nil {
 				gaps[c.ID], failed = source.Error(), true
 				delete(savedAt, c.ID)
@@ -134,12 +133,12 @@ func (x *backupRun) saveCells(ctx context.Context) error {
 				gaps[c.ID] = "some of its tenants have not been restored yet"
 			}
 		}
-		if failed && attempt+1 < backupAttempts && pause(ctx, backupRetryDelay) != nil {
+		if failed && attempt+1 < saveAttempts && sleep.For(ctx, retryDelay) != nil {
 			return context.Cause(ctx)
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(gaps)) {
-		gap := &fairleadv1.BackupGap{Cell: string(id), Reason: gaps[id]}
+		gap := &pb.BackupGap{Cell: string(id), Reason: gaps[id]}
 		x.manifest.Gaps = append(x.manifest.Gaps, gap)
 	}
 	return nil
@@ -165,12 +164,12 @@ func awaitsBackup(v state.View, id cell.ID) bool {
 }
 
 // saveLog saves a cell, or the control plane if id is empty.
-func (x *backupRun) saveLog(
+func (x *run) saveLog(
 	ctx context.Context, name string, id cell.ID,
-) (*fairleadv1.BackupFile, error) {
+) (*pb.BackupFile, error) {
 	var info consensus.SavedInfo
-	f, err := x.put(ctx, name, func(w *backupWriter) (err error) {
-		if err = x.server.saveLog(ctx, id, w); err == nil {
+	f, err := x.put(ctx, name, func(w *fileWriter) (err error) {
+		if err = x.scheduler.source.SaveLog(ctx, id, w); err == nil {
 			info, err = consensus.ReadSavedInfo(bytes.NewReader(w.head))
 		}
 		if err != nil && !w.failed {
@@ -189,11 +188,11 @@ type sourceError struct{ error }
 
 func (e sourceError) Unwrap() error { return e.error }
 
-func (x *backupRun) saveFiles(ctx context.Context) error {
-	files, err := x.server.cfg.Backup.Files()
+func (x *run) saveFiles(ctx context.Context) error {
+	files, err := x.scheduler.cfg.Files()
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if err == nil {
-			_, err = x.put(ctx, name, func(w *backupWriter) error {
+			_, err = x.put(ctx, name, func(w *fileWriter) error {
 				_, err := w.Write(files[name])
 				return err
 			})
@@ -203,36 +202,37 @@ func (x *backupRun) saveFiles(ctx context.Context) error {
 }
 
 // put stores a file and lists it in the manifest.
-func (x *backupRun) put(
-	ctx context.Context, name string, write func(*backupWriter) error,
-) (*fairleadv1.BackupFile, error) {
+func (x *run) put(
+	ctx context.Context, name string, write func(*fileWriter) error,
+) (*pb.BackupFile, error) {
 	m := x.manifest
-	m.Files = slices.DeleteFunc(m.GetFiles(), func(f *fairleadv1.BackupFile) bool {
+	m.Files = slices.DeleteFunc(m.GetFiles(), func(f *pb.BackupFile) bool {
 		return f.GetName() == name
 	})
-	x.watchdog.Reset(backupStallMax)
-	w := &backupWriter{sum: sha256.New()}
-	err := x.sink(ctx, m.GetId(), name, func(to io.Writer) error {
+	x.watchdog.Reset(stallMax)
+	w := &fileWriter{sum: sha256.New()}
+	err := x.store(ctx, m.GetId(), name, func(to io.Writer) error {
 		w.send = func(data []byte) error {
 			if _, err := to.Write(data); err != nil {
 				return err
 			}
-			return errors.Join(x.progress(name, w.written, data), x.throttle(ctx, len(data)))
+			err := x.progress(m.GetId(), name, w.written, data)
+			return errors.Join(err, x.throttle(ctx, len(data)))
 		}
 		return write(w)
 	})
 	if err != nil {
 		return nil, err
 	}
-	f := &fairleadv1.BackupFile{Name: name, Bytes: w.written, Sha256: hex.EncodeToString(w.sum.Sum(nil))}
+	f := &pb.BackupFile{Name: name, Bytes: w.written, Sha256: hex.EncodeToString(w.sum.Sum(nil))}
 	m.Files = append(m.Files, f)
 	return f, nil
 }
 
 // throttle waits until the rate limit allows the next write.
-func (x *backupRun) throttle(ctx context.Context, written int) error {
-	x.watchdog.Reset(backupStallMax)
-	rate := x.server.cfg.Backup.BytesPerSecond
+func (x *run) throttle(ctx context.Context, written int) error {
+	x.watchdog.Reset(stallMax)
+	rate := x.scheduler.cfg.BytesPerSecond
 	if rate <= 0 {
 		return nil
 	}
@@ -241,11 +241,11 @@ func (x *backupRun) throttle(ctx context.Context, written int) error {
 		x.resume = earliest
 	}
 	x.resume = x.resume.Add(time.Duration(written) * time.Second / time.Duration(rate))
-	return pause(ctx, time.Until(x.resume))
+	return sleep.For(ctx, time.Until(x.resume))
 }
 
-// backupWriter measures a file of a backup while it is sent.
-type backupWriter struct {
+// fileWriter measures a file of a backup while it is sent.
+type fileWriter struct {
 	send    func([]byte) error
 	sum     hash.Hash
 	head    []byte
@@ -254,7 +254,7 @@ type backupWriter struct {
 }
 
 // Write implements [io.Writer].
-func (w *backupWriter) Write(data []byte) (int, error) {
+func (w *fileWriter) Write(data []byte) (int, error) {
 	if err := w.send(data); err != nil {
 		w.failed = true
 		return 0, err

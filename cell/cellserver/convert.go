@@ -8,6 +8,7 @@ import (
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/admit"
 	"github.com/fairlead/fairlead/cell/cellserver/internal/convert"
+	"github.com/fairlead/fairlead/cell/cellserver/internal/keyring"
 	"github.com/fairlead/fairlead/cell/engine"
 	"github.com/fairlead/fairlead/cell/text/textfile"
 	fairleadv1 "github.com/fairlead/fairlead/proto/fairlead/v1"
@@ -132,7 +133,7 @@ func resourcesTo(r *cell.Resources) map[string]float64 {
 }
 
 // jobTo converts a job for the API. If whole is true, it includes the payload, the result and the
-// attempts.
+// attempts, and the message must pass through the keyring's DecryptJobs.
 func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 	parts := j.Spec.Content.Parts()
 	m := &fairleadv1.Job{
@@ -170,6 +171,9 @@ func jobTo(j *engine.Job, whole bool) *fairleadv1.Job {
 	if whole && !j.Dropped {
 		m.Payload, m.Result = convert.PayloadTo(&parts.Payload), convert.PayloadTo(new(j.Output()))
 		m.Checkpoint = convert.PayloadTo(new(j.Checkpoint()))
+		if _, stored := j.Spec.Content.Stored(); stored {
+			m.Payload = keyring.Placeholder(j.Spec.Content)
+		}
 	}
 	return m
 }

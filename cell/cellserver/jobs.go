@@ -335,14 +335,14 @@ func (h Jobs) change(
 	if err := s.replica.Commit(ctx, c, result); err != nil {
 		return nil, s.withRedirect(err, n.tenant)
 	}
-	return replica.Query2(s.replica, func(v replica.View) (*fairleadv1.Job, error) {
+	job, err := replica.Query2(s.replica, func(v replica.View) (*fairleadv1.Job, error) {
 		j := v.State.JobOf(n.tenant, n.id)
 		if j == nil {
 			return nil, Absent(v, n.tenant)
 		}
-		m := jobTo(j, true)
-		return m, s.keys.DecryptJobs(n.tenant, m)
+		return jobTo(j, true), nil
 	})
+	return job, cmp.Or(err, s.keys.DecryptJobs(n.tenant, job))
 }
 
 // WaitJob returns when the job has finished or the timeout has expired.

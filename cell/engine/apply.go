@@ -29,6 +29,8 @@ type Applied struct {
 	Lanes    []cell.Lane
 	// Batches lists the job batches that finished.
 	Batches []LaneBatch
+	// Stored is set if the state refers to payloads in Entry.Logged.
+	Stored bool
 
 	posts []post
 }
@@ -63,6 +65,7 @@ func (s *State) Apply(index uint64, e *Entry) Applied { return s.ApplyObserved(i
 func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied {
 	s.index = index
 	s.time = max(s.time, e.Time)
+	s.source = payloadSource{bytes: e.Logged, entry: index}
 	s.applyUsages(e)
 	a := Applied{Results: make([]Result, len(e.Facts))}
 	for i, f := range e.Facts {
@@ -80,7 +83,8 @@ func (s *State) ApplyObserved(index uint64, e *Entry, observe Observer) Applied 
 	s.flushChanges()
 	s.compactSlabs()
 	s.freezeQueued()
-	s.submitted = Job{} // its content aliases the entry
+	a.Stored = s.source.next > 0
+	s.submitted, s.source = Job{}, payloadSource{} // they alias the entry
 	return a
 }
 
@@ -308,6 +312,7 @@ func (s *State) applySubmit(f *SubmitFact, a *Applied) Result {
 	if j.WakeAt > s.time {
 		j.State = Delayed
 	}
+	s.stub(j, &s.source)
 	if s.shelve(j) {
 		s.enterKeys(j, true)
 		s.count(j, 1)

@@ -74,7 +74,7 @@ type Log struct {
 }
 
 // Bytes returns the size of the log's text as it was sent.
-func (l *Log) Bytes() int { return sentBytes(l.Text.Data, []byte(l.Text.ContentType)) }
+func (l *Log) Bytes() int { return sentBytes(len(l.Text.Data), []byte(l.Text.ContentType)) }
 
 // attemptOutcome classifies an outcome without the flags of its fact.
 func (k OutcomeKind) attemptOutcome() AttemptOutcome {

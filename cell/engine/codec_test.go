@@ -779,8 +779,11 @@ func TestEntryRoundTrip(t *testing.T) {
 			t.Fatalf("got %+v, %v\nwant %+v", got, err, e)
 		}
 		for _, f := range got.Facts {
-			if f, ok := f.(*engine.SubmitFact); ok { // Apply copies that
+			switch f := f.(type) { // Apply copies these fields
+			case *engine.SubmitFact:
 				f.Spec.Content = bytes.Clone(f.Spec.Content)
+			case *engine.ImportFact:
+				f.Records = bytes.Clone(f.Records)
 			}
 		}
 		whole := engine.AppendEntry(nil, got)
@@ -1054,7 +1057,7 @@ func FuzzImport(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(records)
+		f.Add(records.Bytes)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		x := newSite(t, fixtureLimits())

@@ -62,6 +62,15 @@ func (p Parts) Append(dst []byte) []byte {
 	return appendOptional(dst, leaseTraceparent, p.Traceparent)
 }
 
+// joinContent returns a content made of a payload and the encoded fields that follow it.
+func joinContent(p Payload, rest Content) Content {
+	if p.Kind == PayloadNone {
+		return rest.clone()
+	}
+	b := make([]byte, 0, fieldBytes(p.size())+len(rest))
+	return append(Parts{Payload: p}.Append(b), rest...)
+}
+
 func (p *Payload) size() int { return fieldBytes(len(p.Data)) + optionalBytes(p.ContentType) }
 func (l Label) size() int    { return fieldBytes(len(l.Name)) + fieldBytes(len(l.Value)) }
 
@@ -79,15 +88,15 @@ func (c Content) Parts() Parts {
 
 // PayloadBytes returns the size of the payload's data as it was sent.
 func (c Content) PayloadBytes() int {
-	_, data, media := c.takePayload()
-	return sentBytes(data, media)
+	kind, data, media := c.takePayload()
+	return sentBytes(dataBytes(kind, data), media)
 }
 
 // DataBytes returns the size of the payload's data as the cell stores it, which includes the
 // overhead of encryption. It is the same whether the data is in memory or on disk.
 func (c Content) DataBytes() int {
-	_, data, _ := c.takePayload()
-	return len(data)
+	kind, data, _ := c.takePayload()
+	return dataBytes(kind, data)
 }
 
 // Traceparent returns the job's trace context. It does not allocate if there is none.
@@ -123,15 +132,15 @@ func (c Content) AppendToLease(dst []byte) []byte {
 	return append(Parts{Payload: payload}.Append(dst), rest...)
 }
 
-// measure returns the number of bytes that the sender wrote, and whether all fields are known and
-// in order. Framing is excluded so that replicas of older releases compute the same backlog size.
+// measure returns the number of bytes that the sender wrote, and whether the content may appear in
+// a file. Framing is excluded so that replicas of older releases compute the same backlog size.
 func (c Content) measure() (n int, valid bool) {
-	_, data, media := c.takePayload()
+	kind, data, media := c.takePayload()
 	for name, value, ok := c.takeLabel(); ok; name, value, ok = c.takeLabel() {
 		n += len(name) + len(value)
 	}
 	trace, _ := c.take(leaseTraceparent)
-	return n + len(data) + len(media) + len(trace), len(c) == 0
+	return n + dataBytes(kind, data) + len(media) + len(trace), len(c) == 0 && kind != payloadStub
 }
 
 // takePayload consumes the payload at the front of c. Like takeLabel and take, it leaves c
@@ -139,10 +148,10 @@ func (c Content) measure() (n int, valid bool) {
 func (c *Content) takePayload() (kind PayloadKind, data, media []byte) {
 	rest := *c
 	body, _ := rest.take(leasePayload)
-	for kind = PayloadJSON; kind <= PayloadData; kind++ {
+	for _, kind := range [...]PayloadKind{PayloadJSON, PayloadData, payloadStub} {
 		if data, ok := body.take(byte(kind)); ok {
 			media, _ = body.take(payloadContentType)
-			if len(body) > 0 {
+			if len(body) > 0 || kind == payloadStub && len(data) != stubBytes {
 				break
 			}
 			*c = rest
@@ -189,8 +198,8 @@ func appendField[T string | []byte](dst []byte, field byte, value T) []byte {
 	return append(appendHead(dst, field, len(value)), value...)
 }
 
-func appendOptional(dst []byte, field byte, value string) []byte {
-	if value == "" {
+func appendOptional[T string | []byte](dst []byte, field byte, value T) []byte {
+	if len(value) == 0 {
 		return dst
 	}
 	return appendField(dst, field, value)
@@ -198,8 +207,8 @@ func appendOptional(dst []byte, field byte, value string) []byte {
 
 func fieldBytes(size int) int { return 1 + (bits.Len(uint(size)|1)+6)/7 + size }
 
-func optionalBytes(value string) int {
-	if value == "" {
+func optionalBytes[T string | []byte](value T) int {
+	if len(value) == 0 {
 		return 0
 	}
 	return fieldBytes(len(value))

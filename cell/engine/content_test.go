@@ -71,7 +71,7 @@ func TestPackedJobs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for name, b := range map[string][]byte{"export": export, "snapshot": snapshotOf(t, x.s)} {
+		for name, b := range map[string][]byte{"export": export.Bytes, "snapshot": snapshotOf(t, x.s)} {
 			if bytes.Contains(b, f.Spec.Content) != packed {
 				t.Errorf("packed is %v, and the %s is %x", packed, name, b)
 			}

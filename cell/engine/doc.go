@@ -15,7 +15,7 @@
 // retention and its idempotency key's window.
 //
 // A State is not safe for concurrent use. Its owner holds one lock around Apply, reads and
-// [Snapshot.Next].
+// [Snapshot.Encode].
 //
 // # Migration
 //
@@ -46,7 +46,7 @@
 // A cell holds millions of jobs and keys, so records are small and have few pointers. Jobs share
 // their settings ([JobSpec]). Backlogged jobs and the keys of finished jobs are stored in
 // pointer-free slabs, delayed jobs are frozen, and a live job's key is only an index slot. Indexes
-// and lists grow and shrink a page at a time.
+// and lists grow and shrink a page at a time. Large payloads stay on disk: see stored.go.
 //
 // # Files
 //
@@ -58,6 +58,6 @@
 //   - Migration: move.go, modes.go, track.go, export.go, import.go, digest.go, credit.go.
 //   - Encoding: wire.go, codec.go, fields.go, records.go, portable.go, content.go.
 //   - Snapshots: snapshot.go, restore.go, restore_read.go, restore_build.go.
-//   - Storage: slabs.go, frozen.go, keyruns.go, shape.go, order.go, paged.go.
+//   - Storage: stored.go, chunk.go, slabs.go, frozen.go, keyruns.go, shape.go, order.go, paged.go.
 //   - Verification: check.go, inspect.go, hash.go.
 package engine

@@ -31,6 +31,10 @@ type Entry struct {
 	// Usages holds the usage of each tenant with rate limits or quotas whose jobs the entry
 	// accepts.
 	Usages []UsageFact
+
+	// Logged is not encoded. A caller that can read the log sets it to the entry's bytes, and the
+	// state then refers to their large payloads instead of copying them.
+	Logged []byte
 }
 
 // Fact is one state change in an entry. Only this package implements it.

@@ -79,21 +79,21 @@ func (s *State) walk(l *Lane, from, last uint64, steps int, visit func(walked) b
 // the changes after the cursor have been discarded.
 func (s *State) Export(
 	lane cell.Lane, from Cursor, bytesMax, steps int,
-) (records []byte, count int, next Cursor, err error) {
+) (records Chunk, count int, next Cursor, err error) {
 	l := s.Lane(lane)
 	if l == nil {
-		return nil, 0, from, ErrTenantUnknown
+		return Chunk{}, 0, from, ErrTenantUnknown
 	}
 	k := l.tracker
 	switch {
 	case k == nil:
-		return nil, 0, from, ErrNotTracked
+		return Chunk{}, 0, from, ErrNotTracked
 	case from == Cursor{}:
 		from.Change = k.since
 	case from.Change < k.since || from.Change > l.Change:
-		return nil, 0, from, ErrCursorLost
+		return Chunk{}, 0, from, ErrCursorLost
 	case from == Cursor{Seeded: SeededAll, Change: l.Change}:
-		return nil, 0, from, nil
+		return Chunk{}, 0, from, nil
 	}
 	var w wire
 	if from.Seeded != SeededAll { // the chunk is likely to be full
@@ -110,7 +110,7 @@ func (s *State) Export(
 		return true
 	})
 	if from.Seeded != SeededAll {
-		return w.b, count, from, nil
+		return w.chunk(), count, from, nil
 	}
 	for ; left > 0 && len(w.b) < bytesMax; left-- {
 		t := k.changes.after(from.Change)
@@ -128,7 +128,7 @@ func (s *State) Export(
 	if from.Change == l.Change { // even if the chunk is full, because no other follows
 		w.putAccount(s, l)
 	}
-	return w.b, count, from, nil
+	return w.chunk(), count, from, nil
 }
 
 // ExportLeft returns the number of jobs and changes that a copy at cur has yet to receive.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"io"
 	"math"
 	"slices"
 
@@ -55,4 +56,22 @@ func (s *State) Track(lane cell.Lane) {
 	l := s.Lane(lane)
 	s.ownMigration(l)
 	s.track(l, cell.Move{Migration: "m", Attempt: 1})
+}
+
+// StoreAll leaves payloads of any size on disk.
+func (s *State) StoreAll() { s.storeFrom = 1 }
+
+// RestoreAllStored restores a snapshot and leaves payloads of any size in it.
+func RestoreAllStored(in io.Reader) (*State, error) {
+	s, err := New(DefaultLimits())
+	if err != nil {
+		return nil, err
+	}
+	s.StoreAll()
+	rs := restorer{state: s, parallel: runInOrder, leavePayloads: true}
+	if err := rs.read(in); err != nil {
+		return nil, err
+	}
+	rs.build()
+	return s, rs.fault
 }

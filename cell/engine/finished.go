@@ -200,9 +200,7 @@ func (s *State) drop(j *Job) {
 	s.touch(j)
 	s.count(j, -1)
 	j.finishedList().remove(j)
-	parts := j.Spec.Content.Parts()
-	parts.Payload.Data, j.Result.Data = nil, nil
-	j.Spec.Content = parts.Pack()
+	j.Spec.Content, j.Result.Data = j.Spec.Content.withoutData(), nil
 	j.setHistory(j.history().withoutDetails())
 	j.Dropped = true
 	s.pushFinished(j)
@@ -254,6 +252,9 @@ func (s *State) remove(j *Job) {
 		s.leaveKeys(j)
 	}
 	j.gone = true
+	if d := j.Lane.digest; d != nil {
+		delete(d.prefixes, j.Seq)
+	}
 	s.removeFromAll(j)
 	j.Lane.list.take(j.Seq)
 }

@@ -214,15 +214,19 @@ func (s *State) importJob(l *Lane, p *portable) *Job {
 			j.finishSeq = s.number()
 			j.finishedList().push(j)
 		}
+		s.stub(j, &s.source)
 		if s.shelve(j) {
 			s.enterKeys(j, false)
 			s.count(j, 1)
 		} else {
+			j.Spec.Content = j.Spec.Content.clone()
 			s.insert(j, false)
 			s.mark(j)
 		}
 	} else {
 		s.replaceJob(j, p.job)
+		s.stub(j, &s.source)
+		j.Spec.Content = j.Spec.Content.clone()
 	}
 	s.importBounds(j, p.bounds)
 	if p.holds == keyNone {

@@ -68,6 +68,10 @@ func TestMemoryIsGivenBack(t *testing.T) {
 	}
 }
 
+func restoreParallel(in io.Reader, parallel func(...func())) (*engine.State, error) {
+	return engine.RestoreWith(engine.DefaultLimits(), in, engine.RestoreOptions{Parallel: parallel})
+}
+
 func atOnce(tasks ...func()) {
 	var all sync.WaitGroup
 	for _, task := range tasks {
@@ -93,7 +97,7 @@ func TestRestoreParallel(t *testing.T) {
 	}
 	for name, parallel := range map[string]func(...func()){"at once": atOnce, "backwards": backwards} {
 		in := iotest.HalfReader(bytes.NewReader(whole))
-		s, err := engine.RestoreParallel(engine.DefaultLimits(), in, parallel)
+		s, err := restoreParallel(in, parallel)
 		if err != nil {
 			t.Fatal(name, err)
 		}
@@ -102,7 +106,7 @@ func TestRestoreParallel(t *testing.T) {
 		}
 	}
 	broken := io.MultiReader(bytes.NewReader(whole[:len(whole)/8]), iotest.ErrReader(io.ErrClosedPipe))
-	_, err := engine.RestoreParallel(engine.DefaultLimits(), broken, atOnce)
+	_, err := restoreParallel(broken, atOnce)
 	if !errors.Is(err, engine.ErrSnapshot) || !errors.Is(err, io.ErrClosedPipe) {
 		t.Errorf("a reader that fails: %v", err)
 	}
@@ -145,7 +149,7 @@ func BenchmarkBacklog(b *testing.B) {
 		snapshot := snapshotOf(b, c.s)
 		heapBytes()
 		b.ResetTimer()
-		_, err := engine.RestoreParallel(engine.DefaultLimits(), bytes.NewReader(snapshot), atOnce)
+		_, err := restoreParallel(bytes.NewReader(snapshot), atOnce)
 		if err != nil {
 			b.Fatal(err)
 		}

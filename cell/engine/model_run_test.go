@@ -100,6 +100,8 @@ func (d *dice) n(n uint64) uint64 {
 func (d *dice) one(of uint64) bool { return d.n(of) == of-1 }
 
 type modelRun struct {
+	disk memoryDisk // has the payloads of replica b
+
 	t     *rapid.T
 	seen  map[string]int
 	model *model
@@ -396,7 +398,7 @@ func (r *modelRun) seal() {
 	r.precheck(decoded[0])
 	want := r.model.apply(decoded[0])
 	got := r.a.Apply(r.index, decoded[0])
-	r.b.Apply(r.index, decoded[1])
+	r.disk.apply(r.b, r.index, decoded[1], encoded)
 	if err := r.inspector.look(r.a, 1+int(r.index%7)); err != nil {
 		r.t.Fatalf("after entry %d the inspection finds: %v", r.index, err)
 	}
@@ -647,7 +649,7 @@ func (r *modelRun) snap(d *dice) {
 	default:
 		for range 1 + d.n(6) {
 			var err error
-			r.bytes, err = r.snapshot.Next(r.bytes)
+			r.bytes, err = r.disk.next(r.snapshot, r.bytes)
 			r.pieces++
 			if errors.Is(err, io.EOF) {
 				r.restore()
@@ -658,7 +660,7 @@ func (r *modelRun) snap(d *dice) {
 }
 
 func (r *modelRun) restore() {
-	restored, err := engine.Restore(modelLimits(), bytes.NewReader(r.bytes))
+	restored, err := r.disk.restore(r.bytes)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -676,7 +678,7 @@ func (r *modelRun) restore() {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		restored.Apply(index, e)
+		r.disk.apply(restored, index, e, b)
 	}
 	if restored.Hash() != r.b.Hash() {
 		r.t.Fatalf("restored and brought up to entry %d, the snapshot is another state", r.index)

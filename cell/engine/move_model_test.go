@@ -73,6 +73,8 @@ func moveLimits() engine.Limits {
 
 // replicas are one cell's.
 type replicas struct {
+	disk memoryDisk // has the payloads of b
+
 	a, b      *engine.State
 	inspector inspector // of a
 	index     uint64
@@ -140,6 +142,9 @@ func newMoveRun(t *rapid.T, seen map[string]int) *moveRun {
 			t.Fatal(err)
 		}
 		a.ShelveAll()
+		if i == 1 {
+			b.ShelveAll()
+		}
 		r.cells[i] = &replicas{a: a, b: b, index: 10}
 		r.must(i, &engine.PolicyFact{Policy: r.policy(cell.TenantID(fmt.Sprintf("of-%d", i)), 1)})
 	}
@@ -167,7 +172,11 @@ func (r *moveRun) apply(c int, e *engine.Entry) engine.Applied {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		got[i] = s.Apply(x.index, decoded)
+		if s == x.b {
+			got[i] = x.disk.apply(s, x.index, decoded, b)
+		} else {
+			got[i] = s.Apply(x.index, decoded)
+		}
 	}
 	if err := x.inspector.look(x.a, 1+int(x.index%7)); err != nil {
 		r.t.Fatalf("cell %d, after entry %d: the inspection finds: %v", c, x.index, err)
@@ -316,7 +325,7 @@ func (r *moveRun) submit(c, class int, epoch cell.Epoch, d *dice) {
 	f.Spec = engine.Spec{
 		Operation: cell.Operation([]string{"a", "b", "c", "d"}[d.n(4)]), Retry: engine.Retry{AttemptsMax: 2}, Retention: time.Duration(1+d.n(40)) * time.Second,
 		Content: engine.Parts{
-			Payload: engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{7}, int(d.n(900)))},
+			Payload: engine.Payload{Kind: engine.PayloadData, Data: bytes.Repeat([]byte{byte(r.ids)}, int(d.n(900)))},
 		}.Pack(),
 	}
 	if d.one(2) {
@@ -544,10 +553,11 @@ func (r *moveRun) copyChunk(class int, d *dice) bool {
 	v := r.lanes[class]
 	source, target := r.cells[v.home], r.cells[1-v.home]
 	from := target.a.Lane(laneOf(class)).Cursor
-	records, count, next, err := source.a.Export(laneOf(class), from, 1+int(d.n(3000)), 1+int(d.n(20)))
+	chunk, count, next, err := source.b.Export(laneOf(class), from, 1+int(d.n(3000)), 1+int(d.n(20)))
 	if err != nil {
 		r.t.Fatalf("export after %+v: %v", from, err)
 	}
+	records := source.disk.fill(chunk)
 	if next == from {
 		if count != 0 || len(records) != 0 {
 			r.t.Fatalf("%d records and no way forward", count)
@@ -747,7 +757,7 @@ func (r *moveRun) wipe(class int, d *dice) {
 func (r *moveRun) digest(c, class int, d *dice) {
 	if l := r.cells[c].a.Lane(laneOf(class)); l != nil {
 		r.cells[c].a.AdvanceDigest(l.ID, 1+int(d.n(20)))
-		r.cells[c].b.AdvanceDigest(l.ID, int(d.n(3)))
+		r.cells[c].disk.advanceDigest(r.cells[c].b, l.ID, int(d.n(3)))
 	}
 }
 
@@ -784,6 +794,12 @@ func (r *moveRun) compare(class int) {
 		digests[c], whole = r.cells[c].a.Digest(laneOf(class))
 		if !whole || digests[c].Done != 1000 {
 			r.t.Fatal("not whole")
+		}
+		x := r.cells[c]
+		for !x.disk.advanceDigest(x.b, laneOf(class), 7) {
+		}
+		if stored, _ := x.b.Digest(laneOf(class)); stored != digests[c] {
+			r.t.Fatalf("cell %d has another digest when its payloads are on disk", c)
 		}
 		for i := range 8 { // of 256: which ones differs from time to time
 			bucket := int(r.ids+uint64(i)*37) % engine.Buckets
@@ -892,10 +908,10 @@ func (r *moveRun) snap(d *dice) {
 	}
 	for range 1 + d.n(6) {
 		var err error
-		if x.bytes, err = x.snapshot.Next(x.bytes); !errors.Is(err, io.EOF) {
+		if x.bytes, err = x.disk.next(x.snapshot, x.bytes); !errors.Is(err, io.EOF) {
 			continue
 		}
-		restored, err := engine.Restore(moveLimits(), bytes.NewReader(x.bytes))
+		restored, err := x.disk.restore(x.bytes)
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -912,7 +928,7 @@ func (r *moveRun) snap(d *dice) {
 			if err != nil {
 				r.t.Fatal(err)
 			}
-			restored.Apply(index, e)
+			x.disk.apply(restored, index, e, b)
 		}
 		if restored.Hash() != x.b.Hash() {
 			r.t.Fatal("restored and brought up to now, a snapshot is another state")

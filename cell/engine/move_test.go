@@ -123,7 +123,7 @@ func (x *site) copyTo(to *site) {
 		if next == from {
 			return
 		}
-		to.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records})
+		to.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes})
 	}
 }
 
@@ -481,7 +481,7 @@ func TestCopyEndsWithTheAccount(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			b.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: begin, End: next, Records: records})
+			b.must(&engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: begin, End: next, Records: records.Bytes})
 		}
 		if got, want := b.s.Lane(siteLane).Charged, a.s.Lane(siteLane).Charged; got != want {
 			t.Errorf("%d records at a time: charged %v, not %v", steps, got, want)
@@ -500,7 +500,7 @@ func TestImportRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	good := engine.ImportFact{Lane: siteLane, Move: siteMove, End: next, Records: records}
+	good := engine.ImportFact{Lane: siteLane, Move: siteMove, End: next, Records: records.Bytes}
 	with := func(change func(*engine.ImportFact)) *engine.ImportFact {
 		f := good
 		change(&f)
@@ -513,17 +513,17 @@ func TestImportRefused(t *testing.T) {
 	if r := b.refused(with(func(f *engine.ImportFact) { f.Begin.Change++; f.End.Change++ }), engine.ErrCursor); r.Cursor != (engine.Cursor{}) {
 		t.Errorf("the cursor is %+v", r.Cursor)
 	}
-	for n := range records {
-		if n > 0 && n != len(records) {
-			if r := b.do(with(func(f *engine.ImportFact) { f.Records = records[:n] })); r.Err == nil { // cut between records, it is a whole chunk
+	for n := range records.Bytes {
+		if n > 0 && n != len(records.Bytes) {
+			if r := b.do(with(func(f *engine.ImportFact) { f.Records = records.Bytes[:n] })); r.Err == nil { // cut between records, it is a whole chunk
 				b = newSite(t, fixtureLimits())
 				b.must(siteStage(2))
 			} else if !errors.Is(r.Err, engine.ErrFormat) || b.s.Lane(siteLane).Cursor != (engine.Cursor{}) {
-				t.Fatalf("%d bytes of %d: %v", n, len(records), r.Err)
+				t.Fatalf("%d bytes of %d: %v", n, len(records.Bytes), r.Err)
 			}
 		}
 	}
-	b.refused(with(func(f *engine.ImportFact) { f.Records = append(slices.Clone(records), 99, 0, 0, 0, 0) }), engine.ErrFormat)
+	b.refused(with(func(f *engine.ImportFact) { f.Records = append(slices.Clone(records.Bytes), 99, 0, 0, 0, 0) }), engine.ErrFormat)
 	b.must(&engine.PolicyFact{Policy: tenancy.TenantPolicy{Tenant: "globex", Weight: 1, Epoch: 1}})
 	taken := &engine.SubmitFact{ID: id, Tenant: "globex", Class: cell.ClassBatch}
 	b.must(taken)
@@ -670,8 +670,8 @@ func BenchmarkMove(b *testing.B) {
 			if next == from {
 				break
 			}
-			bytes += len(records)
-			f := &engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records}
+			bytes += len(records.Bytes)
+			f := &engine.ImportFact{Lane: siteLane, Move: siteMove, Begin: from, End: next, Records: records.Bytes}
 			if r := to.Apply(index, &engine.Entry{Time: start, Facts: []engine.Fact{f}}).Results[0]; r.Err != nil {
 				b.Fatal(r.Err)
 			}

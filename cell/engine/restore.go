@@ -12,21 +12,37 @@ import (
 // error wraps ErrSnapshot if the snapshot is truncated, corrupt or inconsistent, and ErrFormat if
 // it is intact but this version cannot read it.
 func Restore(limits Limits, in io.Reader) (*State, error) {
-	return RestoreParallel(limits, in, func(tasks ...func()) {
-		for _, task := range tasks {
-			task()
-		}
-	})
+	return RestoreWith(limits, in, RestoreOptions{})
 }
 
-// RestoreParallel is like Restore but uses several CPU cores. parallel must run the tasks, in any
-// order or concurrently, and return when all are done.
-func RestoreParallel(limits Limits, in io.Reader, parallel func(tasks ...func())) (*State, error) {
+// RestoreOptions are the options of [RestoreWith].
+type RestoreOptions struct {
+	// Parallel lets the restore use several CPU cores. It must run the tasks, in any order or
+	// concurrently, and return when all are done.
+	Parallel func(tasks ...func())
+	// LeavePayloads makes the state refer to the snapshot's large payloads instead of copying them.
+	LeavePayloads bool
+	// Generation distinguishes this state's references to payloads from those of earlier states.
+	Generation uint32
+}
+
+func runInOrder(tasks ...func()) {
+	for _, task := range tasks {
+		task()
+	}
+}
+
+// RestoreWith is Restore with options.
+func RestoreWith(limits Limits, in io.Reader, o RestoreOptions) (*State, error) {
 	s, err := New(limits)
 	if err != nil {
 		return nil, err
 	}
-	rs := restorer{state: s, parallel: parallel}
+	s.payloadGeneration = o.Generation
+	rs := restorer{state: s, parallel: o.Parallel, leavePayloads: o.LeavePayloads}
+	if rs.parallel == nil {
+		rs.parallel = runInOrder
+	}
 	if err := rs.read(in); err != nil {
 		return nil, err
 	}
@@ -52,6 +68,9 @@ type restorer struct {
 	records  uint64
 	fault    error // the first error
 	names    names
+
+	leavePayloads bool
+	offset        int64 // of the end of the current record
 }
 
 // contradiction records that the snapshot is inconsistent.
@@ -107,7 +126,7 @@ func (rs *restorer) record(kind byte, r *wire) {
 			rs.concurrency(&c)
 		}
 	case recordJob, recordPackedJob:
-		rs.noted = append(rs.noted, notedJob{r.b, rs.records, kind})
+		rs.noted = append(rs.noted, notedJob{r.b, rs.offset - int64(len(r.b)), rs.records, kind})
 	case recordKey:
 		var k laneKey
 		k.fields(r)

@@ -71,6 +71,7 @@ func (rs *restorer) scan(block []byte) (rest []byte, end *wire, err error) {
 			break
 		}
 		rest = rest[size:]
+		rs.offset += int64(size)
 		rs.records++
 		if rs.fault == nil {
 			rs.record(kind, r)
@@ -102,6 +103,7 @@ func (rs *restorer) end(r *wire) error {
 // notedJob is a job's record in the block that is being read.
 type notedJob struct {
 	body   []byte
+	offset int64  // of body in the snapshot
 	number uint64 // among all records
 	kind   byte
 }
@@ -139,7 +141,7 @@ func (rs *restorer) decodeJobs(tasks ...func()) {
 	n := min(decodersMax, (len(noted)+decoderJobsMin-1)/decoderJobsMin)
 	for i := range n {
 		if i == len(rs.decoders) {
-			rs.decoders = append(rs.decoders, &jobDecoder{})
+			rs.decoders = append(rs.decoders, &jobDecoder{leavePayloads: rs.leavePayloads})
 		}
 		from, to := len(noted)*i/n, len(noted)*(i+1)/n
 		tasks = append(tasks, func() { rs.decoders[i].decode(rs.state, noted[from:to]) })
@@ -155,6 +157,8 @@ func (rs *restorer) decodeJobs(tasks ...func()) {
 
 // jobDecoder holds one task's state across blocks. It only reads the State.
 type jobDecoder struct {
+	leavePayloads bool
+
 	names  names
 	shapes shapes
 	err    error
@@ -180,6 +184,9 @@ func (d *jobDecoder) decode(s *State, noted []notedJob) {
 		if r.err != nil {
 			d.err, d.failed = r.err, n
 			return
+		}
+		if d.leavePayloads {
+			s.stub(&j, &payloadSource{bytes: n.body, base: n.offset})
 		}
 		if s.shareProgress(&j) {
 			*progress = Progress{}

@@ -40,9 +40,8 @@ func (c Content) Sealed() bool {
 
 // WithPayload returns the content with another payload.
 func (c Content) WithPayload(p Payload) Content {
-	room := make([]byte, 0, len(c))
 	c.takePayload()
-	return append(Parts{Payload: p}.Append(room), c...)
+	return joinContent(p, c)
 }
 
 // Payload returns the content's payload. Its data is not copied.
@@ -52,9 +51,9 @@ func (c Content) Payload() Payload {
 }
 
 // sentBytes returns a payload's size before encryption, which quotas use.
-func sentBytes(data, media []byte) int {
+func sentBytes(size int, media []byte) int {
 	if sealed(media) {
-		return max(0, len(data)-tenancy.SealedOverheadBytes)
+		return max(0, size-tenancy.SealedOverheadBytes)
 	}
-	return len(data)
+	return size
 }

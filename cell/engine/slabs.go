@@ -172,7 +172,9 @@ func (s *State) shelve(j *Job) bool {
 	if b != nil && j.Seq <= b.lastSeq() { // imported changes arrive in any order
 		return false
 	}
+	each := max(1, j.ownBytes())
 	if b != nil && !b.fits(j) {
+		each = max(1, (len(b.bytes)+each)/(len(b.jobs)+1))
 		s.compactLater(b)
 		b = nil
 	}
@@ -181,8 +183,7 @@ func (s *State) shelve(j *Job) bool {
 		b.put(j)
 		l.shelved++
 	} else {
-		// Size the slab for a fraction of the backlog, at the backlog's average job size.
-		each := max(1, int(l.liveBytes/max(1, l.liveJobs))-jobOverheadBytes)
+		// Size the slab for a fraction of the backlog, at the average size of the latest jobs.
 		jobs := min(max(slabJobsMin, int(l.counts[Ready]/4)), slab.RecordsMax, slabBytesMax/each)
 		b = s.newSlab(l, max(1, jobs), max(j.ownBytes(), jobs*each))
 		b.put(j)

@@ -150,7 +150,7 @@ func TestShelvesChangeNothing(t *testing.T) {
 			inspected = inspected || inspection.Step(200, func(*engine.Job) error { return nil })
 		}
 		in := bytes.NewReader(saved)
-		marked, err := engine.RestoreParallel(engine.DefaultLimits(), in, atOnce)
+		marked, err := restoreParallel(in, atOnce)
 		if err != nil {
 			t.Fatal(err)
 		}

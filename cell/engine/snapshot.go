@@ -227,35 +227,54 @@ func (n *Snapshot) movingConcurrency(last *concurrency, to int) {
 }
 
 const (
-	// snapshotChunkBytes is the approximate size of a chunk. It keeps the time for which Next needs
+	// snapshotChunkBytes is the approximate size of a chunk. It keeps the time for which Encode needs
 	// the state's lock well under a millisecond.
 	snapshotChunkBytes = 32 << 10
-	// snapshotChunkSteps limits the records that Next examines, since many in a row may already
+	// snapshotChunkSteps limits the records that Encode examines, since many in a row may already
 	// have been set aside.
 	snapshotChunkSteps = 512
 )
 
-// Next appends the next chunk to dst, and returns io.EOF with the last one. A chunk exceeds 32 KiB
-// by at most one record and may be empty. The caller must hold the state's lock.
-func (n *Snapshot) Next(dst []byte) ([]byte, error) {
-	if n.done {
-		return dst, io.EOF
-	}
+// Encode appends the next chunk to dst, and reports whether it is the last. A chunk exceeds 32 KiB
+// by at most one record and may be empty. The caller must hold the state's lock, and the snapshot
+// must not be closed.
+func (n *Snapshot) Encode(dst []byte) (c Chunk, last bool) {
 	w := wire{b: dst}
-	whole := false
-	for steps := 0; !whole && steps < n.chunkSteps && len(w.b)-len(dst) < n.chunkBytes; steps++ {
-		whole = !n.step(&w)
+	for steps := 0; !last && steps < n.chunkSteps && len(w.b)-len(dst) < n.chunkBytes; steps++ {
+		last = !n.step(&w)
 	}
-	n.crc = crc32.Update(n.crc, crc32.MakeTable(crc32.Castagnoli), w.b[len(dst):])
-	if !whole {
-		return w.b, nil
+	return w.chunk(), last
+}
+
+// Seal adds the bytes of a filled chunk to the snapshot's checksum. It returns them, followed by
+// the snapshot's end if the chunk is the last. It needs no lock.
+func (n *Snapshot) Seal(chunk []byte, last bool) []byte {
+	n.crc = crc32.Update(n.crc, crc32.MakeTable(crc32.Castagnoli), chunk)
+	if !last {
+		return chunk
 	}
+	w := wire{b: chunk}
 	at := w.begin(recordEnd)
 	unsigned(&w, &n.records)
 	w.b = binary.LittleEndian.AppendUint32(w.b, n.crc)
 	w.end(at)
+	return w.b
+}
+
+// Next is Encode and Seal for a state whose payloads are all in memory. With the last chunk it
+// closes the snapshot and returns io.EOF.
+func (n *Snapshot) Next(dst []byte) ([]byte, error) {
+	if n.done {
+		return dst, io.EOF
+	}
+	c, last := n.Encode(dst)
+	b := c.Whole()
+	b = append(b[:len(dst)], n.Seal(b[len(dst):], last)...)
+	if !last {
+		return b, nil
+	}
 	n.Close()
-	return w.b, io.EOF
+	return b, io.EOF
 }
 
 // step advances the walk and returns false at the end. Organizations precede their tenants' lanes,

@@ -24,7 +24,8 @@ func checkSnapshotExport(t fatalf, snapshot []byte) {
 	}
 	for _, l := range index.Lanes() {
 		state.Track(l.ID)
-		want, _, _, err := state.Export(l.ID, engine.Cursor{}, 2*len(snapshot), 1<<20)
+		export, _, _, err := state.Export(l.ID, engine.Cursor{}, 2*len(snapshot), 1<<20)
+		want := export.Whole()
 		state.AdvanceDigest(l.ID, 1<<20)
 		digest, _ := state.Digest(l.ID)
 		for from := (engine.Cursor{}); from.Seeded != engine.SeededAll; {

@@ -53,10 +53,10 @@ func TestEveryBudgetKeyMigrates(t *testing.T) {
 	for range 2 { // one chunk for the job, and one for the accounts
 		from := target.Lane(lane).Cursor
 		records, _, next, err := source.Export(lane, from, 1<<16, 1000)
-		if err != nil || len(records) == 0 || len(records) > importBytesMax {
-			t.Fatalf("exported %d bytes: %v", len(records), err)
+		if err != nil || len(records.Bytes) == 0 || len(records.Bytes) > importBytesMax {
+			t.Fatalf("exported %d bytes: %v", len(records.Bytes), err)
 		}
-		apply(target, &ImportFact{Lane: lane, Move: move, Begin: from, End: next, Records: records})
+		apply(target, &ImportFact{Lane: lane, Move: move, Begin: from, End: next, Records: records.Bytes})
 	}
 	apply(target, &ModeFact{Lane: lane, Mode: cell.ModeOpen, Epoch: 4, Move: move, Share: wholeShare})
 

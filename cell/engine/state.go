@@ -59,6 +59,10 @@ type State struct {
 	// process started.
 	passed, numbered uint64
 
+	source            payloadSource // of the entry being applied
+	storeFrom         int           // see StoredPayloadBytesMin
+	payloadGeneration uint32        // see RestoreOptions
+
 	posting map[*Lane]struct{} // lanes with callbacks that are due
 
 	planSchedules map[tenancy.PlanSchedules]tenancy.PlanSchedules // see internPlanSchedules
@@ -178,6 +182,7 @@ func New(limits Limits) (*State, error) {
 		limits: limits, tenants: map[cell.TenantID]*Tenant{},
 		organizations: map[cell.OrganizationID]*Organization{},
 		seed:          maphash.MakeSeed(), goneMax: trackedDeletionsMax, shelveFrom: shelveFrom,
+		storeFrom: StoredPayloadBytesMin,
 	}, nil
 }
 

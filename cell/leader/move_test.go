@@ -304,7 +304,7 @@ func (m *shunt) copyTo(n *shunt, from engine.Cursor) engine.Cursor {
 		if next == from {
 			return from
 		}
-		f := engine.ImportFact{Lane: m.lane, Move: m.move, Begin: from, End: next, Records: records}
+		f := engine.ImportFact{Lane: m.lane, Move: m.move, Begin: from, End: next, Records: records.Bytes}
 		if err := n.do(&Call{Move: &Move{Fact: &f}}).Move.Result.Err; err != nil {
 			m.t.Fatal(err)
 		}

@@ -369,7 +369,7 @@ func (m *move) copy(from, to int, then func(all bool)) {
 	}
 	begin := m.cursor
 	m.t.ask(to, func() *Call {
-		return &Call{Move: &Move{Fact: &engine.ImportFact{Lane: m.lane, Move: m.name, Begin: begin, End: next, Records: records}}}
+		return &Call{Move: &Move{Fact: &engine.ImportFact{Lane: m.lane, Move: m.name, Begin: begin, End: next, Records: records.Bytes}}}
 	}, func(r *engine.Result) {
 		switch {
 		case errors.Is(r.Err, engine.ErrCursor) && r.Cursor == next: // a repetition of one that had been applied

@@ -1,11 +1,8 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"sync"
 
 	"github.com/fairlead/fairlead/cell"
 	"github.com/fairlead/fairlead/cell/engine"
@@ -24,11 +21,20 @@ func (r *Replica) Apply(index uint64, data []byte) any {
 		panic(fmt.Sprintf("cellserver: entry %d: %v", index, err))
 	}
 	own := before >= 0
+	if r.payloads.openEntry != nil {
+		entry.Logged = data
+	}
 	r.mu.Lock()
+	r.position.entry = index
 	r.beforeApply(entry, own)
 	a := &r.applied
 	*a = Applied{Applied: r.cfg.Recorder.Apply(r.state, index, entry), Entry: entry, Own: own}
 	a.Erased = r.erasedBy(entry, &a.Applied)
+	if !own || len(a.Erased) > 0 {
+		r.payloads.recent.clear()
+	} else if a.Stored {
+		r.payloads.recent.add(r.position, data)
+	}
 	r.afterApply(a)
 	done := r.notifyLeader(a, before)
 	changes, erased := r.modeChanges(a.Lanes), a.Erased
@@ -89,96 +95,6 @@ type modeChange struct {
 	mode  cell.Mode
 	epoch cell.Epoch
 	move  cell.Move
-}
-
-// Restore replaces the state with a snapshot. A replica that leads loses its leadership, as it does
-// on another leader's entry.
-func (r *Replica) Restore(snapshot io.Reader) error {
-	state, err := engine.RestoreParallel(r.cfg.Leader.Limits, snapshot, runParallel)
-	if err != nil {
-		return err
-	}
-	r.cfg.Recorder.Restore(state)
-	var installs []func()
-	for _, h := range r.hooks {
-		if h.Restoring != nil {
-			installs = append(installs, h.Restoring(state))
-		}
-	}
-	r.mu.Lock()
-	r.state = state
-	for _, install := range installs {
-		install()
-	}
-	var done []*leader.Call
-	if r.lead != nil {
-		done = r.loseLeadership()
-	}
-	r.mu.Unlock()
-	finish(done)
-	return nil
-}
-
-// CheckSnapshot returns the error that Restore would return for a snapshot. It changes nothing.
-func (r *Replica) CheckSnapshot(snapshot io.Reader) error {
-	_, err := engine.RestoreParallel(r.cfg.Leader.Limits, snapshot, runParallel)
-	return err
-}
-
-// Snapshot marks the current state, so that it can be written while Apply continues.
-func (r *Replica) Snapshot() (*Snapshot, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	walk, err := r.state.BeginSnapshot()
-	if err != nil {
-		return nil, err
-	}
-	return &Snapshot{replica: r, walk: walk}, nil
-}
-
-// Snapshot is a marked state. It ends with WriteTo or Release.
-type Snapshot struct {
-	replica *Replica
-	walk    *engine.Snapshot
-}
-
-// WriteTo writes the state as it was when it was marked. It holds the cell's lock in short steps.
-func (n *Snapshot) WriteTo(w io.Writer) (int64, error) {
-	n.replica.cfg.Recorder.Sync() // the entries before a snapshot are not replayed again
-	var written int64
-	var buf []byte
-	for {
-		n.replica.mu.Lock()
-		piece, err := n.walk.Next(buf[:0])
-		n.replica.mu.Unlock()
-		buf = piece
-		m, writeErr := w.Write(piece)
-		written += int64(m)
-		switch {
-		case writeErr != nil:
-			return written, writeErr
-		case errors.Is(err, io.EOF):
-			return written, nil
-		case err != nil:
-			return written, err
-		}
-	}
-}
-
-// Release ends the snapshot, whether or not it was written.
-func (n *Snapshot) Release() {
-	n.replica.mu.Lock()
-	defer n.replica.mu.Unlock()
-	n.walk.Close()
-}
-
-// runParallel runs tasks concurrently and waits for them.
-func runParallel(tasks ...func()) {
-	var all sync.WaitGroup
-	for _, task := range tasks {
-		all.Go(task)
-	}
-	all.Wait()
 }
 
 // erasedBy returns the tenants whose statistics an entry makes obsolete. Calls in flight may still

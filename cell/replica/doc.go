@@ -10,5 +10,7 @@
 // [Replica.View] and [Replica.Scan] run a function under the lock, [Replica.Read] confirms
 // leadership, and [Replica.Stats] has the counters. Features attach themselves through [Hooks].
 //
+// Large payloads stay in the log and the snapshot. [Replica.Load] reads them without the lock.
+//
 // Start with the run loop in replica.go, then read apply.go and hooks.go.
 package replica

@@ -27,6 +27,7 @@ type Replica struct {
 	log       Log
 	applied   Applied // the argument of the Applied hooks, kept here to avoid an allocation
 	slotWatch slotWatch
+	position  logPosition // of the last entry applied
 	// accepted, ended and passed are the state's totals when this leadership began, so that the
 	// reported counters start at zero. passed counts sequence numbers that other cells assigned.
 	accepted, ended, passed uint64
@@ -45,6 +46,7 @@ type Replica struct {
 
 	disk      atomic.Pointer[DiskState] // nil before the first check
 	diskUse   diskUse
+	payloads  payloadStore
 	unapplied unapplied
 	wake      chan struct{} // capacity 1
 	encoded   []byte        // encode's buffer, owned by the run loop

@@ -108,7 +108,7 @@ func (c *cluster) open(id string, voters []Peer) *replica {
 	}
 	r.disk = &fakeDisk{segmentLog: r.group.files.log}
 	r.group.files.guard.log = r.disk
-	if err := r.group.start(r.ledger); err != nil {
+	if err := r.group.start(&borrowingLedger{ledger: r.ledger, t: c.t}); err != nil {
 		c.t.Fatalf("%s: %v", id, err)
 	}
 	c.mu.Lock()

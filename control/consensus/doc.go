@@ -20,6 +20,7 @@
 //     was acknowledged, which detects a log that lost its end. Only the torn tail of an interrupted
 //     write is repaired, since it was never acknowledged.
 //   - Snapshots are triggered by bytes, not entry counts, and are written concurrently with Apply.
+//   - A [Borrower] can read an applied entry until it has been given a snapshot that covers it.
 //   - [Group.Purge] deletes every file that has an entry or the state from before an index.
 //
 // # Stores

@@ -133,6 +133,9 @@ func (g *Group) start(sm StateMachine) error {
 	g.machine = &machine{
 		sm: sm, proposals: g.proposals, onApply: g.applied, onInstall: g.installed,
 	}
+	if b, ok := sm.(Borrower); ok {
+		g.files.lendTo(b)
+	}
 	won := func() {}
 	if g.cfg.Transport != nil {
 		g.network = newNetwork(g.cfg, g.answerPeer, g.Incarnation())
@@ -231,7 +234,7 @@ func raftConfig(cfg Config, notify chan<- bool) *raft.Config {
 	// Proposals queue up during an fsync and share the next one. Raft never answers those still
 	// queued when it stops, so Close drains them first.
 	conf.BatchApplyCh = true
-	conf.MaxAppendEntries = proposalsMax + raftOwnEntries
+	conf.MaxAppendEntries = cfg.ProposalsMax + raftOwnEntries
 	if cfg.Transport != nil {
 		// An isolated leader steps down before the others elect a new one.
 		conf.LeaderLeaseTimeout = cfg.ElectionTimeout / 2
@@ -271,7 +274,8 @@ func newNode(cfg Config, f *files, m *machine, n *network, notify chan<- bool) (
 		f.guard.recent, f.guard.voters, n.log = &recentEntries{}, n.voters, f.guard
 		f.guard.snapshot = f.snapshots.lastEntry
 	}
-	node, err = raft.NewRaft(conf, m, f.guard, singleVotes{f.guard}, f.snapshots, transport)
+	log := &pacedLog{guard: f.guard, batch: uint64(conf.MaxAppendEntries), lastIndex: &m.lastIndex}
+	node, err = raft.NewRaft(conf, m, log, singleVotes{f.guard}, f.snapshots, transport)
 	if m.restoreErr != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", m.restoreErr)
 	}

@@ -45,6 +45,7 @@ type machine struct {
 
 	restores   atomic.Uint64 // attempts to replace the state
 	applied    atomic.Int64  // bytes of the entries applied since the start
+	lastIndex  atomic.Uint64 // of the last of them
 	markedAt   atomic.Int64  // value of applied at the last snapshot
 	running    atomic.Bool
 	restoreErr error // the error of the initial Restore, which Raft hides
@@ -73,6 +74,7 @@ func (m *machine) Apply(entry *raft.Log) any {
 	if id, ok := decodeProposalID(entry.Extensions); ok {
 		m.proposals.finish(id, result, entry.Index, nil)
 	}
+	m.lastIndex.Store(entry.Index)
 	m.onApply(entry.Index, m.applied.Add(entryBytes(entry)))
 	return nil
 }
@@ -86,7 +88,9 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	marked := m.applied.Load()
 	m.markedAt.Store(marked)
 	logged := func() int64 { return m.applied.Load() - marked }
-	return fsmSnapshot{m.currentHash(), generation, logged}, nil
+	restores := m.restores.Load()
+	replaced := func() bool { return m.restores.Load() != restores }
+	return fsmSnapshot{m.currentHash(), generation, logged, replaced}, nil
 }
 
 // Restore implements raft.FSM.
@@ -109,6 +113,9 @@ func (m *machine) restore(source io.Reader) error {
 	m.mu.Lock()
 	m.hash = hash
 	m.mu.Unlock()
+	if b, ok := m.sm.(Borrower); ok {
+		return restoreBorrower(b, source, state, len(hash.encode()))
+	}
 	return m.sm.Restore(state)
 }
 
@@ -117,6 +124,7 @@ type fsmSnapshot struct {
 	hash       logHash
 	generation Snapshot
 	logged     func() int64 // bytes of the entries applied since it was marked
+	replaced   func() bool  // whether a restore has begun since then
 }
 
 // Persist implements raft.FSMSnapshot. Raft closes or cancels the sink after it.
@@ -127,6 +135,13 @@ func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	}
 	if _, err := own.Write(s.hash.encode()); err != nil {
 		return err
+	}
+	if own.store.lends() {
+		b, ok := s.generation.(BorrowerSnapshot)
+		if !ok {
+			panic("consensus: a borrower's snapshot does not implement BorrowerSnapshot")
+		}
+		own.borrower, own.stateAt, own.replaced = b, own.size, s.replaced
 	}
 	_, err := own.writePaced(s.generation, s.logged)
 	return err

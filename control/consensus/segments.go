@@ -38,6 +38,7 @@ type segmentLog struct {
 	dir      string
 	meta     *segmentMeta
 	rotation *rotation
+	readers  *segmentReaders
 	mu       sync.Mutex // serializes StoreLogs and DeleteRange
 }
 
@@ -62,9 +63,18 @@ func openSegments(
 		wal.WithSegmentSize(segmentBytes),
 		wal.WithLogger(logger))
 	if err != nil {
+		filer.readers.close()
 		return nil, segmentError(err)
 	}
-	return &segmentLog{WAL: log, dir: path, meta: meta, rotation: rotated}, nil
+	return &segmentLog{
+		WAL: log, dir: path, meta: meta, rotation: rotated, readers: &filer.readers,
+	}, nil
+}
+
+// Close implements io.Closer.
+func (l *segmentLog) Close() error {
+	defer l.readers.close()
+	return l.WAL.Close()
 }
 
 // segmentError distinguishes corruption from I/O errors.
@@ -265,6 +275,7 @@ type segmentFiler struct {
 	rotation *rotation
 	presence *presence
 	reserve  *reserve
+	readers  segmentReaders
 }
 
 // List implements types.SegmentFiler. The library deletes listed files that its metadata does not
@@ -292,7 +303,7 @@ func (f *segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter,
 			ErrCorrupt, info.BaseIndex, f.at.LastIndex)
 	}
 	if err == nil {
-		err = f.presence.follow(f.path(info))
+		err = errors.Join(f.presence.follow(f.path(info)), f.readers.add(f.path(info), info, tail))
 	}
 	if err != nil {
 		return nil, err
@@ -309,7 +320,7 @@ func (f *segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, erro
 	defer f.reserve.claim(int64(info.SizeLimit) + voteStoreBytes).done()
 	tail, err := f.SegmentFiler.Create(info)
 	if err == nil {
-		err = f.presence.follow(f.path(info))
+		err = errors.Join(f.presence.follow(f.path(info)), f.readers.add(f.path(info), info, tail))
 	}
 	f.rotation.end(err)
 	if err != nil {
@@ -319,12 +330,23 @@ func (f *segmentFiler) Create(info types.SegmentInfo) (types.SegmentWriter, erro
 }
 
 // Open implements types.SegmentFiler.
-func (f *segmentFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
+func (f *segmentFiler) Open(info types.SegmentInfo) (opened types.SegmentReader, err error) {
 	if info.IndexStart == 0 {
 		// The segment was truncated before it filled, so it has no index and must be scanned.
-		return f.SegmentFiler.RecoverTail(info)
+		opened, err = f.SegmentFiler.RecoverTail(info)
+	} else {
+		opened, err = f.SegmentFiler.Open(info)
 	}
-	return f.SegmentFiler.Open(info)
+	if err != nil {
+		return nil, err
+	}
+	return opened, f.readers.add(f.path(info), info, opened)
+}
+
+// Delete implements types.SegmentFiler.
+func (f *segmentFiler) Delete(baseIndex, id uint64) error {
+	f.readers.remove(id)
+	return f.SegmentFiler.Delete(baseIndex, id)
 }
 
 // sealWatcher detects when the library finds the segment full and is about to rotate.

@@ -124,6 +124,13 @@ func checkLog(rt *rapid.T, log *segmentLog, model []*raft.Log) {
 		if err := log.GetLog(want.Index, &got); err != nil || got.Index != want.Index || string(got.Data) != string(want.Data) {
 			rt.Fatalf("entry %d: %v", want.Index, err)
 		}
+		data, err := log.readers.openEntry(want.Index, func(error) {})
+		if err == nil {
+			err = readsAs(data, want.Data)
+		}
+		if err != nil {
+			rt.Fatalf("entry %d, read in parts: %v", want.Index, err)
+		}
 	}
 	if err := log.GetLog(last+1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
 		rt.Fatalf("entry %d, after the last: %v", last+1, err)

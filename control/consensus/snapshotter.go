@@ -71,11 +71,23 @@ func (s *snapshotter) init(cfg Config, store *snapshotStore, replayBytes int64) 
 // short, because a snapshot lets the log delete old files.
 func (s *snapshotter) threshold() int64 {
 	last, r := s.store.lastSize.Load(), s.store.reserve
-	usual := max(s.bytesMin, last/s.ratio)
+	usual := max(s.bytesMin, last/s.ratio+s.store.slack.Load())
 	if r.short.Load() {
 		return min(usual, max(r.min/2, last/8))
 	}
 	return usual
+}
+
+// setSlack lets the log grow further after a snapshot with that many borrowed bytes. Such bytes
+// are expensive to copy again and cheap to replay, so spare disk space buys fewer snapshots.
+func (s *snapshotStore) setSlack(borrowed int64) {
+	const (
+		factor    = 3
+		bytesMax  = 512 << 20
+		freeParts = 32
+	)
+	free, _ := freeBytes(s.dir) // 0 if it is unknown
+	s.slack.Store(min(factor*borrowed, bytesMax, free/freeParts))
 }
 
 // next returns an upper bound on the next snapshot's size: the last snapshot plus the entries

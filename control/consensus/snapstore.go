@@ -63,6 +63,11 @@ type snapshotStore struct {
 	// verified holds the snapshot checked at startup until Raft opens it, which avoids reading it
 	// all again.
 	verified atomic.Pointer[openedSnapshot]
+
+	failRead func(error)  // nil unless the state machine is a Borrower
+	slack    atomic.Int64 // see setSlack
+	lentMu   sync.Mutex
+	lent     []*os.File
 }
 
 type openedSnapshot struct {
@@ -129,8 +134,9 @@ func (s *snapshotStore) newest() (*raft.SnapshotMeta, error) {
 // lastEntry returns the end of the newest snapshot, or zero without one.
 func (s *snapshotStore) lastEntry() position { return *cmp.Or(s.end.Load(), &position{}) }
 
-// close closes the snapshot that newest opened, unless Raft has taken it.
+// close closes the lent snapshots, and the one that newest opened unless Raft has taken it.
 func (s *snapshotStore) close() error {
+	s.closeLent()
 	if opened := s.verified.Swap(nil); opened != nil {
 		return opened.state.Close()
 	}
@@ -214,7 +220,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 		s.readers.Add(-1)
 		return nil, nil, fmt.Errorf("%w: snapshot %s: %w", ErrCorrupt, id, err)
 	}
-	state := snapshotReader{file, sync.OnceFunc(func() { s.readers.Add(-1) })}
+	state := snapshotReader{ReadCloser: file, closed: sync.OnceFunc(func() { s.readers.Add(-1) })}
 	header, size, err := decodeHeader(state)
 	if err == nil {
 		err = header.matches(meta)
@@ -225,6 +231,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	// The leader announces this size to the follower, so it must exclude the header. The follower
 	// writes its own.
 	meta.Size -= size
+	state.lend = func(offset int64) (File, error) { return s.lend(id, size+offset) }
 	return meta, state, nil
 }
 
@@ -232,6 +239,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 type snapshotReader struct {
 	io.ReadCloser
 	closed func()
+	lend   func(offset int64) (File, error)
 }
 
 // Close implements io.Closer.
@@ -305,6 +313,11 @@ type snapshotSink struct {
 	room  *claim
 	size  int64
 	end   position
+
+	// These fields are set for a snapshot that a Borrower writes.
+	borrower BorrowerSnapshot
+	stateAt  int64
+	replaced func() bool
 }
 
 // Write implements raft.SnapshotSink.
@@ -326,22 +339,26 @@ func (s *snapshotSink) Close() error {
 	s.store.finishing.Lock()
 	defer s.store.finishing.Unlock()
 	// The store would delete an overtaken snapshot at once, but Raft would take it for the newest.
-	if s.end.before(s.store.lastEntry()) {
+	// A snapshot of a replaced state must not compact entries that the new state refers to.
+	if s.end.before(s.store.lastEntry()) || s.borrower != nil && s.replaced() {
 		return errors.Join(errSuperseded, s.Cancel())
 	}
 	defer s.room.done()
 	defer s.store.holdNewest()()
-	err := s.SnapshotSink.Close()
-	if err == nil {
-		s.store.lastSize.Store(s.size)
-		s.store.end.Store(new(s.end))
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
 	}
-	return err
+	s.store.lastSize.Store(s.size)
+	s.store.end.Store(new(s.end))
+	return s.handOver()
 }
 
 // holdNewest is called before Raft replaces the newest snapshot, and release afterwards. The old
 // snapshot's space is then freed gradually, unless a snapshot is being read.
 func (s *snapshotStore) holdNewest() (release func()) {
+	if s.lends() {
+		return func() {} // the borrower still reads the old snapshot, and frees it by closing it
+	}
 	var file *os.File
 	if listed, err := s.List(); err == nil && len(listed) > 0 {
 		file = s.reserve.hold(filepath.Join(s.dir, listed[0].ID, snapshotStateFile))

@@ -19,7 +19,7 @@ type contents struct {
 
 // replayKeepBytes bounds the entries that verification keeps in memory for the replay that follows.
 // What does not fit is read again.
-const replayKeepBytes = 256 << 20
+const replayKeepBytes = 64 << 20
 
 // verifyStore reads every entry and vote and checks Raft's assumptions: checksums match, the log
 // has no holes, terms never decrease, and the log continues the newest snapshot.

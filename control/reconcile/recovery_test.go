@@ -143,7 +143,7 @@ func (c *recoveryCluster) migration(from, to cell.ID) (steps []func()) {
 			at := c.cells[to].Lane(l).Cursor
 			records, _, next, err := c.cells[from].Export(l, at, 1<<20, 100)
 			c.must(err)
-			c.must(c.apply(to, &engine.ImportFact{Lane: l, Move: c.move, Begin: at, End: next, Records: records}))
+			c.must(c.apply(to, &engine.ImportFact{Lane: l, Move: c.move, Begin: at, End: next, Records: records.Bytes}))
 		}
 	}
 	order := migrate.DefaultOrder()

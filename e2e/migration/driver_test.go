@@ -120,7 +120,7 @@ func (d *driver) copy(e migrate.Copy, lane cell.Lane) {
 		if err != nil {
 			break
 		}
-		_, err = w.call(e.To, &engine.ImportFact{Lane: lane, Move: d.record.Move(), Begin: begin, End: next, Records: records})
+		_, err = w.call(e.To, &engine.ImportFact{Lane: lane, Move: d.record.Move(), Begin: begin, End: next, Records: records.Bytes})
 		if err != nil || next == begin {
 			break
 		}

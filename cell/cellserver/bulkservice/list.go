@@ -128,7 +128,8 @@ func (l *listing) add(v replica.View, j *engine.Job) (steps int) {
 	if !l.resp.GetWhole() {
 		return listedSteps
 	}
-	bytes := len(j.Spec.Content) + len(j.Result.Data) + j.HistoryBytes()
+	onDisk, _ := j.Spec.Content.Stored()
+	bytes := len(j.Spec.Content) + int(onDisk.Size) + len(j.Result.Data) + j.HistoryBytes()
 	l.bytes += bytes
 	if l.bytes >= fullPageBytes {
 		l.size = len(l.resp.GetJobs())

@@ -40,15 +40,22 @@ func (s *Service) export(
 	}
 	resp := &fairleadv1.ExportLaneResponse{}
 	next := cursorOf(req.GetCursor())
-	return resp, s.replica.Scan(ctx, func(v replica.View) (bool, error) {
-		return exportPiece(v, m, &next, most, resp)
+	var records engine.Chunk
+	err = s.replica.Scan(ctx, func(v replica.View) (bool, error) {
+		return exportPiece(v, m, &next, most, &records, resp)
 	})
+	if err != nil {
+		return nil, err
+	}
+	resp.Records = records.Bytes
+	return resp, s.replica.Fill(records)
 }
 
-// exportPiece adds one step's records after next to resp, and advances next. It reports whether
-// more records remain and fit in the response.
+// exportPiece adds one step's records after next to records, advances next and updates resp. It
+// reports whether more records remain and fit in the response.
 func exportPiece(
-	v replica.View, m laneRef, next *engine.Cursor, most int, resp *fairleadv1.ExportLaneResponse,
+	v replica.View, m laneRef, next *engine.Cursor, most int, records *engine.Chunk,
+	resp *fairleadv1.ExportLaneResponse,
 ) (more bool, err error) {
 	if v.Leader == nil {
 		return false, replica.ErrNotLeading
@@ -60,16 +67,14 @@ func exportPiece(
 	case l.Tracked && l.Tracking() != m.move:
 		return false, engine.ErrMoveStale
 	}
-	records, count, after, err := v.State.Export(m.lane, *next, most-len(resp.GetRecords()), laneSteps)
+	piece, count, after, err := v.State.Export(m.lane, *next, most-len(records.Bytes), laneSteps)
 	if err != nil {
 		return false, err
 	}
 	went := after != *next
 	*next = after
-	if len(resp.GetRecords()) > 0 {
-		records = append(resp.GetRecords(), records...)
-	}
-	resp.Records, resp.Count, resp.Next = records, resp.GetCount()+int64(count), cursorTo(after)
+	records.Append(piece)
+	resp.Count, resp.Next = resp.GetCount()+int64(count), cursorTo(after)
 	resp.Change, resp.Index = l.Change, v.State.Index()
 	resp.SeedLeft, resp.ChangesLeft = v.State.ExportLeft(m.lane, after)
 	// A cursor that did not advance is at the end, or before a record that does not fit in the
@@ -78,7 +83,7 @@ func exportPiece(
 	if !left && after.Change == l.Change {
 		resp.Digest = digestSum(v, m.lane)
 	}
-	return went && left && len(resp.GetRecords()) < most, nil
+	return went && left && len(records.Bytes) < most, nil
 }
 
 // digestSum returns a lane's digest, or nil if it is not complete yet.

@@ -19,6 +19,8 @@ const (
 	// DigestScanStep is the number of records visited per hold of the cell's lock. Hashing them
 	// takes a fraction of a millisecond.
 	DigestScanStep = 64
+	// digestStepBytes is about how much of the payloads on disk one step reads.
+	digestStepBytes = 256 << 10
 	// digestPauseRatio is the ratio of the pause after a step to the step's duration, so that this
 	// background work takes at most a tenth of the lock and of a CPU core.
 	digestPauseRatio = 9
@@ -148,11 +150,32 @@ func (s *Service) runDigestWorker(ctx context.Context) {
 
 // advanceDigest computes one step of a lane's digest, and reports whether nothing remains.
 func (s *Service) advanceDigest(id cell.Lane) (done bool) {
+	var needed []engine.DigestPayload
 	s.replica.Update(func(v replica.View) {
 		l := v.State.Lane(id)
 		done = l == nil || !needsDigest(l) || v.State.AdvanceDigest(id, DigestScanStep)
+		needed = v.State.DigestPayloads(id, digestStepBytes, DigestScanStep)
 	})
+	// After an error, the next step asks for the payloads that are still needed.
+	if len(needed) > 0 && s.hashPayloads(needed) == nil {
+		s.replica.Update(func(v replica.View) { v.State.SupplyDigest(id, needed) })
+	}
 	return done
+}
+
+// hashPayloads reads and hashes payloads without the cell's lock.
+func (s *Service) hashPayloads(needed []engine.DigestPayload) error {
+	var data []byte
+	for i := range needed {
+		ref := needed[i].Ref
+		data = slices.Grow(data[:0], int(ref.Size))[:ref.Size]
+		err := s.replica.Fill(engine.Chunk{Bytes: data, Holes: []engine.Hole{{PayloadRef: ref}}})
+		if err != nil {
+			return err
+		}
+		needed[i].Hash(data)
+	}
+	return nil
 }
 
 // needsDigest reports whether a lane needs a digest, because it is the source or the target of a

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"time"
 
@@ -23,6 +22,10 @@ import (
 // large enough that switching files is rare compared with syncing them, and small enough for a
 // laptop.
 const cellSegmentBytes = 16 << 20
+
+// cellProposalsMax is ample for a cell, which has two entries in flight. It also limits the entries
+// that a replay holds in memory.
+const cellProposalsMax = 16
 
 // cellRole is one replica of a cell.
 type cellRole struct {
@@ -78,6 +81,7 @@ func newCell(ctx context.Context, p *process, o cellOptions) (*cellRole, error) 
 	if r.server, err = cellnode.New(sc); err == nil {
 		p.admission.attach(r.server)
 		o.log.EntryBytesMax, o.log.SegmentBytes = cellserver.EntryBytesMax, cellSegmentBytes
+		o.log.ProposalsMax = cellProposalsMax
 		o.log.HashLog = func() bool { return r.server.Level() >= cell.Level7 }
 		r.log, err = openLog(o.log, cellMachine{r.server})
 	}
@@ -107,16 +111,16 @@ func (r *cellRole) close() error {
 }
 
 // cellMachine adapts a cell to consensus.StateMachine.
-type cellMachine struct{ server *cellnode.Node }
+type cellMachine struct{ *cellnode.Node }
 
-func (m cellMachine) Apply(index uint64, data []byte) any { return m.server.Apply(index, data) }
-func (m cellMachine) Restore(r io.Reader) error           { return m.server.Restore(r) }
-
-// CheckSnapshot implements consensus.SnapshotChecker.
-func (m cellMachine) CheckSnapshot(r io.Reader) error { return m.server.CheckSnapshot(r) }
+var (
+	_ consensus.SnapshotChecker  = cellMachine{}
+	_ consensus.Borrower         = cellMachine{}
+	_ consensus.BorrowerSnapshot = (*replica.Snapshot)(nil)
+)
 
 func (m cellMachine) Snapshot() (consensus.Snapshot, error) {
-	n, err := m.server.Snapshot()
+	n, err := m.Node.Snapshot()
 	if err != nil {
 		return nil, err
 	}

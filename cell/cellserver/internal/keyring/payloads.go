@@ -66,11 +66,30 @@ func (ring *Keyring) Decrypt(tenant cell.TenantID, p engine.Payload) (engine.Pay
 	return plain, nil
 }
 
-// DecryptJobs decrypts the payloads and results of a tenant's jobs in a response. A job may be nil.
+// Placeholder stands for a payload on disk until DecryptJobs replaces it. It has no body, which
+// every real payload has, and carries the job's content in place of a content type.
+func Placeholder(c engine.Content) *fairleadv1.Payload {
+	return &fairleadv1.Payload{ContentType: string(c)}
+}
+
+// loadMessage returns m, or the payload that it is the Placeholder of.
+func (ring *Keyring) loadMessage(m *fairleadv1.Payload) (*fairleadv1.Payload, error) {
+	if m == nil || m.GetBody() != nil {
+		return m, nil
+	}
+	c, err := ring.replica.Load(engine.Content(m.GetContentType()))
+	return convert.PayloadTo(new(c.Payload())), err
+}
+
+// DecryptJobs loads and decrypts the payloads and results of a tenant's jobs in a response. A job
+// may be nil. The caller must not hold the cell's lock.
 func (ring *Keyring) DecryptJobs(tenant cell.TenantID, jobs ...*fairleadv1.Job) (err error) {
 	for _, j := range jobs {
 		if j == nil {
 			continue
+		}
+		if j.Payload, err = ring.loadMessage(j.GetPayload()); err != nil {
+			return err
 		}
 		if j.Payload, err = ring.decryptMessage(tenant, j.GetPayload()); err != nil {
 			return err
@@ -99,18 +118,19 @@ func (ring *Keyring) decryptMessage(
 	return convert.PayloadTo(&p), nil
 }
 
-// DecryptLeases returns the leases with their payloads decrypted. It omits a lease that cannot be
-// decrypted, so that the others still run. The leader later treats that lease as lost.
+// DecryptLeases returns the leases with their payloads loaded and decrypted. It omits a lease for
+// which that fails, so that the others still run. The leader later takes that lease back, which
+// does not count as a failed attempt. The caller must not hold the cell's lock.
 func (ring *Keyring) DecryptLeases(leases []leader.Leased) []leader.Leased {
-	if !ring.encrypts() {
+	if !ring.encrypts() && !anyStored(leases) {
 		return leases
 	}
 	// The leader may still read an abandoned poll's leases.
 	plain := make([]leader.Leased, 0, len(leases))
 	for _, le := range leases {
 		if err := ring.decryptLease(&le); err != nil {
-			// Otherwise the tenant was just deleted.
-			if !errors.Is(err, engine.ErrTenantUnknown) {
+			// Otherwise the tenant was just deleted, or the replica reports the cause.
+			if !errors.Is(err, engine.ErrTenantUnknown) && !errors.Is(err, replica.ErrPayloadUnavailable) {
 				ring.logger.Error("cannot decrypt a job's payload; not running it",
 					"tenant", string(le.Lane.Tenant), "job", le.JobID.String(), "error", err)
 			}
@@ -121,7 +141,19 @@ func (ring *Keyring) DecryptLeases(leases []leader.Leased) []leader.Leased {
 	return plain
 }
 
+func anyStored(leases []leader.Leased) bool {
+	for i := range leases {
+		if _, stored := leases[i].Spec.Content.Stored(); stored {
+			return true
+		}
+	}
+	return false
+}
+
 func (ring *Keyring) decryptLease(le *leader.Leased) (err error) {
+	if le.Spec.Content, err = ring.replica.Load(le.Spec.Content); err != nil {
+		return err
+	}
 	if le.Spec.Content.Sealed() {
 		p, err := ring.Decrypt(le.Lane.Tenant, le.Spec.Content.Payload())
 		if err != nil {

@@ -1,0 +1,130 @@
+package replica
+
+import (
+	"io"
+	"slices"
+	"sync"
+
+	"github.com/fairlead/fairlead/cell/engine"
+	"github.com/fairlead/fairlead/cell/leader"
+)
+
+// Restore replaces the state with a snapshot. A replica that leads loses its leadership, as it does
+// on another leader's entry.
+func (r *Replica) Restore(snapshot io.Reader) error { return r.RestoreFile(snapshot, nil) }
+
+// RestoreFile is like Restore, but leaves large payloads in file, which has the same bytes as
+// snapshot. If it succeeds, it owns the file and no longer reads any earlier entry or snapshot.
+func (r *Replica) RestoreFile(snapshot io.Reader, file File) error {
+	r.mu.Lock()
+	start := logPosition{generation: r.position.generation + 1}
+	r.mu.Unlock()
+	state, err := engine.RestoreWith(r.cfg.Leader.Limits, snapshot, engine.RestoreOptions{
+		Parallel: runParallel, LeavePayloads: file != nil, Generation: start.generation,
+	})
+	if err != nil {
+		return err
+	}
+	r.payloads.switchTo(savedPayloads{logPosition: start, file: file, restored: true})
+	r.payloads.recent.clear()
+	r.cfg.Recorder.Restore(state)
+	var installs []func()
+	for _, h := range r.hooks {
+		if h.Restoring != nil {
+			installs = append(installs, h.Restoring(state))
+		}
+	}
+	r.mu.Lock()
+	r.state, r.position = state, start
+	for _, install := range installs {
+		install()
+	}
+	var done []*leader.Call
+	if r.lead != nil {
+		done = r.loseLeadership()
+	}
+	r.mu.Unlock()
+	finish(done)
+	return nil
+}
+
+// CheckSnapshot returns the error that Restore would return for a snapshot. It changes nothing.
+func (r *Replica) CheckSnapshot(snapshot io.Reader) error {
+	options := engine.RestoreOptions{Parallel: runParallel, LeavePayloads: true}
+	_, err := engine.RestoreWith(r.cfg.Leader.Limits, snapshot, options)
+	return err
+}
+
+// Snapshot marks the current state, so that it can be written while Apply continues.
+func (r *Replica) Snapshot() (*Snapshot, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	walk, err := r.state.BeginSnapshot()
+	if err != nil {
+		return nil, err
+	}
+	return &Snapshot{replica: r, walk: walk, mark: r.position}, nil
+}
+
+// Snapshot is a marked state. It ends with WriteTo or Release.
+type Snapshot struct {
+	replica *Replica
+	walk    *engine.Snapshot
+	mark    logPosition
+
+	// These fields describe the payloads that WriteTo has copied from the disk.
+	relocations  []relocation
+	payloadBytes int64
+}
+
+// WriteTo writes the state as it was when it was marked. It holds the cell's lock in short steps,
+// and reads payloads between them. It may be called once.
+func (n *Snapshot) WriteTo(w io.Writer) (written int64, err error) {
+	defer n.Release()
+	n.replica.cfg.Recorder.Sync() // the entries before a snapshot are not replayed again
+	var chunk engine.Chunk
+	for last := false; !last; {
+		n.replica.mu.Lock()
+		chunk, last = n.walk.Encode(chunk.Bytes[:0])
+		n.replica.mu.Unlock()
+		if err := n.replica.Fill(chunk); err != nil {
+			return written, err
+		}
+		for _, h := range chunk.Holes {
+			n.relocations = append(n.relocations, relocation{h.Entry, h.Offset, written + int64(h.At)})
+			n.payloadBytes += int64(h.Size)
+		}
+		m, err := w.Write(n.walk.Seal(chunk.Bytes, last))
+		written += int64(m)
+		if err != nil {
+			return written, err
+		}
+	}
+	slices.SortFunc(n.relocations, relocation.compare)
+	return written, nil
+}
+
+// Committed takes ownership of a durable file with the output of WriteTo, and returns how many of
+// its bytes are payloads that stay on disk. The entries up to the mark may then be deleted.
+func (n *Snapshot) Committed(file File) (payloadBytes int64) {
+	n.replica.payloads.switchTo(savedPayloads{
+		logPosition: n.mark, file: file, relocations: n.relocations,
+	})
+	return n.payloadBytes
+}
+
+// Release ends the snapshot, whether or not it was written.
+func (n *Snapshot) Release() {
+	n.replica.mu.Lock()
+	defer n.replica.mu.Unlock()
+	n.walk.Close()
+}
+
+// runParallel runs tasks concurrently and waits for them.
+func runParallel(tasks ...func()) {
+	var all sync.WaitGroup
+	for _, task := range tasks {
+		all.Go(task)
+	}
+	all.Wait()
+}
